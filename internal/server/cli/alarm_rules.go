@@ -2,66 +2,29 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"net/http"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
 )
 
-// ruleFlags are the flags that define an alarm rule.
-type ruleFlags struct {
-	texts         map[string]*string
-	numbers       map[string]*float64
-	delay, silent seconds
-}
-
-func newRuleFlags(c *cobra.Command, severity string) *ruleFlags {
+// ruleFlags adds the flags that define an alarm rule, and returns the rule that they fill in.
+func ruleFlags(c *cobra.Command, severity string) *client.AlarmRule {
+	var x client.AlarmRule
 	f := c.Flags()
-	x := &ruleFlags{
-		texts: map[string]*string{
-			"channel":  f.String("channel", "", "the channel to watch"),
-			"device":   f.String("device", "", "watch only this device; empty: all devices"),
-			"type":     f.String("type", "", "watch only the devices of this type"),
-			"group":    f.String("group", "", "watch only the devices in this group"),
-			"equals":   f.String("equals", "", "trigger at this text in any letter case, or at this number, true or false"),
-			"severity": f.String("severity", severity, "low, medium or high"),
-		},
-		numbers: map[string]*float64{
-			"above":      f.Float64("above", 0, "trigger above this value"),
-			"below":      f.Float64("below", 0, "trigger below this value; with --above, outside the range"),
-			"rate":       f.Float64("rate", 0, "trigger when the value changes by more than this per minute"),
-			"hysteresis": f.Float64("hysteresis", 0, "clear only when the value is back by this much"),
-		},
-	}
-	f.Var(&x.delay, "for", "trigger only when the condition has held this long")
-	f.Var(&x.silent, "silent", "trigger after this long without a reading")
-	return x
-}
-
-// given returns the API's fields for the flags that were given.
-func (x *ruleFlags) given(c *cobra.Command) map[string]any {
-	f := c.Flags()
-	in := map[string]any{}
-	for name, text := range x.texts {
-		if f.Changed(name) {
-			in[name] = *text
-		}
-	}
-	for name, number := range x.numbers {
-		if f.Changed(name) {
-			in[name] = *number
-		}
-	}
-	if f.Changed("for") {
-		in["for_seconds"] = x.delay
-	}
-	if f.Changed("silent") {
-		in["silent_seconds"] = x.silent
-	}
-	return in
+	f.StringVar(&x.Channel, "channel", "", "the channel to watch")
+	f.StringVar(&x.Device, "device", "", "watch only this device; empty: all devices")
+	f.StringVar(&x.Type, "type", "", "watch only the devices of this type")
+	f.StringVar(&x.Group, "group", "", "watch only the devices in this group")
+	f.StringVar(&x.Equals, "equals", "", "trigger at this text in any letter case, or at this number, true or false")
+	f.StringVar(&x.Severity, "severity", severity, "low, medium or high")
+	f.Float64Var(&x.Above, "above", 0, "trigger above this value")
+	f.Float64Var(&x.Below, "below", 0, "trigger below this value; with --above, outside the range")
+	f.Float64Var(&x.Rate, "rate", 0, "trigger when the value changes by more than this per minute")
+	f.Float64Var(&x.Hysteresis, "hysteresis", 0, "clear only when the value is back by this much")
+	f.Var((*seconds)(&x.ForSeconds), "for", "trigger only when the condition has held this long")
+	f.Var((*seconds)(&x.SilentSeconds), "silent", "trigger after this long without a reading")
+	return &x
 }
 
 func ruleScope(x client.AlarmRule) string {
@@ -74,96 +37,93 @@ func ruleScope(x client.AlarmRule) string {
 	return first(x.Device, "all")
 }
 
-// saveRule sends a rule or a change, and prints the result. A warning goes to standard error, also with --json.
-func (e *env) saveRule(ctx context.Context, r *remote, method, path string, in map[string]any) error {
-	var raw []byte
-	if err := r.call(ctx, method, path, in, &raw); err != nil {
+// printSavedRule prints the answer to a new or changed rule. A warning goes to standard error, also with --json.
+func (e *env) printSavedRule(x client.AlarmRule, err error) error {
+	if err != nil {
 		return err
-	}
-	var x client.AlarmRule
-	if err := json.Unmarshal(raw, &x); err != nil {
-		return fmt.Errorf("read the server's answer: %w", err)
 	}
 	if x.Warning != "" {
 		defer e.note("Warning: %s", x.Warning)
 	}
 	if e.json {
-		return e.printJSON(raw)
+		return e.printJSON(e.last.answer)
 	}
 	return e.facts("Rule", x.Name, "Condition", x.Condition, "Device", ruleScope(x), "Severity", x.Severity)
 }
 
 func alarmCreate(e *env) *cobra.Command {
-	c := &cobra.Command{
-		Use: "create NAME --channel CHANNEL", Short: "Create a rule that raises alarms", Args: args(1, 1),
-		Example: "  keepmq alarm create \"Too warm\" --channel celsius --above 30 --for 10s\n" +
-			"  keepmq alarm create Fridge --type fridge --channel celsius --below 2 --above 8 --hysteresis 0.5\n" +
-			"  keepmq alarm create Leak --group cellar --channel state --equals ON\n" +
-			"  keepmq alarm create Offline --device pump-1 --channel bar --silent 15m --severity high",
-	}
-	flags := newRuleFlags(c, "medium")
+	c := newCommand("create NAME --channel CHANNEL", "Create a rule that raises alarms", args(1, 1))
+	c.Example = "  keepmq alarm create \"Too warm\" --channel celsius --above 30 --for 10s\n" +
+		"  keepmq alarm create Fridge --type fridge --channel celsius --below 2 --above 8 --hysteresis 0.5\n" +
+		"  keepmq alarm create Leak --group cellar --channel state --equals ON\n" +
+		"  keepmq alarm create Offline --device pump-1 --channel bar --silent 15m --severity high"
+	x := ruleFlags(c, "medium")
 	warnOfEmpty(c, "type", "group")
-	c.RunE = func(c *cobra.Command, a []string) error {
-		if *flags.texts["channel"] == "" {
+	return withRun(c, func(ctx context.Context, a []string) error {
+		if x.Channel == "" {
 			return usage(c, "give --channel; keepmq history list shows the channels")
 		}
-		in := flags.given(c)
-		in["name"] = a[0]
-		r, org, err := e.inOrg(c.Context())
+		x.Name = a[0]
+		takeIf(!c.Flags().Changed("severity"), &x.Severity, "") // the server has the default
+		r, err := e.inOrg(ctx)
 		if err != nil {
 			return err
 		}
-		return e.saveRule(c.Context(), r, http.MethodPost, org+"/alarm-rules", in)
-	}
-	return c
+		api := r.apiWith(explicit{"above": 0, "below": 0, "rate": 0, "severity": ""}.ifGiven(c))
+		return e.printSavedRule(api.CreateAlarmRule(ctx, r.org, *x))
+	})
 }
 
 func alarmEdit(e *env) *cobra.Command {
-	c := &cobra.Command{
-		Use: "edit NAME", Aliases: []string{"update"}, Short: "Change a rule", Args: args(1, 1),
-		Long: "What you do not give stays. A condition of another kind replaces the rule's, and --device, --type and\n" +
-			"--group replace each other. Alarms that still meet the rule stay as they are; the others clear.",
-		Example: "  keepmq alarm edit \"Too warm\" --above 32\n" +
-			"  keepmq alarm edit Fridge --remove below --device \"\"",
-	}
-	flags := newRuleFlags(c, "")
+	c := newCommand("edit NAME", "Change a rule", args(1, 1))
+	c.Aliases = []string{"update"}
+	c.Long = "What you do not give stays. A condition of another kind replaces the rule's, and --device, --type and\n" +
+		"--group replace each other. Alarms that still meet the rule stay as they are; the others clear."
+	c.Example = "  keepmq alarm edit \"Too warm\" --above 32\n" +
+		"  keepmq alarm edit Fridge --remove below --device \"\""
+	x := ruleFlags(c, "")
 	remove := c.Flags().StringSlice("remove", nil, "remove a limit of a range: above or below")
-	c.RunE = func(c *cobra.Command, a []string) error {
-		in := flags.given(c)
-		if len(*remove) > 0 {
-			in["remove"] = *remove
+	return withRun(c, func(ctx context.Context, a []string) error {
+		in := client.AlarmRuleChange{
+			Channel:       ifGiven(c, "channel", x.Channel),
+			Device:        ifGiven(c, "device", x.Device),
+			Type:          ifGiven(c, "type", x.Type),
+			Group:         ifGiven(c, "group", x.Group),
+			Equals:        ifGiven(c, "equals", x.Equals),
+			Severity:      ifGiven(c, "severity", x.Severity),
+			Above:         ifGiven(c, "above", x.Above),
+			Below:         ifGiven(c, "below", x.Below),
+			Rate:          ifGiven(c, "rate", x.Rate),
+			Hysteresis:    ifGiven(c, "hysteresis", x.Hysteresis),
+			ForSeconds:    ifGiven(c, "for", x.ForSeconds),
+			SilentSeconds: ifGiven(c, "silent", x.SilentSeconds),
+			Remove:        unlessEmpty(*remove),
 		}
-		if len(in) == 0 {
+		if isZero(in) {
 			return usage(c, "give what to change, such as --above 32")
 		}
-		r, org, err := e.inOrg(c.Context())
+		r, err := e.inOrg(ctx)
 		if err != nil {
 			return err
 		}
-		return e.saveRule(c.Context(), r, http.MethodPatch, join(org+"/alarm-rules", a[0]), in)
-	}
-	return c
+		return e.printSavedRule(r.api().UpdateAlarmRule(ctx, r.org, a[0], in))
+	})
 }
 
 func alarmRules(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "rules", Short: "List the rules", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
+	c := newCommand("rules", "List the rules", args(0, 0))
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		var warned []client.AlarmRule
+		head := []string{"RULE", "CONDITION", "DEVICE", "SEVERITY"}
+		err := listOf(r.api().ListAlarmRules(ctx, r.org)).print(e, head, func(x client.AlarmRule) []string {
+			if x.Warning != "" {
+				warned = append(warned, x)
 			}
-			var warned []client.AlarmRule
-			err = showAll(c.Context(), e, r, org+"/alarm-rules", []string{"RULE", "CONDITION", "DEVICE", "SEVERITY"}, func(x client.AlarmRule) []string {
-				if x.Warning != "" {
-					warned = append(warned, x)
-				}
-				return []string{x.Name, x.Condition, ruleScope(x), x.Severity}
-			})
-			for _, x := range warned {
-				e.note("Warning: %s: %s", x.Name, x.Warning)
-			}
-			return err
-		},
-	}
+			return []string{x.Name, x.Condition, ruleScope(x), x.Severity}
+		})
+		for _, x := range warned {
+			e.note("Warning: %s: %s", x.Name, x.Warning)
+		}
+		return err
+	})
 }

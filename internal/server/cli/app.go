@@ -1,35 +1,31 @@
 package cli
 
 import (
-	"net/http"
+	"context"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 func appCommand(e *env) *cobra.Command {
+	off, on := client.AppChange{Disabled: new(true)}, client.AppChange{Disabled: new(false)}
 	return group("app", "API keys: how applications sign in",
-		appCreate(e), appList(e), appShow(e), appDisable(e, true), appDisable(e, false), appRights(e), appRotate(e), appDelete(e))
+		appCreate(e), appList(e), appRights(e), appRotate(e),
+		setCommand(e, "disable KEY", "Close the connections of an API key and refuse new ones", op.UpdateApp, &off, e.printApp),
+		setCommand(e, "enable KEY", "Let an API key connect again", op.UpdateApp, &on, e.printApp),
+		showCommand(e, "show KEY", "Show an API key", op.GetApp, e.printApp),
+		deleteCommand(e, "delete KEY", "Delete an API key and its connections", op.DeleteApp, "API key"))
 }
 
-type application struct {
-	Key      string    `json:"key"`
-	Name     string    `json:"name"`
-	Disabled bool      `json:"disabled"`
-	Created  time.Time `json:"created"`
-	Token    string    `json:"token"`
+func (e *env) printApp(x client.App) error { return e.printAppWithToken(x, "") }
 
-	Role        string   `json:"role"`
-	Permissions []string `json:"permissions"`
-	Limited     bool     `json:"limited"`
-	Groups      []string `json:"groups"`
-	Maker       string   `json:"maker"`
-}
-
-func (e *env) printApp(x application) error {
+func (e *env) printAppWithToken(x client.App, token string) error {
 	return e.facts("API key", x.Key, "Name", x.Name, "State", state(x.Disabled), "Created", day(x.Created),
-		"Role", x.Role, "No more than", strings.Join(x.Permissions, " "), "Devices", inGroups(x.Limited, x.Groups), "Behind it", x.Maker, "Token", x.Token)
+		"Role", x.Role, "No more than", strings.Join(x.Permissions, " "), "Devices", inGroups(x.Limited, x.Groups),
+		"Behind it", x.Maker, "Token", token)
 }
 
 // inGroups says to which devices rights are limited.
@@ -61,27 +57,76 @@ func (x *rights) flags(c *cobra.Command, role string) {
 // isLimited reports whether the rights cover only the devices of groups.
 func (x *rights) isLimited() bool { return x.limited || len(x.groups) > 0 }
 
-// in returns the rights as the API takes them.
-func (x *rights) in() map[string]any {
-	m := map[string]any{"role": x.role, "limited": x.isLimited(), "groups": x.groups}
-	if len(x.only) > 0 {
-		m["permissions"] = x.only
-	}
-	if len(x.groups) == 0 {
-		delete(m, "groups")
-	}
-	return m
+func appCreate(e *env) *cobra.Command {
+	var x rights
+	var service string
+	var life time.Duration
+	c := newCommand("create [NAME]", "Create an API key and print its token once", args(0, 1))
+	x.flags(c, "PD_STANDARD_APP")
+	c.Flags().StringVar(&service, "service", "", "the service account that owns the key and supplies its default permissions")
+	c.Flags().DurationVar(&life, "for", 0, "how long its token is valid, for example 2160h (default: no expiry)")
+	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
+	warnOfEmpty(c, "only", "service")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		in := client.NewApp{
+			Name:        first(a...),
+			Service:     service,
+			Role:        x.role,
+			Limited:     x.isLimited(),
+			Groups:      unlessEmpty(x.groups),
+			Permissions: unlessEmpty(x.only),
+		}
+		if service != "" && !c.Flags().Changed("role") && !x.isLimited() {
+			in.Role = "" // the service account's
+		}
+		if c.Flags().Changed("for") {
+			in.Expires = time.Now().Add(life).UTC()
+		}
+		created, err := r.api().CreateApp(ctx, r.org, in)
+		result := answerOf(reread[client.App](e, err))
+		err = result.print(e, func(x client.App) error { return e.printAppWithToken(x, created.Token) })
+		if err == nil && !e.json {
+			e.note("The token is shown only once; the server keeps a hash only.")
+		}
+		return err
+	})
 }
 
-func appShow(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show KEY", Short: "Show an API key", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodGet, join(org+"/apps", a[0]), nil, e.printApp)
-		},
-	}
+func appList(e *env) *cobra.Command {
+	head := []string{"KEY", "NAME", "STATE", "CREATED"}
+	return pagedCommand(e, "list", "List API keys", op.ListApps, head, func(x client.App) []string {
+		return []string{x.Key, x.Name, state(x.Disabled), day(x.Created)}
+	})
+}
+
+func appRights(e *env) *cobra.Command {
+	var x rights
+	c := newCommand("set KEY --role ROLE", "Set the role of an API key, limited by your own permissions", args(1, 1))
+	c.Aliases = []string{"rights"}
+	x.flags(c, "")
+	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
+	warnOfEmpty(c, "only")
+	_ = c.MarkFlagRequired("role") // it is there
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		in := client.AppRights{
+			Role:        x.role,
+			Limited:     new(x.isLimited()),
+			Groups:      unlessEmpty(x.groups),
+			Permissions: unlessEmpty(x.only),
+		}
+		before, _ := r.api().GetApp(ctx, r.org, a[0]) // see replaceRights
+		change := client.AppChange{Rights: &in}
+		return e.replaceRights(c, rights{limited: before.Limited, groups: before.Groups, only: before.Permissions}, x, func() error {
+			return answerOf(r.api().UpdateApp(ctx, r.org, a[0], change)).print(e, e.printApp)
+		})
+	})
+}
+
+func appRotate(e *env) *cobra.Command {
+	var x rotation
+	c := newCommand("rotate KEY", "Replace the token of an API key; by default the old one stops working at once", args(1, 1))
+	x.flags(c)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().RotateAppToken(ctx, r.org, a[0], x.in())).print(e, e.printToken)
+	})
 }

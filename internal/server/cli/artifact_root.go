@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/pem"
@@ -35,33 +36,30 @@ func artifactRoot(e *env) *cobra.Command {
 func artifactRootCreate(e *env) *cobra.Command {
 	var out string
 	var years int
-	c := &cobra.Command{
-		Use: "create", Short: "Make the root key, and start signing; an owner's first push does it too", Args: args(0, 0),
-		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			_, err := c.proof()
-			if err == nil {
-				return hint("replace its keys with keepmq artifact root renew", "this organisation has a root")
-			}
-			if !errors.Is(err, errUnsigned) {
-				return err
-			}
-			return e.createRoot(c, out, years)
-		}),
-	}
+	c := newCommand("create", "Make the root key, and start signing; an owner's first push does it too", args(0, 0))
 	c.Flags().StringVar(&out, "out", "", "the new file for the root key (default: in the settings folder)")
 	c.Flags().IntVar(&years, "years", rootYears, "how long the root is valid")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		_, err := r.proof(ctx)
+		if err == nil {
+			return hint("replace its keys with keepmq artifact root renew", "this organisation has a root")
+		}
+		if !errors.Is(err, errUnsigned) {
+			return err
+		}
+		return e.createRoot(c, r, out, years)
+	})
 }
 
-func (e *env) createRoot(c orgCall, keyFile string, years int) error {
-	base, err := e.trustPath(c.org)
+func (e *env) createRoot(c *cobra.Command, r *remote, keyFile string, years int) error {
+	base, err := e.trustPath(r.org)
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(base), 0o700)
 	}
 	if err != nil {
 		return err
 	}
-	status, err := c.rootStatus()
+	status, err := r.rootStatus(c.Context())
 	if err != nil {
 		return err
 	}
@@ -72,7 +70,7 @@ func (e *env) createRoot(c orgCall, keyFile string, years int) error {
 	if status.Restored {
 		e.note("This server was restored from a backup without a root. Devices that trust one made after that backup need the new root.json.")
 	}
-	return e.addRoot(c, rootChange{version: 1, years: years, newKeyFile: first(keyFile, base+time.Now().Format("-20060102-150405")+".root.key")})
+	return e.addRoot(c, r, rootChange{version: 1, years: years, newKeyFile: first(keyFile, base+time.Now().Format("-20060102-150405")+".root.key")})
 }
 
 // A rootChange describes the roots that follow the server's newest.
@@ -105,19 +103,20 @@ func (r rootChange) chain(online ed25519.PublicKey, newKey ed25519.PrivateKey) (
 }
 
 // addRoot signs the roots of a change, and sends them to the server.
-func (e *env) addRoot(c orgCall, change rootChange) error {
+func (e *env) addRoot(c *cobra.Command, r *remote, change rootChange) error {
 	if change.years < 1 || change.years > 50 {
-		return usage(c.Command, "--years must be 1 to 50")
+		return usage(c, "--years must be 1 to 50")
 	}
 	newKeyFile := change.newKeyFile
-	var online client.ArtifactKey
-	base, err := e.trustPath(c.org)
-	if err == nil {
-		err = c.remote.call(c.Context(), http.MethodPost, c.path+"/artifact-keys", nil, &online)
+	base, err := e.trustPath(r.org)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		newKeyFile, err = textfile.Path(newKeyFile)
+	online, err := r.api().CreateArtifactKey(c.Context(), r.org)
+	if err != nil {
+		return err
 	}
+	newKeyFile, err = textfile.Path(newKeyFile)
 	if err != nil {
 		return err
 	}
@@ -129,11 +128,11 @@ func (e *env) addRoot(c orgCall, change rootChange) error {
 	}
 	roots, err := change.chain(online.Public, newKey)
 	if err == nil && len(roots) == 1 {
-		err = c.remote.call(c.Context(), http.MethodPost, c.path+"/artifact-roots", client.ArtifactRoot{Root: roots[0]}, nil)
+		err = r.api().AddArtifactRoot(c.Context(), r.org, client.ArtifactRoot{Root: roots[0]})
 	} else if err == nil {
-		err = c.remote.call(c.Context(), http.MethodPost, c.path+"/artifact-root-chains", client.ArtifactRootChain{Roots: roots}, nil)
+		err = r.api().AddArtifactRootChain(c.Context(), r.org, client.ArtifactRootChain{Roots: roots})
 	}
-	if refused, ok := errors.AsType[*remoteError](err); ok && refused.status == http.StatusUnprocessableEntity && newKeyFile != "" {
+	if hasStatus(err, http.StatusUnprocessableEntity) && newKeyFile != "" {
 		_ = os.Remove(newKeyFile) // after any other error, the server may have taken the root
 	} else if newKeyFile != "" {
 		e.note("The new root key is %s. Move it off this machine and keep it safe: only keepmq artifact root renew needs it.", newKeyFile)
@@ -142,7 +141,7 @@ func (e *env) addRoot(c orgCall, change rootChange) error {
 		err = saveFile(base+rootSuffix, []byte(roots[len(roots)-1]))
 	}
 	if err == nil {
-		_, _, err = e.fetchProof(c)
+		_, _, err = e.fetchProof(c, r)
 	}
 	return err
 }
@@ -181,50 +180,42 @@ func readRootKey(name string) (ed25519.PrivateKey, error) {
 }
 
 func artifactRootShow(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show", Short: "Print root.json, for devices to trust", Args: args(0, 0),
-		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			_, v, err := e.fetchProof(c)
-			if err != nil {
-				return err
-			}
-			return e.printJSON([]byte(v.Root))
-		}),
-	}
+	c := newCommand("show", "Print root.json, for devices to trust", args(0, 0))
+	return e.withOrg(c, func(_ context.Context, r *remote, _ []string) error {
+		_, v, err := e.fetchProof(c, r)
+		if err != nil {
+			return err
+		}
+		return e.printJSON([]byte(v.Root))
+	})
 }
 
 func artifactRootStatus(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "status", Short: "Show when the root expires, and whether devices are ahead of it", Args: args(0, 0),
-		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			return one(c.Context(), e, c.remote, http.MethodGet, c.path+"/artifact-root-status", nil, func(r client.RootStatus) error {
-				warning := artifact.RootStatus{Version: r.Version, Expires: r.Expires, DeviceVersion: r.DeviceVersion}.Warning(time.Now())
-				if warning == "" && r.Restored {
-					warning = "A backup was restored. If a root was made or renewed after it, run keepmq artifact root renew."
-				}
-				if r.Version == 0 {
-					return e.facts("Root", "none", "Warning", warning)
-				}
-				return e.facts("Root", fmt.Sprint(r.Version), "Expires", day(r.Expires), "Warning", warning)
-			})
-		}),
-	}
+	c := newCommand("status", "Show when the root expires, and whether devices are ahead of it", args(0, 0))
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().GetArtifactRootStatus(ctx, r.org)).print(e, func(r client.RootStatus) error {
+			warning := artifact.RootStatus{Version: r.Version, Expires: r.Expires, DeviceVersion: r.DeviceVersion}.Warning(time.Now())
+			if warning == "" && r.Restored {
+				warning = "A backup was restored. If a root was made or renewed after it, run keepmq artifact root renew."
+			}
+			if r.Version == 0 {
+				return e.facts("Root", "none", "Warning", warning)
+			}
+			return e.facts("Root", fmt.Sprint(r.Version), "Expires", day(r.Expires), "Warning", warning)
+		})
+	})
 }
 
 func artifactRootDelete(e *env) *cobra.Command {
-	var yes bool
-	c := &cobra.Command{
-		Use: "delete", Short: "Start again after the root key was lost", Args: args(0, 0),
-		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			if err := e.sure(yes, "the root, so that each device must be given a new one"); err != nil {
-				return err
-			}
-			if err := c.remote.call(c.Context(), http.MethodDelete, c.path+"/artifact-roots", nil, nil); err != nil {
-				return err
-			}
-			return e.done("Deleted the root. Make a new one with keepmq artifact root create.")
-		}),
-	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return c
+	c := newCommand("delete", "Start again after the root key was lost", args(0, 0))
+	yes := yesFlag(c)
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		if err := e.sure(*yes, "the root, so that each device must be given a new one"); err != nil {
+			return err
+		}
+		if err := r.api().DeleteArtifactRoots(ctx, r.org); err != nil {
+			return err
+		}
+		return e.done("Deleted the root. Make a new one with keepmq artifact root create.")
+	})
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"crypto/ed25519"
 	"encoding/json"
 	"errors"
@@ -24,39 +25,37 @@ const spareRoots = 3
 func artifactRootRenew(e *env) *cobra.Command {
 	var change rootChange
 	var signatures string
-	c := &cobra.Command{
-		Use: "renew ROOT-KEY [EARLIER-KEY...]", Aliases: []string{"rotate"}, Args: args(1, 10),
-		Short: "Extend the root, and replace the server's signing key; after a restore, bring devices back",
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			for _, name := range a {
-				key, err := readRootKey(name)
-				if err != nil {
-					return err
-				}
-				if !slices.ContainsFunc(change.keys, func(k ed25519.PrivateKey) bool { return k.Equal(key) }) {
-					change.keys = append(change.keys, key)
-				}
-			}
-			return e.renewRoot(c, change, signatures)
-		}),
-	}
+	c := newCommand("renew ROOT-KEY [EARLIER-KEY...]",
+		"Extend the root, and replace the server's signing key; after a restore, bring devices back", args(1, 10))
+	c.Aliases = []string{"rotate"}
 	c.Flags().StringVar(&change.newKeyFile, "out", "", "replace the root key too, and write the new one to this file")
 	c.Flags().IntVar(&change.years, "years", rootYears, "how long the root is valid")
 	c.Flags().StringVar(&signatures, "signatures", "", "a FILE.tuf.json with roots that a restore has lost (default: what push or pull saved)")
-	return c
+	return e.withOrg(c, func(_ context.Context, r *remote, a []string) error {
+		for _, name := range a {
+			key, err := readRootKey(name)
+			if err != nil {
+				return err
+			}
+			if !slices.ContainsFunc(change.keys, func(k ed25519.PrivateKey) bool { return k.Equal(key) }) {
+				change.keys = append(change.keys, key)
+			}
+		}
+		return e.renewRoot(c, r, change, signatures)
+	})
 }
 
 // renewRoot adds a root whose version is above every one that a device may trust.
-func (e *env) renewRoot(c orgCall, change rootChange, signatures string) error {
-	status, err := c.rootStatus()
+func (e *env) renewRoot(c *cobra.Command, r *remote, change rootChange, signatures string) error {
+	status, err := r.rootStatus(c.Context())
 	if err != nil {
 		return err
 	}
-	server, err := c.proof()
+	server, err := r.proof(c.Context())
 	if err != nil && !errors.Is(err, errUnsigned) {
 		return err
 	}
-	saved, err := e.savedRoots(c, signatures)
+	saved, err := e.savedRoots(c, r, signatures)
 	if err != nil {
 		return err
 	}
@@ -79,20 +78,20 @@ func (e *env) renewRoot(c orgCall, change rootChange, signatures string) error {
 	if status.Restored {
 		change.version = max(change.version, have+spareRoots+1)
 	}
-	err = e.addRoot(c, change)
-	if refused, ok := errors.AsType[*remoteError](err); ok && refused.status == http.StatusUnprocessableEntity && change.version > have+1 {
+	err = e.addRoot(c, r, change)
+	if hasStatus(err, http.StatusUnprocessableEntity) && change.version > have+1 {
 		return hint("if the root key was replaced after the restored backup, name the new key and then the earlier ones, or give --signatures", "%w", err)
 	}
 	if err != nil {
 		return err
 	}
-	return e.reportRenewal(c, change, saved)
+	return e.reportRenewal(c, r, change, saved)
 }
 
 // reportRenewal promises no more than is known about the roots that devices trust.
-func (e *env) reportRenewal(c orgCall, change rootChange, saved []string) error {
+func (e *env) reportRenewal(c *cobra.Command, r *remote, change rootChange, saved []string) error {
 	if len(saved) > 0 {
-		now, err := c.proof()
+		now, err := r.proof(c.Context())
 		if err != nil {
 			return err
 		}
@@ -110,8 +109,8 @@ func (e *env) reportRenewal(c orgCall, change rootChange, saved []string) error 
 }
 
 // savedRoots returns the roots in a file of signatures, or with "" those that this machine saw last.
-func (e *env) savedRoots(c orgCall, signatures string) ([]string, error) {
-	base, err := e.trustPath(c.org)
+func (e *env) savedRoots(c *cobra.Command, r *remote, signatures string) ([]string, error) {
+	base, err := e.trustPath(r.org)
 	if err != nil {
 		return nil, err
 	}
@@ -131,9 +130,9 @@ func (e *env) savedRoots(c orgCall, signatures string) ([]string, error) {
 }
 
 // rootStatus returns the zero status from an older server, which has none.
-func (c orgCall) rootStatus() (status client.RootStatus, err error) {
-	err = c.remote.call(c.Context(), http.MethodGet, c.path+"/artifact-root-status", nil, &status)
-	if refused, ok := errors.AsType[*remoteError](err); ok && refused.status == http.StatusNotFound {
+func (r *remote) rootStatus(ctx context.Context) (status client.RootStatus, err error) {
+	status, err = r.api().GetArtifactRootStatus(ctx, r.org)
+	if hasStatus(err, http.StatusNotFound) {
 		err = nil
 	}
 	return status, err

@@ -1,8 +1,8 @@
 package cli
 
 import (
+	"context"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -13,8 +13,9 @@ import (
 )
 
 func artifactToken(e *env) *cobra.Command {
-	return group("token", "Tokens that allow downloads without an account", artifactTokenCreate(e), artifactTokenList(e),
-		alias("revoke", deletion(e, "download token", "delete ID", "Revoke a token, and end its downloads", "artifact-tokens")))
+	return group("token", "Tokens that allow downloads without an account",
+		artifactTokenCreate(e), artifactTokenList(e),
+		alias("revoke", deleteCommand(e, "delete ID", "Revoke a token, and end its downloads", op.DeleteDownloadToken, "download token")))
 }
 
 // parseUntil reads a last day, a time, or how long from now.
@@ -43,53 +44,45 @@ func artifactTokenCreate(e *env) *cobra.Command {
 	var in client.TokenTerms
 	var until string
 	var names []string
-	c := &cobra.Command{
-		Use: "create [LABEL]", Short: "Create a token; it is shown once", Args: args(0, 1),
-		Example: "  keepmq artifact token create --downloads 100 --until 2027-06-30\n  keepmq artifact token create \"Acme Ltd\" --names 'pump-*@2.*' --until 30d" +
-			"\n  keepmq artifact token create --gateway --group hall-1",
-		RunE: e.withOrg(func(c orgCall, a []string) (err error) {
-			in.Label, in.Names = first(a...), strings.Join(names, ",")
-			if c.Flags().Changed("downloads") && in.MaxDownloads < 1 || c.Flags().Changed("names") && in.Names == "" {
-				return usage(c.Command, "--downloads must be 1 or more, and --names not empty; leave them out for no limit")
-			}
-			if c.Flags().Changed("group") && in.Group == "" || c.Flags().Changed("type") && in.DeviceType == "" {
-				return usage(c.Command, "--group and --type must not be empty; leave them out for all devices")
-			}
-			if c.Flags().Changed("until") {
-				if in.Expires, err = parseUntil(until, time.Now()); err != nil {
-					return usage(c.Command, "--until must be a date such as 2027-06-30, a time such as 2027-06-30T12:00:00Z, or a duration such as 30d")
-				}
-			}
-			return one(c.Context(), e, c.remote, http.MethodPost, c.path+"/artifact-tokens", in, func(t client.NewDownloadToken) error {
-				downloads, expires := tokenLimits(0, t.MaxDownloads, t.Expires)
-				if t.Gateway {
-					scope := artifact.TokenTerms{Gateway: true, Group: t.Group, DeviceType: t.DeviceType}.Scope()
-					return e.facts("ID", t.ID, "Token", t.Token, "For", scope, "Expires", expires, "hawkBit URL", c.remote.server+"/hawkbit", "Tenant", c.org)
-				}
-				return e.facts("ID", t.ID, "Token", t.Token, "Names", first(t.Names, "all"), "Downloads", downloads, "Expires", expires,
-					"URL", c.remote.server+"/ota/"+c.org+"/files/NAME/VERSION?token="+t.Token)
-			})
-		}),
-	}
+	c := newCommand("create [LABEL]", "Create a token; it is shown once", args(0, 1))
+	c.Example = "  keepmq artifact token create --downloads 100 --until 2027-06-30\n  keepmq artifact token create \"Acme Ltd\" --names 'pump-*@2.*' --until 30d" +
+		"\n  keepmq artifact token create --gateway --group hall-1"
 	c.Flags().Int64Var(&in.MaxDownloads, "downloads", 0, "allow this many downloads (default: any number)")
 	c.Flags().StringVar(&until, "until", "", "the last day, a time, or a duration such as 30d (default: no end)")
 	c.Flags().StringSliceVar(&names, "names", nil, "allow only these, as NAME or NAME@VERSION with * for any characters")
 	c.Flags().BoolVar(&in.Gateway, "gateway", false, "make a hawkBit gateway token, which gets updates for many devices")
 	c.Flags().StringVar(&in.Group, "group", "", "with --gateway: only for the devices of this group")
 	c.Flags().StringVar(&in.DeviceType, "type", "", "with --gateway: only for the devices of this type")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) (err error) {
+		in.Label, in.Names = first(a...), strings.Join(names, ",")
+		if c.Flags().Changed("downloads") && in.MaxDownloads < 1 || c.Flags().Changed("names") && in.Names == "" {
+			return usage(c, "--downloads must be 1 or more, and --names not empty; leave them out for no limit")
+		}
+		if c.Flags().Changed("group") && in.Group == "" || c.Flags().Changed("type") && in.DeviceType == "" {
+			return usage(c, "--group and --type must not be empty; leave them out for all devices")
+		}
+		if c.Flags().Changed("until") {
+			if in.Expires, err = parseUntil(until, time.Now()); err != nil {
+				return usage(c, "--until must be a date such as 2027-06-30, a time such as 2027-06-30T12:00:00Z, or a duration such as 30d")
+			}
+		}
+		return answerOf(r.api().CreateDownloadToken(ctx, r.org, in)).print(e, func(t client.NewDownloadToken) error {
+			downloads, expires := tokenLimits(0, t.MaxDownloads, t.Expires)
+			if t.Gateway {
+				scope := artifact.TokenTerms{Gateway: true, Group: t.Group, DeviceType: t.DeviceType}.Scope()
+				return e.facts("ID", t.ID, "Token", t.Token, "For", scope, "Expires", expires, "hawkBit URL", r.server+"/hawkbit", "Tenant", r.org)
+			}
+			return e.facts("ID", t.ID, "Token", t.Token, "Names", first(t.Names, "all"), "Downloads", downloads, "Expires", expires,
+				"URL", r.server+"/ota/"+r.org+"/files/NAME/VERSION?token="+t.Token)
+		})
+	})
 }
 
 func artifactTokenList(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List the tokens", Args: args(0, 0),
-		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			head := []string{"ID", "LABEL", "NAMES", "DOWNLOADS", "EXPIRES"}
-			return showAll(c.Context(), e, c.remote, c.path+"/artifact-tokens", head, func(t client.DownloadToken) []string {
-				downloads, expires := tokenLimits(t.Downloads, t.MaxDownloads, t.Expires)
-				terms := artifact.TokenTerms{Names: t.Names, Gateway: t.Gateway, Group: t.Group, DeviceType: t.DeviceType}
-				return []string{t.ID, t.Label, terms.Scope(), downloads, expires}
-			})
-		}),
-	}
+	head := []string{"ID", "LABEL", "NAMES", "DOWNLOADS", "EXPIRES"}
+	return listCommand(e, "list", "List the tokens", op.ListDownloadTokens, head, func(t client.DownloadToken) []string {
+		downloads, expires := tokenLimits(t.Downloads, t.MaxDownloads, t.Expires)
+		terms := artifact.TokenTerms{Names: t.Names, Gateway: t.Gateway, Group: t.Group, DeviceType: t.DeviceType}
+		return []string{t.ID, t.Label, terms.Scope(), downloads, expires}
+	})
 }

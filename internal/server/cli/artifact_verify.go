@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -52,19 +53,19 @@ func writeProof(name string, p tuf.Proof) error {
 	return saveFile(name, text)
 }
 
-func (c orgCall) proof() (p tuf.Proof, err error) {
-	err = c.remote.call(c.Context(), http.MethodGet, c.path+"/artifact-proof", nil, &p)
-	if refused, ok := errors.AsType[*remoteError](err); ok && refused.status == http.StatusNotFound || err == nil && len(p.Roots) == 0 {
+func (r *remote) proof(ctx context.Context) (tuf.Proof, error) {
+	p, err := r.api().GetArtifactProof(ctx, r.org)
+	if hasStatus(err, http.StatusNotFound) || err == nil && len(p.Roots) == 0 {
 		err = errUnsigned
 	}
-	return p, err
+	return tuf.Proof{Roots: p.Roots, Timestamp: p.Timestamp, Snapshot: p.Snapshot, Targets: p.Targets}, err
 }
 
 // fetchProof gets, verifies and saves the signatures. It trusts the first root it sees.
-func (e *env) fetchProof(c orgCall) (p tuf.Proof, v tuf.Verified, err error) {
-	base, err := e.trustPath(c.org)
+func (e *env) fetchProof(c *cobra.Command, r *remote) (p tuf.Proof, v tuf.Verified, err error) {
+	base, err := e.trustPath(r.org)
 	if err == nil {
-		p, err = c.proof()
+		p, err = r.proof(c.Context())
 	}
 	if err != nil {
 		return p, v, err
@@ -90,7 +91,7 @@ func (e *env) fetchProof(c orgCall) (p tuf.Proof, v tuf.Verified, err error) {
 }
 
 // refreshProof updates the saved signatures after a change, which stands even if this fails.
-func (e *env) refreshProof(c orgCall) { _, _, _ = e.fetchProof(c) }
+func (e *env) refreshProof(c *cobra.Command, r *remote) { _, _, _ = e.fetchProof(c, r) }
 
 // savedTrust returns the trustPath of the organisation that is meant, without asking the server.
 func (e *env) savedTrust() string {
@@ -105,44 +106,41 @@ func (e *env) savedTrust() string {
 func artifactVerify(e *env) *cobra.Command {
 	var root, proof string
 	var expired bool
-	c := &cobra.Command{
-		Use: "verify [NAME@VERSION] FILE", Short: "Check a file against its signatures, without the server", Args: args(1, 3),
-		Example: "  keepmq artifact verify firmware.bin\n  keepmq artifact verify firmware@2.4.0 firmware.bin --root root.json --signatures proof.json",
-		RunE: func(_ *cobra.Command, a []string) error {
-			f, err := textfile.Open(a[len(a)-1])
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			if _, err := os.Stat(f.Name() + proofSuffix); err == nil {
-				proof = first(proof, f.Name()+proofSuffix)
-			}
-			v, err := verifyFiles(first(root, e.savedTrust()+rootSuffix), first(proof, e.savedTrust()+proofSuffix), expired)
-			if err != nil {
-				return err
-			}
-			sum, size, err := pull.Digest(f)
-			want := strings.Join(a[:len(a)-1], "@")
-			i := slices.IndexFunc(v.Targets, func(t tuf.Target) bool {
-				return t.SHA256 == sum && t.Size == size && slices.Contains([]string{"", t.Name, t.Name + "@" + t.Version}, want)
-			})
-			if err != nil {
-				return err
-			}
-			if i < 0 {
-				return hint("do not install it", "%s is not %s: it is changed, truncated, withdrawn, or newer than the signatures",
-					f.Name(), first(want, "a signed artifact"))
-			}
-			t := v.Targets[i]
-			return e.result(t, func() error {
-				return e.facts("Verified", t.Name+"@"+t.Version, "SHA-256", sum, "Signed", day(v.Expires.Add(-tuf.Life)))
-			})
-		},
-	}
+	c := newCommand("verify [NAME@VERSION] FILE", "Check a file against its signatures, without the server", args(1, 3))
+	c.Example = "  keepmq artifact verify firmware.bin\n  keepmq artifact verify firmware@2.4.0 firmware.bin --root root.json --signatures proof.json"
 	c.Flags().StringVar(&root, "root", "", "the root.json to trust (default: the one that push or pull saved)")
 	c.Flags().StringVar(&proof, "signatures", "", "the signed metadata (default: FILE.tuf.json, else what push or pull saved)")
 	c.Flags().BoolVar(&expired, "allow-expired", false, "accept signatures older than 7 days, which cannot show a later quarantine")
-	return c
+	return withRun(c, func(_ context.Context, a []string) error {
+		f, err := textfile.Open(a[len(a)-1])
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		if _, err := os.Stat(f.Name() + proofSuffix); err == nil {
+			proof = first(proof, f.Name()+proofSuffix)
+		}
+		v, err := verifyFiles(first(root, e.savedTrust()+rootSuffix), first(proof, e.savedTrust()+proofSuffix), expired)
+		if err != nil {
+			return err
+		}
+		sum, size, err := pull.Digest(f)
+		want := strings.Join(a[:len(a)-1], "@")
+		i := slices.IndexFunc(v.Targets, func(t tuf.Target) bool {
+			return t.SHA256 == sum && t.Size == size && slices.Contains([]string{"", t.Name, t.Name + "@" + t.Version}, want)
+		})
+		if err != nil {
+			return err
+		}
+		if i < 0 {
+			return hint("do not install it", "%s is not %s: it is changed, truncated, withdrawn, or newer than the signatures",
+				f.Name(), first(want, "a signed artifact"))
+		}
+		t := v.Targets[i]
+		return e.result(t, func() error {
+			return e.facts("Verified", t.Name+"@"+t.Version, "SHA-256", sum, "Signed", day(v.Expires.Add(-tuf.Life)))
+		})
+	})
 }
 
 func verifyFiles(rootFile, proofFile string, allowExpired bool) (v tuf.Verified, err error) {

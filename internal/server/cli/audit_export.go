@@ -5,16 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
@@ -23,48 +21,46 @@ func auditExport(e *env) *cobra.Command {
 	var file, format string
 	var earlier []string
 	var f auditFilter
-	c := &cobra.Command{
-		Use: "export", Short: "Export the audit log in a form that audit verify can check", Args: args(0, 0),
-		Long: "Export the server's audit log or, with --org, an organisation's.\n\n" +
-			"keepmq audit verify detects changed and missing records without a server. A filtered\n" +
-			"export proves only the records in it. The server's export has only hashes of\n" +
-			"organisations' records.",
-		Example: "  keepmq audit export --file record.jsonl\n" +
-			"  keepmq audit export --org abc123 --format csv --since 2026-01-01 --file year.csv",
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			p := page{query: url.Values{}}
-			org, err := r.findOrg(c.Context(), first(e.org, e.getenv("KEEPMQ_ORG")))
-			if err != nil {
-				return err
-			}
-			p.add("org", org)
-			p.add("format", format)
-			if err := f.add(&p, time.Now()); err != nil {
-				return usage(c, "%v", err)
-			}
-			for _, name := range earlier {
-				size, err := checkpointSize(name)
-				if err != nil {
-					return err
-				}
-				p.query.Add("checkpoint_size", size)
-			}
-			path := "/audit/export?" + p.query.Encode()
-			if file == "" {
-				return r.stream(c.Context(), path, e.out)
-			}
-			return replaceFile(file, func(w io.Writer) error { return r.stream(c.Context(), path, w) })
-		},
-	}
+	c := newCommand("export", "Export the audit log in a form that audit verify can check", args(0, 0))
+	c.Long = "Export the server's audit log or, with --org, an organisation's.\n\n" +
+		"keepmq audit verify detects changed and missing records without a server. A filtered\n" +
+		"export proves only the records in it. The server's export has only hashes of\n" +
+		"organisations' records."
+	c.Example = "  keepmq audit export --file record.jsonl\n" +
+		"  keepmq audit export --org abc123 --format csv --since 2026-01-01 --file year.csv"
 	c.Flags().StringVarP(&file, "file", "f", "", "write into this file (default: standard output)")
 	c.Flags().StringVar(&format, "format", audit.JSONLines, "jsonl or csv")
 	c.Flags().StringArrayVar(&earlier, "checkpoint", nil, "a file with a checkpoint that was kept before, to be compared by audit verify; repeatable")
 	f.flags(c)
-	return c
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		org, err := r.findOrg(ctx, first(e.org, e.getenv("KEEPMQ_ORG")))
+		if err != nil {
+			return err
+		}
+		f.Org = org
+		if err := f.parseTimes(c); err != nil {
+			return err
+		}
+		q := client.ExportAuditQuery{
+			Org: f.Org, Actor: f.Actor, Action: f.Action, Target: f.Target, Address: f.Address, Request: f.Request,
+			From: f.From, Until: f.Until, Format: format,
+		}
+		var sizes []string
+		for _, name := range earlier {
+			size, err := checkpointSize(name)
+			if err != nil {
+				return err
+			}
+			sizes = append(sizes, size)
+		}
+		// The client would join the sizes with commas, but the server wants the parameter repeated.
+		fields := explicit{"checkpoint_size": sizes}
+		open := func(api *client.Client) (io.ReadCloser, error) { return api.ExportAudit(ctx, q) }
+		if file == "" {
+			return r.download(e.out, fields, open)
+		}
+		return r.downloadFile(file, fields, open)
+	})
 }
 
 // checkpointSize returns how many records a checkpoint in a file is of: its
@@ -100,32 +96,6 @@ func replaceFile(name string, write func(io.Writer) error) error {
 		_ = os.Remove(f.Name())
 	}
 	return err
-}
-
-// stream copies an answer of any length to w. An answer that was cut is an error.
-func (r *remote) stream(ctx context.Context, path string, w io.Writer) error {
-	if err := r.signedIn(); err != nil {
-		return err
-	}
-	req, err := r.request(ctx, http.MethodGet, path, nil)
-	if err != nil {
-		return err
-	}
-	unhurried := *r.http
-	unhurried.Timeout = 0 // it may be long; ctx ends it
-	res, err := unhurried.Do(req)
-	if err != nil {
-		return fmt.Errorf("ask %s: %w", r.server, err)
-	}
-	defer res.Body.Close()
-	if res.StatusCode >= 300 {
-		b, _ := io.ReadAll(io.LimitReader(res.Body, 1<<20)) // a part of the refusal is better than none
-		return refusal(r.server, res, b)
-	}
-	if _, err := io.Copy(w, res.Body); err != nil {
-		return hint("the download is incomplete; try again", "read the answer of %s: %w", r.server, err)
-	}
-	return nil
 }
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }

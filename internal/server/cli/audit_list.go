@@ -4,77 +4,59 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
-type auditEvent struct {
-	Number    int64          `json:"number"`
-	Time      time.Time      `json:"time"`
-	Org       string         `json:"org"`
-	Actor     string         `json:"actor"`
-	Pseudonym string         `json:"pseudonym,omitempty"`
-	Action    string         `json:"action"`
-	Target    string         `json:"target"`
-	Detail    map[string]any `json:"detail"`
-	Address   string         `json:"address"`
-}
-
 func auditList(e *env) *cobra.Command {
-	var p page
 	var f auditFilter
 	var ids bool
-	c := &cobra.Command{
-		Use: "list", Short: "Search the server's audit log or, with --org, an organisation's", Args: args(0, 0),
-		Example: "  keepmq audit list --action device. --since 24h\n" +
-			"  keepmq audit list --target pump:p1 --since 2026-01-01 --until 2026-02-01",
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			org, err := r.findOrg(c.Context(), first(e.org, e.getenv("KEEPMQ_ORG")))
-			if err != nil {
-				return err
-			}
-			p.add("org", org)
-			if err := f.add(&p, time.Now()); err != nil {
-				return usage(c, "%v", err)
-			}
-			var names auditNames
-			if !ids && !e.json {
-				names = r.auditNames(c.Context(), org)
-			}
-			if err := e.search(c.Context(), r, &p, names); err != nil || org != "" || e.key != "" {
-				return err
-			}
-			e.note("These are the installation's entries. For an organisation's: keepmq audit list --org ID")
-			return nil
-		},
-	}
-	p.flags(c)
+	c := newCommand("list", "Search the server's audit log or, with --org, an organisation's", args(0, 0))
+	c.Example = "  keepmq audit list --action device. --since 24h\n" +
+		"  keepmq audit list --target pump:p1 --since 2026-01-01 --until 2026-02-01"
+	pageFlags(c, &f.Limit, &f.After)
 	f.flags(c)
 	c.Flags().BoolVar(&ids, "ids", false, "show ids in place of names, as --actor and --target take them")
-	return c
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		org, err := r.findOrg(ctx, first(e.org, e.getenv("KEEPMQ_ORG")))
+		if err != nil {
+			return err
+		}
+		f.Org = org
+		if err := f.parseTimes(c); err != nil {
+			return err
+		}
+		var names auditNames
+		if !ids && !e.json {
+			names = r.auditNames(ctx, org)
+		}
+		if err := e.search(ctx, r, f.ListAuditQuery, names); err != nil || org != "" || e.key != "" {
+			return err
+		}
+		e.note("These are the installation's entries. For an organisation's: keepmq audit list --org ID")
+		return nil
+	})
 }
 
 // search asks for more until the page is full: one answer may have less than
 // was asked for and not be the last.
-func (e *env) search(ctx context.Context, r *remote, p *page, names auditNames) error {
+func (e *env) search(ctx context.Context, r *remote, q client.ListAuditQuery, names auditNames) error {
 	all := list[json.RawMessage]{Items: []json.RawMessage{}}
 	for {
-		p.query.Set("limit", strconv.Itoa(p.limit-len(all.Items)))
-		p.add("after", first(all.Next, p.after))
-		var l list[json.RawMessage]
-		if err := r.call(ctx, http.MethodGet, "/audit?"+p.query.Encode(), nil, &l); err != nil {
+		_, err := r.pagedAPI().ListAudit(ctx, q)
+		l, err := reread[list[json.RawMessage]](e, err)
+		if err != nil {
 			return err
 		}
+		q.Limit -= int64(len(l.Items))
+		q.After = l.Next
 		all.Items, all.Next = append(all.Items, l.Items...), l.Next
-		if l.Next == "" || len(all.Items) >= p.limit {
+		if l.Next == "" || q.Limit <= 0 {
 			return e.showAudit(all, names)
 		}
 	}
@@ -82,69 +64,55 @@ func (e *env) search(ctx context.Context, r *remote, p *page, names auditNames) 
 
 func (e *env) showAudit(l list[json.RawMessage], names auditNames) error {
 	if e.json {
-		answer := map[string]any{"items": l.Items}
-		if l.Next != "" {
-			answer["next"] = l.Next
-		}
-		raw, err := json.Marshal(answer)
-		if err != nil {
-			return fmt.Errorf("encode the list: %w", err)
-		}
-		return e.printJSON(raw)
+		return e.printValue(l)
 	}
-	if len(l.Items) == 0 {
-		e.note("there are none")
-		return nil
-	}
-	rows := make([][]string, 0, len(l.Items))
-	for _, raw := range l.Items {
-		var x auditEvent
-		if err := json.Unmarshal(raw, &x); err != nil {
+	events := make([]client.AuditEvent, len(l.Items))
+	for i, raw := range l.Items {
+		if err := json.Unmarshal(raw, &events[i]); err != nil {
 			return fmt.Errorf("read the server's list: %w", err)
 		}
-		rows = append(rows, []string{itoa(x.Number), x.Time.Local().Format(time.DateTime), names.of(x.Org), first(x.Pseudonym, names.actor(x.Actor)), x.Action, names.of(x.Target), x.Address})
 	}
-	if err := e.table([]string{"NUMBER", "TIME", "ORG", "WHO", "WHAT", "TO", "FROM"}, rows); err != nil {
-		return err
-	}
-	if l.Next != "" {
-		e.note("there are more: add --after %s", l.Next)
-	}
-	return nil
+	head := []string{"NUMBER", "TIME", "ORG", "WHO", "WHAT", "TO", "FROM"}
+	return printPage(e, events, l.Next, head, func(x client.AuditEvent) []string {
+		when, who := x.Time.Local().Format(time.DateTime), first(x.Pseudonym, names.actor(x.Actor))
+		return []string{itoa(x.Number), when, names.of(x.Org), who, x.Action, names.of(x.Target), x.Address}
+	})
 }
 
 // An auditFilter is the flags that choose changes.
 type auditFilter struct {
-	actor, action, target, address, request, since, until string
+	client.ListAuditQuery
+	since, until string
 }
 
 func (f *auditFilter) flags(c *cobra.Command) {
-	c.Flags().StringVar(&f.actor, "actor", "", "only this actor, as KIND:ORG:ID")
-	c.Flags().StringVar(&f.action, "action", "", "only this action, or a prefix that ends with a dot: device.")
-	c.Flags().StringVar(&f.target, "target", "", "only this target")
-	c.Flags().StringVar(&f.address, "address", "", "only requests from this address")
-	c.Flags().StringVar(&f.request, "request", "", "only this request id")
+	c.Flags().StringVar(&f.Actor, "actor", "", "only this actor, as KIND:ORG:ID")
+	c.Flags().StringVar(&f.Action, "action", "", "only this action, or a prefix that ends with a dot: device.")
+	c.Flags().StringVar(&f.Target, "target", "", "only this target")
+	c.Flags().StringVar(&f.Address, "address", "", "only requests from this address")
+	c.Flags().StringVar(&f.Request, "request", "", "only this request id")
 	c.Flags().StringVar(&f.since, "since", "", "not earlier: a time, a date, or how long ago such as 36h or 7d")
 	c.Flags().StringVar(&f.until, "until", "", "earlier than: a time, a date, or how long ago")
 }
 
-func (f *auditFilter) add(p *page, now time.Time) error {
-	p.add("actor", f.actor)
-	p.add("action", f.action)
-	p.add("target", f.target)
-	p.add("address", f.address)
-	p.add("request", f.request)
-	for _, t := range []struct{ flag, name, value string }{{"--since", "from", f.since}, {"--until", "until", f.until}} {
-		if t.value == "" {
-			continue
-		}
-		at, err := parseTime(t.value, now)
-		if err != nil {
-			return fmt.Errorf("%s: %w", t.flag, err)
-		}
-		p.add(t.name, at.UTC().Format(time.RFC3339Nano))
+// parseTimes fills in From and Until.
+func (f *auditFilter) parseTimes(c *cobra.Command) error {
+	since, until, err := parsePeriod(c, f.since, f.until, time.Now())
+	f.From, f.Until = since.UTC(), until.UTC()
+	return err
+}
+
+// parsePeriod reads the values of --since and --until. An empty one gives the zero time.
+func parsePeriod(c *cobra.Command, since, until string, now time.Time) (from, to time.Time, err error) {
+	from, err = parseTime(since, now)
+	if err != nil && since != "" {
+		return from, to, usage(c, "--since: %v", err)
 	}
-	return nil
+	to, err = parseTime(until, now)
+	if err != nil && until != "" {
+		return from, to, usage(c, "--until: %v", err)
+	}
+	return from, to, nil
 }
 
 // parseTime reads a time, a date here, or how long ago something was.
@@ -164,3 +132,44 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 	}
 	return time.Time{}, fmt.Errorf("%q is neither a time such as 2026-01-31T12:00:00Z, nor a date, nor how long ago such as 36h or 7d", s)
 }
+
+// auditNames maps the ids of people, API keys and organisations to their current names.
+type auditNames map[string]string
+
+// auditNames looks up the names in the audit log of org, or of the server if org is
+// empty. Whatever is deleted, or hidden from the caller, keeps its id.
+func (r *remote) auditNames(ctx context.Context, org string) auditNames {
+	names := auditNames{}
+	if me, err := r.api().GetMe(ctx); err == nil {
+		names[me.ID], org = me.Name, first(org, me.Org)
+	}
+	orgs, _ := r.api().ListOrgs(ctx, client.ListOrgsQuery{Limit: 1000})
+	for _, o := range orgs.Items {
+		names[o.ID] = o.Name
+	}
+	if org == "" {
+		return names
+	}
+	members, _ := r.api().ListMembers(ctx, org, client.ListMembersQuery{Limit: 1000})
+	for _, m := range members.Items {
+		names[m.Person] = m.Name
+	}
+	apps, _ := r.api().ListApps(ctx, org, client.ListAppsQuery{Limit: 1000})
+	for _, x := range apps.Items {
+		names[x.Key] = x.Name
+	}
+	return names
+}
+
+// actor includes the kind, so that an API key cannot pose as a person.
+func (n auditNames) actor(principal string) string {
+	kind, rest, _ := strings.Cut(principal, ":")
+	_, id, _ := strings.Cut(rest, ":")
+	if name := n[id]; name != "" && (kind == "person" || kind == "application") {
+		return name + " (" + kind + ")"
+	}
+	return principal
+}
+
+// of returns the name of id, or id itself.
+func (n auditNames) of(id string) string { return first(n[id], id) }

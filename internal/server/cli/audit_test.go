@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 	"unicode"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 // hostile is text that would do something on a terminal: sequences that begin
@@ -17,7 +19,7 @@ const hostile = "\x1b[2J\u009b31m\a\x1b]0;title\x07\r\n\t\x7f\x08\u202e\u2066\u2
 // What others have written is printed without doing anything, as a table and as
 // JSON.
 func TestAuditPrintsText(t *testing.T) {
-	raw, err := json.Marshal(auditEvent{Org: hostile, Actor: hostile, Action: hostile, Target: hostile, Address: hostile,
+	raw, err := json.Marshal(client.AuditEvent{Org: hostile, Actor: hostile, Action: hostile, Target: hostile, Address: hostile,
 		Detail: map[string]any{hostile: hostile}})
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +41,7 @@ func TestAuditPrintsText(t *testing.T) {
 		if !asJSON {
 			continue
 		}
-		var back list[auditEvent]
+		var back list[client.AuditEvent]
 		if err := json.Unmarshal(out.Bytes(), &back); err != nil || back.Items[0].Target != hostile || back.Items[0].Detail[hostile] != hostile {
 			t.Errorf("it is not the same any more: %+v, %v", back, err)
 		}

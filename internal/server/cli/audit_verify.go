@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,43 +19,40 @@ func auditVerify(e *env) *cobra.Command {
 	var key string
 	var part bool
 	var earlier []string
-	c := &cobra.Command{
-		Use: "verify FILE", Short: "Check an export: nothing changed, removed, inserted or reordered", Args: args(1, 1),
-		Long: "Check offline that no record in an export was changed, removed, inserted or reordered.\n\n" +
-			"FILE is JSON Lines or CSV, or - for standard input. The verifier key is the one saved at\n" +
-			"sign-in, or --verifier-key; never take it from the export. With --checkpoint, it also\n" +
-			"proves that the log continues from that checkpoint. Pruned records are counted. A filtered\n" +
-			"export needs --part.",
-		Example: "  keepmq audit export | keepmq audit verify -",
-		RunE: func(c *cobra.Command, a []string) error {
-			key, err := e.verifierKey(c, key)
-			if err != nil {
-				return err
-			}
-			var kept []string
-			for _, name := range earlier {
-				b, err := textfile.ReadText(name)
-				if err != nil {
-					return err
-				}
-				kept = append(kept, strings.ReplaceAll(string(b), "\r\n", "\n"))
-			}
-			in := e.in
-			if a[0] != "-" {
-				f, err := textfile.Open(a[0])
-				if err != nil {
-					return err
-				}
-				defer f.Close()
-				in = f
-			}
-			return e.verify(textfile.Reader(in), key, kept, part)
-		},
-	}
+	c := newCommand("verify FILE", "Check an export: nothing changed, removed, inserted or reordered", args(1, 1))
+	c.Long = "Check offline that no record in an export was changed, removed, inserted or reordered.\n\n" +
+		"FILE is JSON Lines or CSV, or - for standard input. The verifier key is the one saved at\n" +
+		"sign-in, or --verifier-key; never take it from the export. With --checkpoint, it also\n" +
+		"proves that the log continues from that checkpoint. Pruned records are counted. A filtered\n" +
+		"export needs --part."
+	c.Example = "  keepmq audit export | keepmq audit verify -"
 	c.Flags().StringVar(&key, "verifier-key", "", "the key that signs checkpoints, from audit checkpoint")
 	c.Flags().StringArrayVar(&earlier, "checkpoint", nil, "a file with a checkpoint that was kept before; repeatable")
 	c.Flags().BoolVar(&part, "part", false, "accept a filtered export, and check only the records in it")
-	return c
+	return withRun(c, func(_ context.Context, a []string) error {
+		key, err := e.verifierKey(c, key)
+		if err != nil {
+			return err
+		}
+		var kept []string
+		for _, name := range earlier {
+			b, err := textfile.ReadText(name)
+			if err != nil {
+				return err
+			}
+			kept = append(kept, strings.ReplaceAll(string(b), "\r\n", "\n"))
+		}
+		in := e.in
+		if a[0] != "-" {
+			f, err := textfile.Open(a[0])
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			in = f
+		}
+		return e.verify(textfile.Reader(in), key, kept, part)
+	})
 }
 
 func (e *env) verify(in io.Reader, key string, kept []string, part bool) error {

@@ -1,47 +1,28 @@
 package cli
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"io"
-	"net/http"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
 func authorityCommand(e *env) *cobra.Command {
 	return group("authority", "Your own CAs for device certificates",
-		authorityCreate(e), authorityProve(e), authorityVouch(e), authorityList(e), authorityUpdate(e),
-		deletion(e, "authority", "delete ID", "Delete a CA and stop accepting its certificates", "authorities"))
+		authorityCreate(e), authorityProve(e), authorityList(e), authorityUpdate(e),
+		showCommand(e, "vouch ID", "Trust a CA without proof of its key; server administrators only", op.VouchForAuthority, e.printAuthority),
+		deleteCommand(e, "delete ID", "Delete a CA and stop accepting its certificates", op.DeleteAuthority, "authority"))
 }
 
-type ownAuthority struct {
-	ID        string     `json:"id"`
-	Name      string     `json:"name"`
-	Subject   string     `json:"subject"`
-	KeyID     string     `json:"key_id"`
-	Expires   time.Time  `json:"expires"`
-	Code      string     `json:"code"`
-	Proved    *time.Time `json:"proved"`
-	Active    bool       `json:"active"`
-	Unchecked bool       `json:"unchecked"`
-	Types     []string   `json:"types"`
-	Most      int64      `json:"most"`
-	Made      int64      `json:"made"`
-
-	Identity      string `json:"identity"`
-	RegisterUsers bool   `json:"register_users"`
-	Revoked       int    `json:"revoked"`
-}
-
-func (x ownAuthority) state() string {
+func authorityState(x client.Authority) string {
 	switch {
-	case x.Proved == nil:
+	case x.Proved.IsZero():
 		return "not proved"
 	case !x.Active:
 		return "not active"
@@ -49,7 +30,7 @@ func (x ownAuthority) state() string {
 	return "active"
 }
 
-func (e *env) printAuthority(x ownAuthority) error {
+func (e *env) printAuthority(x client.Authority) error {
 	makes := ""
 	if len(x.Types) > 0 {
 		makes = fmt.Sprintf("%d of at most %d, of types %s", x.Made, x.Most, strings.Join(x.Types, ", "))
@@ -59,9 +40,9 @@ func (e *env) printAuthority(x ownAuthority) error {
 		users = fmt.Sprintf("%d of at most %d", x.Made, x.Most)
 	}
 	if x.Revoked > 0 {
-		revoked = strconv.Itoa(x.Revoked)
+		revoked = itoa(x.Revoked)
 	}
-	err := e.facts("Authority", x.ID, "Name", x.Name, "Subject", x.Subject, "Key", x.KeyID, "Valid until", day(x.Expires), "State", x.state(),
+	err := e.facts("Authority", x.ID, "Name", x.Name, "Subject", x.Subject, "Key", x.KeyID, "Valid until", day(x.Expires), "State", authorityState(x),
 		"Identity", x.Identity, "Registered devices", makes, "Registered users", users, "Revoked by its uploaded list", revoked, "Code", x.Code)
 	if err == nil && x.Code != "" {
 		e.note("Prove that you hold its key: have it sign a certificate with the code as common name, then: keepmq authority prove %s FILE", x.ID)
@@ -101,148 +82,108 @@ func pemText(name, what string, limit int) (string, error) {
 
 // authorityFlags are what can be changed of an authority.
 type authorityFlags struct {
-	name      string
-	unchecked bool
-	types     []string
-	most      int64
-	identity  string
-	users     bool
-	crl       string
+	client.CreateAuthorityRequest
+	crl string // the name of a file
 }
 
 func (f *authorityFlags) add(c *cobra.Command) {
-	c.Flags().StringVar(&f.name, "name", "", "its name")
-	c.Flags().BoolVar(&f.unchecked, "unchecked", false, "accept devices whose revocation status is unknown")
-	c.Flags().StringSliceVar(&f.types, "type", nil, "register devices of this type when they connect; repeatable")
-	c.Flags().Int64Var(&f.most, "most", 0, "how many devices or users it may register")
-	c.Flags().StringVar(&f.identity, "identity", "", "where certificates name their holder: watson (the default), common-name, dns, email, uri, subject or none")
-	c.Flags().BoolVar(&f.users, "register-users", false, "register unknown names as MQTT users with only the organisation's rules")
+	c.Flags().StringVar(&f.Name, "name", "", "its name")
+	c.Flags().BoolVar(&f.Unchecked, "unchecked", false, "accept devices whose revocation status is unknown")
+	c.Flags().StringSliceVar(&f.Types, "type", nil, "register devices of this type when they connect; repeatable")
+	c.Flags().Int64Var(&f.Most, "most", 0, "how many devices or users it may register")
+	c.Flags().StringVar(&f.Identity, "identity", "", "where certificates name their holder: watson (the default), common-name, dns, email, uri, subject or none")
+	c.Flags().BoolVar(&f.RegisterUsers, "register-users", false, "register unknown names as MQTT users with only the organisation's rules")
 	c.Flags().StringVar(&f.crl, "crl", "", "a revocation list file that replaces the one uploaded before; \"\" removes it")
 }
 
-// body returns what was given, for a request.
-func (f *authorityFlags) body(c *cobra.Command) (map[string]any, error) {
-	in := map[string]any{}
-	for flag, v := range map[string]any{"name": f.name, "unchecked": f.unchecked, "most": f.most, "identity": f.identity} {
-		if c.Flags().Changed(flag) {
-			in[flag] = v
-		}
-	}
-	if c.Flags().Changed("type") {
-		in["types"] = f.types
-	}
-	if c.Flags().Changed("register-users") {
-		in["register_users"] = f.users
-	}
-	if c.Flags().Changed("crl") {
-		in["crl"] = ""
-	}
+// revocationList returns the text of the file that --crl names, if it names one.
+func (f *authorityFlags) revocationList() (string, error) {
 	if f.crl == "" {
-		return in, nil
+		return "", nil
 	}
 	text, err := pemText(f.crl, "revocation list", maxCRL)
 	if err == nil && text == "" {
 		err = fmt.Errorf("the revocation list %s is empty", f.crl)
 	}
-	in["crl"] = text
-	return in, err
+	return text, err
 }
 
 func authorityCreate(e *env) *cobra.Command {
 	var f authorityFlags
-	c := &cobra.Command{
-		Use: "create FILE", Short: "Upload the certificate of an authority (PEM or DER)", Args: args(1, 1),
-		Long: "By default it must directly sign the certificates, which name each device as d:TYPE:ID or g:TYPE:ID,\n" +
-			"in the common name or as an e-mail address in the alternative names. With --identity, a name in the\n" +
-			"certificate takes the place of the user name; with --identity none, a password is needed too.",
-		RunE: func(c *cobra.Command, a []string) error {
-			text, err := certificateText(a[0])
-			if err != nil {
-				return err
-			}
-			in, err := f.body(c)
-			if err != nil {
-				return err
-			}
-			in["certificate"] = text
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, org+"/authorities", in, e.printAuthority)
-		},
-	}
+	c := newCommand("create FILE", "Upload the certificate of an authority (PEM or DER)", args(1, 1))
+	c.Long = "By default it must directly sign the certificates, which name each device as d:TYPE:ID or g:TYPE:ID,\n" +
+		"in the common name or as an e-mail address in the alternative names. With --identity, a name in the\n" +
+		"certificate takes the place of the user name; with --identity none, a password is needed too."
 	f.add(c)
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		text, err := certificateText(a[0])
+		if err != nil {
+			return err
+		}
+		crl, err := f.revocationList()
+		if err != nil {
+			return err
+		}
+		f.Certificate, f.Crl = text, crl
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		api := r.apiWith(explicit{"identity": ""}.ifGiven(c))
+		return answerOf(api.CreateAuthority(ctx, r.org, f.CreateAuthorityRequest)).print(e, e.printAuthority)
+	})
 }
 
 func authorityProve(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "prove ID FILE", Short: "Prove ownership of a CA with a certificate for the verification code", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			text, err := certificateText(a[1])
-			if err != nil {
-				return err
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, join(org+"/authorities", a[0])+"/proof", map[string]any{"certificate": text}, e.printAuthority)
-		},
-	}
-}
-
-func authorityVouch(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "vouch ID", Short: "Trust a CA without proof of its key; server administrators only", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, join(org+"/authorities", a[0])+"/vouch", nil, e.printAuthority)
-		},
-	}
+	c := newCommand("prove ID FILE", "Prove ownership of a CA with a certificate for the verification code", args(2, 2))
+	return withRun(c, func(ctx context.Context, a []string) error {
+		text, err := certificateText(a[1])
+		if err != nil {
+			return err
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		in := client.ProveAuthorityRequest{Certificate: text}
+		return answerOf(r.api().ProveAuthority(ctx, r.org, a[0], in)).print(e, e.printAuthority)
+	})
 }
 
 func authorityUpdate(e *env) *cobra.Command {
 	var f authorityFlags
 	var active bool
-	c := &cobra.Command{
-		Use: "set ID", Aliases: []string{"update"}, Short: "Change an authority; without --active its devices are disconnected", Args: args(1, 1),
-		Example: "  keepmq authority set ID --active=false",
-		RunE: func(c *cobra.Command, a []string) error {
-			in, err := f.body(c)
-			if err != nil {
-				return err
-			}
-			if c.Flags().Changed("active") {
-				in["active"] = active
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPatch, join(org+"/authorities", a[0]), in, e.printAuthority)
-		},
-	}
+	c := newCommand("set ID", "Change an authority; without --active its devices are disconnected", args(1, 1))
+	c.Aliases = []string{"update"}
+	c.Example = "  keepmq authority set ID --active=false"
 	f.add(c)
 	c.Flags().BoolVar(&active, "active", true, "whether its devices may connect")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		crl, err := f.revocationList()
+		if err != nil {
+			return err
+		}
+		in := client.UpdateAuthorityRequest{
+			Name:          ifGiven(c, "name", f.Name),
+			Active:        ifGiven(c, "active", active),
+			Unchecked:     ifGiven(c, "unchecked", f.Unchecked),
+			Types:         f.Types,
+			Most:          ifGiven(c, "most", f.Most),
+			Identity:      ifGiven(c, "identity", f.Identity),
+			RegisterUsers: ifGiven(c, "register-users", f.RegisterUsers),
+			Crl:           ifGiven(c, "crl", crl),
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().UpdateAuthority(ctx, r.org, a[0], in)).print(e, e.printAuthority)
+	})
 }
 
 func authorityList(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List your authorities", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return showAll(c.Context(), e, r, org+"/authorities", []string{"ID", "NAME", "SUBJECT", "UNTIL", "STATE", "MADE KNOWN"}, func(x ownAuthority) []string {
-				return []string{x.ID, x.Name, x.Subject, day(x.Expires), x.state(), strconv.FormatInt(x.Made, 10)}
-			})
-		},
-	}
+	head := []string{"ID", "NAME", "SUBJECT", "UNTIL", "STATE", "MADE KNOWN"}
+	return listCommand(e, "list", "List your authorities", op.ListAuthorities, head, func(x client.Authority) []string {
+		return []string{x.ID, x.Name, x.Subject, day(x.Expires), authorityState(x), itoa(x.Made)}
+	})
 }

@@ -2,10 +2,8 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -39,24 +37,24 @@ func backupCommand(e *env) *cobra.Command {
 // backups signs in, and returns the state of the server's backups.
 func (e *env) backups(ctx context.Context) (r *remote, b client.Backups, err error) {
 	if r, err = e.remote(); err == nil {
-		err = r.call(ctx, http.MethodGet, "/backups", nil, &b)
+		b, err = r.api().GetBackups(ctx)
 	}
 	return r, b, err
 }
 
 // backupJob starts a job, and waits for its end.
-func (e *env) backupJob(ctx context.Context, path string, in any) (j client.BackupJob, err error) {
+func (e *env) backupJob(ctx context.Context, start func(*client.Client) (client.BackupJob, error)) (j client.BackupJob, err error) {
 	r, err := e.remote()
 	if err != nil {
 		return j, err
 	}
-	err = r.call(ctx, http.MethodPost, path, in, &j)
+	j, err = start(r.api())
 	poll := sleep.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for err == nil && !j.Done {
 		if !poll.Wait(ctx) {
 			return j, hint("keepmq backup list shows the result", "stopped waiting; the server carries on")
 		}
-		err = r.call(ctx, http.MethodGet, "/backups/jobs/"+j.ID, nil, &j)
+		j, err = r.api().GetBackupJob(ctx, j.ID)
 	}
 	if j.Error != "" {
 		return j, errors.New(j.Error)
@@ -64,44 +62,32 @@ func (e *env) backupJob(ctx context.Context, path string, in any) (j client.Back
 	return j, err
 }
 
-// result prints v with --json, and otherwise calls forPeople.
-func (e *env) result(v any, forPeople func() error) error {
-	if !e.json {
-		return forPeople()
-	}
-	raw, err := json.Marshal(v)
-	return errors.Join(err, e.printJSON(raw))
-}
-
 func backupKey(e *env) *cobra.Command {
 	var file, recipient string
 	var replace bool
-	c := &cobra.Command{
-		Use: "key", Short: "Make the key pair; the server gets only the public half", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, now, err := e.backups(c.Context())
-			if err != nil {
-				return err
-			}
-			if now.Recipient != "" && !replace {
-				return hint("add --replace for a new one, and keep the old one for earlier backups", "the server has a backup key")
-			}
-			if recipient == "" {
-				if recipient, err = writeBackupKey(file); err != nil {
-					return err
-				}
-				e.note("The private key is in %s. Keep it away from this server. Without it, no backup can be restored.", file)
-			}
-			if err := r.call(c.Context(), http.MethodPost, "/backups/key", map[string]any{"recipient": recipient, "replace": replace}, nil); err != nil {
-				return err
-			}
-			return e.result(map[string]string{"recipient": recipient}, func() error { return e.facts("Public key", recipient) })
-		},
-	}
+	c := newCommand("key", "Make the key pair; the server gets only the public half", args(0, 0))
 	c.Flags().StringVar(&file, "out", backupKeyFile, "new file for the private key")
 	c.Flags().StringVar(&recipient, "recipient", "", "use this age public key instead of making a pair")
 	c.Flags().BoolVar(&replace, "replace", false, "replace the server's key")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		r, now, err := e.backups(ctx)
+		if err != nil {
+			return err
+		}
+		if now.Recipient != "" && !replace {
+			return hint("add --replace for a new one, and keep the old one for earlier backups", "the server has a backup key")
+		}
+		if recipient == "" {
+			if recipient, err = writeBackupKey(file); err != nil {
+				return err
+			}
+			e.note("The private key is in %s. Keep it away from this server. Without it, no backup can be restored.", file)
+		}
+		if err := r.api().SetBackupKey(ctx, client.BackupKey{Recipient: recipient, Replace: replace}); err != nil {
+			return err
+		}
+		return e.result(map[string]string{"recipient": recipient}, func() error { return e.facts("Public key", recipient) })
+	})
 }
 
 func writeBackupKey(name string) (public string, err error) {
@@ -126,29 +112,27 @@ func writeBackupKey(name string) (public string, err error) {
 func backupCreate(e *env) *cobra.Command {
 	var to placeFlags
 	var takeOver bool
-	c := &cobra.Command{
-		Use: "create [--to PLACE]", Short: "Make a backup, and then one every 12 hours", Args: args(0, 0),
-		Long:    "Make a backup. The server remembers each place, and backs up there every 12 hours.\n\n" + placeHelp,
-		Example: "  keepmq backup create --to /mnt/usb\n  keepmq backup create --to s3://bucket/keepmq\n  keepmq backup create --to sftp://me@nas/backups --ssh-key backup_ed25519",
-		RunE: func(c *cobra.Command, _ []string) (err error) {
-			in := map[string]any{"take_over": takeOver}
-			if to.address != "" {
-				if in["to"], err = to.access(); err != nil {
-					return err
-				}
-			}
-			if _, err := e.backupJob(c.Context(), "/backups", in); err != nil {
-				return err
-			}
-			if strings.HasPrefix(to.address, "s3:") && to.role == "" && os.Getenv("AWS_SESSION_TOKEN") != "" {
-				e.note("These credentials are temporary, and later backups will fail when they expire. Give the server lasting keys, or a role with --aws-role.")
-			}
-			return e.showBackups(c.Context(), false)
-		},
-	}
+	c := newCommand("create [--to PLACE]", "Make a backup, and then one every 12 hours", args(0, 0))
+	c.Long = "Make a backup. The server remembers each place, and backs up there every 12 hours.\n\n" + placeHelp
+	c.Example = "  keepmq backup create --to /mnt/usb\n  keepmq backup create --to s3://bucket/keepmq\n  keepmq backup create --to sftp://me@nas/backups --ssh-key backup_ed25519"
 	to.register(c, "to", "the place to add (default: back up to every known place)")
 	c.Flags().BoolVar(&takeOver, "take-over", false, "write where another copy of this server wrote, as after a restore")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) (err error) {
+		in := client.NewBackup{TakeOver: takeOver}
+		if to.address != "" {
+			if in.To, err = to.forServer(); err != nil {
+				return err
+			}
+		}
+		create := func(api *client.Client) (client.BackupJob, error) { return api.CreateBackup(ctx, in) }
+		if _, err := e.backupJob(ctx, create); err != nil {
+			return err
+		}
+		if strings.HasPrefix(to.address, "s3:") && to.role == "" && os.Getenv("AWS_SESSION_TOKEN") != "" {
+			e.note("These credentials are temporary, and later backups will fail when they expire. Give the server lasting keys, or a role with --aws-role.")
+		}
+		return e.showBackups(ctx, false)
+	})
 }
 
 func (e *env) showBackups(ctx context.Context, all bool) error {
@@ -156,7 +140,7 @@ func (e *env) showBackups(ctx context.Context, all bool) error {
 	if err != nil {
 		return err
 	}
-	return one(ctx, e, r, http.MethodGet, "/backups", nil, func(b client.Backups) (err error) {
+	return answerOf(r.api().GetBackups(ctx)).print(e, func(b client.Backups) (err error) {
 		if len(b.Places) == 0 {
 			e.note("There are no backups. Start with: keepmq backup key && keepmq backup create --to PLACE")
 		}
@@ -210,132 +194,115 @@ func placeFacts(p client.BackupPlace, all bool) []string {
 
 func backupList(e *env) *cobra.Command {
 	var from placeFlags
-	c := &cobra.Command{
-		Use: "list", Short: "List the places and their backups", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			if from.address == "" {
-				return e.showBackups(c.Context(), true)
-			}
-			return from.open(c.Context(), func(in archive.Archive) error {
-				times, err := in.Times(c.Context())
-				if err != nil {
-					return err
-				}
-				var rows [][]string
-				for _, t := range slices.Backward(times) {
-					rows = append(rows, []string{t.Local().Format(archive.TimeFormat)})
-				}
-				return e.result(map[string]any{"backups": append([]time.Time{}, times...)}, func() error { return e.table([]string{"BACKUP"}, rows) })
-			})
-		},
-	}
+	c := newCommand("list", "List the places and their backups", args(0, 0))
 	from.register(c, "from", "read this place directly, without a server")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		if from.address == "" {
+			return e.showBackups(ctx, true)
+		}
+		return from.open(ctx, func(in archive.Archive) error {
+			times, err := in.Times(ctx)
+			if err != nil {
+				return err
+			}
+			var rows [][]string
+			for _, t := range slices.Backward(times) {
+				rows = append(rows, []string{t.Local().Format(archive.TimeFormat)})
+			}
+			return e.result(map[string]any{"backups": append([]time.Time{}, times...)}, func() error { return e.table([]string{"BACKUP"}, rows) })
+		})
+	})
 }
 
 func backupVerify(e *env) *cobra.Command {
 	var from placeFlags
-	c := &cobra.Command{
-		Use: "verify", Short: "Read every backup and check its checksums; needs no key", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) (err error) {
-			if from.address == "" {
-				_, err = e.backupJob(c.Context(), "/backups/verify", nil)
-			} else {
-				err = from.open(c.Context(), func(in archive.Archive) error {
-					verdict, err := in.Verify(c.Context(), nil, false)
-					return errors.Join(verdict.Err(), err)
-				})
-			}
-			if err != nil {
-				return err
-			}
-			return e.done("Every backup is complete and undamaged.")
-		},
-	}
+	c := newCommand("verify", "Read every backup and check its checksums; needs no key", args(0, 0))
 	from.register(c, "from", "read this place directly, without a server")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) (err error) {
+		if from.address == "" {
+			_, err = e.backupJob(ctx, func(api *client.Client) (client.BackupJob, error) { return api.VerifyBackups(ctx) })
+		} else {
+			err = from.open(ctx, func(in archive.Archive) error {
+				verdict, err := in.Verify(ctx, nil, false)
+				return errors.Join(verdict.Err(), err)
+			})
+		}
+		if err != nil {
+			return err
+		}
+		return e.done("Every backup is complete and undamaged.")
+	})
 }
 
 func backupKeep(e *env) *cobra.Command {
 	var forever bool
-	c := &cobra.Command{
-		Use:     "keep",
-		Short:   "Show or set how many backups are kept",
-		Args:    args(0, 0),
-		Example: "  keepmq backup keep --days 14 --months 24\n  keepmq backup keep --forever",
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, now, err := e.backups(c.Context())
-			keep := now.Keep
-			for name, n := range map[string]*int64{"days": &keep.Days, "weeks": &keep.Weeks, "months": &keep.Months} {
-				if c.Flags().Changed(name) {
-					if forever {
-						return usage(c, "give either --forever or numbers")
-					}
-					*n, _ = c.Flags().GetInt64(name)
-					keep.Forever = false
-				}
-			}
-			if c.Flags().Changed("forever") {
-				keep.Forever = forever
-			}
-			if err == nil && keep != now.Keep {
-				err = r.call(c.Context(), http.MethodPost, "/backups/retention", keep, nil)
-			}
-			if err != nil {
-				return err
-			}
-			return e.result(keep, func() error {
-				if keep.Forever {
-					return e.done("Keeping all backups forever.")
-				}
-				return e.done("Keeping %d daily, %d weekly and %d monthly backups, and all of the last two days.", keep.Days, keep.Weeks, keep.Months)
-			})
-		},
-	}
+	c := newCommand("keep", "Show or set how many backups are kept", args(0, 0))
+	c.Example = "  keepmq backup keep --days 14 --months 24\n  keepmq backup keep --forever"
 	for _, name := range []string{"days", "weeks", "months"} {
 		c.Flags().Int64(name, 0, "keep the last backup of this many "+name)
 	}
 	c.Flags().BoolVar(&forever, "forever", false, "keep all backups, until you set numbers again")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		r, now, err := e.backups(ctx)
+		keep := now.Keep
+		for name, n := range map[string]*int64{"days": &keep.Days, "weeks": &keep.Weeks, "months": &keep.Months} {
+			if c.Flags().Changed(name) {
+				if forever {
+					return usage(c, "give either --forever or numbers")
+				}
+				*n, _ = c.Flags().GetInt64(name)
+				keep.Forever = false
+			}
+		}
+		if c.Flags().Changed("forever") {
+			keep.Forever = forever
+		}
+		if err == nil && keep != now.Keep {
+			err = r.api().SetBackupRetention(ctx, keep)
+		}
+		if err != nil {
+			return err
+		}
+		return e.result(keep, func() error {
+			if keep.Forever {
+				return e.done("Keeping all backups forever.")
+			}
+			return e.done("Keeping %d daily, %d weekly and %d monthly backups, and all of the last two days.", keep.Days, keep.Weeks, keep.Months)
+		})
+	})
 }
 
 func backupDrop(e *env) *cobra.Command {
 	var yes bool
-	c := &cobra.Command{
-		Use: "drop PLACE TIME", Short: "Delete one backup, such as a damaged one", Args: args(2, 2),
-		Example: "  keepmq backup drop /mnt/usb 2026-05-01T03:00:12.345Z",
-		RunE: func(c *cobra.Command, a []string) error {
-			taken, err := time.Parse(time.RFC3339Nano, a[1])
-			if err != nil {
-				return usage(c, "give the time exactly as keepmq backup list shows it")
-			}
-			if !yes {
-				if err := e.confirmed("Delete the backup of "+day(taken)+"?", "nothing was deleted"); err != nil {
-					return err
-				}
-			}
-			if _, err := e.backupJob(c.Context(), "/backups/drop", client.BackupDrop{Address: strings.TrimSuffix(a[0], "/"), Backup: taken}); err != nil {
+	c := newCommand("drop PLACE TIME", "Delete one backup, such as a damaged one", args(2, 2))
+	c.Example = "  keepmq backup drop /mnt/usb 2026-05-01T03:00:12.345Z"
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return withRun(c, func(ctx context.Context, a []string) error {
+		taken, err := time.Parse(time.RFC3339Nano, a[1])
+		if err != nil {
+			return usage(c, "give the time exactly as keepmq backup list shows it")
+		}
+		if !yes {
+			if err := e.confirmed("Delete the backup of "+day(taken)+"?", "nothing was deleted"); err != nil {
 				return err
 			}
-			return e.done("Deleted the backup.")
-		},
-	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
-	return c
+		}
+		in := client.BackupDrop{Address: strings.TrimSuffix(a[0], "/"), Backup: taken}
+		drop := func(api *client.Client) (client.BackupJob, error) { return api.DropBackup(ctx, in) }
+		if _, err := e.backupJob(ctx, drop); err != nil {
+			return err
+		}
+		return e.done("Deleted the backup.")
+	})
 }
 
 func backupForget(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "forget PLACE", Short: "Stop backing up to a place", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, err := e.remote()
-			if err == nil {
-				err = r.call(c.Context(), http.MethodPost, "/backups/forget", client.BackupAddress{Address: strings.TrimSuffix(a[0], "/")}, nil)
-			}
-			if err != nil {
-				return err
-			}
-			return e.done("Forgot the place. Its backups stay there, and deleting an organisation does not reach them.")
-		},
-	}
+	c := newCommand("forget PLACE", "Stop backing up to a place", args(1, 1))
+	return e.withServer(c, func(ctx context.Context, r *remote, a []string) error {
+		in := client.BackupAddress{Address: strings.TrimSuffix(a[0], "/")}
+		if err := r.api().ForgetBackupPlace(ctx, in); err != nil {
+			return err
+		}
+		return e.done("Forgot the place. Its backups stay there, and deleting an organisation does not reach them.")
+	})
 }

@@ -15,6 +15,7 @@ import (
 	"filippo.io/age"
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
@@ -168,4 +169,14 @@ func (e *env) markFaults(ctx context.Context, in archive.Archive) {
 	if err := in.MarkFaults(ctx); err != nil {
 		e.note("They cannot be marked from here (%v). So that no new backup relies on them, run: keepmq backup verify", err)
 	}
+}
+
+// forServer returns the place and its credentials as the API takes them.
+func (p *placeFlags) forServer() (client.BackupAccess, error) {
+	a, err := p.access()
+	return client.BackupAccess{
+		Address: a.Address, Endpoint: a.Endpoint, Region: a.Region, CA: a.CA,
+		AccessKey: a.AccessKey, SecretKey: a.SecretKey, SessionToken: a.SessionToken, Role: a.Role,
+		SshKey: a.SSHKey, HostKeys: a.HostKeys, HostAuthorities: a.HostAuthorities, RevokedKeys: a.RevokedKeys,
+	}, err
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 
@@ -19,46 +20,41 @@ func caCommand(e *env) *cobra.Command {
 // certificate authority, because nobody else may let somebody in.
 func caInvite(e *env) *cobra.Command {
 	var folder folderFlags
-	cmd := &cobra.Command{
-		Use: "invite", Short: "Create a code that pairs a server with this standalone CA", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			loaded, err := folder.load(c)
-			if err != nil {
-				return err
-			}
-			code, err := node.Invite(c.Context(), loaded)
-			if err != nil {
-				return err
-			}
-			if e.json {
-				return json.NewEncoder(e.out).Encode(map[string]string{"code": code.Reveal()})
-			}
-			fmt.Fprintf(e.errw, "Valid for one server and %v. On that server, run: keepmq ca join HOST:PORT\n", caremote.InvitationTime)
-			fmt.Fprintln(e.out, code.Reveal())
-			return nil
-		},
-	}
-	folder.add(cmd, config.Default().Data, "data folder of the certificate authority")
-	return cmd
+	c := newCommand("invite", "Create a code that pairs a server with this standalone CA", args(0, 0))
+	folder.add(c, config.Default().Data, "data folder of the certificate authority")
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		loaded, err := folder.load(c)
+		if err != nil {
+			return err
+		}
+		code, err := node.Invite(ctx, loaded)
+		if err != nil {
+			return err
+		}
+		if e.json {
+			return json.NewEncoder(e.out).Encode(map[string]string{"code": code.Reveal()})
+		}
+		fmt.Fprintf(e.errw, "Valid for one server and %v. On that server, run: keepmq ca join HOST:PORT\n", caremote.InvitationTime)
+		fmt.Fprintln(e.out, code.Reveal())
+		return nil
+	})
 }
 
 // caJoin pairs a server that does not run with a certificate authority.
 func caJoin(e *env) *cobra.Command {
 	var data, file string
 	var fromStdin bool
-	cmd := &cobra.Command{
-		Use: "join HOST:PORT", Short: "Pair this server with a standalone CA", Args: args(1, 1),
-		Long: `Pair a server with a standalone certificate authority before the server's first
+	c := newCommand("join HOST:PORT", "Pair this server with a standalone CA", args(1, 1))
+	c.Long = `Pair a server with a standalone certificate authority before the server's first
 start. The server in the data folder must not be running.
 
 The code, which "keepmq ca invite" prints there, is read from standard input
-(--code-stdin), from $KEEPMQ_CA_CODE, or asked for.`,
-	}
-	f := cmd.Flags()
+(--code-stdin), from $KEEPMQ_CA_CODE, or asked for.`
+	f := c.Flags()
 	f.StringVar(&data, "data", "", "data folder of the server (default: the one in the configuration)")
 	f.StringVar(&file, "config", "", "configuration file of the server")
 	f.BoolVar(&fromStdin, "code-stdin", false, "read the code from standard input")
-	cmd.RunE = func(c *cobra.Command, args []string) error {
+	return withRun(c, func(ctx context.Context, args []string) error {
 		conf, err := config.Load(file)
 		if err != nil {
 			return mistakes(err)
@@ -71,7 +67,7 @@ The code, which "keepmq ca invite" prints there, is read from standard input
 		if err != nil {
 			return err
 		}
-		if err := node.Join(c.Context(), conf, args[0], code); err != nil {
+		if err := node.Join(ctx, conf, args[0], code); err != nil {
 			return err
 		}
 		if e.json {
@@ -79,6 +75,5 @@ The code, which "keepmq ca invite" prints there, is read from standard input
 		}
 		fmt.Fprintf(e.out, "Paired with the certificate authority at %s. Start with: keepmq serve --roles %s\n", args[0], config.RoleServer)
 		return nil
-	}
-	return cmd
+	})
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"time"
 
@@ -14,16 +15,14 @@ import (
 // caMove takes the authority of a server that does not run out of it.
 func caMove(e *env) *cobra.Command {
 	var data, file string
-	cmd := &cobra.Command{
-		Use: "move FOLDER HOST:PORT", Short: "Move a server's CA into a standalone process", Args: args(2, 2),
-		Long: `Move a server's certificate authority into a standalone process. The server must
+	c := newCommand("move FOLDER HOST:PORT", "Move a server's CA into a standalone process", args(2, 2))
+	c.Long = `Move a server's certificate authority into a standalone process. The server must
 not be running. The signing keys and the ledger go into the new FOLDER, for you to
-carry to the machine that will answer at HOST:PORT. Clients notice nothing.`,
-	}
-	f := cmd.Flags()
+carry to the machine that will answer at HOST:PORT. Clients notice nothing.`
+	f := c.Flags()
 	f.StringVar(&data, "data", "", "data folder of the server (default: the one in the configuration)")
 	f.StringVar(&file, "config", "", "configuration file of the server")
-	cmd.RunE = func(c *cobra.Command, a []string) error {
+	return withRun(c, func(ctx context.Context, a []string) error {
 		conf, err := config.Load(file)
 		if err != nil {
 			return mistakes(err)
@@ -32,7 +31,7 @@ carry to the machine that will answer at HOST:PORT. Clients notice nothing.`,
 		if err := conf.Validate(); err != nil {
 			return mistakes(err)
 		}
-		if err := node.MoveAuthority(c.Context(), conf, a[0], a[1]); err != nil {
+		if err := node.MoveAuthority(ctx, conf, a[0], a[1]); err != nil {
 			return err
 		}
 		if p, err := keyring.ReadProtection(conf.Data); err == nil && p.Kind != keyring.File {
@@ -43,8 +42,7 @@ carry to the machine that will answer at HOST:PORT. Clients notice nothing.`,
 		}
 		e.note("Carry %s to the other machine, and delete it here. There: keepmq serve --roles %s --data FOLDER --ca-listen %s", a[0], config.RoleCA, a[1])
 		return e.done("The certificate authority is in %s. Start the server with: keepmq serve --roles %s", a[0], config.RoleServer)
-	}
-	return cmd
+	})
 }
 
 func caPeer(e *env) *cobra.Command {
@@ -53,51 +51,45 @@ func caPeer(e *env) *cobra.Command {
 
 func caPeerList(e *env) *cobra.Command {
 	var data string
-	cmd := &cobra.Command{
-		Use: "list", Short: "List the paired servers", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			all, err := node.Peers(c.Context(), data)
-			if err != nil {
-				return err
-			}
-			if e.json {
-				out := []map[string]any{}
-				for _, p := range all {
-					out = append(out, map[string]any{"name": p.Name, "paired": p.Paired.UTC()})
-				}
-				return json.NewEncoder(e.out).Encode(map[string]any{"items": out})
-			}
-			rows := make([][]string, 0, len(all))
+	c := newCommand("list", "List the paired servers", args(0, 0))
+	c.Flags().StringVar(&data, "data", config.Default().Data, "data folder of the certificate authority")
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		all, err := node.Peers(ctx, data)
+		if err != nil {
+			return err
+		}
+		if e.json {
+			out := []map[string]any{}
 			for _, p := range all {
-				rows = append(rows, []string{p.Name, p.Paired.UTC().Format(time.DateTime)})
+				out = append(out, map[string]any{"name": p.Name, "paired": p.Paired.UTC()})
 			}
-			return e.table([]string{"NAME", "PAIRED"}, rows)
-		},
-	}
-	cmd.Flags().StringVar(&data, "data", config.Default().Data, "data folder of the certificate authority")
-	return cmd
+			return json.NewEncoder(e.out).Encode(map[string]any{"items": out})
+		}
+		rows := make([][]string, 0, len(all))
+		for _, p := range all {
+			rows = append(rows, []string{p.Name, p.Paired.UTC().Format(time.DateTime)})
+		}
+		return e.table([]string{"NAME", "PAIRED"}, rows)
+	})
 }
 
 func caPeerRemove(e *env) *cobra.Command {
 	var folder folderFlags
-	var yes bool
-	cmd := &cobra.Command{
-		Use: "delete NAME", Aliases: []string{"remove"}, Short: "Unpair a server", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			if err := e.sure(yes, "server "+a[0]); err != nil {
-				return err
-			}
-			loaded, err := folder.load(c)
-			if err != nil {
-				return err
-			}
-			if err := node.RemovePeer(c.Context(), loaded, a[0]); err != nil {
-				return err
-			}
-			return e.done("Unpaired server %s.", a[0])
-		},
-	}
-	folder.add(cmd, config.Default().Data, "data folder of the certificate authority")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return cmd
+	c := newCommand("delete NAME", "Unpair a server", args(1, 1))
+	c.Aliases = []string{"remove"}
+	folder.add(c, config.Default().Data, "data folder of the certificate authority")
+	yes := yesFlag(c)
+	return withRun(c, func(ctx context.Context, a []string) error {
+		if err := e.sure(*yes, "server "+a[0]); err != nil {
+			return err
+		}
+		loaded, err := folder.load(c)
+		if err != nil {
+			return err
+		}
+		if err := node.RemovePeer(ctx, loaded, a[0]); err != nil {
+			return err
+		}
+		return e.done("Unpaired server %s.", a[0])
+	})
 }

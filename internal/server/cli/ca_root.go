@@ -2,10 +2,10 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"strings"
 	"time"
@@ -14,6 +14,7 @@ import (
 	"filippo.io/age/armor"
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -33,127 +34,109 @@ func caRoot(e *env) *cobra.Command {
 
 func caRootExport(e *env) *cobra.Command {
 	var keep, fromStdin bool
-	c := &cobra.Command{
-		Use: "export FILE", Short: "Export the root key under a passphrase and destroy the server's copy", Args: args(1, 1),
-		Long: "The file is sealed with age; age -d opens it, too. Keep it, and a copy, away from the server. It is needed every few\n" +
-			"years, when keepmq ca show says that an issuing authority is due. Backups of the server that were made before have\n" +
-			"the key in them, encrypted with the master key.",
-		RunE: func(c *cobra.Command, a []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			pass, err := e.secret(fromStdin, passphraseVariable, "new passphrase")
-			if err != nil {
-				return err
-			}
-			if len(pass.Reveal()) < passphraseLeast {
-				return hint("try several unrelated words", "the passphrase needs %d characters", passphraseLeast)
-			}
-			me, err := seal.GenerateX25519Identity()
-			if err != nil {
-				return err
-			}
-			var out struct{ Root string }
-			if err := r.call(c.Context(), http.MethodPost, "/server/authorities/root-key", map[string]string{"recipient": me.Recipient().String()}, &out); err != nil {
-				return err
-			}
-			root, err := unseal([]byte(out.Root), me)
-			if err != nil {
-				return err
-			}
-			defer clear(root)
-			if err := writeRoot(a[0], root, pass); err != nil {
-				return err
-			}
-			if keep {
-				return e.done("Wrote the root to %s. The server still has its key.", a[0])
-			}
-			// What is in the file must work before the other copy goes.
-			again, err := readRoot(a[0], pass)
-			if err != nil {
-				return err
-			}
-			defer clear(again)
-			proof, err := ca.ProveRoot(again)
-			if err != nil {
-				return err
-			}
-			if err := r.call(c.Context(), http.MethodPost, "/server/authorities/root-key/removal", map[string][]byte{"proof": proof}, nil); err != nil {
-				return err
-			}
-			return e.done("Wrote the root to %s. The server destroyed its copy of the key.", a[0])
-		},
-	}
+	c := newCommand("export FILE", "Export the root key under a passphrase and destroy the server's copy", args(1, 1))
+	c.Long = "The file is sealed with age; age -d opens it, too. Keep it, and a copy, away from the server. It is needed every few\n" +
+		"years, when keepmq ca show says that an issuing authority is due. Backups of the server that were made before have\n" +
+		"the key in them, encrypted with the master key."
 	c.Flags().BoolVar(&keep, "keep", false, "the server keeps its copy")
 	c.Flags().BoolVar(&fromStdin, "passphrase-stdin", false, "read the passphrase from standard input")
-	return c
+	return e.withServer(c, func(ctx context.Context, r *remote, a []string) error {
+		pass, err := e.secret(fromStdin, passphraseVariable, "new passphrase")
+		if err != nil {
+			return err
+		}
+		if len(pass.Reveal()) < passphraseLeast {
+			return hint("try several unrelated words", "the passphrase needs %d characters", passphraseLeast)
+		}
+		me, err := seal.GenerateX25519Identity()
+		if err != nil {
+			return err
+		}
+		out, err := r.api().ExportRootKey(ctx, client.RootExport{Recipient: me.Recipient().String()})
+		if err != nil {
+			return err
+		}
+		root, err := unseal([]byte(out.Root), me)
+		if err != nil {
+			return err
+		}
+		defer clear(root)
+		if err := writeRoot(a[0], root, pass); err != nil {
+			return err
+		}
+		if keep {
+			return e.done("Wrote the root to %s. The server still has its key.", a[0])
+		}
+		// What is in the file must work before the other copy goes.
+		again, err := readRoot(a[0], pass)
+		if err != nil {
+			return err
+		}
+		defer clear(again)
+		proof, err := ca.ProveRoot(again)
+		if err != nil {
+			return err
+		}
+		if err := r.api().RemoveRootKey(ctx, client.RootProof{Proof: proof}); err != nil {
+			return err
+		}
+		return e.done("Wrote the root to %s. The server destroyed its copy of the key.", a[0])
+	})
 }
 
 func caRequest(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "request", Short: "Print a request for the next issuing authority, for: keepmq ca sign", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, "/server/authorities/request", nil, func(t struct{ PEM string }) error {
-				_, err := io.WriteString(e.out, t.PEM)
-				return err
-			})
-		},
-	}
+	c := newCommand("request", "Print a request for the next issuing authority, for: keepmq ca sign", args(0, 0))
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().RequestOwnAuthority(ctx)).print(e, func(t client.AuthorityText) error {
+			_, err := io.WriteString(e.out, t.Pem)
+			return err
+		})
+	})
 }
 
 func caSign(e *env) *cobra.Command {
 	var file string
 	var fromStdin bool
-	c := &cobra.Command{
-		Use: "sign REQUEST", Short: "Sign a request with the root, without a server, and print the certificate", Args: args(1, 1),
-		RunE: func(_ *cobra.Command, a []string) error {
-			request, err := readSmall(a[0])
-			if err != nil {
-				return err
-			}
-			pass, err := e.secret(fromStdin, passphraseVariable, "passphrase")
-			if err != nil {
-				return err
-			}
-			root, err := readRoot(file, pass)
-			if err != nil {
-				return err
-			}
-			defer clear(root)
-			cert, err := ca.SignIssuing(root, request, time.Now())
-			if err != nil {
-				return err
-			}
-			_, err = e.out.Write(cert)
-			return err
-		},
-	}
+	c := newCommand("sign REQUEST", "Sign a request with the root, without a server, and print the certificate", args(1, 1))
 	c.Flags().StringVar(&file, "root-key", "", "the file that keepmq ca root export has written")
 	c.Flags().BoolVar(&fromStdin, "passphrase-stdin", false, "read the passphrase from standard input")
 	_ = c.MarkFlagRequired("root-key") // it is there
-	return c
+	return withRun(c, func(_ context.Context, a []string) error {
+		request, err := readSmall(a[0])
+		if err != nil {
+			return err
+		}
+		pass, err := e.secret(fromStdin, passphraseVariable, "passphrase")
+		if err != nil {
+			return err
+		}
+		root, err := readRoot(file, pass)
+		if err != nil {
+			return err
+		}
+		defer clear(root)
+		cert, err := ca.SignIssuing(root, request, time.Now())
+		if err != nil {
+			return err
+		}
+		_, err = e.out.Write(cert)
+		return err
+	})
 }
 
 func caInstall(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "install FILE", Short: "Install a certificate made by keepmq ca sign", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			text, err := readSmall(a[0])
-			if err != nil {
-				return err
-			}
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPut, "/server/authorities/request", map[string]string{"pem": string(text)}, e.printAuthorities)
-		},
-	}
+	c := newCommand("install FILE", "Install a certificate made by keepmq ca sign", args(1, 1))
+	return withRun(c, func(ctx context.Context, a []string) error {
+		text, err := readSmall(a[0])
+		if err != nil {
+			return err
+		}
+		r, err := e.remote()
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().InstallOwnAuthority(ctx, client.AuthorityText{Pem: string(text)})).print(e, e.printAuthorities)
+	})
 }
 
 // writeRoot writes a file that was not there, and returns when it is on the disk.

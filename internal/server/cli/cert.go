@@ -1,19 +1,19 @@
 package cli
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
-	"encoding/json"
 	"encoding/pem"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
@@ -22,95 +22,65 @@ func certCommand(e *env) *cobra.Command {
 		certList(e), certReport(e), certInspect(e), certRecovery(e), certRevoke(e))
 }
 
-type ending struct {
-	Type       string     `json:"type"`
-	ID         string     `json:"id"`
-	Expires    time.Time  `json:"expires"`
-	Generation int64      `json:"generation"`
-	Refused    string     `json:"refused"`
-	Asked      *time.Time `json:"asked"`
-}
-
-func (x ending) state() string {
+func renewalState(x client.EndingCertificate) string {
 	if x.Refused == "" {
 		return ""
 	}
-	return "refused " + day(*x.Asked) + ": " + x.Refused
+	return "refused " + day(x.Asked) + ": " + x.Refused
 }
 
 func certList(e *env) *cobra.Command {
-	var p page
+	var q client.ListEndingCertificatesQuery
 	var within time.Duration
-	var late bool
-	c := &cobra.Command{
-		Use: "list", Short: "List device certificates that have expired or expire soon", Args: args(0, 0),
-		Long: "List device certificates that have expired or expire soon.\n\n" +
-			"A device asks for the next one after two thirds of the life of the current one. RENEWAL\n" +
-			"says why it was refused, if it was.",
-		Example: "  keepmq cert list --expires-within 6h",
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			p.add("expires_within", strconv.FormatInt(int64(within/time.Second), 10))
-			if late {
-				p.add("late", "true")
-			}
-			return show(c.Context(), e, r, org+"/certificates", &p, []string{"TYPE", "ID", "UNTIL", "GENERATION", "RENEWAL"}, func(x ending) []string {
-				return []string{x.Type, x.ID, x.Expires.UTC().Format(time.RFC3339), strconv.FormatInt(x.Generation, 10), x.state()}
-			})
-		},
-	}
-	p.flags(c)
+	c := newCommand("list", "List device certificates that have expired or expire soon", args(0, 0))
+	c.Long = "List device certificates that have expired or expire soon.\n\n" +
+		"A device asks for the next one after two thirds of the life of the current one. RENEWAL\n" +
+		"says why it was refused, if it was."
+	c.Example = "  keepmq cert list --expires-within 6h"
+	pageFlags(c, &q.Limit, &q.After)
 	c.Flags().DurationVar(&within, "expires-within", 90*24*time.Hour, "only those that expire within this time")
-	c.Flags().BoolVar(&late, "late", false, "only those that should have been renewed by now")
-	return c
+	c.Flags().BoolVar(&q.Late, "late", false, "only those that should have been renewed by now")
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		q.ExpiresWithin = int64(within / time.Second)
+		head := []string{"TYPE", "ID", "UNTIL", "GENERATION", "RENEWAL"}
+		found := listOf(r.apiWith(explicit{"limit": 0, "expires_within": 0}).ListEndingCertificates(ctx, r.org, q))
+		return found.printPage(e, head, func(x client.EndingCertificate) []string {
+			return []string{x.Type, x.ID, x.Expires.UTC().Format(time.RFC3339), itoa(x.Generation), renewalState(x)}
+		})
+	})
 }
 
 func certReport(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "report", Short: "Summarise certificate status by device type", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			type standing struct {
-				Type              string `json:"type"`
-				Hours             int    `json:"certificate_hours"`
-				Good, Late, Ended int64
-			}
-			return showAll(c.Context(), e, r, org+"/certificate-standings", []string{"TYPE", "GOOD FOR HOURS", "DEVICES", "LATE", "ENDED"}, func(x standing) []string {
-				return []string{x.Type, strconv.Itoa(x.Hours), strconv.FormatInt(x.Good, 10), strconv.FormatInt(x.Late, 10), strconv.FormatInt(x.Ended, 10)}
-			})
-		},
+	head := []string{"TYPE", "GOOD FOR HOURS", "DEVICES", "LATE", "ENDED"}
+	row := func(x client.CertificateStanding) []string {
+		return []string{x.Type, itoa(x.CertificateHours), itoa(x.Good), itoa(x.Late), itoa(x.Ended)}
 	}
+	return listCommand(e, "report", "Summarise certificate status by device type", op.ListCertificateStandings, head, row)
 }
 
 func certInspect(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show FILE | TYPE:ID", Aliases: []string{"inspect"}, Short: "Show what is in a certificate file, or the certificates of a device", Args: args(1, 1),
-		Long: "Show a certificate file (offline) or a device's certificates. keepmq lock create takes the\n" +
-			"key shown here.",
-		RunE: func(c *cobra.Command, a []string) error {
-			text, err := textfile.ReadPEM(a[0])
-			if err == nil {
-				return inspectFile(e, text)
-			}
-			typ, id, ok := strings.Cut(a[0], ":")
-			if !ok {
-				return hint("name a file, or a device as TYPE:ID", "read certificate: %w", err)
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return showAll(c.Context(), e, r, join(org+"/devices", typ, id)+"/certificates", []string{"SERIAL", "GENERATION", "ISSUED", "UNTIL", "FIRST USED", "KEY"}, func(x certificate) []string {
-				return []string{x.Serial, strconv.FormatInt(x.Generation, 10), day(x.Issued), x.Expires.UTC().Format(time.RFC3339), never(x.Used), x.Key}
-			})
-		},
-	}
+	c := newCommand("show FILE | TYPE:ID", "Show what is in a certificate file, or the certificates of a device", args(1, 1))
+	c.Aliases = []string{"inspect"}
+	c.Long = "Show a certificate file (offline) or a device's certificates. keepmq lock create takes the\n" +
+		"key shown here."
+	return withRun(c, func(ctx context.Context, a []string) error {
+		text, err := textfile.ReadPEM(a[0])
+		if err == nil {
+			return inspectFile(e, text)
+		}
+		typ, id, ok := strings.Cut(a[0], ":")
+		if !ok {
+			return hint("name a file, or a device as TYPE:ID", "read certificate: %w", err)
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		head := []string{"SERIAL", "GENERATION", "ISSUED", "UNTIL", "FIRST USED", "KEY"}
+		return listOf(r.api().ListCertificates(ctx, r.org, typ, id)).print(e, head, func(x client.DeviceCertificate) []string {
+			return []string{x.Serial, itoa(x.Generation), day(x.Issued), x.Expires.UTC().Format(time.RFC3339), never(x.Used), x.Key}
+		})
+	})
 }
 
 // A fileCertificate is what there is to know of a certificate in a file.
@@ -149,11 +119,7 @@ func inspectFile(e *env, text []byte) error {
 	}
 	x.Names = append(append(x.Names, c.EmailAddresses...), c.DNSNames...)
 	if e.json {
-		raw, err := json.Marshal(x)
-		if err != nil {
-			return err
-		}
-		return e.printJSON(raw)
+		return e.printValue(x)
 	}
 	state := "good"
 	switch now := time.Now(); {
@@ -168,43 +134,70 @@ func inspectFile(e *env, text []byte) error {
 		"From", x.NotBefore.Format(time.RFC3339), "Renew from", x.Renew.Format(time.RFC3339), "Until", x.Expires.Format(time.RFC3339), "State", state)
 }
 
-type recoveryPolicy struct {
-	Days  int `json:"days"`
-	Times int `json:"times"`
+func certRecovery(e *env) *cobra.Command {
+	var days, times int64
+	c := newCommand("recovery", "Show or set whether devices may renew expired certificates", args(0, 0))
+	c.Long = "Show or set for how many days after expiry a device may renew its certificate, and how\n" +
+		"often before it must enrol again."
+	c.Example = "  keepmq cert recovery --days 14 --times 5\n  keepmq cert recovery --days 0      # never"
+	c.Flags().Int64Var(&days, "days", 0, "how many days after expiry, 0 to 28")
+	c.Flags().Int64Var(&times, "times", 0, "how often, 0 to 100")
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		now, err := r.api().GetRecovery(ctx, r.org)
+		if err != nil {
+			return err
+		}
+		given := c.Flags().Changed
+		takeIf(given("days"), &now.Days, days)
+		takeIf(given("times"), &now.Times, times)
+		if given("days") || given("times") {
+			now, err = r.api().PutRecovery(ctx, r.org, now)
+		}
+		return answerOf(now, err).print(e, func(x client.Recovery) error {
+			return e.facts("Days after expiry", itoa(x.Days), "Times for each device", itoa(x.Times))
+		})
+	})
 }
 
-func certRecovery(e *env) *cobra.Command {
-	var days, times int
-	c := &cobra.Command{
-		Use: "recovery", Short: "Show or set whether devices may renew expired certificates", Args: args(0, 0),
-		Long: "Show or set for how many days after expiry a device may renew its certificate, and how\n" +
-			"often before it must enrol again.",
-		Example: "  keepmq cert recovery --days 14 --times 5\n  keepmq cert recovery --days 0      # never",
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
+func certRevoke(e *env) *cobra.Command {
+	var in client.RevokeCertificatesRequest
+	var yes bool
+	c := newCommand("revoke --reason REASON [--serial N | --type TYPE | --device TYPE:ID | --authority KEY | --all]",
+		"Revoke device certificates and close their connections", args(0, 0))
+	c.Long = "It shows the number of certificates and asks first. REASON is key-compromise, superseded, cessation,\n" +
+		"affiliation-changed, privilege-withdrawn or unspecified; others read it in revocation lists. An authority\n" +
+		"is named by its key identifier (openssl x509 -ext authorityKeyIdentifier)."
+	c.Example = "  keepmq cert revoke --device pump:p-7 --reason key-compromise"
+	f := c.Flags()
+	f.StringVar(&in.Serial, "serial", "", "this certificate, by its serial number")
+	f.StringVar(&in.Type, "type", "", "certificates of this device type")
+	f.StringVar(&in.Device, "device", "", "certificates of this device; an ID alone needs --type")
+	f.StringVar(&in.Authority, "authority", "", "those that this authority issued")
+	f.BoolVar(&in.All, "all", false, "all of the organisation")
+	f.StringVar(&in.Reason, "reason", "", "the reason")
+	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	_ = c.MarkFlagRequired("reason") // it is there
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		if typ, id, ok := strings.Cut(in.Device, ":"); ok && (in.Type == "" || in.Type == typ) {
+			in.Type, in.Device = typ, id
+		}
+		if !yes {
+			look := in
+			look.Preview = true
+			h, err := r.api().RevokeCertificates(ctx, r.org, look)
 			if err != nil {
 				return err
 			}
-			print := func(x recoveryPolicy) error {
-				return e.facts("Days after expiry", strconv.Itoa(x.Days), "Times for each device", strconv.Itoa(x.Times))
-			}
-			if !c.Flags().Changed("days") && !c.Flags().Changed("times") {
-				return one(c.Context(), e, r, http.MethodGet, org+"/recovery", nil, print)
-			}
-			var now recoveryPolicy
-			if err := r.call(c.Context(), http.MethodGet, org+"/recovery", nil, &now); err != nil {
+			question := fmt.Sprintf("Revoke %d certificates of %d devices?", h.Certificates, h.Devices)
+			if err := e.confirmed(question, "nothing was revoked"); err != nil {
 				return err
 			}
-			if c.Flags().Changed("days") {
-				now.Days = days
+		}
+		return answerOf(r.api().RevokeCertificates(ctx, r.org, in)).print(e, func(h client.Revocation) error {
+			if h.Certificates == 0 {
+				e.note("This revokes only certificates that KeepMQ issued. For one of your own authority, use its revocation list, or lock the device.")
 			}
-			if c.Flags().Changed("times") {
-				now.Times = times
-			}
-			return one(c.Context(), e, r, http.MethodPut, org+"/recovery", now, print)
-		},
-	}
-	c.Flags().IntVar(&days, "days", 0, "how many days after expiry, 0 to 28")
-	c.Flags().IntVar(&times, "times", 0, "how often, 0 to 100")
-	return c
+			return e.facts("Revoked", strconv.FormatInt(h.Certificates, 10), "Of devices", strconv.FormatInt(h.Devices, 10))
+		})
+	})
 }

@@ -1,10 +1,13 @@
-// Package cli is the command keepmq: one file per verb.
+// Package cli is the command keepmq: one file per noun, and one for each long verb.
 //
 // It promises that what --json prints is the stable form, that a message to a
 // person says what to do next, that no secret has to be an argument, and that
 // the exit code is 0 for done, 1 for not done and 2 for a command that was not
 // understood. It talks to a server through the REST API and MQTT only, with TLS
 // that it never relaxes.
+//
+// Requests go through the generated package client. builder.go makes the plain commands from
+// its methods, answer.go prints their results, and transport.go adds what it cannot express.
 package cli
 
 import (
@@ -31,6 +34,7 @@ type env struct {
 	tokenStdin bool
 
 	keyToken secret.String // once read: standard input gives it only once
+	last     exchange      // the latest request to the API
 }
 
 func newEnv(in io.Reader, out, errw io.Writer) *env {

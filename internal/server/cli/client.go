@@ -1,8 +1,8 @@
 package cli
 
 import (
+	"context"
 	"fmt"
-	"net/http"
 
 	"github.com/spf13/cobra"
 
@@ -14,26 +14,15 @@ func clientCommand(e *env) *cobra.Command {
 }
 
 func clientList(e *env) *cobra.Command {
-	var p page
-	var offline bool
-	c := &cobra.Command{
-		Use: "list [SEARCH]", Short: "List connected clients, or find them by client id, name or address", Args: args(0, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			if len(a) > 0 {
-				p.add("search", a[0])
-			}
-			p.add("offline", fmt.Sprint(offline))
-			head := []string{"CLIENT ID", "WHO", "ADDRESS", "PROTOCOL", "SINCE", "SUBSCRIPTIONS", "QUEUED", "ID"}
-			return show(c.Context(), e, r, org+"/clients", &p, head, clientRow)
-		},
-	}
-	p.flags(c)
-	c.Flags().BoolVar(&offline, "offline", false, "also list persistent sessions without a connection")
-	return c
+	var q client.ListClientsQuery
+	c := newCommand("list [SEARCH]", "List connected clients, or find them by client id, name or address", args(0, 1))
+	pageFlags(c, &q.Limit, &q.After)
+	c.Flags().BoolVar(&q.Offline, "offline", false, "also list persistent sessions without a connection")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		q.Search = first(a...)
+		head := []string{"CLIENT ID", "WHO", "ADDRESS", "PROTOCOL", "SINCE", "SUBSCRIPTIONS", "QUEUED", "ID"}
+		return listOf(r.pagedAPI().ListClients(ctx, r.org, q)).printPage(e, head, clientRow)
+	})
 }
 
 func clientRow(c client.MQTTClient) []string {
@@ -48,33 +37,27 @@ func clientRow(c client.MQTTClient) []string {
 
 func clientDisconnect(e *env) *cobra.Command {
 	var in client.ClientDisconnection
-	var yes bool
-	c := &cobra.Command{
-		Use: "disconnect [CLIENT_ID]", Short: "Disconnect a client; its will is published, and it may reconnect", Args: args(0, 1),
-		Example: "  keepmq client disconnect meter-7\n  keepmq client disconnect meter-7 --drop-session",
-		RunE: func(c *cobra.Command, a []string) error {
-			if len(a) > 0 {
-				in.ClientID = a[0]
-			}
-			if (in.ClientID == "") == (in.ID == "") {
-				return hint("keepmq client list shows both", "name the client either by its client id or with --id")
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			if in.DropSession {
-				if err := e.sure(yes, "the subscriptions and queued messages of client "+in.ClientID+in.ID); err != nil {
-					return err
-				}
-			}
-			return one(c.Context(), e, r, http.MethodPost, org+"/clients/disconnect", in, e.printDisconnected)
-		},
-	}
+	c := newCommand("disconnect [CLIENT_ID]", "Disconnect a client; its will is published, and it may reconnect", args(0, 1))
+	c.Example = "  keepmq client disconnect meter-7\n  keepmq client disconnect meter-7 --drop-session"
 	c.Flags().StringVar(&in.ID, "id", "", "the ID from keepmq client list, if several clients have one client id")
 	c.Flags().BoolVar(&in.DropSession, "drop-session", false, "also delete its subscriptions and queued messages, even if it is offline")
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return c
+	yes := yesFlag(c)
+	return withRun(c, func(ctx context.Context, a []string) error {
+		in.ClientID = first(a...)
+		if (in.ClientID == "") == (in.ID == "") {
+			return hint("keepmq client list shows both", "name the client either by its client id or with --id")
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		if in.DropSession {
+			if err := e.sure(*yes, "the subscriptions and queued messages of client "+in.ClientID+in.ID); err != nil {
+				return err
+			}
+		}
+		return answerOf(r.api().DisconnectClient(ctx, r.org, in)).print(e, e.printDisconnected)
+	})
 }
 
 func (e *env) printDisconnected(x client.DisconnectedClient) error {
@@ -96,16 +79,9 @@ func (e *env) printDisconnected(x client.DisconnectedClient) error {
 }
 
 func orgStats(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "stats", Short: "Show the statistics that MQTT clients get below $SYS", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return showAll(c.Context(), e, r, org+"/stats", []string{"TOPIC", "VALUE"}, func(s client.BrokerStat) []string {
-				return []string{s.Topic, fmt.Sprint(s.Value)}
-			})
-		},
+	head := []string{"TOPIC", "VALUE"}
+	row := func(s client.BrokerStat) []string {
+		return []string{s.Topic, fmt.Sprint(s.Value)}
 	}
+	return listCommand(e, "stats", "Show the statistics that MQTT clients get below $SYS", op.ListBrokerStats, head, row)
 }

@@ -1,9 +1,8 @@
 package cli
 
 import (
+	"context"
 	"encoding/base64"
-	"encoding/json"
-	"errors"
 	"net/http"
 	"time"
 
@@ -18,22 +17,13 @@ func commandCommand(e *env) *cobra.Command {
 }
 
 func commandList(e *env) *cobra.Command {
-	var p page
-	c := &cobra.Command{
-		Use: "list [TYPE:ID]", Short: "List commands, latest first; those of one device with its management requests", Args: args(0, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			if len(a) > 0 {
-				p.add("device", a[0])
-			}
-			return show(c.Context(), e, r, org+"/commands", &p, commandHead, commandRow)
-		},
-	}
-	p.flags(c)
-	return c
+	var q client.ListCommandsQuery
+	c := newCommand("list [TYPE:ID]", "List commands, latest first; those of one device with its management requests", args(0, 1))
+	pageFlags(c, &q.Limit, &q.After)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		q.Device = first(a...)
+		return listOf(r.pagedAPI().ListCommands(ctx, r.org, q)).printPage(e, commandHead, commandRow)
+	})
 }
 
 var commandHead = []string{"ID", "DEVICE", "COMMAND", "CREATED", "STATUS", "DETAIL"}
@@ -62,54 +52,33 @@ func textOrBase64(text string, binary []byte) string {
 // printCommands prints one command in full, and several as a table.
 func (e *env) printCommands(all []client.Command) error {
 	if e.json {
-		raw, err := json.Marshal(client.ListCommand{Items: all})
-		if err != nil {
-			return err
-		}
-		return e.printJSON(raw)
+		return e.printValue(client.ListCommand{Items: all})
 	}
 	if len(all) == 1 {
 		return e.printCommand(all[0])
 	}
-	var rows [][]string
-	for _, c := range all {
-		rows = append(rows, commandRow(c))
-	}
-	return e.table(commandHead, rows)
+	return e.table(commandHead, mapped(all, commandRow))
 }
 
 func commandShow(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show ID", Short: "Show a command, its status and its reply", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			err = one(c.Context(), e, r, http.MethodGet, join(org+"/commands", a[0]), nil, e.printCommand)
-			return orRequest(err, "show")
-		},
-	}
+	c := newCommand("show ID", "Show a command, its status and its reply", args(1, 1))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		err := answerOf(r.api().GetCommand(ctx, r.org, a[0])).print(e, e.printCommand)
+		return orRequest(err, "show")
+	})
 }
 
 func commandCancel(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "cancel ID", Short: "Cancel a queued command", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			err = one(c.Context(), e, r, http.MethodPost, join(org+"/commands", a[0])+"/cancel", nil, e.printCommand)
-			return orRequest(err, "cancel")
-		},
-	}
+	c := newCommand("cancel ID", "Cancel a queued command", args(1, 1))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		err := answerOf(r.api().CancelCommand(ctx, r.org, a[0])).print(e, e.printCommand)
+		return orRequest(err, "cancel")
+	})
 }
 
 // orRequest adds a hint if a command is not found, because a device's list also has the ids of management requests.
 func orRequest(err error, verb string) error {
-	refusal, refused := errors.AsType[*remoteError](err)
-	if !refused || refusal.status != http.StatusNotFound {
+	if !hasStatus(err, http.StatusNotFound) {
 		return err
 	}
 	return &hintError{err, "if it is a management request, use: keepmq request " + verb + " ID"}

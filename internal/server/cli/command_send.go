@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"net/http"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,30 +29,10 @@ type sendFlags struct {
 
 func commandSend(e *env) *cobra.Command {
 	var f sendFlags
-	c := &cobra.Command{
-		Use: "send {DEVICE | --group GROUP | --type TYPE} NAME [PAYLOAD]", Short: "Queue a command for one or many devices", Args: args(1, 3),
-		Long: "The command waits until the device subscribes, and is not sent after it has expired. With --wait, the exit code\n" +
-			"is 0 only if every device has replied with success, or has acknowledged the command if it has no topic for replies.",
-		Example: "  keepmq command send pump-7 stop '{\"ramp\": 5}' --expires 1h --wait\n  keepmq command send --group greenhouses reboot",
-		RunE: func(c *cobra.Command, a []string) error {
-			in, err := f.request(e, c, a)
-			if err != nil {
-				return err
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			var sent client.ListCommand
-			if err := r.call(c.Context(), http.MethodPost, org+"/commands", in, &sent); err != nil {
-				return err
-			}
-			if f.wait == "" {
-				return e.printCommands(sent.Items)
-			}
-			return e.awaitCommands(c.Context(), r, org, sent.Items, f.wait)
-		},
-	}
+	c := newCommand("send {DEVICE | --group GROUP | --type TYPE} NAME [PAYLOAD]", "Queue a command for one or many devices", args(1, 3))
+	c.Long = "The command waits until the device subscribes, and is not sent after it has expired. With --wait, the exit code\n" +
+		"is 0 only if every device has replied with success, or has acknowledged the command if it has no topic for replies."
+	c.Example = "  keepmq command send pump-7 stop '{\"ramp\": 5}' --expires 1h --wait\n  keepmq command send --group greenhouses reboot"
 	flags := c.Flags()
 	flags.StringVar(&f.group, "group", "", "send it to every device of this resource group")
 	flags.StringVar(&f.typ, "type", "", "send it to every device of this type")
@@ -63,7 +41,24 @@ func commandSend(e *env) *cobra.Command {
 	flags.Lookup("wait").NoOptDefVal = waitForReply
 	flags.StringVarP(&f.file, "file", "f", "", "take the payload from this file; - is standard input")
 	flags.StringVar(&f.format, "format", "", "json, text or bin (default: what the payload is)")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		in, err := f.request(e, c, a)
+		if err != nil {
+			return err
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		sent, err := r.api().SendCommand(ctx, r.org, in)
+		if err != nil {
+			return err
+		}
+		if f.wait == "" {
+			return e.printCommands(sent.Items)
+		}
+		return e.awaitCommands(ctx, r, sent.Items, f.wait)
+	})
 }
 
 func (f sendFlags) request(e *env, c *cobra.Command, a []string) (in client.NewCommand, err error) {
@@ -131,7 +126,7 @@ func commandOutcome(c client.Command, wait string) (over, good bool) {
 }
 
 // awaitCommands waits for commands that were just queued, and prints them. It outlasts a restart of the server.
-func (e *env) awaitCommands(ctx context.Context, r *remote, org string, all []client.Command, wait string) error {
+func (e *env) awaitCommands(ctx context.Context, r *remote, all []client.Command, wait string) error {
 	began := time.Now() // the server's clock may differ from ours
 	if len(all) == 1 {
 		e.note("queued as %s; waiting at most %v", all[0].ID, all[0].Expires.Sub(all[0].Created))
@@ -142,7 +137,7 @@ func (e *env) awaitCommands(ctx context.Context, r *remote, org string, all []cl
 	for i := range all {
 		c := &all[i]
 		deadline := began.Add(c.Expires.Sub(c.Created) + waitGrace)
-		if err := e.awaitCommand(ctx, r, org, c, wait, deadline, len(all) == 1); err != nil {
+		if err := e.awaitCommand(ctx, r, c, wait, deadline, len(all) == 1); err != nil {
 			return &hintError{err, "the command is not withdrawn; see: keepmq command show " + c.ID}
 		}
 		if _, good := commandOutcome(*c, wait); !good {
@@ -163,14 +158,12 @@ func (e *env) awaitCommands(ctx context.Context, r *remote, org string, all []cl
 }
 
 // awaitCommand updates c until there is nothing more to wait for. With narrate, it reports the statuses on the way.
-func (e *env) awaitCommand(ctx context.Context, r *remote, org string, c *client.Command, wait string, deadline time.Time, narrate bool) error {
+func (e *env) awaitCommand(ctx context.Context, r *remote, c *client.Command, wait string, deadline time.Time, narrate bool) error {
 	pause := sleep.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for {
-		var now client.Command
-		err := r.call(ctx, http.MethodGet, join(org+"/commands", c.ID), nil, &now)
+		now, err := r.api().GetCommand(ctx, r.org, c.ID)
 		late := time.Now().After(deadline)
-		refusal, refused := errors.AsType[*remoteError](err)
-		if err != nil && (late || refused && refusal.status < 500 && refusal.status != http.StatusTooManyRequests) {
+		if err != nil && (late || isFinal(err)) {
 			return err
 		}
 		if err == nil {

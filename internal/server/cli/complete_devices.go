@@ -8,11 +8,6 @@ import (
 	"github.com/spf13/cobra"
 )
 
-var (
-	typeSource    = source{"types?", "id", "description"}
-	channelSource = source{"channels?device=%&", "channel", ""}
-)
-
 // completeDevices has shells propose devices wherever c takes one, and channels after a device.
 func (e *env) completeDevices(c *cobra.Command, words []usageWord) {
 	for name := range deviceFlags {
@@ -35,11 +30,11 @@ func (e *env) completeDevices(c *cobra.Command, words []usageWord) {
 		case afterType && isNew:
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		case afterType:
-			return e.proposals(ctx, source{"devices?type=%&prefix=", "id", ""}, given, typed), cobra.ShellCompDirectiveNoFileComp
+			return e.proposals(ctx, deviceOfTypeSource, given[n-1], typed), cobra.ShellCompDirectiveNoFileComp
 		case wordAt(words, n).form != notADevice:
 			return e.deviceProposals(ctx, typed, !isNew)
 		case takesChannel && n == 1:
-			return e.proposals(ctx, channelSource, []string{withoutKind(given[0])}, typed), cobra.ShellCompDirectiveNoFileComp
+			return e.proposals(ctx, channelSource, withoutKind(given[0]), typed), cobra.ShellCompDirectiveNoFileComp
 		case other != nil:
 			return other(c, given, typed)
 		case strings.Contains(c.Use, "FILE"):
@@ -55,19 +50,19 @@ func (e *env) deviceProposals(ctx context.Context, typed string, existing bool) 
 	var all []string
 	if typ, id, ok := strings.Cut(typed, ":"); ok {
 		if existing {
-			for _, found := range e.proposals(ctx, source{"devices?type=%&prefix=", "id", ""}, []string{typ}, id) {
+			for _, found := range e.proposals(ctx, deviceOfTypeSource, typ, id) {
 				all = append(all, typ+":"+found)
 			}
 		}
 		return all, cobra.ShellCompDirectiveNoFileComp
 	}
 	directive := cobra.ShellCompDirectiveNoFileComp
-	for _, typ := range e.proposals(ctx, source{path: typeSource.path, field: typeSource.field}, nil, typed) {
+	for _, typ := range e.proposals(ctx, typeNameSource, "", typed) {
 		all = append(all, typ+":")
 		directive |= cobra.ShellCompDirectiveNoSpace
 	}
 	if existing && typed != "" {
-		all = append(all, e.proposals(ctx, source{"devices?prefix=", "id", "type"}, nil, typed)...)
+		all = append(all, e.proposals(ctx, deviceSource, "", typed)...)
 	}
 	return all, directive
 }

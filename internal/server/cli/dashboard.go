@@ -1,10 +1,10 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"strconv"
 	"strings"
 
@@ -21,11 +21,11 @@ func dashboardCommand(e *env) *cobra.Command {
 		dashboardList(e), dashboardImport(e), dashboardExport(e), dashboardShare(e), links, dashboardDelete(e))
 }
 
-// findDashboard returns the dashboard with an ID or a name, and its path in the API.
-func (c orgCall) findDashboard(given string) (client.Dashboard, string, error) {
-	var all list[client.Dashboard]
-	if err := c.remote.call(c.Context(), http.MethodGet, c.path+"/dashboards", nil, &all); err != nil {
-		return client.Dashboard{}, "", err
+// findDashboard returns the dashboard with an ID or a name.
+func (r *remote) findDashboard(ctx context.Context, given string) (client.Dashboard, error) {
+	all, err := r.api().ListDashboards(ctx, r.org)
+	if err != nil {
+		return client.Dashboard{}, err
 	}
 	var found []client.Dashboard
 	for _, d := range all.Items {
@@ -39,11 +39,11 @@ func (c orgCall) findDashboard(given string) (client.Dashboard, string, error) {
 	}
 	switch len(found) {
 	case 0:
-		return client.Dashboard{}, "", errs.E(errs.NotFound, "dashboard %q not found; keepmq dashboard list shows them", given)
+		return client.Dashboard{}, errs.E(errs.NotFound, "dashboard %q not found; keepmq dashboard list shows them", given)
 	case 1:
-		return found[0], join(c.path+"/dashboards", found[0].ID), nil
+		return found[0], nil
 	}
-	return client.Dashboard{}, "", errs.E(errs.Invalid, "%d dashboards are called %q; use the ID from keepmq dashboard list", len(found), given)
+	return client.Dashboard{}, errs.E(errs.Invalid, "%d dashboards are called %q; use the ID from keepmq dashboard list", len(found), given)
 }
 
 func audienceWords(s client.DashboardSharing) string {
@@ -59,22 +59,19 @@ func audienceWords(s client.DashboardSharing) string {
 }
 
 func dashboardList(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List the dashboards that you see", Args: args(0, 0),
-		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			return one(c.Context(), e, c.remote, http.MethodGet, c.path+"/dashboards", nil, func(l list[client.Dashboard]) error {
-				if len(l.Items) == 0 {
-					e.note("No dashboards. Build one in the console, or run keepmq dashboard import FILE.")
-					return nil
-				}
-				var rows [][]string
-				for _, d := range l.Items {
-					rows = append(rows, []string{d.ID, d.Definition.Name, d.Definition.Type, strconv.Itoa(len(d.Definition.Panels)), audienceWords(d.Sharing)})
-				}
-				return e.table([]string{"ID", "NAME", "FOR TYPE", "PANELS", "SEEN BY"}, rows)
+	c := newCommand("list", "List the dashboards that you see", args(0, 0))
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().ListDashboards(ctx, r.org)).print(e, func(l client.ListDashboard) error {
+			if len(l.Items) == 0 {
+				e.note("No dashboards. Build one in the console, or run keepmq dashboard import FILE.")
+				return nil
+			}
+			head := []string{"ID", "NAME", "FOR TYPE", "PANELS", "SEEN BY"}
+			return printPage(e, l.Items, "", head, func(d client.Dashboard) []string {
+				return []string{d.ID, d.Definition.Name, d.Definition.Type, strconv.Itoa(len(d.Definition.Panels)), audienceWords(d.Sharing)}
 			})
-		}),
-	}
+		})
+	})
 }
 
 // readDashboard reads a dashboard's file, or standard input for "-".
@@ -94,102 +91,91 @@ func readDashboard(c *cobra.Command, name string) (dashboard.Definition, error) 
 
 func dashboardImport(e *env) *cobra.Command {
 	var replaced, name string
-	c := &cobra.Command{
-		Use: "import FILE", Short: "Create a dashboard from a JSON file, or from standard input with -", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			definition, err := readDashboard(c.Command, a[0])
-			if err != nil {
-				return err
-			}
-			if name != "" {
-				definition.Name = name
-			}
-			method, path := http.MethodPost, c.path+"/dashboards"
-			if replaced != "" {
-				method = http.MethodPut
-				if _, path, err = c.findDashboard(replaced); err != nil {
-					return err
-				}
-			}
-			return one(c.Context(), e, c.remote, method, path, definition, func(d client.Dashboard) error {
-				for _, warning := range d.Warnings {
-					e.note("warning: %s", warning)
-				}
-				return e.facts("Dashboard", d.ID, "Name", d.Definition.Name, "Seen by", audienceWords(d.Sharing), "Open", d.URL)
-			})
-		}),
-	}
+	c := newCommand("import FILE", "Create a dashboard from a JSON file, or from standard input with -", args(1, 1))
 	c.Flags().StringVar(&replaced, "replace", "", "replace this dashboard, and keep its sharing and links")
 	c.Flags().StringVar(&name, "name", "", "use this name instead of the file's")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		definition, err := readDashboard(c, a[0])
+		if err != nil {
+			return err
+		}
+		if name != "" {
+			definition.Name = name
+		}
+		print := func(d client.Dashboard) error {
+			for _, warning := range d.Warnings {
+				e.note("warning: %s", warning)
+			}
+			return e.facts("Dashboard", d.ID, "Name", d.Definition.Name, "Seen by", audienceWords(d.Sharing), "Open", d.URL)
+		}
+		api := r.apiSending(definition)
+		if replaced == "" {
+			return answerOf(api.CreateDashboard(ctx, r.org, client.NewDashboard{})).print(e, print)
+		}
+		old, err := r.findDashboard(ctx, replaced)
+		if err != nil {
+			return err
+		}
+		return answerOf(api.PutDashboard(ctx, r.org, old.ID, client.DashboardDefinition{})).print(e, print)
+	})
 }
 
 func dashboardExport(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "export DASHBOARD", Short: "Print a dashboard as JSON", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			_, path, err := c.findDashboard(a[0])
-			if err != nil {
-				return err
-			}
-			var d struct {
-				Definition json.RawMessage `json:"definition"`
-			}
-			if err := c.remote.call(c.Context(), http.MethodGet, path, nil, &d); err != nil {
-				return err
-			}
-			return e.printJSON(d.Definition)
-		}),
-	}
+	c := newCommand("export DASHBOARD", "Print a dashboard as JSON", args(1, 1))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		d, err := r.findDashboard(ctx, a[0])
+		if err != nil {
+			return err
+		}
+		_, err = r.api().GetDashboard(ctx, r.org, d.ID)
+		exact, err := reread[struct{ Definition json.RawMessage }](e, err)
+		if err != nil {
+			return err
+		}
+		return e.printJSON(exact.Definition)
+	})
 }
 
 func dashboardShare(e *env) *cobra.Command {
 	var everybody, private bool
 	var groups []string
-	c := &cobra.Command{
-		Use: "share DASHBOARD", Short: "Set who sees a dashboard; each viewer sees only their own devices", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			before, path, err := c.findDashboard(a[0])
-			if err != nil {
-				return err
-			}
-			sharing := client.DashboardSharing{Audience: dashboard.Groups, Groups: groups}
-			if everybody {
-				sharing.Audience = dashboard.Org
-			} else if private {
-				sharing.Audience = dashboard.Private
-			}
-			return one(c.Context(), e, c.remote, http.MethodPut, path+"/sharing", sharing, func(d client.Dashboard) error {
-				return e.done("%s is now seen by %s, instead of %s.", d.Definition.Name, audienceWords(d.Sharing), audienceWords(before.Sharing))
-			})
-		}),
-	}
+	c := newCommand("share DASHBOARD", "Set who sees a dashboard; each viewer sees only their own devices", args(1, 1))
 	c.Flags().BoolVar(&everybody, "everybody", false, "with the whole organisation")
 	c.Flags().StringSliceVar(&groups, "group", nil, "with the members who are limited to these groups, and no others; repeatable")
 	c.Flags().BoolVar(&private, "private", false, "with nobody")
 	c.MarkFlagsOneRequired("everybody", "group", "private")
 	c.MarkFlagsMutuallyExclusive("everybody", "group", "private")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		before, err := r.findDashboard(ctx, a[0])
+		if err != nil {
+			return err
+		}
+		sharing := client.DashboardSharing{Audience: dashboard.Groups, Groups: groups}
+		if everybody {
+			sharing.Audience = dashboard.Org
+		} else if private {
+			sharing.Audience = dashboard.Private
+		}
+		return answerOf(r.api().ShareDashboard(ctx, r.org, before.ID, sharing)).print(e, func(d client.Dashboard) error {
+			return e.done("%s is now seen by %s, instead of %s.", d.Definition.Name, audienceWords(d.Sharing), audienceWords(before.Sharing))
+		})
+	})
 }
 
 func dashboardDelete(e *env) *cobra.Command {
-	var yes bool
-	c := &cobra.Command{
-		Use: "delete DASHBOARD", Short: "Delete a dashboard and its links", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			d, path, err := c.findDashboard(a[0])
-			if err != nil {
-				return err
-			}
-			if err := e.sure(yes, fmt.Sprintf("dashboard %q", d.Definition.Name)); err != nil {
-				return err
-			}
-			if err := c.remote.call(c.Context(), http.MethodDelete, path, nil, nil); err != nil {
-				return err
-			}
-			return e.done("Deleted dashboard %s.", d.Definition.Name)
-		}),
-	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return c
+	c := newCommand("delete DASHBOARD", "Delete a dashboard and its links", args(1, 1))
+	yes := yesFlag(c)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		d, err := r.findDashboard(ctx, a[0])
+		if err != nil {
+			return err
+		}
+		if err := e.sure(*yes, fmt.Sprintf("dashboard %q", d.Definition.Name)); err != nil {
+			return err
+		}
+		if err := r.api().DeleteDashboard(ctx, r.org, d.ID); err != nil {
+			return err
+		}
+		return e.done("Deleted dashboard %s.", d.Definition.Name)
+	})
 }

@@ -1,57 +1,45 @@
 package cli
 
 import (
-	"net/http"
+	"context"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
-type certificate struct {
-	Serial     string     `json:"serial"`
-	Issued     time.Time  `json:"issued"`
-	Expires    time.Time  `json:"expires"`
-	Generation int64      `json:"generation"`
-	Key        string     `json:"key"`
-	Used       *time.Time `json:"used"`
-}
-
 func deviceCerts(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "certs TYPE ID", Short: "List the certificates of a device", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodGet, join(org+"/devices", a...)+"/certificates", nil, func(l list[certificate]) error {
-				if len(l.Items) == 0 {
-					e.note("there are none")
-					return nil
-				}
-				var rows [][]string
-				for _, x := range l.Items {
-					rows = append(rows, []string{x.Serial, day(x.Issued), day(x.Expires)})
-				}
-				return e.table([]string{"SERIAL", "ISSUED", "UNTIL"}, rows)
-			})
-		},
-	}
+	c := newCommand("certs TYPE ID", "List the certificates of a device", args(2, 2))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		head := []string{"SERIAL", "ISSUED", "UNTIL"}
+		return listOf(r.api().ListCertificates(ctx, r.org, a[0], a[1])).print(e, head, func(x client.DeviceCertificate) []string {
+			return []string{x.Serial, day(x.Issued), day(x.Expires)}
+		})
+	})
 }
 
 func deviceRevoke(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "revoke TYPE ID SERIAL", Short: "Revoke a device's certificate and close its connection", Args: args(3, 3),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			path := join(join(org+"/devices", a[:2]...)+"/certificates", a[2])
-			if err := r.call(c.Context(), http.MethodDelete, path, nil, nil); err != nil {
-				return err
-			}
-			return e.done("Revoked certificate %s.", a[2])
-		},
-	}
+	c := newCommand("revoke TYPE ID SERIAL", "Revoke a device's certificate and close its connection", args(3, 3))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		if err := r.api().RevokeCertificate(ctx, r.org, a[0], a[1], a[2]); err != nil {
+			return err
+		}
+		return e.done("Revoked certificate %s.", a[2])
+	})
+}
+
+func deviceEnrol(e *env) *cobra.Command {
+	var ttl time.Duration
+	c := newCommand("enrol TYPE ID", "Create a one-time token that gets a device its certificate", args(2, 2))
+	c.Long = "Create a one-time token that gets a device its certificate.\n\n" +
+		"The device makes its own key, which never leaves it, and sends the token\nwith a certificate request. The token is valid for one key."
+	c.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long it is valid, 1m to 168h")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		in := client.NewEnrolment{TtlSeconds: int64(ttl / time.Second)}
+		created := answerOf(r.apiWith(explicit{"ttl_seconds": 0}).CreateEnrolment(ctx, r.org, a[0], a[1], in))
+		return created.print(e, func(t client.Enrolment) error {
+			return e.facts("Token", t.Token, "Valid until", day(t.Expires))
+		})
+	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/device/csvimport"
@@ -17,56 +18,53 @@ import (
 func deviceImport(e *env) *cobra.Command {
 	var typ string
 	var dry, update, noSCRAM bool
-	c := &cobra.Command{
-		Use: "import FILE", Short: "Create devices from a CSV file and print their tokens once", Args: args(1, 1),
-		Long: "Create devices from a CSV file with the columns type and id. Optional columns: token, gateway, serial,\n" +
-			"manufacturer, model, description, firmware, hardware, place.\n\n" +
-			"A file with mistakes creates nothing. Without --update, existing devices stay as they are, so you can run it again.",
-		Example: "  keepmq device import devices.csv --dry-run\n  keepmq device import devices.csv --type sensor --json > tokens.json",
-		RunE: func(c *cobra.Command, a []string) error {
-			text, err := textfile.ReadText(a[0])
-			if err != nil {
-				return err
-			}
-			l, err := csvimport.Parse(text, typ)
-			if err != nil {
-				return hint("nothing was created; correct the file and run the command again", "%s: %w", a[0], err)
-			}
-			for _, title := range l.Ignored {
-				e.note("column %s is ignored; --help lists the known ones", safetext.Quote(title))
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			if err := checkReferences(c.Context(), r, org, l.Devices); err != nil {
-				return err
-			}
-			return e.importDevices(c.Context(), &deviceImporter{remote: r, org: org, dry: dry, update: update, noSCRAM: noSCRAM}, l.Devices)
-		},
-	}
+	c := newCommand("import FILE", "Create devices from a CSV file and print their tokens once", args(1, 1))
+	c.Long = "Create devices from a CSV file with the columns type and id. Optional columns: token, gateway, serial,\n" +
+		"manufacturer, model, description, firmware, hardware, place.\n\n" +
+		"A file with mistakes creates nothing. Without --update, existing devices stay as they are, so you can run it again."
+	c.Example = "  keepmq device import devices.csv --dry-run\n  keepmq device import devices.csv --type sensor --json > tokens.json"
 	c.Flags().StringVar(&typ, "type", "", "the device type for rows that name none")
 	c.Flags().BoolVar(&update, "update", false, "give existing devices the details in the file; empty cells change nothing")
 	c.Flags().BoolVar(&noSCRAM, "no-scram", false, "import about twice as fast; the tokens work as passwords, but not with SCRAM-SHA-256")
 	c.Flags().BoolVar(&dry, "dry-run", false, "check the file and list its devices, and create nothing")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		text, err := textfile.ReadText(a[0])
+		if err != nil {
+			return err
+		}
+		l, err := csvimport.Parse(text, typ)
+		if err != nil {
+			return hint("nothing was created; correct the file and run the command again", "%s: %w", a[0], err)
+		}
+		for _, title := range l.Ignored {
+			e.note("column %s is ignored; --help lists the known ones", safetext.Quote(title))
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		if err := checkReferences(ctx, r, l.Devices); err != nil {
+			return err
+		}
+		return e.importDevices(ctx, &deviceImporter{remote: r, dry: dry, update: update, noSCRAM: noSCRAM}, l.Devices)
+	})
 }
 
 // checkReferences checks that the types and gateways of the devices exist, or that the
 // gateways are in the list.
-func checkReferences(ctx context.Context, r *remote, org string, all []csvimport.Device) error {
+func checkReferences(ctx context.Context, r *remote, all []csvimport.Device) error {
 	classes, known := map[string]string{}, map[string]bool{}
 	for _, d := range all {
 		known[d.Type+":"+d.ID] = true
 		if _, ok := classes[d.Type]; ok {
 			continue
 		}
-		var t struct{ Class string }
-		if err := r.call(ctx, http.MethodGet, join(org+"/types", d.Type), nil, &t); hasStatus(err, http.StatusNotFound) {
-			if err := r.call(ctx, http.MethodGet, org+"/types?limit=1", nil, nil); hasStatus(err, http.StatusNotFound) {
+		t, err := r.api().GetType(ctx, r.org, d.Type)
+		if hasStatus(err, http.StatusNotFound) {
+			if _, err := r.api().ListTypes(ctx, r.org, client.ListTypesQuery{Limit: 1}); hasStatus(err, http.StatusNotFound) {
 				return err // it is the organisation that is missing
 			}
-			return hint("nothing was created; first run: keepmq type create "+d.Type, "line %d: %v", d.Line, err)
+			return hint("nothing was created; first run: keepmq type create "+d.Type, "line %d: %w", d.Line, err)
 		} else if err != nil {
 			return err
 		}
@@ -75,9 +73,9 @@ func checkReferences(ctx context.Context, r *remote, org string, all []csvimport
 	for _, d := range all {
 		typ, id, attached := strings.Cut(d.Gateway, ":")
 		if attached && !known[d.Gateway] {
-			var g device
-			if err := r.call(ctx, http.MethodGet, join(org+"/devices", typ, id), nil, &g); err != nil {
-				return hint("nothing was created; add the gateway to the file", "line %d: gateway: %v", d.Line, err)
+			g, err := r.api().GetDevice(ctx, r.org, typ, id)
+			if err != nil {
+				return hint("nothing was created; add the gateway to the file", "line %d: gateway: %w", d.Line, err)
 			}
 			known[d.Gateway], classes[typ] = true, g.Class
 		}
@@ -86,11 +84,6 @@ func checkReferences(ctx context.Context, r *remote, org string, all []csvimport
 		}
 	}
 	return nil
-}
-
-func hasStatus(err error, status int) bool {
-	var refused *remoteError
-	return errors.As(err, &refused) && refused.status == status
 }
 
 // importDevices imports the devices in batches, gateways before those attached to them. It

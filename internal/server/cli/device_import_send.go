@@ -42,6 +42,21 @@ type pendingDevice struct {
 	generated bool // the Token is not from the file
 }
 
+// request returns the row as the API takes it.
+func (p pendingDevice) request() client.NewDevice {
+	info := client.DeviceInfo{
+		SerialNumber:        p.Info["serial_number"],
+		Manufacturer:        p.Info["manufacturer"],
+		Model:               p.Info["model"],
+		DeviceClass:         p.Info["device_class"],
+		Description:         p.Info["description"],
+		FirmwareVersion:     p.Info["firmware_version"],
+		HardwareVersion:     p.Info["hardware_version"],
+		DescriptiveLocation: p.Info["descriptive_location"],
+	}
+	return client.NewDevice{Type: p.Type, ID: p.ID, Gateway: p.Gateway, Token: p.Token, Info: info}
+}
+
 // outcome returns the row to print, which has a token only if that is new and may be valid.
 func (p pendingDevice) outcome(became, clientID string) importedDevice {
 	d := importedDevice{Device: p.Device, Became: became, ClientID: clientID}
@@ -55,7 +70,6 @@ func (p pendingDevice) outcome(became, clientID string) importedDevice {
 // itself, so that they are not lost with an answer that never arrives.
 type deviceImporter struct {
 	remote      *remote
-	org         string // the organisation's path in the API
 	dry, update bool
 	noSCRAM     bool
 	oneByOne    bool // the server is of a release without the route for many devices
@@ -86,11 +100,14 @@ func (im *deviceImporter) send(ctx context.Context, batch []pendingDevice) ([]im
 		return im.sendEach(ctx, batch)
 	}
 	var answer client.DeviceImportResult
-	request := map[string]any{"devices": batch, "update": im.update, "dry_run": im.dry}
-	if im.noSCRAM { // earlier releases refuse the field
-		request["no_scram"] = true
+	request := client.DeviceImport{Update: im.update, DryRun: im.dry, NoScram: im.noSCRAM}
+	for _, p := range batch {
+		request.Devices = append(request.Devices, p.request())
 	}
-	unconfirmed, err := im.post(ctx, "/device-imports", request, &answer)
+	unconfirmed, err := im.post(ctx, func(ctx context.Context) (err error) {
+		answer, err = im.remote.api().ImportDevices(ctx, im.remote.org, request)
+		return err
+	})
 	if !unconfirmed && (hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusMethodNotAllowed)) {
 		im.oneByOne = true
 		return im.sendEach(ctx, batch)
@@ -158,23 +175,26 @@ func (im *deviceImporter) sendEach(ctx context.Context, batch []pendingDevice) (
 
 // sendOne imports one device, and returns the result that the route for many would give.
 func (im *deviceImporter) sendOne(ctx context.Context, p pendingDevice) (result, clientID string, err error) {
-	var got device
-	path := join(im.org+"/devices", p.Type, p.ID)
-	err = im.remote.call(ctx, http.MethodGet, path, nil, &got)
+	r := im.remote
+	got, err := r.api().GetDevice(ctx, r.org, p.Type, p.ID)
 	missing := hasStatus(err, http.StatusNotFound)
 	switch {
 	case missing && im.dry:
 		return "created", "", nil
 	case missing:
 		var unconfirmed bool
-		unconfirmed, err = im.post(ctx, "/devices", p, &got)
+		unconfirmed, err = im.post(ctx, func(ctx context.Context) error {
+			created, err := r.api().CreateDevice(ctx, r.org, p.request())
+			got.ClientID = created.ClientID
+			return err
+		})
 		if unconfirmed {
 			return "unconfirmed", "", err
 		}
 		result = "created"
 	case err == nil && im.update && len(p.Info) > 0:
 		if !im.dry {
-			err = im.remote.call(ctx, http.MethodPatch, path, map[string]any{"info": p.Info}, nil)
+			_, err = r.apiWith(explicit{"info": p.request().Info}).UpdateDevice(ctx, r.org, p.Type, p.ID, client.DeviceChange{})
 		}
 		result = "updated"
 	default:
@@ -188,16 +208,16 @@ func (im *deviceImporter) sendOne(ctx context.Context, p pendingDevice) (result,
 
 // post makes a request that creates devices. unconfirmed reports that it failed, and may
 // have been carried out all the same.
-func (im *deviceImporter) post(ctx context.Context, path string, in, out any) (unconfirmed bool, err error) {
+func (im *deviceImporter) post(ctx context.Context, request func(context.Context) error) (unconfirmed bool, err error) {
 	var attempts atomic.Int32
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { attempts.Add(1) }})
-	err = im.remote.call(ctx, http.MethodPost, im.org+path, in, out)
+	err = request(ctx)
 	if err == nil || im.dry || attempts.Load() == 0 {
 		return false, err
 	}
 	// The refusal of a retry says nothing about the attempt before it.
-	var refusal *remoteError
-	refused := errors.As(err, &refusal) && refusal.status < http.StatusInternalServerError && attempts.Load() == 1
+	status := statusOf(err)
+	refused := status != 0 && status < http.StatusInternalServerError && attempts.Load() == 1
 	return !refused, err
 }
 
@@ -205,9 +225,9 @@ func (im *deviceImporter) post(ctx context.Context, path string, in, out any) (u
 func importFailure(line int, err error, done []importedDevice) error {
 	n := countImported(done, importPerhaps)
 	if n == 0 {
-		return hint(continueImport, "line %d: %v", line, err)
+		return hint(continueImport, "line %d: %w", line, err)
 	}
 	const advice = `keep the tokens printed so far, and run the command again; a device that is "perhaps made" has the token ` +
 		`printed now, unless it existed before or the next run makes it`
-	return hint(advice, "line %d: %v; it is not known whether %d of the devices were made", line, err, n)
+	return hint(advice, "line %d: %w; it is not known whether %d of the devices were made", line, err, n)
 }

@@ -1,10 +1,7 @@
 package cli
 
 import (
-	"encoding/json"
-	"fmt"
-	"net/http"
-	"net/url"
+	"context"
 	"strconv"
 	"time"
 
@@ -13,52 +10,28 @@ import (
 	"github.com/keepmq/keepmq/client"
 )
 
-// deviceFilter holds the flags that select devices, by the names that the API has for them.
-type deviceFilter map[string]*string
-
-func newDeviceFilter(c *cobra.Command) deviceFilter {
+// deviceFilter adds the flags that select devices, and returns the query that they fill in.
+func deviceFilter(c *cobra.Command) *client.CountDevicesQuery {
+	var q client.CountDevicesQuery
 	flags := c.Flags()
-	return deviceFilter{
-		"search":  flags.String("search", "", "only with these words in the name, serial number, description, place or model"),
-		"type":    flags.String("type", "", "only of this type"),
-		"prefix":  flags.String("prefix", "", "only ids with this prefix"),
-		"gateway": flags.String("gateway", "", "only attached to this gateway, as TYPE:ID"),
-		"group":   flags.String("group", "", "only in this group"),
-	}
+	flags.StringVar(&q.Search, "search", "", "only with these words in the name, serial number, description, place or model")
+	flags.StringVar(&q.Type, "type", "", "only of this type")
+	flags.StringVar(&q.Prefix, "prefix", "", "only ids with this prefix")
+	flags.StringVar(&q.Gateway, "gateway", "", "only attached to this gateway, as TYPE:ID")
+	flags.StringVar(&q.Group, "group", "", "only in this group")
+	return &q
 }
 
 func deviceList(e *env) *cobra.Command {
-	var p page
-	var inState, sort string
+	var q client.ListDevicesQuery
 	var disabled, enabled bool
-	c := &cobra.Command{
-		Use: "list", Short: "List devices", Args: args(0, 0),
-		Example: "  keepmq device list --search \"bremen dairy\"\n  keepmq device list --state offline --sort -last_seen\n" +
-			"  keepmq device list --type sensor --prefix hall- --json",
-	}
-	filter := newDeviceFilter(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		if disabled && enabled {
-			return usage(c, "--disabled and --enabled exclude each other")
-		}
-		r, org, err := e.inOrg(c.Context())
-		if err != nil {
-			return err
-		}
-		for name, value := range filter {
-			p.add(name, *value)
-		}
-		p.add("state", inState)
-		p.add("sort", sort)
-		if disabled || enabled {
-			p.add("disabled", strconv.FormatBool(disabled))
-		}
-		head := []string{"TYPE", "ID", "CLASS", "STATE", "CREATED", "GATEWAY", "CONNECTION", "LAST SEEN", "ALARMS", "SERIAL", "FIRMWARE"}
-		return show(c.Context(), e, r, org+"/devices", &p, head, listedDeviceRow)
-	}
-	p.flags(c)
-	c.Flags().StringVar(&inState, "state", "", "only those in this state: online, offline, refused, disabled or alarm")
-	c.Flags().StringVar(&sort, "sort", "", "sort by name, type, state, last_seen, firmware or alarms; a leading - reverses it")
+	c := newCommand("list", "List devices", args(0, 0))
+	c.Example = "  keepmq device list --search \"bremen dairy\"\n  keepmq device list --state offline --sort -last_seen\n" +
+		"  keepmq device list --type sensor --prefix hall- --json"
+	filter := deviceFilter(c)
+	pageFlags(c, &q.Limit, &q.After)
+	c.Flags().StringVar(&q.State, "state", "", "only those in this state: online, offline, refused, disabled or alarm")
+	c.Flags().StringVar(&q.Sort, "sort", "", "sort by name, type, state, last_seen, firmware or alarms; a leading - reverses it")
 	c.Flags().BoolVar(&disabled, "disabled", false, "only disabled ones")
 	c.Flags().BoolVar(&enabled, "enabled", false, "only enabled ones")
 	for flag, values := range map[string][]string{
@@ -67,18 +40,25 @@ func deviceList(e *env) *cobra.Command {
 	} {
 		_ = c.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // the flags exist
 	}
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		if disabled && enabled {
+			return usage(c, "--disabled and --enabled exclude each other")
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		q.Search, q.Type, q.Prefix = filter.Search, filter.Type, filter.Prefix
+		q.Gateway, q.Group = filter.Gateway, filter.Group
+		if disabled || enabled {
+			q.Disabled = strconv.FormatBool(disabled)
+		}
+		head := []string{"TYPE", "ID", "CLASS", "STATE", "CREATED", "GATEWAY", "CONNECTION", "LAST SEEN", "ALARMS", "SERIAL", "FIRMWARE"}
+		return listOf(r.pagedAPI().ListDevices(ctx, r.org, q)).printPage(e, head, listedDeviceRow)
+	})
 }
 
-// A listedDevice has what only the list says about a device.
-type listedDevice struct {
-	device
-	State    string    `json:"state"`
-	LastSeen time.Time `json:"last_seen"`
-	Alarms   int       `json:"alarms"`
-}
-
-func listedDeviceRow(d listedDevice) []string {
+func listedDeviceRow(d client.Device) []string {
 	connection, lastSeen, alarms := "offline", "never", ""
 	switch {
 	case d.Connected || d.State == "online":
@@ -90,47 +70,23 @@ func listedDeviceRow(d listedDevice) []string {
 		lastSeen = d.LastSeen.Local().Format(time.DateTime)
 	}
 	if d.Alarms > 0 {
-		alarms = strconv.Itoa(d.Alarms)
+		alarms = itoa(d.Alarms)
 	}
-	return []string{d.Type, d.ID, d.Class, state(d.Disabled), day(d.Created), d.Gateway, connection, lastSeen, alarms, d.Info.Serial, d.Info.Firmware}
+	return []string{d.Type, d.ID, d.Class, state(d.Disabled), day(d.Created), d.Gateway,
+		connection, lastSeen, alarms, d.Info.SerialNumber, d.Info.FirmwareVersion}
 }
 
 func deviceCount(e *env) *cobra.Command {
-	c := &cobra.Command{
-		Use: "count", Short: "Count the devices that are online, offline, refused and in alarm", Args: args(0, 0),
-		Example: "  keepmq device count\n  keepmq device count --search bremen --json",
-	}
-	filter := newDeviceFilter(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		r, org, err := e.inOrg(c.Context())
-		if err != nil {
-			return err
-		}
-		query := url.Values{}
-		for name, value := range filter {
-			if *value != "" {
-				query.Set(name, *value)
+	c := newCommand("count", "Count the devices that are online, offline, refused and in alarm", args(0, 0))
+	c.Example = "  keepmq device count\n  keepmq device count --search bremen --json"
+	filter := deviceFilter(c)
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().CountDevices(ctx, r.org, *filter)).print(e, func(counts client.DeviceCounts) error {
+			if counts.MoreRefused {
+				e.note("the server has forgotten some refusals, so some offline devices may have been refused too")
 			}
-		}
-		var raw []byte
-		if err := r.call(c.Context(), http.MethodGet, org+"/device-counts?"+query.Encode(), nil, &raw); err != nil {
-			return err
-		}
-		if e.json {
-			return e.printJSON(raw)
-		}
-		var counts client.DeviceCounts
-		if err := json.Unmarshal(raw, &counts); err != nil {
-			return fmt.Errorf("read the server's counts: %w", err)
-		}
-		if counts.MoreRefused {
-			e.note("the server has forgotten some refusals, so some offline devices may have been refused too")
-		}
-		var row []string
-		for _, n := range []int64{counts.Total, counts.Online, counts.Offline, counts.Refused, counts.Disabled, counts.InAlarm} {
-			row = append(row, strconv.FormatInt(n, 10))
-		}
-		return e.table([]string{"TOTAL", "ONLINE", "OFFLINE", "REFUSED", "DISABLED", "IN ALARM"}, [][]string{row})
-	}
-	return c
+			row := mapped([]int64{counts.Total, counts.Online, counts.Offline, counts.Refused, counts.Disabled, counts.InAlarm}, itoa)
+			return e.table([]string{"TOTAL", "ONLINE", "OFFLINE", "REFUSED", "DISABLED", "IN ALARM"}, [][]string{row})
+		})
+	})
 }

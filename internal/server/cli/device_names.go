@@ -2,13 +2,12 @@ package cli
 
 import (
 	"context"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -227,7 +226,7 @@ func (e *env) respell(c *cobra.Command, form deviceForm, text string) (string, e
 		return "", err
 	}
 	d, err := onlyDevice(found, name)
-	return d.name(), err
+	return deviceName(d), err
 }
 
 // asHolder puts device: or gateway: in front of the name of a device. Other names stay as they are.
@@ -243,9 +242,9 @@ func (e *env) asHolder(c *cobra.Command, text string) (string, error) {
 	}
 	d, err := onlyDevice(found, text)
 	if d.Class == "Gateway" {
-		return "gateway:" + d.name(), err
+		return "gateway:" + deviceName(d), err
 	}
-	return "device:" + d.name(), err
+	return "device:" + deviceName(d), err
 }
 
 // withoutKind turns device:TYPE:ID and gateway:TYPE:ID into TYPE:ID.
@@ -257,7 +256,7 @@ func withoutKind(text string) string {
 	return text
 }
 
-func (d device) name() string { return d.Type + ":" + d.ID }
+func deviceName(d client.Device) string { return d.Type + ":" + d.ID }
 
 func (e *env) exists(ctx context.Context, name string) bool {
 	found, _ := e.devicesCalled(ctx, name)
@@ -265,7 +264,7 @@ func (e *env) exists(ctx context.Context, name string) bool {
 }
 
 // devicesCalled returns the devices that an ID or a TYPE:ID can mean.
-func (e *env) devicesCalled(ctx context.Context, name string) ([]device, error) {
+func (e *env) devicesCalled(ctx context.Context, name string) ([]client.Device, error) {
 	typ, id, typed := strings.Cut(name, ":")
 	if !typed {
 		typ, id = "", name
@@ -274,38 +273,35 @@ func (e *env) devicesCalled(ctx context.Context, name string) ([]device, error) 
 	if !isID {
 		return nil, nil
 	}
-	r, org, err := e.inOrg(ctx)
+	r, err := e.inOrg(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if typed {
-		var d device
-		if err := r.call(ctx, http.MethodGet, join(org+"/devices", typ, id), nil, &d); err != nil {
+		d, err := r.api().GetDevice(ctx, r.org, typ, id)
+		if err != nil {
 			return nil, err
 		}
-		return []device{d}, nil
+		return []client.Device{d}, nil
 	}
-	var page list[device]
-	if err := r.call(ctx, http.MethodGet, org+"/devices?limit=1000&prefix="+url.QueryEscape(id), nil, &page); err != nil {
+	page, err := r.api().ListDevices(ctx, r.org, client.ListDevicesQuery{Limit: 1000, Prefix: id})
+	if err != nil {
 		return nil, err
 	}
 	if page.Next != "" {
 		return nil, hint("name it with its type, as TYPE:"+id, "too many devices begin with %q to tell which one is meant", id)
 	}
-	return slices.DeleteFunc(page.Items, func(d device) bool { return d.ID != id }), nil
+	return slices.DeleteFunc(page.Items, func(d client.Device) bool { return d.ID != id }), nil
 }
 
 // onlyDevice refuses an ID that means no device, or several.
-func onlyDevice(found []device, id string) (device, error) {
+func onlyDevice(found []client.Device, id string) (client.Device, error) {
 	switch len(found) {
 	case 0:
-		return device{}, hint("keepmq device list shows the devices; name one as TYPE:ID", "device %q not found", id)
+		return client.Device{}, hint("keepmq device list shows the devices; name one as TYPE:ID", "device %q not found", id)
 	case 1:
 		return found[0], nil
 	}
-	var names []string
-	for _, d := range found[:min(len(found), 5)] {
-		names = append(names, d.name())
-	}
-	return device{}, hint("name one of "+strings.Join(names, ", "), "several devices are called %q", id)
+	names := mapped(found[:min(len(found), 5)], deviceName)
+	return client.Device{}, hint("name one of "+strings.Join(names, ", "), "several devices are called %q", id)
 }

@@ -1,62 +1,49 @@
 package cli
 
 import (
-	"net/http"
+	"context"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
-// deviceUpdate changes a device and shows it.
-func (e *env) deviceUpdate(c *cobra.Command, typ, id string, change any) error {
-	r, org, err := e.inOrg(c.Context())
-	if err != nil {
-		return err
-	}
-	return one(c.Context(), e, r, http.MethodPatch, join(org+"/devices", typ, id), change, e.printDevice)
-}
-
-func deviceDisable(e *env, off bool) *cobra.Command {
-	c := &cobra.Command{
-		Use: "disable TYPE ID", Short: "Close a device's connection and refuse new ones", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			return e.deviceUpdate(c, a[0], a[1], map[string]bool{"disabled": off})
-		},
-	}
-	if !off {
-		c.Use, c.Short = "enable TYPE ID", "Let a device connect again"
-	}
-	return c
+// deviceChange is a command that makes a fixed change to a device, and shows it.
+func deviceChange(e *env, verb, short string, change client.DeviceChange) *cobra.Command {
+	c := newCommand(verb+" TYPE ID", short, args(2, 2))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().UpdateDevice(ctx, r.org, a[0], a[1], change)).print(e, e.printDevice)
+	})
 }
 
 func deviceAttach(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "attach TYPE ID GATEWAY-TYPE GATEWAY-ID", Short: "Let a gateway act for a device", Args: args(4, 4),
-		RunE: func(c *cobra.Command, a []string) error {
-			return e.deviceUpdate(c, a[0], a[1], map[string]string{"gateway": a[2] + ":" + a[3]})
-		},
-	}
-}
-
-func deviceDetach(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "detach TYPE ID", Short: "Detach a device from its gateway", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			return e.deviceUpdate(c, a[0], a[1], map[string]string{"gateway": ""})
-		},
-	}
+	c := newCommand("attach TYPE ID GATEWAY-TYPE GATEWAY-ID", "Let a gateway act for a device", args(4, 4))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		change := client.DeviceChange{Gateway: new(a[2] + ":" + a[3])}
+		return answerOf(r.api().UpdateDevice(ctx, r.org, a[0], a[1], change)).print(e, e.printDevice)
+	})
 }
 
 func deviceRegisters(e *env) *cobra.Command {
 	var off bool
-	c := &cobra.Command{
-		Use: "registers TYPE ID", Short: "Let a gateway register new devices automatically", Args: args(2, 2),
-		Long: "When the gateway publishes or subscribes for an unknown device of an existing type, the\n" +
-			"device is created and attached, until the gateway has 300. Existing devices are never\n" +
-			"taken over.",
-		RunE: func(c *cobra.Command, a []string) error {
-			return e.deviceUpdate(c, a[0], a[1], map[string]bool{"registers": !off})
-		},
-	}
+	c := newCommand("registers TYPE ID", "Let a gateway register new devices automatically", args(2, 2))
+	c.Long = "When the gateway publishes or subscribes for an unknown device of an existing type, the\n" +
+		"device is created and attached, until the gateway has 300. Existing devices are never\n" +
+		"taken over."
 	c.Flags().BoolVar(&off, "off", false, "turn it off")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		change := client.DeviceChange{Registers: new(!off)}
+		return answerOf(r.api().UpdateDevice(ctx, r.org, a[0], a[1], change)).print(e, e.printDevice)
+	})
+}
+
+func (e *env) printToken(t client.Token) error { return e.facts("Token", t.Token) }
+
+func deviceRotate(e *env) *cobra.Command {
+	var x rotation
+	c := newCommand("rotate TYPE ID", "Replace a device's token; by default the old one stops working at once", args(2, 2))
+	x.flags(c)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().RotateDeviceToken(ctx, r.org, a[0], a[1], x.in())).print(e, e.printToken)
+	})
 }

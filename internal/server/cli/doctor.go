@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 
@@ -13,24 +14,21 @@ import (
 // doctorCommand looks at an installation. It fails if something does not work.
 func doctorCommand(e *env) *cobra.Command {
 	var data, file string
-	c := &cobra.Command{
-		Use: "doctor", Short: "Check the installation on this machine and suggest fixes", Args: args(0, 0),
-		Long: "Check the installation on this machine, running or not: its configuration, data folder, disk, clock, limits, ports\n" +
-			"and certificates. Run it as the server's user. The exit code is 1 if there is a problem.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			conf, err := config.Load(file)
-			if err != nil {
-				return mistakes(err)
-			}
-			if data != "" {
-				conf.Data = data
-			}
-			return e.printFindings(doctor.Examine(c.Context(), conf))
-		},
-	}
+	c := newCommand("doctor", "Check the installation on this machine and suggest fixes", args(0, 0))
+	c.Long = "Check the installation on this machine, running or not: its configuration, data folder, disk, clock, limits, ports\n" +
+		"and certificates. Run it as the server's user. The exit code is 1 if there is a problem."
 	c.Flags().StringVar(&data, "data", "", "data folder (default: the one in the configuration)")
 	c.Flags().StringVar(&file, "config", "", "configuration file of the server")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		conf, err := config.Load(file)
+		if err != nil {
+			return mistakes(err)
+		}
+		if data != "" {
+			conf.Data = data
+		}
+		return e.printFindings(doctor.Examine(ctx, conf))
+	})
 }
 
 func (e *env) printFindings(all []doctor.Finding) error {

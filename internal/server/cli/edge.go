@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -29,18 +28,16 @@ func edgeCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// onEdge returns the server, and the path of an edge device on it.
-func (e *env) onEdge(ctx context.Context, device string) (*remote, string, error) {
-	r, org, err := e.inOrg(ctx)
-	return r, join(org+"/edge", device), err
-}
-
 func (e *env) discoverFrom(ctx context.Context, device string, q edgelink.EdgeSearch) (string, error) {
-	var found client.EdgeConfiguration
-	r, path, err := e.onEdge(ctx, device)
-	if err == nil {
-		err = r.call(ctx, http.MethodPost, path+"/discover", q, &found)
+	r, err := e.inOrg(ctx)
+	if err != nil {
+		return "", err
 	}
+	found, err := r.api().DiscoverEdgeSources(ctx, r.org, device, client.EdgeSearch{
+		Addresses: unlessEmpty(q.Addresses), Units: q.Units, Registers: q.Registers, ListenSeconds: int64(q.Listen),
+		Baud: int64(q.Baud), Parity: q.Parity, StopBits: int64(q.StopBits),
+		Security: q.Security, Username: q.Username, PasswordFile: q.PasswordFile, CAFile: q.CAFile,
+	})
 	lines := strings.Split(found.Text, "\n")
 	for i := range lines {
 		lines[i] = printable(lines[i])
@@ -49,21 +46,10 @@ func (e *env) discoverFrom(ctx context.Context, device string, q edgelink.EdgeSe
 }
 
 func edgeList(e *env) *cobra.Command {
-	var p page
-	c := &cobra.Command{
-		Use: "list", Short: "List the edge devices", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return show(c.Context(), e, r, org+"/edge", &p, []string{"DEVICE", "AGENT", "SHOULD RUN", "RUNS", "PROBLEMS"}, func(x client.EdgeDevice) []string {
-				return []string{x.Device, agentState(x), wantedVersion(x), edgeVersion(x.Running), strconv.Itoa(len(x.Problems))}
-			})
-		},
-	}
-	p.flags(c)
-	return c
+	head := []string{"DEVICE", "AGENT", "SHOULD RUN", "RUNS", "PROBLEMS"}
+	return pagedCommand(e, "list", "List the edge devices", op.ListEdgeDevices, head, func(x client.EdgeDevice) []string {
+		return []string{x.Device, agentState(x), wantedVersion(x), edgeVersion(x.Running), strconv.Itoa(len(x.Problems))}
+	})
 }
 
 func agentState(x client.EdgeDevice) string {
@@ -88,19 +74,12 @@ func wantedVersion(x client.EdgeDevice) string {
 }
 
 func edgeStatus(e *env) *cobra.Command {
-	var values bool
-	c := &cobra.Command{
-		Use: "status DEVICE", Short: "Show what a device runs, its problems and its backlog", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, path, err := e.onEdge(c.Context(), a[0])
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodGet, fmt.Sprint(path, "?values=", values), nil, e.printEdge)
-		},
-	}
-	c.Flags().BoolVar(&values, "values", false, "show the current values too")
-	return c
+	var q client.GetEdgeDeviceQuery
+	c := newCommand("status DEVICE", "Show what a device runs, its problems and its backlog", args(1, 1))
+	c.Flags().BoolVar(&q.Values, "values", false, "show the current values too")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().GetEdgeDevice(ctx, r.org, a[0], q)).print(e, e.printEdge)
+	})
 }
 
 func (e *env) printEdge(x client.EdgeDevice) error {

@@ -2,10 +2,8 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"time"
 
@@ -24,30 +22,26 @@ type edgeChange struct {
 	noWait  bool
 }
 
-func (x *edgeChange) flags(c *cobra.Command) *cobra.Command {
+func (x *edgeChange) flags(c *cobra.Command) {
 	c.Flags().StringVar(&x.comment, "comment", "", "what changed, and why")
 	c.Flags().BoolVar(&x.noWait, "no-wait", false, "do not wait until the device has tried it")
-	return c
 }
 
 // send stores a version, and follows its trial while the device is online.
-func (x *edgeChange) send(ctx context.Context, e *env, r *remote, path, text string) error {
-	var v client.EdgeVersion
-	if err := r.call(ctx, http.MethodPost, path+"/versions", client.EdgeConfiguration{Text: text, Comment: x.comment}, &v); err != nil {
+func (x *edgeChange) send(ctx context.Context, e *env, r *remote, device, text string) error {
+	in := client.EdgeConfiguration{Text: text, Comment: x.comment}
+	v, err := r.api().CreateEdgeVersion(ctx, r.org, device, in)
+	if err != nil {
 		return err
 	}
 	e.note("Version %d is stored.", v.Number)
-	var member client.EdgeVariables
-	if r.call(ctx, http.MethodGet, path+"/variables", nil, &member) == nil && member.Manual && member.Fleet != "" { // older servers have no fleets
+	member, err := r.api().GetEdgeVariables(ctx, r.org, device)
+	if err == nil && member.Manual && member.Fleet != "" { // older servers have no fleets
 		e.note("The fleet %s leaves this device alone until you run: keepmq edge fleet adopt %s", member.Fleet, member.Device)
 	}
 	for waited := false; ; waited = true {
-		var raw []byte
-		var d client.EdgeDevice
-		if err := r.call(ctx, http.MethodGet, path, nil, &raw); err != nil {
-			return err
-		}
-		if err := json.Unmarshal(raw, &d); err != nil {
+		d, err := r.api().GetEdgeDevice(ctx, r.org, device, client.GetEdgeDeviceQuery{})
+		if err != nil {
 			return err
 		}
 		var failure error
@@ -66,7 +60,7 @@ func (x *edgeChange) send(ctx context.Context, e *env, r *remote, path, text str
 			e.note("The device is offline, and gets it when it connects.")
 		}
 		if e.json {
-			if err := e.printJSON(raw); err != nil {
+			if err := e.printJSON(e.last.answer); err != nil {
 				return err
 			}
 			return failure
@@ -80,64 +74,52 @@ func (x *edgeChange) send(ctx context.Context, e *env, r *remote, path, text str
 
 func edgeConfigure(e *env) *cobra.Command {
 	var change edgeChange
-	return change.flags(&cobra.Command{
-		Use: "configure DEVICE FILE", Short: "Give a device a new configuration; it rolls back if that fails", Args: args(2, 2),
-		Example: "  keepmq edge discover --device pump-7 192.168.1.0/24 > pump-7.yaml\n  keepmq edge configure pump-7 pump-7.yaml",
-		RunE: func(c *cobra.Command, a []string) error {
-			text, p, err := command.ReadPlan(a[1])
-			if err != nil {
-				return err
-			}
-			command.Warn(c, p)
-			r, path, err := e.onEdge(c.Context(), a[0])
-			if err != nil {
-				return err
-			}
-			return change.send(c.Context(), e, r, path, text)
-		},
+	c := newCommand("configure DEVICE FILE", "Give a device a new configuration; it rolls back if that fails", args(2, 2))
+	c.Example = "  keepmq edge discover --device pump-7 192.168.1.0/24 > pump-7.yaml\n  keepmq edge configure pump-7 pump-7.yaml"
+	change.flags(c)
+	return withRun(c, func(ctx context.Context, a []string) error {
+		text, p, err := command.ReadPlan(a[1])
+		if err != nil {
+			return err
+		}
+		command.Warn(c, p)
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		return change.send(ctx, e, r, a[0], text)
 	})
 }
 
 func edgeRollback(e *env) *cobra.Command {
 	var change edgeChange
-	return change.flags(&cobra.Command{
-		Use: "rollback DEVICE VERSION", Short: "Send an earlier version again, as a new one", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			var v client.EdgeVersion
-			r, path, err := e.onEdge(c.Context(), a[0])
-			if err == nil {
-				err = r.call(c.Context(), http.MethodGet, join(path+"/versions", a[1]), nil, &v)
-			}
-			if err != nil {
-				return err
-			}
-			change.comment = first(change.comment, fmt.Sprint("Back to version ", v.Number))
-			return change.send(c.Context(), e, r, path, v.Text)
-		},
+	c := newCommand("rollback DEVICE VERSION", "Send an earlier version again, as a new one", args(2, 2))
+	change.flags(c)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		v, err := r.api().GetEdgeVersion(ctx, r.org, a[0], a[1])
+		if err != nil {
+			return err
+		}
+		change.comment = first(change.comment, fmt.Sprint("Back to version ", v.Number))
+		return change.send(ctx, e, r, a[0], v.Text)
 	})
 }
 
 func edgeVersions(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "versions DEVICE", Short: "List the versions of a device's configuration", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, path, err := e.onEdge(c.Context(), a[0])
-			if err != nil {
-				return err
+	c := newCommand("versions DEVICE", "List the versions of a device's configuration", args(1, 1))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		head := []string{"VERSION", "CREATED", "BY", "FROM", "COMMENT", "OUTCOME"}
+		return listOf(r.api().ListEdgeVersions(ctx, r.org, a[0])).print(e, head, func(v client.EdgeVersion) []string {
+			return []string{
+				fmt.Sprint(v.Number),
+				day(v.Created),
+				v.CreatedBy,
+				versionOrigin(v),
+				v.Comment,
+				strings.TrimSuffix(v.Outcome+": "+v.Reason, ": "),
 			}
-			head := []string{"VERSION", "CREATED", "BY", "FROM", "COMMENT", "OUTCOME"}
-			return showAll(c.Context(), e, r, path+"/versions", head, func(v client.EdgeVersion) []string {
-				return []string{
-					fmt.Sprint(v.Number),
-					day(v.Created),
-					v.CreatedBy,
-					versionOrigin(v),
-					v.Comment,
-					strings.TrimSuffix(v.Outcome+": "+v.Reason, ": "),
-				}
-			})
-		},
-	}
+		})
+	})
 }
 
 func versionOrigin(v client.EdgeVersion) string {
@@ -148,20 +130,15 @@ func versionOrigin(v client.EdgeVersion) string {
 }
 
 func edgeShow(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show DEVICE [VERSION]", Short: "Print a device's configuration", Args: args(1, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, path, err := e.onEdge(c.Context(), a[0])
-			if err != nil {
-				return err
+	c := newCommand("show DEVICE [VERSION]", "Print a device's configuration", args(1, 2))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		found := answerOf(r.api().GetEdgeVersion(ctx, r.org, a[0], append(a, "latest")[1]))
+		return found.print(e, func(v client.EdgeVersion) error {
+			if v.Fleet != "" {
+				e.note("Version %d is from the %s.", v.Number, versionOrigin(v))
 			}
-			return one(c.Context(), e, r, http.MethodGet, join(path+"/versions", append(a, "latest")[1]), nil, func(v client.EdgeVersion) error {
-				if v.Fleet != "" {
-					e.note("Version %d is from the %s.", v.Number, versionOrigin(v))
-				}
-				_, err := io.WriteString(e.out, v.Text) // YAML admits no escape characters
-				return err
-			})
-		},
-	}
+			_, err := io.WriteString(e.out, v.Text) // YAML admits no escape characters
+			return err
+		})
+	})
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"time"
 
@@ -23,7 +22,6 @@ import (
 type visit struct {
 	*env
 	r        *remote
-	path     string // of the tunnel
 	tunnel   client.Tunnel
 	listener *tunnel.Port // nil: standard input and output
 	caFile   string       // has the listener's certificate
@@ -34,58 +32,54 @@ func edgeConnect(e *env) *cobra.Command {
 	var limit seconds
 	var port uint16
 	var stdio bool
-	c := &cobra.Command{
-		Use: "connect DEVICE HOST:PORT", Short: "Open a tunnel to SSH, a web page or VNC behind a device", Args: args(2, 2),
-		Example: "  keepmq edge connect pump-7 192.168.1.20:80 --port 8080 --for 30m\n" +
-			"  ssh -o ProxyCommand='keepmq edge connect pump-7 %h:%p --stdio' admin@192.168.1.20",
-		RunE: func(c *cobra.Command, a []string) (err error) {
-			if stdio && (port != 0 || e.tokenStdin) {
-				return usage(c, "--stdio goes with neither --port nor --token-stdin")
-			}
-			v := visit{env: e}
-			if !stdio {
-				if v.listener, err = tunnel.Listen(port); err != nil {
-					return hint("choose another --port, or none", "%w", err)
-				}
-				defer v.listener.Close()
-				f, err := os.CreateTemp("", "keepmq-tunnel-*.pem")
-				if err != nil {
-					return err
-				}
-				v.caFile = f.Name()
-				defer os.Remove(v.caFile)
-				if err := errors.Join(pem.Encode(f, &pem.Block{Type: "CERTIFICATE", Bytes: v.listener.Certificate}), f.Close()); err != nil {
-					return err
-				}
-			}
-			return v.run(c.Context(), map[string]any{"device": a[0], "target": a[1], "reason": reason, "seconds": limit})
-		},
-	}
+	c := newCommand("connect DEVICE HOST:PORT", "Open a tunnel to SSH, a web page or VNC behind a device", args(2, 2))
+	c.Example = "  keepmq edge connect pump-7 192.168.1.20:80 --port 8080 --for 30m\n" +
+		"  ssh -o ProxyCommand='keepmq edge connect pump-7 %h:%p --stdio' admin@192.168.1.20"
 	f := c.Flags()
 	f.Var(&limit, "for", "the time limit (default: 1h)")
 	f.StringVar(&reason, "reason", "", "why you need access, for the owner and the audit log")
 	f.Uint16Var(&port, "port", 0, "the TLS port on 127.0.0.1 (default: a free one)")
 	f.BoolVar(&stdio, "stdio", false, "use standard input and output instead of a port")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) (err error) {
+		if stdio && (port != 0 || e.tokenStdin) {
+			return usage(c, "--stdio goes with neither --port nor --token-stdin")
+		}
+		v := visit{env: e}
+		if !stdio {
+			if v.listener, err = tunnel.Listen(port); err != nil {
+				return hint("choose another --port, or none", "%w", err)
+			}
+			defer v.listener.Close()
+			f, err := os.CreateTemp("", "keepmq-tunnel-*.pem")
+			if err != nil {
+				return err
+			}
+			v.caFile = f.Name()
+			defer os.Remove(v.caFile)
+			if err := errors.Join(pem.Encode(f, &pem.Block{Type: "CERTIFICATE", Bytes: v.listener.Certificate}), f.Close()); err != nil {
+				return err
+			}
+		}
+		return v.run(ctx, client.TunnelRequest{Device: a[0], Target: a[1], Reason: reason, Seconds: int64(limit)})
+	})
 }
 
-func (v *visit) run(ctx context.Context, request map[string]any) error {
+func (v *visit) run(ctx context.Context, request client.TunnelRequest) error {
 	own, err := tunnel.NewCertificate()
 	if err != nil {
 		return err
 	}
-	request["certificate"] = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[0]}))
-	if v.r, v.path, err = v.inOrg(ctx); err != nil {
+	request.Certificate = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[0]}))
+	if v.r, err = v.inOrg(ctx); err != nil {
 		return err
 	}
-	if err := v.r.call(ctx, http.MethodPost, v.path+"/tunnels", request, &v.tunnel); err != nil {
+	if v.tunnel, err = v.r.api().CreateTunnel(ctx, v.r.org, request); err != nil {
 		return err
 	}
-	v.path = join(v.path+"/tunnels", v.tunnel.ID)
 	if err := v.awaitConsent(ctx); err != nil {
 		return err
 	}
-	req, err := v.r.request(ctx, http.MethodGet, v.path+"/stream", nil)
+	req, err := v.r.request(ctx, "orgs", v.r.org, "tunnels", v.tunnel.ID, "stream")
 	if err != nil {
 		return err
 	}
@@ -116,8 +110,8 @@ func (v *visit) awaitConsent(ctx context.Context) error {
 	}
 	for v.tunnel.State == "waiting" {
 		time.Sleep(edgePoll)
-		if err := v.r.call(ctx, http.MethodGet, v.path, nil, &v.tunnel); err != nil {
-			_ = v.r.call(context.WithoutCancel(ctx), http.MethodDelete, v.path, nil, nil) // or it expires
+		if err := v.refresh(ctx); err != nil {
+			_ = v.r.api().CloseTunnel(context.WithoutCancel(ctx), v.r.org, v.tunnel.ID) // or it expires
 			return err
 		}
 	}
@@ -161,7 +155,7 @@ func (v *visit) pipe(entrance *tunnel.Entrance) error {
 // whyClosed asks the server for the reason, which it stores just after closing.
 func (v *visit) whyClosed(ctx context.Context, otherwise error) error {
 	for range 20 {
-		if err := v.r.call(ctx, http.MethodGet, v.path, nil, &v.tunnel); err != nil {
+		if err := v.refresh(ctx); err != nil {
 			return fmt.Errorf("the tunnel has closed: %w", err)
 		}
 		if v.tunnel.State == "closed" {
@@ -170,4 +164,14 @@ func (v *visit) whyClosed(ctx context.Context, otherwise error) error {
 		time.Sleep(edgePoll)
 	}
 	return otherwise
+}
+
+// refresh asks for the tunnel's state. After a failure the last one stays.
+func (v *visit) refresh(ctx context.Context) error {
+	now, err := v.r.api().GetTunnel(ctx, v.r.org, v.tunnel.ID)
+	if err != nil {
+		return err
+	}
+	v.tunnel = now
+	return nil
 }

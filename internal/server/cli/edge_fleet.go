@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -26,61 +25,52 @@ func edgeFleetCommand(e *env) *cobra.Command {
 		fleetControl(e, "back", "Return all devices to the previous revision"))
 }
 
-func (c orgCall) fleetPath(name string) string { return join(c.path+"/edge-fleets", name) }
-
 func fleetApply(e *env) *cobra.Command {
-	var change hub.EdgeFleetChange
-	var priority int
+	var change client.EdgeFleetChange
+	var priority int64
 	var window string
-	c := &cobra.Command{
-		Use: "apply NAME [FILE]", Short: "Create or change a fleet, and roll its template out", Args: args(1, 2),
-		Long: "Create or change a fleet, and roll its template out. What you leave out stays as it is.",
-		Example: "  keepmq edge fleet apply pumps pumps.yaml --type pump --dry-run\n" +
-			"  keepmq edge fleet apply pumps pumps.yaml --type pump --phases 1,10%,100%",
-		RunE: e.withOrg(func(c orgCall, a []string) (err error) {
-			if len(a) == 2 {
-				if change.Text, err = readTemplate(a[1]); err != nil {
-					return err
-				}
-			}
-			if c.Flags().Changed("priority") {
-				change.Priority = &priority
-			}
-			if c.Flags().Changed("window") {
-				change.Window = &window
-			}
-			if c.Flags().Changed("parallel") && change.Parallel < 1 {
-				return usage(c.Command, "--parallel must be 1 or more")
-			}
-			var result client.EdgeFleetResult
-			if err := c.remote.call(c.Context(), http.MethodPut, c.fleetPath(a[0]), change, &result); err != nil {
-				return err
-			}
-			if err := e.result(result, func() error { return e.printFleetResult(a[0], result) }); err != nil {
-				return err
-			}
-			if change.DryRun && result.Invalid > 0 && !change.SkipInvalid {
-				return hint("set their variables, correct the template, or add --skip-invalid",
-					"%d of %d devices cannot get it", result.Invalid, result.Matched)
-			}
-			return nil
-		}),
-	}
+	c := newCommand("apply NAME [FILE]", "Create or change a fleet, and roll its template out", args(1, 2))
+	c.Long = "Create or change a fleet, and roll its template out. What you leave out stays as it is."
+	c.Example = "  keepmq edge fleet apply pumps pumps.yaml --type pump --dry-run\n" +
+		"  keepmq edge fleet apply pumps pumps.yaml --type pump --phases 1,10%,100%"
 	usual, f := hub.DefaultFleetSettings(), c.Flags()
 	f.StringVar(&change.Type, "type", "", "devices of this type")
 	f.StringVar(&change.Group, "group", "", "devices in this resource group")
-	f.IntVar(&priority, "priority", 0, "of several fleets that match a device, the highest has it")
+	f.Int64Var(&priority, "priority", 0, "of several fleets that match a device, the highest has it")
 	f.StringVar(&change.Phases, "phases", "", "rising counts or percentages of the devices (at first "+usual.Phases+")")
 	f.StringVar(&change.Soak, "soak", "", "how long a changed device must stay healthy (at first "+usual.Soak+")")
 	f.StringVar(&change.Timeout, "timeout", "", "how long a device may take to report (at first "+usual.Timeout+")")
 	f.StringVar(&change.MaxFailures, "max-failures", "", "failed devices to tolerate, as a count or a percentage (at first "+usual.MaxFailures+")")
 	f.StringVar(&window, "window", "", "when changes may start, as [DAYS] FROM-TO [ZONE]; UTC by default")
-	f.IntVar(&change.Parallel, "parallel", 0, fmt.Sprintf("how many devices are on trial at a time (at first %d)", usual.Parallel))
+	f.Int64Var(&change.Parallel, "parallel", 0, fmt.Sprintf("how many devices are on trial at a time (at first %d)", usual.Parallel))
 	f.StringVar(&change.Comment, "comment", "", "what changed, and why")
 	f.BoolVar(&change.Force, "force", false, "also take over devices that were configured by hand")
 	f.BoolVar(&change.SkipInvalid, "skip-invalid", false, "go ahead without devices that lack a value or would get an invalid configuration")
 	f.BoolVar(&change.DryRun, "dry-run", false, "only say what would happen")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) (err error) {
+		if len(a) == 2 {
+			if change.Text, err = readTemplate(a[1]); err != nil {
+				return err
+			}
+		}
+		change.Priority = ifGiven(c, "priority", priority)
+		change.Window = ifGiven(c, "window", window)
+		if c.Flags().Changed("parallel") && change.Parallel < 1 {
+			return usage(c, "--parallel must be 1 or more")
+		}
+		result, err := r.api().ApplyEdgeFleet(ctx, r.org, a[0], change)
+		if err != nil {
+			return err
+		}
+		if err := e.result(result, func() error { return e.printFleetResult(a[0], result) }); err != nil {
+			return err
+		}
+		if change.DryRun && result.Invalid > 0 && !change.SkipInvalid {
+			return hint("set their variables, correct the template, or add --skip-invalid",
+				"%d of %d devices cannot get it", result.Invalid, result.Matched)
+		}
+		return nil
+	})
 }
 
 // readTemplate reads a file, and refuses an empty one, which the server would take for no change.
@@ -119,10 +109,7 @@ func (e *env) printFleetDevices(all []client.EdgeFleetDevice) error {
 	if len(all) == 0 {
 		return nil
 	}
-	var rows [][]string
-	for _, d := range all {
-		rows = append(rows, []string{d.Device, spaced(d.State), d.Reason})
-	}
+	rows := mapped(all, func(d client.EdgeFleetDevice) []string { return []string{d.Device, spaced(d.State), d.Reason} })
 	fmt.Fprintln(e.out)
 	return e.table([]string{"DEVICE", "STATE", "REASON"}, rows)
 }
@@ -166,11 +153,10 @@ func (e *env) fleetFacts(f client.EdgeFleet) error {
 const restartTime = time.Minute
 
 // awaitFleet returns a fleet, with wait only once it waits for nothing.
-func awaitFleet(ctx context.Context, r *remote, path string, wait bool) (client.EdgeFleet, error) {
+func awaitFleet(ctx context.Context, r *remote, name string, wait bool) (client.EdgeFleet, error) {
 	var answered time.Time
 	for {
-		var f client.EdgeFleet
-		err := r.call(ctx, http.MethodGet, path, nil, &f)
+		f, err := r.api().GetEdgeFleet(ctx, r.org, name)
 		if err == nil {
 			answered = time.Now()
 		}
@@ -186,32 +172,29 @@ func awaitFleet(ctx context.Context, r *remote, path string, wait bool) (client.
 
 func fleetStatus(e *env) *cobra.Command {
 	var wait bool
-	c := &cobra.Command{
-		Use: "status NAME", Short: "Show the progress, and why devices do not have it", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			path := c.fleetPath(a[0])
-			f, err := awaitFleet(c.Context(), c.remote, path, wait)
-			if err != nil {
-				return err
-			}
-			err = e.result(f, func() error { return errors.Join(e.fleetFacts(f), e.fleetProblems(c, f.Name)) })
-			switch failed := f.Devices[hub.Failed] + f.Devices[hub.Invalid]; {
-			case err != nil || !wait:
-				return err
-			case f.State != hub.Done:
-				return fmt.Errorf("the fleet is %s", f.State)
-			case failed > 0:
-				return fmt.Errorf("%d of its devices failed or are invalid", failed)
-			}
-			return nil
-		}),
-	}
+	c := newCommand("status NAME", "Show the progress, and why devices do not have it", args(1, 1))
 	c.Flags().BoolVar(&wait, "wait", false, "wait until it stops, and fail unless it is done without failed or invalid devices")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		f, err := awaitFleet(ctx, r, a[0], wait)
+		if err != nil {
+			return err
+		}
+		err = e.result(f, func() error { return errors.Join(e.fleetFacts(f), e.fleetProblems(c, r, f.Name)) })
+		switch failed := f.Devices[hub.Failed] + f.Devices[hub.Invalid]; {
+		case err != nil || !wait:
+			return err
+		case f.State != hub.Done:
+			return fmt.Errorf("the fleet is %s", f.State)
+		case failed > 0:
+			return fmt.Errorf("%d of its devices failed or are invalid", failed)
+		}
+		return nil
+	})
 }
 
-func (e *env) fleetProblems(c orgCall, name string) error {
-	return one(c.Context(), e, c.remote, http.MethodGet, c.fleetPath(name)+"/devices?state=problems&limit=20", nil, func(l list[client.EdgeFleetDevice]) error {
+func (e *env) fleetProblems(c *cobra.Command, r *remote, name string) error {
+	q := client.ListEdgeFleetDevicesQuery{State: "problems", Limit: 20}
+	return answerOf(r.api().ListEdgeFleetDevices(c.Context(), r.org, name, q)).print(e, func(l client.ListEdgeFleetDevice) error {
 		if l.Next != "" {
 			defer e.note("there are more: keepmq edge fleet devices %s --state problems", name)
 		}
@@ -220,135 +203,95 @@ func (e *env) fleetProblems(c orgCall, name string) error {
 }
 
 func fleetList(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List the fleets, in the order in which they claim devices", Args: args(0, 0),
-		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			head := []string{"FLEET", "FOR", "REVISION", "STATE", "DEVICES"}
-			return showAll(c.Context(), e, c.remote, c.path+"/edge-fleets", head, func(f client.EdgeFleet) []string {
-				return []string{f.Name, fleetTarget(f), fmt.Sprint(f.Revision), f.State, fleetCounts(f)}
-			})
-		}),
+	head := []string{"FLEET", "FOR", "REVISION", "STATE", "DEVICES"}
+	row := func(f client.EdgeFleet) []string {
+		return []string{f.Name, fleetTarget(f), fmt.Sprint(f.Revision), f.State, fleetCounts(f)}
 	}
+	return listCommand(e, "list", "List the fleets, in the order in which they claim devices", op.ListEdgeFleets, head, row)
 }
 
 func fleetDevices(e *env) *cobra.Command {
-	var p page
+	var q client.ListEdgeFleetDevicesQuery
 	var only string
-	c := &cobra.Command{
-		Use: "devices NAME", Short: "List the devices of a fleet", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			p.add("state", strings.NewReplacer(" ", "_", "-", "_").Replace(strings.ToLower(only)))
-			head := []string{"DEVICE", "AGENT", "STATE", "REASON"}
-			return show(c.Context(), e, c.remote, c.fleetPath(a[0])+"/devices", &p, head, func(d client.EdgeFleetDevice) []string {
-				agent := "offline"
-				if d.Online {
-					agent = "online"
-				}
-				return []string{d.Device, agent, spaced(d.State), d.Reason}
-			})
-		}),
-	}
-	p.flags(c)
+	c := newCommand("devices NAME", "List the devices of a fleet", args(1, 1))
+	pageFlags(c, &q.Limit, &q.After)
 	c.Flags().StringVar(&only, "state", "", "only those in this state, or problems for all with a reason")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		q.State = strings.NewReplacer(" ", "_", "-", "_").Replace(strings.ToLower(only))
+		head := []string{"DEVICE", "AGENT", "STATE", "REASON"}
+		found := listOf(r.pagedAPI().ListEdgeFleetDevices(ctx, r.org, a[0], q))
+		return found.printPage(e, head, func(d client.EdgeFleetDevice) []string {
+			agent := "offline"
+			if d.Online {
+				agent = "online"
+			}
+			return []string{d.Device, agent, spaced(d.State), d.Reason}
+		})
+	})
 }
 
 func fleetRevisions(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "revisions NAME", Short: "List the revisions of a fleet's template", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			head := []string{"REVISION", "CREATED", "BY", "COMMENT"}
-			return showAll(c.Context(), e, c.remote, c.fleetPath(a[0])+"/revisions", head, func(r client.EdgeFleetRevision) []string {
-				return []string{fmt.Sprint(r.Number), day(r.Created), r.CreatedBy, r.Comment}
-			})
-		}),
-	}
+	c := newCommand("revisions NAME", "List the revisions of a fleet's template", args(1, 1))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		head := []string{"REVISION", "CREATED", "BY", "COMMENT"}
+		return listOf(r.api().ListEdgeFleetRevisions(ctx, r.org, a[0])).print(e, head, func(r client.EdgeFleetRevision) []string {
+			return []string{fmt.Sprint(r.Number), day(r.Created), r.CreatedBy, r.Comment}
+		})
+	})
 }
 
 func fleetShow(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show NAME [REVISION]", Short: "Print a fleet's template", Args: args(1, 2),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			path := join(c.fleetPath(a[0])+"/revisions", append(a, "latest")[1])
-			return one(c.Context(), e, c.remote, http.MethodGet, path, nil, func(r client.EdgeFleetRevision) error {
-				_, err := io.WriteString(e.out, r.Text) // YAML admits no escape characters
-				return err
-			})
-		}),
-	}
+	c := newCommand("show NAME [REVISION]", "Print a fleet's template", args(1, 2))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		found := answerOf(r.api().GetEdgeFleetRevision(ctx, r.org, a[0], append(a, "latest")[1]))
+		return found.print(e, func(r client.EdgeFleetRevision) error {
+			_, err := io.WriteString(e.out, r.Text) // YAML admits no escape characters
+			return err
+		})
+	})
 }
 
 func fleetPreview(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "preview DEVICE [FILE]", Short: "Print what a template, or that of its fleet, gives a device", Args: args(1, 2),
-		RunE: e.withOrg(func(c orgCall, a []string) (err error) {
-			var in client.EdgeTemplate
-			if len(a) == 2 {
-				if in.Text, err = readTemplate(a[1]); err != nil {
-					return err
-				}
-			}
-			return one(c.Context(), e, c.remote, http.MethodPost, join(c.path+"/edge", a[0])+"/preview", in, func(x client.EdgeConfiguration) error {
-				_, err := io.WriteString(e.out, x.Text)
+	c := newCommand("preview DEVICE [FILE]", "Print what a template, or that of its fleet, gives a device", args(1, 2))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) (err error) {
+		var in client.EdgeTemplate
+		if len(a) == 2 {
+			if in.Text, err = readTemplate(a[1]); err != nil {
 				return err
-			})
-		}),
-	}
+			}
+		}
+		return answerOf(r.api().PreviewEdgeConfiguration(ctx, r.org, a[0], in)).print(e, func(x client.EdgeConfiguration) error {
+			_, err := io.WriteString(e.out, x.Text)
+			return err
+		})
+	})
 }
 
 func fleetAdopt(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "adopt DEVICE", Short: "Hand a device that was configured by hand to its fleet", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			return one(c.Context(), e, c.remote, http.MethodPost, join(c.path+"/edge", a[0])+"/adopt", nil, func(x client.EdgeVariables) error {
-				return e.done("%s follows the fleet %s.", x.Device, x.Fleet)
-			})
-		}),
+	print := func(x client.EdgeVariables) error {
+		return e.done("%s follows the fleet %s.", x.Device, x.Fleet)
 	}
+	return showCommand(e, "adopt DEVICE", "Hand a device that was configured by hand to its fleet", op.AdoptEdgeDevice, print)
 }
 
 func fleetDelete(e *env) *cobra.Command {
 	var yes bool
-	c := &cobra.Command{
-		Use: "delete NAME", Short: "Delete a fleet; its devices keep what they run, unless another fleet matches them", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			if err := e.sure(yes, "the fleet "+a[0]+" and its revisions"); err != nil {
-				return err
-			}
-			if err := c.remote.call(c.Context(), http.MethodDelete, c.fleetPath(a[0]), nil, nil); err != nil {
-				return err
-			}
-			return e.done("The fleet %s is deleted.", a[0])
-		}),
-	}
+	c := newCommand("delete NAME", "Delete a fleet; its devices keep what they run, unless another fleet matches them", args(1, 1))
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		if err := e.sure(yes, "the fleet "+a[0]+" and its revisions"); err != nil {
+			return err
+		}
+		if err := r.api().DeleteEdgeFleet(ctx, r.org, a[0]); err != nil {
+			return err
+		}
+		return e.done("The fleet %s is deleted.", a[0])
+	})
 }
 
 func fleetControl(e *env, verb, short string) *cobra.Command {
 	in := client.EdgeFleetControl{Do: verb}
-	c := &cobra.Command{
-		Use: verb + " NAME", Short: short, Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			if len(a) == 2 {
-				in.Revision, _ = strconv.ParseInt(a[1], 10, 32)
-				if in.Revision < 1 {
-					return usage(c.Command, "REVISION must be a number that keepmq edge fleet revisions shows")
-				}
-			}
-			path := c.fleetPath(a[0])
-			err := one(c.Context(), e, c.remote, http.MethodPost, path+"/control", in, e.fleetFacts)
-			if err != nil || verb != "back" {
-				return err
-			}
-			var newest client.EdgeFleetRevision
-			if err := c.remote.call(c.Context(), http.MethodGet, path+"/revisions/latest", nil, &newest); err != nil {
-				return err
-			}
-			e.note("%s.", newest.Comment) // it names the revision
-			return nil
-		}),
-	}
+	c := newCommand(verb+" NAME", short, args(1, 1))
 	switch verb {
 	case "resume":
 		c.Flags().BoolVar(&in.SkipFailed, "skip-failed", false, "leave the failed and the invalid devices out")
@@ -356,5 +299,22 @@ func fleetControl(e *env, verb, short string) *cobra.Command {
 		c.Use, c.Args = "back NAME [REVISION]", args(1, 2)
 		c.Flags().BoolVar(&in.Now, "now", false, "do not wait for the maintenance window")
 	}
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		if len(a) == 2 {
+			in.Revision, _ = strconv.ParseInt(a[1], 10, 32)
+			if in.Revision < 1 {
+				return usage(c, "REVISION must be a number that keepmq edge fleet revisions shows")
+			}
+		}
+		err := answerOf(r.api().ControlEdgeFleet(ctx, r.org, a[0], in)).print(e, e.fleetFacts)
+		if err != nil || verb != "back" {
+			return err
+		}
+		newest, err := r.api().GetEdgeFleetRevision(ctx, r.org, a[0], "latest")
+		if err != nil {
+			return err
+		}
+		e.note("%s.", newest.Comment) // it names the revision
+		return nil
+	})
 }

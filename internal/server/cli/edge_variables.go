@@ -1,11 +1,11 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -53,79 +53,68 @@ func parseAssignments(c *cobra.Command, all []string) (map[string]string, error)
 }
 
 func variablesShow(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show DEVICE", Short: "Show a device's fleet and variables", Args: args(1, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			return one(c.Context(), e, c.remote, http.MethodGet, join(c.path+"/edge", a[0])+"/variables", nil, func(x client.EdgeVariables) error {
-				fleet := first(x.Fleet, "none")
-				if x.Manual && x.Fleet != "" {
-					fleet += ", but it was configured by hand"
-				}
-				facts := []string{"Device", x.Device, "Fleet", fleet}
-				for _, name := range slices.Sorted(maps.Keys(x.Values)) {
-					facts = append(facts, "Variable", name+"="+x.Values[name])
-				}
-				return e.facts(facts...)
-			})
-		}),
+	print := func(x client.EdgeVariables) error {
+		fleet := first(x.Fleet, "none")
+		if x.Manual && x.Fleet != "" {
+			fleet += ", but it was configured by hand"
+		}
+		facts := []string{"Device", x.Device, "Fleet", fleet}
+		for _, name := range slices.Sorted(maps.Keys(x.Values)) {
+			facts = append(facts, "Variable", name+"="+x.Values[name])
+		}
+		return e.facts(facts...)
 	}
+	return showCommand(e, "show DEVICE", "Show a device's fleet and variables", op.GetEdgeVariables, print)
 }
 
 func variablesSet(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "set DEVICE NAME=VALUE...", Short: "Set variables of a device", Args: args(2, 1+template.MaxVariables),
-		Example: "  keepmq edge variables set pump-7 host=192.168.1.17 unit=3",
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			values, err := parseAssignments(c.Command, a[1:])
-			if err != nil {
-				return err
-			}
-			return e.changeVariables(c, client.EdgeVariableChange{Device: a[0], Set: values})
-		}),
-	}
+	c := newCommand("set DEVICE NAME=VALUE...", "Set variables of a device", args(2, 1+template.MaxVariables))
+	c.Example = "  keepmq edge variables set pump-7 host=192.168.1.17 unit=3"
+	return e.withOrg(c, func(_ context.Context, r *remote, a []string) error {
+		values, err := parseAssignments(c, a[1:])
+		if err != nil {
+			return err
+		}
+		return e.changeVariables(c, r, client.EdgeVariableChange{Device: a[0], Set: values})
+	})
 }
 
 func variablesUnset(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "unset DEVICE NAME...", Short: "Remove variables of a device, so that the defaults apply", Args: args(2, 1+template.MaxVariables),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			return e.changeVariables(c, client.EdgeVariableChange{Device: a[0], Unset: a[1:]})
-		}),
-	}
+	c := newCommand("unset DEVICE NAME...", "Remove variables of a device, so that the defaults apply", args(2, 1+template.MaxVariables))
+	return e.withOrg(c, func(_ context.Context, r *remote, a []string) error {
+		return e.changeVariables(c, r, client.EdgeVariableChange{Device: a[0], Unset: a[1:]})
+	})
 }
 
 func variablesImport(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "import FILE", Short: "Set variables of many devices from a CSV file", Args: args(1, 1),
-		Long: `Set variables of many devices from a CSV file.
+	c := newCommand("import FILE", "Set variables of many devices from a CSV file", args(1, 1))
+	c.Long = `Set variables of many devices from a CSV file.
 
 The file has a column "device", and one for each variable. An empty cell
-removes the variable. Variables without a column stay as they are.`,
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			file, err := readUpTo(a[0], template.MaxSheetSize)
-			if err != nil {
-				return err
-			}
-			text, err := textfile.Sheet(file)
-			if err != nil {
-				return fmt.Errorf("%s: %w", a[0], err)
-			}
-			if text == "" {
-				return fmt.Errorf("%s is empty", a[0])
-			}
-			return e.sendVariables(c, client.EdgeVariableChanges{Csv: text})
-		}),
-	}
+removes the variable. Variables without a column stay as they are.`
+	return e.withOrg(c, func(_ context.Context, r *remote, a []string) error {
+		file, err := readUpTo(a[0], template.MaxSheetSize)
+		if err != nil {
+			return err
+		}
+		text, err := textfile.Sheet(file)
+		if err != nil {
+			return fmt.Errorf("%s: %w", a[0], err)
+		}
+		if text == "" {
+			return fmt.Errorf("%s is empty", a[0])
+		}
+		return e.sendVariables(c, r, client.EdgeVariableChanges{Csv: text})
+	})
 }
 
-func (e *env) changeVariables(c orgCall, change client.EdgeVariableChange) error {
-	return e.sendVariables(c, client.EdgeVariableChanges{Devices: []client.EdgeVariableChange{change}})
+func (e *env) changeVariables(c *cobra.Command, r *remote, change client.EdgeVariableChange) error {
+	return e.sendVariables(c, r, client.EdgeVariableChanges{Devices: []client.EdgeVariableChange{change}})
 }
 
 // sendVariables stores changes, and fails if a device cannot use the result.
-func (e *env) sendVariables(c orgCall, changes client.EdgeVariableChanges) error {
-	var result client.EdgeVariableResult
-	err := c.remote.call(c.Context(), http.MethodPost, c.path+"/edge-variables", changes, &result)
+func (e *env) sendVariables(c *cobra.Command, r *remote, changes client.EdgeVariableChanges) error {
+	result, err := r.api().SetEdgeVariables(c.Context(), r.org, changes)
 	if err != nil {
 		return err
 	}

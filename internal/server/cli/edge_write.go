@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -20,44 +19,41 @@ const writeGrace = 30 * time.Second
 
 func edgeWrite(e *env) *cobra.Command {
 	var expires time.Duration
-	c := &cobra.Command{
-		Use: "write DEVICE POINT=VALUE", Short: "Write a value to a machine, and read it back", Args: args(2, 2),
-		Long: "The device must list the point as writable. The value is a number, true or false. It is written at most once, and not\n" +
-			"after the command has expired. The exit code is 0 only if the machine confirmed the write and shows the value.",
-		Example: "  keepmq edge write pump-7 pump.setpoint=2.5",
-		RunE: func(c *cobra.Command, a []string) error {
-			point, value, found := strings.Cut(a[1], "=")
-			if !found {
-				return usage(c, "give the point and its value, as in pump.setpoint=2.5")
-			}
-			payload, err := edgelink.WritePayload(point, value)
-			if err != nil {
-				return usage(c, "%v", err)
-			}
-			if expires < command.MinTTL || expires > time.Hour {
-				return usage(c, "--expires must be from 1s to 1h")
-			}
-			device, err := e.respell(c, asName, a[0])
-			if err != nil {
-				return err
-			}
-			return e.writeToMachine(c.Context(), client.NewCommand{
-				Devices: []string{device}, Name: edgelink.WriteCommand, Payload: string(payload), ExpiresSeconds: int64(expires / time.Second),
-			})
-		},
-	}
+	c := newCommand("write DEVICE POINT=VALUE", "Write a value to a machine, and read it back", args(2, 2))
+	c.Long = "The device must list the point as writable. The value is a number, true or false. It is written at most once, and not\n" +
+		"after the command has expired. The exit code is 0 only if the machine confirmed the write and shows the value."
+	c.Example = "  keepmq edge write pump-7 pump.setpoint=2.5"
 	c.Flags().DurationVar(&expires, "expires", edgelink.WriteExpiry, "do not write later than this; the device's max_age also applies")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		point, value, found := strings.Cut(a[1], "=")
+		if !found {
+			return usage(c, "give the point and its value, as in pump.setpoint=2.5")
+		}
+		payload, err := edgelink.WritePayload(point, value)
+		if err != nil {
+			return usage(c, "%v", err)
+		}
+		if expires < command.MinTTL || expires > time.Hour {
+			return usage(c, "--expires must be from 1s to 1h")
+		}
+		device, err := e.respell(c, asName, a[0])
+		if err != nil {
+			return err
+		}
+		return e.writeToMachine(ctx, client.NewCommand{
+			Devices: []string{device}, Name: edgelink.WriteCommand, Payload: string(payload), ExpiresSeconds: int64(expires / time.Second),
+		})
+	})
 }
 
 // writeToMachine sends a write, and waits for its reply.
 func (e *env) writeToMachine(ctx context.Context, in client.NewCommand) error {
-	r, org, err := e.inOrg(ctx)
+	r, err := e.inOrg(ctx)
 	if err != nil {
 		return err
 	}
-	var sent client.ListCommand
-	if err := r.call(ctx, http.MethodPost, org+"/commands", in, &sent); err != nil {
+	sent, err := r.api().SendCommand(ctx, r.org, in)
+	if err != nil {
 		return err
 	}
 	if len(sent.Items) != 1 {
@@ -66,7 +62,7 @@ func (e *env) writeToMachine(ctx context.Context, in client.NewCommand) error {
 	c := &sent.Items[0]
 	details := "see: keepmq command show " + c.ID
 	deadline := time.Now().Add(c.Expires.Sub(c.Created) + writeGrace)
-	if err := e.awaitCommand(ctx, r, org, c, waitForReply, deadline, false); err != nil {
+	if err := e.awaitCommand(ctx, r, c, waitForReply, deadline, false); err != nil {
 		return &hintError{err, "the write is not withdrawn; " + details}
 	}
 	if e.json {

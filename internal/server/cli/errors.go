@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/http"
+	"net/url"
 	"strings"
 	"syscall"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/agent"
 	"github.com/keepmq/keepmq/internal/server/node"
@@ -35,26 +38,76 @@ func hint(advice, format string, a ...any) error {
 	return &hintError{fmt.Errorf(format, a...), advice}
 }
 
-// A remoteError is a refusal of the server.
-type remoteError struct {
-	status   int
-	message  string
-	instance string
+// statusOf returns the HTTP status of a KeepMQ server's refusal, and 0 for any other error.
+func statusOf(err error) int {
+	refusal, ok := errors.AsType[*client.Error](err)
+	if !ok || refusal.Detail == "" {
+		return 0
+	}
+	return refusal.Status
 }
 
-func (e *remoteError) Error() string { return e.message }
+func hasStatus(err error, status int) bool { return statusOf(err) == status }
+
+// isFinal reports whether err is a refusal that asking again will not change.
+func isFinal(err error) bool {
+	status := statusOf(err)
+	return status != 0 && status < http.StatusInternalServerError && status != http.StatusTooManyRequests
+}
+
+// refusalAlone returns the server's refusal in err without what wraps it, or else err.
+func refusalAlone(err error) error {
+	if refusal, ok := errors.AsType[*client.Error](err); ok {
+		return refusal
+	}
+	return err
+}
+
+// decodeFailure begins the client's error for an answer that does not fit its types.
+const decodeFailure = "decode answer: "
+
+func undecodable(err error) bool { return strings.HasPrefix(err.Error(), decodeFailure) }
+
+// describe returns the message of err, with the client's part of it reworded for whoever has typed a command.
+func (e *env) describe(err error) string {
+	message := err.Error()
+	if refusal, ok := errors.AsType[*client.Error](err); ok {
+		return strings.Replace(message, refusal.Error(), e.describeRefusal(refusal), 1)
+	}
+	if unsent, ok := errors.AsType[*url.Error](err); ok && errors.As(unsent.Err, new(*hintError)) {
+		// Nobody is signed in, so the server was not asked.
+		return strings.Replace(message, "ask "+e.last.server+": "+unsent.Error(), unsent.Err.Error(), 1)
+	}
+	if cause, ok := strings.CutPrefix(message, decodeFailure); ok {
+		return "the answer of " + e.last.server + " is not understood: " + cause
+	}
+	return message
+}
+
+func (e *env) describeRefusal(refusal *client.Error) string {
+	if refusal.Detail == "" {
+		return e.last.server + " answered " + refusal.Error()
+	}
+	message, separator := refusal.Detail, ": "
+	for _, field := range refusal.Errors {
+		name := strings.TrimPrefix(strings.TrimPrefix(field.Location, "body."), "path.")
+		message += separator + name + ": " + field.Message
+		separator = "; "
+	}
+	return printable(strings.TrimPrefix(message, "validation failed: "))
+}
 
 const signInAgain = "sign in with: keepmq login --browser, or keepmq login --email ADDRESS " +
 	"(for a new server, add --server https://HOST:8443 --ca CA-FILE; its first start prints a line with a code)"
 
 // explain says what went wrong and what to do next.
-func explain(err error) (message, advice string) {
-	message = err.Error()
+func (e *env) explain(err error) (message, advice string) {
+	message = e.describe(err)
 	var (
 		u       *usageError
 		h       *hintError
 		agent   *agent.Problem
-		remote  *remoteError
+		remote  *client.Error
 		unknown x509.UnknownAuthorityError
 		name    x509.HostnameError
 		invalid x509.CertificateInvalidError
@@ -70,6 +123,8 @@ func explain(err error) (message, advice string) {
 		return message, agent.Do
 	case errors.As(err, &remote):
 		return message, remoteAdvice(remote)
+	case undecodable(err):
+		return message, "is it a KeepMQ server, and as new as this command?"
 	case errors.As(err, &unknown):
 		return "the server's certificate is not signed by an authority that you trust",
 			"give the server's CA file with --ca FILE; the server prints where it is when it starts"
@@ -99,14 +154,17 @@ func explain(err error) (message, advice string) {
 }
 
 // remoteAdvice says what to do about a refusal of the server.
-func remoteAdvice(e *remoteError) string {
-	switch e.status {
+func remoteAdvice(e *client.Error) string {
+	if e.Detail == "" {
+		return "is it a KeepMQ server? The API is on port 8443"
+	}
+	switch e.Status {
 	case 401:
 		return signInAgain
 	case 429, 503:
 		return "try again in a moment"
 	case 500:
-		return "the server's log says more under request " + strings.TrimPrefix(e.instance, "urn:uuid:")
+		return "the server's log says more under request " + strings.TrimPrefix(printable(e.Instance), "urn:uuid:")
 	}
 	return ""
 }

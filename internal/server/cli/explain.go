@@ -1,11 +1,12 @@
 package cli
 
 import (
-	"net/http"
-	"net/url"
-	"strconv"
+	"context"
+	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 func explainCommand(e *env) *cobra.Command {
@@ -16,117 +17,59 @@ func explainCommand(e *env) *cobra.Command {
 	return c
 }
 
-type explanation struct {
-	Allowed bool   `json:"allowed"`
-	Topic   string `json:"topic"`
-	Rule    string `json:"rule"`
-	Reason  string `json:"reason"`
-}
-
 func explainMay(e *env) *cobra.Command {
-	var client string
-	c := &cobra.Command{
-		Use: "may WHO publish|subscribe|receive TOPIC", Short: "Check a client's access to a topic and show the deciding rule", Args: args(3, 3),
-		Long: "WHO is device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID.\nTOPIC is as the client names it; to subscribe, a filter.",
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
+	var q client.ExplainQuery
+	c := newCommand("may WHO publish|subscribe|receive TOPIC",
+		"Check a client's access to a topic and show the deciding rule", args(3, 3))
+	c.Long = "WHO is device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID.\nTOPIC is as the client names it; to subscribe, a filter."
+	c.Flags().StringVar(&q.Client, "client", "", "the client identifier (default: one that WHO may have)")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		q.Who, q.Action, q.Topic = a[0], a[1], a[2]
+		return answerOf(r.api().Explain(ctx, r.org, q)).print(e, func(x client.Explanation) error {
+			answer := "no"
+			if x.Allowed {
+				answer = "yes"
 			}
-			q := url.Values{"who": {a[0]}, "action": {a[1]}, "topic": {a[2]}}
-			if client != "" {
-				q.Set("client", client)
-			}
-			return one(c.Context(), e, r, http.MethodGet, org+"/explain?"+q.Encode(), nil, func(x explanation) error {
-				answer := "no"
-				if x.Allowed {
-					answer = "yes"
-				}
-				return e.facts("Allowed", answer, "Because", x.Reason, "Rule", x.Rule, "Topic", x.Topic)
-			})
-		},
-	}
-	c.Flags().StringVar(&client, "client", "", "the client identifier (default: one that WHO may have)")
-	return c
+			return e.facts("Allowed", answer, "Because", x.Reason, "Rule", x.Rule, "Topic", x.Topic)
+		})
+	})
 }
 
 func explainReaders(e *env) *cobra.Command {
-	var after string
-	c := &cobra.Command{
-		Use: "readers TOPIC", Short: "List who may receive a topic of the organisation", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
+	var q client.ListReadersQuery
+	c := newCommand("readers TOPIC", "List who may receive a topic of the organisation", args(1, 1))
+	c.Flags().StringVar(&q.After, "after", "", "continue after the previous page")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		q.Topic = a[0]
+		return answerOf(r.api().ListReaders(ctx, r.org, q)).print(e, func(l client.ListReader) error {
+			rows := mapped(l.Items, func(x client.Reader) []string { return []string{x.Who, x.Client, x.Source} })
+			if err := e.table([]string{"WHO", "CLIENT", "BY"}, rows); err != nil {
 				return err
 			}
-			type reader struct{ Who, Client, Source string }
-			q := url.Values{"topic": {a[0]}, "after": {after}}
-			if after == "" {
-				q.Del("after")
+			if l.Next != "" {
+				e.note("there may be more: add --after %s", l.Next)
 			}
-			return one(c.Context(), e, r, http.MethodGet, org+"/readers?"+q.Encode(), nil, func(l list[reader]) error {
-				rows := make([][]string, 0, len(l.Items))
-				for _, x := range l.Items {
-					rows = append(rows, []string{x.Who, x.Client, x.Source})
-				}
-				if err := e.table([]string{"WHO", "CLIENT", "BY"}, rows); err != nil {
-					return err
-				}
-				if l.Next != "" {
-					e.note("there may be more: add --after %s", l.Next)
-				}
-				return nil
-			})
-		},
-	}
-	c.Flags().StringVar(&after, "after", "", "continue after the previous page")
-	return c
-}
-
-type refusedClient struct {
-	ID     string `json:"id"`
-	Who    string `json:"who"`
-	Client string `json:"client"`
-	Action string `json:"action"`
-	Topic  string `json:"topic"`
-	Reason string `json:"reason"`
-	Count  int64  `json:"count"`
-	First  string `json:"first"`
-	Last   string `json:"last"`
+			return nil
+		})
+	})
 }
 
 func explainRefusal(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "refusal NUMBER", Short: "Why something was refused, from the number in the refusal", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodGet, join(org+"/refusals", a[0]), nil, func(x refusedClient) error {
-				return e.facts("Refusal", x.ID, "Who", x.Who, "Client id", x.Client, "Wanted to", x.Action, "Topic", x.Topic, "Because", x.Reason,
-					"How often", strconv.FormatInt(x.Count, 10), "First", x.First, "Last", x.Last)
-			})
-		},
+	print := func(x client.Refusal) error {
+		return e.facts("Refusal", x.ID, "Who", x.Who, "Client id", x.Client, "Wanted to", x.Action, "Topic", x.Topic, "Because", x.Reason,
+			"How often", itoa(x.Count), "First", x.First.Format(time.RFC3339Nano), "Last", x.Last.Format(time.RFC3339Nano))
 	}
+	return showCommand(e, "refusal NUMBER", "Why something was refused, from the number in the refusal", op.GetRefusal, print)
 }
 
 func explainRefusals(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "refusals [WHO]", Short: "List recent refusals with their reasons, for all clients or for WHO", Args: args(0, 1),
-		Long: "List recent refusals with their reasons, for all clients or for WHO: device:TYPE:ID, application:KEY or user:NAME.",
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			path := org + "/refusals"
-			if len(a) == 1 {
-				path += "?" + url.Values{"who": a}.Encode()
-			}
-			return showAll(c.Context(), e, r, path, []string{"NUMBER", "WHO", "ACTION", "TOPIC", "COUNT", "BECAUSE"}, func(x refusedClient) []string {
-				return []string{x.ID, x.Who, x.Action, x.Topic, strconv.FormatInt(x.Count, 10), x.Reason}
-			})
-		},
-	}
+	c := newCommand("refusals [WHO]", "List recent refusals with their reasons, for all clients or for WHO", args(0, 1))
+	c.Long = "List recent refusals with their reasons, for all clients or for WHO: device:TYPE:ID, application:KEY or user:NAME."
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		head := []string{"NUMBER", "WHO", "ACTION", "TOPIC", "COUNT", "BECAUSE"}
+		found := listOf(r.api().ListRefusals(ctx, r.org, client.ListRefusalsQuery{Who: first(a...)}))
+		return found.print(e, head, func(x client.Refusal) []string {
+			return []string{x.ID, x.Who, x.Action, x.Topic, itoa(x.Count), x.Reason}
+		})
+	})
 }

@@ -1,106 +1,67 @@
 package cli
 
 import (
-	"net/http"
+	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 func groupCommand(e *env) *cobra.Command {
 	return group("group", "Device groups, for limiting permissions",
-		groupCreate(e), groupList(e), groupDevices(e), groupChange(e, "add"), groupChange(e, "remove"), groupDelete(e))
-}
-
-type resourceGroup struct {
-	ID          string `json:"id"`
-	Description string `json:"description"`
-}
-
-type deviceName struct {
-	Type string `json:"type"`
-	ID   string `json:"id"`
+		groupCreate(e), groupList(e), groupDevices(e), groupChange(e, "add"), groupChange(e, "remove"),
+		deleteCommand(e, "delete ID", "Delete a resource group; its devices stay", op.DeleteGroup, "resource group"))
 }
 
 func groupCreate(e *env) *cobra.Command {
-	var about string
-	c := &cobra.Command{
-		Use: "create ID", Short: "Create a resource group", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, org+"/groups", map[string]any{"id": a[0], "description": about},
-				func(g resourceGroup) error { return e.facts("Group", g.ID, "For", g.Description) })
-		},
-	}
-	c.Flags().StringVar(&about, "description", "", "what its devices have in common")
+	var in client.NewGroup
+	c := createCommand(e, "create ID", "Create a resource group", op.CreateGroup, &in, &in.ID, func(g client.Group) error {
+		return e.facts("Group", g.ID, "For", g.Description)
+	})
+	c.Flags().StringVar(&in.Description, "description", "", "what its devices have in common")
 	return c
 }
 
 func groupList(e *env) *cobra.Command {
-	var p page
-	c := &cobra.Command{
-		Use: "list", Short: "List resource groups", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return show(c.Context(), e, r, org+"/groups", &p, []string{"ID", "FOR"}, func(g resourceGroup) []string {
-				return []string{g.ID, g.Description}
-			})
-		},
-	}
-	p.flags(c)
-	return c
+	head := []string{"ID", "FOR"}
+	return pagedCommand(e, "list", "List resource groups", op.ListGroups, head, func(g client.Group) []string {
+		return []string{g.ID, g.Description}
+	})
 }
 
 func groupDevices(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "devices ID", Short: "List the devices in a resource group", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return showAll(c.Context(), e, r, join(org+"/groups", a[0], "devices"), []string{"TYPE", "ID"}, deviceRow)
-		},
-	}
+	c := newCommand("devices ID", "List the devices in a resource group", args(1, 1))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		head := []string{"TYPE", "ID"}
+		return listOf(r.api().ListGroupDevices(ctx, r.org, a[0])).print(e, head, deviceRow)
+	})
 }
 
-func deviceRow(d deviceName) []string { return []string{d.Type, d.ID} }
+func deviceRow(d client.DeviceName) []string { return []string{d.Type, d.ID} }
 
 func groupChange(e *env, what string) *cobra.Command {
 	short := map[string]string{"add": "Add devices to a resource group", "remove": "Remove devices from a resource group"}[what]
-	return &cobra.Command{
-		Use: what + " GROUP TYPE:ID...", Short: short, Args: cobra.MinimumNArgs(2),
-		RunE: func(c *cobra.Command, a []string) error {
-			var devices []deviceName
-			for _, s := range a[1:] {
-				typ, id, ok := strings.Cut(s, ":")
-				if !ok {
-					return usage(c, "%q must be TYPE:DEVICE", s)
-				}
-				devices = append(devices, deviceName{typ, id})
+	c := newCommand(what+" GROUP TYPE:ID...", short, cobra.MinimumNArgs(2))
+	return withRun(c, func(ctx context.Context, a []string) error {
+		var devices []client.DeviceName
+		for _, s := range a[1:] {
+			typ, id, ok := strings.Cut(s, ":")
+			if !ok {
+				return usage(c, "%q must be TYPE:DEVICE", s)
 			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPatch, join(org+"/groups", a[0], "devices"), map[string]any{what: devices},
-				func(l list[deviceName]) error {
-					rows := make([][]string, 0, len(l.Items))
-					for _, d := range l.Items {
-						rows = append(rows, deviceRow(d))
-					}
-					return e.table([]string{"TYPE", "ID"}, rows)
-				})
-		},
-	}
-}
-
-func groupDelete(e *env) *cobra.Command {
-	return deletion(e, "resource group", "delete ID", "Delete a resource group; its devices stay", "groups")
+			devices = append(devices, client.DeviceName{Type: typ, ID: id})
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		in := client.GroupChange{Add: devices}
+		if what == "remove" {
+			in = client.GroupChange{Remove: devices}
+		}
+		head := []string{"TYPE", "ID"}
+		return listOf(r.api().UpdateGroupDevices(ctx, r.org, a[0], in)).printTable(e, head, deviceRow)
+	})
 }

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 func historyCommand(e *env) *cobra.Command {
@@ -20,13 +20,11 @@ func historyCommand(e *env) *cobra.Command {
 		historySet(e, "enable", "Start recording", new(true)), historySet(e, "disable", "Stop recording, and keep what was recorded", new(false)))
 }
 
-// selection returns the query for the arguments DEVICE and CHANNEL.
-func selection(a []string) url.Values {
-	q := url.Values{}
-	for i, v := range a {
-		q.Set([]string{"device", "channel"}[i], v)
-	}
-	return q
+// selection returns the arguments DEVICE and CHANNEL, either of which may be missing.
+func selection(a []string) (device, channel string) {
+	var both [2]string
+	copy(both[:], a)
+	return both[0], both[1]
 }
 
 // A period is the flags --since and --until.
@@ -41,15 +39,8 @@ func (p *period) flags(c *cobra.Command) {
 	c.Flags().Var(&p.zone, "zone", "the time zone of dates, times and steps, such as Europe/Berlin (default: this computer's)")
 }
 
-func (p period) add(c *cobra.Command, q url.Values) error {
-	for flag, text := range map[string]string{"since": p.since, "until": p.until} {
-		if t, err := parseTime(text, time.Now().In(p.zone.location())); err == nil {
-			q.Set(flag, t.Format(time.RFC3339Nano))
-		} else if text != "" {
-			return usage(c, "--%s: %v", flag, err)
-		}
-	}
-	return nil
+func (p period) parse(c *cobra.Command) (since, until time.Time, err error) {
+	return parsePeriod(c, p.since, p.until, time.Now().In(p.zone.location()))
 }
 
 // seconds is a flag that takes a duration in whole seconds, days included.
@@ -73,31 +64,22 @@ func (s *seconds) Set(text string) error {
 	return nil
 }
 
-// A storedReading is a reading, or an aggregate, as the API sends it.
-type storedReading struct {
-	Time            time.Time
-	Value, Min, Max float64
-	Text, Digits    string
-	Count           int64
-	Empty           bool
-}
-
 func decimal(v float64, digits int) string {
 	v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64)
 	return strconv.FormatFloat(v, 'f', -1, 64)
 }
 
-func (r storedReading) when() string { return r.Time.Local().Format(time.DateTime) }
+func readingTime(r client.Reading) string { return r.Time.Local().Format(time.DateTime) }
 
-func (r storedReading) value() string {
+func readingValue(r client.Reading) string {
 	if r.Empty {
 		return `""`
 	}
 	return first(r.Text, first(r.Digits, decimal(r.Value, -1)))
 }
 
-// average rounds to eight digits, but keeps three decimal places, and stays within the minimum and maximum.
-func (r storedReading) average() string {
+// readingAverage rounds to eight digits, but keeps three decimal places, and stays within the minimum and maximum.
+func readingAverage(r client.Reading) string {
 	const least, places, most = 8, 3, 17
 	whole := len(strconv.FormatFloat(math.Abs(r.Value), 'f', 0, 64))
 	text := decimal(r.Value, min(max(least, whole+places), most))
@@ -108,48 +90,39 @@ func (r storedReading) average() string {
 }
 
 // noteExpired says so if the period of a query starts before the oldest single readings that are kept.
-func (e *env) noteExpired(ctx context.Context, r *remote, org string, q url.Values, remedy string) {
-	since, err := time.Parse(time.RFC3339, q.Get("since"))
-	if err != nil || time.Since(since) < 24*time.Hour {
+func (e *env) noteExpired(ctx context.Context, r *remote, since time.Time, remedy string) {
+	if since.IsZero() || time.Since(since) < 24*time.Hour {
 		return
 	}
-	var keep recording
-	if r.call(ctx, http.MethodGet, org+"/recording", nil, &keep) != nil {
+	keep, err := r.api().GetRecording(ctx, r.org)
+	if err != nil {
 		return // the caller may read readings, but not the settings
 	}
-	if since.Before(time.Now().AddDate(0, 0, -int(keep.Raw)-1)) {
-		e.note("Readings older than %d days are kept only as aggregates; %s.", keep.Raw, remedy)
+	if since.Before(time.Now().AddDate(0, 0, -int(valueOf(keep.RawDays))-1)) {
+		e.note("Readings older than %d days are kept only as aggregates; %s.", valueOf(keep.RawDays), remedy)
 	}
 }
 
 func historyList(e *env) *cobra.Command {
-	var p page
-	c := &cobra.Command{
-		Use: "list [DEVICE]", Short: "List channels with their latest readings", Args: args(0, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
+	var q client.ListChannelsQuery
+	var after string // the client wants a number, but it is for the server to judge
+	c := newCommand("list [DEVICE]", "List channels with their latest readings", args(0, 1))
+	pageFlags(c, &q.Limit, &after)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		q.Device = first(a...)
+		head := []string{"DEVICE", "CHANNEL", "LATEST", "AT"}
+		found := listOf(r.apiWith(explicit{"limit": 0, "after": after}).ListChannels(ctx, r.org, q))
+		return found.printPage(e, head, func(x client.Channel) []string {
+			if x.Last.Time.IsZero() {
+				return []string{x.Device, x.Channel, "", ""}
 			}
-			p.query = selection(a)
-			type channel struct {
-				Device, Channel, Unit string
-				Last                  *storedReading
+			latest := readingValue(x.Last)
+			if x.Unit != "" {
+				latest += " " + x.Unit
 			}
-			return show(c.Context(), e, r, org+"/channels", &p, []string{"DEVICE", "CHANNEL", "LATEST", "AT"}, func(x channel) []string {
-				if x.Last == nil {
-					return []string{x.Device, x.Channel, "", ""}
-				}
-				latest := x.Last.value()
-				if x.Unit != "" {
-					latest += " " + x.Unit
-				}
-				return []string{x.Device, x.Channel, latest, x.Last.when()}
-			})
-		},
-	}
-	p.flags(c)
-	return c
+			return []string{x.Device, x.Channel, latest, readingTime(x.Last)}
+		})
+	})
 }
 
 const maxStep seconds = 366 * 24 * 3600
@@ -157,93 +130,121 @@ const maxStep seconds = 366 * 24 * 3600
 func historyQuery(e *env) *cobra.Command {
 	var p period
 	var step seconds
-	c := &cobra.Command{
-		Use: "query DEVICE CHANNEL", Short: "Show the readings of a channel", Args: args(2, 2),
-		Example: "  keepmq history query sensor-1 celsius --since 24h --step 5m",
-		RunE: func(c *cobra.Command, a []string) error {
-			if step > maxStep {
-				return usage(c, "--step: the longest step is 366d")
-			}
-			q := selection(a)
-			q.Set("step", step.String())
-			q.Set("zone", p.zone.name())
-			if err := p.add(c, q); err != nil {
-				return err
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			when := func(x storedReading) string { return clockTime(x.Time.In(p.zone.location())) }
-			head, row := []string{"TIME", "VALUE"}, func(x storedReading) []string { return []string{when(x), x.value()} }
-			if step > 0 {
-				head, row = []string{"TIME", "AVERAGE", "MIN", "MAX", "READINGS"}, func(x storedReading) []string {
-					return []string{when(x), x.average(), decimal(x.Min, -1), decimal(x.Max, -1), itoa(x.Count)}
-				}
-			}
-			if step == 0 {
-				e.noteExpired(c.Context(), r, org, q, "add --step to see them")
-			}
-			return showAll(c.Context(), e, r, org+"/readings?"+q.Encode(), head, row)
-		},
-	}
+	c := newCommand("query DEVICE CHANNEL", "Show the readings of a channel", args(2, 2))
+	c.Example = "  keepmq history query sensor-1 celsius --since 24h --step 5m"
 	p.flags(c)
 	c.Flags().Var(&step, "step", "aggregate by this much time, such as 5m or 1d")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		if step > maxStep {
+			return usage(c, "--step: the longest step is 366d")
+		}
+		since, until, err := p.parse(c)
+		if err != nil {
+			return err
+		}
+		q := client.ListReadingsQuery{
+			Device:  a[0],
+			Channel: a[1],
+			Since:   since,
+			Until:   until,
+			Step:    int64(step),
+			Zone:    p.zone.name(),
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		when := func(x client.Reading) string { return clockTime(x.Time.In(p.zone.location())) }
+		head, row := []string{"TIME", "VALUE"}, func(x client.Reading) []string { return []string{when(x), readingValue(x)} }
+		if step > 0 {
+			head, row = []string{"TIME", "AVERAGE", "MIN", "MAX", "READINGS"}, func(x client.Reading) []string {
+				return []string{when(x), readingAverage(x), decimal(x.Min, -1), decimal(x.Max, -1), itoa(x.Count)}
+			}
+		}
+		if step == 0 {
+			e.noteExpired(ctx, r, since, "add --step to see them")
+		}
+		return listOf(r.api().ListReadings(ctx, r.org, q)).print(e, head, row)
+	})
 }
 
 func historyExport(e *env) *cobra.Command {
 	var p period
 	var format, file string
-	c := &cobra.Command{
-		Use: "export [DEVICE [CHANNEL]]", Short: "Write readings as CSV or Parquet", Args: args(0, 2),
-		Example: "  keepmq history export sensor-1 --since 7d --format parquet --file week.parquet",
-		RunE: func(c *cobra.Command, a []string) error {
-			q := selection(a)
-			q.Set("format", strings.ToLower(format))
-			if err := p.add(c, q); err != nil {
-				return err
-			}
-			if file == "" && q.Get("format") == "parquet" && e.out.IsTerminal() {
-				return usage(c, "Parquet is binary; give --file, or redirect the output")
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			e.noteExpired(c.Context(), r, org, q, "keepmq history query --step shows them")
-			write := func(w io.Writer) error { return r.stream(c.Context(), org+"/readings/export?"+q.Encode(), w) }
-			if file == "" {
-				return write(e.out)
-			}
-			return replaceFile(file, write)
-		},
-	}
+	c := newCommand("export [DEVICE [CHANNEL]]", "Write readings as CSV or Parquet", args(0, 2))
+	c.Example = "  keepmq history export sensor-1 --since 7d --format parquet --file week.parquet"
 	p.flags(c)
 	c.Flags().StringVar(&format, "format", "csv", "csv or parquet")
 	c.Flags().StringVarP(&file, "file", "f", "", "write to this file (default: standard output)")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		since, until, err := p.parse(c)
+		if err != nil {
+			return err
+		}
+		q := client.ExportReadingsQuery{Since: since, Until: until, Format: strings.ToLower(format)}
+		q.Device, q.Channel = selection(a)
+		if file == "" && q.Format == "parquet" && e.out.IsTerminal() {
+			return usage(c, "Parquet is binary; give --file, or redirect the output")
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		e.noteExpired(ctx, r, since, "keepmq history query --step shows them")
+		open := func(api *client.Client) (io.ReadCloser, error) { return api.ExportReadings(ctx, r.org, q) }
+		if file == "" {
+			return r.download(e.out, nil, open)
+		}
+		return r.downloadFile(file, nil, open)
+	})
 }
 
 func historyDelete(e *env) *cobra.Command {
 	var yes bool
-	c := &cobra.Command{
-		Use: "delete DEVICE [CHANNEL]", Short: "Delete a channel, or all channels of a device", Args: args(1, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			what := "the history of " + strings.Join(a, " ")
-			r, org, err := e.inOrg(c.Context())
-			if err == nil {
-				err = e.sure(yes, what)
-			}
-			if err == nil {
-				err = r.call(c.Context(), http.MethodDelete, org+"/readings?"+selection(a).Encode(), nil, nil)
-			}
-			if err != nil {
-				return err
-			}
-			return e.done("Deleted %s.", what)
-		},
-	}
+	c := newCommand("delete DEVICE [CHANNEL]", "Delete a channel, or all channels of a device", args(1, 2))
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		what := "the history of " + strings.Join(a, " ")
+		if err := e.sure(yes, what); err != nil {
+			return err
+		}
+		var q client.DeleteReadingsQuery
+		q.Device, q.Channel = selection(a)
+		if err := r.api().DeleteReadings(ctx, r.org, q); err != nil {
+			return err
+		}
+		return e.done("Deleted %s.", what)
+	})
+}
+
+func (e *env) printRecording(x client.Recording) error {
+	if valueOf(x.MappedOnly) {
+		x.Topics = []string{"only those of devices; --topic '#' records all others too"}
+	}
+	days := func(n *int64) string { return itoa(valueOf(n)) + " days" }
+	return e.facts("History", state(!valueOf(x.Enabled)), "Topics", strings.Join(x.Topics, " "), "Readings", days(x.RawDays),
+		"By minute", days(x.MinuteDays), "By hour", days(x.HourDays), "By day", days(x.DayDays))
+}
+
+func historyShow(e *env) *cobra.Command {
+	c := newCommand("show", "Show what is recorded, and for how long", args(0, 0))
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().GetRecording(ctx, r.org)).print(e, e.printRecording)
+	})
+}
+
+func historySet(e *env, verb, short string, enabled *bool) *cobra.Command {
+	in := client.Recording{Enabled: enabled}
+	var raw, minutes, hours, days int64
+	c := newCommand(verb, short, args(0, 0))
+	c.Flags().StringArrayVar(&in.Topics, "topic", nil, "of the topics that belong to no device, record only this filter; may be repeated")
+	c.Flags().Int64Var(&raw, "raw-days", 0, "keep single readings this many days; older ones are aggregated at once")
+	c.Flags().Int64Var(&minutes, "minute-days", 0, "keep aggregates by minute this many days")
+	c.Flags().Int64Var(&hours, "hour-days", 0, "keep aggregates by hour this many days")
+	c.Flags().Int64Var(&days, "day-days", 0, "keep aggregates by day this many days")
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		in.RawDays, in.MinuteDays = unlessZero(raw), unlessZero(minutes)
+		in.HourDays, in.DayDays = unlessZero(hours), unlessZero(days)
+		return answerOf(r.api().UpdateRecording(ctx, r.org, in)).print(e, e.printRecording)
+	})
 }

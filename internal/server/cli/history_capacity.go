@@ -22,13 +22,12 @@ const (
 
 // checkCapacity stops an import before it stores anything if a device is unknown, or if a
 // device or the organisation would get more channels than it may have.
-func checkCapacity(ctx context.Context, r *remote, org string, all map[string][]string) error {
+func checkCapacity(ctx context.Context, r *remote, all map[string][]string) error {
 	const remedy = "nothing was imported; remove channels from the file, or make room with keepmq history delete"
-	var preview client.ImportPreview
 	var total int64
 	added := map[string]int64{} // by the device's full name
 	for plan := range importPlans(all) {
-		err := r.call(ctx, http.MethodPost, org+"/readings/preview", plan, &preview)
+		preview, err := r.api().PreviewImport(ctx, r.org, plan)
 		if hasStatus(err, http.StatusNotFound) && strings.HasPrefix(err.Error(), "device ") {
 			return hint("nothing was imported; create the device, or name another with --rename OLD=NEW or --device", "%w", err)
 		}

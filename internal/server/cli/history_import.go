@@ -26,24 +26,13 @@ type importFlags struct {
 
 func historyImport(e *env) *cobra.Command {
 	var x importFlags
-	c := &cobra.Command{
-		Use: "import FILE", Short: "Add past readings from a CSV, xlsx or Parquet file", Args: args(1, 1),
-		Long: "The file needs a column time (or date, or both), a column device (or --device), and then either the\n" +
-			"columns channel and value, or one column for each channel. Exports of KeepMQ, Home Assistant, InfluxDB 2,\n" +
-			"Grafana and ThingsBoard are read as they are. The whole file is checked before anything is sent.\n" +
-			"With - as FILE, it reads standard input.",
-		Example: "  keepmq history import logger.csv --device fridge-1 --zone Europe/Berlin\n" +
-			"  keepmq history import thingsboard.xlsx --rename 'Fridge A=fridge-1' --dry-run",
-		RunE: func(c *cobra.Command, a []string) error {
-			if err := x.complete(c); err != nil {
-				return err
-			}
-			if a[0] == "-" && e.tokenStdin {
-				return usage(c, "standard input cannot hold both the file and the token; set KEEPMQ_TOKEN")
-			}
-			return e.importFile(c.Context(), a[0], x)
-		},
-	}
+	c := newCommand("import FILE", "Add past readings from a CSV, xlsx or Parquet file", args(1, 1))
+	c.Long = "The file needs a column time (or date, or both), a column device (or --device), and then either the\n" +
+		"columns channel and value, or one column for each channel. Exports of KeepMQ, Home Assistant, InfluxDB 2,\n" +
+		"Grafana and ThingsBoard are read as they are. The whole file is checked before anything is sent.\n" +
+		"With - as FILE, it reads standard input."
+	c.Example = "  keepmq history import logger.csv --device fridge-1 --zone Europe/Berlin\n" +
+		"  keepmq history import thingsboard.xlsx --rename 'Fridge A=fridge-1' --dry-run"
 	f := c.Flags()
 	f.StringVar(&x.Device, "device", "", "the device of rows that name none, and of another product's entities")
 	f.StringVar(&x.Dates, "dates", "", "dmy, mdy or ymd, if the dates can be read in several ways")
@@ -56,7 +45,15 @@ func historyImport(e *env) *cobra.Command {
 	f.StringArrayVar(&x.renames, "rename", nil, "OLD=NEW, for a device, column or channel (repeatable)")
 	f.StringArrayVar(&x.Units, "unit", nil, "convert numbers with a related unit to this one, such as kW (repeatable)")
 	f.BoolVar(&x.dryRun, "dry-run", false, "check the file and list its channels, and import nothing")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		if err := x.complete(c); err != nil {
+			return err
+		}
+		if a[0] == "-" && e.tokenStdin {
+			return usage(c, "standard input cannot hold both the file and the token; set KEEPMQ_TOKEN")
+		}
+		return e.importFile(ctx, a[0], x)
+	})
 }
 
 // complete fills in the options that the flags give in another form.
@@ -88,17 +85,17 @@ func (e *env) importFile(ctx context.Context, name string, x importFlags) error 
 	if err != nil {
 		return err
 	}
-	r, org, err := e.inOrg(ctx)
+	r, err := e.inOrg(ctx)
 	if err != nil {
 		return err
 	}
-	if err := checkCapacity(ctx, r, org, file.Channels()); err != nil {
+	if err := checkCapacity(ctx, r, file.Channels()); err != nil {
 		return err
 	}
 	if x.dryRun {
 		return e.previewReadings(ctx, file)
 	}
-	return e.sendReadings(ctx, r, org, name, file)
+	return e.sendReadings(ctx, r, name, file)
 }
 
 // openRereadable opens a file, or standard input for "-", so that it can be read several times.

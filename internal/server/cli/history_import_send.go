@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -21,31 +20,32 @@ import (
 const batchBytes = 1_000_000
 
 // sendReadings imports a file under one audit record, and reports what became of it.
-func (e *env) sendReadings(ctx context.Context, r *remote, org, name string, file *readingfile.File) error {
+func (e *env) sendReadings(ctx context.Context, r *remote, name string, file *readingfile.File) error {
 	var started client.StartedImport
 	if file.Readings > 0 {
-		if err := r.call(ctx, http.MethodPost, org+"/readings/imports", importScope(name, file), &started); err != nil {
+		var err error
+		if started, err = r.api().StartImport(ctx, r.org, importScope(name, file)); err != nil {
 			return err
 		}
 	}
 	progress, clearBar := e.showProgress(ctx, "Importing")
 	report, err := file.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
-		return sendBatches(ctx, r, join(org+"/readings/imports", started.ID, "batches"), rows)
+		return sendBatches(ctx, r, started.ID, rows)
 	}, progress)
 	clearBar()
 	e.noteReport(report)
 	if err != nil {
-		message, advice := explain(err)
+		message, advice := e.explain(err)
 		if advice != "" {
 			advice += "; then "
 		}
 		return hint(advice+"run the import again; it skips readings that are already stored",
 			"stopped after %d of %d readings: %s", report.Readings.Stored+report.Readings.AlreadyThere, file.Readings, message)
 	}
-	var keep recording
-	err = r.call(ctx, http.MethodGet, org+"/recording", nil, &keep) // not everybody who may import may read this
-	if err == nil && report.Readings.Stored > 0 && file.First.Before(time.Now().AddDate(0, 0, -int(keep.Raw))) {
-		e.note("Readings older than %d days become aggregates within an hour. To keep them: keepmq history set --raw-days N", keep.Raw)
+	keep, err := r.api().GetRecording(ctx, r.org) // not everybody who may import may read this
+	rawDays := valueOf(keep.RawDays)
+	if err == nil && report.Readings.Stored > 0 && file.First.Before(time.Now().AddDate(0, 0, -int(rawDays))) {
+		e.note("Readings older than %d days become aggregates within an hour. To keep them: keepmq history set --raw-days N", rawDays)
 	}
 	if err := e.result(report, func() error { return e.printReport(report) }); err != nil {
 		return err
@@ -72,12 +72,12 @@ func importScope(name string, file *readingfile.File) client.ImportScope {
 }
 
 // sendBatches sends rows in as many requests as they need, and returns their outcomes so far.
-func sendBatches(ctx context.Context, r *remote, path string, rows []reading.Row) ([]reading.Outcome, error) {
+func sendBatches(ctx context.Context, r *remote, importID string, rows []reading.Row) ([]reading.Outcome, error) {
 	outcomes := make([]reading.Outcome, 0, len(rows))
 	for len(outcomes) < len(rows) {
 		text, count := reading.FormatBatch(rows[len(outcomes):], batchBytes)
-		var answer client.ImportOutcomes
-		if err := r.call(ctx, http.MethodPost, path, client.ImportBatch{Csv: text}, &answer); err != nil {
+		answer, err := r.api().ImportBatch(ctx, r.org, importID, client.ImportBatch{Csv: text})
+		if err != nil {
 			return outcomes, err
 		}
 		end := len(outcomes) + count

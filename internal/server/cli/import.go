@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/integration/mosquitto"
 )
 
@@ -42,7 +42,6 @@ type imported struct {
 type mover struct {
 	e    *env
 	r    *remote
-	org  string // its path
 	dry  bool
 	done []imported
 	left []string
@@ -55,18 +54,18 @@ type mover struct {
 }
 
 func (e *env) mover(ctx context.Context, dry bool) (*mover, error) {
-	r, org, err := e.inOrg(ctx)
+	r, err := e.inOrg(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var is struct{ ID, Name, Profile string }
-	if err := r.call(ctx, http.MethodGet, org, nil, &is); err != nil {
+	is, err := r.api().GetOrg(ctx, r.org)
+	if err != nil {
 		return nil, err
 	}
 	if is.Profile != "plain" {
 		return nil, hint("make one with: keepmq org create NAME --profile plain; and name it with --org", "organisation %s has the profile %q, but MQTT users with their own topics need the profile plain", is.ID, is.Profile)
 	}
-	return &mover{e: e, r: r, org: org, dry: dry, id: is.ID}, nil
+	return &mover{e: e, r: r, dry: dry, id: is.ID}, nil
 }
 
 // take takes over what i says. Rules for everybody come first: without them, users with
@@ -77,7 +76,7 @@ func (m *mover) take(ctx context.Context, i mosquitto.Import) error {
 	if len(i.Users)+len(i.Authorities) == 0 {
 		return nil
 	}
-	if err := m.rules(ctx, i.Rules, i.AnyClient); err != nil {
+	if err := m.rules(ctx, mapped(i.Rules, importedRule), i.AnyClient); err != nil {
 		return err
 	}
 	for _, u := range i.Users {
@@ -93,9 +92,13 @@ func (m *mover) take(ctx context.Context, i mosquitto.Import) error {
 	return nil
 }
 
-func (m *mover) rules(ctx context.Context, rules []mosquitto.Rule, anyClient bool) error {
-	var is struct{ Rules []mosquitto.Rule }
-	if err := m.r.call(ctx, http.MethodGet, m.org+"/rules", nil, &is); err != nil {
+func importedRule(r mosquitto.Rule) client.Rule {
+	return client.Rule{Action: r.Action, Filter: r.Filter, Deny: r.Deny}
+}
+
+func (m *mover) rules(ctx context.Context, rules []client.Rule, anyClient bool) error {
+	is, err := m.r.api().GetRules(ctx, m.id)
+	if err != nil {
 		return err
 	}
 	if slices.Equal(is.Rules, rules) {
@@ -104,8 +107,8 @@ func (m *mover) rules(ctx context.Context, rules []mosquitto.Rule, anyClient boo
 		}
 		return nil
 	}
-	var some list[struct{ Name string }]
-	if err := m.r.call(ctx, http.MethodGet, m.org+"/users?limit=1", nil, &some); err != nil {
+	some, err := m.r.api().ListUsers(ctx, m.id, client.ListUsersQuery{Limit: 1})
+	if err != nil {
 		return err
 	}
 	if len(is.Rules) > 0 || len(some.Items) > 0 {
@@ -119,7 +122,7 @@ func (m *mover) rules(ctx context.Context, rules []mosquitto.Rule, anyClient boo
 	became := importWould
 	if !m.dry {
 		became = importMade
-		if err := m.r.call(ctx, http.MethodPatch, m.org+"/rules", map[string]any{"rules": rules}, nil); err != nil {
+		if _, err := m.r.api().UpdateRules(ctx, m.id, client.Rules{Rules: rules}); err != nil {
 			return err
 		}
 	}
@@ -128,18 +131,18 @@ func (m *mover) rules(ctx context.Context, rules []mosquitto.Rule, anyClient boo
 }
 
 func (m *mover) user(ctx context.Context, u mosquitto.User, rights []mosquitto.Rule) error {
-	in := map[string]any{"name": u.Name}
-	if len(u.Rules) > 0 {
-		in["rules"] = u.Rules
+	in := client.NewUser{
+		Name:               u.Name,
+		Rules:              mapped(u.Rules, importedRule),
+		PasswordHash:       u.Hash,
+		RequireCertificate: u.RequireCertificate,
 	}
-	if u.Hash != "" {
-		in["password_hash"] = u.Hash
-	}
-	if u.RequireCertificate {
-		in["require_certificate"] = true
-	}
-	var made struct{ Username, Password string }
-	became, err := m.make(ctx, "/users", u.Name, in, &made)
+	var made client.UserWithPassword
+	_, lookup := m.r.api().GetUser(ctx, m.id, u.Name)
+	became, err := m.make("user", u.Name, lookup, func() (err error) {
+		made, err = m.r.api().CreateUser(ctx, m.id, in)
+		return err
+	})
 	if err != nil || became == "" {
 		m.refused = true
 		return err
@@ -158,26 +161,24 @@ func (m *mover) user(ctx context.Context, u mosquitto.User, rights []mosquitto.R
 }
 
 // make makes something unless it is there. What the server does not take is left, with
-// what it says.
-func (m *mover) make(ctx context.Context, path, name string, in, out any) (became string, err error) {
-	var no *remoteError
-	err = m.r.call(ctx, http.MethodGet, join(m.org+path, name), nil, nil)
+// what it says. lookup is the error of asking for it.
+func (m *mover) make(kind, name string, lookup error, create func() error) (became string, err error) {
 	switch {
-	case err == nil:
+	case lookup == nil:
 		return importThere, nil
-	case !errors.As(err, &no) || no.status != http.StatusNotFound && no.status != http.StatusUnprocessableEntity:
-		return "", err
+	case !hasStatus(lookup, http.StatusNotFound) && !hasStatus(lookup, http.StatusUnprocessableEntity):
+		return "", lookup
 	case m.dry:
 		return importWould, nil
 	}
-	err = m.r.call(ctx, http.MethodPost, m.org+path, in, out)
+	err = create()
 	switch {
 	case err == nil:
 		return importMade, nil
-	case errors.As(err, &no) && no.status == http.StatusConflict:
+	case hasStatus(err, http.StatusConflict):
 		return importThere, nil
-	case errors.As(err, &no) && no.status == http.StatusUnprocessableEntity:
-		m.left = append(m.left, path[1:len(path)-1]+" "+name+": "+no.message)
+	case hasStatus(err, http.StatusUnprocessableEntity):
+		m.left = append(m.left, kind+" "+name+": "+m.e.describe(err))
 		return "", nil
 	}
 	return "", err
@@ -196,10 +197,7 @@ func (m *mover) report(failed error) error {
 		if m.done == nil {
 			m.done = []imported{}
 		}
-		b, err := json.Marshal(map[string]any{"items": m.done, "left": append([]string{}, m.left...), "next": append([]string{}, m.next...)})
-		if err == nil {
-			err = m.e.printJSON(b)
-		}
+		err := m.e.printValue(map[string]any{"items": m.done, "left": append([]string{}, m.left...), "next": append([]string{}, m.next...)})
 		return errors.Join(failed, err)
 	}
 	rows := make([][]string, 0, len(m.done))

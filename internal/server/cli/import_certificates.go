@@ -3,11 +3,11 @@ package cli
 import (
 	"context"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/integration/mosquitto"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
@@ -22,37 +22,35 @@ func (m *mover) anyClient(ctx context.Context) error {
 	if m.dry {
 		return nil
 	}
-	return m.r.call(ctx, http.MethodPut, m.org+"/rules/client-ids", map[string]bool{"any": true}, nil)
+	_, err := m.r.api().PutClientIDRule(ctx, m.id, client.ClientIDRule{Any: true})
+	return err
 }
 
 // authority adds a CA unless it is there, and has it trusted if the caller may vouch for it.
 func (m *mover) authority(ctx context.Context, a mosquitto.Authority) error {
 	name := a.Certificate.Subject.String()
 	text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.Certificate.Raw}))
-	type stored struct {
-		ownAuthority
-		Certificate string `json:"certificate"`
-	}
-	var have list[stored]
-	if err := m.r.call(ctx, http.MethodGet, m.org+"/authorities", nil, &have); err != nil {
+	have, err := m.r.api().ListAuthorities(ctx, m.id)
+	if err != nil {
 		return m.leaveAuthority(name, err)
 	}
-	var x stored
+	var x client.Authority
 	became := importThere
-	switch n := slices.IndexFunc(have.Items, func(x stored) bool { return x.Certificate == text }); {
+	switch n := slices.IndexFunc(have.Items, func(x client.Authority) bool { return x.Certificate == text }); {
 	case n >= 0:
 		x = have.Items[n]
 	case m.dry:
 		became = importWould
 	default:
 		// Mosquitto never fetches the revocation lists that certificates name, so they may be unreachable.
-		in := map[string]any{"certificate": text, "identity": a.Identity, "crl": string(a.CRL), "unchecked": true}
+		in := client.CreateAuthorityRequest{Certificate: text, Identity: string(a.Identity), Crl: string(a.CRL), Unchecked: true}
 		if a.RegisterUsers && m.refused {
 			m.left = append(m.left, "certificates whose names no file lists: a user that was left out would come back without its rules")
 		} else if a.RegisterUsers {
-			in["register_users"], in["most"] = true, importedMost
+			in.RegisterUsers, in.Most = true, importedMost
 		}
-		if err := m.r.call(ctx, http.MethodPost, m.org+"/authorities", in, &x); err != nil {
+		x, err = m.r.api().CreateAuthority(ctx, m.id, in)
+		if err != nil {
 			return m.leaveAuthority(name, err)
 		}
 		became = importMade
@@ -61,18 +59,17 @@ func (m *mover) authority(ctx context.Context, a mosquitto.Authority) error {
 	if len(a.CRL) > 0 && !m.dry {
 		m.next = append(m.next, fmt.Sprintf("whenever the crlfile changes, upload it: keepmq authority set %s --crl FILE --org %s", x.ID, m.id))
 	}
-	if m.dry || x.Proved != nil {
+	if m.dry || !x.Proved.IsZero() {
 		return nil
 	}
-	return m.vouch(ctx, x.ownAuthority, a.Identity)
+	return m.vouch(ctx, x, a.Identity)
 }
 
 // vouch trusts an authority on an administrator's word, or tells anybody else how to prove it.
-func (m *mover) vouch(ctx context.Context, x ownAuthority, identity ca.Identity) error {
-	err := m.r.call(ctx, http.MethodPost, join(m.org+"/authorities", x.ID)+"/vouch", nil, nil)
-	var no *remoteError
+func (m *mover) vouch(ctx context.Context, x client.Authority, identity ca.Identity) error {
+	_, err := m.r.api().VouchForAuthority(ctx, m.id, x.ID)
 	switch {
-	case errors.As(err, &no) && no.status == http.StatusForbidden:
+	case hasStatus(err, http.StatusForbidden):
 		m.next = append(m.next, fmt.Sprintf("authority %q lets nobody in yet. Have it sign a certificate with the common name %s, and run: "+
 			"keepmq authority prove %s FILE --org %s; or ask a server administrator to run: keepmq authority vouch %[3]s --org %[4]s", x.Subject, x.Code, x.ID, m.id))
 		return nil
@@ -87,21 +84,18 @@ func (m *mover) vouch(ctx context.Context, x ownAuthority, identity ca.Identity)
 // leaveAuthority reports an authority that the server refuses. It returns any other error.
 func (m *mover) leaveAuthority(name string, err error) error {
 	refusals := []int{http.StatusForbidden, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity}
-	var no *remoteError
-	if !errors.As(err, &no) || !slices.Contains(refusals, no.status) {
+	if !slices.Contains(refusals, statusOf(err)) {
 		return err
 	}
-	m.left = append(m.left, "authority "+name+": "+no.message)
+	m.left = append(m.left, "authority "+name+": "+m.e.describe(err))
 	return nil
 }
 
 // nextSteps says what is left to do so that clients can connect as they are.
 func (m *mover) nextSteps(ctx context.Context, listeners []mosquitto.Listener) {
-	var current struct {
-		Org string `json:"org"`
-	}
 	// Only administrators may ask; everybody else gets the advice.
-	if err := m.r.call(ctx, http.MethodGet, "/server/default-org", nil, &current); err != nil || current.Org != m.id {
+	current, err := m.r.api().GetDefaultOrg(ctx)
+	if err != nil || current.Org != m.id {
 		m.next = append(m.next, "let clients keep their user names (needs a server administrator): keepmq server default-org "+m.id)
 	}
 	var chosen mosquitto.Listener

@@ -27,36 +27,33 @@ const (
 func importCloudMQTT(e *env) *cobra.Command {
 	var dry, stdin bool
 	var api, authority string
-	c := &cobra.Command{
-		Use: "cloudmqtt", Short: "Import users and rules through the CloudMQTT API", Args: args(0, 0),
-		Long: "CloudMQTT does not reveal passwords, so each user gets a new one, shown only once.\n" +
-			"Existing users stay unchanged, so you can run it again. It prompts for the instance's API\n" +
-			"key unless $KEEPMQ_CLOUDMQTT_KEY is set.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			key, err := e.secret(stdin, "KEEPMQ_CLOUDMQTT_KEY", "API key of the CloudMQTT instance")
-			if err != nil {
-				return err
-			}
-			from, err := newCloud(api, authority, key)
-			if err != nil {
-				return err
-			}
-			names, rules, err := from.read(c.Context())
-			if err != nil {
-				return err
-			}
-			m, err := e.mover(c.Context(), dry)
-			if err != nil {
-				return err
-			}
-			return m.report(m.take(c.Context(), mosquitto.FromCloud(names, rules)))
-		},
-	}
+	c := newCommand("cloudmqtt", "Import users and rules through the CloudMQTT API", args(0, 0))
+	c.Long = "CloudMQTT does not reveal passwords, so each user gets a new one, shown only once.\n" +
+		"Existing users stay unchanged, so you can run it again. It prompts for the instance's API\n" +
+		"key unless $KEEPMQ_CLOUDMQTT_KEY is set."
 	c.Flags().BoolVar(&dry, "dry-run", false, "show the planned changes without making them")
 	c.Flags().BoolVar(&stdin, "api-key-stdin", false, "read the instance's API key from standard input")
 	c.Flags().StringVar(&api, "api", cloudMQTT, "the URL of the instance's API")
 	c.Flags().StringVar(&authority, "authority", "", "PEM file with the CA of that API (default: the system's)")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		key, err := e.secret(stdin, "KEEPMQ_CLOUDMQTT_KEY", "API key of the CloudMQTT instance")
+		if err != nil {
+			return err
+		}
+		from, err := newCloud(api, authority, key)
+		if err != nil {
+			return err
+		}
+		names, rules, err := from.read(ctx)
+		if err != nil {
+			return err
+		}
+		m, err := e.mover(ctx, dry)
+		if err != nil {
+			return err
+		}
+		return m.report(m.take(ctx, mosquitto.FromCloud(names, rules)))
+	})
 }
 
 // A cloud is the API of a CloudMQTT instance.

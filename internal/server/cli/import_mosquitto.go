@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/integration/mosquitto"
 )
@@ -14,41 +15,38 @@ import (
 func importMosquitto(e *env) *cobra.Command {
 	var dry bool
 	var paths mosquitto.Paths
-	c := &cobra.Command{
-		Use: "mosquitto [mosquitto.conf]", Short: "Import Mosquitto's users, passwords, ACLs, client CAs and bridges", Args: args(0, 1),
-		Long: "Reads the configuration and the files that it names, or only those that flags name. Users keep their passwords\n" +
-			"and certificates and, after keepmq server default-org, their names. What has no counterpart is listed and left\n" +
-			"out, as is a user who could do more without it. Existing users stay unchanged, so you can run it again.",
-		Example: "  keepmq import mosquitto /etc/mosquitto/mosquitto.conf --dry-run\n  keepmq import mosquitto --password-file passwd --acl-file acl --org plants",
-		RunE: func(c *cobra.Command, a []string) error {
-			if len(a) > 0 {
-				paths.Config = a[0]
-			}
-			found, err := mosquitto.Load(disk{}, paths)
-			if err != nil {
-				return hint("nothing was imported; supply what is missing, or name files with --password-file, --acl-file or --dynamic-security", "%w", err)
-			}
-			m, err := e.mover(c.Context(), dry)
-			if err != nil {
-				return err
-			}
-			err = m.take(c.Context(), found)
-			for _, b := range found.Bridges {
-				if err == nil {
-					err = m.bridge(c.Context(), b)
-				}
-			}
-			if err == nil && len(m.done) > 0 {
-				m.nextSteps(c.Context(), found.Listeners)
-			}
-			return m.report(err)
-		},
-	}
+	c := newCommand("mosquitto [mosquitto.conf]", "Import Mosquitto's users, passwords, ACLs, client CAs and bridges", args(0, 1))
+	c.Long = "Reads the configuration and the files that it names, or only those that flags name. Users keep their passwords\n" +
+		"and certificates and, after keepmq server default-org, their names. What has no counterpart is listed and left\n" +
+		"out, as is a user who could do more without it. Existing users stay unchanged, so you can run it again."
+	c.Example = "  keepmq import mosquitto /etc/mosquitto/mosquitto.conf --dry-run\n  keepmq import mosquitto --password-file passwd --acl-file acl --org plants"
 	c.Flags().BoolVar(&dry, "dry-run", false, "list what would be created and the rights of each user, and change nothing")
 	c.Flags().StringVar(&paths.Passwords, "password-file", "", "the password file (default: what the configuration names)")
 	c.Flags().StringVar(&paths.ACL, "acl-file", "", "the ACL file (default: what the configuration names)")
 	c.Flags().StringVar(&paths.Dynamic, "dynamic-security", "", "the JSON file of the dynamic security plugin (default: what the configuration names)")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		if len(a) > 0 {
+			paths.Config = a[0]
+		}
+		found, err := mosquitto.Load(disk{}, paths)
+		if err != nil {
+			return hint("nothing was imported; supply what is missing, or name files with --password-file, --acl-file or --dynamic-security", "%w", err)
+		}
+		m, err := e.mover(ctx, dry)
+		if err != nil {
+			return err
+		}
+		err = m.take(ctx, found)
+		for _, b := range found.Bridges {
+			if err == nil {
+				err = m.bridge(ctx, b)
+			}
+		}
+		if err == nil && len(m.done) > 0 {
+			m.nextSteps(ctx, found.Listeners)
+		}
+		return m.report(err)
+	})
 }
 
 // disk is this machine's files, as a mosquitto.Disk.
@@ -65,16 +63,16 @@ func (disk) ReadDir(name string) ([]fs.DirEntry, error) {
 }
 
 func (m *mover) bridge(ctx context.Context, b mosquitto.Bridge) error {
-	in := map[string]any{"name": b.Name, "address": b.Address, "routes": b.Routes}
-	if b.KeepAlive > 0 {
-		in["keep_alive"] = b.KeepAlive
+	in := client.NewBridge{
+		Name: b.Name, Address: b.Address, KeepAlive: int64(max(b.KeepAlive, 0)),
+		Client: b.Client, Username: b.Username, Password: b.Password,
 	}
-	for key, value := range map[string]string{"client": b.Client, "username": b.Username, "password": b.Password} {
-		if value != "" {
-			in[key] = value
-		}
+	for _, r := range b.Routes {
+		route := client.BridgeRoute{Direction: r.Direction, Filter: r.Filter, QOS: int64(r.QoS), Local: r.Local, Remote: r.Remote}
+		in.Routes = append(in.Routes, route)
 	}
-	for key, file := range map[string]string{"authority": b.Authority, "certificate": b.Certificate, "private_key": b.PrivateKey} {
+	files := map[*string]string{&in.Authority: b.Authority, &in.Certificate: b.Certificate, &in.PrivateKey: b.PrivateKey}
+	for field, file := range files {
 		if file == "" {
 			continue
 		}
@@ -83,9 +81,13 @@ func (m *mover) bridge(ctx context.Context, b mosquitto.Bridge) error {
 			m.left = append(m.left, "bridge "+b.Name+": "+err.Error())
 			return nil
 		}
-		in[key] = string(text)
+		*field = string(text)
 	}
-	became, err := m.make(ctx, "/bridges", b.Name, in, nil)
+	_, lookup := m.r.api().GetBridge(ctx, m.id, b.Name)
+	became, err := m.make("bridge", b.Name, lookup, func() error {
+		_, err := m.r.api().CreateBridge(ctx, m.id, in)
+		return err
+	})
 	if err == nil && became != "" {
 		m.done = append(m.done, imported{Kind: "bridge", Name: b.Name, Became: became})
 	}

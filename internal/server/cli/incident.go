@@ -2,12 +2,15 @@ package cli
 
 import (
 	"context"
-	"net/http"
+	"io"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/incident"
 )
 
@@ -27,9 +30,10 @@ func incidentCommand(e *env) *cobra.Command {
 		x.set(),
 		x.contain(),
 		x.undo(),
-		x.write("update TEXT", "updates", "Send an update to the people affected and to the status page", "Sent. The next update is due in 15 minutes."),
-		x.write("note TEXT", "notes", "Add an internal note to the timeline", "Noted."),
-		x.write("close [TEXT]", "close", "Close the incident with a last update",
+		incidentWrite(x, "update TEXT", op.SendIncidentUpdate, "Send an update to the people affected and to the status page",
+			"Sent. The next update is due in 15 minutes."),
+		incidentWrite(x, "note TEXT", op.AddIncidentNote, "Add an internal note to the timeline", "Noted."),
+		incidentWrite(x, "close [TEXT]", op.CloseIncident, "Close the incident with a last update",
 			"Closed. Locks stay until you delete them. Next: keepmq incident report --to incident.zip"),
 		x.report(),
 		x.verifyReport(),
@@ -41,35 +45,44 @@ func incidentCommand(e *env) *cobra.Command {
 	return c
 }
 
-// path returns the API path of the chosen incident, or of something below it.
-func (e *incidents) path(ctx context.Context, below ...string) (*remote, string, error) {
-	r, q, err := e.investigating(ctx, e.allOrgs)
-	if err != nil {
-		return nil, "", err
+// chosen returns the server, and sets e.id to the incident that is meant.
+func (e *incidents) chosen(ctx context.Context) (*remote, error) {
+	r, err := e.investigating(ctx, e.allOrgs)
+	if err != nil || e.id != "" {
+		return r, err
 	}
-	if e.id == "" {
-		var l list[incident.Incident]
-		switch err := r.call(ctx, http.MethodGet, "/incidents?"+q.Encode(), nil, &l); {
-		case err != nil:
-			return nil, "", err
-		case len(l.Items) == 0:
-			return nil, "", hint("keepmq incident open TITLE --credential CREDENTIAL starts one", "there is no incident")
-		case len(l.Items) > 1 && l.Items[1].Closed.IsZero():
-			return nil, "", hint("add --incident ID; keepmq incident list shows them", "several incidents are open")
-		}
-		e.id = l.Items[0].ID
+	l, err := r.api().ListIncidents(ctx, client.ListIncidentsQuery{Org: r.org})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(l.Items) == 0:
+		return nil, hint("keepmq incident open TITLE --credential CREDENTIAL starts one", "there is no incident")
+	case len(l.Items) > 1 && l.Items[1].Closed.IsZero():
+		return nil, hint("add --incident ID; keepmq incident list shows them", "several incidents are open")
 	}
-	return r, join("/incidents", append([]string{e.id}, below...)...) + "?" + q.Encode(), nil
+	e.id = l.Items[0].ID
+	return r, nil
 }
 
-func incidentState(x incident.Incident) string {
+// withIncident is withOrg for a command about the chosen incident.
+func (e *incidents) withIncident(c *cobra.Command, run runFunc) *cobra.Command {
+	return withRun(c, func(ctx context.Context, a []string) error {
+		r, err := e.chosen(ctx)
+		if err != nil {
+			return err
+		}
+		return run(ctx, r, a)
+	})
+}
+
+func incidentState(x client.Incident) string {
 	if x.UpdateDue {
 		return "open, update due"
 	}
-	return x.State()
+	return incident.Incident{Closed: x.Closed}.State()
 }
 
-func (e *incidents) print(x incident.Incident) error {
+func (e *incidents) print(x client.Incident) error {
 	return e.facts("Incident", x.ID, "Title", x.Title, "State", incidentState(x), "Credential", x.Credential, "Exposed since", day(x.Since),
 		"Lead", x.LeadName, "Status page", x.StatusPage)
 }
@@ -77,114 +90,150 @@ func (e *incidents) print(x incident.Incident) error {
 func (e *incidents) open() *cobra.Command {
 	var credential string
 	var since pastTime
-	c := &cobra.Command{
-		Use: "open TITLE --credential CREDENTIAL", Aliases: []string{"create"}, Short: "Open an incident and lead it", Args: args(1, 1),
-		Long: "Open an incident and lead it. TITLE appears on the status page.\n\n" + credentialForms,
-		RunE: func(c *cobra.Command, a []string) error {
-			if credential == "" {
-				return usage(c, "give --credential: the device, API key, user or person that was compromised")
-			}
-			r, q, err := e.investigating(c.Context(), e.allOrgs)
-			if err != nil {
-				return err
-			}
-			in := map[string]any{"title": a[0], "credential": credential, "since": since.Time}
-			return one(c.Context(), e.env, r, http.MethodPost, "/incidents?"+q.Encode(), in, func(x incident.Incident) error {
-				defer e.note("Nothing is locked yet. Next: keepmq incident contain")
-				return e.print(x)
-			})
-		},
-	}
+	c := newCommand("open TITLE --credential CREDENTIAL", "Open an incident and lead it", args(1, 1))
+	c.Aliases = []string{"create"}
+	c.Long = "Open an incident and lead it. TITLE appears on the status page.\n\n" + credentialForms
 	c.Flags().StringVar(&credential, "credential", "", "what was compromised")
 	c.Flags().Var(&since, "since", "when the exposure began: a local time, a date, or how long ago (default 24h)")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		if credential == "" {
+			return usage(c, "give --credential: the device, API key, user or person that was compromised")
+		}
+		r, err := e.investigating(ctx, e.allOrgs)
+		if err != nil {
+			return err
+		}
+		in := client.NewIncident{Title: a[0], Credential: credential, Since: since.Time}
+		result := answerOf(r.api().OpenIncident(ctx, client.OpenIncidentQuery{Org: r.org}, in))
+		return result.print(e.env, func(x client.Incident) error {
+			defer e.note("Nothing is locked yet. Next: keepmq incident contain")
+			return e.print(x)
+		})
+	})
 }
 
 func (e *incidents) list() *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List incidents", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, q, err := e.investigating(c.Context(), e.allOrgs)
-			if err != nil {
-				return err
-			}
-			head := []string{"ID", "STATE", "OPENED", "TITLE", "CREDENTIAL", "LEAD"}
-			return showAll(c.Context(), e.env, r, "/incidents?"+q.Encode(), head, func(x incident.Incident) []string {
-				return []string{x.ID, incidentState(x), day(x.Opened), x.Title, x.Credential, x.LeadName}
-			})
-		},
-	}
+	c := newCommand("list", "List incidents", args(0, 0))
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		r, err := e.investigating(ctx, e.allOrgs)
+		if err != nil {
+			return err
+		}
+		head := []string{"ID", "STATE", "OPENED", "TITLE", "CREDENTIAL", "LEAD"}
+		found := listOf(r.api().ListIncidents(ctx, client.ListIncidentsQuery{Org: r.org}))
+		return found.print(e.env, head, func(x client.Incident) []string {
+			return []string{x.ID, incidentState(x), day(x.Opened), x.Title, x.Credential, x.LeadName}
+		})
+	})
 }
 
 func (e *incidents) show() *cobra.Command {
-	return &cobra.Command{
-		Use: "show [ID]", Aliases: []string{"timeline"}, Short: "Show an incident with its steps and its timeline", Args: args(0, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			e.id = first(append(a, e.id)...)
-			r, path, err := e.path(c.Context(), "dossier")
-			if err != nil {
+	c := newCommand("show [ID]", "Show an incident with its steps and its timeline", args(0, 1))
+	c.Aliases = []string{"timeline"}
+	return withRun(c, func(ctx context.Context, a []string) error {
+		e.id = first(append(a, e.id)...)
+		r, err := e.chosen(ctx)
+		if err != nil {
+			return err
+		}
+		q := client.GetIncidentDossierQuery{Org: r.org}
+		return answerOf(r.api().GetIncidentDossier(ctx, e.id, q)).print(e.env, func(d client.Dossier) error {
+			if err := e.print(d.Incident); err != nil {
 				return err
 			}
-			return one(c.Context(), e.env, r, http.MethodGet, path, nil, func(d incident.Dossier) error {
-				if err := e.print(d.Incident); err != nil {
+			if len(d.Steps) > 0 {
+				e.paragraph("Containment")
+				if err := e.printSteps(d.Steps); err != nil {
 					return err
 				}
-				if len(d.Steps) > 0 {
-					e.paragraph("Containment")
-					if err := e.printSteps(d.Steps); err != nil {
-						return err
-					}
-				}
-				e.paragraph("Timeline")
-				var rows [][]string
-				for _, m := range d.Timeline {
-					rows = append(rows, []string{m.Time.Local().Format(time.DateTime), m.Who, m.Kind, m.Text})
-				}
-				if err := e.table([]string{"TIME", "WHO", "EVENT", "DETAILS"}, rows); err != nil {
-					return err
-				}
-				for _, gap := range d.Reach.Orgs[0].Gaps {
-					e.paragraph("Incomplete: %s", gap)
-				}
-				return nil
-			})
-		},
-	}
+			}
+			e.paragraph("Timeline")
+			var rows [][]string
+			for _, m := range d.Timeline {
+				rows = append(rows, []string{m.Time.Local().Format(time.DateTime), m.Who, m.Kind, m.Text})
+			}
+			if err := e.table([]string{"TIME", "WHO", "EVENT", "DETAILS"}, rows); err != nil {
+				return err
+			}
+			for _, gap := range d.Reach.Orgs[0].Gaps {
+				e.paragraph("Incomplete: %s", gap)
+			}
+			return nil
+		})
+	})
 }
 
 func (e *incidents) set() *cobra.Command {
 	var lead string
 	var since pastTime
-	c := &cobra.Command{
-		Use: "set", Short: "Hand the incident over, or move the start of the exposure", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			if lead == "" && since.IsZero() {
-				return usage(c, "give --lead or --since")
-			}
-			r, path, err := e.path(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e.env, r, http.MethodPatch, path, map[string]any{"lead": lead, "since": since.Time}, e.print)
-		},
-	}
+	c := newCommand("set", "Hand the incident over, or move the start of the exposure", args(0, 0))
 	c.Flags().StringVar(&lead, "lead", "", "e-mail address or id of the member who takes over")
 	c.Flags().Var(&since, "since", "when the exposure began")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		if lead == "" && since.IsZero() {
+			return usage(c, "give --lead or --since")
+		}
+		r, err := e.chosen(ctx)
+		if err != nil {
+			return err
+		}
+		in := client.IncidentChange{Lead: &lead, Since: &since.Time}
+		return answerOf(r.api().UpdateIncident(ctx, e.id, client.UpdateIncidentQuery{Org: r.org}, in)).print(e.env, e.print)
+	})
 }
 
-// write returns a command that posts a text below the incident.
-func (e *incidents) write(use, below, short, done string) *cobra.Command {
-	return &cobra.Command{
-		Use: use, Short: short, Args: args(strings.Count(use, " TEXT"), 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, path, err := e.path(c.Context(), below)
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e.env, r, http.MethodPost, path, map[string]string{"text": first(a...)}, func(incident.Incident) error {
-				return e.done("%s", done)
-			})
-		},
-	}
+// incidentWrite returns a command that posts a text to the incident.
+func incidentWrite[Q ~struct{ Org string }](
+	e *incidents, use string, post func(op, context.Context, string, Q, client.IncidentText) (client.Incident, error), short, done string,
+) *cobra.Command {
+	c := newCommand(use, short, args(strings.Count(use, " TEXT"), 1))
+	return e.withIncident(c, func(ctx context.Context, r *remote, a []string) error {
+		in := client.IncidentText{Text: first(a...)}
+		return answerOf(post(r.api(), ctx, e.id, Q{Org: r.org}, in)).print(e.env, func(client.Incident) error {
+			return e.done("%s", done)
+		})
+	})
+}
+
+func (e *incidents) report() *cobra.Command {
+	var to string
+	c := newCommand("report --to FILE", "Save the signed report and the retrospective as a ZIP file", args(0, 0))
+	c.Flags().StringVar(&to, "to", "", "the file to write (default incident-ID.zip)")
+	return e.withIncident(c, func(ctx context.Context, r *remote, _ []string) error {
+		to = first(to, "incident-"+e.id+".zip")
+		q := client.ExportIncidentReportQuery{Org: r.org}
+		open := func(api *client.Client) (io.ReadCloser, error) { return api.ExportIncidentReport(ctx, e.id, q) }
+		if err := r.downloadFile(to, nil, open); err != nil {
+			return err
+		}
+		return e.result(map[string]string{"file": to}, func() error { return e.done("Saved %s. Check it offline with keepmq incident verify.", to) })
+	})
+}
+
+func (e *incidents) verifyReport() *cobra.Command {
+	var given string
+	c := newCommand("verify FILE", "Check a report's signature without the server", args(1, 1))
+	c.Flags().StringVar(&given, "verifier-key", "", "the server's audit key, from audit checkpoint (default: the one saved at sign-in)")
+	return withRun(c, func(_ context.Context, a []string) error {
+		key, err := e.verifierKey(c, given)
+		if err != nil {
+			return err
+		}
+		f, err := textfile.Open(a[0])
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		size, err := f.Seek(0, io.SeekEnd)
+		if err != nil {
+			return err
+		}
+		x, err := incident.VerifyReport(f, size, key)
+		if err != nil {
+			return err
+		}
+		return e.result(x, func() error {
+			return e.done("The report on %s (incident %s) is genuine and unchanged.", safetext.Quote(x.Title), x.ID)
+		})
+	})
 }

@@ -1,39 +1,31 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
 func issuerCommand(e *env) *cobra.Command {
 	return group("issuer", "Identity providers whose tokens (JWTs) authenticate clients",
-		issuerCreate(e), issuerList(e), issuerShow(e), issuerUpdate(e), issuerRefresh(e), issuerDelete(e))
+		issuerCreate(e), issuerList(e), issuerUpdate(e),
+		showCommand(e, "show NAME", "Show an identity provider", op.GetIssuer, e.printIssuer),
+		showCommand(e, "refresh NAME", "Fetch the keys of an identity provider now", op.RefreshIssuer, e.printIssuer),
+		deleteCommand(e, "delete NAME", "Delete an identity provider and disconnect its clients", op.DeleteIssuer, "issuer"))
 }
 
-type issuer struct {
-	Name       string    `json:"name"`
-	Issuer     string    `json:"issuer"`
-	Audience   string    `json:"audience"`
-	Claim      string    `json:"claim"`
-	Algorithms []string  `json:"algorithms"`
-	KeyIDs     []string  `json:"key_ids"`
-	Changed    time.Time `json:"changed"`
-	issuerOptions
-}
-
-func (e *env) printIssuer(x issuer) error {
+func (e *env) printIssuer(x client.Issuer) error {
 	facts := []string{"Issuer", x.Name, "iss", x.Issuer, "aud", x.Audience, "Client named by", x.Claim,
-		"Algorithms", strings.Join(x.Algorithms, ", "), "Keys", strings.Join(x.KeyIDs, ", ")}
-	facts = append(facts, x.facts()...)
+		"Algorithms", strings.Join(x.Algorithms, ", "), "Keys", strings.Join(x.KeyIds, ", ")}
+	facts = append(facts, issuerOptionFacts(x)...)
 	return e.facts(append(facts, "Changed", day(x.Changed))...)
 }
 
@@ -57,72 +49,89 @@ func (f *issuerFlags) add(c *cobra.Command) {
 const maxJWKS = 64 << 10
 
 // body returns what was given, for a request.
-func (f *issuerFlags) body() (map[string]any, error) {
-	in, err := f.options.body()
+func (f *issuerFlags) body(c *cobra.Command) (client.IssuerSettings, error) {
+	in, err := f.options.body(c)
 	if err != nil {
-		return nil, err
+		return in, err
 	}
-	for name, v := range map[string]string{"issuer": f.iss, "audience": f.aud, "claim": f.claim} {
-		if v != "" {
-			in[name] = v
-		}
-	}
-	if len(f.algorithms) > 0 {
-		in["algorithms"] = f.algorithms
-	}
+	in.Issuer, in.Audience, in.Claim = unlessZero(f.iss), unlessZero(f.aud), unlessZero(f.claim)
+	in.Algorithms = unlessEmpty(f.algorithms)
 	if f.jwks == "" {
 		return in, nil
 	}
 	file, err := textfile.Open(f.jwks)
 	if err != nil {
-		return nil, fmt.Errorf("read the keys: %w", err)
+		return in, fmt.Errorf("read the keys: %w", err)
 	}
 	defer file.Close()
 	b, err := io.ReadAll(io.LimitReader(textfile.Reader(file), maxJWKS+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("read the keys: %w", err)
+		return in, fmt.Errorf("read the keys: %w", err)
 	case len(b) > maxJWKS:
-		return nil, fmt.Errorf("%s has more than %d bytes", f.jwks, maxJWKS)
+		return in, fmt.Errorf("%s has more than %d bytes", f.jwks, maxJWKS)
 	case !json.Valid(b):
-		return nil, hint(`it must be a JSON object with an array "keys" (RFC 7517), as providers publish it`, "%s is not JSON", f.jwks)
+		return in, hint(`it must be a JSON object with an array "keys" (RFC 7517), as providers publish it`, "%s is not JSON", f.jwks)
 	}
-	in["jwks"] = json.RawMessage(b)
+	in.JWKS = json.RawMessage(b)
 	return in, nil
-}
-
-func issuerShow(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show NAME", Short: "Show an identity provider", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodGet, join(org+"/issuers", a[0]), nil, e.printIssuer)
-		},
-	}
 }
 
 func issuerUpdate(e *env) *cobra.Command {
 	var f issuerFlags
-	c := &cobra.Command{
-		Use: "set NAME", Aliases: []string{"update"}, Short: "Change an identity provider; its clients must authenticate again", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			in, err := f.body()
-			if err != nil {
-				return err
-			}
-			if len(in) == 0 {
-				return &hintError{errors.New("there is nothing to change"), "keepmq issuer set --help lists the settings"}
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPatch, join(org+"/issuers", a[0]), in, e.printIssuer)
-		},
-	}
+	c := newCommand("set NAME", "Change an identity provider; its clients must authenticate again", args(1, 1))
+	c.Aliases = []string{"update"}
 	f.add(c)
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		in, err := f.body(c)
+		if err != nil {
+			return err
+		}
+		if isZero(in) {
+			return &hintError{errors.New("there is nothing to change"), "keepmq issuer set --help lists the settings"}
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().UpdateIssuer(ctx, r.org, a[0], in)).print(e, e.printIssuer)
+	})
+}
+
+func issuerCreate(e *env) *cobra.Command {
+	var f issuerFlags
+	c := newCommand("create NAME --iss URL --aud NAME (--discover | --jwks-url URL | --alg ALG --jwks FILE)",
+		"Accept the tokens of an identity provider", args(1, 1))
+	c.Example = `  keepmq issuer create idp --iss https://id.example.com/realms/plant --aud keepmq --discover \
+    --unregistered --rule "allow write site/+/%u/#" --publish-claim acl.pub`
+	f.add(c)
+	for _, name := range []string{"iss", "aud"} {
+		_ = c.MarkFlagRequired(name) // it was added just now
+	}
+	c.MarkFlagsOneRequired("jwks", "jwks-url", "discover")
+	return withRun(c, func(ctx context.Context, a []string) error {
+		s, err := f.body(c)
+		if err != nil {
+			return err
+		}
+		in := client.NewIssuer{
+			Name: a[0], Issuer: f.iss, Audience: f.aud, Claim: f.claim, Algorithms: s.Algorithms, Disabled: valueOf(s.Disabled),
+			JWKS: s.JWKS, JWKSURL: valueOf(s.JWKSURL), Discover: valueOf(s.Discover), CA: valueOf(s.CA),
+			Unregistered: valueOf(s.Unregistered), ClientIDClaim: valueOf(s.ClientIDClaim),
+			PublishClaims: s.PublishClaims, SubscribeClaims: s.SubscribeClaims, Rules: s.Rules,
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().CreateIssuer(ctx, r.org, in)).print(e, e.printIssuer)
+	})
+}
+
+func issuerList(e *env) *cobra.Command {
+	head := []string{"NAME", "ISS", "AUD", "ALGORITHMS", "KEYS", "STATE"}
+	row := func(x client.Issuer) []string {
+		return []string{x.Name, x.Issuer, x.Audience, strings.Join(x.Algorithms, ","), strings.Join(x.KeyIds, ","), issuerState(x)}
+	}
+	return pagedCommand(e, "list", "List the identity providers whose tokens are accepted", op.ListIssuers, head, row)
 }

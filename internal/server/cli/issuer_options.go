@@ -2,32 +2,16 @@ package cli
 
 import (
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
-// issuerOptions are the fields of an issuer that may be absent.
-type issuerOptions struct {
-	Disabled        bool      `json:"disabled"`
-	JWKSURL         string    `json:"jwks_url"`
-	Discover        bool      `json:"discover"`
-	CA              string    `json:"ca"`
-	KeysFetched     time.Time `json:"keys_fetched"`
-	KeysProblem     string    `json:"keys_problem"`
-	Unregistered    bool      `json:"unregistered"`
-	ClientIDClaim   string    `json:"client_id_claim"`
-	PublishClaims   []string  `json:"publish_claims"`
-	SubscribeClaims []string  `json:"subscribe_claims"`
-	Rules           []rule    `json:"rules"`
-}
-
-func (o issuerOptions) state() string {
+func issuerState(o client.Issuer) string {
 	switch {
 	case o.Disabled:
 		return "disabled"
@@ -37,8 +21,8 @@ func (o issuerOptions) state() string {
 	return "enabled"
 }
 
-// facts returns pairs of a label and a value, which is empty for what is not set.
-func (o issuerOptions) facts() []string {
+// issuerOptionFacts returns pairs of a label and a value, which is empty for what is not set.
+func issuerOptionFacts(o client.Issuer) []string {
 	source, fetched, clients := o.JWKSURL, "", "registered"
 	if o.Discover {
 		source = "its OpenID configuration"
@@ -54,13 +38,11 @@ func (o issuerOptions) facts() []string {
 	}
 	return []string{"Keys from", source, "Keys fetched", fetched, "Problem", o.KeysProblem, "Clients", clients,
 		"Client id claim", o.ClientIDClaim, "Publish claims", strings.Join(o.PublishClaims, ", "),
-		"Subscribe claims", strings.Join(o.SubscribeClaims, ", "), "Rules", strings.Join(ruleLines(o.Rules), "; "), "State", o.state()}
+		"Subscribe claims", strings.Join(o.SubscribeClaims, ", "), "Rules", strings.Join(ruleLines(o.Rules), "; "), "State", issuerState(o)}
 }
 
-// issuerOptionFlags set issuerOptions. An empty value clears a setting.
+// issuerOptionFlags set the optional fields of an issuer. An empty value clears a setting.
 type issuerOptionFlags struct {
-	given func(flag string) bool
-
 	disabled, discover, unregistered bool
 	jwksURL, caFile, clientIDClaim   string
 	publish, subscribe, rules        []string
@@ -68,7 +50,6 @@ type issuerOptionFlags struct {
 
 func (f *issuerOptionFlags) add(c *cobra.Command) {
 	flags := c.Flags()
-	f.given = flags.Changed
 	flags.StringVar(&f.jwksURL, "jwks-url", "", "the HTTPS address of its keys, which are then kept up to date")
 	flags.BoolVar(&f.discover, "discover", false, "take that address from its OpenID configuration")
 	flags.StringVar(&f.caFile, "jwks-ca", "", "file with the CA to trust at that address")
@@ -82,54 +63,34 @@ func (f *issuerOptionFlags) add(c *cobra.Command) {
 }
 
 // body returns the fields of a request for the flags that were given.
-func (f *issuerOptionFlags) body() (map[string]any, error) {
+func (f *issuerOptionFlags) body(c *cobra.Command) (client.IssuerSettings, error) {
 	rules, err := parseRules(withoutEmpty(f.rules))
 	if err != nil {
-		return nil, err
+		return client.IssuerSettings{}, err
 	}
 	var authorities []byte
 	if f.caFile != "" {
 		authorities, err = textfile.ReadPEM(f.caFile)
 		if err != nil {
-			return nil, fmt.Errorf("read the CA: %w", err)
+			return client.IssuerSettings{}, fmt.Errorf("read the CA: %w", err)
 		}
 	}
-	in := map[string]any{}
-	for _, x := range []struct {
-		flag, field string
-		value       any
-	}{
-		{"jwks-url", "jwks_url", f.jwksURL},
-		{"discover", "discover", f.discover},
-		{"jwks-ca", "ca", string(authorities)},
-		{"unregistered", "unregistered", f.unregistered},
-		{"client-id-claim", "client_id_claim", f.clientIDClaim},
-		{"publish-claim", "publish_claims", withoutEmpty(f.publish)},
-		{"subscribe-claim", "subscribe_claims", withoutEmpty(f.subscribe)},
-		{"rule", "rules", append([]rule{}, rules...)},
-		{"disabled", "disabled", f.disabled},
-	} {
-		if f.given(x.flag) {
-			in[x.field] = x.value
-		}
+	in := client.IssuerSettings{
+		JWKSURL:       ifGiven(c, "jwks-url", f.jwksURL),
+		Discover:      ifGiven(c, "discover", f.discover),
+		CA:            ifGiven(c, "jwks-ca", string(authorities)),
+		Unregistered:  ifGiven(c, "unregistered", f.unregistered),
+		ClientIDClaim: ifGiven(c, "client-id-claim", f.clientIDClaim),
+		Disabled:      ifGiven(c, "disabled", f.disabled),
 	}
+	given := c.Flags().Changed
+	takeIf(given("publish-claim"), &in.PublishClaims, withoutEmpty(f.publish))
+	takeIf(given("subscribe-claim"), &in.SubscribeClaims, withoutEmpty(f.subscribe))
+	takeIf(given("rule"), &in.Rules, append([]client.Rule{}, rules...))
 	return in, nil
 }
 
 // withoutEmpty returns the values that are not "". The result is never nil, so it encodes as a list.
 func withoutEmpty(values []string) []string {
 	return slices.DeleteFunc(append([]string{}, values...), func(v string) bool { return v == "" })
-}
-
-func issuerRefresh(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "refresh NAME", Short: "Fetch the keys of an identity provider now", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, join(org+"/issuers", a[0])+"/refresh", nil, e.printIssuer)
-		},
-	}
 }

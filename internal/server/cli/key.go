@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strconv"
 
@@ -72,17 +71,19 @@ func (t *keyTarget) ofOrg(c *cobra.Command) (bool, error) {
 	return named, nil
 }
 
+type keysRequest func(op, context.Context) (client.ServerKeys, error)
+
 type keysAction func(*keys.Service, context.Context, iam.Actor) (keys.Status, error)
 
 // call makes a request about the server's keys or, offline, does the same with local.
-func (t *keyTarget) call(c *cobra.Command, method, path string, in any, local keysAction) (s api.ServerKeys, err error) {
+func (t *keyTarget) call(c *cobra.Command, ask keysRequest, local keysAction) (s api.ServerKeys, err error) {
 	if !t.offline() {
 		r, err := t.e.remote()
 		if err != nil {
 			return s, err
 		}
-		err = r.call(c.Context(), method, path, in, &s)
-		return s, err
+		_, err = ask(r.api(), c.Context())
+		return reread[api.ServerKeys](t.e, err) // so that --json has the same order as offline
 	}
 	loaded, err := t.load(c)
 	if err != nil {
@@ -97,21 +98,19 @@ func (t *keyTarget) call(c *cobra.Command, method, path string, in any, local ke
 }
 
 func keyStatus(e *env) *cobra.Command {
-	c := &cobra.Command{
-		Use: "status", Short: "Show what protects the master key, and check that it unlocks", Args: args(0, 0),
-		Long: `Show what protects the master key, and have every node unlock it as it would at a start.
-The command fails if something is wrong. With --org, it shows that organisation's key.`,
-	}
+	c := newCommand("status", "Show what protects the master key, and check that it unlocks", args(0, 0))
+	c.Long = `Show what protects the master key, and have every node unlock it as it would at a start.
+The command fails if something is wrong. With --org, it shows that organisation's key.`
 	target := newKeyTarget(e, c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	return withRun(c, func(ctx context.Context, _ []string) error {
 		ofOrg, err := target.ofOrg(c)
 		if err != nil {
 			return err
 		}
 		if ofOrg {
-			return e.callOrgKey(c.Context(), http.MethodGet, "/key")
+			return e.callOrgKey(ctx, op.GetOrgKey)
 		}
-		s, err := target.call(c, http.MethodGet, "/server/keys", nil, (*keys.Service).Status)
+		s, err := target.call(c, op.GetServerKeys, (*keys.Service).Status)
 		if err != nil {
 			return err
 		}
@@ -122,53 +121,47 @@ The command fails if something is wrong. With --org, it shows that organisation'
 			return hint("see: keepmq manual guides/keys", "the keys need attention")
 		}
 		return nil
-	}
-	return c
+	})
 }
 
 func keyRotate(e *env) *cobra.Command {
-	c := &cobra.Command{
-		Use: "rotate", Short: "Seal everything from now on with new keys", Args: args(0, 0),
-		Long: `Replace the master key, the server's own key and the key of every organisation, while the
+	c := newCommand("rotate", "Seal everything from now on with new keys", args(0, 0))
+	c.Long = `Replace the master key, the server's own key and the key of every organisation, while the
 server runs. With --org, replace only that organisation's key.
 
-A rotation protects what is written afterwards. Stored data is not encrypted again.`,
-	}
+A rotation protects what is written afterwards. Stored data is not encrypted again.`
 	target := newKeyTarget(e, c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	return withRun(c, func(ctx context.Context, _ []string) error {
 		ofOrg, err := target.ofOrg(c)
 		if err != nil {
 			return err
 		}
 		if ofOrg {
-			if err := e.callOrgKey(c.Context(), http.MethodPost, "/key/rotate"); err != nil {
+			if err := e.callOrgKey(ctx, op.RotateOrgKey); err != nil {
 				return err
 			}
 			e.note("The organisation's key is rotated. " + notReencrypted)
 			return nil
 		}
-		s, err := target.call(c, http.MethodPost, "/server/keys/rotate", nil, (*keys.Service).Rotate)
+		s, err := target.call(c, op.RotateServerKeys, (*keys.Service).Rotate)
 		if err != nil {
 			return err
 		}
 		return e.printRotated(s)
-	}
-	return c
+	})
 }
 
 func keyProtect(e *env) *cobra.Command {
 	var p keyring.Protection
 	var kms, pkcs11, systemd, file bool
-	c := &cobra.Command{
-		Use: "protect", Short: "Lock the master key with a key service, and rotate all keys", Args: args(0, 0),
-		Long: `Lock the master key with a key that is outside the data folder. The server then needs that
+	c := newCommand("protect", "Lock the master key with a key service, and rotate all keys", args(0, 0))
+	c.Long = `Lock the master key with a key that is outside the data folder. The server then needs that
 service at each start. It takes its credentials from its own environment, not from this command.
 
-All keys are rotated too, so that earlier copies of the master key open nothing new.`,
-		Example: `  keepmq key protect --vault https://vault.example.com --name keepmq
+All keys are rotated too, so that earlier copies of the master key open nothing new.`
+	c.Example = `  keepmq key protect --vault https://vault.example.com --name keepmq
   keepmq key protect --aws-kms --name alias/keepmq
-  keepmq key protect --file`,
-	}
+  keepmq key protect --file`
 	target := newKeyTarget(e, c)
 	f := c.Flags()
 	f.StringVar(&p.Address, "vault", "", "use the transit engine of the Vault or OpenBao at this URL")
@@ -178,7 +171,7 @@ All keys are rotated too, so that earlier copies of the master key open nothing 
 	f.BoolVar(&systemd, "systemd", false, "use a credential of the server's systemd unit")
 	f.BoolVar(&file, "file", false, "go back to a plain file in the data folder")
 	f.StringVar(&p.Name, "name", "", "the key's name, label, alias or ARN, or the credential's name")
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	return withRun(c, func(ctx context.Context, _ []string) error {
 		kinds := map[string]bool{keyring.Vault: f.Changed("vault"), keyring.AWSKMS: kms, keyring.PKCS11: pkcs11, keyring.Systemd: systemd, keyring.File: file}
 		maps.DeleteFunc(kinds, func(_ string, chosen bool) bool { return !chosen })
 		switch {
@@ -190,23 +183,25 @@ All keys are rotated too, so that earlier copies of the master key open nothing 
 			return usage(c, "the master key belongs to the whole server; leave out --org")
 		}
 		p.Kind = slices.Collect(maps.Keys(kinds))[0]
-		s, err := target.call(c, http.MethodPost, "/server/keys/protect", p, func(s *keys.Service, ctx context.Context, a iam.Actor) (keys.Status, error) {
+		protect := func(server op, ctx context.Context) (client.ServerKeys, error) {
+			return server.ProtectMasterKey(ctx, client.KeyProtection{Kind: p.Kind, Name: p.Name, Address: p.Address, Mount: p.Mount})
+		}
+		s, err := target.call(c, protect, func(s *keys.Service, ctx context.Context, a iam.Actor) (keys.Status, error) {
 			return s.Protect(ctx, a, p)
 		})
 		if err != nil {
 			return err
 		}
 		return e.printRotated(s)
-	}
-	return c
+	})
 }
 
-func (e *env) callOrgKey(ctx context.Context, method, path string) error {
-	r, org, err := e.inOrg(ctx)
+func (e *env) callOrgKey(ctx context.Context, ask func(op, context.Context, string) (client.OrgKey, error)) error {
+	r, err := e.inOrg(ctx)
 	if err != nil {
 		return err
 	}
-	return one(ctx, e, r, method, org+path, nil, func(k client.OrgKey) error {
+	return answerOf(ask(r.api(), ctx, r.org)).print(e, func(k client.OrgKey) error {
 		return e.facts("Generation", strconv.FormatInt(k.Generations, 10), "In use since", day(k.Since))
 	})
 }

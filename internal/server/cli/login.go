@@ -2,63 +2,46 @@ package cli
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"io"
 	"io/fs"
-	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
-
-// A person is who is signed in.
-type person struct {
-	Kind  string `json:"kind"`
-	ID    string `json:"id"`
-	Name  string `json:"name"`
-	Org   string `json:"org"`
-	Admin bool   `json:"admin"`
-	Email string `json:"email"`
-
-	Pending string `json:"email_pending"`
-	Problem string `json:"email_problem"`
-}
-
-func (p person) String() string { return first(p.Name, p.ID) }
 
 func loginCommand(e *env) *cobra.Command {
 	var code, broker, name, email string
 	var fresh, browser bool
-	c := &cobra.Command{
-		Use: "login", Short: "Sign in to a server with a one-time code", Args: args(0, 0),
-		Long: "Sign in to a server with a one-time code.\n\n" +
-			"The code is asked for, or read from standard input if that is not a terminal.\n" +
-			"The access token that it is exchanged for is kept in a file that only you can read.",
-		Example: "  keepmq login --server https://localhost:8443 --ca data/ca.pem\n" +
-			"  keepmq login --browser         # approve it in the console\n" +
-			"  keepmq login --new-code        # a code for another computer",
-		RunE: func(c *cobra.Command, _ []string) error {
-			if fresh {
-				return e.newCode(c, "cli", func(code string) error { return e.facts("Code", code) })
-			}
-			if browser {
-				return e.loginBrowser(c, broker)
-			}
-			if email != "" {
-				return e.loginPassword(c, email, broker)
-			}
-			return e.login(c, code, broker, name)
-		},
-	}
+	c := newCommand("login", "Sign in to a server with a one-time code", args(0, 0))
+	c.Long = "Sign in to a server with a one-time code.\n\n" +
+		"The code is asked for, or read from standard input if that is not a terminal.\n" +
+		"The access token that it is exchanged for is kept in a file that only you can read."
+	c.Example = "  keepmq login --server https://localhost:8443 --ca data/ca.pem\n" +
+		"  keepmq login --browser         # approve it in the console\n" +
+		"  keepmq login --new-code        # a code for another computer"
 	c.Flags().StringVar(&code, "code", "", "the one-time code (it ends up in your shell's history, but works only once)")
 	c.Flags().StringVar(&broker, "broker", "", "the MQTT address, as host:port (default: port 8883 of the server)")
 	c.Flags().BoolVar(&browser, "browser", false, "approve the sign-in in a browser where you are signed in, on any computer")
 	c.Flags().StringVar(&email, "email", "", "sign in with this address and your password, instead of a code; the password, and the code of a second factor, are asked for or come on standard input, one on each line")
 	c.Flags().StringVar(&name, "join", "", "your name, if the code is an invitation and you have no account yet")
 	c.Flags().BoolVar(&fresh, "new-code", false, "make a code for signing in on another computer")
-	return c
+	return withRun(c, func(_ context.Context, _ []string) error {
+		if fresh {
+			return e.newCode(c, "cli", func(code string) error { return e.facts("Code", code) })
+		}
+		if browser {
+			return e.loginBrowser(c, broker)
+		}
+		if email != "" {
+			return e.loginPassword(c, email, broker)
+		}
+		return e.login(c, code, broker, name)
+	})
 }
 
 func (e *env) login(c *cobra.Command, code, broker, name string) error {
@@ -76,22 +59,18 @@ func (e *env) login(c *cobra.Command, code, broker, name string) error {
 			return err
 		}
 	}
-	var in signedIn
-	r.token = secret.String{}                                          // the code alone decides who signs in
-	path, body := "/sign-in", map[string]string{"code": linkCode(one)} // a link will do
+	var in client.SignedIn
+	r.token = secret.String{} // the code alone decides who signs in
+	code = linkCode(one)      // a link will do
 	if name != "" {
-		path, body["name"] = "/join", name
+		in, err = r.bareAPI().Join(c.Context(), client.Join{Code: code, Name: name})
+	} else {
+		in, err = r.bareAPI().SignIn(c.Context(), client.SignIn{Code: code})
 	}
-	if err := r.open(c.Context(), http.MethodPost, path, body, &in); err != nil {
+	if err != nil {
 		return err
 	}
 	return e.signedIn(c, r, s, in, broker)
-}
-
-// A signedIn is the server's answer to a sign-in.
-type signedIn struct {
-	Token string
-	Me    person
 }
 
 // loginPassword signs in with a password.
@@ -109,14 +88,11 @@ func (e *env) loginPassword(c *cobra.Command, email, broker string) error {
 		return err
 	}
 	r.token = secret.String{}
-	var in signedIn
-	body := map[string]string{"email": email, "password": password.Reveal()}
-	if code.Reveal() != "" {
-		body["code"] = code.Reveal()
-	}
-	err = r.open(c.Context(), http.MethodPost, "/sign-in/password", body, &in)
+	var in client.SignedIn
+	body := client.LogIn{Email: email, Password: password.Reveal(), Code: code.Reveal()}
+	in, err = r.bareAPI().LogIn(c.Context(), body)
 	what := ""
-	if refused := new(remoteError); errors.As(err, &refused) && code.Reveal() == "" {
+	if statusOf(err) != 0 && code.Reveal() == "" {
 		switch {
 		case strings.Contains(err.Error(), "second factor"):
 			what = "code of your second factor"
@@ -132,8 +108,8 @@ func (e *env) loginPassword(c *cobra.Command, email, broker string) error {
 		if !asked {
 			return hint("write it to standard input, on the line after the password", "this sign-in needs a second step: the %s is needed", what)
 		}
-		body["code"] = code.Reveal()
-		err = r.open(c.Context(), http.MethodPost, "/sign-in/password", body, &in)
+		body.Code = code.Reveal()
+		in, err = r.bareAPI().LogIn(c.Context(), body)
 	}
 	if err != nil {
 		return err
@@ -161,16 +137,16 @@ func (e *env) passwordAndCode() (code, password secret.String, err error) {
 }
 
 // signedIn keeps what the sign-in gave.
-func (e *env) signedIn(c *cobra.Command, r *remote, s saved, in signedIn, broker string) error {
-	next := saved{Server: r.server, Broker: first(broker, r.broker), CA: string(r.ca), Token: in.Token, Person: in.Me.String()}
+func (e *env) signedIn(c *cobra.Command, r *remote, s saved, in client.SignedIn, broker string) error {
+	next := saved{Server: r.server, Broker: first(broker, r.broker), CA: string(r.ca), Token: in.Token, Person: first(in.Me.Name, in.Me.ID)}
 	if s.Server == next.Server {
 		next.Org = s.Org
 	}
 	// The key is worth most when it is kept from the first day on. Who is no
 	// administrator does not get it, and has no use for it.
 	r.token = secret.New(in.Token)
-	var key checkpoint
-	if err := r.call(c.Context(), http.MethodGet, "/audit/checkpoint", nil, &key); err == nil {
+	key, err := r.api().GetAuditCheckpoint(c.Context(), client.GetAuditCheckpointQuery{})
+	if err == nil {
 		next.Audit = key.VerifierKey
 	}
 	if s.Server == next.Server && s.Audit != "" && next.Audit != s.Audit {
@@ -207,7 +183,8 @@ func (e *env) newCode(c *cobra.Command, purpose string, print func(code string) 
 	if err != nil {
 		return err
 	}
-	return one(c.Context(), e, r, http.MethodPost, "/me/sign-in-codes", map[string]string{"purpose": purpose}, func(v struct{ Code string }) error {
+	created := answerOf(r.api().CreateSignInCode(c.Context(), client.NewSignInCode{Purpose: purpose}))
+	return created.print(e, func(v client.SignInCode) error {
 		return print(v.Code)
 	})
 }

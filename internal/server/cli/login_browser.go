@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/oauth2"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
@@ -37,9 +38,10 @@ func (e *env) loginBrowser(c *cobra.Command, broker string) error {
 	if err != nil {
 		return oauthRefusal(err)
 	}
-	in := signedIn{Token: token.AccessToken}
+	in := client.SignedIn{Token: token.AccessToken}
 	r.token = secret.New(in.Token)
-	if err := r.call(c.Context(), http.MethodGet, "/me", nil, &in.Me); err != nil {
+	in.Me, err = r.api().GetMe(c.Context())
+	if err != nil {
 		return err
 	}
 	return e.signedIn(c, r, s, in, broker)

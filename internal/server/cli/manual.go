@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"encoding/json"
+	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,36 +20,31 @@ type manualEntry struct {
 
 func manualCommand(e *env) *cobra.Command {
 	var query string
-	cmd := &cobra.Command{
-		Use:   "manual [PAGE]",
-		Short: "Print a page of the manual, or list the pages",
-		Long: "Print a page of the manual, or list the pages. The manual is part of this program,\n" +
-			"so this needs no server. A running server also shows it at /manual, with pictures.",
-		Example: "  keepmq manual backup | less\n  keepmq manual --search 'queue full'",
-		Args:    args(0, 1),
-		RunE: func(c *cobra.Command, given []string) error {
-			pages := manual.New(docs.Files)
-			searching := c.Flags().Changed("search")
-			switch {
-			case searching && len(given) > 0:
-				return usage(c, "give a page or --search, not both; put several words in quotes")
-			case searching:
-				return e.searchManual(pages, query)
-			case len(given) > 0:
-				return e.printManualPage(pages, given[0])
-			}
-			return e.listManual(pages)
-		},
-		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			names, err := manual.New(docs.Files).Names()
-			if err != nil {
-				return nil, cobra.ShellCompDirectiveError
-			}
-			return names, cobra.ShellCompDirectiveNoFileComp
-		},
+	c := newCommand("manual [PAGE]", "Print a page of the manual, or list the pages", args(0, 1))
+	c.Long = "Print a page of the manual, or list the pages. The manual is part of this program,\n" +
+		"so this needs no server. A running server also shows it at /manual, with pictures."
+	c.Example = "  keepmq manual backup | less\n  keepmq manual --search 'queue full'"
+	c.ValidArgsFunction = func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+		names, err := manual.New(docs.Files).Names()
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveError
+		}
+		return names, cobra.ShellCompDirectiveNoFileComp
 	}
-	cmd.Flags().StringVar(&query, "search", "", "list the sections that have all these words, best first")
-	return cmd
+	c.Flags().StringVar(&query, "search", "", "list the sections that have all these words, best first")
+	return withRun(c, func(_ context.Context, given []string) error {
+		pages := manual.New(docs.Files)
+		searching := c.Flags().Changed("search")
+		switch {
+		case searching && len(given) > 0:
+			return usage(c, "give a page or --search, not both; put several words in quotes")
+		case searching:
+			return e.searchManual(pages, query)
+		case len(given) > 0:
+			return e.printManualPage(pages, given[0])
+		}
+		return e.listManual(pages)
+	})
 }
 
 func (e *env) printManualPage(pages *manual.Manual, name string) error {
@@ -75,7 +70,7 @@ func (e *env) printManualPage(pages *manual.Manual, name string) error {
 	if err != nil {
 		return err
 	}
-	return e.printManualJSON(manualEntry{Page: page.Name, Title: page.Title, Markdown: string(source)})
+	return e.printValue(manualEntry{Page: page.Name, Title: page.Title, Markdown: string(source)})
 }
 
 func (e *env) listManual(pages *manual.Manual) error {
@@ -94,7 +89,7 @@ func (e *env) listManual(pages *manual.Manual) error {
 		rows = append(rows, []string{name, page.Title})
 	}
 	if e.json {
-		return e.printManualJSON(map[string]any{"items": entries})
+		return e.printValue(map[string]any{"items": entries})
 	}
 	return e.table([]string{"PAGE", "TITLE"}, rows)
 }
@@ -111,15 +106,7 @@ func (e *env) searchManual(pages *manual.Manual, query string) error {
 		rows = append(rows, []string{result.Page, result.Heading})
 	}
 	if e.json {
-		return e.printManualJSON(map[string]any{"items": entries})
+		return e.printValue(map[string]any{"items": entries})
 	}
 	return e.table([]string{"PAGE", "SECTION"}, rows)
-}
-
-func (e *env) printManualJSON(value any) error {
-	raw, err := json.Marshal(value)
-	if err != nil {
-		return err
-	}
-	return e.printJSON(raw)
 }

@@ -1,12 +1,13 @@
 package cli
 
 import (
+	"context"
 	"errors"
-	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
@@ -17,20 +18,14 @@ func linkCode(link secret.String) string {
 }
 
 func meConfirm(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "confirm-email", Short: "Confirm your e-mail address with the code that was sent there", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			code, err := e.code()
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, "/me/email", map[string]string{"code": code.Reveal()}, e.printMe)
-		},
-	}
+	c := newCommand("confirm-email", "Confirm your e-mail address with the code that was sent there", args(0, 0))
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		code, err := e.code()
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().ConfirmEmail(ctx, client.Code{Code: code.Reveal()})).print(e, e.printMe)
+	})
 }
 
 // stranger returns the server for a command that needs nobody to be signed in.
@@ -48,76 +43,67 @@ func (e *env) stranger(c *cobra.Command) (*remote, error) {
 }
 
 func meForgotten(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "forgotten EMAIL", Short: "Request a password reset link", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, err := e.stranger(c)
-			if err != nil {
-				return err
-			}
-			if err := r.open(c.Context(), http.MethodPost, "/sign-in/forgotten", map[string]string{"email": a[0]}, nil); err != nil {
-				return err
-			}
-			return e.done("If this is the confirmed address of an account, it will get a reset link. Open it, or give it to: keepmq me reset")
-		},
-	}
+	c := newCommand("forgotten EMAIL", "Request a password reset link", args(1, 1))
+	return withRun(c, func(ctx context.Context, a []string) error {
+		r, err := e.stranger(c)
+		if err != nil {
+			return err
+		}
+		if err := r.bareAPI().ForgotPassword(ctx, client.Forgotten{Email: a[0]}); err != nil {
+			return err
+		}
+		return e.done("If this is the confirmed address of an account, it will get a reset link. Open it, or give it to: keepmq me reset")
+	})
 }
 
 func meReset(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "reset", Short: "Set a new password with the link that was sent to you", Args: args(0, 0),
-		Long: "Asks for the link and the new password. Without a terminal both come on standard input, one on each\n" +
-			"line, and on a third the code of your second factor, if you have one. This signs you out everywhere.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.stranger(c)
-			if err != nil {
-				return err
+	c := newCommand("reset", "Set a new password with the link that was sent to you", args(0, 0))
+	c.Long = "Asks for the link and the new password. Without a terminal both come on standard input, one on each\n" +
+		"line, and on a third the code of your second factor, if you have one. This signs you out everywhere."
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		r, err := e.stranger(c)
+		if err != nil {
+			return err
+		}
+		link, fresh, code, err := e.threeSecrets("Link", "New password")
+		if err != nil {
+			return err
+		}
+		in := client.Reset{Link: linkCode(link), Password: fresh.Reveal(), Code: code.Reveal()}
+		err = r.bareAPI().ResetPassword(ctx, in)
+		if statusOf(err) != 0 && strings.Contains(err.Error(), "second factor") && in.Code == "" {
+			code, asked, ask := e.ask("Code of your second factor")
+			if !asked || ask != nil {
+				return errors.Join(err, ask)
 			}
-			link, fresh, code, err := e.threeSecrets("Link", "New password")
-			if err != nil {
-				return err
-			}
-			in := map[string]string{"link": linkCode(link), "password": fresh.Reveal()}
-			if code.Reveal() != "" {
-				in["code"] = code.Reveal()
-			}
-			err = r.open(c.Context(), http.MethodPost, "/sign-in/reset", in, nil)
-			if refused := new(remoteError); errors.As(err, &refused) && strings.Contains(err.Error(), "second factor") && in["code"] == "" {
-				code, asked, ask := e.ask("Code of your second factor")
-				if !asked || ask != nil {
-					return errors.Join(err, ask)
-				}
-				in["code"] = code.Reveal()
-				err = r.open(c.Context(), http.MethodPost, "/sign-in/reset", in, nil)
-			}
-			if err != nil {
-				return err
-			}
-			return e.done("The password is set. Sign in with: keepmq login --email ADDRESS")
-		},
-	}
+			in.Code = code.Reveal()
+			err = r.bareAPI().ResetPassword(ctx, in)
+		}
+		if err != nil {
+			return err
+		}
+		return e.done("The password is set. Sign in with: keepmq login --email ADDRESS")
+	})
 }
 
 func meDisown(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "disown", Short: "Report activity that was not yours, with the link from the notice", Args: args(0, 0),
-		Long: "You are signed out everywhere, and get a password reset link.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.stranger(c)
-			if err != nil {
-				return err
-			}
-			link, asked, err := e.ask("Link")
-			if !asked {
-				link, err = e.secret(true, "", "link")
-			}
-			if err != nil {
-				return err
-			}
-			if err := r.open(c.Context(), http.MethodPost, "/sign-in/disown", map[string]string{"link": linkCode(link)}, nil); err != nil {
-				return err
-			}
-			return e.done("You are signed out everywhere, and will get a password reset link.")
-		},
-	}
+	c := newCommand("disown", "Report activity that was not yours, with the link from the notice", args(0, 0))
+	c.Long = "You are signed out everywhere, and get a password reset link."
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		r, err := e.stranger(c)
+		if err != nil {
+			return err
+		}
+		link, asked, err := e.ask("Link")
+		if !asked {
+			link, err = e.secret(true, "", "link")
+		}
+		if err != nil {
+			return err
+		}
+		if err := r.bareAPI().Disown(ctx, client.Disown{Link: linkCode(link)}); err != nil {
+			return err
+		}
+		return e.done("You are signed out everywhere, and will get a password reset link.")
+	})
 }

@@ -1,37 +1,28 @@
 package cli
 
 import (
-	"net/http"
+	"context"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 func memberCommand(e *env) *cobra.Command {
 	return group("member", "The people of an organisation",
-		memberList(e), memberShow(e), memberInvite(e), memberInvitations(e), memberUninvite(e), memberJoin(e), memberUpdate(e), memberRemove(e))
+		memberList(e), memberInvite(e), memberInvitations(e), memberJoin(e), memberUpdate(e),
+		showCommand(e, "show PERSON", "Show a member", op.GetMember, e.printMember),
+		deleteCommand(e, "uninvite ID", "Withdraw an invitation", op.DeleteInvitation, "invitation"),
+		alias("remove", deleteCommand(e, "delete PERSON", "Remove a member, or leave", op.RemoveMember, "member")))
 }
 
-type member struct {
-	Org      string     `json:"org"`
-	Person   string     `json:"person"`
-	Name     string     `json:"name"`
-	Email    string     `json:"email"`
-	Factor   bool       `json:"second_factor"`
-	Role     string     `json:"role"`
-	Limited  bool       `json:"limited"`
-	Groups   []string   `json:"groups"`
-	Teams    []string   `json:"teams"`
-	Disabled bool       `json:"disabled"`
-	Expires  *time.Time `json:"expires"`
-}
-
-func (m member) until() string {
-	if m.Expires == nil {
+func membershipEnd(m client.Member) string {
+	if m.Expires.IsZero() {
 		return ""
 	}
-	return day(*m.Expires)
+	return day(m.Expires)
 }
 
 // has says whether there is something.
@@ -42,84 +33,25 @@ func has(x bool) string {
 	return "none"
 }
 
-func (e *env) printMember(m member) error {
-	return e.facts("Person", m.Person, "Name", m.Name, "E-mail", m.Email, "Second factor", has(m.Factor), "Organisation", m.Org, "Role", m.Role, "Devices", inGroups(m.Limited, m.Groups), "Teams", strings.Join(m.Teams, " "),
-		"State", state(m.Disabled), "Until", m.until())
+func (e *env) printMember(m client.Member) error {
+	return e.facts("Person", m.Person, "Name", m.Name, "E-mail", m.Email, "Second factor", has(m.SecondFactor),
+		"Organisation", m.Org, "Role", m.Role, "Devices", inGroups(m.Limited, m.Groups), "Teams", strings.Join(m.Teams, " "),
+		"State", state(m.Disabled), "Until", membershipEnd(m))
 }
 
 func memberList(e *env) *cobra.Command {
-	var p page
-	c := &cobra.Command{
-		Use: "list", Short: "List members", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return show(c.Context(), e, r, org+"/members", &p, []string{"PERSON", "NAME", "ROLE", "STATE", "UNTIL"}, func(m member) []string {
-				return []string{m.Person, m.Name, m.Role, state(m.Disabled), m.until()}
-			})
-		},
-	}
-	p.flags(c)
-	return c
-}
-
-func memberShow(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show PERSON", Short: "Show a member", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodGet, join(org+"/members", a[0]), nil, e.printMember)
-		},
-	}
+	head := []string{"PERSON", "NAME", "ROLE", "STATE", "UNTIL"}
+	return pagedCommand(e, "list", "List members", op.ListMembers, head, func(m client.Member) []string {
+		return []string{m.Person, m.Name, m.Role, state(m.Disabled), membershipEnd(m)}
+	})
 }
 
 func memberUpdate(e *env) *cobra.Command {
 	var x rights
 	var disable, enable, forever bool
 	var until time.Duration
-	c := &cobra.Command{
-		Use: "set PERSON", Aliases: []string{"update"}, Short: "Change what a member may do, and for how long", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			in := map[string]any{}
-			flag := c.Flags().Changed
-			if flag("role") {
-				in["role"] = x.role
-			}
-			if flag("group") || flag("limited") {
-				in["limited"], in["groups"] = x.isLimited(), append([]string{}, x.groups...)
-			}
-			if disable || enable {
-				in["disabled"] = disable
-			}
-			if flag("for") {
-				in["expires"] = time.Now().Add(until).UTC()
-			}
-			if forever {
-				in["expires"] = time.Time{}
-			}
-			if len(in) == 0 {
-				return usage(c, "there is nothing to change")
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			path := join(org+"/members", a[0])
-			if err := one(c.Context(), e, r, http.MethodPatch, path, in, e.printMember); err != nil {
-				return err
-			}
-			var changed member
-			if x.isLimited() && r.call(c.Context(), http.MethodGet, path, nil, &changed) == nil {
-				e.warnOfWiderTeams(c.Context(), r, org, changed.Teams)
-			}
-			return nil
-		},
-	}
+	c := newCommand("set PERSON", "Change what a member may do, and for how long", args(1, 1))
+	c.Aliases = []string{"update"}
 	x.flags(c, "")
 	c.Flags().BoolVar(&disable, "disable", false, "suspend the member")
 	c.Flags().BoolVar(&enable, "enable", false, "end the suspension")
@@ -127,9 +59,37 @@ func memberUpdate(e *env) *cobra.Command {
 	c.Flags().BoolVar(&forever, "forever", false, "the membership has no end")
 	c.MarkFlagsMutuallyExclusive("disable", "enable")
 	c.MarkFlagsMutuallyExclusive("for", "forever")
-	return c
-}
-
-func memberRemove(e *env) *cobra.Command {
-	return alias("remove", deletion(e, "member", "delete PERSON", "Remove a member, or leave", "members"))
+	return withRun(c, func(ctx context.Context, a []string) error {
+		var in client.MemberChange
+		flag := c.Flags().Changed
+		in.Role = ifGiven(c, "role", x.role)
+		if flag("group") || flag("limited") {
+			in.Limited, in.Groups = new(x.isLimited()), append([]string{}, x.groups...)
+		}
+		if disable || enable {
+			in.Disabled = &disable
+		}
+		in.Expires = ifGiven(c, "for", time.Now().Add(until).UTC())
+		var fields explicit
+		if forever {
+			fields = explicit{"expires": time.Time{}} // the client omits even a pointer to the zero time
+		}
+		if isZero(in) && !forever {
+			return usage(c, "there is nothing to change")
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		if err := answerOf(r.apiWith(fields).UpdateMember(ctx, r.org, a[0], in)).print(e, e.printMember); err != nil {
+			return err
+		}
+		if !x.isLimited() {
+			return nil
+		}
+		if changed, err := r.api().GetMember(ctx, r.org, a[0]); err == nil {
+			e.warnOfWiderTeams(ctx, r, changed.Teams)
+		}
+		return nil
+	})
 }

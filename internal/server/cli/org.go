@@ -2,10 +2,11 @@ package cli
 
 import (
 	"context"
-	"net/http"
-	"time"
+	"strconv"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 func orgCommand(e *env) *cobra.Command {
@@ -15,20 +16,9 @@ func orgCommand(e *env) *cobra.Command {
 		orgClientIDs(e), orgHome(e), orgSecondFactor(e), orgBrand(e), orgExport(e), orgImport(e), orgMoveKey(e))
 }
 
-type organisation struct {
-	ID       string       `json:"id"`
-	Name     string       `json:"name"`
-	Profile  string       `json:"profile"`
-	Disabled bool         `json:"disabled"`
-	Created  time.Time    `json:"created"`
-	Home     *homeOptions `json:"home"`
-
-	SecondFactor bool `json:"second_factor"`
-}
-
-func (e *env) printOrg(o organisation) error {
+func (e *env) printOrg(o client.Org) error {
 	var anonymous, topics string // left out where they are empty
-	if o.Home != nil {
+	if o.Profile == "home" {
 		anonymous, topics = "refused", "version 1"
 		if o.Home.Anonymous {
 			anonymous = "may watch"
@@ -48,32 +38,93 @@ func (e *env) printOrg(o organisation) error {
 		"Topics", topics, "Anonymous clients", anonymous, "Second factor", factor)
 }
 
-// namedOrg returns the server and the path of the organisation in args, or of
-// the default one.
-func (e *env) namedOrg(ctx context.Context, args []string) (r *remote, path, id string, err error) {
-	if r, err = e.remote(); err != nil {
-		return nil, "", "", err
-	}
-	if len(args) > 0 {
-		id, err = r.findOrg(ctx, args[0])
-	} else {
-		id, err = e.orgID(ctx, r)
-	}
-	if err != nil {
-		return nil, "", "", err
-	}
-	return r, join("/orgs", id), id, nil
+func orgShow(e *env) *cobra.Command {
+	c := newCommand("show [ORG]", "Show an organisation", args(0, 1))
+	return e.withNamedOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().GetOrg(ctx, r.org)).print(e, e.printOrg)
+	})
 }
 
-func orgShow(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show [ORG]", Short: "Show an organisation", Args: args(0, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, path, _, err := e.namedOrg(c.Context(), a)
-			if err != nil {
+func orgCreate(e *env) *cobra.Command {
+	var in client.NewOrg
+	c := newCommand("create NAME", "Create an organisation", args(1, 1))
+	c.Example = "  keepmq org create \"North plant\"\n  keepmq org create --profile plain \"MQTT users\"\n  keepmq org create --profile home \"Our house\""
+	c.Flags().StringVar(&in.ID, "id", "", "six lower-case letters or digits (default: generated)")
+	c.Flags().StringVar(&in.Profile, "profile", "iot-2", "its topics: iot-2 for devices and applications, plain for MQTT users with rules, home for those with a role")
+	c.Flags().BoolVar(&in.Home.Anonymous, "anonymous", false, "in a home: anonymous clients may subscribe")
+	c.Flags().BoolVar(&in.Home.Prefix, "prefix", false, "in a home: every topic begins with the organisation's id and a slash")
+	c.Flags().BoolVar(&in.Home.V0, "v0", false, "in a home: the topics of Hemtjänst version 0 too")
+	return e.withServer(c, func(ctx context.Context, r *remote, a []string) error {
+		in.Name = a[0]
+		e.keepDefaultOrg(ctx, r)
+		return answerOf(r.apiWith(explicit{"profile": ""}).CreateOrg(ctx, in)).print(e, func(o client.Org) error {
+			if err := e.printOrg(o); err != nil || o.Profile != "iot-2" {
 				return err
 			}
-			return one(c.Context(), e, r, http.MethodGet, path, nil, e.printOrg)
-		},
-	}
+			e.note("Its clients have the limits of Watson's Standard plan, such as ten messages a second from a device.")
+			e.note("List them: keepmq limit list --all devices --org %s; use the server's limits instead: keepmq limit preset installation --org %s", o.ID, o.ID)
+			return nil
+		})
+	})
+}
+
+func orgList(e *env) *cobra.Command {
+	var q client.ListOrgsQuery
+	c := newCommand("list", "List organisations", args(0, 0))
+	pageFlags(c, &q.Limit, &q.After)
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		head := []string{"ID", "NAME", "PROFILE", "STATE", "CREATED"}
+		return listOf(r.pagedAPI().ListOrgs(ctx, q)).printPage(e, head, func(o client.Org) []string {
+			return []string{o.ID, o.Name, o.Profile, state(o.Disabled), day(o.Created)}
+		})
+	})
+}
+
+func orgDelete(e *env) *cobra.Command {
+	c := newCommand("delete ORG", "Delete an organisation and shred everything it has", args(1, 1))
+	yes := yesFlag(c)
+	return e.withNamedOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		if err := e.sure(*yes, "organisation "+r.org+" with its devices, keys and messages"); err != nil {
+			return err
+		}
+		if err := r.api().DeleteOrg(ctx, r.org); err != nil {
+			return err
+		}
+		e.forgetDefaultOrg(r, r.org)
+		return e.done("Deleted organisation %s.", r.org)
+	})
+}
+
+func orgUse(e *env) *cobra.Command {
+	c := newCommand("use ORG", "Make an organisation the default of this computer", args(1, 1))
+	return e.withNamedOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		if _, err := r.api().GetOrg(ctx, r.org); err != nil {
+			return err
+		}
+		s, err := e.load()
+		if err != nil {
+			return hint(signInAgain, "sign in before you choose a default")
+		}
+		s.Org = r.org
+		if err := e.save(s); err != nil {
+			return err
+		}
+		return e.done("Organisation %s is the default now.", r.org)
+	})
+}
+
+func orgHistory(e *env) *cobra.Command {
+	var q client.GetHistoryQuery
+	c := newCommand("history", "Show what an organisation has used lately: connections, messages, storage", args(0, 0))
+	c.Long = "Show the last hour by minutes, the last day by quarters of an hour, or the last month by quarters of a day.\n" +
+		"KEPT IN is the 99th percentile of the time to write messages to disk, server-wide."
+	c.Example = "  keepmq org history --over day\n  keepmq org history --json"
+	c.Flags().StringVar(&q.Over, "over", "hour", "hour, day or month")
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		head := []string{"FROM", "CONNECTIONS", "RECEIVED", "SENT", "BYTES", "STORED", "KEPT IN"}
+		return listOf(r.api().GetHistory(ctx, r.org, q)).printTable(e, head, func(p client.HistoryPart) []string {
+			return []string{day(p.Time), itoa(p.Connections), itoa(p.Received), itoa(p.Sent),
+				itoa(p.Bytes), itoa(p.StoredBytes), strconv.FormatFloat(p.KeptInMs, 'f', 1, 64) + " ms"}
+		})
+	})
 }

@@ -2,15 +2,68 @@ package cli
 
 import (
 	"context"
-	"net/http"
-	"net/url"
 	"regexp"
 	"strings"
 
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
 var orgIDForm = regexp.MustCompile(`^[a-z0-9]{6}$`)
+
+// inOrg returns the server, with org set to the organisation that is meant.
+func (e *env) inOrg(ctx context.Context) (*remote, error) { return e.namedOrg(ctx, nil) }
+
+// namedOrg is inOrg for a command whose first argument, if there is one, names the organisation.
+func (e *env) namedOrg(ctx context.Context, args []string) (*remote, error) {
+	r, err := e.remote()
+	if err != nil {
+		return nil, err
+	}
+	if len(args) > 0 {
+		r.org, err = r.findOrg(ctx, args[0])
+	} else {
+		r.org, err = e.orgID(ctx, r)
+	}
+	return r, err
+}
+
+// withNamedOrg is withOrg for such a command.
+func (e *env) withNamedOrg(c *cobra.Command, run runFunc) *cobra.Command {
+	return withRun(c, func(ctx context.Context, a []string) error {
+		r, err := e.namedOrg(ctx, a)
+		if err != nil {
+			return err
+		}
+		return run(ctx, r, a)
+	})
+}
+
+// orgID returns the organisation that is meant: the one that was named, the
+// default, or the only one.
+func (e *env) orgID(ctx context.Context, r *remote) (string, error) {
+	if org := first(e.org, e.getenv("KEEPMQ_ORG")); org != "" {
+		return r.findOrg(ctx, org)
+	}
+	if r.org != "" {
+		return r.org, nil
+	}
+	l, err := r.api().ListOrgs(ctx, client.ListOrgsQuery{Limit: 5})
+	if err != nil {
+		return "", err
+	}
+	switch len(l.Items) {
+	case 0:
+		return "", hint("make one with: keepmq org create NAME", "there is no organisation yet")
+	case 1:
+		return l.Items[0].ID, nil
+	}
+	names := mapped(l.Items, func(o client.Org) string { return o.ID + " (" + o.Name + ")" })
+	return "", hint("name one with --org, or choose a default with: keepmq org use ID",
+		"there are several organisations: %s", printable(strings.Join(names, ", ")))
+}
 
 // findOrg returns the id of the organisation with the given id or name. What has the
 // form of an id is always taken as one: owners choose names, and must not be able to
@@ -21,8 +74,8 @@ func (r *remote) findOrg(ctx context.Context, given string) (string, error) {
 	}
 	var ids []string
 	for after, more := "", true; more; more = after != "" {
-		var l list[struct{ ID, Name string }]
-		if err := r.call(ctx, http.MethodGet, "/orgs?limit=1000&after="+url.QueryEscape(after), nil, &l); err != nil {
+		l, err := r.api().ListOrgs(ctx, client.ListOrgsQuery{Limit: 1000, After: after})
+		if err != nil {
 			return "", err
 		}
 		for _, o := range l.Items {
@@ -48,11 +101,23 @@ func (e *env) keepDefaultOrg(ctx context.Context, r *remote) {
 	if err != nil || s.Org != "" || s.Server != r.server || r.key != "" {
 		return
 	}
-	var l list[struct{ ID string }]
-	if r.call(ctx, http.MethodGet, "/orgs?limit=2", nil, &l) != nil || len(l.Items) != 1 {
+	l, err := r.api().ListOrgs(ctx, client.ListOrgsQuery{Limit: 2})
+	if err != nil || len(l.Items) != 1 {
 		return
 	}
 	if s.Org = l.Items[0].ID; e.save(s) == nil && !e.json {
 		e.note("Commands without --org keep using organisation %s. To change that: keepmq org use ID", s.Org)
+	}
+}
+
+// forgetDefaultOrg unsets the saved default if it is org, which has been deleted.
+func (e *env) forgetDefaultOrg(r *remote, org string) {
+	s, err := e.load()
+	if err != nil || s.Server != r.server || s.Org != org {
+		return
+	}
+	s.Org = ""
+	if err := e.save(s); err != nil {
+		e.note("It is still saved as the default: %v", err)
 	}
 }

@@ -1,12 +1,11 @@
 package cli
 
 import (
+	"context"
 	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"os"
 	"strconv"
 	"strings"
@@ -23,40 +22,38 @@ import (
 
 func orgExport(e *env) *cobra.Command {
 	var file, moveKey string
-	c := &cobra.Command{
-		Use: "export [ORG] --to FILE", Short: "Write all data of an organisation into a zip file", Args: args(0, 1),
-		Long: "The file has JSON and CSV, and no tokens or passwords. Only an owner may export.\n\n" +
-			"With --secrets-for, an owner who administers the server adds the hashes of clients' secrets, encrypted to\n" +
-			"the receiving server. Devices, MQTT users and API keys then connect there unchanged.",
-		Example: "  keepmq org export Plant --to plant.zip",
-		RunE: func(c *cobra.Command, a []string) error {
-			if file == "" {
-				return usage(c, "name the file with --to")
-			}
-			r, path, id, err := e.namedOrg(c.Context(), a)
-			if err != nil {
-				return err
-			}
-			path += "/export"
-			withSecrets := c.Flags().Changed("secrets-for") // a script's empty variable must not leave them out
-			if withSecrets {
-				path += "/with-secrets?move_key=" + url.QueryEscape(strings.TrimSpace(moveKey))
-			}
-			err = replaceFile(file, func(w io.Writer) error { return r.stream(c.Context(), path, w) })
-			if err != nil {
-				return err
-			}
-			if withSecrets {
-				return e.printExportWithSecrets(id, file)
-			}
-			return e.result(map[string]string{"org": id, "file": file}, func() error {
-				return e.done("Exported %s to %s. The file has personal data and is not encrypted.", id, printable(file))
-			})
-		},
-	}
+	c := newCommand("export [ORG] --to FILE", "Write all data of an organisation into a zip file", args(0, 1))
+	c.Long = "The file has JSON and CSV, and no tokens or passwords. Only an owner may export.\n\n" +
+		"With --secrets-for, an owner who administers the server adds the hashes of clients' secrets, encrypted to\n" +
+		"the receiving server. Devices, MQTT users and API keys then connect there unchanged."
+	c.Example = "  keepmq org export Plant --to plant.zip"
 	c.Flags().StringVar(&file, "to", "", "the zip file to write")
 	c.Flags().StringVar(&moveKey, "secrets-for", "", "carry clients' secrets to the server on which keepmq org move-key shows this key")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		if file == "" {
+			return usage(c, "name the file with --to")
+		}
+		r, err := e.namedOrg(ctx, a)
+		if err != nil {
+			return err
+		}
+		withSecrets := c.Flags().Changed("secrets-for") // a script's empty variable must not leave them out
+		err = r.downloadFile(file, nil, func(api *client.Client) (io.ReadCloser, error) {
+			if withSecrets {
+				return api.ExportOrgWithSecrets(ctx, r.org, client.ExportOrgWithSecretsQuery{MoveKey: strings.TrimSpace(moveKey)})
+			}
+			return api.ExportOrg(ctx, r.org)
+		})
+		if err != nil {
+			return err
+		}
+		if withSecrets {
+			return e.printExportWithSecrets(r.org, file)
+		}
+		return e.result(map[string]string{"org": r.org, "file": file}, func() error {
+			return e.done("Exported %s to %s. The file has personal data and is not encrypted.", r.org, printable(file))
+		})
+	})
 }
 
 func (e *env) printExportWithSecrets(org, file string) error {
@@ -77,89 +74,76 @@ func (e *env) printExportWithSecrets(org, file string) error {
 }
 
 func orgMoveKey(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "move-key", Short: "Show the public key for moving an organisation here with its secrets", Args: args(0, 0),
-		Long: "Give it to keepmq org export --secrets-for on the other server.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodGet, "/server/move-key", nil, func(k client.MoveKey) error {
-				_, err := fmt.Fprintln(e.out, printable(k.Key))
-				return err
-			})
-		},
-	}
+	c := newCommand("move-key", "Show the public key for moving an organisation here with its secrets", args(0, 0))
+	c.Long = "Give it to keepmq org export --secrets-for on the other server."
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().GetMoveKey(ctx)).print(e, func(k client.MoveKey) error {
+			_, err := fmt.Fprintln(e.out, printable(k.Key))
+			return err
+		})
+	})
 }
 
 func orgImport(e *env) *cobra.Command {
 	var o transfer.Options
 	var credentials credentialFile
-	c := &cobra.Command{
-		Use: "import FILE", Short: "Create an organisation from the export of another server", Args: args(1, 1),
-		Long: "Unless the export carries their secrets, devices, MQTT users and API keys get new ones, which are written to\n" +
-			"a CSV file. The organisation is disabled until the import is complete. After an interruption,\n" +
-			"run the same command again. The exit code is 1 if the server has refused any part.",
-		Example: "  keepmq org import plant.zip\n  keepmq org import plant.zip --id test01 --name 'Plant (test)'",
-		RunE: func(c *cobra.Command, a []string) error {
-			if _, err := auth.ParseOrgID(o.ID); err != nil && o.ID != "" {
-				return usage(c, "--id must have 6 lower-case letters or digits")
-			}
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			if err := r.signedIn(); err != nil {
-				return err
-			}
-			f, err := textfile.Open(a[0])
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			archive, err := transfer.OpenFile(f)
-			if err != nil {
-				return fmt.Errorf("%s: %s", printable(a[0]), errs.Message(err))
-			}
-			credentials.name = first(credentials.name, first(o.ID, archive.Manifest.Org)+"-credentials.csv")
-			if err := credentials.open(); err != nil {
-				return err
-			}
-			o.Credential = credentials.add
-			report, err := e.importOrg(c, r, archive, o)
-			if err := errors.Join(err, credentials.close()); err != nil {
-				return err
-			}
-			return e.printImport(report, credentials)
-		},
-	}
+	c := newCommand("import FILE", "Create an organisation from the export of another server", args(1, 1))
+	c.Long = "Unless the export carries their secrets, devices, MQTT users and API keys get new ones, which are written to\n" +
+		"a CSV file. The organisation is disabled until the import is complete. After an interruption,\n" +
+		"run the same command again. The exit code is 1 if the server has refused any part."
+	c.Example = "  keepmq org import plant.zip\n  keepmq org import plant.zip --id test01 --name 'Plant (test)'"
 	c.Flags().StringVar(&o.ID, "id", "", "the id of the new organisation (default: as exported, which keeps the devices' client ids)")
 	c.Flags().StringVar(&o.Name, "name", "", "its name (default: as exported)")
 	c.Flags().BoolVar(&o.NewSecrets, "new-secrets", false, "make new secrets even if the export carries the old ones")
 	c.Flags().StringVar(&credentials.name, "credentials", "", "the CSV file to add the new secrets to (default: ID-credentials.csv)")
-	return c
+	return withRun(c, func(_ context.Context, a []string) error {
+		if _, err := auth.ParseOrgID(o.ID); err != nil && o.ID != "" {
+			return usage(c, "--id must have 6 lower-case letters or digits")
+		}
+		r, err := e.remote()
+		if err != nil {
+			return err
+		}
+		if err := r.signedIn(); err != nil {
+			return err
+		}
+		f, err := textfile.Open(a[0])
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		archive, err := transfer.OpenFile(f)
+		if err != nil {
+			return fmt.Errorf("%s: %s", printable(a[0]), errs.Message(err))
+		}
+		credentials.name = first(credentials.name, first(o.ID, archive.Manifest.Org)+"-credentials.csv")
+		if err := credentials.open(); err != nil {
+			return err
+		}
+		o.Credential = credentials.add
+		report, err := e.importOrg(c, r, archive, o)
+		if err := errors.Join(err, credentials.close()); err != nil {
+			return err
+		}
+		return e.printImport(report, credentials)
+	})
 }
 
 func (e *env) importOrg(c *cobra.Command, r *remote, archive *transfer.Archive, o transfer.Options) (transfer.Report, error) {
 	bar := e.errw.Progress("Importing")
 	defer bar.Clear()
 	o.Progress = bar.Set
-	api := r.api()
-	unhurried := *api.HTTP
-	unhurried.Timeout = 0 // an artifact may take long, and the server bounds each request
-	api.HTTP = &unhurried
+	api := r.bareAPI()
+	api.HTTP.Timeout = 0 // an artifact may take long, and the server bounds each request
 	report, err := transfer.Import(c.Context(), api, archive, o)
 	if err == nil {
 		return report, nil
 	}
 	if report.Org == "" {
-		return report, told(r.server, err)
+		return report, refusalAlone(err)
 	}
-	if _, answered := errors.AsType[*client.Error](err); answered {
-		err = told(r.server, err)
-	}
-	message, _ := explain(err)
+	err = refusalAlone(err)
+	message, _ := e.explain(err)
 	return report, hint("run the same command again; it continues", "organisation %s is only partly imported: %s", report.Org, message)
 }
 

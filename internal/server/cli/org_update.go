@@ -1,81 +1,102 @@
 package cli
 
 import (
-	"net/http"
+	"context"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 func orgSet(e *env) *cobra.Command {
 	var name string
 	var factor bool
-	c := &cobra.Command{
-		Use: "set [ORG]", Short: "Rename an organisation, or require a second factor", Args: args(0, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			change := map[string]any{}
-			if c.Flags().Changed("name") {
-				change["name"] = name
-			}
-			if c.Flags().Changed("second-factor") {
-				change["second_factor"] = factor
-			}
-			if len(change) == 0 {
-				return usage(c, "give --name or --second-factor")
-			}
-			r, path, _, err := e.namedOrg(c.Context(), a)
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPatch, path, change, e.printOrg)
-		},
-	}
+	c := newCommand("set [ORG]", "Rename an organisation, or require a second factor", args(0, 1))
 	c.Flags().StringVar(&name, "name", "", "the new name")
 	c.Flags().BoolVar(&factor, "second-factor", false, "require a second factor of every member; =false makes it optional")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		change := client.OrgChange{Name: ifGiven(c, "name", name), SecondFactor: ifGiven(c, "second-factor", factor)}
+		if isZero(change) {
+			return usage(c, "give --name or --second-factor")
+		}
+		r, err := e.namedOrg(ctx, a)
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().UpdateOrg(ctx, r.org, change)).print(e, e.printOrg)
+	})
 }
 
 func orgRename(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "rename ORG NAME", Hidden: true, Short: "Rename an organisation", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, path, _, err := e.namedOrg(c.Context(), a)
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPatch, path, map[string]string{"name": a[1]}, e.printOrg)
-		},
-	}
+	c := newCommand("rename ORG NAME", "Rename an organisation", args(2, 2))
+	c.Hidden = true
+	return e.withNamedOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().UpdateOrg(ctx, r.org, client.OrgChange{Name: new(a[1])})).print(e, e.printOrg)
+	})
 }
 
 func orgDisable(e *env, off bool) *cobra.Command {
-	c := &cobra.Command{
-		Use: "disable ORG", Short: "Close every connection of an organisation and refuse new ones", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, path, _, err := e.namedOrg(c.Context(), a)
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPatch, path, map[string]bool{"disabled": off}, e.printOrg)
-		},
-	}
+	c := newCommand("disable ORG", "Close every connection of an organisation and refuse new ones", args(1, 1))
 	if !off {
 		c.Use, c.Short = "enable ORG", "Let an organisation connect again"
 	}
-	return c
+	return e.withNamedOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().UpdateOrg(ctx, r.org, client.OrgChange{Disabled: &off})).print(e, e.printOrg)
+	})
 }
 
 func orgSecondFactor(e *env) *cobra.Command {
 	var off bool
-	c := &cobra.Command{
-		Use: "second-factor ORG", Hidden: true, Short: "Require a second factor of every member", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, path, _, err := e.namedOrg(c.Context(), a)
-			if err != nil {
+	c := newCommand("second-factor ORG", "Require a second factor of every member", args(1, 1))
+	c.Hidden = true
+	c.Flags().BoolVar(&off, "off", false, "make the second factor optional")
+	return e.withNamedOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().UpdateOrg(ctx, r.org, client.OrgChange{SecondFactor: new(!off)})).print(e, e.printOrg)
+	})
+}
+
+func orgHome(e *env) *cobra.Command {
+	var anonymous, v0 bool
+	c := newCommand("home [ORG]", "Show or set the options of a home organisation", args(0, 1))
+	c.Example = "  keepmq org home --anonymous\n  keepmq org home --anonymous=false --v0"
+	c.Flags().BoolVar(&anonymous, "anonymous", false, "anonymous clients may subscribe but not publish")
+	c.Flags().BoolVar(&v0, "v0", false, "the topics of Hemtjänst version 0 too")
+	return e.withNamedOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		change := client.HomeChange{Anonymous: ifGiven(c, "anonymous", anonymous), V0: ifGiven(c, "v0", v0)}
+		if isZero(change) {
+			return answerOf(r.api().GetOrg(ctx, r.org)).print(e, e.printOrg)
+		}
+		return answerOf(r.api().UpdateOrg(ctx, r.org, client.OrgChange{Home: &change})).print(e, e.printOrg)
+	})
+}
+
+func orgRestart(e *env, reset bool) *cobra.Command {
+	c := newCommand("restart [ORG]", "Force every client of an organisation to reconnect", args(0, 1))
+	c.Long = "Closes every connection of the organisation, as a server restart would. Clients that reconnect\nfind their sessions, with the messages sent in the meantime."
+	if reset {
+		c.Use, c.Short = "reset [ORG]", "Delete all sessions and retained messages of an organisation"
+		c.Long = "Closes every connection of the organisation, and deletes its sessions, subscriptions, queued messages\nand retained messages. Users, devices, keys and rules stay."
+	}
+	yes := yesFlag(c)
+	return e.withNamedOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		var err error
+		if reset && !*yes {
+			err = e.confirmed("Delete all sessions, waiting messages and retained messages of organisation "+r.org+"?", "nothing was deleted")
+		} else if !*yes {
+			err = e.agreed("Disconnect every client of organisation "+r.org+"? Their sessions are kept.", "nobody was disconnected")
+		}
+		if err != nil {
+			return err
+		}
+		if reset {
+			if err := r.api().ResetOrg(ctx, r.org); err != nil {
 				return err
 			}
-			return one(c.Context(), e, r, http.MethodPatch, path, map[string]bool{"second_factor": !off}, e.printOrg)
-		},
-	}
-	c.Flags().BoolVar(&off, "off", false, "make the second factor optional")
-	return c
+			return e.done("Deleted all sessions and retained messages of organisation %s.", r.org)
+		}
+		if err := r.api().RestartOrg(ctx, r.org); err != nil {
+			return err
+		}
+		return e.done("Ended all connections of organisation %s.", r.org)
+	})
 }

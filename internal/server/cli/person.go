@@ -2,13 +2,12 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 const deletionHelp = "Memberships, sessions and private dashboards go with the account. What the person made\n" +
@@ -19,48 +18,36 @@ func personCommand(e *env) *cobra.Command {
 	return group("person", "People's accounts: export their data, or delete them", personList(e), personExport(e), personDelete(e))
 }
 
-type account struct {
-	ID       string `json:"id"`
-	Name     string `json:"name"`
-	Email    string `json:"email"`
-	Disabled bool   `json:"disabled"`
-}
-
 func personList(e *env) *cobra.Command {
-	var p page
-	c := &cobra.Command{
-		Use: "list", Short: "List everybody who has an account on this server", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			return show(c.Context(), e, r, "/people", &p, []string{"PERSON", "NAME", "E-MAIL", "STATE"}, func(x account) []string {
-				return []string{x.ID, x.Name, x.Email, state(x.Disabled)}
-			})
-		},
-	}
-	p.flags(c)
-	return c
+	var q client.ListPeopleQuery
+	c := newCommand("list", "List everybody who has an account on this server", args(0, 0))
+	pageFlags(c, &q.Limit, &q.After)
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		head := []string{"PERSON", "NAME", "E-MAIL", "STATE"}
+		return listOf(r.pagedAPI().ListPeople(ctx, q)).printPage(e, head, func(x client.Account) []string {
+			return []string{x.ID, x.Name, x.Email, state(x.Disabled)}
+		})
+	})
 }
 
 func meExport(e *env) *cobra.Command {
-	c := &cobra.Command{Use: "export", Short: "Download what the server holds about you", Args: args(0, 0), Example: "  keepmq me export --to me.zip"}
-	return exporting(e, c, func([]string) string { return "/me/export" })
+	c := newCommand("export", "Download what the server holds about you", args(0, 0))
+	c.Example = "  keepmq me export --to me.zip"
+	return exporting(e, c)
 }
 
 func personExport(e *env) *cobra.Command {
-	c := &cobra.Command{Use: "export EMAIL", Short: "Download what the server holds about a person", Args: args(1, 1),
-		Long:    "Download what the server holds about a person. Their id works in place of EMAIL.",
-		Example: "  keepmq person export ann@example.com --to ann.zip"}
-	return exporting(e, c, func(a []string) string { return join("/people", a[0], "export") })
+	c := newCommand("export EMAIL", "Download what the server holds about a person", args(1, 1))
+	c.Long = "Download what the server holds about a person. Their id works in place of EMAIL."
+	c.Example = "  keepmq person export ann@example.com --to ann.zip"
+	return exporting(e, c)
 }
 
-// exporting makes c download a person's data from a path.
-func exporting(e *env, c *cobra.Command, path func(args []string) string) *cobra.Command {
+// exporting makes c download the data of the person whom its argument names, or else of the caller.
+func exporting(e *env, c *cobra.Command) *cobra.Command {
 	var file string
 	c.Flags().StringVar(&file, "to", "", "the ZIP file to write")
-	c.RunE = func(c *cobra.Command, a []string) error {
+	return withRun(c, func(ctx context.Context, a []string) error {
 		if file == "" {
 			return usage(c, "name the ZIP file with --to")
 		}
@@ -68,45 +55,41 @@ func exporting(e *env, c *cobra.Command, path func(args []string) string) *cobra
 		if err != nil {
 			return err
 		}
-		if err := replaceFile(file, func(w io.Writer) error { return r.stream(c.Context(), path(a), w) }); err != nil {
+		err = r.downloadFile(file, nil, func(api *client.Client) (io.ReadCloser, error) {
+			if len(a) == 0 {
+				return api.ExportMe(ctx)
+			}
+			return api.ExportPerson(ctx, a[0])
+		})
+		if err != nil {
 			return err
 		}
 		return e.done("Wrote %s. Its README.txt explains the files.", printable(file))
-	}
-	return c
+	})
 }
 
 func meDelete(e *env) *cobra.Command {
 	var yes bool
-	c := &cobra.Command{
-		Use: "delete", Short: "Delete your account", Args: args(0, 0), Long: "Delete your account.\n\n" + deletionHelp,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return e.deleteAccount(c.Context(), yes, "your account", "/me/delete")
-		},
-	}
+	c := newCommand("delete", "Delete your account", args(0, 0))
+	c.Long = "Delete your account.\n\n" + deletionHelp
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		return e.deleteAccount(ctx, yes, "your account", nil)
+	})
 }
 
 func personDelete(e *env) *cobra.Command {
 	var yes bool
-	c := &cobra.Command{
-		Use: "delete EMAIL", Short: "Delete a person's account", Args: args(1, 1),
-		Long: "Delete a person's account. Their id works in place of EMAIL.\n\n" + deletionHelp,
-		RunE: func(c *cobra.Command, a []string) error {
-			return e.deleteAccount(c.Context(), yes, "the account of "+a[0], join("/people", a[0], "delete"))
-		},
-	}
+	c := newCommand("delete EMAIL", "Delete a person's account", args(1, 1))
+	c.Long = "Delete a person's account. Their id works in place of EMAIL.\n\n" + deletionHelp
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		return e.deleteAccount(ctx, yes, "the account of "+a[0], a)
+	})
 }
 
-type deletedAccount struct {
-	Pseudonym string `json:"pseudonym"`
-	Erased    bool   `json:"erased"`
-}
-
-func (e *env) deleteAccount(ctx context.Context, yes bool, what, path string) error {
+// deleteAccount deletes the account that the argument names, or else the caller's.
+func (e *env) deleteAccount(ctx context.Context, yes bool, what string, a []string) error {
 	r, err := e.remote()
 	if err != nil {
 		return err
@@ -114,25 +97,18 @@ func (e *env) deleteAccount(ctx context.Context, yes bool, what, path string) er
 	if err := e.sure(yes, what); err != nil {
 		return err
 	}
-	show := func(d deletedAccount) error {
+	show := func(d client.DeletedAccount) error {
 		if !d.Erased {
 			e.note("the server is still removing the person's data from texts and from the audit log")
 		}
 		_, err := fmt.Fprintf(e.out, "Deleted %s. The audit log now shows %q.\n", printable(what), d.Pseudonym)
 		return err
 	}
-	in := map[string]string{}
-	err = one(ctx, e, r, http.MethodPost, path, in, show)
-	if refused := new(remoteError); !errors.As(err, &refused) || !strings.Contains(err.Error(), "present password is needed") {
-		return err
-	}
-	present, asked, failed := e.ask("Your password")
-	if !asked {
-		present, failed = e.secret(true, "", "current password")
-	}
-	if failed != nil {
-		return errors.Join(err, failed)
-	}
-	in["present"] = present.Reveal()
-	return one(ctx, e, r, http.MethodPost, path, in, show)
+	return e.retryWithPassword("Your password", func(present *string) error {
+		in := client.AccountDeletion{Present: valueOf(present)}
+		if len(a) == 0 {
+			return answerOf(r.api().DeleteMe(ctx, in)).print(e, show)
+		}
+		return answerOf(r.api().DeletePerson(ctx, a[0], in)).print(e, show)
+	})
 }

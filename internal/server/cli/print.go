@@ -24,6 +24,23 @@ func (e *env) printJSON(raw []byte) error {
 	return err
 }
 
+// printValue prints as JSON a result that the command has put together itself.
+func (e *env) printValue(v any) error {
+	raw, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return e.printJSON(raw)
+}
+
+// result prints v with --json, and otherwise calls forPeople.
+func (e *env) result(v any, forPeople func() error) error {
+	if e.json {
+		return e.printValue(v)
+	}
+	return forPeople()
+}
+
 // table prints rows under a head, in columns.
 func (e *env) table(head []string, rows [][]string) error {
 	w := tabwriter.NewWriter(e.out, 0, 0, 2, ' ', 0)

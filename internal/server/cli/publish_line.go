@@ -5,14 +5,14 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net"
-	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 // printPublishLine prints a mosquitto_pub command that publishes as a new device.
-func (e *env) printPublishLine(r *remote, d device) error {
+func (e *env) printPublishLine(r *remote, d client.DeviceWithToken) error {
 	host, port := e.brokerAddress(r)
 	topic := "iot-2/evt/status/fmt/json"
 	if d.Class == "Gateway" {
@@ -30,12 +30,12 @@ func (e *env) printPublishLine(r *remote, d device) error {
 }
 
 // printUserLine prints a mosquitto_pub command that publishes as a new MQTT user.
-func (e *env) printUserLine(ctx context.Context, r *remote, org string, u mqttUser) error {
+func (e *env) printUserLine(ctx context.Context, r *remote, u client.UserWithPassword) error {
 	host, port := e.brokerAddress(r)
 	topic := "test/hello"
-	question := url.Values{"who": {"user:" + u.Name}, "action": {"publish"}, "topic": {topic}}
-	var answer struct{ Allowed bool }
-	if err := r.call(ctx, http.MethodGet, org+"/explain?"+question.Encode(), nil, &answer); err != nil || !answer.Allowed {
+	question := client.ExplainQuery{Who: "user:" + u.Name, Action: "publish", Topic: topic}
+	answer, err := r.api().Explain(ctx, r.org, question)
+	if err != nil || !answer.Allowed {
 		topic = "TOPIC" // one that its rules allow
 	}
 	options := e.trustOption(r)
@@ -44,7 +44,7 @@ func (e *env) printUserLine(ctx context.Context, r *remote, org string, u mqttUs
 	}
 	line := fmt.Sprintf(`mosquitto_pub %s -h %s -p %s -u %s -P %s -q 1 -t %s -m hello`,
 		options, shell(host), shell(port), shell(u.Username), shell(first(u.Password, "PASSWORD")), topic)
-	_, err := fmt.Fprintf(e.out, "\nPublish as this user:\n  %s\n", printable(line))
+	_, err = fmt.Fprintf(e.out, "\nPublish as this user:\n  %s\n", printable(line))
 	return err
 }
 

@@ -1,9 +1,8 @@
 package cli
 
 import (
+	"context"
 	"fmt"
-	"net/http"
-	"net/url"
 
 	"github.com/spf13/cobra"
 
@@ -11,50 +10,36 @@ import (
 )
 
 func queueCommand(e *env) *cobra.Command {
-	return group("queue", "Messages that wait in persistent sessions", queueList(e), queueClear(e),
-		deletion(e, "queue", "delete ID", "End a persistent session, with its subscriptions and messages", "queues"))
+	return group("queue", "Messages that wait in persistent sessions",
+		queueList(e), queueClear(e),
+		deleteCommand(e, "delete ID", "End a persistent session, with its subscriptions and messages", op.DeleteQueue, "queue"))
 }
 
 func queueList(e *env) *cobra.Command {
-	p := page{query: url.Values{}}
-	c := &cobra.Command{
-		Use: "list", Short: "List the queues, fullest first", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
+	var q client.ListQueuesQuery
+	c := newCommand("list", "List the queues, fullest first", args(0, 0))
+	c.Flags().Int64Var(&q.Limit, "limit", 100, "show at most this many, 1 to 500")
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		head := []string{"ID", "FULL", "MESSAGES", "DROPPED", "WHEN FULL", "LAST SEEN", "WHO", "CLIENT"}
+		return listOf(r.pagedAPI().ListQueues(ctx, r.org, q)).printPage(e, head, func(q client.Queue) []string {
+			seen := "connected"
+			if !q.Connected {
+				seen = day(q.Disconnected)
 			}
-			head := []string{"ID", "FULL", "MESSAGES", "DROPPED", "WHEN FULL", "LAST SEEN", "WHO", "CLIENT"}
-			return show(c.Context(), e, r, org+"/queues", &p, head, func(q client.Queue) []string {
-				seen := "connected"
-				if !q.Connected {
-					seen = day(q.Disconnected)
-				}
-				return []string{q.ID, fmt.Sprint(q.Percent, "%"), fmt.Sprint(q.Messages), fmt.Sprint(q.Dropped), q.Policy, seen, q.Principal, q.Client}
-			})
-		},
-	}
-	c.Flags().IntVar(&p.limit, "limit", 100, "show at most this many, 1 to 500")
-	return c
+			return []string{q.ID, fmt.Sprint(q.Percent, "%"), fmt.Sprint(q.Messages), fmt.Sprint(q.Dropped), q.Policy, seen, q.Principal, q.Client}
+		})
+	})
 }
 
 func queueClear(e *env) *cobra.Command {
-	var yes bool
-	c := &cobra.Command{
-		Use: "clear ID", Short: "Drop the messages that wait in a queue; its subscriptions stay", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			if err := e.sure(yes, "the messages in queue "+a[0]); err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, join(org+"/queues", a[0], "clear"), nil, func(x client.ClearedQueue) error {
-				return e.done("Dropped %d messages from queue %s.", x.Dropped, a[0])
-			})
-		},
-	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return c
+	c := newCommand("clear ID", "Drop the messages that wait in a queue; its subscriptions stay", args(1, 1))
+	yes := yesFlag(c)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		if err := e.sure(*yes, "the messages in queue "+a[0]); err != nil {
+			return err
+		}
+		return answerOf(r.api().ClearQueue(ctx, r.org, a[0])).print(e, func(x client.ClearedQueue) error {
+			return e.done("Dropped %d messages from queue %s.", x.Dropped, a[0])
+		})
+	})
 }

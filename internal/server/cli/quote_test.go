@@ -7,6 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
@@ -27,8 +28,8 @@ func FuzzRefusal(f *testing.F) {
 	f.Add([]byte(`{"detail":"no","instance":"urn:uuid:1","errors":[{"message":"m","location":"body.a"}]}`))
 	f.Add([]byte(`<html>`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		err := refusal("https://h:1", &http.Response{Status: "500 x", StatusCode: 500}, b)
-		message, advice := explain(err)
+		e := env{last: exchange{server: "https://h:1"}}
+		message, advice := e.explain(client.ReadError(http.StatusInternalServerError, b))
 		if message == "" || strings.ContainsFunc(message+advice, unicode.IsControl) {
 			t.Errorf("message %q, advice %q", message, advice)
 		}

@@ -4,31 +4,31 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 )
 
 const credentialForms = "CREDENTIAL is a device id, an API key, an MQTT user name, a member's e-mail address or a\n" +
 	"certificate's serial number. If that is ambiguous, write device:TYPE:ID or user:NAME."
 
-// investigating connects for questions about one organisation, or about all of them.
-func (e *env) investigating(ctx context.Context, allOrgs bool) (*remote, url.Values, error) {
+// investigating connects for questions about one organisation, or about all of them: then r.org is empty.
+func (e *env) investigating(ctx context.Context, allOrgs bool) (*remote, error) {
 	r, err := e.remote()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	r.http.Timeout = 10 * time.Minute // the server may read months of records
 	if allOrgs {
-		return r, url.Values{}, nil
+		r.org = ""
+		return r, nil
 	}
-	org, err := e.orgID(ctx, r)
-	return r, url.Values{"org": {org}}, err
+	r.org, err = e.orgID(ctx, r)
+	return r, err
 }
 
 // A pastTime is a flag for a time, a date, or how long ago something was.
@@ -51,33 +51,27 @@ func (t *pastTime) Set(text string) (err error) {
 func explainReach(e *env) *cobra.Command {
 	var since, until pastTime
 	var allOrgs, full bool
-	c := &cobra.Command{
-		Use: "reach CREDENTIAL", Short: "Show what a credential could do and what it did", Args: args(1, 1),
-		Long:    "Show what a credential could do and what it did, and the same for those made with it.\n\n" + credentialForms,
-		Example: `  keepmq explain reach gateway-7 --since "2026-12-01 08:00"`,
-		RunE: func(c *cobra.Command, a []string) error {
-			r, q, err := e.investigating(c.Context(), allOrgs)
-			if err != nil {
-				return err
-			}
-			for name, value := range map[string]string{"credential": a[0], "since": since.String(), "until": until.String()} {
-				if value != "" {
-					q.Set(name, value)
-				}
-			}
-			most := 20
-			if full {
-				most = math.MaxInt
-			}
-			return one(c.Context(), e, r, http.MethodGet, "/reach?"+q.Encode(), nil, func(x exposure.Reach) error { return e.printReach(x, most) })
-		},
-	}
+	c := newCommand("reach CREDENTIAL", "Show what a credential could do and what it did", args(1, 1))
+	c.Long = "Show what a credential could do and what it did, and the same for those made with it.\n\n" + credentialForms
+	c.Example = `  keepmq explain reach gateway-7 --since "2026-12-01 08:00"`
 	f := c.Flags()
 	f.Var(&since, "since", "a local time, a date, or how long ago, such as 7d (default 24h)")
 	f.Var(&until, "until", "the end of the period (default now)")
 	f.BoolVar(&allOrgs, "all-orgs", false, "follow a person through all organisations; for administrators")
 	f.BoolVar(&full, "full", false, "do not cut long lists")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		r, err := e.investigating(ctx, allOrgs)
+		if err != nil {
+			return err
+		}
+		most := 20
+		if full {
+			most = math.MaxInt
+		}
+		_, err = r.api().ExplainReach(ctx, client.ExplainReachQuery{Org: r.org, Credential: a[0], Since: since.Time, Until: until.Time})
+		// The server's own type lays out the tables, as it does for the console.
+		return answerOf(reread[exposure.Reach](e, err)).print(e, func(x exposure.Reach) error { return e.printReach(x, most) })
+	})
 }
 
 // paragraph prints a line with an empty one before it.

@@ -4,10 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"net/http"
@@ -30,8 +28,9 @@ type remote struct {
 	http   *http.Client
 	key    string        // an API key, or "" for a person
 	token  secret.String // of the key, or of the person
-	org    string        // the default
+	org    string        // the default, or after inOrg the organisation that is meant
 	ca     []byte        // PEM; empty: the system's authorities
+	last   *exchange     // where api records answers
 }
 
 // remote returns the server that the flags, the environment and the sign-in name.
@@ -68,6 +67,8 @@ func (e *env) remote() (*remote, error) {
 	if r.server == "" {
 		return nil, hint(signInAgain, "you are not signed in to a server")
 	}
+	e.last.server = r.server
+	r.last = &e.last
 	return r, r.prepare(ca)
 }
 
@@ -115,15 +116,6 @@ func (r *remote) prepare(ca []byte) error {
 	return nil
 }
 
-// call asks the API. A nil in has no body; out gets the answer, raw when it is
-// *[]byte, and may be nil.
-func (r *remote) call(ctx context.Context, method, path string, in, out any) error {
-	if err := r.signedIn(); err != nil {
-		return err
-	}
-	return r.open(ctx, method, path, in, out)
-}
-
 func (r *remote) signedIn() error {
 	if r.key == "" && r.token.Reveal() == "" {
 		return hint(signInAgain, "you are not signed in to %s", r.server)
@@ -131,16 +123,17 @@ func (r *remote) signedIn() error {
 	return nil
 }
 
-// request makes a request of whoever is signed in.
-func (r *remote) request(ctx context.Context, method, path string, body io.Reader) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, method, r.server+"/api/v1"+path, body)
+// request makes a GET request of whoever is signed in, for a caller that sends it itself.
+func (r *remote) request(ctx context.Context, path ...string) (*http.Request, error) {
+	address := r.server + "/api/v1"
+	for _, part := range path {
+		address += "/" + url.PathEscape(part)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return nil, fmt.Errorf("make request: %w", err)
 	}
 	req.Header.Set("User-Agent", "keepmq-cli/"+version())
-	if body != nil {
-		req.Header.Set("Content-Type", "application/json")
-	}
 	switch {
 	case r.key != "":
 		req.SetBasicAuth(r.key, r.token.Reveal())
@@ -150,60 +143,11 @@ func (r *remote) request(ctx context.Context, method, path string, body io.Reade
 	return req, nil
 }
 
-// open asks the API, also without being signed in.
-func (r *remote) open(ctx context.Context, method, path string, in, out any) error {
-	var b []byte
-	if err := r.api().Do(ctx, method, path, in, &b); err != nil {
-		return told(r.server, err)
-	}
-	switch out := out.(type) {
-	case nil:
-	case *[]byte:
-		*out = b
-	default:
-		if err := json.Unmarshal(b, out); err != nil {
-			return hint("is it a KeepMQ server, and as new as this command?", "the answer of %s is not understood: %v", r.server, err)
-		}
-	}
-	return nil
-}
-
-// refusal says what the refusal in an answer says.
-func refusal(server string, res *http.Response, b []byte) error {
-	return told(server, client.ReadError(res.StatusCode, b))
-}
-
-// told says what went wrong with a request, for whoever has typed a command.
-func told(server string, err error) error {
-	var p *client.Error
-	if !errors.As(err, &p) {
-		return err
-	}
-	if p.Detail == "" {
-		return hint("is it a KeepMQ server? The API is on port 8443", "%s answered %s", server, p)
-	}
-	message := p.Detail
-	for i, e := range p.Errors {
-		sep := "; "
-		if i == 0 {
-			sep = ": "
-		}
-		message += sep + strings.TrimPrefix(strings.TrimPrefix(e.Location, "body."), "path.") + ": " + e.Message
-	}
-	return &remoteError{status: p.Status, message: printable(strings.TrimPrefix(message, "validation failed: ")), instance: printable(p.Instance)}
-}
-
-// do asks the API with one of the client's methods.
-func (r *remote) do(ask func(*client.Client) error) error {
-	if err := r.signedIn(); err != nil {
-		return err
-	}
-	return told(r.server, ask(r.api()))
-}
-
-// api returns a client of the server's API, as whoever is signed in.
-func (r *remote) api() *client.Client {
-	return &client.Client{Server: r.server, Key: r.key, Token: r.token.Reveal(), HTTP: r.http, Agent: "keepmq-cli/" + version()}
+// bareAPI returns a client that needs no sign-in and records nothing, so that goroutines
+// may share it. Its HTTP client is a copy, which the caller may change.
+func (r *remote) bareAPI() *client.Client {
+	web := *r.http
+	return &client.Client{Server: r.server, Key: r.key, Token: r.token.Reveal(), HTTP: &web, Agent: "keepmq-cli/" + version()}
 }
 
 // first returns the first of s that is not empty.

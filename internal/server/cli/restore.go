@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -22,64 +21,61 @@ func restoreCommand(e *env) *cobra.Command {
 	var from sourceFlags
 	var data, file string
 	var yes, allowLoss, anonymise bool
-	c := &cobra.Command{
-		Use: "restore --from PLACE", Short: "Restore a server, or one organisation, from a backup", Args: args(0, 0),
-		Long: "With --data, restore into a new data folder; that needs no server.\n" +
-			"With only --org, replace that organisation in the running server.\n\n" + placeHelp,
-		Example: "  keepmq restore --from /mnt/usb --identity key.txt --data new-data\n  keepmq restore --from /mnt/usb --identity key.txt --org acme --at 2026-05-01",
-		RunE: func(c *cobra.Command, _ []string) error {
-			ctx, oneOrg := c.Context(), c.Flags().Changed("org") // never $KEEPMQ_ORG
-			if from.address == "" || data == "" && !oneOrg {
-				return usage(c, "give --from, and --data for a new server or --org for one organisation of the running server")
-			}
-			if anonymise && (data == "" || file != "") {
-				return usage(c, "--anonymise makes a new server with SQLite: give --data, and no --config")
-			}
-			if err := from.parse(); err != nil {
-				return err
-			}
-			return from.open(ctx, func(in archive.Archive) error {
-				taken, err := e.readBackup(ctx, &from, in, func(src *backup.Source) (err error) {
-					src.AllowLoss = allowLoss
-					if oneOrg {
-						if err := src.Only(e.org); err != nil {
-							return err
-						}
-					}
-					if anonymise {
-						return e.restoreAnonymously(ctx, src, data)
-					}
-					var lost []string
-					if data == "" {
-						lost, err = e.restoreOrg(ctx, &from, src, yes)
-					} else {
-						err = e.restoreFolder(ctx, src, data, file)
-						lost = src.Lost()
-					}
-					if err != nil {
-						return err
-					}
-					out := map[string]any{"backup": src.Time, "organisations": src.Orgs()}
-					if len(lost) > 0 {
-						out["lost"] = lost
-					}
-					return e.result(out, func() error { return e.restored(src, lost, data, file) })
-				})
-				return backup.Advise(ctx, in, taken, err)
-			})
-		},
-	}
+	c := newCommand("restore --from PLACE", "Restore a server, or one organisation, from a backup", args(0, 0))
+	c.Long = "With --data, restore into a new data folder; that needs no server.\n" +
+		"With only --org, replace that organisation in the running server.\n\n" + placeHelp
+	c.Example = "  keepmq restore --from /mnt/usb --identity key.txt --data new-data\n  keepmq restore --from /mnt/usb --identity key.txt --org acme --at 2026-05-01"
 	from.register(c, "the place with the backups")
 	c.Flags().StringVar(&data, "data", "", "the new data folder")
 	c.Flags().StringVar(&file, "config", "", "configuration file that names an empty PostgreSQL database (default: SQLite)")
 	c.Flags().BoolVar(&allowLoss, "allow-loss", false, "if the backup is damaged, restore what is intact and name the rest")
 	c.Flags().BoolVar(&anonymise, "anonymise", false, "make a copy for development, without people, credentials or outbound destinations")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask before replacing an organisation")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		oneOrg := c.Flags().Changed("org") // never $KEEPMQ_ORG
+		if from.address == "" || data == "" && !oneOrg {
+			return usage(c, "give --from, and --data for a new server or --org for one organisation of the running server")
+		}
+		if anonymise && (data == "" || file != "") {
+			return usage(c, "--anonymise makes a new server with SQLite: give --data, and no --config")
+		}
+		if err := from.parse(); err != nil {
+			return err
+		}
+		return from.open(ctx, func(in archive.Archive) error {
+			taken, err := e.readBackup(ctx, &from, in, func(src *backup.Source) (err error) {
+				src.AllowLoss = allowLoss
+				if oneOrg {
+					if err := src.Only(e.org); err != nil {
+						return err
+					}
+				}
+				if anonymise {
+					return e.restoreAnonymously(ctx, src, data)
+				}
+				var lost []string
+				if data == "" {
+					lost, err = e.restoreOrg(ctx, &from, src, yes)
+				} else {
+					err = e.restoreFolder(ctx, src, data, file)
+					lost = src.Lost()
+				}
+				if err != nil {
+					return err
+				}
+				out := map[string]any{"backup": src.Time, "organisations": src.Orgs()}
+				if len(lost) > 0 {
+					out["lost"] = lost
+				}
+				return e.result(out, func() error { return e.restored(src, lost, data, file) })
+			})
+			return backup.Advise(ctx, in, taken, err)
+		})
+	})
 }
 
 func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Source, yes bool) (lost []string, err error) {
-	a, err := from.access()
+	a, err := from.forServer()
 	if err == nil && !yes {
 		question := fmt.Sprintf("Replace organisation %s with its backup of %s? Everything stored since then will be lost.", src.Orgs()[0], day(src.Time))
 		err = e.confirmed(question, "nothing was restored")
@@ -87,11 +83,8 @@ func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Sou
 	if err != nil {
 		return nil, err
 	}
-	in := map[string]any{"from": a, "at": src.Time, "keys": src.Keys()}
-	if src.AllowLoss { // an older server refuses the field
-		in["allow_loss"] = true
-	}
-	job, err := e.backupJob(ctx, "/backups/restore", in)
+	in := client.BackupRestore{From: a, At: src.Time, Keys: src.Keys(), AllowLoss: src.AllowLoss}
+	job, err := e.backupJob(ctx, func(api *client.Client) (client.BackupJob, error) { return api.RestoreOrg(ctx, in) })
 	if job.Lost != "" {
 		lost = strings.Split(job.Lost, "\n")
 	}
@@ -167,39 +160,36 @@ func (e *env) restored(src *backup.Source, lost []string, data, file string) err
 func backupDrill(e *env) *cobra.Command {
 	var from sourceFlags
 	var dir string
-	c := &cobra.Command{
-		Use: "drill", Short: "Restore the last backup to a temporary folder and check it", Args: args(0, 0),
-		Long: "Restore a backup into a temporary folder on this machine, start the copy without a\n" +
-			"network, check it, and delete it. The server records the result.\n\n" + placeHelp,
-		RunE: func(c *cobra.Command, _ []string) error {
-			if err := from.parse(); err != nil {
-				return err
-			}
-			r, status, err := e.backups(c.Context())
-			places := status.Places
-			if from.address != "" {
-				a, invalid := from.access()
-				if !slices.ContainsFunc(places, func(p client.BackupPlace) bool { return p.Address == a.Address }) {
-					r = nil
-				}
-				places, err = []client.BackupPlace{{Address: a.Address}}, invalid
-			}
-			if err != nil {
-				return err
-			}
-			if len(places) == 0 {
-				return hint("run: keepmq backup create --to PLACE", "there are no backups")
-			}
-			for _, p := range places {
-				from.address = p.Address
-				err = errors.Join(err, from.open(c.Context(), func(in archive.Archive) error { return e.drill(c.Context(), r, &from, in, dir) }))
-			}
-			return err
-		},
-	}
+	c := newCommand("drill", "Restore the last backup to a temporary folder and check it", args(0, 0))
+	c.Long = "Restore a backup into a temporary folder on this machine, start the copy without a\n" +
+		"network, check it, and delete it. The server records the result.\n\n" + placeHelp
 	from.register(c, "the place to try (default: every place of the server)")
 	c.Flags().StringVar(&dir, "dir", "", "folder with room for the copy (default: the temporary folder)")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		if err := from.parse(); err != nil {
+			return err
+		}
+		r, status, err := e.backups(ctx)
+		places := status.Places
+		if from.address != "" {
+			a, invalid := from.access()
+			if !slices.ContainsFunc(places, func(p client.BackupPlace) bool { return p.Address == a.Address }) {
+				r = nil
+			}
+			places, err = []client.BackupPlace{{Address: a.Address}}, invalid
+		}
+		if err != nil {
+			return err
+		}
+		if len(places) == 0 {
+			return hint("run: keepmq backup create --to PLACE", "there are no backups")
+		}
+		for _, p := range places {
+			from.address = p.Address
+			err = errors.Join(err, from.open(ctx, func(in archive.Archive) error { return e.drill(ctx, r, &from, in, dir) }))
+		}
+		return err
+	})
 }
 
 // drill tries one place, and tells the result to r unless that is nil.
@@ -212,9 +202,9 @@ func (e *env) drill(ctx context.Context, r *remote, from *sourceFlags, in archiv
 	if errors.Is(err, node.ErrNoRoomForDrill) {
 		return err
 	}
-	outcome := map[string]string{"address": from.address}
+	outcome := client.BackupDrill{Address: from.address}
 	if err != nil {
-		outcome["error"] = fmt.Sprintf("%.900s", err)
+		outcome.Error = fmt.Sprintf("%.900s", err)
 		err = fmt.Errorf("the drill of %s failed: %w", from.address, err)
 	} else {
 		err = e.result(map[string]any{"address": from.address, "found": found}, func() error {
@@ -234,5 +224,5 @@ func (e *env) drill(ctx context.Context, r *remote, from *sourceFlags, in archiv
 		e.note("The result is not recorded: you are not signed in to a server that uses this place.")
 		return err
 	}
-	return errors.Join(err, errs.While("record the result", r.call(ctx, http.MethodPost, "/backups/drills", outcome, nil)))
+	return errors.Join(err, errs.While("record the result", r.api().NoteBackupDrill(ctx, outcome)))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -29,62 +28,56 @@ func rolloutCommand(e *env) *cobra.Command {
 }
 
 func rolloutStart(e *env) *cobra.Command {
-	p := rollout.Plan{}.WithDefaults()
+	var p client.Plan
 	var dryRun bool
-	c := &cobra.Command{
-		Use: "start NAME@VERSION", Short: "Start a rollout", Args: args(1, 2),
-		Example: "  keepmq rollout start firmware@2.4.0 --group greenhouses --phases 1%,10%,100%\n" +
-			"  keepmq rollout start firmware@2.4.0 --type pump --max-failures 2% --window \"Mon-Fri 22:00-04:00 Europe/Berlin\"",
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			p.Artifact = strings.Join(a, "@")
-			if !p.All && p.Type == "" && len(p.Groups)+len(p.Devices) == 0 {
-				return usage(c.Command, "choose the devices with --group, --type, --device or --all")
-			}
-			if p.Parallel < 1 || p.Reconnects < 1 {
-				return usage(c.Command, "--parallel and --reconnects must be 1 or more")
-			}
-			if dryRun {
-				return one(c.Context(), e, c.remote, http.MethodPost, c.path+"/rollout-preview", p, e.rolloutPreview)
-			}
-			return one(c.Context(), e, c.remote, http.MethodPost, c.path+"/rollouts", p, e.rolloutFacts)
-		}),
-	}
-	f := c.Flags()
+	c := newCommand("start NAME@VERSION", "Start a rollout", args(1, 2))
+	c.Example = "  keepmq rollout start firmware@2.4.0 --group greenhouses --phases 1%,10%,100%\n" +
+		"  keepmq rollout start firmware@2.4.0 --type pump --max-failures 2% --window \"Mon-Fri 22:00-04:00 Europe/Berlin\""
+	usual, f := rollout.Plan{}.WithDefaults(), c.Flags()
 	f.StringSliceVar(&p.Groups, "group", nil, "devices in these resource groups")
 	f.StringVar(&p.Type, "type", "", "devices of this type")
 	f.StringSliceVar(&p.Devices, "device", nil, "these devices, as TYPE:ID")
 	f.BoolVar(&p.All, "all", false, "every device")
-	f.StringVar(&p.Phases, "phases", p.Phases, "rising counts or percentages of the devices")
-	f.StringVar(&p.Soak, "soak", p.Soak, "how long an updated device must stay healthy")
-	f.StringVar(&p.Timeout, "timeout", p.Timeout, "how long a device may take to download, and again to install")
-	f.StringVar(&p.Grace, "grace", p.Grace, "how long an updated device may be disconnected")
-	f.IntVar(&p.Reconnects, "reconnects", p.Reconnects, "how often it may reconnect during the soak")
-	f.StringVar(&p.MaxFailures, "max-failures", p.MaxFailures, "failed devices to tolerate, as a count or a percentage")
-	f.StringVar(&p.OnFailure, "on-failure", p.OnFailure, "back, or halt to decide yourself")
+	f.StringVar(&p.Phases, "phases", usual.Phases, "rising counts or percentages of the devices")
+	f.StringVar(&p.Soak, "soak", usual.Soak, "how long an updated device must stay healthy")
+	f.StringVar(&p.Timeout, "timeout", usual.Timeout, "how long a device may take to download, and again to install")
+	f.StringVar(&p.Grace, "grace", usual.Grace, "how long an updated device may be disconnected")
+	f.Int64Var(&p.Reconnects, "reconnects", int64(usual.Reconnects), "how often it may reconnect during the soak")
+	f.StringVar(&p.MaxFailures, "max-failures", usual.MaxFailures, "failed devices to tolerate, as a count or a percentage")
+	f.StringVar(&p.OnFailure, "on-failure", usual.OnFailure, "back, or halt to decide yourself")
 	f.StringVar(&p.Fallback, "fallback", "", "the version to go back to where a device's earlier one is not stored")
 	f.StringVar(&p.Window, "window", "", "when updates may start, as [DAYS] FROM-TO [ZONE]; UTC by default")
-	f.IntVar(&p.Parallel, "parallel", p.Parallel, "how many devices update at a time")
+	f.Int64Var(&p.Parallel, "parallel", int64(usual.Parallel), "how many devices update at a time")
 	f.StringVar(&p.Via, "via", "", "offer it only over https, hawkbit or watson")
 	f.BoolVar(&p.Force, "force", false, "also update devices that an earlier rollout brought to this version")
 	f.BoolVar(&p.Confirm, "confirm", false, "wait for each device's consent, through hawkBit's confirmationBase")
 	f.BoolVar(&dryRun, "dry-run", false, "show what it would do, and start nothing")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		p.Artifact = strings.Join(a, "@")
+		if !p.All && p.Type == "" && len(p.Groups)+len(p.Devices) == 0 {
+			return usage(c, "choose the devices with --group, --type, --device or --all")
+		}
+		if p.Parallel < 1 || p.Reconnects < 1 {
+			return usage(c, "--parallel and --reconnects must be 1 or more")
+		}
+		p.Groups, p.Devices = unlessEmpty(p.Groups), unlessEmpty(p.Devices)
+		if dryRun {
+			return answerOf(r.api().PreviewRollout(ctx, r.org, p)).print(e, e.rolloutPreview)
+		}
+		return answerOf(r.api().StartRollout(ctx, r.org, p)).print(e, e.rolloutFacts)
+	})
 }
 
-func (e *env) rolloutPreview(p rollout.Preview) error {
-	var phases []string
-	for _, size := range p.Phases {
-		phases = append(phases, fmt.Sprint(size))
-	}
+func (e *env) rolloutPreview(p client.RolloutPreview) error {
 	examples := strings.Join(p.Examples, ", ")
-	if more := p.Total - p.Current - len(p.Examples); more > 0 {
+	if more := p.Total - p.Current - int64(len(p.Examples)); more > 0 {
 		examples += fmt.Sprintf(" and %d more", more)
 	}
 	e.note("Nothing was started.")
 	return e.facts(
 		"Artifact", p.Artifact,
 		"Devices", fmt.Sprintf("%d to update, %d up to date", p.Total-p.Current, p.Current),
-		"Phases", strings.Join(phases, ", ")+" devices",
+		"Phases", strings.Join(mapped(p.PhaseDevices, itoa), ", ")+" devices",
 		"Would update", examples,
 	)
 }
@@ -119,10 +112,10 @@ func (e *env) rolloutFacts(r client.Rollout) error {
 	)
 }
 
-// rolloutPath finds the rollout with an ID or an artifact: the only open one, else the latest.
-func (c orgCall) rolloutPath(a []string) (string, error) {
-	var l list[client.Rollout]
-	if err := c.remote.call(c.Context(), http.MethodGet, c.path+"/rollouts", nil, &l); err != nil {
+// findRollout returns the ID of the rollout with an ID or an artifact: the only open one, else the latest.
+func (r *remote) findRollout(ctx context.Context, a []string) (string, error) {
+	l, err := r.api().ListRollouts(ctx, r.org, client.ListRolloutsQuery{})
+	if err != nil {
 		return "", err
 	}
 	var open, all []string
@@ -140,7 +133,7 @@ func (c orgCall) rolloutPath(a []string) (string, error) {
 	case len(all)+len(a) == 0:
 		return "", hint("start one with: keepmq rollout start NAME@VERSION --group GROUP", "there is no rollout")
 	}
-	return join(c.path+"/rollouts", first(append(all, a...)...)), nil
+	return first(append(all, a...)...), nil
 }
 
 var errSeveralRollouts = errors.New("several rollouts match")
@@ -151,37 +144,35 @@ func startOf(all []client.Rollout, id string) time.Time {
 
 func rolloutStatus(e *env) *cobra.Command {
 	var wait bool
-	c := &cobra.Command{
-		Use: "status [ID|NAME]", Short: "Show the progress, and why devices failed", Args: args(0, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			path, err := c.rolloutPath(a)
-			if errors.Is(err, errSeveralRollouts) && !wait && !e.json {
-				return rolloutList(e).RunE(c.Command, nil)
-			}
-			var r client.Rollout
-			for err == nil {
-				r = client.Rollout{}
-				err = c.remote.call(c.Context(), http.MethodGet, path, nil, &r)
-				if !wait || r.WaitsFor == "" {
-					break
-				}
-				time.Sleep(time.Second)
-			}
-			if err == nil {
-				err = e.result(r, func() error { return errors.Join(e.rolloutFacts(r), e.rolloutProblems(c, path)) })
-			}
-			if err == nil && wait && r.State != rollout.Done {
-				err = fmt.Errorf("the rollout is %s", spaced(r.State))
-			}
-			return err
-		}),
-	}
+	c := newCommand("status [ID|NAME]", "Show the progress, and why devices failed", args(0, 1))
 	c.Flags().BoolVar(&wait, "wait", false, "wait until it stops, and fail unless it is done")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		id, err := r.findRollout(ctx, a)
+		if errors.Is(err, errSeveralRollouts) && !wait && !e.json {
+			return rolloutList(e).RunE(c, nil)
+		}
+		if err != nil {
+			return err
+		}
+		x, err := r.api().GetRollout(ctx, r.org, id)
+		for err == nil && wait && x.WaitsFor != "" {
+			time.Sleep(time.Second)
+			x, err = r.api().GetRollout(ctx, r.org, id)
+		}
+		if err != nil {
+			return err
+		}
+		err = e.result(x, func() error { return errors.Join(e.rolloutFacts(x), e.rolloutProblems(c, r, id)) })
+		if err == nil && wait && x.State != rollout.Done {
+			err = fmt.Errorf("the rollout is %s", spaced(x.State))
+		}
+		return err
+	})
 }
 
-func (e *env) rolloutProblems(c orgCall, path string) error {
-	return one(c.Context(), e, c.remote, http.MethodGet, path+"/devices?state=problems&limit=20", nil, func(l list[client.RolloutDevice]) error {
+func (e *env) rolloutProblems(c *cobra.Command, r *remote, id string) error {
+	q := client.ListRolloutDevicesQuery{State: "problems", Limit: 20}
+	return answerOf(r.api().ListRolloutDevices(c.Context(), r.org, id, q)).print(e, func(l client.ListRolloutDevice) error {
 		if len(l.Items) == 0 {
 			return nil
 		}
@@ -198,71 +189,58 @@ func (e *env) rolloutProblems(c orgCall, path string) error {
 }
 
 func rolloutList(e *env) *cobra.Command {
-	var limit int
-	c := &cobra.Command{
-		Use: "list", Short: "List rollouts, open ones first", Args: args(0, 0),
-		RunE: e.withOrg(func(c orgCall, _ []string) error {
-			head := []string{"ID", "ARTIFACT", "STATE", "PHASE", "STARTED", "DEVICES"}
-			return showAll(c.Context(), e, c.remote, fmt.Sprint(c.path, "/rollouts?limit=", limit), head,
-				func(r client.Rollout) []string {
-					return []string{r.ID, r.Plan.Artifact, spaced(r.State), fmt.Sprint(r.Phase, " of ", len(r.PhaseDevices)), day(r.Started), deviceCounts(r)}
-				})
-		}),
-	}
-	c.Flags().IntVar(&limit, "limit", 30, "show at most this many")
-	return c
+	var q client.ListRolloutsQuery
+	c := newCommand("list", "List rollouts, open ones first", args(0, 0))
+	c.Flags().Int64Var(&q.Limit, "limit", 30, "show at most this many")
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		head := []string{"ID", "ARTIFACT", "STATE", "PHASE", "STARTED", "DEVICES"}
+		return listOf(r.pagedAPI().ListRollouts(ctx, r.org, q)).print(e, head, func(r client.Rollout) []string {
+			return []string{r.ID, r.Plan.Artifact, spaced(r.State), fmt.Sprint(r.Phase, " of ", len(r.PhaseDevices)), day(r.Started), deviceCounts(r)}
+		})
+	})
 }
 
 func rolloutDevices(e *env) *cobra.Command {
-	var p page
+	var q client.ListRolloutDevicesQuery
 	var only string
-	c := &cobra.Command{
-		Use: "devices [ID|NAME]", Short: "List the devices of a rollout", Args: args(0, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			path, err := c.rolloutPath(a)
-			if err != nil {
-				return err
-			}
-			p.add("state", strings.ToLower(only))
-			head := []string{"DEVICE", "STATE", "RUNS", "PREVIOUS", "VIA", "REASON"}
-			return show(c.Context(), e, c.remote, path+"/devices", &p, head, func(d client.RolloutDevice) []string {
-				return []string{d.Type + ":" + d.ID, spaced(d.State), d.Runs, d.Previous, d.Via, d.Reason}
-			})
-		}),
-	}
-	p.flags(c)
+	c := newCommand("devices [ID|NAME]", "List the devices of a rollout", args(0, 1))
+	pageFlags(c, &q.Limit, &q.After)
 	c.Flags().StringVar(&only, "state", "", "only those in this state, or problems for all with a reason")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		id, err := r.findRollout(ctx, a)
+		if err != nil {
+			return err
+		}
+		q.State = strings.ToLower(only)
+		head := []string{"DEVICE", "STATE", "RUNS", "PREVIOUS", "VIA", "REASON"}
+		found := listOf(r.pagedAPI().ListRolloutDevices(ctx, r.org, id, q))
+		return found.printPage(e, head, func(d client.RolloutDevice) []string {
+			return []string{d.Type + ":" + d.ID, spaced(d.State), d.Runs, d.Previous, d.Via, d.Reason}
+		})
+	})
 }
 
 func rolloutControl(e *env, verb, short string) *cobra.Command {
 	in := client.RolloutControl{Do: verb}
-	c := &cobra.Command{
-		Use: verb + " [ID|NAME]", Short: short, Args: args(0, 1),
-		RunE: e.withOrg(func(c orgCall, a []string) error {
-			path, err := c.rolloutPath(a)
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, c.remote, http.MethodPost, path+"/control", in, e.rolloutFacts)
-		}),
-	}
+	c := newCommand(verb+" [ID|NAME]", short, args(0, 1))
 	switch verb {
 	case "resume":
 		c.Flags().BoolVar(&in.SkipFailed, "skip-failed", false, "leave the failed devices out")
 	case "back":
 		c.Flags().BoolVar(&in.Now, "now", false, "do not wait for the maintenance window")
 	}
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		id, err := r.findRollout(ctx, a)
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().ControlRollout(ctx, r.org, id, in)).print(e, e.rolloutFacts)
+	})
 }
 
-// softwareOf returns what the device at path runs, as NAME@VERSION.
-func softwareOf(ctx context.Context, r *remote, path string) (string, error) {
-	var l list[client.DeviceSoftware]
-	err := r.call(ctx, http.MethodGet, path+"/software", nil, &l)
-	var all []string
-	for _, x := range l.Items {
-		all = append(all, x.Name+"@"+x.Version)
-	}
+// softwareOf returns what a device runs, as NAME@VERSION.
+func softwareOf(ctx context.Context, r *remote, typ, id string) (string, error) {
+	l, err := r.api().ListDeviceSoftware(ctx, r.org, typ, id)
+	all := mapped(l.Items, func(x client.DeviceSoftware) string { return x.Name + "@" + x.Version })
 	return strings.Join(all, ", "), err
 }

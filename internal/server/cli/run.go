@@ -21,7 +21,7 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) 
 	if err == nil {
 		return 0
 	}
-	message, hint := explain(err)
+	message, hint := e.explain(err)
 	fmt.Fprintln(e.errw, "keepmq: "+message)
 	if hint != "" {
 		fmt.Fprintln(e.errw, "  "+hint)

@@ -1,12 +1,14 @@
 package cli
 
 import (
-	"net/http"
-	"strconv"
+	"context"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
 func serverCommand(e *env) *cobra.Command {
@@ -15,54 +17,69 @@ func serverCommand(e *env) *cobra.Command {
 }
 
 func serverCertificates(e *env) *cobra.Command {
-	type certificate struct {
-		From, Org, Issuer, Problem string
-		Names                      []string
-		Ends                       *time.Time
-	}
-	return &cobra.Command{
-		Use: "certificates", Short: "List the server's certificates, including missing ones", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
+	c := newCommand("certificates", "List the server's certificates, including missing ones", args(0, 0))
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		head := []string{"FOR", "FROM", "ENDS", "ISSUER", "PROBLEM"}
+		return listOf(r.api().ListServerCertificates(ctx)).printTable(e, head, func(x client.ServerCertificate) []string {
+			names, ends := strings.Join(x.Names, " "), "(none yet)"
+			if names == "" {
+				names = "(all others)"
 			}
-			return one(c.Context(), e, r, http.MethodGet, "/server/certificates", nil, func(l list[certificate]) error {
-				rows := make([][]string, 0, len(l.Items))
-				for _, x := range l.Items {
-					names, ends := strings.Join(x.Names, " "), "(none yet)"
-					if names == "" {
-						names = "(all others)"
-					}
-					if x.Ends != nil {
-						ends = x.Ends.UTC().Format(time.RFC3339)
-					}
-					from := x.From
-					if x.Org != "" {
-						from += " " + x.Org
-					}
-					rows = append(rows, []string{names, from, ends, x.Issuer, x.Problem})
-				}
-				return e.table([]string{"FOR", "FROM", "ENDS", "ISSUER", "PROBLEM"}, rows)
-			})
-		},
-	}
+			if !x.Ends.IsZero() {
+				ends = x.Ends.UTC().Format(time.RFC3339)
+			}
+			from := x.From
+			if x.Org != "" {
+				from += " " + x.Org
+			}
+			return []string{names, from, ends, x.Issuer, x.Problem}
+		})
+	})
 }
 
 func serverRenewals(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "renewals", Short: "Summarise certificate renewals across all organisations", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			type numbers struct{ Good, Late, Ended, Renewed, Refused int64 }
-			return one(c.Context(), e, r, http.MethodGet, "/server/renewals", nil, func(x numbers) error {
-				n := func(n int64) string { return strconv.FormatInt(n, 10) }
-				return e.facts("Devices with a valid certificate", n(x.Good), "Of them late", n(x.Late), "Devices whose certificate has expired", n(x.Ended),
-					"Renewed since the start", n(x.Renewed), "Refused or failed", n(x.Refused))
-			})
-		},
+	c := newCommand("renewals", "Summarise certificate renewals across all organisations", args(0, 0))
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().GetRenewals(ctx)).print(e, func(x client.Renewals) error {
+			return e.facts("Devices with a valid certificate", itoa(x.Good), "Of them late", itoa(x.Late),
+				"Devices whose certificate has expired", itoa(x.Ended), "Renewed since the start", itoa(x.Renewed),
+				"Refused or failed", itoa(x.Refused))
+		})
+	})
+}
+
+func serverDefaultOrg(e *env) *cobra.Command {
+	var none bool
+	c := newCommand("default-org [ORG]", "Show or set the organisation of MQTT user names without a prefix", args(0, 1))
+	c.Long = "Its clients sign in as NAME instead of ORG/NAME. Prefixed names keep working, and a TLS server name that\n" +
+		"belongs to an organisation comes first. Administrators only."
+	c.Example = "  keepmq server default-org Plant\n  keepmq server default-org --none"
+	c.Flags().BoolVar(&none, "none", false, "unset it, so that user names need their prefix again")
+	return withRun(c, func(ctx context.Context, a []string) error {
+		if none && len(a) > 0 {
+			return usage(c, "give an organisation or --none, not both")
+		}
+		if len(a) > 0 && a[0] == "" {
+			return usage(c, "the organisation is empty; to unset it, give --none")
+		}
+		r, err := e.remote()
+		if err != nil {
+			return err
+		}
+		if !none && len(a) == 0 {
+			return answerOf(r.api().GetDefaultOrg(ctx)).print(e, e.printDefaultOrg)
+		}
+		org, err := r.findOrg(ctx, first(a...))
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().PutDefaultOrg(ctx, client.DefaultOrgChoice{Org: org})).print(e, e.printDefaultOrg)
+	})
+}
+
+func (e *env) printDefaultOrg(x client.DefaultOrg) error {
+	for _, name := range x.Shadowed {
+		e.note("warning: user %s needs the prefix %s/, because its name begins with an organisation's id", safetext.Quote(name), x.Org)
 	}
+	return e.facts("Default organisation", first(x.Org, "none"))
 }

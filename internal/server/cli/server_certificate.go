@@ -1,142 +1,102 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
 func serverCertificateCommand(e *env) *cobra.Command {
 	return group("server-certificate", "TLS certificates for an organisation's own host names",
-		serverCertificateList(e), serverCertificateRequest(e), serverCertificateUpload(e), serverCertificateComplete(e), serverCertificateDelete(e))
+		serverCertificateList(e), serverCertificateRequest(e), serverCertificateUpload(e), serverCertificateComplete(e),
+		actionCommand(e, "delete ID", "Delete a certificate and its key", op.DeleteOrgServerCertificate, "Server certificate %s is deleted."))
 }
 
-type serverCertificate struct {
-	ID      string     `json:"id"`
-	State   string     `json:"state"`
-	Names   []string   `json:"names"`
-	Request string     `json:"request"`
-	Serial  string     `json:"serial"`
-	Issuer  string     `json:"issuer"`
-	Ends    *time.Time `json:"ends"`
-}
-
-func (c serverCertificate) until() string {
-	if c.Ends == nil {
+func certificateEnd(c client.OrgServerCertificate) string {
+	if c.Ends.IsZero() {
 		return ""
 	}
 	return c.Ends.UTC().Format(time.RFC3339)
 }
 
-func (e *env) printServerCertificate(c serverCertificate) error {
-	return e.facts("Server certificate", c.ID, "State", c.State, "Shown for", strings.Join(c.Names, " "), "Issuer", c.Issuer, "Ends", c.until())
+func (e *env) printServerCertificate(c client.OrgServerCertificate) error {
+	return e.facts("Server certificate", c.ID, "State", c.State, "Shown for", strings.Join(c.Names, " "), "Issuer", c.Issuer, "Ends", certificateEnd(c))
 }
 
 func serverCertificateList(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List the server certificates of the organisation, and its names", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
+	c := newCommand("list", "List the server certificates of the organisation, and its names", args(0, 0))
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().ListOrgServerCertificates(ctx, r.org)).print(e, func(x client.OrgServerCertificates) error {
+			if err := e.facts("Names", strings.Join(x.Names, " ")); err != nil {
 				return err
 			}
-			type all struct {
-				Names []string            `json:"names"`
-				Items []serverCertificate `json:"items"`
+			rows := make([][]string, 0, len(x.Items))
+			for _, s := range x.Items {
+				rows = append(rows, []string{s.ID, s.State, certificateEnd(s), strings.Join(s.Names, " ")})
 			}
-			return one(c.Context(), e, r, http.MethodGet, org+"/server-certificates", nil, func(x all) error {
-				if err := e.facts("Names", strings.Join(x.Names, " ")); err != nil {
-					return err
-				}
-				rows := make([][]string, 0, len(x.Items))
-				for _, s := range x.Items {
-					rows = append(rows, []string{s.ID, s.State, s.until(), strings.Join(s.Names, " ")})
-				}
-				return e.table([]string{"ID", "STATE", "ENDS", "SHOWN FOR"}, rows)
-			})
-		},
-	}
+			return e.table([]string{"ID", "STATE", "ENDS", "SHOWN FOR"}, rows)
+		})
+	})
 }
 
 func serverCertificateRequest(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "request", Short: "Generate a key on the server and print a signing request", Args: args(0, 0),
-		Long: "The request covers all host names of the organisation. Get it signed, then run keepmq\n" +
-			"server-certificate complete.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
+	c := newCommand("request", "Generate a key on the server and print a signing request", args(0, 0))
+	c.Long = "The request covers all host names of the organisation. Get it signed, then run keepmq\n" +
+		"server-certificate complete."
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		created := answerOf(r.api().CreateOrgServerCertificate(ctx, r.org, client.NewServerCertificate{}))
+		return created.print(e, func(s client.OrgServerCertificate) error {
+			if err := e.printServerCertificate(s); err != nil {
 				return err
 			}
-			return one(c.Context(), e, r, http.MethodPost, org+"/server-certificates", map[string]any{}, func(s serverCertificate) error {
-				if err := e.printServerCertificate(s); err != nil {
-					return err
-				}
-				_, err := fmt.Fprint(e.out, s.Request)
-				return err
-			})
-		},
-	}
+			_, err := fmt.Fprint(e.out, s.Request)
+			return err
+		})
+	})
 }
 
 func serverCertificateUpload(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "create CHAIN KEY", Aliases: []string{"upload"}, Short: "Upload a certificate chain and its key", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			chain, err := readPEM(a[0])
-			if err != nil {
-				return err
-			}
-			key, err := readPEM(a[1])
-			if err != nil {
-				return err
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, org+"/server-certificates", map[string]any{"certificate": chain, "key": key}, e.printServerCertificate)
-		},
-	}
+	c := newCommand("create CHAIN KEY", "Upload a certificate chain and its key", args(2, 2))
+	c.Aliases = []string{"upload"}
+	return withRun(c, func(ctx context.Context, a []string) error {
+		chain, err := readPEM(a[0])
+		if err != nil {
+			return err
+		}
+		key, err := readPEM(a[1])
+		if err != nil {
+			return err
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		in := client.NewServerCertificate{Certificate: chain, Key: key}
+		return answerOf(r.api().CreateOrgServerCertificate(ctx, r.org, in)).print(e, e.printServerCertificate)
+	})
 }
 
 func serverCertificateComplete(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "complete ID CHAIN", Short: "Upload the certificate issued for a signing request", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			chain, err := readPEM(a[1])
-			if err != nil {
-				return err
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPut, join(org+"/server-certificates", a[0]), map[string]any{"certificate": chain}, e.printServerCertificate)
-		},
-	}
-}
-
-func serverCertificateDelete(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "delete ID", Short: "Delete a certificate and its key", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			if err := r.call(c.Context(), http.MethodDelete, join(org+"/server-certificates", a[0]), nil, nil); err != nil {
-				return err
-			}
-			return e.done("Server certificate %s is deleted.", a[0])
-		},
-	}
+	c := newCommand("complete ID CHAIN", "Upload the certificate issued for a signing request", args(2, 2))
+	return withRun(c, func(ctx context.Context, a []string) error {
+		chain, err := readPEM(a[1])
+		if err != nil {
+			return err
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		in := client.CompleteOrgServerCertificateRequest{Certificate: chain}
+		return answerOf(r.api().CompleteOrgServerCertificate(ctx, r.org, a[0], in)).print(e, e.printServerCertificate)
+	})
 }
 
 // maxPEM is more than the server takes.
@@ -162,25 +122,18 @@ func readPEM(name string) (string, error) {
 }
 
 func serverName(e *env, give bool) *cobra.Command {
-	c := &cobra.Command{
-		Use: "give-name ORG NAME", Short: "Assign a host name that only this organisation's clients may use", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, _, err := e.namedOrg(c.Context(), a)
-			if err != nil {
-				return err
-			}
-			method, said := http.MethodPost, "%s is a name of organisation %s."
-			if !give {
-				method, said = http.MethodDelete, "Removed the name %s from organisation %s."
-			}
-			if err := r.call(c.Context(), method, org+join("/server-names", a[1]), nil, nil); err != nil {
-				return err
-			}
-			return e.done(said, a[1], a[0])
-		},
-	}
+	c := newCommand("give-name ORG NAME", "Assign a host name that only this organisation's clients may use", args(2, 2))
 	if !give {
 		c.Use, c.Short = "take-name ORG NAME", "Remove a host name from an organisation"
 	}
-	return c
+	return e.withNamedOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		change, said := op.GiveServerName, "%s is a name of organisation %s."
+		if !give {
+			change, said = op.TakeServerName, "Removed the name %s from organisation %s."
+		}
+		if err := change(r.api(), ctx, r.org, a[1]); err != nil {
+			return err
+		}
+		return e.done(said, a[1], a[0])
+	})
 }

@@ -1,75 +1,112 @@
 package cli
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
 	"net/http"
-	"time"
+	"net/url"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 func sessionCommand(e *env) *cobra.Command {
 	return group("session", "Where you are signed in", sessionList(e), sessionEnd(e))
 }
 
-type session struct {
-	ID        string    `json:"id"`
-	Purpose   string    `json:"purpose"`
-	Created   time.Time `json:"created"`
-	Expires   time.Time `json:"expires"`
-	Address   string    `json:"address"`
-	UserAgent string    `json:"user_agent"`
-	Current   bool      `json:"current"`
-	Used      time.Time `json:"used"`
-	UsedFrom  string    `json:"used_from"`
-}
-
 func sessionList(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List where you are signed in", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
+	c := newCommand("list", "List where you are signed in", args(0, 0))
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		head := []string{"ID", "FOR", "FROM", "SINCE", "USED", "UNTIL", ""}
+		return listOf(r.api().ListSessions(ctx)).printTable(e, head, func(s client.Session) []string {
+			here := ""
+			if s.Current {
+				here = "this one"
 			}
-			return one(c.Context(), e, r, http.MethodGet, "/me/sessions", nil, func(l list[session]) error {
-				var rows [][]string
-				for _, s := range l.Items {
-					here := ""
-					if s.Current {
-						here = "this one"
-					}
-					rows = append(rows, []string{s.ID, s.Purpose, s.Address, day(s.Created), day(s.Used), day(s.Expires), here})
-				}
-				return e.table([]string{"ID", "FOR", "FROM", "SINCE", "USED", "UNTIL", ""}, rows)
-			})
-		},
-	}
+			return []string{s.ID, s.Purpose, s.Address, day(s.Created), day(s.Used), day(s.Expires), here}
+		})
+	})
 }
 
 func sessionEnd(e *env) *cobra.Command {
 	var others bool
-	c := &cobra.Command{
-		Use: "delete [ID]", Aliases: []string{"end"}, Short: "Sign out somewhere else, or everywhere else", Args: args(0, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			if others {
-				if err := r.call(c.Context(), http.MethodDelete, "/me/sessions", nil, nil); err != nil {
-					return err
-				}
-				return e.done("Ended all other sessions.")
-			}
-			if len(a) == 0 {
-				return usage(c, "an id, or --others, is needed")
-			}
-			if err := r.call(c.Context(), http.MethodDelete, join("/me/sessions", a[0]), nil, nil); err != nil {
-				return err
-			}
-			return e.done("Ended session %s.", a[0])
-		},
-	}
+	c := newCommand("delete [ID]", "Sign out somewhere else, or everywhere else", args(0, 1))
+	c.Aliases = []string{"end"}
 	c.Flags().BoolVar(&others, "others", false, "all but this one")
-	return c
+	return e.withServer(c, func(ctx context.Context, r *remote, a []string) error {
+		if others {
+			if err := r.api().DeleteOtherSessions(ctx); err != nil {
+				return err
+			}
+			return e.done("Ended all other sessions.")
+		}
+		if len(a) == 0 {
+			return usage(c, "an id, or --others, is needed")
+		}
+		if err := r.api().DeleteSession(ctx, a[0]); err != nil {
+			return err
+		}
+		return e.done("Ended session %s.", a[0])
+	})
+}
+
+func whoamiCommand(e *env) *cobra.Command {
+	c := newCommand("whoami", "Show who is signed in, and where", args(0, 0))
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().GetMe(ctx)).print(e, func(p client.Me) error {
+			role := ""
+			if p.Admin {
+				role = "administrator"
+			}
+			return e.facts("Server", r.server, "Broker", r.broker, "Signed in as", first(p.Name, p.ID), "Kind", p.Kind, "Role", role,
+				"Organisation", first(p.Org, e.org, e.getenv("KEEPMQ_ORG"), r.org))
+		})
+	})
+}
+
+func logoutCommand(e *env) *cobra.Command {
+	c := newCommand("logout", "Sign out on this computer", args(0, 0))
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		s, err := e.load()
+		if errors.Is(err, fs.ErrNotExist) {
+			return e.done("You are not signed in.")
+		}
+		if err != nil {
+			return err
+		}
+		e.server, e.key = s.Server, ""
+		r, err := e.remote()
+		if err != nil {
+			return err
+		}
+		err = r.api().SignOut(ctx)
+		if hasStatus(err, http.StatusUnauthorized) {
+			err = nil // the server has ended it already
+		}
+		if forgot := e.forget(); forgot != nil {
+			return forgot
+		}
+		if err != nil {
+			return hint("end it there when it answers again: keepmq session list, keepmq session delete ID",
+				"the token is removed from this computer, but %s still accepts it: %w", s.Server, err)
+		}
+		return e.done("Signed out of %s.", s.Server)
+	})
+}
+
+func consoleCommand(e *env) *cobra.Command {
+	return group("console", "The web console", consoleLink(e))
+}
+
+func consoleLink(e *env) *cobra.Command {
+	c := newCommand("link", "Print a link that signs you in to the console once", args(0, 0))
+	return e.withServer(c, func(_ context.Context, r *remote, _ []string) error {
+		return e.newCode(c, "console", func(code string) error {
+			_, err := fmt.Fprintln(e.out, r.server+"/sign-in/"+url.PathEscape(code))
+			return err
+		})
+	})
 }

@@ -13,36 +13,33 @@ import (
 func simulateCommand(e *env) *cobra.Command {
 	var remove bool
 	var broker string
-	c := &cobra.Command{
-		Use: "simulate", Short: "Run a simulated fleet of 40 devices, with history, an alarm and a dashboard", Args: args(0, 0),
-		Long: "Run a simulated fleet of 40 cold rooms, freezers, meters and trucks over real MQTT connections.\n\n" +
-			"It lives in an organisation of its own, which is deleted when you press Ctrl-C. If the command is\n" +
-			"killed, the next run or --remove deletes it. You must be an administrator of the server.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			if e.org != "" {
-				return usage(c, "the fleet gets an organisation of its own; leave out --org")
-			}
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			if err := r.signedIn(); err != nil {
-				return err
-			}
-			if err := e.removeSimulations(c.Context(), r, remove); err != nil || remove {
-				return told(r.server, err)
-			}
-			return told(r.server, e.simulate(c.Context(), r, first(broker, e.getenv("KEEPMQ_BROKER"), r.broker)))
-		},
-	}
+	c := newCommand("simulate", "Run a simulated fleet of 40 devices, with history, an alarm and a dashboard", args(0, 0))
+	c.Long = "Run a simulated fleet of 40 cold rooms, freezers, meters and trucks over real MQTT connections.\n\n" +
+		"It lives in an organisation of its own, which is deleted when you press Ctrl-C. If the command is\n" +
+		"killed, the next run or --remove deletes it. You must be an administrator of the server."
 	c.Flags().BoolVar(&remove, "remove", false, "only remove a simulated fleet, also one that is running")
 	c.Flags().StringVar(&broker, "broker", "", "the MQTT address, as host:port (default: $KEEPMQ_BROKER, else where you are signed in)")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		if e.org != "" {
+			return usage(c, "the fleet gets an organisation of its own; leave out --org")
+		}
+		r, err := e.remote()
+		if err != nil {
+			return err
+		}
+		if err := r.signedIn(); err != nil {
+			return err
+		}
+		if err := e.removeSimulations(ctx, r, remove); err != nil || remove {
+			return refusalAlone(err)
+		}
+		return refusalAlone(e.simulate(ctx, r, first(broker, e.getenv("KEEPMQ_BROKER"), r.broker)))
+	})
 }
 
 // removeSimulations removes what earlier runs have left. Unless asked to, it refuses to remove a fleet that runs.
 func (e *env) removeSimulations(ctx context.Context, r *remote, asked bool) error {
-	api := r.api()
+	api := r.bareAPI()
 	me, err := api.GetMe(ctx)
 	if err != nil {
 		return err
@@ -74,7 +71,7 @@ func (e *env) removeSimulations(ctx context.Context, r *remote, asked bool) erro
 }
 
 func (e *env) removeSimulation(ctx context.Context, r *remote, org string) error {
-	err := simulate.Remove(ctx, r.api(), org)
+	err := simulate.Remove(ctx, r.bareAPI(), org)
 	if errors.Is(err, simulate.ErrKept) {
 		e.note("Note: %v. To delete it anyway: keepmq org delete %s", err, org)
 		return nil
@@ -82,12 +79,7 @@ func (e *env) removeSimulation(ctx context.Context, r *remote, org string) error
 	if err != nil {
 		return hint("when the server answers again, run: keepmq simulate --remove", "%w", err)
 	}
-	if s, err := e.load(); err == nil && s.Server == r.server && s.Org == org {
-		s.Org = ""
-		if err := e.save(s); err != nil {
-			e.note("It is still saved as the default: %v", err)
-		}
-	}
+	e.forgetDefaultOrg(r, org)
 	e.note("Removed the simulated fleet, organisation %s.", org)
 	return nil
 }
@@ -96,7 +88,7 @@ func (e *env) removeSimulation(ctx context.Context, r *remote, org string) error
 func (e *env) simulate(ctx context.Context, r *remote, broker string) error {
 	e.keepDefaultOrg(ctx, r)
 	e.note("Creating the fleet and a day of its history…")
-	s, err := simulate.Create(ctx, simulate.Config{API: r.api(), Broker: broker, TLS: r.tls})
+	s, err := simulate.Create(ctx, simulate.Config{API: r.bareAPI(), Broker: broker, TLS: r.tls})
 	if err != nil {
 		return err
 	}

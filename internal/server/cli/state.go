@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 
@@ -46,14 +44,32 @@ func (t *stateTarget) take(e *env, c *cobra.Command, a []string) (rest []string,
 	return a[1:], err
 }
 
-func (t stateTarget) path(org string) string {
-	owner := join(org+"/types", t.typ)
-	if t.group != "" {
-		owner = join(org+"/groups", t.group)
-	} else if typ, id, ok := strings.Cut(t.device, ":"); ok {
-		owner = join(join(org+"/devices", typ), id)
+// get returns the target's state. Defaults have only two of its fields.
+func (t stateTarget) get(ctx context.Context, r *remote) (client.DesiredState, error) {
+	typ, id, isDevice := strings.Cut(t.device, ":")
+	switch {
+	case t.group != "":
+		return defaultsAsState(r.api().GetGroupDefaults(ctx, r.org, t.group))
+	case isDevice:
+		return r.api().GetDesiredState(ctx, r.org, typ, id)
 	}
-	return owner + "/desired-state"
+	return defaultsAsState(r.api().GetTypeDefaults(ctx, r.org, t.typ))
+}
+
+// update changes the target's state, and returns it as get does.
+func (t stateTarget) update(ctx context.Context, r *remote, in client.StateChange) (client.DesiredState, error) {
+	typ, id, isDevice := strings.Cut(t.device, ":")
+	switch {
+	case t.group != "":
+		return defaultsAsState(r.api().UpdateGroupDefaults(ctx, r.org, t.group, in))
+	case isDevice:
+		return r.api().UpdateDesiredState(ctx, r.org, typ, id, in)
+	}
+	return defaultsAsState(r.api().UpdateTypeDefaults(ctx, r.org, t.typ, in))
+}
+
+func defaultsAsState(d client.StateDefaults, err error) (client.DesiredState, error) {
+	return client.DesiredState{Desired: d.Desired, Version: d.Version}, err
 }
 
 // printStateOf prints the server's answer about a target.
@@ -125,67 +141,53 @@ func (e *env) printDefaults(t stateTarget, s client.DesiredState) error {
 
 func stateShow(e *env) *cobra.Command {
 	var t stateTarget
-	c := &cobra.Command{
-		Use: "show {DEVICE | --type TYPE | --group GROUP}", Short: "Show desired and reported values and their difference, or defaults", Args: args(0, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			rest, err := t.take(e, c, a)
-			if err != nil {
-				return err
-			}
-			if len(rest) > 0 {
-				return usage(c, "give a device, --type or --group, not two of them")
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			var raw []byte
-			if err := r.call(c.Context(), http.MethodGet, t.path(org), nil, &raw); err != nil {
-				return err
-			}
-			return e.printStateOf(t, raw)
-		},
-	}
+	c := newCommand("show {DEVICE | --type TYPE | --group GROUP}",
+		"Show desired and reported values and their difference, or defaults", args(0, 1))
 	t.flags(c)
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		rest, err := t.take(e, c, a)
+		if err != nil {
+			return err
+		}
+		if len(rest) > 0 {
+			return usage(c, "give a device, --type or --group, not two of them")
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		if _, err := t.get(ctx, r); err != nil {
+			return err
+		}
+		return e.printStateOf(t, e.last.answer)
+	})
 }
 
 func stateLagging(e *env) *cobra.Command {
-	var t stateTarget
-	var p page
-	c := &cobra.Command{
-		Use: "lagging", Aliases: []string{"list"}, Short: "List the devices that have not reported all their desired values", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			found, err := readLagging(c.Context(), r, org, t, p.limit, p.after)
-			if err != nil {
-				return err
-			}
-			if e.json {
-				return e.printJSON(document.Encode(found))
-			}
-			if len(found.Items) == 0 {
-				e.note("there are none")
-				return nil
-			}
-			var rows [][]string
-			for _, l := range found.Items {
-				rows = append(rows, laggingRow(l))
-			}
-			err = e.table([]string{"DEVICE", "VERSION", "REPORTED", "DIFFERS"}, rows)
-			if found.Next != "" {
-				e.note("there may be more: add --after %s", found.Next)
-			}
+	var q client.ListLaggingDevicesQuery
+	c := newCommand("lagging", "List the devices that have not reported all their desired values", args(0, 0))
+	c.Aliases = []string{"list"}
+	c.Flags().StringVar(&q.Type, "type", "", "only devices of this type")
+	c.Flags().StringVar(&q.Group, "group", "", "only devices in this resource group")
+	pageFlags(c, &q.Limit, &q.After)
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		found, err := readLagging(ctx, r, q)
+		if err != nil {
 			return err
-		},
-	}
-	c.Flags().StringVar(&t.typ, "type", "", "only devices of this type")
-	c.Flags().StringVar(&t.group, "group", "", "only devices in this resource group")
-	p.flags(c)
-	return c
+		}
+		if e.json {
+			return e.printJSON(document.Encode(found))
+		}
+		if len(found.Items) == 0 {
+			e.note("there are none")
+			return nil
+		}
+		err = e.table([]string{"DEVICE", "VERSION", "REPORTED", "DIFFERS"}, mapped(found.Items, laggingRow))
+		if found.Next != "" {
+			e.note("there may be more: add --after %s", found.Next)
+		}
+		return err
+	})
 }
 
 func laggingRow(l client.LaggingDevice) []string {
@@ -196,40 +198,31 @@ func laggingRow(l client.LaggingDevice) []string {
 	if !l.ReportedAt.IsZero() {
 		reported = day(l.ReportedAt)
 	}
-	return []string{l.Device, strconv.FormatInt(l.Version, 10), reported, keys}
+	return []string{l.Device, itoa(l.Version), reported, keys}
 }
 
 // readLagging returns the first page after a position that is not empty, or else the last.
-func readLagging(ctx context.Context, r *remote, org string, t stateTarget, limit int, after string) (client.ListLaggingDevice, error) {
+func readLagging(ctx context.Context, r *remote, q client.ListLaggingDevicesQuery) (client.ListLaggingDevice, error) {
 	for {
-		query := url.Values{"limit": {strconv.Itoa(limit)}, "type": {t.typ}, "group": {t.group}, "after": {after}}
-		var found client.ListLaggingDevice
-		err := r.call(ctx, http.MethodGet, org+"/lagging-devices?"+query.Encode(), nil, &found)
+		found, err := r.pagedAPI().ListLaggingDevices(ctx, r.org, q)
 		if err != nil || len(found.Items) > 0 || found.Next == "" {
 			return found, err
 		}
-		after = found.Next
+		q.After = found.Next
 	}
 }
 
 func stateDelete(e *env) *cobra.Command {
-	var yes bool
-	c := &cobra.Command{
-		Use: "delete TYPE:ID", Short: "Delete a device's own desired values and all that it has reported", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			if err := e.sure(yes, "the state of device "+a[0]); err != nil {
-				return err
-			}
-			if err := r.call(c.Context(), http.MethodDelete, stateTarget{device: a[0]}.path(org), nil, nil); err != nil {
-				return err
-			}
-			return e.done("Deleted the state of %s. The defaults of its type and its groups still apply.", a[0])
-		},
-	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return c
+	c := newCommand("delete TYPE:ID", "Delete a device's own desired values and all that it has reported", args(1, 1))
+	yes := yesFlag(c)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		if err := e.sure(*yes, "the state of device "+a[0]); err != nil {
+			return err
+		}
+		typ, id, _ := strings.Cut(a[0], ":")
+		if err := r.api().DeleteDesiredState(ctx, r.org, typ, id); err != nil {
+			return err
+		}
+		return e.done("Deleted the state of %s. The defaults of its type and its groups still apply.", a[0])
+	})
 }

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,45 +40,43 @@ func stateSet(e *env) *cobra.Command {
 	var f stateChange
 	var file string
 	var texts []string
-	c := &cobra.Command{
-		Use: "set {DEVICE | --type TYPE | --group GROUP} [KEY=VALUE...]", Short: "Set desired values of a device, or defaults", Args: args(0, math.MaxInt),
-		Long: "A value is read as JSON, and is a string if it is not JSON: 30 is a number, while eco and 0042 are strings.\n" +
-			"Dots separate nested keys. Other keys stay as they are, and an array is replaced whole.",
-		Example: "  keepmq state set pump-7 interval=30 wifi.ssid=Plant --string wifi.password=12345678 --wait\n" +
-			"  keepmq state set --type router --file router.json --replace",
-		RunE: func(c *cobra.Command, a []string) error {
-			pairs, err := f.take(e, c, a)
-			if err != nil {
-				return err
-			}
-			if len(pairs)+len(texts) == 0 && file == "" {
-				return usage(c, "give KEY=VALUE, --string or --file")
-			}
-			if file == "-" && e.tokenStdin {
-				return usage(c, "standard input is the file or the token, not both")
-			}
-			patch, err := e.readStateFile(file)
-			if err != nil {
-				return err
-			}
-			for i, pair := range append(pairs, texts...) {
-				path, value, err := parseAssignment(pair, i >= len(pairs))
-				if err != nil {
-					return usage(c, "%s", errs.Message(err))
-				}
-				patch = patch.With(path, value)
-			}
-			if _, ok := patch.At(document.Path{"state", "desired"}); ok && file != "" {
-				e.note("The keys begin with state.desired. If the file is a whole AWS shadow, run this again with --replace and only that object.")
-			}
-			return f.apply(e, c, patch)
-		},
-	}
+	c := newCommand("set {DEVICE | --type TYPE | --group GROUP} [KEY=VALUE...]",
+		"Set desired values of a device, or defaults", args(0, math.MaxInt))
+	c.Long = "A value is read as JSON, and is a string if it is not JSON: 30 is a number, while eco and 0042 are strings.\n" +
+		"Dots separate nested keys. Other keys stay as they are, and an array is replaced whole."
+	c.Example = "  keepmq state set pump-7 interval=30 wifi.ssid=Plant --string wifi.password=12345678 --wait\n" +
+		"  keepmq state set --type router --file router.json --replace"
 	f.flags(c)
 	c.Flags().StringArrayVar(&texts, "string", nil, "KEY=VALUE whose value is a string even if it looks like a number; may be repeated")
 	c.Flags().StringVarP(&file, "file", "f", "", "take the values from a JSON object in this file; - is standard input")
 	c.Flags().BoolVar(&f.replace, "replace", false, "delete the keys that are not given")
-	return c
+	return withRun(c, func(_ context.Context, a []string) error {
+		pairs, err := f.take(e, c, a)
+		if err != nil {
+			return err
+		}
+		if len(pairs)+len(texts) == 0 && file == "" {
+			return usage(c, "give KEY=VALUE, --string or --file")
+		}
+		if file == "-" && e.tokenStdin {
+			return usage(c, "standard input is the file or the token, not both")
+		}
+		patch, err := e.readStateFile(file)
+		if err != nil {
+			return err
+		}
+		for i, pair := range append(pairs, texts...) {
+			path, value, err := parseAssignment(pair, i >= len(pairs))
+			if err != nil {
+				return usage(c, "%s", errs.Message(err))
+			}
+			patch = patch.With(path, value)
+		}
+		if _, ok := patch.At(document.Path{"state", "desired"}); ok && file != "" {
+			e.note("The keys begin with state.desired. If the file is a whole AWS shadow, run this again with --replace and only that object.")
+		}
+		return f.apply(e, c, patch)
+	})
 }
 
 // readStateFile returns the object in a file, or none for no name.
@@ -135,36 +131,34 @@ func isIndex(key string) bool {
 
 func stateUnset(e *env) *cobra.Command {
 	var f stateChange
-	c := &cobra.Command{
-		Use: "unset {DEVICE | --type TYPE | --group GROUP} KEY...", Short: "Remove desired values of a device, or defaults", Args: args(1, math.MaxInt),
-		Long: "A default applies again once the device's own value is removed. Without one, the device keeps its setting.",
-		RunE: func(c *cobra.Command, a []string) error {
-			keys, err := f.take(e, c, a)
-			if err != nil {
-				return err
-			}
-			if len(keys) == 0 {
-				return usage(c, "name the keys to remove")
-			}
-			patch, err := f.removal(c.Context(), e, keys)
-			if err != nil {
-				return err
-			}
-			return f.apply(e, c, patch)
-		},
-	}
+	c := newCommand("unset {DEVICE | --type TYPE | --group GROUP} KEY...",
+		"Remove desired values of a device, or defaults", args(1, math.MaxInt))
+	c.Long = "A default applies again once the device's own value is removed. Without one, the device keeps its setting."
 	f.flags(c)
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		keys, err := f.take(e, c, a)
+		if err != nil {
+			return err
+		}
+		if len(keys) == 0 {
+			return usage(c, "name the keys to remove")
+		}
+		patch, err := f.removal(ctx, e, keys)
+		if err != nil {
+			return err
+		}
+		return f.apply(e, c, patch)
+	})
 }
 
 // removal returns the patch that removes keys. It refuses one that is not there, which may be misspelt or a default.
 func (t stateTarget) removal(ctx context.Context, e *env, keys []string) (patch document.Object, err error) {
-	r, org, err := e.inOrg(ctx)
+	r, err := e.inOrg(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var state client.DesiredState
-	if err := r.call(ctx, http.MethodGet, t.path(org), nil, &state); err != nil {
+	state, err := t.get(ctx, r)
+	if err != nil {
 		return nil, err
 	}
 	if t.device == "" {
@@ -193,7 +187,7 @@ func (f stateChange) apply(e *env, c *cobra.Command, patch document.Object) erro
 		return usage(c, "--wait must not be negative")
 	}
 	ctx := c.Context()
-	r, org, err := e.inOrg(ctx)
+	r, err := e.inOrg(ctx)
 	if err != nil {
 		return err
 	}
@@ -201,17 +195,18 @@ func (f stateChange) apply(e *env, c *cobra.Command, patch document.Object) erro
 	if c.Flags().Changed("if-version") {
 		in.IfVersion = &f.ifVersion
 	}
-	var raw []byte
-	if err := r.call(ctx, http.MethodPatch, f.path(org), in, &raw); err != nil {
+	stored, err := f.update(ctx, r, in)
+	if err != nil {
 		return err
 	}
+	raw := e.last.answer
 	var unfinished error
 	if f.wait > 0 {
 		e.note("stored; waiting at most %v", f.wait)
 		if f.device != "" {
-			raw, unfinished = f.awaitDevice(ctx, r, org, raw)
+			raw, unfinished = f.awaitDevice(ctx, r, stored)
 		} else {
-			unfinished = f.awaitAll(ctx, r, org)
+			unfinished = f.awaitAll(ctx, r)
 		}
 	}
 	if err := e.printStateOf(f.stateTarget, raw); err != nil {
@@ -221,25 +216,20 @@ func (f stateChange) apply(e *env, c *cobra.Command, patch document.Object) erro
 }
 
 // awaitDevice waits until the device has reported the values that were desired in a state, and returns its latest state.
-func (f stateChange) awaitDevice(ctx context.Context, r *remote, org string, stored []byte) (latest []byte, err error) {
-	latest = stored
-	var first client.DesiredState
-	if err := json.Unmarshal(stored, &first); err != nil {
-		return latest, fmt.Errorf("read the server's answer: %w", err)
-	}
+func (f stateChange) awaitDevice(ctx context.Context, r *remote, first client.DesiredState) (latest []byte, err error) {
+	latest = r.last.answer
 	wanted, err := document.Parse(first.Desired)
 	if err != nil {
 		return latest, err
 	}
 	var now client.DesiredState
 	done, err := pollUntil(ctx, f.wait, time.Second, func() (bool, error) {
-		var raw []byte
-		if err := r.call(ctx, http.MethodGet, f.path(org), nil, &raw); err != nil {
+		state, err := f.get(ctx, r)
+		if err != nil {
 			return false, err
 		}
-		latest = raw
-		err := json.Unmarshal(raw, &now)
-		return now.CaughtUp, err
+		now, latest = state, r.last.answer
+		return now.CaughtUp, nil
 	})
 	if err != nil {
 		return latest, err
@@ -255,10 +245,10 @@ func (f stateChange) awaitDevice(ctx context.Context, r *remote, org string, sto
 }
 
 // awaitAll waits until no device of the type or the group lags.
-func (f stateChange) awaitAll(ctx context.Context, r *remote, org string) error {
+func (f stateChange) awaitAll(ctx context.Context, r *remote) error {
 	var found client.ListLaggingDevice
 	done, err := pollUntil(ctx, f.wait, 3*time.Second, func() (done bool, err error) {
-		found, err = readLagging(ctx, r, org, f.stateTarget, 1, "")
+		found, err = readLagging(ctx, r, client.ListLaggingDevicesQuery{Type: f.typ, Group: f.group, Limit: 1})
 		return len(found.Items) == 0, err
 	})
 	if err != nil || done {
@@ -273,9 +263,7 @@ func pollUntil(ctx context.Context, limit, longestPause time.Duration, ask func(
 	pause := sleep.Backoff{Min: 50 * time.Millisecond, Max: longestPause}
 	for {
 		done, err := ask()
-		refusal, refused := errors.AsType[*remoteError](err)
-		isFinal := refused && refusal.status < 500 && refusal.status != http.StatusTooManyRequests
-		if err == nil && done || isFinal || time.Now().After(deadline) {
+		if err == nil && done || isFinal(err) || time.Now().After(deadline) {
 			return done && err == nil, err
 		}
 		if !pause.Wait(ctx) {

@@ -19,33 +19,30 @@ func subCommand(e *env) *cobra.Command {
 	var l link
 	var count int
 	var wait time.Duration
-	c := &cobra.Command{
-		Use: "sub FILTER…", Short: "Print messages as they arrive, as topic and payload", Args: args(1, 100),
-		Example: "  keepmq sub 'iot-2/type/+/id/+/evt/+/fmt/+'\n  keepmq sub '#' --json -n 10",
-		RunE: func(c *cobra.Command, filters []string) error {
-			if count < 0 || wait < 0 {
-				return usage(c, "-n and --wait must not be negative")
-			}
-			conn, err := e.dial(c, &l)
-			if err != nil {
-				return err
-			}
-			defer hangUp(conn)
-			var subs []mqtt.Subscription
-			for _, f := range filters {
-				subs = append(subs, mqtt.Subscription{Filter: f, QoS: l.qos})
-			}
-			if _, err := conn.Subscribe(c.Context(), subs...); err != nil {
-				return fmt.Errorf("subscribe: %w", err)
-			}
-			e.note("subscribed; end with Ctrl-C")
-			return e.receive(c.Context(), conn, count, wait)
-		},
-	}
+	c := newCommand("sub FILTER…", "Print messages as they arrive, as topic and payload", args(1, 100))
+	c.Example = "  keepmq sub 'iot-2/type/+/id/+/evt/+/fmt/+'\n  keepmq sub '#' --json -n 10"
 	l.flags(c)
 	c.Flags().IntVarP(&count, "count", "n", 0, "stop after this many messages")
 	c.Flags().DurationVarP(&wait, "wait", "w", 0, "fail if no message arrives for this long")
-	return c
+	return withRun(c, func(ctx context.Context, filters []string) error {
+		if count < 0 || wait < 0 {
+			return usage(c, "-n and --wait must not be negative")
+		}
+		conn, err := e.dial(c, &l)
+		if err != nil {
+			return err
+		}
+		defer hangUp(conn)
+		var subs []mqtt.Subscription
+		for _, f := range filters {
+			subs = append(subs, mqtt.Subscription{Filter: f, QoS: l.qos})
+		}
+		if _, err := conn.Subscribe(ctx, subs...); err != nil {
+			return fmt.Errorf("subscribe: %w", err)
+		}
+		e.note("subscribed; end with Ctrl-C")
+		return e.receive(ctx, conn, count, wait)
+	})
 }
 
 // receive prints messages until there were count of them. Being interrupted is

@@ -18,24 +18,21 @@ import (
 func topCommand(e *env) *cobra.Command {
 	var every time.Duration
 	var count int
-	c := &cobra.Command{
-		Use: "top", Short: "Watch clients, messages, queues and refusals live", Args: args(0, 0),
-		Long: "Watch the server's load, as its administrator. Stop with Ctrl-C or --count. --json prints\n" +
-			"one line per update. For Prometheus, see keepmq monitor --help.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			if every < time.Second || count < 0 {
-				return usage(c, "--every must be at least 1s, and --count not negative")
-			}
-			r, err := e.remote()
-			if err != nil {
-				return err
-			}
-			return e.watch(c.Context(), r, every, count)
-		},
-	}
+	c := newCommand("top", "Watch clients, messages, queues and refusals live", args(0, 0))
+	c.Long = "Watch the server's load, as its administrator. Stop with Ctrl-C or --count. --json prints\n" +
+		"one line per update. For Prometheus, see keepmq monitor --help."
 	c.Flags().DurationVar(&every, "every", 2*time.Second, "time between updates")
 	c.Flags().IntVar(&count, "count", 0, "stop after this many updates; 0: no limit")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		if every < time.Second || count < 0 {
+			return usage(c, "--every must be at least 1s, and --count not negative")
+		}
+		r, err := e.remote()
+		if err != nil {
+			return err
+		}
+		return e.watch(ctx, r, every, count)
+	})
 }
 
 // A look is what is counted at one moment: sums over the labels of each metric.
@@ -46,7 +43,7 @@ type look struct {
 
 func (r *remote) look(ctx context.Context) (look, error) {
 	var text []byte
-	if err := r.call(ctx, http.MethodGet, "/metrics", nil, &text); err != nil {
+	if err := r.api().Do(ctx, http.MethodGet, "/metrics", nil, &text); err != nil {
 		return look{}, err
 	}
 	l := look{time.Now(), map[string]float64{}}

@@ -6,36 +6,25 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
+	"io"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
 func traceCommand(e *env) *cobra.Command {
 	var t tracing
 	var last time.Duration
-	c := &cobra.Command{
-		Use: "trace", Short: "Trace the packets and access decisions of chosen clients", Args: args(0, 0),
-		Long: "Trace the packets and access decisions of clients that match all the given filters. The\n" +
-			"trace stops with Ctrl-C or after --for, and is recorded in the audit log.",
-		Example: "  keepmq trace --who device:sensor:s1\n" +
-			"  keepmq trace --address 10.1.0.0/16 --for 10m\n" +
-			"  keepmq trace --topic 'iot-2/type/+/id/+/evt/alarm/fmt/+' --payloads --json",
-		RunE: func(c *cobra.Command, _ []string) error {
-			t.Minutes = int((last + time.Minute - 1) / time.Minute)
-			if t.Client+t.Who+t.Address+t.Topic == "" {
-				return usage(c, "choose what to trace: --client, --who, --address or --topic")
-			}
-			if t.Minutes < 1 || t.count < 0 {
-				return usage(c, "--for must be at least 1m, and --count not negative")
-			}
-			return t.run(c.Context(), e)
-		},
-	}
+	c := newCommand("trace", "Trace the packets and access decisions of chosen clients", args(0, 0))
+	c.Long = "Trace the packets and access decisions of clients that match all the given filters. The\n" +
+		"trace stops with Ctrl-C or after --for, and is recorded in the audit log."
+	c.Example = "  keepmq trace --who device:sensor:s1\n" +
+		"  keepmq trace --address 10.1.0.0/16 --for 10m\n" +
+		"  keepmq trace --topic 'iot-2/type/+/id/+/evt/alarm/fmt/+' --payloads --json"
 	f := c.Flags()
 	f.StringVar(&t.Client, "client", "", "the client with this identifier")
 	f.StringVar(&t.Who, "who", "", "device:TYPE:ID, application:KEY or user:NAME")
@@ -44,40 +33,45 @@ func traceCommand(e *env) *cobra.Command {
 	f.BoolVar(&t.Payloads, "payloads", false, "show payloads too; this requires the permission trace:payload")
 	f.DurationVar(&last, "for", 5*time.Minute, "how long, in whole minutes up to 30m")
 	f.IntVarP(&t.count, "count", "n", 0, "stop after this many lines; 0: no limit")
-	return c
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		t.Minutes = int64((last + time.Minute - 1) / time.Minute)
+		if t.Client+t.Who+t.Address+t.Topic == "" {
+			return usage(c, "choose what to trace: --client, --who, --address or --topic")
+		}
+		if t.Minutes < 1 || t.count < 0 {
+			return usage(c, "--for must be at least 1m, and --count not negative")
+		}
+		return t.run(ctx, e)
+	})
 }
 
 // A tracing is a trace as it is asked for, and how it is printed.
 type tracing struct {
-	Client   string `json:"client,omitempty"`
-	Who      string `json:"who,omitempty"`
-	Address  string `json:"address,omitempty"`
-	Topic    string `json:"topic,omitempty"`
-	Minutes  int    `json:"minutes"`
-	Payloads bool   `json:"payloads,omitempty"`
-
+	client.TraceChoice
 	count int
 }
 
 func (t *tracing) run(ctx context.Context, e *env) (err error) {
-	r, org, err := e.inOrg(ctx)
+	r, err := e.inOrg(ctx)
 	if err != nil {
 		return err
 	}
-	var started struct{ ID string }
-	if err := r.call(ctx, http.MethodPost, org+"/traces", t, &started); err != nil {
+	started, err := r.api().CreateTrace(ctx, r.org, t.TraceChoice)
+	if err != nil {
 		return err
 	}
-	path := join(org+"/traces", started.ID)
 	defer func() {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		if ended := r.call(last, http.MethodDelete, path, nil, nil); err == nil {
+		if ended := r.api().EndTrace(last, r.org, started.ID); err == nil {
 			err = ended
 		}
 	}()
 	e.note("tracing for %d minutes; end with Ctrl-C", t.Minutes)
-	err = r.stream(ctx, path+"/events", &traced{e: e, left: t.count, known: map[uint64]bool{}})
+	lines := &traced{e: e, left: t.count, known: map[int64]bool{}}
+	err = r.download(lines, nil, func(api *client.Client) (io.ReadCloser, error) {
+		return api.ReadTrace(ctx, r.org, started.ID, client.ReadTraceQuery{})
+	})
 	if ctx.Err() != nil || errors.Is(err, errEnough) {
 		return nil
 	}
@@ -91,7 +85,7 @@ type traced struct {
 	e     *env
 	left  int // lines to be printed still; 0: all
 	part  []byte
-	known map[uint64]bool // connections that were introduced
+	known map[int64]bool // connections that were introduced
 	last  int64
 }
 
@@ -113,34 +107,12 @@ func (t *traced) Write(p []byte) (int, error) {
 	}
 }
 
-type traceEvent struct {
-	Number     int64
-	Time       time.Time
-	Connection uint64
-	Who        string
-	Client     string
-	Address    string
-	Kind       string
-	What       string
-	Refused    bool
-	Topic      string
-	Size       int
-	Facts      []struct{ Name, Value string }
-	Reason     string
-	Rule       string
-	Payload    *struct {
-		Size  int
-		Shown bool
-		Bytes []byte
-	}
-}
-
 func (t *traced) print(line []byte) error {
 	if t.e.json {
 		_, err := fmt.Fprintf(t.e.out, "%s\n", line)
 		return err
 	}
-	var x traceEvent
+	var x client.TraceEvent
 	if err := json.Unmarshal(line, &x); err != nil {
 		return fmt.Errorf("the server's answer is not a trace: %w", err)
 	}
@@ -158,12 +130,12 @@ func (t *traced) print(line []byte) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(t.e.out, "%s #%d %-8s %s\n", x.Time.Local().Format("15:04:05.000"), x.Connection, x.Kind, safetext.Escape(x.words()))
+	_, err := fmt.Fprintf(t.e.out, "%s #%d %-8s %s\n", x.Time.Local().Format("15:04:05.000"), x.Connection, x.Kind, safetext.Escape(traceWords(x)))
 	return err
 }
 
-// words says in one line what has happened.
-func (x *traceEvent) words() string {
+// traceWords says in one line what has happened.
+func traceWords(x client.TraceEvent) string {
 	var b strings.Builder
 	b.WriteString(x.What)
 	if x.Kind == "decided" {
@@ -197,9 +169,9 @@ func (x *traceEvent) words() string {
 	if x.Reason != "" {
 		b.WriteString(": " + x.Reason)
 	}
-	if p := x.Payload; p != nil && p.Shown {
+	if p := x.Payload; p.Shown {
 		b.WriteString(" " + string(p.Bytes))
-		if len(p.Bytes) < p.Size {
+		if int64(len(p.Bytes)) < p.Size {
 			b.WriteString("…")
 		}
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,12 +44,8 @@ func (f *mappingFlags) add(c *cobra.Command) {
 	_ = c.RegisterFlagCompletionFunc("preset", cobra.FixedCompletions(presets, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 }
 
-// over returns base, which may be nil, with the flags that were given. It returns nil if none was.
-func (f *mappingFlags) over(c *cobra.Command, base *client.Mapping) *client.Mapping {
-	var m client.Mapping
-	if base != nil {
-		m = *base
-	}
+// over returns m with the flags that were given, and whether there were any.
+func (f *mappingFlags) over(c *cobra.Command, m client.Mapping) (client.Mapping, bool) {
 	changed := false
 	given := func(name string) bool {
 		changed = changed || c.Flags().Changed(name)
@@ -78,21 +73,12 @@ func (f *mappingFlags) over(c *cobra.Command, base *client.Mapping) *client.Mapp
 	takeIf(given("register"), &m.KnownOnly, f.given.Register == 0)
 	takeIf(given("convert-ids"), &m.ConvertIds, f.given.ConvertIds)
 	takeIf(given("confine"), &m.Confine, f.given.Confine)
-	if !changed {
-		return nil
-	}
-	return &m
+	return m, changed
 }
 
-func takeIf[T any](given bool, field *T, value T) {
-	if given {
-		*field = value
-	}
-}
-
-// mappingFacts returns the names and values that describe a mapping, which may be nil.
-func mappingFacts(m *client.Mapping) []string {
-	if m == nil {
+// mappingFacts returns the names and values that describe a mapping, which may be empty.
+func mappingFacts(m client.Mapping) []string {
+	if isZero(m) {
 		return nil
 	}
 	registers, silence := "no new devices", ""
@@ -114,12 +100,12 @@ func mappingFacts(m *client.Mapping) []string {
 }
 
 // printMappedType prints a type that has just been given a mapping, and what happens next.
-func (e *env) printMappedType(ctx context.Context, r *remote, org string, t deviceType) error {
-	if err := e.printType(t); err != nil || t.Mapping == nil {
+func (e *env) printMappedType(ctx context.Context, r *remote, t client.DeviceType) error {
+	if err := e.printType(t); err != nil || isZero(t.Mapping) {
 		return err
 	}
-	var history recording
-	if err := r.call(ctx, http.MethodGet, org+"/recording", nil, &history); err != nil {
+	history, err := r.api().GetRecording(ctx, r.org)
+	if err != nil {
 		return nil //nolint:nilerr // the type is stored, so the command has succeeded
 	}
 	if history.Enabled != nil && *history.Enabled {

@@ -1,8 +1,8 @@
 package cli
 
 import (
+	"context"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,19 +12,13 @@ import (
 )
 
 func typeSuggest(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "suggest", Short: "Suggest types for the topics that belong to no device", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodGet, org+"/mappings/suggestions", nil, e.printSuggestions)
-		},
-	}
+	c := newCommand("suggest", "Suggest types for the topics that belong to no device", args(0, 0))
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().ListMappingSuggestions(ctx, r.org)).print(e, e.printSuggestions)
+	})
 }
 
-func (e *env) printSuggestions(l list[client.MappingSuggestion]) error {
+func (e *env) printSuggestions(l client.ListMappingSuggestion) error {
 	if len(l.Items) == 0 {
 		e.note("There are no suggestions. Let the devices publish first, or name their topics: keepmq type create ID --events 'site/{device}/data'")
 		return nil
@@ -75,37 +69,27 @@ func (e *env) createLine(s client.MappingSuggestion) string {
 func typePreview(e *env) *cobra.Command {
 	var flags mappingFlags
 	var trial client.MappingTrial
-	c := &cobra.Command{
-		Use: "preview ID", Short: "Show what a mapping makes of live and retained messages, and change nothing", Args: args(1, 1),
-		Long:    "The type need not exist. If it does, the flags change its mapping for the preview.",
-		Example: "  keepmq type preview meter --events 'site/+/{device}/data'\n  keepmq type preview plug --seconds 20",
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			var existing deviceType
-			missing := r.call(c.Context(), http.MethodGet, join(org+"/types", a[0]), nil, &existing)
-			m := flags.over(c, existing.Mapping)
-			if m == nil {
-				m = existing.Mapping
-			}
-			if m == nil && missing != nil {
-				return hint("give --preset or --events to preview a new type", "%v", missing)
-			}
-			if m == nil {
-				return usage(c, "this type has no mapping; give --preset or --events")
-			}
-			trial.Type, trial.Mapping = a[0], *m
-			if !e.json && trial.Seconds > 0 {
-				e.note("Listening for %d s…", trial.Seconds)
-			}
-			return one(c.Context(), e, r, http.MethodPost, org+"/mappings/preview", trial, e.printPreview)
-		},
-	}
+	c := newCommand("preview ID", "Show what a mapping makes of live and retained messages, and change nothing", args(1, 1))
+	c.Long = "The type need not exist. If it does, the flags change its mapping for the preview."
+	c.Example = "  keepmq type preview meter --events 'site/+/{device}/data'\n  keepmq type preview plug --seconds 20"
 	flags.add(c)
 	c.Flags().Int64Var(&trial.Seconds, "seconds", 5, "how long to listen, 0 to 20")
-	return c
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		existing, missing := r.api().GetType(ctx, r.org, a[0])
+		m, given := flags.over(c, existing.Mapping)
+		unmapped := !given && isZero(m)
+		if unmapped && missing != nil {
+			return hint("give --preset or --events to preview a new type", "%w", missing)
+		}
+		if unmapped {
+			return usage(c, "this type has no mapping; give --preset or --events")
+		}
+		trial.Type, trial.Mapping = a[0], m
+		if !e.json && trial.Seconds > 0 {
+			e.note("Listening for %d s…", trial.Seconds)
+		}
+		return answerOf(r.api().PreviewMapping(ctx, r.org, trial)).print(e, e.printPreview)
+	})
 }
 
 func (e *env) printPreview(p client.MappingPreview) error {

@@ -1,59 +1,147 @@
 package cli
 
 import (
-	"net/http"
+	"context"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 func userCommand(e *env) *cobra.Command {
+	off, on := client.UserChange{Disabled: new(true)}, client.UserChange{Disabled: new(false)}
 	return group("user", "MQTT users, of organisations with the profile plain or home",
-		userCreate(e), userList(e), userShow(e), userDisable(e, true), userDisable(e, false), userSet(e), userRules(e), userClients(e), userRole(e), userRotate(e), userDelete(e))
+		userCreate(e), userList(e), userSet(e), userRules(e),
+		userClients(e), userRole(e), userRotate(e),
+		setCommand(e, "disable NAME", "Close the connections of a plain MQTT user and refuse new ones", op.UpdateUser, &off, e.printUser),
+		setCommand(e, "enable NAME", "Let a plain MQTT user connect again", op.UpdateUser, &on, e.printUser),
+		showCommand(e, "show NAME", "Show an MQTT user", op.GetUser, e.printUser),
+		deleteCommand(e, "delete NAME", "Delete a plain MQTT user and its connections", op.DeleteUser, "MQTT user"))
 }
 
-type mqttUser struct {
-	Name     string    `json:"name"`
-	Username string    `json:"username"`
-	Disabled bool      `json:"disabled"`
-	Created  time.Time `json:"created"`
-	Password string    `json:"password"`
-	Role     string    `json:"role"`
-	Rules    []rule    `json:"rules"`
-	Clients  []string  `json:"clients"`
-	Imported bool      `json:"imported"`
+func (e *env) printUser(x client.User) error { return e.printUserWithPassword(x, "") }
 
-	RequireCertificate bool `json:"require_certificate"`
-}
-
-func (e *env) printUser(x mqttUser) error {
+func (e *env) printUserWithPassword(x client.User, password string) error {
+	if x.Imported {
+		password = "imported, not used yet"
+	}
 	certificate := ""
 	if x.RequireCertificate {
 		certificate = "required"
 	}
 	return e.facts("User", x.Name, "User name", x.Username, "State", state(x.Disabled), "Created", day(x.Created),
 		"Role", x.Role, "Rules", strings.Join(ruleLines(x.Rules), "; "),
-		"Client ids", strings.Join(x.Clients, " "), "Certificate", certificate, "Password", x.password())
+		"Client ids", strings.Join(x.Clients, " "), "Certificate", certificate, "Password", password)
 }
 
-// password says which password the user has, as far as it is to be told.
-func (x mqttUser) password() string {
-	if x.Imported {
-		return "imported, not used yet"
-	}
-	return x.Password
-}
-
-func userShow(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "show NAME", Short: "Show an MQTT user", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
+func userCreate(e *env) *cobra.Command {
+	var in client.NewUser
+	var lines []string
+	var hashed bool
+	c := newCommand("create NAME", "Create an MQTT user and print its password once", args(1, 1))
+	c.Long = "Without a rule, the organisation's rules apply. If there are none, the user may use every\ntopic that does not begin with $.\n" + ruleHelp + "\n" +
+		"With --password-hash-stdin the user keeps the password that it has elsewhere: standard input has its\n" +
+		"hash, from mosquitto_passwd (the part after the colon), bcrypt or argon2id."
+	c.Flags().StringArrayVar(&lines, "rule", nil, "a rule, for example \"allow publish sensors/%u/#\"; repeatable")
+	c.Flags().BoolVar(&hashed, "password-hash-stdin", false, "read a hash of the password that the user has elsewhere from standard input")
+	c.Flags().StringVar(&in.Role, "role", "", "in a home: actor, provider or bridge")
+	c.Flags().StringArrayVar(&in.Clients, "client", nil, "a client id that %c may stand for (default: the user's name); repeatable")
+	c.Flags().BoolVar(&in.RequireCertificate, "require-certificate", false, "refuse the user unless it shows a client certificate")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		rules, err := parseRules(lines)
+		if err != nil {
+			return err
+		}
+		in.Name, in.Rules = a[0], rules
+		if hashed {
+			hash, err := e.secret(true, "", "hash of the password")
 			if err != nil {
 				return err
 			}
-			return one(c.Context(), e, r, http.MethodGet, join(org+"/users", a[0]), nil, e.printUser)
-		},
-	}
+			in.PasswordHash = hash.Reveal()
+		}
+		created, err := r.api().CreateUser(ctx, r.org, in)
+		return answerOf(reread[client.User](e, err)).print(e, func(u client.User) error {
+			if err := e.printUserWithPassword(u, created.Password); err != nil {
+				return err
+			}
+			if !hashed {
+				e.note("The password is shown only once; the server keeps a hash only.")
+			}
+			return e.printUserLine(ctx, r, created)
+		})
+	})
+}
+
+func userList(e *env) *cobra.Command {
+	head := []string{"NAME", "USER NAME", "STATE", "CREATED"}
+	return pagedCommand(e, "list", "List plain MQTT users", op.ListUsers, head, func(x client.User) []string {
+		return []string{x.Name, x.Username, state(x.Disabled), day(x.Created)}
+	})
+}
+
+func userSet(e *env) *cobra.Command {
+	var lines, clients []string
+	var role string
+	var certificate bool
+	c := newCommand("set NAME", "Replace an MQTT user's rules, role or client ids", args(1, 1))
+	c.Long = ruleHelp
+	c.Example = `  keepmq user set anna --rule "allow write sensors/%u/#" --rule "allow read sensors/#"`
+	c.Flags().StringArrayVar(&lines, "rule", nil, "a topic rule; repeatable")
+	c.Flags().StringArrayVar(&clients, "client", nil, "a client id that %c may stand for; repeatable")
+	c.Flags().StringVar(&role, "role", "", "in a home: actor, provider or bridge")
+	c.Flags().BoolVar(&certificate, "require-certificate", false, "refuse the user unless it shows a client certificate")
+	return withRun(c, func(ctx context.Context, a []string) error {
+		rules, err := parseRules(lines)
+		if err != nil {
+			return err
+		}
+		change := client.UserChange{
+			Rules:              unlessEmpty(rules),
+			Clients:            unlessEmpty(clients),
+			Role:               unlessZero(role),
+			RequireCertificate: ifGiven(c, "require-certificate", certificate),
+		}
+		if isZero(change) {
+			return usage(c, "give --rule, --role, --client or --require-certificate")
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().UpdateUser(ctx, r.org, a[0], change)).print(e, e.printUser)
+	})
+}
+
+func userClients(e *env) *cobra.Command {
+	c := newCommand("clients NAME CLIENT...",
+		"Replace the client ids that %c may stand for in the rules of a user", cobra.MinimumNArgs(2))
+	c.Hidden = true
+	c.Long = "Each client id belongs to at most one user. A user may connect with another id, but then\n" +
+		"gains nothing from rules with %c."
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().UpdateUser(ctx, r.org, a[0], client.UserChange{Clients: a[1:]})).print(e, e.printUser)
+	})
+}
+
+func userRole(e *env) *cobra.Command {
+	c := newCommand("role NAME ROLE", "Change the role of a home user: actor, provider or bridge", args(2, 2))
+	c.Hidden = true
+	c.Long = "An actor sees everything and sends commands. A provider announces devices and reports their state.\n" +
+		"A bridge does both."
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().UpdateUser(ctx, r.org, a[0], client.UserChange{Role: new(a[1])})).print(e, e.printUser)
+	})
+}
+
+func userRotate(e *env) *cobra.Command {
+	var x rotation
+	c := newCommand("rotate NAME", "Replace the password of a plain MQTT user; by default the old one stops working at once", args(1, 1))
+	x.flags(c)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().RotateUserPassword(ctx, r.org, a[0], x.in())).print(e, func(p client.Password) error {
+			return e.facts("Password", p.Password)
+		})
+	})
 }

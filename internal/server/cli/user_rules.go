@@ -1,21 +1,15 @@
 package cli
 
 import (
-	"net/http"
+	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
-
-// A rule is one of a plain MQTT user's.
-type rule struct {
-	Action string `json:"action"`
-	Filter string `json:"filter"`
-	Deny   bool   `json:"deny,omitempty"`
-}
 
 const ruleHelp = `A rule is "allow" or "deny", then "publish", "subscribe", "receive", "write" (publish)
 or "read" (subscribe and receive), then a topic filter, in which %u stands for the
@@ -24,26 +18,26 @@ user's name and %c for the client identifier, if it belongs to the user:
 denied. The organisation's rules (keepmq org rules) come before a user's own.`
 
 func userRules(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "rules NAME RULE...", Hidden: true, Short: "Replace the rules of an MQTT user", Long: ruleHelp + "\n\nIn a home, rules name the topics by which older clients know the user's devices, as in \"allow publish light/#\".", Args: cobra.MinimumNArgs(2),
-		Example: `  keepmq user rules anna "allow publish sensors/%u/#" "allow read sensors/#"`,
-		RunE: func(c *cobra.Command, a []string) error {
-			rules, err := parseRules(a[1:])
-			if err != nil {
-				return err
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPatch, join(org+"/users", a[0]), map[string]any{"rules": rules}, e.printUser)
-		},
-	}
+	c := newCommand("rules NAME RULE...", "Replace the rules of an MQTT user", cobra.MinimumNArgs(2))
+	c.Hidden = true
+	c.Long = ruleHelp + "\n\nIn a home, rules name the topics by which older clients know the user's devices, as in \"allow publish light/#\"."
+	c.Example = `  keepmq user rules anna "allow publish sensors/%u/#" "allow read sensors/#"`
+	return withRun(c, func(ctx context.Context, a []string) error {
+		rules, err := parseRules(a[1:])
+		if err != nil {
+			return err
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().UpdateUser(ctx, r.org, a[0], client.UserChange{Rules: rules})).print(e, e.printUser)
+	})
 }
 
 // parseRules reads rules as people write them.
-func parseRules(lines []string) ([]rule, error) {
-	var rules []rule
+func parseRules(lines []string) ([]client.Rule, error) {
+	var rules []client.Rule
 	for _, line := range lines {
 		verdict, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
 		action, filter, ok := strings.Cut(strings.TrimSpace(rest), " ")
@@ -62,14 +56,14 @@ func parseRules(lines []string) ([]rule, error) {
 			actions = []string{"publish"}
 		}
 		for _, x := range actions {
-			rules = append(rules, rule{Action: x, Filter: strings.TrimSpace(filter), Deny: verdict == "deny"})
+			rules = append(rules, client.Rule{Action: x, Filter: strings.TrimSpace(filter), Deny: verdict == "deny"})
 		}
 	}
 	return rules, nil
 }
 
 // ruleLines writes rules as people write them.
-func ruleLines(rules []rule) []string {
+func ruleLines(rules []client.Rule) []string {
 	var lines []string
 	for _, r := range rules {
 		verdict := "allow"

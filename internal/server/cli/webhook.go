@@ -1,31 +1,22 @@
 package cli
 
 import (
-	"net/http"
+	"context"
 	"net/url"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
 )
 
 func webhookCommand(e *env) *cobra.Command {
-	return group("webhook", "Webhooks for alerts: your own, Slack, Teams, Discord and ntfy", webhookCreate(e), webhookEdit(e), webhookList(e),
-		webhookTest(e), webhookDeliveries(e), webhookDelivery(e), webhookResend(e), webhookRotate(e), webhookDisable(e, "disable", true), webhookDisable(e, "enable", false),
-		deletion(e, "webhook", "delete ID", "Delete a webhook and its pending deliveries", "webhooks"))
-}
-
-type webhook struct {
-	ID          string `json:"id"`
-	Name        string `json:"name"`
-	URL         string `json:"url"`
-	Severity    string `json:"severity"`
-	Events      string `json:"events"`
-	Disabled    bool   `json:"disabled"`
-	Withheld    string `json:"withheld"`
-	Secret      string `json:"secret"`
-	Format      string `json:"format"`
-	SkipCleared bool   `json:"skip_cleared"`
+	return group("webhook", "Webhooks for alerts: your own, Slack, Teams, Discord and ntfy",
+		webhookCreate(e), webhookEdit(e), webhookList(e), webhookTest(e), webhookDeliveries(e), webhookDelivery(e),
+		webhookResend(e), webhookRotate(e),
+		webhookDisable(e, "disable", "Pause a webhook", true), webhookDisable(e, "enable", "Resume a webhook", false),
+		deleteCommand(e, "delete ID", "Delete a webhook and its pending deliveries", op.DeleteWebhook, "webhook"))
 }
 
 // noteWithheld says which details of alerts a destination does not get, if there are any.
@@ -36,218 +27,130 @@ func (e *env) noteWithheld(destination, withheld string) {
 }
 
 func webhookCreate(e *env) *cobra.Command {
-	var name, severity, events, format string
-	var skipCleared bool
-	c := &cobra.Command{
-		Use: "create URL", Short: "Create a webhook; its secret is shown once", Args: args(1, 1),
-		Example: "  keepmq webhook create https://example.com/keepmq\n" +
-			"  keepmq webhook create https://ntfy.sh/TOPIC --format ntfy --severity high",
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
+	var in client.CreateWebhookRequest
+	c := newCommand("create URL", "Create a webhook; its secret is shown once", args(1, 1))
+	c.Example = "  keepmq webhook create https://example.com/keepmq\n" +
+		"  keepmq webhook create https://ntfy.sh/TOPIC --format ntfy --severity high"
+	c.Flags().StringVar(&in.Name, "name", "", "the display name (default: the host)")
+	c.Flags().StringVar(&in.Severity, "severity", "low", "minimum severity: low, medium or high")
+	c.Flags().StringVar(&in.Events, "events", "", "events to send too, such as artifact.pushed,rollout.*")
+	c.Flags().StringVar(&in.Format, "format", "", "standard, slack, teams, discord or ntfy (default: slack or discord for their URLs, else standard)")
+	c.Flags().BoolVar(&in.SkipCleared, "skip-cleared", false, "send nothing when an alarm clears")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		if in.Name == "" {
+			in.Name = "webhook"
+			if u, err := url.Parse(a[0]); err == nil && u.Hostname() != "" {
+				in.Name = u.Hostname()
 			}
-			if name == "" {
-				name = "webhook"
-				if u, err := url.Parse(a[0]); err == nil && u.Hostname() != "" {
-					name = u.Hostname()
-				}
+		}
+		in.URL = a[0]
+		return answerOf(r.apiWith(explicit{"severity": ""}).CreateWebhook(ctx, r.org, in)).print(e, func(h client.Webhook) error {
+			e.noteWithheld("this webhook", h.Withheld)
+			if h.Format != "" && h.Format != "standard" { // a chat service checks no signature
+				e.note("To try it: keepmq webhook test %s", h.ID)
+				return e.facts("Webhook", h.ID, "Name", h.Name, "URL", h.URL, "Format", h.Format)
 			}
-			in := map[string]any{"name": name, "url": a[0], "severity": severity, "events": events}
-			if format != "" {
-				in["format"] = format
-			}
-			if skipCleared {
-				in["skip_cleared"] = true
-			}
-			return one(c.Context(), e, r, http.MethodPost, org+"/webhooks", in, func(h webhook) error {
-				e.noteWithheld("this webhook", h.Withheld)
-				if h.Format != "" && h.Format != "standard" { // a chat service checks no signature
-					e.note("To try it: keepmq webhook test %s", h.ID)
-					return e.facts("Webhook", h.ID, "Name", h.Name, "URL", h.URL, "Format", h.Format)
-				}
-				return e.facts("Webhook", h.ID, "Name", h.Name, "URL", h.URL, "Secret", h.Secret)
-			})
-		},
-	}
-	c.Flags().StringVar(&name, "name", "", "the display name (default: the host)")
-	c.Flags().StringVar(&severity, "severity", "low", "minimum severity: low, medium or high")
-	c.Flags().StringVar(&events, "events", "", "events to send too, such as artifact.pushed,rollout.*")
-	c.Flags().StringVar(&format, "format", "", "standard, slack, teams, discord or ntfy (default: slack or discord for their URLs, else standard)")
-	c.Flags().BoolVar(&skipCleared, "skip-cleared", false, "send nothing when an alarm clears")
-	return c
+			return e.facts("Webhook", h.ID, "Name", h.Name, "URL", h.URL, "Secret", h.Secret)
+		})
+	})
 }
 
 func webhookEdit(e *env) *cobra.Command {
-	texts := map[string]*string{}
 	var skipCleared bool
-	c := &cobra.Command{
-		Use: "edit ID", Aliases: []string{"update"}, Short: "Change a webhook", Args: args(1, 1),
-		Example: "  keepmq webhook edit ID --skip-cleared=false",
-		RunE: func(c *cobra.Command, a []string) error {
-			in := map[string]any{}
-			for name, text := range texts {
-				if c.Flags().Changed(name) {
-					in[name] = *text
-				}
-			}
-			if c.Flags().Changed("skip-cleared") {
-				in["skip_cleared"] = skipCleared
-			}
-			if len(in) == 0 {
-				return usage(c, "give what to change, such as --severity high")
-			}
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPatch, join(org+"/webhooks", a[0]), in, func(h webhook) error {
-				e.noteWithheld("this webhook", h.Withheld)
-				return e.done("Changed webhook %s.", h.ID)
-			})
-		},
-	}
+	c := newCommand("edit ID", "Change a webhook", args(1, 1))
+	c.Aliases = []string{"update"}
+	c.Example = "  keepmq webhook edit ID --skip-cleared=false"
 	for name, help := range map[string]string{
 		"name": "the display name", "url": "where it posts", "severity": "minimum severity: low, medium or high",
 		"events": "events to send too", "format": "standard, slack, teams, discord or ntfy",
 	} {
-		texts[name] = c.Flags().String(name, "", help)
+		c.Flags().String(name, "", help)
 	}
 	c.Flags().BoolVar(&skipCleared, "skip-cleared", false, "send nothing when an alarm clears")
-	return c
+	return withRun(c, func(ctx context.Context, a []string) error {
+		given := func(flag string) *string { return ifGiven(c, flag, c.Flag(flag).Value.String()) }
+		in := client.UpdateWebhookRequest{
+			Name: given("name"), URL: given("url"), Severity: given("severity"), Events: given("events"),
+			Format: given("format"), SkipCleared: ifGiven(c, "skip-cleared", skipCleared),
+		}
+		if isZero(in) {
+			return usage(c, "give what to change, such as --severity high")
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().UpdateWebhook(ctx, r.org, a[0], in)).print(e, func(h client.Webhook) error {
+			e.noteWithheld("this webhook", h.Withheld)
+			return e.done("Changed webhook %s.", h.ID)
+		})
+	})
 }
 
 func webhookList(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List webhooks", Args: args(0, 0),
-		RunE: func(c *cobra.Command, _ []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return showAll(c.Context(), e, r, org+"/webhooks", []string{"ID", "NAME", "URL", "DISABLED", "SEVERITY", "EVENTS", "WITHHELD", "FORMAT", "SKIP CLEARED"}, func(h webhook) []string {
-				return []string{h.ID, h.Name, h.URL, strconv.FormatBool(h.Disabled), h.Severity, h.Events, h.Withheld, h.Format, strconv.FormatBool(h.SkipCleared)}
-			})
-		},
-	}
-}
-
-type delivery struct {
-	ID       string    `json:"id"`
-	State    string    `json:"state"`
-	Attempts int64     `json:"attempts"`
-	Error    string    `json:"error"`
-	Created  time.Time `json:"created"`
+	head := []string{"ID", "NAME", "URL", "DISABLED", "SEVERITY", "EVENTS", "WITHHELD", "FORMAT", "SKIP CLEARED"}
+	return listCommand(e, "list", "List webhooks", op.ListWebhooks, head, func(h client.Webhook) []string {
+		return []string{h.ID, h.Name, h.URL, strconv.FormatBool(h.Disabled), h.Severity, h.Events, h.Withheld, h.Format, strconv.FormatBool(h.SkipCleared)}
+	})
 }
 
 func webhookTest(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "test ID", Short: "Send a test to a webhook", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, join(org+"/webhooks", a[0])+"/test", nil, func(d delivery) error {
-				return e.done("Queued delivery %s; check it with: keepmq webhook deliveries %s", d.ID, a[0])
-			})
-		},
-	}
+	c := newCommand("test ID", "Send a test to a webhook", args(1, 1))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().TestWebhook(ctx, r.org, a[0])).print(e, func(d client.Delivery) error {
+			return e.done("Queued delivery %s; check it with: keepmq webhook deliveries %s", d.ID, a[0])
+		})
+	})
 }
 
 func webhookDeliveries(e *env) *cobra.Command {
-	var p page
-	c := &cobra.Command{
-		Use: "deliveries ID", Short: "List a webhook's deliveries, latest first", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return show(c.Context(), e, r, join(org+"/webhooks", a[0])+"/deliveries", &p, []string{"ID", "CREATED", "STATE", "ATTEMPTS", "ERROR"}, func(d delivery) []string {
-				return []string{d.ID, d.Created.UTC().Format(time.RFC3339), d.State, strconv.FormatInt(d.Attempts, 10), d.Error}
-			})
-		},
-	}
-	p.flags(c)
-	return c
-}
-
-type sentDelivery struct {
-	delivery
-	Body string `json:"body"`
-	Log  []struct {
-		Number int64     `json:"number"`
-		Made   time.Time `json:"made"`
-		Millis float64   `json:"milliseconds"`
-		Status int       `json:"status"`
-		Error  string    `json:"error"`
-	} `json:"log"`
+	var q client.ListDeliveriesQuery
+	c := newCommand("deliveries ID", "List a webhook's deliveries, latest first", args(1, 1))
+	pageFlags(c, &q.Limit, &q.After)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		head := []string{"ID", "CREATED", "STATE", "ATTEMPTS", "ERROR"}
+		return listOf(r.pagedAPI().ListDeliveries(ctx, r.org, a[0], q)).printPage(e, head, func(d client.Delivery) []string {
+			return []string{d.ID, d.Created.UTC().Format(time.RFC3339), d.State, itoa(d.Attempts), d.Error}
+		})
+	})
 }
 
 func webhookDelivery(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "delivery ID DELIVERY", Short: "Show what was sent to a webhook, and what it answered each time", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
+	c := newCommand("delivery ID DELIVERY", "Show what was sent to a webhook, and what it answered each time", args(2, 2))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().GetDelivery(ctx, r.org, a[0], a[1])).print(e, func(d client.Sent) error {
+			if err := e.facts("State", d.State, "Sent", d.Body); err != nil {
 				return err
 			}
-			return one(c.Context(), e, r, http.MethodGet, join(join(org+"/webhooks", a[0])+"/deliveries", a[1]), nil, func(d sentDelivery) error {
-				if err := e.facts("State", d.State, "Sent", d.Body); err != nil {
-					return err
-				}
-				rows := make([][]string, 0, len(d.Log))
-				for _, x := range d.Log {
-					rows = append(rows, []string{strconv.FormatInt(x.Number, 10), x.Made.UTC().Format(time.RFC3339), strconv.FormatFloat(x.Millis, 'f', 0, 64) + " ms", strconv.Itoa(x.Status), x.Error})
-				}
-				return e.table([]string{"ATTEMPT", "MADE", "TOOK", "STATUS", "ERROR"}, rows)
-			})
-		},
-	}
+			rows := make([][]string, 0, len(d.Log))
+			for _, x := range d.Log {
+				took := strconv.FormatFloat(x.Milliseconds, 'f', 0, 64) + " ms"
+				rows = append(rows, []string{itoa(x.Number), x.Made.UTC().Format(time.RFC3339), took, itoa(x.Status), x.Error})
+			}
+			return e.table([]string{"ATTEMPT", "MADE", "TOOK", "STATUS", "ERROR"}, rows)
+		})
+	})
 }
 
 func webhookResend(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "resend ID DELIVERY", Short: "Retry a delivery now", Args: args(2, 2),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, join(join(org+"/webhooks", a[0])+"/deliveries", a[1])+"/resend", nil, func(d delivery) error {
-				return e.done("Queued delivery %s again; check it with: keepmq webhook delivery %s %s", d.ID, a[0], d.ID)
-			})
-		},
-	}
+	c := newCommand("resend ID DELIVERY", "Retry a delivery now", args(2, 2))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		return answerOf(r.api().ResendDelivery(ctx, r.org, a[0], a[1])).print(e, func(d client.Delivery) error {
+			return e.done("Queued delivery %s again; check it with: keepmq webhook delivery %s %s", d.ID, a[0], d.ID)
+		})
+	})
 }
 
 func webhookRotate(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use: "rotate ID", Short: "Replace a webhook's secret; the old one also signs for a day", Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPost, join(org+"/webhooks", a[0])+"/secret", nil, func(h webhook) error {
-				return e.facts("Secret", h.Secret)
-			})
-		},
+	print := func(h client.WebhookSecret) error {
+		return e.facts("Secret", h.Secret)
 	}
+	return showCommand(e, "rotate ID", "Replace a webhook's secret; the old one also signs for a day", op.RotateWebhookSecret, print)
 }
 
-func webhookDisable(e *env, use string, disabled bool) *cobra.Command {
-	return &cobra.Command{
-		Use: use + " ID", Short: map[bool]string{true: "Pause a webhook", false: "Resume a webhook"}[disabled], Args: args(1, 1),
-		RunE: func(c *cobra.Command, a []string) error {
-			r, org, err := e.inOrg(c.Context())
-			if err != nil {
-				return err
-			}
-			return one(c.Context(), e, r, http.MethodPatch, join(org+"/webhooks", a[0]), map[string]any{"disabled": disabled}, func(h webhook) error {
-				return e.done("Webhook %s is %sd.", h.ID, use)
-			})
-		},
-	}
+func webhookDisable(e *env, verb, short string, disabled bool) *cobra.Command {
+	in := client.UpdateWebhookRequest{Disabled: &disabled}
+	return setCommand(e, verb+" ID", short, op.UpdateWebhook, &in, func(h client.Webhook) error {
+		return e.done("Webhook %s is %sd.", h.ID, verb)
+	})
 }

@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/client"
+)
+
+// maxProposals is how many items a source asks for.
+const maxProposals = 200
+
+// A proposal is a name that a shell may offer, and a few words about it.
+type proposal struct{ name, about string }
+
+// A source lists what an argument may name, given the argument before it and what was typed
+// so far. After any failure it returns nothing.
+type source func(ctx context.Context, e *env, before, typed string) []proposal
+
+// sources are what the first argument of a noun's verbs names.
+var sources = map[string]source{
+	"app":       pagedSource(op.ListApps, func(x client.App) proposal { return proposal{x.Key, x.Name} }),
+	"authority": listSource(op.ListAuthorities, func(x client.Authority) proposal { return proposal{x.ID, x.Name} }),
+	"route":     listSource(op.ListRoutes, func(x client.Route) proposal { return proposal{x.Name, x.To} }),
+	"bridge":    listSource(op.ListBridges, func(x client.Bridge) proposal { return proposal{x.Name, x.Address} }),
+	"group":     pagedSource(op.ListGroups, func(x client.Group) proposal { return proposal{x.ID, x.Description} }),
+	"issuer":    pagedSource(op.ListIssuers, func(x client.Issuer) proposal { return proposal{x.Name, x.Issuer} }),
+	"job":       pagedSource(op.ListDeviceJobs, func(x client.DeviceJob) proposal { return proposal{x.ID, x.Action} }),
+	"lock":      listSource(op.ListLocks, func(x client.Lock) proposal { return proposal{x.ID, x.Target} }),
+	"member":    pagedSource(op.ListMembers, func(x client.Member) proposal { return proposal{x.Person, x.Name} }),
+	"org":       orgSource,
+	"request":   pagedSource(op.ListRequests, func(x client.Request) proposal { return proposal{x.ID, x.Action} }),
+	"role":      listSource(op.ListRoles, func(x client.Role) proposal { return proposal{x.Name, x.Description} }),
+	"service":   listSource(op.ListServices, func(x client.Service) proposal { return proposal{x.ID, x.Description} }),
+	"team":      listSource(op.ListTeams, func(x client.Team) proposal { return proposal{x.ID, x.Description} }),
+	"type":      pagedSource(op.ListTypes, func(x client.DeviceType) proposal { return proposal{x.ID, x.Description} }),
+	"user":      pagedSource(op.ListUsers, func(x client.User) proposal { return proposal{name: x.Name} }),
+	"webhook":   listSource(op.ListWebhooks, func(x client.Webhook) proposal { return proposal{x.ID, x.URL} }),
+}
+
+// verbSources are the sources of single commands, whose noun has none or others.
+var verbSources = map[string]source{
+	"keepmq alarm ack":    querySource(op.ListAlarms, alarmQuery, func(x client.Alarm) proposal { return proposal{x.ID, x.Summary} }),
+	"keepmq alarm edit":   ruleSource,
+	"keepmq alarm delete": ruleSource,
+}
+
+// flagSources are the sources of flags, wherever a command has one of that name.
+var flagSources = map[string]source{"type": sources["type"], "group": sources["group"]}
+
+var (
+	ruleSource         = listSource(op.ListAlarmRules, func(x client.AlarmRule) proposal { return proposal{x.Name, x.Condition} })
+	typeNameSource     = pagedSource(op.ListTypes, func(x client.DeviceType) proposal { return proposal{name: x.ID} })
+	deviceSource       = querySource(op.ListDevices, deviceQuery, func(x client.Device) proposal { return proposal{x.ID, x.Type} })
+	deviceOfTypeSource = querySource(op.ListDevices, deviceQuery, func(x client.Device) proposal { return proposal{name: x.ID} })
+	channelSource      = querySource(op.ListChannels, channelQuery, func(x client.Channel) proposal { return proposal{name: x.Channel} })
+)
+
+func alarmQuery(_, _ string) client.ListAlarmsQuery {
+	return client.ListAlarmsQuery{Limit: maxProposals}
+}
+
+func deviceQuery(typ, typed string) client.ListDevicesQuery {
+	return client.ListDevicesQuery{Type: typ, Prefix: typed, Limit: maxProposals}
+}
+
+func channelQuery(device, _ string) client.ListChannelsQuery {
+	return client.ListChannelsQuery{Device: device, Limit: maxProposals}
+}
+
+func orgSource(ctx context.Context, e *env, _, _ string) []proposal {
+	r, err := e.remote()
+	if err != nil {
+		return nil
+	}
+	orgs, _ := r.api().ListOrgs(ctx, client.ListOrgsQuery{Limit: maxProposals})
+	return mapped(orgs.Items, func(x client.Org) proposal { return proposal{x.ID, x.Name} })
+}
+
+// listSource proposes the items of an organisation's list that has no pages.
+func listSource[L anyList[T], T any](get listOp[L], propose func(T) proposal) source {
+	return func(ctx context.Context, e *env, _, _ string) []proposal {
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return nil
+		}
+		found, _ := get(r.api(), ctx, r.org)
+		return mapped(list[T](found).Items, propose)
+	}
+}
+
+// pagedSource proposes the items of the first page.
+func pagedSource[Q pageQuery, L anyList[T], T any](get pagedOp[Q, L], propose func(T) proposal) source {
+	return querySource(get, func(_, _ string) Q { return Q{Limit: maxProposals} }, propose)
+}
+
+// querySource proposes the items that a query finds.
+func querySource[Q any, L anyList[T], T any](get pagedOp[Q, L], query func(before, typed string) Q, propose func(T) proposal) source {
+	return func(ctx context.Context, e *env, before, typed string) []proposal {
+		find := func(api op, ctx context.Context, org string) (L, error) {
+			return get(api, ctx, org, query(before, typed))
+		}
+		return listSource(find, propose)(ctx, e, before, typed)
+	}
+}
