@@ -100,9 +100,7 @@ func (s *Service) findings(ctx context.Context, x Incident) (r exposure.Reach, e
 		return s.Reach.Find(ctx, x.Org, x.Credential, s.exposed(x), nil)
 	}
 	var b []byte
-	err = s.DB.View(scoped(ctx, x.Org), func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT findings FROM incident WHERE org = $1 AND id = $2`, x.Org, x.ID).Scan(&b)
-	})
+	err = store.Row(scoped(ctx, x.Org), s.DB, `SELECT findings FROM incident WHERE org = $1 AND id = $2`, x.Org, x.ID).Scan(&b)
 	if err == nil {
 		b, err = s.Ring.Open("incident "+x.ID, b)
 	}

@@ -205,7 +205,7 @@ func noJob(id string) error {
 // the page before, or "". Who reaches some devices only sees what they have begun
 // themselves: others' jobs name other devices.
 func (s *Service) Jobs(ctx context.Context, a iam.Actor, org auth.OrgID, before string, limit int) (all []Job, err error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}
@@ -224,7 +224,7 @@ func (s *Service) Jobs(ctx context.Context, a iam.Actor, org auth.OrgID, before 
 // Job returns a job, with the devices with which it could not be done: the first of them,
 // by name.
 func (s *Service) Job(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (j Job, failures []Failure, err error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return j, nil, err
 	}

@@ -127,7 +127,7 @@ func (s source) checkSender(ctx context.Context, d downlink.Device, id string) e
 
 // mayReach checks that a may do p with a device.
 func (s *Service) mayReach(ctx context.Context, a iam.Actor, d downlink.Device, p rbac.Permission) error {
-	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, d.Org, p)
+	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, d.Org, p, rbac.SomeDevices)
 	if err != nil {
 		return err
 	}

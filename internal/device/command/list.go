@@ -91,7 +91,7 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, device 
 	if err != nil {
 		return nil, "", err
 	}
-	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, org, right)
+	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, org, right, rbac.SomeDevices)
 	if err != nil {
 		return nil, "", err
 	}

@@ -53,7 +53,7 @@ func (r *Request) complete() (err error) {
 // Send queues a command for each device, or for none if one of them cannot get it. It returns when they
 // are stored. Many commands are stored in several transactions; if a later one fails, the error says how far Send got.
 func (s *Service) Send(ctx context.Context, a iam.Actor, org auth.OrgID, r Request) ([]Command, error) {
-	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, org, rbac.CommandPublish)
+	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, org, rbac.CommandPublish, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}

@@ -97,7 +97,7 @@ var (
 func (s *Service) scopeOf(ctx context.Context, a iam.Actor, org auth.OrgID, needs []rbac.Permission) (scope, error) {
 	var all scope
 	for _, p := range needs {
-		_, reach, err := s.cfg.Devices.Reach(ctx, a, org, p)
+		_, reach, err := s.cfg.Devices.Reach(ctx, a, org, p, rbac.SomeDevices)
 		if err != nil {
 			return nil, err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/broker"
 )
@@ -40,7 +41,7 @@ func (q *Queue) Wake(device Device) {
 	if q.d.life.Err() != nil {
 		return
 	}
-	w := &worker{Queue: q, device: device, wake: make(chan struct{}, 1), unwatch: func() {}}
+	w := &worker{Queue: q, device: device, wake: background.NewSignal(), unwatch: func() {}}
 	q.workers[device] = w
 	q.d.workers.Go(func() { w.run(q.d.life) })
 }
@@ -63,7 +64,7 @@ func (q *Queue) Interrupt(device Device, id string) {
 type worker struct {
 	*Queue
 	device  Device
-	wake    chan struct{} // has room for one
+	wake    background.Signal // has room for one
 	unwatch func()
 
 	// Guarded by d.mu.
@@ -72,10 +73,7 @@ type worker struct {
 }
 
 func (w *worker) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	w.wake.Notify()
 }
 
 func (w *worker) run(ctx context.Context) {

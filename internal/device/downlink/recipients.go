@@ -21,10 +21,9 @@ type Recipient struct {
 func Recipients(db store.DB) func(context.Context, Device) ([]Recipient, error) {
 	return func(ctx context.Context, d Device) (all []Recipient, err error) {
 		ctx = store.ForOrg(ctx, string(d.Org))
-		all, err = store.Read(ctx, db, func(tx *store.Tx) ([]Recipient, error) {
+		return store.Read(ctx, db, func(tx *store.Tx) ([]Recipient, error) {
 			return ReadRecipients(ctx, tx, d)
 		})
-		return all, err
 	}
 }
 

@@ -70,7 +70,7 @@ type Result struct {
 // Ready reports whether a query would be answered without delay. If not, it has started to
 // read the organisation's devices, and Run continues that.
 func (s *Service) Ready(ctx context.Context, a iam.Actor, org auth.OrgID) (bool, error) {
-	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return false, err
 	}
@@ -121,7 +121,7 @@ func (s *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, q Query
 
 // newSelection checks the caller and the filter, and gathers what the summaries do not have.
 func (s *Service) newSelection(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter) (*selection, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ type Event struct {
 
 // Choice returns what an organisation has chosen: nothing is kept unless it asks.
 func (s *Service) Choice(ctx context.Context, a iam.Actor, org auth.OrgID) (c Choice, err error) {
-	ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.OrgRead)
+	ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.OrgRead, rbac.Shared)
 	if err != nil {
 		return c, err
 	}
@@ -95,11 +95,8 @@ func (s *Service) Choose(ctx context.Context, a iam.Actor, org auth.OrgID, c Cho
 // mayForAll checks that a has the permissions for all devices.
 func (s *Service) mayForAll(ctx context.Context, a iam.Actor, org auth.OrgID, permissions ...rbac.Permission) error {
 	for _, p := range permissions {
-		_, reach, err := s.Devices.Reach(ctx, a, org, p)
+		_, _, err := s.Devices.Reach(ctx, a, org, p, rbac.WholeOrg)
 		if err != nil {
-			return err
-		}
-		if err := reach.All(); err != nil {
 			return err
 		}
 	}
@@ -109,7 +106,7 @@ func (s *Service) mayForAll(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 // Events returns the latest events of a device by name, to who may receive them. name
 // chooses one; empty: all. errs.NotFound: nothing is kept, or none of that name.
 func (s *Service) Events(ctx context.Context, a iam.Actor, org auth.OrgID, typ, device, event string) (all []Event, err error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.EventReceive)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.EventReceive, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}

@@ -164,7 +164,7 @@ func readBundle(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (b
 
 // Bundles returns the action bundles of an organisation, by id.
 func (s *Service) Bundles(ctx context.Context, a iam.Actor, org auth.OrgID) (all []Bundle, err error) {
-	ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.Shared)
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +186,7 @@ func (s *Service) Bundles(ctx context.Context, a iam.Actor, org auth.OrgID) (all
 
 // Bundle returns one action bundle.
 func (s *Service) Bundle(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (b Bundle, err error) {
-	ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.Shared)
 	if err != nil {
 		return b, err
 	}
@@ -243,10 +243,7 @@ func (s *Service) DeleteBundle(ctx context.Context, a iam.Actor, org auth.OrgID,
 }
 
 func (s *Service) changeBundles(ctx context.Context, a iam.Actor, org auth.OrgID, action, id string, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.TypeWrite)
-	if err == nil {
-		err = reach.All()
-	}
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -84,7 +84,7 @@ func readAsks(ctx context.Context, tx *store.Tx, d Name) (all []ask, err error) 
 	const q = `SELECT t.request, t.status, t.message, t.stage, t.reached, t.asked, t.sends, t.sent_at, t.send_at, r.action, r.parameters
 		FROM management_target t JOIN management_request r ON r.org = t.org AND r.id = t.request
 		WHERE t.org = $1 AND t.type = $2 AND t.device = $3 AND t.status = 1 ORDER BY t.request`
-	all, err = store.List(ctx, tx, func(x *ask, row store.Scanner) error {
+	return store.List(ctx, tx, func(x *ask, row store.Scanner) error {
 		var parameters string
 		if err := row.Scan(&x.request, &x.status, &x.message, &x.stage, &x.reached, &x.id, &x.sends, &x.sent, &x.send, &x.action, &parameters); err != nil {
 			return err
@@ -92,7 +92,6 @@ func readAsks(ctx context.Context, tx *store.Tx, d Name) (all []ask, err error) 
 		x.kind = kinds[x.action]
 		return json.Unmarshal([]byte(parameters), &x.parameters)
 	}, q, d.Org, d.Type, d.ID)
-	return all, err
 }
 
 // patience is how long what is sent to a device waits for it to come back. Only after

@@ -76,7 +76,7 @@ func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microseco
 
 // view runs fn for a, who must be allowed to see the device.
 func (s *Service) view(ctx context.Context, a iam.Actor, d Name, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Devices.Reach(ctx, a, d.Org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, d.Org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (s *Service) view(ctx context.Context, a iam.Actor, d Name, fn func(context
 // change runs fn for a, who must be allowed to change the device, and the record of
 // it in one transaction.
 func (s *Service) change(ctx context.Context, a iam.Actor, d Name, action string, detail map[string]any, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Devices.Reach(ctx, a, d.Org, rbac.DeviceWrite)
+	ctx, reach, err := s.Devices.Reach(ctx, a, d.Org, rbac.DeviceWrite, rbac.SomeDevices)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 
 // Places returns where the named devices are, as far as they have a location and a may see them.
 func (s *Service) Places(ctx context.Context, a iam.Actor, org auth.OrgID, names []records.DeviceName) (map[records.DeviceName]Place, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}

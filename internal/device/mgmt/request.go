@@ -74,7 +74,7 @@ func (n *NewRequest) check() error {
 // does not support it, or is busy. It returns when the request is kept; the devices
 // are asked then.
 func (s *Service) Initiate(ctx context.Context, a iam.Actor, org auth.OrgID, n NewRequest) (Request, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage, rbac.SomeDevices)
 	if err != nil {
 		return Request{}, err
 	}
@@ -278,19 +278,10 @@ func noRequest(id string) error {
 	return errs.E(errs.NotFound, "request %q not found", safetext.Bytes(id, maxQuoted))
 }
 
-// seen returns the context for what a, who must reach all devices, sees of requests.
-func (s *Service) seen(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, p)
-	if err == nil {
-		err = reach.All()
-	}
-	return ctx, err
-}
-
 // Requests lists the requests of an organisation, the latest first. before is the id
 // of the last of the page before, or "".
 func (s *Service) Requests(ctx context.Context, a iam.Actor, org auth.OrgID, before string, limit int) (all []Request, err error) {
-	ctx, err = s.seen(ctx, a, org, rbac.DeviceRead)
+	ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, err
 	}
@@ -304,7 +295,7 @@ func (s *Service) Requests(ctx context.Context, a iam.Actor, org auth.OrgID, bef
 
 // CountRequests returns how many requests an organisation has.
 func (s *Service) CountRequests(ctx context.Context, a iam.Actor, org auth.OrgID) (n int64, err error) {
-	ctx, err = s.seen(ctx, a, org, rbac.DeviceRead)
+	ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.WholeOrg)
 	if err != nil {
 		return 0, err
 	}
@@ -314,7 +305,7 @@ func (s *Service) CountRequests(ctx context.Context, a iam.Actor, org auth.OrgID
 
 // Request returns one request.
 func (s *Service) Request(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (r Request, err error) {
-	ctx, err = s.seen(ctx, a, org, rbac.DeviceRead)
+	ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.WholeOrg)
 	if err != nil {
 		return r, err
 	}
@@ -363,7 +354,7 @@ func (s *Service) ProgressOf(ctx context.Context, a iam.Actor, d Name, id string
 // Cancel ends a request: what devices have begun they go on with, and whoever was not
 // asked yet is not. One that has ended already stays as it is.
 func (s *Service) Cancel(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, err := s.seen(ctx, a, org, rbac.DeviceManage)
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}
@@ -383,7 +374,7 @@ func (s *Service) Cancel(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 
 // Delete forgets a request. What devices say about it from then on is not heard.
 func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	ctx, err := s.seen(ctx, a, org, rbac.DeviceManage)
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

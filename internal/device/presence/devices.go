@@ -17,7 +17,7 @@ import (
 // and are not any more: by type and id, behind the one named after. A page costs the same
 // however many there are: it reads one range of an index for each type that has a match.
 func (s *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, connected bool, typ, prefix string, after records.DeviceName, limit int) (all []State, err error) {
-	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (s *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, conn
 
 // Of returns the states of those devices that were ever connected.
 func (s *Service) Of(ctx context.Context, a iam.Actor, org auth.OrgID, devices []records.Device) (map[records.DeviceName]State, error) {
-	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}

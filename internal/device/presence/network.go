@@ -22,10 +22,7 @@ type Cut struct {
 // CutOff returns whom network rules would disconnect, if they were set: a look before the
 // change.
 func (s *Service) CutOff(ctx context.Context, a iam.Actor, org auth.OrgID, n networks.Network) (c Cut, err error) {
-	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.NetworkRead)
-	if err == nil {
-		err = reach.All()
-	}
+	ctx, _, err = s.DeviceRegistry.Reach(ctx, a, org, rbac.NetworkRead, rbac.WholeOrg)
 	if err != nil {
 		return Cut{}, err
 	}

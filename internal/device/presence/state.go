@@ -103,7 +103,7 @@ func (f Filter) where(org auth.OrgID, after string, reach devices.Reach) (string
 
 // Count returns how many clients f chooses, as far as a may see them.
 func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter) (n int64, err error) {
-	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return 0, err
 	}
@@ -116,7 +116,7 @@ func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, f Filt
 // Who reaches some devices only sees those, and no applications: not even as the place
 // where the next page begins.
 func (s *Service) States(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, after string, limit int) (all []State, next string, err error) {
-	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, "", err
 	}
@@ -138,7 +138,7 @@ func (s *Service) States(ctx context.Context, a iam.Actor, org auth.OrgID, f Fil
 // State returns the state of one client. errs.NotFound: it was never connected, or is
 // not there for a.
 func (s *Service) State(ctx context.Context, a iam.Actor, org auth.OrgID, client string) (x State, err error) {
-	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return x, err
 	}

@@ -72,10 +72,7 @@ func (s *Service) countOn(ctx context.Context, day int64) error {
 
 // Usage returns what an organisation used on each day of a time, both ends included.
 func (s *Service) Usage(ctx context.Context, a iam.Actor, org auth.OrgID, from, to time.Time) ([]Day, error) {
-	ctx, reach, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.LimitRead)
-	if err == nil {
-		err = reach.All()
-	}
+	ctx, _, err := s.DeviceRegistry.Reach(ctx, a, org, rbac.LimitRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, err
 	}

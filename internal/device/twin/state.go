@@ -106,7 +106,7 @@ func reached(ctx context.Context, tx *store.Tx, x devices.Reach, org auth.OrgID,
 // State returns the state of a device, or a thing, as a logical interface has it, which is
 // named by its id or its other name, to who may receive the device's events.
 func (s *Service) State(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id, logical string) (State, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.EventReceive)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.EventReceive, rbac.SomeDevices)
 	if err != nil {
 		return State{}, err
 	}
@@ -139,7 +139,7 @@ func (s *Service) State(ctx context.Context, a iam.Actor, org auth.OrgID, typ, i
 // Reset forgets what is known about a device, as one logical interface has it. It
 // returns what the state is then.
 func (s *Service) Reset(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id, logical string) (State, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceWrite)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceWrite, rbac.SomeDevices)
 	if err != nil {
 		return State{}, err
 	}
@@ -195,7 +195,7 @@ type Seen struct {
 // States returns the state of a device, or a thing, as each of the active logical
 // interfaces of its type has it, to who may receive the device's events.
 func (s *Service) States(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) (all []Seen, err error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.EventReceive)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.EventReceive, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}

@@ -60,10 +60,7 @@ func (t *Thing) check() error {
 // changeThing runs fn for who may change devices, and all of them: a thing tells about
 // each of its parts.
 func (s *Service) changeThing(ctx context.Context, a iam.Actor, org auth.OrgID, action string, t *Thing, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceWrite)
-	if err == nil {
-		err = reach.All()
-	}
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.DeviceWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}
@@ -257,10 +254,7 @@ func readThing(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string
 
 // viewThings runs fn for who may see devices, and all of them.
 func (s *Service) viewThings(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(context.Context, *store.Tx) error) error {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
-	if err == nil {
-		err = reach.All()
-	}
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

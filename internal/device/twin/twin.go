@@ -75,7 +75,7 @@ func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microseco
 
 // view runs fn for a, who must be allowed to see the types of org.
 func (s *Service) view(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(context.Context, *store.Tx) error) error {
-	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.TypeRead)
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.TypeRead, rbac.Shared)
 	if err != nil {
 		return err
 	}
@@ -85,10 +85,7 @@ func (s *Service) view(ctx context.Context, a iam.Actor, org auth.OrgID, fn func
 // change runs fn for a, who must be allowed to change the types of org, and the record
 // of it in one transaction. fn returns what is to be said there.
 func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, action, target string, fn func(context.Context, *store.Tx) (map[string]any, error)) error {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.TypeWrite)
-	if err == nil {
-		err = reach.All()
-	}
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
@@ -22,7 +23,7 @@ const (
 type renewer struct {
 	current *atomic.Pointer[tls.Certificate]
 	renew   func(context.Context, *tls.Certificate) (*tls.Certificate, error)
-	renewed chan<- struct{} // told when there is a new one; capacity 1
+	renewed background.Signal // told when there is a new one; capacity 1
 	log     *slog.Logger
 }
 
@@ -51,10 +52,7 @@ func (r *renewer) run(ctx context.Context) {
 				r.current.Store(next)
 				due = renewAt(next.Leaf, rand.Float64())
 				r.log.Info("the device's certificate is renewed", "expires", next.Leaf.NotAfter)
-				select {
-				case r.renewed <- struct{}{}:
-				default:
-				}
+				r.renewed.Notify()
 			} else {
 				due = now.Add(r.retry(&b, cert.Leaf.NotAfter, now, err))
 			}

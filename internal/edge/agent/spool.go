@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/link"
 )
@@ -45,7 +46,7 @@ type spool struct {
 	limit        int64
 	segmentLimit int64
 	log          *slog.Logger
-	wake         chan struct{}            // told when there is something new to read
+	wake         background.Signal        // told when there is something new to read
 	protect      atomic.Pointer[position] // the durable position: see window
 	gap          func(link.EdgeGap)       // told of each loss; may be nil
 	cursors      [2]cursor                // of the one reader: new readings and backlog, the last used first
@@ -76,7 +77,7 @@ func openSpool(d disk, limit int64, log *slog.Logger) (*spool, position, error) 
 	}
 	s := &spool{
 		disk: d, limit: limit, segmentLimit: min(maxSegment, limit/segmentsAtLeast), log: log,
-		wake: make(chan struct{}, 1), next: p.Completed + 1, losses: map[string]uint64{},
+		wake: background.NewSignal(), next: p.Completed + 1, losses: map[string]uint64{},
 	}
 	if n := len(p.Received); n > 0 {
 		s.next = p.Received[n-1] + 1
@@ -227,10 +228,7 @@ func (s *spool) commitBatch(now time.Time, readings []reading) error {
 	if err != nil {
 		return err
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Notify()
 	return nil
 }
 

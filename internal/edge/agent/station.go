@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/panel"
 	"github.com/keepmq/keepmq/internal/edge/plan"
@@ -40,7 +41,7 @@ type station struct {
 	version    string
 	log        *slog.Logger
 
-	reconnected chan struct{} // the uplink is back, so the link need not wait
+	reconnected background.Signal // the uplink is back, so the link need not wait
 	uplink      atomic.Pointer[link.EdgeUplink]
 	tunnels     atomic.Int32
 	searching   sync.Mutex // one discovery at a time
@@ -50,7 +51,7 @@ type station struct {
 // openStation starts the last good configuration. The caller must call run.
 func (d *device) openStation(ctx context.Context, c Config, sp *spool, log *slog.Logger) (s *station, err error) {
 	s = &station{device: d, spool: sp, gaps: openGaps(d.home), collector: newCollector(sp),
-		allowed: c.Allow, version: Version() + " " + runtime.GOOS + "/" + runtime.GOARCH, log: log, reconnected: make(chan struct{}, 1)}
+		allowed: c.Allow, version: Version() + " " + runtime.GOOS + "/" + runtime.GOARCH, log: log, reconnected: background.NewSignal()}
 	s.uplink.Store(&link.EdgeUplink{Since: time.Now().UTC()})
 	sp.gap = s.gaps.add
 	if s.allow, err = tunnel.ParseAllowList(c.Allow); err != nil {
@@ -112,10 +113,7 @@ func (s *station) noteUplink(err error) {
 	if err != nil {
 		now.Error = err.Error()
 	} else {
-		select {
-		case s.reconnected <- struct{}{}:
-		default:
-		}
+		s.reconnected.Notify()
 	}
 	s.uplink.Store(&now)
 }

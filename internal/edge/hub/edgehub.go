@@ -139,7 +139,7 @@ func (d device) args(more ...any) []any { return append([]any{d.org, d.typ, d.id
 // find returns the device called ID or TYPE:ID, if the actor may do p with it. The
 // context it returns is confined to the organisation.
 func (s *Service) find(ctx context.Context, a iam.Actor, org auth.OrgID, name string, p rbac.Permission) (context.Context, device, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, p)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, p, rbac.SomeDevices)
 	if err != nil {
 		return ctx, device{}, err
 	}

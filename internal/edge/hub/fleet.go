@@ -198,7 +198,7 @@ func pick(all []fleet, name string, reach devices.Reach) (fleet, error) {
 func (s *Service) withFleet(ctx context.Context, a iam.Actor, org auth.OrgID, name string, p rbac.Permission,
 	fn func(context.Context, *store.Tx, fleet) error,
 ) error {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, p)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, p, rbac.SomeDevices)
 	if err != nil {
 		return err
 	}
@@ -284,7 +284,7 @@ func (s *Service) describe(ctx context.Context, tx *store.Tx, f fleet) (EdgeFlee
 
 // Fleets lists the fleets within the actor's reach, in the order in which they claim devices.
 func (s *Service) Fleets(ctx context.Context, a iam.Actor, org auth.OrgID) (list []EdgeFleet, err error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}

@@ -169,7 +169,7 @@ func (d draft) revises() bool {
 // ApplyFleet creates a fleet or changes it. It refuses a template that some device cannot
 // get, unless the change says otherwise.
 func (s *Service) ApplyFleet(ctx context.Context, a iam.Actor, org auth.OrgID, name string, c EdgeFleetChange) (EdgeFleetResult, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage, rbac.SomeDevices)
 	if err != nil {
 		return EdgeFleetResult{}, err
 	}

@@ -114,7 +114,7 @@ func (s *Service) Adopt(ctx context.Context, a iam.Actor, org auth.OrgID, name s
 	if err != nil {
 		return x, err
 	}
-	_, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage)
+	_, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage, rbac.SomeDevices)
 	if err != nil {
 		return x, err
 	}

@@ -30,7 +30,7 @@ func readPolicy(ctx context.Context, tx *store.Tx, org auth.OrgID) (p TunnelPoli
 
 // Policy returns an organisation's rules for remote access.
 func (s *Service) Policy(ctx context.Context, a iam.Actor, org auth.OrgID) (p TunnelPolicy, err error) {
-	if ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead); err != nil {
+	if ctx, _, err = s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.Shared); err != nil {
 		return p, err
 	}
 	return store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (TunnelPolicy, error) {

@@ -93,7 +93,7 @@ func (s *Service) stored(ctx context.Context, d device) (EdgeDevice, error) {
 
 // List returns a page of the devices that have an agent or a configuration, and where the next begins.
 func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, after string, limit int) (all []EdgeDevice, next string, err error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, "", err
 	}

@@ -178,7 +178,7 @@ func (s *Service) Tunnels(ctx context.Context, a iam.Actor, org auth.OrgID) ([]T
 }
 
 func (s *Service) tunnels(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, rest string, args ...any) ([]Tunnel, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, p)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, p, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}

@@ -188,7 +188,7 @@ func (c EdgeVariableChange) merge(old map[string]string) (stored []byte, differ 
 // SetVariables changes the variables of devices. It checks all changes before it stores
 // any, and then stores them in several transactions. Repeating it does no harm.
 func (s *Service) SetVariables(ctx context.Context, a iam.Actor, org auth.OrgID, changes []EdgeVariableChange) (EdgeVariableResult, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage, rbac.SomeDevices)
 	if err != nil {
 		return EdgeVariableResult{}, err
 	}
@@ -226,7 +226,7 @@ func (s *Service) SetVariables(ctx context.Context, a iam.Actor, org auth.OrgID,
 
 // ImportVariables is SetVariables for a CSV file, as template.ReadSheet reads it.
 func (s *Service) ImportVariables(ctx context.Context, a iam.Actor, org auth.OrgID, sheet string) (EdgeVariableResult, error) {
-	if _, _, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage); err != nil {
+	if _, _, err := s.Devices.Reach(ctx, a, org, rbac.DeviceManage, rbac.SomeDevices); err != nil {
 		return EdgeVariableResult{}, err
 	}
 	release, err := s.importing.Take(ctx, org)

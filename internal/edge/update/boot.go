@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/ota/artifact/pull"
 	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
 )
@@ -60,7 +61,7 @@ type Updater struct {
 	Config
 	state     state
 	loader    string
-	connected chan struct{}
+	connected background.Signal
 	trial     atomic.Bool
 }
 
@@ -78,7 +79,7 @@ func Boot(c Config) (*Updater, error) {
 	if err != nil {
 		return nil, err
 	}
-	u := &Updater{Config: c, loader: os.Getenv(loaderVariable), connected: make(chan struct{}, 1)}
+	u := &Updater{Config: c, loader: os.Getenv(loaderVariable), connected: background.NewSignal()}
 	text, err := os.ReadFile(filepath.Join(dir, stateFile))
 	if err == nil {
 		err = json.Unmarshal(text, &u.state)

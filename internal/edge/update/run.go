@@ -36,10 +36,7 @@ type unfit struct{ error }
 
 // Connected notes that the agent has reached the broker.
 func (u *Updater) Connected() {
-	select {
-	case u.connected <- struct{}{}:
-	default:
-	}
+	u.connected.Notify()
 }
 
 // Run asks for updates below base, https://HOST/ota/ORG, until ctx ends or the agent

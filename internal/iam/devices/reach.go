@@ -23,10 +23,9 @@ type Reach struct {
 	groups  []string
 }
 
-// Reach returns with which devices of org a may do p, unless with none. The context
-// is for what is done then.
-func (r *Service) Reach(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, Reach, error) {
-	ctx, h, err := r.access.Permit(ctx, a, org, p, rbac.SomeDevices)
+// Reach is access.Guard.Permit for the packages outside iam. It returns with which devices of org a may do p.
+func (r *Service) Reach(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, scope rbac.Scope) (context.Context, Reach, error) {
+	ctx, h, err := r.access.Permit(ctx, a, org, p, scope)
 	return ctx, Reach{org, h.Limited, h.Groups}, err
 }
 

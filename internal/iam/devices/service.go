@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -23,7 +24,7 @@ type Service struct {
 	dependents  []Dependent
 	setAsides   []SetAside
 	lineages    sync.Map // auth.OrgID to *Lineages
-	pending     chan struct{}
+	pending     background.Signal
 }
 
 // New returns a Service that works on the store of c.
@@ -32,7 +33,7 @@ func New(c *iam.Core, tokens *tokens.Maker, access *access.Guard, typeChanged fu
 	if typeChanged == nil {
 		typeChanged = func(context.Context, TypeChange) {}
 	}
-	r := &Service{core: c, tokens: tokens, access: access, typeChanged: typeChanged, pending: make(chan struct{}, 1)}
+	r := &Service{core: c, tokens: tokens, access: access, typeChanged: typeChanged, pending: background.NewSignal()}
 	c.OnChange(r.countDeletion)
 	c.OnChange(r.tellReplacement)
 	return r

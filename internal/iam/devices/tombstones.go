@@ -36,10 +36,7 @@ func (r *Service) OnSetAside(fn SetAside) { r.setAsides = append(r.setAsides, fn
 func (r *Service) TombstonesPending() <-chan struct{} { return r.pending }
 
 func (r *Service) signalPending() {
-	select {
-	case r.pending <- struct{}{}:
-	default:
-	}
+	r.pending.Notify()
 }
 
 func (r *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, t records.Tombstone) error {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/sleep"
@@ -39,23 +40,20 @@ type run struct {
 	cfg   Config
 	b     applications.Bridge // with sealed secrets
 	state status
-	retry chan struct{} // has room for one: try again now
+	retry background.Signal // has room for one: try again now
 	stop  context.CancelFunc
 	most  uint16 // how many messages the other broker takes at a time, as far as is known
 }
 
 func newRun(c Config, b applications.Bridge) *run {
-	r := &run{cfg: c, b: b, retry: make(chan struct{}, 1), most: window}
+	r := &run{cfg: c, b: b, retry: background.NewSignal(), most: window}
 	r.state.now(Connecting)
 	return r
 }
 
 // poke has the bridge try again soon if it waits.
 func (r *run) poke() {
-	select {
-	case r.retry <- struct{}{}:
-	default:
-	}
+	r.retry.Notify()
 }
 
 // run keeps the bridge connected until ctx ends.

@@ -342,7 +342,7 @@ func (s *Service) Actions(ctx context.Context, a iam.Actor, org auth.OrgID) ([]*
 // hideURLs shows only the hosts of actions to somebody who may not change them. Others get the
 // whole URL, because Watson's SDKs change an action by sending back what they have read.
 func (s *Service) hideURLs(ctx context.Context, a iam.Actor, org auth.OrgID, all ...*Action) {
-	if _, err := s.permit(ctx, a, org, rbac.BridgeWrite); err == nil {
+	if _, _, err := s.Devices.Reach(ctx, a, org, rbac.BridgeWrite, rbac.WholeOrg); err == nil {
 		return
 	}
 	for _, x := range all {

@@ -98,22 +98,13 @@ func missing(kind, id string) error {
 	return errs.E(errs.NotFound, "%s %q not found", kind, id[:min(len(id), 100)])
 }
 
-// permit checks that a may do p with all devices: actions and connectors carry and count the messages of all.
-func (s *Service) permit(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, p)
-	if err != nil {
-		return ctx, err
-	}
-	return ctx, reach.All()
-}
-
 // change runs fn for a, who must be allowed to have messages leave org, to receive them
 // and to reach all devices, and the record of it in one transaction.
 func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, action string, r record, fn func(context.Context, work) error) error {
-	if _, err := s.permit(ctx, a, org, rbac.EventReceive); err != nil {
+	if _, _, err := s.Devices.Reach(ctx, a, org, rbac.EventReceive, rbac.WholeOrg); err != nil {
 		return err
 	}
-	ctx, err := s.permit(ctx, a, org, rbac.BridgeWrite)
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.BridgeWrite, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}
@@ -251,7 +242,7 @@ func (s *Service) remove(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 
 // see runs fn for a, who must be allowed to see what leaves org.
 func (s *Service) see(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(context.Context, work) error) error {
-	ctx, err := s.permit(ctx, a, org, rbac.BridgeRead)
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.BridgeRead, rbac.WholeOrg)
 	if err != nil {
 		return err
 	}

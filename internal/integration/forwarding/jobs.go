@@ -51,7 +51,6 @@ func (c catalog) Versions(ctx context.Context) (map[delivery.Key]string, error) 
 		kind, body string
 		updated    int64
 	}
-	var rows []row
 	ctx = store.ForAll(ctx)
 	fields := func(r *row) []any { return []any{&r.key.Org, &r.key.ID, &r.kind, &r.body, &r.updated} }
 	rows, err := store.Collect(ctx, c.DB, fields, `SELECT org, id, kind, body, updated_at FROM outlet WHERE enabled`)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -23,7 +24,7 @@ const writeTimeout = 30 * time.Second
 // outbound holds encoded packets until the writer takes them all at once, so
 // that many callers share one write.
 type outbound struct {
-	wake chan struct{}
+	wake background.Signal
 
 	mu       sync.Mutex // guards the fields below
 	buf      []byte
@@ -64,10 +65,7 @@ func (o *outbound) finish(packet []byte) {
 }
 
 func (o *outbound) signal() {
-	select {
-	case o.wake <- struct{}{}:
-	default: // the writer has been told already
-	}
+	o.wake.Notify()
 }
 
 // take hands all that waits to the writer and keeps its old buffer for reuse.

@@ -1,16 +1,20 @@
 package client
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/keepmq/keepmq/internal/base/background"
+)
 
 // A room is what the messages that wait for Receive take of memory. The reader alone
 // adds to it.
 type room struct {
 	most  int64 // bytes; 0: no bound
 	used  atomic.Int64
-	freed chan struct{} // has room for one
+	freed background.Signal // has room for one
 }
 
-func newRoom(most int) *room { return &room{most: int64(most), freed: make(chan struct{}, 1)} }
+func newRoom(most int) *room { return &room{most: int64(most), freed: background.NewSignal()} }
 
 // has reports whether n bytes more may wait. One message always may.
 func (r *room) has(n int64) bool {
@@ -24,8 +28,5 @@ func (r *room) free(n int64) {
 		return
 	}
 	r.used.Add(-n)
-	select {
-	case r.freed <- struct{}{}:
-	default: // the reader has been told already
-	}
+	r.freed.Notify()
 }

@@ -183,11 +183,8 @@ func Usable(ctx context.Context, tx *store.Tx, org auth.OrgID, name, version str
 
 // May checks that a has a permission for the whole organisation.
 func (s *Service) May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
-	_, reach, err := s.Devices.Reach(ctx, a, org, p)
-	if err != nil {
-		return err
-	}
-	return reach.All()
+	_, _, err := s.Devices.Reach(ctx, a, org, p, rbac.WholeOrg)
+	return err
 }
 
 // mayList lets those who see all devices see what there is for them, too.

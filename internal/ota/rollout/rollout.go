@@ -185,11 +185,8 @@ func (r Rollout) waitsFor(now time.Time) string {
 }
 
 func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
-	_, reach, err := s.Devices.Reach(ctx, a, org, p)
-	if err != nil {
-		return err
-	}
-	return reach.All()
+	_, _, err := s.Devices.Reach(ctx, a, org, p, rbac.WholeOrg)
+	return err
 }
 
 func (s *Service) view(ctx context.Context, org auth.OrgID, fn func(*store.Tx) error) error {

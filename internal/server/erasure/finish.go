@@ -91,10 +91,8 @@ func (s *Service) inTurn(ctx context.Context, org auth.OrgID, fn func() error) e
 
 func (s *Service) finish(ctx context.Context, org auth.OrgID) error {
 	for {
-		var pending []records.Tombstone
-		err := s.DB.View(ctx, func(tx *store.Tx) (err error) {
-			pending, err = records.ReadTombstones(ctx, tx, `AND pending > 0 LIMIT $2`, org, atOnce)
-			return err
+		pending, err := store.Read(ctx, s.DB, func(tx *store.Tx) ([]records.Tombstone, error) {
+			return records.ReadTombstones(ctx, tx, `AND pending > 0 LIMIT $2`, org, atOnce)
 		})
 		if err != nil || len(pending) == 0 {
 			return err

@@ -134,15 +134,11 @@ func (s *Service) explain(org auth.OrgID, e *Event) {
 
 // may checks that a may trace clients of org, and see payloads.
 func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID, payloads bool) (context.Context, error) {
-	of, reach, err := s.Devices.Reach(ctx, a, org, rbac.Trace)
-	if err == nil {
-		err = reach.All()
+	of, _, err := s.Devices.Reach(ctx, a, org, rbac.Trace, rbac.WholeOrg)
+	if err != nil || !payloads {
+		return of, err
 	}
-	if err == nil && payloads {
-		if _, reach, err = s.Devices.Reach(ctx, a, org, rbac.TracePayload); err == nil {
-			err = reach.All()
-		}
-	}
+	_, _, err = s.Devices.Reach(ctx, a, org, rbac.TracePayload, rbac.WholeOrg)
 	return of, err
 }
 

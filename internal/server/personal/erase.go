@@ -37,8 +37,7 @@ func (s *Service) erase(ctx context.Context, known identifiers) error {
 		return skipped
 	}
 	return s.update(ctx, func(tx *store.Tx) error {
-		_, err := tx.ExecContext(ctx, `DELETE FROM erasure WHERE id = $1`, known.ID)
-		return err
+		return store.Exec(ctx, tx, `DELETE FROM erasure WHERE id = $1`, known.ID)
 	})
 }
 

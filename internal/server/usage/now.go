@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -37,7 +38,7 @@ type recent struct {
 // Present returns what an organisation uses now. Rates are those since it was asked for
 // last, and 0 when nobody has for a while.
 func (s *Service) Present(ctx context.Context, a iam.Actor, org auth.OrgID) (Moment, error) {
-	if _, err := s.may(ctx, a, org); err != nil {
+	if _, _, err := s.Devices.Reach(ctx, a, org, rbac.LimitRead, rbac.WholeOrg); err != nil {
 		return Moment{}, err
 	}
 	s.mu.Lock()

@@ -38,7 +38,7 @@ type Point struct {
 // Over returns the Points of the last hour, day or month, and how long each is. The last
 // one is not over yet.
 func (s *Service) Over(ctx context.Context, a iam.Actor, org auth.OrgID, name string) ([]Point, time.Duration, error) {
-	ctx, err := s.may(ctx, a, org)
+	ctx, _, err := s.Devices.Reach(ctx, a, org, rbac.LimitRead, rbac.WholeOrg)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -49,15 +49,6 @@ func (s *Service) Over(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 		}
 	}
 	return nil, 0, errs.E(errs.Invalid, "it must be hour, day or month, is %q", name)
-}
-
-// may is for who may see all that an organisation uses.
-func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID) (context.Context, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.LimitRead)
-	if err == nil {
-		err = reach.All()
-	}
-	return ctx, err
 }
 
 func (s *Service) read(ctx context.Context, org auth.OrgID, w span) ([]Point, error) {

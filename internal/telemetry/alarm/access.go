@@ -97,7 +97,7 @@ func (a *Alarm) redact(receivable access.DeviceSet) {
 
 // mayRead reports whether a has alert:read for an alarm. If the check fails, the answer is no.
 func (s *Service) mayRead(ctx context.Context, a iam.Actor, x Alarm) bool {
-	ctx, reach, err := s.Devices.Reach(ctx, a, x.org, rbac.AlertRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, x.org, rbac.AlertRead, rbac.SomeDevices)
 	if err != nil {
 		return false
 	}

@@ -112,7 +112,7 @@ func (s *Service) selectAlarms(ctx context.Context, where string, args ...any) (
 
 // Acknowledge notes that somebody has seen an alarm. It stands until its condition ends.
 func (s *Service) Acknowledge(ctx context.Context, a iam.Actor, org auth.OrgID, id, comment string) (x Alarm, err error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertWrite)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertWrite, rbac.SomeDevices)
 	if err != nil {
 		return x, err
 	}

@@ -12,7 +12,7 @@ import (
 
 // LimitRules returns the rules with Above or Below that apply to a device.
 func (s *Service) LimitRules(ctx context.Context, a iam.Actor, org auth.OrgID, device records.DeviceName) (limits []Rule, err error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}

@@ -88,7 +88,7 @@ func (f Filter) where(after string, args []any) (string, []any, error) {
 // List returns a page of the standing alarms and then, if asked, the cleared ones, each
 // newest first. A caller who is limited to resource groups gets those of the devices in them.
 func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, p iam.Page) (all []Alarm, next string, err error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, "", err
 	}
@@ -137,7 +137,7 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 // Standing counts the alarms that have not cleared, by source. It returns none to a caller
 // who may not see alarms.
 func (s *Service) Standing(ctx context.Context, a iam.Actor, org auth.OrgID) (map[string]int, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
 	if errs.CodeOf(err) == errs.Denied {
 		return nil, nil
 	}

@@ -23,7 +23,7 @@ const maxRules = 500 // of an organisation
 // groups gets those that apply to the devices in them. One who may see all readings
 // also gets their warnings.
 func (s *Service) Rules(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Rule, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ func (s *Service) caller(ctx context.Context, a iam.Actor, org auth.OrgID) (*cal
 		return nil, err
 	}
 	c := &caller{actor: a, org: org, reader: reader, selected: map[selectionKey][]history.Source{}}
-	_, c.sharing, c.noSharing = s.Devices.Reach(ctx, a, org, rbac.TypeWrite)
+	_, c.sharing, c.noSharing = s.Devices.Reach(ctx, a, org, rbac.TypeWrite, rbac.SomeDevices)
 	if c.noSharing != nil && errs.CodeOf(c.noSharing) != errs.Denied {
 		return nil, c.noSharing
 	}

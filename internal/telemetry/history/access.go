@@ -34,7 +34,7 @@ func (s *Service) Reader(ctx context.Context, a iam.Actor, org auth.OrgID) (*Rea
 // reader requires p. Topics without a device belong to no group and carry commands too, so for
 // those it also requires forTopics in the whole organisation.
 func (s *Service) reader(ctx context.Context, a iam.Actor, org auth.OrgID, p, forTopics rbac.Permission) (*Reader, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, p)
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, p, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
 	}
