@@ -19,7 +19,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/base/testtool"
-	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
 )
@@ -91,7 +90,7 @@ func carry(t *testing.T, web *http.Client, kind, url, prefix string, payloads ..
 	}
 	backoff := sleep.Backoff{Min: time.Second, Max: time.Minute}
 	for range 10 {
-		delay, failed := errors.AsType[*delivery.Delay](sender.Write(t.Context(), batch))
+		delay, failed := errors.AsType[*destination.Delay](sender.Write(t.Context(), batch))
 		if !failed {
 			return state
 		}

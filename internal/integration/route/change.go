@@ -169,7 +169,7 @@ func (s *Service) save(ctx context.Context, c caller, action string, r *record, 
 	if err != nil {
 		return Route{}, err
 	}
-	route := s.withStatus(ctx, entry{key: r.key, route: r.route()})
+	route := s.withStatus(ctx, c, entry{key: r.key, route: r.route()})
 	route.Warnings = warnings(p, rights)
 	return route, nil
 }
@@ -247,7 +247,7 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	if err != nil {
 		return err
 	}
-	status := s.withStatus(ctx, entry{key: found.key}).Status
+	status := s.withStatus(ctx, c, entry{key: found.key}).Status
 	return s.change(ctx, c, func(ctx context.Context, tx *store.Tx, all []*record) error {
 		r, err := c.pick(all, name)
 		if err != nil {

@@ -126,21 +126,6 @@ func TestFailedMessages(t *testing.T) {
 	}
 }
 
-func TestFailedListIsBounded(t *testing.T) {
-	f := start(t)
-	f.create("out", Spec{From: "site/#", Where: "true", To: "topic:out"})
-	const n = 6
-	for i := range n {
-		f.publish(meter1, fmt.Sprint(i)+strings.Repeat("x", 5<<20))
-	}
-	if s := f.await("out", idle); s.DroppedFailed == 0 || int64(s.DroppedFailed)+s.Failed != n {
-		t.Errorf("status %+v", s)
-	}
-	if all := f.failures(f.owner, "out"); all[len(all)-1].Payload[0] != '0'+n-1 {
-		t.Error("the newest was dropped")
-	}
-}
-
 // A deleted route leaves nothing, also if the server stopped halfway, or its organisation went.
 func TestDeletion(t *testing.T) {
 	f := start(t)

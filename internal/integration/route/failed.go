@@ -58,7 +58,7 @@ func (s *Service) Failed(
 }
 
 func (s *Service) mayReadRecords(ctx context.Context, c caller, r *record) error {
-	if r.Owner.Principal == c.actor.Principal {
+	if r != nil && r.Owner.Principal == c.actor.Principal {
 		return nil
 	}
 	if err := s.cfg.Access.May(ctx, c.actor, c.org, rbac.EventReceive, rbac.WholeOrg); err != nil {
@@ -76,6 +76,33 @@ func (s *Service) Retry(ctx context.Context, a iam.Actor, org auth.OrgID, name, 
 // Discard deletes the failed message with this id, or all if it is empty. It returns their number.
 func (s *Service) Discard(ctx context.Context, a iam.Actor, org auth.OrgID, name, id string) (int64, error) {
 	return s.changeFailed(ctx, a, org, name, id, "route.discard", s.cfg.Runner.Discard)
+}
+
+// Skip moves up to count messages from the head of a route that is stuck to its list of failed messages, and returns their number.
+func (s *Service) Skip(ctx context.Context, a iam.Actor, org auth.OrgID, name string, count int) (int64, error) {
+	c, err := s.permit(ctx, a, org, rbac.BridgeWrite)
+	if err != nil {
+		return 0, err
+	}
+	e, err := s.find(ctx, c, name)
+	if err != nil {
+		return 0, err
+	}
+	if count < 1 || count > delivery.MaxFailed {
+		return 0, errs.E(errs.Invalid, "count must be from 1 to %d", delivery.MaxFailed)
+	}
+	ids := s.cfg.Runner.Head(e.key, count)
+	if len(ids) == 0 {
+		return 0, errs.E(errs.Conflict, "no message holds up route %s; keepmq route show says what it is doing", name)
+	}
+	err = s.cfg.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+		return a.Record(ctx, tx, org, "route.skip", name, map[string]any{"messages": len(ids), "first": ids[0]})
+	})
+	if err != nil {
+		return 0, outage.Wrap(err)
+	}
+	n, err := s.cfg.Runner.Skip(ctx, e.key, ids)
+	return int64(n), err
 }
 
 type failedChange func(context.Context, *store.Tx, delivery.Key, string) (int64, error)

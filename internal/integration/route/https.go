@@ -2,7 +2,6 @@ package route
 
 import (
 	"encoding/json"
-	"iter"
 	"net/http"
 	"strings"
 	"time"
@@ -15,9 +14,12 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
 )
 
+// maxHTTPSBatch is how many messages a request has at most.
+const maxHTTPSBatch = 500
+
 // httpsKind posts batches of messages as JSON. Its destinations may be opened again after Close.
 var httpsKind = destination.Kind{
-	Name: "HTTPS", Schemes: []string{"https"}, BatchMessages: 500, BatchBytes: 512 << 10,
+	Name: "HTTPS", Schemes: []string{"https"}, BatchMessages: maxHTTPSBatch, BatchBytes: 512 << 10,
 	Check:         checkHTTPS,
 	NeedsReadings: func(destination.Options) bool { return false },
 	New:           newHTTPS,
@@ -53,26 +55,8 @@ func newHTTPS(c destination.Config) destination.Destination {
 		header.Set("Authorization", "Bearer "+c.Secret.Reveal())
 	}
 	post := httpsend.Request{Request: safehttp.Request{Method: http.MethodPost, URL: c.URL.String(), Header: header}, Head: `{"messages":`}
-	plan := func(all []destination.Message) iter.Seq2[httpsend.Request, error] {
-		return func(yield func(httpsend.Request, error) bool) { planPost(post, all, yield) }
-	}
-	return &httpsend.Sender{Web: safehttp.New(web), Plan: plan}
-}
-
-func planPost(post httpsend.Request, all []destination.Message, yield func(httpsend.Request, error) bool) {
-	var parts []httpsend.Part
-	for i := range all {
-		text, err := json.Marshal(documentOf(&all[i]))
-		part := httpsend.Part{ID: all[i].ID, JSON: text}
-		if err == nil {
-			parts = append(parts, part)
-		} else if !yield(httpsend.Request{Parts: []httpsend.Part{part}}, err) {
-			return
-		}
-	}
-	if len(parts) > 0 {
-		yield(post.With(parts...), nil)
-	}
+	encode := func(m *destination.Message) ([]byte, error) { return json.Marshal(documentOf(m)) }
+	return &httpsend.Poster{Web: safehttp.New(web), Config: c, Post: post, Encode: encode, BatchSize: maxHTTPSBatch}
 }
 
 // A document is a message as an HTTPS receiver gets it. It has one of Payload, Text and Base64.

@@ -106,8 +106,12 @@ func (s *Service) find(ctx context.Context, c caller, name string) (entry, error
 }
 
 // withStatus returns the route with its state. A store that cannot tell the lag shows as the route's last error.
-func (s *Service) withStatus(ctx context.Context, e entry) Route {
+func (s *Service) withStatus(ctx context.Context, c caller, e entry) Route {
 	status, err := s.cfg.Runner.Status(ctx, e.key)
+	if status.Detail != "" && s.mayReadRecords(ctx, c, e.record) == nil {
+		status.Error += ": " + status.Detail
+	}
+	status.Detail = ""
 	if err != nil {
 		status.Error = errs.Message(err)
 	}
@@ -134,7 +138,7 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Rout
 	}
 	all := make([]Route, len(entries))
 	for i, e := range entries {
-		all[i] = s.withStatus(ctx, e)
+		all[i] = s.withStatus(ctx, c, e)
 	}
 	return all, nil
 }
@@ -149,7 +153,7 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, name str
 	if err != nil {
 		return Route{}, err
 	}
-	route := s.withStatus(ctx, e)
+	route := s.withStatus(ctx, c, e)
 	route.OwnerName, err = s.nameOf(ctx, org, route.Owner)
 	return route, err
 }

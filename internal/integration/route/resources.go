@@ -10,7 +10,7 @@ var Resources = []resource.Resource{{
 	Name:    "route",
 	Subject: "routes",
 	Routes:  "org/routes",
-	Actions: "route.delete route.discard route.pause route.retry",
+	Actions: "route.delete route.discard route.pause route.retry route.skip",
 	Opens:   []resource.Opening{{Kind: "route", Actions: "route.create route.update route.resume", Containment: resource.Stop}},
 	Tables:  resource.Tables{Org: "route"},
 	Export:  []resource.Part{{Name: "routes", Path: "/routes", Detail: "/routes/{name}"}},

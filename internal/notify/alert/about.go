@@ -26,6 +26,8 @@ var rules = []About{
 		"Connect its client or empty the queue. To keep it from blocking publishers: keepmq limit set client.queue_full=drop_oldest"},
 	{"route.dropped", "A route drops messages", High,
 		"keepmq route show counts them and says why. Repair the destination, and send with QoS 1."},
+	{"route.rewound", "A route's destination has gone back in time", High,
+		"Look for a failover or a restore there. What is gone may still be on the old primary, or in the history."},
 	{"route.full", "A route's backlog is almost full", High,
 		"keepmq route list shows its last error. Repair the destination, or raise the limits org.queue and org.queue_bytes."},
 	{"route.denied", "A route has lost its rights", High,

@@ -136,9 +136,10 @@ var numbers = []number{
 	gauge("route_lag_messages", "Messages that wait in the backlogs of routes.", func(m moment) int64 { return m.routes.Lag }),
 	gauge("route_overflow_messages", "Messages that the present routes have dropped from full backlogs.", func(m moment) int64 { return m.routes.DroppedFull }),
 	counters("route_messages_total", "Messages that routes have handled.", "result",
-		[]string{"delivered", "filtered", "rejected", "expired", "dropped_qos0", "dropped_failed", "dropped_unread"}, func(m moment) []uint64 {
+		[]string{"delivered", "filtered", "rejected", "expired", "dropped_qos0", "dropped_failed", "dropped_unread", "dropped_rewound"},
+		func(m moment) []uint64 {
 			c := m.routes.Counts
-			return []uint64{c.Delivered, c.Filtered, c.Rejected, c.Expired, c.DroppedQoS0, c.DroppedFailed, c.DroppedUnread}
+			return []uint64{c.Delivered, c.Filtered, c.Rejected, c.Expired, c.DroppedQoS0, c.DroppedFailed, c.DroppedUnread, c.DroppedRewound}
 		}),
 	gauge("cluster_nodes", "Nodes of the cluster; 0 on a single server.", func(m moment) int64 { return int64(len(m.cluster.Nodes)) }),
 	gauge("cluster_problems", "Problems that keepmq cluster status names.", func(m moment) int64 { return int64(len(m.cluster.Problems)) }),

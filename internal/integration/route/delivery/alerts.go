@@ -39,6 +39,9 @@ func (w *worker) reportLosses(ctx context.Context) {
 	w.mu.Lock()
 	now, told := w.counts, w.told
 	w.mu.Unlock()
+	if !w.reportRewind(ctx, now.Resent-told.Resent) {
+		return
+	}
 	if now.Rejected > told.Rejected && !w.raise(ctx, "route.rejected", fmt.Sprintf("Messages that have failed so far: %d.", now.Rejected)) {
 		return
 	}

@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,6 +94,9 @@ func (w *worker) step(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 	}
+	if err := w.awaitRoom(ctx); err != nil {
+		return false, err
+	}
 	if !w.behind {
 		w.awaitBatch(ctx)
 	}
@@ -100,13 +104,18 @@ func (w *worker) step(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	if w.refusals > 0 {
+		err := w.retryAll(ctx)
+		w.awaitEvidence(ctx)
+		return true, err
+	}
 	if !w.retry.Load() {
-		return w.behind, nil
+		return w.behind || w.listFull, nil
 	}
 	if w.replaying {
 		return true, nil // a failed message may still be in the queue too, and would be written twice
 	}
-	return true, w.retryFailed(ctx)
+	return true, w.retryFailed(ctx, false)
 }
 
 // awaitBatch gives a batch time to fill. It also keeps a job whose rights take long to check from using a whole processor.
@@ -133,24 +142,57 @@ func (w *worker) worthWaiting(ctx context.Context) bool {
 	return messages > 0 && messages < w.job.Kind.BatchMessages && bytes < w.job.Kind.BatchBytes && bufferedBytes < maxWaiting/2 && !backlogFilling
 }
 
-// handle delivers one batch from the backlog. It fails only when the worker is stopped.
-func (w *worker) handle(ctx context.Context, from *consumer.Batch) error {
-	inputs := make([]Input, 0, w.lastTaken)
-	size := 0
-	w.replaying = false
+// maxWindow is how many bytes of a backlog are read at most in search of a message that the destination takes.
+const maxWindow = 32 << 20
+
+// take reads the next messages. For each, it also returns how many entries it has read from that one on.
+func (w *worker) take(ctx context.Context, from *consumer.Batch) (inputs []Input, entriesFrom func(int) int) {
+	inputs = make([]Input, 0, w.lastTaken)
+	positions := make([]int, 0, w.lastTaken)
+	entries, size := 0, 0
+	w.replaying, w.windowFull = false, false
+	// The job's condition may leave out most messages, so the window widens with each refusal.
+	widen := 1 << min(w.refusals, 10)
 	for e := range from.All(ctx) {
+		entries++
 		if e.Message == nil || strings.HasPrefix(e.Message.Topic.String(), markPrefix) {
 			continue
 		}
 		inputs = append(inputs, w.inputOf(e))
+		positions = append(positions, entries-1)
 		w.replaying = w.replaying || e.Sent
 		size += len(e.Message.Payload) + len(e.Message.Properties) + len(e.Message.Topic.String())
-		if len(inputs) >= w.job.Kind.BatchMessages || size >= w.job.Kind.BatchBytes {
+		tooWide := widen > 1 && size+len(inputs)*inputSize >= maxWindow
+		w.windowFull = len(inputs)/widen >= w.job.Kind.BatchMessages || size/widen >= w.job.Kind.BatchBytes || tooWide
+		if w.windowFull {
 			break
 		}
 	}
-	w.lastTaken, w.wrote = len(inputs), false
+	w.lastTaken = len(inputs)
+	return inputs, func(i int) int { return entries - positions[i] }
+}
+
+// handle delivers one batch from the backlog, and leaves there what the destination refuses without
+// evidence. It fails only when the worker is stopped.
+func (w *worker) handle(ctx context.Context, from *consumer.Batch) error {
+	inputs, entriesFrom := w.take(ctx, from)
+	if len(inputs) == 0 && w.refusals > 0 { // somebody has emptied the backlog
+		w.refusals = 0
+		w.succeeded()
+	}
+	w.wrote = false
 	left, err := w.deliver(ctx, inputs)
+	if errors.Is(err, errRefusesAll) {
+		w.refusals++
+		w.refused = entriesFrom(len(inputs) - len(left))
+		from.PutBack(w.refused)
+		for i := range left {
+			if left[i].buffered {
+				w.volatile-- // they get the same IDs again
+			}
+		}
+		return nil
+	}
 	if err != nil && w.wrote {
 		// The destination may have the messages with QoS 0, and they would come again with other IDs.
 		from.DropBuffered()

@@ -22,6 +22,15 @@ type Counts struct {
 	DroppedFailed uint64 `json:"dropped_failed"` // from a full list of failed messages
 	DroppedUnread uint64 `json:"dropped_unread"` // by a Source, before the job had read them
 	LostValues    uint64 `json:"lost_values"`    // values in delivered messages that are no valid readings
+
+	Resent         uint64 `json:"resent"`          // to a destination that had lost them
+	DroppedRewound uint64 `json:"dropped_rewound"` // lost by the destination, and too old to be sent again
+}
+
+// A record is what is stored of a job's progress.
+type record struct {
+	Counts
+	Log commitLog `json:"log,omitzero"`
 }
 
 func (c *Counts) add(d Counts) {
@@ -33,6 +42,8 @@ func (c *Counts) add(d Counts) {
 	c.DroppedFailed += d.DroppedFailed
 	c.DroppedUnread += d.DroppedUnread
 	c.LostValues += d.LostValues
+	c.Resent += d.Resent
+	c.DroppedRewound += d.DroppedRewound
 }
 
 // rateWindow is over how many seconds a rate is averaged.
@@ -83,13 +94,13 @@ func (w *worker) currentCounts() Counts {
 func (w *worker) saveCounts(ctx context.Context) error {
 	counts := w.currentCounts()
 	w.mu.Lock()
-	saved := w.saved
+	unchanged := counts == w.saved && !w.savedUnsent
 	w.mu.Unlock()
-	if counts == saved {
+	if unchanged {
 		return nil
 	}
 	ctx = w.key.context(ctx)
-	if err := w.runner.cfg.DB.Update(ctx, func(tx *store.Tx) error { return writeCounts(ctx, tx, w.key, counts) }); err != nil {
+	if err := w.runner.cfg.DB.Update(ctx, func(tx *store.Tx) error { return w.writeCounts(ctx, tx, counts) }); err != nil {
 		return err
 	}
 	w.mu.Lock()
@@ -98,17 +109,22 @@ func (w *worker) saveCounts(ctx context.Context) error {
 	return nil
 }
 
-func writeCounts(ctx context.Context, tx *store.Tx, key Key, c Counts) error {
-	text, err := json.Marshal(c)
+func (w *worker) writeCounts(ctx context.Context, tx *store.Tx, c Counts) error {
+	w.mu.Lock()
+	log, unsent := w.commits.stored()
+	w.savedUnsent = unsent > 0
+	w.mu.Unlock()
+	c.DroppedRewound += unsent
+	text, err := json.Marshal(record{c, log})
 	if err != nil {
 		return fmt.Errorf("encode counts: %w", err)
 	}
 	const q = `INSERT INTO route_count (org, route, counts) VALUES ($1, $2, $3) ON CONFLICT (org, route) DO UPDATE SET counts = excluded.counts`
-	_, err = tx.ExecContext(ctx, q, key.Org, key.ID, string(text))
+	_, err = tx.ExecContext(ctx, q, w.key.Org, w.key.ID, string(text))
 	return errs.While("store counts", err)
 }
 
-func (r *Runner) loadCounts(ctx context.Context, key Key) (c Counts, err error) {
+func (r *Runner) loadCounts(ctx context.Context, key Key) (c record, err error) {
 	ctx = key.context(ctx)
 	text, err := store.Value[string](ctx, r.cfg.DB,
 		`SELECT counts FROM route_count WHERE org = $1 AND route = $2`, key.Org, key.ID)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -12,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Limits of a job's list of failed messages. Beyond them the oldest are dropped, and counted.
+// Limits of a job's list of failed messages. A batch may take it beyond them, and the job then waits.
 const (
 	MaxFailed      = 10_000
 	maxFailedBytes = 32 << 20
@@ -60,23 +61,12 @@ func (w *worker) keepRejected(ctx context.Context, all []rejection) error {
 	if err != nil {
 		return outage.Wrap(err)
 	}
-	var dropped int64
-	err = w.update(ctx, func(ctx context.Context, tx *store.Tx) (err error) {
+	return w.update(ctx, func(ctx context.Context, tx *store.Tx) error {
 		if err := insertFailures(ctx, tx, sealer, w.key, all); err != nil {
 			return err
 		}
-		dropped, err = trimFailures(ctx, tx, w.key)
-		if err != nil || dropped == 0 {
-			return err
-		}
-		counts := w.currentCounts()
-		counts.DroppedFailed += uint64(dropped)
-		return writeCounts(ctx, tx, w.key, counts)
+		return w.measureList(ctx, tx)
 	})
-	if err == nil {
-		w.count(Counts{DroppedFailed: uint64(dropped)})
-	}
-	return err
 }
 
 func insertFailures(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, key Key, all []rejection) error {
@@ -101,17 +91,6 @@ func insertFailures(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, k
 		}
 	}
 	return nil
-}
-
-// trimFailures brings a list within its limits, and returns how many messages that has dropped.
-func trimFailures(ctx context.Context, tx *store.Tx, key Key) (int64, error) {
-	const q = `DELETE FROM route_failure WHERE org = $1 AND route = $2 AND seq <= (
-		SELECT MAX(seq) FROM (
-			SELECT seq, ROW_NUMBER() OVER newest AS place, SUM(size) OVER newest AS total
-			FROM route_failure WHERE org = $1 AND route = $2 WINDOW newest AS (ORDER BY seq DESC)
-		) AS ranked WHERE place > $3 OR total > $4)`
-	n, err := store.Affected(ctx, tx, q, key.Org, key.ID, MaxFailed, maxFailedBytes)
-	return n, errs.While("trim failed messages", err)
 }
 
 // tagListed notes that the write with this number has the listed messages with these IDs.
@@ -153,6 +132,9 @@ func (w *worker) loadListed(ctx context.Context) error {
 	if err != nil {
 		return outage.Wrap(err)
 	}
+	if err := w.measureList(ctx, w.runner.cfg.DB); err != nil {
+		return outage.Wrap(err)
+	}
 	w.listed = make(map[string]bool, len(rows))
 	delivered := false
 	for _, r := range rows {
@@ -168,10 +150,26 @@ func (w *worker) loadListed(ctx context.Context) error {
 	return w.deleteTagged(ctx, w.committed.Retried)
 }
 
+// retryAll is retryFailed for a job that waits, and so has no other messages to take turns with.
+func (w *worker) retryAll(ctx context.Context) error {
+	for w.retry.Load() {
+		if err := w.retryFailed(ctx, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // retryFailed delivers one batch of the failed messages that wait for another attempt.
-func (w *worker) retryFailed(ctx context.Context) error {
+func (w *worker) retryFailed(ctx context.Context, waiting bool) error {
 	w.retry.Store(false)
 	failures, err := w.runner.readFailures(ctx, w.key, `retry AND seq > $3`, 0, w.job.Kind.BatchMessages)
+	if waiting && w.job.Kind.Transactional { // those beyond the position are still in the backlog too, and would be written twice
+		failures = slices.DeleteFunc(failures, func(f Failure) bool { return f.Offset > w.offset })
+	}
+	if w.reopen.Swap(false) && len(failures) > 0 {
+		w.disconnect()
+	}
 	if err != nil || len(failures) > 0 {
 		w.retry.Store(true)
 	}

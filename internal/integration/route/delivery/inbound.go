@@ -35,8 +35,11 @@ func (w *worker) receiveBatch(ctx context.Context) error {
 		}
 		w.connected()
 	}
+	if err := w.awaitRoom(ctx); err != nil {
+		return err
+	}
 	if w.retry.Load() {
-		return w.retryFailed(ctx)
+		return w.retryFailed(ctx, false)
 	}
 	records, err := w.read(ctx)
 	if err != nil || len(records) == 0 {

@@ -5,6 +5,8 @@
 // commits the job's position with the messages, and what that position covers is not written again.
 // The other destinations get each message at least once, with the same ID.
 //
+// Whether a refusal is the fault of a message or of its destination is decided by evidence: see blame.go.
+//
 // A destination that is slow or gone delays nobody else. Whatever is dropped is counted.
 //
 // The package does not decide who may have a route or what it may carry: a Catalog does.
@@ -81,6 +83,7 @@ type Input struct {
 	buffered bool // it has QoS 0, and is only in memory
 	seen     bool // an earlier attempt may have written it
 	retried  bool // it comes from the list of failed messages
+	resent   bool // it was delivered, and the destination has lost it
 }
 
 // InputOf returns a message of the engine as an Input without an ID.
@@ -126,16 +129,6 @@ type Outcome struct {
 	LostValues int                 // with Deliver: values in the payload that are no valid readings
 	Reason     string              // with the other verdicts
 }
-
-// A Delay is an error with which a destination says when to try again.
-type Delay struct {
-	Err      error
-	After    time.Duration // at least
-	Progress bool          // a part was delivered, so the backoff starts over
-}
-
-func (d *Delay) Error() string { return d.Err.Error() }
-func (d *Delay) Unwrap() error { return d.Err }
 
 func (j *Job) session(key Key) engine.SessionID {
 	owner := auth.Principal{Org: key.Org, Kind: auth.System, ID: engine.RouteOwner + key.ID}

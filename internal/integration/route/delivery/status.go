@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -28,6 +29,7 @@ var States = []string{Connecting, Running, Retrying, Paused, Denied}
 type health struct {
 	state    string
 	err      string    // the last one; a success does not clear it
+	detail   string    // what the destination has said of it
 	failed   time.Time // when that was
 	since    time.Time // of the first failure after the last success
 	reported bool      // an alert was raised since then
@@ -43,6 +45,9 @@ type denial struct{ error }
 func (d denial) Unwrap() error { return d.error }
 
 func (w *worker) succeeded() {
+	if w.refusals > 0 || w.listFull {
+		return // a connection alone does not end those
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.health.state, w.health.since, w.health.reported = Running, time.Time{}, false
@@ -55,11 +60,14 @@ func (w *worker) connected() {
 	w.health.state = Running
 }
 
-// written notes a committed batch.
-func (w *worker) written(b *batch) {
-	w.count(b.counts)
+// noteProgress shows that a batch is committed.
+func (w *worker) noteProgress(b *batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.stuck = nil
+	if w.skip != nil && w.skip.advance(b) {
+		w.skip = nil
+	}
 	h := &w.health
 	h.justRejected = b.rejection != ""
 	if h.justRejected {
@@ -82,6 +90,10 @@ func (w *worker) failed(err error) {
 	before := w.health
 	h := &w.health
 	h.state, h.err, h.failed = state, text, time.Now().UTC()
+	h.detail = ""
+	if delay, ok := errors.AsType[*destination.Delay](err); ok {
+		h.detail = safetext.Printable(delay.Detail, maxReason)
+	}
 	h.reported = h.reported && before.state == state
 	if h.since.IsZero() {
 		h.since = h.failed
@@ -100,6 +112,8 @@ type Status struct {
 	Rate      float64   // messages delivered per second, lately
 	Counts
 
+	// Detail is what the destination has said of Error. It may quote a payload, as Rejection may.
+	Detail string
 	// Rejection is the reason for the last one. It may quote a payload, so it is only for who may receive all.
 	Rejection     string
 	RejectionTime time.Time
@@ -113,7 +127,7 @@ type Status struct {
 
 // Dropped returns how many messages are lost for any reason.
 func (s Status) Dropped() uint64 {
-	return uint64(s.DroppedFull) + s.DroppedQoS0 + s.DroppedFailed + s.DroppedUnread + s.Expired
+	return uint64(s.DroppedFull) + s.DroppedQoS0 + s.DroppedFailed + s.DroppedUnread + s.DroppedRewound + s.Expired
 }
 
 func (w *worker) status() (Status, *Job) {
@@ -122,6 +136,7 @@ func (w *worker) status() (Status, *Job) {
 	defer w.mu.Unlock()
 	s := Status{State: w.health.state, Error: w.health.err, ErrorTime: w.health.failed, Rate: w.rate.perSecond(time.Now()), Counts: counts}
 	s.Rejection, s.RejectionTime, s.JustRejected = w.health.rejection, w.health.rejected, w.health.justRejected
+	s.Detail = w.health.detail
 	if w.job.Paused {
 		s.State = Paused
 	}

@@ -24,6 +24,7 @@ type worker struct {
 	interrupt chan struct{} // has room for one; ends a pause, or the wait for a Source
 	recheck   atomic.Bool   // an idle worker is to check its rights
 	retry     atomic.Bool   // failed messages may be waiting for another attempt
+	reopen    atomic.Bool   // somebody may have mended the destination
 
 	// Of the Runner's goroutine. The worker's own may read them, because they change only while it is stopped.
 	version string
@@ -37,10 +38,13 @@ type worker struct {
 	dest      destination.Destination // nil: not connected
 	source    destination.Source      // nil: not connected
 	committed destination.Position    // what the destination said when it was opened
+	opened    time.Time               // when that was
 	offset    uint64                  // of the last queued message that was handled
 	listed    map[string]bool         // the IDs in the list of failed messages when the destination was opened
 	doubt     *batch                  // the last write, if its outcome is unknown
 	shrunk    int                     // the most messages of a batch since a write ran out of time; 0: as the Kind says
+	growAfter int                     // how many more batches keep that size
+	listFull  bool                    // the list of failed messages may be over its limits
 	wrote     bool                    // a write of the messages in hand has begun
 	lastTaken int                     // how many messages the last batch had; the next one is likely to need as much room
 	behind    bool                    // the last batch was full
@@ -49,6 +53,13 @@ type worker struct {
 	life      string                  // is in the IDs of messages with QoS 0
 	volatile  uint64                  // numbers them
 
+	// Of the worker's goroutine too: see blame.go.
+	refusals   int             // attempts in a row in which the destination took nothing
+	refused    int             // how many messages the last of them left in the backlog
+	windowFull bool            // more were waiting than it has read
+	believed   []string        // the IDs of those that have failed without evidence since the last delivery
+	secondTry  map[string]bool // failed messages that are retried without being asked for
+
 	mu     sync.Mutex // guards the fields below; job changes only while the worker is stopped
 	job    *Job
 	health health
@@ -56,10 +67,17 @@ type worker struct {
 	saved  Counts // what the database has
 	told   Counts // what alerts have reported
 	rate   rate
+
+	stuck       []string // the IDs in the last write, if it has failed
+	skip        *skip
+	commits     commitLog
+	savedUnsent bool // the database counts messages as lost that were still to be sent again
 }
 
-func newWorker(r *Runner, key Key, counts Counts) *worker {
+func newWorker(r *Runner, key Key, stored record) *worker {
+	counts := stored.Counts
 	w := &worker{runner: r, key: key, interrupt: make(chan struct{}, 1), life: rand.Text()[:8], counts: counts, saved: counts, told: counts}
+	w.commits = stored.Log
 	w.consumer = consumer.New(consumer.Config{
 		Engine: r.cfg.Engine, ReadSize: readSize, BufferBytes: maxWaiting, Ordered: true, RetryAfter: 5 * time.Second, Supervisor: r.supervisor,
 		Report: func(err error) {
@@ -74,6 +92,7 @@ func (w *worker) assign(job *Job, version string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.job, w.version, w.health = job, version, health{state: Connecting}
+	w.stuck, w.skip = nil, nil
 }
 
 // lost reports whether the worker needs a new claim of its session.
@@ -111,6 +130,7 @@ func (w *worker) stop() {
 
 // wake has the worker look at its list of failed messages, and try again now if it is pausing.
 func (w *worker) wake() {
+	w.reopen.Store(true)
 	w.retry.Store(true)
 	select {
 	case w.interrupt <- struct{}{}:

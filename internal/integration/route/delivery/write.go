@@ -3,8 +3,6 @@ package delivery
 import (
 	"context"
 	"errors"
-	"math"
-	"math/rand/v2"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -23,20 +21,7 @@ const (
 	readingSize = 100 // what a reading adds to the size of a batch
 )
 
-// A batch is what a Stage has made of some inputs.
-type batch struct {
-	inputs    int // how many it covers
-	messages  []destination.Message
-	origins   []*Input // of each message
-	size      int
-	rejected  []rejection // by the Stage
-	listed    []string    // the IDs of the inputs that the list of failed messages has already
-	counts    Counts
-	rejection string // the last reason
-	upto      destination.Position
-}
-
-// persist calls try until it succeeds, with a backoff. It fails only when ctx has ended.
+// persist calls try until it succeeds, with a backoff. It fails only with errRefusesAll, or when ctx has ended.
 func (w *worker) persist(ctx context.Context, try func() error) error {
 	backoff := sleep.Backoff{Min: firstPause, Max: lastPause}
 	for {
@@ -50,24 +35,36 @@ func (w *worker) persist(ctx context.Context, try func() error) error {
 		}
 		w.disconnect()
 		w.failed(err)
+		if errors.Is(err, errRefusesAll) {
+			return err
+		}
 		var atLeast time.Duration
-		if delay, ok := errors.AsType[*Delay](err); ok {
+		if delay, ok := errors.AsType[*destination.Delay](err); ok {
 			atLeast = delay.After
 			if delay.Progress {
 				backoff.Reset()
 			}
 		}
-		select {
-		case <-time.After(max(backoff.Next(), atLeast)):
-		case <-w.interrupt:
-		case <-ctx.Done():
+		w.pause(ctx, max(backoff.Next(), atLeast))
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
 }
 
+// pause reports whether the time has passed without the worker being woken or stopped.
+func (w *worker) pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-w.interrupt:
+	case <-ctx.Done():
+	}
+	return false
+}
+
 // deliver returns once each input is delivered, left out, or in the list of failed messages.
-// If ctx ends before that, it returns the inputs that are left.
+// If ctx ends before that, or the destination refuses everything, it returns the inputs that are left.
 func (w *worker) deliver(ctx context.Context, inputs []Input) (left []Input, err error) {
 	for len(inputs) > 0 {
 		err := w.persist(ctx, func() error {
@@ -84,35 +81,63 @@ func (w *worker) deliver(ctx context.Context, inputs []Input) (left []Input, err
 
 // attempt writes one batch from the beginning of inputs, and returns how many it has dealt with.
 func (w *worker) attempt(ctx context.Context, inputs []Input) (int, error) {
-	if w.dest == nil { // an earlier write, or a worker on another node, may have committed them since they were read
-		for i := range inputs {
-			inputs[i].seen = true
+	for confirming := false; ; confirming = true {
+		if w.dest == nil { // an earlier write, or a worker on another node, may have committed them since they were read
+			for i := range inputs {
+				inputs[i].seen = true
+			}
 		}
-	}
-	stage, err := w.begin(ctx)
-	if err != nil {
-		return 0, err
-	}
-	b := w.doubt
-	w.doubt = nil
-	if b != nil && b.upto == w.committed {
-		w.written(b) // only the answer was lost
-		return b.inputs, nil
-	}
-	b = w.build(stage, inputs)
-	if len(b.messages)+len(b.rejected)+len(b.listed) > 0 {
-		w.doubt, w.wrote = b, true
-		if err := w.write(ctx, b); err != nil {
+		stage, err := w.begin(ctx)
+		if err != nil {
 			return 0, err
 		}
+		b := w.doubt
 		w.doubt = nil
+		if b != nil && b.upto == w.committed {
+			w.written(ctx, b) // only the answer was lost
+			return len(b.inputs), nil
+		}
+		b = w.build(stage, inputs)
+		b.confirming = confirming
+		err = w.write(ctx, b)
+		j := b.judgement
+		switch {
+		case err != nil && !j.aborts:
+			w.setStuck(b)
+			return 0, err
+		case j.undecided && j.decided == 0:
+			w.setStuck(b)
+			return 0, &destination.Delay{Err: errRefusesAll, Detail: j.reason}
+		case j.aborts:
+			w.disconnect()
+			inputs = inputs[:j.decided]
+			continue
+		case j.undecided: // without a transaction, those before the undecided ones are delivered
+			b = w.build(stage, inputs[:j.decided])
+			b.judgement = j
+		}
+		w.written(ctx, b)
+		return len(b.inputs), nil
 	}
-	w.offset = b.upto.Offset
-	w.written(b)
-	return b.inputs, nil
 }
 
-// begin checks the job's rights, and opens its destination unless it is open.
+// written notes a committed batch.
+func (w *worker) written(ctx context.Context, b *batch) {
+	w.offset = b.upto.Offset
+	for _, r := range b.judgement.failed {
+		b.counts.Delivered--
+		b.rejection = r.Reason
+		if !w.secondTry[b.inputOf(r.Index).ID] {
+			b.counts.Rejected++
+		}
+	}
+	w.remember(b)
+	w.learn(ctx, b)
+	w.count(b.counts)
+	w.noteProgress(b)
+}
+
+// begin checks the job's rights, and opens its destination unless it is open. It first sends again what that has lost.
 func (w *worker) begin(ctx context.Context) (Stage, error) {
 	started := time.Now()
 	stage, err := w.job.Prepare(ctx)
@@ -120,8 +145,17 @@ func (w *worker) begin(ctx context.Context) (Stage, error) {
 	if errs.CodeOf(err) == errs.Denied {
 		return nil, denial{err}
 	}
-	if err != nil || w.dest != nil {
-		return stage, err
+	if err != nil {
+		return nil, err
+	}
+	if w.dest != nil && w.commits.resending() {
+		if err := w.resend(ctx, stage); err != nil {
+			return nil, err
+		}
+		return w.begin(ctx)
+	}
+	if w.dest != nil {
+		return stage, nil
 	}
 	if err := w.connect(ctx); err != nil {
 		return nil, err
@@ -138,6 +172,8 @@ func (w *worker) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.opened = time.Now()
+	w.checkPosition()
 	w.offset = 0
 	if w.committed.Epoch == w.epoch {
 		w.offset = w.committed.Offset
@@ -152,68 +188,16 @@ func (w *worker) disconnect() {
 	}
 }
 
-// covered reports whether the destination has committed a message already. One that was
-// never read before is new, even if damage to the message store has set its offset back.
-func (w *worker) covered(in *Input) bool {
-	return in.queued && in.seen && w.committed.Epoch == w.epoch && in.Offset <= w.committed.Offset
-}
-
-// build passes inputs through stage until the batch is full.
-func (w *worker) build(stage Stage, inputs []Input) *batch {
-	room := min(len(inputs), w.batchLimit())
-	b := &batch{
-		messages: make([]destination.Message, 0, room),
-		origins:  make([]*Input, 0, room),
-		upto:     destination.Position{Epoch: w.epoch, Offset: w.offset, Retried: 1 + rand.Uint64N(math.MaxInt64-1)},
-	}
-	for i := range inputs {
-		if b.size >= w.job.Kind.BatchBytes || len(b.messages) >= w.batchLimit() {
-			break
-		}
-		in := &inputs[i]
-		b.inputs++
-		if w.covered(in) {
-			continue
-		}
-		if in.queued {
-			b.upto.Offset = in.Offset
-		}
-		if in.retried || w.listed[in.ID] {
-			b.listed = append(b.listed, in.ID)
-		}
-		b.add(in, stage(in))
-	}
-	return b
-}
-
-func (b *batch) add(in *Input, o Outcome) {
-	switch o.Verdict {
-	case Deliver:
-		b.messages = append(b.messages, o.Message)
-		b.origins = append(b.origins, in)
-		b.size += len(o.Message.Payload) + len(o.Message.Readings)*readingSize
-		for _, value := range o.Message.Row {
-			b.size += len(value)
-		}
-		b.counts.Delivered++
-		b.counts.LostValues += uint64(o.LostValues)
-	case Filter:
-		b.counts.Filtered++
-	case Expire:
-		b.counts.Expired++
-	case Reject:
-		b.rejected = append(b.rejected, rejection{Input: *in, Reason: o.Reason})
-		b.counts.Rejected++
-		b.rejection = o.Reason
-	}
-}
-
 // write delivers a batch, and keeps the list of failed messages in step with it.
 //
 // A message that is listed already gets the number of this write first, and its row is deleted after the commit.
 // If a crash comes between, the number in the destination's position tells loadListed to delete it.
 // A new rejection is stored before the commit, so a position never covers a message that is nowhere.
 func (w *worker) write(ctx context.Context, b *batch) error {
+	if b.isEmpty() {
+		return nil
+	}
+	w.doubt, w.wrote = b, true
 	if err := w.tagListed(ctx, b.listed, b.upto.Retried); err != nil {
 		return err
 	}
@@ -221,47 +205,36 @@ func (w *worker) write(ctx context.Context, b *batch) error {
 		return err
 	}
 	reject := func(_ context.Context, refused []destination.Rejection) error {
-		all := make([]rejection, len(refused))
-		for i, r := range refused {
-			all[i] = rejection{Input: *b.origins[r.Index], Reason: r.Reason}
-			b.rejection = r.Reason
+		b.judgement = w.judge(b, refused)
+		if b.judgement.aborts {
+			return errRefusesAll
 		}
-		b.counts.Delivered -= uint64(len(all))
-		b.counts.Rejected += uint64(len(all))
+		var all []rejection
+		for _, r := range b.judgement.failed {
+			all = append(all, rejection{Input: *b.inputOf(r.Index), Reason: r.Reason})
+		}
 		return w.keepRejected(ctx, all)
 	}
 	limit := callTimeout + time.Duration(b.size/slowestRate)*time.Second
 	started := time.Now()
 	err := within(ctx, limit, func(ctx context.Context) error {
-		return w.dest.Write(ctx, destination.Batch{Messages: b.messages, Upto: b.upto, Reject: reject})
+		return w.dest.Write(ctx, destination.Batch{Messages: b.messages, Upto: b.upto, Refusals: w.refusals, Reject: reject})
 	})
-	w.resize(len(b.messages), time.Since(started), limit, err)
-	if err != nil || len(b.listed) == 0 {
+	if b.judgement.aborts {
+		w.resize(len(b.messages), time.Since(started), limit, nil)
 		return err
 	}
-	return w.deleteTagged(ctx, b.upto.Retried)
-}
-
-// batchLimit returns the most messages that the next batch may have.
-func (w *worker) batchLimit() int {
-	if w.shrunk > 0 {
-		return w.shrunk
+	w.resize(len(b.messages), time.Since(started), limit, err)
+	if err != nil {
+		return err
 	}
-	return w.job.Kind.BatchMessages
-}
-
-// resize adapts batches to a destination that is too slow for a full one, which would otherwise fail for ever.
-// They shrink to a quarter after a write that ran out of time, and double after a full one that took under a quarter of it.
-func (w *worker) resize(messages int, took, limit time.Duration, err error) {
-	if !w.job.Kind.Shrinks {
-		return
+	if len(b.listed) > 0 {
+		if err := w.deleteTagged(ctx, b.upto.Retried); err != nil {
+			return err
+		}
 	}
-	switch {
-	case err != nil && took >= limit:
-		w.shrunk = max(messages/4, 1)
-	case err == nil && took < limit/4 && messages == w.shrunk:
-		w.shrunk = min(2*w.shrunk, w.job.Kind.BatchMessages)
-	}
+	w.doubt = nil
+	return nil
 }
 
 // within calls another system, and gives it a limited time to answer.
@@ -269,8 +242,11 @@ func within(ctx context.Context, limit time.Duration, call func(context.Context)
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err := call(limited)
-	if err != nil && limited.Err() != nil {
-		return errs.Wrap(errs.Unavailable, err, "there was no answer within "+limit.String())
+	if err == nil || limited.Err() == nil {
+		return err
 	}
-	return err
+	if reason := errs.Message(err); reason != "" { // it may have refused for all that time
+		return errs.Wrap(errs.Unavailable, err, reason+" (gave up after "+limit.String()+")")
+	}
+	return errs.Wrap(errs.Unavailable, err, "there was no answer within "+limit.String())
 }

@@ -51,7 +51,7 @@ func TestBatchesShrinkForASlowDestination(t *testing.T) {
 	runner := New(Config{DB: dbtest.Open(t, t.TempDir()), Log: slog.New(slog.DiscardHandler)})
 	synctest.Test(t, func(t *testing.T) {
 		slow := &slowDestination{slowUpto: 2000}
-		w := newWorker(runner, Key{Org: "ours00", ID: "slow"}, Counts{})
+		w := newWorker(runner, Key{Org: "ours00", ID: "slow"}, record{})
 		w.job = &Job{
 			Kind:    destination.Kind{Transactional: true, Shrinks: true, BatchMessages: 1000, BatchBytes: 1 << 20},
 			Connect: func() destination.Destination { return slow },

@@ -56,16 +56,45 @@ func (m *Message) TimeOf(v reading.Value) time.Time {
 	return time.UnixMilli(v.Time).Add(time.Duration(v.Nanos))
 }
 
-// A Rejection is a message that the destination refuses for good.
+// A Rejection is a message that the destination has not taken.
 type Rejection struct {
 	Index  int    // in Batch.Messages
 	Reason string // for the route's owner; valid UTF-8 of bounded length
+	Blame  Blame
 }
+
+// Blame says how sure it is that a rejected message is at fault, and not its destination.
+// Unless it is Certain, the route decides by what becomes of the messages around it.
+type Blame int
+
+const (
+	// Certain is for what the message alone shows: it cannot be encoded, or exceeds a limit.
+	Certain Blame = iota
+	// Claimed is for an answer that blames the message. A table without a partition blames every row.
+	Claimed
+	// Unknown is for an answer that blames neither, such as HTTP's 500.
+	Unknown
+)
+
+// A Delay is an error with which a destination says when and how to try again.
+type Delay struct {
+	Err      error
+	After    time.Duration // at least
+	Progress bool          // a part was delivered, so the backoff starts over
+	Smaller  bool          // the batch has run into a limit or a timeout of the destination
+	// Detail is what the destination has said, if that may quote a message. It is neither logged nor sent in alerts.
+	Detail string
+}
+
+func (d *Delay) Error() string { return d.Err.Error() }
+func (d *Delay) Unwrap() error { return d.Err }
 
 // A Batch is what one call of Write delivers.
 type Batch struct {
 	Messages []Message // may be empty, to move the position alone
 	Upto     Position  // committed with the messages, where there are transactions
+	// Refusals is how many attempts in a row the destination has answered by rejecting everything.
+	Refusals int
 
 	// Reject must keep the rejections durably before it returns. Write calls it at most once, with
 	// ascending indexes, and before it commits Upto: a crash cannot lose a rejection that the
@@ -130,6 +159,8 @@ type Kind struct {
 
 	// Transactional is true if Write commits the position with the messages: each arrives exactly once.
 	Transactional bool
+	// ForgetsPosition is true if the position expires while the route is idle, so that its absence is no sign of a loss.
+	ForgetsPosition bool
 
 	// A batch should end at BatchMessages messages or BatchBytes bytes of payload, and wait up to BatchWait to fill.
 	BatchMessages int

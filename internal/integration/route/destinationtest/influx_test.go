@@ -171,7 +171,7 @@ func influxLimits(db influxDatabase) {
 	db.failsToOpen("database not found")
 }
 
-// Only what is a message's fault rejects it, and only 204 means that it is stored.
+// Only what may be a message's fault rejects it, for the route to judge, and only 204 means that it is stored.
 func influxAnswers(db influxDatabase) {
 	for _, c := range []struct {
 		status  int
@@ -180,8 +180,8 @@ func influxAnswers(db influxDatabase) {
 	}{
 		{500, `{"message": "unexpected error writing points to database: field type conflict"}`, true},
 		{422, `{"message": "failure writing points to database: partial write"}`, true},
-		{400, `{"message": "Please provide either orgID or org"}`, false},
-		{500, `{"error": "engine: cache-max-memory-size exceeded"}`, false},
+		{400, `{"message": "Please provide either orgID or org"}`, true},
+		{500, `{"error": "engine: cache-max-memory-size exceeded"}`, true},
 		{401, `{"message": "wrong token ` + routedb.InfluxPassword + `"}`, false},
 		{429, "", false}, {307, "", false}, {200, "<html>Sign in</html>", false},
 	} {

@@ -18,7 +18,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
-	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
@@ -65,7 +64,8 @@ func Basic(user, password string) string {
 // request are rejected. It should build one request at a time: together they can be far larger than the messages.
 type Plan func([]destination.Message) iter.Seq2[Request, error]
 
-// A Sender is a destination that makes the requests of a Plan. Use the same one after an error: it remembers how
+// A Sender is a destination for actions and connectors, whose Plan may send a message to several addresses.
+// Use the same one after an error: it remembers how
 // far it came with its batch, so a receiver that limits its rate does not get the same messages again and again.
 type Sender struct {
 	Web  *safehttp.Client
@@ -166,7 +166,7 @@ func (s *Sender) sendPending(ctx context.Context) error {
 			s.mu.Unlock()
 		}
 		if o.err != nil {
-			return &delivery.Delay{Err: o.err, After: o.pause, Progress: s.progress}
+			return &destination.Delay{Err: o.err, After: o.pause, Progress: s.progress}
 		}
 	}
 	return nil

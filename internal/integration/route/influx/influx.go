@@ -10,12 +10,11 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
@@ -128,7 +127,7 @@ func (w *writer) Open(ctx context.Context) (destination.Position, error) {
 		return destination.Position{}, err
 	}
 	if a.status != http.StatusNoContent && a.status != http.StatusBadRequest { // some versions refuse an empty body
-		return destination.Position{}, errs.E(errs.Unavailable, "%s", w.describe(a))
+		return destination.Position{}, w.delay(a)
 	}
 	return destination.Position{}, nil
 }
@@ -153,7 +152,7 @@ func (w *writer) Write(ctx context.Context, b destination.Batch) error {
 			size += len(lines)
 		}
 		if size >= maxBody || len(parts) > 0 && i == len(b.Messages)-1 {
-			refused, err := w.send(ctx, parts)
+			refused, err := w.send(ctx, parts, false)
 			if err != nil {
 				return err
 			}
@@ -164,60 +163,10 @@ func (w *writer) Write(ctx context.Context, b destination.Batch) error {
 	return b.Report(ctx, rejections)
 }
 
-// send writes parts. InfluxDB does not say which lines it has refused, so after a refusal both halves
-// are sent again. What it took the first time is overwritten with the same.
-func (w *writer) send(ctx context.Context, parts []part) ([]destination.Rejection, error) {
-	var body []byte
-	for _, p := range parts {
-		body = append(body, p.lines...)
-	}
-	a, err := w.post(ctx, body)
-	if err != nil || a.status == http.StatusNoContent {
-		return nil, err
-	}
-	if !a.isAboutLines() {
-		return nil, errs.E(errs.Unavailable, "%s", w.describe(a))
-	}
-	// After a long outage, whole batches are too old.
-	allTooOld := strings.HasSuffix(a.text, fmt.Sprint("beyond retention policy dropped=", bytes.Count(body, []byte("\n"))))
-	if len(parts) == 1 || allTooOld {
-		var rejections []destination.Rejection
-		for _, p := range parts {
-			rejections = append(rejections, destination.Rejection{Index: p.index, Reason: w.describe(a)})
-		}
-		return rejections, nil
-	}
-	// One request after another would not get through a batch of bad messages within a route's time limit.
-	var halves sync.WaitGroup
-	var first []destination.Rejection
-	var firstErr error
-	halves.Go(func() { first, firstErr = w.send(ctx, parts[:len(parts)/2]) })
-	second, err := w.send(ctx, parts[len(parts)/2:])
-	halves.Wait()
-	if firstErr != nil {
-		return nil, firstErr
-	}
-	return append(first, second...), err
-}
-
 type answer struct {
 	status int
-	text   string // InfluxDB's words, if it has any
-}
-
-// lineErrors are parts of what versions 1 to 3 say of bad lines.
-var lineErrors = []string{"partial write", "field type conflict", "unable to parse", "failed to parse", "parsing failed", "line protocol"}
-
-// isAboutLines reports whether the same lines would be refused again. The status alone does not tell: a
-// wrong parameter gets 400 too, and some versions answer a conflict of types with 500.
-func (a answer) isAboutLines() bool {
-	switch a.status {
-	case http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
-		return true
-	case http.StatusBadRequest:
-		return slices.ContainsFunc(lineErrors, func(part string) bool { return strings.Contains(a.text, part) })
-	}
-	return a.status == http.StatusInternalServerError && strings.Contains(a.text, "field type conflict")
+	text   string        // InfluxDB's words, if it has any
+	after  time.Duration // from Retry-After
 }
 
 func (w *writer) describe(a answer) string {
@@ -249,12 +198,12 @@ func (w *writer) post(ctx context.Context, body []byte) (answer, error) {
 	if err != nil {
 		return answer{}, w.config.Explain("InfluxDB", err)
 	}
-	a := answer{status: response.StatusCode}
+	a := answer{status: response.StatusCode, after: safehttp.RetryAfter(response.Header, time.Now())}
 	var words struct{ Error, Message string } // of versions 1 and 2
 	if json.Unmarshal(text, &words) == nil {
 		a.text = words.Error + words.Message
-	} else if len(text) == maxAnswer {
-		a.text = string(text) // cut short, because it quotes many lines
+	} else {
+		a.text = strings.TrimSpace(string(text)) // of version 3 or a proxy, or cut short
 	}
 	return a, nil
 }

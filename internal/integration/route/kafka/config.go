@@ -20,17 +20,18 @@ import (
 
 // Kind describes this destination.
 var Kind = destination.Kind{
-	Name:          "Kafka",
-	Schemes:       []string{"kafka"},
-	Transactional: true,
-	BatchMessages: 1000,
-	BatchBytes:    4 << 20,
-	BatchWait:     50 * time.Millisecond,
-	Shrinks:       true,
-	Check:         check,
-	NeedsReadings: func(destination.Options) bool { return false },
-	New:           func(c destination.Config) destination.Destination { return &writer{connection: newConnection(c)} },
-	NewSource:     func(c destination.Config) destination.Source { return &source{connection: newConnection(c)} },
+	Name:            "Kafka",
+	Schemes:         []string{"kafka"},
+	Transactional:   true,
+	BatchMessages:   1000,
+	BatchBytes:      4 << 20,
+	BatchWait:       50 * time.Millisecond,
+	ForgetsPosition: true,
+	Shrinks:         true,
+	Check:           check,
+	NeedsReadings:   func(destination.Options) bool { return false },
+	New:             func(c destination.Config) destination.Destination { return &writer{connection: newConnection(c)} },
+	NewSource:       func(c destination.Config) destination.Source { return &source{connection: newConnection(c)} },
 }
 
 const (

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,9 +20,10 @@ import (
 const (
 	insufficientPrivilege = "42501"
 	duplicateTable        = "42P07"
-	featureNotSupported   = "0A000"
 	wrongObjectType       = "42809"
-	raisedException       = "P0001"
+	queryCanceled         = "57014"
+	outOfMemory           = "53200"
+	configurationLimit    = "53400"
 )
 
 const (
@@ -31,6 +33,8 @@ const (
 	// A reading's row can be far larger than its part of a payload.
 	insertMessages = 250
 	insertBytes    = 4 << 20
+	// fewMessages is the size of a batch in which one of them may be what exceeds a limit.
+	fewMessages = 4
 	// goodbyeTime bounds the attempt to tell the server that the session ends.
 	goodbyeTime = 100 * time.Millisecond
 )
@@ -49,6 +53,7 @@ type writer struct {
 	copyStatement, insertStatement string
 	encoder                        *encoder
 	buffer                         []byte
+	lastCommit                     uint64 // its Position.Retried
 }
 
 // Write is part of destination.Destination.
@@ -58,8 +63,10 @@ func (w *writer) Write(ctx context.Context, b destination.Batch) (err error) {
 		return err
 	}
 	rejections, err := w.copyAll(ctx, b.Messages)
-	// COPY does not work with row-level security, or on most views.
-	if isAboutRow(err) || sqlState(err) == featureNotSupported || sqlState(err) == wrongObjectType {
+	if isOverLimit(err) && len(b.Messages) > fewMessages {
+		return &destination.Delay{Err: w.explain(err), Smaller: true}
+	}
+	if mayBeAboutRow(err) { // or about COPY, which works neither with row-level security nor on most views
 		rejections, err = w.insertEach(ctx, b.Messages)
 	}
 	if err != nil {
@@ -73,6 +80,7 @@ func (w *writer) Write(ctx context.Context, b destination.Batch) (err error) {
 	if result.Err == nil && result.CommandTag.String() != "COMMIT" {
 		return errUnexpectedAnswer
 	}
+	w.lastCommit = b.Upto.Retried
 	return result.Err
 }
 
@@ -88,7 +96,12 @@ func (w *writer) begin(ctx context.Context, upto destination.Position) error {
 	add(`SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'`)
 	// A deferred constraint would fail the commit, which does not tell which message broke it.
 	add("SET CONSTRAINTS ALL IMMEDIATE")
-	add("UPDATE "+w.positions+" SET epoch = $3, last_offset = $4, retried = $5, updated = now() WHERE route = $1 AND writer = $2",
+	// Behind a pooler, a connection can outlast a failover to a replica that lacks the last commit.
+	unmoved := ""
+	if w.lastCommit != 0 {
+		unmoved = " AND retried = " + strconv.FormatUint(w.lastCommit, 10)
+	}
+	add("UPDATE "+w.positions+" SET epoch = $3, last_offset = $4, retried = $5, updated = now() WHERE route = $1 AND writer = $2"+unmoved,
 		w.config.Route, w.token, upto.Epoch, strconv.FormatUint(upto.Offset, 10), strconv.FormatUint(upto.Retried, 10))
 	add("SAVEPOINT good")
 	results, err := w.conn.ExecBatch(ctx, &batch).ReadAll()
@@ -100,7 +113,7 @@ func (w *writer) begin(ctx context.Context, upto destination.Position) error {
 			return nil
 		}
 	}
-	return errs.E(errs.Conflict, "another connection has taken over this route's row in %s", positionsTable)
+	return errs.E(errs.Conflict, "another connection has taken over this route's row in %s, or the database has lost a commit", positionsTable)
 }
 
 // copyAll adds all messages with COPY, which fails as a whole if the server refuses one row.
@@ -181,8 +194,8 @@ func (w *writer) insertEach(ctx context.Context, messages []destination.Message)
 		}
 		for _, i := range sent {
 			err := readUntilSync(pipeline)
-			if isAboutRow(err) {
-				rejections = append(rejections, destination.Rejection{Index: i, Reason: w.describe(err)})
+			if mayBeAboutRow(err) {
+				rejections = append(rejections, destination.Rejection{Index: i, Reason: w.describe(err), Blame: blameOf(err)})
 			} else if err != nil {
 				return nil, err
 			}
@@ -209,7 +222,7 @@ func readUntilSync(pipeline *pgconn.Pipeline) error {
 				return errUnexpectedAnswer
 			}
 		}
-		if isAboutRow(err) {
+		if mayBeAboutRow(err) {
 			rowError = err
 		} else if err != nil {
 			return err
@@ -224,27 +237,45 @@ func sqlState(err error) string {
 	return ""
 }
 
-// isAboutRow reports whether the server refused a row for what is in it. All other errors,
-// such as a full disk or a missing right, pass when somebody acts, and must not cost a message.
-func isAboutRow(err error) bool {
+// isOverLimit reports whether a smaller statement might pass, as after a statement_timeout.
+func isOverLimit(err error) bool {
+	return slices.Contains([]string{queryCanceled, outOfMemory, configurationLimit}, sqlState(err))
+}
+
+// isRaised reports whether an error comes from RAISE in a trigger, which may use any code.
+func isRaised(answer *pgconn.PgError) bool { return answer.Routine == "exec_stmt_raise" }
+
+func hasClass(answer *pgconn.PgError, classes ...string) bool {
+	return slices.ContainsFunc(classes, func(class string) bool { return strings.HasPrefix(answer.Code, class) })
+}
+
+// mayBeAboutRow reports whether other rows might pass. A trigger can cause nearly any error, so it
+// rules out only those about the connection, the transaction, locks and the server's resources.
+func mayBeAboutRow(err error) bool {
 	answer, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok || answer.SeverityUnlocalized != "ERROR" {
 		return false
 	}
+	if hasClass(answer, "42") && answer.Where == "" { // not in a trigger, so mostly about the table's existence or rights
+		return answer.Code == wrongObjectType || answer.Routine == "ExecWithCheckOptions"
+	}
+	return isRaised(answer) || isOverLimit(err) || !hasClass(answer, "08", "25", "40", "53", "55P03", "57", "58")
+}
+
+// blameOf says whether the server's answer to one row blames that row.
+func blameOf(err error) destination.Blame {
+	answer, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
-	case answer.Code == "2200H": // a sequence is used up
-		return false
-	case answer.Code == insufficientPrivilege:
-		return answer.Routine == "ExecWithCheckOptions" // a policy of row-level security
-	case answer.Code == raisedException:
-		return true
+	case !ok, answer.Code == "2200H": // a sequence is used up
+		return destination.Unknown
+	case answer.Routine == "ExecFindPartition": // usually nobody has made the next partition
+		return destination.Unknown
+	case isRaised(answer), answer.Routine == "ExecWithCheckOptions": // the latter is row-level security, or a view's check
+		return destination.Claimed
+	case hasClass(answer, "22", "23", "54"): // data, constraints, size limits
+		return destination.Claimed
 	}
-	for _, class := range []string{"22", "23", "44", "54"} { // data, constraints, a view's check, size limits
-		if strings.HasPrefix(answer.Code, class) {
-			return true
-		}
-	}
-	return false
+	return destination.Unknown
 }
 
 // describe returns what the server said in err, or "" if the error is not the server's.

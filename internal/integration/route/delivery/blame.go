@@ -1,0 +1,152 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/integration/route/destination"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// This file tells a bad message from a bad destination. A rejected message is at fault if the
+// destination takes a later one. Until it does, the message stays at the head of the backlog, and
+// each attempt includes those that have arrived since.
+
+const (
+	// maxBelieved is how many messages in a row fail on the destination's word alone, so that
+	// one bad message on a quiet route does not look like an outage.
+	maxBelieved = 3
+	// minNeighbours is how many messages a batch has at least after a refusal, whatever their size.
+	minNeighbours = 4
+	// freshFor is how long what a connection has read at its start, such as a table's columns, may cost a message.
+	freshFor = 10 * time.Second
+)
+
+var errRefusesAll = errs.E(errs.Unavailable, "the destination refuses every message")
+
+// A judgement says what follows from the rejections of one write.
+type judgement struct {
+	failed   []destination.Rejection // these go to the list of failed messages
+	believed []string                // the IDs of those after which the destination took none
+
+	decided   int    // how many of the batch's inputs are delivered or failed
+	undecided bool   // the others must wait for evidence
+	reason    string // for the rejection of the first of them
+
+	aborts bool // the transaction must not commit, and the decided inputs are written again
+}
+
+// judge takes the rejections of a batch in ascending order.
+func (w *worker) judge(b *batch, all []destination.Rejection) judgement {
+	j := judgement{failed: all, decided: len(b.inputs)}
+	if b.inputs[0].retried || b.inputs[0].resent { // they are not in the backlog, so they can wait only in the list
+		return j
+	}
+	unproven := unprovenOf(all, len(b.messages))
+	switch {
+	case len(unproven) == 0:
+	case w.believes(unproven, len(all) < len(b.messages)):
+		for _, r := range unproven {
+			j.believed = append(j.believed, b.inputOf(r.Index).ID)
+		}
+	default:
+		first := unproven[0]
+		j.failed = all[:slices.Index(all, first)]
+		j.decided = b.origins[first.Index]
+		j.undecided = true
+		j.reason = first.Reason
+	}
+	// The destination may have recovered in the middle of the write, or changed since it was opened.
+	doubtful := w.refusals > 0 || slices.ContainsFunc(j.failed, isUnknown) || time.Since(w.opened) > freshFor
+	j.aborts = w.job.Kind.Transactional && (j.undecided || doubtful && !b.confirming)
+	return j
+}
+
+func isUnknown(r destination.Rejection) bool { return r.Blame == destination.Unknown }
+
+// unprovenOf returns the rejections that are not certain, and after which no message of the batch was taken.
+func unprovenOf(all []destination.Rejection, messages int) []destination.Rejection {
+	start := len(all)
+	for last := messages - 1; start > 0 && all[start-1].Index == last; last-- {
+		start--
+	}
+	return slices.DeleteFunc(slices.Clone(all[start:]), func(r destination.Rejection) bool { return r.Blame == destination.Certain })
+}
+
+// believes reports whether rejections at the end of a batch are few enough to fail without evidence.
+func (w *worker) believes(unproven []destination.Rejection, tookOthers bool) bool {
+	if slices.ContainsFunc(unproven, isUnknown) {
+		return false
+	}
+	if tookOthers {
+		return len(unproven) <= maxBelieved
+	}
+	return w.refusals == 0 && len(w.believed)+len(unproven) <= maxBelieved
+}
+
+// learn ends a series of refusals after a committed batch. It gives one more try to the failed
+// messages that may not have been at fault.
+func (w *worker) learn(ctx context.Context, b *batch) {
+	if b.inputs[0].retried {
+		for i := range b.inputs {
+			delete(w.secondTry, b.inputs[i].ID)
+		}
+		return
+	}
+	var again []string
+	if b.counts.Delivered > 0 {
+		if w.refusals > 0 {
+			again = w.believed
+		}
+		w.believed = nil
+	}
+	w.believed = append(w.believed, b.judgement.believed...)
+	for _, r := range b.judgement.failed {
+		// With transactions, a second write has confirmed them already.
+		if !w.job.Kind.Transactional && (isUnknown(r) || w.refusals > 0) {
+			again = append(again, b.inputOf(r.Index).ID)
+		}
+	}
+	w.refusals = 0
+	w.tryOnceMore(ctx, again)
+}
+
+func (w *worker) tryOnceMore(ctx context.Context, ids []string) {
+	if len(ids) == 0 {
+		return
+	}
+	err := w.update(ctx, func(ctx context.Context, tx *store.Tx) error {
+		const q = `UPDATE route_failure SET retry = TRUE WHERE org = $1 AND route = $2 AND id = $3`
+		for _, id := range ids {
+			if err := store.Exec(ctx, tx, q, w.key.Org, w.key.ID, id); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return // they stay in the list, for their owner to retry
+	}
+	w.secondTry = map[string]bool{}
+	for _, id := range ids {
+		w.secondTry[id] = true
+	}
+	w.retry.Store(true)
+}
+
+// awaitEvidence pauses after the destination has refused everything. While only a few messages
+// wait, it returns as soon as another has arrived, which may show that those are at fault.
+func (w *worker) awaitEvidence(ctx context.Context) {
+	const few = 10
+	for left := min(firstPause<<min(w.refusals-1, 10), lastPause); left > 0; left -= firstPause {
+		if !w.pause(ctx, firstPause) {
+			return
+		}
+		var s Status
+		if w.refused < few && !w.windowFull && w.measureBacklog(ctx, w.job, &s) == nil && s.Lag > int64(w.refused) {
+			return
+		}
+	}
+}

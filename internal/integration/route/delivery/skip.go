@@ -1,0 +1,102 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+)
+
+// skipWait is how long Skip waits for the worker.
+const skipWait = 10 * time.Second
+
+// A skip is an order to move messages to the list of failed messages.
+type skip struct {
+	ids   map[string]bool // not changed once it is made
+	last  string
+	done  chan int // has room for one; gets how many were moved
+	moved int
+}
+
+// Head returns the IDs of at most limit messages at which a job is stuck: the first of its last write, if that has failed.
+func (r *Runner) Head(key Key, limit int) []string {
+	w := r.worker(key)
+	if w == nil {
+		return nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.stuck[:min(limit, len(w.stuck))]
+}
+
+// Skip moves the messages that Head has returned to the list of failed messages. It returns their
+// number, without those that were delivered meanwhile.
+func (r *Runner) Skip(ctx context.Context, key Key, ids []string) (int, error) {
+	order := &skip{ids: map[string]bool{}, last: ids[len(ids)-1], done: make(chan int, 1)}
+	for _, id := range ids {
+		order.ids[id] = true
+	}
+	w := r.worker(key)
+	if w == nil || !w.takeSkip(order) {
+		return 0, nil
+	}
+	w.wake()
+	ctx, cancel := context.WithTimeout(ctx, skipWait)
+	defer cancel()
+	select {
+	case moved := <-order.done:
+		return moved, nil
+	case <-ctx.Done():
+		// Only the destination knows whether it has committed them.
+		return 0, errs.E(errs.Conflict, "the destination has not answered yet; the route skips once it does, unless it is restarted first")
+	}
+}
+
+// takeSkip reports whether the worker is still stuck at those messages.
+func (w *worker) takeSkip(order *skip) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !slices.Contains(w.stuck, order.last) {
+		return false
+	}
+	w.skip = order
+	return true
+}
+
+func (w *worker) toSkip() map[string]bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.skip == nil {
+		return nil
+	}
+	return w.skip.ids
+}
+
+// setStuck notes the messages of a failed write.
+func (w *worker) setStuck(b *batch) {
+	if len(b.messages) == 0 {
+		return
+	}
+	ids := make([]string, len(b.messages))
+	for i := range ids {
+		ids[i] = b.inputOf(i).ID
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stuck = ids
+}
+
+// advance counts a committed batch, and reports whether the order is carried out.
+func (s *skip) advance(b *batch) bool {
+	for _, r := range b.rejected {
+		if s.ids[r.Input.ID] {
+			s.moved++
+		}
+	}
+	if !slices.ContainsFunc(b.inputs, func(in Input) bool { return in.ID == s.last }) {
+		return false
+	}
+	s.done <- s.moved
+	return true
+}

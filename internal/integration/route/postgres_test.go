@@ -1,0 +1,164 @@
+package route
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/integration/route/delivery"
+	"github.com/keepmq/keepmq/internal/integration/route/destination"
+	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
+	"github.com/keepmq/keepmq/test/server"
+)
+
+// A table is a fixture whose route "out" writes to the table messages, in a database of its own.
+type table struct {
+	*fixture
+	conn *pgx.Conn
+}
+
+func (db table) exec(script string) {
+	db.t.Helper()
+	_, err := db.conn.Exec(db.t.Context(), script)
+	db.must(err)
+}
+
+// holds checks the payloads in the table, in the order of their arrival.
+func (db table) holds(want ...string) {
+	db.t.Helper()
+	var got []string
+	db.must(db.conn.QueryRow(db.t.Context(), `SELECT array_agg(payload::text ORDER BY n) FROM messages`).Scan(&got))
+	if !slices.Equal(got, want) {
+		db.t.Errorf("the table has %.20q, want %.20q", got, want)
+	}
+}
+
+func trigger(body string) string {
+	return `; CREATE FUNCTION look() RETURNS trigger LANGUAGE plpgsql AS $$ DECLARE x int; BEGIN ` + body + `; RETURN NEW; END $$;
+		CREATE TRIGGER look BEFORE INSERT ON messages FOR EACH ROW EXECUTE FUNCTION look()`
+}
+
+func TestIntoPostgres(t *testing.T) {
+	t.Parallel()
+	pg := pgtest.StartTLS(t, server.FreePort(t))
+	for name, c := range map[string]struct {
+		ddl  string // follows CREATE TABLE
+		test func(table)
+	}{
+		"partition": {`PARTITION BY RANGE ((payload::int)); CREATE TABLE old PARTITION OF messages FOR VALUES FROM (0) TO (5)`, missingPartition},
+		"trigger": {trigger(`IF NEW.payload = '-1' THEN RAISE 'unknown meter' USING ERRCODE = '53100'; END IF;
+			SELECT 1 / (NEW.payload::int + 2) INTO STRICT x WHERE NEW.payload <> '-3'`), randomBadRows},
+		"timeout": {trigger(`PERFORM pg_sleep(0.02)`) + `; ALTER DATABASE timeout SET statement_timeout = '2s'`, statementTimeout},
+		"columns": {"", addedColumn},
+		"rewind":  {"", rewound},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := table{fixture: start(t)}
+			connect := func(database string) {
+				conn, err := pgx.Connect(t.Context(), fmt.Sprintf("host=%s port=%d user=%s dbname=%s", pg.Dir, pg.Port, pgtest.Super, database))
+				db.must(err)
+				t.Cleanup(func() { db.must(conn.Close(context.Background())) })
+				db.conn = conn
+			}
+			connect("postgres")
+			db.exec(fmt.Sprintf("DROP DATABASE IF EXISTS %q WITH (FORCE)", name))
+			db.exec(fmt.Sprintf("CREATE DATABASE %q OWNER %s", name, pgtest.Role))
+			connect(name)
+			db.exec("SET ROLE " + pgtest.Role + "; CREATE TABLE messages (n serial, payload jsonb) " + c.ddl)
+			ca, err := os.ReadFile(pg.CAFile)
+			db.must(err)
+			db.create("out", Spec{
+				From: "site/#", To: fmt.Sprintf("postgres://localhost:%d/%s", pg.Port, name),
+				Options: destination.Options{Username: pgtest.Role, CA: string(ca)}, Password: secret.New(pgtest.Password),
+			})
+			c.test(db)
+		})
+	}
+}
+
+// The partitions end in the middle of a batch.
+func missingPartition(db table) {
+	db.atOnce("out", numbers(0, 20)...)
+	s := db.await("out", func(s delivery.Status) bool { return s.State == delivery.Retrying && s.Lag == 15 })
+	if s.Failed != 0 || !strings.Contains(s.Error, "no partition") {
+		db.t.Errorf("status %+v", s)
+	}
+	db.alerted("route.failing")
+	db.stop()
+	db.run(db.cfg)
+	db.exec(`CREATE TABLE rest PARTITION OF messages DEFAULT`)
+	if s := db.await("out", idle); s.Delivered != 20 || s.Rejected != 0 {
+		db.t.Errorf("status %+v", s)
+	}
+	db.holds(numbers(0, 20)...)
+}
+
+// However bad rows are spread over batches, exactly they fail, and the others arrive once and in order.
+func randomBadRows(db table) {
+	random := rand.New(rand.NewPCG(66, 1))
+	var good []string
+	bad := 0
+	for n := range 40 {
+		for range random.IntN(2) * random.IntN(8) {
+			db.publish(meter1, strconv.Itoa(-1-random.IntN(3)))
+			bad++
+		}
+		good = append(good, strconv.Itoa(n))
+		db.publish(meter1, good[n])
+		if n%10 == 9 {
+			db.await("out", idle)
+		}
+	}
+	db.holds(good...)
+	if s := db.await("out", idle); s.Failed != int64(bad) || s.Delivered != 40 || s.Dropped() != 0 || s.Resent != 0 {
+		db.t.Errorf("status %+v, want %d failed", s, bad)
+	}
+}
+
+func statementTimeout(db table) {
+	db.atOnce("out", numbers(0, 110)...)
+	db.await("out", idle)
+	db.holds(numbers(0, 110)...)
+}
+
+func addedColumn(db table) {
+	db.publish(meter1, "\xff")
+	db.await("out", func(s delivery.Status) bool { return idle(s) && s.Failed == 1 })
+	db.exec(`ALTER TABLE messages ADD payload_bytes bytea`)
+	db.retry("out")
+	db.await("out", func(s delivery.Status) bool { return s.Failed == 0 && s.Delivered == 1 })
+}
+
+// The connection survives here, as it can behind a pooler.
+func rewound(db table) {
+	const goBack = `DELETE FROM keepmq_routes; INSERT INTO keepmq_routes TABLE replica; DELETE FROM messages WHERE payload::int >= 5`
+	deliver := func(from, to int) delivery.Status {
+		db.publish(meter1, numbers(from, to)...)
+		return db.await("out", idle)
+	}
+	deliver(0, 5)
+	db.exec(`CREATE TABLE replica AS TABLE keepmq_routes`)
+	deliver(5, 10)
+	db.exec(goBack)
+	if s := deliver(10, 12); s.Resent != 5 || s.Dropped() != 0 || s.Delivered != 12 {
+		db.t.Errorf("status %+v", s)
+	}
+	db.holds(numbers(0, 12)...)
+	db.alerted("route.rewound")
+
+	db.stop() // which forgets the recent messages
+	db.exec(goBack)
+	db.run(db.cfg)
+	if s := deliver(12, 13); s.DroppedRewound != 7 || s.Dropped() != 7 {
+		db.t.Errorf("after a restart: %+v", s)
+	}
+	db.holds(append(numbers(0, 5), "12")...)
+}
