@@ -3060,6 +3060,12 @@ func (c *Client) SignOut(ctx context.Context) error {
 	return c.Do(ctx, "POST", "/sign-out", nil, nil)
 }
 
+// SkipRouteMessages: move the messages that hold up a route to its failed messages.
+func (c *Client) SkipRouteMessages(ctx context.Context, org string, name string, in RouteSkip) (out RouteFailureCount, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/routes/"+url.PathEscape(name)+"/skip", in, &out)
+	return out, err
+}
+
 // StartArtifactUpload: start or find the upload of a file; HEAD and PATCH of its ID continue it, as in tus.
 func (c *Client) StartArtifactUpload(ctx context.Context, org string, in UploadFile) (out ArtifactUpload, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifact-uploads", in, &out)

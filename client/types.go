@@ -3270,26 +3270,33 @@ type RouteSample struct {
 	Topic   string `json:"topic,omitzero"` // Default: one that the route reads.
 }
 
+// RouteSkip is as the API has it.
+type RouteSkip struct {
+	Count int64 `json:"count,omitzero"` // No more are skipped than the last failed batch had.
+}
+
 // RouteStatus is as the API has it.
 type RouteStatus struct {
-	Delivered     int64     `json:"delivered"`
-	Dropped       int64     `json:"dropped"`        // The sum of the next five.
-	DroppedFailed int64     `json:"dropped_failed"` // The oldest messages of a full list of failed messages.
-	DroppedFull   int64     `json:"dropped_full"`   // The oldest messages of a full backlog.
-	DroppedQos0   int64     `json:"dropped_qos0"`   // Messages with QoS 0, which wait only in memory.
-	DroppedUnread int64     `json:"dropped_unread"` // Records that Kafka deleted before an inbound route had read them.
-	Error         string    `json:"error,omitzero"` // The last one since the route was started or changed.
-	ErrorTime     time.Time `json:"error_time,omitzero"`
-	Expired       int64     `json:"expired"`  // Messages for a topic that expired while they waited.
-	Failed        int64     `json:"failed"`   // Messages now in the list of failed messages.
-	Filtered      int64     `json:"filtered"` // Left out by the condition, or by the owner's rights.
-	Lag           int64     `json:"lag"`      // Messages that wait.
-	LagBytes      int64     `json:"lag_bytes"`
-	LostValues    int64     `json:"lost_values"`      // Values in delivered messages that are no valid readings.
-	MaxLag        int64     `json:"max_lag,omitzero"` // How many messages the backlog may hold.
-	MaxLagBytes   int64     `json:"max_lag_bytes,omitzero"`
-	Rate          float64   `json:"rate"`  // Messages delivered per second in the last ten seconds.
-	State         string    `json:"state"` // denied: its owner has lost the rights for it.
+	Delivered      int64     `json:"delivered"`
+	Dropped        int64     `json:"dropped"`         // The sum of the next five.
+	DroppedFailed  int64     `json:"dropped_failed"`  // The oldest messages of a full list of failed messages.
+	DroppedFull    int64     `json:"dropped_full"`    // The oldest messages of a full backlog.
+	DroppedQos0    int64     `json:"dropped_qos0"`    // Messages with QoS 0, which wait only in memory.
+	DroppedRewound int64     `json:"dropped_rewound"` // Messages that the destination lost after confirming them, as in a failover.
+	DroppedUnread  int64     `json:"dropped_unread"`  // Records that Kafka deleted before an inbound route had read them.
+	Error          string    `json:"error,omitzero"`  // The last one since the route was started or changed.
+	ErrorTime      time.Time `json:"error_time,omitzero"`
+	Expired        int64     `json:"expired"`  // Messages for a topic that expired while they waited.
+	Failed         int64     `json:"failed"`   // Messages now in the list of failed messages.
+	Filtered       int64     `json:"filtered"` // Left out by the condition, or by the owner's rights.
+	Lag            int64     `json:"lag"`      // Messages that wait.
+	LagBytes       int64     `json:"lag_bytes"`
+	LostValues     int64     `json:"lost_values"`      // Values in delivered messages that are no valid readings.
+	MaxLag         int64     `json:"max_lag,omitzero"` // How many messages the backlog may hold.
+	MaxLagBytes    int64     `json:"max_lag_bytes,omitzero"`
+	Rate           float64   `json:"rate"`   // Messages delivered per second in the last ten seconds.
+	Resent         int64     `json:"resent"` // Other such messages, which the route could send again.
+	State          string    `json:"state"`  // denied: its owner has lost the rights for it.
 }
 
 // RouteTrial is as the API has it.

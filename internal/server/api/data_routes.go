@@ -28,6 +28,7 @@ func (s *server) dataRoutes(r router) {
 	get(r, one+"/failed", "list-route-failures", "List the messages that a route could not deliver, oldest first", s.listRouteFailures)
 	act(r, one+"/retry", "retry-route", "Try failed messages again", s.retryRoute)
 	act(r, one+"/discard", "discard-route-failures", "Delete failed messages", s.discardRouteFailures)
+	act(r, one+"/skip", "skip-route-messages", "Move the messages that hold up a route to its failed messages", s.skipRouteMessages)
 }
 
 // RouteSettings say what a route reads and where it writes.
@@ -98,8 +99,11 @@ type RouteStatus struct {
 	DroppedQoS0   uint64 `json:"dropped_qos0" doc:"Messages with QoS 0, which wait only in memory."`
 	DroppedFailed uint64 `json:"dropped_failed" doc:"The oldest messages of a full list of failed messages."`
 	DroppedUnread uint64 `json:"dropped_unread" doc:"Records that Kafka deleted before an inbound route had read them."`
-	Expired       uint64 `json:"expired" doc:"Messages for a topic that expired while they waited."`
-	LostValues    uint64 `json:"lost_values" doc:"Values in delivered messages that are no valid readings."`
+
+	DroppedRewound uint64 `json:"dropped_rewound" doc:"Messages that the destination lost after confirming them, as in a failover."`
+	Resent         uint64 `json:"resent" doc:"Other such messages, which the route could send again."`
+	Expired        uint64 `json:"expired" doc:"Messages for a topic that expired while they waited."`
+	LostValues     uint64 `json:"lost_values" doc:"Values in delivered messages that are no valid readings."`
 }
 
 func routeOf(r route.Route) Route {
@@ -115,6 +119,7 @@ func routeOf(r route.Route) Route {
 			Lag: is.Lag, LagBytes: is.LagBytes, MaxLag: is.MaxLag, MaxLagBytes: is.MaxLagBytes,
 			Delivered: is.Delivered, Filtered: is.Filtered, Failed: is.Failed, Dropped: is.Dropped(), DroppedFull: is.DroppedFull,
 			DroppedQoS0: is.DroppedQoS0, DroppedFailed: is.DroppedFailed, DroppedUnread: is.DroppedUnread,
+			DroppedRewound: is.DroppedRewound, Resent: is.Resent,
 			Expired: is.Expired, LostValues: is.LostValues,
 		},
 	}
@@ -278,5 +283,18 @@ func (s *server) retryRoute(ctx context.Context, actor iam.Actor, in *inRouteFai
 
 func (s *server) discardRouteFailures(ctx context.Context, actor iam.Actor, in *inRouteFailures) (*body[RouteFailureCount], error) {
 	n, err := s.Routes.Discard(ctx, actor, in.org(), in.Name, in.Body.ID)
+	return &body[RouteFailureCount]{Body: RouteFailureCount{n}}, err
+}
+
+// RouteSkip says how many messages to skip.
+type RouteSkip struct {
+	Count int `json:"count,omitempty" minimum:"1" maximum:"10000" default:"1" doc:"No more are skipped than the last failed batch had."`
+}
+
+func (s *server) skipRouteMessages(ctx context.Context, actor iam.Actor, in *struct {
+	InRoute
+	Body RouteSkip
+}) (*body[RouteFailureCount], error) {
+	n, err := s.Routes.Skip(ctx, actor, in.org(), in.Name, in.Body.Count)
 	return &body[RouteFailureCount]{Body: RouteFailureCount{n}}, err
 }

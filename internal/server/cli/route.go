@@ -17,7 +17,7 @@ const routePasswordVariable = "KEEPMQ_ROUTE_PASSWORD" //nolint:gosec // it is on
 
 func routeCommand(e *env) *cobra.Command {
 	return group("route", "Routes into Kafka, databases and other topics",
-		routeCreate(e), routeList(e), routeUpdate(e), routeTest(e), routeFailed(e), routeRetry(e), routeDiscard(e),
+		routeCreate(e), routeList(e), routeUpdate(e), routeTest(e), routeFailed(e), routeRetry(e), routeDiscard(e), routeSkip(e),
 		showCommand(e, "show NAME", "Show a route, and what became of its messages", op.GetRoute, e.printRoute),
 		routeControl(e, "pause", "Stop delivering; messages wait in the backlog", op.PauseRoute),
 		routeControl(e, "resume", "Go on delivering", op.ResumeRoute),
@@ -153,14 +153,17 @@ func (e *env) printRoute(r client.Route) error {
 		lag += fmt.Sprintf(" of at most %d messages", s.MaxLag)
 	}
 	if s.Dropped > 0 {
-		dropped += fmt.Sprintf(" (full backlog: %d, QoS 0: %d, full list of failed messages: %d, deleted by Kafka: %d, expired: %d)",
-			s.DroppedFull, s.DroppedQos0, s.DroppedFailed, s.DroppedUnread, s.Expired)
+		dropped += fmt.Sprintf(" (full backlog: %d, QoS 0: %d, full list of failed messages: %d, deleted by Kafka: %d, expired: %d, lost by the destination: %d)",
+			s.DroppedFull, s.DroppedQos0, s.DroppedFailed, s.DroppedUnread, s.Expired, s.DroppedRewound)
 	}
 	facts := []string{
 		"Route", r.Name, "From", r.From, "Where", r.Where, "Transform", r.Transform, "To", r.To, "Table", r.Table, "Layout", r.Layout,
 		"User name", r.Username, "Delivery", guarantee, "Owner", first(r.OwnerName, r.Owner),
 		"State", s.State, "Last error", routeError(s), "Lag", lag, "Rate", routeRate(s),
 		"Delivered", fmt.Sprint(s.Delivered), "Left out", fmt.Sprint(s.Filtered), "Failed", fmt.Sprint(s.Failed), "Dropped", dropped,
+	}
+	if s.Resent > 0 {
+		facts = append(facts, "Sent again", fmt.Sprint(s.Resent))
 	}
 	if s.LostValues > 0 {
 		facts = append(facts, "Invalid readings", fmt.Sprint(s.LostValues))
@@ -257,5 +260,19 @@ func routeDiscard(e *env) *cobra.Command {
 			return err
 		}
 		return e.changeFailed(c, r, a, op.DiscardRouteFailures, "Failed messages deleted")
+	})
+}
+
+func routeSkip(e *env) *cobra.Command {
+	var skip client.RouteSkip
+	c := newCommand("skip NAME", "Move the message that holds up a route to its failed messages", args(1, 1))
+	c.Flags().Int64Var(&skip.Count, "count", 1, "skip this many, up to one batch")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		if skip.Count < 1 {
+			return usage(c, "--count must be 1 or more")
+		}
+		return answerOf(r.api().SkipRouteMessages(ctx, r.org, a[0], skip)).print(e, func(n client.RouteFailureCount) error {
+			return e.done("Messages moved to the failed list: %d.", n.Messages)
+		})
 	})
 }

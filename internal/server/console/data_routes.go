@@ -196,6 +196,9 @@ func (s *server) changeRoute(r *http.Request, actor iam.Actor, org auth.OrgID) (
 	case "retry":
 		outcome = "sent"
 		_, err = s.Routes.Retry(ctx, actor, org, name, posted(r, "message"))
+	case "skip":
+		outcome = "skipped"
+		_, err = s.Routes.Skip(ctx, actor, org, name, 1)
 	case "discard":
 		outcome = "deleted"
 		_, err = s.Routes.Discard(ctx, actor, org, name, posted(r, "message"))

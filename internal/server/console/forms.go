@@ -24,6 +24,7 @@ var done = map[string]string{
 	"resumed":   "Their access is restored",
 	"removed":   "The member is removed",
 	"deleted":   "Deleted",
+	"skipped":   "The route has gone on to the next message",
 	"sent":      "Sending. Reload the page to see the result",
 	"tried":     "Sending; the result appears below",
 	"needed":    "A second factor is required",
