@@ -30,10 +30,7 @@ func addressOf(table *mapping.Table, d records.Device, name, format string) (add
 		return address{}, errs.E(errs.Conflict,
 			"with the preset %s, one client receives for many devices, so a delivery cannot be confirmed; use keepmq pub", m.Preset)
 	}
-	inTopics := d.ID
-	if id, ok := m.DeviceID(d.Info.Description); ok && m.ConvertIDs && id == d.ID {
-		inTopics = d.Info.Description // registration keeps there the name that it has converted
-	}
+	inTopics := m.NameOf(d.ID, d.Info.Description)
 	to, levels, ok := table.CommandTopic(d.Type, inTopics, name)
 	if !ok {
 		return address{}, errs.E(errs.Conflict, "no command template of device type %q gives a topic for device %q and command %q; "+

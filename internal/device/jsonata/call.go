@@ -166,6 +166,9 @@ func (a arguments) number(i int, fallback float64) float64 {
 	if f, ok := a.at(i).(float64); ok {
 		return f
 	}
+	if isLong(a.at(i)) {
+		panic(errRounds)
+	}
 	return fallback
 }
 

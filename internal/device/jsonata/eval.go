@@ -1,6 +1,7 @@
 package jsonata
 
 import (
+	"encoding/json"
 	"math"
 	"slices"
 )
@@ -11,6 +12,9 @@ type run struct {
 	variables map[string]any
 	root      any // the value of $$
 	depth     int
+
+	exact      bool  // see exact.go
+	unreadable error // see Unreadable
 }
 
 // A node is a part of an expression. context is the value that names are looked up in.
@@ -133,7 +137,7 @@ func (c choice) branch(r *run, s *scope, context any) node {
 }
 
 func (n negation) eval(r *run, s *scope, context any) any {
-	return calculate("-", 0.0, r.eval(n.of, s, context))
+	return r.calculate("-", 0.0, r.eval(n.of, s, context))
 }
 
 func (b binary) eval(r *run, s *scope, context any) any {
@@ -163,13 +167,13 @@ func (b binary) eval(r *run, s *scope, context any) any {
 	case "~>":
 		return r.pipe(left, right)
 	}
-	return calculate(b.operator, left, right)
+	return r.calculate(b.operator, left, right)
 }
 
 func (r *run) compare(operator string, left, right any) any {
 	for _, v := range []any{left, right} {
 		switch v.(type) {
-		case float64, string, Nothing:
+		case float64, json.Number, string, Nothing:
 		default:
 			panic(fail("%s compares numbers or strings, not %s", operator, typeOf(v)))
 		}

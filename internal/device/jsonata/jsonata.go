@@ -21,6 +21,12 @@ const MaxLength = 4096
 // Nothing is what an expression yields that finds no value. It is not null, which is nil.
 type Nothing struct{}
 
+// Unreadable is a document that may have fields, but could not be parsed. Looking for one fails with Err.
+type Unreadable struct {
+	Value any // of $: its text, or Nothing
+	Err   error
+}
+
 // ErrTooMuch is returned for an evaluation that needs more steps or memory than it may.
 var ErrTooMuch = errors.New("the expression needs too much time or memory")
 
@@ -29,6 +35,7 @@ type Expression struct {
 	root  node
 	paths []Path
 	size  int
+	exact bool
 }
 
 // bytesPerByte is about the most memory that one byte of an expression compiles to.
@@ -48,7 +55,17 @@ type Path struct {
 func (e *Expression) Paths() []Path { return e.paths }
 
 // Compile reads an expression, which may use the given variables and those it sets itself.
-func Compile(text string, variables ...string) (_ *Expression, err error) {
+func Compile(text string, variables ...string) (*Expression, error) {
+	return compile(text, false, variables)
+}
+
+// CompileExact is Compile for an expression that never rounds an integer. The numbers in its documents
+// must come from Number, and its results may have a json.Number.
+func CompileExact(text string, variables ...string) (*Expression, error) {
+	return compile(text, true, variables)
+}
+
+func compile(text string, exact bool, variables []string) (_ *Expression, err error) {
 	if len(text) > MaxLength {
 		return nil, fmt.Errorf("an expression must have at most %d bytes, has %d", MaxLength, len(text))
 	}
@@ -57,13 +74,13 @@ func Compile(text string, variables ...string) (_ *Expression, err error) {
 		return nil, err
 	}
 	defer catch(&err)
-	p := &parser{tokens: tokens, names: &names{}}
+	p := &parser{tokens: tokens, names: &names{}, exact: exact}
 	root := p.expression(0)
 	if t := p.peek(); t.kind != end {
 		panic(t.unexpected())
 	}
 	size := len(text)*bytesPerByte + p.compiled*regexcost.BytesPerPart
-	return &Expression{root, p.resolve(variables), size}, nil
+	return &Expression{root, p.resolve(variables), size, exact}, nil
 }
 
 // Eval returns what the expression yields, and takes what that costs from b. Values are
@@ -76,8 +93,11 @@ func (e *Expression) Eval(b *Budget, variables map[string]any) (any, error) {
 // EvalAt is Eval with a document, to which names without a variable refer.
 func (e *Expression) EvalAt(b *Budget, variables map[string]any, context any) (_ any, err error) {
 	defer catch(&err)
-	r := &run{Budget: b, variables: variables, root: context}
-	return r.export(r.eval(e.root, &scope{}, context)), nil
+	r := &run{Budget: b, variables: variables, root: context, exact: e.exact}
+	if document, ok := context.(Unreadable); ok {
+		r.root, r.unreadable = document.Value, document.Err
+	}
+	return r.export(r.eval(e.root, &scope{}, r.root)), nil
 }
 
 // A failure carries an error up to Compile or Eval.

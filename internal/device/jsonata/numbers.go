@@ -1,7 +1,7 @@
 package jsonata
 
 import (
-	"cmp"
+	"encoding/json"
 	"math"
 	"math/big"
 	"regexp"
@@ -14,23 +14,29 @@ func mapNumber(do func(float64) float64) native {
 }
 
 // aggregate makes a function of an array that yields nothing for an empty one.
-func aggregate(do func([]any) any) native {
-	return func(_ *run, a arguments) any {
+func aggregate(do func(*run, []any) any) native {
+	return func(r *run, a arguments) any {
 		if l := elements(a[0]); len(l) > 0 {
-			return do(l)
+			return do(r, l)
 		}
 		return nothing
 	}
 }
 
-func sum(l []any) (v float64) {
+func sum(r *run, l []any) any {
+	var v any = 0.0
 	for _, x := range l {
-		v += x.(float64)
+		v = r.calculate("+", v, x)
 	}
-	return finite(v)
+	return v
 }
 
-func compareNumbers(a, b any) int { return cmp.Compare(a.(float64), b.(float64)) }
+func absolute(r *run, a arguments) any {
+	if r.order(a[0], 0.0) > 0 {
+		return a[0]
+	}
+	return r.calculate("-", 0.0, a[0])
+}
 
 func isDigit(c rune) bool { return '0' <= c && c <= '9' }
 
@@ -48,10 +54,16 @@ func toNumber(r *run, a arguments) any {
 		return 0.0
 	case string:
 		if f, err := strconv.ParseFloat(v, 64); err == nil && decimalText.MatchString(v) {
+			if n, err := Number(json.Number(v)); r.exact && err == nil && isLong(n) {
+				return fromRational(r.rational(n)) // without leading zeros
+			}
 			return r.convert(f)
 		}
 		if len(v) <= maxPicture && radixText.MatchString(v) {
 			n, _ := new(big.Int).SetString(v, 0)
+			if r.exact {
+				return fromRational(new(big.Rat).SetInt(n))
+			}
 			f, _ := n.Float64()
 			return finite(f)
 		}
@@ -82,6 +94,9 @@ func formatBase(r *run, a arguments) any {
 	radix := math.RoundToEven(a.number(1, 10))
 	if radix < 2 || radix > 36 {
 		panic(fail("$formatBase: the radix must be 2 to 36"))
+	}
+	if isLong(a[0]) {
+		return r.keep(r.rational(a[0]).Num().Text(int(radix)))
 	}
 	n, _ := big.NewFloat(math.RoundToEven(a.number(0, 0))).Int(nil)
 	return r.keep(n.Text(int(radix)))

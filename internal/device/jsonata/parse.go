@@ -1,6 +1,7 @@
 package jsonata
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 )
@@ -9,6 +10,7 @@ import (
 type parser struct {
 	tokens   []token
 	at       int
+	exact    bool
 	names    *names
 	uses     []use
 	patterns int // the size of all regular expressions so far
@@ -69,6 +71,9 @@ func (p *parser) first() node {
 	t := p.take()
 	switch t.kind {
 	case number:
+		if v, err := Number(json.Number(t.digits)); p.exact && err == nil {
+			return literal{v}
+		}
 		return literal{t.value}
 	case str:
 		return literal{t.text}
@@ -96,7 +101,7 @@ func (p *parser) prefix(t token) node {
 	switch t.text {
 	case "-":
 		n := p.expression(70)
-		if l, _ := n.(literal); typeOf(l.value) == "number" {
+		if l, _ := n.(literal); typeOf(l.value) == "number" && !isLong(l.value) {
 			return literal{-l.value.(float64)}
 		}
 		return negation{n}

@@ -45,7 +45,21 @@ func (x step) binds() bool {
 	return x.focus != "" || x.index != "" || slices.ContainsFunc(x.stages, func(s stage) bool { return s.index != "" })
 }
 
+// startsAtDocument reports whether p looks into the document, which must be a text or nothing.
+func (p *path) startsAtDocument(r *run, context any) bool {
+	switch first := p.steps[0].node.(type) {
+	case field:
+		return context == r.root
+	case reference:
+		return len(p.steps) > 1 && (first == "$" || first == "" && context == r.root)
+	}
+	return false
+}
+
 func (p *path) eval(r *run, s *scope, context any) any {
+	if r.unreadable != nil && p.startsAtDocument(r, context) {
+		panic(failure{r.unreadable})
+	}
 	if x := p.steps[0]; len(p.steps) == 1 && x.focus != "" && x.stages == nil && p.group == nil {
 		if _, named := x.node.(field); !named { // $a@$b alone is no path: nothing could use $b
 			return r.find(x.node, s, context)

@@ -106,7 +106,7 @@ func (r *run) stages(stages []stage, s *scope, v any) any {
 		var found sequence
 		descend := n < len(stages)-1 // into an array that is chosen by position, as in a[$i][$j]
 		if l, _ := stage.filter.(literal); typeOf(l.value) == "number" {
-			if i := place(l.value.(float64), len(all)); i >= 0 {
+			if i := place(approximate(l.value).(float64), len(all)); i >= 0 {
 				found, descend = sequence{all[i]}, true
 			}
 		} else {
@@ -129,7 +129,7 @@ func (r *run) stages(stages []stage, s *scope, v any) any {
 // positions; anything else is a condition.
 func (r *run) selects(by any, i, n int) (times int) {
 	for _, x := range elements(by) {
-		position, ok := x.(float64)
+		position, ok := approximate(x).(float64)
 		if !ok {
 			if r.truth(by) {
 				return 1

@@ -37,6 +37,8 @@ func (w *jsonWriter) value(v any, depth int) {
 		w.put(strconv.FormatBool(x))
 	case float64:
 		w.put(numeralOf(w.r.convert(x)))
+	case json.Number:
+		w.put(string(x))
 	case *function:
 		w.put(`""`)
 	case string:

@@ -28,8 +28,9 @@ type token struct {
 	kind   kind
 	text   string
 	value  float64
-	quoted bool // a name in backticks, which is never a keyword
-	at     int  // the byte where it begins
+	digits string // of a number, as it is written
+	quoted bool   // a name in backticks, which is never a keyword
+	at     int    // the byte where it begins
 }
 
 func (t token) is(op string) bool { return t.kind == operator && t.text == op }
@@ -127,7 +128,7 @@ func next(s string) (token, int, error) {
 		if err != nil || math.IsInf(v, 0) {
 			return token{}, 0, fmt.Errorf("the number %.40q is too large", s[:n])
 		}
-		return token{kind: number, value: v}, n, nil
+		return token{kind: number, value: v, digits: s[:n]}, n, nil
 	}
 	n := strings.IndexAny(s, single+spaces)
 	if n < 0 {

@@ -2,6 +2,7 @@ package jsonata
 
 import (
 	"cmp"
+	"encoding/json"
 	"iter"
 	"maps"
 	"slices"
@@ -113,7 +114,7 @@ func typeOf(v any) string {
 		return "null"
 	case bool:
 		return "boolean"
-	case float64:
+	case float64, json.Number:
 		return "number"
 	case string:
 		return "string"
@@ -132,6 +133,8 @@ func (r *run) truth(v any) bool {
 		return v
 	case float64:
 		return v != 0
+	case json.Number:
+		return true
 	case string:
 		return v != ""
 	case []any, row:
@@ -166,11 +169,17 @@ func (r *run) equal(a, b any) bool {
 	if s, ok := b.(string); ok {
 		r.scan(s)
 	}
+	if comparesExactly(a, b) {
+		return r.order(a, b) == 0
+	}
 	return a == b
 }
 
 // order compares two numbers or two strings.
 func (r *run) order(a, b any) int {
+	if comparesExactly(a, b) {
+		return r.rational(a).Cmp(r.rational(b))
+	}
 	switch a := a.(type) {
 	case float64:
 		if b, ok := b.(float64); ok {
@@ -192,6 +201,8 @@ func (r *run) export(v any) any {
 	case *function:
 		panic(fail("the result holds a function, which JSON cannot; call it"))
 	case string:
+		spend(&r.output, len(x))
+	case json.Number:
 		spend(&r.output, len(x))
 	case []any, row:
 		out := append([]any{}, elements(v)...)

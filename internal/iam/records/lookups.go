@@ -118,3 +118,8 @@ func MemberEmail(ctx context.Context, tx *store.Tx, org auth.OrgID, person strin
 	email, err := sealed.PersonEmail.Open(ctx, tx, found[0], person)
 	return email, err == nil, err
 }
+
+// TypeIDs returns the ids of an organisation's device types.
+func TypeIDs(ctx context.Context, from store.Viewer, org auth.OrgID) ([]string, error) {
+	return store.Column[string](ctx, from, `SELECT id FROM device_type WHERE org = $1`, org)
+}

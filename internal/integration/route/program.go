@@ -3,8 +3,10 @@ package route
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -31,7 +33,7 @@ func compileOne(field, text string) (*jsonata.Expression, error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, nil
 	}
-	x, err := jsonata.Compile(text, "topic", "device", "deviceType", "time")
+	x, err := jsonata.CompileExact(text, "topic", "device", "deviceType", "time")
 	if err != nil {
 		return nil, errs.Wrap(errs.Invalid, err, fmt.Sprintf("%s is not valid JSONata: %v", field, err))
 	}
@@ -46,8 +48,7 @@ func (p program) run(m *destination.Message) (passes bool, err error) {
 	if len(m.Payload) > maxPayload {
 		return false, errs.E(errs.Invalid, "the payload has more than the %d bytes that an expression can read", maxPayload)
 	}
-	long := longIntegers{}
-	document, budget := long.decode(m.Payload), jsonata.NewBudget()
+	document, budget := documentIn(m.Payload), jsonata.NewBudget()
 	variables := map[string]any{"topic": m.Topic, "device": m.Device, "deviceType": m.Type, "time": float64(m.Time.UnixMilli())}
 	if p.where != nil {
 		result, err := p.where.EvalAt(budget, variables, document)
@@ -69,66 +70,48 @@ func (p program) run(m *destination.Message) (passes bool, err error) {
 	if err != nil {
 		return false, errs.Wrap(errs.Invalid, err, fmt.Sprintf("transform: %v", err))
 	}
-	return true, long.setPayload(m, result)
+	return true, setPayload(m, result)
 }
 
-// longIntegers are the integers in a payload that a float64 cannot hold, by the number that they are rounded to.
-// JSONata computes with float64, and a transformation that only copies a counter or an ID must not change it.
-// The text is empty if several have the same float64.
-type longIntegers map[float64]json.Number
-
-// decode returns the JSON in a payload, or else its text, or else nothing.
-func (l longIntegers) decode(payload []byte) any {
+// documentIn returns the JSON in a payload, or else its text. Binary data and broken JSON may well have the field
+// that an expression asks for, so they are unreadable rather than without it.
+func documentIn(payload []byte) any {
 	payload = bytes.TrimPrefix(payload, []byte("\uFEFF"))
+	payload = bytes.TrimRight(payload, "\x00") // which ends a string in C
 	if !utf8.Valid(payload) {
-		return jsonata.Nothing{}
+		return jsonata.Unreadable{Value: jsonata.Nothing{}, Err: errNotJSON}
 	}
 	var v any
 	decoder := json.NewDecoder(bytes.NewReader(payload))
 	decoder.UseNumber()
-	if !json.Valid(payload) || decoder.Decode(&v) != nil {
-		return string(payload)
+	if json.Valid(payload) && decoder.Decode(&v) == nil {
+		return mapLeaves(v, toNumber)
 	}
-	return mapLeaves(v, l.toFloat)
+	text := strings.TrimSpace(string(payload))
+	isBinary := strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) })
+	if isBinary || strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[") {
+		return jsonata.Unreadable{Value: string(payload), Err: errNotJSON}
+	}
+	return string(payload)
 }
 
-func (l longIntegers) toFloat(v any) any {
-	number, ok := v.(json.Number)
+var errNotJSON = errors.New("the payload is not valid JSON in UTF-8, so its fields cannot be read; mend the sender, or test $topic first")
+
+func toNumber(v any) any {
+	text, ok := v.(json.Number)
 	if !ok {
 		return v
 	}
-	f, err := number.Float64()
+	number, err := jsonata.Number(text)
 	if err != nil {
-		return string(number) // beyond the range of float64
+		return string(text) // beyond the range of float64
 	}
-	if len(number) < 16 || strings.ContainsAny(string(number), ".eE") {
-		return f
-	}
-	if earlier, seen := l[f]; seen && earlier != number {
-		number = ""
-	}
-	l[f] = number
-	return f
+	return number
 }
 
-func (l longIntegers) setPayload(m *destination.Message, result any) error {
+func setPayload(m *destination.Message, result any) error {
 	if result == any(jsonata.Nothing{}) {
 		return errs.E(errs.Invalid, "transform yields nothing for this payload; leave such messages out with where")
-	}
-	ambiguous := false
-	if len(l) > 0 {
-		result = mapLeaves(result, func(v any) any {
-			f, isNumber := v.(float64)
-			exact, isLong := l[f]
-			if !isNumber || !isLong {
-				return v
-			}
-			ambiguous = ambiguous || exact == ""
-			return exact
-		})
-	}
-	if ambiguous {
-		return errs.E(errs.Invalid, "transform would round an integer of more than 15 digits; send it as a string")
 	}
 	if text, isText := result.(string); isText {
 		m.Payload, m.ContentType = []byte(text), "text/plain"

@@ -2,11 +2,10 @@ package route
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -28,6 +27,10 @@ type stage struct {
 	schemas *eventschema.Set      // only on the way to a topic
 	viewer  *mapper.Viewer        // only if the route needs readings, and a type has a preset
 	topics  map[string]topicFacts // cache
+
+	// Only for records.
+	types      []string
+	readDevice func(typ, id string) (records.Device, error)
 }
 
 // topicFacts are what follows from a message's topic.
@@ -43,6 +46,11 @@ func (s *Service) prepare(ctx context.Context, st *stage, r *rights) (err error)
 	if st.plan.topic != nil {
 		st.schemas, err = s.currentSchemas(ctx, st.org, st.schemas)
 		if err != nil {
+			return outage.Wrap(err)
+		}
+	}
+	if st.plan.inbound != nil {
+		if err := s.prepareKeys(ctx, st); err != nil {
 			return outage.Wrap(err)
 		}
 	}
@@ -84,36 +92,6 @@ func (s *stage) factsOf(text string) topicFacts {
 	return facts
 }
 
-// deviceOf returns the device that a topic belongs to, with its ID in place of its name.
-func deviceOf(table *mapping.Table, name topic.Name) mapping.Match {
-	if match, ok := table.Event(name); ok {
-		return match
-	}
-	if table == mapping.Watson {
-		typ, id, _ := profile.DeviceIn(name.String())
-		return mapping.Match{Type: typ, Device: id}
-	}
-	match, ok := table.Match(name)
-	if ok && match.Role != mapping.Ignore {
-		match.Device, ok = table.Of(match.Type).DeviceID(match.Device)
-	}
-	if !ok || match.Role == mapping.Ignore {
-		return mapping.Match{}
-	}
-	return match
-}
-
-// deviceInKey reads a Kafka record's key as ID, TYPE:ID or TYPE/ID. A route writes the topic there if it knows no device.
-func deviceInKey(key, topic string) (typ, id string) {
-	if key == topic {
-		return "", ""
-	}
-	if i := strings.IndexAny(key, ":/"); i >= 0 {
-		return key[:i], key[i+1:]
-	}
-	return "", key
-}
-
 var notReceived = delivery.Outcome{Verdict: delivery.Filter, Reason: "the route's owner may not receive this topic"}
 
 // decide is a delivery.Stage.
@@ -121,7 +99,7 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 	m := in.Message()
 	var facts topicFacts
 	if s.plan.inbound != nil {
-		m.Type, m.Device = deviceInKey(string(in.Key), in.Topic)
+		m.Type, m.Device = s.deviceInKey(string(in.Key), in.Topic)
 	} else {
 		facts = s.factsOf(in.Topic)
 		if !facts.received || s.rights.predates(facts.name, in.Time) {
@@ -155,7 +133,11 @@ func (s *stage) toTopic(in *delivery.Input, m destination.Message) delivery.Outc
 	if !in.Expires.IsZero() && time.Now().After(in.Expires) {
 		return delivery.Outcome{Verdict: delivery.Expire, Reason: "the message has expired"}
 	}
-	name, err := s.plan.topic.fill(m.Type, m.Device, m.Topic)
+	deviceName, err := s.deviceName(m)
+	if err != nil {
+		return rejected(err)
+	}
+	name, err := s.plan.topic.fill(m.Type, m.Device, deviceName, m.Topic)
 	if err != nil {
 		return rejected(err)
 	}

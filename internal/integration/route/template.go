@@ -1,6 +1,7 @@
 package route
 
 import (
+	"slices"
 	"strings"
 	"unicode"
 
@@ -11,6 +12,7 @@ import (
 // The placeholders of a template.
 const (
 	deviceLevel = "{device}"
+	nameLevel   = "{device:name}"
 	typeLevel   = "{type}"
 	topicLevels = "{topic}"
 )
@@ -27,12 +29,12 @@ func parseTemplate(text string) (*template, error) {
 	wild := make([]string, len(t.levels))
 	for i, level := range t.levels {
 		switch {
-		case level == deviceLevel, level == typeLevel:
+		case level == deviceLevel, level == nameLevel, level == typeLevel:
 			wild[i] = "+"
 		case level == topicLevels && i == len(t.levels)-1:
 			wild[i] = "#"
 		case strings.ContainsAny(level, "{}+#"):
-			return nil, errs.E(errs.Invalid, "to: a topic cannot have the level %.50q; it may have {device} and {type} as whole levels, and {topic} last", level)
+			return nil, errs.E(errs.Invalid, "to: a topic cannot have the level %.50q; it may have {device}, {device:name} and {type} as whole levels, and {topic} last", level)
 		default:
 			wild[i] = level
 		}
@@ -46,17 +48,21 @@ func parseTemplate(text string) (*template, error) {
 }
 
 func (t *template) needsDevice() bool {
-	return strings.Contains(t.text, deviceLevel) || strings.Contains(t.text, typeLevel)
+	return t.has(deviceLevel) || t.has(nameLevel) || t.has(typeLevel)
 }
 
+func (t *template) has(placeholder string) bool { return slices.Contains(t.levels, placeholder) }
+
 // fill returns the topic for a message. A value never becomes more levels than its placeholder allows.
-func (t *template) fill(typ, device, original string) (topic.Name, error) {
+func (t *template) fill(typ, device, deviceName, original string) (topic.Name, error) {
 	levels := make([]string, len(t.levels))
 	for i, level := range t.levels {
 		value := level
 		switch level {
 		case deviceLevel:
 			value = device
+		case nameLevel:
+			value = deviceName
 		case typeLevel:
 			value = typ
 		case topicLevels:

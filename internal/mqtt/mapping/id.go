@@ -36,6 +36,14 @@ func (m Mapping) DeviceID(name string) (string, bool) {
 	return strings.TrimLeft(readable+"-"+hex.EncodeToString(sum[:hashDigits/2]), "-"), true
 }
 
+// NameOf returns the name that a device has in topics. Registration keeps one that it has converted as the description.
+func (m Mapping) NameOf(id, description string) string {
+	if converted, ok := m.DeviceID(description); ok && m.ConvertIDs && converted == id {
+		return description
+	}
+	return id
+}
+
 // isReversible reports whether the ID of a name tells its levels, and can stand in a URL.
 func isReversible(name string) bool {
 	if !strings.Contains(name, "/") {
