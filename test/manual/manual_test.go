@@ -34,6 +34,14 @@ func TestValidation(t *testing.T) {
 	r.follow("docs/guides/validation.md")
 }
 
+func TestVictoriaMetrics(t *testing.T) {
+	testtool.Need(t, "victoria-metrics", "openssl", "curl")
+	r := newReader(t)
+	r.standIn("8428", r.freePort())
+	r.withServer()
+	r.follow("docs/guides/victoriametrics.md")
+}
+
 func TestCommands(t *testing.T) {
 	testtool.Need(t, "mosquitto_pub", "mosquitto_sub")
 	r := newReader(t)

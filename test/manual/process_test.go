@@ -14,7 +14,7 @@ import (
 )
 
 // running is in what the edge agent and the simulator print once they are at work.
-var running = regexp.MustCompile(`uplink: connected|devices are running`)
+var running = regexp.MustCompile(`uplink: connected|devices are running|starting (http )?server at`)
 
 // A process runs beside the reader's commands, as in another terminal.
 type process struct {

@@ -158,10 +158,10 @@ func (r *reader) follow(page string) {
 
 var (
 	// A query changes nothing, so it is repeated until earlier steps have taken effect.
-	query = regexp.MustCompile(`^keepmq \S+ (list|show|status|query|devices|certificates)\b|^keepmq explain|^curl [^|]*/prometheus/`)
+	query = regexp.MustCompile(`^keepmq \S+ (list|show|status|query|devices|certificates)\b|^keepmq explain|^curl [^|]*/(prometheus|export)/`)
 	// These run until they are stopped.
 	serves     = regexp.MustCompile(`^(make run|(bin/)?keepmq serve)\b`)
-	keepsGoing = regexp.MustCompile(`^(\w+=\S+ )?(keepmq-edge |(bin/)?keepmq simulate\b)`)
+	keepsGoing = regexp.MustCompile(`^(\w+=\S+ )?(keepmq-edge |victoria-metrics |(bin/)?keepmq simulate\b)`)
 
 	comment     = regexp.MustCompile(`\s{2,}# .*`)
 	loginLine   = regexp.MustCompile(`\S+ login --server .*`)

@@ -28,6 +28,7 @@ var tools = []tool{
 	{"cpio", []string{"--version"}, "GNU cpio"},
 	{"curl", []string{"--version"}, "Protocols:.* https"},
 	{"haproxy", []string{"-v"}, "HAProxy version"},
+	{"victoria-metrics", []string{"-help"}, "time series database"},
 	{"influxd", []string{"version"}, "InfluxDB v"},
 	{"jq", []string{"-n", "6*7"}, "42"},
 	{"kcat", []string{"-V"}, "librdkafka"},
