@@ -2662,18 +2662,26 @@ type NewRole struct {
 
 // NewRoute is as the API has it.
 type NewRoute struct {
-	CA        string `json:"ca,omitzero"`     // CA certificates (PEM) that verify the other system; default: the system's.
-	From      string `json:"from"`            // A topic filter, or kafka://HOST:PORT/TOPIC.
-	Layout    string `json:"layout,omitzero"` // raw: a row for each message; readings: a row for each reading.
-	Name      string `json:"name"`
-	Password  string `json:"password,omitzero"`  // The password, token or secret key. It is sealed, and never shown.
-	Region    string `json:"region,omitzero"`    // For S3.
-	Sasl      string `json:"sasl,omitzero"`      // For Kafka: plain, scram-sha-256 or scram-sha-512.
-	Table     string `json:"table,omitzero"`     // PostgreSQL's table, or InfluxDB's measurement.
-	To        string `json:"to"`                 // A URL, or topic:TOPIC with {device}, {type} or {topic}. What may be secret in a URL is never shown again.
-	Transform string `json:"transform,omitzero"` // An expression in JSONata that makes the new payload.
-	Username  string `json:"username,omitzero"`  // The user name at the other system; for S3, the access key's id.
-	Where     string `json:"where,omitzero"`     // A condition in JSONata.
+	BatchSize   int64  `json:"batch_size,omitzero"`  // For HTTPS: the most messages in a request, up to 500 (default).
+	CA          string `json:"ca,omitzero"`          // CA certificates (PEM) that verify the other system; default: the system's.
+	Certificate string `json:"certificate,omitzero"` // For Kafka: a client certificate (PEM), followed by its intermediates.
+	Delivery    string `json:"delivery,omitzero"`    // To Kafka: exactly-once (default), or at-least-once for a service without transactions.
+	Extensions  string `json:"extensions,omitzero"`  // For oauthbearer: SASL extensions, as NAME=VALUE,NAME=VALUE.
+	Fields      string `json:"fields,omitzero"`      // For InfluxDB: typed (default) writes texts to CHANNEL_text, and shared to CHANNEL.
+	From        string `json:"from"`                 // A topic filter, or kafka://HOST:PORT/TOPIC.
+	Key         string `json:"key,omitzero"`         // The private key (PEM) of certificate. It is sealed, and never shown.
+	Layout      string `json:"layout,omitzero"`      // raw: a row for each message; readings: a row for each reading.
+	Name        string `json:"name"`
+	Password    string `json:"password,omitzero"`  // The password, token or secret key. It is sealed, and never shown.
+	Region      string `json:"region,omitzero"`    // For S3.
+	Sasl        string `json:"sasl,omitzero"`      // For Kafka: plain, scram-sha-256, scram-sha-512 or oauthbearer.
+	Scope       string `json:"scope,omitzero"`     // The scopes to ask token_url for, with blanks between them.
+	Table       string `json:"table,omitzero"`     // PostgreSQL's table, or InfluxDB's measurement.
+	To          string `json:"to"`                 // A URL, or topic:TOPIC with {device}, {type} or {topic}. What may be secret in a URL is never shown again.
+	TokenURL    string `json:"token_url,omitzero"` // For oauthbearer: where username and password get tokens. Without it, password is the token.
+	Transform   string `json:"transform,omitzero"` // An expression in JSONata that makes the new payload.
+	Username    string `json:"username,omitzero"`  // The user name at the other system; for S3, the access key's id.
+	Where       string `json:"where,omitzero"`     // A condition in JSONata.
 }
 
 // NewServerCertificate is as the API has it.
@@ -3198,20 +3206,27 @@ type Rotation struct {
 
 // Route is as the API has it.
 type Route struct {
-	CA          string      `json:"ca,omitzero"` // CA certificates (PEM) that verify the other system; default: the system's.
+	BatchSize   int64       `json:"batch_size,omitzero"`  // For HTTPS: the most messages in a request, up to 500 (default).
+	CA          string      `json:"ca,omitzero"`          // CA certificates (PEM) that verify the other system; default: the system's.
+	Certificate string      `json:"certificate,omitzero"` // For Kafka: a client certificate (PEM), followed by its intermediates.
 	Created     time.Time   `json:"created,omitzero"`
-	ExactlyOnce bool        `json:"exactly_once"`    // Otherwise a message may arrive again, with the same id.
-	From        string      `json:"from"`            // A topic filter, or kafka://HOST:PORT/TOPIC.
-	Layout      string      `json:"layout,omitzero"` // raw: a row for each message; readings: a row for each reading.
-	Managed     bool        `json:"managed"`         // It is an action or a connector of Watson's API, and is changed there.
+	Delivery    string      `json:"delivery,omitzero"`   // To Kafka: exactly-once (default), or at-least-once for a service without transactions.
+	ExactlyOnce bool        `json:"exactly_once"`        // Otherwise a message may arrive again, with the same id.
+	Extensions  string      `json:"extensions,omitzero"` // For oauthbearer: SASL extensions, as NAME=VALUE,NAME=VALUE.
+	Fields      string      `json:"fields,omitzero"`     // For InfluxDB: typed (default) writes texts to CHANNEL_text, and shared to CHANNEL.
+	From        string      `json:"from"`                // A topic filter, or kafka://HOST:PORT/TOPIC.
+	Layout      string      `json:"layout,omitzero"`     // raw: a row for each message; readings: a row for each reading.
+	Managed     bool        `json:"managed"`             // It is an action or a connector of Watson's API, and is changed there.
 	Name        string      `json:"name"`
 	Owner       string      `json:"owner,omitzero"`      // Whose rights it has: who created it or last changed it.
 	OwnerName   string      `json:"owner_name,omitzero"` // If that is a person. Lists leave it out.
 	Region      string      `json:"region,omitzero"`     // For S3.
-	Sasl        string      `json:"sasl,omitzero"`       // For Kafka: plain, scram-sha-256 or scram-sha-512.
+	Sasl        string      `json:"sasl,omitzero"`       // For Kafka: plain, scram-sha-256, scram-sha-512 or oauthbearer.
+	Scope       string      `json:"scope,omitzero"`      // The scopes to ask token_url for, with blanks between them.
 	Status      RouteStatus `json:"status"`
 	Table       string      `json:"table,omitzero"`     // PostgreSQL's table, or InfluxDB's measurement.
 	To          string      `json:"to"`                 // A URL, or topic:TOPIC with {device}, {type} or {topic}. What may be secret in a URL is never shown again.
+	TokenURL    string      `json:"token_url,omitzero"` // For oauthbearer: where username and password get tokens. Without it, password is the token.
 	Transform   string      `json:"transform,omitzero"` // An expression in JSONata that makes the new payload.
 	Username    string      `json:"username,omitzero"`  // The user name at the other system; for S3, the access key's id.
 	Warnings    []string    `json:"warnings,omitzero"`
@@ -3220,17 +3235,25 @@ type Route struct {
 
 // RouteChange is as the API has it.
 type RouteChange struct {
-	CA        string `json:"ca,omitzero"`
-	From      string `json:"from,omitzero"`
-	Layout    string `json:"layout,omitzero"`
-	Password  string `json:"password,omitzero"` // It must be given again if the server or its CA changes.
-	Region    string `json:"region,omitzero"`
-	Sasl      string `json:"sasl,omitzero"`
-	Table     string `json:"table,omitzero"`
-	To        string `json:"to,omitzero"`
-	Transform string `json:"transform,omitzero"`
-	Username  string `json:"username,omitzero"`
-	Where     string `json:"where,omitzero"`
+	BatchSize   int64  `json:"batch_size,omitzero"` // 0 restores the default.
+	CA          string `json:"ca,omitzero"`
+	Certificate string `json:"certificate,omitzero"` // Removing it removes the key too.
+	Delivery    string `json:"delivery,omitzero"`
+	Extensions  string `json:"extensions,omitzero"`
+	Fields      string `json:"fields,omitzero"`
+	From        string `json:"from,omitzero"`
+	Key         string `json:"key,omitzero"` // It must be given again if the server, its CA or token_url changes.
+	Layout      string `json:"layout,omitzero"`
+	Password    string `json:"password,omitzero"` // It must be given again if the server, its CA or token_url changes.
+	Region      string `json:"region,omitzero"`
+	Sasl        string `json:"sasl,omitzero"`
+	Scope       string `json:"scope,omitzero"`
+	Table       string `json:"table,omitzero"`
+	To          string `json:"to,omitzero"`
+	TokenURL    string `json:"token_url,omitzero"`
+	Transform   string `json:"transform,omitzero"`
+	Username    string `json:"username,omitzero"`
+	Where       string `json:"where,omitzero"`
 }
 
 // RouteFailure is as the API has it.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -47,11 +46,10 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(all, func(r *record) bool { return r.key == key })
-	if i < 0 {
-		return nil, errs.E(errs.NotFound, "the route was deleted")
+	r, err := withKey(all, key)
+	if err != nil {
+		return nil, err
 	}
-	r := all[i]
 	p, err := c.planOf(ctx, r)
 	if err != nil {
 		return nil, err
@@ -91,6 +89,8 @@ func (s *Service) setEnds(job *delivery.Job, r *record, p *plan) {
 	if other := p.remote(); other != nil {
 		config = other.config
 		config.Route, config.Dial = r.key.ID, Dialer(s.cfg.Guard)
+		config.Sockets = s.cfg.Sockets
+		config.State = sourceState{s, r.key}
 	}
 	if p.inbound != nil {
 		job.Source = func() destination.Source { return p.inbound.kind.NewSource(config) }

@@ -2,6 +2,9 @@ package route
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/pem"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
+	"github.com/keepmq/keepmq/internal/integration/route/influx"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -94,10 +98,23 @@ func (c Change) applyTo(before *plan) (*plan, error) {
 	for field, value := range map[*string]*string{
 		&spec.From: c.From, &spec.To: c.To, &spec.Where: c.Where, &spec.Transform: c.Transform, &options.Username: c.Username,
 		&options.Table: c.Table, &options.Layout: c.Layout, &options.SASL: c.SASL, &options.Region: c.Region, &options.CA: c.CA,
+		&options.Certificate: c.Certificate, &options.TokenURL: c.TokenURL, &options.Scope: c.Scope, &options.Extensions: c.Extensions,
+		&options.Delivery: c.Delivery, &options.Fields: c.Fields,
 	} {
 		if value != nil {
 			*field = *value
 		}
+	}
+	if c.BatchSize != nil {
+		options.BatchSize = *c.BatchSize
+	}
+	if options.Fields == before.spec.Options.Fields && kindOf(spec.To).Name != influx.Kind.Name {
+		options.Fields = "" // its owner may never have set it: see record.upgrade
+	}
+	if c.Key != nil {
+		spec.Key = secret.New(*c.Key)
+	} else if options.Certificate == "" {
+		spec.Key = secret.String{}
 	}
 	if c.Password != nil {
 		spec.Password = secret.New(*c.Password)
@@ -114,6 +131,9 @@ func (c Change) applyTo(before *plan) (*plan, error) {
 	if c.Password == nil && old != "" && p.spec.Password.Reveal() == old && !before.remote().sameServer(p.remote()) {
 		return nil, errs.E(errs.Invalid, "the stored password is only for the address that it was given for; give the password again")
 	}
+	if c.Key == nil && p.spec.Key.Reveal() != "" && !before.remote().sameServer(p.remote()) {
+		return nil, errs.E(errs.Invalid, "the stored key is only for the address that it was given for; give the key again")
+	}
 	return p, nil
 }
 
@@ -123,7 +143,8 @@ func (r *remote) sameServer(other *remote) bool {
 	}
 	a, b := r.config, other.config
 	samePath := r.kind.Name != httpsKind.Name || a.URL.Path == b.URL.Path
-	return a.URL.Scheme == b.URL.Scheme && a.URL.Host == b.URL.Host && a.URL.RawQuery == b.URL.RawQuery && samePath && a.Options.CA == b.Options.CA
+	sameOptions := a.Options.CA == b.Options.CA && a.Options.TokenURL == b.Options.TokenURL
+	return a.URL.Scheme == b.URL.Scheme && a.URL.Host == b.URL.Host && a.URL.RawQuery == b.URL.RawQuery && samePath && sameOptions
 }
 
 // authorise checks that a may have a route with this plan, and returns the rights that it would have.
@@ -132,7 +153,7 @@ func (s *Service) authorise(ctx context.Context, a iam.Actor, org auth.OrgID, p 
 		return nil, errs.E(errs.Denied, "an application that acts on your behalf cannot create or change routes; do it yourself")
 	}
 	if other := p.remote(); other != nil {
-		if err := CheckHosts(s.cfg.Guard, other.config.URL); err != nil {
+		if err := s.checkHosts(other.config); err != nil {
 			return nil, err
 		}
 	}
@@ -156,6 +177,9 @@ func (s *Service) save(ctx context.Context, c caller, action string, r *record, 
 	err = s.change(ctx, c, func(ctx context.Context, tx *store.Tx, all []*record) error {
 		if err := check(all); err != nil {
 			return err
+		}
+		if stored, err := withKey(all, r.key); err == nil {
+			r.Source = stored.Source // it changes without a new version
 		}
 		others := slices.DeleteFunc(all, func(other *record) bool { return other.key == r.key })
 		if err := checkLoop(p, others); err != nil {
@@ -191,9 +215,14 @@ func warnings(p *plan, r *rights) []string {
 func (r *record) detail() map[string]any {
 	detail := map[string]any{"from": r.Spec.From, "to": r.Spec.To}
 	options := r.Spec.Options
-	for name, value := range map[string]string{
-		"where": r.Spec.Where, "transform": r.Spec.Transform, "username": options.Username, "table": options.Table, "layout": options.Layout,
-	} {
+	settings := options.Specific()
+	settings["where"] = r.Spec.Where
+	settings["transform"] = r.Spec.Transform
+	settings["username"] = options.Username
+	if block, _ := pem.Decode([]byte(options.Certificate)); block != nil {
+		settings["certificate"] = fmt.Sprintf("sha256:%x", sha256.Sum256(block.Bytes))
+	}
+	for name, value := range settings {
 		if value != "" {
 			detail[name] = safetext.Ellipsis(value, 500)
 		}

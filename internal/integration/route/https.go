@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"strings"
@@ -26,8 +27,11 @@ var httpsKind = destination.Kind{
 }
 
 func checkHTTPS(c destination.Config) error {
-	if (c.Options != destination.Options{Username: c.Options.Username, CA: c.Options.CA}) {
-		return errs.E(errs.Invalid, "an HTTPS destination takes only the options username and ca")
+	if (c.Options != destination.Options{Username: c.Options.Username, CA: c.Options.CA, BatchSize: c.Options.BatchSize}) {
+		return errs.E(errs.Invalid, "an HTTPS destination takes only the options username, ca and batch_size")
+	}
+	if c.Options.BatchSize < 0 || c.Options.BatchSize > maxHTTPSBatch {
+		return errs.E(errs.Invalid, "batch_size must be from 1 to %d, or 0 for the default", maxHTTPSBatch)
 	}
 	if c.URL.Fragment != "" || strings.Contains(c.URL.RawQuery, " ") {
 		return errs.E(errs.Invalid, "to must not have a fragment (#) or spaces; write them as %%23 and %%20")
@@ -56,7 +60,7 @@ func newHTTPS(c destination.Config) destination.Destination {
 	}
 	post := httpsend.Request{Request: safehttp.Request{Method: http.MethodPost, URL: c.URL.String(), Header: header}, Head: `{"messages":`}
 	encode := func(m *destination.Message) ([]byte, error) { return json.Marshal(documentOf(m)) }
-	return &httpsend.Poster{Web: safehttp.New(web), Config: c, Post: post, Encode: encode, BatchSize: maxHTTPSBatch}
+	return &httpsend.Poster{Web: safehttp.New(web), Config: c, Post: post, Encode: encode, BatchSize: cmp.Or(c.Options.BatchSize, maxHTTPSBatch)}
 }
 
 // A document is a message as an HTTPS receiver gets it. It has one of Payload, Text and Base64.

@@ -1,10 +1,12 @@
 package route
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -65,4 +67,42 @@ func TestRecordsThatKafkaDeletesAreCounted(t *testing.T) {
 	f.must(f.SetPaused(t.Context(), f.owner, ours, "in", false))
 	f.await("in", func(s delivery.Status) bool { return s.DroppedUnread == 1 && s.Dropped() == 1 })
 	f.alerted("route.dropped")
+}
+
+// The route remembers its topic through a change and a restart, and so does not take itself for a new one.
+func TestLostOffsetsAreReported(t *testing.T) {
+	f := start(t)
+	address, cluster := f.kafka()
+	f.create("in", Spec{From: address, To: "topic:cmd", Options: destination.Options{CA: f.ca}})
+	f.await("in", idle)
+	f.update("in", Change{To: new("topic:commands")})
+	f.stop()
+	cluster.ControlKey(kmsg.OffsetFetch.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		return r.ResponseKind(), nil, true
+	})
+	f.run(f.cfg)
+	f.await("in", func(s delivery.Status) bool { return strings.Contains(s.Error, "no longer has the route's offsets") })
+}
+
+// The position that Kafka has from before a time without transactions is no sign of a loss.
+func TestSwitchingDelivery(t *testing.T) {
+	f := start(t)
+	address, _ := f.kafka()
+	options := destination.Options{CA: f.ca}
+	f.create("in", Spec{From: address, To: "topic:cmd/{device}", Options: options})
+	f.await("in", idle)
+	f.create("commands", f.toReceiver("cmd/#"))
+	f.create("out", Spec{From: "site/#", To: address, Options: options})
+	for i, mode := range []string{destination.ExactlyOnce, destination.AtLeastOnce, ""} {
+		if r := f.update("out", Change{Delivery: &mode}); r.ExactlyOnce != (mode != destination.AtLeastOnce) {
+			t.Errorf("with %q, ExactlyOnce is %v", mode, r.ExactlyOnce)
+		}
+		f.publish(meter1, strconv.Itoa(i))
+		f.await("commands", func(s delivery.Status) bool { return s.Delivered > uint64(i) })
+		if s := f.await("out", idle); s.Dropped()+s.Resent > 0 {
+			t.Errorf("with %q, the status is %+v", mode, s)
+		}
+	}
+	f.has("0", "1", "2")
 }

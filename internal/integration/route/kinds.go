@@ -1,6 +1,7 @@
 package route
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -20,4 +21,15 @@ func schemes() string {
 		all[i] = k.Schemes[0] + "://"
 	}
 	return strings.Join(all, ", ")
+}
+
+// kindOf returns the kind that an address names, or the zero Kind.
+func kindOf(address string) destination.Kind {
+	scheme, _, isURL := strings.Cut(address, "://")
+	for _, kind := range kinds {
+		if isURL && slices.Contains(kind.Schemes, strings.ToLower(scheme)) {
+			return kind
+		}
+	}
+	return destination.Kind{}
 }

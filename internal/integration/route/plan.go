@@ -1,7 +1,6 @@
 package route
 
 import (
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/postgres"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
-	"github.com/keepmq/keepmq/internal/notify/webhook"
 )
 
 const (
@@ -46,6 +44,14 @@ func newPlan(spec Spec) (*plan, error) {
 	spec.Options.CA = string(textfile.PEM([]byte(spec.Options.CA)))
 	if !safetext.IsLine(spec.Options.Username, 256) || len(spec.Password.Reveal()) > maxPassword || len(spec.Options.CA) > maxCA {
 		return nil, errs.E(errs.Invalid, "username may have 256 characters on one line, password %d bytes and ca %d bytes", maxPassword, maxCA)
+	}
+	spec.Options.Certificate = string(textfile.PEM([]byte(spec.Options.Certificate)))
+	spec.Key = secret.New(string(textfile.PEM([]byte(spec.Key.Reveal()))))
+	if len(spec.Options.Certificate) > maxCA || len(spec.Key.Reveal()) > maxCA {
+		return nil, errs.E(errs.Invalid, "certificate and key may have %d bytes each", maxCA)
+	}
+	if spec.Key.Reveal() != "" && spec.Options.Certificate == "" {
+		return nil, errs.E(errs.Invalid, "key needs its certificate; give it with --client-cert, or as certificate in the API")
 	}
 	p := &plan{spec: spec}
 	if err := p.parseFrom(); err != nil {
@@ -86,6 +92,8 @@ func (p *plan) parseTo() (err error) {
 	switch {
 	case !isTopic && p.inbound != nil:
 		return errs.E(errs.Invalid, "to must be a topic if from is a URL, as in topic:commands/{device}")
+	case p.inbound != nil && p.spec.Options.Delivery == destination.ExactlyOnce:
+		return errs.E(errs.Invalid, "a route from Kafka delivers at least once; leave delivery out")
 	case !isTopic:
 		p.outbound, err = p.parseRemote("to", &p.spec.To)
 		return err
@@ -98,8 +106,13 @@ func (p *plan) parseTo() (err error) {
 
 // parseRemote checks a URL, and moves a user name and a password from it into the spec.
 func (p *plan) parseRemote(field string, address *string) (*remote, error) {
-	u, err := url.Parse(*address)
-	if err != nil || u.Host == "" { // the error would quote the URL, and so its password
+	parse := url.Parse
+	isPostgres := kindOf(*address).Name == postgres.Kind.Name
+	if isPostgres {
+		parse = postgres.ParseURL
+	}
+	u, err := parse(*address)
+	if err != nil || u.Host == "" && !isPostgres { // the error would quote the URL, and so its password
 		return nil, errs.E(errs.Invalid, "%s must look like SCHEME://HOST/PATH%s; write special characters in a password as %%XX", field, orTopic(field))
 	}
 	i := slices.IndexFunc(kinds, func(k destination.Kind) bool { return slices.Contains(k.Schemes, u.Scheme) })
@@ -117,10 +130,10 @@ func (p *plan) parseRemote(field string, address *string) (*remote, error) {
 		u.User = nil
 		*address = u.String()
 	}
-	if kinds[i].Name == postgres.Kind.Name && p.spec.Options.Username == "" {
+	if isPostgres && p.spec.Options.Username == "" {
 		p.spec.Options.Username = defaultRole
 	}
-	r := &remote{kinds[i], destination.Config{URL: u, Options: p.spec.Options, Secret: p.spec.Password}}
+	r := &remote{kinds[i].With(p.spec.Options), destination.Config{URL: u, Options: p.spec.Options, Secret: p.spec.Password, Key: p.spec.Key}}
 	return r, r.kind.Check(r.config)
 }
 
@@ -145,22 +158,10 @@ func (p *plan) needsReadings() bool {
 	return to != nil && to.kind.NeedsReadings != nil && to.kind.NeedsReadings(to.config.Options)
 }
 
-// CheckHosts refuses a URL whose hosts include an IP address that routes may not connect to.
-// What a name resolves to is checked at each connection.
-func CheckHosts(guard webhook.Guard, u *url.URL) error {
-	for _, host := range append(u.Query()["broker"], u.Host) {
-		addr, err := netip.ParseAddr((&url.URL{Host: host}).Hostname())
-		if err == nil && guard.Check(addr) != nil {
-			return errs.E(errs.Invalid, "%s is not on the public internet; the server's operator can allow it with routes.allow", addr)
-		}
-	}
-	return nil
-}
-
 // shown returns the spec as anybody may see it.
 func (p *plan) shown() Spec {
 	spec := p.spec
-	spec.Password = secret.String{}
+	spec.Password, spec.Key = secret.String{}, secret.String{}
 	if p.inbound != nil {
 		spec.From = p.inbound.shown()
 	}

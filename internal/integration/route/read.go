@@ -84,12 +84,7 @@ func (s *Service) entries(ctx context.Context, c caller) ([]entry, error) {
 
 func (r *record) route() Route {
 	route := Route{Name: r.name, Spec: r.Spec, Owner: r.Owner.Principal, Paused: r.paused, Created: r.Created, Updated: r.Updated}
-	scheme, _, _ := strings.Cut(r.Spec.To, "://")
-	for _, kind := range kinds {
-		if slices.Contains(kind.Schemes, scheme) {
-			route.ExactlyOnce = kind.Transactional
-		}
-	}
+	route.ExactlyOnce = kindOf(r.Spec.To).With(r.Spec.Options).Transactional
 	return route
 }
 

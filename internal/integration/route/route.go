@@ -2,7 +2,7 @@
 //
 // A route takes the messages on a topic filter, or the records of a Kafka topic, and writes those that meet
 // its condition to a destination, optionally transformed. It acts with the present rights of its owner, who
-// created it or last changed it. Its addresses and its password are sealed, and every change is audited.
+// created it or last changed it. Its addresses, its password and its key are sealed, and every change is audited.
 //
 // Package delivery does the work, and the other packages below this one are the kinds of destinations.
 package route
@@ -35,7 +35,7 @@ const maxRoutes = 20
 // outage is what callers see when the store fails.
 const outage errs.Outage = "routes are unavailable now; try again"
 
-// A Config is what a Service works with. All fields are required except Guard.
+// A Config is what a Service works with. All fields are required except Guard and Sockets.
 type Config struct {
 	DB        store.DB
 	Ring      *keyring.Ring
@@ -53,6 +53,8 @@ type Config struct {
 	Refusals *refusal.Log
 	// Guard says which addresses routes may connect to.
 	Guard webhook.Guard
+	// Sockets are the paths of the Unix sockets that they may connect to.
+	Sockets []string
 }
 
 // A Service has the routes of one store. Its methods may be called from any goroutine.
@@ -75,6 +77,7 @@ type Spec struct {
 	Transform string              `json:"transform,omitempty"` // an expression in JSONata for the new payload
 	Options   destination.Options `json:"options"`
 	Password  secret.String       `json:"-"` // or the token, or the secret key; empty in a Route
+	Key       secret.String       `json:"-"` // of Options.Certificate; empty in a Route
 }
 
 // A Change has the parts of a Spec that are to be replaced.
@@ -82,6 +85,10 @@ type Change struct {
 	From, To, Where, Transform                *string
 	Username, Table, Layout, SASL, Region, CA *string
 	Password                                  *string
+	Certificate, Key                          *string
+	TokenURL, Scope, Extensions               *string
+	Delivery, Fields                          *string
+	BatchSize                                 *int
 }
 
 // A Route is a route with its state.

@@ -5,12 +5,15 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
+	"github.com/keepmq/keepmq/internal/integration/route/destination"
+	"github.com/keepmq/keepmq/internal/integration/route/influx"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -22,6 +25,9 @@ type record struct {
 	Owner   owner     `json:"owner"`
 	Created time.Time `json:"created"`
 	Updated time.Time `json:"updated"`
+	Format  int       `json:"format,omitempty"` // see upgrade
+
+	Source json.RawMessage `json:"source,omitempty"` // see sourceState
 
 	key     delivery.Key
 	name    string
@@ -35,6 +41,28 @@ type secrets struct {
 	From     string `json:"from"`
 	To       string `json:"to"`
 	Password string `json:"password,omitempty"`
+	Key      string `json:"key,omitempty"`
+	// Options repeats those of the body, from which an older server that pauses the route drops the ones it does not know.
+	Options *destination.Options `json:"options,omitempty"`
+}
+
+// recordFormat is the Format of new records.
+const recordFormat = 1
+
+// upgrade spells out the defaults under which an older record was stored.
+func (r *record) upgrade() {
+	if r.Format == 0 && kindOf(r.Spec.To).Name == influx.Kind.Name {
+		r.Spec.Options.Fields = destination.SharedFields
+	}
+}
+
+// withKey returns one of the records.
+func withKey(all []*record, key delivery.Key) (*record, error) {
+	i := slices.IndexFunc(all, func(r *record) bool { return r.key == key })
+	if i < 0 {
+		return nil, errs.E(errs.NotFound, "the route was deleted")
+	}
+	return all[i], nil
 }
 
 func newID() string { return strings.ToLower(rand.Text()[:20]) }
@@ -43,10 +71,12 @@ func (r *record) sealedFor() []byte { return []byte("keepmq route 1\x00" + r.key
 
 // define gives the record a definition.
 func (r *record) define(sealer *keyring.Sealer, p *plan) error {
-	plain, err := json.Marshal(secrets{p.spec.From, p.spec.To, p.spec.Password.Reveal()}) //nolint:gosec // it is sealed below
+	hidden := secrets{From: p.spec.From, To: p.spec.To, Password: p.spec.Password.Reveal(), Key: p.spec.Key.Reveal(), Options: &p.spec.Options}
+	plain, err := json.Marshal(hidden) //nolint:gosec // it is sealed below
 	if err != nil {
 		return fmt.Errorf("encode secrets: %w", err)
 	}
+	r.Format = recordFormat
 	r.Spec, r.sealed = p.shown(), sealer.Seal(nil, plain, r.sealedFor())
 	return nil
 }
@@ -63,6 +93,10 @@ func (r *record) open(sealer *keyring.Sealer) (Spec, error) {
 	}
 	spec := r.Spec
 	spec.From, spec.To, spec.Password = hidden.From, hidden.To, secret.New(hidden.Password)
+	spec.Key = secret.New(hidden.Key)
+	if hidden.Options != nil {
+		spec.Options = *hidden.Options
+	}
 	return spec, nil
 }
 
@@ -102,6 +136,7 @@ func readRecords(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]*record, 
 		if err := json.Unmarshal([]byte(rows[i].body), r); err != nil {
 			return nil, fmt.Errorf("decode route %s: %w", r.name, err)
 		}
+		r.upgrade()
 		all[i] = r
 	}
 	return all, nil

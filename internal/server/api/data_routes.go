@@ -40,9 +40,17 @@ type RouteSettings struct {
 	Username  string `json:"username,omitempty" doc:"The user name at the other system; for S3, the access key's id."`
 	Table     string `json:"table,omitempty" doc:"PostgreSQL's table, or InfluxDB's measurement."`
 	Layout    string `json:"layout,omitempty" doc:"raw: a row for each message; readings: a row for each reading."`
-	SASL      string `json:"sasl,omitempty" doc:"For Kafka: plain, scram-sha-256 or scram-sha-512."`
+	SASL      string `json:"sasl,omitempty" doc:"For Kafka: plain, scram-sha-256, scram-sha-512 or oauthbearer."`
 	Region    string `json:"region,omitempty" doc:"For S3."`
 	CA        string `json:"ca,omitempty" doc:"CA certificates (PEM) that verify the other system; default: the system's."`
+
+	Certificate string `json:"certificate,omitempty" doc:"For Kafka: a client certificate (PEM), followed by its intermediates."`
+	TokenURL    string `json:"token_url,omitempty" doc:"For oauthbearer: where username and password get tokens. Without it, password is the token."`
+	Scope       string `json:"scope,omitempty" doc:"The scopes to ask token_url for, with blanks between them."`
+	Extensions  string `json:"extensions,omitempty" doc:"For oauthbearer: SASL extensions, as NAME=VALUE,NAME=VALUE."`
+	Delivery    string `json:"delivery,omitempty" doc:"To Kafka: exactly-once (default), or at-least-once for a service without transactions."`
+	Fields      string `json:"fields,omitempty" doc:"For InfluxDB: typed (default) writes texts to CHANNEL_text, and shared to CHANNEL."`
+	BatchSize   int    `json:"batch_size,omitempty" doc:"For HTTPS: the most messages in a request, up to 500 (default)."`
 }
 
 // NewRoute is what a route is made from.
@@ -50,6 +58,7 @@ type NewRoute struct {
 	Name string `json:"name" minLength:"1" maxLength:"36"`
 	RouteSettings
 	Password string `json:"password,omitempty" doc:"The password, token or secret key. It is sealed, and never shown."`
+	Key      string `json:"key,omitempty" doc:"The private key (PEM) of certificate. It is sealed, and never shown."`
 }
 
 // RouteChange has the settings that are to be replaced. An empty text removes one.
@@ -64,7 +73,16 @@ type RouteChange struct {
 	SASL      *string `json:"sasl,omitempty"`
 	Region    *string `json:"region,omitempty"`
 	CA        *string `json:"ca,omitempty"`
-	Password  *string `json:"password,omitempty" doc:"It must be given again if the server or its CA changes."`
+	Password  *string `json:"password,omitempty" doc:"It must be given again if the server, its CA or token_url changes."`
+
+	Certificate *string `json:"certificate,omitempty" doc:"Removing it removes the key too."`
+	Key         *string `json:"key,omitempty" doc:"It must be given again if the server, its CA or token_url changes."`
+	TokenURL    *string `json:"token_url,omitempty"`
+	Scope       *string `json:"scope,omitempty"`
+	Extensions  *string `json:"extensions,omitempty"`
+	Delivery    *string `json:"delivery,omitempty"`
+	Fields      *string `json:"fields,omitempty"`
+	BatchSize   *int    `json:"batch_size,omitempty" doc:"0 restores the default."`
 }
 
 // Route delivers messages to another system or topic.
@@ -113,6 +131,8 @@ func routeOf(r route.Route) Route {
 		RouteSettings: RouteSettings{
 			From: r.From, To: r.To, Where: r.Where, Transform: r.Transform,
 			Username: o.Username, Table: o.Table, Layout: o.Layout, SASL: o.SASL, Region: o.Region, CA: o.CA,
+			Certificate: o.Certificate, TokenURL: o.TokenURL, Scope: o.Scope, Extensions: o.Extensions,
+			Delivery: o.Delivery, Fields: o.Fields, BatchSize: o.BatchSize,
 		},
 		Status: RouteStatus{
 			State: is.State, Error: is.Error, ErrorTime: optional(is.ErrorTime), Rate: is.Rate,
@@ -140,8 +160,12 @@ func (in InRoute) id() string { return in.Name }
 func (s *server) createRoute(ctx context.Context, actor iam.Actor, in *inOrgBody[NewRoute]) (*created[Route], error) {
 	x := in.Body
 	r, err := s.Routes.Create(ctx, actor, in.org(), x.Name, route.Spec{
-		From: x.From, To: x.To, Where: x.Where, Transform: x.Transform, Password: secret.New(x.Password),
-		Options: destination.Options{Username: x.Username, Table: x.Table, Layout: x.Layout, SASL: x.SASL, Region: x.Region, CA: x.CA},
+		From: x.From, To: x.To, Where: x.Where, Transform: x.Transform, Password: secret.New(x.Password), Key: secret.New(x.Key),
+		Options: destination.Options{
+			Username: x.Username, Table: x.Table, Layout: x.Layout, SASL: x.SASL, Region: x.Region, CA: x.CA,
+			Certificate: x.Certificate, TokenURL: x.TokenURL, Scope: x.Scope, Extensions: x.Extensions,
+			Delivery: x.Delivery, Fields: x.Fields, BatchSize: x.BatchSize,
+		},
 	})
 	if err != nil {
 		return nil, err

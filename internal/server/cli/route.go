@@ -34,27 +34,57 @@ func routeFlags(c *cobra.Command, in *client.RouteChange) {
 	f.StringVar(&in.Username, "username", "", "the user name at the other system; for S3, the access key's id")
 	f.StringVar(&in.Table, "table", "", "PostgreSQL's table, or InfluxDB's measurement")
 	f.StringVar(&in.Layout, "layout", "", "raw for a row per message, or readings for a row per reading")
-	f.StringVar(&in.Sasl, "sasl", "", "for Kafka: plain, scram-sha-256 or scram-sha-512")
+	f.StringVar(&in.Sasl, "sasl", "", "for Kafka: plain, scram-sha-256, scram-sha-512 or oauthbearer")
 	f.StringVar(&in.Region, "region", "", "for S3: the bucket's region")
+	f.StringVar(&in.TokenURL, "token-url", "", "for oauthbearer: where the user name and the password get tokens")
+	f.StringVar(&in.Scope, "scope", "", "for --token-url: the scopes to ask for")
+	f.StringVar(&in.Extensions, "extensions", "", "for oauthbearer: SASL extensions, as NAME=VALUE,NAME=VALUE")
+	f.StringVar(&in.Delivery, "delivery", "", "to Kafka: exactly-once (default), or at-least-once without transactions")
+	f.StringVar(&in.Fields, "fields", "", "for InfluxDB: typed (default) writes texts to CHANNEL_text, shared to CHANNEL")
+	f.Int64Var(&in.BatchSize, "batch-size", 0, "for HTTPS: the most messages in a request (default 500)")
+	f.String("client-cert", "", "for Kafka: PEM file with a client certificate")
+	f.String("client-key", "", "PEM file with the private key of --client-cert")
 	c.Flags().String("authority", "", "PEM file with the CA of the other system's certificate (default: the system's)")
 	c.Flags().Bool("password-stdin", false, "read the password, token or secret key from standard input")
 }
 
-// completeRoute reads the CA and the password into in. A password is asked for along with a user name.
+// readRouteFiles reads the PEM files that flags name into in, and adds their fields to given.
+func readRouteFiles(c *cobra.Command, in *client.RouteChange, given explicit) error {
+	for _, file := range []struct {
+		flag, field string
+		text        *string
+	}{{"authority", "ca", &in.CA}, {"client-cert", "certificate", &in.Certificate}, {"client-key", "key", &in.Key}} {
+		flag := c.Flag(file.flag)
+		if flag.Changed {
+			given[file.field] = ""
+		}
+		if flag.Value.String() == "" {
+			continue
+		}
+		text, err := textfile.ReadPEM(flag.Value.String())
+		if err != nil {
+			return fmt.Errorf("read --%s: %w", file.flag, err)
+		}
+		*file.text = string(text)
+	}
+	return nil
+}
+
+// completeRoute reads the files and the password into in. A password is asked for along with a user name.
 // It returns the settings that were given, since an empty one must be sent too.
 func (e *env) completeRoute(c *cobra.Command, in *client.RouteChange) (explicit, error) {
 	given := explicit{
 		"from": "", "to": "", "where": "", "transform": "", "username": "", "table": "", "layout": "", "sasl": "", "region": "",
+		"scope": "", "extensions": "", "delivery": "", "fields": "",
 	}.ifGiven(c)
-	if c.Flags().Changed("authority") {
-		given["ca"] = ""
+	if c.Flags().Changed("token-url") {
+		given["token_url"] = ""
 	}
-	if file := c.Flag("authority").Value.String(); file != "" {
-		text, err := textfile.ReadPEM(file)
-		if err != nil {
-			return nil, fmt.Errorf("read --authority: %w", err)
-		}
-		in.CA = string(text)
+	if c.Flags().Changed("batch-size") {
+		given["batch_size"] = 0
+	}
+	if err := readRouteFiles(c, in, given); err != nil {
+		return nil, err
 	}
 	stdin := c.Flag("password-stdin").Value.String() == "true"
 	hasURL := strings.Contains(in.From+" "+in.To, "://")
@@ -89,7 +119,9 @@ func routeCreate(e *env) *cobra.Command {
 		}
 		in := client.NewRoute{
 			Name: a[0], From: x.From, To: x.To, Where: x.Where, Transform: x.Transform, Table: x.Table, Layout: x.Layout,
-			Username: x.Username, Password: x.Password, CA: x.CA, Sasl: x.Sasl, Region: x.Region,
+			Username: x.Username, Password: x.Password, CA: x.CA, Sasl: x.Sasl, Region: x.Region, Key: x.Key,
+			Certificate: x.Certificate, TokenURL: x.TokenURL, Scope: x.Scope, Extensions: x.Extensions,
+			Delivery: x.Delivery, Fields: x.Fields, BatchSize: x.BatchSize,
 		}
 		return answerOf(r.apiWith(given).CreateRoute(ctx, r.org, in)).print(e, e.routeSaved("Created"))
 	})
@@ -156,8 +188,13 @@ func (e *env) printRoute(r client.Route) error {
 		dropped += fmt.Sprintf(" (full backlog: %d, QoS 0: %d, full list of failed messages: %d, deleted by Kafka: %d, expired: %d, lost by the destination: %d)",
 			s.DroppedFull, s.DroppedQos0, s.DroppedFailed, s.DroppedUnread, s.Expired, s.DroppedRewound)
 	}
+	batchSize := ""
+	if r.BatchSize > 0 {
+		batchSize = fmt.Sprint(r.BatchSize)
+	}
 	facts := []string{
 		"Route", r.Name, "From", r.From, "Where", r.Where, "Transform", r.Transform, "To", r.To, "Table", r.Table, "Layout", r.Layout,
+		"Fields", r.Fields, "Batch size", batchSize, "Token URL", r.TokenURL,
 		"User name", r.Username, "Delivery", guarantee, "Owner", first(r.OwnerName, r.Owner),
 		"State", s.State, "Last error", routeError(s), "Lag", lag, "Rate", routeRate(s),
 		"Delivered", fmt.Sprint(s.Delivered), "Left out", fmt.Sprint(s.Filtered), "Failed", fmt.Sprint(s.Failed), "Dropped", dropped,

@@ -49,7 +49,7 @@ func TestDescribe(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Names, c.Alerts.Recipients, c.Alerts.WebhookAllow, c.TLS.ACME.Names, c.TLS.ListAllow, c.SignIn.ProviderAllow, c.Bridges.Allow = nil, nil, nil, nil, nil, nil, nil // the empty lists of the file
-	c.Routes.Allow = nil
+	c.Routes.Allow, c.Routes.Sockets = nil, nil
 	c.Cluster.Seeds = nil
 	c.Proxy.Trusted = nil
 	c.Security.Contact = nil
@@ -182,6 +182,7 @@ func TestAlerts(t *testing.T) {
 	for text, want := range map[string]string{
 		"alerts: {recipients: [ops@example.com]}":                               "needs alerts.mail.server",
 		"alerts: {recipients: ['Ops <ops@example.com>']}":                       "not an e-mail address",
+		"routes: {sockets: [folder]}":                                           "routes.sockets",
 		"routes: {allow: [10.0.0.1]}":                                           "routes.allow",
 		"bridges: {allow: [10.0.0.1]}":                                          "bridges.allow",
 		"alerts: {webhook_allow: [10.0.0.1]}":                                   "alerts.webhook_allow",

@@ -62,7 +62,23 @@ func newRouteForm(r *http.Request, spec route.Spec) routeForm {
 			input{Name: "layout", Label: "Rows", Value: o.Layout, Optional: true,
 				Choices: []choice{{"", "As usual for the destination"}, {destination.Raw, "One per message"}, {destination.Readings, "One per reading"}}},
 			input{Name: "sasl", Label: "Kafka's SASL mechanism", Value: o.SASL, Optional: true,
-				Choices: []choice{{"", "PLAIN, or none without a user name"}, {"scram-sha-256", "SCRAM-SHA-256"}, {"scram-sha-512", "SCRAM-SHA-512"}}},
+				Choices: []choice{
+					{"", "PLAIN, or none without a user name"}, {"scram-sha-256", "SCRAM-SHA-256"}, {"scram-sha-512", "SCRAM-SHA-512"},
+					{"oauthbearer", "OAUTHBEARER"},
+				}},
+			input{Name: "token_url", Label: "OAuth token URL", Value: o.TokenURL, Max: 2000, Optional: true,
+				Hint: "The user name and the password are the client's id and secret. Without a URL, the password is the token."},
+			input{Name: "scope", Label: "OAuth scope", Value: o.Scope, Max: 2000, Optional: true},
+			input{Name: "extensions", Label: "OAuth extensions", Value: o.Extensions, Max: 2000, Optional: true, Hint: "NAME=VALUE,NAME=VALUE"},
+			input{Name: "delivery", Label: "Delivery to Kafka", Value: o.Delivery, Optional: true,
+				Choices: []choice{{"", "Exactly once"}, {destination.AtLeastOnce, "At least once, without transactions"}}},
+			input{Name: "certificate", Label: "Kafka client certificate (PEM)", Value: o.Certificate, Type: "area", Rows: 2, Optional: true},
+			input{Name: "key", Label: "Its private key (PEM)", Type: "area", Rows: 2, Secret: true, Optional: true,
+				Hint: "It is sealed, and never shown. Leave it empty to keep a stored one."},
+			input{Name: "fields", Label: "InfluxDB's field for texts", Value: o.Fields, Optional: true,
+				Choices: []choice{{"", "CHANNEL_text"}, {destination.SharedFields, "CHANNEL, unless it holds numbers"}}},
+			input{Name: "batch_size", Label: "HTTPS batch size", Value: o.Specific()["batch_size"], Type: "number", Optional: true,
+				Hint: "The most messages in a request, up to 500."},
 			input{Name: "region", Label: "S3 region", Value: o.Region, Optional: true},
 			input{Name: "ca", Label: "CA certificate (PEM)", Value: o.CA, Type: "area", Optional: true,
 				Hint: "Without one, the system's CAs verify the other side."},
@@ -75,12 +91,18 @@ func newRouteForm(r *http.Request, spec route.Spec) routeForm {
 }
 
 func postedRoute(r *http.Request) route.Spec {
+	batchSize, err := strconv.Atoi(cmp.Or(posted(r, "batch_size"), "0"))
+	if err != nil {
+		batchSize = -1 // the service refuses it, and names the range
+	}
 	return route.Spec{
 		From: posted(r, "from"), To: posted(r, "to"), Where: posted(r, "where"), Transform: posted(r, "transform"),
-		Password: secret.New(r.PostFormValue("password")),
+		Password: secret.New(r.PostFormValue("password")), Key: secret.New(posted(r, "key")),
 		Options: destination.Options{
 			Username: posted(r, "username"), Table: posted(r, "table"), Layout: posted(r, "layout"),
-			SASL: posted(r, "sasl"), Region: posted(r, "region"), CA: posted(r, "ca"),
+			SASL: posted(r, "sasl"), Region: posted(r, "region"), CA: posted(r, "ca"), Certificate: posted(r, "certificate"),
+			TokenURL: posted(r, "token_url"), Scope: posted(r, "scope"), Extensions: posted(r, "extensions"),
+			Delivery: posted(r, "delivery"), Fields: posted(r, "fields"), BatchSize: batchSize,
 		},
 	}
 }
@@ -157,8 +179,11 @@ func (s *server) previewRoute(r *http.Request, actor iam.Actor, org auth.OrgID, 
 		return nil
 	}
 	spec := postedRoute(r)
-	if spec.Options.Username != "" && spec.Password.Reveal() == "" {
+	if (spec.Options.Username != "" || spec.Options.SASL != "") && spec.Password.Reveal() == "" {
 		spec.Password = secret.New("unused") // a preview connects to nothing, and a form never has the stored one
+	}
+	if spec.Key.Reveal() == "" {
+		spec.Options.Certificate = ""
 	}
 	form.Trials, err = s.Routes.Preview(r.Context(), actor, org, spec, nil)
 	form.Previewed = err == nil
@@ -211,12 +236,17 @@ func (s *server) changeRoute(r *http.Request, actor iam.Actor, org auth.OrgID) (
 	return pageOf("/routes/one", org, "route", name, "done", outcome), err
 }
 
-// changeTo replaces every setting, but the password only if there is a new one.
+// changeTo replaces every setting, but the password and the key only if there is a new one.
 func changeTo(spec route.Spec) route.Change {
 	o := spec.Options
 	c := route.Change{
 		From: &spec.From, To: &spec.To, Where: &spec.Where, Transform: &spec.Transform,
 		Username: &o.Username, Table: &o.Table, Layout: &o.Layout, SASL: &o.SASL, Region: &o.Region, CA: &o.CA,
+		Certificate: &o.Certificate, TokenURL: &o.TokenURL, Scope: &o.Scope, Extensions: &o.Extensions,
+		Delivery: &o.Delivery, Fields: &o.Fields, BatchSize: &o.BatchSize,
+	}
+	if key := spec.Key.Reveal(); key != "" {
+		c.Key = &key
 	}
 	if password := spec.Password.Reveal(); password != "" {
 		c.Password = &password

@@ -102,8 +102,9 @@ type Config struct {
 	Limits   quota.Limits // what holds for everybody
 	MaxHTTPS int          // how many connections the HTTPS port accepts
 
-	RouteGuard webhook.Guard // where routes may connect to
-	Topology   keys.Topology // the processes that hold keys; nil: only this one
+	RouteGuard   webhook.Guard // where routes may connect to
+	RouteSockets []string      // and to which Unix sockets
+	Topology     keys.Topology // the processes that hold keys; nil: only this one
 
 	ConsoleURL func() string // where people reach the server
 	DeviceURL  func() string // where devices do, without a final slash
@@ -275,6 +276,7 @@ func newRoutes(c Config) (*delivery.Runner, *route.Service) {
 		Schemas:   c.Registry.Verifier.EventSchemas,
 		Refusals:  c.Registry.RefusalLog,
 		Guard:     c.RouteGuard,
+		Sockets:   c.RouteSockets,
 		Limits: func(ctx context.Context, org auth.OrgID) (quota.Limits, error) {
 			own, err := c.Registry.Verifier.Limits(ctx, org, "")
 			return own.Over(c.Limits.Over(quota.Defaults())), err

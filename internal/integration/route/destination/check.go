@@ -1,6 +1,7 @@
 package destination
 
 import (
+	"maps"
 	"net"
 	"net/netip"
 	"net/url"
@@ -27,6 +28,11 @@ func (s Syntax) Check(c Config) error {
 	if c.URL == nil || c.URL.Opaque != "" || c.URL.Fragment != "" || !IsHost(c.URL) {
 		return errs.E(errs.Invalid, "the URL needs one host, and a port from 1 to 65535 if it has any, as in %s", s.Example)
 	}
+	return s.CheckSettings(c)
+}
+
+// CheckSettings is Check for a kind that checks the hosts of its URL itself.
+func (s Syntax) CheckSettings(c Config) error {
 	if c.URL.User != nil {
 		return errs.E(errs.Invalid, "the URL must not have a user or a password; give them as the username and the secret")
 	}
@@ -40,9 +46,9 @@ func (s Syntax) Check(c Config) error {
 		}
 	}
 	o := c.Options
-	for _, option := range [][2]string{{"table", o.Table}, {"layout", o.Layout}, {"sasl", o.SASL}, {"region", o.Region}} {
-		if option[1] != "" && !slices.Contains(s.Options, option[0]) {
-			return errs.E(errs.Invalid, "%s:// has no option %s; leave it out", c.URL.Scheme, option[0])
+	for _, option := range slices.Sorted(maps.Keys(o.Specific())) {
+		if !slices.Contains(s.Options, option) {
+			return errs.E(errs.Invalid, "%s:// has no option %s; leave it out", c.URL.Scheme, option)
 		}
 	}
 	if o.Layout != "" && o.Layout != Raw && o.Layout != Readings {

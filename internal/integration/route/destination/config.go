@@ -4,8 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"maps"
 	"net"
 	"net/url"
+	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
@@ -17,14 +19,54 @@ const (
 	Readings = "readings" // one row for each reading
 )
 
+// The guarantees of delivery that a route to Kafka can choose from.
+const (
+	ExactlyOnce = "exactly-once"
+	AtLeastOnce = "at-least-once"
+)
+
+// The ways to name InfluxDB's fields.
+const (
+	TypedFields  = "typed"  // a channel's texts have a field of their own
+	SharedFields = "shared" // a channel's field takes texts or numbers, whichever came first
+)
+
 // Options are the settings of a destination that are not secret. Each kind refuses those that it does not use.
 type Options struct {
 	Username string `json:"username,omitempty"` // for S3, the access key's id
 	Table    string `json:"table,omitempty"`    // PostgreSQL's table, or InfluxDB's measurement
 	Layout   string `json:"layout,omitempty"`   // Raw or Readings
-	SASL     string `json:"sasl,omitempty"`     // Kafka: plain, scram-sha-256 or scram-sha-512
+	SASL     string `json:"sasl,omitempty"`     // Kafka: plain, scram-sha-256, scram-sha-512 or oauthbearer
 	Region   string `json:"region,omitempty"`   // S3
 	CA       string `json:"ca,omitempty"`       // PEM certificates to trust instead of Config.Roots
+
+	Certificate string `json:"certificate,omitempty"` // Kafka: the client's chain in PEM, for Config.Key
+	TokenURL    string `json:"token_url,omitempty"`   // Kafka: where oauthbearer gets its tokens
+	Scope       string `json:"scope,omitempty"`       // of those tokens
+	Extensions  string `json:"extensions,omitempty"`  // of oauthbearer, as NAME=VALUE,NAME=VALUE
+	Delivery    string `json:"delivery,omitempty"`    // Kafka: ExactlyOnce (the default) or AtLeastOnce
+	Fields      string `json:"fields,omitempty"`      // InfluxDB: TypedFields (the default) or SharedFields
+	BatchSize   int    `json:"batch_size,omitempty"`  // HTTPS: the most messages in a request
+}
+
+// Specific returns, by their JSON names, the options that are set and that only some kinds have.
+func (o Options) Specific() map[string]string {
+	all := map[string]string{
+		"table": o.Table, "layout": o.Layout, "sasl": o.SASL, "region": o.Region, "certificate": o.Certificate,
+		"token_url": o.TokenURL, "scope": o.Scope, "extensions": o.Extensions, "delivery": o.Delivery, "fields": o.Fields,
+	}
+	if o.BatchSize != 0 {
+		all["batch_size"] = strconv.Itoa(o.BatchSize)
+	}
+	maps.DeleteFunc(all, func(_, value string) bool { return value == "" })
+	return all
+}
+
+// A StateStore keeps a little JSON for a Source, across connections and restarts. It is not for secrets.
+type StateStore interface {
+	// Load returns what was last saved, or nil.
+	Load(ctx context.Context) ([]byte, error)
+	Save(ctx context.Context, state []byte) error
 }
 
 // A Column is one of a table whose columns the user has named.
@@ -42,6 +84,10 @@ type Config struct {
 	URL     *url.URL // without a user or a password
 	Options Options
 	Secret  secret.String // the password, token or secret key
+	Key     secret.String // the private key of Options.Certificate, in PEM
+
+	// State is required by a Source.
+	State StateStore
 
 	// Columns, if there are any, take the place of PostgreSQL's layout. Each Message then has a Row.
 	Columns []Column
@@ -51,7 +97,9 @@ type Config struct {
 
 	// Roots are trusted if Options.CA is empty. If nil, the system's are.
 	Roots *x509.CertPool
-	// Dial makes every connection, and enforces the allowed addresses. It gets host names unresolved.
+	// Sockets are the paths of the Unix sockets that the operator allows.
+	Sockets []string
+	// Dial makes every TCP connection, and enforces the allowed addresses. It gets host names unresolved.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 

@@ -183,3 +183,11 @@ type Kind struct {
 	// NewSource is like New. It is nil if routes cannot read from this kind.
 	NewSource func(c Config) Source
 }
+
+// With returns the kind as it behaves with these options.
+func (k Kind) With(o Options) Kind {
+	if o.Delivery == AtLeastOnce {
+		k.Transactional = false
+	}
+	return k
+}

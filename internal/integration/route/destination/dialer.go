@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -23,7 +24,8 @@ const AuthorityAdvice = "for a private CA, give the CA's certificate with --auth
 // A Dialer makes connections with Config.Dial and remembers them. Client libraries wait for
 // a server that hangs; closing their connections ends that.
 type Dialer struct {
-	dial func(ctx context.Context, network, address string) (net.Conn, error)
+	dial    func(ctx context.Context, network, address string) (net.Conn, error)
+	sockets []string
 
 	mu     sync.Mutex // guards the fields below
 	open   map[*trackedConn]struct{}
@@ -32,21 +34,18 @@ type Dialer struct {
 
 // NewDialer returns a Dialer for c.
 func NewDialer(c Config) *Dialer {
-	return &Dialer{dial: c.Dial, open: map[*trackedConn]struct{}{}}
+	return &Dialer{dial: c.Dial, sockets: c.Sockets, open: map[*trackedConn]struct{}{}}
 }
 
-// Dial connects over TCP. It fails after Close.
+// Dial connects over TCP, or to one of Config.Sockets. It fails after Close.
 func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if network != "tcp" {
-		return nil, errs.E(errs.Denied, "a route connects only over TCP")
-	}
 	d.mu.Lock()
 	closed := d.closed
 	d.mu.Unlock()
 	if closed {
 		return nil, net.ErrClosed
 	}
-	conn, err := d.dial(ctx, network, address)
+	conn, err := d.connect(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
@@ -61,6 +60,16 @@ func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, e
 		return nil, errors.Join(net.ErrClosed, conn.Close())
 	}
 	return tracked, nil
+}
+
+func (d *Dialer) connect(ctx context.Context, network, address string) (net.Conn, error) {
+	if network == "tcp" {
+		return d.dial(ctx, network, address)
+	}
+	if network != "unix" || !slices.Contains(d.sockets, address) {
+		return nil, errs.E(errs.Denied, "a route connects only over TCP, or to a socket that the server's operator lists in routes.sockets")
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
 }
 
 // Transport returns an HTTP transport that connects through d, and through no proxy of the environment.

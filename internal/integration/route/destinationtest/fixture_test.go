@@ -3,6 +3,7 @@ package destinationtest
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -49,7 +50,25 @@ func must[T any](value T, err error) T {
 }
 
 func newConfig(address string) destination.Config {
-	return destination.Config{Route: uniqueName(), URL: must(url.Parse(address)), Dial: new(net.Dialer).DialContext}
+	return destination.Config{Route: uniqueName(), URL: must(url.Parse(address)), Dial: new(net.Dialer).DialContext, State: new(memoryState)}
+}
+
+// A memoryState is a destination.StateStore.
+type memoryState struct{ state []byte }
+
+func (m *memoryState) Load(context.Context) ([]byte, error) { return m.state, nil }
+
+func (m *memoryState) Save(_ context.Context, state []byte) error {
+	m.state = state
+	return nil
+}
+
+// wantDelay checks what an error says about the next attempt.
+func (f fixture) wantDelay(err error, after time.Duration, smaller bool) {
+	f.t.Helper()
+	if delay, ok := errors.AsType[*destination.Delay](err); !ok || delay.After != after || delay.Smaller != smaller {
+		f.t.Errorf("%v is %#v, want a delay of %v with Smaller %v", err, delay, after, smaller)
+	}
 }
 
 // message returns test message n, whose offset is n. Several share a millisecond.

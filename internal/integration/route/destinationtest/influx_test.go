@@ -35,7 +35,7 @@ func newInfluxDatabase(t *testing.T, s routedb.Influx) influxDatabase {
 	db.config.Options = destination.Options{Username: routedb.InfluxUser, CA: routedb.Keys().Certificate}
 	db.config.Secret = secret.New(routedb.InfluxPassword)
 	db.rows("CREATE DATABASE " + db.name + " WITH DURATION 30d")
-	db.spoil = func(m *destination.Message) { m.Readings = []reading.Value{{Channel: "n", Text: "of another type"}} }
+	db.spoil = func(m *destination.Message) { m.Readings = []reading.Value{{Channel: "old", Time: 1}} }
 	db.arrived = func() (all []arrival) {
 		for _, row := range db.rows("SELECT n, topic, device FROM readings") {
 			nanos, n := must(row[0].(json.Number).Int64()), must(row[1].(json.Number).Int64())
@@ -97,6 +97,8 @@ func TestInflux(t *testing.T) {
 		"version 2": func(t *testing.T) { rejects(t, newInfluxDatabase(t, s).asVersion2().fixture) },
 		"escaping":  func(t *testing.T) { influxEscaping(newInfluxDatabase(t, s)) },
 		"values":    func(t *testing.T) { influxValues(newInfluxDatabase(t, s)) },
+		"typed":     func(t *testing.T) { influxTypedFields(newInfluxDatabase(t, s)) },
+		"shared":    func(t *testing.T) { influxSharedFields(newInfluxDatabase(t, s)) },
 		"repeats":   func(t *testing.T) { influxRepeats(newInfluxDatabase(t, s)) },
 		"limits":    func(t *testing.T) { influxLimits(newInfluxDatabase(t, s)) },
 		"answers":   func(t *testing.T) { influxAnswers(newInfluxDatabase(t, s)) },
@@ -112,7 +114,7 @@ func influxEscaping(db influxDatabase) {
 	batch[1].Topic, batch[2].Topic = `ends in\`, "two\nlines"
 	db.deliver(map[int]string{1: "backslash", 2: "control character", 3: "control character", 4: "quotation mark"}, batch...)
 	db.wantRows("SHOW MEASUREMENTS", false, "[my readings,x]")
-	db.wantRows("SHOW FIELD KEYS", false, `[a b,c=d\e ü string]`, "[time_ float]")
+	db.wantRows("SHOW FIELD KEYS", false, `[a b,c=d\e ü_text string]`, "[time_ float]")
 	db.wantRows(`SELECT * FROM "my readings,x"`, true, `[a" b=1\nother x=1\ d1 pump 2 a b,c="d\e]`)
 }
 
@@ -120,16 +122,44 @@ func influxValues(db influxDatabase) {
 	number := func(n int, value float64) destination.Message {
 		return withReadings(n, reading.Value{Channel: "v", Number: value})
 	}
-	db.deliver(map[int]string{2: "is NaN", 3: "is +Inf", 4: "no readings", 6: "field type conflict"},
+	db.deliver(map[int]string{2: "is NaN", 3: "is +Inf", 4: "no readings"},
 		number(1, 20), number(2, 20.5), number(3, math.NaN()), number(4, math.Inf(1)), withReadings(5),
 		withReadings(6, reading.Value{Channel: "v", Number: 1 << 53, Residue: 1}),
-		withReadings(7, reading.Value{Channel: "v", Text: "in the same request as the field's first number"}),
+		withReadings(7, reading.Value{Channel: "v", Text: "has a field of its own"}),
 		number(8, 1e100))
 	db.wantRows("SELECT v, v_digits FROM readings", true, "[20 <nil>]", "[20.5 <nil>]", "[9007199254740992 9007199254740993]", "[1e+100 <nil>]")
 
 	own := reading.Value{Channel: "own", Number: 1, Time: start.UnixMilli() - 5, Nanos: 17}
 	db.deliver(nil, withReadings(9, own, reading.Value{Channel: "own", Number: 2}))
 	db.wantRows("SELECT own FROM readings", false, fmt.Sprintf("[%d 1]", start.UnixNano()-5e6+17), fmt.Sprintf("[%d 2]", start.UnixNano()+9))
+}
+
+func influxTypedFields(db influxDatabase) {
+	db.deliver(nil, withReadings(1, reading.Value{Channel: "v", Text: "online"}, reading.Value{Channel: "device", Text: "x"}))
+	m := withReadings(2)
+	for _, channel := range []string{"v", "v_text", "v_text_", "v_digits", "device", "device_", "device_type", "topic"} {
+		m.Readings = append(m.Readings, reading.Value{Channel: channel, Number: 1})
+	}
+	db.deliver(nil, m)
+	db.wantRows("SHOW FIELD KEYS", false, "[device_ float]", "[device__ float]", "[device_text string]", "[device_type_ float]",
+		"[topic_ float]", "[v float]", "[v_digits_ float]", "[v_text string]", "[v_text_ float]", "[v_text__ float]")
+	db.wantRows("SELECT v FROM readings WHERE device = 'd2'", true, "[1]")
+}
+
+// Only the readings that InfluxDB refuses get other names, and not their neighbours in the message.
+func influxSharedFields(db influxDatabase) {
+	db.config.Options.Fields = destination.SharedFields
+	state := reading.Value{Channel: "state", Text: "on"}
+	db.deliver(nil, withReadings(1, state, reading.Value{Channel: "v", Text: "online"}, reading.Value{Channel: "n", Number: 1}))
+	batch := []destination.Message{
+		withReadings(2, state, reading.Value{Channel: "v", Number: 2}),
+		withReadings(3, state, reading.Value{Channel: "v", Number: 3}, reading.Value{Channel: "n", Text: "unavailable"}),
+		withReadings(4, reading.Value{Channel: "v", Text: "offline"}, reading.Value{Channel: "device", Text: "x"}),
+		withReadings(5, reading.Value{Channel: "long", Text: strings.Repeat("x", 200_000)}),
+	}
+	db.deliver(map[int]string{3: "413"}, batch...)
+	db.wantRows("SELECT state, v, v_number, n_text, device_ FROM readings", true,
+		"[on online <nil> <nil> <nil>]", "[on <nil> 2 <nil> <nil>]", "[on <nil> 3 unavailable <nil>]", "[<nil> offline <nil> <nil> x]")
 }
 
 // A repeat overwrites its point, but two messages of one device in one millisecond keep theirs.
@@ -157,9 +187,11 @@ func influxLimits(db influxDatabase) {
 
 	proxy.Resume()
 	proxy.Delay(20 * time.Millisecond) // one request after another would take over a minute
+	db.config.Options.Fields = destination.SharedFields
+	db.deliver(nil, withReadings(5, reading.Value{Channel: "taken", Text: "by another route"}))
 	conflicting := messages(1, 1000)
 	for i := range conflicting {
-		db.spoil(&conflicting[i])
+		conflicting[i].Readings[0].Channel = "taken"
 	}
 	if reasons := f.write(d, 1000, conflicting...); len(reasons) != 1000 {
 		db.t.Errorf("%d of 1000 messages of the wrong type were rejected", len(reasons))

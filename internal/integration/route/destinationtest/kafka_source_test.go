@@ -157,3 +157,26 @@ func TestKafkaSourceBehindFaults(t *testing.T) {
 	k.wantError(s.Commit(ctx), "did not answer in time")
 	k.read(k.openSource(), "a", "b")
 }
+
+func TestKafkaSourceReadsRecreatedTopicFromItsStart(t *testing.T) {
+	t.Parallel()
+	k := newFakeTopic(t)
+	s := k.openSource()
+	k.produce(kgo.StringRecord("old"))
+	old := k.read(s, "old")
+	k.commit(s)
+	deletion := kmsg.NewPtrDeleteTopicsRequest()
+	deletion.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &k.name}}
+	must(deletion.RequestWith(limited(t), k.client))
+	creation := kmsg.NewPtrCreateTopicsRequest()
+	creation.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: k.name, NumPartitions: kafkaPartitions, ReplicationFactor: -1}}
+	must(creation.RequestWith(limited(t), k.client))
+	k.client = k.newClient()
+	k.produce(kgo.StringRecord("a"), kgo.StringRecord("b"))
+	k.commit(s) // too late, and so for the wrong topic
+
+	k.wantError(k.newSource().Open(limited(t)), "created again")
+	if first := k.read(k.openSource(), "a", "b")[0]; first.ID == old[0].ID {
+		t.Errorf("two records have the id %s", first.ID)
+	}
+}

@@ -401,5 +401,13 @@ func TestKafkaCheck(t *testing.T) {
 		{"kafka://localhost/a", destination.Options{}, "both a username and a secret"},
 		{"kafka://localhost/a", destination.Options{Username: "u", SASL: "gssapi"}, "scram-sha-512"},
 		{"kafka://localhost/a", destination.Options{Username: "u", Table: "t"}, "no option table"},
+		{"kafka://localhost/a", destination.Options{Username: "u", Delivery: "twice"}, "delivery must be"},
+		{"kafka://localhost/a", destination.Options{Username: "u", Scope: "s"}, "need sasl oauthbearer"},
+		{"kafka://localhost/a", destination.Options{Username: "u", SASL: "oauthbearer"}, "needs token_url"},
+		{"kafka://localhost/a", destination.Options{Username: "u", SASL: "oauthbearer", TokenURL: "http://localhost"}, "https://HOST"},
+		{"kafka://localhost/a", destination.Options{Username: "u", SASL: "oauthbearer", TokenURL: "https://u:p@localhost"}, "without a user"},
+		{"kafka://localhost/a", destination.Options{SASL: "oauthbearer", Extensions: "auth=x"}, "extensions must"},
+		{"kafka://localhost/a", destination.Options{Certificate: routedb.Keys().Certificate}, "needs its private key"},
+		{"kafka://localhost/a", destination.Options{Certificate: routedb.Keys().Certificate + routedb.Keys().Key}, "must not hold a private key"},
 	})
 }

@@ -1,9 +1,13 @@
 package destinationtest
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/keepmq/keepmq/test/routedb"
 )
 
 func writeFile(t *testing.T, folder, name, text string) string {
@@ -23,4 +27,13 @@ func runAll(t *testing.T, tests map[string]func(*testing.T)) {
 			test(t)
 		})
 	}
+}
+
+// serveHTTPS returns the URL of a handler with the certificate of routedb.Keys.
+func serveHTTPS(t *testing.T, handler http.HandlerFunc) string {
+	s := httptest.NewUnstartedServer(handler)
+	s.TLS = routedb.ServerTLS()
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	return s.URL
 }

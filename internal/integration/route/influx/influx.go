@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +31,7 @@ var Kind = destination.Kind{
 	Check:         check,
 	NeedsReadings: func(destination.Options) bool { return true },
 	New: func(c destination.Config) destination.Destination {
-		return &writer{config: c, dialer: destination.NewDialer(c)}
+		return &writer{config: c, dialer: destination.NewDialer(c), conflicts: map[channelType]bool{}}
 	},
 }
 
@@ -45,8 +46,8 @@ const (
 )
 
 var syntaxes = map[string]destination.Syntax{
-	schemeV1: {Example: "influxdb://influx.example.com:8086/plant?rp=autogen", Parameters: []string{"rp"}, Options: []string{"table", "layout"}},
-	schemeV2: {Example: "influxdb2://influx.example.com:8086/plant?org=acme", Parameters: []string{"org"}, Options: []string{"table", "layout"}},
+	schemeV1: {Example: "influxdb://influx.example.com:8086/plant?rp=autogen", Parameters: []string{"rp"}, Options: []string{"table", "layout", "fields"}},
+	schemeV2: {Example: "influxdb2://influx.example.com:8086/plant?org=acme", Parameters: []string{"org"}, Options: []string{"table", "layout", "fields"}},
 }
 
 func check(c destination.Config) error {
@@ -63,6 +64,9 @@ func check(c destination.Config) error {
 	}
 	if c.Options.Layout == destination.Raw {
 		return errs.E(errs.Invalid, "InfluxDB takes only the layout readings")
+	}
+	if !slices.Contains([]string{"", destination.TypedFields, destination.SharedFields}, c.Options.Fields) {
+		return errs.E(errs.Invalid, "fields must be %s or %s", destination.TypedFields, destination.SharedFields)
 	}
 	name := measurement(c)
 	if checkName(name) != nil || strings.ContainsAny(name[:1], "#_") || strings.ContainsAny(name, `\="`) || len(name) > 255 {
@@ -92,6 +96,8 @@ func measurement(c destination.Config) string {
 type writer struct {
 	config destination.Config
 	dialer *destination.Dialer
+
+	conflicts map[channelType]bool // what InfluxDB takes only under its fallbackName
 
 	// Open sets the rest.
 	transport *http.Transport // unlike a client, it follows no redirect
@@ -140,27 +146,49 @@ type part struct {
 
 // Write is part of destination.Destination.
 func (w *writer) Write(ctx context.Context, b destination.Batch) error {
+	if len(w.conflicts) > maxConflicts {
+		clear(w.conflicts)
+	}
+	all := make([]int, len(b.Messages))
+	for i := range all {
+		all[i] = i
+	}
+	rejections, err := w.sendMessages(ctx, b.Messages, all)
+	if err != nil {
+		return err
+	}
+	if w.config.Options.Fields == destination.SharedFields {
+		rejections, err = w.resolveConflicts(ctx, b.Messages, rejections)
+		if err != nil {
+			return err
+		}
+	}
+	return b.Report(ctx, rejections)
+}
+
+// sendMessages writes the messages with these indexes.
+func (w *writer) sendMessages(ctx context.Context, messages []destination.Message, indexes []int) ([]destination.Rejection, error) {
 	var rejections []destination.Rejection
 	var parts []part
 	size := 0
-	for i := range b.Messages {
-		lines, err := appendMessage(nil, measurement(w.config), &b.Messages[i])
+	for n, i := range indexes {
+		lines, err := appendMessage(nil, measurement(w.config), &messages[i], w.fieldName)
 		if err != nil {
 			rejections = append(rejections, destination.Rejection{Index: i, Reason: err.Error()})
 		} else {
 			parts = append(parts, part{i, lines})
 			size += len(lines)
 		}
-		if size >= maxBody || len(parts) > 0 && i == len(b.Messages)-1 {
+		if size >= maxBody || len(parts) > 0 && n == len(indexes)-1 {
 			refused, err := w.send(ctx, parts, false)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			rejections = append(rejections, refused...)
 			parts, size = nil, 0
 		}
 	}
-	return b.Report(ctx, rejections)
+	return rejections, nil
 }
 
 type answer struct {

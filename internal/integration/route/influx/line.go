@@ -36,7 +36,7 @@ func checkName(name string) error {
 }
 
 // appendMessage appends a line for each run of readings that have the same time.
-func appendMessage(b []byte, measurement string, m *destination.Message) ([]byte, error) {
+func appendMessage(b []byte, measurement string, m *destination.Message, names naming) ([]byte, error) {
 	if len(m.Readings) == 0 {
 		return nil, errors.New(destination.NoReadings)
 	}
@@ -58,7 +58,7 @@ func appendMessage(b []byte, measurement string, m *destination.Message) ([]byte
 			b = append(b, ',')
 		}
 		var err error
-		b, err = appendField(b, v)
+		b, err = appendField(b, names(m, v), v)
 		if err != nil {
 			return nil, fmt.Errorf("line protocol cannot hold the channel %s, which %w", reading.QuoteChannel(v.Channel), err)
 		}
@@ -76,17 +76,14 @@ func appendMessage(b []byte, measurement string, m *destination.Message) ([]byte
 }
 
 // appendField appends a reading. Every number is a float, so that 20 and 20.5 have the same type.
-func appendField(b []byte, v reading.Value) ([]byte, error) {
+func appendField(b []byte, name string, v reading.Value) ([]byte, error) {
 	if err := checkName(v.Channel); err != nil {
 		return nil, err
 	}
 	if strings.Contains(v.Channel, `"`) {
 		return nil, errors.New("has a quotation mark in its name") // servers disagree on how it is escaped
 	}
-	name := nameEscaper.Replace(v.Channel)
-	if name == "time" {
-		name = "time_" // InfluxDB drops a field of that name without an error
-	}
+	name = nameEscaper.Replace(name)
 	b = append(append(b, name...), '=')
 	if v.Text != "" {
 		if !utf8.ValidString(v.Text) {

@@ -18,8 +18,8 @@ func FuzzLine(f *testing.F) {
 	f.Add(`a\`, "b\n", "", 0.5)
 	f.Fuzz(func(t *testing.T, topic, channel, text string, number float64) {
 		m := destination.Message{Offset: 7, Time: time.UnixMilli(1), Topic: topic, Readings: []reading.Value{{Channel: channel, Text: text, Number: number}}}
-		line, err := appendMessage(nil, "m", &m)
-		if err != nil || topic == "" || channel == "time" {
+		line, err := appendMessage(nil, "m", &m, typedName)
+		if err != nil || topic == "" {
 			return
 		}
 		if strings.Count(string(line), "\n") != 1 {
@@ -39,7 +39,7 @@ func FuzzLine(f *testing.F) {
 		if _, tag, err := d.NextTag(); err != nil || string(tag) != topic {
 			t.Fatalf("%q has the topic %q: %v", line, tag, err)
 		}
-		if name, value, err := d.NextField(); err != nil || string(name) != channel || value.Interface() != want {
+		if name, value, err := d.NextField(); err != nil || string(name) != typedName(&m, m.Readings[0]) || value.Interface() != want {
 			t.Fatalf("%q has the field %q: %v", line, name, err)
 		}
 		if name, _, err := d.NextField(); err != nil || name != nil {

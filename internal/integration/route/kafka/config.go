@@ -2,17 +2,15 @@
 //
 // A batch is one transaction. The route's position is committed in it, as the metadata of a consumer
 // group's offset, so it needs no topic of its own. The transactional id fences earlier writers.
+// With destination.AtLeastOnce there is no transaction, group or position.
 package kafka
 
 import (
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -43,7 +41,7 @@ var (
 	syntax = destination.Syntax{
 		Example:    "kafka://kafka1.example.com:9093/telemetry?broker=kafka2.example.com:9093",
 		Parameters: []string{"broker"},
-		Options:    []string{"sasl"},
+		Options:    []string{"sasl", "certificate", "token_url", "scope", "extensions", "delivery"},
 	}
 	topicName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
 )
@@ -58,7 +56,13 @@ func check(c destination.Config) error {
 	if _, err := seeds(c); err != nil {
 		return err
 	}
-	_, err := mechanisms(c)
+	if !slices.Contains([]string{"", destination.ExactlyOnce, destination.AtLeastOnce}, c.Options.Delivery) {
+		return errs.E(errs.Invalid, "delivery must be %s or %s", destination.ExactlyOnce, destination.AtLeastOnce)
+	}
+	if _, err := clientCertificate(c); err != nil {
+		return err
+	}
+	_, err := mechanisms(c, nil)
 	return err
 }
 
@@ -77,24 +81,4 @@ func seeds(c destination.Config) ([]string, error) {
 		all = append(all, destination.Address(u, defaultPort))
 	}
 	return all, nil
-}
-
-// mechanisms returns how to sign in: in one way, or not at all.
-func mechanisms(c destination.Config) ([]sasl.Mechanism, error) {
-	user, password := c.Options.Username, c.Secret.Reveal()
-	if user == "" && password == "" && c.Options.SASL == "" {
-		return nil, nil
-	}
-	if user == "" || password == "" {
-		return nil, errs.E(errs.Invalid, "SASL needs both a username and a secret")
-	}
-	switch strings.ToLower(c.Options.SASL) {
-	case "", "plain":
-		return []sasl.Mechanism{plain.Auth{User: user, Pass: password}.AsMechanism()}, nil
-	case "scram-sha-256":
-		return []sasl.Mechanism{scram.Auth{User: user, Pass: password}.AsSha256Mechanism()}, nil
-	case "scram-sha-512":
-		return []sasl.Mechanism{scram.Auth{User: user, Pass: password}.AsSha512Mechanism()}, nil
-	}
-	return nil, errs.E(errs.Invalid, "sasl must be plain, scram-sha-256 or scram-sha-512")
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"sync/atomic"
 	"time"
@@ -35,10 +34,14 @@ type connection struct {
 	life context.Context
 	end  context.CancelCauseFunc
 
-	dialError atomic.Pointer[error] // the latest, during the present call
+	dialError   atomic.Pointer[error] // the latest, during the present call
+	refusals    refusalLog
+	cachedToken atomic.Pointer[cachedToken]
 
-	topic  string
-	client *kgo.Client
+	topic       string
+	client      *kgo.Client
+	certificate *tls.Certificate
+	identity    topicIdentity // as partitions last saw it
 }
 
 func newConnection(c destination.Config) *connection {
@@ -56,7 +59,11 @@ func (c *connection) connect(options ...kgo.Opt) error {
 	if err != nil {
 		return err
 	}
-	signIn, err := mechanisms(c.config)
+	c.certificate, err = clientCertificate(c.config)
+	if err != nil {
+		return err
+	}
+	signIn, err := mechanisms(c.config, c.token)
 	if err != nil {
 		return err
 	}
@@ -67,7 +74,8 @@ func (c *connection) connect(options ...kgo.Opt) error {
 		versions.SetMaxKeyVersion(key.Int16(), version)
 	}
 	options = append(options, kgo.WithContext(c.life), kgo.ClientID("keepmq"), kgo.SeedBrokers(brokers...), kgo.Dialer(c.dial), kgo.SASL(signIn...),
-		kgo.MaxVersions(versions), kgo.DisableClientMetrics(), kgo.MetadataMinAge(250*time.Millisecond), kgo.RequestRetries(3), kgo.RetryBackoffFn(backoff))
+		kgo.MaxVersions(versions), kgo.DisableClientMetrics(), kgo.MetadataMinAge(250*time.Millisecond), kgo.RequestRetries(3), kgo.RetryBackoffFn(backoff),
+		kgo.WithLogger(&c.refusals))
 	c.client, err = kgo.NewClient(options...)
 	return err
 }
@@ -83,7 +91,7 @@ func (c *connection) dial(ctx context.Context, network, address string) (net.Con
 	if err == nil || ctx.Err() != nil {
 		return conn, err
 	}
-	explained := c.config.Explain("Kafka", err)
+	explained := c.explainNetwork(err)
 	explained = errs.Wrap(errs.CodeOf(explained), err, fmt.Sprintf("broker %s: %s", c.config.Quote(address), errs.Message(explained)))
 	c.dialError.Store(&explained)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
@@ -100,6 +108,8 @@ func (c *connection) dialTLS(ctx context.Context, network, address string) (net.
 	if err != nil {
 		return nil, err
 	}
+	// It is sent even if the broker lists other authorities, so that the broker says what is wrong with it.
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.certificate, nil }
 	config.ServerName, _, err = net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
@@ -119,6 +129,7 @@ func (c *connection) dialTLS(ctx context.Context, network, address string) (net.
 // call runs one method of a Destination or a Source. It ends the client if ctx ends first, and explains the error.
 func (c *connection) call(ctx context.Context, method func() error) error {
 	c.dialError.Store(nil)
+	c.refusals.last.Store(nil)
 	stop := context.AfterFunc(ctx, func() {
 		c.end(ctx.Err())
 		c.dialer.Close()
@@ -127,49 +138,8 @@ func (c *connection) call(ctx context.Context, method func() error) error {
 	return c.explain(method())
 }
 
-func (c *connection) explain(err error) error {
-	if err == nil {
-		return nil
-	}
-	if cause := context.Cause(c.life); errs.Message(cause) != "" {
-		return cause
-	}
-	if errs.Message(err) != "" {
-		return err
-	}
-	if answer, ok := errors.AsType[*kerr.Error](err); ok {
-		return c.explainAnswer(answer)
-	}
-	if failed := c.dialError.Load(); failed != nil {
-		return *failed
-	}
-	if cause := context.Cause(c.life); cause != nil {
-		return c.config.Explain("Kafka", cause)
-	}
-	if errors.Is(err, io.EOF) {
-		return errs.Wrap(errs.Unavailable, err, "Kafka closed the connection; if it always does, check the username, the secret and sasl")
-	}
-	return c.config.Explain("Kafka", err)
-}
-
-func (c *connection) explainAnswer(answer *kerr.Error) error {
-	switch answer {
-	case kerr.ProducerFenced, kerr.InvalidProducerEpoch:
-		return errs.E(errs.Conflict, "another connection has taken over the transactional id %s, or a transaction took too long", c.id)
-	case kerr.UnknownTopicOrPartition:
-		return errs.E(errs.Unavailable, "Kafka has no topic %s; create it", c.topic)
-	case kerr.TopicAuthorizationFailed:
-		return errs.E(errs.Unavailable, "Kafka's ACLs must let the user read the topic %s, and for an outbound route also write it", c.topic)
-	case kerr.GroupAuthorizationFailed:
-		return errs.E(errs.Unavailable, "Kafka's ACLs must let the user read the group %s", c.id)
-	case kerr.TransactionalIDAuthorizationFailed:
-		return errs.E(errs.Unavailable, "Kafka's ACLs must let the user write the transactional id %s", c.id)
-	}
-	return errs.E(errs.Unavailable, "Kafka: %v", answer)
-}
-
 // retry repeats a request while Kafka's answer says that it may work later.
-func retry(ctx context.Context, request func() error) error {
+func (c *connection) retry(ctx context.Context, request func() error) error {
 	pause := sleep.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		err := request()
@@ -177,6 +147,7 @@ func retry(ctx context.Context, request func() error) error {
 		if !later || errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return err
 		}
+		c.refusals.note(err)
 		sleep.For(ctx, pause.Next())
 		if ctx.Err() != nil {
 			return err
@@ -187,7 +158,7 @@ func retry(ctx context.Context, request func() error) error {
 // partitions returns the topic's partitions. It never creates the topic, which would turn a typing error into one.
 func (c *connection) partitions(ctx context.Context) ([]int32, error) {
 	var all []int32
-	err := retry(ctx, func() error {
+	err := c.retry(ctx, func() error {
 		request := kmsg.NewPtrMetadataRequest()
 		request.Topics = []kmsg.MetadataRequestTopic{{Topic: &c.topic}}
 		response, err := request.RequestWith(ctx, c.client)
@@ -197,6 +168,7 @@ func (c *connection) partitions(ctx context.Context) ([]int32, error) {
 		if len(response.Topics) != 1 {
 			return errUnexpectedAnswer
 		}
+		c.identity = identityOf(c.topic, response)
 		all = nil
 		for _, p := range response.Topics[0].Partitions {
 			all = append(all, p.Partition)
@@ -209,7 +181,7 @@ func (c *connection) partitions(ctx context.Context) ([]int32, error) {
 // committed returns the offsets that the route's group has for partitions, once no transaction can change them.
 func (c *connection) committed(ctx context.Context, partitions ...int32) ([]kmsg.OffsetFetchResponseTopicPartition, error) {
 	var found []kmsg.OffsetFetchResponseTopicPartition
-	err := retry(ctx, func() error {
+	err := c.retry(ctx, func() error {
 		request := kmsg.NewPtrOffsetFetchRequest()
 		request.Group = c.id
 		request.RequireStable = true

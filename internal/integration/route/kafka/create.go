@@ -30,7 +30,11 @@ func (c *connection) ensureTopic(ctx context.Context) error {
 	}
 	err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-		return errs.E(errs.Unavailable, "Kafka has no topic %s and refuses to create it; create it yourself: %v", c.topic, err)
+		reason := err.Error()
+		if words := response.Topics[0].ErrorMessage; words != nil {
+			reason += " " + *words
+		}
+		return errs.E(errs.Unavailable, "Kafka has no topic %s and refuses to create it; create it yourself: %s", c.topic, c.quote(reason))
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -33,6 +34,7 @@ type source struct {
 	next      map[int32]int64 // and the first that Read has not returned
 	unkept    bool            // Read has returned records since the last Commit
 	refreshed time.Time
+	state     sourceState
 }
 
 // Open is part of destination.Source.
@@ -44,6 +46,9 @@ func (s *source) Open(ctx context.Context) error {
 			return err
 		}
 		s.kept, s.next = map[int32]int64{}, map[int32]int64{}
+		if err := s.loadState(ctx); err != nil {
+			return err
+		}
 		return s.refresh(ctx)
 	})
 }
@@ -55,6 +60,9 @@ func (s *source) refresh(ctx context.Context) error {
 		return err
 	}
 	s.refreshed = time.Now()
+	if len(s.kept) > 0 && s.identity != s.state.Topic {
+		return errs.E(errs.Unavailable, "the topic has been replaced; the route connects again")
+	}
 	if len(partitions) == len(s.kept) {
 		return s.commit(ctx)
 	}
@@ -64,8 +72,12 @@ func (s *source) refresh(ctx context.Context) error {
 	}
 	// A new route leaves old commands alone. A new partition is read from its start.
 	from := int64(earliest)
-	if len(committed) == 0 && len(s.kept) == 0 {
+	resumed := resumptionOf(s.state.Topic, s.identity, len(committed)+len(s.kept) > 0)
+	switch resumed {
+	case firstRead, forgotten:
 		from = latest
+	case recreated:
+		committed = nil
 	}
 	starts, err := s.listOffsets(ctx, partitions, from, true)
 	if err != nil {
@@ -99,6 +111,12 @@ func (s *source) refresh(ctx context.Context) error {
 	if err := s.commit(ctx); err != nil {
 		return err
 	}
+	if err := s.saveState(ctx, restarted || resumed == recreated); err != nil {
+		return err
+	}
+	if err := resumed.report(); err != nil {
+		return err
+	}
 	if lost > 0 {
 		return errs.Wrap(errs.Unavailable, destination.Lost(lost), fmt.Sprintf("Kafka deleted up to %d records before the route could read them", lost))
 	}
@@ -112,7 +130,7 @@ func (s *source) refresh(ctx context.Context) error {
 // listOffsets returns one end of each partition. With stable, the latest is before any open transaction.
 func (s *source) listOffsets(ctx context.Context, partitions []int32, timestamp int64, stable bool) (map[int32]int64, error) {
 	offsets := map[int32]int64{}
-	err := retry(ctx, func() error {
+	err := s.retry(ctx, func() error {
 		request := kmsg.NewPtrListOffsetsRequest()
 		if stable {
 			request.IsolationLevel = 1
@@ -179,7 +197,11 @@ func (s *source) poll(ctx context.Context) ([]destination.Record, error) {
 	for _, r := range fetches.Records() {
 		s.next[r.Partition] = r.Offset + 1
 		if !r.Attrs.IsControl() {
-			records = append(records, fromRecord(r))
+			record := fromRecord(r)
+			if s.state.Generation > 0 {
+				record.ID += ":" + strconv.Itoa(s.state.Generation)
+			}
+			records = append(records, record)
 			s.unkept = true
 		}
 	}
@@ -197,7 +219,7 @@ func (s *source) Commit(ctx context.Context) error {
 }
 
 func (s *source) commit(ctx context.Context) error {
-	return retry(ctx, func() error {
+	return s.retry(ctx, func() error {
 		request := kmsg.NewPtrOffsetCommitRequest()
 		request.Group = s.id
 		request.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: s.topic}}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -57,12 +59,24 @@ func (w *writer) Open(ctx context.Context) (position destination.Position, err e
 	return position, err
 }
 
+func (w *writer) isTransactional() bool { return w.config.Options.Delivery != destination.AtLeastOnce }
+
+func (w *writer) options() []kgo.Opt {
+	options := []kgo.Opt{
+		kgo.DefaultProduceTopic(topic(w.config)), kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32),
+		kgo.StopProducerOnDataLossDetected(), kgo.ProducerBatchMaxBytesFn(func(string) int32 { return w.limit.Load() }),
+	}
+	if w.isTransactional() {
+		return append(options, kgo.TransactionalID(w.id), kgo.TransactionTimeout(transactionTime))
+	}
+	// Services without transactions tend to lack producer ids and compression too, as Azure Event Hubs does.
+	// The client still waits for all in-sync replicas, and keeps the order with one request at a time.
+	return append(options, kgo.DisableIdempotentWrite(), kgo.ProducerBatchCompression(kgo.NoCompression()))
+}
+
 func (w *writer) open(ctx context.Context) (destination.Position, error) {
 	w.limit.Store(defaultLimit)
-	err := w.connect(kgo.TransactionalID(w.id), kgo.TransactionTimeout(transactionTime), kgo.DefaultProduceTopic(topic(w.config)),
-		kgo.ManualFlushing(), kgo.MaxBufferedRecords(math.MaxInt32), kgo.StopProducerOnDataLossDetected(),
-		kgo.ProducerBatchMaxBytesFn(func(string) int32 { return w.limit.Load() }))
-	if err != nil {
+	if err := w.connect(w.options()...); err != nil {
 		return destination.Position{}, err
 	}
 	if err := w.ensureTopic(ctx); err != nil {
@@ -73,14 +87,20 @@ func (w *writer) open(ctx context.Context) (destination.Position, error) {
 		return destination.Position{}, err
 	}
 	w.limit.Store(limit)
+	if !w.isTransactional() {
+		return destination.Position{}, nil
+	}
 
 	// This fences earlier writers, and ends a transaction that one has left open.
-	err = retry(ctx, func() error {
+	err = w.retry(ctx, func() error {
 		w.producer.id, w.producer.epoch, err = w.client.ProducerID(ctx)
 		return err
 	})
 	if err != nil {
 		return destination.Position{}, err
+	}
+	if w.producer.id < 0 {
+		return destination.Position{}, errs.E(errs.Unavailable, "Kafka gives out no producer ids; %s", withoutTransactions)
 	}
 	offsets, err := w.committed(ctx, 0)
 	if err != nil || len(offsets) == 0 {
@@ -100,7 +120,10 @@ func (w *writer) readLimit(ctx context.Context) (int32, error) {
 	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: w.topic, ConfigNames: []string{name}}}
 	response, err := request.RequestWith(ctx, w.client)
 	if err != nil {
-		return 0, err
+		if ctx.Err() != nil || !w.lacks(ctx, kmsg.DescribeConfigs) {
+			return 0, err
+		}
+		return defaultLimit, nil
 	}
 	for _, resource := range response.Resources {
 		for _, setting := range resource.Configs {
@@ -115,12 +138,33 @@ func (w *writer) readLimit(ctx context.Context) (int32, error) {
 	return defaultLimit, nil
 }
 
+// lacks reports whether the service says that it does not know a request.
+func (w *writer) lacks(ctx context.Context, key kmsg.Key) bool {
+	request := kmsg.NewPtrApiVersionsRequest()
+	request.ClientSoftwareName, request.ClientSoftwareVersion = "keepmq", "1"
+	response, err := request.RequestWith(ctx, w.client)
+	return err == nil && response.ErrorCode == 0 && !kversion.FromApiVersionsResponse(response).HasKey(key.Int16())
+}
+
 // Write is part of destination.Destination.
 func (w *writer) Write(ctx context.Context, b destination.Batch) error {
-	return w.call(ctx, func() error { return w.write(ctx, b) })
+	if w.isTransactional() { // Kafka would abort a longer one
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, transactionTime)
+		defer cancel()
+	}
+	err := w.call(ctx, func() error { return w.write(ctx, b) })
+	if err != nil && (isOverLimit(err) || errors.Is(ctx.Err(), context.DeadlineExceeded)) {
+		return &destination.Delay{Err: err, Smaller: true}
+	}
+	return err
 }
 
 func (w *writer) write(ctx context.Context, b destination.Batch) error {
+	if !w.isTransactional() {
+		_, err := w.writeRecords(ctx, b)
+		return err
+	}
 	if err := w.client.BeginTransaction(); err != nil {
 		return err
 	}
@@ -128,18 +172,24 @@ func (w *writer) write(ctx context.Context, b destination.Batch) error {
 	if err := w.addPosition(ctx, b.Upto); err != nil {
 		return err
 	}
-	t := transaction{writer: w, messages: b.Messages}
-	fitting, err := t.leaveOutLarge(ctx)
+	taken, err := w.writeRecords(ctx, b)
 	if err != nil {
 		return err
 	}
+	return w.commit(ctx, taken > 0)
+}
+
+// writeRecords sends the messages, reports the rejections, and returns how many Kafka has taken.
+func (w *writer) writeRecords(ctx context.Context, b destination.Batch) (int, error) {
+	t := transaction{writer: w, messages: b.Messages}
+	fitting, err := t.leaveOutLarge(ctx)
+	if err != nil {
+		return 0, err
+	}
 	if err := t.send(ctx, fitting); err != nil {
-		return err
+		return 0, err
 	}
-	if err := b.Report(ctx, t.rejections); err != nil {
-		return err
-	}
-	return w.commit(ctx, len(t.rejections) < len(b.Messages))
+	return len(b.Messages) - len(t.rejections), b.Report(ctx, t.rejections)
 }
 
 func (w *writer) addPosition(ctx context.Context, position destination.Position) error {
@@ -147,7 +197,7 @@ func (w *writer) addPosition(ctx context.Context, position destination.Position)
 	if err != nil {
 		return err
 	}
-	err = retry(ctx, func() error {
+	err = w.retry(ctx, func() error {
 		request := kmsg.NewPtrAddOffsetsToTxnRequest()
 		request.TransactionalID, request.Group = w.id, w.id
 		request.ProducerID, request.ProducerEpoch = w.producer.id, w.producer.epoch
@@ -160,7 +210,7 @@ func (w *writer) addPosition(ctx context.Context, position destination.Position)
 	if err != nil {
 		return err
 	}
-	return retry(ctx, func() error {
+	return w.retry(ctx, func() error {
 		offset := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 		offset.Metadata = new(string(metadata))
 		request := kmsg.NewPtrTxnOffsetCommitRequest()
@@ -195,7 +245,7 @@ func (w *writer) commit(ctx context.Context, hasRecords bool) error {
 		return nil
 	}
 	// The client does not end a transaction in which it has sent nothing. If it did, a repeat is harmless.
-	return retry(ctx, func() error {
+	return w.retry(ctx, func() error {
 		request := kmsg.NewPtrEndTxnRequest()
 		request.TransactionalID, request.Commit = w.id, true
 		request.ProducerID, request.ProducerEpoch = id, epoch
@@ -258,7 +308,8 @@ func (t *transaction) send(ctx context.Context, indexes []int) error {
 				searches[partition] = new(search)
 			}
 			if r.sent == 1 {
-				t.rejections = append(t.rejections, destination.Rejection{Index: r.indexes[0], Reason: "Kafka: " + t.config.Quote(r.err.Error())})
+				reason := "Kafka: " + t.quote(r.err.Error())
+				t.rejections = append(t.rejections, destination.Rejection{Index: r.indexes[0], Reason: reason, Blame: destination.Claimed})
 			} else {
 				searches[partition].putBack(r.indexes)
 			}

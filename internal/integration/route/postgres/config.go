@@ -5,12 +5,12 @@
 package postgres
 
 import (
-	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,19 +44,24 @@ const (
 )
 
 var (
-	syntax    = destination.Syntax{Example: "postgres://db.example.com:5432/plant", Parameters: []string{"sslmode"}, Options: []string{"table", "layout"}}
+	syntax = destination.Syntax{
+		Example:    "postgres://db.example.com:5432/plant",
+		Parameters: []string{"sslmode", "channel_binding", "target_session_attrs", "host", "port"},
+		Options:    []string{"table", "layout"},
+	}
 	tableName = regexp.MustCompile(`^([A-Za-z_][A-Za-z0-9_]{0,62}\.)?[A-Za-z_][A-Za-z0-9_]{0,62}$`)
 )
 
 func check(c destination.Config) error {
-	if err := syntax.Check(c); err != nil {
+	hosts, err := Hosts(c.URL)
+	if err != nil {
 		return err
 	}
-	// Hosted databases hand out URLs with sslmode=require. The certificate is verified all the same.
-	switch c.URL.Query().Get("sslmode") {
-	case "", "require", "verify-ca", "verify-full":
-	default:
-		return errs.E(errs.Invalid, "a route always uses TLS and verifies the certificate; leave sslmode out")
+	if err := syntax.CheckSettings(c); err != nil {
+		return err
+	}
+	if err := checkParameters(c.URL.Query(), hosts); err != nil {
+		return err
 	}
 	name := database(c)
 	if name == "" || len(name) > maxName || strings.Contains(name, "/") || !safetext.IsLine(name, maxName) {
@@ -72,6 +77,26 @@ func check(c destination.Config) error {
 		return errs.E(errs.Invalid, "the table %s holds the positions of routes; choose another", positionsTable)
 	}
 	return checkColumns(c.Columns)
+}
+
+func checkParameters(query url.Values, hosts []Host) error {
+	hasSocket := slices.ContainsFunc(hosts, func(h Host) bool { return h.Socket() != "" })
+	hasTCP := slices.ContainsFunc(hosts, func(h Host) bool { return h.Socket() == "" })
+	// Hosted databases hand out URLs with sslmode=require. The certificate is verified all the same.
+	if hasTCP && !slices.Contains([]string{"", "require", "verify-ca", "verify-full"}, query.Get("sslmode")) {
+		return errs.E(errs.Invalid, "a route always uses TLS and verifies the certificate; leave sslmode out")
+	}
+	binding := query.Get("channel_binding")
+	if len(query["channel_binding"]) > 1 || !slices.Contains([]string{"", "disable", "prefer", "require"}, binding) {
+		return errs.E(errs.Invalid, "channel_binding must be one of require, prefer and disable")
+	}
+	if binding == "require" && hasSocket {
+		return errs.E(errs.Invalid, "channel_binding=require needs TLS, which a Unix socket does not have; leave it out")
+	}
+	if !slices.Contains([]string{"", "any", "read-write", "primary"}, query.Get("target_session_attrs")) {
+		return errs.E(errs.Invalid, "a route always looks for the host that takes writes; leave target_session_attrs out")
+	}
+	return nil
 }
 
 func database(c destination.Config) string {
@@ -116,32 +141,4 @@ func neutralConfig() (_ *pgconn.Config, err error) {
 	}
 	path := strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(file.Name())
 	return pgconn.ParseConfig(fmt.Sprintf("%s service=none servicefile='%s'", neutralSettings, path))
-}
-
-func connect(ctx context.Context, c destination.Config, dialer *destination.Dialer) (*pgconn.PgConn, error) {
-	config, err := neutralConfig()
-	if err != nil {
-		return nil, errs.Wrap(errs.Unavailable, err, "the server cannot prepare a connection to PostgreSQL; its log says why")
-	}
-	config.Host = c.URL.Hostname()
-	if c.URL.Port() != "" {
-		port, err := strconv.ParseUint(c.URL.Port(), 10, 16)
-		if err != nil {
-			return nil, err
-		}
-		config.Port = uint16(port)
-	}
-	config.Database = database(c)
-	config.User = c.Options.Username
-	config.Password = c.Secret.Reveal()
-	config.RuntimeParams = map[string]string{"application_name": "keepmq", "client_encoding": "UTF8"}
-	config.MaxProtocolMessageBodyLen = maxAnswer
-	config.DialFunc = dialer.Dial
-	config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
-	config.TLSConfig, err = c.TLS()
-	if err != nil {
-		return nil, err
-	}
-	config.TLSConfig.ServerName = config.Host
-	return pgconn.ConnectConfig(ctx, config)
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"hash/fnv"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -29,7 +28,7 @@ func (w *writer) Open(ctx context.Context) (_ destination.Position, err error) {
 		return destination.Position{}, err
 	}
 	w.table, w.positions = tableNames(w.config.Options)
-	w.conn, err = connect(ctx, w.config, w.dialer)
+	w.conn, err = w.connect(ctx)
 	if err != nil {
 		return destination.Position{}, err
 	}
@@ -125,26 +124,18 @@ func (w *writer) createTables(ctx context.Context) error {
 
 // readColumns finds out which of the layout's columns the table has.
 func (w *writer) readColumns(ctx context.Context) error {
-	rows, err := w.query(ctx, `SELECT attname FROM pg_attribute
-		WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped AND attgenerated = '' AND attidentity = ''
-		AND NOT (attname = 'id' AND atthasdef)`, w.table) // an id with a default is the table's own key
+	present, err := w.readTypes(ctx)
 	if err != nil {
 		return err
 	}
-	var present []string
-	for _, row := range rows {
-		if len(row) != 1 {
-			return errUnexpectedAnswer
-		}
-		present = append(present, string(row[0]))
-	}
 	l := w.layout()
 	for _, name := range l.required {
-		if !slices.Contains(present, name) {
+		if _, ok := present[name]; !ok {
 			return errs.E(errs.Unavailable, "the table %s lacks the column %s, which the layout %s needs; add it, or choose another table or layout",
 				w.table, name, l.name)
 		}
 	}
+	w.types = present
 	w.encoder = newEncoder(l, present)
 	var names, parameters []string
 	for i, c := range w.encoder.columns {

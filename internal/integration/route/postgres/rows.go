@@ -18,8 +18,9 @@ import (
 type row struct {
 	*destination.Message
 	time    time.Time
-	isJSON  bool          // in the layout raw
+	fits    bool          // in the layout raw: the column payload can hold the payload
 	reading reading.Value // in the layout readings
+	index   int           // of the reading in its message
 }
 
 // A column is one that KeepMQ knows how to fill.
@@ -49,7 +50,7 @@ var rawLayout = layout{
 	defaultTable: "messages",
 	required:     []string{"payload"},
 	columns: slices.Concat(commonColumns, []column{
-		{"payload", "jsonb", jsonPayload},
+		{"payload", "jsonb", fittingPayload},
 		{"payload_bytes", "bytea", otherPayload},
 		{"qos", "smallint NOT NULL", func(b []byte, r *row) []byte { return append(b, '0'+r.QoS) }},
 		{"retain", "boolean NOT NULL", func(b []byte, r *row) []byte { return strconv.AppendBool(b, r.Retain) }},
@@ -89,15 +90,15 @@ func textOrNull(b []byte, text string) []byte {
 	return append(b, text...)
 }
 
-func jsonPayload(b []byte, r *row) []byte {
-	if !r.isJSON {
+func fittingPayload(b []byte, r *row) []byte {
+	if !r.fits {
 		return nil
 	}
 	return append(b, r.Payload...)
 }
 
 func otherPayload(b []byte, r *row) []byte {
-	if r.isJSON {
+	if r.fits {
 		return nil
 	}
 	return hex.AppendEncode(append(b, `\x`...), r.Payload)
@@ -147,18 +148,26 @@ type encoder struct {
 	columns  []column // those that the table has
 	hasBytes bool     // it has payload_bytes
 	hasText  bool     // it has text
+	payload  baseType
 
 	buffers, values [][]byte // one for each column
 	row             row
 }
 
-func newEncoder(l *layout, present []string) *encoder {
-	e := &encoder{readings: l == &readingsLayout, hasBytes: slices.Contains(present, "payload_bytes"), hasText: slices.Contains(present, "text")}
+func newEncoder(l *layout, present map[string]baseType) *encoder {
+	e := &encoder{readings: l == &readingsLayout, payload: present["payload"]}
+	_, e.hasBytes = present["payload_bytes"]
+	_, e.hasText = present["text"]
 	for _, c := range l.columns {
-		if slices.Contains(present, c.name) {
-			e.columns = append(e.columns, c)
-			e.buffers = append(e.buffers, make([]byte, 0, 64))
+		t, ok := present[c.name]
+		if !ok {
+			continue
 		}
+		if l == &rawLayout || l == &readingsLayout { // columns that the user has named get the user's values
+			c = c.as(t)
+		}
+		e.columns = append(e.columns, c)
+		e.buffers = append(e.buffers, make([]byte, 0, 64))
 	}
 	e.values = make([][]byte, len(e.columns))
 	return e
@@ -173,9 +182,10 @@ func (e *encoder) encode(m *destination.Message, emit func(values [][]byte)) err
 		return nil
 	}
 	if !e.readings {
-		e.row.isJSON = fitsJSONB(m.Payload)
-		if !e.row.isJSON && !e.hasBytes {
-			return errors.New("the payload is not JSON that PostgreSQL can store; add the column payload_bytes bytea to the table")
+		misfit := e.payload.misfit(m.Payload)
+		e.row.fits = misfit == ""
+		if !e.row.fits && !e.hasBytes {
+			return errors.New(misfit + "; add the column payload_bytes bytea to the table")
 		}
 		emit(e.fill())
 		return nil
@@ -186,7 +196,8 @@ func (e *encoder) encode(m *destination.Message, emit func(values [][]byte)) err
 	if !e.hasText && slices.ContainsFunc(m.Readings, func(v reading.Value) bool { return v.Text != "" }) {
 		return errors.New("a reading is a text; add the column text, of the type text, to the table")
 	}
-	for _, v := range m.Readings {
+	for i, v := range m.Readings {
+		e.row.index = i
 		e.row.reading, e.row.time = v, m.TimeOf(v)
 		emit(e.fill())
 	}

@@ -52,6 +52,7 @@ type writer struct {
 	table, positions               string // quoted
 	copyStatement, insertStatement string
 	encoder                        *encoder
+	types                          map[string]baseType // for which it was made
 	buffer                         []byte
 	lastCommit                     uint64 // its Position.Retried
 }
@@ -70,6 +71,9 @@ func (w *writer) Write(ctx context.Context, b destination.Batch) (err error) {
 		rejections, err = w.insertEach(ctx, b.Messages)
 	}
 	if err != nil {
+		return err
+	}
+	if err := w.checkTypes(ctx); err != nil {
 		return err
 	}
 	if err := b.Report(ctx, rejections); err != nil {

@@ -18,7 +18,7 @@ const groupRows = 50_000
 // A messageRow is a row of the layout raw. Readers refuse a whole file for one string that is
 // not UTF-8, so such a payload has a column of its own.
 type messageRow struct {
-	Time         int64   `parquet:"time,timestamp(millisecond),delta"`
+	Time         int64   `parquet:"time,timestamp(millisecond)"`
 	ID           string  `parquet:"id"`
 	Topic        string  `parquet:"topic,dict"`
 	Type         string  `parquet:"device_type,optional,dict"`
@@ -32,7 +32,7 @@ type messageRow struct {
 
 // A readingRow is a row of the layout readings. It has the columns of an export of the history, and the message's.
 type readingRow struct {
-	Time    int64    `parquet:"time,timestamp(millisecond),delta"`
+	Time    int64    `parquet:"time,timestamp(millisecond)"`
 	ID      string   `parquet:"id"`
 	Topic   string   `parquet:"topic,dict"`
 	Type    string   `parquet:"device_type,optional,dict"`
@@ -71,7 +71,9 @@ func writeParquet(w io.Writer, layout string, messages []*destination.Message) e
 }
 
 func writeRows[Row any](w io.Writer, messages []*destination.Message, rowsOf func(*destination.Message) []Row) error {
-	out := parquet.NewGenericWriter[Row](w, parquet.Compression(&parquet.Snappy), parquet.MaxRowsPerRowGroup(groupRows))
+	// Spark before 3.3 reads only plain and dictionary encodings.
+	out := parquet.NewGenericWriter[Row](w, parquet.Compression(&parquet.Snappy), parquet.MaxRowsPerRowGroup(groupRows),
+		parquet.DefaultEncoding(&parquet.Plain), parquet.DataPageVersion(1))
 	for _, m := range messages {
 		if _, err := out.Write(rowsOf(m)); err != nil {
 			return err

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"net/url"
 	"path"
@@ -29,6 +28,7 @@ var Kind = destination.Kind{
 	BatchMessages: 50_000,
 	BatchBytes:    16 << 20,
 	BatchWait:     time.Minute,
+	Shrinks:       true,
 	Check:         check,
 	NeedsReadings: func(o destination.Options) bool { return o.Layout == destination.Readings },
 	New: func(c destination.Config) destination.Destination {
@@ -37,6 +37,9 @@ var Kind = destination.Kind{
 }
 
 const maxFolder = 500 // bytes; an object's whole name may have 1024
+
+// fewMessages is the size of a batch in which one of them may be what exceeds a limit.
+const fewMessages = 4
 
 var (
 	syntax = destination.Syntax{
@@ -91,7 +94,11 @@ func endpoint(c destination.Config) (string, error) {
 type writer struct {
 	config destination.Config
 	dialer *destination.Dialer
-	client *minio.Client // set by Open
+
+	// Open sets the rest.
+	transport *headerRecorder
+	client    *minio.Client
+	region    string // of the client
 }
 
 // Open is part of destination.Destination.
@@ -99,39 +106,59 @@ func (w *writer) Open(ctx context.Context) (destination.Position, error) {
 	if err := check(w.config); err != nil {
 		return destination.Position{}, err
 	}
-	host, err := endpoint(w.config)
-	if err != nil {
-		return destination.Position{}, err
-	}
 	config, err := w.config.TLS()
 	if err != nil {
 		return destination.Position{}, err
 	}
-	// Only the route's own key signs: never the server's environment, files or role.
-	keys := credentials.NewStaticV4(w.config.Options.Username, w.config.Secret.Reveal(), "")
-	options := minio.Options{Creds: keys, Secure: true, Region: w.config.Options.Region, Transport: w.dialer.Transport(config), MaxRetries: 1}
-	w.client, err = minio.New(host, &options)
-	if err != nil {
+	w.transport = &headerRecorder{next: w.dialer.Transport(config)}
+	if err := w.useRegion(w.config.Options.Region); err != nil {
 		return destination.Position{}, w.explain(err)
 	}
 	// A listing finds a wrong key and a missing bucket. A key that may only write is good enough.
-	for object := range w.client.ListObjectsIter(ctx, w.config.URL.Host, minio.ListObjectsOptions{Prefix: folder(w.config), MaxKeys: 1}) {
-		if minio.ToErrorResponse(object.Err).Code != minio.AccessDenied {
-			err = object.Err
+	err = w.inRegion(func() error {
+		for object := range w.client.ListObjectsIter(ctx, w.config.URL.Host, minio.ListObjectsOptions{Prefix: folder(w.config), MaxKeys: 1}) {
+			return object.Err
 		}
-		break
-	}
-	if err == nil {
-		err = ctx.Err() // then the listing just ends
+		return ctx.Err() // then the listing just ends
+	})
+	if minio.ToErrorResponse(err).Code == minio.AccessDenied {
+		return destination.Position{}, nil
 	}
 	return destination.Position{}, w.explain(err)
+}
+
+// useRegion makes the client. Without a region, that asks for the bucket's location.
+func (w *writer) useRegion(region string) error {
+	host, err := endpoint(w.config)
+	if err != nil {
+		return err
+	}
+	// Only the route's own key signs: never the server's environment, files or role.
+	keys := credentials.NewStaticV4(w.config.Options.Username, w.config.Secret.Reveal(), "")
+	w.region = region
+	w.client, err = minio.New(host, &minio.Options{Creds: keys, Secure: true, Region: region, Transport: w.transport, MaxRetries: 1})
+	return err
+}
+
+// inRegion makes a request, and repeats it in the region that a refusal names, unless the owner has chosen one.
+// A key without s3:GetBucketLocation has no other way to learn the region.
+func (w *writer) inRegion(request func() error) error {
+	err := request()
+	region := w.otherRegion(err)
+	if region == "" || w.config.Options.Region != "" {
+		return err
+	}
+	if err := w.useRegion(region); err != nil {
+		return err
+	}
+	return request()
 }
 
 // Write is part of destination.Destination. It makes one object for each day on which messages of the batch were received.
 func (w *writer) Write(ctx context.Context, b destination.Batch) error {
 	var rejections []destination.Rejection
 	var days []string
-	byDay := map[string][]*destination.Message{}
+	byDay := map[string][]int{}
 	for i := range b.Messages {
 		m := &b.Messages[i]
 		if err := checkMessage(w.config.Options.Layout, m); err != nil {
@@ -142,17 +169,42 @@ func (w *writer) Write(ctx context.Context, b destination.Batch) error {
 		if byDay[day] == nil {
 			days = append(days, day)
 		}
-		byDay[day] = append(byDay[day], m)
+		byDay[day] = append(byDay[day], i)
 	}
 	for _, day := range days {
-		if err := w.put(ctx, day, byDay[day]); err != nil {
+		err := w.put(ctx, day, b.Messages, byDay[day])
+		if isTooLarge(err) && len(b.Messages) <= fewMessages {
+			var refused []destination.Rejection
+			refused, err = w.putEach(ctx, day, b.Messages, byDay[day])
+			rejections = append(rejections, refused...)
+		}
+		if err != nil {
 			return w.explain(err)
 		}
 	}
 	return b.Report(ctx, rejections)
 }
 
-func (w *writer) put(ctx context.Context, day string, messages []*destination.Message) error {
+// putEach makes an object of each message, and rejects those that are too large by themselves.
+func (w *writer) putEach(ctx context.Context, day string, batch []destination.Message, indexes []int) ([]destination.Rejection, error) {
+	var rejections []destination.Rejection
+	for _, i := range indexes {
+		err := w.put(ctx, day, batch, []int{i})
+		if isTooLarge(err) {
+			rejections = append(rejections, destination.Rejection{Index: i, Reason: errs.Message(w.explain(err)), Blame: destination.Claimed})
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return rejections, nil
+}
+
+// put makes one object of the messages with these indexes.
+func (w *writer) put(ctx context.Context, day string, batch []destination.Message, indexes []int) error {
+	messages := make([]*destination.Message, len(indexes))
+	for n, i := range indexes {
+		messages[n] = &batch[i]
+	}
 	var file bytes.Buffer
 	if err := writeParquet(&file, w.config.Options.Layout, messages); err != nil {
 		return err
@@ -169,19 +221,10 @@ func (w *writer) put(ctx context.Context, day string, messages []*destination.Me
 	// A bucket with Object Lock requires a checksum, and MD5 is the one that all services take.
 	options := minio.PutObjectOptions{DisableMultipart: true, SendContentMd5: true, ContentType: "application/vnd.apache.parquet"}
 	key := path.Join(folder(w.config), "date="+day, name)
-	_, err := w.client.PutObject(ctx, w.config.URL.Host, key, bytes.NewReader(file.Bytes()), int64(file.Len()), options)
-	return err
-}
-
-func (w *writer) explain(err error) error {
-	answer, ok := errors.AsType[minio.ErrorResponse](err)
-	if !ok {
-		return w.config.Explain("S3", err)
-	}
-	if answer.Code == minio.AccessDenied {
-		return errs.E(errs.Unavailable, "the access key needs s3:PutObject on the bucket %s", w.config.URL.Host)
-	}
-	return errs.E(errs.Unavailable, "S3: %s", w.config.Quote(answer.Error()))
+	return w.inRegion(func() error {
+		_, err := w.client.PutObject(ctx, w.config.URL.Host, key, bytes.NewReader(file.Bytes()), int64(file.Len()), options)
+		return err
+	})
 }
 
 // Close is part of destination.Destination.

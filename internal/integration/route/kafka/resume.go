@@ -1,0 +1,101 @@
+package kafka
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+)
+
+// Kafka deletes a group's offsets with their topic, and when the group has been idle for long. To tell
+// these from each other and from a new route, a source remembers which topic it has read.
+
+// A topicIdentity tells a topic from an earlier one of the same name.
+type topicIdentity struct {
+	Cluster string `json:"cluster"`
+	Name    string `json:"name"`
+	ID      string `json:"id"` // empty before Kafka 2.8
+}
+
+func identityOf(name string, response *kmsg.MetadataResponse) topicIdentity {
+	identity := topicIdentity{Name: name}
+	if response.ClusterID != nil {
+		identity.Cluster = fmt.Sprintf("%.100x", *response.ClusterID)
+	}
+	if id := response.Topics[0].TopicID; id != [16]byte{} {
+		identity.ID = hex.EncodeToString(id[:])
+	}
+	return identity
+}
+
+// sourceState is what a source keeps in Config.State.
+type sourceState struct {
+	Topic topicIdentity `json:"topic"`
+	// Generation counts how often offsets have started over. It keeps the IDs of records unique.
+	Generation int `json:"generation,omitempty"`
+}
+
+// A resumption is what has happened since a source last read.
+type resumption int
+
+const (
+	continued resumption = iota
+	firstRead
+	recreated
+	forgotten // the offsets are gone, but the records may be those that the route has read
+)
+
+func resumptionOf(before, now topicIdentity, hasOffsets bool) resumption {
+	sameName := before.Cluster == now.Cluster && before.Name == now.Name
+	hasIDs := before.ID != "" && now.ID != ""
+	switch {
+	case sameName && hasIDs && before.ID != now.ID: // any offsets come from a late commit for the earlier topic
+		return recreated
+	case hasOffsets:
+		return continued
+	case before.Name != now.Name:
+		return firstRead
+	case sameName && !hasIDs: // it cannot be told, and a repeat is better than a loss
+		return recreated
+	}
+	return forgotten
+}
+
+// report returns what the route's owner must know, or nil.
+func (r resumption) report() error {
+	switch r {
+	case recreated:
+		return errs.E(errs.Unavailable, "the topic seems to have been deleted and created again; the route reads it from its start")
+	case forgotten:
+		return errs.E(errs.Unavailable, "Kafka no longer has the route's offsets; the route goes on at the topic's end, and may have missed records")
+	}
+	return nil
+}
+
+func (s *source) loadState(ctx context.Context) error {
+	text, err := s.config.State.Load(ctx)
+	if err != nil || text == nil {
+		return err
+	}
+	return json.Unmarshal(text, &s.state)
+}
+
+// saveState remembers the present topic. Its offsets must be committed first.
+func (s *source) saveState(ctx context.Context, startsOver bool) error {
+	if s.state.Topic == s.identity && !startsOver {
+		return nil
+	}
+	s.state.Topic = s.identity
+	if startsOver {
+		s.state.Generation++
+	}
+	text, err := json.Marshal(s.state)
+	if err != nil {
+		return err
+	}
+	return s.config.State.Save(ctx, text)
+}
