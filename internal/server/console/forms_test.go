@@ -5,10 +5,13 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/test/routedb"
 )
 
 // What a page lists can be created there. A mistake keeps the input, except for secrets.
 func TestCreateOnThePage(t *testing.T) {
+	pair := url.Values{"certificate": {routedb.Keys().Certificate}, "key": {"hunter2\n" + routedb.Keys().Key}}
 	for _, tt := range []struct{ path, form, field, bad, why, shown, undo string }{
 		{"/bridges", "name=site&address=localhost:1&direction=both&qos=1&username=u&password=hunter2&topics=iot-2/type/a/id/b/evt/c/fmt/d%0D%0A%0D%0A",
 			"address", "no-port", "ddress", "localhost:1", "do=delete&bridge=site"},
@@ -16,8 +19,8 @@ func TestCreateOnThePage(t *testing.T) {
 			"to", "no-scheme", "SCHEME", "localhost:1", "do=delete&route=copy"},
 		{"/routes", "name=copy&from=iot-2/%23&to=https://localhost:1/in&batch_size=7",
 			"batch_size", "many", "from 1 to 500", "localhost:1", "do=delete&route=copy"},
-		{"/routes", "name=copy&from=iot-2/%23&to=https://localhost:1/in",
-			"key", "hunter2", "needs its certificate", "localhost:1", "do=delete&route=copy"},
+		{"/routes", "name=copy&from=iot-2/%23&to=kafka://localhost:1/t&" + pair.Encode(),
+			"certificate", "no-pem", "must be a pair", "localhost:1", "do=delete&route=copy"},
 		{"/providers", "name=corp&issuer=https://localhost:1&client=keepmq&secret=hunter2&roles=cn%3Dops+%3D+member%0D%0A",
 			"roles", "no-role", "as GROUP=ROLE", "cn=ops", "do=delete&provider=corp"},
 		{"/limits", "limit=org.connections&value=7654", "value", "5.000", "connections:", "7,654", "limit=org.connections"},
