@@ -62,6 +62,7 @@ type Cluster struct {
 	clock    atomic.Pointer[reading]
 	cutOff   atomic.Bool // missesControl has lasted
 	stopping atomic.Bool // see Retire
+	controls atomic.Bool // Config.Lead runs for the control group
 	life     context.Context
 	stop     context.CancelCauseFunc
 	tasks    sync.WaitGroup

@@ -43,6 +43,10 @@ func (c *Cluster) lead(ctx context.Context, n int, l *group.Leader) error {
 		c.groups[n].HandOver(to)
 		return nil
 	}
+	if n == Control {
+		c.controls.Store(true)
+		defer c.controls.Store(false)
+	}
 	return c.cfg.Lead(ctx, &Leader{Leader: l, Group: n, c: c})
 }
 

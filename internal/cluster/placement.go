@@ -12,6 +12,8 @@ import (
 
 const (
 	tendEvery = 100 * time.Millisecond
+	// controlFirst is how long message groups stay for control to stop, which saves messages in them.
+	controlFirst = 3 * time.Second
 	// settle is how long a group must be without clients, in a healthy cluster, before it moves home.
 	settle = 10 * time.Second
 )
@@ -21,6 +23,7 @@ const (
 // keeps a group in use until the operator asks for Balance.
 func (c *Cluster) tend(ctx context.Context) {
 	idle := make([]time.Duration, len(c.groups))
+	var yielding time.Duration // for how long control has been due to leave this node
 	for linked := time.Now(); sleep.For(ctx, tendEvery); {
 		if !c.missesControl() {
 			linked = time.Now()
@@ -29,8 +32,15 @@ func (c *Cluster) tend(ctx context.Context) {
 		c.followRoster()
 		c.setClock()
 		want, now := c.roster.get().staying(), c.Status()
+		yielding += tendEvery
+		if !c.controls.Load() || relief(now, Control) == 0 {
+			yielding = 0
+		}
 		for n, g := range c.groups {
 			g.Reconcile(want)
+			if n != Control && yielding > 0 && yielding < controlFirst {
+				continue
+			}
 			idle[n] += tendEvery
 			if n == Control || len(now.Problems) > 0 || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
 				idle[n] = 0

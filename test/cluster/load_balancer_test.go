@@ -101,7 +101,7 @@ func (s *site) checkProbesWhileFrozen(control *node) {
 func (n *node) checkProbesWhileStopping() {
 	var nc net.Conn
 	await(n.t, "the node waits for a message's body", func() (err error) {
-		nc, err = n.beginMessage()
+		nc, err = n.beginMessage(n.mqtt)
 		return err
 	})
 	defer nc.Close()
@@ -112,8 +112,8 @@ func (n *node) checkProbesWhileStopping() {
 }
 
 // beginMessage sends the header of an event over HTTPS, and returns when the node asks for its body.
-func (n *node) beginMessage() (net.Conn, error) {
-	nc, err := tls.DialWithDialer(dialer(patience), "tcp", n.mqtt, n.tls)
+func (n *node) beginMessage(address string) (net.Conn, error) {
+	nc, err := tls.DialWithDialer(dialer(patience), "tcp", address, n.tls)
 	if err != nil {
 		return nil, err
 	}

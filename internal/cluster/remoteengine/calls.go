@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
@@ -166,5 +167,17 @@ func (e *Engine) SetDropOldest(ctx context.Context, org auth.OrgID, drops func(e
 	if err == nil && len(changes) > 0 {
 		_, err = call(ctx, e, callDropOldest, org, changes)
 	}
+	return err
+}
+
+// Requeue implements engine.Keeper.
+func (e *Engine) Requeue(ctx context.Context, id engine.SessionID, messages []engine.Message) error {
+	_, err := call(ctx, e, callRequeue, id.Owner.Org, requeued{id, messages})
+	return err
+}
+
+// MarkUnsaved implements engine.Keeper.
+func (e *Engine) MarkUnsaved(ctx context.Context, id engine.SessionID, since time.Time) error {
+	_, err := call(ctx, e, callMarkUnsaved, id.Owner.Org, unsaved{id, since})
 	return err
 }

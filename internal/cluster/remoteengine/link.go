@@ -46,6 +46,7 @@ func openLink(nc net.Conn) *link {
 			s.sink.Lost(why)
 		}
 	})
+	callConfirm.Handle(m, func(context.Context, none) (none, error) { return none{}, nil })
 	l.handleImports(m)
 	l.conn = rpc.Open(nc, m)
 	return l

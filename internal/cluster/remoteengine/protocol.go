@@ -33,6 +33,8 @@ const (
 	callWills        rpc.Stream[request[none], will]                        = "wills"
 	callDropWill     rpc.Method[request[engine.SessionID], none]            = "drop-will"
 	callDrop         rpc.Method[request[auth.Principal], none]              = "drop"
+	callRequeue      rpc.Method[request[requeued], none]                    = "requeue"
+	callMarkUnsaved  rpc.Method[request[unsaved], none]                     = "mark-unsaved"
 	callStats        rpc.Method[request[auth.Principal], stats]             = "stats"
 	callHealth       rpc.Method[request[none], none]                        = "health"
 	callSynced       rpc.Method[request[none], engine.Tally]                = "synced"
@@ -54,6 +56,9 @@ const (
 	noteSkipped rpc.Notice[event[int]]       = "skipped"
 	noteWake    rpc.Notice[event[none]]      = "wake"
 	noteLost    rpc.Notice[event[rpc.Error]] = "lost"
+
+	// From the server. The answer shows that the client has handled all earlier notices.
+	callConfirm rpc.Method[none, none] = "confirm"
 
 	// From the server, during an import.
 	callBefore  rpc.Method[uint64, none]   = "import-before"
@@ -92,12 +97,22 @@ type (
 		Queue                          int
 		QueueBytes                     int64
 		Clean, EndWhenFull, DropOldest bool
+		KeepQoS0                       bool `cbor:",omitempty"`
 		Will                           *engine.Will
 	}
 	claimed struct {
 		Present       bool
 		Subscriptions []engine.Subscription
 		Received      []uint16
+		Unsaved       time.Time
+	}
+	requeued struct {
+		ID       engine.SessionID
+		Messages []engine.Message
+	}
+	unsaved struct {
+		ID    engine.SessionID
+		Since time.Time
 	}
 	subscribed struct {
 		Results []engine.Subscribed

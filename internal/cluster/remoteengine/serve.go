@@ -14,6 +14,7 @@ import (
 // A server is the engine's end of one connection.
 type server struct {
 	engine engine.Managed
+	links  *Links
 	ctx    context.Context // ends with the connection
 	mux    rpc.Mux
 	conn   *rpc.Conn
@@ -35,8 +36,13 @@ type tenant struct {
 // Serve offers e on nc until ctx ends, when it returns nil, or the connection does. It
 // closes nc, and lets go of the client's sessions and snapshots before it returns.
 func Serve(ctx context.Context, nc net.Conn, e engine.Managed) error {
+	return new(Links).Serve(ctx, nc, e)
+}
+
+// Serve is the function Serve for a link that Retire is to reach.
+func (l *Links) Serve(ctx context.Context, nc net.Conn, e engine.Managed) error {
 	life, cancel := context.WithCancel(ctx)
-	s := &server{engine: e, ctx: life}
+	s := &server{engine: e, links: l, ctx: life}
 	s.handleSessions()
 	s.handleNotices()
 	s.handleEngine()
@@ -45,6 +51,8 @@ func Serve(ctx context.Context, nc net.Conn, e engine.Managed) error {
 	s.mu.Lock()
 	s.conn = rpc.Open(nc, &s.mux)
 	s.mu.Unlock()
+	l.servers.Store(s, nil)
+	defer l.servers.Delete(s)
 	select {
 	case <-ctx.Done():
 	case <-s.conn.Done():

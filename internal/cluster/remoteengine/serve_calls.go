@@ -43,6 +43,12 @@ func (s *server) handleEngine() {
 	method(s, callDropWill, func(ctx context.Context, r request[engine.SessionID]) (none, error) {
 		return none{}, s.engine.DropWill(ctx, r.Arg)
 	})
+	method(s, callRequeue, func(ctx context.Context, r request[requeued]) (none, error) {
+		return none{}, s.engine.Requeue(ctx, r.Arg.ID, r.Arg.Messages)
+	})
+	method(s, callMarkUnsaved, func(ctx context.Context, r request[unsaved]) (none, error) {
+		return none{}, s.engine.MarkUnsaved(ctx, r.Arg.ID, r.Arg.Since)
+	})
 	method(s, callDrop, func(ctx context.Context, r request[auth.Principal]) (none, error) {
 		return none{}, s.engine.Drop(ctx, r.Arg)
 	})

@@ -29,6 +29,7 @@ type group struct {
 	mu       sync.Mutex // guards the fields below, and the sessions
 	attached attachment // zero: there are no sessions
 	stream   *stream    // to the Host in attached
+	retired  bool       // that Host has sent kindRetired
 	sessions map[uint64]*session
 	handles  uint64 // the latest
 	requests requests
@@ -112,6 +113,7 @@ func (g *group) attach(now attachment) *stream {
 	if now != g.attached {
 		g.attached, g.stream = now, newStream()
 		dropped = g.resume(old)
+		g.retired = false
 	}
 	g.downSince = time.Time{}
 	g.announce()
@@ -139,7 +141,7 @@ func (g *group) resume(old *stream) (dropped []*request) {
 	for _, r := range g.requests.open {
 		switch {
 		case r == nil:
-		case r.atMostOnce && old.wasTransmitted(r.chunk):
+		case r.atMostOnce && !g.retired && old.wasTransmitted(r.chunk):
 			dropped = append(dropped, r)
 		default:
 			r.chunk = g.stream.write(r.frame, false)

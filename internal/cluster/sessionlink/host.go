@@ -74,6 +74,8 @@ type Host struct {
 	numbers     atomic.Uint64 // of the publications that come from no Client
 	tenants     sync.Map      // auth.OrgID → *tenant
 	waiting     sync.Map      // the *tenant values that have waiters
+	retiring    atomic.Bool   // no more requests are carried out
+	serving     atomic.Int64  // tenants that are carrying out requests
 
 	attaching sync.Mutex // one attach at a time
 

@@ -77,6 +77,11 @@ func (g *group) receive(f frame) error {
 	switch f.kind {
 	case kindDone, kindFailed:
 		return g.answered(f)
+	case kindRetired:
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.retired = true
+		return nil
 	case kindMessage:
 		d := decoder{rest: f.body}
 		g.inbox.origin = d.origin()

@@ -68,6 +68,7 @@ const (
 	kindWake
 	kindLost    // rpc.Error
 	kindSkipped // a message with QoS 0 was dropped
+	kindRetired // no open publication with QoS 0 was carried out, or will be; has no session
 )
 
 type (

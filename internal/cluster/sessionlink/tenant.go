@@ -60,9 +60,7 @@ func (t *tenant) work() {
 		if len(jobs) == 0 || t.host.awaitTurn(t.host.ctx) != nil {
 			return
 		}
-		for _, j := range jobs {
-			j.session.serve(j.frame)
-		}
+		t.host.serveJobs(jobs)
 	}
 }
 

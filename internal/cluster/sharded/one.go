@@ -3,6 +3,7 @@ package sharded
 import (
 	"context"
 	"iter"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -101,4 +102,14 @@ func (e *Engine) SetDropOldest(ctx context.Context, org auth.OrgID, drops func(e
 // Import implements engine.Backups.
 func (e *Engine) Import(ctx context.Context, org auth.OrgID, records engine.Records, before func() error) error {
 	return e.with(ctx, org, func(to engine.Managed) error { return to.Import(ctx, org, records, before) })
+}
+
+// Requeue implements engine.Keeper.
+func (e *Engine) Requeue(ctx context.Context, id engine.SessionID, messages []engine.Message) error {
+	return e.with(ctx, id.Owner.Org, func(to engine.Managed) error { return to.Requeue(ctx, id, messages) })
+}
+
+// MarkUnsaved implements engine.Keeper.
+func (e *Engine) MarkUnsaved(ctx context.Context, id engine.SessionID, since time.Time) error {
+	return e.with(ctx, id.Owner.Org, func(to engine.Managed) error { return to.MarkUnsaved(ctx, id, since) })
 }

@@ -3,6 +3,7 @@ package route
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -85,7 +86,37 @@ func TestQoS0IsCountedWhenDropped(t *testing.T) {
 	f.alerted("route.dropped")
 	f.stop()
 	f.run(f.cfg)
-	f.await("out", func(s delivery.Status) bool { return s.DroppedQoS0 == n })
+	f.await("out", func(s delivery.Status) bool { return s.Lag > 0 && int64(s.DroppedQoS0)+s.Lag == n })
+}
+
+func TestQoS0OutlastsAStop(t *testing.T) {
+	f := start(t)
+	f.create("out", f.toReceiver("site/#"))
+	f.status.Store(http.StatusServiceUnavailable)
+	f.send(engine.Message{Org: ours}, meter1, "1")
+	f.await("out", func(s delivery.Status) bool { return s.State == delivery.Retrying })
+	f.send(engine.Message{Org: ours}, meter1, "2")
+	f.stop()
+	f.send(engine.Message{Org: ours}, meter1, "3")
+	f.status.Store(http.StatusOK)
+	f.run(f.cfg)
+	f.await("out", func(s delivery.Status) bool { return s.Delivered == 3 && s.DroppedQoS0 == 0 })
+	f.has("1", "2", "3")
+}
+
+// What is dropped just before a stop is not left to a later alert.
+func TestQoS0IsAlertedAtAStop(t *testing.T) {
+	f := start(t)
+	f.create("out", f.toReceiver("site/#"))
+	f.must(f.SetPaused(t.Context(), f.owner, ours, "out", true))
+	f.cfg.Runner.Await(t.Context())
+	for range 2 {
+		f.send(engine.Message{Org: ours}, meter1, strings.Repeat("x", 8<<20))
+	}
+	f.stop()
+	if !slices.Contains(f.alerts, "route.dropped") {
+		t.Errorf("alerts: %v", f.alerts)
+	}
 }
 
 // One bad message holds up no other, and is delivered once the route is mended.

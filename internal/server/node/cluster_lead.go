@@ -98,6 +98,9 @@ func (n *Node) auditCluster(ctx context.Context, from uint64, action, target str
 	})
 }
 
+// flushTime is how long an engine that stops in good order waits for other processes to get its last messages.
+const flushTime = time.Second
+
 // leadMessages runs the engine of a message group until ctx ends.
 func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	o, b := m.front.engineOptions(), m.front.broker
@@ -113,9 +116,10 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	}
 	m.engine.Set(l.Group-1, host)
 	m.hosts.Store(l.Group, host)
+	var links remoteengine.Links
 	withdraw := l.Offer(map[string]cluster.Handler{
 		serviceSessions: host.Serve,
-		serviceEngine:   func(ctx context.Context, _ uint64, nc net.Conn) { _ = remoteengine.Serve(ctx, nc, host) }, // the caller redials
+		serviceEngine:   func(ctx context.Context, _ uint64, nc net.Conn) { _ = links.Serve(ctx, nc, host) }, // the caller redials
 		serviceClients:  func(_ context.Context, _ uint64, nc net.Conn) { streammux.New(nc).Run(b.ServeHandover) },
 	})
 	ctx, stop := context.WithCancel(ctx)
@@ -137,7 +141,14 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	adopting.Wait()
 	m.hosts.Delete(l.Group)
 	m.engines.Delete(l.Group)
+	// Unless the leadership is lost already, messages with QoS 0 that are on their way arrive first.
+	flushing, cancel := context.WithTimeout(l.Held(), flushTime)
+	defer cancel()
+	host.Retire(flushing)
 	host.Close()
+	if flushing.Err() == nil {
+		links.Retire(flushing)
+	}
 	m.engine.Set(l.Group-1, nil)
 	b.Release(func(org auth.OrgID) bool { return m.groupOf(org) == l.Group })
 	withdraw()

@@ -182,7 +182,13 @@ func (m *Member) answerProbes(next http.Handler) http.Handler {
 			_, _ = io.WriteString(w, "ok\n")
 			return
 		}
-		if err := m.front.ready(); err != nil {
+		err := m.front.ready()
+		if errors.Is(err, errStopping) && r.URL.Query().Get("stopping") == "404" {
+			// For HAProxy's disable-on-404: it sends no new clients, and leaves the present ones to the drain.
+			http.Error(w, errs.Message(err), http.StatusNotFound)
+			return
+		}
+		if err != nil {
 			httpproxy.Unavailable(w, explainUnreachable(err))
 			return
 		}

@@ -416,9 +416,13 @@ func (n *Node) Run(ctx context.Context) error {
 			}
 		})
 	}
+	// History and routes go on until the clients have gone.
+	consuming, stopConsuming := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopConsuming()
+	n.services.Deliveries.StopAfter(consuming.Done())
 	n.history.Start(ctx)
-	part("history", func() error { n.history.Run(ctx); return nil })
-	part("alarms", func() error { n.alarms.Run(ctx); return nil })
+	part("history", func() error { n.history.Run(consuming); return nil })
+	part("alarms", func() error { n.alarms.Run(consuming); return nil })
 	n.serveMQTT(ctx, part)
 	n.serveHTTPS(part)
 	part("state", func() error { return n.keepStore(ctx) })
@@ -473,7 +477,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	close(n.stopping)
 	n.log.Info("stopping: telling clients and writing what is left")
-	err := errors.Join(cause, n.drain(ctx))
+	err := errors.Join(cause, n.drain(ctx, stopConsuming))
 	if n.placed != nil && n.placed.drained != nil {
 		n.placed.drained()
 	}

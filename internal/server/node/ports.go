@@ -60,15 +60,17 @@ func (n *Node) serveHTTPS(part func(name string, run func() error)) {
 	}
 }
 
-// drain closes the ports, and waits for clients and requests.
-func (n *Node) drain(ctx context.Context) error {
+// drain closes the ports, and waits for clients and then for requests. It calls clientsGone in between.
+func (n *Node) drain(ctx context.Context, clientsGone func()) error {
 	limit := drainTime
 	if n.placed != nil {
 		limit = placedDrainTime
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	err := errors.Join(n.broker.Shutdown(ctx), n.https.Shutdown(ctx))
+	err := n.broker.Shutdown(ctx)
+	clientsGone()
+	err = errors.Join(err, n.https.Shutdown(ctx))
 	if err != nil && n.placed != nil {
 		return n.https.Close() // the process goes on, so its exit will not cut them
 	}

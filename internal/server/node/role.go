@@ -146,9 +146,17 @@ func (r *Role) openBroker(ctx context.Context) error {
 	if e.Engine, err = embedded.Open(ctx, o); err != nil {
 		return err
 	}
-	r.closers, r.serve, r.status.Port = append(r.closers, e.Close), f.run, f.port()
+	r.closers, r.status.Port = append(r.closers, e.Close), f.port()
+	var links remoteengine.Links
+	r.serve = func(ctx context.Context) error {
+		err := f.run(ctx)
+		flushing, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTime)
+		defer cancel()
+		links.Retire(flushing)
+		return err
+	}
 	r.identity.Offer(linkEngine, func(ctx context.Context, nc net.Conn) {
-		r.log.Debug("the engine's link has ended", "err", remoteengine.Serve(ctx, nc, e.Engine))
+		r.log.Debug("the engine's link has ended", "err", links.Serve(ctx, nc, e.Engine))
 	})
 	return nil
 }

@@ -184,8 +184,10 @@ type Claim struct {
 	EndWhenFull bool
 	// DropOldest has a full queue drop its oldest messages to make room. They are counted.
 	DropOldest bool
-	Will       *Will // nil: none
-	Sink       Sink
+	// KeepQoS0 has messages with QoS 0 queued while nobody holds the session. It is for parts of the server.
+	KeepQoS0 bool
+	Will     *Will // nil: none
+	Sink     Sink
 	// MayWait, unless it is nil, is called by Publish, on the goroutine of its caller,
 	// before it waits: for room to commit the message, a key, or the store. When it is
 	// not called, Publish has not waited.
@@ -204,6 +206,7 @@ type Claimed struct {
 	Subscriptions []Subscription // of the session that goes on
 	Received      []uint16       // packet identifiers of QoS 2 messages received and not yet released
 	TookOver      bool           // another broker's connection held the session, and was ended
+	Unsaved       time.Time      // as last given to MarkUnsaved
 }
 
 // An Engine keeps and routes messages.
@@ -289,6 +292,9 @@ type Close struct {
 	KeepWill bool // the connection ended without DISCONNECT 0x00: the will is still to be published
 	// Cut says that the server ended the connection by stopping or failing. Its will is kept as after a crash.
 	Cut bool `cbor:",omitempty"`
+	// Requeues announces calls of Requeue, and then one of MarkUnsaved. New messages with QoS 0 wait
+	// for that, up to a second, so that the queue has them in order. Nothing is delivered after Close.
+	Requeues bool `cbor:",omitempty"`
 }
 
 // Stats are numbers of an engine, of one organisation, or of one owner of sessions,

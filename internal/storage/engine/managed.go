@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -10,10 +11,22 @@ import (
 // is left to whoever opened it.
 type Managed interface {
 	Engine
+	Keeper
 	Queues
 	RetainedLister
 	Backups
 	Upkeep
+}
+
+// A Keeper saves messages with QoS 0 for the parts of the server; see Claim.KeepQoS0.
+type Keeper interface {
+	// Requeue appends messages that were delivered to a session with KeepQoS0 to its queue, whoever holds
+	// it now. They keep their time of arrival. It returns when they are durable; after an error, some may be.
+	Requeue(ctx context.Context, id SessionID, messages []Message) error
+
+	// MarkUnsaved records, for the next Claim of a session with KeepQoS0, that messages which were
+	// delivered since that time may exist only in memory. The zero time says that none does.
+	MarkUnsaved(ctx context.Context, id SessionID, since time.Time) error
 }
 
 // Records passes stored records to add, which must not keep the slices.

@@ -22,6 +22,12 @@ func Away(err error) bool {
 		errs.CodeOf(err) == errs.Unavailable && !errors.Is(err, ErrDiskFull)
 }
 
+// Interrupted reports whether the reason for a lost session is a failed engine or a broken link,
+// so that messages on their way to its holder may be missing. An orderly end is ErrClosed alone.
+func Interrupted(why error) bool {
+	return errors.Is(why, ErrFailed) || errors.Is(why, ErrClosed) && errors.Is(why, ErrLost)
+}
+
 // Grace is how long an engine may be away before that is treated as a fault.
 const Grace = 10 * time.Second
 

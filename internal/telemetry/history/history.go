@@ -233,7 +233,9 @@ func (s *Service) stop() {
 	s.following.Lock()
 	defer s.following.Unlock()
 	s.stopped = true
+	var all sync.WaitGroup
 	for _, r := range s.recorders {
-		r.stop()
+		all.Go(r.stop)
 	}
+	all.Wait()
 }

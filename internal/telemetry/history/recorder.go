@@ -63,10 +63,14 @@ func (s *Service) startRecorder(ctx context.Context, org auth.OrgID, set Setting
 	}
 	r.configure(set)
 	life := store.ForOrg(context.Background(), string(org))
-	r.consumer = consumer.New(consumer.Config{
+	cfg := consumer.Config{
 		Engine: s.Engine, ReadSize: 32, BufferBytes: maxVolatile, Ordered: true, AtMostOnce: !set.Enabled,
 		Linger: gatherFor, RetryAfter: time.Second, Reclaim: r.reclaim, Report: r.report,
-	})
+	}
+	if set.Enabled {
+		cfg.Missed = r.reportGap
+	}
+	r.consumer = consumer.New(cfg)
 	if err := r.claim(ctx); err != nil {
 		return nil, err
 	}
@@ -76,14 +80,27 @@ func (s *Service) startRecorder(ctx context.Context, org auth.OrgID, set Setting
 	return r, nil
 }
 
-// finish stops the consumer, and records what still waits in memory.
+// finish stops the consumer, and records one more batch. The rest waits in the queue for the next start.
 func (r *recorder) finish(ctx context.Context) {
 	r.s.running.CompareAndDelete(r.org, r)
 	r.consumer.Stop()
 	ctx, cancel := context.WithCancel(ctx)
 	cancel()           // a lost session is not claimed again
-	_, _ = r.step(ctx) // what is queued waits for the next start
+	_, _ = r.step(ctx) // after an error, the events are still waiting
+	r.consumer.Release(ctx, func(lost int) bool {
+		if r.settings.Enabled {
+			r.giveUp(lost)
+		}
+		r.noteSkipped()
+		r.sendNotices(ctx, true)
+		return len(r.notices.open) == 0
+	})
 	r.s.trackers.CompareAndDelete(r.org, &r.tracker)
+}
+
+func (r *recorder) reportGap(ctx context.Context, gap consumer.Gap) error {
+	summary := "Events with QoS 0 " + gap.String() + " may be missing, because a server failed or was cut off."
+	return r.s.Alerts.Raise(ctx, alert.Alert{Org: r.org, Rule: "history.gap", Subject: wholeHistory + " (" + gap.Name() + ")", Summary: summary})
 }
 
 func (r *recorder) configure(set Settings) {
@@ -289,7 +306,7 @@ func (r *recorder) store(ctx context.Context, b *batch, events *consumer.Batch) 
 	return nil
 }
 
-// giveUp reports the events with QoS 0 in a batch that could not be stored.
+// giveUp reports the events with QoS 0 that could not be stored.
 func (r *recorder) giveUp(lost int) {
 	if lost == 0 {
 		return

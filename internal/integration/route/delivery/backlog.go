@@ -180,29 +180,33 @@ func (w *worker) handle(ctx context.Context, from *consumer.Batch) error {
 		w.refusals = 0
 		w.succeeded()
 	}
-	w.wrote = false
 	left, err := w.deliver(ctx, inputs)
 	if errors.Is(err, errRefusesAll) {
 		w.refusals++
 		w.refused = entriesFrom(len(inputs) - len(left))
 		from.PutBack(w.refused)
-		for i := range left {
-			if left[i].buffered {
-				w.volatile-- // they get the same IDs again
-			}
-		}
+		w.reuseIDs(left)
 		return nil
 	}
-	if err != nil && w.wrote {
-		// The destination may have the messages with QoS 0, and they would come again with other IDs.
-		from.DropBuffered()
-		for i := range left {
-			if left[i].buffered {
-				w.count(Counts{DroppedQoS0: 1})
-			}
+	if err != nil {
+		// The buffer keeps the messages with QoS 0 that are neither delivered nor set aside.
+		left = left[w.setAsideDoubtful(ctx, left):]
+		if len(left) > 0 {
+			from.PutBack(entriesFrom(len(inputs) - len(left)))
 		}
+		from.DropBuffered()
+		w.reuseIDs(left)
 	}
 	return err
+}
+
+// reuseIDs has the messages with QoS 0 that were put back get the same IDs again.
+func (w *worker) reuseIDs(left []Input) {
+	for i := range left {
+		if left[i].buffered {
+			w.volatile--
+		}
+	}
 }
 
 // inputOf gives a message its ID. That of a queued one has the time of its arrival besides its offset,

@@ -18,7 +18,7 @@ type Counts struct {
 	Filtered      uint64 `json:"filtered"`       // by the condition, or the rights of the job's owner
 	Rejected      uint64 `json:"rejected"`       // each time that one went to the list of failed messages
 	Expired       uint64 `json:"expired"`        // before it could be published again
-	DroppedQoS0   uint64 `json:"dropped_qos0"`   // for lack of room in memory, or at a stop
+	DroppedQoS0   uint64 `json:"dropped_qos0"`   // for lack of room in memory, or of a disk at a stop
 	DroppedFailed uint64 `json:"dropped_failed"` // from a full list of failed messages
 	DroppedUnread uint64 `json:"dropped_unread"` // by a Source, before the job had read them
 	LostValues    uint64 `json:"lost_values"`    // values in delivered messages that are no valid readings

@@ -42,7 +42,8 @@ type Runner struct {
 	cfg        Config
 	supervisor *consumer.Supervisor
 	catalogs   []Catalog
-	swept      bool // used by Run only
+	stopAfter  <-chan struct{} // may be nil
+	swept      bool            // used by Run only
 
 	mu      sync.Mutex // guards the fields below
 	workers map[Key]*worker
@@ -74,22 +75,19 @@ func (r *Runner) Await(ctx context.Context) { r.supervisor.Await(ctx) }
 
 // Run runs the jobs until ctx ends. Their backlogs then wait for the next start.
 func (r *Runner) Run(ctx context.Context) {
+	ctx, cancel := r.prolong(ctx)
+	defer cancel()
 	var tending sync.WaitGroup
 	tending.Go(func() { r.keepTending(ctx) })
 	r.supervisor.Run(ctx, r.reconcile, func(err error) {
 		r.cfg.Log.Error("cannot start or stop routes; retrying", "err", err)
 	})
 	tending.Wait()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-	defer cancel()
+	var releasing sync.WaitGroup
 	for _, w := range r.all() {
-		w.stop()
-		buffered, _ := w.consumer.Buffered()
-		w.count(Counts{DroppedQoS0: uint64(buffered)})
-		if err := w.saveCounts(ctx); err != nil {
-			r.cfg.Log.Warn("cannot save the counts of a route", "org", string(w.key.Org), "route", w.key.ID, "err", err)
-		}
+		releasing.Go(func() { w.release(ctx) })
 	}
+	releasing.Wait()
 }
 
 func (r *Runner) all() []*worker {
@@ -137,8 +135,13 @@ func (r *Runner) reconcile(ctx context.Context) error {
 		if !ok {
 			removed = append(removed, w)
 		}
-		if !ok || l.version != w.version || w.lost() {
+		if !ok || l.version != w.version {
 			w.stop()
+		}
+	}
+	for _, w := range r.all() {
+		if w.lost() {
+			w.finishAndStop()
 		}
 	}
 	var failed []error
@@ -195,6 +198,7 @@ func (r *Runner) remove(ctx context.Context, w *worker) error {
 	if err := r.deleteRows(ctx, w.key); err != nil {
 		return err
 	}
+	w.consumer.Abandon()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.workers, w.key)

@@ -30,6 +30,8 @@ type worker struct {
 	version string
 	running bool
 	cancel  context.CancelFunc // ends receiving
+	writes  context.Context    // ends when a write must not even be finished
+	abort   context.CancelFunc // ends writes
 	inbound sync.WaitGroup
 	mark    mark
 	epoch   string
@@ -45,7 +47,6 @@ type worker struct {
 	shrunk    int                     // the most messages of a batch since a write ran out of time; 0: as the Kind says
 	growAfter int                     // how many more batches keep that size
 	listFull  bool                    // the list of failed messages may be over its limits
-	wrote     bool                    // a write of the messages in hand has begun
 	lastTaken int                     // how many messages the last batch had; the next one is likely to need as much room
 	behind    bool                    // the last batch was full
 	replaying bool                    // the last batch had messages that were read before
@@ -78,8 +79,10 @@ func newWorker(r *Runner, key Key, stored record) *worker {
 	counts := stored.Counts
 	w := &worker{runner: r, key: key, interrupt: make(chan struct{}, 1), life: rand.Text()[:8], counts: counts, saved: counts, told: counts}
 	w.commits = stored.Log
+	w.writes, w.abort = context.WithCancel(context.Background())
 	w.consumer = consumer.New(consumer.Config{
 		Engine: r.cfg.Engine, ReadSize: readSize, BufferBytes: maxWaiting, Ordered: true, RetryAfter: 5 * time.Second, Supervisor: r.supervisor,
+		Missed: w.reportGap,
 		Report: func(err error) {
 			r.cfg.Log.Error("a route cannot read its backlog; retrying", "org", string(key.Org), "route", key.ID, "err", err)
 		},
@@ -118,6 +121,7 @@ func (w *worker) start(ctx context.Context) error {
 
 // stop waits until the worker writes nothing more. Its session stays, and so do its messages with QoS 0.
 func (w *worker) stop() {
+	w.abort()
 	w.consumer.Stop()
 	if w.cancel != nil {
 		w.cancel()
@@ -126,6 +130,7 @@ func (w *worker) stop() {
 	w.disconnect()
 	w.closeSource()
 	w.running, w.doubt, w.shrunk = false, nil, 0
+	w.writes, w.abort = context.WithCancel(context.Background())
 }
 
 // wake has the worker look at its list of failed messages, and try again now if it is pausing.

@@ -197,7 +197,12 @@ func (w *worker) write(ctx context.Context, b *batch) error {
 	if b.isEmpty() {
 		return nil
 	}
-	w.doubt, w.wrote = b, true
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := w.withGrace(ctx)
+	defer cancel()
+	w.doubt = b
 	if err := w.tagListed(ctx, b.listed, b.upto.Retried); err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ type Batch struct {
 
 // All yields messages until none is waiting or the queue cannot be read. Call it once, and leave the
 // loop when the batch is full: the last message that was yielded is part of it.
-// An entry with the Offset 0 was published with QoS 0. Any other may lack its Message.
+// An entry with the Offset 0 is only in memory. Any other may lack its Message.
 func (b *Batch) All(ctx context.Context) iter.Seq[engine.Entry] {
 	return func(yield func(engine.Entry) bool) {
 		take := func(e engine.Entry) bool {

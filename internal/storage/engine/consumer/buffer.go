@@ -16,6 +16,7 @@ type buffer struct {
 	messages []engine.Message
 	bytes    int
 	skipped  int
+	latest   int64 // when the last message was received; 0: none lately
 }
 
 // sizeOf estimates the memory that a buffered message takes.
@@ -23,13 +24,13 @@ func sizeOf(m *engine.Message) int {
 	return len(m.Payload) + len(m.Properties) + len(m.Topic.String()) + 200
 }
 
-// add copies m, or counts it if there is no room.
-func (b *buffer) add(m *engine.Message) {
+// add copies m, or counts it if there is no room. It reports whether m is the first after a quiet time.
+func (b *buffer) add(m *engine.Message) (first bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.bytes > b.limit {
 		b.skipped++
-		return
+		return false
 	}
 	received := m.Received
 	if received == 0 {
@@ -40,6 +41,9 @@ func (b *buffer) add(m *engine.Message) {
 		Properties: m.Properties.Clone(), Retain: m.Retain, Expires: m.Expires,
 	})
 	b.bytes += sizeOf(m)
+	first = b.latest == 0
+	b.latest = received
+	return first
 }
 
 // waiting returns the messages, oldest first. They are valid until they are released.
@@ -72,4 +76,26 @@ func (b *buffer) takeSkipped() int {
 	n := b.skipped
 	b.skipped = 0
 	return n
+}
+
+// unsavedSince returns the time before which every message is handled, or the zero time
+// if all are and none has come lately.
+func (b *buffer) unsavedSince(now time.Time) time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.messages) > 0 {
+		return time.UnixMilli(b.messages[0].Received)
+	}
+	if now.Sub(time.UnixMilli(b.latest)) > quietAfter {
+		b.latest = 0
+		return time.Time{}
+	}
+	return time.UnixMilli(b.latest)
+}
+
+// lastReceived returns when the last message was received, unless none has come lately.
+func (b *buffer) lastReceived() (at time.Time, lately bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return time.UnixMilli(b.latest), b.latest != 0
 }

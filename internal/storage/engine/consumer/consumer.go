@@ -4,7 +4,8 @@
 // acknowledges them once the Handler has returned. So a queued message is handled at least once.
 // A Handler that commits the last offset together with its results, and skips what is not beyond
 // that offset, handles it exactly once. Messages with QoS 0 are not queued: they wait in a bounded
-// buffer in memory, and those that find no room are counted.
+// buffer in memory, and those that find no room are counted. With Config.Missed they outlast an
+// orderly stop, and a crash is reported: see Release and Gap.
 //
 // A Supervisor keeps the Consumers of a service in line with its stored configuration.
 package consumer
@@ -36,6 +37,10 @@ type Config struct {
 	// Ordered merges queued and buffered messages in the order in which they were published. That
 	// costs a wait for the engine's commit. Otherwise each kind has batches of its own.
 	Ordered bool
+	// Missed, if set, has messages with QoS 0 queued while nobody holds the session, and is told when some
+	// may have been lost all the same. It runs in a goroutine of its own, and again after an error.
+	// It needs an Engine that is an engine.Keeper, and the Consumer must be ended with Release or Abandon.
+	Missed func(context.Context, Gap) error
 
 	// Linger is how long an idle Consumer waits after a message has arrived, so that a batch can fill.
 	Linger time.Duration
@@ -58,6 +63,8 @@ type Consumer struct {
 	cfg    Config
 	wake   chan struct{}
 	buffer buffer
+	keeper engine.Keeper // nil: messages with QoS 0 are not kept
+	guard  guard
 	held   atomic.Pointer[session] // nil: there is none
 	loop   sync.WaitGroup
 	cancel context.CancelFunc // ends the loop
@@ -65,7 +72,12 @@ type Consumer struct {
 
 // New returns a Consumer without a session.
 func New(cfg Config) *Consumer {
-	return &Consumer{cfg: cfg, wake: make(chan struct{}, 1), buffer: buffer{limit: cfg.BufferBytes}, cancel: func() {}}
+	c := &Consumer{cfg: cfg, wake: make(chan struct{}, 1), buffer: buffer{limit: cfg.BufferBytes}, cancel: func() {}}
+	c.guard.wake = make(chan struct{}, 1)
+	if cfg.Missed != nil {
+		c.keeper, _ = cfg.Engine.(engine.Keeper)
+	}
+	return c
 }
 
 // A session is the result of one claim, and its engine.Sink.
@@ -73,6 +85,7 @@ type session struct {
 	engine.Claimed
 	consumer *Consumer
 	claim    engine.Claim
+	granted  atomic.Bool     // the claim has succeeded
 	acked    engine.Offset   // the last entry that was acknowledged
 	life     context.Context // ends when the session is lost, with the reason as its cause
 	end      context.CancelCauseFunc
@@ -84,7 +97,9 @@ func (s *session) Deliver(m *engine.Message, _ engine.Delivery) {
 		deliver(m)
 		return
 	}
-	s.consumer.buffer.add(m)
+	if s.consumer.buffer.add(m) {
+		s.consumer.guard.signal()
+	}
 	s.Wake()
 }
 
@@ -96,6 +111,9 @@ func (s *session) Wake() { s.consumer.Wake() }
 
 // Lost implements engine.Sink.
 func (s *session) Lost(why error) {
+	if engine.Interrupted(why) && s.granted.Load() {
+		s.consumer.noteInterruption()
+	}
 	s.end(why)
 	s.Wake()
 	if supervisor := s.consumer.cfg.Supervisor; supervisor != nil {
@@ -115,11 +133,13 @@ func (c *Consumer) claim(ctx context.Context, claim engine.Claim) (*session, err
 	s := &session{consumer: c, claim: claim}
 	s.life, s.end = context.WithCancelCause(context.Background())
 	claim.Sink = s
+	claim.KeepQoS0 = c.keeper != nil
 	claimed, err := c.cfg.Engine.Claim(ctx, claim)
 	if err != nil {
 		return nil, fmt.Errorf("claim session: %w", err)
 	}
 	s.Claimed = claimed
+	s.granted.Store(true)
 	return s, nil
 }
 
@@ -133,7 +153,7 @@ func (c *Consumer) Open(ctx context.Context, claim engine.Claim, filters []strin
 	if err := s.setFilters(ctx, filters); err != nil {
 		return errors.Join(err, s.Session.Close(ctx, engine.Close{Expiry: claim.Expiry}))
 	}
-	c.held.Store(s)
+	c.hold(s)
 	return nil
 }
 
@@ -143,7 +163,7 @@ func (c *Consumer) Claim(ctx context.Context, claim engine.Claim) (subscribed bo
 	if err != nil {
 		return false, err
 	}
-	c.held.Store(s)
+	c.hold(s)
 	return len(s.Subscriptions) > 0, nil
 }
 

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"context"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -91,6 +92,11 @@ func (c *claim) run(l *loop) {
 	}
 	s.expiry, s.closed, s.uid = c.Expiry, time.Time{}, c.UID
 	s.limit(int64(c.Queue), c.QueueBytes, c.EndWhenFull, c.DropOldest)
+	s.keepQoS0.Store(c.KeepQoS0 && s.persistent)
+	if !c.KeepQoS0 {
+		l.setUnsaved(s, 0)
+	}
+	c.found.Unsaved = fromMillis(c.o.unsaved[s.number])
 	l.deadlines.remove(s)
 	h := &handle{s: s, sink: c.Sink, mayWait: c.MayWait}
 	c.found.Session = h
@@ -169,7 +175,7 @@ func (l *loop) store(s *session) {
 	r := sessionRecord{
 		id: s.id, uid: s.uid, expiry: s.expiry, queue: s.most.Load(), queueBytes: s.mostBytes.Load(),
 		endWhenFull: s.endWhenFull.Load(), held: s.holder.Load() != nil, closed: s.closed, sent: sent,
-		dropOldest: s.dropOldest.Load(), dropped: s.dropped,
+		dropOldest: s.dropOldest.Load(), dropped: s.dropped, keepQoS0: s.keepQoS0.Load(),
 	}
 	l.key = numberKey(l.key[:0], keySession, s.o.id, s.number)
 	l.value = r.append(l.value[:0])
@@ -207,6 +213,8 @@ func (l *loop) end(s *session) {
 		return
 	}
 	o.persistent.Add(-1)
+	l.setUnsaved(s, 0)
+	s.openGate()
 	for _, kind := range [...]byte{keySession, keyCursor} {
 		l.key = numberKey(l.key[:0], kind, o.id, s.number)
 		l.building.delete(l.key)
@@ -240,7 +248,13 @@ func (h *handle) Close(ctx context.Context, c engine.Close) error {
 		return engine.ErrLost
 	}
 	op := &closing{waiter: newWaiter(), Close: c, h: h}
-	return h.s.o.e.loop.do(ctx, op, op.waiter)
+	if err := h.s.o.e.loop.do(ctx, op, op.waiter); err != nil {
+		return err
+	}
+	for c.Requeues && h.delivering.Load() > 0 {
+		runtime.Gosched() // a Sink returns at once
+	}
+	return nil
 }
 
 func (c *closing) run(l *loop) {
@@ -259,6 +273,9 @@ func (c *closing) run(l *loop) {
 func (l *loop) let(h *handle, c engine.Close) (kept bool) {
 	s := h.s
 	now := l.e.now()
+	if c.Requeues {
+		s.closeGate()
+	}
 	s.holder.Store(nil)
 	s.o.held.Add(-1)
 	s.noteRefusals()

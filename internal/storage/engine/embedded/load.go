@@ -121,7 +121,11 @@ func (l *loop) loadSession(k parsedKey, v []byte) error {
 		s.closed, s.sent = l.e.now(), ^engine.Offset(0)
 	}
 	l.add(s)
-	return nil
+	if !r.keepQoS0 {
+		return nil
+	}
+	s.keepQoS0.Store(true)
+	return l.loadUnsaved(s)
 }
 
 // find returns the session that a key belongs to. One without its session is

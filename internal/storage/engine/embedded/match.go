@@ -30,18 +30,30 @@ func (t *target) delivery(m *engine.Message) engine.Delivery {
 	return engine.Delivery{QoS: min(m.QoS, t.qos), Retain: m.Retain && t.rap, IDs: t.ids}
 }
 
-// deliver hands a message that is not queued to whoever holds the session.
-func (t *target) deliver(m *engine.Message) {
+// deliver hands a message that is not queued to whoever holds the session, and reports whether anybody does.
+func (t *target) deliver(m *engine.Message) bool {
 	h := t.s.holder.Load()
 	if h == nil {
-		return
+		return false
 	}
 	if t.s.id.Owner.Kind == auth.System {
-		e, stamped := t.s.o.e, *m
-		stamped.Received, stamped.Sequence = millis(e.now()), e.numbers.Load()
-		m = &stamped
+		return t.deliverStamped(h, m)
 	}
 	h.sink.Deliver(m, t.delivery(m))
+	return true
+}
+
+// deliverStamped is deliver for a part of the server. Close can wait for it.
+func (t *target) deliverStamped(h *handle, m *engine.Message) bool {
+	h.delivering.Add(1)
+	defer h.delivering.Add(-1)
+	if !h.held() {
+		return t.deliver(m)
+	}
+	e, stamped := t.s.o.e, *m
+	stamped.Received, stamped.Sequence = millis(e.now()), e.numbers.Load()
+	h.sink.Deliver(&stamped, t.delivery(m))
+	return true
 }
 
 // maxMatches bounds the topics a session remembers.

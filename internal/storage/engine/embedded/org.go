@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -29,11 +30,13 @@ type org struct {
 	owners   map[auth.Principal]*session // the first of a list
 	groups   map[groupName]*group
 	wills    map[engine.SessionID]will
-	dirty    bool // what it retains is to be counted with the batch
-	charge   int  // its place in the charges of the batch being built, if it has one
+	unsaved  map[uint64]int64 // by session; see MarkUnsaved
+	dirty    bool             // what it retains is to be counted with the batch
+	charge   int              // its place in the charges of the batch being built, if it has one
 
 	line     line // guarded by loop.mu
 	retained overlay
+	gates    sync.Map // *session → *gate
 }
 
 // An interest is who subscribed to one filter. It does not change: see addSub.
@@ -76,6 +79,7 @@ func newOrg(e *Engine, id auth.OrgID) *org {
 		numbered: map[uint64]*session{},
 		owners:   map[auth.Principal]*session{},
 		groups:   map[groupName]*group{},
+		unsaved:  map[uint64]int64{},
 		wills:    map[engine.SessionID]will{},
 		retained: overlay{pending: map[string]*publication{}, slots: map[string]*slot{}},
 	}

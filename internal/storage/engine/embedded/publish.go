@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -24,9 +25,10 @@ type publication struct {
 	drops  int64 // of the organisation, before it was sealed
 
 	expires  int64
-	retain   bool // as published
-	qos      byte // as published
-	retains  bool // it is, or clears, the retained message of its topic
+	received int64 // of a message that was delivered before; 0: now
+	retain   bool  // as published
+	qos      byte  // as published
+	retains  bool  // it is, or clears, the retained message of its topic
 	topic    topic.Name
 	packetID uint16         // to be recorded; 0: none
 	origin   *engine.Origin // to be recorded; nil: none
@@ -104,7 +106,7 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 		return
 	}
 	if !m.Retain && packetID == 0 && (m.QoS == 0 || len(to.kept)+len(to.groups) == 0) {
-		o.pass(h, to, m)
+		o.pass(ctx, h, to, m)
 		tell(done, nil)
 		return
 	}
@@ -130,10 +132,11 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 		tell(done, err)
 		return
 	}
+	var missed []*session
 	if packetID == 0 {
 		// A QoS 2 message is delivered when its identifier is recorded, so that
 		// it is delivered once; any other goes out now.
-		p.deliver(m)
+		missed = p.deliver(m)
 	} else {
 		if h.received == nil {
 			h.received = map[uint16]struct{}{}
@@ -141,15 +144,16 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 		h.received[packetID] = struct{}{}
 	}
 	p.send()
+	keepMissed(ctx, h, missed, m)
 }
 
-// pass delivers a message that nobody keeps. It does not allocate.
-func (o *org) pass(h *handle, to *match, m *engine.Message) {
+// pass delivers a message that its publisher does not need kept. It does not allocate while all sessions are held.
+func (o *org) pass(ctx context.Context, h *handle, to *match, m *engine.Message) {
 	deliverAll(to.live, m)
 	if m.QoS > 0 {
 		return
 	}
-	deliverAll(to.kept, m)
+	keepMissed(ctx, h, deliverAll(to.kept, m), m)
 	var from *session
 	if h != nil {
 		from = h.s
@@ -161,10 +165,14 @@ func (o *org) pass(h *handle, to *match, m *engine.Message) {
 	}
 }
 
-func deliverAll(to []target, m *engine.Message) {
+// deliverAll returns the sessions that must queue a message with QoS 0, because nobody holds them.
+func deliverAll(to []target, m *engine.Message) (missed []*session) {
 	for i := range to {
-		to[i].deliver(m)
+		if !to[i].deliver(m) && m.QoS == 0 && to[i].s.keepQoS0.Load() {
+			missed = append(missed, to[i].s)
+		}
 	}
+	return missed
 }
 
 // address decides who gets the message, and reserves room in every queue that
@@ -250,10 +258,11 @@ func (p *publication) unreserveSessions() {
 	p.kept = nil
 }
 
-func (p *publication) deliver(m *engine.Message) {
+func (p *publication) deliver(m *engine.Message) (missed []*session) {
 	deliverAll(p.live, m)
-	deliverAll(p.more, m)
+	missed = deliverAll(p.more, m)
 	p.live, p.more = nil, nil
+	return missed
 }
 
 // mayWait is called before the publisher has to wait.
@@ -327,7 +336,7 @@ func (p *publication) prepare(ctx context.Context, m *engine.Message) error {
 	ofDevice := strings.HasPrefix(m.Topic.String(), "iot-2/type/") || strings.HasPrefix(m.Topic.String(), "iotdm-1/type/")
 	if p.retains || ofDevice || slices.ContainsFunc(p.kept, func(t target) bool { return t.s.id.Owner.Kind == auth.System }) {
 		stamped := *m
-		stamped.Received, m = millis(e.now()), &stamped
+		stamped.Received, m = cmp.Or(p.received, millis(e.now())), &stamped
 	}
 	p.cost = 256 + int(p.size) + 96*(len(p.kept)+len(p.crowded))
 	if err := e.loop.admit(ctx, p.o, p.cost, p); err != nil {

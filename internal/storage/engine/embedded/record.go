@@ -156,6 +156,7 @@ type sessionRecord struct {
 	queue, queueBytes int64 // what its queue may hold; queueBytes 0: it was not recorded
 	endWhenFull       bool
 	dropOldest        bool
+	keepQoS0          bool
 	dropped           int64
 }
 
@@ -163,6 +164,7 @@ const (
 	sessionHeld        = 1
 	sessionEndWhenFull = 2
 	sessionDropOldest  = 4
+	sessionKeepQoS0    = 8 // earlier releases ignore it
 )
 
 func (s *sessionRecord) append(dst []byte) []byte {
@@ -172,7 +174,8 @@ func (s *sessionRecord) append(dst []byte) []byte {
 	dst = appendText(dst, s.uid)
 	dst = binary.AppendUvarint(dst, uint64(s.expiry))
 	dst = binary.AppendUvarint(dst, uint64(s.queue))
-	dst = append(dst, flag(s.held, sessionHeld)|flag(s.endWhenFull, sessionEndWhenFull)|flag(s.dropOldest, sessionDropOldest))
+	dst = append(dst, flag(s.held, sessionHeld)|flag(s.endWhenFull, sessionEndWhenFull)|
+		flag(s.dropOldest, sessionDropOldest)|flag(s.keepQoS0, sessionKeepQoS0))
 	dst = binary.AppendUvarint(dst, uint64(millis(s.closed)))
 	dst = binary.AppendUvarint(dst, uint64(s.sent))
 	dst = binary.AppendUvarint(dst, uint64(s.queueBytes))
@@ -197,6 +200,7 @@ func parseSession(b []byte) (s sessionRecord, err error) {
 	}
 	if version >= 3 {
 		s.dropOldest, s.dropped = f&sessionDropOldest != 0, r.int64()
+		s.keepQoS0 = f&sessionKeepQoS0 != 0
 	}
 	return s, r.end()
 }

@@ -27,6 +27,7 @@ type session struct {
 	most, mostBytes atomic.Int64
 	endWhenFull     atomic.Bool // no message is refused for want of room: the session ends
 	dropOldest      atomic.Bool // nor with this: the oldest messages make room
+	keepQoS0        atomic.Bool // see engine.Claim
 	refused         refusals
 
 	// Of the loop.
@@ -184,7 +185,8 @@ type handle struct {
 	matches  map[string]*match
 	last     *match
 
-	refused refusedIDs
+	refused    refusedIDs
+	delivering atomic.Int32 // calls of deliverStamped
 }
 
 // refusedIDs are packet identifiers that the loop refused messages with, and

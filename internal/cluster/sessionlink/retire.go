@@ -1,0 +1,54 @@
+package sessionlink
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
+)
+
+const retirePoll = 2 * time.Millisecond
+
+// serveJobs carries out requests until the Host retires. The nodes repeat the others to the next leader.
+func (h *Host) serveJobs(jobs []job) {
+	h.serving.Add(1)
+	defer h.serving.Add(-1)
+	for _, j := range jobs {
+		if h.retiring.Load() {
+			return
+		}
+		j.session.serve(j.frame)
+	}
+}
+
+// Retire prepares a planned Close. It stops carrying out requests, and waits until the nodes have all
+// deliveries and answers so far, or ctx ends. A publication with QoS 0 is answered at once, so the
+// nodes then know that they can give the next leader those without an answer.
+func (h *Host) Retire(ctx context.Context) {
+	h.retiring.Store(true)
+	for h.serving.Load() > 0 {
+		if !sleep.For(ctx, retirePoll) {
+			return
+		}
+	}
+	if h.ctx.Err() != nil {
+		return // a Host that has stopped withholds answers
+	}
+	var marks []mark
+	for _, n := range h.allHolders() {
+		marks = append(marks, mark{n, n.stream.write(frame{kind: kindRetired}, true)})
+	}
+	for _, m := range marks {
+		for !m.met() && m.holder.hasLink() {
+			if !sleep.For(ctx, retirePoll) {
+				return
+			}
+		}
+	}
+}
+
+func (n *holder) hasLink() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.link != nil
+}

@@ -1,0 +1,134 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// This file keeps messages with QoS 0 when a worker stops.
+
+const (
+	writeGrace = time.Second     // for a write that is under way; a cluster has no control meanwhile
+	saveTime   = 3 * time.Second // for the database
+)
+
+// StopAfter has Run go on after the end of its context, until done is closed. Call it before Run.
+func (r *Runner) StopAfter(done <-chan struct{}) { r.stopAfter = done }
+
+// prolong returns a context that ends when Run is to stop.
+func (r *Runner) prolong(ctx context.Context) (context.Context, context.CancelFunc) {
+	if r.stopAfter == nil {
+		return context.WithCancel(ctx)
+	}
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() {
+		<-r.stopAfter
+		cancel()
+	})
+	return longer, cancel
+}
+
+// withGrace returns the context of a write. It ends writeGrace after ctx, or at once with stop.
+func (w *worker) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	unwatchAbort := context.AfterFunc(w.writes, cancel)
+	unwatch := context.AfterFunc(ctx, func() {
+		sleep.For(longer, writeGrace)
+		cancel()
+	})
+	return longer, func() {
+		unwatch()
+		unwatchAbort()
+		cancel()
+	}
+}
+
+// finishAndStop is stop after the write that is under way, whose outcome would otherwise be unknown.
+func (w *worker) finishAndStop() {
+	w.consumer.Stop()
+	w.stop()
+}
+
+// release ends a worker for good, and leaves its messages in the backlog.
+func (w *worker) release(ctx context.Context) {
+	w.finishAndStop()
+	w.consumer.Release(ctx, func(lost int) bool {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTime)
+		defer cancel()
+		w.count(Counts{DroppedQoS0: uint64(lost)})
+		counts := w.currentCounts()
+		w.reportLosses(ctx)
+		if err := w.saveCounts(ctx); err != nil {
+			w.runner.cfg.Log.Warn("cannot save the counts of a route", "org", string(w.key.Org), "route", w.key.ID, "err", err)
+		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return w.told.DroppedQoS0 >= counts.DroppedQoS0
+	})
+}
+
+// setAsideDoubtful deals with a transaction whose outcome is unknown, and returns how many of left it had.
+// Its messages with QoS 0 have no offset by which a repeat could be told. So they go to the list of failed
+// messages with the write's number: loadListed deletes them if that was committed, and otherwise they are retried.
+func (w *worker) setAsideDoubtful(ctx context.Context, left []Input) int {
+	b := w.doubt
+	if b == nil || !w.job.Kind.Transactional || b.judgement.aborts || &b.inputs[0] != &left[0] {
+		return 0
+	}
+	// Those that have failed are not part of the commit, and the write may have ended before it listed them.
+	failed := slices.Clone(b.rejected)
+	for _, r := range b.judgement.failed {
+		failed = append(failed, rejection{Input: *b.inputOf(r.Index), Reason: r.Reason})
+	}
+	failed = slices.DeleteFunc(failed, func(r rejection) bool { return !r.Input.buffered })
+	var doubtful []rejection
+	for i := range b.messages {
+		if in := b.inputOf(i); in.buffered {
+			doubtful = append(doubtful, rejection{Input: *in, Reason: "the route stopped before its destination answered; it is sent again unless it has arrived"})
+		}
+	}
+	if len(doubtful)+len(failed) == 0 {
+		return len(b.inputs)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTime)
+	defer cancel()
+	if err := w.keepDoubtful(ctx, doubtful, failed, b.upto.Retried); err != nil {
+		w.count(Counts{DroppedQoS0: uint64(len(doubtful))})
+	}
+	return len(b.inputs)
+}
+
+// keepDoubtful lists the messages of the write with this number. One that is among both kinds has failed.
+func (w *worker) keepDoubtful(ctx context.Context, doubtful, failed []rejection, number uint64) error {
+	sealer, err := w.runner.cfg.Ring.Sealer(ctx, w.key.Org)
+	if err != nil {
+		return err
+	}
+	ctx = w.key.context(ctx)
+	return w.runner.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+		if err := insertFailures(ctx, tx, sealer, w.key, doubtful); err != nil {
+			return err
+		}
+		const q = `UPDATE route_failure SET retry = TRUE, batch = $4 WHERE org = $1 AND route = $2 AND id = $3`
+		for _, r := range doubtful {
+			if err := store.Exec(ctx, tx, q, w.key.Org, w.key.ID, r.Input.ID, int64(number)); err != nil {
+				return err
+			}
+		}
+		return insertFailures(ctx, tx, sealer, w.key, failed)
+	})
+}
+
+func (w *worker) reportGap(ctx context.Context, gap consumer.Gap) error {
+	w.mu.Lock()
+	subject := "route " + w.job.Name + " (" + gap.Name() + ")"
+	w.mu.Unlock()
+	summary := "Messages with QoS 0 " + gap.String() + " may be missing, because a server failed or was cut off."
+	return w.runner.cfg.Raise(ctx, alert.Alert{Org: w.key.Org, Rule: "route.gap", Subject: subject, Summary: summary})
+}
