@@ -31,35 +31,35 @@ func TestSchedule(t *testing.T) {
 	for name, c := range map[string]struct {
 		job   Job
 		runs  string          // by run: f fails, s takes 450 ms; any other succeeds at once
-		wakes []time.Duration // in milliseconds, like want
+		wakes []int           // in milliseconds, like want
 		want  []time.Duration // when the runs of the first second begin
 	}{
 		"fixed rate":                   {Job{Every: 400 * ms}, "", nil, []time.Duration{400, 800}},
 		"slow runs cause no drift":     {Job{AtStart: true, Every: 600 * ms}, "s", nil, []time.Duration{0, 600}},
 		"missed runs cause no burst":   {Job{AtStart: true, Every: 200 * ms}, "s", nil, []time.Duration{0, 450, 600, 800}},
 		"next counts from the end":     {Job{Next: After(200 * ms)}, "s", nil, []time.Duration{200, 850}},
-		"wakes during a run cause one": {Job{AtStart: true}, "s", []time.Duration{10, 20, 30}, []time.Duration{0, 450}},
-		"wakes do not shift the rate":  {Job{Every: 600 * ms}, "", []time.Duration{500}, []time.Duration{500, 600}},
+		"wakes during a run cause one": {Job{AtStart: true}, "s", []int{10, 20, 30}, []time.Duration{0, 450}},
+		"wakes do not shift the rate":  {Job{Every: 600 * ms}, "", []int{500}, []time.Duration{500, 600}},
 		"a failure keeps the rate":     {Job{Every: 400 * ms}, "f", nil, []time.Duration{400, 800}},
 		"back-off replaces the rate":   {Job{Every: 10 * ms, Retry: doubling}, "ffff", nil, []time.Duration{10, 110, 310, 710}},
 		"success resets the back-off": {
-			Job{AtStart: true, Retry: doubling}, "ff.f", []time.Duration{500}, []time.Duration{0, 100, 300, 500, 600},
+			Job{AtStart: true, Retry: doubling}, "ff.f", []int{500}, []time.Duration{0, 100, 300, 500, 600},
 		},
 		"a wake ends the back-off": {
-			Job{AtStart: true, Retry: RetryAfter(time.Hour)}, "f", []time.Duration{5}, []time.Duration{0, 5},
+			Job{AtStart: true, Retry: RetryAfter(time.Hour)}, "f", []int{5}, []time.Duration{0, 5},
 		},
 		"overdue failures do not spin": {
 			Job{Next: After(-time.Hour)}, "ffss", nil, []time.Duration{0, 50, 100, 550},
 		},
 		"a wake waits for the rest": {
-			Job{AtStart: true, Rest: func(r Result) time.Duration { return r.Took }}, "s", []time.Duration{500}, []time.Duration{0, 900},
+			Job{AtStart: true, Rest: func(r Result) time.Duration { return r.Took }}, "s", []int{500}, []time.Duration{0, 900},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began, wake := time.Now(), NewSignal()
 				for _, at := range c.wakes {
-					time.AfterFunc(at*ms, wake.Notify)
+					time.AfterFunc(time.Duration(at)*ms, wake.Notify)
 				}
 				var got []time.Duration
 				c.job.Wake = wake
