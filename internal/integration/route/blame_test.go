@@ -197,3 +197,44 @@ func TestFullListDropsNothingWhileTheBacklogHasRoom(t *testing.T) {
 		t.Errorf("with a full backlog: %+v", s)
 	}
 }
+
+// A timeout narrows the requests down to one message. Those before it are neither skipped nor sent again.
+func TestSkipInTheMiddleOfABatch(t *testing.T) {
+	f := start(t)
+	f.create("out", f.behind(func(w http.ResponseWriter, body string) bool {
+		slow := strings.Contains(body, "slow")
+		if slow {
+			w.WriteHeader(http.StatusGatewayTimeout)
+		}
+		return slow
+	}))
+	f.atOnce("out", "0", "1", `"slow"`, "2")
+	f.await("out", func(s delivery.Status) bool { return s.State == delivery.Retrying && s.Delivered == 2 && s.Lag == 2 })
+	if n, err := f.Skip(t.Context(), f.owner, ours, "out", 1); n != 1 || err != nil {
+		t.Fatalf("skipped %d: %v", n, err)
+	}
+	f.await("out", idle)
+	f.has("0", "1", "2")
+}
+
+func TestRefusingReceiverIsSpared(t *testing.T) {
+	f := start(t)
+	sizes := make(chan int, 10*maxHTTPSBatch)
+	f.status.Store(http.StatusGone)
+	f.create("out", f.behind(func(_ http.ResponseWriter, body string) bool {
+		sizes <- strings.Count(body, `"id"`)
+		return false
+	}))
+	f.atOnce("out", numbers(0, maxHTTPSBatch)...)
+	if first, second := <-sizes, <-sizes; first != maxHTTPSBatch || second != 16 {
+		t.Errorf("the attempts had %d and %d messages", first, second)
+	}
+	for range 2 {
+		if n, err := f.Skip(t.Context(), f.owner, ours, "out", 100); n != 100 || err != nil {
+			t.Fatalf("skipped %d: %v", n, err)
+		}
+	}
+	f.status.Store(http.StatusOK)
+	f.await("out", idle)
+	f.has(numbers(200, maxHTTPSBatch)...)
+}

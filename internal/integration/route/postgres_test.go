@@ -57,6 +57,7 @@ func TestIntoPostgres(t *testing.T) {
 		"trigger": {trigger(`IF NEW.payload = '-1' THEN RAISE 'unknown meter' USING ERRCODE = '53100'; END IF;
 			SELECT 1 / (NEW.payload::int + 2) INTO STRICT x WHERE NEW.payload <> '-3'`), randomBadRows},
 		"timeout": {trigger(`PERFORM pg_sleep(0.02)`) + `; ALTER DATABASE timeout SET statement_timeout = '2s'`, statementTimeout},
+		"mended":  {trigger(`IF NEW.n < 10 THEN RAISE 'migrating'; END IF`), mendedDuringAWrite},
 		"columns": {"", addedColumn},
 		"rewind":  {"", rewound},
 	} {
@@ -121,6 +122,12 @@ func randomBadRows(db table) {
 	if s := db.await("out", idle); s.Failed != int64(bad) || s.Delivered != 40 || s.Dropped() != 0 || s.Resent != 0 {
 		db.t.Errorf("status %+v, want %d failed", s, bad)
 	}
+}
+
+func mendedDuringAWrite(db table) {
+	db.atOnce("out", numbers(0, 20)...)
+	db.await("out", idle)
+	db.holds(numbers(0, 20)...)
 }
 
 func statementTimeout(db table) {

@@ -69,7 +69,8 @@ func (t *template) fill(typ, device, deviceName, original string) (topic.Name, e
 			value = original
 		}
 		if value == "" && level != "" {
-			return topic.Name{}, errs.E(errs.Invalid, "the message has no value for %s; map its topic to a device type, or give its record a key", level)
+			return topic.Name{}, errs.E(errs.Invalid, "the message has no value for %s; map its topic to a device type, "+
+				"with --convert-ids if its name is no valid id, or give its record a key", level)
 		}
 		if level != topicLevels && strings.Contains(value, "/") {
 			return topic.Name{}, errs.E(errs.Invalid, "the value %.50q for %s has a slash", value, level)

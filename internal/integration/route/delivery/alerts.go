@@ -42,7 +42,7 @@ func (w *worker) reportLosses(ctx context.Context) {
 	if !w.reportRewind(ctx, now.Resent-told.Resent) {
 		return
 	}
-	if now.Rejected > told.Rejected && !w.raise(ctx, "route.rejected", fmt.Sprintf("Messages that have failed so far: %d.", now.Rejected)) {
+	if now.Rejected > told.Rejected && !w.raise(ctx, "route.rejected", fmt.Sprintf("Messages that have failed so far, each retry counted again: %d.", now.Rejected)) {
 		return
 	}
 	var losses []string

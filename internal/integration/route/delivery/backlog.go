@@ -176,7 +176,8 @@ func (w *worker) take(ctx context.Context, from *consumer.Batch) (inputs []Input
 // evidence. It fails only when the worker is stopped.
 func (w *worker) handle(ctx context.Context, from *consumer.Batch) error {
 	inputs, entriesFrom := w.take(ctx, from)
-	if len(inputs) == 0 && w.refusals > 0 { // somebody has emptied the backlog
+	if len(inputs) == 0 { // somebody may have emptied the backlog
+		w.clearStuck()
 		w.refusals = 0
 		w.succeeded()
 	}
@@ -187,6 +188,10 @@ func (w *worker) handle(ctx context.Context, from *consumer.Batch) error {
 		from.PutBack(w.refused)
 		w.reuseIDs(left)
 		return nil
+	}
+	if err == nil && len(left) > 0 {
+		from.PutBack(entriesFrom(len(inputs) - len(left)))
+		w.reuseIDs(left)
 	}
 	if err != nil {
 		// The buffer keeps the messages with QoS 0 that are neither delivered nor set aside.

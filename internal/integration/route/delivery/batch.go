@@ -92,6 +92,9 @@ func (w *worker) isFull(b *batch) bool {
 	if w.refusals > 0 && len(b.messages) < minNeighbours {
 		return false
 	}
+	if w.refusedFull && w.refusals%fullEvery != 0 && len(b.messages) >= probeSize {
+		return true
+	}
 	return b.size >= w.job.Kind.BatchBytes || len(b.messages) >= w.batchLimit()
 }
 

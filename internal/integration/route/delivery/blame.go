@@ -20,6 +20,10 @@ const (
 	maxBelieved = 3
 	// minNeighbours is how many messages a batch has at least after a refusal, whatever their size.
 	minNeighbours = 4
+	// Once a whole batch is refused, new messages change nothing. To spare the destination, only one
+	// attempt in fullEvery then has more than probeSize messages.
+	fullEvery = 10
+	probeSize = 16
 	// freshFor is how long what a connection has read at its start, such as a table's columns, may cost a message.
 	freshFor = 10 * time.Second
 )
@@ -59,12 +63,22 @@ func (w *worker) judge(b *batch, all []destination.Rejection) judgement {
 		j.reason = first.Reason
 	}
 	// The destination may have recovered in the middle of the write, or changed since it was opened.
-	doubtful := w.refusals > 0 || slices.ContainsFunc(j.failed, isUnknown) || time.Since(w.opened) > freshFor
+	doubtful := w.refusals > 0 || hasLongRun(j.failed) || slices.ContainsFunc(j.failed, isUnknown) || time.Since(w.opened) > freshFor
 	j.aborts = w.job.Kind.Transactional && (j.undecided || doubtful && !b.confirming)
 	return j
 }
 
 func isUnknown(r destination.Rejection) bool { return r.Blame == destination.Unknown }
+
+// hasLongRun reports whether so many messages in a row were rejected that it may have been a short outage.
+func hasLongRun(all []destination.Rejection) bool {
+	for i := maxBelieved; i < len(all); i++ {
+		if all[i].Blame != destination.Certain && all[i].Index-all[i-maxBelieved].Index == maxBelieved {
+			return true
+		}
+	}
+	return false
+}
 
 // unprovenOf returns the rejections that are not certain, and after which no message of the batch was taken.
 func unprovenOf(all []destination.Rejection, messages int) []destination.Rejection {
@@ -103,9 +117,10 @@ func (w *worker) learn(ctx context.Context, b *batch) {
 		w.believed = nil
 	}
 	w.believed = append(w.believed, b.judgement.believed...)
+	outage := w.refusals > 0 || hasLongRun(b.judgement.failed)
 	for _, r := range b.judgement.failed {
 		// With transactions, a second write has confirmed them already.
-		if !w.job.Kind.Transactional && (isUnknown(r) || w.refusals > 0) {
+		if !w.job.Kind.Transactional && (isUnknown(r) || outage) {
 			again = append(again, b.inputOf(r.Index).ID)
 		}
 	}

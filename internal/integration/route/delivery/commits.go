@@ -205,7 +205,7 @@ func (w *worker) resend(ctx context.Context, stage Stage) error {
 	if b == nil || b.upto != w.committed {
 		b = w.build(stage, w.commits.resend)
 		if err := w.write(ctx, b); err != nil {
-			w.setStuck(b)
+			w.setStuck(b, 0)
 			return err
 		}
 	}

@@ -135,6 +135,8 @@ func (w *worker) loadListed(ctx context.Context) error {
 	if err := w.measureList(ctx, w.runner.cfg.DB); err != nil {
 		return outage.Wrap(err)
 	}
+	isFirst := w.listed == nil
+	var failed uint64
 	w.listed = make(map[string]bool, len(rows))
 	delivered := false
 	for _, r := range rows {
@@ -142,7 +144,12 @@ func (w *worker) loadListed(ctx context.Context) error {
 		delivered = delivered || r.batch != 0 && uint64(r.batch) == w.committed.Retried
 		if r.retry {
 			w.retry.Store(true)
+		} else {
+			failed++
 		}
+	}
+	if counted := w.currentCounts().Rejected; isFirst && failed > counted {
+		w.count(Counts{Rejected: failed - counted}) // a crash has lost their count, and so their alert
 	}
 	if !delivered {
 		return nil

@@ -73,18 +73,32 @@ func (w *worker) toSkip() map[string]bool {
 	return w.skip.ids
 }
 
-// setStuck notes the messages of a failed write.
-func (w *worker) setStuck(b *batch) {
-	if len(b.messages) == 0 {
-		return
-	}
-	ids := make([]string, len(b.messages))
-	for i := range ids {
-		ids[i] = b.inputOf(i).ID
+// setStuck notes the messages of a failed write, from the one at which it has stopped.
+func (w *worker) setStuck(b *batch, at int) {
+	var ids []string
+	for i := at; i < len(b.messages); i++ {
+		ids = append(ids, b.inputOf(i).ID)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.stuck = ids
+	if len(ids) > len(w.stuck) || !slices.Equal(ids, w.stuck[:len(ids)]) { // a smaller batch does not shorten the list
+		w.stuck = ids
+	}
+}
+
+func (w *worker) clearStuck() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stuck = nil
+}
+
+// stuckAfter returns what still holds up a job after a committed batch. Skipping proves nothing about the next message.
+func stuckAfter(stuck []string, b *batch) []string {
+	i := slices.Index(stuck, b.inputs[len(b.inputs)-1].ID)
+	if len(b.messages) > 0 || i < 0 {
+		return nil
+	}
+	return stuck[i+1:]
 }
 
 // advance counts a committed batch, and reports whether the order is carried out.

@@ -45,11 +45,11 @@ type denial struct{ error }
 func (d denial) Unwrap() error { return d.error }
 
 func (w *worker) succeeded() {
-	if w.refusals > 0 || w.listFull {
-		return // a connection alone does not end those
-	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.refusals > 0 || w.listFull || len(w.stuck) > 0 {
+		return // a connection alone does not end those
+	}
 	w.health.state, w.health.since, w.health.reported = Running, time.Time{}, false
 }
 
@@ -64,7 +64,7 @@ func (w *worker) connected() {
 func (w *worker) noteProgress(b *batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.stuck = nil
+	w.stuck = stuckAfter(w.stuck, b)
 	if w.skip != nil && w.skip.advance(b) {
 		w.skip = nil
 	}

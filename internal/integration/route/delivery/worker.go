@@ -55,11 +55,12 @@ type worker struct {
 	volatile  uint64                  // numbers them
 
 	// Of the worker's goroutine too: see blame.go.
-	refusals   int             // attempts in a row in which the destination took nothing
-	refused    int             // how many messages the last of them left in the backlog
-	windowFull bool            // more were waiting than it has read
-	believed   []string        // the IDs of those that have failed without evidence since the last delivery
-	secondTry  map[string]bool // failed messages that are retried without being asked for
+	refusals    int             // attempts in a row in which the destination took nothing
+	refused     int             // how many messages the last of them left in the backlog
+	refusedFull bool            // its batch had no room for more
+	windowFull  bool            // more were waiting than it has read
+	believed    []string        // the IDs of those that have failed without evidence since the last delivery
+	secondTry   map[string]bool // failed messages that are retried without being asked for
 
 	mu     sync.Mutex // guards the fields below; job changes only while the worker is stopped
 	job    *Job

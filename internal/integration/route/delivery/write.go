@@ -65,18 +65,29 @@ func (w *worker) pause(ctx context.Context, d time.Duration) bool {
 
 // deliver returns once each input is delivered, left out, or in the list of failed messages.
 // If ctx ends before that, or the destination refuses everything, it returns the inputs that are left.
+// It may also leave some of a backlog without an error, so that the others are acknowledged.
 func (w *worker) deliver(ctx context.Context, inputs []Input) (left []Input, err error) {
-	for len(inputs) > 0 {
+	left = inputs
+	failed := false
+	// Without a position, what is done would be sent again after a restart, unless the backlog learns of it.
+	yields := func() bool {
+		return failed && len(left) < len(inputs) && !w.job.Kind.Transactional && (left[0].queued || left[0].buffered)
+	}
+	for len(left) > 0 && !yields() {
 		err := w.persist(ctx, func() error {
-			n, err := w.attempt(ctx, inputs)
-			inputs = inputs[n:]
+			if yields() {
+				return nil
+			}
+			n, err := w.attempt(ctx, left)
+			left = left[n:]
+			failed = err != nil
 			return err
 		})
 		if err != nil {
-			return inputs, err
+			return left, err
 		}
 	}
-	return nil, nil
+	return left, nil
 }
 
 // attempt writes one batch from the beginning of inputs, and returns how many it has dealt with.
@@ -103,10 +114,10 @@ func (w *worker) attempt(ctx context.Context, inputs []Input) (int, error) {
 		j := b.judgement
 		switch {
 		case err != nil && !j.aborts:
-			w.setStuck(b)
-			return 0, err
+			return w.settleFailed(ctx, b, err)
 		case j.undecided && j.decided == 0:
-			w.setStuck(b)
+			w.setStuck(b, 0)
+			w.refusedFull = w.isFull(b)
 			return 0, &destination.Delay{Err: errRefusesAll, Detail: j.reason}
 		case j.aborts:
 			w.disconnect()
@@ -119,6 +130,23 @@ func (w *worker) attempt(ctx context.Context, inputs []Input) (int, error) {
 		w.written(ctx, b)
 		return len(b.inputs), nil
 	}
+}
+
+// settleFailed deals with the messages that the destination had answered before a write failed, and
+// notes which one holds up the job. It returns what attempt does.
+func (w *worker) settleFailed(ctx context.Context, b *batch, failure error) (n int, err error) {
+	delay, ok := errors.AsType[*destination.Delay](failure)
+	if !ok {
+		delay = &destination.Delay{}
+	}
+	if delay.Answered && delay.At > 0 {
+		n, err = w.attempt(ctx, b.inputs[:b.origins[delay.At]])
+		if err != nil && !errors.Is(err, errRefusesAll) {
+			return n, err
+		}
+	}
+	w.setStuck(b, delay.At)
+	return n, failure
 }
 
 // written notes a committed batch.

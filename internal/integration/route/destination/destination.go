@@ -82,6 +82,10 @@ type Delay struct {
 	After    time.Duration // at least
 	Progress bool          // a part was delivered, so the backoff starts over
 	Smaller  bool          // the batch has run into a limit or a timeout of the destination
+	// At is the index of the message at which the write has stopped, if that is known.
+	At int
+	// Answered says that a write of only the messages before At would succeed, and send nothing again.
+	Answered bool
 	// Detail is what the destination has said, if that may quote a message. It is neither logged nor sent in alerts.
 	Detail string
 }

@@ -67,6 +67,10 @@ func (p *Poster) Write(ctx context.Context, b destination.Batch) error {
 	for parts := p.unanswered(b.Messages); len(parts) > 0; {
 		n := min(len(parts), cmp.Or(p.shrunk, p.BatchSize))
 		if err := p.send(ctx, parts[:n]); err != nil {
+			if delay, ok := errors.AsType[*destination.Delay](err); ok {
+				delay.At = slices.IndexFunc(b.Messages, p.lacksAnswer)
+				delay.Answered = true
+			}
 			return err
 		}
 		parts = parts[n:]
@@ -84,10 +88,15 @@ func (p *Poster) Write(ctx context.Context, b destination.Batch) error {
 	return nil
 }
 
+func (p *Poster) lacksAnswer(m destination.Message) bool {
+	_, answered := p.answered[m.ID]
+	return !answered
+}
+
 func (p *Poster) unanswered(messages []destination.Message) (parts []Part) {
 	for i := range messages {
 		m := &messages[i]
-		if _, done := p.answered[m.ID]; done {
+		if !p.lacksAnswer(*m) {
 			continue
 		}
 		text, err := p.Encode(m)
@@ -149,7 +158,7 @@ func blameOf(status int) (blame destination.Blame, refused bool) {
 	case http.StatusBadRequest, http.StatusConflict, http.StatusGone, http.StatusRequestEntityTooLarge,
 		http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity:
 		return destination.Claimed, true
-	case http.StatusInternalServerError, http.StatusForbidden: // a firewall answers 403 to a payload that it dislikes
+	case http.StatusInternalServerError, http.StatusBadGateway, http.StatusForbidden: // a firewall answers 403 to a payload that it dislikes
 		return destination.Unknown, true
 	}
 	return destination.Unknown, false

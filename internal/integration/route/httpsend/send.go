@@ -166,10 +166,18 @@ func (s *Sender) sendPending(ctx context.Context) error {
 			s.mu.Unlock()
 		}
 		if o.err != nil {
-			return &destination.Delay{Err: o.err, After: o.pause, Progress: s.progress}
+			return &destination.Delay{Err: o.err, After: o.pause, Progress: s.progress, At: s.stoppedAt()}
 		}
 	}
 	return nil
+}
+
+// stoppedAt returns the index in the batch of the first message that the next request has.
+func (s *Sender) stoppedAt() int {
+	if len(s.pending) == 0 || len(s.pending[0].Parts) == 0 {
+		return 0
+	}
+	return max(slices.Index(s.ids, s.pending[0].Parts[0].ID), 0)
 }
 
 func (s *Sender) refuse(reasons map[string]string) {
