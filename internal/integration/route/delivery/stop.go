@@ -90,7 +90,7 @@ func (w *worker) setAsideDoubtful(ctx context.Context, left []Input) int {
 	var doubtful []rejection
 	for i := range b.messages {
 		if in := b.inputOf(i); in.buffered {
-			doubtful = append(doubtful, rejection{Input: *in, Reason: "the route stopped before its destination answered; it is sent again unless it has arrived"})
+			doubtful = append(doubtful, rejection{Input: *in, Reason: "the route stopped during its write; it is sent again unless it has arrived"})
 		}
 	}
 	if len(doubtful)+len(failed) == 0 {
