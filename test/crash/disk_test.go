@@ -161,8 +161,8 @@ func TestDiskFillsAtOnce(t *testing.T) {
 	}
 	w := newWorld(t, desk.RAMDisk(t, 400), seed(t))
 	w.castSmall(16 << 10)
-	w.gather()
 	for range 3 {
+		w.gather() // or the absent subscriber's queue may be full from the earlier rounds, and refuse everything
 		l, wait := w.begin(0)
 		l.stopping.Store(true)
 		b := w.bystander()
