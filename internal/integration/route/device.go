@@ -62,7 +62,7 @@ func (s *stage) deviceInKey(key, topic string) (typ, id string) {
 // deviceName returns the name that a message's device itself uses, if the route needs that.
 func (s *stage) deviceName(m destination.Message) (string, error) {
 	table := s.rights.table
-	if !s.plan.topic.has(nameLevel) || auth.CheckName("", m.Device) != nil || table == mapping.Watson {
+	if !s.plan.topic.has(nameLevel) || !isID(m.Device) || table == mapping.Watson {
 		return m.Device, nil
 	}
 	if s.plan.inbound == nil {
@@ -83,3 +83,5 @@ func (s *stage) deviceName(m destination.Message) (string, error) {
 	}
 	return m.Device, nil
 }
+
+func isID(text string) bool { return auth.CheckName("", text) == nil }

@@ -42,7 +42,8 @@ func (w *worker) reportLosses(ctx context.Context) {
 	if !w.reportRewind(ctx, now.Resent-told.Resent) {
 		return
 	}
-	if now.Rejected > told.Rejected && !w.raise(ctx, "route.rejected", fmt.Sprintf("Messages that have failed so far, each retry counted again: %d.", now.Rejected)) {
+	rejected := fmt.Sprintf("Messages that have failed so far, each retry counted again: %d.", now.Rejected)
+	if now.Rejected > told.Rejected && !w.raise(ctx, "route.rejected", rejected) {
 		return
 	}
 	var losses []string
