@@ -168,4 +168,12 @@ func rewound(db table) {
 		db.t.Errorf("after a restart: %+v", s)
 	}
 	db.holds(append(numbers(0, 5), "12")...)
+
+	db.exec(goBack)
+	_, err := db.Update(db.t.Context(), db.owner, ours, "out", Change{Where: new("$ != 12")})
+	db.must(err)
+	db.cfg.Runner.Await(db.t.Context())
+	if s := deliver(13, 14); s.DroppedRewound != 8 || s.Resent != 5 {
+		db.t.Errorf("with a condition that leaves the lost message out: %+v", s)
+	}
 }

@@ -192,11 +192,9 @@ func (w *worker) checkPosition() {
 		*l = commitLog{Epoch: w.epoch, Commits: []commit{{Offset: at.Offset, Number: at.Retried}}, Lost: l.Lost, resend: l.resend}
 	}
 	l.Version = w.version
-	waiting := len(l.resend)
 	lost := l.rewind(at.Offset, at.Retried)
-	resent := len(l.resend) - waiting
 	w.mu.Unlock()
-	w.count(Counts{DroppedRewound: lost.Messages, Resent: uint64(resent)})
+	w.count(Counts{DroppedRewound: lost.Messages})
 }
 
 // resend writes one batch of what the destination has lost. They count as delivered already.
@@ -212,10 +210,15 @@ func (w *worker) resend(ctx context.Context, stage Stage) error {
 	w.doubt = nil
 	w.offset = b.upto.Offset
 	w.remember(b)
-	w.count(Counts{Rejected: b.counts.Rejected + uint64(len(b.judgement.failed))})
+	// The job's condition or its owner's rights may leave out what they passed the first time.
+	gone := spanOf(b.inputs)
+	gone.Messages = b.counts.Filtered
+	refused := uint64(len(b.judgement.failed))
+	w.count(Counts{Resent: b.counts.Delivered - refused, Rejected: b.counts.Rejected + refused, DroppedRewound: gone.Messages})
 	w.noteProgress(b)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.commits.Lost.add(gone)
 	w.commits.resend = slices.Clone(w.commits.resend[len(b.inputs):])
 	return nil
 }

@@ -24,7 +24,7 @@ type Counts struct {
 	LostValues    uint64 `json:"lost_values"`    // values in delivered messages that are no valid readings
 
 	Resent         uint64 `json:"resent"`          // to a destination that had lost them
-	DroppedRewound uint64 `json:"dropped_rewound"` // lost by the destination, and too old to be sent again
+	DroppedRewound uint64 `json:"dropped_rewound"` // lost by the destination, and not sent again
 }
 
 // A record is what is stored of a job's progress.
