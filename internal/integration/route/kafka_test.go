@@ -83,6 +83,7 @@ func TestLostOffsetsAreReported(t *testing.T) {
 	})
 	f.run(f.cfg)
 	f.await("in", func(s delivery.Status) bool { return strings.Contains(s.Error, "no longer has the route's offsets") })
+	f.alerted("route.dropped")
 }
 
 // The position that Kafka has from before a time without transactions is no sign of a loss.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
@@ -18,6 +19,9 @@ func (w *worker) receive(ctx context.Context) {
 			}
 			if lost, ok := errors.AsType[destination.Lost](err); ok {
 				w.count(Counts{DroppedUnread: uint64(lost)})
+				if lost == 0 { // no count leads to an alert
+					w.raise(ctx, "route.dropped", errs.Message(err)+".")
+				}
 			}
 			return err
 		})

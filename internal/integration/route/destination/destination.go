@@ -135,7 +135,7 @@ type Record struct {
 }
 
 // Lost is within an error of a Source that found so many records deleted before it could read them.
-// It is reported once, and the next Open goes on after them.
+// It is reported once, and the next Open goes on after them. It is 0 if their number is unknown.
 type Lost int64
 
 func (n Lost) Error() string { return fmt.Sprintf("%d records were lost", int64(n)) }

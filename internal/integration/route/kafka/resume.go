@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
 // Kafka deletes a group's offsets with their topic, and when the group has been idle for long. To tell
@@ -71,7 +72,8 @@ func (r resumption) report() error {
 	case recreated:
 		return errs.E(errs.Unavailable, "the topic seems to have been deleted and created again; the route reads it from its start")
 	case forgotten:
-		return errs.E(errs.Unavailable, "Kafka no longer has the route's offsets; the route goes on at the topic's end, and may have missed records")
+		return errs.Wrap(errs.Unavailable, destination.Lost(0),
+			"Kafka no longer has the route's offsets; the route goes on at the topic's end, and may have missed records")
 	}
 	return nil
 }
