@@ -64,3 +64,12 @@ func TestPostgresNoticesAnotherType(t *testing.T) {
 	db.deliver(nil, m)
 	db.wantColumn(`SELECT convert_from(payload, 'UTF8') FROM messages`, `\x41`)
 }
+
+// Released versions fill such a table this way, and its readers may cast payload to JSON.
+func TestPostgresTextBesidePayloadBytes(t *testing.T) {
+	t.Parallel()
+	db := newDatabase(t)
+	db.own("CREATE TABLE messages (n serial, payload text, payload_bytes bytea)")
+	db.deliver(nil, withPayload(1, "21.5"), withPayload(2, "ON"))
+	db.wantColumn("SELECT concat(payload, '|', convert_from(payload_bytes, 'UTF8')) FROM messages ORDER BY n", "21.5|", "|ON")
+}

@@ -184,6 +184,9 @@ func (e *encoder) encode(m *destination.Message, emit func(values [][]byte)) err
 	if !e.readings {
 		misfit := e.payload.misfit(m.Payload)
 		e.row.fits = misfit == ""
+		if e.hasBytes && (e.payload.isText || e.payload.name == "bytea") { // readers of such a table expect only JSON in payload
+			e.row.fits = e.row.fits && fitsJSONB(m.Payload)
+		}
 		if !e.row.fits && !e.hasBytes {
 			return errors.New(misfit + "; add the column payload_bytes bytea to the table")
 		}
