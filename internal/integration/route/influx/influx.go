@@ -192,9 +192,10 @@ func (w *writer) sendMessages(ctx context.Context, messages []destination.Messag
 }
 
 type answer struct {
-	status int
-	text   string        // InfluxDB's words, if it has any
-	after  time.Duration // from Retry-After
+	status   int
+	text     string        // InfluxDB's words, if it has any
+	after    time.Duration // from Retry-After
+	unparsed bool          // text is the whole body, which may repeat the request
 }
 
 func (w *writer) describe(a answer) string {
@@ -232,6 +233,7 @@ func (w *writer) post(ctx context.Context, body []byte) (answer, error) {
 		a.text = words.Error + words.Message
 	} else {
 		a.text = strings.TrimSpace(string(text)) // of version 3 or a proxy, or cut short
+		a.unparsed = true
 	}
 	return a, nil
 }

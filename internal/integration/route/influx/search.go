@@ -90,5 +90,11 @@ func (a answer) blame() (blame destination.Blame, refused bool) {
 // delay returns the error for an answer that says nothing about the lines.
 func (w *writer) delay(a answer) error {
 	timedOut := a.status == http.StatusRequestTimeout || a.status == http.StatusGatewayTimeout
-	return &destination.Delay{Err: errs.E(errs.Unavailable, "%s", w.describe(a)), After: a.after, Smaller: timedOut}
+	delay := &destination.Delay{After: a.after, Smaller: timedOut}
+	if a.unparsed {
+		delay.Detail = w.config.Quote(a.text)
+		a.text = ""
+	}
+	delay.Err = errs.E(errs.Unavailable, "%s", w.describe(a))
+	return delay
 }

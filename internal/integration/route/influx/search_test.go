@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
@@ -29,7 +30,7 @@ func TestAnswersOfOtherVersions(t *testing.T) {
 			http.Error(w, "too many columns", http.StatusBadRequest)
 		case bytes.Contains(body, []byte("often")):
 			w.Header().Set("Retry-After", "60")
-			w.WriteHeader(http.StatusTooManyRequests)
+			http.Error(w, "blocked: "+string(body), http.StatusTooManyRequests)
 		default:
 			w.WriteHeader(http.StatusNoContent)
 		}
@@ -57,6 +58,9 @@ func TestAnswersOfOtherVersions(t *testing.T) {
 		t.Errorf("got %+v: %v", got, err)
 	}
 	_, err = send("often")
+	if strings.Contains(errs.Message(err), "often") {
+		t.Errorf("the log would have a payload: %v", err)
+	}
 	if delay, ok := errors.AsType[*destination.Delay](err); !ok || delay.After != time.Minute {
 		t.Errorf("Retry-After: %v", err)
 	}
