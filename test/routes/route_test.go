@@ -251,3 +251,21 @@ func TestContainmentStopsRoutes(t *testing.T) {
 		t.Errorf("the table has %v", got)
 	}
 }
+
+func TestRouteSkipFromTheCommandLine(t *testing.T) {
+	t.Parallel()
+	d := newRouteDesk(t, filepath.Join(t.TempDir(), "data"))
+	d.db.Exec(`ALTER TABLE messages ADD CHECK (payload::int > 5)`)
+	d.Typed("route pause archive", "")
+	d.number(5)
+	d.Typed("route resume archive", "")
+	d.Await("the route waits", func() bool { return d.status().State == "retrying" })
+	d.Typed("route skip archive --count 5", "moved to the failed list: 5")
+	d.Server.Kill()
+	d.Start()
+	d.acked = nil
+	d.number(2)
+	d.hasAcknowledged()
+	d.Typed("route failed archive", "was skipped")
+	d.Typed("audit list", "route.skip")
+}
