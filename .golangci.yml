@@ -22,8 +22,6 @@ linters:
     rules:
       - path: _test\.go
         linters: [bodyclose] # websocket.Dial closes it
-      - path: internal/iam/
-        linters: [rowserrcheck, sqlclosecheck] # core.Each checks and closes the rows
       - path: internal/broker/admission/(address|guest)\.go
         text: (before|after|links) is unused # the generic list uses them
       - path: internal/pki/ca/token/token\.go

@@ -32,7 +32,8 @@ func (r *Ring) Unreadable(ctx context.Context, selectOrgs string) (orgs []auth.O
 			return err
 		}
 		key, err := r.decrypt(orgKey(org), wrapped)
-		if clear(key); err != nil {
+		clear(key)
+		if err != nil {
 			orgs = append(orgs, org)
 		}
 		return nil

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -73,7 +74,7 @@ type Consumer struct {
 // New returns a Consumer without a session.
 func New(cfg Config) *Consumer {
 	c := &Consumer{cfg: cfg, wake: make(chan struct{}, 1), buffer: buffer{limit: cfg.BufferBytes}, cancel: func() {}}
-	c.guard.wake = make(chan struct{}, 1)
+	c.guard.wake = background.NewSignal()
 	if cfg.Missed != nil {
 		c.keeper, _ = cfg.Engine.(engine.Keeper)
 	}
@@ -98,7 +99,7 @@ func (s *session) Deliver(m *engine.Message, _ engine.Delivery) {
 		return
 	}
 	if s.consumer.buffer.add(m) {
-		s.consumer.guard.signal()
+		s.consumer.guard.wake.Notify()
 	}
 	s.Wake()
 }

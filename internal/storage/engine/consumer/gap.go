@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -30,20 +31,13 @@ func (g Gap) Name() string { return g.From.UTC().Format("2 Jan 15:04:05 UTC") }
 // A guard finds gaps. While messages with QoS 0 arrive, it keeps a mark in the engine that says how far
 // they are handled. Release removes that, so a Consumer that finds one knows that its predecessor crashed.
 type guard struct {
-	wake    chan struct{}
+	wake    background.Signal
 	running sync.WaitGroup
 	cancel  context.CancelFunc // nil: it has not started
 	id      engine.SessionID
 
 	mu  sync.Mutex // guards gap
 	gap Gap        // not reported yet. Without From there is none, and without To it lasts.
-}
-
-func (g *guard) signal() {
-	select {
-	case g.wake <- struct{}{}:
-	default:
-	}
 }
 
 func (g *guard) pending() Gap {
@@ -89,7 +83,7 @@ func (c *Consumer) hold(s *session) {
 	if !g.gap.From.IsZero() && g.gap.To.IsZero() {
 		g.gap.To = time.Now()
 	}
-	g.signal()
+	g.wake.Notify()
 }
 
 // keepMark reports gaps and keeps the engine's mark up to date, until ctx ends.
