@@ -1627,7 +1627,7 @@ func (c *Client) ListCertificates(ctx context.Context, org string, typ string, i
 	return out, err
 }
 
-// ListChannelDisplays: list the labels, units and precisions of a type's channels.
+// ListChannelDisplays: list the labels, units and meanings of a type's channels.
 func (c *Client) ListChannelDisplays(ctx context.Context, org string, typ string) (out ListChannelDisplay, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/types/"+url.PathEscape(typ)+"/channels", nil, &out)
 	return out, err
@@ -2702,7 +2702,7 @@ func (c *Client) PutAlertEmails(ctx context.Context, org string, in AlertEmails)
 	return out, err
 }
 
-// PutChannelDisplays: set how some of a type's channels are shown.
+// PutChannelDisplays: set how some of a type's channels are read and shown.
 func (c *Client) PutChannelDisplays(ctx context.Context, org string, typ string, in ChannelDisplays) (out ListChannelDisplay, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/types/"+url.PathEscape(typ)+"/channels", in, &out)
 	return out, err

@@ -497,13 +497,25 @@ type ChannelDisplay struct {
 	Channel  string            `json:"channel"`
 	Decimals *int64            `json:"decimals,omitzero"` // From 0 to 9. Default: five significant digits.
 	Label    string            `json:"label,omitzero"`
-	States   map[string]string `json:"states,omitzero"` // Names of values, such as open for 1.
+	Meaning  ChannelMeaning    `json:"meaning,omitzero"` // If it is left out, it stays as it is. To remove it, send only the kind auto.
+	States   map[string]string `json:"states,omitzero"`  // Names of values, such as open for 1.
 	Unit     string            `json:"unit,omitzero"`
 }
 
 // ChannelDisplays is as the API has it.
 type ChannelDisplays struct {
 	Channels []ChannelDisplay `json:"channels"`
+}
+
+// ChannelMeaning is as the API has it.
+type ChannelMeaning struct {
+	DecimalMark string   `json:"decimal_mark,omitzero"` // Of numbers in texts: point or comma.
+	Kind        string   `json:"kind,omitzero"`         // One of number, text, counter, state and auto.
+	List        string   `json:"list,omitzero"`         // Where a list of readings has its parts, as in name=id,value=v,time=t.
+	Missing     []string `json:"missing,omitzero"`      // The values that mean no reading, as they are sent.
+	Offset      float64  `json:"offset,omitzero"`
+	Scale       *float64 `json:"scale,omitzero"`     // A number is recorded as number × scale + offset.
+	SentUnit    string   `json:"sent_unit,omitzero"` // The unit that follows a number in a text, if it is not the channel's.
 }
 
 // ClearedQueue is as the API has it.
@@ -2306,7 +2318,7 @@ type Mapping struct {
 	Register            int64    `json:"register,omitzero"`              // Unknown devices are registered until the type has this many. Default: 1000.
 	Replies             []string `json:"replies,omitzero"`               // Templates of the topics on which devices reply to commands, such as site/reply/{device}/{command}.
 	State               string   `json:"state,omitzero"`                 // The template with which the topics of desired state begin, such as site/state/{device}.
-	TimeField           string   `json:"time_field,omitzero"`            // The path of an event's time, with dots. Default: ts, time or timestamp.
+	TimeField           string   `json:"time_field,omitzero"`            // The path of an event's time, with dots, or none for the time of arrival. Default: ts, time or timestamp.
 }
 
 // MappingPreset is as the API has it.

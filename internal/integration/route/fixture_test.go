@@ -34,6 +34,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
@@ -74,6 +75,11 @@ func (f *fixture) must(err error) {
 	}
 }
 
+// stated returns what the type "scaled" states about its channels.
+func (*fixture) stated(context.Context, auth.OrgID) (reading.TypeMeanings, error) {
+	return reading.TypeMeanings{"scaled": {"celsius": {Scale: 0.1, Missing: []string{"999"}}}}, nil
+}
+
 func start(t *testing.T) *fixture {
 	t.Parallel()
 	ctx := t.Context()
@@ -97,8 +103,9 @@ func start(t *testing.T) *fixture {
 	f.ca = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: f.receiver.Certificate().Raw}))
 	f.run(Config{
 		DB: db, Ring: base.Ring, Engine: f.engine, Access: f.registry.Access, Messaging: f.registry.Messaging,
-		Viewer:  mapper.New(mapper.Config{DB: db, Devices: f.registry.Devices, Engine: f.engine, Log: base.Log}).Viewer,
-		Schemas: f.registry.Verifier.EventSchemas, Refusals: f.registry.RefusalLog,
+		Viewer:   mapper.New(mapper.Config{DB: db, Devices: f.registry.Devices, Engine: f.engine, Log: base.Log, Meanings: f.stated}).Viewer,
+		Meanings: f.stated,
+		Schemas:  f.registry.Verifier.EventSchemas, Refusals: f.registry.RefusalLog,
 		Guard:  webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
 		Limits: func(context.Context, auth.OrgID) (quota.Limits, error) { return *f.limits.Load(), nil },
 	})

@@ -69,7 +69,7 @@ func (s *stage) withReadings(m destination.Message, facts topicFacts) delivery.O
 		message.Name = "value"
 	}
 	if s.plan.program.transform == nil {
-		message.Format = match.Format
+		message.Format, message.Type, message.Meanings = match.Format, match.Type, s.meanings[match.Type]
 		mapped := s.rights.table.Of(match.Type)
 		if mapped != nil && match.Role != mapping.Events {
 			return noEvent

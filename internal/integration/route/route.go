@@ -26,6 +26,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // maxRoutes is how many routes an organisation may have. Each backlog may hold that part of
@@ -47,6 +48,8 @@ type Config struct {
 	Limits func(context.Context, auth.OrgID) (quota.Limits, error)
 	// Viewer returns the decoders of an organisation's presets, which know what devices have announced.
 	Viewer func(context.Context, auth.OrgID, *mapping.Table) (*mapper.Viewer, error)
+	// Meanings returns what the device types state about their channels.
+	Meanings func(context.Context, auth.OrgID) (reading.TypeMeanings, error)
 	// Schemas returns those of an organisation's device types.
 	Schemas func(context.Context, auth.OrgID) (eventschema.Spec, error)
 	// Refusals is told of invalid events that routes publish.

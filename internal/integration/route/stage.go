@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // A stage decides about the messages of a route. One goroutine uses it at a time.
@@ -24,9 +25,10 @@ type stage struct {
 	rights   *rights
 	refusals *refusal.Log // nil in a trial
 
-	schemas *eventschema.Set      // only on the way to a topic
-	viewer  *mapper.Viewer        // only if the route needs readings, and a type has a preset
-	topics  map[string]topicFacts // cache
+	schemas  *eventschema.Set      // only on the way to a topic
+	viewer   *mapper.Viewer        // only if the route needs readings, and a type has a preset
+	meanings reading.TypeMeanings  // only if it needs readings
+	topics   map[string]topicFacts // cache
 
 	// Only for records.
 	types      []string
@@ -62,6 +64,15 @@ func (s *Service) prepare(ctx context.Context, st *stage, r *rights) (err error)
 		if err != nil {
 			return outage.Wrap(err)
 		}
+	}
+	if st.plan.needsReadings() {
+		st.meanings, err = s.cfg.Meanings(ctx, st.org)
+		if err != nil {
+			return outage.Wrap(err)
+		}
+	}
+	if st.viewer != nil {
+		st.viewer.SetMeanings(st.meanings)
 	}
 	st.rights, st.topics = r, map[string]topicFacts{}
 	return nil

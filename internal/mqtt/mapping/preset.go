@@ -20,6 +20,8 @@ type Preset struct {
 	// Common are filters of whole topics on which the firmware cannot be kept from publishing.
 	// A confined device may do so, and its decoder must then believe nothing on them.
 	Common []string
+	// Unprefixed are filters of metadata that the firmware publishes without its prefix, so that types share them.
+	Unprefixed []string
 	// Shared says that one client speaks for many devices, so that they cannot be confined.
 	Shared bool
 	// Discovers says that devices announce their topics. The decoder then also sees

@@ -73,7 +73,7 @@ var Presets = []Preset{
 				"{device}/fan/{channel}/state", "{device}/fan/{channel}/{channel}/state",
 				"{device}/cover/{channel}/state", "{device}/cover/{channel}/{channel}/state",
 				"{device}/valve/{channel}/state", "{device}/valve/{channel}/{channel}/state",
-				"{device}/climate/{channel}/{channel}/state",
+				"{device}/climate/{channel}/{channel}/state", "{device}/alarm_control_panel/{channel}/state",
 			},
 			Presence:   []string{"{device}/status"},
 			Commands:   []string{"{device}/+/{command}/command", "{device}/+/{command}/{command}/command"},
@@ -82,6 +82,20 @@ var Presets = []Preset{
 			ConvertIDs: true,
 		},
 		Signatures: []string{"+/sensor/+/state", "+/binary_sensor/+/state", "+/switch/+/state", "esphome/discover/+"},
+		Unprefixed: []string{"esphome/discover/+"},
+	},
+	{
+		Name: "homie", Title: "Homie 4",
+		Mapping: Mapping{
+			Prefix:     "homie",
+			Events:     []string{"{device}/{channel...}"}, // the decoder leaves out other attributes
+			Presence:   []string{"{device}/$state"},
+			Commands:   []string{"{device}/{command}/{command}/set"},
+			Metadata:   []string{"{device}/$name", "{device}/$mac", "{device}/$fw/+", "{device}/+/+/$datatype", "{device}/+/+/$unit"},
+			Ignore:     []string{"$broadcast/#"},
+			ConvertIDs: true,
+		},
+		Signatures: []string{"+/$homie", "+/$state"},
 	},
 	{
 		Name: "chirpstack", Title: "ChirpStack",

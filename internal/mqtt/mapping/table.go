@@ -62,6 +62,8 @@ type Table struct {
 	discovers    bool
 	stateFilters []topic.Filter
 	shadowTypes  []string
+	unprefixed   []string // of the presets of types with a prefix
+	nearMisses   []NearMiss
 }
 
 // Watson is the table of every iot-2 organisation, whose topics name the type too.
@@ -78,6 +80,10 @@ func NewTable(types map[string]*Mapping) (*Table, error) {
 		}
 		preset, _ := PresetNamed(types[typ].Preset)
 		t.discovers = t.discovers || preset.Discovers
+		t.nearMisses = append(t.nearMisses, nearMissesOf(typ, types[typ])...)
+		if types[typ].Prefix != "" {
+			t.unprefixed = append(t.unprefixed, preset.Unprefixed...)
+		}
 		for _, x := range templates {
 			t.entries = append(t.entries, types[typ].entry(typ, x))
 			if x.role == State {
@@ -288,6 +294,9 @@ func (t *Table) filters(typ string, roles ...Role) []string {
 		if (typ == "+" || e.typ == typ) && slices.Contains(roles, e.role) {
 			filters = append(filters, e.filter.String())
 		}
+	}
+	if slices.Contains(roles, Metadata) {
+		filters = append(filters, t.unprefixed...)
 	}
 	return filters
 }

@@ -86,7 +86,8 @@ var rules = []About{
 	{"route.gap", "A route may have missed messages", Low,
 		"Check that period at the destination. Send with QoS 1 to lose none in a crash."},
 	{"history.input", "Readings could not be recorded as sent", Low,
-		"Correct what the device sends, or choose the recorded topics with keepmq history set --topic. Its messages were still delivered."},
+		"Correct what the device sends, state what it means with keepmq type channel, or choose the recorded topics with " +
+			"keepmq history set --topic. Its messages were still delivered."},
 	{"limit.reached", "A limit was reached", Low,
 		"The Limits page shows who reached it. Reduce their traffic, or raise the limit."},
 	{"connect.frequency", "A client keeps reconnecting", Low,

@@ -143,7 +143,8 @@ func (s *Service) Raise(ctx context.Context, a Alert) error {
 // raiseIn is Raise within a transaction.
 func (s *Service) raiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
 	most := maxText
-	if a.Rule == incidentUpdate {
+	// Alerts about input end in a command, which must stay whole.
+	if a.Rule == incidentUpdate || a.Rule == "history.input" || a.Rule == "device.unmapped" {
 		most = maxUpdate
 	}
 	a.Subject, a.Summary = safetext.Printable(a.Subject, maxText), safetext.Printable(a.Summary, most)

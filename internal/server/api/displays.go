@@ -10,11 +10,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/server/branding"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 func (s *server) displayRoutes(r router) {
-	get(r, "/orgs/{org}/types/{type}/channels", "list-channel-displays", "List the labels, units and precisions of a type's channels", s.listDisplays)
-	replace(r, "/orgs/{org}/types/{type}/channels", "put-channel-displays", "Set how some of a type's channels are shown", s.putDisplays)
+	get(r, "/orgs/{org}/types/{type}/channels", "list-channel-displays", "List the labels, units and meanings of a type's channels", s.listDisplays)
+	replace(r, "/orgs/{org}/types/{type}/channels", "put-channel-displays", "Set how some of a type's channels are read and shown", s.putDisplays)
 	get(r, "/orgs/{org}/brand", "get-brand", "Show an organisation's colour and logo", byOrg(s.Brands.Get, brandOf))
 	update(r, "/orgs/{org}/brand", "update-brand", "Set an organisation's colour or logo", s.updateBrand)
 }
@@ -22,16 +23,61 @@ func (s *server) displayRoutes(r router) {
 // brandRoute takes a logo, and so a body of more than maxBody.
 const brandRoute = "/orgs/{org}/brand"
 
-// ChannelDisplay says how a channel is shown for all devices of a type. It changes nothing that is stored or exported.
+// ChannelDisplay says how a channel is shown for all devices of a type, and what its values mean.
 type ChannelDisplay struct {
 	Channel  string            `json:"channel"`
 	Label    string            `json:"label,omitempty"`
 	Unit     string            `json:"unit,omitempty"`
 	Decimals *int              `json:"decimals,omitempty" nullable:"true" doc:"From 0 to 9. Default: five significant digits."`
 	States   map[string]string `json:"states,omitempty" doc:"Names of values, such as open for 1."`
+	Meaning  *ChannelMeaning   `json:"meaning,omitempty" doc:"If it is left out, it stays as it is. To remove it, send only the kind auto."`
 }
 
-// ChannelDisplays replace the displays of their channels, and leave the others. One with only a channel is removed.
+// ChannelMeaning says how the values that devices send from now on are recorded.
+type ChannelMeaning struct {
+	Kind        string   `json:"kind,omitempty" doc:"One of number, text, counter, state and auto."`
+	Scale       *float64 `json:"scale,omitempty" nullable:"true" doc:"A number is recorded as number × scale + offset."`
+	Offset      float64  `json:"offset,omitempty"`
+	Missing     []string `json:"missing,omitempty" doc:"The values that mean no reading, as they are sent."`
+	SentUnit    string   `json:"sent_unit,omitempty" doc:"The unit that follows a number in a text, if it is not the channel's."`
+	DecimalMark string   `json:"decimal_mark,omitempty" doc:"Of numbers in texts: point or comma."`
+	List        string   `json:"list,omitempty" doc:"Where a list of readings has its parts, as in name=id,value=v,time=t."`
+}
+
+func channelMeaningOf(m *reading.Meaning) *ChannelMeaning {
+	if m == nil {
+		return nil
+	}
+	out := &ChannelMeaning{
+		Kind: string(m.Kind), Offset: m.Offset, Missing: m.Missing,
+		SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, List: m.List.String(),
+	}
+	if m.Scale != 0 {
+		out.Scale = &m.Scale
+	}
+	return out
+}
+
+func (d ChannelDisplay) value() (out history.Display, err error) {
+	out = history.Display{Label: d.Label, Unit: d.Unit, Decimals: d.Decimals, States: d.States}
+	m := d.Meaning
+	if m == nil {
+		return out, nil
+	}
+	form := history.MeaningForm{Kind: m.Kind, SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, List: m.List}
+	if m.Scale != nil {
+		form.Scale = reading.FormatNumber(*m.Scale, 0)
+	}
+	out.Meaning, err = form.Parse()
+	if err != nil {
+		return out, errs.E(errs.Invalid, "channel %s: %s", reading.QuoteChannel(d.Channel), errs.Message(err))
+	}
+	out.Meaning.Offset, out.Meaning.Missing = m.Offset, m.Missing
+	return out, nil
+}
+
+// ChannelDisplays replace the displays of their channels, and leave the others. One with only a channel is removed,
+// except for its meaning.
 type ChannelDisplays struct {
 	Channels []ChannelDisplay `json:"channels" minItems:"1"`
 }
@@ -43,7 +89,7 @@ func (s *server) listDisplays(ctx context.Context, actor iam.Actor, in *InType) 
 	}
 	return newList(slices.Sorted(maps.Keys(all)), "", func(channel string) ChannelDisplay {
 		d := all[channel]
-		return ChannelDisplay{Channel: channel, Label: d.Label, Unit: d.Unit, Decimals: d.Decimals, States: d.States}
+		return ChannelDisplay{Channel: channel, Label: d.Label, Unit: d.Unit, Decimals: d.Decimals, States: d.States, Meaning: channelMeaningOf(d.Meaning)}
 	}), nil
 }
 
@@ -53,7 +99,11 @@ func (s *server) putDisplays(ctx context.Context, actor iam.Actor, in *struct {
 }) (*body[list[ChannelDisplay]], error) {
 	displays := map[string]history.Display{}
 	for _, d := range in.Body.Channels {
-		displays[d.Channel] = history.Display{Label: d.Label, Unit: d.Unit, Decimals: d.Decimals, States: d.States}
+		display, err := d.value()
+		if err != nil {
+			return nil, err
+		}
+		displays[d.Channel] = display
 	}
 	if err := s.history.SetTypeDisplays(ctx, actor, in.org(), in.Type, displays); err != nil {
 		return nil, err

@@ -37,7 +37,7 @@ type Mapping struct {
 	Online       string `json:"online,omitempty" doc:"The presence payload for online, if it is not a usual one."`
 	Offline      string `json:"offline,omitempty" doc:"The presence payload for offline, if it is not a usual one."`
 	OfflineAfter int64  `json:"offline_after_seconds,omitempty" minimum:"0" maximum:"7776000" doc:"A device is offline after this much silence, not when its connection ends."`
-	TimeField    string `json:"time_field,omitempty" doc:"The path of an event's time, with dots. Default: ts, time or timestamp."`
+	TimeField    string `json:"time_field,omitempty" doc:"The path of an event's time, with dots, or none for the time of arrival. Default: ts, time or timestamp."`
 
 	Register   int  `json:"register,omitempty" doc:"Unknown devices are registered until the type has this many. Default: 1000."`
 	KnownOnly  bool `json:"known_only,omitempty" doc:"No devices are registered."`

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
@@ -110,7 +111,7 @@ func (x *clusterCommands) invite() *cobra.Command {
 				return err
 			}
 			return x.answer(map[string]any{"address": address, "code": code.Reveal()},
-				"Run this on the next machine within an hour. The code works once, and gives access to all data:\n\n  keepmq serve --join %s --code %s\n", shell(address), code.Reveal())
+				"Run this on the next machine within an hour. The code works once, and gives access to all data:\n\n  keepmq serve --join %s --code %s\n", safetext.ShellWord(address), code.Reveal())
 		}),
 	}
 }

@@ -1,8 +1,8 @@
 package cli
 
 import (
+	"cmp"
 	"context"
-	"encoding/base64"
 	"slices"
 	"strconv"
 
@@ -10,8 +10,8 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/server/branding"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // displayFlags are those of keepmq type channel.
@@ -20,10 +20,70 @@ type displayFlags struct {
 	reset                         bool
 }
 
+// A meaningFlag sets one field of a channel's meaning.
+type meaningFlag struct {
+	name, usage string
+	field       *string
+}
+
+func meaningFlags(f *history.MeaningForm) []meaningFlag {
+	return []meaningFlag{
+		{"kind", "what its values are: number, text, counter, state or auto", &f.Kind},
+		{"scale", "multiply each number by this", &f.Scale},
+		{"offset", "add this, after the scale", &f.Offset},
+		{"missing", "the values that mean no reading, as they are sent, such as 999,n/a", &f.Missing},
+		{"sent-unit", "the unit that follows a number in a text, if it is not --unit", &f.SentUnit},
+		{"decimal-mark", "of numbers in texts: point or comma", &f.DecimalMark},
+		{"list", "the field is a list of readings, with its parts as in name=id,value=v,time=t", &f.List},
+	}
+}
+
+func meaningForm(m client.ChannelMeaning) history.MeaningForm {
+	stated := reading.Meaning{Kind: reading.Kind(m.Kind), Offset: m.Offset, Missing: m.Missing, SentUnit: m.SentUnit, DecimalMark: m.DecimalMark}
+	if m.Scale != nil {
+		stated.Scale = *m.Scale
+	}
+	form := history.FormOf(&stated)
+	form.List = m.List
+	return form
+}
+
+func changesMeaning(c *cobra.Command) bool {
+	return slices.ContainsFunc(meaningFlags(&history.MeaningForm{}), func(f meaningFlag) bool { return c.Flags().Changed(f.name) })
+}
+
+// changedMeaning returns a meaning with the flags that were given.
+func changedMeaning(c *cobra.Command, before client.ChannelMeaning) (client.ChannelMeaning, error) {
+	form := meaningForm(before)
+	for _, f := range meaningFlags(&form) {
+		takeIf(c.Flags().Changed(f.name), f.field, c.Flag(f.name).Value.String())
+	}
+	m, err := form.Parse()
+	if err != nil {
+		return before, err
+	}
+	after := client.ChannelMeaning{
+		Kind: cmp.Or(form.Kind, history.AutoKind), Offset: m.Offset, Missing: m.Missing,
+		SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, List: form.List,
+	}
+	if m.Scale != 0 {
+		after.Scale = &m.Scale
+	}
+	return after, nil
+}
+
 // apply changes the fields of d whose flags were given.
 func (f displayFlags) apply(c *cobra.Command, d *client.ChannelDisplay) (err error) {
 	if f.reset {
+		hadMeaning := !isZero(d.Meaning)
 		*d = client.ChannelDisplay{Channel: d.Channel}
+		takeIf(hadMeaning, &d.Meaning.Kind, history.AutoKind)
+	}
+	if changesMeaning(c) {
+		d.Meaning, err = changedMeaning(c, d.Meaning)
+		if err != nil {
+			return err
+		}
 	}
 	if c.Flags().Changed("label") {
 		d.Label = f.label
@@ -49,16 +109,21 @@ func (f displayFlags) apply(c *cobra.Command, d *client.ChannelDisplay) (err err
 
 func typeChannel(e *env) *cobra.Command {
 	var f displayFlags
-	c := newCommand("channel TYPE [CHANNEL]", "Show or set the labels, units and precisions of a type's channels", args(1, 2))
+	c := newCommand("channel TYPE [CHANNEL]", "Show or set what a type's channels mean, and how they are shown", args(1, 2))
 	c.Example = "  keepmq type channel fridge celsius --label Temperature --unit °C --decimals 1\n" +
-		"  keepmq type channel fridge door --states 0=closed,1=open"
+		"  keepmq type channel fridge door --states 0=closed,1=open\n" +
+		"  keepmq type channel fridge probe --scale 0.1 --missing 999\n" +
+		"  keepmq type channel kepware values --list name=id,value=v,time=t,quality=q"
 	c.Flags().StringVar(&f.label, "label", "", "what people see instead of the channel's name")
 	c.Flags().StringVar(&f.unit, "unit", "", "the unit of its values")
 	c.Flags().StringVar(&f.decimals, "decimals", "", "digits after the point, from 0 to 9")
 	c.Flags().StringVar(&f.states, "states", "", "names of values, as in 0=closed,1=open")
+	for _, flag := range meaningFlags(&history.MeaningForm{}) {
+		c.Flags().String(flag.name, "", flag.usage)
+	}
 	c.Flags().BoolVar(&f.reset, "reset", false, "remove all of these")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
-		if !slices.ContainsFunc([]string{"label", "unit", "decimals", "states", "reset"}, c.Flags().Changed) {
+		if !slices.ContainsFunc([]string{"label", "unit", "decimals", "states", "reset"}, c.Flags().Changed) && !changesMeaning(c) {
 			return answerOf(r.api().ListChannelDisplays(ctx, r.org, a[0])).print(e, e.printDisplays)
 		}
 		if len(a) < 2 {
@@ -79,7 +144,10 @@ func typeChannel(e *env) *cobra.Command {
 		if err := answerOf(r.api().PutChannelDisplays(ctx, r.org, a[0], change)).print(e, e.printDisplays); err != nil {
 			return err
 		}
-		if !f.reset && r.lacksChannel(ctx, a[0], a[1]) {
+		if changesMeaning(c) {
+			e.note("This applies to the readings that arrive from now on. Those that are recorded stay as they are.")
+		}
+		if !f.reset && display.Meaning.List == "" && r.lacksChannel(ctx, a[0], a[1]) {
 			e.note("warning: the devices of type %s have other channels, but none called %q so far; --reset removes it again", a[0], a[1])
 		}
 		return nil
@@ -92,13 +160,14 @@ func (r *remote) lacksChannel(ctx context.Context, typ, channel string) bool {
 	if err != nil {
 		return false
 	}
+	isChannel := func(x client.Channel) bool { return reading.Meanings{channel: {}}.Of(x.Channel) != nil }
 	hasOthers := false
 	for _, d := range devices.Items {
 		channels, err := r.api().ListChannels(ctx, r.org, client.ListChannelsQuery{Limit: 1000, Device: d.Type + ":" + d.ID})
 		if err != nil {
 			return false
 		}
-		if channels.Next != "" || slices.ContainsFunc(channels.Items, func(x client.Channel) bool { return x.Channel == channel }) {
+		if channels.Next != "" || slices.ContainsFunc(channels.Items, isChannel) {
 			return false
 		}
 		hasOthers = hasOthers || len(channels.Items) > 0
@@ -107,57 +176,18 @@ func (r *remote) lacksChannel(ctx context.Context, typ, channel string) bool {
 }
 
 func (e *env) printDisplays(l client.ListChannelDisplay) error {
+	header := []string{"CHANNEL", "LABEL", "UNIT", "DECIMALS", "STATES"}
+	if slices.ContainsFunc(l.Items, func(d client.ChannelDisplay) bool { return !isZero(d.Meaning) }) {
+		header = append(header, "MEANING")
+	}
 	var rows [][]string
 	for _, d := range l.Items {
 		decimals := ""
 		if d.Decimals != nil {
 			decimals = strconv.FormatInt(*d.Decimals, 10)
 		}
-		rows = append(rows, []string{d.Channel, d.Label, d.Unit, decimals, history.FormatStates(d.States)})
+		row := []string{d.Channel, d.Label, d.Unit, decimals, history.FormatStates(d.States), meaningForm(d.Meaning).String()}
+		rows = append(rows, row[:len(header)])
 	}
-	return e.table([]string{"CHANNEL", "LABEL", "UNIT", "DECIMALS", "STATES"}, rows)
-}
-
-func orgBrand(e *env) *cobra.Command {
-	var colour, logo string
-	c := newCommand("brand", "Show or set the colour and logo of the organisation's pages", args(0, 0))
-	c.Flags().StringVar(&colour, "colour", "", `a colour such as '#1d4ed8'; "" for the default`)
-	c.Flags().StringVar(&logo, "logo", "", `a PNG, JPEG, WebP or SVG file; "" for the default`)
-	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
-		change := client.BrandChange{Colour: ifGiven(c, "colour", colour)}
-		if c.Flags().Changed("logo") {
-			content, err := readLogo(logo)
-			if err != nil {
-				return err
-			}
-			change.Logo = &content
-		}
-		if change == (client.BrandChange{}) {
-			return answerOf(r.api().GetBrand(ctx, r.org)).print(e, e.printBrand)
-		}
-		return answerOf(r.api().UpdateBrand(ctx, r.org, change)).print(e, e.printBrand)
-	})
-}
-
-// readLogo returns the content of a logo's file in base64, or "" if none is named.
-func readLogo(name string) (string, error) {
-	if name == "" {
-		return "", nil
-	}
-	file, err := readUpTo(name, branding.MaxLogo)
-	if err == nil && len(file) == 0 {
-		return "", errs.E(errs.Invalid, "the logo's file is empty")
-	}
-	return base64.StdEncoding.EncodeToString(file), err
-}
-
-func (e *env) printBrand(b client.Brand) error {
-	colour, logo := b.Colour, "your own"
-	if colour == "" {
-		colour = "default"
-	}
-	if b.Logo == "" {
-		logo = "default"
-	}
-	return e.facts("Colour", colour, "Logo", logo)
+	return e.table(header, rows)
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
 // printPublishLine prints a mosquitto_pub command that publishes as a new device.
@@ -24,7 +25,7 @@ func (e *env) printPublishLine(r *remote, d client.DeviceWithToken) error {
 		e.note("It may use any client id. Its rights are the organisation's rules (keepmq org rules), or its own topics if its type has --confine.")
 	}
 	line := fmt.Sprintf(`mosquitto_pub %s -h %s -p %s -i %s -u %s -P %s -q 1 -t %s -m '{"celsius": 21.5}'`,
-		e.trustOption(r), shell(host), shell(port), shell(client), shell(userOf(d)), shell(d.Token), shell(topic))
+		e.trustOption(r), safetext.ShellWord(host), safetext.ShellWord(port), safetext.ShellWord(client), safetext.ShellWord(userOf(d)), safetext.ShellWord(d.Token), safetext.ShellWord(topic))
 	_, err := fmt.Fprintf(e.out, "\nPublish as this device:\n  %s\n", printable(line))
 	return err
 }
@@ -43,7 +44,7 @@ func (e *env) printUserLine(ctx context.Context, r *remote, u client.UserWithPas
 		options += " --cert CERTIFICATE --key KEY"
 	}
 	line := fmt.Sprintf(`mosquitto_pub %s -h %s -p %s -u %s -P %s -q 1 -t %s -m hello`,
-		options, shell(host), shell(port), shell(u.Username), shell(first(u.Password, "PASSWORD")), topic)
+		options, safetext.ShellWord(host), safetext.ShellWord(port), safetext.ShellWord(u.Username), safetext.ShellWord(first(u.Password, "PASSWORD")), topic)
 	_, err = fmt.Fprintf(e.out, "\nPublish as this user:\n  %s\n", printable(line))
 	return err
 }
@@ -68,7 +69,7 @@ func (e *env) trustOption(r *remote) string {
 		e.note("Replace ca.pem below with the server's CA file: %v", err)
 		return "--cafile ca.pem"
 	}
-	return "--cafile " + shell(file)
+	return "--cafile " + safetext.ShellWord(file)
 }
 
 // saveCA names the file after its content, so lines printed for other servers stay valid.

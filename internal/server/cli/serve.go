@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
@@ -219,7 +220,7 @@ func serveCA(ctx context.Context, e *env, c config.Config) error {
 	if e.json {
 		err = json.NewEncoder(e.out).Encode(map[string]int{"ca_port": a.Port()})
 	} else {
-		_, err = fmt.Fprintf(e.out, "The certificate authority answers at port %d.\nA server joins it with a code: keepmq ca invite --data %s\n", a.Port(), shell(c.Data))
+		_, err = fmt.Fprintf(e.out, "The certificate authority answers at port %d.\nA server joins it with a code: keepmq ca invite --data %s\n", a.Port(), safetext.ShellWord(c.Data))
 	}
 	if err != nil {
 		return errors.Join(err, a.Close())

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/server/node"
 )
 
@@ -85,13 +86,13 @@ func (w welcome) text() string {
 	line := func(format string, a ...any) { fmt.Fprintf(&b, format+"\n", a...) }
 	host := strings.TrimPrefix(w.ConsoleURL, "https://")
 	host, _, _ = net.SplitHostPort(strings.TrimSuffix(host, "/"))
-	file, program := relative(w.CAFile), shell(self())
+	file, program := relative(w.CAFile), safetext.ShellWord(self())
 	running, once := "KeepMQ is running. Stop it with Ctrl-C.", "The secrets below are shown only once."
 	if w.service {
 		file, program = w.CAFile, "keepmq"
 		running, once = "KeepMQ last started with these addresses.", "The secrets below are kept until the next start. Other users need a copy of the CA file."
 	}
-	loginCA, ca, advice := " --ca "+shell(file), "--cafile "+shell(file), " (trust the CA file first, or accept the browser's warning)"
+	loginCA, ca, advice := " --ca "+safetext.ShellWord(file), "--cafile "+safetext.ShellWord(file), " (trust the CA file first, or accept the browser's warning)"
 	if w.public {
 		file, loginCA, ca, advice = "none needed: clients use their system's authorities", "", "--tls-use-os-certs", ""
 	}
@@ -140,13 +141,13 @@ func (w welcome) text() string {
 		line("")
 		line("The same as an application with an API key:")
 		line("  mosquitto_sub %s -h %s -p %d -i a:%s:my-app -u %s -P %s -v -t 'iot-2/type/+/id/+/evt/+/fmt/+'",
-			ca, host, w.MQTTPort, w.Org, w.Application.Key, shell(w.Application.Token))
+			ca, host, w.MQTTPort, w.Org, w.Application.Key, safetext.ShellWord(w.Application.Token))
 	}
 	if w.Device != nil {
 		line("")
 		line("Send something as a device:")
 		line("  mosquitto_pub %s -h %s -p %d -i d:%s:%s:%s -u use-token-auth -P %s -q 1 -t iot-2/evt/status/fmt/json -m '{\"celsius\": 21.5}'",
-			ca, host, w.MQTTPort, w.Org, w.Device.Type, w.Device.ID, shell(w.Device.Token))
+			ca, host, w.MQTTPort, w.Org, w.Device.Type, w.Device.ID, safetext.ShellWord(w.Device.Token))
 	}
 	if w.edge {
 		line("")
@@ -186,15 +187,4 @@ func relative(file string) string {
 		return r
 	}
 	return file
-}
-
-// shell quotes a word for a POSIX shell, if it has to be.
-func shell(word string) string {
-	plain := func(c rune) bool {
-		return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.ContainsRune("_-./:@%+=,", c)
-	}
-	if word != "" && strings.TrimFunc(word, plain) == "" {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

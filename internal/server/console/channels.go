@@ -49,13 +49,8 @@ func (s *server) channels(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	if all, err = matchingChannels(r, reader, all, p.Search); err != nil {
 		return err
 	}
-	first, _ := strconv.Atoi(r.URL.Query().Get("after")) // anything else is the first page
-	first = min(max(first, 0), len(all))
-	all, next := all[first:], ""
-	if len(all) > channelRows {
-		all, next = all[:channelRows], strconv.Itoa(first+channelRows)
-	}
-	p.Pages, p.Recording = pageAfter(r, next), reader.Enabled
+	all, p.Pages = pageOfChannels(r, all)
+	p.Recording = reader.Enabled
 	displays, err := reader.Displays(ctx, all...)
 	if err != nil {
 		return err
@@ -73,6 +68,17 @@ func (s *server) channels(w http.ResponseWriter, r *http.Request, actor iam.Acto
 		p.Rows = append(p.Rows, row)
 	}
 	return s.render(w, r, http.StatusOK, "channels.html", p)
+}
+
+// pageOfChannels returns the part of a list that a request asks for.
+func pageOfChannels[T any](r *http.Request, all []T) ([]T, pager) {
+	first, _ := strconv.Atoi(r.URL.Query().Get("after")) // anything else is the first page
+	first = min(max(first, 0), len(all))
+	all, next := all[first:], ""
+	if len(all) > channelRows {
+		all, next = all[:channelRows], strconv.Itoa(first+channelRows)
+	}
+	return all, pageAfter(r, next)
 }
 
 // matchingChannels keeps the channels that have each word of a search in their device, name or label.
@@ -101,19 +107,22 @@ func matchingChannels(r *http.Request, reader *history.Reader, all []history.Cha
 
 const typeChannelsPath = "/devices/types/channels"
 
-// A typeChannelsPage sets how the channels of a type are shown.
+// A typeChannelsPage sets how the channels of a type are read and shown.
 type typeChannelsPage struct {
 	frame
 	said
 	Type  string
 	Rows  []displayRow
 	Spare displayRow // empty
+	Pages pager
+	After string // the page to stay on
 }
 
 // A displayRow is a channel's display as it is typed.
 type displayRow struct {
 	Channel, Label, Unit, Decimals, States string
 	UsualUnit                              string // applies without Unit
+	Meaning                                history.MeaningForm
 }
 
 func (s *server) typeChannels(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
@@ -129,7 +138,10 @@ func (s *server) typeChannels(w http.ResponseWriter, r *http.Request, actor iam.
 	}
 	rows := map[string]displayRow{}
 	for channel, d := range set {
-		rows[channel] = displayRow{Channel: channel, Label: d.Label, Unit: d.Unit, Decimals: numberText(d.Decimals), States: history.FormatStates(d.States)}
+		rows[channel] = displayRow{
+			Channel: channel, Label: d.Label, Unit: d.Unit, Decimals: numberText(d.Decimals),
+			States: history.FormatStates(d.States), Meaning: history.FormOf(d.Meaning),
+		}
 	}
 	for _, row := range postedDisplays(r) {
 		rows[row.Channel] = row
@@ -146,6 +158,8 @@ func (s *server) typeChannels(w http.ResponseWriter, r *http.Request, actor iam.
 	for _, channel := range slices.Sorted(maps.Keys(rows)) {
 		p.Rows = append(p.Rows, rows[channel])
 	}
+	p.Rows, p.Pages = pageOfChannels(r, p.Rows)
+	p.After = r.URL.Query().Get("after")
 	return s.render(w, r, p.status(), "type_channels.html", p)
 }
 
@@ -162,7 +176,13 @@ func postedDisplays(r *http.Request) (rows []displayRow) {
 	for i, channel := range r.PostForm["channel"] {
 		if channel != "" {
 			field := func(name string) string { return rowField(r.PostForm, name, i) }
-			rows = append(rows, displayRow{Channel: channel, Label: field("label"), Unit: field("unit"), Decimals: field("decimals"), States: field("states")})
+			rows = append(rows, displayRow{
+				Channel: channel, Label: field("label"), Unit: field("unit"), Decimals: field("decimals"), States: field("states"),
+				Meaning: history.MeaningForm{
+					Kind: field("kind"), Scale: field("scale"), Offset: field("offset"), Missing: field("missing"),
+					SentUnit: field("sent_unit"), DecimalMark: field("decimal_mark"), List: field("list"),
+				},
+			})
 		}
 	}
 	return rows
@@ -171,6 +191,10 @@ func postedDisplays(r *http.Request) (rows []displayRow) {
 func (row displayRow) display() (d history.Display, err error) {
 	d = history.Display{Label: row.Label, Unit: row.Unit}
 	if d.Decimals, err = history.ParseDecimals(row.Decimals); err != nil {
+		return d, err
+	}
+	d.Meaning, err = row.Meaning.Parse()
+	if err != nil {
 		return d, err
 	}
 	d.States, err = history.ParseStates(row.States)
@@ -182,7 +206,11 @@ func (s *server) changeTypeChannels(w http.ResponseWriter, r *http.Request, acto
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.typeChannels, said{})
 	}
-	return leadTo(w, r, typeChannelsPath, f.Org.ID, "saved", "type", r.PostFormValue("type"))
+	query := []string{"type", r.PostFormValue("type")}
+	if after := r.URL.Query().Get("after"); after != "" {
+		query = append(query, "after", after)
+	}
+	return leadTo(w, r, typeChannelsPath, f.Org.ID, "saved", query...)
 }
 
 func (s *server) setDisplays(r *http.Request, actor iam.Actor, f frame) error {

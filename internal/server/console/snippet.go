@@ -172,14 +172,3 @@ func literal(s string) (string, error) {
 	err := e.Encode(s)
 	return strings.TrimSuffix(b.String(), "\n"), err
 }
-
-// shellWord quotes a word for a POSIX shell, if it has to be.
-func shellWord(word string) string {
-	plain := func(c rune) bool {
-		return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.ContainsRune("_-./:@%+=,", c)
-	}
-	if word != "" && strings.TrimFunc(word, plain) == "" {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-}

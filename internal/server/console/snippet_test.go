@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
@@ -38,7 +39,7 @@ func TestSnippetsQuote(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			rest := strings.ReplaceAll(strings.ReplaceAll(text, quoted, ""), shellWord(hostile), "")
+			rest := strings.ReplaceAll(strings.ReplaceAll(text, quoted, ""), safetext.ShellWord(hostile), "")
 			if k.Name != "home-assistant" && strings.Contains(rest, "reboot") { // there it is a comment for people
 				t.Errorf("%s: it leaves its quotes: %s", k.Name, text)
 			}

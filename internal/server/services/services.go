@@ -273,6 +273,7 @@ func newRoutes(c Config) (*delivery.Runner, *route.Service) {
 		Access:    c.Registry.Access,
 		Messaging: c.Registry.Messaging,
 		Viewer:    c.History.Mapper.Viewer,
+		Meanings:  c.History.Meanings,
 		Schemas:   c.Registry.Verifier.EventSchemas,
 		Refusals:  c.Registry.RefusalLog,
 		Guard:     c.RouteGuard,

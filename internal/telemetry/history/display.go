@@ -24,18 +24,28 @@ const (
 // significantDigits are shown of a fraction whose channel sets no decimals.
 const significantDigits = 5
 
-// A Display says how a channel is shown to people. It never changes what is stored or exported.
-// Its JSON form is stored.
+// A Display says how a channel is shown to people, which never changes what is stored or exported,
+// and what its values mean, which does. Its JSON form is stored.
 type Display struct {
 	Label    string            `json:"label,omitempty"`
 	Unit     string            `json:"unit,omitempty"`
 	Decimals *int              `json:"decimals,omitempty"` // nil: five significant digits, and all before the point
 	States   map[string]string `json:"states,omitempty"`   // names of values, such as "1": "open"
+	// Meaning is nil if the type states none. In a change, nil keeps the present one.
+	Meaning *reading.Meaning `json:"meaning,omitempty"`
 }
 
 // IsZero reports whether d sets nothing.
 func (d Display) IsZero() bool {
-	return d.Label == "" && d.Unit == "" && d.Decimals == nil && len(d.States) == 0
+	return d.Label == "" && d.Unit == "" && d.Decimals == nil && len(d.States) == 0 && d.Meaning == nil
+}
+
+// Kind returns the kind that the channel's type states, or "".
+func (d Display) Kind() reading.Kind {
+	if d.Meaning == nil {
+		return ""
+	}
+	return d.Meaning.Kind
 }
 
 // Check reports the first field that breaks a limit.
@@ -57,6 +67,9 @@ func (d Display) Check() error {
 		if strings.ContainsAny(value, ",=") || strings.Contains(name, ",") {
 			return errs.E(errs.Invalid, "a state cannot contain a comma, nor its value an equals sign")
 		}
+	}
+	if d.Meaning != nil {
+		return d.Meaning.Check()
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (s *Service) TypeDisplays(ctx context.Context, a iam.Actor, org auth.OrgID,
 }
 
 // SetTypeDisplays replaces the displays of the named channels of a type. A zero Display
-// removes one. A channel need not have readings yet.
+// removes one, except for its meaning. A channel need not have readings yet.
 func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, displays map[string]Display) error {
 	if err := s.Access.May(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg); err != nil {
 		return err
@@ -49,12 +49,19 @@ func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.Org
 			return errs.E(errs.Invalid, "channel %s: %s", reading.QuoteChannel(channel), errs.Message(err))
 		}
 	}
+	defer s.meanings.Delete(org)
 	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		if _, err := records.ReadType(ctx, tx, org, typ); err != nil {
 			return err
 		}
+		before, err := readDisplays(ctx, tx, org, typ)
+		if err != nil {
+			return err
+		}
 		for _, channel := range channels {
-			if err := writeDisplay(ctx, tx, org, typ, channel, displays[channel]); err != nil {
+			d := displays[channel]
+			d.Meaning = changedMeaning(before[channel].Meaning, d.Meaning)
+			if err := writeDisplay(ctx, tx, org, typ, channel, d); err != nil {
 				return err
 			}
 		}
@@ -65,7 +72,11 @@ func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.Org
 		if len(all) > tsdb.MaxPerSource {
 			return errs.E(errs.Exhausted, "a type can describe %d channels; remove some first", tsdb.MaxPerSource)
 		}
-		return a.Record(ctx, tx, org, "type.channels", typ, map[string]any{"channels": safetext.Ellipsis(strings.Join(channels, ", "), 500)})
+		detail := map[string]any{"channels": safetext.Ellipsis(strings.Join(channels, ", "), 500)}
+		if changes := meaningChanges(channels, before, all); changes != "" {
+			detail["meanings"] = safetext.Ellipsis(changes, 2000)
+		}
+		return a.Record(ctx, tx, org, "type.channels", typ, detail)
 	})
 }
 

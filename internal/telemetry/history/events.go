@@ -65,7 +65,11 @@ func (r *recorder) parse(ctx context.Context, b *batch, m *engine.Message) error
 		return err
 	}
 	r.lineages = lineages
-	events, mapped, err := r.stream.Read(ctx, m)
+	r.meanings, err = r.s.Meanings(ctx, r.org)
+	if err != nil {
+		return err
+	}
+	events, mapped, err := r.stream.Read(ctx, m, r.meanings)
 	if err != nil || !r.settings.Enabled || m.From.Kind == auth.System {
 		return err
 	}
@@ -90,6 +94,7 @@ func (r *recorder) parseUnmapped(b *batch, m *engine.Message) {
 	case r.settings.Devices:
 		match, _ := r.settings.Table.Match(m.Topic)
 		source, message.Name, message.Format = match.Type+":"+match.Device, match.Name, match.Format
+		message.Type, message.Meanings = match.Type, r.meanings[match.Type]
 	case r.stream != nil && !matchesAny(r.topics, m.Topic):
 		return // it is here for a mapping
 	case r.settings.Table.IsDevice(source):

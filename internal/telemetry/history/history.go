@@ -57,6 +57,7 @@ type Service struct {
 	watcher  Watcher
 	trackers sync.Map // auth.OrgID to the *tracker of its recorder
 	running  sync.Map // auth.OrgID to its *recorder, while that has a consumer
+	meanings sync.Map // auth.OrgID to its *cachedMeanings
 
 	following sync.Mutex // guards the fields below
 	recorders map[auth.OrgID]*recorder
@@ -67,9 +68,10 @@ type Service struct {
 func New(c Config) *Service {
 	c.Store = deviceStore{c.Store, c.Devices}
 	c.Devices.OnSetAside(setAsideUnits)
-	m := mapper.New(mapper.Config{DB: c.DB, Devices: c.Devices, Engine: c.Engine, Log: c.Log, Sighted: c.Sighted})
-	return &Service{Config: c, Mapper: m, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{},
+	s := &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{},
 		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}}
+	s.Mapper = mapper.New(mapper.Config{DB: c.DB, Devices: c.Devices, Engine: c.Engine, Log: c.Log, Sighted: c.Sighted, Meanings: s.Meanings})
+	return s
 }
 
 // startPatience is how long Start waits for the engine of one organisation.
@@ -170,6 +172,7 @@ func (s *Service) tend(ctx context.Context, expire bool) error {
 
 // Created starts recording for a new organisation.
 func (s *Service) Created(ctx context.Context, org auth.OrgID) {
+	s.meanings.Delete(org)
 	s.try(ctx, "start recording", s.follow(store.ForOrg(ctx, string(org)), org))
 }
 

@@ -50,6 +50,9 @@ func (n *notices) add(p problem, now time.Time) {
 	shared := n.open[key] == nil && len(n.open) >= maxNotices && p.source != wholeHistory
 	if shared {
 		key.source = otherSources
+		if p.Guess {
+			key.kind = "guess" // its kind names a channel, and there may be any number of those
+		}
 	}
 	x := n.open[key]
 	if x == nil {

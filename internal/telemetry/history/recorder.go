@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,9 +47,10 @@ type recorder struct {
 	notices  notices
 	units    pendingUnits
 	clocks   reading.Clocks
-	lineages *devices.Lineages // as of the current event
-	topics   []topic.Filter    // of what is recorded by topic
-	stream   *mapper.Stream    // nil: no type has a mapping
+	lineages *devices.Lineages    // as of the current event
+	meanings reading.TypeMeanings // likewise
+	topics   []topic.Filter       // of what is recorded by topic
+	stream   *mapper.Stream       // nil: no type has a mapping
 }
 
 func owner(org auth.OrgID) auth.Principal {
@@ -261,6 +263,12 @@ func (r *recorder) afterCommit(ctx context.Context, b *batch) {
 		r.notices.add(problem{p.Subject, p.Kind, p.Problem}, now)
 	}
 	for _, p := range b.problems {
+		if p.Guess && r.settings.Table.IsDevice(p.source) { // one alert for all devices of the type
+			typ, _, _ := strings.Cut(p.source, ":")
+			p.source = "type " + typ
+		} else if p.Guess {
+			p.source = "topics"
+		}
 		r.notices.add(p, now)
 	}
 }

@@ -41,7 +41,10 @@ var Resources = []resource.Resource{{
 	},
 }}
 
-// importDisplays gives each type its labels and units, which are set all at once.
+// displaysPerRequest keeps an import's requests within the size of a body.
+const displaysPerRequest = 20
+
+// importDisplays gives each type the labels, units and meanings of its channels.
 func importDisplays(ctx context.Context, im resource.Importer) error {
 	byType := map[string][]resource.Object{}
 	err := im.Each("type-channels", func(line resource.Object) error {
@@ -55,8 +58,10 @@ func importDisplays(ctx context.Context, im resource.Importer) error {
 	}
 	s := resource.Step{Part: "type-channels", Name: "{id}", Apply: resource.Send(http.MethodPut, "/types/{id}/channels", resource.Fields("channels"))}
 	for _, typ := range slices.Sorted(maps.Keys(byType)) {
-		if err := im.Apply(ctx, s, resource.Object{}.With("id", typ).With("channels", byType[typ])); err != nil {
-			return err
+		for some := range slices.Chunk(byType[typ], displaysPerRequest) {
+			if err := im.Apply(ctx, s, resource.Object{}.With("id", typ).With("channels", some)); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

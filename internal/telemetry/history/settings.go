@@ -57,7 +57,7 @@ func (s Settings) filters() []string {
 	if s.Devices && !s.Enabled {
 		return nil
 	}
-	all := slices.Concat(s.Table.Filters(), s.topicFilters())
+	all := slices.Concat(s.Table.Filters(), s.Table.NearMissFilters(), s.topicFilters())
 	if len(all) > maxFilters || slices.Contains(all, "#") {
 		return []string{"#"}
 	}
@@ -200,6 +200,7 @@ func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, c 
 // turns the history on for its devices, if whoever made it may do that.
 func (s *Service) TypeChanged(ctx context.Context, c devices.TypeChange) {
 	ctx = store.ForOrg(context.WithoutCancel(ctx), string(c.Org))
+	s.meanings.Delete(c.Org)
 	if c.Mapped {
 		s.Mapper.Adopt(c.Org, c.Type)
 	}

@@ -7,6 +7,7 @@
 package mapper
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/quota/fairqueue"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // A Config is what a Service works with. All fields are required except Sighted.
@@ -24,6 +26,8 @@ type Config struct {
 	Devices *devices.Service
 	Engine  engine.Engine
 	Log     *slog.Logger
+	// Meanings returns what the device types state about their channels.
+	Meanings func(context.Context, auth.OrgID) (reading.TypeMeanings, error)
 	// Sighted is told of messages about devices that exist. It must not wait, or keep the slice.
 	Sighted func([]presence.Sighting)
 }

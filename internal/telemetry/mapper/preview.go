@@ -69,6 +69,10 @@ func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, typ 
 	}
 	defer release()
 	p := &previewer{typ: typ, router: newRouter(org, table, nil), rows: map[[2]string]PreviewRow{}}
+	p.router.meanings, err = s.Meanings(ctx, org)
+	if err != nil {
+		return Preview{}, err
+	}
 	for _, filter := range slices.Concat(table.MetadataFilters(), table.Filters(), []string{"#"}) {
 		if err := s.eachRetained(ctx, org, filter, func(m *engine.Message) { p.add(m, true) }); err != nil {
 			return Preview{}, err

@@ -2,6 +2,7 @@ package mapper
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -13,11 +14,12 @@ const (
 	kindUnknown   = "unknown device"
 	kindLimit     = "limit of devices"
 	kindUser      = "name of a user"
+	kindNearMiss  = "topics like " // followed by a filter
 )
 
 // IsUnmapped reports whether a kind of Problem is that of messages without a device.
 func IsUnmapped(kind string) bool {
-	return kind == kindInvalidID || kind == kindUnknown || kind == kindLimit || kind == kindUser
+	return kind == kindInvalidID || kind == kindUnknown || kind == kindLimit || kind == kindUser || strings.HasPrefix(kind, kindNearMiss)
 }
 
 // A refusal is why a message has no device.

@@ -5,8 +5,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/telemetry/payload"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // A router gives each message to the decoder of its type. It does no I/O.
@@ -15,6 +17,9 @@ type router struct {
 	decoders    map[string]payload.Decoder
 	discoverers []string // the types that see topics without a template
 	describers  []payload.Describer
+	listeners   []payload.Listener
+	meanings    reading.TypeMeanings // may be replaced between messages
+	advice      map[string]string    // for near misses, by their kind
 
 	message payload.Message // reused, like result
 	result  payload.Result
@@ -22,7 +27,7 @@ type router struct {
 
 // newRouter returns a router whose decoders begin with states, by type and device name.
 func newRouter(org auth.OrgID, table *mapping.Table, states map[string]map[string]string) *router {
-	r := &router{table: table, decoders: map[string]payload.Decoder{}}
+	r := &router{table: table, decoders: map[string]payload.Decoder{}, advice: map[string]string{}}
 	for _, typ := range table.Mapped() {
 		m := table.Of(typ)
 		r.decoders[typ] = payload.New(payload.Config{Org: org, Type: typ, Mapping: m, Table: table, States: states[typ]})
@@ -31,6 +36,9 @@ func newRouter(org auth.OrgID, table *mapping.Table, states map[string]map[strin
 		}
 		if d, ok := r.decoders[typ].(payload.Describer); ok {
 			r.describers = append(r.describers, d)
+		}
+		if l, ok := r.decoders[typ].(payload.Listener); ok {
+			r.listeners = append(r.listeners, l)
 		}
 	}
 	return r
@@ -49,11 +57,17 @@ func (r *router) route(m *engine.Message, replayed bool) (mapping.Match, *payloa
 	}
 	clear(r.result.Updates)
 	r.result = payload.Result{Updates: r.result.Updates[:0]}
+	for _, l := range r.listeners {
+		l.Listen(&r.message, &r.result)
+	}
+	if !matched && len(r.result.Updates) > 0 {
+		return mapping.Match{Type: r.result.Updates[0].Type, Role: mapping.Metadata}, &r.result
+	}
 	if matched {
 		// The server's own messages, such as alarms, are no events of a device.
 		decoded := match.Role != mapping.Commands && match.Role != mapping.Replies && match.Role != mapping.State && match.Role != mapping.Ignore
 		if decoded && m.From.Kind != auth.System {
-			r.decoders[match.Type].Decode(&r.message, &r.result)
+			r.decode(match.Type)
 			for _, d := range r.describers {
 				d.Describe(&r.message, &r.result)
 			}
@@ -61,10 +75,33 @@ func (r *router) route(m *engine.Message, replayed bool) (mapping.Match, *payloa
 		return match, &r.result
 	}
 	for _, typ := range r.discoverers {
-		r.decoders[typ].Decode(&r.message, &r.result)
+		r.decode(typ)
 		if r.result.Claimed || len(r.result.Updates) > 0 || len(r.result.Problems) > 0 {
 			return mapping.Match{Type: typ}, &r.result
 		}
 	}
+	if m.From.Kind != auth.System && len(m.Payload) > 0 {
+		r.reportNearMiss(m.Topic)
+	}
 	return mapping.Match{}, &r.result
+}
+
+// decode gives the current message to the decoder of a type.
+func (r *router) decode(typ string) {
+	r.message.Type, r.message.Meanings = typ, r.meanings[typ]
+	r.message.WrongClock = r.table.Of(typ).TimeField == reading.NoTimeField
+	r.decoders[typ].Decode(&r.message, &r.result)
+}
+
+// reportNearMiss says how to map a topic that nearly fits a preset.
+func (r *router) reportNearMiss(name topic.Name) {
+	miss, ok := r.table.NearMiss(name)
+	if !ok {
+		return
+	}
+	kind := kindNearMiss + miss.Filter.String()
+	if r.advice[kind] == "" {
+		r.advice[kind] = r.table.Advice(miss, name)
+	}
+	r.result.Hints = append(r.result.Hints, payload.Hint{Type: miss.Type, Kind: kind, Text: r.advice[kind]})
 }

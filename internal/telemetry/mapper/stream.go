@@ -136,10 +136,11 @@ func (st *Stream) replayFilter(ctx context.Context, text string) error {
 
 // Read returns the events in a message, which are valid until the next call. It reports whether
 // the message belongs to a type, so that it is not to be recorded by its topic.
-func (st *Stream) Read(ctx context.Context, m *engine.Message) (events []Event, mapped bool, err error) {
+func (st *Stream) Read(ctx context.Context, m *engine.Message, meanings reading.TypeMeanings) (events []Event, mapped bool, err error) {
 	if st == nil {
 		return nil, false, nil
 	}
+	st.router.meanings = meanings
 	typ, err := st.read(ctx, m, false)
 	if typ == "" || err != nil {
 		return nil, false, err
@@ -161,6 +162,9 @@ func (st *Stream) read(ctx context.Context, m *engine.Message, replayed bool) (s
 	}
 	for kind, p := range result.Problems {
 		st.report(match.Type, kind, p)
+	}
+	for _, hint := range result.Hints {
+		st.report(hint.Type, hint.Kind, reading.Problem{Text: hint.Text})
 	}
 	st.requests = append(st.requests, result.Requests...)
 	return match.Type, nil

@@ -20,6 +20,10 @@ func (s *Service) Viewer(ctx context.Context, org auth.OrgID, table *mapping.Tab
 		return nil, err
 	}
 	v := &Viewer{newRouter(org, table, states)}
+	v.router.meanings, err = s.Meanings(ctx, org)
+	if err != nil {
+		return nil, err
+	}
 	for _, filter := range table.MetadataFilters() {
 		if err := s.eachRetained(ctx, org, filter, func(m *engine.Message) { v.router.route(m, true) }); err != nil {
 			return nil, err
@@ -27,6 +31,9 @@ func (s *Service) Viewer(ctx context.Context, org auth.OrgID, table *mapping.Tab
 	}
 	return v, nil
 }
+
+// SetMeanings has the Viewer follow a change of what the types state about their channels.
+func (v *Viewer) SetMeanings(meanings reading.TypeMeanings) { v.router.meanings = meanings }
 
 // Read returns the readings in a message, and reports whether it belongs to a type.
 func (v *Viewer) Read(m *engine.Message) (events []Event, mapped bool) {

@@ -54,6 +54,18 @@ func (e *entity) unavailable() bool {
 	return e.latest == Offline
 }
 
+// topics returns the topics or filters that are followed for the entity.
+func (e *entity) topics() []string {
+	all := []string{e.topic}
+	if e.foreign {
+		return all
+	}
+	for _, s := range e.sources {
+		all = append(all, s.topic)
+	}
+	return all
+}
+
 // size returns about how many bytes the entity takes.
 func (e *entity) size() int {
 	const overhead = 600

@@ -88,10 +88,10 @@ func bareValue(payload []byte) any {
 	return text
 }
 
-// switchState turns ON and OFF into booleans, so that they are recorded as 1 and 0.
+// switchState has ON and OFF recorded as 1 and 0.
 func switchState(v any) any {
 	if v == "ON" || v == "OFF" {
-		return v == "ON"
+		return reading.Switch(textOf(v))
 	}
 	return v
 }
@@ -108,11 +108,12 @@ func joinChannel(prefix, name string) string {
 // A builder collects the readings of one message.
 type builder struct {
 	reading.Event
-	at time.Time // zero for the time of arrival
+	message *Message
+	at      time.Time // zero for the time of arrival
 }
 
 func newBuilder(m *Message) *builder {
-	return &builder{Event: reading.NewEvent(reading.Message{Arrived: m.Arrived})}
+	return &builder{message: m, Event: reading.NewEvent(reading.Message{Arrived: m.Arrived, Type: m.Type, Meanings: m.Meanings})}
 }
 
 // setTime takes the time of the next readings from a field. A time without an offset,
@@ -120,9 +121,25 @@ func newBuilder(m *Message) *builder {
 func (b *builder) setTime(field string, v any) {
 	b.at = time.Time{}
 	t, ok := reading.ParseTime(v)
-	if ok && t.Year() >= firstRealYear {
+	if ok && t.Year() >= firstRealYear && !b.message.WrongClock {
 		b.at = b.CheckTime(field, t)
 	}
+	if b.at.After(b.message.Arrived) { // the clock is ahead, and the reading would hide later ones
+		b.at = time.Time{}
+	}
+}
+
+// maxDelay is how long a message may seem to have been under way before its sender's clock is doubted.
+const maxDelay = 10 * time.Minute
+
+// checkDelay reports a device that sends at once, and yet has put a much earlier time on a message.
+func (b *builder) checkDelay(sent time.Time) {
+	m := b.message
+	if sent.Year() < firstRealYear || m.WrongClock || m.Arrived.Sub(sent) <= maxDelay {
+		return
+	}
+	b.ReportGuess("late clock", "A message is dated more than 10 minutes before its arrival. It is taken to be delayed, and recorded at its own time. "+
+		"If the devices' clocks are wrong, set them, or run: keepmq type set "+m.Type+" --time-field "+reading.NoTimeField)
 }
 
 func (b *builder) add(channel string, v any, unit string) { b.Add(channel, v, unit, b.at) }
@@ -140,7 +157,7 @@ func (b *builder) addFields(prefix string, fields object, rule fieldRule) {
 		inner := asObject(fields[name])
 		switch {
 		case !keep:
-		case inner != nil && len(channel) <= reading.MaxName:
+		case inner != nil && len(channel) <= reading.MaxName && !b.IsList(channel):
 			b.addFields(channel, inner, rule)
 		default:
 			b.add(channel, switchState(fields[name]), unit)

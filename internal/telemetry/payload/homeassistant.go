@@ -26,6 +26,7 @@ type homeAssistant struct {
 	states   map[ownTopic][]*entity
 	watchers map[ownTopic][]*entity // by availability topic
 	devices  map[string][]*entity   // those that are not foreign
+	topics   announcedTopics
 	bytes    int
 }
 
@@ -48,14 +49,23 @@ func (d *homeAssistant) Decode(m *Message, out *Result) {
 		d.configure(m, out)
 		return
 	}
-	key := ownTopic{m.From, m.Topic.String()}
-	out.Claimed = len(d.states[key])+len(d.watchers[key]) > 0
-	if !out.Claimed || len(m.Payload) == 0 {
-		return
-	}
+	announced := d.topics.matching(m.Topic)
 	doc := &document{payload: m.Payload}
-	d.readAvailability(key, doc, out)
-	d.readStates(m, d.states[key], doc, out)
+	var entities []*entity
+	for _, text := range announced {
+		key := ownTopic{m.From, text}
+		out.Claimed = out.Claimed || len(d.states[key])+len(d.watchers[key]) > 0
+		if len(m.Payload) > 0 {
+			d.readAvailability(key, doc, out)
+			entities = append(entities, d.states[key]...)
+		}
+	}
+	d.readStates(m, entities, doc, out)
+	if len(announced) > 0 && !out.Claimed && len(m.Payload) > 0 && m.From.Kind != auth.System {
+		out.Hints = append(out.Hints, Hint{Type: d.Type, Kind: "other publisher", Text: "The topic " + reading.QuoteChannel(m.Topic.String()) +
+			" is not recorded for its discovered device, because another credential has published its config. " +
+			"Publish both with one credential, or give the topic a type of its own: keepmq type suggest"})
+	}
 }
 
 func (d *homeAssistant) configure(m *Message, out *Result) {
@@ -81,6 +91,11 @@ func (d *homeAssistant) configure(m *Message, out *Result) {
 			continue
 		}
 		d.insert(e, m.From)
+		for _, text := range e.topics() {
+			if !d.topics.add(text) {
+				out.Problem("wildcard", 0, "A discovery config has a malformed topic filter, or over 1,000 filters end alike. Its entity is not recorded.")
+			}
+		}
 		config.entities = append(config.entities, e)
 	}
 	if len(config.entities) > 0 {
@@ -126,6 +141,9 @@ func (d *homeAssistant) remove(name string) {
 	delete(d.configs, name)
 	for _, e := range config.entities {
 		d.bytes -= e.size()
+		for _, text := range e.topics() {
+			d.topics.remove(text)
+		}
 		unlist(d.states, ownTopic{config.from, e.topic}, e)
 		unlist(d.devices, e.device, e)
 		for _, s := range e.sources {
@@ -225,12 +243,14 @@ func (e *entity) addValue(b *builder, channel string, doc *document) {
 
 // Describe implements Describer. It also follows availability topics that another type's template matches.
 func (d *homeAssistant) Describe(m *Message, out *Result) {
-	key := ownTopic{m.From, m.Topic.String()}
-	if len(out.Updates) == 1 && m.Match.Role == mapping.Events {
-		d.describe(m, d.states[key], &out.Updates[0])
-	}
-	if len(d.watchers[key]) > 0 && len(m.Payload) > 0 {
-		d.readAvailability(key, &document{payload: m.Payload}, out)
+	for _, text := range d.topics.matching(m.Topic) {
+		key := ownTopic{m.From, text}
+		if len(out.Updates) == 1 && m.Match.Role == mapping.Events {
+			d.describe(m, d.states[key], &out.Updates[0])
+		}
+		if len(d.watchers[key]) > 0 && len(m.Payload) > 0 {
+			d.readAvailability(key, &document{payload: m.Payload}, out)
+		}
 	}
 }
 

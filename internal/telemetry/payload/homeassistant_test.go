@@ -10,14 +10,14 @@ const heatConfig = `{"~":"box/1","stat_t":"~/data","val_tpl":"{{ value_json.a.t 
 var discoverySteps = []step{
 	{"homeassistant/sensor/box1/heat/config", heatConfig, "box1 (Box|Acme||)"},
 	{"box/1/data", `{"a":{"t":"21.46"}}`, "box1 online heat=21.5°C"},
-	{"eve: box/1/data", `{"a":{"t":99}}`, ""},
+	{"eve: box/1/data", `{"a":{"t":99}}`, "?other publisher"},
 	{"eve: homeassistant/sensor/spy/config", `{"stat_t":"box/1/data","val_tpl":"{{ value_json.a.t }}"}`, "spy"},
 	{"box/1/lwt", "offline", "box1 offline"},
 	{"homeassistant/sensor/box1/heat/config", heatConfig, "box1 (Box|Acme||)"},
 	{"box/1/data", `{"a":{"t":1}}`, "box1 heat=1°C"},
 	{"box/1/lwt", "online", "box1 online"},
 	{"homeassistant/sensor/box1/heat/config", "", "box1 offline"},
-	{"box/1/data", `{"a":{"t":1}}`, ""},
+	{"box/1/data", `{"a":{"t":1}}`, "?other publisher"},
 	{"homeassistant/device/m/config", `{"dev":{"cns":[["mac","0a:0b"]]},"state_topic":"m/s","availability":[{"topic":"m/a","value_template":"{{ value_json.state }}"}],"cmps":{
 		"door":{"p":"binary_sensor","val_tpl":"{{ value_json.shut }}","pl_on":false,"pl_off":true},"kw":{"p":"sensor","val_tpl":"{{ value_json.w / 1000 }}"},"gone":{"p":"sensor"}}}`, "0a0b"},
 	{"m/s", `{"shut":false,"w":5}`, "0a0b online door=1 !template:1"},

@@ -50,6 +50,9 @@ func newChirpStack(Config) Decoder { return chirpStack{} }
 // Decode implements Decoder.
 func (chirpStack) Decode(m *Message, out *Result) {
 	kind := lastLevel(m.Topic.String())
+	if kind == "rx" { // before version 3.11
+		kind = "up"
+	}
 	// The other events are the network server's own, and no sign of life.
 	if len(m.Payload) == 0 || kind != "up" && kind != "join" && kind != "status" && kind != "location" {
 		return

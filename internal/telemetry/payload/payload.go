@@ -28,6 +28,12 @@ type Message struct {
 	Replayed bool
 	// Published is Arrived, except that a replay does not move it.
 	Published time.Time
+
+	// Type is the Decoder's, and Meanings are what it states about its channels.
+	Type     string
+	Meanings reading.Meanings
+	// WrongClock says that the type wants the time of arrival, whatever its devices send.
+	WrongClock bool
 }
 
 // A Presence is what a message says about whether a device can be reached.
@@ -74,7 +80,12 @@ type Result struct {
 	Problems map[string]reading.Problem
 	// Claimed says that a topic without a template belongs to the type, even without updates.
 	Claimed bool
+	// Hints are about a message that belongs to no type, and claim nothing.
+	Hints []Hint
 }
+
+// A Hint tells the owner of a type why a message that seems to be its own is not.
+type Hint struct{ Type, Kind, Text string }
 
 // Problem notes that lost values were left out, and why.
 func (r *Result) Problem(kind string, lost int, why string) {
@@ -96,6 +107,12 @@ type Describer interface {
 	Describe(m *Message, out *Result)
 }
 
+// A Listener is a Decoder that also reads the Unprefixed topics of its preset.
+type Listener interface {
+	// Listen sees every message, whichever type it belongs to. Its updates name their type.
+	Listen(m *Message, out *Result)
+}
+
 // A Config is what a Decoder is made from.
 type Config struct {
 	Org     auth.OrgID
@@ -113,6 +130,7 @@ var decoders = map[string]func(Config) Decoder{
 	"shelly-gen1":     newShelly,
 	"esphome":         newESPHome,
 	"homeassistant":   newHomeAssistant,
+	"homie":           newHomie,
 	"chirpstack":      newChirpStack,
 	"things-stack":    newThingsStack,
 	"sparkplug":       newSparkplug,

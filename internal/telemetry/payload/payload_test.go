@@ -28,6 +28,7 @@ type bench struct {
 	decoders map[string]Decoder
 	states   map[string]string
 	now      time.Time
+	like     Message // has what else the messages are to have
 }
 
 func newBench(t *testing.T, own ...mapping.Mapping) *bench {
@@ -75,6 +76,8 @@ func (b *bench) decode(text, payload string) *Result {
 	}
 	match, matched := b.table.Match(name)
 	m := &Message{Topic: name, Payload: []byte(payload), From: from, Arrived: b.now, Match: match}
+	m.Replayed, m.WrongClock, m.Meanings = b.like.Replayed, b.like.WrongClock, b.like.Meanings
+	b.decoders["esphome"].(Listener).Listen(m, out)
 	switch {
 	case !matched:
 		b.decoders["homeassistant"].Decode(m, out)
@@ -127,6 +130,9 @@ func summary(r *Result) string {
 	for _, kind := range slices.Sorted(maps.Keys(r.Problems)) {
 		parts = append(parts, fmt.Sprintf("!%s:%d", kind, r.Problems[kind].Lost))
 	}
+	for _, hint := range r.Hints {
+		parts = append(parts, "?"+hint.Kind)
+	}
 	for _, request := range r.Requests {
 		parts = append(parts, "> "+request.Topic)
 	}
@@ -157,7 +163,7 @@ func checkStorable(t *testing.T, r *Result) {
 
 // FuzzDecoders sends two messages, because the first may announce the second.
 func FuzzDecoders(f *testing.F) {
-	for _, steps := range [][]step{tasmotaSteps, zigbeeSteps, shellySteps, espHomeSteps, loRaSteps, discoverySteps, hemtjanstSteps, sparkplugSteps} {
+	for _, steps := range [][]step{tasmotaSteps, zigbeeSteps, shellySteps, espHomeSteps, loRaSteps, discoverySteps, hemtjanstSteps, sparkplugSteps, homieSteps} {
 		for i := 1; i < len(steps); i++ {
 			f.Add(steps[i-1].topic, steps[i-1].payload, steps[i].topic, steps[i].payload)
 		}

@@ -6,16 +6,19 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // shelly reads all generations, because later devices are often given the first one's prefix.
 type shelly struct {
 	words  generic
 	scales map[string]string // C or F, as Gen1 sensors state it
+	// untimed has the devices that also publish their status without a time. Two clocks would reorder their readings.
+	untimed map[string]bool
 }
 
 func newShelly(c Config) Decoder {
-	return &shelly{words: generic{mapping: c.Mapping}, scales: map[string]string{}}
+	return &shelly{words: generic{mapping: c.Mapping}, scales: map[string]string{}, untimed: map[string]bool{}}
 }
 
 // Of Gen2 and later: the components and fields that are no readings, and the units of those that are.
@@ -63,8 +66,11 @@ func (d *shelly) Decode(m *Message, out *Result) {
 	case m.Match.Role == mapping.Metadata:
 		u.Presence, u.Info = Unchanged, shellyAnnouncement(parseObject(m.Payload))
 	case strings.HasSuffix(name, "/events/rpc"):
-		u.Info = addShellyNotification(b, b.object(m.Payload))
+		u.Info = addShellyNotification(b, b.object(m.Payload), d.untimed[u.Device])
 	case strings.HasSuffix(name, "/status/"+last):
+		if !d.untimed[u.Device] && len(d.untimed) < maxDevices && len(u.Device) <= maxNameSize {
+			d.untimed[strings.Clone(u.Device)] = true
+		}
 		addShellyComponent(b, last, b.object(m.Payload))
 	case last == "rpc" || strings.HasSuffix(name, "/command/"+last):
 		return
@@ -89,11 +95,14 @@ func shellyAnnouncement(fields object) records.DeviceInfo {
 // shellyModel returns the model in an ID such as shellyplus1pm-a8032ab12345.
 func shellyModel(id string) string { return id[:max(0, strings.LastIndexByte(id, '-'))] }
 
-func addShellyNotification(b *builder, fields object) records.DeviceInfo {
+func addShellyNotification(b *builder, fields object, untimed bool) records.DeviceInfo {
 	params := fields.object("params")
 	switch fields.text("method") {
 	case "NotifyStatus", "NotifyFullStatus":
-		b.setTime("ts", params["ts"])
+		if !untimed {
+			b.setTime("ts", params["ts"])
+			b.checkDelay(b.at)
+		}
 		for _, component := range params.names() {
 			addShellyComponent(b, component, params.object(component))
 		}
@@ -142,6 +151,8 @@ func (d *shelly) addGen1(b *builder, m *Message) {
 		if kind == "status" && fields["wifi"] == nil { // Shelly Motion has no other topic
 			b.addFields("", fields, func(_, name string) (string, bool) { return "", name != "timestamp" })
 		}
+	case isShellyProbeError(kind, v):
+		b.Report("probe", 1, "The probe of "+reading.QuoteChannel(channel)+" cannot be read, so there is a gap. Check its wires.")
 	case kind == "sensor.unit":
 		if len(d.scales) < maxDevices && len(device) <= maxNameSize {
 			d.scales[strings.Clone(device)] = degrees(bareText(m.Payload))
@@ -153,10 +164,16 @@ func (d *shelly) addGen1(b *builder, m *Message) {
 			return "", name != "source" && name != "has_timer" && !strings.HasPrefix(name, "timer_")
 		})
 	case v == "on" || v == "off":
-		b.add(channel, v == "on", "")
+		b.add(channel, reading.Switch(textOf(v)), "")
 	case v == "overpower" && kind == "relay": // it has switched itself off
 		b.add(channel, false, "")
 	default:
 		b.add(channel, v, shellyGen1Units[kind])
 	}
+}
+
+// isShellyProbeError finds the 999 that Gen1 sends in place of a temperature or a humidity.
+func isShellyProbeError(kind string, v any) bool {
+	n, _ := numberOf(v)
+	return n == 999 && (strings.HasSuffix(kind, "temperature") || strings.HasSuffix(kind, "humidity"))
 }

@@ -151,6 +151,9 @@ func (b *birth) text() string {
 func (m sparkplugMessage) readings(b *birth) (Update, bool) {
 	r := metricReader{builder: newBuilder(m.Message), birth: b}
 	r.read(metric{timestamp: m.timestamp}, m.metrics)
+	if !r.at.IsZero() && !slices.ContainsFunc(m.metrics, func(x metric) bool { return x.historical }) {
+		r.checkDelay(sparkplugTime(m.timestamp))
+	}
 	return Update{Device: m.device, Presence: Online, Event: r.event(), Info: r.info}, !r.undeclared
 }
 

@@ -87,6 +87,7 @@ func (r *metricReader) read(parent metric, metrics []metric) {
 			m.timestamp = parent.timestamp
 		}
 		m.historical = m.historical || parent.historical
+		m.bad = m.bad || parent.bad
 		switch {
 		case m.name == "":
 			r.reportUndeclared()
@@ -95,6 +96,8 @@ func (r *metricReader) read(parent metric, metrics []metric) {
 			r.describe(m)
 		case m.value.id == metricTemplate && len(m.name) <= reading.MaxName:
 			r.read(m, m.members)
+		case m.bad:
+			r.Report("quality", 1, "The metric "+reading.QuoteChannel(m.name)+" is bad or stale, so there is a gap. Check the edge node's connection to its source.")
 		case m.value.id != 0:
 			r.addMetric(m)
 		}
@@ -147,7 +150,7 @@ func (r *metricReader) addMetric(m metric) {
 		return
 	}
 	r.at = time.Time{}
-	if t := time.UnixMilli(int64(min(m.timestamp, math.MaxInt64>>16))); t.Year() >= firstRealYear {
+	if t := sparkplugTime(m.timestamp); t.Year() >= firstRealYear && (m.historical || !r.message.WrongClock) {
 		r.at = r.CheckTime("timestamp", t)
 	}
 	if m.historical && r.at.IsZero() {
@@ -155,4 +158,8 @@ func (r *metricReader) addMetric(m metric) {
 		return
 	}
 	r.add(m.name, v, m.unit)
+}
+
+func sparkplugTime(milliseconds uint64) time.Time {
+	return time.UnixMilli(int64(min(milliseconds, math.MaxInt64>>16)))
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // Field numbers from the Sparkplug specification's schema.
@@ -35,9 +37,12 @@ const (
 	templateMetrics      = 2
 	templateIsDefinition = 5
 
-	propertyKeys   = 1
-	propertyValues = 2
-	propertyString = 8
+	propertyKeys    = 1
+	propertyValues  = 2
+	propertyInt     = 3
+	propertyLong    = 4
+	propertyBoolean = 7
+	propertyString  = 8
 )
 
 // Bounds of one Sparkplug payload.
@@ -102,6 +107,7 @@ type metric struct {
 	alias, timestamp, datatype  uint64
 	hasAlias                    bool
 	historical, transient, null bool
+	bad                         bool      // its quality is not good
 	value                       wireField // its id is 0 if there is none
 	members                     []metric  // of a template
 	definition                  bool      // it defines a template, and has no readings
@@ -151,7 +157,7 @@ func (p *sparkplugPayload) parseMetric(message []byte, depth int) (m metric, err
 		case metricNull:
 			m.null = f.number != 0
 		case metricProperties:
-			m.unit, err = parseUnit(f.bytes)
+			err = m.parseProperties(f.bytes)
 		case metricTemplate:
 			err = p.parseTemplate(&m, f.bytes, depth)
 		}
@@ -177,32 +183,52 @@ func (p *sparkplugPayload) parseTemplate(m *metric, message []byte, depth int) e
 	})
 }
 
-// parseUnit returns the unit in a PropertySet, whose keys and values are two lists.
-func parseUnit(message []byte) (unit string, err error) {
-	var values [][]byte
-	keys, at := 0, -1
-	err = eachField(message, func(f wireField) error {
+// parseProperties reads the unit and the quality in a PropertySet, whose keys and values are two lists.
+func (m *metric) parseProperties(message []byte) error {
+	var keys, values [][]byte
+	err := eachField(message, func(f wireField) error {
 		switch f.id {
 		case propertyKeys:
-			if key := string(f.bytes); key == "engUnit" || key == "EngUnit" || key == "engUnits" || key == "unit" || key == "units" {
-				at = keys
-			}
-			keys++
+			keys = append(keys, f.bytes)
 		case propertyValues:
 			values = append(values, f.bytes)
 		}
 		return nil
 	})
-	if err != nil || at < 0 || at >= len(values) {
-		return "", err
+	if err != nil {
+		return err
 	}
-	err = eachField(values[at], func(f wireField) error {
-		if f.id == propertyString {
-			unit = string(f.bytes)
+	for i := range min(len(keys), len(values)) {
+		var v any
+		switch string(keys[i]) {
+		case "engUnit", "EngUnit", "engUnits", "unit", "units":
+			v, err = parseProperty(values[i])
+			m.unit, _ = v.(string)
+		case "Quality", "quality":
+			v, err = parseProperty(values[i])
+			m.bad = v != nil && !reading.GoodQuality(v)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// parseProperty returns the whole number, boolean or text in a PropertyValue, or nil.
+func parseProperty(message []byte) (v any, err error) {
+	err = eachField(message, func(f wireField) error {
+		switch f.id {
+		case propertyInt, propertyLong:
+			v = float64(f.number)
+		case propertyBoolean:
+			v = f.number != 0
+		case propertyString:
+			v = string(f.bytes)
 		}
 		return nil
 	})
-	return unit, err
+	return v, err
 }
 
 // rebirthPayload returns the command that has an edge node send its births again.

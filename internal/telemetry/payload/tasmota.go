@@ -2,6 +2,7 @@ package payload
 
 import (
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -94,8 +95,9 @@ func tasmotaVersion(text string) string {
 	return version
 }
 
+// addTasmotaState records on arrival. The same channels also come without a time, and two clocks would reorder them.
 func addTasmotaState(b *builder, fields object) {
-	b.setTime("Time", fields.get("Epoch", "Time"))
+	b.at = time.Time{}
 	for _, name := range fields.names() {
 		unit, keep := tasmotaStates[withoutNumber(name)]
 		if !keep {
@@ -115,6 +117,7 @@ func addTasmotaState(b *builder, fields object) {
 
 func addTasmotaSensors(b *builder, fields object) {
 	b.setTime("Time", fields.get("Epoch", "Time"))
+	b.checkDelay(b.at)
 	b.addFields("", fields, func(channel, name string) (string, bool) {
 		switch name {
 		case "Time", "Epoch", "TempUnit", "PressureUnit", "SpeedUnit", "TotalStartTime", "Id":

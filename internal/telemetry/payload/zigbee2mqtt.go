@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -15,14 +16,16 @@ type zigbee2MQTT struct {
 	words      generic
 	devices    map[string]*zigbeeDevice // by friendly name
 	groups     map[string]bool
+	listed     map[string]bool // the names in the last list of devices; nil before the first
 	bridgeDown bool
 }
 
 type zigbeeDevice struct {
 	unavailable bool
-	sendsJSON   bool   // so that its attributes' topics only repeat its state
-	lastSeen    int64  // of its last state, in Unix milliseconds
-	checksum    uint32 // of that state
+	sendsJSON   bool      // so that its attributes' topics only repeat its state
+	lastSeen    int64     // of its last state, in Unix milliseconds
+	checksum    uint32    // of that state
+	untimedAt   time.Time // the last arrival of a state that was recorded without a time
 }
 
 func newZigbee2MQTT(c Config) Decoder {
@@ -37,6 +40,9 @@ func (d *zigbee2MQTT) Decode(m *Message, out *Result) {
 	name := m.Match.Device
 	switch {
 	case len(m.Payload) == 0:
+		if lastLevel(m.Topic.String()) == "availability" { // the bridge clears it when it removes or renames a device
+			d.leave(strings.TrimSuffix(name, "/availability"), out)
+		}
 	case m.Match.Role == mapping.Metadata:
 		d.bridge(m, out)
 	case m.Match.Role == mapping.Presence:
@@ -82,7 +88,8 @@ func (d *zigbee2MQTT) availability(m *Message, name string, out *Result) {
 		return
 	}
 	device.unavailable = presence == Offline
-	if d.bridgeDown && m.Replayed {
+	left := d.listed != nil && !d.listed[name]
+	if (d.bridgeDown || left) && m.Replayed {
 		presence = Offline
 	}
 	out.add(Update{Device: name, Presence: presence})
@@ -133,6 +140,12 @@ func (z *zigbeeDevice) addState(b *builder, payload []byte, fields object) {
 	}
 	if timed && seen.UnixMilli() != z.lastSeen {
 		z.lastSeen, z.checksum = seen.UnixMilli(), checksum
+		if b.at.Before(z.untimedAt) { // the bridge's clock is behind, and a new state would not be the latest
+			b.at = time.Time{}
+		}
+	}
+	if b.at.IsZero() && !b.message.Replayed {
+		z.untimedAt = b.message.Arrived
 	}
 	b.addFields("", fields, func(channel, _ string) (string, bool) { return "", !slices.Contains(zigbeeMetadata, channel) })
 }
@@ -148,11 +161,41 @@ func (d *zigbee2MQTT) bridge(m *Message, out *Result) {
 			}
 		}
 	case "devices":
-		d.listDevices(parseList(m.Payload), out)
+		items := parseList(m.Payload)
+		d.listDevices(items, out)
+		d.leaveUnlisted(items, out)
+	case "event":
+		if event := parseObject(m.Payload); event.text("type") == "device_leave" && !m.Replayed {
+			d.leave(event.object("data").text("friendly_name"), out)
+		}
 	case "groups":
 		d.groups = map[string]bool{}
 		for _, group := range parseList(m.Payload) {
 			d.groups[asObject(group).text("friendly_name")] = true
+		}
+	}
+}
+
+// leave takes a device offline that is no longer in the network under a name.
+func (d *zigbee2MQTT) leave(name string, out *Result) {
+	if d.devices[name] != nil {
+		*d.devices[name] = zigbeeDevice{} // if it joins again, it starts afresh
+		out.add(Update{Device: name, Presence: Offline})
+	}
+}
+
+// leaveUnlisted takes the devices offline that the bridge's list lacks.
+func (d *zigbee2MQTT) leaveUnlisted(items []any, out *Result) {
+	if items == nil {
+		return // it is no list
+	}
+	d.listed = map[string]bool{}
+	for _, item := range items {
+		d.listed[asObject(item).text("friendly_name")] = true
+	}
+	for name := range d.devices {
+		if !d.listed[name] {
+			d.leave(name, out)
 		}
 	}
 }

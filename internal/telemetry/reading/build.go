@@ -38,3 +38,12 @@ func (e *Event) CheckTime(field string, t time.Time) time.Time {
 
 // Report notes a Problem. The first text of a kind is kept.
 func (e *Event) Report(kind string, lost int, text string) { e.problem(kind, lost, "%s", text) }
+
+// ReportGuess notes a Problem that the owner of the device's type can settle.
+func (e *Event) ReportGuess(kind, text string) {
+	e.Report(kind, 0, text)
+	e.Problems[kind] = Problem{Text: e.Problems[kind].Text, Guess: true}
+}
+
+// A Switch is the word ON or OFF, in any letter case. Add records it as 1 or 0, unless its channel has texts.
+type Switch string

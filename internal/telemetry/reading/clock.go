@@ -12,6 +12,9 @@ import (
 // timeFields are the names of an event's time, in order of preference, in any letter case.
 var timeFields = [...]string{"ts", "time", "timestamp"}
 
+// NoTimeField as a type's time field says that its devices' clocks are wrong, so that the time of arrival counts.
+const NoTimeField = "none"
+
 // timeLayouts are ISO 8601 with an offset, once a blank after the date has become T.
 var timeLayouts = [...]string{
 	time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05 Z0700", "2006-01-02T15:04:05 Z07:00",
@@ -99,10 +102,16 @@ func (c *Clock) Plausible(v any, t, arrived time.Time) bool {
 
 // takeTime removes the event's own time from fields, and returns it if it is plausible.
 func (e *Event) takeTime(fields map[string]any) time.Time {
-	if holder, name := e.chosenTime(fields); holder != nil {
+	if holder, name := findPath(fields, e.timeField); holder != nil {
 		return e.takeChosenTime(holder, name)
 	}
 	field, t := timeIn(fields)
+	if e.timeField == NoTimeField {
+		if field != "" {
+			delete(fields, field)
+		}
+		return time.Time{}
+	}
 	if field == "" {
 		if e.timeField != "" {
 			e.problem("time field", 0, "An event lacks the field %s, and is recorded at its time of arrival. Check the type's time field.", QuoteChannel(e.timeField))
@@ -114,10 +123,9 @@ func (e *Event) takeTime(fields map[string]any) time.Time {
 	return e.plausible(field, t, count)
 }
 
-// chosenTime returns the object that holds the field which Message.TimeField names, or nil,
-// and the field's name in it.
-func (e *Event) chosenTime(fields map[string]any) (map[string]any, string) {
-	for path := e.timeField; path != "" && fields != nil; {
+// findPath returns the object that holds the field at a path with dots, or nil, and the field's name in it.
+func findPath(fields map[string]any, path string) (map[string]any, string) {
+	for path != "" && fields != nil {
 		if _, ok := fields[path]; ok {
 			return fields, path
 		}
@@ -180,7 +188,7 @@ func isTimeField(name string, v any) bool {
 // lacksTime reports whether v is anything but an object with a field for its time.
 func (e *Event) lacksTime(v any) bool {
 	fields, _ := v.(map[string]any)
-	if holder, _ := e.chosenTime(fields); holder != nil {
+	if holder, _ := findPath(fields, e.timeField); holder != nil {
 		return false
 	}
 	for name, value := range fields {

@@ -62,8 +62,11 @@ type Message struct {
 	// Channel, if the topic names one, takes the place of Name. It also names an object's
 	// field "value", and goes before its other fields.
 	Channel string
-	// TimeField, unless it is empty, is the path of the event's time, with dots.
+	// TimeField, unless it is empty, is the path of the event's time, with dots, or NoTimeField.
 	TimeField string
+	// Type is the device's type, if it has one, and Meanings what that states about its channels.
+	Type     string
+	Meanings Meanings
 	// Buffer, if it has the capacity, is used for the Values of the Event.
 	Buffer []Value
 }
@@ -78,6 +81,8 @@ type Event struct {
 	name      string
 	channel   string
 	timeField string
+	typ       string
+	meanings  Meanings
 	arrived   time.Time
 }
 
@@ -85,6 +90,8 @@ type Event struct {
 type Problem struct {
 	Text string // what was wrong and what to do; it quotes no values
 	Lost int    // values that were left out; a message that is not understood counts as one
+	// Guess says that it concerns the whole device type, whose owner can settle it. Nothing is lost.
+	Guess bool
 }
 
 var (
@@ -107,7 +114,10 @@ func ParseEvent(m Message) Event {
 
 // NewEvent returns an event without values, for a caller that reads the payload itself.
 func NewEvent(m Message) Event {
-	return Event{Values: m.Buffer[:0], Clock: m.Clock, name: cmp.Or(m.Channel, m.Name), channel: m.Channel, timeField: m.TimeField, arrived: m.Arrived}
+	return Event{
+		Values: m.Buffer[:0], Clock: m.Clock, name: cmp.Or(m.Channel, m.Name), channel: m.Channel,
+		timeField: m.TimeField, typ: m.Type, meanings: m.Meanings, arrived: m.Arrived,
+	}
 }
 
 // Sort puts the values in the order of their times.
@@ -165,7 +175,7 @@ func (e *Event) parse(m Message) bool {
 	if e.addFlat(text) {
 		return true
 	}
-	if v, ok := decodeJSON(text); ok {
+	if v, ok := e.decodeJSON(text); ok {
 		e.addDocument(v, nil)
 		return true
 	}
@@ -201,8 +211,11 @@ func (e *Event) problem(kind string, lost int, format string, a ...any) {
 // addDocument adds decoded JSON or CBOR. labels is as in senMLRecords.
 func (e *Event) addDocument(v any, labels map[string]string) {
 	list, _ := v.([]any)
-	if records, ok := senMLRecords(list, labels); ok {
+	if records, ok := senMLRecords(list, labels); ok && !e.IsList(WholePayload) {
 		e.addSenML(records)
+		return
+	}
+	if e.addList(WholePayload, v, time.Time{}) {
 		return
 	}
 	if len(list) == 0 || slices.ContainsFunc(list, e.lacksTime) {
@@ -214,6 +227,10 @@ func (e *Event) addDocument(v any, labels map[string]string) {
 }
 
 func (e *Event) addEvent(v any) {
+	if list, ok := v.([]any); ok && !e.IsList(e.name) {
+		e.addPositions(e.name, list, time.Time{})
+		return
+	}
 	fields, ok := v.(map[string]any)
 	if !ok {
 		e.add(e.name, v, time.Time{})
@@ -221,6 +238,9 @@ func (e *Event) addEvent(v any) {
 	}
 	at, prefix := e.takeTime(fields), ""
 	if inner, ok := fields["d"].(map[string]any); ok && len(fields) == 1 { // Watson's envelope
+		if e.addList(WholePayload, inner, at) {
+			return
+		}
 		if fields = inner; at.IsZero() {
 			at = e.takeTime(fields)
 		}
@@ -235,7 +255,7 @@ func (e *Event) addEvent(v any) {
 	}
 	meta, ok := e.takeMeta(fields)
 	if !ok {
-		e.add(prefix, fields, at)
+		e.addFields(prefix, fields, at)
 		return
 	}
 	if prefix != "" {
@@ -248,7 +268,7 @@ func (e *Event) addEvent(v any) {
 func (e *Event) addToChannel(fields map[string]any, at time.Time) {
 	e.add(e.channel, fields["value"], at)
 	delete(fields, "value")
-	e.add(e.channel, fields, at)
+	e.addFields(e.channel, fields, at)
 }
 
 // opaque is a value that is neither a number nor a text, such as a CBOR byte string.
@@ -265,21 +285,25 @@ func (e *Event) add(name string, v any, at time.Time) {
 		}
 		return
 	}
+	if m := e.meanings.Of(name); m != nil && m.describesValues() {
+		v = e.stated(name, v, m)
+	}
 	x := Value{Channel: name}
 	switch v := v.(type) {
 	case map[string]any:
-		if name != "" {
-			name += "."
-		}
-		for _, field := range slices.Sorted(maps.Keys(v)) {
-			e.add(name+field, v[field], at)
+		if !e.addList(name, v, at) {
+			e.addFields(name, v, at)
 		}
 		return
 	case []any:
-		for i, item := range v {
-			e.add(name+"["+strconv.Itoa(i)+"]", item, at)
+		if !e.addList(name, v, at) {
+			e.addPositions(name, v, at)
 		}
 		return
+	case Switch:
+		if strings.EqualFold(string(v), "on") {
+			x.Number = 1
+		}
 	case nil:
 		return
 	case bool:
@@ -313,6 +337,23 @@ func (e *Event) add(name string, v any, at time.Time) {
 	e.Values = append(e.Values, x)
 }
 
+// addFields adds each field of an object as a channel.
+func (e *Event) addFields(prefix string, fields map[string]any, at time.Time) {
+	if prefix != "" {
+		prefix += "."
+	}
+	for _, field := range slices.Sorted(maps.Keys(fields)) {
+		e.add(prefix+field, fields[field], at)
+	}
+}
+
+// addPositions adds each item of a list as a channel.
+func (e *Event) addPositions(name string, items []any, at time.Time) {
+	for i, item := range items {
+		e.add(name+"["+strconv.Itoa(i)+"]", item, at)
+	}
+}
+
 // setTime gives v a time, unless that is the zero time.
 func (v *Value) setTime(at time.Time) {
 	if !at.IsZero() {
@@ -332,9 +373,7 @@ func (e *Event) setNumber(x *Value, text json.Number) {
 func (e *Event) setText(x *Value, text string) {
 	if !NumberInText(text) {
 		x.Text = text
-		if decimalComma.MatchString(text) {
-			e.problem("comma", 0, "The channel %s has a comma in its number. It is recorded as text, which plots and alarms ignore. Send a JSON number, as in 21.5.", QuoteChannel(x.Channel))
-		}
+		e.guessNumber(x.Channel, text)
 		return
 	}
 	number, residue, exact, err := ParseNumber(strings.ReplaceAll(strings.TrimSpace(text), " ", ""))

@@ -107,7 +107,7 @@ var events = [][2]string{
 	{`[{"bn":"van","bu":"%RH","v":20},{"u":"lon","v":24.3}]`, `van[%RH]=20 van[lon]=24.3`},
 	{`[{"bv":0.1,"bs":9007199254740992,"n":"a","v":0.2,"s":1}]`, `a=0.3 a.sum=9007199254740993`},
 	{`[{"n":"tag","vd":"aGk"},{"n":"a","v":1,"t":3e8}]`, `a=1 !binary:1 !clock:0`},
-	{`[{"n":"a","v":1,"site":2}]`, `status[0].n="a" status[0].site=2 status[0].v=1`},
+	{`[{"n":"a","v":1,"site":2}]`, `status[0].n="a" status[0].site=2 status[0].v=1 !list of .:0`},
 
 	// CBOR: MQTTX #1920
 	{fromHex("a2 6161 f95380 6162 1b0020000000000001"), `a=60 b=9007199254740993`},

@@ -44,7 +44,7 @@ func newFieldName(text string) *fieldName {
 	name := &fieldName{text: text, time: slices.Contains(timeFields[:], text)}
 	likeTime := slices.ContainsFunc(timeFields[:], func(known string) bool { return strings.EqualFold(text, known) })
 	unusable := Value{Channel: text}.Check() != nil
-	name.special = likeTime && !name.time || text == "source" || unusable
+	name.special = likeTime && !name.time || text == "source" || unusable || isTimeKey(text)
 	return name
 }
 
@@ -71,12 +71,12 @@ var flatReaders = sync.Pool{New: func() any { return &flatReader{names: map[stri
 
 // addFlat adds the values of a flat object. If the text is anything else, it changes nothing and reports false.
 func (e *Event) addFlat(text []byte) bool {
-	if text[0] != '{' || e.channel != "" || e.timeField != "" {
+	if text[0] != '{' || e.channel != "" || e.timeField != "" || e.meanings[WholePayload] != nil {
 		return false
 	}
 	r := flatReaders.Get().(*flatReader)
 	defer r.release()
-	if !r.read(text) {
+	if !r.read(text) || r.needsDigits(e.meanings) {
 		return false
 	}
 	var at time.Time
@@ -93,13 +93,21 @@ func (e *Event) addFlat(text []byte) bool {
 	timed.setTime(at)
 	for _, place := range r.sorted {
 		f := &r.fields[place.index]
-		if !f.isNumber {
-			e.add(f.name.text, f.other, at)
+		if !f.isNumber || e.meanings.Of(f.name.text) != nil {
+			e.add(f.name.text, f.value(), at)
 			continue
 		}
 		e.Values = append(e.Values, Value{Channel: f.name.text, Time: timed.Time, Nanos: timed.Nanos, Number: f.number})
 	}
 	return true
+}
+
+// needsDigits reports whether a number is to be kept as it is written, which the reader has not done.
+func (r *flatReader) needsDigits(meanings Meanings) bool {
+	return len(meanings) > 0 && slices.ContainsFunc(r.fields, func(f flatField) bool {
+		m := meanings.Of(f.name.text)
+		return f.isNumber && m != nil && m.Kind == KindText
+	})
 }
 
 // release returns r to the pool, without anything of the payload.

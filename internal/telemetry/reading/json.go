@@ -61,3 +61,13 @@ func hasLongNumber(text []byte) bool {
 	}
 	return false
 }
+
+// decodeJSON keeps numbers as they are written if the type states anything, since 1.10 may then be a text.
+func (e *Event) decodeJSON(text []byte) (any, bool) {
+	if len(e.meanings) > 0 {
+		if v, ok := decodeExactly(text); ok {
+			return v, true
+		}
+	}
+	return decodeJSON(text)
+}

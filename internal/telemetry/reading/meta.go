@@ -37,8 +37,8 @@ func PlainText(stored string) string {
 	return stored
 }
 
-// StaysText reports whether a string in an event is recorded as a text, without an alert,
-// even if Meta does not list it.
+// StaysText reports whether a string in an event is recorded as a text, even if Meta does not
+// list it, and without an alert unless it looks like a number with a unit.
 func StaysText(text string) bool {
 	return text != "" && !NumberInText(text) && !decimalComma.MatchString(text)
 }

@@ -1,0 +1,92 @@
+package history
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync/atomic"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+)
+
+// cachedMeanings are those of one organisation. A change removes the whole entry from the cache,
+// so that a read which began before it cannot be kept.
+type cachedMeanings struct {
+	atomic.Pointer[reading.TypeMeanings]
+}
+
+// Meanings returns what an organisation's device types state about their channels.
+// Do not modify it. It checks no permission.
+func (s *Service) Meanings(ctx context.Context, org auth.OrgID) (reading.TypeMeanings, error) {
+	entry, ok := s.meanings.Load(org)
+	if !ok {
+		entry, _ = s.meanings.LoadOrStore(org, &cachedMeanings{})
+	}
+	cached := entry.(*cachedMeanings)
+	if all := cached.Load(); all != nil {
+		return *all, nil
+	}
+	all, err := store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (reading.TypeMeanings, error) {
+		return readMeanings(ctx, tx, org)
+	})
+	if err != nil {
+		return nil, err
+	}
+	cached.Store(&all)
+	return all, nil
+}
+
+func readMeanings(ctx context.Context, tx *store.Tx, org auth.OrgID) (reading.TypeMeanings, error) {
+	all := reading.TypeMeanings{}
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+		var typ, channel, text string
+		if err := rows.Scan(&typ, &channel, &text); err != nil {
+			return err
+		}
+		var d Display
+		if err := json.Unmarshal([]byte(text), &d); err != nil {
+			return err
+		}
+		m := d.Meaning
+		if m == nil {
+			return nil
+		}
+		if m.SentUnit == "" && m.IsNumeric() && !m.Scales() {
+			m.SentUnit = d.Unit
+		}
+		if all[typ] == nil {
+			all[typ] = reading.Meanings{}
+		}
+		all[typ][channel] = m
+		return nil
+	}, `SELECT type, channel, display FROM channel_display WHERE org = $1`, org)
+	return all, errs.While("read the meanings of channels", err)
+}
+
+// changedMeaning returns the meaning to store. A program that knows only labels and units leaves it alone.
+func changedMeaning(before, change *reading.Meaning) *reading.Meaning {
+	switch {
+	case change == nil:
+		return before
+	case change.IsZero():
+		return nil
+	}
+	return change
+}
+
+// meaningChanges describes for the audit log how the meanings of some channels have changed.
+func meaningChanges(channels []string, before, after map[string]Display) string {
+	var changes []string
+	for _, channel := range channels {
+		was, is := FormOf(before[channel].Meaning).String(), FormOf(after[channel].Meaning).String()
+		if was != is {
+			changes = append(changes, fmt.Sprintf("%s: from [%s] to [%s]", channel, was, is))
+		}
+	}
+	return strings.Join(changes, "; ")
+}

@@ -1,0 +1,126 @@
+package reading
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+)
+
+// A Kind is what the values of a channel are.
+type Kind string
+
+// The kinds. They are stored, and appear in the API.
+const (
+	KindNumber  Kind = "number"
+	KindText    Kind = "text"    // recorded as it is written, even if it looks like a number
+	KindCounter Kind = "counter" // a number that only rises, except when it is reset
+	KindState   Kind = "state"   // one of a few values, whose average means nothing
+)
+
+// Kinds lists the kinds that a type can state.
+var Kinds = []Kind{KindNumber, KindText, KindCounter, KindState}
+
+// The decimal marks of numbers that are sent as texts.
+const (
+	DecimalPoint = "point"
+	DecimalComma = "comma"
+)
+
+// WholePayload takes the place of a channel's name for a payload that is itself a list.
+const WholePayload = "."
+
+// Limits of a Meaning.
+const (
+	maxMissing = 16
+	maxScale   = 1e18
+)
+
+// A Meaning is what a device type states about a channel, so that nothing has to be guessed.
+// The zero value states nothing. Its JSON form is stored.
+type Meaning struct {
+	Kind Kind `json:"kind,omitempty"`
+	// A number is recorded as number × Scale + Offset. A Scale of 0 stands for 1.
+	Scale  float64 `json:"scale,omitempty"`
+	Offset float64 `json:"offset,omitempty"`
+	// Missing are the values that mean "no reading", as they are sent.
+	Missing []string `json:"missing,omitempty"`
+	// SentUnit is the only unit that may follow a number in a text.
+	SentUnit    string `json:"sent_unit,omitempty"`
+	DecimalMark string `json:"decimal_mark,omitempty"`
+	// List is set if the field is not one channel, but a list of readings.
+	List List `json:"list,omitzero"`
+}
+
+// IsZero reports whether m states nothing.
+func (m Meaning) IsZero() bool { return !m.describesValues() && m.List == List{} }
+
+func (m Meaning) describesValues() bool { return m.Kind != "" || m.IsNumeric() || len(m.Missing) > 0 }
+
+// Scales reports whether the recorded number differs from the one that is sent.
+func (m Meaning) Scales() bool { return m.Scale != 0 && m.Scale != 1 || m.Offset != 0 }
+
+// IsNumeric reports whether the channel has only numbers.
+func (m Meaning) IsNumeric() bool {
+	return m.Kind == KindNumber || m.Kind == KindCounter || m.Scales() || m.SentUnit != "" || m.DecimalMark != ""
+}
+
+// Check reports the first field that is wrong.
+func (m Meaning) Check() error {
+	size := math.Abs(m.Scale)
+	switch {
+	case m.Kind != "" && !slices.Contains(Kinds, m.Kind):
+		return errs.E(errs.Invalid, "kind must be number, text, counter, state or auto")
+	case math.IsNaN(size) || size > maxScale || size != 0 && size < 1/maxScale:
+		return errs.E(errs.Invalid, "scale must have a size from 1e-18 to 1e18")
+	case math.IsNaN(m.Offset) || math.Abs(m.Offset) > maxScale:
+		return errs.E(errs.Invalid, "offset must be from -1e18 to 1e18")
+	case m.IsNumeric() && (m.Kind == KindText || m.Kind == KindState):
+		return errs.E(errs.Invalid, "a %s has no scale, offset, sent unit or decimal mark; remove them, or choose the kind number", m.Kind)
+	case m.Kind == KindCounter && m.Scale < 0:
+		return errs.E(errs.Invalid, "the scale of a counter must be positive, or it would fall; choose the kind number")
+	case len(m.SentUnit) > MaxUnit || !safetext.IsLine(m.SentUnit, MaxUnit):
+		return errs.E(errs.Invalid, "the sent unit must be one line of at most %d bytes", MaxUnit)
+	case m.DecimalMark != "" && m.DecimalMark != DecimalPoint && m.DecimalMark != DecimalComma:
+		return errs.E(errs.Invalid, "the decimal mark must be point or comma")
+	case len(m.Missing) > maxMissing:
+		return errs.E(errs.Invalid, "missing: give at most %d values", maxMissing)
+	}
+	for _, value := range m.Missing {
+		if strings.TrimSpace(value) == "" || strings.Contains(value, ",") || !safetext.IsLine(value, MaxText) {
+			return errs.E(errs.Invalid, "missing: each value is one line of 1 to %d characters, without a comma; write numbers with a point", MaxText)
+		}
+	}
+	return m.List.check()
+}
+
+// Meanings are what one device type states, by channel. They are not changed once they are in use.
+type Meanings map[string]*Meaning
+
+// TypeMeanings has the Meanings of an organisation's device types.
+type TypeMeanings map[string]Meanings
+
+// brackets finds the positions and tags in a channel's name.
+var brackets = regexp.MustCompile(`\[[^\[\]]*\]`)
+
+// withoutBrackets returns the name that all positions of a list, or all tags of a field, have in common.
+func withoutBrackets(channel string) string {
+	if !strings.Contains(channel, "[") {
+		return channel
+	}
+	return brackets.ReplaceAllString(channel, "")
+}
+
+// Of returns what is stated about a channel, or nil. What is stated about rpm also holds for rpm[0].
+func (all Meanings) Of(channel string) *Meaning {
+	if len(all) == 0 {
+		return nil
+	}
+	if m := all[channel]; m != nil {
+		return m
+	}
+	return all[withoutBrackets(channel)]
+}
