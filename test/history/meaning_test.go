@@ -80,7 +80,7 @@ func TestAlertsSettleGuesses(t *testing.T) {
 	d.Await("the limit rings", func() bool { return d.Told("the reading was 20.6") })
 
 	d.Typed("audit list --json", `from \[\] to \[list name=id`)
-	d.Typed("org export plain1 -o all.zip", "all.zip")
+	d.Typed("org export plain1 --to all.zip", "Exported")
 	d.Typed("org import all.zip --id copy01 --name Copy", "copy01")
 	d.Typed("type channel plc --org copy01", "list name=id,value=v,time=t,quality=q")
 }

@@ -47,9 +47,10 @@ func TestPublishedEventsAreValidated(t *testing.T) {
 func TestReadingsFollowTheType(t *testing.T) {
 	f := start(t)
 	for id, m := range map[string]*mapping.Mapping{
-		"lamp":  {Preset: "zigbee2mqtt"},
-		"lora":  {Preset: "chirpstack"},
-		"valve": {Events: []string{"valves/{device}/data"}, Presence: []string{"valves/{device}/status"}},
+		"lamp":   {Preset: "zigbee2mqtt"},
+		"scaled": {Events: []string{"scaled/{device}"}},
+		"lora":   {Preset: "chirpstack"},
+		"valve":  {Events: []string{"valves/{device}/data"}, Presence: []string{"valves/{device}/status"}},
 	} {
 		_, err := f.registry.Devices.CreateDeviceType(t.Context(), root, records.DeviceType{Org: ours, ID: id, Mapping: m})
 		f.must(err)
@@ -66,6 +67,7 @@ func TestReadingsFollowTheType(t *testing.T) {
 		{"zigbee2mqtt/hall/availability", "online", delivery.Filter, "", ""},
 		{"valves/v1/data", `{"flow": 2}`, delivery.Deliver, "v1", "flow=2"},
 		{"valves/v1/status", "online", delivery.Filter, "", ""},
+		{"scaled/s1", `{"celsius": 302}`, delivery.Deliver, "s1", "celsius=30.2"},
 		{"elsewhere", `{"flow": 3}`, delivery.Deliver, "", "flow=3"},
 	} {
 		spec := Spec{From: "#", To: "influxdb://localhost/plant"}

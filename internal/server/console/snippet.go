@@ -12,6 +12,7 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -151,7 +152,7 @@ var snippetFiles embed.FS
 
 // snippets have other marks than pages, which leaves braces to the languages.
 var snippets = template.Must(template.New("").Delims("[[", "]]").Funcs(template.FuncMap{
-	"sh": shellWord, "str": literal, "lines": func(s string) []string { return slices.Collect(strings.Lines(s)) },
+	"sh": safetext.ShellWord, "str": literal, "lines": func(s string) []string { return slices.Collect(strings.Lines(s)) },
 }).ParseFS(snippetFiles, "snippets/*.tmpl"))
 
 // snippet returns what makes a kit connect as c.

@@ -195,7 +195,7 @@ func (s *server) showTopics(w http.ResponseWriter, r *http.Request, p topicsPage
 		{Name: "offline", Label: "Payload for offline", Max: 100, Optional: true},
 		{Name: "offline_after", Label: "Offline after silence of",
 			Hint: "Such as 15m, for devices that sleep. Otherwise their connection decides.", Max: 20, Optional: true},
-		{Name: "time_field", Label: "Field with the time", Hint: "If it is not ts, time or timestamp. With none, the time of arrival counts.", Max: 100, Optional: true},
+		{Name: "time_field", Label: "Field with the time", Hint: "If it is not ts, time or timestamp. For arrival: none.", Max: 100, Optional: true},
 		{Name: "convert_ids", Label: "Names that are no valid ids", Choices: []choice{{"", "are reported"}, {"yes", "are converted"}}},
 	}
 	if !values.Has("register") {

@@ -163,7 +163,9 @@ func checkStorable(t *testing.T, r *Result) {
 
 // FuzzDecoders sends two messages, because the first may announce the second.
 func FuzzDecoders(f *testing.F) {
-	for _, steps := range [][]step{tasmotaSteps, zigbeeSteps, shellySteps, espHomeSteps, loRaSteps, discoverySteps, hemtjanstSteps, sparkplugSteps, homieSteps} {
+	for _, steps := range [][]step{
+		tasmotaSteps, zigbeeSteps, shellySteps, espHomeSteps, loRaSteps, discoverySteps, hemtjanstSteps, sparkplugSteps, homieSteps,
+	} {
 		for i := 1; i < len(steps); i++ {
 			f.Add(steps[i-1].topic, steps[i-1].payload, steps[i].topic, steps[i].payload)
 		}
