@@ -39,6 +39,8 @@ func historyImport(e *env) *cobra.Command {
 	f.StringVar(&x.Decimal, "decimal", "", "point or comma, if the numbers can be read both ways")
 	f.StringVar(&x.zone, "zone", "Local", "time zone of times without an offset, such as Europe/Berlin or +01:00")
 	f.StringVar(&x.RepeatedHour, "repeated-hour", "", "first or second, for a time that occurs twice if the order of the rows does not tell")
+	f.StringArrayVar(&x.Texts, "text", nil, "a channel whose values stay as they are written, such as 0042 or 1.10; may be repeated")
+	f.StringArrayVar(&x.Numbers, "number", nil, "a channel whose values are numbers, though they look like names; may be repeated")
 	f.StringVar(&x.TimeColumn, "time-column", "", "the title of the column with the time, if it is not a usual one")
 	f.StringVar(&x.DeviceColumn, "device-column", "", "the title of the column that tells devices apart, if it is not a usual one")
 	f.StringVar(&x.Sheet, "sheet", "", "the only sheet of a workbook to import")

@@ -44,6 +44,7 @@ func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor ia
 		Options: readingfile.Options{
 			Device: q.Get("device"), DeviceColumn: q.Get("device-column"), TimeColumn: q.Get("time-column"), Sheet: q.Get("sheet"),
 			Dates: q.Get("dates"), Decimal: q.Get("decimal"), RepeatedHour: q.Get("repeated-hour"), Now: time.Now(),
+			Texts: channelList(q.Get("text")), Numbers: channelList(q.Get("number")),
 		},
 	}
 	var report readingfile.Report
@@ -60,6 +61,16 @@ func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor ia
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(answer) // fails only if the browser has gone
 	return nil
+}
+
+// channelList returns the names in a field that separates them with commas.
+func channelList(field string) (names []string) {
+	for name := range strings.SplitSeq(field, ",") {
+		if name = strings.TrimSpace(name); name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // describeImport words the result of an import. It returns an error that a person cannot mend.

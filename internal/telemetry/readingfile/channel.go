@@ -35,6 +35,7 @@ type stream struct {
 	byTitle         map[string]*streamColumn
 	earliest        time.Time
 	latest          time.Time
+	lastClocks      []string // the date and the cells of table.clocks in its previous row
 }
 
 // A streamColumn is the cells of a stream below one title.
@@ -42,6 +43,7 @@ type streamColumn struct {
 	title string
 	at    Place // of the first one
 	contents
+	decimal decimalSurvey
 	channel *channel
 }
 
@@ -49,10 +51,13 @@ type streamColumn struct {
 type channel struct {
 	device, name string
 	contents
-	unit     string
-	hasUnits bool // its units could be brought to one
-	mistake  error
-	last     reading.Value // the reading before, in this pass
+	unit       string
+	hasUnits   bool // its units could be brought to one
+	isText     bool // also the cells that look like numbers
+	kindStated bool // by an option
+	mistake    error
+	last       reading.Value   // the reading before, in this pass
+	sameTime   []reading.Value // the other values before it at its time
 }
 
 // streamOf returns the stream of a row's group, and adds it if it is new.
@@ -132,6 +137,7 @@ func (f *File) nameChannels() {
 	for _, c := range f.channels {
 		c.unit, c.hasUnits = c.commonUnit(f.options.Units)
 	}
+	f.decideKinds()
 }
 
 // checkRenames refuses a new name for something that the file does not have, as it is likely mistyped.

@@ -39,6 +39,8 @@ type Options struct {
 	Sheet        string            // the only one to read; "": all that are visible
 	Rename       map[string]string // new names for devices, columns and channels
 	Units        []string          // to which numbers with a related unit are converted
+	Texts        []string          // channels whose cells all stay as they are written
+	Numbers      []string          // channels whose cells are numbers wherever they can be
 	Dates        string            // "dmy", "mdy" or "ymd"; "": find out
 	Decimal      string            // "point" or "comma"; "": find out
 	RepeatedHour string            // "first" or "second", where the order of the rows does not tell
@@ -63,6 +65,11 @@ func (o *Options) Validate() error {
 	for _, symbol := range o.Units {
 		if _, known := units[symbol]; !known {
 			all = append(all, fmt.Errorf("--unit takes a unit such as W, kWh or hPa, not %s", quote(symbol)))
+		}
+	}
+	for _, name := range o.Texts {
+		if slices.Contains(o.Numbers, name) {
+			all = append(all, fmt.Errorf("--text and --number both name %s; give one of them", quote(name)))
 		}
 	}
 	return errors.Join(all...)
@@ -116,6 +123,7 @@ type File struct {
 	isExport       bool
 	separator      byte // of a CSV file
 	titleNotes     notes
+	clockTitles    map[string]bool // of columns whose times of day tell rows of one date apart
 	order          dateOrder
 	orderAssumed   bool
 	decimalComma   bool
@@ -139,7 +147,7 @@ func Check(file *io.SectionReader, o Options, progress func(float64) error) (*Fi
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	f := &File{options: o, streamsByKey: map[streamKey]*stream{}, sheetsWithRows: map[string]bool{}}
+	f := &File{options: o, clockTitles: map[string]bool{}}
 	var err error
 	f.source, err = openSource(file, &f.options)
 	if err != nil {
@@ -165,6 +173,9 @@ func Check(file *io.SectionReader, o Options, progress func(float64) error) (*Fi
 		}
 	}
 	if err := f.checkRenames(); err != nil {
+		return nil, err
+	}
+	if err := f.checkKinds(); err != nil {
 		return nil, err
 	}
 	if err := f.askAboutRepeatedHours(); err != nil {
@@ -194,20 +205,55 @@ func (f *File) Devices() []string { return slices.Sorted(maps.Keys(f.Channels())
 type surveyor struct {
 	*File
 	dates     dateSurvey
-	decimal   decimalSurvey
+	marks     []markEvidence // in the order of the file
 	columns   int
 	nameBytes int
 }
 
+// A markEvidence is a cell that tells something new about the decimal mark of its column.
+type markEvidence struct {
+	column *streamColumn
+	cell   cell
+}
+
+// addMark keeps a number if it is such evidence.
+func (s *surveyor) addMark(column *streamColumn, x cell) {
+	after := column.decimal
+	after.add(x, s.separator)
+	if after == column.decimal {
+		return
+	}
+	x.number, x.unit = strings.Clone(x.number), "" // so that the row can be freed
+	column.decimal.add(x, s.separator)
+	s.marks = append(s.marks, markEvidence{column, x})
+}
+
+// decimalMark returns the file's mark, or a question. A version such as 1.10 in a column of texts says nothing about it.
+func (s *surveyor) decimalMark() (string, error) {
+	s.nameChannels()
+	var all decimalSurvey
+	for _, m := range s.marks {
+		if !m.column.channel.isText {
+			all.add(m.cell, s.separator)
+		}
+	}
+	return all.decide()
+}
+
 func (f *File) survey(progress func(float64) error) error {
 	s := surveyor{File: f}
-	if err := f.walk(progress, s.addRow); err != nil {
+	f.streams, f.lastStream = nil, nil
+	f.streamsByKey, f.sheetsWithRows = map[streamKey]*stream{}, map[string]bool{}
+	err := f.walk(progress, s.addRow)
+	if errors.Is(err, errClockFound) {
+		return f.survey(progress)
+	}
+	if err != nil {
 		return err
 	}
 	if len(f.sheetsWithRows) == 0 && !f.isExport { // the export of an empty period is no mistake
 		return f.noReadings()
 	}
-	var err error
 	if f.options.Dates != "" {
 		f.order = dateOrder(slices.Index(orderOptions, f.options.Dates))
 	} else {
@@ -218,7 +264,7 @@ func (f *File) survey(progress func(float64) error) error {
 	}
 	mark := f.options.Decimal
 	if mark == "" {
-		mark, err = s.decimal.decide()
+		mark, err = s.decimalMark()
 	}
 	f.decimalComma = mark == "comma"
 	return err
@@ -247,6 +293,9 @@ func (s *surveyor) addRow(r *row) error {
 		s.sheetsWithRows[r.Sheet] = true
 		s.dates.add(r.times[i].date, r.times[i].cell, s.options.Now)
 		stream := s.streamOf(r, i)
+		if err := s.watchClocks(r, stream); err != nil {
+			return err
+		}
 		for position, c := range g.valuesIn(r.record) {
 			if r.cells[c.index] == "" {
 				continue
@@ -259,8 +308,11 @@ func (s *surveyor) addRow(r *row) error {
 			}
 			x := parseCell(r.cells[c.index])
 			column.add(x)
+			if !t.isExport { // which marks its texts
+				column.spellings.add(r.cells[c.index], x)
+			}
 			if x.kind == numberCell && !r.isNumeric(c.index) && !t.decimalPoint {
-				s.decimal.add(x, s.separator)
+				s.addMark(column, x)
 			}
 		}
 	}

@@ -66,6 +66,10 @@ type table struct {
 	entityIsChannel bool // each entity has one value, as in Home Assistant
 	decimalPoint    bool // the format prescribes it
 
+	clocks     []int  // columns with times of day that are taken as values, though the date has none
+	clockNote  string // set if such a column was taken as the time
+	byInterval bool   // only titles such as "from" and "to" made it a header
+
 	notes []string // what was renamed or is ignored
 }
 
@@ -173,6 +177,7 @@ func (t *table) assignRoles(o *Options) []role {
 	}
 	if !slices.Contains(columns, timeRole) {
 		t.findRareTime(columns)
+		t.findInterval(columns)
 	}
 	return columns
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -250,6 +251,9 @@ func (p *pass) pickHour(r *row, t *rowTime, s *stream, first, second time.Time) 
 func (p *pass) noteTime(r *row, t *rowTime, at time.Time, exists bool) {
 	const layout = "2 January 2006 15:04:05 MST"
 	n := &p.tally.notes
+	if note := r.table.clockNote; note != "" {
+		n.add(r.Place, note, "%s", note)
+	}
 	if !exists && !n.count(r.Place, "skipped hour") {
 		n.add(r.Place, "skipped hour", "%s does not exist, as the clocks went forward, and was read as %s. "+
 			"If the logger ignores summer time, delete these channels and import again with its offset, as in --zone +01:00",
@@ -274,16 +278,38 @@ func (p *pass) addCell(r *row, index int, c *channel, at time.Time) error {
 		p.tally.skipReading(skip, r.Place)
 		return nil
 	}
-	if v.Time == c.last.Time && v.Nanos == c.last.Nanos && v != c.last && !p.tally.notes.count(r.Place, "same time") {
-		p.tally.notes.add(r.Place, "same time", "Channels such as %s have different values at one time; all are kept. "+
-			"If a column tells devices apart, name it with --device-column", quote(c.name))
-	}
+	p.noteSameTime(r, c, v)
 	c.last = v
 	p.sent++
 	if p.sender != nil {
 		p.sender.add(r, reading.Row{Device: c.device, Value: v})
 	}
 	return nil
+}
+
+// maxSameTime is how many values at one time a channel remembers, to notice that one returns.
+const maxSameTime = 16
+
+// noteSameTime says what becomes of several values at one time, as an alert does for events.
+func (p *pass) noteSameTime(r *row, c *channel, v reading.Value) {
+	if v.Time != c.last.Time || v.Nanos != c.last.Nanos {
+		c.sameTime = nil
+		return
+	}
+	if v == c.last {
+		return
+	}
+	if !p.tally.notes.count(r.Place, "same time") {
+		p.tally.notes.add(r.Place, "same time", "Channels such as %s have different values at one time; each value is kept once, in order. "+
+			"If a column has the time of day, name it with --time-column; if one tells devices apart, with --device-column", quote(c.name))
+	}
+	if slices.Contains(c.sameTime, v) {
+		p.tally.notes.add(r.Place, "returned", "Channels such as %s return to a value that they had at the same time. "+
+			"It is kept once, as the last, and counts as already there", quote(c.name))
+	}
+	if len(c.sameTime) < maxSameTime {
+		c.sameTime = append(c.sameTime, c.last)
+	}
 }
 
 // readValue fills in the number or the text of a cell, or returns why it is left out.
@@ -294,10 +320,14 @@ func (p *pass) readValue(r *row, index int, c *channel, v *reading.Value) (*reas
 		return nil, nil
 	}
 	x := parseCell(text)
-	isNumeric := c.numbers || c.hasUnits
+	isNumeric := (c.numbers || c.hasUnits) && !c.isText
+	if x.kind == numberCell {
+		p.noteKind(r, text, c)
+	}
 	switch {
-	case x.kind == failedCell, x.kind == placeholderCell && !r.table.isExport && (isNumeric || !c.texts):
+	case x.kind == failedCell, x.kind == placeholderCell && !r.table.isExport && (isNumeric || !c.texts && !c.isText):
 		return noValueReason, nil
+	case c.isText:
 	case x.kind == numberCell && (x.unit == "" || c.hasUnits):
 		decimalComma := p.decimalComma && !r.isNumeric(index) && !r.table.decimalPoint
 		if decimalComma && x.comma || !decimalComma && x.point {
@@ -313,6 +343,9 @@ func (p *pass) readValue(r *row, index int, c *channel, v *reading.Value) (*reas
 	}
 	if len(v.Text) > reading.MaxText {
 		return longTextReason, nil
+	}
+	if c.isText && (c.kindStated || x.kind == numberCell) {
+		return nil, nil
 	}
 	looksNumeric := x.kind == numberCell || strings.ContainsAny(text[:1], "0123456789")
 	if x.kind != markedTextCell && (isNumeric || looksNumeric) && !p.tally.notes.count(r.Place, "text") {

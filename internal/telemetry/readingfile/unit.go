@@ -67,9 +67,10 @@ func looksLikeUnit(symbol string, afterBlank bool) bool {
 
 // contents is what the cells of a channel hold.
 type contents struct {
-	numbers bool // without a unit
-	texts   bool
-	units   []string
+	numbers   bool // without a unit
+	texts     bool
+	units     []string
+	spellings spellings
 }
 
 func (c *contents) add(x cell) {
@@ -91,6 +92,7 @@ func (c *contents) addUnit(symbol string) {
 
 func (c *contents) merge(other contents) {
 	c.numbers = c.numbers || other.numbers
+	c.spellings.merge(other.spellings)
 	c.texts = c.texts || other.texts
 	for _, symbol := range other.units {
 		c.addUnit(symbol)

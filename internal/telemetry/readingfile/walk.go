@@ -77,6 +77,9 @@ func (w *walker) add(r *record) error {
 	}
 	w.row.record = r
 	if w.row.table != nil && w.annotations == nil && w.readTimes() {
+		if !w.hasData {
+			w.findClockColumn()
+		}
 		w.row.kind, w.hasData = dataRow, true
 		return w.pass()
 	}
@@ -111,6 +114,9 @@ func (w *walker) accepts(t *table) bool {
 	if old == nil || t.isInflux() || slices.Equal(t.titles, old.titles) {
 		return true
 	}
+	if t.byInterval {
+		return false
+	}
 	return !w.hasNumbers() && (w.hasData || !w.looksLikeUnits() || len(t.titles) > len(old.titles)) &&
 		(t.groups[0].time == old.groups[0].time || !w.hasData)
 }
@@ -140,7 +146,11 @@ func (w *walker) readTimes() (found bool) {
 	}
 	r.times = r.times[:0]
 	for _, g := range r.table.groups {
-		t := w.file.readTime(r.cell(g.date), r.cell(g.time))
+		clock := r.cell(g.time)
+		if r.table.clockNote != "" || g.date != none && strings.Contains(clock, " - ") { // else 10:00-11:00 has an offset
+			clock = startOfRange(clock)
+		}
+		t := w.file.readTime(r.cell(g.date), clock)
 		r.times = append(r.times, t)
 		found = found || t.ok
 	}
@@ -156,7 +166,8 @@ func (f *File) readTime(date, clock string) rowTime {
 	if date == "" || clock == "" {
 		return parse(date + clock)
 	}
-	joined := parse(strings.TrimSuffix(date, " 00:00:00") + " " + clock)
+	date = strings.TrimSuffix(date, " 00:00:00")
+	joined := parse(date + " " + clock)
 	if joined.ok {
 		return joined
 	}

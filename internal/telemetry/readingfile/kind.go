@@ -1,0 +1,130 @@
+package readingfile
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// A cell such as 241408E4, 0042 or 1.10 may be a number or a name. The rest of its column decides.
+
+// serialLength is the length from which cells of one length count as serial numbers.
+const serialLength = 6
+
+// spellings counts how the cells of a column are written.
+type spellings struct {
+	codes    int // such as 221F1A0D or 1.2.3
+	words    int // other texts
+	doubtful int // numbers such as 0042 or 12E4
+	plain    int // other numbers
+	width    int // of all cells; 0 before the first, and none if they differ or have a fraction
+}
+
+func (s *spellings) add(text string, x cell) {
+	one := spellings{width: len(text)}
+	switch {
+	case x.kind == textCell && isCode(text), hasBareExponent(text) && len(text) >= serialLength:
+		one.codes = 1
+	case x.kind == textCell:
+		one.words = 1
+	case x.kind != numberCell:
+		return
+	case isPadded(text), hasBareExponent(text):
+		one.doubtful = 1
+	default:
+		one.plain = 1
+		if strings.ContainsAny(text, ".,") {
+			one.width = none
+		}
+	}
+	s.merge(one)
+}
+
+func (s *spellings) merge(other spellings) {
+	s.codes += other.codes
+	s.words += other.words
+	s.doubtful += other.doubtful
+	s.plain += other.plain
+	if s.width == 0 {
+		s.width = other.width
+	} else if other.width != 0 && other.width != s.width {
+		s.width = none
+	}
+}
+
+// areSerials reports whether all cells have one length, and some cannot be numbers.
+func (s *spellings) areSerials() bool { return s.codes > 0 && s.width >= serialLength }
+
+// areTexts reports whether the cells that look like numbers are texts too. Words such as "offline" and a
+// few error codes do not make texts of the measurements between them.
+func (s *spellings) areTexts() bool {
+	return s.areSerials() || s.codes > s.plain+s.doubtful || s.plain == 0 && s.codes+s.words >= max(s.doubtful, 1)
+}
+
+// mayBeName reports whether a cell loses something as a number, in a column that leaves room for doubt.
+func (s *spellings) mayBeName(text string) bool {
+	if s.codes == 0 && s.doubtful < max(s.plain, 1) {
+		return false
+	}
+	return isPadded(text) || hasBareExponent(text) || strings.Contains(text, ".") && strings.HasSuffix(text, "0")
+}
+
+// isCode reports whether a text is one word with a digit. A bound such as <0.5 is not.
+func isCode(text string) bool {
+	isOther := func(c rune) bool {
+		return !unicode.IsLetter(c) && !unicode.IsDigit(c) && !strings.ContainsRune(".-_", c)
+	}
+	return strings.ContainsAny(text, "0123456789") && !strings.ContainsFunc(text, isOther)
+}
+
+// isPadded reports whether a cell is a whole number with a leading zero.
+func isPadded(text string) bool { return len(text) > 1 && text[0] == '0' && isDigits(text) }
+
+// hasBareExponent reports whether a cell is like 241408E4. Programs write exponents after one digit, or with a sign.
+func hasBareExponent(text string) bool {
+	whole, rest := cutDigits(text)
+	return len(whole) > 1 && len(rest) > 1 && (rest[0] == 'E' || rest[0] == 'e') && isDigits(rest[1:])
+}
+
+// decideKinds finds the channels that hold only texts. A device has one serial number, so those
+// show only in the cells of all devices together.
+func (f *File) decideKinds() {
+	byName := map[string]spellings{}
+	for _, c := range f.channels {
+		all := byName[c.name]
+		all.merge(c.spellings)
+		byName[c.name] = all
+	}
+	for _, c := range f.channels {
+		c.isText = slices.Contains(f.options.Texts, c.name)
+		c.kindStated = c.isText || slices.Contains(f.options.Numbers, c.name)
+		if !c.kindStated {
+			all := byName[c.name]
+			c.isText = c.spellings.areTexts() || all.areSerials()
+		}
+	}
+}
+
+// checkKinds refuses a kind for a channel that the file does not have, as it is likely mistyped.
+func (f *File) checkKinds() error {
+	for _, name := range slices.Concat(f.options.Texts, f.options.Numbers) {
+		if !slices.ContainsFunc(f.channels, func(c *channel) bool { return c.name == name }) {
+			return mistake("--text or --number: the file has no channel %s; --dry-run lists its channels", quote(name))
+		}
+	}
+	return nil
+}
+
+// noteKind shows the guess about a cell that can be read as a number.
+func (p *pass) noteKind(r *row, text string, c *channel) {
+	if c.kindStated || !c.isText && !c.spellings.mayBeName(text) {
+		return
+	}
+	topic, format := "number "+c.name, "Values such as %s were read as numbers. To keep them as they are written, give --text %s"
+	if c.isText {
+		topic, format = "text "+c.name, "Values such as %s are stored as texts, as their column seems to hold names. For numbers, give --number %s"
+	}
+	if !p.tally.notes.count(r.Place, topic) {
+		p.tally.notes.add(r.Place, topic, format, quote(text), quote(c.name))
+	}
+}
