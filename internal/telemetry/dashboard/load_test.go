@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 func lineNames(c Content) (names []string) {
@@ -135,6 +136,20 @@ func TestTimeline(t *testing.T) {
 	w.record("cold-2", "count", 50, "err")
 	states := w.states("count")
 	w.equal([]any{len(states), states[0], states[1][:16]}, "[2 err[{100 102}] a number[{0 2} {]")
+}
+
+func TestTimelineOfExpiredReadings(t *testing.T) {
+	w := newWorld(t)
+	w.record("cold-2", "state", -5000, 1)
+	w.record("cold-2", "state", 100, 3)
+	w.record("cold-2", "state", 110, 2)
+	for _, minutes := range []int64{100, 1} { // minutes are left, then hours
+		keep := tsdb.Retention{Raw: 1, Minutes: minutes, Hours: 100, Days: 100}
+		w.check(w.History.Store.Expire(t.Context(), w.org, keep, time.Now().AddDate(0, 0, 5)))
+		w.equal(w.states("state"), "[1[{0 200}] 3[{200 220}] 2[{220 1000}]]")
+	}
+	c := w.show(panelOf(KindTimeline, PanelSource{Device: "cold-2", Channel: "state"}))
+	w.equal(len(c.PastNotes), "1")
 }
 
 func TestTimelineEndsNow(t *testing.T) {

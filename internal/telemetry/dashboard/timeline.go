@@ -69,6 +69,11 @@ func (l *loader) fillStates(ctx context.Context, c *Content, line *Line) error {
 		for _, p := range before {
 			t.add(p)
 		}
+		if len(before) == 0 {
+			if err := t.addExpired(v, c); err != nil {
+				return err
+			}
+		}
 		return v.Readings(t.from, t.to, func(points []tsdb.Point) error {
 			for _, p := range points {
 				t.add(p)

@@ -15,21 +15,26 @@ import (
 // aggregatesAtOnce is how many aggregates an export holds in memory.
 const aggregatesAtOnce = 50_000
 
+var aggregateTitles = []string{
+	"time", "device", "channel", "count", "average", "minimum", "maximum", "first", "last", "resets", "increase",
+}
+
 var errFound = errors.New("found")
 
 // WriteAggregatesCSV writes what WriteCSV cannot: the aggregates that remain of expired readings, each
 // as fine as it is stored. A channel's end at its first reading, or at expiry if that is later.
 func (x Export) WriteAggregatesCSV(ctx context.Context, w io.Writer, expiry time.Time) error {
 	out := csv.NewWriter(w)
-	_ = out.Write([]string{"time", "device", "channel", "count", "average", "minimum", "maximum"}) // Error reports it
+	_ = out.Write(aggregateTitles) // Error reports it
 	for _, c := range x.Channels {
 		err := c.Read(ctx, func(v tsdb.View) error {
 			return x.eachAggregate(v, expiry, func(p tsdb.Point) error {
 				average := p.Sum / float64(p.Count)
-				return out.Write([]string{
+				row := []string{
 					exportTime(p), reading.Escape(c.Source), reading.Escape(c.Channel), strconv.FormatInt(p.Count, 10),
 					reading.FormatNumber(average, 0), reading.FormatNumber(p.Min, 0), reading.FormatNumber(p.Max, 0),
-				})
+				}
+				return out.Write(append(row, traceCells(p.Trace)...))
 			})
 		})
 		if err != nil {
@@ -38,6 +43,18 @@ func (x Export) WriteAggregatesCSV(ctx context.Context, w io.Writer, expiry time
 	}
 	out.Flush()
 	return out.Error()
+}
+
+// traceCells returns the last four cells of an aggregate's row. What is not known stays empty.
+func traceCells(t *tsdb.Trace) []string {
+	if t == nil {
+		return make([]string, 4)
+	}
+	first, last := reading.FormatNumber(t.First, 0), reading.FormatNumber(t.Last, 0)
+	if t.Unordered {
+		return []string{first, last, "", ""}
+	}
+	return []string{first, last, strconv.FormatInt(t.Resets, 10), reading.FormatNumber(t.Increase(), 0)}
 }
 
 func (x Export) eachAggregate(v tsdb.View, expiry time.Time, fn func(tsdb.Point) error) error {
@@ -54,7 +71,7 @@ func (x Export) eachAggregate(v tsdb.View, expiry time.Time, fn func(tsdb.Point)
 	}
 	// A window of this length cannot have more, so no answer is cut short.
 	const window = aggregatesAtOnce * time.Minute
-	grid := tsdb.Grid{Step: time.Minute.Milliseconds()}
+	grid := tsdb.Grid{Step: time.Minute.Milliseconds(), Traced: true}
 	for from < to {
 		first, err := v.Aggregate(from, to, grid, 1)
 		if err != nil || len(first) == 0 {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/csv"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,7 +39,7 @@ func TestReadingsAndAggregatesAddUp(t *testing.T) {
 	total := bytes.Count(single.Bytes(), []byte("\n")) - 1
 	for _, row := range rows[1:] {
 		count, err := strconv.Atoi(row[3])
-		if err != nil || row[4] != "2.5" {
+		if err != nil || strings.Join(row[4:], " ") != "2.5 2.5 2.5 2.5 2.5 0 0" {
 			t.Fatalf("row %v", row)
 		}
 		total += count

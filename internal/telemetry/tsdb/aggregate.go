@@ -28,7 +28,13 @@ func (v *view) Aggregate(from, to int64, grid Grid, limit int) ([]Point, error) 
 	if err := a.run(); err != nil && !errors.Is(err, errEnough) {
 		return nil, err
 	}
-	return a.periods.sorted(), nil
+	points := a.periods.sorted()
+	for i := range points {
+		if !points[i].isTraced() {
+			points[i].Trace = nil
+		}
+	}
+	return points, nil
 }
 
 // An aggregation is one call of Aggregate.
@@ -68,7 +74,7 @@ func (a *aggregation) run() error {
 // addHour adds the aggregate of one hour or, if a period's border divides it, its finer data.
 func (a *aggregation) addHour(whole []Point) error {
 	start := whole[0].Time
-	if !a.cal.Latest && a.cal.periodOf(start).end >= start+hour {
+	if !a.cal.Latest && !a.cal.Traced && a.cal.periodOf(start).end >= start+hour {
 		return a.add(hours, whole)
 	}
 	a.finer = a.finer[:0]
@@ -102,6 +108,12 @@ func (a *aggregation) add(t tier, points []Point) error {
 
 // group appends the numbers among sorted points of a tier, combined by period.
 func (a *aggregation) group(buckets []bucket, t tier, points []Point) []bucket {
+	if a.cal.Traced && a.cal.Latest && t != raw {
+		return a.groupLatest(buckets, t, points)
+	}
+	if a.cal.Traced && !a.cal.Latest && t == raw {
+		return a.groupReadings(buckets, points)
+	}
 	var middle int64
 	if a.cal.Step >= t.span() || a.cal.Latest {
 		middle = t.span() / 2 // an aggregate belongs to the period that has most of it
@@ -109,17 +121,25 @@ func (a *aggregation) group(buckets []bucket, t tier, points []Point) []bucket {
 	for i := range points {
 		p := points[i]
 		p.Time += middle
-		if p.Count == 0 || !a.span.has(p.Time) {
-			continue
+		if !a.cal.Traced {
+			p.Trace = nil
 		}
-		start := a.cal.periodOf(p.Time).start
-		if n := len(buckets); n > 0 && buckets[n-1].start == start {
-			a.periods.combine(&buckets[n-1].Point, p)
-		} else {
-			buckets = append(buckets, bucket{start, p})
-		}
+		buckets = a.place(buckets, p)
 	}
 	return buckets
+}
+
+// place adds a point to the last bucket or a new one, if it has numbers within the span.
+func (a *aggregation) place(buckets []bucket, p Point) []bucket {
+	if p.Count == 0 || !a.span.has(p.Time) {
+		return buckets
+	}
+	start := a.cal.periodOf(p.Time).start
+	if n := len(buckets); n > 0 && buckets[n-1].start == start {
+		a.periods.combine(&buckets[n-1].Point, p)
+		return buckets
+	}
+	return append(buckets, bucket{start, p})
 }
 
 func (a *aggregation) addBuckets(buckets []bucket) error {
@@ -149,9 +169,12 @@ type periodSet struct {
 
 // combine adds q to p.
 func (s *periodSet) combine(p *Point, q Point) {
-	if !s.latest {
+	switch {
+	case !s.latest:
 		p.add(q)
-	} else if byTime(*p, q) <= 0 {
+	case p.Trace != nil: // a late reading must not hide a whole aggregate
+		p.Estimated = true
+	case byTime(*p, q) <= 0:
 		*p = q
 	}
 }

@@ -238,7 +238,7 @@ func (x *blocks) cut(b *pebble.Batch, t tier, before, step int64) (removed []Poi
 		n := search(points, before)
 		x.remove(b)
 		x.write(b, t, points[n:])
-		removed = append(removed, fold(points[:n], step)...)
+		removed = append(removed, foldTraced(t, points[:n], step)...)
 	}
 	return fold(removed, step), x.it.Error()
 }

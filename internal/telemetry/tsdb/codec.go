@@ -30,7 +30,8 @@ func appendBlock(b []byte, t tier, points []Point) []byte {
 	}
 	b = c.appendInts(b)
 	if t != raw && version != blockSingles {
-		return appendAggregates(b, c, points)
+		b = appendAggregates(b, c, points)
+		return appendTraces(b, c, points)
 	}
 	b = c.appendFloats(b)
 	var texts []byte
@@ -45,6 +46,9 @@ func appendBlock(b []byte, t tier, points []Point) []byte {
 	b = c.appendPacked(b, texts)
 	if version == blockPrecise {
 		b = appendPrecision(b, c, points)
+	}
+	if t != raw {
+		b = appendTraces(b, c, points)
 	}
 	return b
 }
@@ -116,6 +120,7 @@ func decodeBlock(buffer []Point, t tier, b []byte) ([]Point, error) {
 	}
 	if t != raw && version != blockSingles {
 		readAggregates(d, c, points)
+		readTraces(d, c, points)
 		return points, d.err
 	}
 	texts := decoder{b: c.readPacked(d)}
@@ -127,6 +132,9 @@ func decodeBlock(buffer []Point, t tier, b []byte) ([]Point, error) {
 	}
 	if version == blockPrecise {
 		readPrecision(d, c, points)
+	}
+	if t != raw {
+		readTraces(d, c, points)
 	}
 	return points, errors.Join(d.err, texts.err)
 }

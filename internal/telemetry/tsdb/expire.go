@@ -22,7 +22,7 @@ type cutoffs [days + 1]int64
 var expirySteps = [...]struct {
 	from, into tier
 	width      int64
-}{{raw, minutes, minute}, {minutes, 0, day}, {hours, days, day}, {days, 0, day}}
+}{{raw, minutes, minute}, {minutes, hours, hour}, {hours, days, day}, {days, 0, day}}
 
 // Expire flushes an organisation, then applies its retention in whole days.
 func (s *Store) Expire(ctx context.Context, id auth.OrgID, keep Retention, now time.Time) error {
@@ -66,9 +66,16 @@ func (o *org) expire(ctx context.Context, before cutoffs) error {
 	for _, step := range expirySteps {
 		err := o.rewrite(ctx, channels, func(_ *frozen, b *pebble.Batch, x *blocks) error {
 			removed, err := x.cut(b, step.from, before[step.from], step.width)
-			if err == nil && step.into != 0 {
-				_, err = x.merge(b, step.into, removed)
+			if err != nil || step.into == 0 {
+				return err
 			}
+			if step.into == hours {
+				removed, err = x.tracesForHours(removed)
+				if err != nil {
+					return err
+				}
+			}
+			_, err = x.merge(b, step.into, removed)
 			return err
 		})
 		if err != nil {

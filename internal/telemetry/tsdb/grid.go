@@ -18,6 +18,12 @@ type Grid struct {
 	// Latest asks for the last number of each period, at its own time, instead of an aggregate.
 	// Where readings have expired, that is a stored aggregate, in the middle of its time.
 	Latest bool
+	// Traced asks for the order of numbers too: each aggregate has its Trace, if that is known.
+	//
+	// With Latest, a stored aggregate gives its first and last number as readings or, if Step is 1, comes
+	// whole. Points that have to stand in for other numbers are Estimated. A store of an earlier release
+	// ignores Traced.
+	Traced bool
 }
 
 // firstMonday is 5 January 1970.

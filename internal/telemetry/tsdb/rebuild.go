@@ -84,6 +84,9 @@ func rebuildHours(_ *frozen, b *pebble.Batch, x *blocks) error {
 			return err
 		}
 	}
+	for i := range computed {
+		computed[i].Trace = nil // an hour gets it when its minutes expire
+	}
 	slices.SortStableFunc(computed, byTime)
 	stored, err := x.cut(b, hours, endOfTime, hour)
 	if err != nil {

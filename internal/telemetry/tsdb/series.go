@@ -57,9 +57,11 @@ type Point struct {
 	Time          int64 // Unix milliseconds
 	Nanos         int32 // of a reading, as in Reading
 	Residue       int16 // likewise
+	Estimated     bool  `cbor:",omitempty"` // its time or value stands in for expired readings; see Grid.Traced
 	Sum, Min, Max float64
 	Count         int64 // 0 for a text
 	Text          string
+	Trace         *Trace `cbor:",omitempty"` // of an aggregate, or nil; see Grid.Traced
 }
 
 // At returns the point's time in UTC.
@@ -118,6 +120,9 @@ func (p Point) Plus(q Point) Point {
 
 func (p *Point) add(q Point) {
 	p.Sum, p.Min, p.Max, p.Count = p.Sum+q.Sum, min(p.Min, q.Min), max(p.Max, q.Max), p.Count+q.Count
+	if q.Trace != nil {
+		p.Trace = joinTraces(p.Trace, q.Trace)
+	}
 }
 
 // tidy removes the rounding noise from a sum of decimal fractions, which would
@@ -161,7 +166,7 @@ func fold(points []Point, step int64) (out []Point) {
 		if n := len(out); n > 0 && out[n-1].Time <= p.Time && p.Time < out[n-1].Time+step {
 			out[n-1].add(*p)
 		} else {
-			out = append(out, Point{Time: floor(p.Time, step), Sum: p.Sum, Min: p.Min, Max: p.Max, Count: p.Count})
+			out = append(out, Point{Time: floor(p.Time, step), Sum: p.Sum, Min: p.Min, Max: p.Max, Count: p.Count, Trace: p.Trace})
 		}
 	}
 	return out

@@ -204,6 +204,7 @@ func TestSealedAndBounded(t *testing.T) {
 func FuzzBlock(f *testing.F) {
 	f.Add(appendBlock(nil, raw, sensor(rand.New(rand.NewPCG(1, 1)), 100)))
 	f.Add(appendBlock(nil, hours, []Point{{Sum: 1e300, Count: 2}}))
+	f.Add(appendBlock(nil, minutes, foldTraced(raw, sensor(rand.New(rand.NewPCG(1, 1)), 100), minute)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = decodeBlock(nil, raw, b)
 		_, _ = decodeBlock(nil, hours, b)

@@ -43,6 +43,30 @@ func extremeFor(parents []parser.Node) string {
 	return "avg"
 }
 
+// needsExactValue reports whether a query treats a selector as a state, as state == 3, flags % 2 and
+// count_values do. The average of a step would be a state that the device never had.
+func needsExactValue(parents []parser.Node) bool {
+	for _, node := range parents {
+		switch node := node.(type) {
+		case *parser.AggregateExpr:
+			if node.Op == parser.COUNT_VALUES {
+				return true
+			}
+			if node.Op == parser.COUNT || node.Op == parser.GROUP {
+				return false // the value does not matter
+			}
+		case *parser.BinaryExpr:
+			if node.Op == parser.EQLC || node.Op == parser.NEQ || node.Op == parser.MOD {
+				return true
+			}
+			if node.Op.IsComparisonOperator() {
+				return false
+			}
+		}
+	}
+	return false
+}
+
 // constantOf returns the value of an expression that is a number.
 func constantOf(expr parser.Expr) (number float64, ok bool) {
 	switch expr := expr.(type) {

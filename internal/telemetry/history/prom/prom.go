@@ -11,10 +11,10 @@ package prom
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/prometheus/prometheus/promql"
@@ -142,8 +142,9 @@ func (a *API) run(ctx context.Context, req request, b budget) ([]byte, error) {
 	default:
 		err = a.list(ctx, s, req, out)
 	}
-	if s.warning != "" {
-		out.raw(`,"warnings":[` + strconv.Quote(s.warning) + `]`)
+	if len(s.warnings) > 0 {
+		list, _ := json.Marshal(s.warnings) // strings always marshal
+		out.raw(`,"warnings":` + string(list))
 	}
 	out.raw("}\n")
 	if err != nil && ctx.Err() != nil {

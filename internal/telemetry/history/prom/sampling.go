@@ -23,6 +23,18 @@ type sampling struct {
 	times  times
 	window int64 // of perWindow, or else of the selector's function
 	period int64 // of the label step; 0: the selector has none
+
+	labelled   bool   // it has the label step or aggregate
+	function   string // of the selector's range, if it has one
+	curve      curve  // for expired readings
+	inSubquery bool   // so times is not known
+	from, to   int64  // the period that is read
+	sparse     bool   // there is no room for a sample for each reading
+}
+
+// isTraced reports whether the samples are readings, or stand in for them, and are not aggregates that the query asks for.
+func (s sampling) isTraced() bool {
+	return !s.labelled && s.method != perWindow
 }
 
 type method int
@@ -63,18 +75,23 @@ func newSampling(query *parser.EvalStmt, v *parser.VectorSelector, path []parser
 	for _, node := range path {
 		switch node.(type) {
 		case *parser.SubqueryExpr:
-			return s.orMean(), nil // it has steps of its own
+			s.inSubquery = true
 		case *parser.ParenExpr, *parser.StepInvariantExpr:
 		default:
 			parents = append([]parser.Node{node}, parents...)
 		}
 	}
 	parents = append(parents, nil, nil)
+	s.labelled = s.period > 0 || s.value != nil
 	s.times = timesOf(query, v)
-	if matrix, ok := parents[0].(*parser.MatrixSelector); ok {
+	matrix, hasRange := parents[0].(*parser.MatrixSelector)
+	switch {
+	case hasRange:
 		call, _ := parents[1].(*parser.Call)
 		s.forRange(matrix, call)
-	} else {
+	case s.inSubquery: // it has steps of its own
+		s.curve = endsCurve
+	default:
 		s.forSteps(parents)
 	}
 	return s.orMean(), nil
@@ -134,7 +151,7 @@ func (s *sampling) forSteps(parents []parser.Node) {
 		s.method = perPeriod
 	case s.value != nil && step > 0:
 		s.method, s.window = perWindow, step
-	case step <= lookback.Milliseconds() || call != nil && call.Func.Name == "timestamp":
+	case step <= lookback.Milliseconds() || call != nil && call.Func.Name == "timestamp" || needsExactValue(parents):
 		s.method, s.window = latest, lookback.Milliseconds()
 	default: // looking back would miss readings
 		s.method, s.window = perWindow, step
@@ -148,15 +165,15 @@ func (s *sampling) forRange(matrix *parser.MatrixSelector, call *parser.Call) {
 	if call == nil || s.period > 0 || s.value != nil || s.window < 1 {
 		return
 	}
-	switch name := call.Func.Name; name {
-	case "last_over_time", "present_over_time", "absent_over_time":
-		s.method = latest
-	case "rate", "increase", "delta", "deriv":
+	name := call.Func.Name
+	s.function, s.curve = name, curves[name]
+	switch {
+	case s.curve == counterCurve, s.curve == lineCurve:
 		s.method = rateOfAll
-	default:
-		if overTime[name] == "" {
-			return
-		}
+	case s.inSubquery:
+	case name == "last_over_time", name == "present_over_time", name == "absent_over_time":
+		s.method = latest
+	case overTime[name] != "":
 		// The engine gets each window's result as its only sample, and passes it on.
 		s.method, s.value = perWindow, aggregates[overTime[name]]
 		matrix.Range = time.Millisecond

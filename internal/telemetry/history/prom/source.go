@@ -3,6 +3,7 @@ package prom
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -26,7 +27,7 @@ type source struct {
 	names    map[string]metricNames // by channel; nil until the channels are listed
 	loaded   int                    // samples
 	memory   float64                // bytes held, apart from the engine's
-	warning  string                 // for the caller, if the answer is not exact
+	warnings []string               // for the caller, if the answer is not exact
 	failure  error                  // the first that Select met
 }
 
@@ -75,40 +76,59 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 	}
 	how := s.plan.samplings[matchers[0]]
 	from, to, grid := how.query(from, to)
+	how.from, how.to = from, to
 	if how.method == rateOfAll {
-		if grid, err = s.rateGrid(ctx, found, from, to, how); err != nil {
+		if grid, err = s.rateGrid(ctx, found, from, to, &how); err != nil {
 			return nil, err
 		}
 	}
+	grid.Traced = how.isTraced()
 	var selected []promql.Series
 	for _, c := range found {
 		points, err := s.read(ctx, c.Channel, from, to, grid)
 		if err != nil {
 			return nil, err
 		}
-		points = how.samples(points)
-		s.loaded += len(points)
-		if err := s.charge(pointBytes * len(points)); err != nil {
+		floats, err := s.sample(how, how.samples(points))
+		if err != nil {
 			return nil, err
 		}
-		if len(points) == 0 {
+		if len(floats) == 0 {
 			continue
-		}
-		floats := make([]promql.FPoint, len(points))
-		for i, p := range points {
-			floats[i] = promql.FPoint{T: p.Time, F: how.value(p)}
 		}
 		selected = append(selected, promql.Series{Metric: c.labels, Floats: floats})
 	}
 	return selected, nil
 }
 
+// sample returns the samples for the points of one channel, if the budget has room for them.
+func (s *source) sample(how sampling, points []tsdb.Point) ([]promql.FPoint, error) {
+	room := max(maxSamples-s.loaded, len(points))
+	room = min(room, 2*s.budget.readings) // an aggregate has a first and a last reading
+	out := sampler{sampling: how, warn: s.warn, room: room, floats: make([]promql.FPoint, 0, len(points))}
+	for _, p := range points {
+		out.add(p)
+		if len(out.floats) > room {
+			return nil, s.tooManyReadings()
+		}
+	}
+	s.loaded += len(out.floats)
+	return out.floats, s.charge(pointBytes * cap(out.floats))
+}
+
+// warn adds a warning to the answer, once.
+func (s *source) warn(text string) {
+	if !slices.Contains(s.warnings, text) {
+		s.warnings = append(s.warnings, text)
+	}
+}
+
 // samplesPerRate is how many samples a rate's window gets if it cannot have all readings.
 const samplesPerRate = 100
 
 // rateGrid returns the grid for a function such as rate: every reading or, if there are
-// too many for any budget, the last one of each part of its window.
-func (s *source) rateGrid(ctx context.Context, found []labelled, from, to int64, how sampling) (tsdb.Grid, error) {
+// too many for any budget, the trace of each part of its window. It then makes how sparse.
+func (s *source) rateGrid(ctx context.Context, found []labelled, from, to int64, how *sampling) (tsdb.Grid, error) {
 	every := tsdb.Grid{Step: 1, Latest: true}
 	if s.budget.readings < largeBudget.readings {
 		return every, nil // the query starts again with the large budget if it has to
@@ -127,14 +147,16 @@ func (s *source) rateGrid(ctx context.Context, found []labelled, from, to int64,
 	if total <= room && most <= int64(s.budget.readings) {
 		return every, nil
 	}
-	each := min(room/int64(len(found)), int64(s.budget.readings)) / 2
+	how.sparse = true
+	each := min(room/int64(len(found))*2/5, int64(s.budget.readings)/2) // a part takes two samples, and more with a reset
 	step := max(how.window/samplesPerRate, (to-from)/max(each, 1), 1)
-	if step > how.window/2 {
-		return every, nil // which is refused
+	if step > how.window*2/3 || how.function == "irate" || how.function == "idelta" {
+		s.warn(warnInside)
+		return every, nil // which is refused, unless most readings have expired
 	}
-	s.warning = fmt.Sprintf("A rate has too many readings, so it uses one every %v and may miss the reset of a counter.",
-		model.Duration(time.Duration(step)*time.Millisecond))
-	return tsdb.Grid{Step: step, Origin: how.times.first + 1, Latest: true}, nil
+	s.warn(fmt.Sprintf("A rate has too many readings, so it uses the first, the last and the resets of every %v.",
+		model.Duration(time.Duration(step)*time.Millisecond)))
+	return tsdb.Grid{Step: step, Origin: how.times.first + 1}, nil
 }
 
 // read returns the points of one channel, if the budget has room for them.
@@ -152,10 +174,14 @@ func (s *source) read(ctx context.Context, c history.Channel, from, to int64, gr
 		return nil, err
 	}
 	if len(points) > room {
-		return nil, overBudget(`the query needs more than %d readings, or %d of one channel; `+
-			`shorten its range, or use a function of aggregates such as max_over_time`, maxSamples, s.budget.readings)
+		return nil, s.tooManyReadings()
 	}
 	return points, nil
+}
+
+func (s *source) tooManyReadings() error {
+	return overBudget(`the query needs more than %d readings, or %d of one channel; `+
+		`shorten its range, or use a function of aggregates such as max_over_time`, maxSamples, s.budget.readings)
 }
 
 type seriesSet struct {

@@ -1,0 +1,181 @@
+package prom
+
+import (
+	"math"
+	"slices"
+
+	"github.com/prometheus/prometheus/promql"
+
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// Warnings about readings of which only aggregates are left.
+const (
+	warnUntraced = "Some values are estimates: readings have expired into aggregates that do not know their order, " +
+		"because they are from before stored format 14 or got late readings. States and resets of counters may be missing."
+	warnInside = "Some values are estimates: the query needs single readings inside a minute, hour or day of which only " +
+		"an aggregate is left. Align steps and ranges to those, or keep readings longer with keepmq history set --raw-days."
+)
+
+// A curve says which samples stand in for the expired readings between the first and the last of an aggregate.
+// Each gives its functions the result of the readings themselves, in any window that has the whole aggregate.
+type curve int
+
+const (
+	meanCurve    curve = iota // only the average, in the middle
+	endsCurve                 // only the first and the last
+	lineCurve                 // as many as there were, on a straight line
+	counterCurve              // as many as there were, with the same increase
+	resetsCurve               // one for each reset
+)
+
+// curves has the curve for each function of a range that does not take meanCurve.
+var curves = map[string]curve{
+	"rate": counterCurve, "increase": counterCurve, "irate": counterCurve, "resets": resetsCurve,
+	"delta": lineCurve, "idelta": lineCurve, "deriv": lineCurve,
+	"changes": endsCurve, "first_over_time": endsCurve, "last_over_time": endsCurve,
+}
+
+// exactOnCurve are the functions that need no more of an aggregate than its curve has.
+var exactOnCurve = []string{"rate", "increase", "delta", "resets", "first_over_time", "last_over_time"}
+
+// A sampler turns the points of one channel into samples for the engine.
+type sampler struct {
+	sampling
+	warn   func(string)
+	room   int // it stops once it has more samples
+	floats []promql.FPoint
+}
+
+// put adds a sample, unless a late reading has left no place for it.
+func (s *sampler) put(at int64, v float64) {
+	if n := len(s.floats); n > 0 && at <= s.floats[n-1].T {
+		s.warn(warnUntraced)
+		return
+	}
+	s.floats = append(s.floats, promql.FPoint{T: at, F: v})
+}
+
+func (s *sampler) add(p tsdb.Point) {
+	if !s.isTraced() {
+		s.floats = append(s.floats, promql.FPoint{T: p.Time, F: s.value(p)})
+		return
+	}
+	needsOrder := s.curve == counterCurve || s.curve == resetsCurve
+	switch {
+	case p.Trace == nil && p.Count == 1:
+		if p.Estimated {
+			s.warn(warnInside)
+		}
+		s.put(p.Time, p.Sum)
+	case needsOrder && (p.Trace == nil || p.Trace.Unordered):
+		// The average of a period with a reset lies between its neighbours, and would count as a second reset.
+		s.warn(warnUntraced)
+		s.put(p.Time, p.Max)
+	case p.Trace == nil:
+		s.warn(warnUntraced)
+		s.put(p.Time, p.Mean())
+	default:
+		s.addTraced(p)
+	}
+}
+
+func (s *sampler) addTraced(p tsdb.Point) {
+	t := p.Trace
+	count := min(t.Count, t.LastAt-t.FirstAt+1) // a millisecond has one sample
+	if p.Estimated || count > 2 && !s.sparse && !s.isExact(p) {
+		s.warn(warnInside)
+	}
+	if count == 1 {
+		s.put(t.LastAt, t.Last)
+		return
+	}
+	if count > 2 && s.curve == meanCurve {
+		s.put((t.FirstAt+t.LastAt)/2, p.Mean())
+		return
+	}
+	s.put(t.FirstAt, t.First)
+	if count > 2 {
+		s.addInside(p, count-1)
+	}
+	s.put(t.LastAt, t.Last)
+}
+
+// addInside adds the samples between the first and the last of an aggregate, which has so many intervals.
+func (s *sampler) addInside(p tsdb.Point, intervals int64) {
+	t := p.Trace
+	switch {
+	case s.curve == resetsCurve:
+		intervals = t.Resets + 1
+	case s.sparse && s.curve == counterCurve && t.Resets > 0:
+		intervals = min(intervals, 3)
+	case s.sparse, s.curve == endsCurve:
+		return
+	}
+	v := p.Min
+	// A short query needs only a part of a day's samples.
+	length := float64(t.LastAt - t.FirstAt)
+	first := max(int64(float64(s.from-t.FirstAt)/length*float64(intervals)), 1)
+	for i := first; i < intervals && len(s.floats) <= s.room && s.floats[len(s.floats)-1].T < s.to; i++ {
+		switch {
+		case s.curve == resetsCurve:
+			v = math.Nextafter(v, math.Inf(-1))
+		case s.curve == counterCurve && t.Resets > 0:
+			v = counterAt(t, i, intervals)
+		default:
+			v = interpolate(t.First, t.Last, i, intervals)
+		}
+		s.put(t.FirstAt+int64(interpolate(0, length, i, intervals)), v)
+	}
+}
+
+// interpolate returns the value after i of n equal steps. Rounding never takes it beyond the end.
+func interpolate(from, to float64, i, n int64) float64 {
+	if i == n {
+		return to
+	}
+	v := from + (to-from)*float64(i)/float64(n)
+	return min(max(v, min(from, to)), max(from, to))
+}
+
+// counterAt returns the value after i of n intervals of a counter that rises evenly to the sum of a
+// trace's peaks, and then from 0 to its last number.
+func counterAt(t *tsdb.Trace, i, n int64) float64 {
+	var peak int64 // the index of the sample before the reset
+	if rise := t.Peaks - t.First; rise > 0 {
+		peak = max(int64(math.Round(float64(n)*rise/(rise+max(t.Last, 0)))), 1)
+	}
+	peak = min(peak, n-1)
+	if t.Last >= t.Peaks {
+		peak = min(peak, n-2) // the fall needs a sample of its own
+	}
+	if i <= peak {
+		return interpolate(t.First, max(t.Peaks, t.First), i, peak)
+	}
+	v := interpolate(min(t.Last, 0), t.Last, i-peak, n-peak)
+	if i == peak+1 && v >= t.Peaks {
+		return 0
+	}
+	return v
+}
+
+// isExact reports whether the curve of a traced aggregate gives the result that its readings gave.
+func (s *sampler) isExact(p tsdb.Point) bool {
+	t := p.Trace
+	if s.inSubquery || s.times.anyIn(t.FirstAt, t.LastAt) || s.times.anyIn(t.FirstAt+s.window, t.LastAt+s.window) {
+		return false // a window may start or end inside it
+	}
+	if s.curve == counterCurve && t.Resets > 0 && p.Min < 0 {
+		return false // it is not a counter
+	}
+	return slices.Contains(exactOnCurve, s.function) || s.function == "changes" && p.Min == p.Max
+}
+
+// anyIn reports whether one of the times lies from one time to before another.
+func (t times) anyIn(from, to int64) bool {
+	next := t.first
+	if from > next && t.step > 0 {
+		next += (from - next + t.step - 1) / t.step * t.step
+	}
+	return from <= next && next < to && next <= t.last
+}

@@ -1,0 +1,173 @@
+package tsdb
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+)
+
+// Traces follow the other columns of a block, whose version does not change. A release that does not know
+// them ignores them, so the nodes of a cluster can be upgraded one by one. If it rewrites the block, the
+// aggregates are left without traces, which queries report.
+//
+// Each column holds the difference from what the aggregate suggests: a counter starts at its minimum and
+// ends at its maximum. So the values of counters and steady states cost almost nothing.
+const (
+	traceCoverage = iota // 0 without a trace, or else 1 and the count of numbers that it lacks
+	traceStart           // the time to the first number
+	traceLength          // the time from the first number to the last
+	traceFirst           // above the minimum
+	traceLast            // below the maximum
+	traceResets          // doubled, and 1 for Unordered
+	tracePeaks           // below the maximum at each reset
+	traceColumns
+)
+
+// A traceScale turns the numbers of a block into integers. It is their decimal places, or floatBits.
+// Differences of the integers may overflow, which reading them reverses.
+type traceScale uint64
+
+func (s traceScale) toInt(v float64) int64 {
+	if s > maxScale {
+		return int64(math.Float64bits(v))
+	}
+	return int64(math.RoundToEven(v * math.Pow10(int(s))))
+}
+
+func (s traceScale) toFloat(n int64) float64 {
+	if s > maxScale {
+		return math.Float64frombits(uint64(n))
+	}
+	return float64(n) / math.Pow10(int(s))
+}
+
+// scaleOfTraces returns the smallest scale that loses nothing, and whether any point has a trace.
+func scaleOfTraces(points []Point) (scale traceScale, found bool) {
+	var c column
+	for i := range points {
+		if p := &points[i]; p.Trace != nil {
+			c.floats = append(c.floats, p.Min, p.Max, p.Trace.First, p.Trace.Last, tidy(p.Trace.Peaks))
+		}
+	}
+	c.ints = make([]int64, len(c.floats))
+	for places := range maxScale + 1 {
+		if c.scale(math.Pow10(places)) {
+			return traceScale(places), len(c.floats) > 0
+		}
+	}
+	return floatBits, true
+}
+
+// appendTraces writes the traces of aggregates, if there are any.
+func appendTraces(b []byte, c *column, points []Point) []byte {
+	scale, found := scaleOfTraces(points)
+	if !found {
+		return b
+	}
+	var values [traceColumns][]int64
+	put := func(index int, v int64) { values[index] = append(values[index], v) }
+	for _, p := range points {
+		t := p.Trace
+		if t == nil || t.Count > p.Count { // the latter after a repair that lost readings
+			put(traceCoverage, 0)
+			continue
+		}
+		put(traceCoverage, 1+p.Count-t.Count)
+		put(traceStart, t.FirstAt-p.Time)
+		put(traceLength, t.LastAt-t.FirstAt)
+		put(traceFirst, scale.toInt(t.First)-scale.toInt(p.Min))
+		put(traceLast, scale.toInt(p.Max)-scale.toInt(t.Last))
+		resets := t.Resets << 1
+		if t.Unordered {
+			resets++
+		}
+		put(traceResets, resets)
+		put(tracePeaks, t.Resets*scale.toInt(p.Max)-scale.toInt(tidy(t.Peaks)))
+	}
+	b = binary.AppendUvarint(b, uint64(scale))
+	for _, one := range values {
+		b = c.appendShortest(b, one)
+	}
+	return b
+}
+
+// readTraces reads the rest of a block of aggregates.
+func readTraces(d *decoder, c *column, points []Point) {
+	if len(d.b) == 0 {
+		return
+	}
+	scale := traceScale(d.number())
+	var values [traceColumns][]int64
+	for i := range values {
+		values[i] = c.readShortest(d, len(points))
+	}
+	traces := make([]Trace, len(points))
+	next := 0 // among the points with a trace
+	for i := range points {
+		coverage := values[traceCoverage][i]
+		if coverage == 0 {
+			continue
+		}
+		p, t := &points[i], &traces[i]
+		t.Count = p.Count + 1 - coverage
+		t.FirstAt = p.Time + values[traceStart][next]
+		t.LastAt = t.FirstAt + values[traceLength][next]
+		t.First = scale.toFloat(scale.toInt(p.Min) + values[traceFirst][next])
+		t.Last = scale.toFloat(scale.toInt(p.Max) - values[traceLast][next])
+		resets := values[traceResets][next]
+		t.Resets, t.Unordered = resets>>1, resets&1 == 1
+		t.Peaks = scale.toFloat(t.Resets*scale.toInt(p.Max) - values[tracePeaks][next])
+		p.Trace = t
+		next++
+	}
+}
+
+// The forms of a column of traces.
+const (
+	formConstant = iota
+	formOffsets  // from the first value, which suits noise
+	formSteps    // from the value before, which suits drift
+)
+
+// appendShortest writes a column in the shortest of the forms.
+func (c *column) appendShortest(b []byte, values []int64) []byte {
+	var first int64
+	if len(values) > 0 {
+		first = values[0]
+	}
+	b = binary.AppendVarint(b, first)
+	if !slices.ContainsFunc(values, func(v int64) bool { return v != first }) {
+		return append(b, formConstant)
+	}
+	var offsets, steps []byte
+	for i := 1; i < len(values); i++ {
+		offsets = binary.AppendVarint(offsets, values[i]-first)
+		steps = binary.AppendVarint(steps, values[i]-values[i-1])
+	}
+	offsets = c.appendPacked([]byte{formOffsets}, offsets)
+	steps = c.appendPacked([]byte{formSteps}, steps)
+	if len(steps) < len(offsets) {
+		return append(b, steps...)
+	}
+	return append(b, offsets...)
+}
+
+// readShortest reads a column of at most n values, and pads it to n.
+func (c *column) readShortest(d *decoder, n int) []int64 {
+	values := slices.Repeat([]int64{d.signed()}, n)
+	form := d.number()
+	if form == formConstant {
+		return values
+	}
+	rest := decoder{b: c.readPacked(d)}
+	for i := 1; i < n && len(rest.b) > 0; i++ {
+		if form == formSteps {
+			values[i] = values[i-1]
+		}
+		values[i] += rest.signed()
+	}
+	if rest.err != nil || len(rest.b) > 0 || form > formSteps {
+		d.fail()
+	}
+	return values
+}
