@@ -1495,10 +1495,11 @@ type ImportPlan struct {
 
 // ImportPreview is as the API has it.
 type ImportPreview struct {
-	Available   int64            `json:"available"`    // How many more channels the organisation may have.
-	DeviceLimit int64            `json:"device_limit"` // How many channels a device may have.
-	Devices     []DeviceCapacity `json:"devices"`      // In the order of the request.
-	Limit       int64            `json:"limit"`        // How many channels an organisation may have.
+	Available   int64            `json:"available"`       // How many more channels the organisation may have.
+	DeviceLimit int64            `json:"device_limit"`    // How many channels a device may have.
+	Devices     []DeviceCapacity `json:"devices"`         // In the order of the request.
+	Limit       int64            `json:"limit"`           // How many channels an organisation may have.
+	Stated      []StatedChannel  `json:"stated,omitzero"` // The channels that have a meaning in their device's type.
 }
 
 // ImportScope is as the API has it.
@@ -3524,6 +3525,14 @@ type StateValue struct {
 	Key      string `json:"key"`               // Nested keys are joined with dots. A dot in a key has a backslash before it.
 	Reported string `json:"reported,omitzero"` // As JSON text.
 	Source   string `json:"source,omitzero"`   // Where the desired value comes from: device, group ID or type ID.
+}
+
+// StatedChannel is as the API has it.
+type StatedChannel struct {
+	Channel   string `json:"channel"`
+	Converted bool   `json:"converted,omitzero"` // The type has a scale, an offset or missing values, which an import does not apply.
+	Device    string `json:"device"`             // As in the request.
+	Kind      string `json:"kind,omitzero"`
 }
 
 // Step is as the API has it.

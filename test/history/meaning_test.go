@@ -20,7 +20,7 @@ func publishAcked(d *desk.Desk, topic, payload string) {
 	d.T.Helper()
 	c, _ := d.Raw(d.Someone("gateway"), mqtt.V5, true, 0)
 	defer c.Close()
-	c.Write(&mqtt.Publish{PacketID: 1, QoS: 1, Topic: []byte(topic), Payload: []byte(payload)})
+	c.Write(&mqtt.Publish{PacketID: 8, QoS: 1, Topic: []byte(topic), Payload: []byte(payload)})
 	if ack := c.Acknowledgement(); ack == nil || ack.Code >= 0x80 {
 		d.T.Fatalf("%s: %+v", topic, ack)
 	}
@@ -99,6 +99,9 @@ func TestMeaningsOnWatsonTopics(t *testing.T) {
 	d.Typed(set+"--list nmae=id", "unknown")
 	d.Send(`{"probe":999}`, `{"probe":302}`)
 	hasReadings(d, source, "probe", 302, 30.2)
+	d.Typed("type channel "+device.Type+" firmware --kind text", "text")
+	file := d.File("past.csv", fmt.Sprintf("time,firmware,probe\n%d,1.10,5\n", time.Now().Unix()-60))
+	d.Keepmq(`(?s)1\.10.*without the scale|without the scale.*1\.10`, "history", "import", file, "--device", source, "--dry-run")
 	d.Typed(set+"--reset", "")
 	d.Send(`{"probe":999}`)
 	hasReadings(d, source, "probe", 302, 30.2, 999)

@@ -125,6 +125,15 @@ type ImportPreview struct {
 	Available   int              `json:"available" doc:"How many more channels the organisation may have."`
 	Limit       int              `json:"limit" doc:"How many channels an organisation may have."`
 	DeviceLimit int              `json:"device_limit" doc:"How many channels a device may have."`
+	Stated      []StatedChannel  `json:"stated,omitempty" doc:"The channels that have a meaning in their device's type."`
+}
+
+// StatedChannel is what a device's type states about a channel of an ImportPlan.
+type StatedChannel struct {
+	Device    string       `json:"device" doc:"As in the request."`
+	Channel   string       `json:"channel"`
+	Kind      reading.Kind `json:"kind,omitempty"`
+	Converted bool         `json:"converted,omitempty" doc:"The type has a scale, an offset or missing values, which an import does not apply."`
 }
 
 // DeviceCapacity is the part of an ImportPreview for one device.
@@ -151,6 +160,9 @@ func (s *server) previewImport(ctx context.Context, actor iam.Actor, in *inOrgBo
 	}
 	for i, c := range sources {
 		out.Devices[i] = DeviceCapacity{Device: c.Source, New: c.New, Available: c.Available}
+		for _, x := range c.Stated {
+			out.Stated = append(out.Stated, StatedChannel(x))
+		}
 	}
 	return &body[ImportPreview]{Body: out}, nil
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
 )
 
 const (
@@ -21,33 +23,36 @@ const (
 )
 
 // checkCapacity stops an import before it stores anything if a device is unknown, or if a
-// device or the organisation would get more channels than it may have.
-func checkCapacity(ctx context.Context, r *remote, all map[string][]string) error {
+// device or the organisation would get more channels than it may have. It returns what types state about the channels.
+func checkCapacity(ctx context.Context, r *remote, all map[string][]string) (stated []readingfile.Statement, _ error) {
 	const remedy = "nothing was imported; remove channels from the file, or make room with keepmq history delete"
 	var total int64
 	added := map[string]int64{} // by the device's full name
 	for plan := range importPlans(all) {
 		preview, err := r.api().PreviewImport(ctx, r.org, plan)
 		if hasStatus(err, http.StatusNotFound) && strings.HasPrefix(err.Error(), "device ") {
-			return hint("nothing was imported; create the device, or name another with --rename OLD=NEW or --device", "%w", err)
+			return nil, hint("nothing was imported; create the device, or name another with --rename OLD=NEW or --device", "%w", err)
 		}
 		if err != nil {
-			return err
+			return nil, err
+		}
+		for _, x := range preview.Stated {
+			stated = append(stated, readingfile.Statement{Device: x.Device, Channel: x.Channel, Kind: reading.Kind(x.Kind), Converted: x.Converted})
 		}
 		for _, d := range preview.Devices {
 			added[d.Device] += d.New
 			total += d.New
 			if added[d.Device] > d.Available {
-				return hint(remedy, "the file has too many new channels for %s: a device may have %d, and this one has room for %d more",
+				return nil, hint(remedy, "the file has too many new channels for %s: a device may have %d, and this one has room for %d more",
 					d.Device, preview.DeviceLimit, d.Available)
 			}
 		}
 		if total > preview.Available {
-			return hint(remedy, "the file has too many new channels: an organisation may have %d, and this one has room for %d more",
+			return nil, hint(remedy, "the file has too many new channels: an organisation may have %d, and this one has room for %d more",
 				preview.Limit, preview.Available)
 		}
 	}
-	return nil
+	return stated, nil
 }
 
 // importPlans lists each device's channels once, in parts that fit into a request.

@@ -91,7 +91,11 @@ func (e *env) importFile(ctx context.Context, name string, x importFlags) error 
 	if err != nil {
 		return err
 	}
-	if err := checkCapacity(ctx, r, file.Channels()); err != nil {
+	stated, err := checkCapacity(ctx, r, file.Channels())
+	if err != nil {
+		return err
+	}
+	if err := file.Apply(stated, func(float64) error { return ctx.Err() }); err != nil {
 		return err
 	}
 	if x.dryRun {

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -179,6 +180,9 @@ func (v *View) chosenChannels(ctx context.Context) ([]history.Channel, map[tsdb.
 
 // isState reports whether a channel holds states rather than amounts: texts, named values, or only 0 and 1 in the last week.
 func (v *View) isState(ctx context.Context, c history.Channel, display history.Display) (bool, error) {
+	if kind := display.Kind(); kind != "" {
+		return kind == reading.KindState || kind == reading.KindText, nil
+	}
 	if len(display.States) > 0 {
 		return true, nil
 	}

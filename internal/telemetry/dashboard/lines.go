@@ -164,7 +164,7 @@ func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) error {
 		if c.Kind == KindTimeline {
 			return l.fillStates(ctx, c, line)
 		}
-		points, err := channel.Query(ctx, l.period.From, l.period.To, l.period.Step(), "")
+		points, err := l.points(ctx, c, line, channel)
 		if err != nil {
 			return err
 		}
@@ -180,6 +180,20 @@ func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) error {
 	}
 	line.MaxGap = maxGap(line.Points, l.period.Step().Milliseconds())
 	return nil
+}
+
+// points returns a channel's average in each step. That of a state, or of a counter at its reset,
+// is a value that the device never had, so those have their last number instead.
+func (l *loader) points(ctx context.Context, c *Content, line *Line, channel history.Channel) ([]tsdb.Point, error) {
+	p := l.period
+	if kind := line.Display.Kind(); kind != reading.KindCounter && kind != reading.KindState {
+		return channel.Query(ctx, p.From, p.To, p.Step(), "")
+	}
+	points, err := channel.LastOfSteps(ctx, p.From, p.To, p.Step())
+	if slices.ContainsFunc(points, func(p tsdb.Point) bool { return p.Estimated }) {
+		c.notePast("%s is estimated where its readings have expired", line.Label())
+	}
+	return points, err
 }
 
 // maxGap returns the longest time between two points that is no outage: four times what

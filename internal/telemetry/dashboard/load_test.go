@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -227,4 +228,15 @@ func TestAlarmRulesColourTheDashboardOfAType(t *testing.T) {
 	// A copy is for the whole type, and must not carry one group's limit to the others.
 	copied := must(must(w.OpenType(ctx, w.owner, w.org, "fridge", "cold-2")).Portable(ctx))
 	w.equal(len(copied.Panels[0].Thresholds), "1")
+}
+
+func TestCounterIsNotAveraged(t *testing.T) {
+	w := newWorld(t)
+	w.record("cold-2", "kwh", 0, 1000, 1001, 1002, 0, 1)
+	counter := map[string]history.Display{"kwh": {Meaning: &reading.Meaning{Kind: reading.KindCounter}}}
+	w.check(w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "fridge", counter))
+	panel := panelOf(KindSeries, PanelSource{Type: "fridge", Channel: "kwh"})
+	v := must(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{panel}}, ""))
+	got := means(must(v.Load(t.Context(), Period{w.minute(-50_000), w.minute(500)}))[0].Lines[0])
+	w.equal(got[len(got)-1], "1")
 }

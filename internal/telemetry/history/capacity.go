@@ -2,9 +2,11 @@ package history
 
 import (
 	"context"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -16,9 +18,10 @@ type SourceChannels struct {
 
 // SourceCapacity compares the channels that an import needs with a source's limit.
 type SourceCapacity struct {
-	Source    string // its full name
-	New       int    // how many of the named channels do not exist yet
-	Available int    // how many more channels the source may have
+	Source    string                  // its full name
+	New       int                     // how many of the named channels do not exist yet
+	Available int                     // how many more channels the source may have
+	Stated    []readingfile.Statement // by its type, about the named channels
 }
 
 // Capacity tells whoever may import how many channels an import would add to each source,
@@ -34,6 +37,10 @@ func (s *Service) Capacity(
 	if err != nil {
 		return nil, 0, err
 	}
+	meanings, err := s.Meanings(ctx, org)
+	if err != nil {
+		return nil, 0, err
+	}
 	exists := make(map[tsdb.Name]bool, len(names))
 	used := map[string]int{}
 	for _, name := range names {
@@ -46,7 +53,12 @@ func (s *Service) Capacity(
 			return nil, 0, err
 		}
 		c := SourceCapacity{Source: source, Available: tsdb.MaxPerSource - used[source]}
+		typ, _, _ := strings.Cut(source, ":")
 		for _, channel := range w.Channels {
+			if m := meanings[typ].Of(channel); m != nil && r.Table.IsDevice(source) {
+				converted := m.Scales() || len(m.Missing) > 0
+				c.Stated = append(c.Stated, readingfile.Statement{Device: w.Source, Channel: channel, Kind: m.Kind, Converted: converted})
+			}
 			if !exists[tsdb.Name{Source: source, Channel: channel}] {
 				c.New++
 			}

@@ -107,6 +107,7 @@ func (c cancellable) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 // checkCapacity refuses a file with an unknown device, or with more new channels than fit.
+// It gives the file the kinds that the devices' types state.
 func (s *Service) checkCapacity(ctx context.Context, a iam.Actor, org auth.OrgID, file *readingfile.File) error {
 	channels := file.Channels()
 	var wanted []SourceChannels
@@ -118,12 +119,14 @@ func (s *Service) checkCapacity(ctx context.Context, a iam.Actor, org auth.OrgID
 		return err
 	}
 	added := map[string]int{} // a file may name a device with and without its type
+	var stated []readingfile.Statement
 	for _, c := range sources {
+		stated = append(stated, c.Stated...)
 		added[c.Source] += c.New
 		available -= c.New
 		if added[c.Source] > c.Available || available < 0 {
 			return errs.E(errs.Conflict, "the file has too many new channels for %s: %s", c.Source, reading.NoChannel.Reason())
 		}
 	}
-	return nil
+	return file.Apply(stated, func(float64) error { return ctx.Err() })
 }

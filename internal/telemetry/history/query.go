@@ -36,6 +36,19 @@ func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Durati
 	return all, err
 }
 
+// LastOfSteps returns the last number of each step, at the start of the step.
+func (c Channel) LastOfSteps(ctx context.Context, from, to time.Time, step time.Duration) (all []tsdb.Point, err error) {
+	grid := tsdb.Grid{Step: step.Milliseconds(), Latest: true, Traced: true}
+	err = c.Read(ctx, func(v tsdb.View) (err error) {
+		all, err = v.Aggregate(from.UnixMilli(), to.UnixMilli(), grid, MaxPoints)
+		return err
+	})
+	for i := range all {
+		all[i].Time -= all[i].Time % grid.Step
+	}
+	return all, err
+}
+
 // Last returns the latest reading, or nil if only aggregates are left.
 func (c Channel) Last(ctx context.Context) (last *tsdb.Point, err error) {
 	err = c.Read(ctx, func(v tsdb.View) error {

@@ -117,6 +117,7 @@ type File struct {
 	options  Options
 	source   source
 	date1904 bool
+	stated   map[[2]string]Statement // by device and channel
 
 	// What the first pass finds.
 	header         Place // the last one

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // A cell such as 241408E4, 0042 or 1.10 may be a number or a name. The rest of its column decides.
@@ -98,11 +100,36 @@ func (f *File) decideKinds() {
 	for _, c := range f.channels {
 		c.isText = slices.Contains(f.options.Texts, c.name)
 		c.kindStated = c.isText || slices.Contains(f.options.Numbers, c.name)
+		if kind := f.stated[[2]string{c.device, c.name}].Kind; !c.kindStated && kind != "" && kind != reading.KindState {
+			c.isText, c.kindStated = kind == reading.KindText, true
+		}
 		if !c.kindStated {
 			all := byName[c.name]
 			c.isText = c.spellings.areTexts() || all.areSerials()
 		}
 	}
+}
+
+// A Statement is what a device's type states about one of a file's channels.
+type Statement struct {
+	Device, Channel string // as Channels names them
+	Kind            reading.Kind
+	Converted       bool // the type has a scale, an offset or values that mean "no reading"
+}
+
+// Apply checks the file again with the kinds that device types state. An export says itself what its values are.
+func (f *File) Apply(all []Statement, progress func(float64) error) error {
+	if len(all) == 0 || f.isExport {
+		return nil
+	}
+	f.stated = map[[2]string]Statement{}
+	for _, s := range all {
+		f.stated[[2]string{s.Device, s.Channel}] = s
+	}
+	if err := f.findMistakes(progress); err != nil {
+		return err
+	}
+	return f.askAboutRepeatedHours()
 }
 
 // checkKinds refuses a kind for a channel that the file does not have, as it is likely mistyped.
@@ -117,6 +144,10 @@ func (f *File) checkKinds() error {
 
 // noteKind shows the guess about a cell that can be read as a number.
 func (p *pass) noteKind(r *row, text string, c *channel) {
+	if p.stated[[2]string{c.device, c.name}].Converted && !p.tally.notes.count(r.Place, "converted") {
+		p.tally.notes.add(r.Place, "converted", "Channels such as %s are imported as they are, without the scale, offset "+
+			"and missing values of their type. If the file has raw values, convert them first", quote(c.name))
+	}
 	if c.kindStated || !c.isText && !c.spellings.mayBeName(text) {
 		return
 	}
