@@ -100,9 +100,10 @@ func TestMeaningsOnWatsonTopics(t *testing.T) {
 	d.Send(`{"probe":999}`, `{"probe":302}`)
 	hasReadings(d, source, "probe", 302, 30.2)
 	d.Typed("type channel "+device.Type+" firmware --kind text", "text")
-	file := d.File("past.csv", fmt.Sprintf("time,firmware,probe\n%d,1.10,5\n", time.Now().Unix()-60))
-	d.Keepmq(`(?s)1\.10.*without the scale|without the scale.*1\.10`, "history", "import", file, "--device", source, "--dry-run")
+	file := d.File("past.csv", fmt.Sprintf("time,firmware,probe\n%d,1.10,5\n", time.Now().Unix()-3600))
+	d.Keepmq("without the scale", "history", "import", file, "--device", source)
+	d.Typed("history list "+source, `firmware +"?1\.10`)
 	d.Typed(set+"--reset", "")
 	d.Send(`{"probe":999}`)
-	hasReadings(d, source, "probe", 302, 30.2, 999)
+	hasReadings(d, source, "probe", 5, 302, 30.2, 999)
 }
