@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
 
@@ -21,6 +22,9 @@ func (x peer) readSys(last string) map[string]string {
 	values := map[string]string{}
 	for values[last] == "" {
 		m := x.next()
+		if !auth.ServerOnly(m.Topic) {
+			x.t.Errorf("a client could forge %s; add it to auth.ServerOnly", m.Topic)
+		}
 		values[strings.TrimPrefix(m.Topic, "$SYS/broker/")] = string(m.Payload)
 	}
 	return values
@@ -75,7 +79,7 @@ func TestSysTopics(t *testing.T) {
 		"bytes/received": `[1-9]\d\d`, "uptime": `\d+ seconds`, "version": "KeepMQ", "heap/current": "",
 	})
 
-	// No rule lets a client forge a figure. A bridge's state is the exception.
+	// No rule lets a client forge a figure. Other topics there follow the rules.
 	forged := client.Message{Topic: "$SYS/broker/clients/connected", Payload: []byte("99"), QoS: 1, Retain: true}
 	if err := exporter.Publish(t.Context(), forged); err == nil {
 		t.Error("a client has published a figure")

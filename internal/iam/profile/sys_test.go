@@ -44,4 +44,8 @@ func TestOnlyTheFiguresBelongToTheServer(t *testing.T) {
 	id := identity(auth.User, "ann", "one")
 	id.Patterns = []auth.Rule{{Action: auth.Publish, Filter: filter}}
 	table{"$SYS/old/uptime": "$SYS/old/uptime", "$SYS/broker/uptime": ""}.check(t, grant(t, profile.Plain, id), auth.Publish)
+	for _, name := range []string{"$SYS/broker/heap/current", "$SYS/broker/clients/mine", "$SYS/broker/uptime/site-4"} {
+		table{name: name}.check(t, grant(t, profile.Plain, id), auth.Publish)
+		table{name: ""}.check(t, grant(t, profile.Plain, identity(auth.User, "bob", "one")), auth.Publish)
+	}
 }

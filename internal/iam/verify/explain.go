@@ -109,7 +109,7 @@ func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) 
 	id := acc.Identity(ref)
 	switch e.Allowed = d.Allowed; {
 	case q.Action == auth.Publish && auth.ServerOnly(e.Topic):
-		e.Reason = "$SYS/broker belongs to the server, so no rule can allow this"
+		e.Reason = "this statistic belongs to the server, so no rule can allow this"
 	case d.Rule.Filter.String() == "":
 		e.Reason = profile.WhyNoRule(acc.Profile, id)
 	default:

@@ -274,7 +274,7 @@ func (g *Grant) present(s string) string {
 // organisation's topic n. The last rule that matches decides; no rule means no.
 func (g *Grant) Allow(a Action, n topic.Name) error {
 	if a == Publish && ServerOnly(n.String()) {
-		return errs.E(errs.Denied, "not allowed to publish on topic %q: $SYS/broker belongs to the server", topic.Clip(n.String()))
+		return errs.E(errs.Denied, "not allowed to publish on topic %q: this statistic belongs to the server", topic.Clip(n.String()))
 	}
 	if g.mine(n.String()) && g.rules[a].allows(n) {
 		return nil
