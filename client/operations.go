@@ -2407,6 +2407,25 @@ func (c *Client) ListRetained(ctx context.Context, org string, q ListRetainedQue
 	return out, err
 }
 
+// ListRevokedCertificatesQuery chooses what ListRevokedCertificates does; what is empty is left out.
+type ListRevokedCertificatesQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+}
+
+// ListRevokedCertificates: list the revoked certificates that KeepMQ did not issue.
+func (c *Client) ListRevokedCertificates(ctx context.Context, org string, q ListRevokedCertificatesQuery) (out ListRevokedCertificate, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/revocations"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
 // ListRoles: list the roles that can be given.
 func (c *Client) ListRoles(ctx context.Context, org string) (out ListRole, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/roles", nil, &out)
@@ -3081,6 +3100,12 @@ func (c *Client) StartImport(ctx context.Context, org string, in ImportScope) (o
 // StartRollout: start a rollout.
 func (c *Client) StartRollout(ctx context.Context, org string, in Plan) (out Rollout, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/rollouts", in, &out)
+	return out, err
+}
+
+// SyncBridge: start to copy a bridge's missing retained messages, and to compare both sides.
+func (c *Client) SyncBridge(ctx context.Context, org string, name string) (out Bridge, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/bridges/"+url.PathEscape(name)+"/sync", nil, &out)
 	return out, err
 }
 

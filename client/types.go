@@ -447,14 +447,15 @@ type BridgeRoute struct {
 
 // BridgeState is as the API has it.
 type BridgeState struct {
-	Error   string    `json:"error,omitzero"`   // The last one.
-	Failed  time.Time `json:"failed,omitzero"`  // When that was.
-	In      int64     `json:"in"`               // Messages that came in.
-	Lost    int64     `json:"lost"`             // Messages that either side permanently rejected.
-	Out     int64     `json:"out"`              // Messages that the other broker accepted.
-	Refusal string    `json:"refusal,omitzero"` // Why the last one was rejected.
-	Since   time.Time `json:"since,omitzero"`
-	Status  string    `json:"status"` // waiting: it could not connect, and tries again. What is sent meanwhile is kept.
+	Error    string             `json:"error,omitzero"`    // The last one.
+	Failed   time.Time          `json:"failed,omitzero"`   // When that was.
+	In       int64              `json:"in"`                // Messages that came in.
+	Lost     int64              `json:"lost"`              // Messages that either side permanently rejected.
+	Out      int64              `json:"out"`               // Messages that the other broker accepted.
+	Refusal  string             `json:"refusal,omitzero"`  // Why the last one was rejected.
+	Retained RetainedComparison `json:"retained,omitzero"` // The latest comparison of retained messages.
+	Since    time.Time          `json:"since,omitzero"`
+	Status   string             `json:"status"` // waiting: it could not connect, and tries again. What is sent meanwhile is kept.
 }
 
 // BrokerStat is as the API has it.
@@ -1035,7 +1036,7 @@ type DownloadToken struct {
 	Group        string    `json:"group,omitzero"`   // A gateway token acts only for the devices of this group.
 	ID           string    `json:"id"`
 	Label        string    `json:"label,omitzero"`         // Who or what it is for.
-	MaxDownloads int64     `json:"max_downloads,omitzero"` // Default: any number.
+	MaxDownloads int64     `json:"max_downloads,omitzero"` // 0 or absent: any number.
 	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
 }
 
@@ -1086,7 +1087,7 @@ type EdgeFleetChange struct {
 	Group       string          `json:"group,omitzero"`        // Devices in this resource group.
 	MaxFailures string          `json:"max_failures,omitzero"` // A count, or a percentage of the phases so far. Default: 0.
 	Origin      EdgeFleetOrigin `json:"origin,omitzero"`       // Only for a new fleet that comes from another server.
-	Parallel    int64           `json:"parallel,omitzero"`     // How many devices are on trial at a time. Default: 500.
+	Parallel    int64           `json:"parallel,omitzero"`     // How many devices are on trial at a time. Default: 500. 0 changes nothing.
 	Phases      string          `json:"phases,omitzero"`       // Rising counts or percentages. Default: 1%,10%,100%.
 	Priority    *int64          `json:"priority,omitzero"`     // From -1000 to 1000. Default: 0.
 	SkipInvalid bool            `json:"skip_invalid,omitzero"` // Go ahead without the devices that lack a value or would get an invalid configuration.
@@ -1101,7 +1102,7 @@ type EdgeFleetChange struct {
 type EdgeFleetControl struct {
 	Do         string `json:"do"`
 	Now        bool   `json:"now,omitzero"`         // With back: do not wait for the maintenance window.
-	Revision   int64  `json:"revision,omitzero"`    // With back: the revision. Default: the last one that passed its phases.
+	Revision   int64  `json:"revision,omitzero"`    // With back: the revision. 0 or absent: the last one that passed its phases.
 	SkipFailed bool   `json:"skip_failed,omitzero"` // With resume: leave out the failed and the invalid devices.
 }
 
@@ -1209,7 +1210,7 @@ type EdgeSearch struct {
 	Addresses     []string `json:"addresses,omitzero"` // Addresses of sources, or hosts and networks to search for them. Default: the device and its USB serial ports.
 	Baud          int64    `json:"baud,omitzero"`
 	CAFile        string   `json:"ca_file,omitzero"`
-	ListenSeconds int64    `json:"listen_seconds,omitzero"` // How long to listen to an MQTT broker. Default: 10.
+	ListenSeconds int64    `json:"listen_seconds,omitzero"` // How long to listen to an MQTT broker. 0 or absent: 10.
 	Parity        string   `json:"parity,omitzero"`
 	PasswordFile  string   `json:"password_file,omitzero"`
 	Registers     string   `json:"registers,omitzero"` // Modbus addresses. Default: 0-199.
@@ -1576,7 +1577,7 @@ type IncidentText struct {
 
 // IncidentUndo is as the API has it.
 type IncidentUndo struct {
-	Step int64 `json:"step,omitzero"` // Default: the last one.
+	Step int64 `json:"step,omitzero"` // 0 or absent: the last one.
 }
 
 // InterfaceDefinition is as the API has it.
@@ -2119,6 +2120,12 @@ type ListRetentionRule struct {
 	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListRevokedCertificate is as the API has it.
+type ListRevokedCertificate struct {
+	Items []RevokedCertificate `json:"items"`         // Sorted by name or by time.
+	Next  string               `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListRole is as the API has it.
 type ListRole struct {
 	Items []Role `json:"items"`         // Sorted by name or by time.
@@ -2316,7 +2323,7 @@ type Mapping struct {
 	Prefix              string   `json:"prefix,omitzero"`                // The levels with which the preset's topics begin, if they are not the usual ones.
 	Presence            []string `json:"presence,omitzero"`              // Templates of the topics that say whether a device is online.
 	Preset              string   `json:"preset,omitzero"`                // A well-known firmware or network server. It supplies the lists that are left out.
-	Register            int64    `json:"register,omitzero"`              // Unknown devices are registered until the type has this many. Default: 1000.
+	Register            int64    `json:"register,omitzero"`              // Unknown devices are registered until the type has this many; 0: none. Default: 1000.
 	Replies             []string `json:"replies,omitzero"`               // Templates of the topics on which devices reply to commands, such as site/reply/{device}/{command}.
 	State               string   `json:"state,omitzero"`                 // The template with which the topics of desired state begin, such as site/state/{device}.
 	TimeField           string   `json:"time_field,omitzero"`            // The path of an event's time, with dots, or none for the time of arrival. Default: ts, time or timestamp.
@@ -2506,7 +2513,7 @@ type NewBridge struct {
 // NewCommand is as the API has it.
 type NewCommand struct {
 	Devices        []string `json:"devices,omitzero"`         // Each as TYPE:ID.
-	ExpiresSeconds int64    `json:"expires_seconds,omitzero"` // Default: what the type declares, or an hour.
+	ExpiresSeconds int64    `json:"expires_seconds,omitzero"` // 0 or absent: what the type declares, or an hour.
 	Format         string   `json:"format,omitzero"`          // Default: it follows from the payload.
 	Group          string   `json:"group,omitzero"`           // A resource group, in place of devices.
 	Name           string   `json:"name"`
@@ -2565,7 +2572,7 @@ type NewDownloadToken struct {
 	Group        string    `json:"group,omitzero"`   // A gateway token acts only for the devices of this group.
 	ID           string    `json:"id"`
 	Label        string    `json:"label,omitzero"`         // Who or what it is for.
-	MaxDownloads int64     `json:"max_downloads,omitzero"` // Default: any number.
+	MaxDownloads int64     `json:"max_downloads,omitzero"` // 0 or absent: any number.
 	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
 	Token        string    `json:"token"`                  // Shown only this once.
 }
@@ -2675,7 +2682,7 @@ type NewRole struct {
 
 // NewRoute is as the API has it.
 type NewRoute struct {
-	BatchSize   int64  `json:"batch_size,omitzero"`  // For HTTPS: the most messages in a request, up to 500 (default).
+	BatchSize   int64  `json:"batch_size,omitzero"`  // For HTTPS: the most messages in a request, up to 500. 0 or absent: 500.
 	CA          string `json:"ca,omitzero"`          // CA certificates (PEM) that verify the other system; default: the system's.
 	Certificate string `json:"certificate,omitzero"` // For Kafka: a client certificate (PEM), followed by its intermediates.
 	Delivery    string `json:"delivery,omitzero"`    // To Kafka: exactly-once (default), or at-least-once for a service without transactions.
@@ -2890,7 +2897,7 @@ type Plan struct {
 	Groups      []string `json:"groups,omitzero"`       // Devices in any of these resource groups.
 	MaxFailures string   `json:"max_failures,omitzero"` // A count, or a percentage of the phases so far. Default: 0.
 	OnFailure   string   `json:"on_failure,omitzero"`   // back or halt. Default: back.
-	Parallel    int64    `json:"parallel,omitzero"`     // How many devices update at a time. Default: 500.
+	Parallel    int64    `json:"parallel,omitzero"`     // How many devices update at a time. 0 or absent: 500.
 	Phases      string   `json:"phases,omitzero"`       // Rising counts or percentages. Default: 1%,10%,100%.
 	Reconnects  int64    `json:"reconnects,omitzero"`   // How often it may reconnect during the soak. Default: 3.
 	Soak        string   `json:"soak,omitzero"`         // How long an updated device must stay healthy. Default: 10m.
@@ -3065,10 +3072,31 @@ type Reset struct {
 	Password string `json:"password"`      // At least 10 characters, and not a common password.
 }
 
+// RetainedComparison is as the API has it.
+type RetainedComparison struct {
+	Copied      int64                `json:"copied"`               // Those that the bridge had not brought by itself.
+	Differences []RetainedDifference `json:"differences,omitzero"` // The first 100 that are missing or different.
+	Different   int64                `json:"different"`
+	Error       string               `json:"error,omitzero"` // Why the comparison does not cover everything.
+	Finished    time.Time            `json:"finished,omitzero"`
+	Missing     int64                `json:"missing"`
+	OnlyHere    int64                `json:"only_here"`
+	Same        int64                `json:"same"` // Those with the same payload here, or a later one that the bridge has brought.
+	Status      string               `json:"status"`
+	There       int64                `json:"there"`  // The messages that the other broker shows: the sum of same, different and missing.
+	Unseen      int64                `json:"unseen"` // How many more the other broker counts below $SYS. It is an estimate.
+}
+
 // RetainedDeletion is as the API has it.
 type RetainedDeletion struct {
 	DryRun bool   `json:"dry_run,omitzero"` // Only count the messages.
 	Filter string `json:"filter"`           // A topic, or a filter with wildcards.
+}
+
+// RetainedDifference is as the API has it.
+type RetainedDifference struct {
+	Reason string `json:"reason"`
+	Topic  string `json:"topic"` // At the other broker.
 }
 
 // RetainedMessage is as the API has it.
@@ -3107,8 +3135,9 @@ type RetentionRule struct {
 // Revocation is as the API has it.
 type Revocation struct {
 	Certificates int64 `json:"certificates"`
-	Devices      int64 `json:"devices"` // How many devices had them.
-	Revoked      bool  `json:"revoked"` // false: it was only counted.
+	Devices      int64 `json:"devices"`          // How many devices or MQTT users had them.
+	Outside      int64 `json:"outside,omitzero"` // How many of the certificates KeepMQ did not issue.
+	Revoked      bool  `json:"revoked"`          // false: it was only counted.
 }
 
 // RevokeCertificatesRequest is as the API has it.
@@ -3116,10 +3145,12 @@ type RevokeCertificatesRequest struct {
 	All       bool   `json:"all,omitzero"`       // All of the organisation. Required if nothing else is named.
 	Authority string `json:"authority,omitzero"` // Those that this authority issued, by its key identifier in hexadecimal digits.
 	Device    string `json:"device,omitzero"`    // Those of this device of the type.
+	Key       string `json:"key,omitzero"`       // With serial, for a certificate that was never used here: the SHA-256 of its public key.
 	Preview   bool   `json:"preview,omitzero"`   // Only count them.
 	Reason    string `json:"reason"`
 	Serial    string `json:"serial,omitzero"` // This certificate, by its serial number in hexadecimal digits.
 	Type      string `json:"type,omitzero"`   // Those of devices of this type.
+	User      string `json:"user,omitzero"`   // Those that this MQTT user has signed in with.
 }
 
 // RevokeOwnAuthorityRequest is as the API has it.
@@ -3128,6 +3159,14 @@ type RevokeOwnAuthorityRequest struct {
 	Preview bool   `json:"preview,omitzero"` // Only count it.
 	Reason  string `json:"reason"`
 	Serial  string `json:"serial,omitzero"` // Of an issuing authority, or of one of an organisation.
+}
+
+// RevokedCertificate is as the API has it.
+type RevokedCertificate struct {
+	Created time.Time `json:"created"` // When it was revoked on this server.
+	Key     string    `json:"key"`     // The SHA-256 of its public key, in hexadecimal.
+	Reason  string    `json:"reason"`
+	Serial  string    `json:"serial"`
 }
 
 // Right is as the API has it.
@@ -3219,7 +3258,7 @@ type Rotation struct {
 
 // Route is as the API has it.
 type Route struct {
-	BatchSize   int64       `json:"batch_size,omitzero"`  // For HTTPS: the most messages in a request, up to 500 (default).
+	BatchSize   int64       `json:"batch_size,omitzero"`  // For HTTPS: the most messages in a request, up to 500. 0 or absent: 500.
 	CA          string      `json:"ca,omitzero"`          // CA certificates (PEM) that verify the other system; default: the system's.
 	Certificate string      `json:"certificate,omitzero"` // For Kafka: a client certificate (PEM), followed by its intermediates.
 	Created     time.Time   `json:"created,omitzero"`
@@ -3615,7 +3654,7 @@ type TokenTerms struct {
 	Gateway      bool      `json:"gateway,omitzero"`       // A hawkBit gateway token: it acts for devices, and gets only what rollouts offer them.
 	Group        string    `json:"group,omitzero"`         // A gateway token acts only for the devices of this group.
 	Label        string    `json:"label,omitzero"`         // Who or what it is for.
-	MaxDownloads int64     `json:"max_downloads,omitzero"` // Default: any number.
+	MaxDownloads int64     `json:"max_downloads,omitzero"` // 0 or absent: any number.
 	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
 }
 
@@ -3709,7 +3748,7 @@ type TunnelRequest struct {
 	Certificate string `json:"certificate"` // PEM of a new self-signed certificate. The device admits its key alone, once.
 	Device      string `json:"device"`      // ID or TYPE:ID.
 	Reason      string `json:"reason,omitzero"`
-	Seconds     int64  `json:"seconds,omitzero"` // The time limit. Default: an hour, or the policy's if that is less.
+	Seconds     int64  `json:"seconds,omitzero"` // The time limit. 0 or absent: an hour, or the policy's if that is less.
 	Target      string `json:"target"`           // HOST:PORT, as the device sees it.
 }
 

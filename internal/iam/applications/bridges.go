@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -238,6 +239,27 @@ func (r *Service) SetBridgeDisabled(ctx context.Context, a iam.Actor, org auth.O
 		_, err := tx.ExecContext(ctx, `UPDATE bridge SET disabled = $3 WHERE org = $1 AND name = $2`, org, name, disabled)
 		return errs.While("update bridge", err)
 	})
+}
+
+// RecordBridgeSync checks and audits a request to copy a bridge's retained messages, and returns the bridge.
+func (r *Service) RecordBridgeSync(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (Bridge, error) {
+	var found Bridge
+	err := r.changeBridge(ctx, a, org, name, "bridge.sync", func(_ context.Context, _ *store.Tx, b Bridge) error {
+		if b.Disabled {
+			return errs.E(errs.Conflict, "bridge %q is paused; resume it with keepmq bridge enable", name)
+		}
+		if !b.HasIncoming() {
+			return errs.E(errs.Invalid, "bridge %q brings nothing in; only topics with the direction in or both are compared", name)
+		}
+		found = b.public()
+		return nil
+	})
+	return found, err
+}
+
+// HasIncoming reports whether a route brings messages from the other broker.
+func (b Bridge) HasIncoming() bool {
+	return slices.ContainsFunc(b.Routes, func(x BridgeRoute) bool { return x.Direction != BridgeOut })
 }
 
 // DeleteBridge ends a bridge, with the API key that it is and what waits for it here.

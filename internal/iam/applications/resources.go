@@ -30,7 +30,7 @@ var Resources = []resource.Resource{{
 	Name:    "bridge",
 	Subject: "bridges",
 	Routes:  "org/bridges",
-	Actions: "bridge.delete bridge.disable",
+	Actions: "bridge.delete bridge.disable bridge.sync",
 	Opens:   []resource.Opening{{Kind: "bridge", Actions: "bridge.create bridge.enable", Containment: resource.Stop}},
 	Tables:  resource.Tables{Org: "bridge"},
 	Export:  []resource.Part{{Name: "bridges", Path: "/bridges"}},

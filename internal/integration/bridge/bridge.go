@@ -15,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -28,6 +29,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A Config is what a Service works with. All fields are required.
@@ -41,13 +44,17 @@ type Config struct {
 	// connect to.
 	Dial  func(ctx context.Context, network, address string) (net.Conn, error)
 	Check func(netip.Addr) error
+	// Retained reads an organisation's retained messages, and Warn tells it that a bridge has not brought them all.
+	Retained func(context.Context, auth.OrgID, topic.Filter) iter.Seq2[*engine.Message, error]
+	Warn     func(ctx context.Context, b applications.Bridge, summary string) error
 }
 
 // A Service runs the bridges of this server. Its methods may be called from any
 // goroutine.
 type Service struct {
-	cfg  Config
-	wake background.Signal
+	cfg   Config
+	wake  background.Signal
+	syncs chan struct{} // a semaphore
 
 	mu      sync.Mutex              // guards the fields below
 	changed map[auth.OrgID]bool     // whose bridges are to be looked at; "": all
@@ -56,7 +63,8 @@ type Service struct {
 
 // New returns a Service that runs nothing before Run.
 func New(c Config) *Service {
-	return &Service{cfg: c, wake: background.NewSignal(), changed: map[auth.OrgID]bool{}, running: map[auth.Principal]*run{}}
+	return &Service{cfg: c, wake: background.NewSignal(), syncs: make(chan struct{}, maxSyncs),
+		changed: map[auth.OrgID]bool{}, running: map[auth.Principal]*run{}}
 }
 
 // Create makes a bridge, which runs at once.
@@ -160,6 +168,7 @@ func (s *Service) settle(ctx context.Context, parts *sync.WaitGroup, org auth.Or
 		own, stop := context.WithCancel(ctx)
 		r.stop = stop
 		parts.Go(func() { r.run(own) })
+		parts.Go(func() { r.serveSyncs(own, s.syncs) })
 	}
 	for p, r := range s.running {
 		if (org == "" || p.Org == org) && !there[p] {

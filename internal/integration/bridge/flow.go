@@ -18,6 +18,7 @@ type flow struct {
 	free     chan struct{} // closed when the bridge's own SUBSCRIBE uses no packet identifier of to any more
 	count    func(*State)
 	state    *status
+	tracker  *tracker
 	end      context.CancelCauseFunc // of both connections
 }
 
@@ -43,11 +44,17 @@ func (f *flow) take(ctx context.Context, m client.Message) error {
 			return f.to.Release(ctx, id, func(client.Ack) { f.answer(mqtt.PUBCOMP, id) })
 		})
 	}
-	if f.pass(&m) != passes {
+	isEcho := m.Retain && f.leaves && f.tracker.takeEcho(m)
+	if isEcho || f.pass(&m) != passes {
 		f.done(qos, id)
 		return nil
 	}
-	if !f.to.Server().Properties.RetainAvailable.Or(true) {
+	if m.Retain && !f.leaves {
+		if err := f.tracker.noteIncoming(ctx, m.Topic); err != nil {
+			return err
+		}
+	}
+	if !retains(f.to) {
 		m.Retain = false
 	}
 	m.QoS = min(m.QoS, f.to.Server().MaximumQoS)

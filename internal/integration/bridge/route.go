@@ -92,31 +92,47 @@ const (
 
 // pass turns m into what the other side gets.
 func (p plan) pass(m *client.Message) verdict {
-	name, err := topic.ParseName(m.Topic)
-	if err != nil {
+	if p.hasLooped(m) {
+		return looped
+	}
+	if !p.translate(m) {
 		return foreign
 	}
-	q := m.Properties()
+	if p.leaves {
+		q := m.Properties()
+		q.UserProperties = append(q.UserProperties, mqtt.UserProperty{Key: markKey, Value: p.mark})
+		m.SetProperties(&q)
+	}
+	return passes
+}
+
+// hasLooped reports whether m returns to the organisation that it left, or has crossed too many bridges.
+func (p plan) hasLooped(m *client.Message) bool {
 	marks := 0
-	for _, u := range q.UserProperties {
+	for _, u := range m.Properties().UserProperties {
 		if u.Key != markKey {
 			continue
 		}
-		if marks++; marks > maxMarks || !p.leaves && u.Value == p.mark {
-			return looped
+		marks++
+		if marks > maxMarks || !p.leaves && u.Value == p.mark {
+			return true
 		}
+	}
+	return false
+}
+
+// translate gives m the topic and QoS of the first route that matches, and reports whether one does.
+func (p plan) translate(m *client.Message) bool {
+	name, err := topic.ParseName(m.Topic)
+	if err != nil {
+		return false
 	}
 	for _, r := range p.routes {
-		if !r.filter.Match(name) {
-			continue
+		if r.filter.Match(name) {
+			m.Topic = r.to + strings.TrimPrefix(m.Topic, r.from)
+			m.QoS = min(m.QoS, r.qos)
+			return true
 		}
-		m.Topic = r.to + strings.TrimPrefix(m.Topic, r.from)
-		m.QoS = min(m.QoS, r.qos)
-		if p.leaves {
-			q.UserProperties = append(q.UserProperties, mqtt.UserProperty{Key: markKey, Value: p.mark})
-			m.SetProperties(&q)
-		}
-		return passes
 	}
-	return foreign
+	return false
 }

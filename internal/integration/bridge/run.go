@@ -43,10 +43,14 @@ type run struct {
 	retry background.Signal // has room for one: try again now
 	stop  context.CancelFunc
 	most  uint16 // how many messages the other broker takes at a time, as far as is known
+
+	tracker    *tracker
+	syncWanted background.Signal
+	newSession bool // the session at the other broker has had no sync yet
 }
 
 func newRun(c Config, b applications.Bridge) *run {
-	r := &run{cfg: c, b: b, retry: background.NewSignal(), most: window}
+	r := &run{cfg: c, b: b, retry: background.NewSignal(), most: window, tracker: newTracker(), syncWanted: background.NewSignal()}
 	r.state.now(Connecting)
 	return r
 }
@@ -126,6 +130,7 @@ func (r *run) connected(ctx context.Context) error {
 		return errors.Join(at(there, err), at(here, keep(ctx, near, out)))
 	}
 	defer far.Abort()
+	r.newSession = r.newSession || !far.Server().SessionPresent
 	if most := far.Server().ReceiveMaximum; most < r.most {
 		r.most = most
 		_, _ = near.Close(ctx), far.Close(ctx) // nothing has passed
@@ -136,7 +141,12 @@ func (r *run) connected(ctx context.Context) error {
 	l := &link{near: near, far: far, end: end,
 		out: flow{plan: out, from: near, to: far, side: there, free: make(chan struct{}), state: &r.state, end: end, count: func(s *State) { s.Out++ }},
 		in:  flow{plan: in, from: far, to: near, side: here, free: make(chan struct{}), state: &r.state, end: end, count: func(s *State) { s.In++ }}}
+	l.in.tracker, l.out.tracker = r.tracker, r.tracker
 	if err := l.open(both); err == nil {
+		if r.newSession && len(in.routes) > 0 && retains(near) {
+			r.requestSync() // a broker drops the retained messages that exceed a new subscriber's queue
+		}
+		r.newSession = false
 		r.state.now(Connected)
 		r.cfg.Log.Info("bridge: connected", "org", string(r.b.Org), "bridge", r.b.Name)
 	} else {
@@ -166,36 +176,50 @@ func keep(ctx context.Context, near *client.Client, out plan) error {
 
 // near connects to this server.
 func (r *run) near(ctx context.Context) (*client.Client, error) {
+	return dial(ctx, r.nearConfig(), r.most)
+}
+
+// nearConfig is good for one connection to this server.
+func (r *run) nearConfig() client.Config {
 	c := r.cfg.Local()
 	c.ClientID = "a:" + string(r.b.Org) + ":" + r.b.Name
 	c.Username, c.Password = r.b.Key, r.cfg.Verifier.BridgePass(r.b)
-	return dial(ctx, c, r.most)
+	return c
 }
 
 // far connects to the other broker, which sends no more messages ahead, and no larger
 // ones, than this server takes.
 func (r *run) far(ctx context.Context, takes client.Server) (*client.Client, error) {
-	b, err := r.cfg.Applications.OpenBridge(ctx, r.b)
+	c, err := r.farConfig(ctx)
 	if err != nil {
 		return nil, err
+	}
+	c.MaxPacketSize = takes.MaximumPacketSize
+	return dial(ctx, c, min(takes.ReceiveMaximum, window))
+}
+
+// farConfig says how to reach the other broker, and as whom.
+func (r *run) farConfig(ctx context.Context) (client.Config, error) {
+	b, err := r.cfg.Applications.OpenBridge(ctx, r.b)
+	if err != nil {
+		return client.Config{}, err
 	}
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
 	if b.Authority != "" {
 		t.RootCAs = x509.NewCertPool()
 		if !t.RootCAs.AppendCertsFromPEM([]byte(b.Authority)) {
-			return nil, errs.E(errs.Invalid, "the authority of the bridge cannot be read")
+			return client.Config{}, errs.E(errs.Invalid, "the authority of the bridge cannot be read")
 		}
 	}
 	if b.Certificate != "" {
 		pair, err := tls.X509KeyPair([]byte(b.Certificate), []byte(b.PrivateKey.Reveal()))
 		if err != nil {
-			return nil, errs.Wrap(errs.Invalid, err, "the certificate of the bridge cannot be read")
+			return client.Config{}, errs.Wrap(errs.Invalid, err, "the certificate of the bridge cannot be read")
 		}
 		t.Certificates = []tls.Certificate{pair}
 	}
 	c := client.Config{Address: b.Address, TLS: t, Dial: r.cfg.Dial, ClientID: b.Client, Username: b.Username, Password: secret.New(b.Password.Reveal()), KeepAlive: time.Duration(b.KeepAlive) * time.Second}
-	c.MaxPacketSize = takes.MaximumPacketSize
-	return dial(ctx, c, min(takes.ReceiveMaximum, window))
+	return c, nil
 }
 
 // dial connects in a persistent session.

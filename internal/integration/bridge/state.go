@@ -34,6 +34,8 @@ type State struct {
 	Lost   uint64    // messages that one side would never take, and Refusal says why of the last
 	// Refusal is what was said of the last lost one.
 	Refusal string
+	// Retained is the latest comparison, or nil. It is replaced, never changed.
+	Retained *Comparison
 }
 
 // status is the State of one bridge.

@@ -17,6 +17,7 @@ func (s *server) bridgeRoutes(r router) {
 	create(r, "/orgs/{org}/bridges", "create-bridge", "Create a bridge with at most the caller's permissions", s.createBridge)
 	single(r, "/orgs/{org}/bridges/{name}", "get-bridge", "Show a bridge", s.getBridge)
 	update(r, "/orgs/{org}/bridges/{name}", "update-bridge", "Pause or resume a bridge; its queue is kept", s.updateBridge)
+	act(r, "/orgs/{org}/bridges/{name}/sync", "sync-bridge", "Start to copy a bridge's missing retained messages, and to compare both sides", s.syncBridge)
 	remove(r, "/orgs/{org}/bridges/{name}", "delete-bridge", "Delete a bridge and its queue",
 		doByID[InBridge](s.registry.Applications.DeleteBridge))
 }
@@ -25,7 +26,7 @@ func (s *server) bridgeRoutes(r router) {
 type BridgeRoute struct {
 	Direction string `json:"direction" enum:"in,out,both" doc:"in: from the other broker to this organisation."`
 	Filter    string `json:"filter" minLength:"1" maxLength:"768" doc:"A topic filter, without the prefixes."`
-	QoS       int    `json:"qos" minimum:"0" maximum:"2" default:"1" doc:"The maximum QoS. 1: no loss; 2: no loss and no duplicates."`
+	QoS       int    `json:"qos" minimum:"0" maximum:"2" doc:"The maximum QoS. 1: no loss; 2: no loss and no duplicates."`
 	Local     string `json:"local,omitempty" maxLength:"768" doc:"The local topic prefix."`
 	Remote    string `json:"remote,omitempty" maxLength:"768" doc:"The remote topic prefix."`
 }
@@ -68,6 +69,8 @@ type BridgeState struct {
 	Out     uint64     `json:"out" doc:"Messages that the other broker accepted."`
 	Lost    uint64     `json:"lost" doc:"Messages that either side permanently rejected."`
 	Refusal string     `json:"refusal,omitempty" doc:"Why the last one was rejected."`
+
+	Retained *RetainedComparison `json:"retained,omitempty" doc:"The latest comparison of retained messages."`
 }
 
 func (s *server) bridge(b applications.Bridge) Bridge {
@@ -80,7 +83,7 @@ func (s *server) bridge(b applications.Bridge) Bridge {
 	if s.bridges != nil {
 		is = s.bridges.State(b)
 	}
-	x.State = BridgeState{is.Status, optional(is.Since), is.Error, optional(is.Failed), is.In, is.Out, is.Lost, is.Refusal}
+	x.State = BridgeState{is.Status, optional(is.Since), is.Error, optional(is.Failed), is.In, is.Out, is.Lost, is.Refusal, comparisonOf(is.Retained)}
 	return x
 }
 

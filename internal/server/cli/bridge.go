@@ -15,7 +15,7 @@ import (
 func bridgeCommand(e *env) *cobra.Command {
 	off, on := client.Disable{Disabled: true}, client.Disable{Disabled: false}
 	return group("bridge", "Bridges to other brokers",
-		bridgeAdd(e), bridgeList(e),
+		bridgeAdd(e), bridgeList(e), bridgeSync(e),
 		setCommand(e, "disable NAME", "Pause a bridge; messages queue on both sides", op.UpdateBridge, &off, e.printBridge),
 		setCommand(e, "enable NAME", "Resume a bridge", op.UpdateBridge, &on, e.printBridge),
 		showCommand(e, "show NAME", "Show a bridge", op.GetBridge, e.printBridge),
@@ -65,6 +65,9 @@ func (e *env) printBridge(b client.Bridge) error {
 		"State", b.State.Status, "Last error", failure(b), "In", itoa(b.State.In), "Out", itoa(b.State.Out)}
 	if b.State.Lost > 0 {
 		pairs = append(pairs, "Refused for good", fmt.Sprintf("%d; last: %s", b.State.Lost, b.State.Refusal))
+	}
+	if b.State.Retained.Status != "" {
+		pairs = append(pairs, "Last sync", comparisonText(b.State.Retained))
 	}
 	for _, r := range b.Routes {
 		pairs = append(pairs, "Topic", bridgeRouteText(r))

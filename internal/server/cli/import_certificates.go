@@ -98,6 +98,9 @@ func (m *mover) nextSteps(ctx context.Context, listeners []mosquitto.Listener) {
 	if err != nil || current.Org != m.id {
 		m.next = append(m.next, "let clients keep their user names (needs a server administrator): keepmq server default-org "+m.id)
 	}
+	m.next = append(m.next,
+		"if messages exceed 1 MiB, as Zigbee2MQTT's list of devices can, raise client.packet and client.payload: keepmq limit set",
+		"copy the retained messages with a bridge, and check them with keepmq bridge sync; see: keepmq manual guides/mosquitto")
 	var chosen mosquitto.Listener
 	for _, l := range listeners {
 		switch {

@@ -66,7 +66,7 @@ func bridgeForm(r *http.Request) []input {
 	)
 }
 
-// changeBridge creates, pauses, resumes or deletes a bridge.
+// changeBridge creates, pauses, resumes, syncs or deletes a bridge.
 func (s *server) changeBridge(r *http.Request, actor iam.Actor, org auth.OrgID) error {
 	switch do := posted(r, "do"); do {
 	case "enable", "disable":
@@ -76,6 +76,9 @@ func (s *server) changeBridge(r *http.Request, actor iam.Actor, org auth.OrgID) 
 	}
 	if s.bridges == nil {
 		return errs.E(errs.NotFound, "this server runs no bridges")
+	}
+	if posted(r, "do") == "sync" {
+		return s.bridges.Sync(r.Context(), actor, org, posted(r, "bridge"))
 	}
 	qos, err := strconv.ParseUint(posted(r, "qos"), 10, 8)
 	if err != nil {

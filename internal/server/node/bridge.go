@@ -1,14 +1,17 @@
 package node
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"net"
 	"net/netip"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/integration/bridge"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
 )
 
@@ -21,8 +24,15 @@ func (n *Node) openBridges() error {
 	if err != nil {
 		return err
 	}
-	n.bridges = bridge.New(bridge.Config{Applications: n.registry.Applications, Verifier: n.registry.Verifier, Log: n.log, Local: n.ownClient, Dial: guard.Dialer(bridgeDial).DialContext, Check: guard.Check})
+	n.bridges = bridge.New(bridge.Config{
+		Applications: n.registry.Applications, Verifier: n.registry.Verifier, Log: n.log, Local: n.ownClient,
+		Dial: guard.Dialer(bridgeDial).DialContext, Check: guard.Check, Retained: n.engine.Retained, Warn: n.warnOfBridge,
+	})
 	return nil
+}
+
+func (n *Node) warnOfBridge(ctx context.Context, b applications.Bridge, summary string) error {
+	return n.alerts.Raise(ctx, alert.Alert{Org: b.Org, Rule: "bridge.retained", Subject: "bridge:" + b.Name, Summary: summary})
 }
 
 // ownClient says how this process connects to its own port, as any client does.
