@@ -129,6 +129,10 @@ func (c *Client) Open(ctx context.Context, method, path string) (io.ReadCloser, 
 }
 
 func (c *Client) send(ctx context.Context, method, path, key string, body []byte) (*http.Response, error) {
+	path, body, err := addFields(ctx, path, body)
+	if err != nil {
+		return nil, fmt.Errorf("add fields: %w", err)
+	}
 	var content io.Reader
 	if body != nil {
 		content = bytes.NewReader(body)

@@ -43,7 +43,7 @@ type EdgeFleetChange struct {
 	Timeout     string  `json:"timeout,omitempty" maxLength:"20" doc:"How long a device may take to report. Default: 1h."`
 	MaxFailures string  `json:"max_failures,omitempty" maxLength:"20" doc:"A count, or a percentage of the phases so far. Default: 0."`
 	Window      *string `json:"window,omitempty" nullable:"true" doc:"When changes may start, such as Mon-Fri 22:00-04:00 Europe/Berlin. Empty: always."`
-	Parallel    int     `json:"parallel,omitempty" doc:"How many devices are on trial at a time. Default: 500."`
+	Parallel    int     `json:"parallel,omitempty" doc:"How many devices are on trial at a time. Default: 500. 0 changes nothing."`
 	Force       bool    `json:"force,omitempty" doc:"Also take over the devices that were configured by hand."`
 	SkipInvalid bool    `json:"skip_invalid,omitempty" doc:"Go ahead without the devices that lack a value or would get an invalid configuration."`
 	DryRun      bool    `json:"dry_run,omitempty" doc:"Only report what would happen."`

@@ -16,7 +16,7 @@ import (
 type EdgeFleetControl struct {
 	Do         string `json:"do" enum:"pause,resume,back"`
 	SkipFailed bool   `json:"skip_failed,omitempty" doc:"With resume: leave out the failed and the invalid devices."`
-	Revision   int64  `json:"revision,omitempty" doc:"With back: the revision. Default: the last one that passed its phases."`
+	Revision   int64  `json:"revision,omitempty" doc:"With back: the revision. 0 or absent: the last one that passed its phases."`
 	Now        bool   `json:"now,omitempty" doc:"With back: do not wait for the maintenance window."`
 }
 

@@ -41,7 +41,7 @@ const (
 type TunnelRequest struct {
 	Device      string `json:"device" maxLength:"200" doc:"ID or TYPE:ID."`
 	Target      string `json:"target" maxLength:"300" doc:"HOST:PORT, as the device sees it."`
-	Seconds     int64  `json:"seconds,omitempty" minimum:"0" doc:"The time limit. Default: an hour, or the policy's if that is less."`
+	Seconds     int64  `json:"seconds,omitempty" minimum:"0" doc:"The time limit. 0 or absent: an hour, or the policy's if that is less."`
 	Reason      string `json:"reason,omitempty" maxLength:"200"`
 	Certificate string `json:"certificate" maxLength:"4096" doc:"PEM of a new self-signed certificate. The device admits its key alone, once."`
 }

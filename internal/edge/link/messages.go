@@ -135,7 +135,7 @@ type EdgeSearch struct {
 	Username     string   `json:"username,omitempty" maxLength:"200"`
 	PasswordFile string   `json:"password_file,omitempty" maxLength:"200"`
 	CAFile       string   `json:"ca_file,omitempty" maxLength:"200"`
-	Listen       int      `json:"listen_seconds,omitempty" minimum:"0" maximum:"20" doc:"How long to listen to an MQTT broker. Default: 10."`
+	Listen       int      `json:"listen_seconds,omitempty" minimum:"0" maximum:"20" doc:"How long to listen to an MQTT broker. 0 or absent: 10."`
 }
 
 // Check refuses a password in an address, before a message or the audit log can quote it.

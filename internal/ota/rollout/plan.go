@@ -31,12 +31,12 @@ type Plan struct {
 	Soak        string   `json:"soak,omitempty" doc:"How long an updated device must stay healthy. Default: 10m."`
 	Timeout     string   `json:"timeout,omitempty" doc:"How long a device may take to download, and again to install. Default: 1h."`
 	Grace       string   `json:"grace,omitempty" doc:"How long an updated device may be disconnected. Default: 2m."`
-	Reconnects  int      `json:"reconnects,omitempty" doc:"How often it may reconnect during the soak. Default: 3."`
+	Reconnects  int      `json:"reconnects,omitempty" minimum:"1" doc:"How often it may reconnect during the soak. Default: 3."`
 	MaxFailures string   `json:"max_failures,omitempty" doc:"A count, or a percentage of the phases so far. Default: 0."`
 	OnFailure   string   `json:"on_failure,omitempty" doc:"back or halt. Default: back."`
 	Fallback    string   `json:"fallback,omitempty" doc:"The version to go back to where a device's earlier one is not stored."`
 	Window      string   `json:"window,omitempty" doc:"When updates may start, such as Mon-Fri 22:00-04:00 Europe/Berlin."`
-	Parallel    int      `json:"parallel,omitempty" doc:"How many devices update at a time. Default: 500."`
+	Parallel    int      `json:"parallel,omitempty" doc:"How many devices update at a time. 0 or absent: 500."`
 	Via         string   `json:"via,omitempty" doc:"https, hawkbit or watson. Default: whichever the device speaks."`
 	Force       bool     `json:"force,omitempty" doc:"Also update devices that an earlier rollout brought to this version, unless they name it when they ask."`
 	Confirm     bool     `json:"confirm,omitempty" doc:"Each device must consent first, through hawkBit's confirmationBase."`

@@ -38,7 +38,7 @@ type NewCommand struct {
 	Payload        string   `json:"payload,omitempty" doc:"At most 64 KiB. Default: {}, or nothing with the format text or bin."`
 	PayloadBase64  []byte   `json:"payload_base64,omitempty" doc:"In place of payload, for one that is not UTF-8."`
 	Format         string   `json:"format,omitempty" enum:"json,text,bin" doc:"Default: it follows from the payload."`
-	ExpiresSeconds int64    `json:"expires_seconds,omitempty" minimum:"0" maximum:"604800" doc:"Default: what the type declares, or an hour."`
+	ExpiresSeconds int64    `json:"expires_seconds,omitempty" minimum:"0" maximum:"604800" doc:"0 or absent: what the type declares, or an hour."`
 }
 
 // Command is one command to one device, and what became of it.

@@ -50,7 +50,7 @@ type RouteSettings struct {
 	Extensions  string `json:"extensions,omitempty" doc:"For oauthbearer: SASL extensions, as NAME=VALUE,NAME=VALUE."`
 	Delivery    string `json:"delivery,omitempty" doc:"To Kafka: exactly-once (default), or at-least-once for a service without transactions."`
 	Fields      string `json:"fields,omitempty" doc:"For InfluxDB: typed (default) writes texts to CHANNEL_text, and shared to CHANNEL."`
-	BatchSize   int    `json:"batch_size,omitempty" doc:"For HTTPS: the most messages in a request, up to 500 (default)."`
+	BatchSize   int    `json:"batch_size,omitempty" doc:"For HTTPS: the most messages in a request, up to 500. 0 or absent: 500."`
 }
 
 // NewRoute is what a route is made from.

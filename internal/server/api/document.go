@@ -54,6 +54,7 @@ func forgetResponses(d *huma.OpenAPI) {
 
 // publish completes the document and returns it as programs read it.
 func publish(d *huma.OpenAPI) ([]byte, error) {
+	markZeros(d.Components.Schemas)
 	d.Info.License = &huma.License{Name: "Apache-2.0", Identifier: "Apache-2.0"}
 	for _, item := range d.Paths {
 		for _, o := range operations(item) {

@@ -100,7 +100,7 @@ func (s *server) containIncident(ctx context.Context, actor iam.Actor, in *struc
 
 // IncidentUndo names a step to undo.
 type IncidentUndo struct {
-	Step int `json:"step,omitempty" minimum:"0" doc:"Default: the last one."`
+	Step int `json:"step,omitempty" minimum:"0" doc:"0 or absent: the last one."`
 }
 
 func (s *server) undoIncidentStep(ctx context.Context, actor iam.Actor, in *struct {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -39,7 +38,7 @@ type Mapping struct {
 	OfflineAfter int64  `json:"offline_after_seconds,omitempty" minimum:"0" maximum:"7776000" doc:"A device is offline after this much silence, not when its connection ends."`
 	TimeField    string `json:"time_field,omitempty" doc:"The path of an event's time, with dots, or none for the time of arrival. Default: ts, time or timestamp."`
 
-	Register   int  `json:"register,omitempty" doc:"Unknown devices are registered until the type has this many. Default: 1000."`
+	Register   *int `json:"register,omitempty" doc:"Unknown devices are registered until the type has this many; 0: none. Default: 1000."`
 	KnownOnly  bool `json:"known_only,omitempty" doc:"No devices are registered."`
 	ConvertIDs bool `json:"convert_ids,omitempty" doc:"Makes ids from names that are not valid ones, such as those with blanks."`
 	Confine    bool `json:"confine,omitempty" doc:"Limits each device's own credential to its own topics. Takes the permission rule:write."`
@@ -49,12 +48,16 @@ func mappingOf(m *mapping.Mapping) *Mapping {
 	if m == nil {
 		return nil
 	}
+	var register *int
+	if m.Register != 0 {
+		register = &m.Register
+	}
 	return &Mapping{
 		Preset: m.Preset, Prefix: m.Prefix,
 		Events: m.Events, Presence: m.Presence, Commands: m.Commands, Replies: m.Replies, Metadata: m.Metadata, Ignore: m.Ignore,
 		State: m.State, AWSShadow: m.AWSShadow,
 		Online: m.Online, Offline: m.Offline, OfflineAfter: int64(m.OfflineAfter / time.Second), TimeField: m.TimeField,
-		Register: m.Register, KnownOnly: m.Register == 0, ConvertIDs: m.ConvertIDs, Confine: m.Confine,
+		Register: register, KnownOnly: m.Register == 0, ConvertIDs: m.ConvertIDs, Confine: m.Confine,
 	}
 }
 
@@ -62,7 +65,10 @@ func (m *Mapping) value() *mapping.Mapping {
 	if m == nil {
 		return nil
 	}
-	register := cmp.Or(m.Register, mapping.DefaultRegister)
+	register := mapping.DefaultRegister
+	if m.Register != nil {
+		register = *m.Register
+	}
 	if m.KnownOnly {
 		register = 0
 	}

@@ -217,7 +217,8 @@ func routeTest(e *env) *cobra.Command {
 	c.Flags().StringVar(&sample.Topic, "topic", "", "its topic (default: one that the route reads)")
 	c.Flags().StringVar(&sample.Key, "record-key", "", "its key, for a route from Kafka")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
-		return answerOf(r.api().TestRoute(ctx, r.org, a[0], sample)).print(e, e.printTrials)
+		api := r.apiWith(explicit{"payload": ""}.ifGiven(c))
+		return answerOf(api.TestRoute(ctx, r.org, a[0], sample)).print(e, e.printTrials)
 	})
 }
 
