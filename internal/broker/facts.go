@@ -21,6 +21,8 @@ type Connect struct {
 	Takeover  bool
 	// Continued says that the connection is not new: a cluster's previous control has been told of it.
 	Continued bool `cbor:",omitempty"`
+	// KeepAlive is the interval in force, once it is let in; 0: none.
+	KeepAlive time.Duration `cbor:",omitempty"`
 
 	Credential  string // as auth.Ref has it; "": it is not known yet
 	Certificate string // the common name of the one that was presented; "": none
@@ -87,6 +89,7 @@ func (c *conn) fact(takeover bool) Connect {
 	}
 	if c.since != 0 {
 		f.Since = time.Unix(0, c.since)
+		f.KeepAlive = c.keepAlive
 	}
 	return f
 }

@@ -143,6 +143,7 @@ func (s *site) checkAccess() {
 		n.checkDevice()
 	}
 	s.checkJWT("nearby")
+	s.checkOwnCA("nearby")
 }
 
 // checkJWT connects an unregistered client through every node, and deletes its issuer.

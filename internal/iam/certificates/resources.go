@@ -16,14 +16,17 @@ var Resources = []resource.Resource{{
 	Views:   "org/certificates org/certificate-standings",
 	Actions: "certificate.cloned certificate.readmit certificate.revoke certificate.sign recovery.update",
 	Opens:   []resource.Opening{{Kind: "device", Actions: "certificate.issue", Containment: resource.OwnSteps}},
-	Tables:  resource.Tables{Device: "certificate_recovery device_certificate", Org: "recovery_policy"},
+	Tables:  resource.Tables{Device: "certificate_recovery device_certificate outside_certificate", Org: "outside_revocation recovery_policy"},
 	Export: []resource.Part{
 		{Name: "device-certificates", Parent: "devices", Path: "/devices/{type}/{id}/certificates"},
 		{Name: "certificate-recovery", Path: "/recovery"},
+		{Name: "revoked-certificates", Path: "/revocations"},
 	},
 	Import: []resource.Step{
 		{Part: "certificate-recovery", Phase: resource.Settings, Label: resource.Uncounted, Anonymous: true, Restricts: true,
 			Apply: resource.Send(http.MethodPut, "/recovery", resource.As[client.Recovery])},
+		{Part: "revoked-certificates", Phase: resource.Settings, Name: "{serial}", Parallel: true, Restricts: true,
+			Apply: resource.Send(http.MethodPost, "/revocations", resource.Fields("serial", "key", "reason"))},
 	},
 	ToDo: []resource.Reminder{
 		{Part: "device-certificates", Text: "Enrol the devices that had certificates of the old server (%d certificates): keepmq device enrol"},

@@ -2,6 +2,7 @@ package certificates
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"maps"
@@ -24,17 +25,25 @@ var revocationReasons = map[string]int{
 	"cessation": devices.ReasonCessation, "privilege-withdrawn": 9,
 }
 
+// maxSerial is the most digits of a serial number. RFC 5280 allows 40, and some CAs exceed that.
+const maxSerial = 64
+
 // A Revocation says which certificates of an organisation's devices to revoke, and
 // why: those for which all holds that Scope says.
 type Revocation struct {
 	ca.Scope
 	Reason string
+	User   string // an MQTT user, who can only have certificates that KeepMQ did not issue
+	Key    string // as KeyOf names it; with Serial, it names a certificate that need not have been seen
+
+	devicesOnly bool // the caller may not change MQTT users, so their certificates stay
 }
 
 // A Hit is what a revocation is about, or was.
 type Hit struct {
 	Certificates int64
-	Devices      int64
+	Devices      int64 // or MQTT users
+	Outside      int64 // those of Certificates that KeepMQ did not issue
 }
 
 // ReasonOf returns the number of a reason.
@@ -62,8 +71,24 @@ func (v *Revocation) check() (reason int, err error) {
 	}
 	if v.Serial != "" {
 		v.Serial = strings.ToLower(strings.ReplaceAll(v.Serial, ":", ""))
-		if b, err := hex.DecodeString(v.Serial); err != nil || len(b) != 16 {
-			bad.Add(errs.E(errs.Invalid, "serial must be 32 hexadecimal digits"))
+		if v.Serial == "" || len(v.Serial) > maxSerial || strings.Trim(v.Serial, "0123456789abcdef") != "" {
+			bad.Add(errs.E(errs.Invalid, "serial must be 1 to %d hexadecimal digits, as keepmq cert show prints it", maxSerial))
+		}
+		v.Serial = fmt.Sprintf("%032s", strings.TrimLeft(v.Serial, "0"))
+	}
+	if v.User != "" {
+		bad.Add(iam.CheckUserName(v.User))
+		if v.Type != "" {
+			bad.Add(errs.E(errs.Invalid, "name either a user, or a type or device"))
+		}
+	}
+	if v.Key != "" {
+		v.Key = strings.ToLower(v.Key)
+		if b, err := hex.DecodeString(v.Key); err != nil || len(b) != sha256.Size {
+			bad.Add(errs.E(errs.Invalid, "key must be 64 hexadecimal digits, as keepmq cert show prints it"))
+		}
+		if v.Serial == "" || v.Type+v.User+v.Authority != "" {
+			bad.Add(errs.E(errs.Invalid, "key is named together with serial, and nothing else"))
 		}
 	}
 	if v.Authority != "" {
@@ -77,27 +102,34 @@ func (v *Revocation) check() (reason int, err error) {
 
 // mayRevoke checks that a may revoke what v says, and returns whose grants it
 // touches. Rights that are limited to resource groups reach single devices.
-func (r *Service) mayRevoke(ctx context.Context, a iam.Actor, v Revocation) (context.Context, []auth.Principal, error) {
+func (r *Service) mayRevoke(ctx context.Context, a iam.Actor, v *Revocation) (context.Context, []auth.Principal, error) {
 	if v.Device != "" {
 		d, err := r.access.Device(ctx, a, rbac.DeviceCredential, v.Org, v.Type, v.Device)
 		return iam.ForOrg(ctx, v.Org), d.Affected(), err
 	}
-	ctx, _, err := r.access.Permit(ctx, a, v.Org, rbac.DeviceCredential, rbac.WholeOrg)
+	ctx, h, err := r.access.Permit(ctx, a, v.Org, rbac.DeviceCredential, rbac.WholeOrg)
+	if err != nil {
+		return ctx, nil, err
+	}
+	limited, _ := h.Reach(rbac.UserWrite)
+	v.devicesOnly = !h.System && (limited || !h.Rights.Set().Has(rbac.UserWrite))
+	if v.User != "" || v.Key != "" { // a key may be anybody's
+		ctx, _, err = r.access.Permit(ctx, a, v.Org, rbac.UserWrite, rbac.WholeOrg)
+	}
 	return ctx, []auth.Principal{{Org: v.Org}}, err
 }
 
 // PreviewRevocation returns what a revocation would hit, and does nothing.
 func (r *Service) PreviewRevocation(ctx context.Context, a iam.Actor, v Revocation) (Hit, error) {
-	ctx, _, err := r.mayRevoke(ctx, a, v)
+	ctx, _, err := r.mayRevoke(ctx, a, &v)
 	if err != nil {
 		return Hit{}, err
 	}
 	if _, err := v.check(); err != nil {
 		return Hit{}, err
 	}
-	var hit Hit
-	hit.Certificates, hit.Devices, err = r.core.Issuer.Count(ctx, v.Scope)
-	return hit, iam.Outage.Wrap(err)
+	plan, err := r.planRevocation(ctx, v)
+	return plan.total(), iam.Outage.Wrap(err)
 }
 
 // Fallen ends connections with certificates that were revoked because their authority
@@ -124,7 +156,7 @@ func (r *Service) Fallen(ctx context.Context, orgs []ca.OrgFall) error {
 // Revoke revokes certificates. They are refused from now on, and connections made
 // with them end.
 func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, error) {
-	ctx, affected, err := r.mayRevoke(ctx, a, v)
+	ctx, affected, err := r.mayRevoke(ctx, a, &v)
 	if err != nil {
 		return Hit{}, err
 	}
@@ -132,28 +164,110 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 	if err != nil {
 		return Hit{}, err
 	}
-	var hit Hit
-	if _, hit.Devices, err = r.core.Issuer.Count(ctx, v.Scope); err != nil {
-		return Hit{}, iam.Outage.Wrap(err)
-	}
-	// The authority comes before our own rows: if we stop between the two, a
-	// certificate is refused that should be, not let in.
-	hit.Certificates, err = r.core.Issuer.RevokeScope(ctx, v.Scope, reason)
-	r.core.Announce(iam.Effect{Renew: affected}) // whatever err is
+	plan, err := r.planRevocation(ctx, v)
 	if err != nil {
 		return Hit{}, iam.Outage.Wrap(err)
 	}
-	return hit, r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
-		e := iam.Effect{Org: v.Org, Action: "certificate.revoke", Target: v.Scope.String(), Renew: affected,
-			Detail: map[string]any{"certificates": hit.Certificates, "devices": hit.Devices, "reason": v.Reason}}
-		q, args := `DELETE FROM device_certificate WHERE org = $1`, []any{v.Org}
-		for _, p := range [][2]string{{"serial", v.Serial}, {"type", v.Type}, {"device", v.Device}, {"authority", v.Authority}} {
-			if p[1] != "" {
-				args = append(args, p[1])
-				q += fmt.Sprintf(" AND %s = $%d", p[0], len(args))
+	// Checking a large organisation again takes long, so it is spared where only known holders are hit.
+	if plan.issued.Certificates == 0 && plan.outside.Certificates > 0 && (v.Serial != "" || v.User != "") {
+		plan.asksIssuer, affected = false, nil
+	}
+	if plan.asksIssuer {
+		// The authority comes before our own rows: if we stop between the two, a
+		// certificate is refused that should be, not let in.
+		plan.issued.Certificates, err = r.core.Issuer.RevokeScope(ctx, v.Scope, reason)
+		r.core.Announce(iam.Effect{Renew: affected}) // whatever err is
+		if err != nil {
+			return Hit{}, iam.Outage.Wrap(err)
+		}
+	}
+	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: v.Org, Action: "certificate.revoke", Target: v.target(), Renew: affected}
+		if err := plan.countOutside(ctx, tx, v); err != nil {
+			return e, err
+		}
+		if plan.outside.Certificates > 0 {
+			holders, err := revokeOutside(ctx, tx, v, r.core.Now())
+			if err != nil {
+				return e, err
+			}
+			e.Renew = append(holders, affected...)
+		}
+		hit := plan.total()
+		e.Detail = map[string]any{"certificates": hit.Certificates, "devices": hit.Devices, "reason": v.Reason}
+		if v.Key != "" {
+			e.Detail["key"] = v.Key
+		}
+		if !plan.asksIssuer {
+			return e, nil
+		}
+		return e, deleteIssued(ctx, tx, v.Scope)
+	})
+	return plan.total(), err
+}
+
+// target describes v for the audit record.
+func (v Revocation) target() string {
+	if v.User != "" {
+		return "user " + v.User
+	}
+	return v.String()
+}
+
+func deleteIssued(ctx context.Context, tx *store.Tx, s ca.Scope) error {
+	q, args := `DELETE FROM device_certificate WHERE org = $1`, []any{s.Org}
+	for _, p := range [][2]string{{"serial", s.Serial}, {"type", s.Type}, {"device", s.Device}, {"authority", s.Authority}} {
+		if p[1] != "" {
+			args = append(args, p[1])
+			q += fmt.Sprintf(" AND %s = $%d", p[0], len(args))
+		}
+	}
+	return errs.While("delete revoked certificates", store.Exec(ctx, tx, q, args...))
+}
+
+// A revocationPlan divides a revocation between the certificates that KeepMQ issued and the others.
+type revocationPlan struct {
+	asksIssuer      bool
+	issued, outside Hit
+}
+
+func (p *revocationPlan) total() Hit {
+	return Hit{p.issued.Certificates + p.outside.Certificates, p.issued.Devices + p.outside.Devices, p.outside.Certificates}
+}
+
+func (p *revocationPlan) countOutside(ctx context.Context, tx *store.Tx, v Revocation) (err error) {
+	if v.Key != "" && p.issued.Certificates > 0 {
+		return nil // the one certificate is ours
+	}
+	p.outside, err = countOutside(ctx, tx, v)
+	if v.Device != "" && p.issued.Devices > 0 {
+		p.outside.Devices = 0 // it has both kinds
+	}
+	return err
+}
+
+func (r *Service) planRevocation(ctx context.Context, v Revocation) (p revocationPlan, err error) {
+	p.asksIssuer = v.User == ""
+	var unknownAuthority error
+	if p.asksIssuer {
+		p.issued.Certificates, p.issued.Devices, err = r.core.Issuer.Count(ctx, v.Scope)
+		if errs.CodeOf(err) == errs.NotFound {
+			p.asksIssuer, unknownAuthority = false, err
+		} else if err != nil {
+			return p, err
+		}
+	}
+	err = r.core.DB.View(ctx, func(tx *store.Tx) error {
+		if unknownAuthority != nil {
+			found, err := isOutsideAuthority(ctx, tx, v)
+			if err != nil {
+				return err
+			}
+			if !found {
+				return unknownAuthority
 			}
 		}
-		_, err := tx.ExecContext(ctx, q, args...)
-		return e, errs.While("delete revoked certificates", err)
+		return p.countOutside(ctx, tx, v)
 	})
+	return p, err
 }

@@ -19,6 +19,9 @@ type Claim struct {
 	Cert      *x509.Certificate // nil: none
 	Address   netip.Addr        // where it comes from
 
+	// TokenOptional says that Cert alone decides. Token counts if it is the device's, and is otherwise ignored.
+	TokenOptional bool
+
 	// Name is the user name without its prefix, or the name in a certificate. It stands for
 	// an MQTT user or else a device; until that is looked up, Principal is the user.
 	Name string

@@ -36,3 +36,6 @@ func ParseOutside(proof string) (OutsideProof, bool) {
 	}
 	return p, true
 }
+
+// NamesHolder reports whether the certificate says who the client is. If not, a whole fleet may share it.
+func (p OutsideProof) NamesHolder() bool { return p.Identity != "none" }

@@ -87,7 +87,7 @@ func TestRevokeScopes(t *testing.T) {
 		}
 	}
 	for name, v := range map[string]certificates.Revocation{
-		"reason": {Scope: ca.Scope{Org: org}, Reason: "boredom"}, "serial": {Scope: ca.Scope{Org: org, Serial: "12"}, Reason: "cessation"},
+		"reason": {Scope: ca.Scope{Org: org}, Reason: "boredom"}, "serial": {Scope: ca.Scope{Org: org, Serial: "1x"}, Reason: "cessation"},
 		"authority": {Scope: ca.Scope{Org: org, Authority: "x"}, Reason: "cessation"}, "type": {Scope: ca.Scope{Org: org, Type: "a/b"}, Reason: "cessation"},
 	} {
 		_, err := w.Certificates.Revoke(ctx, w.admin, v)

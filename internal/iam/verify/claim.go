@@ -48,6 +48,39 @@ func parseClaim(c auth.Credentials, d *hostnames.Directory, by *authorities.Sign
 	return cl, nil
 }
 
+// parsePasswordClaim is parseClaim for a plain CONNECT. Beside a device's certificate, it ignores the user name
+// that the firmware may still send. Only a client that signs in Watson's way must be who it says.
+func parsePasswordClaim(c auth.Credentials, d *hostnames.Directory, by *authorities.Signer) (records.Claim, error) {
+	device, ok := certifiedDevice(c, by)
+	if !ok {
+		return parseClaim(c, d, by)
+	}
+	if !c.HasUsername {
+		c.Username = ""
+	}
+	id, err := profile.ParseClientID(c.ClientID)
+	isOwnID := err == nil && device == auth.Principal{Org: id.Org, Kind: id.Kind, ID: id.Type + ":" + id.ID}
+	if err == nil && isWatsonUser(c, d, id) && (c.Username != "" || !isOwnID) {
+		return parseClaim(c, d, by)
+	}
+	cl := records.Claim{
+		Principal: device, Client: c.ClientID, Address: c.Remote.Addr().Unmap(),
+		Cert: c.Certificate, HasToken: c.HasPassword, Token: c.Password, TokenOptional: true,
+	}
+	if by != nil {
+		cl.SignedBy, cl.Intermediates = by.ID, by.Intermediates
+	}
+	if host := d.OrgOfHost(c.ServerName); host != "" && host != device.Org {
+		return cl, refusals.ErrServerName
+	}
+	if !isOwnID && !d.HasUsers(device.Org) {
+		return cl, errNotOwnID
+	}
+	return cl, nil
+}
+
+var errNotOwnID = errors.New("in an iot-2 organisation, the client id must name the certificate's device, as d:ORG:TYPE:ID")
+
 func claimOf(c auth.Credentials, d *hostnames.Directory, host auth.OrgID, by *authorities.Signer) (records.Claim, error) {
 	if by != nil && by.Identity.IsName() {
 		return claimCertified(c, d, by)
@@ -58,7 +91,7 @@ func claimOf(c auth.Credentials, d *hostnames.Directory, host auth.OrgID, by *au
 	if watson && isWatsonUser(c, d, id) {
 		return claimWatson(cl, c)
 	}
-	if device, ok := certifiedDevice(c, d, by); ok && !namesSomebody(c) && !c.HasPassword {
+	if device, ok := certifiedDevice(c, by); ok && d.HasUsers(device.Org) && !namesSomebody(c) && !c.HasPassword {
 		cl.Principal = device
 		return cl, nil
 	}
@@ -103,9 +136,8 @@ func isWatsonUser(c auth.Credentials, d *hostnames.Directory, id profile.ClientI
 	return isKey && id.Kind == auth.Application
 }
 
-// certifiedDevice returns the device of a plain or home organisation that a certificate
-// names in our own form or in Watson's.
-func certifiedDevice(c auth.Credentials, d *hostnames.Directory, by *authorities.Signer) (auth.Principal, bool) {
+// certifiedDevice returns the device that a certificate names in our own form or in Watson's.
+func certifiedDevice(c auth.Credentials, by *authorities.Signer) (auth.Principal, bool) {
 	if c.Certificate == nil || by != nil && by.Identity != ca.IdentityWatson {
 		return auth.Principal{}, false
 	}
@@ -113,7 +145,7 @@ func certifiedDevice(c auth.Credentials, d *hostnames.Directory, by *authorities
 	if by != nil {
 		p, err = ca.OutsidePrincipal(c.Certificate, by.Org)
 	}
-	return p, err == nil && d.HasUsers(p.Org)
+	return p, err == nil
 }
 
 // claimCertified reads the claim of a client whose certificate has its name. The name is
@@ -206,6 +238,17 @@ func onlyToken(cl records.Claim) error {
 
 // readClaim is parseClaim with the current directory and authorities.
 func (r *Service) readClaim(ctx context.Context, c auth.Credentials) (records.Claim, error) {
+	return r.readWith(ctx, c, parseClaim)
+}
+
+// readPasswordClaim is the same for parsePasswordClaim.
+func (r *Service) readPasswordClaim(ctx context.Context, c auth.Credentials) (records.Claim, error) {
+	return r.readWith(ctx, c, parsePasswordClaim)
+}
+
+type claimParser func(auth.Credentials, *hostnames.Directory, *authorities.Signer) (records.Claim, error)
+
+func (r *Service) readWith(ctx context.Context, c auth.Credentials, parse claimParser) (records.Claim, error) {
 	d, err := r.hostnames.Directory(ctx)
 	var by *authorities.Signer
 	if err == nil && c.Certificate != nil {
@@ -215,5 +258,5 @@ func (r *Service) readClaim(ctx context.Context, c auth.Credentials) (records.Cl
 		cl, _ := parseClaim(c, new(hostnames.Directory), nil) // as far as it says anything
 		return cl, iam.Outage.Wrap(err)
 	}
-	return parseClaim(c, d, by)
+	return parse(c, d, by)
 }

@@ -46,7 +46,7 @@ func (r *Service) verifySigned(ctx context.Context, c auth.Credentials, said *jw
 	}
 
 	// It may be a password that only looks like a token.
-	cl, err := r.readClaim(ctx, c)
+	cl, err := r.readPasswordClaim(ctx, c)
 	if err == nil {
 		cl, err = r.identify(ctx, cl)
 	}

@@ -129,7 +129,7 @@ func (r *Service) Verify(ctx context.Context, c auth.Credentials) (*auth.Grant, 
 
 // verifyPassword is Verify for every proof but a token of an identity provider.
 func (r *Service) verifyPassword(ctx context.Context, c auth.Credentials) (*auth.Grant, error) {
-	cl, err := r.readClaim(ctx, c)
+	cl, err := r.readPasswordClaim(ctx, c)
 	if err != nil {
 		return nil, r.refuseMalformed(ctx, c, cl.Principal, err)
 	}
@@ -160,7 +160,13 @@ func (r *Service) verify(ctx context.Context, cl records.Claim) (*auth.Grant, er
 	case auth.Application:
 		return r.verifyApplication(ctx, cl)
 	}
-	return r.verifyToken(ctx, cl)
+	g, err := r.verifyToken(ctx, cl)
+	unusable := errors.Is(err, refusals.ErrWrong) || errors.Is(err, refusals.ErrEnded) || errors.Is(err, refusals.ErrNobody)
+	if unusable && cl.HasToken && cl.TokenOptional {
+		cl.HasToken = false
+		return r.verifyToken(ctx, cl)
+	}
+	return g, err
 }
 
 // verifyToken lets in who has the token, the certificate or both.
@@ -184,6 +190,13 @@ func (r *Service) admit(ctx context.Context, cl records.Claim, p proof) (*auth.G
 	if cl.Cert != nil {
 		var err error
 		if brought, err = authorities.Present(ctx, r.authorities, cl); err != nil {
+			return nil, err
+		}
+	}
+	outside, recorded := outsideCertificate(cl.Principal, brought.OutsideProof, brought.Expires), true
+	if brought.Authority != nil { // before a revoked certificate can register anybody
+		var err error
+		if recorded, err = certificates.CheckOutside(ctx, r.certificates, outside); err != nil {
 			return nil, err
 		}
 	}
@@ -224,6 +237,11 @@ func (r *Service) admit(ctx context.Context, cl records.Claim, p proof) (*auth.G
 	}
 	ref.Credential = strings.Join(proofs, ",")
 	g, err := r.grant(ctx, a, ref)
+	if err == nil && !recorded {
+		if err := certificates.RecordOutside(ctx, r.certificates, outside); err != nil {
+			return nil, err
+		}
+	}
 	if cl.Principal.Kind == auth.External {
 		return g, err // it has no row for what is noted below
 	}
@@ -459,7 +477,7 @@ func (r *Service) renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) 
 			}
 		case "outside":
 			p, _ := records.ParseOutside(proof)
-			if err := authorities.CheckOutside(ctx, r.authorities, ref.Principal.Org, p); err != nil {
+			if err := r.renewOutside(ctx, ref, p); err != nil {
 				return nil, err
 			}
 		case "access":

@@ -80,6 +80,7 @@ type Service struct {
 
 	outbox *outbox.Outbox
 	facts  facts
+	clones cloneDetector
 }
 
 // New returns the Service of c.DB.

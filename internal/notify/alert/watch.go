@@ -150,6 +150,7 @@ func (s *Service) Watch(ctx context.Context, traffic func() iter.Seq2[auth.Princ
 	}
 	background.Run(ctx, s.Log,
 		background.Job{Do: checkFacts, Wake: s.facts.wake},
+		background.Job{Do: s.checkClones, Every: cloneCheck},
 		background.Job{Do: checkTraffic, Every: everyMinute})
 }
 

@@ -16,6 +16,8 @@ func (s *server) certificateRoutes(r router) {
 		byDevice(s.registry.Certificates.Certificates, listOf(deviceCertificate)))
 	remove(r, "/orgs/{org}/devices/{type}/{id}/certificates/{serial}", "revoke-certificate", "Revoke one of a device's certificates", s.revokeCertificate)
 	act(r, "/orgs/{org}/revocations", "revoke-certificates", "Revoke device certificates, or count them in a dry run", s.revokeCertificates)
+	get(r, "/orgs/{org}/revocations", "list-revoked-certificates", "List the revoked certificates that KeepMQ did not issue",
+		byPage(s.registry.Certificates.OutsideRevocations, revokedCertificateOf))
 	get(r, "/orgs/{org}/certificates", "list-ending-certificates", "List devices whose newest certificate expires soon or has expired", s.listEnding)
 	get(r, "/orgs/{org}/certificate-standings", "list-certificate-standings", "Summarise device certificates by type",
 		byOrg(s.registry.Certificates.CertificateStandings, listOf(certificateStandingOf)))
@@ -126,7 +128,8 @@ func (s *server) putRecovery(ctx context.Context, actor iam.Actor, in *inOrgBody
 // Revocation is which certificates were revoked, or would be.
 type Revocation struct {
 	Certificates int64 `json:"certificates"`
-	Devices      int64 `json:"devices" doc:"How many devices had them."`
+	Devices      int64 `json:"devices" doc:"How many devices or MQTT users had them."`
+	Outside      int64 `json:"outside,omitempty" doc:"How many of the certificates KeepMQ did not issue."`
 	Revoked      bool  `json:"revoked" doc:"false: it was only counted."`
 }
 
@@ -137,6 +140,8 @@ func (s *server) revokeCertificates(ctx context.Context, actor iam.Actor, in *st
 		Type      string `json:"type,omitempty" maxLength:"36" doc:"Those of devices of this type."`
 		Device    string `json:"device,omitempty" maxLength:"36" doc:"Those of this device of the type."`
 		Authority string `json:"authority,omitempty" maxLength:"200" doc:"Those that this authority issued, by its key identifier in hexadecimal digits."`
+		User      string `json:"user,omitempty" maxLength:"256" doc:"Those that this MQTT user has signed in with."`
+		Key       string `json:"key,omitempty" maxLength:"64" doc:"With serial, for a certificate that was never used here: the SHA-256 of its public key."`
 		All       bool   `json:"all,omitempty" doc:"All of the organisation. Required if nothing else is named."`
 		Reason    string `json:"reason" enum:"unspecified,key-compromise,affiliation-changed,superseded,cessation,privilege-withdrawn"`
 		Preview   bool   `json:"preview,omitempty" doc:"Only count them."`
@@ -144,8 +149,9 @@ func (s *server) revokeCertificates(ctx context.Context, actor iam.Actor, in *st
 }) (*body[Revocation], error) {
 	b := in.Body
 	v := certificates.Revocation{Scope: ca.Scope{Org: in.org(), Serial: b.Serial, Type: b.Type, Device: b.Device, Authority: b.Authority}, Reason: b.Reason}
-	if b.All != (v.Scope == ca.Scope{Org: v.Org}) {
-		return nil, errs.E(errs.Invalid, "name what to revoke: serial, type, device with its type, or authority; or say all, and nothing else")
+	v.User, v.Key = b.User, b.Key
+	if b.All != (v.Scope == ca.Scope{Org: v.Org} && v.User == "") {
+		return nil, errs.E(errs.Invalid, "name what to revoke: serial, type, device with its type, user, or authority; or say all, and nothing else")
 	}
 	do := s.registry.Certificates.Revoke
 	if b.Preview {
@@ -155,5 +161,17 @@ func (s *server) revokeCertificates(ctx context.Context, actor iam.Actor, in *st
 	if err != nil {
 		return nil, err
 	}
-	return &body[Revocation]{Revocation{hit.Certificates, hit.Devices, !b.Preview}}, nil
+	return &body[Revocation]{Revocation{hit.Certificates, hit.Devices, hit.Outside, !b.Preview}}, nil
+}
+
+// RevokedCertificate is a revoked certificate that KeepMQ did not issue.
+type RevokedCertificate struct {
+	Serial  string    `json:"serial"`
+	Key     string    `json:"key" doc:"The SHA-256 of its public key, in hexadecimal."`
+	Reason  string    `json:"reason"`
+	Created time.Time `json:"created" doc:"When it was revoked on this server."`
+}
+
+func revokedCertificateOf(x certificates.OutsideRevocation) RevokedCertificate {
+	return RevokedCertificate{Serial: x.Serial, Key: x.Key, Reason: x.Reason, Created: utc(x.Revoked)}
 }

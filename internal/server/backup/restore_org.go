@@ -20,7 +20,7 @@ import (
 
 // current lists the tables that a restore into a running server leaves alone: keys,
 // what shuts somebody out, what must happen only once, and what was used.
-var current = []string{"ca_org_authority", "lockout", "revoked_token", "support_access", "letter", "kept_answer", "usage_day",
+var current = []string{"ca_org_authority", "lockout", "outside_revocation", "revoked_token", "support_access", "letter", "kept_answer", "usage_day",
 	"artifact_signer", "artifact_root", "artifact_root_state", "artifact_upload", "artifact_token", "artifact_download", "reading_import", "dashboard_link"}
 
 // An OrgRestore asks to replace one organisation by its copy in a backup.

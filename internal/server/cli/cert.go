@@ -19,7 +19,7 @@ import (
 
 func certCommand(e *env) *cobra.Command {
 	return group("cert", "Device certificates: expiry, recovery and revocation",
-		certList(e), certReport(e), certInspect(e), certRecovery(e), certRevoke(e))
+		certList(e), certReport(e), certInspect(e), certRecovery(e), certRevoke(e), certRevoked(e))
 }
 
 func renewalState(x client.EndingCertificate) string {
@@ -96,18 +96,42 @@ type fileCertificate struct {
 	Algorithm string    `json:"algorithm"`
 }
 
-// inspectFile shows the first certificate of a file: the others have signed it.
-func inspectFile(e *env, text []byte) error {
+// firstCertificate returns the first certificate of a file: the others have signed it.
+func firstCertificate(text []byte) (*x509.Certificate, error) {
 	block, rest := pem.Decode(text)
 	for block != nil && block.Type != "CERTIFICATE" {
 		block, rest = pem.Decode(rest)
 	}
 	if block == nil {
-		return hint("a certificate begins with -----BEGIN CERTIFICATE-----", "there is no certificate in this file")
+		return nil, hint("a certificate begins with -----BEGIN CERTIFICATE-----", "there is no certificate in this file")
 	}
 	c, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return fmt.Errorf("read certificate: %w", err)
+		return nil, fmt.Errorf("read certificate: %w", err)
+	}
+	return c, nil
+}
+
+// identifyCertificate returns what names the certificate of a file in a revocation.
+func identifyCertificate(file string) (serial, key string, err error) {
+	text, err := textfile.ReadPEM(file)
+	if err != nil {
+		return "", "", fmt.Errorf("read certificate: %w", err)
+	}
+	c, err := firstCertificate(text)
+	if err != nil {
+		return "", "", err
+	}
+	if c.IsCA {
+		return "", "", hint("name a client's certificate, or use keepmq authority set ID --active=false", "%s is the certificate of a CA", file)
+	}
+	return fmt.Sprintf("%032x", c.SerialNumber), fmt.Sprintf("%x", sha256.Sum256(c.RawSubjectPublicKeyInfo)), nil
+}
+
+func inspectFile(e *env, text []byte) error {
+	c, err := firstCertificate(text)
+	if err != nil {
+		return err
 	}
 	key := sha256.Sum256(c.RawSubjectPublicKeyInfo)
 	x := fileCertificate{
@@ -162,7 +186,8 @@ func certRecovery(e *env) *cobra.Command {
 func certRevoke(e *env) *cobra.Command {
 	var in client.RevokeCertificatesRequest
 	var yes bool
-	c := newCommand("revoke --reason REASON [--serial N | --type TYPE | --device TYPE:ID | --authority KEY | --all]",
+	var file string
+	c := newCommand("revoke --reason REASON [--serial N | --file FILE | --type TYPE | --device TYPE:ID | --user NAME | --authority KEY | --all]",
 		"Revoke device certificates and close their connections", args(0, 0))
 	c.Long = "It shows the number of certificates and asks first. REASON is key-compromise, superseded, cessation,\n" +
 		"affiliation-changed, privilege-withdrawn or unspecified; others read it in revocation lists. An authority\n" +
@@ -173,6 +198,9 @@ func certRevoke(e *env) *cobra.Command {
 	f.StringVar(&in.Type, "type", "", "certificates of this device type")
 	f.StringVar(&in.Device, "device", "", "certificates of this device; an ID alone needs --type")
 	f.StringVar(&in.Authority, "authority", "", "those that this authority issued")
+	f.StringVar(&in.User, "user", "", "certificates of this MQTT user")
+	f.StringVar(&file, "file", "", "the certificate in this file, even if it was never used here")
+	c.MarkFlagsMutuallyExclusive("file", "serial")
 	f.BoolVar(&in.All, "all", false, "all of the organisation")
 	f.StringVar(&in.Reason, "reason", "", "the reason")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
@@ -180,6 +208,12 @@ func certRevoke(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		if typ, id, ok := strings.Cut(in.Device, ":"); ok && (in.Type == "" || in.Type == typ) {
 			in.Type, in.Device = typ, id
+		}
+		if file != "" {
+			var err error
+			if in.Serial, in.Key, err = identifyCertificate(file); err != nil {
+				return err
+			}
 		}
 		if !yes {
 			look := in
@@ -194,10 +228,22 @@ func certRevoke(e *env) *cobra.Command {
 			}
 		}
 		return answerOf(r.api().RevokeCertificates(ctx, r.org, in)).print(e, func(h client.Revocation) error {
-			if h.Certificates == 0 {
-				e.note("This revokes only certificates that KeepMQ issued. For one of your own authority, use its revocation list, or lock the device.")
+			if file == "" && (h.Certificates == 0 || h.Outside > 0 && in.Serial == "") {
+				e.note("Of your own CA, this covers the certificates that clients have signed in with. For others, use --file or its revocation list.")
 			}
 			return e.facts("Revoked", strconv.FormatInt(h.Certificates, 10), "Of devices", strconv.FormatInt(h.Devices, 10))
+		})
+	})
+}
+
+func certRevoked(e *env) *cobra.Command {
+	var q client.ListRevokedCertificatesQuery
+	c := newCommand("revoked", "List the certificates of your own CAs that were revoked here", args(0, 0))
+	pageFlags(c, &q.Limit, &q.After)
+	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		found := listOf(r.pagedAPI().ListRevokedCertificates(ctx, r.org, q))
+		return found.printPage(e, []string{"SERIAL", "REVOKED", "REASON", "KEY"}, func(x client.RevokedCertificate) []string {
+			return []string{x.Serial, day(x.Created), x.Reason, x.Key}
 		})
 	})
 }

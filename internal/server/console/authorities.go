@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -76,6 +77,8 @@ func (s *server) changeAuthorities(w http.ResponseWriter, r *http.Request, actor
 		done = "proved"
 	case "vouch":
 		_, err = s.registry.Authorities.VouchForAuthority(ctx, actor, org.ID, id)
+	case "revoke":
+		done, err = "revoked", s.revokeCertificates(r, actor, org.ID)
 	case "set":
 		err = s.setAuthority(r, actor, org.ID, id)
 	case "on", "off":
@@ -126,5 +129,35 @@ func (s *server) setAuthority(r *http.Request, actor iam.Actor, org auth.OrgID, 
 		change.RevocationList = new([]byte(list))
 	}
 	_, err = s.registry.Authorities.UpdateAuthority(r.Context(), actor, org, id, change)
+	return err
+}
+
+// Revocation returns the form that revokes certificates.
+func (p authoritiesPage) Revocation() []input {
+	return []input{
+		{Name: "by", Label: "Revoke by", Choices: []choice{{"serial", "serial number"}, {"device", "device"}, {"user", "MQTT user"}}},
+		{Name: "which", Label: "Serial number, TYPE:ID or user name", Max: 256, Hint: "Connections end at once. This cannot be undone."},
+		{Name: "reason", Label: "Reason", Choices: []choice{{"key-compromise", "the key has leaked"}, {"superseded", "replaced"}, {"cessation", "retired"}}},
+	}
+}
+
+// revokeCertificates takes the form of Revocation.
+func (s *server) revokeCertificates(r *http.Request, actor iam.Actor, org auth.OrgID) error {
+	v := certificates.Revocation{Scope: ca.Scope{Org: org}, Reason: posted(r, "reason")}
+	switch which := posted(r, "which"); posted(r, "by") {
+	case "serial":
+		v.Serial = which
+	case "device":
+		v.Type, v.Device, _ = strings.Cut(which, ":")
+	case "user":
+		v.User = which
+	}
+	if v.Serial+v.Device+v.User == "" { // it would cover a whole type, or everybody
+		return errs.E(errs.Invalid, "name a serial number, a device as TYPE:ID, or an MQTT user")
+	}
+	hit, err := s.registry.Certificates.Revoke(r.Context(), actor, v)
+	if err == nil && hit.Certificates == 0 {
+		return errs.E(errs.Invalid, "no such certificate is in use; for one that was never used here, run keepmq cert revoke --file")
+	}
 	return err
 }

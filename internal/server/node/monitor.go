@@ -65,6 +65,11 @@ func (n *Node) noteConnect(c broker.Connect) {
 		n.monitor.Note(event)
 	}
 	n.alerts.Note(f)
+	n.alerts.NoteOpened(connectionOf(c))
+}
+
+func connectionOf(c broker.Connect) alert.Connection {
+	return alert.Connection{Who: c.Who, Client: c.Client, Address: c.Address, Credential: c.Credential, Since: c.Since, KeepAlive: c.KeepAlive}
 }
 
 // noteDisconnect remembers that a client is not connected any more.
@@ -93,8 +98,9 @@ func presenceOf(d broker.Disconnect) presence.Event {
 	return e
 }
 
-// noteEnd records the end of a connection in the activity log.
+// noteEnd records the end of a connection for clone detection and in the activity log.
 func (n *Node) noteEnd(d broker.Disconnect) {
+	n.alerts.NoteClosed(connectionOf(d.Connect))
 	n.noteActivity(d.Connect, accesslog.Event{Kind: accesslog.Disconnect, Sent: d.Read.Messages, Received: d.Written.Messages})
 }
 
