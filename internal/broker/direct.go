@@ -36,6 +36,8 @@ type Recipient struct {
 	// Named are the levels, from 0, at which the subscription must have no wildcard. That tells a
 	// device from an observer who has the same credential.
 	Named []int
+	// Unsubscribed lets a connection without a subscription get it too, with QoS 0, if it may receive the topic.
+	Unsubscribed bool
 }
 
 // An Outcome is what became of a Direct. The values cross links: never renumber them.
@@ -76,7 +78,7 @@ func (b *Broker) SendDirect(ctx context.Context, m Direct) (Outcome, error) {
 			continue
 		}
 		d, subscribed := c.directDelivery(&m)
-		if !subscribed {
+		if !subscribed && !m.To.Unsubscribed {
 			continue
 		}
 		if m.Probe {

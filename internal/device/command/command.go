@@ -2,7 +2,9 @@ package command
 
 import (
 	"context"
+	"database/sql"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -29,7 +31,33 @@ const (
 	Running   Status = "running" // only of a management request
 )
 
+// A Doubt says why a status may not be the truth. The values are stored.
+type Doubt string
+
+// The doubts. Without one, the status is what the device has said.
 const (
+	Assumed   Doubt = "assumed"
+	Ambiguous Doubt = "ambiguous"
+	Unknown   Doubt = "unknown"
+)
+
+// Explain returns what the doubt means, for people.
+func (d Doubt) Explain() string {
+	switch d {
+	case Assumed:
+		return "assumed: the reply does not prove this status"
+	case Ambiguous:
+		return "ambiguous: the reply may be that of another command"
+	case Unknown:
+		return "unknown: it may or may not have been carried out"
+	}
+	return string(d)
+}
+
+const (
+	reasonTimedOut    = "the job was started, and not finished within the device's own step timeout"
+	reasonRevoked     = "its sender may no longer send commands to this device"
+	reasonTooLarge    = "it is larger than the device's Maximum Packet Size"
 	reasonExpired     = "it was never sent: the device was unreachable, had no matching subscription, or had not acknowledged an earlier command"
 	reasonUnconfirmed = "it was sent but not acknowledged, so it may have arrived"
 	reasonRestored    = "it was restored from a backup, and may have arrived before that; send it again if it is still wanted"
@@ -45,37 +73,54 @@ type Command struct {
 	Sender  string // as auth.Principal.String
 	// Management says that it is a request of device management, which has the same ID.
 	Management bool
+	// Job says that it is served on the topics of AWS IoT's Jobs service.
+	Job bool
 
 	Status   Status
+	Doubt    Doubt
 	Reason   string
 	CanReply bool // the device has a topic for a reply
 	Replied  bool
-	Reply    []byte
+	Reply    []byte // until Replied, the last interim one
 
 	Created, Expires, Updated time.Time
 	Delivered                 time.Time // zero: the device has not confirmed it
 }
 
-// A row is a command as it is stored. Its Payload and Reply are sealed.
+// A row is a command as it is stored. Its Payload, Reply and interim are sealed. The migrations explain the columns.
 type row struct {
 	Command
 	seq    int64
 	rights string // the JSON of a sender
 	sends  int
+
+	doubt      sql.NullString
+	interim    []byte
+	jobVersion int64
+	replyBy    time.Time
 }
 
 const rowColumns = `org, id, type, device, seq, name, format, status, reason, sender, rights, can_reply, sends,
-	created_at, expires_at, delivered_at, updated_at, payload, reply`
+	created_at, expires_at, delivered_at, updated_at, payload, reply, doubt, interim, job_version, reply_by`
 
 func (r *row) fields() []any {
 	return []any{
 		&r.Device.Org, &r.ID, &r.Device.Type, &r.Device.ID, &r.seq, &r.Name, &r.Format, &r.Status, &r.Reason, &r.Sender, &r.rights, &r.CanReply, &r.sends,
 		store.Time(&r.Created), store.Time(&r.Expires), store.Time(&r.Delivered), store.Time(&r.Updated), &r.Payload, &r.Reply,
+		&r.doubt, &r.interim, &r.jobVersion, store.Time(&r.replyBy),
 	}
 }
 
-// readRows returns the commands that the rest of a query selects. A queued one that can no longer be
-// sent has the status that sweep will store for it.
+func (r *row) setDoubt(d Doubt) {
+	r.Doubt, r.doubt = d, sql.NullString{String: string(d), Valid: true}
+}
+
+// Pending reports whether the device is still to get the command or, if it is a job, to finish it.
+// Such a one can be cancelled.
+func (c Command) Pending() bool { return c.Status == Queued || c.Job && c.Status == Delivered }
+
+// readRows returns the commands that the rest of a query selects. A pending one whose time
+// is over has the status that sweep will store for it.
 func (s *Service) readRows(ctx context.Context, tx *store.Tx, rest string, args ...any) ([]row, error) {
 	rows, err := store.Collect(ctx, tx, (*row).fields, `SELECT `+rowColumns+` FROM device_command WHERE `+rest, args...)
 	if err != nil {
@@ -83,13 +128,15 @@ func (s *Service) readRows(ctx context.Context, tx *store.Tx, rest string, args 
 	}
 	for i := range rows {
 		r := &rows[i]
-		r.Replied = len(r.Reply) > 0
+		r.Replied, r.Job, r.Doubt = len(r.Reply) > 0, r.jobVersion > 0, Doubt(r.doubt.String)
 		restored := s.cfg.Restored(r.Device.Org)
 		switch {
-		case r.Status != Queued:
+		case !r.Pending():
 		case !r.Created.After(restored):
 			r.Status, r.Reason, r.Updated = Cancelled, reasonRestored, restored
-		case !r.Expires.After(s.now()):
+		case r.Status == Delivered && !r.replyBy.IsZero() && !r.replyBy.After(s.now()):
+			r.Status, r.Updated = Expired, r.replyBy
+		case r.Status == Queued && !r.Expires.After(s.now()):
 			r.Status, r.Updated = Expired, r.Expires
 		}
 	}
@@ -110,9 +157,10 @@ func (s *Service) readRow(ctx context.Context, tx *store.Tx, org auth.OrgID, id 
 func (s *Service) updateRow(ctx context.Context, tx *store.Tx, r *row) error {
 	r.Updated = s.now()
 	const q = `UPDATE device_command SET status = $3, reason = $4, sends = $5, delivered_at = $6, updated_at = $7, reply = $8, size = $9,
-		can_reply = $10 WHERE org = $1 AND id = $2`
+		can_reply = $10, doubt = $11, interim = $12, job_version = $13, reply_by = $14 WHERE org = $1 AND id = $2`
 	_, err := tx.ExecContext(ctx, q, r.Device.Org, r.ID, string(r.Status), r.Reason, r.sends, store.MicrosOrZero(r.Delivered), r.Updated.UnixMicro(),
-		iam.OrNull(r.Reply), len(r.Payload)+len(r.Reply), r.CanReply)
+		iam.OrNull(r.Reply), len(r.Payload)+len(r.Reply)+len(r.interim), r.CanReply,
+		r.doubt, iam.OrNull(r.interim), r.jobVersion, store.MicrosOrZero(r.replyBy))
 	return errs.While("update command", err)
 }
 
@@ -129,23 +177,51 @@ func (r row) open(sealer *keyring.Sealer) (Command, error) {
 	if err != nil {
 		return Command{}, errs.While("open a command's payload", err)
 	}
-	if r.Replied {
-		c.Reply, err = sealer.Open(nil, r.Reply, sealedAs("reply", r.ID))
+	if !r.Replied {
+		c.Reply = r.interim
+	}
+	if len(c.Reply) > 0 {
+		c.Reply, err = sealer.Open(nil, c.Reply, sealedAs("reply", r.ID))
 		if err != nil {
 			return Command{}, errs.While("open a command's reply", err)
 		}
 	}
+	r.explain(&c)
+	return c, nil
+}
+
+// explain gives the opened command the reason and the doubt that follow from its row.
+func (r row) explain(c *Command) {
+	if r.Replied && !r.doubt.Valid { // it was judged before doubts were stored
+		v := usualVerdict(cleanReply(c.Reply))
+		c.Doubt = v.doubt
+		if v.status != r.Status || strings.Contains(r.Reason, "given to the oldest") {
+			c.Doubt = Assumed
+		}
+	}
+	ended := r.Status == Expired || r.Status == Cancelled
 	switch {
+	case r.Doubt == Ambiguous:
+		c.Reason = joinReasons(r.Reason, "a reply without an id came while several commands awaited one; declare an id_field, or send one at a time")
 	case r.Replied && r.Status == Failed:
 		c.Reason = joinReasons(failureOf(c.Reply), r.Reason)
-	case r.sends > 0 && (r.Status == Expired || r.Status == Cancelled):
-		c.Reason = joinReasons(r.Reason, reasonUnconfirmed)
+	case r.Job && r.Status == Expired && !r.Delivered.IsZero():
+		c.Doubt, c.Reason = Unknown, reasonTimedOut
+	case r.Job && ended && !r.Delivered.IsZero():
+		c.Doubt, c.Reason = Unknown, joinReasons(r.Reason, "the device had started the job")
+	case r.sends > 0 && ended:
+		c.Doubt, c.Reason = Unknown, joinReasons(r.Reason, reasonUnconfirmed)
+	case r.Reason == reasonRestored:
+		c.Doubt = Unknown
 	case r.Status == Expired:
 		c.Reason = reasonExpired
+	case r.Status == Queued && r.sends > 0 && r.Job:
+		c.Reason = "the job was sent, and the device has not started it"
 	case r.Status == Queued && r.sends > 0:
 		c.Reason = "it was sent, and is not yet acknowledged"
+	case r.Status == Delivered && len(r.interim) > 0:
+		c.Reason = joinReasons(r.Reason, "the device is still working on it")
 	}
-	return c, nil
 }
 
 func joinReasons(first, second string) string {

@@ -121,8 +121,12 @@ func TestRepliesWithoutProperties(t *testing.T) {
 	device.reply("iot-2/cmd/other/reply", "", "error")
 	device.reply(stopReply, "", "done")
 	device.reply(stopReply, "", "ERROR 5")
-	f.becomes(first, Succeeded, "given to the oldest")
-	f.becomes(second, Failed, "ERROR 5")
+	f.hasOutcome(first, Delivered, Ambiguous, "done")
+	f.hasOutcome(second, Delivered, Ambiguous, "ERROR 5")
+	third := f.send("stop", "")
+	device.takes(stopTopic)
+	device.reply(stopReply, "", "done")
+	f.hasOutcome(third, Succeeded, "", "done")
 
 	_, err := f.Declare(t.Context(), f.admin, f.org, "pump", `{"id_field": "id"}`)
 	f.must(err)
@@ -279,6 +283,7 @@ func TestBadInput(t *testing.T) {
 	f := start(t)
 	for text, want := range map[string]string{
 		"{\n,}": "line 2", `[]`: "must be like", `{"comands": []}`: "comands", `null`: "lists 0",
+		`{"replies": {"success": "code =="}}`:                      "success must be a condition",
 		`{"commands": [{"name": "a"}, {"name": "a"}]}`:             "declared twice",
 		`{"commands": [{"name": "a", "schema": {"type": "int"}}]}`: "command 1 (a)",
 	} {
@@ -370,7 +375,8 @@ func FuzzPayload(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		statusOf(text)
+		Declaration{}.judge("tasmota", "power", cleanReply(text))
+		_, _ = parseJobRequest(text)          // it must not panic
 		_, _ = parseDeclaration(string(text)) // it must not panic
 		payload, format, err := completePayload(text, "")
 		if err != nil || format != JSON {

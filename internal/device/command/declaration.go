@@ -33,6 +33,9 @@ type Declaration struct {
 	// IDField names the field that carries a command's id in its payload and in its reply, for MQTT 3.1.1.
 	IDField  string       `json:"id_field"`
 	Commands []Definition `json:"commands"` // none: any name is allowed
+	Replies  Conditions   `json:"replies"`
+	// StrictOrder lets a command that the device does not subscribe to hold up the later ones.
+	StrictOrder bool `json:"strict_order"`
 }
 
 // A Definition is one declared command.
@@ -41,6 +44,19 @@ type Definition struct {
 	Description    string          `json:"description"`
 	Schema         json.RawMessage `json:"schema"`          // of the payload; absent: any payload
 	ExpiresSeconds int64           `json:"expires_seconds"` // 0: DefaultTTL
+	Replies        Conditions      `json:"replies"`         // each takes the place of the type's
+	NoReply        bool            `json:"no_reply"`        // the device never answers it
+	Job            bool            `json:"job"`             // as Request.Job
+}
+
+// definition returns that of a command, which is zero if it is not declared.
+func (d Declaration) definition(name string) Definition {
+	for _, c := range d.Commands {
+		if c.Name == name {
+			return c
+		}
+	}
+	return Definition{}
 }
 
 // TTL returns how long the command waits for a device, unless its sender says otherwise.
@@ -80,13 +96,15 @@ func parseDeclaration(text string) (Declaration, error) {
 	if err != nil {
 		return d, err
 	}
-	if len(d.Commands) > maxDeclared || len(d.Commands) == 0 && d.IDField == "" {
+	isEmpty := len(d.Commands) == 0 && d.IDField == "" && d.Replies == Conditions{} && !d.StrictOrder
+	if len(d.Commands) > maxDeclared || isEmpty {
 		return d, errs.E(errs.Invalid, "commands must list 1 to %d commands, and lists %d", maxDeclared, len(d.Commands))
 	}
 	if key, found := repeatedKey([]byte(text)); found {
 		return d, errs.E(errs.Invalid, "an object in the declaration has the field %q twice", iam.Clip(key))
 	}
 	var mistakes iam.Mistakes
+	mistakes.Add(d.Replies.check())
 	if d.IDField != "" {
 		mistakes.Add(checkName("id_field", d.IDField))
 	}
@@ -111,6 +129,9 @@ func (c Definition) check() error {
 	if most := int64(MaxTTL / time.Second); c.ExpiresSeconds < 0 || c.ExpiresSeconds > most {
 		return errs.E(errs.Invalid, "expires_seconds must be from 1 to %d", most)
 	}
+	if err := c.Replies.check(); err != nil {
+		return err
+	}
 	if c.Schema == nil {
 		return nil
 	}
@@ -130,13 +151,9 @@ func (d Declaration) Warnings() []string {
 
 // admit checks a command to a device of a type, and returns its definition, which may be zero.
 func (d Declaration) admit(typ, name, format string, payload []byte) (Definition, error) {
-	var c Definition
-	if len(d.Commands) > 0 {
-		i := slices.IndexFunc(d.Commands, func(c Definition) bool { return c.Name == name })
-		if i < 0 {
-			return c, errs.E(errs.Invalid, "device type %q has no command %q; it declares %s", typ, name, safetext.Ellipsis(d.names(), 300))
-		}
-		c = d.Commands[i]
+	c := d.definition(name)
+	if len(d.Commands) > 0 && c.Name == "" {
+		return c, errs.E(errs.Invalid, "device type %q has no command %q; it declares %s", typ, name, safetext.Ellipsis(d.names(), 300))
 	}
 	if d.IDField != "" {
 		fields := fieldsOf(payload)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/broker"
@@ -23,33 +24,60 @@ type source struct{ *Service }
 func (s source) Next(ctx context.Context, d downlink.Device) (*downlink.Message, error) {
 	ctx = iam.ForOrg(ctx, d.Org)
 	for {
-		var first []row
-		var device records.Device
-		err := s.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
-			first, err = s.readRows(ctx, tx, isWaiting+`AND type = $4 AND device = $5 ORDER BY seq LIMIT 1`, s.waitingArgs(d.Org, d.Type, d.ID)...)
-			if err != nil || len(first) == 0 {
-				return err
-			}
-			device, err = records.ReadDevice(ctx, tx, d.Org, d.Type, d.ID)
-			return err
-		})
-		if err != nil || len(first) == 0 {
+		device, rows, err := s.readNext(ctx, d)
+		if err != nil || len(rows) == 0 {
 			return nil, err
 		}
-		m, problem := s.message(ctx, device, first[0])
-		if errs.CodeOf(problem) != errs.Conflict {
-			return m, problem
-		}
-		err = s.change(ctx, d.Org, first[0].ID, func(_ *store.Tx, r *row) (bool, error) {
-			if r.Status == Queued {
-				r.Status, r.Reason = Failed, errs.Message(problem)
+		var messages []*downlink.Message
+		for _, r := range rows {
+			m, err := s.message(ctx, device, r)
+			if errs.CodeOf(err) == errs.Conflict {
+				err = s.end(ctx, r, Failed, errs.Message(err))
 			}
-			return true, nil
-		})
-		if err != nil {
-			return nil, err
+			if err != nil {
+				return nil, err
+			}
+			messages = append(messages, m)
+		}
+		if !slices.Contains(messages, nil) {
+			messages[0].Later = messages[1:]
+			return messages[0], nil
 		}
 	}
+}
+
+// readNext returns the first waiting command of each topic, as far as one may overtake those before it.
+func (s source) readNext(ctx context.Context, d downlink.Device) (device records.Device, rows []row, err error) {
+	const firstOfEach = `org = $1 AND type = $4 AND device = $5 AND seq IN (SELECT MIN(seq) FROM device_command
+		WHERE` + isWaiting + `AND type = $4 AND device = $5 AND job_version = 0 GROUP BY name, format) ORDER BY seq`
+	var declaration Declaration
+	err = s.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
+		rows, err = s.readRows(ctx, tx, firstOfEach, s.waitingArgs(d.Org, d.Type, d.ID)...)
+		if err != nil || len(rows) == 0 {
+			return err
+		}
+		device, err = records.ReadDevice(ctx, tx, d.Org, d.Type, d.ID)
+		if err != nil || len(rows) == 1 {
+			return err
+		}
+		declaration, err = readDeclaration(ctx, tx, d.Org, d.Type)
+		return err
+	})
+	// The device does subscribe to a command that it has been sent before.
+	if i := slices.IndexFunc(rows, func(r row) bool { return r.sends > 0 || declaration.StrictOrder }); i >= 0 {
+		rows = rows[:i+1]
+	}
+	return device, rows, err
+}
+
+// end gives a command its last status, if it is still queued.
+func (s *Service) end(ctx context.Context, command row, status Status, reason string) error {
+	return s.change(ctx, command.Device.Org, command.ID, func(_ *store.Tx, r *row) (bool, error) {
+		if r.Status == Queued {
+			r.Status, r.Reason = status, reason
+		}
+		return true, nil
+	})
 }
 
 func (s source) message(ctx context.Context, d records.Device, r row) (*downlink.Message, error) {
@@ -89,18 +117,23 @@ func (s source) Begin(ctx context.Context, d downlink.Device, m *downlink.Messag
 	if refusal != nil && !isRefusal(refusal) {
 		return false, refusal
 	}
-	err = s.change(ctx, d.Org, m.ID, func(_ *store.Tx, r *row) (bool, error) {
+	err = s.change(ctx, d.Org, m.ID, func(tx *store.Tx, r *row) (bool, error) {
 		send = false
 		switch {
 		case r.Status != Queued:
 			return false, nil
 		case refusal != nil:
-			r.Status, r.Reason = Cancelled, "its sender may no longer send commands to this device"
+			r.Status, r.Reason = Cancelled, reasonRevoked
 		case r.sends >= maxSends:
 			r.Status, r.Reason = Failed, fmt.Sprintf("it was sent %d times and never acknowledged, so it may have arrived", r.sends)
+			r.setDoubt(Unknown)
 		default:
+			declaration, err := readDeclaration(ctx, tx, d.Org, d.Type)
+			if err != nil {
+				return false, err
+			}
 			r.sends++
-			r.CanReply = m.ResponseTopic != topic.Name{} // the type's topics may have changed
+			r.CanReply = m.ResponseTopic != topic.Name{} && !declaration.definition(r.Name).NoReply // the type may have changed
 			send = true
 		}
 		return true, nil
@@ -109,7 +142,7 @@ func (s source) Begin(ctx context.Context, d downlink.Device, m *downlink.Messag
 }
 
 // checkSender checks that whoever queued a command could still do so.
-func (s source) checkSender(ctx context.Context, d downlink.Device, id string) error {
+func (s *Service) checkSender(ctx context.Context, d downlink.Device, id string) error {
 	ctx = iam.ForOrg(ctx, d.Org)
 	var from sender
 	err := s.cfg.DB.View(ctx, func(tx *store.Tx) error {
@@ -143,7 +176,7 @@ func (s source) End(ctx context.Context, d downlink.Device, m *downlink.Message,
 		return nil // Begin has counted it
 	}
 	return s.change(ctx, d.Org, m.ID, func(_ *store.Tx, r *row) (bool, error) {
-		if r.Replied || r.Status == Delivered { // a reply has overtaken the acknowledgement
+		if r.Replied && r.Doubt != Ambiguous || r.Status == Delivered { // a reply has overtaken the acknowledgement
 			return false, nil
 		}
 		late := ""
@@ -158,7 +191,7 @@ func (s source) End(ctx context.Context, d downlink.Device, m *downlink.Message,
 		case broker.Rejected:
 			r.Status, r.Reason = Failed, "the device refused it in its acknowledgement"
 		case broker.TooLarge:
-			r.Status, r.Reason = Failed, "it is larger than the device's Maximum Packet Size"
+			r.Status, r.Reason = Failed, reasonTooLarge
 		default:
 			r.sends = max(r.sends-1, 0)
 		}

@@ -40,6 +40,9 @@ func (s *Service) enqueue(ctx context.Context, a iam.Actor, reach devices.Reach,
 			}
 			// The record comes first: it orders concurrent writers, which the sequence and the limits need.
 			detail := map[string]any{"command": c.ID, "name": c.Name, "bytes": len(c.Payload), "expires": c.Expires}
+			if point, value, ok := c.write(); ok {
+				detail["point"], detail["value"] = point, value
+			}
 			if err := a.Record(ctx, tx, org, "command.send", c.Device.Type+":"+c.Device.ID, detail); err != nil {
 				return err
 			}
@@ -68,11 +71,15 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, c Command, sealer *k
 		return errs.While("delete a device's oldest commands", err)
 	}
 	sealed := sealer.Seal(nil, c.Payload, sealedAs("payload", c.ID))
+	jobVersion := 0
+	if c.Job {
+		jobVersion = 1
+	}
 	const q = `INSERT INTO device_command (org, id, type, device, seq, name, format, status, reason, sender, rights, can_reply, sends, size,
-			created_at, expires_at, delivered_at, updated_at, payload)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, 'queued', '', $8, $9, $10, 0, $11, $12, $13, 0, $12, $14)`
+			created_at, expires_at, delivered_at, updated_at, payload, job_version)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, 'queued', '', $8, $9, $10, 0, $11, $12, $13, 0, $12, $14, $15)`
 	_, err := tx.ExecContext(ctx, q, d.Org, c.ID, d.Type, d.ID, last+1, c.Name, c.Format, c.Sender, rights, c.CanReply, len(sealed),
-		c.Created.UnixMicro(), c.Expires.UnixMicro(), sealed)
+		c.Created.UnixMicro(), c.Expires.UnixMicro(), sealed, jobVersion)
 	return errs.While("insert command", err)
 }
 

@@ -80,6 +80,7 @@ func (s *Service) openAll(ctx context.Context, org auth.OrgID, rows []row) ([]Co
 			return nil, outage.Wrap(err)
 		}
 	}
+	s.explainWaits(ctx, commands)
 	return commands, nil
 }
 
@@ -209,7 +210,7 @@ func (s *Service) managementRequests(ctx context.Context, a iam.Actor, d downlin
 	return all, nil
 }
 
-// Cancel withdraws a queued command. If it was sent without an acknowledgement, its reason says so.
+// Cancel withdraws a queued command, or a job in progress. If it was sent without an acknowledgement, its reason says so.
 func (s *Service) Cancel(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Command, error) {
 	if err := s.cfg.Access.May(ctx, a, org, rbac.CommandPublish, rbac.SomeDevices); err != nil {
 		return Command{}, err
@@ -225,12 +226,17 @@ func (s *Service) Cancel(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 		if r.Status == Cancelled {
 			return false, nil
 		}
-		if r.Status != Queued {
+		if !r.Pending() {
 			return false, errs.E(errs.Conflict, "only a queued command can be cancelled, and the status of this one is %s", r.Status)
 		}
 		r.Status = Cancelled
 		tx.Raise(store.Urgent) // a full disk must not keep anybody from stopping a command
-		tx.OnCommit(func() { s.queue.Interrupt(c.Device, id) })
+		tx.OnCommit(func() {
+			s.queue.Interrupt(c.Device, id)
+			if c.Job {
+				s.jobs.changed(c.Device, id)
+			}
+		})
 		return true, a.Record(ctx, tx, org, "command.cancel", c.Device.Type+":"+c.Device.ID, map[string]any{"command": id, "name": c.Name})
 	})
 	if err != nil {

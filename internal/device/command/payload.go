@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 )
 
@@ -120,4 +121,16 @@ func textOf(value json.RawMessage) string {
 		return ""
 	}
 	return text
+}
+
+// write returns the point and the value of a write to a machine, and reports whether c is one.
+// Such a value is a number, true or false, so that no text of a payload reaches the audit log.
+func (c Command) write() (point, value string, ok bool) {
+	if c.Name != "write" {
+		return "", "", false
+	}
+	fields := fieldsOf(c.Payload)
+	point, value = textOf(fields["point"]), string(fields["value"])
+	ok = point != "" && value != "" && !strings.ContainsAny(value[:1], `"{[n`)
+	return safetext.Line(point, 200), safetext.Ellipsis(value, 100), ok
 }

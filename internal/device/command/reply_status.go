@@ -1,71 +1,166 @@
 package command
 
 import (
+	"bytes"
 	"encoding/json"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
-// failureWords are the words with which devices commonly report a failure.
-var failureWords = []string{
-	"err", "error", "fail", "failed", "failure", "false", "nok",
-	"denied", "invalid", "refused", "rejected", "timeout", "unsupported",
+// A verdict is what a reply says: Succeeded, Failed, or Delivered if the device is still at work.
+type verdict struct {
+	status Status
+	doubt  Doubt
+	reason string // if the reply does not speak for itself
 }
 
-// statusOf returns what a reply says: Succeeded, Failed, or Delivered if the device is still at work.
-func statusOf(reply []byte) Status {
+// usualWords are the words with which replies commonly begin, in lower case and without separators.
+var usualWords = map[Status][]string{
+	Failed: {
+		"err", "error", "fail", "failed", "failure", "false", "nok", "notok", "nack", "nak", "exception", "aborted", "canceled", "cancelled",
+		"denied", "forbidden", "unauthorized", "invalid", "refused", "rejected", "timeout", "timedout",
+		"unsupported", "notsupported", "notimplemented", "notfound", "notallowed", "unknowncommand", "badrequest",
+	},
+	Delivered: {"running", "inprogress", "pending", "queued", "processing", "executing"},
+	Succeeded: {"ok", "okay", "true", "success", "successful", "succeeded", "done", "complete", "completed", "finished"},
+}
+
+// noErrors are the values of a field for errors that say there is none, as lettersAndDigits returns them.
+var noErrors = []string{"", "null", "nil", "false", "0", "none", "no", "ok", "success", "noerror", "espok"}
+
+// maxEnvelopes is how deep an outcome is looked for, as in {"d": {"result": {"error": 5}}}.
+const maxEnvelopes = 2
+
+// cleanReply removes the byte order mark and the closing NUL of a text. It leaves binary data alone.
+func cleanReply(reply []byte) []byte {
+	text := bytes.TrimPrefix(reply, []byte("\uFEFF"))
+	text = bytes.TrimRight(text, "\x00")
+	isBinary := func(c rune) bool { return unicode.IsControl(c) && !unicode.IsSpace(c) }
+	if len(text) == 0 || !utf8.Valid(text) || bytes.ContainsFunc(text, isBinary) {
+		return reply
+	}
+	return text
+}
+
+// usualVerdict judges a reply by the forms that devices commonly use. One that has none of them is
+// assumed to be a success, as released programs expect.
+func usualVerdict(reply []byte) verdict {
 	fields := fieldsOf(reply)
+	text := strings.Trim(string(reply[:min(len(reply), 100)]), " \t\r\n\"")
+	said := statusInFields(fields, maxEnvelopes)
 	if fields == nil {
-		text := strings.TrimLeft(string(reply[:min(len(reply), 100)]), " \t\r\n\"")
-		isBrokenObject := strings.HasPrefix(text, "{")
-		if isBrokenObject || beginsWithFailure(text) {
-			return Failed
+		said = statusInText(text)
+	}
+	switch {
+	case fields == nil && strings.HasPrefix(text, "{"):
+		return verdict{Failed, Assumed, "it is not valid JSON"}
+	case said == Failed && textOf(fields["outcome"]) == string(Unknown): // an edge agent's write
+		return verdict{status: Failed, doubt: Unknown}
+	case said == "":
+		return verdict{status: Succeeded, doubt: Assumed}
+	}
+	return verdict{status: said}
+}
+
+// statusInFields returns the worst that any field says, or "".
+func statusInFields(fields map[string]json.RawMessage, envelopes int) Status {
+	said := map[Status]bool{}
+	falseResult := false
+	for name, value := range fields {
+		name = lettersAndDigits(name)
+		isEnvelope := slices.Contains([]string{"d", "result", "response", "status"}, name) && value[0] == '{'
+		switch {
+		case isEnvelope && envelopes > 0:
+			said[statusInFields(fieldsOf(value), envelopes-1)] = true
+		case name == "result" && string(value) == "false":
+			falseResult = true
+		default:
+			said[statusInField(name, value)] = true
 		}
+	}
+	switch {
+	case said[Failed], falseResult && !said[Succeeded] && !said[Delivered]:
+		return Failed
+	case said[Delivered]:
+		return Delivered
+	case said[Succeeded] && !falseResult: // beside a success, false may be the value that was asked for
 		return Succeeded
 	}
-	status := Succeeded
-	for name, value := range fields {
-		name = strings.ToLower(name)
-		if reportsFailure(name, value) {
+	return ""
+}
+
+func statusInField(name string, value json.RawMessage) Status {
+	text := strings.Trim(string(value), `"`)
+	code, notCode := strconv.Atoi(text)
+	switch name {
+	case "error", "err", "errors", "errno", "errcode", "errorcode", "errmsg", "errormsg", "errormessage", "exception":
+		if !slices.Contains(noErrors, lettersAndDigits(text)) && code != http.StatusOK {
 			return Failed
 		}
-		if name == "status" && strings.EqualFold(textOf(value), "running") {
-			status = Delivered
+	case "ok", "success", "succeeded", "successful":
+		return map[string]Status{"true": Succeeded, "1": Succeeded, "yes": Succeeded, "false": Failed, "0": Failed, "no": Failed}[strings.ToLower(text)]
+	case "status", "code", "statuscode", "resultcode", "returncode", "rc":
+		if notCode != nil {
+			return statusInText(text)
+		}
+		return statusOfCode(code)
+	case "result", "response", "outcome":
+		if name == "outcome" && text == "written" { // an edge agent's write
+			return Succeeded
+		}
+		return statusInText(text)
+	case "command": // Tasmota
+		if text == "Unknown" || text == "Error" {
+			return Failed
 		}
 	}
-	return status
+	return ""
 }
 
-// reportsFailure reports whether a field of a reply says that the command failed. name is in lower case.
-func reportsFailure(name string, value json.RawMessage) bool {
-	text := strings.Trim(string(value), `"`)
-	switch name {
-	case "error":
-		return !slices.Contains([]string{"", "null", "false", "0"}, text)
-	case "ok", "success":
-		return strings.EqualFold(text, "false")
-	case "status":
-		code, err := strconv.Atoi(text)
-		isHTTPError := err == nil && code >= 400 && code <= 599
-		return isHTTPError || beginsWithFailure(textOf(value))
-	case "result":
-		return beginsWithFailure(textOf(value))
-	case "command": // Tasmota
-		return text == "Unknown" || text == "Error"
+// statusOfCode reads HTTP's codes, and negative error numbers. Devices disagree about 0 and 1.
+func statusOfCode(code int) Status {
+	switch {
+	case code < 0, code >= 400 && code <= 599:
+		return Failed
+	case code >= 200 && code <= 299 && code != http.StatusAccepted:
+		return Succeeded
 	}
-	return false
+	return ""
 }
 
-func beginsWithFailure(text string) bool {
-	end := strings.IndexFunc(text, func(c rune) bool { return !unicode.IsLetter(c) })
-	if end < 0 {
-		end = len(text)
+// statusInText goes by the first word or two, or returns "". A success must be all of the text, unlike "done with errors".
+func statusInText(text string) Status {
+	text = strings.ToLower(text[:min(len(text), 100)])
+	words := strings.FieldsFunc(text, func(c rune) bool { return !unicode.IsLetter(c) })
+	if len(words) == 0 || !strings.HasPrefix(text, words[0]) {
+		return ""
 	}
-	return slices.Contains(failureWords, strings.ToLower(text[:end]))
+	firstTwo := strings.Join(words[:min(2, len(words))], "")
+	for _, status := range []Status{Failed, Delivered} {
+		if slices.Contains(usualWords[status], words[0]) || slices.Contains(usualWords[status], firstTwo) {
+			return status
+		}
+	}
+	if slices.Contains(usualWords[Succeeded], lettersAndDigits(text)) {
+		return Succeeded
+	}
+	return ""
+}
+
+// lettersAndDigits returns those of a text in lower case, so that status_code and statusCode are the same.
+func lettersAndDigits(text string) string {
+	return strings.Map(func(c rune) rune {
+		if unicode.IsLetter(c) || unicode.IsDigit(c) {
+			return unicode.ToLower(c)
+		}
+		return -1
+	}, text)
 }
 
 // failureOf describes a reply that reports a failure.

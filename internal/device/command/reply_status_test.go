@@ -3,23 +3,64 @@ package command
 import "testing"
 
 func TestStatusOfReplies(t *testing.T) {
-	replies := map[Status][]string{
-		Failed: {
+	replies := map[verdict][]string{
+		{status: Failed}: {
 			`{"error": "stuck"}`, `{"Error": "x"}`, `{"error": {"code": -32601}}`, `{"status": "FAILED"}`, `{"status": "rejected"}`,
 			`{"status": 500}`, `{"status": "404"}`, `{"result": "error: busy"}`, `{"ok": false}`, `{"success": "false"}`,
-			`{"Command":"Unknown"}`, `{"status": "running", "error": "stuck"}`, `{"ok": tr`, `false`, `ERR_5`, `"error: x"`, "Failed\n",
+			`{"Command":"Unknown"}`, `{"status": "running", "error": "stuck"}`, `false`, `ERR_5`, `"error: x"`, "Failed\n",
+			// victronenergy/venus #242
+			`{"result": false}`, `{"status": false}`, `{"success": 0}`, `{"err": "x"}`, `{"code": 500}`, `{"status_code": 500}`, `NACK`,
+			"\uFEFF" + `{"error": "x"}`, `{"d": {"rc": -1}}`, `Not OK`, `{"status": "TIMED_OUT"}`, `{"result": false, "error": null}`,
 		},
-		Succeeded: {
-			``, `OK`, `true`, `failsafe on`, `errors: 0`, `{}`, `{"error": null}`, `{"error": 0}`, `{"error": ""}`, `{"status": 200}`,
-			`{"status": 0}`, `{"status": "accepted"}`, `{"result": false}`, `{"Status": {"Power": 0}}`, `{"command": "stop"}`,
+		{status: Succeeded}: {`OK`, `true`, `{"status": 200}`, `{"ok": true}` + "\x00", `{"outcome": "written"}`, `{"result": true, "error": {}}`},
+		{status: Succeeded, doubt: Assumed}: {
+			``, `failsafe on`, `errors: 0`, `{}`, `{"error": null}`, `{"error": 0}`, `{"error": ""}`, `{"error": "none"}`, `{"error": {}}`,
+			`{"status": 0}`, `{"status": "accepted"}`, `{"Status": {"Power": 0}}`, `{"command": "stop"}`, `done with errors`,
+			`{"ok": true, "result": false}`, `{"code": 7}`, "\x01\x00",
 		},
-		Delivered: {`{"status": "running"}`, `{"Status": "Running", "error": null}`},
+		{status: Failed, doubt: Assumed}: {`{"ok": tr`},
+		{status: Failed, doubt: Unknown}: {`{"outcome": "unknown", "error": "no answer"}`},
+		{status: Delivered}:              {`{"status": "running"}`, `{"Status": "Running", "error": null}`, `{"status": "IN_PROGRESS", "code": 200}`},
 	}
 	for want, all := range replies {
 		for _, reply := range all {
-			if got := statusOf([]byte(reply)); got != want {
-				t.Errorf("%s: got %s, want %s", reply, got, want)
+			if got := usualVerdict(cleanReply([]byte(reply))); got.status != want.status || got.doubt != want.doubt {
+				t.Errorf("%s: got %v, want %v", reply, got, want)
 			}
+		}
+	}
+	if got := string(cleanReply([]byte("\x01\x00"))); got != "\x01\x00" {
+		t.Errorf("a binary reply is cut to %q", got)
+	}
+}
+
+func TestConditionsOnReplies(t *testing.T) {
+	all := Conditions{Success: `code = 500`, Failure: `code > 500`, Running: `$ = "WAIT"`}
+	for _, c := range []struct {
+		conditions          Conditions
+		preset, name, reply string
+		status              Status
+		doubt               Doubt
+	}{
+		{all, "", "stop", `{"code": 500}`, Succeeded, ""},
+		{all, "", "stop", `{"code": 501}`, Failed, ""},
+		{all, "", "stop", "WAIT\r\n", Delivered, ""},
+		{all, "", "stop", `{"ok": true}`, Failed, Assumed},
+		{all, "", "stop", `{"code": "x"}`, Failed, Assumed},
+		{all, "", "read", `{"result": false}`, Succeeded, ""},
+		{Conditions{Success: `code = 1`}, "", "stop", `{"code": 0}`, Failed, ""},
+		{Conditions{Success: `code = 1`}, "", "stop", `{"status": "running"}`, Delivered, ""},
+		{Conditions{Success: `code`}, "", "stop", `{"code": [7, 8]}`, Failed, Assumed},
+		{Conditions{Failure: `code = 1`}, "", "stop", `{"code": 500}`, Succeeded, Assumed},
+		{Conditions{}, "tasmota", "power", `{"POWER1": "ON"}`, Succeeded, ""},
+		{Conditions{}, "tasmota", "Dimmer", `{"POWER": "ON"}`, Succeeded, Assumed},
+		{Conditions{}, "tasmota", "IRSend", `{"IRSend": "Invalid JSON"}`, Failed, ""},
+		{Conditions{}, "shelly", "rpc", `{"id": 1, "result": null}`, Succeeded, ""},
+		{Conditions{}, "shelly", "rpc", `{"id": 1, "error": {"code": 404}}`, Failed, ""},
+	} {
+		d := Declaration{Replies: c.conditions, Commands: []Definition{{Name: "read", Replies: Conditions{Success: `$exists(result)`}}}}
+		if got := d.judge(c.preset, c.name, []byte(c.reply)); got.status != c.status || got.doubt != c.doubt {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }

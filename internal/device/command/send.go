@@ -28,6 +28,8 @@ type Request struct {
 	Payload []byte
 	Format  string        // "": it follows from the payload
 	TTL     time.Duration // 0: what the type declares, or DefaultTTL
+	// Job has it served as an AWS IoT job. That is the default for a type with AWS's topics and no others for commands.
+	Job bool
 }
 
 func (r *Request) complete() (err error) {
@@ -73,7 +75,7 @@ func (s *Service) Send(ctx context.Context, a iam.Actor, org auth.OrgID, r Reque
 	// Delivery begins at the end, so that its writes do not slow these. A failed commit may have stored commands too.
 	defer func() {
 		for _, c := range commands {
-			s.queue.Wake(c.Device)
+			s.wake(c.Device, c.Job)
 		}
 	}()
 	stored := 0
@@ -125,7 +127,9 @@ func (s *Service) prepare(ctx context.Context, reach devices.Reach, org auth.Org
 			}
 			lifetimes[d.Type] = cmp.Or(r.TTL, definition.TTL())
 		}
-		if _, err := addressOf(table, d, r.Name, r.Format); err != nil {
+		definition := declaration.definition(r.Name)
+		job, err := checkRoute(table, d, r, definition)
+		if err != nil {
 			return nil, err
 		}
 		id, err := uuid.NewV7()
@@ -133,12 +137,13 @@ func (s *Service) prepare(ctx context.Context, reach devices.Reach, org auth.Org
 			return nil, errs.While("make an id", err)
 		}
 		now := s.now()
+		hasReplies := table == mapping.Watson || len(table.Of(d.Type).Replies) > 0
 		c := Command{
 			ID: id.String(), Device: downlink.Device{Org: org, Type: d.Type, ID: d.ID}, Name: r.Name, Format: r.Format, Payload: r.Payload,
-			Status: Queued, CanReply: table == mapping.Watson || len(table.Of(d.Type).Replies) > 0,
+			Status: Queued, Job: job, CanReply: job || hasReplies && !definition.NoReply,
 			Created: now, Updated: now, Expires: now.Add(lifetimes[d.Type]),
 		}
-		if declaration.IDField != "" {
+		if declaration.IDField != "" && !job {
 			c.Payload = withID(c.Payload, declaration.IDField, c.ID)
 		}
 		commands = append(commands, c)

@@ -1,8 +1,8 @@
 // Package command sends commands to devices, and records what became of each.
 //
 // A command waits in the SQL store until its device subscribes, and is never written to a connection
-// after its expiry. The commands of one device keep their order. A status claims only what the device
-// has confirmed: a command that may have arrived says so.
+// after its expiry. The commands that a device subscribes to keep their order. A status that the device
+// has not confirmed comes with a Doubt. Firmware for AWS IoT gets its commands as jobs.
 package command
 
 import (
@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -35,12 +37,15 @@ const (
 	maxOrgQueue    = 20_000
 	maxOrgBytes    = 64 << 20 // of the payloads that are queued
 	maxSends       = 5        // of one command without an acknowledgement
+
+	writesPerSecond = 2
+	writeBurst      = 2 * maxDeviceQueue
 )
 
 // outage is what callers see when the store fails.
 const outage errs.Outage = "commands are unavailable; try again"
 
-// Config names what a Service is built on. Manage, Restored and Now may be nil.
+// Config names what a Service is built on. Manage, Refusals, Restored and Now may be nil.
 type Config struct {
 	DB       store.DB
 	Ring     *keyring.Ring
@@ -48,6 +53,7 @@ type Config struct {
 	Devices  *devices.Service
 	Downlink *downlink.Dispatcher
 	Manage   *mgmt.Service // its requests appear in a device's list
+	Refusals *refusal.Log
 	Log      *slog.Logger
 	// Restored returns when an organisation was last restored from a backup, or the zero time.
 	Restored func(auth.OrgID) time.Time
@@ -56,8 +62,10 @@ type Config struct {
 
 // A Service keeps the commands of all organisations. It is safe for concurrent use.
 type Service struct {
-	cfg   Config
-	queue *downlink.Queue
+	cfg    Config
+	queue  *downlink.Queue
+	jobs   *jobOutbox
+	limits ratelimit.Limiter[downlink.Device]
 }
 
 // New returns a Service. Call it before the Dispatcher runs.
@@ -70,7 +78,22 @@ func New(c Config) *Service {
 	}
 	s := &Service{cfg: c}
 	s.queue = c.Downlink.NewQueue(source{s})
+	s.jobs = newJobOutbox(s)
 	return s
+}
+
+// wake has a device's commands, or its jobs, looked at.
+func (s *Service) wake(d downlink.Device, job bool) {
+	if job {
+		s.jobs.queue.Wake(d)
+	} else {
+		s.queue.Wake(d)
+	}
+}
+
+// allowWrite limits a device's reports of progress, which share the store with sign-ins and revocations.
+func (s *Service) allowWrite(d downlink.Device) bool {
+	return s.limits.Take(s.cfg.Now(), ratelimit.Bucket[downlink.Device]{Key: d, Every: time.Second / writesPerSecond, Burst: writeBurst}) == 0
 }
 
 // now returns the time as precisely as it is stored.

@@ -16,6 +16,22 @@ type address struct {
 	deviceLevels []int
 }
 
+// checkRoute checks that a device can get a command, and reports whether it gets it as a job.
+func checkRoute(table *mapping.Table, d records.Device, r Request, declared Definition) (job bool, err error) {
+	m := table.Of(d.Type)
+	hasJobs := m != nil && m.AWSShadow
+	job = r.Job || declared.Job || hasJobs && len(m.Commands) == 0
+	switch {
+	case !job:
+		_, err = addressOf(table, d, r.Name, r.Format)
+	case !hasJobs:
+		err = errs.E(errs.Conflict, "device type %q has no topics for jobs; give it those with: keepmq type set %s --aws-shadow", d.Type, d.Type)
+	case r.Format != JSON || fieldsOf(r.Payload) == nil:
+		err = errs.E(errs.Invalid, `payload must be a JSON object, such as {"operation": "reboot"}: device type %q gets it as a job document`, d.Type)
+	}
+	return job, err
+}
+
 // addressOf returns the address of a command, or errs.Conflict if the device has no topic for it.
 func addressOf(table *mapping.Table, d records.Device, name, format string) (address, error) {
 	if table == mapping.Watson {

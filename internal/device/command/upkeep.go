@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -45,10 +46,14 @@ func (s *Service) Run(ctx context.Context) {
 // resume wakes the queue of every device that has commands.
 func (s *Service) resume(ctx context.Context) error {
 	ctx = store.ForAll(ctx)
-	const q = `SELECT DISTINCT org, type, device FROM device_command WHERE status = 'queued'`
-	waiting, err := store.Collect(ctx, s.cfg.DB, deviceFields, q)
-	for _, d := range waiting {
-		s.queue.Wake(d)
+	type waiter struct {
+		downlink.Device
+		job bool
+	}
+	const q = `SELECT DISTINCT org, type, device, job_version > 0 FROM device_command WHERE status = 'queued'`
+	waiting, err := store.Collect(ctx, s.cfg.DB, func(w *waiter) []any { return append(deviceFields(&w.Device), &w.job) }, q)
+	for _, w := range waiting {
+		s.wake(w.Device, w.job)
 	}
 	return err
 }
@@ -72,7 +77,8 @@ func (s *Service) sweep(ctx context.Context) error {
 }
 
 func (s *Service) endOverdue(ctx context.Context, org auth.OrgID) error {
-	const overdue = ` WHERE org = $1 AND status = 'queued' AND (expires_at <= $2 OR created_at <= $3)`
+	const overdue = ` WHERE org = $1 AND (status = 'queued' AND (expires_at <= $2 OR created_at <= $3)
+		OR status = 'delivered' AND job_version > 0 AND (reply_by BETWEEN 1 AND $2 OR created_at <= $3))`
 	count, err := store.Value[int](ctx, s.cfg.DB, `SELECT COUNT(*) FROM device_command`+overdue, s.waitingArgs(org)...)
 	if err != nil || count == 0 {
 		return errs.While("count expired commands", err)
@@ -81,7 +87,7 @@ func (s *Service) endOverdue(ctx context.Context, org auth.OrgID) error {
 		const q = `UPDATE device_command SET
 			status = CASE WHEN created_at <= $3 THEN 'cancelled' ELSE 'expired' END,
 			reason = CASE WHEN created_at <= $3 THEN $4 ELSE reason END,
-			updated_at = CASE WHEN created_at <= $3 THEN $3 ELSE expires_at END` + overdue
+			updated_at = CASE WHEN created_at <= $3 THEN $3 WHEN status = 'queued' THEN expires_at ELSE reply_by END` + overdue
 		_, err := tx.ExecContext(ctx, q, s.waitingArgs(org, reasonRestored)...)
 		return errs.While("end expired commands", err)
 	})

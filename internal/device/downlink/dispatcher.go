@@ -1,12 +1,13 @@
 // Package downlink sends a device what waits for it, once the device has subscribed.
 //
 // It stores nothing: a Source keeps the messages, and is told what became of each. A Queue has one
-// message of a device under way at a time, so they keep their order.
+// message of a device under way at a time, so those that it subscribes to keep their order.
 package downlink
 
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,6 +37,13 @@ type Message struct {
 	Expires       time.Time
 	// Transient says that it does not wait for a subscriber. Without one, End is told NotSent.
 	Transient bool
+	// AnswerTo, unless it is zero, is the only recipient that gets it. With a credential of its own, that needs no subscription.
+	AnswerTo auth.Principal
+	// Later are messages on other topics. One goes first if only it has a subscriber, for the length of subscribeGrace.
+	Later []*Message
+	// Notice says that it tells the device something that it can also ask for. Notices have no order, and
+	// wait for subscribeGrace after a new subscription, so that a device which does ask is not told twice.
+	Notice bool
 }
 
 // A Source keeps messages for devices. Its calls for one device never overlap.
@@ -71,14 +79,14 @@ type Dispatcher struct {
 	observers []func(auth.Principal, string)
 
 	mu      sync.Mutex // guards waiting, the workers of all queues, and adding to workers
-	waiting map[auth.Principal]map[*worker]topic.Name
+	waiting map[auth.Principal]map[*worker][]topic.Name
 }
 
 // New returns a Dispatcher, which sends nothing before Run.
 func New(c Config) *Dispatcher {
 	d := &Dispatcher{
 		cfg: c, started: make(chan struct{}), lookups: make(chan struct{}, maxLookups),
-		waiting: map[auth.Principal]map[*worker]topic.Name{},
+		waiting: map[auth.Principal]map[*worker][]topic.Name{},
 	}
 	d.life, d.stop = context.WithCancel(context.Background())
 	return d
@@ -111,22 +119,23 @@ func (d *Dispatcher) Subscribed(who auth.Principal, filter string) {
 		return
 	}
 	f, err := topic.ParseFilter(filter)
-	for w, name := range d.waiting[who] {
-		if err != nil || f.Match(name) {
+	for w, names := range d.waiting[who] {
+		if err != nil || slices.ContainsFunc(names, f.Match) {
+			w.subscribedAt = time.Now()
 			w.signal()
 		}
 	}
 }
 
-// watch has w woken when one of the recipients subscribes to a topic, until the result is called.
-func (d *Dispatcher) watch(w *worker, recipients []Recipient, name topic.Name) (stop func()) {
+// watch has w woken when one of the recipients subscribes to one of some topics, until the result is called.
+func (d *Dispatcher) watch(w *worker, recipients []Recipient, names []topic.Name) (stop func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, r := range recipients {
 		if d.waiting[r.Who] == nil {
-			d.waiting[r.Who] = map[*worker]topic.Name{}
+			d.waiting[r.Who] = map[*worker][]topic.Name{}
 		}
-		d.waiting[r.Who][w] = name
+		d.waiting[r.Who][w] = names
 	}
 	return func() {
 		d.mu.Lock()

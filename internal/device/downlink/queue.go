@@ -63,13 +63,16 @@ func (q *Queue) Interrupt(device Device, id string) {
 // A worker serves one device while messages wait for it.
 type worker struct {
 	*Queue
-	device  Device
-	wake    background.Signal // has room for one
-	unwatch func()
+	device    Device
+	wake      background.Signal // has room for one
+	unwatch   func()
+	blockedAt time.Time // since when only later messages have had a subscriber
+	heldUntil time.Time // of the last lookUp: when a message that has a subscriber may be sent
 
 	// Guarded by d.mu.
-	sending   string
-	interrupt context.CancelFunc
+	subscribedAt time.Time // the last new subscription to a message that waited
+	sending      string
+	interrupt    context.CancelFunc
 }
 
 func (w *worker) signal() {
@@ -110,6 +113,9 @@ func (w *worker) run(ctx context.Context) {
 		if m != nil && !m.Expires.IsZero() {
 			wait = min(wait, max(time.Until(m.Expires), minPause)) // the next message may have a subscriber
 		}
+		if !w.heldUntil.IsZero() {
+			wait = min(wait, time.Until(w.heldUntil))
+		}
 		select {
 		case <-w.wake:
 			pause.Reset()
@@ -129,46 +135,6 @@ func (w *worker) retire() bool {
 	}
 	delete(w.workers, w.device)
 	return true
-}
-
-// lookUp returns the device's next message, if any, and how to send it if somebody subscribes to it.
-func (w *worker) lookUp(ctx context.Context) (*Message, *broker.Direct, error) {
-	w.d.lookups <- struct{}{}
-	defer func() { <-w.d.lookups }()
-	if err := ctx.Err(); err != nil {
-		return nil, nil, err
-	}
-	m, err := w.source.Next(ctx, w.device)
-	if err != nil || m == nil {
-		return nil, nil, err
-	}
-	recipients, err := w.d.cfg.Recipients(ctx, w.device)
-	if err != nil {
-		return m, nil, err
-	}
-	// Watch first, then ask: a subscription in between is heard.
-	w.unwatch()
-	w.unwatch = w.d.watch(w, recipients, m.Topic)
-	for _, recipient := range recipients {
-		r := broker.Recipient{Who: recipient.Who}
-		if recipient.Shared {
-			if len(m.DeviceLevels) == 0 {
-				continue
-			}
-			r.Named = m.DeviceLevels
-		}
-		outcome, err := w.d.cfg.Brokers().SendDirect(ctx, broker.Direct{To: r, Topic: m.Topic, Probe: true})
-		if err != nil {
-			return m, nil, err
-		}
-		if outcome == broker.Subscribed {
-			return m, &broker.Direct{
-				To: r, ID: m.ID, Topic: m.Topic, ResponseTopic: m.ResponseTopic.String(),
-				Payload: m.Payload, Properties: m.Properties.Carried(), Expires: m.Expires,
-			}, nil
-		}
-	}
-	return m, nil, nil
 }
 
 // send sends a message, and reports whether to go on at once.

@@ -27,7 +27,7 @@ func (id Identity) ownTopics(devices ...string) (rules []auth.Rule, confined boo
 // devices say: replies to commands, reports, and requests to those shadows. Among them are
 // those on which only the server may publish.
 func (id Identity) shadows(devices ...string) (rules []auth.Rule, guarded []topic.Filter) {
-	guarded = slices.Concat(id.Topics.ReplyFilters(), id.Topics.StateFilters(), id.Topics.ShadowAnswers())
+	guarded = slices.Concat(id.Topics.ReplyFilters(), id.Topics.StateFilters(), id.Topics.ShadowAnswers(), id.Topics.JobRequests())
 	for _, name := range devices {
 		typ, device, _ := strings.Cut(name, ":")
 		own, requests := id.Topics.ShadowTopics(typ, device)

@@ -137,6 +137,7 @@ func (t *Table) ShadowTopics(typ, id string) (rules []auth.Rule, requests []topi
 	if m := t.Of(typ); m == nil || !m.AWSShadow || auth.CheckName("", id) != nil {
 		return nil, nil
 	}
+	rules = jobRules(id)
 	requests = fixedFilters(ShadowPrefix(id), shadowOperations...)
 	for _, f := range requests {
 		rules = append(rules, auth.Rule{Action: auth.Publish, Filter: f})

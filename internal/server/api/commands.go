@@ -18,7 +18,7 @@ func (s *server) commandRoutes(r router) {
 	get(r, "/orgs/{org}/commands", "list-commands", "List commands, newest first", s.listCommands)
 	get(r, "/orgs/{org}/commands/{id}", "get-command", "Show a command, its status and its reply",
 		byID[InCommand](s.Commands.Get, commandOf))
-	act(r, "/orgs/{org}/commands/{id}/cancel", "cancel-command", "Cancel a queued command",
+	act(r, "/orgs/{org}/commands/{id}/cancel", "cancel-command", "Cancel a queued command, or a job in progress",
 		byID[InCommand](s.Commands.Cancel, commandOf))
 	get(r, "/orgs/{org}/types/{type}/commands", "get-type-commands", "Show the commands that a device type declares", s.getTypeCommands)
 	replace(r, "/orgs/{org}/types/{type}/commands", "put-type-commands", "Declare the commands of a device type", s.putTypeCommands)
@@ -39,6 +39,7 @@ type NewCommand struct {
 	PayloadBase64  []byte   `json:"payload_base64,omitempty" doc:"In place of payload, for one that is not UTF-8."`
 	Format         string   `json:"format,omitempty" enum:"json,text,bin" doc:"Default: it follows from the payload."`
 	ExpiresSeconds int64    `json:"expires_seconds,omitempty" minimum:"0" maximum:"604800" doc:"0 or absent: what the type declares, or an hour."`
+	Job            bool     `json:"job,omitempty" doc:"Serve it as an AWS IoT job, though the type has other topics for commands too."`
 }
 
 // Command is one command to one device, and what became of it.
@@ -51,8 +52,10 @@ type Command struct {
 	PayloadBase64 []byte `json:"payload_base64,omitempty" doc:"In place of payload, if that is not UTF-8."`
 	Sender        string `json:"sender"`
 	Management    bool   `json:"management,omitempty" doc:"It is a management request, which is shown and cancelled under /requests."`
+	Job           bool   `json:"job,omitempty" doc:"It is served as an AWS IoT job, with the same id."`
 
 	Status      string `json:"status" enum:"queued,sent,delivered,succeeded,failed,expired,cancelled,running"`
+	Doubt       string `json:"doubt,omitempty" enum:"assumed,ambiguous,unknown" doc:"Why the status may not be the truth."`
 	Reason      string `json:"reason,omitempty"`
 	CanReply    bool   `json:"can_reply" doc:"The device has a topic for replies. Without one, delivered is the last status."`
 	Reply       string `json:"reply,omitempty"`
@@ -67,7 +70,7 @@ type Command struct {
 func commandOf(c command.Command) Command {
 	out := Command{
 		ID: c.ID, Device: c.Device.Type + ":" + c.Device.ID, Name: c.Name, Format: c.Format, Sender: c.Sender, Management: c.Management,
-		Status: string(c.Status), Reason: c.Reason, CanReply: c.CanReply,
+		Status: string(c.Status), Doubt: string(c.Doubt), Job: c.Job, Reason: c.Reason, CanReply: c.CanReply,
 		Created: utc(c.Created), Expires: utc(c.Expires), Delivered: optional(c.Delivered), Updated: utc(c.Updated),
 	}
 	out.Payload, out.PayloadBase64 = textOrBytes(c.Payload)
@@ -97,7 +100,7 @@ func (s *server) sendCommand(ctx context.Context, actor iam.Actor, in *inOrgBody
 	}
 	r := command.Request{
 		Group: b.Group, Type: b.Type, Name: b.Name, Payload: append(b.PayloadBase64, b.Payload...), Format: b.Format,
-		TTL: time.Duration(b.ExpiresSeconds) * time.Second,
+		TTL: time.Duration(b.ExpiresSeconds) * time.Second, Job: b.Job,
 	}
 	for _, name := range b.Devices {
 		d, err := commandDevice(name)

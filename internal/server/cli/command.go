@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/base64"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/device/command"
 )
 
 func commandCommand(e *env) *cobra.Command {
@@ -29,7 +31,11 @@ func commandList(e *env) *cobra.Command {
 var commandHead = []string{"ID", "DEVICE", "COMMAND", "CREATED", "STATUS", "DETAIL"}
 
 func commandRow(c client.Command) []string {
-	return []string{c.ID, c.Device, c.Name, day(c.Created), c.Status, safetext.Ellipsis(safetext.JoinLines(first(c.Reason, c.Reply)), 100)}
+	detail := first(c.Reason, c.Reply)
+	if c.Doubt != "" {
+		detail = strings.TrimSuffix("outcome "+c.Doubt+": "+detail, ": ")
+	}
+	return []string{c.ID, c.Device, c.Name, day(c.Created), c.Status, safetext.Ellipsis(safetext.JoinLines(detail), 140)}
 }
 
 func (e *env) printCommand(c client.Command) error {
@@ -39,7 +45,7 @@ func (e *env) printCommand(c client.Command) error {
 	}
 	return e.facts("ID", c.ID, "Device", c.Device, "Command", c.Name, "Payload", textOrBase64(c.Payload, c.PayloadBase64),
 		"Sender", c.Sender, "Created", c.Created.Local().Format(time.DateTime), "Expires", expires,
-		"Status", c.Status, "Reason", c.Reason, "Reply", textOrBase64(c.Reply, c.ReplyBase64))
+		"Outcome", command.Doubt(c.Doubt).Explain(), "Status", c.Status, "Reason", c.Reason, "Reply", textOrBase64(c.Reply, c.ReplyBase64))
 }
 
 func textOrBase64(text string, binary []byte) string {
@@ -69,7 +75,7 @@ func commandShow(e *env) *cobra.Command {
 }
 
 func commandCancel(e *env) *cobra.Command {
-	c := newCommand("cancel ID", "Cancel a queued command", args(1, 1))
+	c := newCommand("cancel ID", "Cancel a queued command, or a job in progress", args(1, 1))
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		err := answerOf(r.api().CancelCommand(ctx, r.org, a[0])).print(e, e.printCommand)
 		return orRequest(err, "cancel")

@@ -25,6 +25,7 @@ const waitGrace = 3 * time.Second
 type sendFlags struct {
 	group, typ, file, format, wait string
 	expires                        seconds
+	job                            bool
 }
 
 func commandSend(e *env) *cobra.Command {
@@ -41,6 +42,7 @@ func commandSend(e *env) *cobra.Command {
 	flags.Lookup("wait").NoOptDefVal = waitForReply
 	flags.StringVarP(&f.file, "file", "f", "", "take the payload from this file; - is standard input")
 	flags.StringVar(&f.format, "format", "", "json, text or bin (default: what the payload is)")
+	flags.BoolVar(&f.job, "job", false, "serve it as an AWS IoT job, though the type has other topics for commands too")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		in, err := f.request(e, c, a)
 		if err != nil {
@@ -62,7 +64,7 @@ func commandSend(e *env) *cobra.Command {
 }
 
 func (f sendFlags) request(e *env, c *cobra.Command, a []string) (in client.NewCommand, err error) {
-	in = client.NewCommand{Group: f.group, Type: f.typ, Format: f.format, ExpiresSeconds: int64(f.expires)}
+	in = client.NewCommand{Group: f.group, Type: f.typ, Format: f.format, ExpiresSeconds: int64(f.expires), Job: f.job}
 	ttl := time.Duration(f.expires) * time.Second
 	device := ""
 	toOne := f.group == "" && f.typ == ""
@@ -111,6 +113,9 @@ func (f sendFlags) request(e *env, c *cobra.Command, a []string) (in client.NewC
 // commandOutcome reports whether there is nothing more to wait for, and whether what was awaited has happened.
 func commandOutcome(c client.Command, wait string) (over, good bool) {
 	awaitsReply := wait == waitForReply && c.CanReply
+	if awaitsReply && c.Doubt == string(command.Ambiguous) {
+		return true, false
+	}
 	switch command.Status(c.Status) {
 	case command.Succeeded:
 		return true, true
@@ -150,6 +155,8 @@ func (e *env) awaitCommands(ctx context.Context, r *remote, all []client.Command
 	switch c := all[0]; {
 	case len(all) > 1:
 		return hint("keepmq command show ID has the details", "%d of %d devices have not confirmed the command", unconfirmed, len(all))
+	case c.Doubt != "" && c.Doubt != string(command.Assumed):
+		return hint("look at the device before you send it again", "its status is %s, and the outcome is %s", c.Status, command.Doubt(c.Doubt).Explain())
 	case c.Status == string(command.Delivered):
 		return hint("for a device that does not reply, use --wait=delivered", "the device has the command, but has not replied")
 	default:

@@ -74,6 +74,8 @@ func (e *env) writeToMachine(ctx context.Context, in client.NewCommand) error {
 	switch {
 	case c.Status == string(command.Delivered):
 		return hint(details, "the outcome is unknown: the agent has the command, and has not replied yet")
+	case c.Doubt == string(command.Unknown) && !strings.Contains(result, "outcome is unknown"):
+		return hint(details, "the outcome is unknown: %s", first(result, c.Reason))
 	case c.Status != string(command.Succeeded) && result != "":
 		return hint(details, "%s", result)
 	case c.Status != string(command.Succeeded):

@@ -41,6 +41,9 @@ type commandRow struct {
 
 // Badge returns the state of the badge that shows the status.
 func (c commandRow) Badge() string {
+	if c.Doubt != "" {
+		return "wait"
+	}
 	switch c.Status {
 	case command.Succeeded, command.Delivered:
 		return "good"
@@ -84,6 +87,10 @@ func (s *server) deviceCommands(r *http.Request, actor iam.Actor, p *devicePage)
 	if len(declared.Commands) == 0 {
 		name := input{Name: "name", Label: "Name", Max: 64}
 		p.Commands.Form = &commandForm{Inputs: refill(r, name, payloadInput(), formatInput(), expiryInput(command.Definition{}))}
+		if m := p.topics.Of(p.Device.Type); m != nil && m.AWSShadow && len(m.Commands) > 0 {
+			way := input{Name: "job", Label: "Send", Optional: true, Choices: []choice{{"", "on its topic for commands"}, {"yes", "as an AWS IoT job"}}}
+			p.Commands.Form.Inputs = append(p.Commands.Form.Inputs, refill(r, way)...)
+		}
 	}
 	return nil
 }
@@ -221,6 +228,7 @@ func (s *server) sendCommand(r *http.Request, actor iam.Actor, p *devicePage) (s
 		return show, done, err
 	}
 	request := command.Request{Devices: []records.DeviceName{p.name()}, Name: posted(r, "name"), Format: posted(r, "format")}
+	request.Job = posted(r, "job") != ""
 	var definition command.Definition
 	for _, c := range declared.Commands {
 		if c.Name == request.Name {

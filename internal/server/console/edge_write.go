@@ -45,8 +45,7 @@ func (w edgeWrite) What() string {
 
 // Outcome returns the command's status, but does not call a write failed that may have happened.
 func (w edgeWrite) Outcome() string {
-	var result link.WriteResult
-	if json.Unmarshal(w.Reply, &result) == nil && result.Outcome == link.Unknown {
+	if w.Doubt == command.Unknown {
 		return link.Unknown
 	}
 	return string(w.Status)
@@ -54,7 +53,7 @@ func (w edgeWrite) Outcome() string {
 
 // Badge does not show a write as good before the machine has confirmed it.
 func (w edgeWrite) Badge() string {
-	if w.Status == command.Delivered || w.Outcome() == link.Unknown {
+	if w.Status == command.Delivered {
 		return "wait"
 	}
 	return w.commandRow.Badge()

@@ -241,6 +241,7 @@ func newCommands(c Config, dispatcher *downlink.Dispatcher) *command.Service {
 		Access:   c.Registry.Access,
 		Devices:  c.Registry.Devices,
 		Downlink: dispatcher,
+		Refusals: c.Registry.RefusalLog,
 		Manage:   c.Manage,
 		Log:      c.Log,
 		Restored: c.Restored,

@@ -1,0 +1,286 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/device/downlink"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// The last levels of the topics on which a device is told that its jobs have changed.
+const (
+	notifyList = "notify"
+	notifyNext = "notify-next"
+)
+
+const (
+	maxAnswers  = 64 // that wait for one device
+	maxNotified = 10 // jobs in a message on notifyList, as on AWS
+	thingLevel  = 2  // of a topic, from 0
+)
+
+// A jobOutbox is the downlink.Source of the messages about jobs. Answers wait in memory. Notifications
+// follow from the difference between the stored jobs and what the device is known to have been told.
+type jobOutbox struct {
+	s     *Service
+	queue *downlink.Queue
+
+	mu     sync.Mutex // guards things, and what it points to
+	things map[downlink.Device]*thing
+}
+
+// A thing is what is kept of a device while it has jobs, requests or answers.
+type thing struct {
+	answers  []*downlink.Message
+	requests int // that are being served; notifications wait for their answers
+	// next is the id of the job that it knows as its next one, and list those of all that it knows.
+	next, list string
+	// offeredNext and offeredList take their place once the notifications from Next have arrived.
+	offeredNext, offeredList string
+	timer                    *time.Timer // for the first job that expires or times out
+}
+
+func newJobOutbox(s *Service) *jobOutbox {
+	o := &jobOutbox{s: s, things: map[downlink.Device]*thing{}}
+	o.queue = s.cfg.Downlink.NewQueue(o)
+	return o
+}
+
+func (o *jobOutbox) with(d downlink.Device, edit func(*thing)) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	t := o.things[d]
+	if t == nil {
+		t = &thing{}
+		o.things[d] = t
+	}
+	edit(t)
+	if len(t.answers)+t.requests == 0 && t.next+t.list+t.offeredList == "" {
+		delete(o.things, d)
+	}
+}
+
+// beginRequest holds notifications back until done is called. It reports false if too many answers wait.
+func (o *jobOutbox) beginRequest(d downlink.Device) (done func(), ok bool) {
+	o.with(d, func(t *thing) {
+		ok = len(t.answers)+t.requests < maxAnswers
+		if ok {
+			t.requests++
+		}
+	})
+	return func() {
+		o.with(d, func(t *thing) { t.requests-- })
+		o.queue.Wake(d)
+	}, ok
+}
+
+// told notes that an answer gives a device its next job, so that no notification repeats it.
+func (o *jobOutbox) told(d downlink.Device, id string) {
+	o.with(d, func(t *thing) { t.next, t.offeredNext = id, id })
+}
+
+// changed has a device told that a job has ended, also one from before the server's start.
+func (o *jobOutbox) changed(d downlink.Device, id string) {
+	o.with(d, func(t *thing) {
+		if t.offeredList == "" {
+			t.next, t.list = cmp.Or(t.next, id), cmp.Or(t.list, id)
+		}
+	})
+	o.queue.Wake(d)
+}
+
+func jobAddress(d downlink.Device, ending string) (address, error) {
+	name, err := topic.ParseName(mapping.JobsPrefix(d.ID) + ending)
+	return address{topic: name, deviceLevels: []int{thingLevel}}, err
+}
+
+func (o *jobOutbox) message(d downlink.Device, ending string, answer jobAnswer) (*downlink.Message, error) {
+	to, err := jobAddress(d, ending)
+	if err != nil {
+		return nil, err
+	}
+	answer.Timestamp = o.s.now().Unix()
+	payload, err := plainJSON(answer)
+	return &downlink.Message{Topic: to.topic, DeviceLevels: to.deviceLevels, Payload: payload}, err
+}
+
+// answer queues the answer to a request. As on AWS, its sender gets it without a subscription.
+func (o *jobOutbox) answer(d downlink.Device, to auth.Principal, ending string, answer jobAnswer) error {
+	m, err := o.message(d, ending, answer)
+	if err != nil {
+		return err
+	}
+	m.AnswerTo, m.Transient = to, true
+	o.with(d, func(t *thing) { t.answers = append(t.answers, m) })
+	return nil
+}
+
+// Next implements downlink.Source.
+func (o *jobOutbox) Next(ctx context.Context, d downlink.Device) (*downlink.Message, error) {
+	var known thing
+	o.with(d, func(t *thing) { known = *t })
+	if len(known.answers) > 0 {
+		return known.answers[0], nil
+	}
+	if known.requests > 0 {
+		return nil, nil
+	}
+	ctx = iam.ForOrg(ctx, d.Org)
+	jobs, err := o.s.pendingJobs(ctx, d, maxNotified)
+	if err != nil {
+		return nil, err
+	}
+	o.with(d, func(t *thing) {
+		t.offer(jobs)
+		o.wakeAtDeadline(d, t, jobs)
+		known = *t
+	})
+	var due []*downlink.Message
+	for _, ending := range known.dueTopics() {
+		m, err := o.notification(ctx, d, ending, jobs)
+		if err != nil {
+			return nil, err
+		}
+		due = append(due, m)
+	}
+	if len(due) == 0 {
+		return nil, nil
+	}
+	if due[0].Notice {
+		due[0].Later = due[1:]
+	}
+	return due[0], nil
+}
+
+// offer notes what the device is to know of its pending jobs.
+func (t *thing) offer(jobs []row) {
+	isNew := t.offeredList == "" && t.next == ""
+	var ids []string
+	for _, job := range jobs {
+		ids = append(ids, job.ID)
+	}
+	slices.Sort(ids)
+	t.offeredNext, t.offeredList = "", strings.Join(ids, " ")
+	if len(jobs) == 0 {
+		return
+	}
+	first := jobs[0]
+	t.offeredNext = first.ID
+	// Firmware carries out a job each time that it is told of it.
+	sentBeforeStart := isNew && first.sends > 0
+	startedUntold := t.next == "" && first.Status == Delivered
+	if sentBeforeStart || startedUntold || first.sends >= maxSends {
+		t.next = first.ID
+	}
+}
+
+func (t *thing) dueTopics() (endings []string) {
+	if t.list != t.offeredList {
+		endings = append(endings, notifyList)
+	}
+	if t.next != t.offeredNext {
+		endings = append(endings, notifyNext)
+	}
+	return endings
+}
+
+// wakeAtDeadline has the device's jobs looked at again when the first of them ends by itself.
+func (o *jobOutbox) wakeAtDeadline(d downlink.Device, t *thing, jobs []row) {
+	if t.timer != nil {
+		t.timer.Stop()
+	}
+	if len(jobs) == 0 {
+		return
+	}
+	wait := 24 * time.Hour // which also forgets a device that was deleted
+	for _, job := range jobs {
+		if job.Status == Queued {
+			wait = min(wait, job.Expires.Sub(o.s.now()))
+		} else if !job.replyBy.IsZero() {
+			wait = min(wait, job.replyBy.Sub(o.s.now()))
+		}
+	}
+	t.timer = time.AfterFunc(wait, func() { o.queue.Wake(d) })
+}
+
+// notification returns a message about the pending jobs. Unless there are none, it waits for a subscriber.
+func (o *jobOutbox) notification(ctx context.Context, d downlink.Device, ending string, jobs []row) (*downlink.Message, error) {
+	var answer jobAnswer
+	if ending == notifyList {
+		answer.Jobs = summariesByStatus(jobs)
+	} else if len(jobs) > 0 {
+		sealer, err := o.s.cfg.Ring.Sealer(ctx, d.Org)
+		if err != nil {
+			return nil, err
+		}
+		answer.Execution, err = jobs[0].execution(sealer, o.s.now())
+		if err != nil {
+			return nil, err
+		}
+	}
+	m, err := o.message(d, ending, answer)
+	if err != nil {
+		return nil, err
+	}
+	m.Notice, m.Transient = len(jobs) > 0, len(jobs) == 0
+	if answer.Execution != nil && jobs[0].Status == Queued {
+		m.Expires = jobs[0].Expires
+	}
+	return m, nil
+}
+
+func isNotifyNext(m *downlink.Message) bool {
+	return strings.HasSuffix(m.Topic.String(), "/"+notifyNext)
+}
+
+// Begin implements downlink.Source. It counts the send of a job's document before it happens.
+func (o *jobOutbox) Begin(ctx context.Context, d downlink.Device, m *downlink.Message) (send bool, err error) {
+	if m.AnswerTo != (auth.Principal{}) {
+		return true, nil
+	}
+	var known thing
+	o.with(d, func(t *thing) { known = *t })
+	switch {
+	case len(known.answers)+known.requests > 0: // a request has come since Next
+		return false, nil
+	case !isNotifyNext(m) || known.offeredNext == "":
+		return true, nil
+	}
+	err = o.s.change(ctx, d.Org, known.offeredNext, func(_ *store.Tx, r *row) (bool, error) {
+		send = r.Pending()
+		r.sends++
+		return send, nil
+	})
+	return send && err == nil, err
+}
+
+// End implements downlink.Source. A device that has missed an answer asks again.
+func (o *jobOutbox) End(ctx context.Context, d downlink.Device, m *downlink.Message, outcome broker.Outcome) error {
+	var job row
+	o.with(d, func(t *thing) {
+		job.Device, job.ID = d, t.offeredNext
+		switch {
+		case m.AnswerTo != auth.Principal{}:
+			t.answers = t.answers[1:]
+		case m.Notice && (outcome == broker.NotSent || outcome == broker.Unconfirmed):
+		case isNotifyNext(m):
+			t.next = t.offeredNext
+		default:
+			t.list = t.offeredList
+		}
+	})
+	if outcome == broker.TooLarge && isNotifyNext(m) {
+		return o.s.end(ctx, job, Failed, reasonTooLarge)
+	}
+	return nil
+}

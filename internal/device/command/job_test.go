@@ -1,0 +1,143 @@
+package command
+
+import (
+	"bytes"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+)
+
+const jobTopics = "$aws/things/7/jobs/"
+
+// startJobs returns a fixture whose pump:7 has AWS's topics.
+func startJobs(t *testing.T) *fixture {
+	f := start(t)
+	f.newOrg(records.ProfilePlain, records.DeviceType{ID: "pump", Mapping: &mapping.Mapping{AWSShadow: true}})
+	f.token = f.newDevice(records.Device{Type: "pump", ID: "7"})
+	return f
+}
+
+func (f *fixture) thing(filter string) peer {
+	f.t.Helper()
+	return f.dial(mqtt.V5, "d:"+string(f.org)+":pump:7", "use-token-auth", f.token, filter, 0)
+}
+
+var seconds = regexp.MustCompile(`:\d{10}\b`)
+
+// hears checks that the next message has a text, in which T stands for a time.
+func (p peer) hears(ending, want string) {
+	p.f.t.Helper()
+	got := seconds.ReplaceAllString(string(p.gets(jobTopics+ending).Payload), ":T")
+	if !strings.Contains(got, want) {
+		p.f.t.Fatalf("%s:\n got %s\nwant %s", ending, got, want)
+	}
+}
+
+func (p peer) asks(operation, request, answer, want string) {
+	p.f.t.Helper()
+	p.reply(jobTopics+operation, "", request)
+	p.hears(operation+"/"+answer, want)
+}
+
+// This follows the sequence in "Jobs notifications" of AWS's developer guide.
+func TestJobNotifications(t *testing.T) {
+	f := startJobs(t)
+	device := f.thing(jobTopics + "#")
+	device.asks("get", `{"clientToken": "a"}`, "accepted", `{"clientToken":"a","timestamp":T,"inProgressJobs":[],"queuedJobs":[]}`)
+	device.asks("start-next", "", "accepted", `{"timestamp":T}`)
+	first := f.send("install", `{"url": "https://a/?b&c"}`)
+	summary := `{"jobId":"` + first + `","queuedAt":T,"lastUpdatedAt":T,"versionNumber":1,"executionNumber":1`
+	device.hears("notify", `{"timestamp":T,"jobs":{"QUEUED":[`+summary+`}]}}`)
+	device.hears("notify-next", summary+`,"status":"QUEUED","thingName":"7","jobDocument":{"url":"https://a/?b&c"}}}`)
+	second := f.send("reboot", "")
+	device.hears("notify", second)
+	f.becomes(second, Queued, "behind the command "+first)
+	device.asks("start-next", `{"statusDetails": {"step": "s3cret"}}`, "accepted", `"versionNumber":2,"executionNumber":1,"status":"IN_PROGRESS"`)
+	f.becomes(first, Delivered, "still working")
+	if bytes.Contains(dbtest.Dump(t, f.cfg.DB), []byte("s3cret")) {
+		t.Error("the store has a job's details in the clear")
+	}
+	device.asks(first+"/update", `{"status": "FAILED", "expectedVersion": 1}`, "rejected", `"VersionMismatch"`)
+	// aws-iot-device-sdk-embedded-C #1906
+	device.asks(first+"/update", `{"status": "SUCCEEDED", "expectedVersion": "2", "includeJobExecutionState": true}`+"\x00",
+		"accepted", `"executionState":{"status":"SUCCEEDED","statusDetails":{"step":"s3cret"},"versionNumber":3}`)
+	f.hasOutcome(first, Succeeded, "", `{"status":"SUCCEEDED","statusDetails":{"step":"s3cret"}}`)
+	device.hears("notify", second)
+	device.hears("notify-next", second)
+	device.asks(first+"/update", `{"status": "FAILED"}`, "rejected", `"InvalidStateTransition"`)
+	device.asks(second+"/update", `{"status": "REJECTED"}`, "accepted", `{"timestamp":T}`)
+	device.hears("notify", `"jobs":{}`)
+	device.hears("notify-next", `{"timestamp":T}`)
+	device.asks(second+"/get", "{}", "accepted", `"status":"REJECTED"`)
+	f.becomes(second, Failed, "REJECTED")
+}
+
+func TestJobWaitsForItsThing(t *testing.T) {
+	f := startJobs(t)
+	id := f.send("reboot", "")
+	f.thing(jobTopics+"notify-next").hears("notify-next", id)
+	f.becomes(id, Queued, "has not started")
+}
+
+func TestJobsThatEnd(t *testing.T) {
+	f := startJobs(t)
+	device := f.thing("$aws/things/7/shadow/#") // answers need no subscription
+	slow, unseen := f.send("slow", ""), f.send("unseen", "")
+	device.asks("start-next", `{"stepTimeoutInMinutes": 180}`, "accepted", slow)
+	f.ahead.Add(int64(2 * time.Hour))
+	device.asks("$next/get", "", "accepted", slow)
+	device.asks(unseen+"/get", "", "accepted", `"status":"TIMED_OUT","thingName":"7"}`)
+	device.asks(unseen+"/update", `{"status": "SUCCEEDED"}`, "rejected", "InvalidStateTransition")
+	f.ahead.Add(int64(2 * time.Hour))
+	for range 2 {
+		f.becomes(slow, Expired, "step timeout")
+		f.must(f.sweep(t.Context()))
+	}
+	device.asks(slow+"/update", `{"status": "SUCCEEDED"}`, "accepted", "")
+	f.becomes(slow, Succeeded, "")
+
+	cancelled, restored := f.send("cancelled", ""), f.send("restored", "")
+	device.asks("start-next", "", "accepted", cancelled)
+	_, err := f.Cancel(t.Context(), f.admin, f.org, cancelled)
+	f.must(err)
+	device.asks(cancelled+"/update", `{"status": "IN_PROGRESS"}`, "rejected", "CANCELED")
+	device.asks("start-next", "", "accepted", restored)
+	f.restored.Store(f.now().UnixMicro())
+	device.asks("start-next", "", "accepted", `{"timestamp":T}`)
+	f.hasOutcome(restored, Cancelled, Unknown, `{"status":"IN_PROGRESS"}`)
+}
+
+func TestJobRefusals(t *testing.T) {
+	f := startJobs(t)
+	device := f.thing("$aws/things/7/shadow/#")
+	f.newDevice(records.Device{Type: "pump", ID: "8"})
+	other, err := f.try(f.admin, Request{Devices: []records.DeviceName{{Type: "pump", ID: "8"}}, Name: "stop"})
+	f.must(err)
+	device.asks(other+"/get", "", "rejected", "ResourceNotFound")
+	device.asks(other+"/update", `{"status": "SUCCEEDED"}`, "rejected", "ResourceNotFound")
+	device.asks("get", "{", "rejected", "InvalidJson")
+	device.asks("x/update", `{"status": "DONE"}`, "rejected", "InvalidRequest")
+	device.asks("start-next", `{"stepTimeoutInMinutes": "x", "clientToken": "a"}`, "rejected", `"clientToken":"a"`)
+	if device.tryReply("$aws/things/8/jobs/start-next", "", "") == nil {
+		t.Error("a thing may start another's job")
+	}
+	_, err = f.try(f.admin, Request{Name: "stop", Payload: []byte("now")})
+	f.refused(err, errs.Invalid, "job document")
+
+	app, _, err := f.registry.Applications.CreateApplication(t.Context(), f.admin, records.Application{Org: f.org, Name: "a", Role: "PD_OPERATOR_APP"})
+	f.must(err)
+	revoked, err := f.try(iam.Actor{Principal: auth.Principal{Org: f.org, Kind: auth.Application, ID: app.Key}}, Request{Name: "stop"})
+	f.must(err)
+	f.must(f.registry.Applications.DeleteApplication(t.Context(), f.admin, f.org, app.Key))
+	f.thing("$aws/things/7/shadow/#").asks("start-next", "", "accepted", `{"timestamp":T}`)
+	f.becomes(revoked, Cancelled, "sender may no longer")
+}
