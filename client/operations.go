@@ -82,7 +82,7 @@ func (c *Client) CancelArtifactUpload(ctx context.Context, org string, id string
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/artifact-uploads/"+url.PathEscape(id), nil, nil)
 }
 
-// CancelCommand: cancel a queued command.
+// CancelCommand: cancel a queued command, or a job in progress.
 func (c *Client) CancelCommand(ctx context.Context, org string, id string) (out Command, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/commands/"+url.PathEscape(id)+"/cancel", nil, &out)
 	return out, err

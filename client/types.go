@@ -588,9 +588,11 @@ type Command struct {
 	Created       time.Time `json:"created"`
 	Delivered     time.Time `json:"delivered,omitzero"` // When the device acknowledged it.
 	Device        string    `json:"device"`             // As TYPE:ID.
+	Doubt         string    `json:"doubt,omitzero"`     // Why the status may not be the truth.
 	Expires       time.Time `json:"expires"`
 	Format        string    `json:"format"`
 	ID            string    `json:"id"`
+	Job           bool      `json:"job,omitzero"`        // It is served as an AWS IoT job, with the same id.
 	Management    bool      `json:"management,omitzero"` // It is a management request, which is shown and cancelled under /requests.
 	Name          string    `json:"name"`
 	Payload       string    `json:"payload,omitzero"`        // Absent in the answer to sending it.
@@ -2516,6 +2518,7 @@ type NewCommand struct {
 	ExpiresSeconds int64    `json:"expires_seconds,omitzero"` // 0 or absent: what the type declares, or an hour.
 	Format         string   `json:"format,omitzero"`          // Default: it follows from the payload.
 	Group          string   `json:"group,omitzero"`           // A resource group, in place of devices.
+	Job            bool     `json:"job,omitzero"`             // Serve it as an AWS IoT job, though the type has other topics for commands too.
 	Name           string   `json:"name"`
 	Payload        string   `json:"payload,omitzero"`        // At most 64 KiB. Default: {}, or nothing with the format text or bin.
 	PayloadBase64  []byte   `json:"payload_base64,omitzero"` // In place of payload, for one that is not UTF-8.
