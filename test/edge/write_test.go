@@ -166,7 +166,7 @@ sources:
 	s.set("tcp.limited=150").ends(1, "150 was written to tcp.limited, but it reads back as 100")
 	s.set("tcp.setpoint=21,5").ends(2, "true, false or a number")
 	s.wrote(20, 9)
-	s.audited(`command.send`)
+	s.audited(`command.send`, `"point":"tcp.setpoint"`, `"value":"21.5"`)
 	for _, x := range [][3]string{
 		{"tcp.setpoint", "90.1", "takes -40 to 90, not 90.1"},
 		{"tcp.setpoint", "21.55", "the nearest values are 21.5 and 21.6"},
