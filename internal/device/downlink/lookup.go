@@ -117,6 +117,11 @@ const (
 
 // Reach asks the brokers how far a message to a device would get. It sends nothing.
 func (d *Dispatcher) Reach(ctx context.Context, device Device, m *Message) (Reach, error) {
+	select {
+	case <-d.started:
+	default: // there are no brokers yet
+		return Unreachable, nil
+	}
 	recipients, err := d.cfg.Recipients(ctx, device)
 	if err != nil {
 		return Unreachable, err
