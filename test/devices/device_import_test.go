@@ -39,7 +39,7 @@ func noteTokens(d *desk.Desk, tokens map[string][]string, output []byte) {
 // However an import is cut short, a second run completes it, and every device has a printed token.
 func TestDeviceImportSurvivesAKillAndAFullDisk(t *testing.T) {
 	t.Parallel()
-	const devices = 3000
+	const devices = 4500
 	dir, ownDisk := filepath.Join(t.TempDir(), "data"), desk.IsRoot(t)
 	if ownDisk {
 		dir = desk.RAMDisk(t, 256)
@@ -54,7 +54,9 @@ func TestDeviceImportSurvivesAKillAndAFullDisk(t *testing.T) {
 	file, typ := d.File("devices.csv", list.String()), d.Server.Device.Type
 	tokens := map[string][]string{}
 
-	first := d.Command("device", "import", file, "--json")
+	// It gets a third, so that enough is left to fill the disk, however late the kill comes.
+	part := strings.SplitAfter(list.String(), "\n")[:devices/3]
+	first := d.Command("device", "import", d.File("part.csv", strings.Join(part, "")), "--json")
 	printed := make(chan []byte, 1)
 	go func() {
 		output, _ := first.Output() // it fails with the server
