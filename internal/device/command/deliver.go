@@ -29,17 +29,19 @@ func (s source) Next(ctx context.Context, d downlink.Device) (*downlink.Message,
 			return nil, err
 		}
 		var messages []*downlink.Message
+		failed := false
 		for _, r := range rows {
-			m, err := s.message(ctx, device, r)
+			ways, err := s.messages(ctx, device, r)
 			if errs.CodeOf(err) == errs.Conflict {
+				failed = true
 				err = s.end(ctx, r, Failed, errs.Message(err))
 			}
 			if err != nil {
 				return nil, err
 			}
-			messages = append(messages, m)
+			messages = append(messages, ways...)
 		}
-		if !slices.Contains(messages, nil) {
+		if !failed {
 			messages[0].Later = messages[1:]
 			return messages[0], nil
 		}
@@ -80,7 +82,8 @@ func (s *Service) end(ctx context.Context, command row, status Status, reason st
 	})
 }
 
-func (s source) message(ctx context.Context, d records.Device, r row) (*downlink.Message, error) {
+// messages returns a command once for each topic that it can be sent on.
+func (s source) messages(ctx context.Context, d records.Device, r row) ([]*downlink.Message, error) {
 	table, err := s.cfg.Access.Topics(ctx, d.Org)
 	if err != nil {
 		return nil, err
@@ -104,10 +107,16 @@ func (s source) message(ctx context.Context, d records.Device, r row) (*downlink
 			{Key: mqtt.ExpiresProperty, Value: c.Expires.UTC().Format("2006-01-02T15:04:05.000Z07:00")},
 		},
 	}
-	return &downlink.Message{
+	all := []*downlink.Message{{
 		ID: c.ID, Topic: to.topic, DeviceLevels: to.deviceLevels, ResponseTopic: to.reply,
 		Payload: c.Payload, Properties: properties, Expires: c.Expires,
-	}, nil
+	}}
+	for _, other := range to.others {
+		m := *all[0]
+		m.Topic, m.DeviceLevels = other.Name, other.DeviceLevels
+		all = append(all, &m)
+	}
+	return all, nil
 }
 
 // Begin implements downlink.Source. The send is counted before it happens, so that after a crash the

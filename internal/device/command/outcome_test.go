@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 )
 
 func (f *fixture) hasOutcome(id string, status Status, doubt Doubt, reply string) {
@@ -102,4 +104,16 @@ func TestUnansweredWrite(t *testing.T) {
 	if _, _, ok := (Command{Name: "write", Payload: []byte(`{"point": "pin", "value": "s3cret"}`)}).write(); ok {
 		t.Error("a text would reach the audit log")
 	}
+}
+
+func TestCommandFindsTheDevicesTemplate(t *testing.T) {
+	f := start(t)
+	topics := mapping.Mapping{Events: []string{"a/tele/{device}"}, Commands: []string{"cmnd/a/{device}/{command}", "a/{device}/cmnd/{command}"}}
+	f.newOrg(records.ProfilePlain, records.DeviceType{ID: "pump", Mapping: &topics})
+	f.newDevice(records.Device{Type: "pump", ID: "7"})
+	_, password, err := f.registry.Users.CreateUser(t.Context(), f.admin, records.User{Org: f.org, Name: "7", Rules: records.Everything()})
+	f.must(err)
+	id := f.send("POWER", "ON")
+	f.dial(mqtt.V311, "7", string(f.org)+"/7", password, "a/7/cmnd/#", 1).takes("a/7/cmnd/POWER")
+	f.becomes(id, Delivered, "")
 }

@@ -14,6 +14,7 @@ type address struct {
 	topic        topic.Name
 	reply        topic.Name // zero: the device cannot reply
 	deviceLevels []int
+	others       []mapping.CommandTopic // for a device that does not subscribe to topic
 }
 
 // checkRoute checks that a device can get a command, and reports whether it gets it as a job.
@@ -47,12 +48,12 @@ func addressOf(table *mapping.Table, d records.Device, name, format string) (add
 			"with the preset %s, one client receives for many devices, so a delivery cannot be confirmed; use keepmq pub", m.Preset)
 	}
 	inTopics := m.NameOf(d.ID, d.Info.Description)
-	to, levels, ok := table.CommandTopic(d.Type, inTopics, name)
-	if !ok {
+	all := table.CommandTopics(d.Type, inTopics, name)
+	if len(all) == 0 {
 		return address{}, errs.E(errs.Conflict, "no command template of device type %q gives a topic for device %q and command %q; "+
 			"it needs one without +, see: keepmq type show %s", d.Type, d.ID, name, d.Type)
 	}
-	return address{topic: to, reply: table.ReplyTopic(d.Type, inTopics, name), deviceLevels: levels}, nil
+	return address{topic: all[0].Name, reply: table.ReplyTopic(d.Type, inTopics, name), deviceLevels: all[0].DeviceLevels, others: all[1:]}, nil
 }
 
 func watsonAddress(d records.Device, name, format string) (address, error) {

@@ -77,7 +77,7 @@ func (s *Service) whyQueued(ctx context.Context, c *Command) (string, error) {
 	name := strings.Replace(to.topic.String(), "iot-2/type/"+d.Type+"/id/"+d.ID, "iot-2", 1) // as the device knows it
 	switch {
 	case reach == downlink.Unreachable:
-		return "the device is offline, or cannot receive " + name, err
+		return "the device is offline, or no topic rule lets it receive " + name, err
 	case len(earlier) > 0 && (reach == downlink.Subscribed || c.Job):
 		return "it is behind the command " + earlier[0], err
 	case reach == downlink.Connected:

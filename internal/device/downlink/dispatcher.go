@@ -40,6 +40,7 @@ type Message struct {
 	// AnswerTo, unless it is zero, is the only recipient that gets it. With a credential of its own, that needs no subscription.
 	AnswerTo auth.Principal
 	// Later are messages on other topics. One goes first if only it has a subscriber, for the length of subscribeGrace.
+	// One with the same ID is this message on another topic, and does not wait.
 	Later []*Message
 	// Notice says that it tells the device something that it can also ask for. Notices have no order, and
 	// wait for subscribeGrace after a new subscription, so that a device which does ask is not told twice.

@@ -48,7 +48,7 @@ func (w *worker) lookUp(ctx context.Context) (*Message, *broker.Direct, error) {
 			return first, nil, err
 		case to == nil:
 			continue
-		case w.holds(m, m != first):
+		case w.holds(m, m.ID != first.ID):
 			return first, nil, nil
 		}
 		return m, &broker.Direct{

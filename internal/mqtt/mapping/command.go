@@ -7,13 +7,18 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// CommandTopic returns the topic on which a device is sent a command, and the levels that name the
-// device in it. name is the device's name in topics. It reports false if no template gives a topic
-// that belongs to this device.
+// A CommandTopic is a topic for a command, with the levels that name the device in it.
+type CommandTopic struct {
+	Name         topic.Name
+	DeviceLevels []int
+}
+
+// CommandTopics returns the topics on which a device can be sent a command, the preferred one first. There are
+// several if templates differ only in where the device stands. name is the device's name in topics.
 //
 // A template that ends in the command's name is preferred, then one with {command}. One without
 // either carries every command, but only if the type has no template with {command}.
-func (t *Table) CommandTopic(typ, name, commandName string) (_ topic.Name, deviceLevels []int, ok bool) {
+func (t *Table) CommandTopics(typ, name, commandName string) (all []CommandTopic) {
 	var exact, general, unnamed []template
 	for _, x := range t.templatesOf(typ, Commands) {
 		switch {
@@ -30,20 +35,25 @@ func (t *Table) CommandTopic(typ, name, commandName string) (_ topic.Name, devic
 	}
 	id, valid := t.deviceID(typ, name)
 	if !valid {
-		return topic.Name{}, nil, false
+		return nil
 	}
+	var preferred template
 	for _, x := range slices.Concat(exact, general) {
 		filled, ok := x.fill(name, commandName)
 		if !ok {
 			continue
 		}
+		if len(all) > 0 && x.fixedWords() != preferred.fixedWords() {
+			continue // such as get/{command} beside set/{command}
+		}
 		match, _ := t.Match(filled)
 		matchedID, _ := t.deviceID(typ, match.Device)
 		if match.Type == typ && match.Role == Commands && matchedID == id {
-			return filled, x.deviceLevels(), true
+			all = append(all, CommandTopic{filled, x.deviceLevels()})
+			preferred = x
 		}
 	}
-	return topic.Name{}, nil, false
+	return all
 }
 
 // ReplyTopic returns a topic on which a device replies to a command, or the zero Name.
@@ -108,6 +118,18 @@ func (t *Table) templatesOf(typ string, role Role) []template {
 		}
 	}
 	return all
+}
+
+// fixedWords returns the template's fixed levels, whatever their order.
+func (t template) fixedWords() string {
+	var words []string
+	for _, l := range t.levels {
+		if !l.wild {
+			words = append(words, l.text)
+		}
+	}
+	slices.Sort(words)
+	return strings.Join(words, "/")
 }
 
 // count returns how many levels have a placeholder.

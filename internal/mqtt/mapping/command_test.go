@@ -22,7 +22,10 @@ func TestCommandTopic(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, _, _ := table.CommandTopic("meter", c.device, c.command)
+		var got topic.Name
+		if all := table.CommandTopics("meter", c.device, c.command); len(all) > 0 {
+			got = all[0].Name
+		}
 		if got.String() != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}

@@ -49,7 +49,7 @@ var variants = map[string][]variant{
 // belowAnyPrefix has the filters that tell a preset's firmware below a prefix which no type has.
 var belowAnyPrefix = map[string][]string{
 	"tasmota":     {"tele/+/+"},
-	"zigbee2mqtt": {"bridge/devices"},
+	"zigbee2mqtt": {"bridge/devices", "bridge/state"},
 	"shelly":      {"+/events/rpc", "+/status/switch:0"},
 	"shelly-gen1": {"+/relay/0"},
 	"esphome":     {"+/sensor/+/state", "+/switch/+/state"},
@@ -149,12 +149,15 @@ func (t *Table) proposals(miss NearMiss, name topic.Name) []proposal {
 // withVariant proposes m with the templates of kept, and those of a variant.
 func withVariant(miss NearMiss, m, kept Mapping, effect string) proposal {
 	p := proposal{typ: miss.Type, mapping: m, words: []string{"set", miss.Type}, effect: effect}
+	if kept.Preset != "" {
+		p.words = append(p.words, "--add")
+	}
 	set := func(role Role, list *[]string, kept, added []string) {
 		if len(added) == 0 {
 			return
 		}
 		*list = slices.Concat(kept, m.orPrefixed(nil, added))
-		for _, template := range *list {
+		for _, template := range m.orPrefixed(nil, added) {
 			p.words = append(p.words, "--"+string(role), template)
 		}
 	}

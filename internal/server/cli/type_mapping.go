@@ -17,6 +17,7 @@ import (
 type mappingFlags struct {
 	given        client.Mapping
 	offlineAfter time.Duration
+	keep         bool // the templates that the type has
 }
 
 func (f *mappingFlags) add(c *cobra.Command) {
@@ -41,6 +42,9 @@ func (f *mappingFlags) add(c *cobra.Command) {
 	flags.Int64Var(&m.Register, "register", mapping.DefaultRegister, "register unknown devices until the type has this many; 0: never")
 	flags.BoolVar(&m.ConvertIds, "convert-ids", false, "make ids from names that are not valid ones, such as those with blanks")
 	flags.BoolVar(&m.Confine, "confine", false, "limit each device's own credential to its own topics")
+	if c.Name() == "set" {
+		flags.BoolVar(&f.keep, "add", false, "add the given templates to those that the type has, instead of replacing them")
+	}
 	_ = c.RegisterFlagCompletionFunc("preset", cobra.FixedCompletions(presets, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 }
 
@@ -57,12 +61,11 @@ func (f *mappingFlags) over(c *cobra.Command, m client.Mapping) (client.Mapping,
 	if given("prefix") { // the preset fills these in again
 		m.Prefix, m.Events, m.Presence, m.Commands, m.Metadata, m.Ignore = f.given.Prefix, nil, nil, nil, nil, nil
 	}
-	isEmpty := func(s string) bool { return s == "" } // --presence '' removes them all
-	takeIf(given("events"), &m.Events, slices.DeleteFunc(slices.Clone(f.given.Events), isEmpty))
-	takeIf(given("presence"), &m.Presence, slices.DeleteFunc(slices.Clone(f.given.Presence), isEmpty))
-	takeIf(given("commands"), &m.Commands, slices.DeleteFunc(slices.Clone(f.given.Commands), isEmpty))
-	takeIf(given("replies"), &m.Replies, slices.DeleteFunc(slices.Clone(f.given.Replies), isEmpty))
-	takeIf(given("ignore"), &m.Ignore, slices.DeleteFunc(slices.Clone(f.given.Ignore), isEmpty))
+	takeIf(given("events"), &m.Events, f.templates(m.Events, f.given.Events))
+	takeIf(given("presence"), &m.Presence, f.templates(m.Presence, f.given.Presence))
+	takeIf(given("commands"), &m.Commands, f.templates(m.Commands, f.given.Commands))
+	takeIf(given("replies"), &m.Replies, f.templates(m.Replies, f.given.Replies))
+	takeIf(given("ignore"), &m.Ignore, f.templates(m.Ignore, f.given.Ignore))
 	takeIf(given("state"), &m.State, f.given.State)
 	takeIf(given("aws-shadow"), &m.AWSShadow, f.given.AWSShadow)
 	takeIf(given("online"), &m.Online, f.given.Online)
@@ -74,6 +77,19 @@ func (f *mappingFlags) over(c *cobra.Command, m client.Mapping) (client.Mapping,
 	takeIf(given("convert-ids"), &m.ConvertIds, f.given.ConvertIds)
 	takeIf(given("confine"), &m.Confine, f.given.Confine)
 	return m, changed
+}
+
+// templates returns those of one role after its flag was given. An empty one alone removes them all.
+func (f *mappingFlags) templates(before, given []string) (after []string) {
+	if f.keep {
+		after = slices.Clone(before)
+	}
+	for _, template := range given {
+		if template != "" && !slices.Contains(after, template) {
+			after = append(after, template)
+		}
+	}
+	return after
 }
 
 // mappingFacts returns the names and values that describe a mapping, which may be empty.
