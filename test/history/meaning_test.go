@@ -61,7 +61,10 @@ func TestAlertsSettleGuesses(t *testing.T) {
 		publishAcked(d, fmt.Sprintf("site/p%d/data", i), event)
 	}
 	publishAcked(d, "tele/street/esp01/SENSOR", `{"A":1}`)
-	settle(d, "nearly fits")
+	publishAcked(d, "sonoff/tele/SENSOR", `{"A":1}`)
+	d.Await("both are reported", func() bool { return d.Told("sonoff/tele") })
+	settle(d, "tele/street")
+	settle(d, "sonoff/tele")
 	settle(d, "number with a unit")
 	settle(d, "list of readings")
 
@@ -103,6 +106,8 @@ func TestMeaningsOnWatsonTopics(t *testing.T) {
 	file := d.File("past.csv", fmt.Sprintf("time,firmware,probe\n%d,1.10,5\n", time.Now().Unix()-3600))
 	d.Keepmq("without the scale", "history", "import", file, "--device", source)
 	d.Typed("history list "+source, `firmware +"?1\.10`)
+	d.Send(`{"t":21,"$meta":{"units":{"t":"°C"}}}`, `{"t":70,"$meta":{"units":{"t":"°F"}}}`)
+	d.Await("the change of unit is reported", func() bool { return d.Told(`from "°C" to "°F"`) })
 	d.Typed(set+"--reset", "")
 	d.Send(`{"probe":999}`)
 	hasReadings(d, source, "probe", 5, 302, 30.2, 999)

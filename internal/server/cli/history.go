@@ -117,7 +117,7 @@ func historyList(e *env) *cobra.Command {
 				return []string{x.Device, x.Channel, "", ""}
 			}
 			latest := readingValue(x.Last)
-			if x.Unit != "" {
+			if x.Unit != "" && x.Last.Text == "" {
 				latest += " " + x.Unit
 			}
 			return []string{x.Device, x.Channel, latest, readingTime(x.Last)}

@@ -130,6 +130,10 @@ func (r *Reader) declared(ctx context.Context, channels []Channel) (map[tsdb.Nam
 					}
 				}
 				d = ofType[typ][c.Channel]
+				common := ofType[typ][reading.WithoutBrackets(c.Channel)]
+				if d.Meaning == nil && common.Meaning != nil {
+					d.Meaning, d.Unit = common.Meaning, cmp.Or(d.Unit, common.Unit)
+				}
 			}
 			if d.Unit == "" && ofSource[c.Source] == nil {
 				if ofSource[c.Source], err = readUnits(ctx, tx, r.org, c.Source); err != nil {

@@ -3,11 +3,13 @@ package history
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -33,7 +35,17 @@ func (r *recorder) noteUnit(name tsdb.Name, unit string) {
 		r.units.byChannel = map[tsdb.Name]string{}
 		time.AfterFunc(time.Until(r.units.next), r.consumer.Wake)
 	}
+	r.reportOtherUnit(name, r.units.byChannel[name], unit)
 	r.units.byChannel[name] = unit
+}
+
+// reportOtherUnit tells the owner if a channel now has readings in two units.
+func (r *recorder) reportOtherUnit(name tsdb.Name, before, after string) {
+	if before == "" || before == after {
+		return
+	}
+	text := fmt.Sprintf("The unit of %s has changed from %q to %q. Its earlier readings are not converted.", reading.QuoteChannel(name.Channel), before, after)
+	r.notices.add(problem{name.Source, "unit changed", reading.Problem{Text: text}}, time.Now())
 }
 
 // saveUnits writes pending units if that is due.
@@ -49,10 +61,20 @@ func (r *recorder) saveUnits(ctx context.Context) {
 	}
 	limited, cancel := context.WithTimeout(ctx, saveUnitsWithin)
 	defer cancel()
+	replaced := map[tsdb.Name]string{}
 	err := r.s.DB.Update(limited, func(tx *store.Tx) error {
 		const upsert = `INSERT INTO channel_unit (org, source, channel, unit) VALUES ($1, $2, $3, $4)
-			ON CONFLICT (org, source, channel) DO UPDATE SET unit = $4 WHERE channel_unit.unit <> $4`
+			ON CONFLICT (org, source, channel) DO UPDATE SET unit = $4`
+		const read = `SELECT COALESCE(MAX(unit), '') FROM channel_unit WHERE org = $1 AND source = $2 AND channel = $3`
 		for _, name := range some {
+			before, err := store.Value[string](limited, tx, read, r.org, name.Source, name.Channel)
+			if err != nil {
+				return err
+			}
+			if before == r.units.byChannel[name] {
+				continue
+			}
+			replaced[name] = before
 			if _, err := tx.ExecContext(limited, upsert, r.org, name.Source, name.Channel, r.units.byChannel[name]); err != nil {
 				return err
 			}
@@ -65,6 +87,7 @@ func (r *recorder) saveUnits(ctx context.Context) {
 		pause, some = retryUnitsAfter, nil
 	}
 	for _, name := range some {
+		r.reportOtherUnit(name, replaced[name], r.units.byChannel[name])
 		delete(r.units.byChannel, name)
 	}
 	r.units.next = time.Now().Add(pause)

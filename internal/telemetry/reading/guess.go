@@ -33,7 +33,7 @@ var attachedUnits = strings.Fields("V mV mA W kW Wh kWh Hz Pa hPa kPa bar mbar p
 
 // command returns the command that sets flags for a channel of the device's type.
 func (e *Event) command(channel string, flags ...string) string {
-	names := []string{cmp.Or(e.typ, "TYPE"), cmp.Or(withoutBrackets(channel), channel)}
+	names := []string{cmp.Or(e.typ, "TYPE"), cmp.Or(WithoutBrackets(channel), channel)}
 	words := slices.Concat(names, flags)
 	if strings.HasPrefix(names[0], "-") || strings.HasPrefix(names[1], "-") {
 		words = slices.Concat(flags, []string{"--"}, names)
@@ -53,7 +53,7 @@ func (e *Event) guess(kind, channel, text string) {
 	if e.typ == "" {
 		subject = "Its topic needs a device type first; see keepmq type suggest. " + subject
 	}
-	e.ReportGuess(kind+" of "+safetext.Chars(withoutBrackets(channel), 60), subject+text)
+	e.ReportGuess(kind+" of "+safetext.Chars(WithoutBrackets(channel), 60), subject+text)
 }
 
 // unitInText returns the unit of a text that looks like a measurement, such as "20.6 °C", or "".

@@ -149,7 +149,7 @@ func (e *Event) addItem(prefix string, l List, item map[string]any, at time.Time
 	unit := writtenAs(takePath(item, l.Unit))
 	channel := joinNames(prefix, name)
 	switch lost := countValues(item); {
-	case lost == 0:
+	case lost == 0, e.hasOtherUnit(channel, unit, e.meanings.Of(channel)):
 		return
 	case l.Name != "" && name == "":
 		e.problem("list name", lost, "An item of a list lacks its name in %s, and is left out. Check the type's channels.", QuoteChannel(l.Name))

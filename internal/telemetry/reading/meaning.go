@@ -106,8 +106,8 @@ type TypeMeanings map[string]Meanings
 // brackets finds the positions and tags in a channel's name.
 var brackets = regexp.MustCompile(`\[[^\[\]]*\]`)
 
-// withoutBrackets returns the name that all positions of a list, or all tags of a field, have in common.
-func withoutBrackets(channel string) string {
+// WithoutBrackets returns the name that all positions of a list, or all tags of a field, have in common.
+func WithoutBrackets(channel string) string {
 	if !strings.Contains(channel, "[") {
 		return channel
 	}
@@ -122,5 +122,5 @@ func (all Meanings) Of(channel string) *Meaning {
 	if m := all[channel]; m != nil {
 		return m
 	}
-	return all[withoutBrackets(channel)]
+	return all[WithoutBrackets(channel)]
 }

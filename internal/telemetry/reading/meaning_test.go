@@ -28,7 +28,7 @@ func TestStatedValues(t *testing.T) {
 		{Meaning{Kind: KindText, Missing: []string{"0"}}, `"000"`, `a="000"`},
 		{Meaning{Kind: KindState}, `["3","5 V"]`, `a[0]=3 a[1]="5 V"`},
 		// home-assistant #91592
-		{Meaning{SentUnit: "°C"}, `["20.6 °C","−3,5°C",7]`, `a[0]=20.6 a[1]=-3.5 a[2]=7`},
+		{Meaning{SentUnit: "°C"}, `["20.6 °C","−3,5℃",7]`, `a[0]=20.6 a[1]=-3.5 a[2]=7`},
 		{Meaning{SentUnit: "W"}, `"1.2 kW"`, `!other unit:1`},
 		{number, `"1.2 kW"`, `a=1.2 !unit of a:0`},
 		{number, `["0x1F","ON",false,"00000000042"]`, `a[0]=31 a[1]=1 a[2]=0 a[3]=42`},

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
 // This file reads the values of channels that have a Meaning.
@@ -64,15 +62,28 @@ func (e *Event) stated(channel string, v any, m *Meaning) any {
 	case number == "":
 		e.reportNoNumber(channel, written, m)
 		return nil
-	case unit != "" && m.SentUnit != "" && unit != m.SentUnit:
-		e.problem("other unit", 1, "The channel %s has a number in another unit than %s, which is left out. If all devices send that one, run: %s",
-			QuoteChannel(channel), safetext.Quote(m.SentUnit), e.command(channel, "--sent-unit", unit))
+	case e.hasOtherUnit(channel, unit, m):
 		return nil
 	case unit != "" && m.SentUnit == "":
 		e.guess("unit", channel, "has numbers with a unit, and any unit is taken to be the same. To leave out all but this one, run: "+
 			e.command(channel, "--sent-unit", unit))
 	}
 	return m.scale(number)
+}
+
+// degreeSigns makes ℃, °C and C the same unit.
+var degreeSigns = strings.NewReplacer("℃", "C", "℉", "F", "°C", "C", "°F", "F")
+
+// hasOtherUnit reports a number whose unit contradicts the stated one. It offers no command, since only
+// the owner knows whether the number has to be converted.
+func (e *Event) hasOtherUnit(channel, unit string, m *Meaning) bool {
+	if m == nil || unit == "" || m.SentUnit == "" || degreeSigns.Replace(unit) == degreeSigns.Replace(m.SentUnit) {
+		return false
+	}
+	e.problem("other unit", 1, "The channel %s has a number in %s instead of %s, which is left out. Correct the device. If all devices send that unit, "+
+		"set --sent-unit of keepmq type channel, with the --scale and --offset that convert it.",
+		QuoteChannel(channel), QuoteChannel(unit), QuoteChannel(m.SentUnit))
+	return true
 }
 
 func (e *Event) reportNoNumber(channel, written string, m *Meaning) {
@@ -83,8 +94,8 @@ func (e *Event) reportNoNumber(channel, written string, m *Meaning) {
 			QuoteChannel(channel), e.command(channel, "--decimal-mark", DecimalComma))
 		return
 	}
-	e.problem("no number", 1, "The channel %s is stated to have numbers, so a value that is none is left out. If it means that there is no reading, run: %s",
-		QuoteChannel(channel), e.command(channel, "--missing", strings.Join(append(slices.Clone(m.Missing), "VALUE"), ",")))
+	e.problem("no number", 1, "The channel %s is stated to have numbers, so a value that is none is left out. "+
+		"keepmq sub shows what is sent. If it means that there is no reading, add it to --missing of keepmq type channel.", QuoteChannel(channel))
 }
 
 // readNumber returns the number in a text, or "", and the unit that follows it.

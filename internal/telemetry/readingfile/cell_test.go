@@ -28,6 +28,7 @@ func TestCellsOfAChannel(t *testing.T) {
 		{"2 open|closed", "'2 open|'closed", "stored as texts"},
 		{"1st|4G|1.2.3|10.200.100.100|2-3|12:30", "'1st|'4G|'1.2.3|'10.200.100.100|'2-3|'12:30", "stored as texts"},
 		{"nan|1|-NaN|inf|#DIV/0!|null|n/a|-", "1", "Skipped 7 readings (line 2, line 4, line 5): a word for a missing value"},
+		{"89490200001234567891", "'89490200001234567891", "stored as texts"},
 		{"null|null", "", "Skipped 2 readings"},
 		{"none|heating|unknown", "'none|'heating|'unknown", ""},
 		{"'007|'nan|'", "'007|'nan|''", ""},

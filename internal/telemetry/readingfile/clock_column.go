@@ -17,6 +17,7 @@ import (
 var (
 	startWords = wordSet("start starttime begin beginning from von ab beginn startzeit début debut inicio desde inizio van")
 	endWords   = wordSet("end endtime ending to until bis ende endzeit fin hasta fine tot")
+	hourWords  = wordSet("hour stunde heure hora uur")
 
 	// clockRange matches an interval such as 10:00 - 10:15, and captures its start.
 	clockRange = regexp.MustCompile(`^(\d\d?:\d\d) ?[-–] ?\d\d?:\d\d$`)
@@ -57,6 +58,19 @@ func startOfRange(cell string) string {
 	return cell
 }
 
+// clockCell returns a cell, with a whole number under a title such as Hour as a time of day.
+func (r *row) clockCell(column int) string {
+	cell := r.cell(column)
+	if cell == "" || len(cell) > 2 || !isDigits(cell) {
+		return cell
+	}
+	first, _, _ := strings.Cut(strings.ToLower(r.table.titles[column]), " ")
+	if !hourWords[first] {
+		return cell
+	}
+	return cell + ":00"
+}
+
 // findClockColumn looks in a table's first row of data for the time of day that its date lacks.
 func (w *walker) findClockColumn() {
 	r, t := &w.row, w.row.table
@@ -71,7 +85,7 @@ func (w *walker) findClockColumn() {
 	}
 	for i, title := range t.titles {
 		isName := i == t.device || i == t.entity || slices.Contains(t.series, i)
-		if i == dateColumn || isName || title == "" || !w.file.isClockOf(date, r.cell(i)) {
+		if i == dateColumn || isName || title == "" || !w.file.isClockOf(date, r.clockCell(i)) {
 			continue
 		}
 		if hasWord(title, startWords) && (len(t.clocks) == 0 || !hasWord(t.titles[t.clocks[0]], startWords)) {
@@ -123,7 +137,7 @@ func (s *surveyor) watchClocks(r *row, of *stream) error {
 	cells := []string{strings.Clone(r.times[0].cell)}
 	before := of.lastClocks
 	for n, i := range r.table.clocks[:min(len(r.table.clocks), maxClockTitles)] {
-		cell := r.cell(i)
+		cell := r.clockCell(i)
 		if !s.isClockOf(strings.TrimSuffix(cells[0], " 00:00:00"), cell) {
 			return nil
 		}

@@ -7,6 +7,7 @@ func TestTimeInASecondColumn(t *testing.T) {
 	runExamples(t, []example{
 		// github.com/corruptbear/my_sdge/issues/1
 		{"start time", "Date,Start Time,x\n5/20/2025,12:00 AM,1\n5/20/2025,1:00 PM,1", device, "d/x 00:00=1 13:00=1", guess},
+		{"hours", "Date,Hour,x\n2025-05-20,1,5\n2025-05-20,13,5", device, "d/x 01:00=5 13:00=5", guess},
 		{"von and bis", "Datum;bis;von;x\n20.05.2025;00:00;23:45;1,5", device, "d/bis 23:45='00:00; d/x 23:45=1.5", guess},
 		{"two dates", "Start Date,Start Time,End Date,x\n2025-05-20,10:00,,1", device, "d/x 10:00=1", guess},
 		{"no date column", "von;bis;x\n20.05.2025 10:00;;1", device, "d/x 10:00=1", []string{`from the column "von"`}},

@@ -25,7 +25,7 @@ type spellings struct {
 func (s *spellings) add(text string, x cell) {
 	one := spellings{width: len(text)}
 	switch {
-	case x.kind == textCell && isCode(text), hasBareExponent(text) && len(text) >= serialLength:
+	case x.kind == textCell && isCode(text), hasBareExponent(text) && len(text) >= serialLength, isICCID(text):
 		one.codes = 1
 	case x.kind == textCell:
 		one.words = 1
@@ -77,6 +77,11 @@ func isCode(text string) bool {
 		return !unicode.IsLetter(c) && !unicode.IsDigit(c) && !strings.ContainsRune(".-_", c)
 	}
 	return strings.ContainsAny(text, "0123456789") && !strings.ContainsFunc(text, isOther)
+}
+
+// isICCID reports whether a cell is the number of a SIM card that is too long for 64 bits.
+func isICCID(text string) bool {
+	return len(text) >= 20 && len(text) <= 22 && strings.HasPrefix(text, "89") && isDigits(text)
 }
 
 // isPadded reports whether a cell is a whole number with a leading zero.
@@ -151,7 +156,7 @@ func (p *pass) noteKind(r *row, text string, c *channel) {
 	if c.kindStated || !c.isText && !c.spellings.mayBeName(text) {
 		return
 	}
-	topic, format := "number "+c.name, "Values such as %s were read as numbers. To keep them as they are written, give --text %s"
+	topic, format := "number "+c.name, "Values such as %s were read as numbers. To keep them as they are written, delete the channel and give --text %s"
 	if c.isText {
 		topic, format = "text "+c.name, "Values such as %s are stored as texts, as their column seems to hold names. For numbers, give --number %s"
 	}

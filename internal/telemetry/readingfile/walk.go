@@ -146,7 +146,7 @@ func (w *walker) readTimes() (found bool) {
 	}
 	r.times = r.times[:0]
 	for _, g := range r.table.groups {
-		clock := r.cell(g.time)
+		clock := r.clockCell(g.time)
 		if r.table.clockNote != "" || g.date != none && strings.Contains(clock, " - ") { // else 10:00-11:00 has an offset
 			clock = startOfRange(clock)
 		}

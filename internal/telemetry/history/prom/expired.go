@@ -24,6 +24,7 @@ type curve int
 const (
 	meanCurve    curve = iota // only the average, in the middle
 	endsCurve                 // only the first and the last
+	stateCurve                // enough for the lookback to find one, each the nearer of the first and the last
 	lineCurve                 // as many as there were, on a straight line
 	counterCurve              // as many as there were, with the same increase
 	resetsCurve               // one for each reset
@@ -107,6 +108,8 @@ func (s *sampler) addInside(p tsdb.Point, intervals int64) {
 	switch {
 	case s.curve == resetsCurve:
 		intervals = t.Resets + 1
+	case s.curve == stateCurve:
+		intervals = min(intervals, (t.LastAt-t.FirstAt)/lookback.Milliseconds()+1)
 	case s.sparse && s.curve == counterCurve && t.Resets > 0:
 		intervals = min(intervals, 3)
 	case s.sparse, s.curve == endsCurve:
@@ -120,6 +123,10 @@ func (s *sampler) addInside(p tsdb.Point, intervals int64) {
 		switch {
 		case s.curve == resetsCurve:
 			v = math.Nextafter(v, math.Inf(-1))
+		case s.curve == stateCurve && 2*i < intervals:
+			v = t.First
+		case s.curve == stateCurve:
+			v = t.Last
 		case s.curve == counterCurve && t.Resets > 0:
 			v = counterAt(t, i, intervals)
 		default:

@@ -90,7 +90,7 @@ func newSampling(query *parser.EvalStmt, v *parser.VectorSelector, path []parser
 		call, _ := parents[1].(*parser.Call)
 		s.forRange(matrix, call)
 	case s.inSubquery: // it has steps of its own
-		s.curve = endsCurve
+		s.curve = stateCurve
 	default:
 		s.forSteps(parents)
 	}
