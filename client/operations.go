@@ -612,6 +612,11 @@ func (c *Client) DeleteSession(ctx context.Context, id string) error {
 	return c.Do(ctx, "DELETE", "/me/sessions/"+url.PathEscape(id), nil, nil)
 }
 
+// DeleteShadow: delete a named shadow.
+func (c *Client) DeleteShadow(ctx context.Context, org string, typ string, id string, shadow string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/shadows/"+url.PathEscape(shadow), nil, nil)
+}
+
 // DeleteSignInApp: delete an OAuth application and revoke its access.
 func (c *Client) DeleteSignInApp(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/sign-in-apps/"+url.PathEscape(id), nil, nil)
@@ -1282,6 +1287,12 @@ func (c *Client) GetServerKeys(ctx context.Context) (out ServerKeys, err error) 
 // GetService: show a service account.
 func (c *Client) GetService(ctx context.Context, org string, service string) (out Service, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/services/"+url.PathEscape(service), nil, &out)
+	return out, err
+}
+
+// GetShadow: show a named shadow; one that does not exist is empty, and has a warning.
+func (c *Client) GetShadow(ctx context.Context, org string, typ string, id string, shadow string) (out DesiredState, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/shadows/"+url.PathEscape(shadow), nil, &out)
 	return out, err
 }
 
@@ -2519,6 +2530,12 @@ func (c *Client) ListSessions(ctx context.Context) (out ListSession, err error) 
 	return out, err
 }
 
+// ListShadows: list a device's named shadows.
+func (c *Client) ListShadows(ctx context.Context, org string, typ string, id string) (out ListNamedShadow, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/shadows", nil, &out)
+	return out, err
+}
+
 // ListSignInApps: list the OAuth applications that act for people.
 func (c *Client) ListSignInApps(ctx context.Context, org string) (out ListSignInApp, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/sign-in-apps", nil, &out)
@@ -3297,6 +3314,12 @@ func (c *Client) UpdateRules(ctx context.Context, org string, in Rules) (out Rul
 // UpdateService: disable or enable a service account with all its API keys.
 func (c *Client) UpdateService(ctx context.Context, org string, service string, in Disable) (out Service, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/services/"+url.PathEscape(service), in, &out)
+	return out, err
+}
+
+// UpdateShadow: change the desired values of a named shadow, or create it.
+func (c *Client) UpdateShadow(ctx context.Context, org string, typ string, id string, shadow string, in StateChange) (out DesiredState, err error) {
+	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/shadows/"+url.PathEscape(shadow), in, &out)
 	return out, err
 }
 

@@ -794,6 +794,8 @@ type DesiredState struct {
 	Own        json.RawMessage `json:"own"`                 // The desired values that were set for the device itself.
 	Reported   json.RawMessage `json:"reported"`
 	ReportedAt time.Time       `json:"reported_at,omitzero"` // When its last report was stored.
+	Shadow     string          `json:"shadow,omitzero"`      // Its name, if this is a named shadow.
+	Shadows    []string        `json:"shadows,omitzero"`     // The names of the device's named shadows. Only GET returns them.
 	Values     []StateValue    `json:"values"`               // The same, key by key.
 	Version    int64           `json:"version"`              // It rises with every change, also of defaults and of what is reported.
 	Warning    string          `json:"warning,omitzero"`     // Why the device cannot get its state.
@@ -2056,6 +2058,12 @@ type ListNamedBundle struct {
 	Next  string        `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListNamedShadow is as the API has it.
+type ListNamedShadow struct {
+	Items []NamedShadow `json:"items"`         // Sorted by name or by time.
+	Next  string        `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListOrg is as the API has it.
 type ListOrg struct {
 	Items []Org  `json:"items"`         // Sorted by name or by time.
@@ -2451,6 +2459,11 @@ type NamedBundle struct {
 	ID          string                       `json:"id"`
 	Updated     time.Time                    `json:"updated"`
 	Version     string                       `json:"version,omitzero"`
+}
+
+// NamedShadow is as the API has it.
+type NamedShadow struct {
+	Shadow string `json:"shadow"` // Its name.
 }
 
 // Network is as the API has it.

@@ -148,6 +148,9 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 	if m.Received != 0 && c.withholdStoredLocked(m) { // it may have waited in the connection
 		return false
 	}
+	if grant.SkipsSender(m.From) {
+		return false
+	}
 	if !grant.Receives(m.Topic) {
 		c.b.metrics.dropDenied.Add(1)
 		c.showWithheld(grant, m.Topic, "the client may not receive this topic")

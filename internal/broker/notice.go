@@ -47,6 +47,9 @@ func (c *conn) notice(a auth.Action, topic string, err error) bool {
 // refusedMessage is refused for a message, which the client is told of.
 func (c *conn) refusedMessage(topic string, err error) error {
 	err = c.refused(auth.Publish, topic, err)
+	if c.rejectAsAWS(topic, err) {
+		return noticed{err}
+	}
 	if c.b.cfg.Notice == nil {
 		return err
 	}

@@ -140,7 +140,7 @@ func (s *site) values(from source) map[string][]string {
 	if s.profile == profile.IoT2 {
 		maps.Copy(values, map[string][]string{
 			"type": {typ}, "id": {id}, "typeId": {typ}, "deviceId": {id}, "device": {id}, "event": {"status"}, "interface": {"IPump"},
-			"who": {"device:" + from.name}, "client": {from.login.client},
+			"who": {"device:" + from.name}, "client": {from.login.client}, "shadow": {"wifi"},
 		})
 	}
 	return values

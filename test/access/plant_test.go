@@ -87,6 +87,7 @@ func (s *site) plantMessages(owner *account) {
 		}
 		for device, text := range map[string]string{"halldevice": hallDesired, yardDevice: yardDesired} {
 			owner.call(http.MethodPatch, s.path("/devices/pump/"+device+"/desired-state"), object{"desired": object{"password": text}}, nil)
+			owner.call(http.MethodPatch, s.path("/devices/pump/"+device+"/shadows/wifi"), object{"desired": object{"password": text}}, nil)
 		}
 		owner.mqtt.publish("iot-2/type/pump/id/halldevice/cmd/say/fmt/text", hallCommand)
 		owner.mqtt.publish("iot-2/type/pump/id/"+yardDevice+"/cmd/say/fmt/text", yardCommand)

@@ -38,13 +38,7 @@ func TestAWSShadow(t *testing.T) {
 	t.Run("our certificate", func(t *testing.T) {
 		t.Parallel()
 		m := newFleet(t)
-		m.device(t, "pump", "pump-7", "")
-		var enrolment struct{ Token string }
-		m.call(t, http.MethodPost, m.path("/devices/pump/pump-7/enrolments"), map[string]any{}, &enrolment)
-		m.request(t, "device")
-		var issued struct{ Certificate string }
-		m.call(t, http.MethodPost, "/enrol", map[string]string{"token": enrolment.Token, "csr": m.sh(t, "cat device.csr")}, &issued)
-		must(t, os.WriteFile(filepath.Join(m.dir, "device.pem"), []byte(issued.Certificate), 0o600))
+		m.enrolPump(t)
 		m.followShadow(t, map[string]any{"qos": 1})
 	})
 }
@@ -82,4 +76,15 @@ func (m maker) followShadow(t *testing.T, params map[string]any) {
 	must(t, err)
 	sees("got", `["accepted",7,{"delta":{"interval":60,"mode":"eco"},"desired":{"interval":60,"mode":"eco"},"reported":{"interval":30}}]`)
 	sees("deleted", `["accepted",8,null]`)
+}
+
+// enrolPump creates pump-7, with device.pem and device.key.
+func (m maker) enrolPump(t *testing.T) {
+	m.device(t, "pump", "pump-7", "")
+	var enrolment struct{ Token string }
+	m.call(t, http.MethodPost, m.path("/devices/pump/pump-7/enrolments"), map[string]any{}, &enrolment)
+	m.request(t, "device")
+	var issued struct{ Certificate string }
+	m.call(t, http.MethodPost, "/enrol", map[string]string{"token": enrolment.Token, "csr": m.sh(t, "cat device.csr")}, &issued)
+	must(t, os.WriteFile(filepath.Join(m.dir, "device.pem"), []byte(issued.Certificate), 0o600))
 }

@@ -56,6 +56,12 @@ func TestDesiredState(t *testing.T) {
 	r.follow("docs/guides/desired-state.md")
 }
 
+func TestAWS(t *testing.T) {
+	r := newReader(t)
+	r.withServer()
+	r.follow("docs/guides/aws.md")
+}
+
 func TestTutorial(t *testing.T) {
 	testtool.Need(t, "mosquitto_pub")
 	r := newReader(t)

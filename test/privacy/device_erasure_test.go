@@ -48,6 +48,7 @@ func plantDevice(d *desk.Desk) (owner keepmq.AppWithToken) {
 	d.Watson(owner.Key, owner.Token, http.MethodPut, "/config/lec", `{"enabled": true, "ttlDays": 7}`)
 	secrets := apply(d, d.Org, `POST /devices {"type": "sensor", "id": "doomed", "info": {"model": "MarkerModel"}, "metadata": {"tenant": "MarkerTenant"}}
 		PATCH /devices/sensor/doomed/desired-state {"desired": {"wifi": "MarkerState"}}
+		PATCH /devices/sensor/doomed/shadows/MarkerShadow {"desired": {"wifi": "MarkerState"}}
 		PUT /devices/sensor/doomed/location {"latitude": 77.1237, "longitude": 18.1}
 		POST /edge-variables {"devices": [{"device": "sensor:doomed", "set": {"host": "marker.invalid"}}]}
 		POST /commands {"devices": ["sensor:doomed"], "name": "stop", "payload": "{\"why\": \"MarkerCommand\"}"}
@@ -97,6 +98,7 @@ func TestNewDeviceWithTheIDOfADeletedOne(t *testing.T) {
 	seesNothingOld := func() {
 		t.Helper()
 		for _, path := range []string{"readings/export", "readings/export?device=doomed", "alarms?all=true", "commands", "devices/sensor/doomed",
+			"devices/sensor/doomed/shadows",
 			"devices/sensor/doomed/desired-state", "prometheus/api/v1/query?query=celsius%5B1h%5D", "/api/v0002/device/types/sensor/devices/doomed/diag/logs"} {
 			if got := getWith(d, hall, path); !strings.HasPrefix(got, "200") || oldData.MatchString(got) {
 				t.Errorf("%s in %s: %s", path, d.Org, got)

@@ -50,6 +50,7 @@ POST /devices {"type": "hub", "id": "z-hub", "registers": true}
 POST /devices {"type": "pump", "id": "p1", "gateway": "hub:z-hub", "info": {"model": "X", "descriptive_location": "PlantedStreet"}, "metadata": {"tenant": "PlantedName", "n": 1.5}}
 POST /devices {"type": "pump", "id": "p2"}
 PATCH /devices/pump/p1/desired-state {"desired": {"serial": 9007199254740993}}
+PATCH /devices/pump/p1/shadows/net:wifi {"desired": {"key": "PlantedPassword"}}
 PUT /devices/pump/p1/location {"latitude": 59.3, "longitude": 18.1}
 POST /groups {"id": "hall", "description": "The hall"}
 PATCH /groups/hall/devices {"add": [{"type": "pump", "id": "p1"}]}

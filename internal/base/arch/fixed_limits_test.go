@@ -33,6 +33,7 @@ var fixedLimits = map[string]string{
 	"Ended commands":                           "device/command: keptDays maxDeviceHistory maxOrgHistory maxHistoryBytes",
 	"Declared commands":                        "device/command: maxDeclared MaxDeclaration",
 	"Desired values":                           "device/desired/document: MaxBytes maxValues maxDepth maxKey",
+	"Named shadows":                            "device/desired: maxShadows maxShadowName",
 	"Stored state of":                          "device/desired: maxOrgBytes",
 	"Changes of its state":                     "device/desired: writesPerSecond writeBurst",
 	"Messages about its state":                 "device/desired: readsPerSecond readBurst",

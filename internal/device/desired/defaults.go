@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/desired/document"
@@ -101,6 +102,12 @@ func (s *Service) SetDefaults(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err := s.mayUseDefaults(ctx, a, org, t, toChange); err != nil {
 		return d, err
 	}
+	table, err := s.cfg.Access.Topics(ctx, org)
+	if err != nil {
+		return d, err
+	}
+	// As in Set, a repeat raises the version where devices have AWS's topics.
+	repeats := slices.ContainsFunc(table.ShadowTypes(), func(typ string) bool { return typ == t.Type || t.Group != "" })
 	err = s.inSession(ctx, org, s.cfg.DB.Update, func(tx *session) (err error) {
 		if err := tx.checkExists(ctx, t); err != nil {
 			return err
@@ -113,7 +120,7 @@ func (s *Service) SetDefaults(ctx context.Context, a iam.Actor, org auth.OrgID, 
 			return err
 		}
 		values, changes := c.apply(d.Values, s.cfg.Now())
-		if len(changes) == 0 {
+		if len(changes) == 0 && !repeats {
 			return nil
 		}
 		if err := values.Check(); err != nil {

@@ -85,12 +85,12 @@ func start(t *testing.T, m *mapping.Mapping) *fixture {
 	dispatcher := downlink.New(downlink.Config{Brokers: func() downlink.Brokers { return b }, Recipients: downlink.Recipients(f.db), Log: log})
 	f.Service = New(Config{
 		DB: fillableDB{f.db, &f.diskFull}, Ring: base.Ring, Access: r.Access, Devices: r.Devices, Downlink: dispatcher, Refusals: r.RefusalLog, Log: log,
-		Now: func() time.Time { return time.Unix(f.seconds.Load(), 0) },
+		Engine: engine, Messaging: r.Messaging, Now: func() time.Time { return time.Unix(f.seconds.Load(), 0) },
 	})
 	keys := httptest.NewTLSServer(nil)
 	keys.Close()
 	b, err = broker.New(broker.Config{
-		Verifier: r.Verifier, Engine: engine, Log: log,
+		Verifier: r.Verifier, Engine: engine, Log: log, Refusals: r.RefusalLog,
 		Guard: f.Guard(mgmt.New(mgmt.Config{DB: f.db, Devices: r.Devices, Engine: engine, Log: log})),
 		TLS:   func() *tls.Config { return &tls.Config{Certificates: keys.TLS.Certificates} },
 		Used: func(u broker.Use) {

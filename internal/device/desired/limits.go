@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/device/desired/document"
 	"github.com/keepmq/keepmq/internal/device/downlink"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // What one device may do. State shares the control database with sign-ins and revocations.
@@ -49,11 +50,16 @@ func (s *Service) beginWrite(ctx context.Context, d downlink.Device) (done func(
 	if !s.take(d, "write", time.Second/writesPerSecond, writeBurst) {
 		return nil, errs.E(errs.Exhausted, "a device may change its state %d times a second; send measurements as events", writesPerSecond)
 	}
+	return s.awaitTurn(ctx, d.Org)
+}
+
+// awaitTurn waits until a client of an organisation may write.
+func (s *Service) awaitTurn(ctx context.Context, org auth.OrgID) (done func(), err error) {
 	s.waitingWriters.Add(1)
 	defer s.waitingWriters.Add(-1)
 	ctx, cancel := context.WithTimeout(ctx, maxWriteWait)
 	defer cancel()
-	unlock, err := s.orgLocks.lock(ctx, d.Org)
+	unlock, err := s.orgLocks.lock(ctx, org)
 	if err != nil {
 		return nil, errBusy
 	}

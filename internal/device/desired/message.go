@@ -35,6 +35,17 @@ func (s *Service) addressOf(table *mapping.Table, d records.Device) address {
 	return to
 }
 
+// named returns the address of one of the device's shadows. A named one has AWS's topics only.
+func (to address) named(name string) address {
+	switch {
+	case name == "":
+		return to
+	case to.shadow == "":
+		return address{}
+	}
+	return address{shadow: to.shadow + "name/" + name + "/", now: to.now}
+}
+
 func (to address) exists() bool { return to.delta != topic.Name{} || to.shadow != "" }
 
 // current returns messages with the state of r.

@@ -25,9 +25,13 @@ const (
 	pushShadowDelta                     // unless it is empty
 	pushShadowUpdate                    // tells a shadow's client the new version
 	pushIfLagging                       // everyPush, if there is a difference
+	pushNamedDeltas                     // of all its named shadows
+	pushListedDeltas                    // of those in outbox.listed
+	pushToBackends                      // its defaults have changed, which backends have yet to hear
 
-	everyPush   = pushDelta | pushDesired | pushShadowDelta
-	afterChange = everyPush | pushShadowUpdate
+	everyPush     = pushDelta | pushDesired | pushShadowDelta
+	afterChange   = everyPush | pushShadowUpdate | pushToBackends
+	afterOverflow = everyPush | pushShadowUpdate | pushNamedDeltas
 )
 
 // An outbox is what waits in memory for one device.
@@ -35,7 +39,18 @@ type outbox struct {
 	messages []*downlink.Message
 	bytes    int
 	// due is read from the store when the messages are gone, so that many changes make one message.
-	due pushes
+	due    pushes
+	listed []string
+}
+
+// list makes the delta of a named shadow due.
+func (o *outbox) list(name string) {
+	if len(o.listed) == maxShadows {
+		o.due |= pushNamedDeltas
+		return
+	}
+	o.listed = append(o.listed, name)
+	o.due |= pushListedDeltas
 }
 
 func (o *outbox) isFull() bool {
@@ -72,7 +87,7 @@ func (s *Service) send(d downlink.Device, messages []*downlink.Message) {
 	}
 	s.withOutbox(d, func(o *outbox) {
 		if o.isFull() {
-			o.due |= afterChange
+			o.due |= afterOverflow
 		} else {
 			o.add(messages)
 		}
@@ -118,14 +133,30 @@ func (s *Service) loadDue(ctx context.Context, d downlink.Device) error {
 	}
 	defer unlock()
 	var due pushes
-	s.withOutbox(d, func(o *outbox) { due, o.due = o.due, 0 }) // before reading, so that a later change is due again
-	to, r, err := s.read(ctx, d)
+	var listed []string
+	s.withOutbox(d, func(o *outbox) { // before reading, so that a later change is due again
+		due, o.due = o.due, 0
+		listed, o.listed = o.listed, nil
+	})
+	messages, err := s.dueMessages(ctx, d, due, listed)
 	if errs.CodeOf(err) == errs.NotFound {
 		return nil
 	}
 	if err != nil {
-		s.withOutbox(d, func(o *outbox) { o.due |= due })
+		s.withOutbox(d, func(o *outbox) { o.due |= due | pushNamedDeltas })
 		return err
+	}
+	s.withOutbox(d, func(o *outbox) { o.add(messages) })
+	if due&pushToBackends != 0 {
+		s.tellBackends(ctx, d.Org, messages)
+	}
+	return nil
+}
+
+func (s *Service) dueMessages(ctx context.Context, d downlink.Device, due pushes, listed []string) ([]*downlink.Message, error) {
+	to, r, err := s.read(ctx, Shadow{Device: d})
+	if err != nil {
+		return nil, err
 	}
 	if due&pushIfLagging != 0 && len(r.delta()) > 0 {
 		due |= everyPush
@@ -134,21 +165,24 @@ func (s *Service) loadDue(ctx context.Context, d downlink.Device) error {
 	if due&pushShadowUpdate != 0 {
 		messages = append(messages, to.shadowUpdated(nil, r, sections{Desired: r.desired()}, "")...)
 	}
-	s.withOutbox(d, func(o *outbox) { o.add(messages) })
-	return nil
+	if to.shadow == "" || due&(pushNamedDeltas|pushListedDeltas) == 0 {
+		return messages, nil
+	}
+	named, err := s.namedDeltas(ctx, d, to, func(name string) bool { return due&pushNamedDeltas != 0 || slices.Contains(listed, name) })
+	return append(messages, named...), err
 }
 
-// read returns the address and the record of a device.
-func (s *Service) read(ctx context.Context, d downlink.Device) (to address, r record, err error) {
-	table, err := s.cfg.Access.Topics(ctx, d.Org)
+// read returns the address and the record of a shadow.
+func (s *Service) read(ctx context.Context, x Shadow) (to address, r record, err error) {
+	table, err := s.cfg.Access.Topics(ctx, x.Org)
 	if err != nil {
 		return to, r, err
 	}
-	err = s.view(ctx, d.Org, func(tx *session) (err error) {
-		r, err = tx.read(ctx, d)
+	err = s.view(ctx, x.Org, func(tx *session) (err error) {
+		r, err = tx.readShadow(ctx, x)
 		return err
 	})
-	return s.addressOf(table, r.device), r, err
+	return s.addressOf(table, r.device).named(x.Name), r, err
 }
 
 // Begin implements downlink.Source.
@@ -166,7 +200,7 @@ func (s source) End(ctx context.Context, d downlink.Device, m *downlink.Message,
 	if outcome != broker.TooLarge {
 		return nil
 	}
-	if _, r, err := s.read(ctx, d); err == nil {
+	if _, r, err := s.read(ctx, Shadow{Device: d}); err == nil {
 		s.noteRefusal(r.device.Principal(), auth.Receive, m.Topic, "the state is larger than the client's Maximum Packet Size")
 	}
 	return nil

@@ -103,7 +103,7 @@ func (s *Service) serveChangedDevices(ctx context.Context) {
 				used[d.Org] = s.mayHaveState(ctx, d.Org)
 			}
 			if used[d.Org] {
-				batch.push(ctx, d, pushIfLagging)
+				batch.push(ctx, d, pushIfLagging|pushNamedDeltas)
 			}
 		}
 	}
@@ -111,7 +111,8 @@ func (s *Service) serveChangedDevices(ctx context.Context) {
 
 // mayHaveState reports false if an organisation certainly has no state.
 func (s *Service) mayHaveState(ctx context.Context, org auth.OrgID) bool {
-	const q = `SELECT EXISTS (SELECT 1 FROM state_document WHERE org = $1) OR EXISTS (SELECT 1 FROM state_type_default WHERE org = $1)`
+	const q = `SELECT EXISTS (SELECT 1 FROM state_document WHERE org = $1) OR EXISTS (SELECT 1 FROM state_type_default WHERE org = $1)
+		OR EXISTS (SELECT 1 FROM state_shadow WHERE org = $1)`
 	has, err := store.Value[bool](iam.ForOrg(ctx, org), s.cfg.DB, q, org)
 	return has || err != nil
 }

@@ -33,6 +33,7 @@ type body struct {
 type record struct {
 	body
 	device   records.Device
+	shadow   string          // its name, if it is a named one
 	exists   bool            // it has a body
 	size     int             // of the sealed body
 	defaults document.Object // of its type and its groups, each with its source
@@ -189,13 +190,16 @@ func (tx *session) write(ctx context.Context, r *record) error {
 	d := r.name()
 	var sealed []byte
 	if r.exists {
-		sealed = tx.seal(Target{Type: d.Type, Device: d.ID}, r.body)
+		sealed = tx.seal(Shadow{d, r.shadow}.target(), r.body)
 	}
 	if err := addBytes(ctx, tx.Tx, d.Org, len(sealed)-r.size); err != nil {
 		return err
 	}
 	r.ownVersion++
 	r.size, r.newDefaults = len(sealed), false
+	if r.shadow != "" {
+		return tx.writeNamed(ctx, r, sealed)
+	}
 	const q = `INSERT INTO state_document (org, type, device, version, type_version, caught_up, body) VALUES ($1, $2, $3, $4, $5, $6, $7)
 		ON CONFLICT (org, type, device) DO UPDATE
 		SET version = excluded.version, type_version = excluded.type_version, caught_up = excluded.caught_up, body = excluded.body`
@@ -221,11 +225,12 @@ func addBytes(ctx context.Context, tx *store.Tx, org auth.OrgID, growth int) err
 	return nil
 }
 
-// update lets edit change the record of a device, and stores it if edit reports a change. After the
-// commit, it sends the device the messages that announce returns.
-func (s *Service) update(ctx context.Context, d downlink.Device, edit func(*session, *record) (bool, error),
+// update lets edit change the record of a shadow, and stores it if edit reports a change. After the
+// commit, it sends the device and the backends the messages that announce returns.
+func (s *Service) update(ctx context.Context, x Shadow, edit func(*session, *record) (bool, error),
 	announce func(to address, before, after record) []*downlink.Message,
 ) (after record, err error) {
+	d := x.Device
 	table, err := s.cfg.Access.Topics(ctx, d.Org)
 	if err != nil {
 		return after, err
@@ -238,7 +243,7 @@ func (s *Service) update(ctx context.Context, d downlink.Device, edit func(*sess
 	var before record
 	err = s.inSession(ctx, d.Org, s.cfg.DB.Update, func(tx *session) (err error) {
 		tx.Raise(store.Ordinary)
-		before, err = tx.read(ctx, d)
+		before, err = tx.readShadow(ctx, x)
 		if err != nil {
 			return err
 		}
@@ -253,6 +258,8 @@ func (s *Service) update(ctx context.Context, d downlink.Device, edit func(*sess
 		return record{}, err
 	}
 	// Commit point: only what is stored is sent.
-	s.send(d, announce(s.addressOf(table, after.device), before, after))
+	messages := announce(s.addressOf(table, after.device).named(x.Name), before, after)
+	s.send(d, messages)
+	s.tellBackends(ctx, d.Org, messages)
 	return after, nil
 }

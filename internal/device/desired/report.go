@@ -30,9 +30,9 @@ func canBeRecipient(who auth.Principal) bool {
 	return who.Kind == auth.Device || who.Kind == auth.Gateway || who.Kind == auth.User
 }
 
-// topicsFor returns the table for a message, or nil if its sender cannot report.
+// topicsFor returns the table for a message, or nil if its sender cannot report and it is not for a shadow.
 func (g guard) topicsFor(ctx context.Context, m *engine.Message) (*mapping.Table, error) {
-	if !canBeRecipient(m.From) {
+	if !canBeRecipient(m.From) && !auth.IsAWS(m.Topic.String()) {
 		return nil, nil
 	}
 	return g.cfg.Access.Topics(ctx, m.Org)
@@ -47,7 +47,7 @@ func (g guard) Check(ctx context.Context, m *engine.Message) error {
 	if _, _, ok := table.ShadowRequest(m.Topic); ok {
 		return nil // it is answered on /rejected
 	}
-	if isShadowAnswer(table, m.Topic) {
+	if auth.IsAWS(m.Topic.String()) {
 		return g.refused(m, errShadowAnswer)
 	}
 	match, ok := table.MatchState(m.Topic)
@@ -66,7 +66,7 @@ func (g guard) Admit(ctx context.Context, m *engine.Message) (handed func(), err
 	}
 	if thing, operation, ok := table.ShadowRequest(m.Topic); ok {
 		err = g.serveShadow(ctx, table, m, thing, operation)
-	} else if isShadowAnswer(table, m.Topic) {
+	} else if auth.IsAWS(m.Topic.String()) {
 		err = errShadowAnswer
 	} else if match, ok := table.MatchState(m.Topic); ok {
 		err = g.storeReport(ctx, match, m)
@@ -79,12 +79,8 @@ func (g guard) Admit(ctx context.Context, m *engine.Message) (handed func(), err
 	return func() {}, nil
 }
 
-// errShadowAnswer keeps a device with a wide topic rule from forging another's desired state.
+// errShadowAnswer keeps a device from forging another's desired state or jobs, on a front of an older version too.
 var errShadowAnswer = errs.E(errs.Denied, "only the server publishes on this topic; a device publishes on get, update and delete of its own shadow")
-
-func isShadowAnswer(table *mapping.Table, name topic.Name) bool {
-	return slices.ContainsFunc(table.ShadowAnswers(), func(f topic.Filter) bool { return f.Match(name) })
-}
 
 // refused records why a message is refused, and returns the error for its sender. err may be nil.
 func (g guard) refused(m *engine.Message, err error) error {
@@ -147,7 +143,7 @@ func (s *Service) storeReport(ctx context.Context, match mapping.Match, m *engin
 	now := s.cfg.Now()
 	report.Reported = report.Reported.WrittenAt(now.Unix())
 	edit := func(r *record) error { return r.apply(report, now) }
-	return s.updateByDevice(ctx, d, m.From, edit, func(to address, before, after record) []*downlink.Message {
+	return s.updateByDevice(ctx, Shadow{Device: d}, m.From, edit, func(to address, before, after record) []*downlink.Message {
 		if !s.hasDrifted(before, after) {
 			return nil
 		}
@@ -168,16 +164,16 @@ func (tx *session) checkSpeaksFor(ctx context.Context, who auth.Principal, d dow
 }
 
 // updateByDevice is update for a change that a device asks for, within the limits of those.
-func (s *Service) updateByDevice(ctx context.Context, d downlink.Device, who auth.Principal, edit func(*record) error,
+func (s *Service) updateByDevice(ctx context.Context, x Shadow, who auth.Principal, edit func(*record) error,
 	announce func(to address, before, after record) []*downlink.Message,
 ) error {
-	done, err := s.beginWrite(ctx, d)
+	done, err := s.beginWrite(ctx, x.Device)
 	if err != nil {
 		return err
 	}
 	defer done()
-	_, err = s.update(ctx, d, func(tx *session, r *record) (bool, error) {
-		if err := tx.checkSpeaksFor(ctx, who, d); err != nil { // it may have been revoked while it waited
+	_, err = s.update(ctx, x, func(tx *session, r *record) (bool, error) {
+		if err := tx.checkSpeaksFor(ctx, who, x.Device); err != nil { // it may have been revoked while it waited
 			return false, err
 		}
 		return true, edit(r)

@@ -10,11 +10,11 @@ import (
 var Resources = []resource.Resource{{
 	Name:    "desired state",
 	Subject: "devices",
-	Routes:  "org/lagging-devices org/devices/*/*/desired-state org/types/*/desired-state org/groups/*/desired-state",
+	Routes:  "org/lagging-devices org/devices/*/*/desired-state org/devices/*/*/shadows org/types/*/desired-state org/groups/*/desired-state",
 	Views:   "org/lagging-devices",
 	Actions: "state.delete state.group-defaults state.set state.type-defaults",
 	Tables: resource.Tables{
-		Device: "state_document",
+		Device: "state_document state_shadow",
 		Org:    "state_deleted_device state_group_default state_org state_type_default",
 	},
 	DeviceRows: []resource.DeviceRows{{Table: "state_deleted_device", Note: "only its id and a version remain"}},
@@ -22,16 +22,23 @@ var Resources = []resource.Resource{{
 		{Name: "type-defaults", Parent: "types", Path: "/types/{id}/desired-state", Needs: []string{"desired"}},
 		{Name: "group-defaults", Parent: "groups", Path: "/groups/{id}/desired-state", Needs: []string{"desired"}},
 		{Name: "device-states", Parent: "devices", Path: "/devices/{type}/{id}/desired-state", Needs: []string{"own", "reported"}},
+		{Name: "named-shadows", Parent: "devices", Path: "/devices/{type}/{id}/shadows", Detail: shadowPath},
 	},
 	Import: []resource.Step{
 		{Part: "type-defaults", Phase: resource.Types, Name: "{id}",
 			Apply: resource.Send(http.MethodPatch, "/types/{id}/desired-state", resource.Fields("desired"))},
 		{Part: "device-states", Phase: resource.Devices, Name: "{type}:{id}", Parallel: true,
-			When: resource.Having("own"),
-			Apply: resource.Send(http.MethodPatch, "/devices/{type}/{id}/desired-state", func(state resource.Object) resource.Object {
-				return resource.Object{"desired": state["own"]}
-			})},
+			When:  resource.Having("own"),
+			Apply: resource.Send(http.MethodPatch, "/devices/{type}/{id}/desired-state", ownValues)},
+		{Part: "named-shadows", Phase: resource.Devices, Name: "{type}:{id} {shadow}", Parallel: true,
+			Apply: resource.Send(http.MethodPatch, shadowPath, ownValues)},
 		{Part: "group-defaults", Phase: resource.Groups, Name: "{id}",
 			Apply: resource.Send(http.MethodPatch, "/groups/{id}/desired-state", resource.Fields("desired"))},
 	},
 }}
+
+const shadowPath = "/devices/{type}/{id}/shadows/{shadow}"
+
+func ownValues(state resource.Object) resource.Object {
+	return resource.Object{"desired": state["own"]}
+}

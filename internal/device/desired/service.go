@@ -27,6 +27,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -36,14 +37,16 @@ const outage errs.Outage = "desired state is unavailable; try again"
 
 // Config names what a Service is built on. Refusals and Now may be nil.
 type Config struct {
-	DB       store.DB
-	Ring     *keyring.Ring
-	Access   access.Checker
-	Devices  *devices.Service
-	Downlink *downlink.Dispatcher
-	Refusals *refusal.Log // tells owners why a report was refused
-	Log      *slog.Logger
-	Now      func() time.Time
+	DB        store.DB
+	Ring      *keyring.Ring
+	Access    access.Checker
+	Messaging access.Messaging
+	Devices   *devices.Service
+	Downlink  *downlink.Dispatcher
+	Engine    engine.Engine // carries the messages of shadows to backends
+	Refusals  *refusal.Log  // tells owners why a report was refused
+	Log       *slog.Logger
+	Now       func() time.Time
 }
 
 // A Service keeps the state of all organisations' devices. It is safe for concurrent use.

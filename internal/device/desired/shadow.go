@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -10,113 +11,212 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/desired/document"
 	"github.com/keepmq/keepmq/internal/device/downlink"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
+// A shadowCall is one request to a shadow.
+type shadowCall struct {
+	*Service
+	who       auth.Principal
+	isBackend bool
+	shadow    Shadow // without a type if a backend has named an unknown thing
+	request   shadowRequest
+}
+
 // serveShadow carries out a request to a device's shadow, and queues its answers. As on AWS, a
 // request that is rejected is still acknowledged. Only if the store fails is it not.
 func (s *Service) serveShadow(ctx context.Context, table *mapping.Table, m *engine.Message, thing, operation string) error {
-	d, err := s.shadowOwner(ctx, table, m.From, thing)
+	c, err := s.newShadowCall(ctx, table, m.From, thing)
 	if err != nil {
 		return err
 	}
 	var isFull bool
-	s.withOutbox(d, func(o *outbox) { isFull = o.isFull() })
-	if isFull {
+	s.withOutbox(c.shadow.Device, func(o *outbox) { isFull = o.isFull() })
+	if isFull && !c.isBackend {
 		return errs.E(errs.Exhausted, "the answers to earlier requests to the shadow have not been acknowledged")
 	}
-	request, err := parseShadowRequest(m.Payload, operation == "update")
-	switch {
-	case err != nil:
-	case strings.HasPrefix(operation, "name/"):
-		err = reject(http.StatusBadRequest, "Named shadows are not supported; use the classic shadow")
-	case operation == "get":
-		err = s.getShadow(ctx, d, request)
-	case operation == "update":
-		err = s.updateShadow(ctx, d, m.From, request)
-	default:
-		err = s.deleteShadow(ctx, d, m.From, request)
-	}
+	err = c.carryOut(ctx, operation, m.Payload)
 	if err == nil {
-		return nil
+		return c.publishReport(ctx, table)
 	}
 	answer := rejectionOf(err)
 	to := address{shadow: mapping.ShadowPrefix(thing), now: s.cfg.Now().Unix()}
-	s.send(d, to.shadowRejected(operation, answer.code, answer.message, request.token))
-	switch answer.code {
-	case http.StatusInternalServerError:
+	c.answer(ctx, to.shadowRejected(operation, answer.code, answer.message, c.request.token))
+	if answer.code == http.StatusInternalServerError {
 		return err
-	case http.StatusNotFound, http.StatusConflict: // these are part of a client's normal work
-	default:
+	}
+	isRoutine := answer.code == http.StatusConflict || answer.code == http.StatusNotFound && c.shadow.Type != ""
+	if !isRoutine {
 		s.noteRefusal(m.From, auth.Publish, m.Topic, answer.message)
 	}
 	return nil
 }
 
-// shadowOwner returns the device with a shadow that a client means by a thing's name.
-func (s *Service) shadowOwner(ctx context.Context, table *mapping.Table, who auth.Principal, thing string) (d downlink.Device, err error) {
-	err = s.view(ctx, who.Org, func(tx *session) error {
+// newShadowCall finds the device that a client means by a thing's name: one that it speaks for or, for a backend, any.
+func (s *Service) newShadowCall(ctx context.Context, table *mapping.Table, who auth.Principal, thing string) (c shadowCall, err error) {
+	c = shadowCall{Service: s, who: who, shadow: Shadow{Device: downlink.Device{Org: who.Org, ID: thing}}}
+	c.isBackend, err = s.cfg.Messaging.IsBackend(ctx, who)
+	if err != nil {
+		return c, err
+	}
+	err = s.view(ctx, who.Org, func(tx *session) (err error) {
+		var types []string
 		for _, typ := range table.ShadowTypes() {
-			d = downlink.Device{Org: who.Org, Type: typ, ID: thing}
-			err := tx.checkSpeaksFor(ctx, who, d)
-			if errs.CodeOf(err) != errs.Denied {
+			if c.isBackend {
+				_, err = records.ReadDevice(ctx, tx.Tx, who.Org, typ, thing)
+			} else {
+				err = tx.checkSpeaksFor(ctx, who, downlink.Device{Org: who.Org, Type: typ, ID: thing})
+			}
+			if code := errs.CodeOf(err); code == errs.Denied || code == errs.NotFound {
+				continue
+			}
+			if err != nil {
 				return err
 			}
+			types = append(types, typ)
 		}
-		return errs.E(errs.Denied, "this client has no device with this shadow")
+		switch {
+		case len(types) > 1 && c.isBackend:
+			return errs.E(errs.Denied, "the types %s each have a thing with this name; use the API, which names the type", strings.Join(types, ", "))
+		case len(types) > 0:
+			c.shadow.Type = types[0]
+		case !c.isBackend:
+			return errs.E(errs.Denied, "this client has no device with this shadow, and is no backend; see: keepmq manual aws")
+		}
+		return nil
 	})
-	return d, err
+	return c, err
 }
 
-func noShadow(d downlink.Device) error {
-	return reject(http.StatusNotFound, "No shadow exists with name: '"+d.ID+"'")
-}
-
-func (s *Service) getShadow(ctx context.Context, d downlink.Device, request shadowRequest) error {
-	if err := s.allowRead(d); err != nil {
+// carryOut reads and serves a request. The operation is the end of its topic, such as "name/wifi/get".
+func (c *shadowCall) carryOut(ctx context.Context, operation string, payload []byte) (err error) {
+	verb, isNamed := strings.CutPrefix(operation, "name/")
+	if isNamed {
+		c.shadow.Name, verb, _ = strings.Cut(verb, "/")
+	}
+	c.request, err = parseShadowRequest(payload, verb == "update")
+	if err != nil {
 		return err
 	}
-	unlock, err := s.deviceLocks.lock(ctx, d)
+	if err := checkShadowName(c.shadow.Name); err != nil && isNamed {
+		return err
+	}
+	switch {
+	case c.shadow.Type == "":
+		return reject(http.StatusNotFound, "Thing not found")
+	case verb == "get":
+		return c.getShadow(ctx)
+	case verb == "update":
+		return c.updateShadow(ctx)
+	}
+	return c.deleteShadow(ctx)
+}
+
+// answer sends the answer to a request that has changed nothing. The device is spared those to backends.
+func (c shadowCall) answer(ctx context.Context, messages []*downlink.Message) {
+	if !c.isBackend {
+		c.send(c.shadow.Device, messages)
+	}
+	c.tellBackends(ctx, c.shadow.Org, messages)
+}
+
+func (c shadowCall) noShadow() error {
+	return reject(http.StatusNotFound, "No shadow exists with name: '"+cmp.Or(c.shadow.Name, c.shadow.ID)+"'")
+}
+
+func (c shadowCall) getShadow(ctx context.Context) error {
+	if err := c.allowGet(); err != nil {
+		return err
+	}
+	unlock, err := c.deviceLocks.lock(ctx, c.shadow.Device)
 	if err != nil {
 		return outage.Wrap(err)
 	}
 	defer unlock()
-	to, r, err := s.read(ctx, d)
+	to, r, err := c.read(ctx, c.shadow)
 	if err != nil {
 		return err
 	}
 	if r.isEmpty() {
-		return noShadow(d)
+		return c.noShadow()
 	}
 	all := sectionsOf(r)
 	all.Delta = orNil(r.delta())
-	s.send(d, to.shadowAccepted("get", to.document(all, r.version()), request.token))
+	c.answer(ctx, to.shadowAccepted("get", to.document(all, r.version()), c.request.token))
 	return nil
 }
 
-func (s *Service) updateShadow(ctx context.Context, d downlink.Device, who auth.Principal, request shadowRequest) error {
-	now := s.cfg.Now()
-	update := request.update
+// allowGet counts backends apart, so that they cannot use up a device's rate.
+func (c shadowCall) allowGet() error {
+	if !c.isBackend {
+		return c.allowRead(c.shadow.Device)
+	}
+	if !c.take(c.shadow.Device, "backend read", time.Second/readsPerSecond, readBurst) {
+		return errs.E(errs.Exhausted, "backends may read a thing's shadows %d times a second; subscribe to update/documents", readsPerSecond)
+	}
+	return nil
+}
+
+// change is update within the limits of the caller. A backend's change is audited.
+func (c shadowCall) change(ctx context.Context, edit func(*record) error, announce func(to address, before, after record) []*downlink.Message) error {
+	if !c.isBackend {
+		return c.updateByDevice(ctx, c.shadow, c.who, edit, announce)
+	}
+	if !c.take(c.shadow.Device, "backend write", time.Second/writesPerSecond, writeBurst) {
+		return errs.E(errs.Exhausted, "backends may change a thing's shadows %d times a second; put several values into one update", writesPerSecond)
+	}
+	done, err := c.awaitTurn(ctx, c.shadow.Org)
+	if err != nil {
+		return err
+	}
+	defer done()
+	actor := iam.Actor{Principal: c.who}
+	if c.who.Kind == auth.Person {
+		actor.Principal.Org = "" // a person has one only as an MQTT client
+	}
+	_, err = c.update(ctx, c.shadow, func(tx *session, r *record) (bool, error) {
+		before := *r
+		if err := edit(r); err != nil {
+			return false, err
+		}
+		if !r.exists {
+			return true, c.shadow.audit(ctx, tx, actor, "state.delete", map[string]any{"version": r.version() + 1})
+		}
+		detail := auditDetail(document.Changes(before.Desired, r.Desired), r.version()+1)
+		if reported := document.Changes(before.Reported, r.Reported); len(reported) > 0 {
+			detail["reported"] = strings.Join(keysOf(reported.Paths(), maxAuditedKeys), " ")
+		}
+		return true, c.shadow.audit(ctx, tx, actor, "state.set", detail)
+	}, announce)
+	return err
+}
+
+func (c shadowCall) updateShadow(ctx context.Context) error {
+	now := c.cfg.Now()
+	update, token := c.request.update, c.request.token
 	update.Desired, update.Reported = update.Desired.WrittenAt(now.Unix()), update.Reported.WrittenAt(now.Unix())
 	edit := func(r *record) error {
-		if request.version != nil && *request.version != r.version() {
+		if c.request.version != nil && *c.request.version != r.version() {
 			return reject(http.StatusConflict, "Version conflict")
 		}
 		return r.apply(update, now)
 	}
-	return s.updateByDevice(ctx, d, who, edit, func(to address, before, after record) []*downlink.Message {
+	return c.change(ctx, edit, func(to address, before, after record) []*downlink.Message {
 		var messages []*downlink.Message
-		desiredChanged := len(document.Changes(before.desired(), after.desired())) > 0
-		if desiredChanged {
+		// A backend repeats a value to have it sent again. A device that does so in answer to a delta would never stop.
+		desiredSet := c.isBackend && len(update.Desired) > 0 || len(document.Changes(before.desired(), after.desired())) > 0
+		if desiredSet {
 			messages = to.current(after, pushDelta|pushDesired)
 		}
 		// With new defaults, the delta may still be on its way, and this version would make it look old.
-		if desiredChanged || before.newDefaults || s.hasDrifted(before, after) {
-			messages = append(messages, to.shadowDelta(after, request.token)...)
+		if desiredSet || before.newDefaults || c.hasDrifted(before, after) {
+			messages = append(messages, to.shadowDelta(after, token)...)
 		}
-		return append(messages, to.shadowUpdated(&before, after, update, request.token)...)
+		return append(messages, to.shadowUpdated(&before, after, update, token)...)
 	})
 }
 
@@ -142,19 +242,19 @@ func patched(values, patch document.Object, cleared bool) document.Object {
 	return document.Merge(values, patch)
 }
 
-func (s *Service) deleteShadow(ctx context.Context, d downlink.Device, who auth.Principal, request shadowRequest) error {
+func (c shadowCall) deleteShadow(ctx context.Context) error {
 	edit := func(r *record) error {
 		if r.isEmpty() {
-			return noShadow(d)
+			return c.noShadow()
 		}
 		r.clear()
 		return nil
 	}
-	return s.updateByDevice(ctx, d, who, edit, func(to address, before, after record) []*downlink.Message {
+	return c.change(ctx, edit, func(to address, before, after record) []*downlink.Message {
 		var messages []*downlink.Message
-		if s.hasDrifted(before, after) {
+		if c.isBackend || c.hasDrifted(before, after) {
 			messages = to.current(after, everyPush)
 		}
-		return slices.Concat(messages, to.shadowDeleted(after, request.token))
+		return slices.Concat(messages, to.shadowDeleted(after, c.request.token))
 	})
 }

@@ -10,6 +10,12 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
+// The levels of a shadow's topics, from 0, that name the thing and a named shadow.
+const (
+	thingLevel = 2
+	nameLevel  = 5
+)
+
 // A shadowDocument is the payload of most messages of AWS's shadow service.
 type shadowDocument struct {
 	State       any    `json:"state,omitempty"`
@@ -100,7 +106,7 @@ func (to address) shadowMessage(levels string, payload any) []*downlink.Message 
 	if to.shadow == "" || err != nil {
 		return nil
 	}
-	return []*downlink.Message{{Topic: name, Payload: document.Encode(payload), Transient: true}}
+	return []*downlink.Message{{Topic: name, DeviceLevels: []int{thingLevel}, Payload: document.Encode(payload), Transient: true}}
 }
 
 // shadowAccepted returns the answer to a request that has succeeded.

@@ -82,7 +82,11 @@ func TestShadowRejections(t *testing.T) {
 		device.gets("update/rejected", `{"code":`+want)
 	}
 	device.sends(shadow+"name/wifi/get", "")
-	device.gets("name/wifi/get/rejected", "Named shadows are not supported")
+	device.gets("name/wifi/get/rejected", "No shadow exists with name: 'wifi'")
+	for _, name := range []string{"", "a b", strings.Repeat("n", maxShadowName+1)} {
+		device.sends(shadow+"name/"+name+"/update", `{"state":{}}`)
+		device.gets("update/rejected", "name must be 1 to 64")
+	}
 	f.diskFull.Store(true)
 	device.isRefused(shadow+"update", `{"state":{}}`, "unavailable")
 	device.gets("update/rejected", `"code":500`)
@@ -105,23 +109,6 @@ func TestShadowIsOnlyItsDevices(t *testing.T) {
 	neighbour.isRefused(shadow+"get", "", "not allowed")
 	neighbour.sends("$aws/things/8/shadow/get", "")
 	neighbour.gets("8/shadow/get/rejected", "404")
-
-	// For clients whose own rules allow them, the topics of requests carry ordinary messages.
-	rules := []records.Rule{{Action: "publish", Filter: "$aws/#"}, {Action: "subscribe", Filter: "$aws/#"}, {Action: "receive", Filter: "$aws/#"}}
-	_, password, err := f.registry.Users.CreateUser(t.Context(), f.admin, records.User{Org: f.org, Name: "bridge", Rules: rules})
-	f.must(err)
-	login := f.loginOf("bridge")
-	login.Password = password
-	listener := f.dial(login, "$aws/#")
-	login.ClientID = "bridge-2"
-	f.dial(login).sends(shadow+"update", `{"state":{"reported":{"a":1}}}`)
-	listener.gets(shadow+"update", `{"a":1}`)
-	f.has(1, `{}`)
-
-	// No rule lets them pose as the server.
-	for _, answer := range []string{"update/delta", "update/documents", "get/accepted", "update/rejected"} {
-		f.dial(login).isRefused(shadow+answer, `{"version":999999,"state":{"forged":1}}`, "only the server")
-	}
 }
 
 func FuzzShadowRequest(f *testing.F) {

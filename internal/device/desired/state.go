@@ -19,13 +19,18 @@ const sourceDevice = "device"
 const maxAuditedKeys = 20
 
 // A Target is what has desired values: a group, a type, or a device of a type.
-type Target struct{ Type, Device, Group string }
+type Target struct {
+	Type, Device, Group string
+	shadow              string // a named one of the device
+}
 
 // String returns words such as "type pump".
 func (t Target) String() string {
 	switch {
 	case t.Group != "":
 		return "group " + t.Group
+	case t.shadow != "":
+		return "shadow " + t.shadow + " of device " + t.Type + ":" + t.Device
 	case t.Device != "":
 		return "device " + t.Type + ":" + t.Device
 	default:
@@ -37,6 +42,8 @@ func (t Target) String() string {
 type State struct {
 	Device  downlink.Device
 	Version int64
+	Shadow  string   // its name, if it is a named shadow
+	Shadows []string // the names of all the device's named shadows; only reading fills it
 
 	Own      document.Object // the desired values that were set for the device itself
 	Desired  document.Object // Own over the defaults
@@ -83,10 +90,14 @@ func (s *Service) stateOf(ctx context.Context, r record, visible scope) (State, 
 	}
 	state := State{
 		Device: r.name(), Version: r.version(), Own: r.Desired, Desired: r.desired(), Reported: r.Reported, Delta: r.delta(),
-		DesiredAt: r.DesiredAt, ReportedAt: r.ReportedAt, visible: visible,
+		DesiredAt: r.DesiredAt, ReportedAt: r.ReportedAt, Shadow: r.shadow, visible: visible,
 	}
-	switch {
-	case !s.addressOf(table, r.device).exists():
+	switch to := s.addressOf(table, r.device); {
+	case r.shadow != "" && to.shadow == "":
+		state.Warning = "the device has no topics for named shadows; give it those with: keepmq type set " + r.device.Type + " --aws-shadow"
+	case r.shadow != "" && !r.exists:
+		state.Warning = "the device has no shadow with this name; setting a value creates it"
+	case !to.exists():
 		state.Warning = "the device has no topics for its state; give it some with: keepmq type set " + r.device.Type +
 			" --state 'site/state/{device}', or --aws-shadow"
 	case r.device.Disabled:
@@ -97,22 +108,35 @@ func (s *Service) stateOf(ctx context.Context, r record, visible scope) (State, 
 
 // Get returns the state of a device. One without any has an empty State.
 func (s *Service) Get(ctx context.Context, a iam.Actor, d downlink.Device) (State, error) {
+	return s.GetShadow(ctx, a, Shadow{Device: d})
+}
+
+// GetShadow is Get for any of a device's shadows.
+func (s *Service) GetShadow(ctx context.Context, a iam.Actor, x Shadow) (State, error) {
+	d := x.Device
 	visible, err := s.scopeOf(ctx, a, d.Org, toRead)
 	if err != nil {
 		return State{}, err
 	}
 	var r record
+	var names []string
 	err = s.view(ctx, d.Org, func(tx *session) (err error) {
 		if err := visible.checkDevice(ctx, tx.Tx, d); err != nil {
 			return err
 		}
-		r, err = tx.read(ctx, d)
+		names, err = tx.shadowNames(ctx, d)
+		if err != nil {
+			return err
+		}
+		r, err = tx.readShadow(ctx, x)
 		return err
 	})
 	if err != nil {
 		return State{}, err
 	}
-	return s.stateOf(ctx, r, visible)
+	state, err := s.stateOf(ctx, r, visible)
+	state.Shadows = names
+	return state, err
 }
 
 // A Change changes the desired values of a device, or defaults.
@@ -160,13 +184,24 @@ func keysOf(paths []document.Path, n int) []string {
 }
 
 // Set changes a device's own desired values, and returns its state when that is stored. A change
-// that changes nothing keeps the version, and has the device sent its difference again.
+// that changes nothing has the device sent its difference again. It keeps the version, unless the device
+// has AWS's topics: its SDKs discard a delta whose version they have seen.
 func (s *Service) Set(ctx context.Context, a iam.Actor, d downlink.Device, c Change) (State, error) {
+	return s.SetShadow(ctx, a, Shadow{Device: d}, c)
+}
+
+// SetShadow is Set for any of a device's shadows. It creates a named one that does not exist.
+func (s *Service) SetShadow(ctx context.Context, a iam.Actor, x Shadow, c Change) (State, error) {
+	d := x.Device
 	allowed, err := s.scopeOf(ctx, a, d.Org, toChange)
 	if err != nil {
 		return State{}, err
 	}
 	if err := s.checkDevice(ctx, allowed, d); err != nil {
+		return State{}, err
+	}
+	table, err := s.cfg.Access.Topics(ctx, d.Org)
+	if err != nil {
 		return State{}, err
 	}
 	edit := func(tx *session, r *record) (bool, error) {
@@ -177,25 +212,28 @@ func (s *Service) Set(ctx context.Context, a iam.Actor, d downlink.Device, c Cha
 		if c.OnlyOwn && r.exists {
 			oldest = r.DesiredVersion
 		}
-		if err := c.checkVersion(Target{Type: d.Type, Device: d.ID}, oldest, r.version()); err != nil {
+		if err := c.checkVersion(x.target(), oldest, r.version()); err != nil {
 			return false, err
 		}
 		now := s.cfg.Now()
 		values, changes := c.apply(r.Desired, now)
-		if len(changes) == 0 {
+		if len(changes) == 0 && !slices.Contains(table.ShadowTypes(), d.Type) {
 			return false, nil
 		}
 		if err := r.setDesired(values, now); err != nil {
 			return false, err
 		}
-		return true, a.Record(ctx, tx.Tx, d.Org, "state.set", d.Type+":"+d.ID, auditDetail(changes, r.version()+1))
+		return true, x.audit(ctx, tx, a, "state.set", auditDetail(changes, r.version()+1))
 	}
-	r, err := s.update(ctx, d, edit, func(to address, before, after record) []*downlink.Message {
+	r, err := s.update(ctx, x, edit, func(to address, before, after record) []*downlink.Message {
 		messages := to.current(after, everyPush)
 		if after.version() == before.version() {
 			return messages
 		}
 		changes := sections{Desired: document.Changes(before.desired(), after.desired())}
+		if len(changes.Desired) == 0 {
+			changes.Desired = document.Merge(nil, c.Values) // a repeat
+		}
 		return append(messages, to.shadowUpdated(&before, after, changes, "")...)
 	})
 	if err != nil {
@@ -211,6 +249,12 @@ func (s *Service) checkDevice(ctx context.Context, allowed scope, d downlink.Dev
 
 // Delete deletes a device's own desired values and all that it has reported. Its defaults stay.
 func (s *Service) Delete(ctx context.Context, a iam.Actor, d downlink.Device) error {
+	return s.DeleteShadow(ctx, a, Shadow{Device: d})
+}
+
+// DeleteShadow is Delete for any of a device's shadows. A named one must exist.
+func (s *Service) DeleteShadow(ctx context.Context, a iam.Actor, x Shadow) error {
+	d := x.Device
 	allowed, err := s.scopeOf(ctx, a, d.Org, toChange)
 	if err != nil {
 		return err
@@ -219,13 +263,19 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, d downlink.Device) er
 		return err
 	}
 	edit := func(tx *session, r *record) (bool, error) {
-		if err := allowed.checkDevice(ctx, tx.Tx, d); err != nil || !r.exists {
+		if err := allowed.checkDevice(ctx, tx.Tx, d); err != nil {
 			return false, err
 		}
+		if !r.exists && x.Name != "" {
+			return false, errs.E(errs.NotFound, "%s not found", x.target())
+		}
+		if !r.exists {
+			return false, nil
+		}
 		r.clear()
-		return true, a.Record(ctx, tx.Tx, d.Org, "state.delete", d.Type+":"+d.ID, map[string]any{"version": r.version() + 1})
+		return true, x.audit(ctx, tx, a, "state.delete", map[string]any{"version": r.version() + 1})
 	}
-	_, err = s.update(ctx, d, edit, func(to address, before, after record) []*downlink.Message {
+	_, err = s.update(ctx, x, edit, func(to address, before, after record) []*downlink.Message {
 		if !before.exists {
 			return nil
 		}

@@ -57,6 +57,9 @@ func (s *Service) serveNewSubscriptions(ctx context.Context) error {
 			failure = err
 		}
 		for d, what := range due {
+			if what&pushListedDeltas != 0 {
+				s.withOutbox(d, func(o *outbox) { o.list(strings.Split(sub.filter, "/")[nameLevel]) })
+			}
 			batch.push(ctx, d, what)
 		}
 	}
@@ -104,7 +107,7 @@ func matchSubscription(table *mapping.Table, sub subscription) (named map[downli
 	}
 	filter, err := topic.ParseFilter(sub.filter)
 	if err != nil {
-		return nil, everyPush
+		return nil, everyPush | pushNamedDeltas
 	}
 	named = map[downlink.Device]pushes{}
 	for _, state := range states {
@@ -123,19 +126,34 @@ func matchSubscription(table *mapping.Table, sub subscription) (named map[downli
 			named[downlink.Device{Org: sub.who.Org, Type: match.Type, ID: match.Device}] |= what
 		}
 	}
-	both, ok := filter.Intersect(mapping.ShadowDeltas)
-	if !ok {
+	thing, what := matchShadowDeltas(filter)
+	if what == 0 {
 		return named, forOwn
 	}
-	thing := strings.Split(both.String(), "/")[2]
 	for _, typ := range shadowTypes {
 		if thing == "+" {
-			forOwn |= pushShadowDelta
+			forOwn |= what
 		} else {
-			named[downlink.Device{Org: sub.who.Org, Type: typ, ID: thing}] |= pushShadowDelta
+			named[downlink.Device{Org: sub.who.Org, Type: typ, ID: thing}] |= what
 		}
 	}
 	return named, forOwn
+}
+
+// matchShadowDeltas returns which deltas of shadows a filter takes, and of which thing, or "+".
+func matchShadowDeltas(filter topic.Filter) (thing string, what pushes) {
+	if both, ok := filter.Intersect(mapping.ShadowDeltas); ok {
+		thing, what = strings.Split(both.String(), "/")[thingLevel], pushShadowDelta
+	}
+	both, ok := filter.Intersect(mapping.NamedShadowDeltas)
+	if !ok {
+		return thing, what
+	}
+	levels := strings.Split(both.String(), "/")
+	if levels[nameLevel] == "+" {
+		return levels[thingLevel], what | pushNamedDeltas
+	}
+	return levels[thingLevel], what | pushListedDeltas
 }
 
 // ownDevices returns a device itself, a gateway with its devices, or those that may have a user's name.

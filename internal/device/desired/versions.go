@@ -66,15 +66,26 @@ func (dependent) DeletingDevice(ctx context.Context, tx *store.Tx, org auth.OrgI
 	var version int64
 	var size int
 	err := tx.QueryRowContext(ctx, read, org, d.Type, d.ID).Scan(&version, &size)
-	if err != nil || version == 0 {
+	if err != nil {
 		return errs.While("read a device's version", err)
+	}
+	const readNamed = `SELECT COALESCE(MAX(version), 0), COALESCE(SUM(LENGTH(body)), 0)` + fromShadows
+	var namedVersion int64
+	var namedSize int
+	err = tx.QueryRowContext(ctx, readNamed, org, d.Type, d.ID).Scan(&namedVersion, &namedSize)
+	if err != nil {
+		return errs.While("read the versions of named shadows", err)
+	}
+	version = max(version, namedVersion)
+	if version == 0 {
+		return nil
 	}
 	const keep = `INSERT INTO state_deleted_device (org, device, version) VALUES ($1, $2, $3)
 		ON CONFLICT (org, device) DO UPDATE SET version = excluded.version WHERE state_deleted_device.version < excluded.version`
 	if _, err := tx.ExecContext(ctx, keep, org, d.ID, version+1); err != nil {
 		return errs.While("keep a device's version", err)
 	}
-	return addBytes(ctx, tx, org, -size)
+	return addBytes(ctx, tx, org, -size-namedSize)
 }
 
 // DeviceChanged implements devices.Watcher. A client may have subscribed for the device before it

@@ -42,6 +42,7 @@ type Account struct {
 
 	topics     *mapping.Table // of a plain or home organisation
 	ownDevices []string       // of a user: "type:id" of each mapped device with its name
+	ofDevices  bool           // of a user: see profile.Identity
 
 	AnyClient          bool // of its organisation: %c stands for any client identifier
 	RequireCertificate bool // of a user
@@ -227,7 +228,7 @@ func (a *Account) Lockable(ref auth.Ref) Lockable {
 func (a *Account) Identity(ref auth.Ref) profile.Identity {
 	return profile.Identity{Ref: ref, Attached: a.Attached, Register: a.registers, Patterns: a.patterns, Rules: a.rules, Clients: a.Clients,
 		Role: a.role, Home: a.Home, Parts: a.Parts, Renews: LockedRef(ref).Certified, Topics: a.topics, OwnDevices: a.ownDevices,
-		AnyClient: a.AnyClient}
+		AnyClient: a.AnyClient, OfDevices: a.ofDevices}
 }
 
 // Behind returns the token of a that an access token stands on, if a still has it.

@@ -2,10 +2,12 @@ package access
 
 import (
 	"context"
+	"errors"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -23,6 +25,12 @@ func (r *Guard) Topics(ctx context.Context, org auth.OrgID) (*mapping.Table, err
 		return err
 	})
 	return table, err
+}
+
+// AddTopics completes a new account that was not read with Account, such as a person's.
+func (r *Guard) AddTopics(ctx context.Context, a *Account) (err error) {
+	a.topics, err = r.Topics(ctx, a.Principal.Org)
+	return err
 }
 
 // readTopics reads and caches a table. generation must be from before tx began.
@@ -58,5 +66,30 @@ func readOwnDevices(ctx context.Context, tx *store.Tx, a *Account) error {
 		a.ownDevices = append(a.ownDevices, d.typ+":"+a.Principal.ID)
 		a.Disabled = a.Disabled || d.disabled
 	}
-	return nil
+	a.ofDevices = len(rows) > 0
+	if !a.isBackend() {
+		return nil
+	}
+	// Only the few users with a backend's rules get this far.
+	const ofDevices = `SELECT EXISTS (SELECT 1 FROM device WHERE org = $1 AND maker_kind = $3 AND maker = $2)
+		OR EXISTS (SELECT 1 FROM device_tombstone WHERE org = $1 AND source IN (SELECT id || ':' || $2 FROM device_type WHERE org = $1))`
+	err = tx.QueryRowContext(ctx, ofDevices, a.Principal.Org, a.Principal.ID, int64(auth.User)).Scan(&a.ofDevices)
+	return errs.While("look for the user's other devices", err)
+}
+
+func (a *Account) isBackend() bool { return a.Identity(auth.Ref{Principal: a.Principal}).IsBackend() }
+
+// IsBackend reports whether a connected client may use the shadows of all things whose topics its grant allows.
+func (r *Guard) IsBackend(ctx context.Context, p auth.Principal) (bool, error) {
+	if p.Kind != auth.User {
+		return p.Kind == auth.Application || p.Kind == auth.Person, nil
+	}
+	a, err := r.Account(ctx, p, func(*Account) bool { return true })
+	if errors.Is(err, refusals.ErrNobody) {
+		return false, nil
+	}
+	if err != nil {
+		return false, iam.Outage.Wrap(err)
+	}
+	return !a.Disabled && a.isBackend(), nil
 }

@@ -19,6 +19,7 @@ type Messaging interface {
 	May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, scope rbac.Scope) error
 	TopicGrant(ctx context.Context, a iam.Actor, org auth.OrgID) (*auth.Grant, error)
 	VisibleClients(ctx context.Context, a iam.Actor, org auth.OrgID) (func(auth.Principal) bool, error)
+	IsBackend(ctx context.Context, p auth.Principal) (bool, error)
 	MayDisconnect(ctx context.Context, a iam.Actor, who auth.Principal) error
 }
 
@@ -72,6 +73,9 @@ func (r *Guard) TopicGrant(ctx context.Context, a iam.Actor, org auth.OrgID) (*a
 				return nil, err
 			}
 		}
+	}
+	if err := r.AddTopics(ctx, &account); err != nil {
+		return nil, err
 	}
 	account.Home = o.Home
 	id := account.Identity(auth.Ref{Principal: account.Principal, Client: account.UsualClient()})

@@ -3,6 +3,7 @@ package devices
 import (
 	"context"
 	"maps"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -148,9 +149,34 @@ func Affected(ctx context.Context, tx *store.Tx, d records.Device) ([]auth.Princ
 		return nil, err
 	}
 	all := append(d.Affected(), externals...)
+	decides, err := decidesBackend(ctx, tx, d)
+	if err != nil {
+		return nil, err
+	}
+	if decides {
+		all = append(all, d.Maker)
+	}
 	named, err := records.UserExists(ctx, tx, d.Org, d.ID)
 	if named {
 		all = append(all, auth.Principal{Org: d.Org, Kind: auth.User, ID: d.ID})
 	}
 	return all, errs.While("look for the device's user", err)
+}
+
+// decidesBackend reports whether d is the only device that an MQTT user with rules below $aws/ has
+// registered. Such a user is a credential of devices, and no backend of shadows.
+func decidesBackend(ctx context.Context, tx *store.Tx, d records.Device) (bool, error) {
+	if d.Maker.Kind != auth.User {
+		return false, nil
+	}
+	user, err := records.ReadUser(ctx, tx, d.Org, d.Maker.ID)
+	if errs.CodeOf(err) == errs.NotFound {
+		return false, nil
+	}
+	if err != nil || !slices.ContainsFunc(user.Rules, func(r records.Rule) bool { return auth.IsAWS(r.Filter) }) {
+		return false, err
+	}
+	const q = `SELECT NOT EXISTS (SELECT 1 FROM device WHERE org = $1 AND maker_kind = $2 AND maker = $3 AND (type <> $4 OR id <> $5))`
+	only, err := store.Value[bool](ctx, tx, q, d.Org, int64(auth.User), d.Maker.ID, d.Type, d.ID)
+	return only, errs.While("look for the user's other devices", err)
 }

@@ -24,15 +24,13 @@ func (id Identity) ownTopics(devices ...string) (rules []auth.Rule, confined boo
 
 // shadows returns the rules for the shadows of some devices, given as "type:id". They go before all
 // others, so that a rule can deny them. It also returns the topics on which the server takes what
-// devices say: replies to commands, reports, and requests to those shadows. Among them are
+// devices say: replies to commands, and reports. Among them are
 // those on which only the server may publish.
 func (id Identity) shadows(devices ...string) (rules []auth.Rule, guarded []topic.Filter) {
-	guarded = slices.Concat(id.Topics.ReplyFilters(), id.Topics.StateFilters(), id.Topics.ShadowAnswers(), id.Topics.JobRequests())
+	guarded = slices.Concat(id.Topics.ReplyFilters(), id.Topics.StateFilters())
 	for _, name := range devices {
 		typ, device, _ := strings.Cut(name, ":")
-		own, requests := id.Topics.ShadowTopics(typ, device)
-		rules = append(rules, own...)
-		guarded = append(guarded, requests...)
+		rules = append(rules, id.Topics.ShadowTopics(typ, device)...)
 	}
 	return rules, guarded
 }

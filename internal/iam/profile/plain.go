@@ -24,7 +24,7 @@ func plain(spec *auth.Spec, id Identity) error {
 	spec.Retain = true
 	switch p := id.Ref.Principal; p.Kind {
 	case auth.User:
-		rules, err := expand(id, p.ID)
+		rules, err := expand(id.withoutSharedShadows(), p.ID)
 		shadows, guarded := id.shadows(id.OwnDevices...)
 		spec.Rules, spec.Guarded = append(shadows, id.confineUser(rules)...), guarded
 		return err

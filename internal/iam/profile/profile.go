@@ -41,6 +41,7 @@ type Identity struct {
 
 	Topics     *mapping.Table // of a plain or home organisation
 	OwnDevices []string       // of a user: "type:id" of each mapped device with its name
+	OfDevices  bool           // of a user: it has registered devices, or has the name of an unmapped or deleted one
 
 	Token *TokenLimits // of a client of a plain organisation with a signed token
 
@@ -79,6 +80,7 @@ func Grant(profile string, id Identity) (*auth.Grant, error) {
 	if err != nil {
 		return nil, err
 	}
+	id.serveAWS(&spec)
 	spec.Reused = id.Reused
 	return auth.NewGrant(spec), nil
 }
@@ -141,7 +143,7 @@ func (id Identity) everything() []auth.Rule {
 	if set.Covers(rbac.Of(rbac.EventReceive, rbac.CommandReceive)) {
 		b.allow("#", auth.Subscribe, auth.Receive)
 	}
-	return b.rules
+	return append(b.rules, id.awsRules(set)...)
 }
 
 // A builder collects rules.

@@ -17,6 +17,8 @@ func Why(profile string, id Identity, r auth.Rule) string {
 	switch mapped := whyMapped(id, r); {
 	case mapped != "":
 		return mapped
+	case p.Kind == auth.User && id.IsBackend() && slices.Contains(noShadows, r) && !slices.Contains(id.Rules, r):
+		return "the limit of a backend, which reaches shadows by its own rules only"
 	case p.Kind == auth.External:
 		issuer, _, _ := strings.Cut(p.ID, ":")
 		return "the rules of the issuer " + issuer + "; a token's claims may allow less"
@@ -42,7 +44,7 @@ func whose(id Identity, r auth.Rule) string {
 	typ, dev, one := DeviceIn(r.Filter.String())
 	for _, x := range id.Parts {
 		var b builder
-		if r.Filter.String() == "#" {
+		if r.Filter.String() == "#" || auth.IsAWS(r.Filter.String()) {
 			b.rules = Identity{Ref: id.Ref, Parts: []Part{x}}.everything()
 		} else if x.Rights.Limited && one && !slices.Contains(x.Devices, typ+":"+dev) || onePart(&b, x) != nil {
 			continue
@@ -109,7 +111,9 @@ func whyRights(r auth.Rule) string {
 		return "command:" + verb
 	case strings.HasSuffix(s, "/mon"):
 		return "monitor:receive"
-	case s == "#":
+	case r.Action == auth.Publish && strings.HasPrefix(s, "$aws/things/"):
+		return "event:receive and command:receive, with device:manage for a change,"
+	case s == "#" || auth.IsAWS(s):
 		return "event:" + verb + " and command:" + verb
 	}
 	return "event:" + verb

@@ -73,7 +73,10 @@ func (r *Service) someone(ctx context.Context, p auth.Principal) (*access.Accoun
 			acc = &access.Account{Principal: p, Profile: o.Profile, Disabled: o.Disabled, Home: o.Home, Parts: held.Parts}
 			return access.ReachDevices(ctx, tx, p.Org, acc.Parts)
 		})
-		return acc, err
+		if err != nil {
+			return nil, err
+		}
+		return acc, r.access.AddTopics(ctx, acc)
 	}
 	acc, err := r.access.Account(ctx, p, func(*access.Account) bool { return true })
 	if errors.Is(err, refusals.ErrNobody) {
@@ -110,12 +113,18 @@ func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) 
 	switch e.Allowed = d.Allowed; {
 	case q.Action == auth.Publish && auth.ServerOnly(e.Topic):
 		e.Reason = "this statistic belongs to the server, so no rule can allow this"
+	case d.Unserved != "":
+		e.Reason = d.Unserved
 	case d.Rule.Filter.String() == "":
 		e.Reason = profile.WhyNoRule(acc.Profile, id)
 	default:
 		e.Rule = records.DescribeRules([]records.Rule{{Action: d.Rule.Action.String(), Filter: d.Rule.Filter.String(), Deny: d.Rule.Deny}})[0]
 		e.Source = profile.Why(acc.Profile, id, d.Rule)
 		e.Reason = map[bool]string{true: "allowed by ", false: "refused by "}[d.Allowed] + e.Source
+	}
+	if note := profile.WhoseShadows(id, e.Topic); note != "" && d.Allowed {
+		e.Reason += "; " + note
+		return e, nil
 	}
 	if n, err := topic.ParseName(e.Topic); err == nil && q.Action == auth.Publish && d.Allowed && g.Guarded(n) {
 		e.Reason += "; the payload is checked too, so that nobody can claim another user's device"

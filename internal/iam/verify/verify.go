@@ -121,6 +121,7 @@ func (b because) Unwrap() []error { return []error{b.error, b.cause} }
 
 // Verify implements auth.Verifier.
 func (r *Service) Verify(ctx context.Context, c auth.Credentials) (*auth.Grant, error) {
+	c.Username = r.withoutSDKVersion(ctx, c)
 	if said := jwt.Peek(c.Password.Reveal()); c.HasPassword && said != nil {
 		return r.verifySigned(ctx, c, said)
 	}
@@ -397,6 +398,9 @@ func (r *Service) personGrant(ctx context.Context, ref auth.Ref,
 		return access.ReachDevices(ctx, tx, org, a.Parts)
 	})
 	if err != nil {
+		return nil, err
+	}
+	if err := r.access.AddTopics(ctx, a); err != nil {
 		return nil, err
 	}
 	return r.grant(ctx, a, auth.Ref{Principal: a.Principal, Client: ref.Client, Credential: "session:" + session, Expires: expires,

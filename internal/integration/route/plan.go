@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/postgres"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
@@ -74,8 +75,8 @@ func (p *plan) parseFrom() (err error) {
 		p.inbound, err = p.parseRemote("from", &p.spec.From)
 		return err
 	}
-	if strings.HasPrefix(from, "$") {
-		return errs.E(errs.Invalid, "from cannot begin with $: a route reads neither shared subscriptions nor the server's statistics")
+	if strings.HasPrefix(from, "$") && !auth.IsAWS(from) {
+		return errs.E(errs.Invalid, "from cannot begin with $: a route reads neither shared subscriptions nor the server's statistics; only $aws/ is allowed")
 	}
 	p.filter, err = topic.ParseFilter(from)
 	if err != nil {

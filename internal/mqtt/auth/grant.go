@@ -92,6 +92,8 @@ type Spec struct {
 
 	// Schemas is the digest of the schemas that the organisation's events must fit, or "" if it has none.
 	Schemas string `cbor:",omitempty"`
+	// AWS is nil unless the organisation uses AWS IoT's topics.
+	AWS *AWS `cbor:",omitempty"`
 }
 
 // A Grant is what one authenticated client may do. It is immutable.
@@ -108,6 +110,7 @@ type Grant struct {
 	rules    *ruleSets
 	own      *own // nil: it has no Common
 
+	aws          *AWS
 	alarmDetails []topic.Filter
 	reused       map[string]int64
 	schemas      unique.Handle[string] // zero: none
@@ -119,7 +122,7 @@ type Grant struct {
 func NewGrant(s Spec) *Grant {
 	g := &Grant{
 		ref: s.Ref, rewrites: s.Rewrites, guarded: s.Guarded, register: s.Registrable, asks: s.Questions, retain: s.Retain, shared: s.Shared, separate: s.Separate, named: s.Named,
-		orgLimits: one(&s.OrgLimits), typeLimits: one(&s.TypeLimits), alarmDetails: s.AlarmDetails, reused: s.Reused,
+		orgLimits: one(&s.OrgLimits), typeLimits: one(&s.TypeLimits), alarmDetails: s.AlarmDetails, reused: s.Reused, aws: s.AWS,
 	}
 	if s.Schemas != "" {
 		g.schemas = unique.Make(s.Schemas)
@@ -276,6 +279,11 @@ func (g *Grant) Allow(a Action, n topic.Name) error {
 	if a == Publish && ServerOnly(n.String()) {
 		return errs.E(errs.Denied, "not allowed to publish on topic %q: this statistic belongs to the server", topic.Clip(n.String()))
 	}
+	if a == Publish {
+		if err := g.aws.checkPublish(n); err != nil {
+			return err
+		}
+	}
 	if g.mine(n.String()) && g.rules[a].allows(n) {
 		return nil
 	}
@@ -285,7 +293,7 @@ func (g *Grant) Allow(a Action, n topic.Name) error {
 // Receives is Allow for Receive, without a reason and without an allocation: it
 // is asked for every delivery.
 func (g *Grant) Receives(n topic.Name) bool {
-	return g.mine(n.String()) && g.rules[Receive].allows(n)
+	return g.mine(n.String()) && g.rules[Receive].allows(n) || g.aws.isRejection(n)
 }
 
 // mine reports whether the rules say anything of a topic or filter of the organisation.
@@ -303,6 +311,9 @@ func (g *Grant) ReceivesAll(f topic.Filter) bool {
 // filter f: the last Subscribe rule that covers all of f decides. What a Deny
 // rule takes out of f again is withheld at delivery.
 func (g *Grant) AllowFilter(f topic.Filter) error {
+	if err := g.aws.checkSubscribe(f); err != nil {
+		return err
+	}
 	if g.mine(f.String()) && g.rules[Subscribe].allowsFilter(f) && g.isNamed(f) {
 		return nil
 	}
@@ -331,6 +342,8 @@ func (g *Grant) Rules(a Action) []Rule {
 type Decision struct {
 	Allowed bool
 	Rule    Rule // the zero Rule: none matched, and so the answer is no
+	// Unserved says why no rule can allow a topic below $aws/, if that is so.
+	Unserved string
 }
 
 // Decide is Allow with the rule that decided, for who asks why.
@@ -338,11 +351,17 @@ func (g *Grant) Decide(a Action, n topic.Name) Decision {
 	if a == Publish && ServerOnly(n.String()) {
 		return Decision{}
 	}
+	if err := g.aws.checkPublish(n); err != nil && a == Publish {
+		return Decision{Unserved: errs.Message(err)}
+	}
 	return g.decision(a, n.String(), func(s *ruleSet) int { return s.last(n) })
 }
 
 // DecideFilter is AllowFilter with the rule that decided.
 func (g *Grant) DecideFilter(f topic.Filter) Decision {
+	if err := g.aws.checkSubscribe(f); err != nil {
+		return Decision{Unserved: errs.Message(err)}
+	}
 	return g.decision(Subscribe, f.String(), func(s *ruleSet) int { return s.lastCovering(f) })
 }
 

@@ -11,22 +11,12 @@ import (
 // jobOperations end the topics of requests to AWS IoT's Jobs service. The + is a job's id.
 var jobOperations = []string{"get", "start-next", "+/get", "+/update"}
 
-var jobRequests = fixedFilters(JobsPrefix("+"), jobOperations...)
-
 // JobsPrefix returns what the topics of a thing's jobs begin with.
 func JobsPrefix(thing string) string { return shadowRoot + thing + "/jobs/" }
 
-// JobRequests returns the filters of the requests about jobs, if any type has AWS's topics. Do not modify them.
-func (t *Table) JobRequests() []topic.Filter {
-	if len(t.ShadowTypes()) == 0 {
-		return nil
-	}
-	return jobRequests
-}
-
-// JobRequest reads the topic of such a request. The operation is the rest of the topic, such as "$next/get".
+// JobRequest reads the topic of a request about jobs, if any type has them. The operation is the rest of the topic, such as "$next/get".
 func (t *Table) JobRequest(name topic.Name) (thing, operation string, ok bool) {
-	if !slices.ContainsFunc(t.JobRequests(), func(f topic.Filter) bool { return f.Match(name) }) {
+	if len(t.ShadowTypes()) == 0 || !slices.ContainsFunc(auth.JobRequests, func(f topic.Filter) bool { return f.Match(name) }) {
 		return "", "", false
 	}
 	return strings.Cut(strings.TrimPrefix(name.String(), shadowRoot), "/jobs/")
@@ -34,13 +24,13 @@ func (t *Table) JobRequest(name topic.Name) (thing, operation string, ok bool) {
 
 // jobRules allows a thing its own jobs.
 func jobRules(thing string) []auth.Rule {
-	all := fixedFilters(JobsPrefix(thing), "#")[0]
+	all := topic.MustFilters(JobsPrefix(thing), "#")[0]
 	rules := []auth.Rule{{Action: auth.Subscribe, Filter: all}}
 	// Only answers: firmware that subscribes to all of them would take its own requests for some.
-	for _, f := range fixedFilters(JobsPrefix(thing), "notify", "notify-next", "+/accepted", "+/rejected", "+/+/+") {
+	for _, f := range topic.MustFilters(JobsPrefix(thing), "notify", "notify-next", "+/accepted", "+/rejected", "+/+/+") {
 		rules = append(rules, auth.Rule{Action: auth.Receive, Filter: f})
 	}
-	for _, f := range fixedFilters(JobsPrefix(thing), jobOperations...) {
+	for _, f := range topic.MustFilters(JobsPrefix(thing), jobOperations...) {
 		rules = append(rules, auth.Rule{Action: auth.Publish, Filter: f})
 	}
 	return rules

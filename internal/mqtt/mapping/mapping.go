@@ -199,6 +199,9 @@ func (m Mapping) checkOptions() (mistakes []error) {
 	if m.Shared() && (m.State != "" || m.AWSShadow) {
 		invalid("state: with the preset %s, one client speaks for many devices, and does not read desired state", m.Preset)
 	}
+	if !m.AWSShadow && slices.ContainsFunc(m.Events, shadowUpdate.MatchString) {
+		invalid("events: a shadow's reports need aws_shadow; turn that on")
+	}
 	if m.Online+m.Offline != "" && len(m.Presence) == 0 {
 		invalid("online and offline are payloads of a presence topic; give a template for that")
 	}
@@ -245,7 +248,7 @@ func (m Mapping) Templates(role Role, id string) []string {
 	var texts []string
 	for _, t := range all {
 		own, ok := t.forDevice(id)
-		if ok && t.role == role {
+		if ok && t.role == role && !t.isShadowUpdate() {
 			texts = append(texts, own.text)
 		}
 	}

@@ -18,29 +18,17 @@ const (
 const shadowRoot = "$aws/things/"
 
 var (
-	watsonState = fixedFilters("iot-2/type/+/id/+/state/", StateDelta, StateDesired, StateReported)
+	watsonState = topic.MustFilters("iot-2/type/+/id/+/state/", StateDelta, StateDesired, StateReported)
 
 	// ShadowDeltas matches the topics on which AWS's shadow service sends differences.
-	ShadowDeltas = fixedFilters(ShadowPrefix("+"), "update/delta")[0]
+	ShadowDeltas = topic.MustFilters(ShadowPrefix("+"), "update/delta")[0]
 
-	// shadowOperations end the topics of requests. Those of named shadows are there to be rejected.
+	// NamedShadowDeltas does so for named shadows.
+	NamedShadowDeltas = topic.MustFilters(ShadowPrefix("+"), "name/+/update/delta")[0]
+
+	// shadowOperations end the topics of requests.
 	shadowOperations = []string{"get", "update", "delete", "name/+/get", "name/+/update", "name/+/delete"}
-	shadowRequests   = fixedFilters(ShadowPrefix("+"), shadowOperations...)
-	shadowAnswers    = fixedFilters(ShadowPrefix("+"), "+/accepted", "+/rejected", "update/delta", "update/documents")
 )
-
-// fixedFilters returns a filter for each ending. They must be valid.
-func fixedFilters(prefix string, endings ...string) []topic.Filter {
-	var filters []topic.Filter
-	for _, ending := range endings {
-		f, err := topic.ParseFilter(prefix + ending)
-		if err != nil {
-			panic(err)
-		}
-		filters = append(filters, f)
-	}
-	return filters
-}
 
 // stateTemplates returns the templates below the mapping's State.
 func (m Mapping) stateTemplates() []string {
@@ -116,34 +104,24 @@ func ShadowPrefix(thing string) string { return shadowRoot + thing + "/shadow/" 
 // ShadowRequest reads the topic of a request to a shadow, if any type has shadows. The operation is
 // the rest of the topic, such as "update" or "name/wifi/get".
 func (t *Table) ShadowRequest(name topic.Name) (thing, operation string, ok bool) {
-	if len(t.ShadowTypes()) == 0 || !slices.ContainsFunc(shadowRequests, func(f topic.Filter) bool { return f.Match(name) }) {
+	if len(t.ShadowTypes()) == 0 || !slices.ContainsFunc(auth.ShadowRequests, func(f topic.Filter) bool { return f.Match(name) }) {
 		return "", "", false
 	}
 	return strings.Cut(strings.TrimPrefix(name.String(), shadowRoot), "/shadow/")
 }
 
-// ShadowAnswers returns the filters of the topics on which the server answers for shadows, if any
-// type has them. Do not modify them.
-func (t *Table) ShadowAnswers() []topic.Filter {
-	if len(t.ShadowTypes()) == 0 {
+// ShadowTopics returns the rules that allow a device its own shadows and jobs.
+// It returns none unless the device's type has shadows.
+func (t *Table) ShadowTopics(typ, id string) []auth.Rule {
+	if m := t.Of(typ); m == nil || !m.AWSShadow || auth.CheckName("", id) != nil {
 		return nil
 	}
-	return shadowAnswers
-}
-
-// ShadowTopics returns the rules that allow a device its own shadow, and the filters of its requests.
-// It returns none unless the device's type has shadows.
-func (t *Table) ShadowTopics(typ, id string) (rules []auth.Rule, requests []topic.Filter) {
-	if m := t.Of(typ); m == nil || !m.AWSShadow || auth.CheckName("", id) != nil {
-		return nil, nil
-	}
-	rules = jobRules(id)
-	requests = fixedFilters(ShadowPrefix(id), shadowOperations...)
-	for _, f := range requests {
+	rules := jobRules(id)
+	for _, f := range topic.MustFilters(ShadowPrefix(id), shadowOperations...) {
 		rules = append(rules, auth.Rule{Action: auth.Publish, Filter: f})
 	}
 	return append(rules,
-		auth.Rule{Action: auth.Subscribe, Filter: fixedFilters(ShadowPrefix("+"), "#")[0]},
-		auth.Rule{Action: auth.Receive, Filter: fixedFilters(ShadowPrefix(id), "#")[0]},
-	), requests
+		auth.Rule{Action: auth.Subscribe, Filter: topic.MustFilters(ShadowPrefix("+"), "#")[0]},
+		auth.Rule{Action: auth.Receive, Filter: topic.MustFilters(ShadowPrefix(id), "#")[0]},
+	)
 }

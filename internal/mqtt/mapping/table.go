@@ -48,6 +48,9 @@ type entry struct {
 }
 
 func (m Mapping) entry(typ string, t template) entry {
+	if t.isShadowUpdate() {
+		t = t.asReports(typ)
+	}
 	return entry{template: t, typ: typ, yields: m.Preset != "" && t.levels[0].placeholder == device}
 }
 
@@ -62,6 +65,7 @@ type Table struct {
 	discovers    bool
 	stateFilters []topic.Filter
 	shadowTypes  []string
+	ingest       []topic.Filter
 	unprefixed   []string // of the presets of types with a prefix
 	nearMisses   []NearMiss
 }
@@ -86,6 +90,9 @@ func NewTable(types map[string]*Mapping) (*Table, error) {
 		}
 		for _, x := range templates {
 			t.entries = append(t.entries, types[typ].entry(typ, x))
+			if x.isIngest() {
+				t.ingest = append(t.ingest, x.filter)
+			}
 			if x.role == State {
 				t.stateFilters = append(t.stateFilters, x.filter)
 			}
@@ -242,7 +249,7 @@ func (t *Table) Filters() []string {
 		return t.EventFilters("+")
 	}
 	if t.Discovers() {
-		return []string{"#"}
+		return t.AllFilters()
 	}
 	return t.filters("+", Events, Presence, Metadata)
 }

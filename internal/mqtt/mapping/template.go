@@ -64,10 +64,15 @@ func parseTemplate(role Role, text string) (template, error) {
 		return t, errs.E(errs.Invalid, "%s: a template is one line of 1 to %d bytes, such as site/{device}/data", role, maxTemplate)
 	case text != strings.TrimSpace(text):
 		return t, t.invalid("it begins or ends with a blank; remove that")
-	case text[0] == '$':
-		return t, t.invalid("topics that begin with $ belong to the server")
+	case text[0] == '$' && !t.isIngest() && !t.isShadowUpdate():
+		return t, t.invalid("topics that begin with $ belong to the server, except for events below $aws/rules/ or on $aws/things/{device}/shadow/update")
 	}
-	parts := strings.Split(text, "/")
+	return t.parseLevels()
+}
+
+// parseLevels completes a template that has only its text and its role.
+func (t template) parseLevels() (template, error) {
+	parts := strings.Split(t.text, "/")
 	for i, part := range parts {
 		l, err := t.parseLevel(part)
 		if err != nil {
@@ -78,7 +83,7 @@ func parseTemplate(role Role, text string) (template, error) {
 		}
 		t.levels = append(t.levels, l)
 	}
-	if role.ofDevices() && t.deviceLevels() == nil {
+	if t.role.ofDevices() && t.deviceLevels() == nil {
 		return t, t.invalid("it has no {device}; put that at the level that names the device")
 	}
 	var err error

@@ -178,3 +178,16 @@ func Clip(s string) string {
 	}
 	return strings.ToValidUTF8(s[:most], "") + "…"
 }
+
+// MustFilters returns a filter for each ending of a prefix. It panics unless they are valid.
+func MustFilters(prefix string, endings ...string) []Filter {
+	var filters []Filter
+	for _, ending := range endings {
+		f, err := ParseFilter(prefix + ending)
+		if err != nil {
+			panic(err)
+		}
+		filters = append(filters, f)
+	}
+	return filters
+}

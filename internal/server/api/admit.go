@@ -42,6 +42,7 @@ var largeBodies = []largeBody{
 	{"{type}" + commandsRoute, 8 * command.MaxPayload, []rbac.Permission{rbac.TypeWrite}},
 	{commandsRoute, 8 * command.MaxPayload, []rbac.Permission{rbac.CommandPublish}},
 	{desiredStateRoute, 2 * statedoc.MaxText, []rbac.Permission{rbac.DeviceManage}},
+	{shadowRoute, 2 * statedoc.MaxText, []rbac.Permission{rbac.DeviceManage}},
 	{importBatches, maxImportBatch, []rbac.Permission{rbac.EventPublish}},
 	{interfaceDefinitions, maxDefinition, []rbac.Permission{rbac.TypeWrite, rbac.DeviceWrite}},
 	{retainedMessage, maxRetainedMessage, []rbac.Permission{rbac.EventPublish, rbac.CommandPublish}},

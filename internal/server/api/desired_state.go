@@ -20,6 +20,7 @@ func (s *server) desiredStateRoutes(r router) {
 	get(r, device, "get-desired-state", "Show a device's desired and reported values, and their difference", s.getDesiredState)
 	update(r, device, "update-desired-state", "Change a device's own desired values", s.updateDesiredState)
 	remove(r, device, "delete-desired-state", "Delete a device's own desired values and all that it has reported", s.deleteDesiredState)
+	s.shadowRoutes(r)
 	get(r, typ, "get-type-defaults", "Show the desired values of a device type", s.getTypeDefaults)
 	update(r, typ, "update-type-defaults", "Change the desired values of a device type", s.updateTypeDefaults)
 	get(r, group, "get-group-defaults", "Show the desired values of a resource group", s.getGroupDefaults)
@@ -37,6 +38,9 @@ type DesiredState struct {
 	Version  int64  `json:"version" doc:"It rises with every change, also of defaults and of what is reported."`
 	CaughtUp bool   `json:"caught_up" doc:"The device has reported every desired value."`
 	Warning  string `json:"warning,omitempty" doc:"Why the device cannot get its state."`
+
+	Shadow  string   `json:"shadow,omitempty" doc:"Its name, if this is a named shadow."`
+	Shadows []string `json:"shadows,omitempty" doc:"The names of the device's named shadows. Only GET returns them."`
 
 	Own      json.RawMessage `json:"own" format:"json" doc:"The desired values that were set for the device itself."`
 	Desired  json.RawMessage `json:"desired" format:"json" doc:"Its own values over the defaults of its groups and its type."`
@@ -61,7 +65,7 @@ func desiredStateOf(x desired.State) DesiredState {
 	out := DesiredState{
 		Device: x.Device.Type + ":" + x.Device.ID, Version: x.Version, CaughtUp: len(x.Delta) == 0, Warning: x.Warning,
 		Own: x.Own.JSON(), Desired: x.Desired.JSON(), Reported: x.Reported.JSON(), Delta: x.Delta.JSON(), Values: []StateValue{},
-		DesiredAt: optional(x.DesiredAt), ReportedAt: optional(x.ReportedAt),
+		DesiredAt: optional(x.DesiredAt), ReportedAt: optional(x.ReportedAt), Shadow: x.Shadow, Shadows: x.Shadows,
 	}
 	for _, v := range x.Values() {
 		out.Values = append(out.Values, StateValue(v))

@@ -108,7 +108,12 @@ func (s *Service) publishRetained(ctx context.Context, grant *auth.Grant, m *eng
 	}
 	m.From = grant.Principal()
 	m.Org, m.Retain = m.From.Org, true
-	if grant.Guarded(m.Topic) {
+	isAWSRequest := grant.Guarded(m.Topic) && auth.IsAWS(m.Topic.String())
+	if isAWSRequest && len(m.Payload) > 0 {
+		done(errs.E(errs.Invalid, "a request to a shadow cannot be stored as a retained message; use keepmq state set"))
+		return
+	}
+	if grant.Guarded(m.Topic) && !isAWSRequest {
 		handed, err := s.cfg.Guard.Admit(ctx, m)
 		if err != nil {
 			done(err)

@@ -23,9 +23,10 @@ func stateCommand(e *env) *cobra.Command {
 }
 
 // A stateTarget is a device, or the type or group whose defaults are meant.
-type stateTarget struct{ device, typ, group string }
+type stateTarget struct{ device, shadow, typ, group string }
 
 func (t *stateTarget) flags(c *cobra.Command) {
+	c.Flags().StringVar(&t.shadow, "shadow", "", "this named shadow of the device, as on AWS IoT")
 	c.Flags().StringVar(&t.typ, "type", "", "the defaults of this device type, in place of a device")
 	c.Flags().StringVar(&t.group, "group", "", "the defaults of this resource group, in place of a device")
 }
@@ -35,6 +36,8 @@ func (t *stateTarget) take(e *env, c *cobra.Command, a []string) (rest []string,
 	switch {
 	case t.typ != "" && t.group != "":
 		return nil, usage(c, "give --type or --group, not both")
+	case c.Flags().Changed("shadow") && (t.shadow == "" || t.typ+t.group != ""):
+		return nil, usage(c, "--shadow needs a name and a device; named shadows have no defaults")
 	case t.typ != "" || t.group != "":
 		return a, nil
 	case len(a) == 0 || a[0] == "" || strings.Contains(a[0], "="):
@@ -50,6 +53,8 @@ func (t stateTarget) get(ctx context.Context, r *remote) (client.DesiredState, e
 	switch {
 	case t.group != "":
 		return defaultsAsState(r.api().GetGroupDefaults(ctx, r.org, t.group))
+	case t.shadow != "":
+		return r.api().GetShadow(ctx, r.org, typ, id, t.shadow)
 	case isDevice:
 		return r.api().GetDesiredState(ctx, r.org, typ, id)
 	}
@@ -62,6 +67,8 @@ func (t stateTarget) update(ctx context.Context, r *remote, in client.StateChang
 	switch {
 	case t.group != "":
 		return defaultsAsState(r.api().UpdateGroupDefaults(ctx, r.org, t.group, in))
+	case t.shadow != "":
+		return r.api().UpdateShadow(ctx, r.org, typ, id, t.shadow, in)
 	case isDevice:
 		return r.api().UpdateDesiredState(ctx, r.org, typ, id, in)
 	}
@@ -107,7 +114,8 @@ func (e *env) printState(s client.DesiredState) error {
 	if !s.ReportedAt.IsZero() {
 		reported = day(s.ReportedAt)
 	}
-	err := e.facts("Device", s.Device, "Version", strconv.FormatInt(s.Version, 10), "Status", status, "Reported", reported, "Warning", s.Warning)
+	err := e.facts("Device", s.Device, "Shadow", s.Shadow, "Version", strconv.FormatInt(s.Version, 10), "Status", status, "Reported", reported,
+		"Shadows", strings.Join(s.Shadows, ", "), "Warning", s.Warning)
 	if err != nil || len(rows) == 0 {
 		return err
 	}
@@ -215,7 +223,14 @@ func readLagging(ctx context.Context, r *remote, q client.ListLaggingDevicesQuer
 func stateDelete(e *env) *cobra.Command {
 	c := newCommand("delete TYPE:ID", "Delete a device's own desired values and all that it has reported", args(1, 1))
 	yes := yesFlag(c)
+	shadow := c.Flags().String("shadow", "", "delete this named shadow of the device instead")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		if c.Flags().Changed("shadow") && *shadow == "" {
+			return usage(c, "--shadow needs a name")
+		}
+		if *shadow != "" {
+			return e.deleteShadow(ctx, r, a[0], *shadow, *yes)
+		}
 		if err := e.sure(*yes, "the state of device "+a[0]); err != nil {
 			return err
 		}
@@ -225,4 +240,15 @@ func stateDelete(e *env) *cobra.Command {
 		}
 		return e.done("Deleted the state of %s. The defaults of its type and its groups still apply.", a[0])
 	})
+}
+
+func (e *env) deleteShadow(ctx context.Context, r *remote, device, name string, yes bool) error {
+	if err := e.sure(yes, "the shadow "+name+" of device "+device); err != nil {
+		return err
+	}
+	typ, id, _ := strings.Cut(device, ":")
+	if err := r.api().DeleteShadow(ctx, r.org, typ, id, name); err != nil {
+		return err
+	}
+	return e.done("Deleted the shadow %s of %s.", name, device)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -63,7 +64,13 @@ func explainConflict(err error) error {
 // A statePart is the part of a device's page with its desired and reported values.
 type statePart struct {
 	desired.State
-	Form stateForm
+	IsAWS bool // its type has shadows
+	Form  stateForm
+}
+
+// NameInput asks for the name of a new shadow.
+func (statePart) NameInput() input {
+	return input{Name: "shadow", Label: "Name of a new shadow", Hint: "Letters, digits and any of : _ -", Max: 64}
 }
 
 // Brief returns the beginning of a value.
@@ -73,18 +80,40 @@ func (p devicePage) downlinkName() downlink.Device {
 	return downlink.Device{Org: p.Org.ID, Type: p.Device.Type, ID: p.Device.ID}
 }
 
+// shadow returns the device's shadow that a request names.
+func (p devicePage) shadow(r *http.Request) desired.Shadow {
+	return desired.Shadow{Device: p.downlinkName(), Name: r.FormValue("shadow")}
+}
+
+// ShadowDeletion asks before the named shadow that is shown is deleted.
+func (p devicePage) ShadowDeletion() confirm {
+	return confirm{
+		Ask: "Delete this shadow", Text: "Its desired and reported values are deleted.", Do: "Delete it", Action: "/devices/one/delete-shadow",
+		Fields: [][2]string{{"org", string(p.Org.ID)}, {"type", p.Device.Type}, {"id", p.Device.ID}, {"shadow", p.Desired.Shadow}},
+	}
+}
+
 func (s *server) deviceDesired(r *http.Request, actor iam.Actor, p *devicePage) error {
-	state, err := s.Desired.Get(r.Context(), actor, p.downlinkName())
-	p.Desired = statePart{state, newStateForm(r, "Its own desired values", state.Own, state.Version)}
+	state, err := s.Desired.GetShadow(r.Context(), actor, p.shadow(r))
+	if err != nil {
+		return err
+	}
+	table, err := s.registry.Access.Topics(r.Context(), p.Org.ID)
+	isAWS := slices.Contains(table.ShadowTypes(), p.Device.Type)
+	p.Desired = statePart{state, isAWS, newStateForm(r, "Its own desired values", state.Own, state.Version)}
 	return err
 }
 
 func (s *server) setDesired(r *http.Request, actor iam.Actor, p *devicePage) (show, done string, err error) {
 	change, err := postedState(r)
 	if err == nil {
-		_, err = s.Desired.Set(r.Context(), actor, p.downlinkName(), change)
+		_, err = s.Desired.SetShadow(r.Context(), actor, p.shadow(r), change)
 	}
 	return "state", "saved", explainConflict(err)
+}
+
+func (s *server) deleteShadow(r *http.Request, actor iam.Actor, p *devicePage) (show, done string, err error) {
+	return "state", "deleted", s.Desired.DeleteShadow(r.Context(), actor, p.shadow(r))
 }
 
 // A laggingPage lists the devices that have not caught up, and the types and groups with defaults.

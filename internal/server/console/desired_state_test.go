@@ -26,4 +26,12 @@ func TestDesiredState(t *testing.T) {
 	f.do(t, "GET", page).is(t, http.StatusOK).says(t, "Not caught up").says(t, "&lt;b&gt;").says(t, "type "+d.Type)
 	own.Set("desired", `{"typed": 1}`)
 	f.post(t, "/devices/one/state", own).is(t, http.StatusUnprocessableEntity).says(t, "since you opened the page").says(t, "typed")
+
+	own.Set("shadow", "wifi")
+	own.Set("version", "0")
+	f.post(t, "/devices/one/state", own).is(t, http.StatusSeeOther)
+	f.do(t, "GET", page).is(t, http.StatusOK).says(t, "shadow=wifi")
+	f.do(t, "GET", page+"&shadow=wifi").is(t, http.StatusOK).says(t, "typed").says(t, "Delete this shadow")
+	f.post(t, "/devices/one/delete-shadow", own).is(t, http.StatusSeeOther)
+	f.do(t, "GET", page+"&shadow=wifi").is(t, http.StatusOK).says(t, "Nothing is desired")
 }

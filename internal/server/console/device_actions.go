@@ -31,6 +31,7 @@ var deviceChanges = map[string]func(*server, *http.Request, iam.Actor, *devicePa
 	},
 	"command":        (*server).sendCommand,
 	"state":          (*server).setDesired,
+	"delete-shadow":  (*server).deleteShadow,
 	"cancel-command": (*server).cancelCommand,
 	"restart": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
 		return "diagnostics", "asked", s.initiate(r, a, p, mgmt.Reboot)
@@ -73,7 +74,7 @@ func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor iam.
 	case len(p.New) > 0: // what was made is shown in this answer only
 		return s.showDevice(w, r, actor, p)
 	}
-	return leadTo(w, r, "/devices/one", org.ID, done, "type", p.Device.Type, "id", p.Device.ID, "show", show)
+	return leadTo(w, r, "/devices/one", org.ID, done, "type", p.Device.Type, "id", p.Device.ID, "show", show, "shadow", r.PostFormValue("shadow"))
 }
 
 // lockTimes are for how long somebody is locked out.

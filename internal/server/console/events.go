@@ -123,15 +123,19 @@ func usualFilter(org records.Org) string {
 // subscribe claims a session of the console's own for f, which gets what one device sends
 // or, with the zero one, all.
 func (s *server) subscribe(ctx context.Context, org records.Org, one records.DeviceName, f *feed) (closeSession func(), err error) {
-	pattern := usualFilter(org)
+	patterns := []string{usualFilter(org)}
 	if f.viewer != nil {
-		pattern = "#"
+		patterns = f.topics.AllFilters()
 	} else if one != (records.DeviceName{}) {
-		pattern = "iot-2/type/" + one.Type + "/id/" + one.ID + "/evt/+/fmt/+"
+		patterns = []string{"iot-2/type/" + one.Type + "/id/" + one.ID + "/evt/+/fmt/+"}
 	}
-	filter, err := topic.ParseFilter(pattern)
-	if err != nil {
-		return nil, fmt.Errorf("parse filter: %w", err)
+	var subscriptions []engine.Subscription
+	for _, pattern := range patterns {
+		filter, err := topic.ParseFilter(pattern)
+		if err != nil {
+			return nil, fmt.Errorf("parse filter: %w", err)
+		}
+		subscriptions = append(subscriptions, engine.Subscription{Filter: filter})
 	}
 	c, err := s.engine.Claim(ctx, engine.Claim{
 		ID:    engine.SessionID{Owner: auth.Principal{Org: org.ID, Kind: auth.System, ID: "console"}, Client: request()},
@@ -147,7 +151,7 @@ func (s *server) subscribe(ctx context.Context, org records.Org, one records.Dev
 			s.log.ErrorContext(ctx, "close session", "org", org.ID, "err", err)
 		}
 	}
-	if _, err := c.Session.Subscribe(ctx, []engine.Subscription{{Filter: filter}}); err != nil {
+	if _, err := c.Session.Subscribe(ctx, subscriptions); err != nil {
 		closeSession()
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}

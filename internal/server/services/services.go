@@ -250,13 +250,15 @@ func newCommands(c Config, dispatcher *downlink.Dispatcher) *command.Service {
 
 func newDesired(c Config, dispatcher *downlink.Dispatcher) *desired.Service {
 	return desired.New(desired.Config{
-		DB:       c.DB,
-		Ring:     c.Ring,
-		Access:   c.Registry.Access,
-		Devices:  c.Registry.Devices,
-		Downlink: dispatcher,
-		Refusals: c.Registry.RefusalLog,
-		Log:      c.Log,
+		Messaging: c.Registry.Messaging,
+		Engine:    c.Engine,
+		DB:        c.DB,
+		Ring:      c.Ring,
+		Access:    c.Registry.Access,
+		Devices:   c.Registry.Devices,
+		Downlink:  dispatcher,
+		Refusals:  c.Registry.RefusalLog,
+		Log:       c.Log,
 	})
 }
 

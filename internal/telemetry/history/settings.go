@@ -59,7 +59,7 @@ func (s Settings) filters() []string {
 	}
 	all := slices.Concat(s.Table.Filters(), s.Table.NearMissFilters(), s.topicFilters())
 	if len(all) > maxFilters || slices.Contains(all, "#") {
-		return []string{"#"}
+		return s.Table.AllFilters()
 	}
 	slices.Sort(all)
 	return slices.Compact(all)

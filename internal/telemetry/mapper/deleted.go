@@ -60,7 +60,7 @@ func (st *Stream) dropInfoOfDeleted(ctx context.Context, key deviceKey, u *paylo
 func (s *Service) EachRetained(ctx context.Context, org auth.OrgID, table *mapping.Table, fn func(m *engine.Message, source string, inTemplate bool)) error {
 	r := newRouter(org, table, nil)
 	// Metadata comes first, because it says what the other messages mean.
-	for _, text := range append(table.MetadataFilters(), "#") {
+	for _, text := range append(table.MetadataFilters(), "#", "$aws/#") {
 		filter, err := topic.ParseFilter(text)
 		if err != nil {
 			return err

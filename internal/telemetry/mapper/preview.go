@@ -116,7 +116,7 @@ func (s *Service) listen(ctx context.Context, org auth.OrgID, d time.Duration, p
 	}
 	c := consumer.New(consumer.Config{Engine: s.Engine, BufferBytes: maxPreviewBytes, ReadSize: 1})
 	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.System, ID: "preview"}, Client: rand.Text()}
-	if err := c.Open(ctx, engine.Claim{ID: id, Clean: true}, []string{"#"}); err != nil {
+	if err := c.Open(ctx, engine.Claim{ID: id, Clean: true}, p.router.table.AllFilters()); err != nil {
 		return err
 	}
 	sleep.For(ctx, d)
