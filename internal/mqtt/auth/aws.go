@@ -12,7 +12,7 @@ import (
 // All else there is refused, whatever the client's rules allow. With a nil *AWS, those are ordinary topics.
 type AWS struct {
 	Things  bool           // shadows and jobs are served
-	Ingest  []topic.Filter // the topics of basic ingest that a type takes
+	Ingest  []topic.Filter // the topics of basic ingest that are served
 	Backend bool           // the client may use the shadows of things that it does not speak for
 }
 

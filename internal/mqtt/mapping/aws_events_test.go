@@ -1,6 +1,11 @@
 package mapping
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+)
 
 func TestAWSTemplatesThatAreRefused(t *testing.T) {
 	t.Parallel()
@@ -15,5 +20,22 @@ func TestAWSTemplatesThatAreRefused(t *testing.T) {
 		if m.Check() == nil {
 			t.Errorf("%+v is accepted", m)
 		}
+	}
+}
+
+// Before a type takes any topic of basic ingest, those topics carry ordinary messages, and the owner is told.
+func TestIngestWithoutATemplate(t *testing.T) {
+	t.Parallel()
+	table, err := NewTable(map[string]*Mapping{"meter": {AWSShadow: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	name, err := topic.ParseName("$aws/rules/store/m1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	miss, ok := table.NearMiss(name)
+	if !ok || !strings.Contains(table.Advice(miss, name), "not recorded") || !table.AWS().Ingest[0].Match(name) {
+		t.Errorf("the near miss is %+v, and %+v is served", miss, table.AWS())
 	}
 }

@@ -77,6 +77,9 @@ func nearMissesOf(typ string, m *Mapping) (all []NearMiss) {
 			all = append(all, miss)
 		}
 	}
+	if m.AWSShadow {
+		add(ingestRoot+"#", NearMiss{})
+	}
 	for _, v := range variants[m.Preset] {
 		add(m.orPrefixed(nil, []string{v.signature})[0], NearMiss{variant: v})
 	}
@@ -113,6 +116,10 @@ func (t *Table) NearMiss(name topic.Name) (NearMiss, bool) {
 
 // Advice explains a near miss. It ends in a command that maps the topic, and that the table would accept.
 func (t *Table) Advice(miss NearMiss, name topic.Name) string {
+	if strings.HasPrefix(name.String(), ingestRoot) {
+		return fmt.Sprintf("The topic %s of basic ingest reaches its subscribers, but is not recorded. "+
+			"Give the type a template for it; see: keepmq manual aws", safetext.Quote(name.String()))
+	}
 	text := fmt.Sprintf("The topic %s nearly fits the preset %s, but belongs to no device. ", safetext.Quote(name.String()), t.types[miss.Type].Preset)
 	for _, p := range t.proposals(miss, name) {
 		if t.accepts(p, name) {
