@@ -87,9 +87,10 @@ func (b *Broker) await(w http.ResponseWriter, r *http.Request) error {
 	for _, x := range []struct {
 		field, s string
 		any      bool
-	}{{"device type", typ, gateway}, {"device id", device, gateway}, {"name", name, true}} {
+		check    func(field, s string) error
+	}{{"device type", typ, gateway, auth.CheckName}, {"device id", device, gateway, auth.CheckDeviceID}, {"name", name, true, auth.CheckName}} {
 		if x.s != "+" || !x.any {
-			if err := auth.CheckName(x.field, x.s); err != nil {
+			if err := x.check(x.field, x.s); err != nil {
 				return err
 			}
 		}

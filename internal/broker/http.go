@@ -181,7 +181,7 @@ func (b *Broker) refusedPost(w http.ResponseWriter, r *http.Request, status int,
 
 func (b *Broker) postMessage(w http.ResponseWriter, r *http.Request, kind string, application bool) error {
 	typ, device, name := r.PathValue("type"), r.PathValue("device"), r.PathValue("name")
-	if err := errors.Join(auth.CheckName("device type", typ), auth.CheckName("device id", device), auth.CheckName("name", name)); err != nil {
+	if err := errors.Join(auth.CheckName("device type", typ), auth.CheckDeviceID("device id", device), auth.CheckName("name", name)); err != nil {
 		return err
 	}
 	format, err := formatOf(r.Header.Get("Content-Type"))

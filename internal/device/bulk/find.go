@@ -48,13 +48,13 @@ func (f Filter) check() error {
 			return err
 		}
 	}
-	for name, v := range map[string]string{"type": f.Type, "prefix": f.Prefix} {
-		if v == "" {
-			continue
-		}
-		if err := auth.CheckName(name, v); err != nil {
+	if f.Type != "" {
+		if err := auth.CheckName("type", f.Type); err != nil {
 			return err
 		}
+	}
+	if f.Prefix != "" {
+		return auth.CheckDeviceID("prefix", f.Prefix)
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func position(s string) (records.DeviceName, error) {
 		return records.DeviceName{}, nil
 	}
 	typ, id, ok := strings.Cut(s, ":")
-	if !ok || auth.CheckName("type", typ) != nil || auth.CheckName("id", id) != nil {
+	if !ok || auth.CheckName("type", typ) != nil || auth.CheckDeviceID("id", id) != nil {
 		return records.DeviceName{}, errs.E(errs.Invalid, "after is not a position in this list; start again without it")
 	}
 	return records.DeviceName{Type: typ, ID: id}, nil

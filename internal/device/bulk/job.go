@@ -91,7 +91,7 @@ func (n *NewJob) check() error {
 		return errs.E(errs.Invalid, "devices must be at most %d, are %d; for more, choose by a filter", MaxNamed, len(n.Devices))
 	}
 	for _, d := range n.Devices {
-		if err := errors.Join(auth.CheckName("device type", d.Type), auth.CheckName("device id", d.ID)); err != nil {
+		if err := errors.Join(auth.CheckName("device type", d.Type), auth.CheckDeviceID("device id", d.ID)); err != nil {
 			return errs.E(errs.Invalid, "devices must be named by type and id")
 		}
 	}

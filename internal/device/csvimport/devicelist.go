@@ -132,13 +132,13 @@ func (h header) device(cells []string, defaultType string) (Device, error) {
 var tokenForm = regexp.MustCompile(`^[!-~]{8,36}$`)
 
 func (d Device) check() error {
-	if err := cmp.Or(auth.CheckName("id", d.ID), auth.CheckName("type", d.Type)); err != nil {
+	if err := cmp.Or(auth.CheckDeviceID("id", d.ID), auth.CheckName("type", d.Type)); err != nil {
 		return errors.New(errs.Message(err))
 	}
 	if d.Token != "" && !tokenForm.MatchString(d.Token) {
 		return errors.New("token must have 8 to 36 ASCII characters and no spaces; leave it empty to get a new one")
 	}
-	if typ, id, _ := strings.Cut(d.Gateway, ":"); d.Gateway != "" && cmp.Or(auth.CheckName("type", typ), auth.CheckName("id", id)) != nil {
+	if typ, id, _ := strings.Cut(d.Gateway, ":"); d.Gateway != "" && cmp.Or(auth.CheckName("type", typ), auth.CheckDeviceID("id", id)) != nil {
 		return errors.New("gateway must be TYPE:ID")
 	}
 	return nil

@@ -27,7 +27,7 @@ var noGateway = unique.Make(records.DeviceName{})
 func summarise(name, gateway records.DeviceName, info records.DeviceInfo) summary {
 	return summary{
 		text:     name.ID + searchText(name, info),
-		idLength: uint8(len(name.ID)), //nolint:gosec // an ID has at most 36 bytes
+		idLength: uint8(len(name.ID)), //nolint:gosec // an ID has at most 128 bytes
 		typ:      unique.Make(name.Type),
 		firmware: unique.Make(prefix(info.FirmwareVersion, maxFirmware)),
 		gateway:  unique.Make(gateway),

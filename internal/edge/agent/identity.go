@@ -41,7 +41,7 @@ func (i Identity) topic(source string) string {
 
 // identityOf reads the identity in a device certificate.
 func identityOf(c *x509.Certificate) (Identity, error) {
-	parts := strings.Split(c.Subject.CommonName, ":")
+	parts := strings.SplitN(c.Subject.CommonName, ":", 3)
 	if len(parts) != 3 || parts[0] != "d" && parts[0] != "g" || parts[1] == "" || parts[2] == "" {
 		return Identity{}, fmt.Errorf("the certificate's name %q is not that of a device", c.Subject.CommonName)
 	}

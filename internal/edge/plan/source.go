@@ -88,7 +88,7 @@ func (s *Source) Check() error {
 // would be enough to restart the machine.
 var serialPort = regexp.MustCompile(`^(/dev/(tty|rs485|cu\.|pts/|serial|serial/by-id/|serial/by-path/)\w[\w.:+-]*|/dev/rs485|COM\d+)$`)
 
-var devicePattern = regexp.MustCompile(`^[\w.-]{1,36}:[\w.-]{1,36}$`)
+var devicePattern = regexp.MustCompile(`^[\w.-]{1,36}:[\w.:-]{1,128}$`)
 
 func (s *Source) checkAddress(m *mistakes) {
 	if serialPort.MatchString(s.Address) {
@@ -134,7 +134,7 @@ func (s *Source) check(m *mistakes) {
 	case !s.MQTT() && s.TimeField+s.TimeZone != "":
 		m.add("time_field and time_zone are only for MQTT")
 	case s.Device != "" && !devicePattern.MatchString(s.Device):
-		m.add("device must be TYPE:ID, as in meter:m-17, each with 1 to 36 letters a-z, digits, _, - or .")
+		m.add("device must be TYPE:ID, as in meter:m-17, of letters a-z, digits, _, - or .; the type has up to 36, the ID up to 128 and also colons")
 	case s.MQTT() && s.Interval != 0:
 		m.add("MQTT has no interval: every message is read")
 	case s.PasswordFile != "" && s.Username == "":

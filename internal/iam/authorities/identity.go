@@ -106,14 +106,28 @@ func Naming(ctx context.Context, r *Service, cl records.Claim) (*ClientAuthority
 }
 
 // NewDevice returns the device that x would register for an unknown name: TYPE:ID with one
-// of its types, or ID if it has just one type.
-func (x *ClientAuthority) NewDevice(name string) (auth.Principal, bool) {
-	typ, id, typed := strings.Cut(name, ":")
-	if !typed && len(x.Types) == 1 {
+// of its types, or ID if it has just one type. orgTypes are all types of the organisation.
+// The error says why there is none.
+func (x *ClientAuthority) NewDevice(name string, orgTypes []string) (auth.Principal, error) {
+	typ, id, hasColon := strings.Cut(name, ":")
+	switch {
+	case hasColon && slices.Contains(x.Types, typ):
+	case hasColon && slices.Contains(orgTypes, typ):
+		return auth.Principal{}, notRegistered("its name begins with a type that the authority may not register")
+	case len(x.Types) == 1:
 		typ, id = x.Types[0], name
+	default:
+		return auth.Principal{}, notRegistered("the authority registers several types, so the name must be TYPE:ID")
 	}
-	ok := slices.Contains(x.Types, typ) && auth.CheckName("device id", id) == nil
-	return auth.Principal{Org: x.Org, Kind: auth.Device, ID: typ + ":" + id}, ok
+	if err := auth.CheckDeviceID("device id", id); err != nil {
+		return auth.Principal{}, notRegistered(errs.Message(err))
+	}
+	return auth.Principal{Org: x.Org, Kind: auth.Device, ID: typ + ":" + id}, nil
+}
+
+// notRegistered is ErrNobody with the reason, which only the organisation gets to see.
+func notRegistered(reason string) error {
+	return errs.Wrap(errs.Unauthenticated, refusals.ErrNobody, "the certificate's device cannot be registered: "+reason)
 }
 
 // provisionUser is Provision for an MQTT user.

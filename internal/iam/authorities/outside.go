@@ -200,6 +200,8 @@ func Provision(ctx context.Context, r *Service, cl records.Claim, by *ClientAuth
 	switch errs.CodeOf(err) {
 	case errs.Conflict:
 		return nil // the same device came twice at once
+	case errs.Invalid:
+		return notRegistered(errs.Message(err))
 	case errs.NotFound:
 		return refusals.ErrNobody // the type is not there
 	}

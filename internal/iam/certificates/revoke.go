@@ -64,7 +64,7 @@ func (v *Revocation) check() (reason int, err error) {
 		bad.Add(auth.CheckName("device type", v.Type))
 	}
 	if v.Device != "" {
-		bad.Add(auth.CheckName("device id", v.Device))
+		bad.Add(auth.CheckDeviceID("device id", v.Device))
 		if v.Type == "" {
 			bad.Add(errs.E(errs.Invalid, "device is named together with its type"))
 		}

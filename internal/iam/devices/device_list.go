@@ -33,10 +33,10 @@ func (f DeviceFilter) check() error {
 		bad.Add(auth.CheckName("type", f.Type))
 	}
 	if f.Prefix != "" {
-		bad.Add(auth.CheckName("prefix", f.Prefix))
+		bad.Add(auth.CheckDeviceID("prefix", f.Prefix))
 	}
 	if f.ID != "" {
-		bad.Add(auth.CheckName("id", f.ID))
+		bad.Add(auth.CheckDeviceID("id", f.ID))
 	}
 	bad.Add(checkGateway(f.Gateway))
 	return bad.Err()

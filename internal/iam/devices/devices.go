@@ -18,7 +18,7 @@ import (
 func checkDevice(d records.Device) error {
 	var bad iam.Mistakes
 	bad.Add(auth.CheckName("device type", d.Type))
-	bad.Add(auth.CheckName("device id", d.ID))
+	bad.Add(auth.CheckDeviceID("device id", d.ID))
 	bad.Add(checkGateway(d.Gateway))
 	bad.Add(d.Details.Check())
 	return bad.Err()
@@ -29,7 +29,7 @@ func checkGateway(gateway string) error {
 		return nil
 	}
 	typ, id, ok := strings.Cut(gateway, ":")
-	if !ok || auth.CheckName("type", typ) != nil || auth.CheckName("id", id) != nil {
+	if !ok || auth.CheckName("type", typ) != nil || auth.CheckDeviceID("id", id) != nil {
 		return errs.E(errs.Invalid, `gateway must be "type:id" of a gateway, or empty`)
 	}
 	return nil
@@ -107,6 +107,9 @@ func readClass(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (s
 // insertOfClass is Insert after readClass.
 func (r *Service) insertOfClass(ctx context.Context, tx *store.Tx, d records.Device, class string, f tokens.Fresh, from origin) (records.Device, error) {
 	d.Class, d.Disabled, d.Created, d.TokenVersion = class, false, r.core.Now(), 1
+	if err := checkNewID(ctx, tx, d); err != nil {
+		return d, err
+	}
 	if err := gatewayFits(ctx, tx, d, d.Gateway); err != nil {
 		return d, err
 	}

@@ -130,7 +130,7 @@ func (r *Service) Backfill(ctx context.Context, org auth.OrgID, sources []string
 		err := r.core.DB.Update(ctx, func(tx *store.Tx) error {
 			for _, source := range some {
 				typ, id, _ := strings.Cut(source, ":")
-				if auth.CheckName("type", typ) != nil || auth.CheckName("id", id) != nil {
+				if auth.CheckName("type", typ) != nil || auth.CheckDeviceID("id", id) != nil {
 					continue
 				}
 				t := records.Tombstone{Source: source, Deleted: r.core.Now().UnixMilli()}

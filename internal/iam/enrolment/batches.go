@@ -76,7 +76,7 @@ func (b Batch) check(life time.Duration) error {
 		bad.Add(errs.E(errs.Invalid, "ttl must be between %v and %v, is %v", MinEnrolment, MaxBatch, life))
 	}
 	// What is left without the wildcards must be what an id is made of.
-	if s := strings.NewReplacer("*", "", "?", "").Replace(b.Names); s != "" && auth.CheckName("names", s) != nil || len(b.Names) > 72 {
+	if s := strings.NewReplacer("*", "", "?", "").Replace(b.Names); s != "" && auth.CheckDeviceID("names", s) != nil || len(b.Names) > auth.MaxDeviceID {
 		bad.Add(errs.E(errs.Invalid, "names must be an id in which * stands for any characters and ? for one"))
 	}
 	return bad.Err()
@@ -92,7 +92,7 @@ func (b Batch) allows(name records.DeviceName, now time.Time) error {
 	case name == records.DeviceName{}:
 		return errs.E(errs.Invalid, "this enrolment token is for many devices: give the device's type and id")
 	}
-	if err := auth.CheckName("device id", name.ID); err != nil {
+	if err := auth.CheckDeviceID("device id", name.ID); err != nil {
 		return err
 	}
 	fits := b.Names == ""

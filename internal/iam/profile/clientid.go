@@ -50,7 +50,7 @@ func ParseClientID(s string) (ClientID, error) {
 			err = auth.CheckName("instance id", second)
 		}
 	} else {
-		err = checkDevice(first, second)
+		err = checkAnyDevice(first, second)
 	}
 	if err != nil {
 		return ClientID{}, err
@@ -58,12 +58,20 @@ func ParseClientID(s string) (ClientID, error) {
 	return c, nil
 }
 
-// checkDevice checks the type and the id of a device or gateway.
+// checkDevice checks the type and the id of a device or gateway by the rules of iot-2.
 func checkDevice(typ, id string) error {
 	if err := auth.CheckName("device type", typ); err != nil {
 		return err
 	}
 	return auth.CheckName("device id", id)
+}
+
+// checkAnyDevice is checkDevice for a device of any profile.
+func checkAnyDevice(typ, id string) error {
+	if err := auth.CheckName("device type", typ); err != nil {
+		return err
+	}
+	return auth.CheckDeviceID("device id", id)
 }
 
 func badClientID() error {

@@ -65,7 +65,7 @@ func (id Identity) confineUser(rules []auth.Rule) []auth.Rule {
 // of the confined devices that are attached to it. Without rules or confinement it has none.
 func mappedDevice(spec *auth.Spec, id Identity, b *builder) error {
 	typ, device := id.Ref.Principal.TypeAndID()
-	if err := checkDevice(typ, device); err != nil {
+	if err := checkAnyDevice(typ, device); err != nil {
 		return err
 	}
 	id.Clients = []string{device}

@@ -27,16 +27,11 @@ func Named(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) ([]au
 	if err != nil {
 		return nil, errs.While("look for user", err)
 	}
-	typ, id, typed := strings.Cut(name, ":")
-	if !typed {
-		id = name
-	}
-	type row struct{ typ, class string }
-	q, args := `SELECT type, class FROM device WHERE org = $1 AND id = $2 ORDER BY type LIMIT 2`, []any{org, id}
-	if typed {
-		q, args = `SELECT type, class FROM device WHERE org = $1 AND id = $2 AND type = $3`, append(args, typ)
-	}
-	rows, err := store.Collect(ctx, tx, func(r *row) []any { return []any{&r.typ, &r.class} }, q, args...)
+	typ, id, _ := strings.Cut(name, ":")
+	type row struct{ typ, id, class string }
+	const q = `SELECT type, id, class FROM device WHERE org = $1 AND id = $2
+		UNION ALL SELECT type, id, class FROM device WHERE org = $1 AND type = $3 AND id = $4 LIMIT 2`
+	rows, err := store.Collect(ctx, tx, func(r *row) []any { return []any{&r.typ, &r.id, &r.class} }, q, org, name, typ, id)
 	if err != nil {
 		return nil, errs.While("look for device", err)
 	}
@@ -45,7 +40,7 @@ func Named(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) ([]au
 	}
 	var all []auth.Principal
 	for _, r := range rows {
-		all = append(all, auth.Principal{Org: org, Kind: KindOf(r.class), ID: r.typ + ":" + id})
+		all = append(all, auth.Principal{Org: org, Kind: KindOf(r.class), ID: r.typ + ":" + r.id})
 	}
 	return all, nil
 }

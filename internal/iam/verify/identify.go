@@ -43,10 +43,16 @@ func (r *Service) identify(ctx context.Context, cl records.Claim) (records.Claim
 		return cl, refusals.ErrAmbiguous
 	case len(found) == 1:
 		cl.Principal = found[0]
-	case by != nil:
-		if device, ok := by.NewDevice(cl.Name); ok {
-			cl.Principal = device
+	case by != nil && len(by.Types) > 0:
+		types, err := records.TypeIDs(iam.ForOrg(ctx, org), r.core.DB, org)
+		if err != nil {
+			return cl, err
 		}
+		device, err := by.NewDevice(cl.Name, types)
+		if err != nil {
+			return cl, err
+		}
+		cl.Principal = device
 	}
 	if cl.Expected != (auth.Principal{}) && cl.Expected != cl.Principal {
 		return cl, refusals.ErrOtherName

@@ -84,4 +84,4 @@ func (s *stage) deviceName(m destination.Message) (string, error) {
 	return m.Device, nil
 }
 
-func isID(text string) bool { return auth.CheckName("", text) == nil }
+func isID(text string) bool { return auth.CheckDeviceID("", text) == nil }

@@ -95,7 +95,7 @@ func (p Principal) LimitGroup() string {
 	return ""
 }
 
-// CheckName checks a device type, a device id or an application id: 1 to 36
+// CheckName checks a device type, an application id or an iot-2 device id: 1 to 36
 // letters, digits, dots, underscores and hyphens. field names it in the error.
 func CheckName(field, s string) error {
 	if s == "" || len(s) > 36 {
@@ -106,6 +106,28 @@ func CheckName(field, s string) error {
 		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '.', c == '_', c == '-':
 		default:
 			return errs.E(errs.Invalid, "%s may contain letters (A to Z, a to z), digits, dot, underscore and hyphen only", field)
+		}
+	}
+	return nil
+}
+
+// The longest device id, and the longest TYPE:ID.
+const (
+	MaxDeviceID   = 128
+	MaxDeviceName = 36 + 1 + MaxDeviceID
+)
+
+// CheckDeviceID checks a device id. Like the name of a thing in AWS IoT, it may be longer than other names and
+// have colons. A type has none, so TYPE:ID always splits at its first colon.
+func CheckDeviceID(field, s string) error {
+	if s == "" || len(s) > MaxDeviceID {
+		return errs.E(errs.Invalid, "%s must have 1 to %d characters, has %d", field, MaxDeviceID, len(s))
+	}
+	for _, c := range []byte(s) {
+		switch {
+		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == ':', c == '.', c == '_', c == '-':
+		default:
+			return errs.E(errs.Invalid, "%s may contain letters (A to Z, a to z), digits, colon, dot, underscore and hyphen only", field)
 		}
 	}
 	return nil

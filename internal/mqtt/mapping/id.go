@@ -24,7 +24,11 @@ const (
 // so this must never change.
 func (m Mapping) DeviceID(name string) (string, bool) {
 	id := strings.ReplaceAll(name, "/", ".")
-	if auth.CheckName("", id) == nil && isReversible(name) {
+	check := auth.CheckDeviceID
+	if m.ConvertIDs {
+		check = auth.CheckName // long names and those with colons keep the IDs that they have been given
+	}
+	if check("", id) == nil && isReversible(name) {
 		return id, true
 	}
 	if !m.ConvertIDs || name == "" {

@@ -180,7 +180,7 @@ func (t *Table) IsDevice(source string) bool {
 	typ, id, _ := strings.Cut(source, ":")
 	id, _ = CutFormer(id)
 	_, exists := t.types[typ]
-	return exists && auth.CheckName("", id) == nil
+	return exists && auth.CheckDeviceID("", id) == nil
 }
 
 // Match returns what a topic means, and reports whether any template matches it.

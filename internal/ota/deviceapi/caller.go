@@ -34,9 +34,12 @@ func (s server) authenticate(r *http.Request) (c caller, err error) {
 	device := r.PathValue("device")
 	if user, password, ok := r.BasicAuth(); ok {
 		// Basic authentication splits TYPE:ID:TOKEN at its first colon.
-		id, rest, isDevice := strings.Cut(password, ":")
 		token = password
-		if isDevice {
+		if strings.Contains(password, ":") {
+			id, rest, err := s.Rollouts.SplitLogin(ctx, org, user, password)
+			if err != nil {
+				return c, err
+			}
 			device, token = cmp.Or(device, user+":"+id), rest
 		}
 	}

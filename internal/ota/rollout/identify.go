@@ -11,7 +11,7 @@ import (
 )
 
 // maxAlias is the length of the longest TYPE-ID.
-const maxAlias = 2*36 + 1
+const maxAlias = auth.MaxDeviceName
 
 // Identify returns the principal that the device or gateway TYPE:ID would have.
 //
@@ -21,16 +21,19 @@ func (s *Service) Identify(ctx context.Context, org auth.OrgID, name string) (au
 	p := auth.Principal{Org: org, Kind: auth.Device, ID: name}
 	exact := strings.Contains(name, ":")
 	typ, id := p.TypeAndID()
-	if exact && (auth.CheckName("", typ) != nil || auth.CheckName("", id) != nil) {
+	isTyped := auth.CheckName("", typ) == nil && auth.CheckDeviceID("", id) == nil
+	if exact && !isTyped && auth.CheckDeviceID("", name) != nil {
 		return p, errs.E(errs.Unauthenticated, "a device is named TYPE:ID, as in sensor:hall-1")
 	}
 	var found []auth.Principal
 	err := s.view(ctx, org, func(tx *store.Tx) (err error) {
-		if exact {
+		if isTyped {
 			found, err = devicesNamed(ctx, tx, org, typ, id)
-		} else {
-			found, err = devicesWithAlias(ctx, tx, org, name)
+			if err != nil || len(found) > 0 {
+				return err
+			}
 		}
+		found, err = devicesWithAlias(ctx, tx, org, name)
 		return err
 	})
 	switch {
@@ -38,10 +41,36 @@ func (s *Service) Identify(ctx context.Context, org auth.OrgID, name string) (au
 		return p, err
 	case len(found) == 1:
 		return found[0], nil
-	case exact:
+	case isTyped:
 		return p, nil
 	}
 	return p, errs.E(errs.Unauthenticated, "no device has this name, or several; use TYPE:ID")
+}
+
+// SplitLogin divides TYPE:ID:TOKEN, where the ID or the token may have colons too. It takes the longest ID
+// that a device has, or else the shortest.
+func (s *Service) SplitLogin(ctx context.Context, org auth.OrgID, typ, rest string) (id, token string, err error) {
+	id, token, _ = strings.Cut(rest, ":")
+	if !strings.Contains(token, ":") || auth.CheckName("", typ) != nil {
+		return id, token, nil
+	}
+	err = s.view(ctx, org, func(tx *store.Tx) error {
+		for i := min(len(rest)-1, auth.MaxDeviceID); i > len(id); i-- {
+			if rest[i] != ':' || auth.CheckDeviceID("", rest[:i]) != nil {
+				continue
+			}
+			exists, err := records.DeviceExists(ctx, tx, org, typ, rest[:i])
+			if err != nil {
+				return err
+			}
+			if exists {
+				id, token = rest[:i], rest[i+1:]
+				break
+			}
+		}
+		return nil
+	})
+	return id, token, err
 }
 
 // devicesWithAlias returns the devices whose ID or TYPE-ID is alias.
@@ -49,13 +78,13 @@ func devicesWithAlias(ctx context.Context, tx *store.Tx, org auth.OrgID, alias s
 	if len(alias) > maxAlias {
 		return nil, nil
 	}
-	if auth.CheckName("", alias) == nil {
+	if auth.CheckDeviceID("", alias) == nil {
 		if found, err = devicesNamed(ctx, tx, org, "", alias); err != nil {
 			return nil, err
 		}
 	}
 	for i, c := range alias { // types and IDs may contain hyphens too
-		if c != '-' || auth.CheckName("", alias[:i]) != nil || auth.CheckName("", alias[i+1:]) != nil {
+		if c != '-' || auth.CheckName("", alias[:i]) != nil || auth.CheckDeviceID("", alias[i+1:]) != nil {
 			continue
 		}
 		more, err := devicesNamed(ctx, tx, org, alias[:i], alias[i+1:])

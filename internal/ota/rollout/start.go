@@ -159,7 +159,7 @@ func (r *Rollout) choose(ctx context.Context, tx *store.Tx) error {
 	} {
 		var marks []string
 		for _, name := range f.names {
-			name = safetext.Line(name, 100)
+			name = safetext.Line(name, 200)
 			first, second, _ := strings.Cut(name, ":")
 			found, err := f.exists(first, second)
 			if err != nil {

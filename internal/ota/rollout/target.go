@@ -124,7 +124,7 @@ func (s *Service) Targets(ctx context.Context, a iam.Actor, org auth.OrgID, id, 
 	}
 	const q = `SELECT ` + targetColumns + ` FROM rollout_device t WHERE org = $1 AND rollout = $2 AND (type, device) > ($3, $4)
 		AND ($5 IN ('', state) OR $5 = 'problems' AND reason <> '') ORDER BY type, device LIMIT $6`
-	typ, device, _ := strings.Cut(safetext.Line(p.After, 100), ":")
+	typ, device, _ := strings.Cut(safetext.Line(p.After, auth.MaxDeviceName), ":")
 	err = s.view(ctx, org, func(tx *store.Tx) error {
 		r, err := read(ctx, tx, org, id)
 		if err == nil {

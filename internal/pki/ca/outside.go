@@ -120,7 +120,7 @@ func OutsidePrincipal(cert *x509.Certificate, org auth.OrgID) (auth.Principal, e
 		default:
 			continue
 		}
-		if typ, device := p.TypeAndID(); auth.CheckName("device type", typ) != nil || auth.CheckName("device id", device) != nil {
+		if typ, device := p.TypeAndID(); auth.CheckName("device type", typ) != nil || auth.CheckDeviceID("device id", device) != nil {
 			continue
 		}
 		if found != (auth.Principal{}) && found != p {

@@ -38,7 +38,7 @@ func namesOf(p auth.Principal) (names, error) {
 	if err := auth.CheckName("device type", typ); err != nil {
 		return names{}, err
 	}
-	if err := auth.CheckName("device id", id); err != nil {
+	if err := auth.CheckDeviceID("device id", id); err != nil {
 		return names{}, err
 	}
 	letter := ""
@@ -50,10 +50,11 @@ func namesOf(p auth.Principal) (names, error) {
 	default:
 		return names{}, errs.E(errs.Invalid, "certificates are for devices and gateways, not for a %s", p.Kind)
 	}
+	path := "/" + letter + "/" + typ + "/" + id
 	return names{
 		common: letter + ":" + p.ID,
 		// No colon after the host: OpenSSL would take what is before it for the host.
-		uri: &url.URL{Scheme: "keepmq", Host: hostOf(p.Org), Path: "/" + letter + "/" + typ + "/" + id},
+		uri: &url.URL{Scheme: "keepmq", Host: hostOf(p.Org), Path: path, RawPath: strings.ReplaceAll(path, ":", "%3A")},
 	}, nil
 }
 

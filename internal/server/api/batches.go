@@ -21,7 +21,7 @@ func (s *server) batchRoutes(r router) {
 type NewBatch struct {
 	Description string   `json:"description,omitempty" maxLength:"200"`
 	Types       []string `json:"types" minItems:"1" maxItems:"20" doc:"The device types that may enrol."`
-	Names       string   `json:"names,omitempty" maxLength:"72" doc:"What ids must look like: * stands for any characters, ? for one. Absent: anything."`
+	Names       string   `json:"names,omitempty" maxLength:"128" doc:"What ids must look like: * stands for any characters, ? for one. Absent: anything."`
 	Devices     int      `json:"devices" minimum:"1" maximum:"100000" doc:"How many may enrol."`
 	TTL         int      `json:"ttl_seconds,omitempty" minimum:"60" maximum:"31622400" default:"604800" doc:"Seconds from now."`
 }

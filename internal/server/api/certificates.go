@@ -138,7 +138,7 @@ func (s *server) revokeCertificates(ctx context.Context, actor iam.Actor, in *st
 	Body struct {
 		Serial    string `json:"serial,omitempty" maxLength:"64" doc:"This certificate, by its serial number in hexadecimal digits."`
 		Type      string `json:"type,omitempty" maxLength:"36" doc:"Those of devices of this type."`
-		Device    string `json:"device,omitempty" maxLength:"36" doc:"Those of this device of the type."`
+		Device    string `json:"device,omitempty" maxLength:"128" doc:"Those of this device of the type."`
 		Authority string `json:"authority,omitempty" maxLength:"200" doc:"Those that this authority issued, by its key identifier in hexadecimal digits."`
 		User      string `json:"user,omitempty" maxLength:"256" doc:"Those that this MQTT user has signed in with."`
 		Key       string `json:"key,omitempty" maxLength:"64" doc:"With serial, for a certificate that was never used here: the SHA-256 of its public key."`

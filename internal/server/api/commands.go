@@ -87,7 +87,7 @@ func textOrBytes(b []byte) (string, []byte) {
 
 func commandDevice(name string) (records.DeviceName, error) {
 	typ, id, _ := strings.Cut(name, ":")
-	if auth.CheckName("type", typ) != nil || auth.CheckName("id", id) != nil {
+	if auth.CheckName("type", typ) != nil || auth.CheckDeviceID("id", id) != nil {
 		return records.DeviceName{}, errs.E(errs.Invalid, "name a device as TYPE:ID, not as %q", iam.Clip(name))
 	}
 	return records.DeviceName{Type: typ, ID: id}, nil
@@ -119,7 +119,7 @@ func (s *server) sendCommand(ctx context.Context, actor iam.Actor, in *inOrgBody
 func (s *server) listCommands(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
-	Device string `query:"device" maxLength:"73" doc:"Only the commands of this device, as TYPE:ID, and its management requests."`
+	Device string `query:"device" maxLength:"165" doc:"Only the commands of this device, as TYPE:ID, and its management requests."`
 }) (*body[list[Command]], error) {
 	var device records.DeviceName
 	if in.Device != "" {

@@ -166,7 +166,7 @@ func (s *server) listLaggingDevices(ctx context.Context, actor iam.Actor, in *st
 	InOrg
 	InPage
 	Type  string `query:"type" maxLength:"36" doc:"Only devices of this type."`
-	Group string `query:"group" maxLength:"100" doc:"Only devices in this resource group."`
+	Group string `query:"group" maxLength:"200" doc:"Only devices in this resource group."`
 }) (*body[list[LaggingDevice]], error) {
 	all, next, err := s.Desired.Lagging(ctx, actor, in.org(), desired.Filter{Type: in.Type, Group: in.Group}, in.page())
 	return replyPage(all, next, err, func(l desired.Lagging) LaggingDevice {

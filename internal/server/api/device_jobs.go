@@ -21,9 +21,9 @@ func (s *server) deviceJobRoutes(r router) {
 // DeviceFilter chooses devices. What is absent does not matter.
 type DeviceFilter struct {
 	Type    string `json:"type,omitempty" maxLength:"36" doc:"Of this type."`
-	Prefix  string `json:"prefix,omitempty" maxLength:"36" doc:"Only ids with this prefix."`
-	Gateway string `json:"gateway,omitempty" maxLength:"73" doc:"Attached to this gateway, given as type:id."`
-	Group   string `json:"group,omitempty" maxLength:"100" doc:"In this resource group."`
+	Prefix  string `json:"prefix,omitempty" maxLength:"128" doc:"Only ids with this prefix."`
+	Gateway string `json:"gateway,omitempty" maxLength:"165" doc:"Attached to this gateway, given as type:id."`
+	Group   string `json:"group,omitempty" maxLength:"200" doc:"In this resource group."`
 	State   string `json:"state,omitempty" enum:"connected,away,disabled,online,offline,refused,alarm" doc:"As in the list of devices. Connected and away, which is connected before and not now, count only its own connection, and do not go with search."`
 	Search  string `json:"search,omitempty" maxLength:"200" doc:"As in the list of devices."`
 }

@@ -17,9 +17,9 @@ func (s *server) deviceListRoutes(r router) {
 type InDeviceFilter struct {
 	Search  string `query:"search" maxLength:"200" doc:"Words, and phrases in quotation marks, that must all occur in the type, id, serial number, description, place or model. Case and accents do not matter."`
 	Type    string `query:"type" maxLength:"36" doc:"Only devices of this type."`
-	Prefix  string `query:"prefix" maxLength:"36" doc:"Only devices whose id has this prefix."`
-	Gateway string `query:"gateway" maxLength:"73" doc:"Only devices attached to this gateway, given as type:id."`
-	Group   string `query:"group" maxLength:"100" doc:"Only devices in this resource group."`
+	Prefix  string `query:"prefix" maxLength:"128" doc:"Only devices whose id has this prefix."`
+	Gateway string `query:"gateway" maxLength:"165" doc:"Only devices attached to this gateway, given as type:id."`
+	Group   string `query:"group" maxLength:"200" doc:"Only devices in this resource group."`
 }
 
 func (in InDeviceFilter) filter() inventory.Filter {

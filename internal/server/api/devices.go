@@ -72,7 +72,7 @@ func tokenOf(token secret.String) Token { return Token{Token: token.Reveal()} }
 
 type InDevice struct {
 	InType
-	ID string `path:"id" minLength:"1" maxLength:"36" doc:"The device id."`
+	ID string `path:"id" minLength:"1" maxLength:"128" doc:"The device id."`
 }
 
 // id hides that of InType, so that byID cannot mistake a device for its type.
@@ -81,8 +81,8 @@ func (in InDevice) id() (typ, id string) { return in.Type, in.ID }
 // NewDevice is what a device is created from.
 type NewDevice struct {
 	Type    string `json:"type" minLength:"1" maxLength:"36"`
-	ID      string `json:"id" minLength:"1" maxLength:"36" pattern:"^[A-Za-z0-9._-]+$" patternDescription:"letters, digits, dot, underscore and hyphen"`
-	Gateway string `json:"gateway,omitempty" maxLength:"73" doc:"The gateway it is attached to, as type:id."`
+	ID      string `json:"id" minLength:"1" maxLength:"128" pattern:"^[A-Za-z0-9.:_-]+$" patternDescription:"letters, digits, colon, dot, underscore and hyphen"`
+	Gateway string `json:"gateway,omitempty" maxLength:"165" doc:"The gateway it is attached to, as type:id."`
 
 	Registers bool `json:"registers,omitempty" doc:"Lets a gateway register devices by publishing or subscribing for them."`
 
@@ -138,7 +138,7 @@ func (s *server) getDevice(ctx context.Context, actor iam.Actor, in *InDevice) (
 
 // DeviceChange is a change of a device; what is absent stays as it is.
 type DeviceChange struct {
-	Gateway  *string `json:"gateway,omitempty" maxLength:"73" doc:"The gateway it is attached to, as type:id; empty for none."`
+	Gateway  *string `json:"gateway,omitempty" maxLength:"165" doc:"The gateway it is attached to, as type:id; empty for none."`
 	Disabled *bool   `json:"disabled,omitempty" doc:"Disabled: its connection is closed at once and new ones are refused."`
 
 	Registers *bool `json:"registers,omitempty" doc:"Lets a gateway register devices by publishing or subscribing for them."`

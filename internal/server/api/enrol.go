@@ -53,7 +53,7 @@ type CertificateRequest struct {
 type EnrolRequest struct {
 	Token string `json:"token" minLength:"1" maxLength:"512" doc:"The enrolment token."`
 	Type  string `json:"type,omitempty" maxLength:"36" doc:"The device's type; with the token of a batch only."`
-	ID    string `json:"id,omitempty" maxLength:"36" doc:"The device's id; with the token of a batch only."`
+	ID    string `json:"id,omitempty" maxLength:"128" doc:"The device's id; with the token of a batch only."`
 	CertificateRequest
 }
 

@@ -33,7 +33,7 @@ func group(g records.Group) Group {
 
 type InGroup struct {
 	InOrg
-	Group string `path:"group" minLength:"1" maxLength:"100" doc:"The resource group's id."`
+	Group string `path:"group" minLength:"1" maxLength:"200" doc:"The resource group's id."`
 }
 
 func (in InGroup) id() string { return in.Group }
@@ -55,7 +55,7 @@ func (s *server) createGroup(ctx context.Context, actor iam.Actor, in *inOrgBody
 // DeviceName names a device.
 type DeviceName struct {
 	Type string `json:"type" minLength:"1" maxLength:"36"`
-	ID   string `json:"id" minLength:"1" maxLength:"36"`
+	ID   string `json:"id" minLength:"1" maxLength:"128"`
 }
 
 func deviceNameOf(d records.DeviceName) DeviceName { return DeviceName(d) }

@@ -206,6 +206,12 @@ func certRevoke(e *env) *cobra.Command {
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	_ = c.MarkFlagRequired("reason") // it is there
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		if in.Type == "" {
+			var err error
+			if in.Device, err = e.withType(ctx, in.Device); err != nil {
+				return err
+			}
+		}
 		if typ, id, ok := strings.Cut(in.Device, ":"); ok && (in.Type == "" || in.Type == typ) {
 			in.Type, in.Device = typ, id
 		}

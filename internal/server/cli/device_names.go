@@ -205,10 +205,12 @@ func (e *env) respellList(c *cobra.Command, form deviceForm, list sliceFlag) err
 // also be something other than a device, it is changed only if there is such a device.
 func (e *env) respell(c *cobra.Command, form deviceForm, text string) (string, error) {
 	ctx := c.Context()
-	name := withoutKind(text)
-	switch {
-	case form == notADevice || text == "":
+	if form == notADevice || text == "" {
 		return text, nil
+	}
+	name := e.withoutKind(ctx, text)
+	creates := c.CommandPath() == "keepmq device create" && form == asPair
+	switch {
 	case form == asSource:
 		if name != text && e.exists(ctx, name) {
 			return name, nil
@@ -216,9 +218,11 @@ func (e *env) respell(c *cobra.Command, form deviceForm, text string) (string, e
 		return text, nil
 	case form == asHolder:
 		return e.asHolder(c, text)
-	case strings.Contains(name, ":"):
+	case strings.Contains(name, ":") && creates:
 		return name, nil
-	case c.CommandPath() == "keepmq device create" && form == asPair:
+	case strings.Contains(name, ":"):
+		return e.withType(ctx, name)
+	case creates:
 		return "", usage(c, "name the new device with its type, as TYPE:ID")
 	}
 	found, err := e.devicesCalled(ctx, name)
@@ -236,7 +240,11 @@ func (e *env) asHolder(c *cobra.Command, text string) (string, error) {
 	if typed && slices.Contains(principalKinds, prefix) || !typed && serverResolvesIDs {
 		return text, nil
 	}
-	found, _ := e.devicesCalled(c.Context(), text) // after a failure, the command itself says what is wrong
+	name, err := e.withType(c.Context(), text)
+	if err != nil {
+		return "", err
+	}
+	found, _ := e.devicesCalled(c.Context(), name) // after a failure, the command itself says what is wrong
 	if len(found) == 0 {
 		return text, nil
 	}
@@ -247,13 +255,42 @@ func (e *env) asHolder(c *cobra.Command, text string) (string, error) {
 	return "device:" + deviceName(d), err
 }
 
-// withoutKind turns device:TYPE:ID and gateway:TYPE:ID into TYPE:ID.
-func withoutKind(text string) string {
+// withoutKind turns device:TYPE:ID and gateway:TYPE:ID into TYPE:ID. The word may also be the type of
+// a device whose ID has colons; it is if there is such a type, and none named like the next word.
+func (e *env) withoutKind(ctx context.Context, text string) string {
 	kind, name, _ := strings.Cut(text, ":")
-	if (kind == "device" || kind == "gateway") && strings.Count(name, ":") == 1 {
-		return name
+	typ, _, typed := strings.Cut(name, ":")
+	if kind != "device" && kind != "gateway" || !typed {
+		return text
 	}
-	return text
+	if e.isType(ctx, kind) && !e.isType(ctx, typ) {
+		return text
+	}
+	return name
+}
+
+// withType puts the type in front of an ID that has colons. A name that begins with a type stays as it is,
+// so that the name of a deleted device never comes to mean another.
+func (e *env) withType(ctx context.Context, name string) (string, error) {
+	typ, _, hasColon := strings.Cut(name, ":")
+	if !hasColon || auth.CheckDeviceID("device", name) != nil {
+		return name, nil
+	}
+	found, _ := e.devicesWithID(ctx, name) // after a failure, the command itself says what is wrong
+	if len(found) == 0 || e.isType(ctx, typ) {
+		return name, nil
+	}
+	d, err := onlyDevice(found, name)
+	return deviceName(d), err
+}
+
+func (e *env) isType(ctx context.Context, typ string) bool {
+	r, err := e.inOrg(ctx)
+	if err != nil || typ == "" {
+		return false
+	}
+	_, err = r.api().GetType(ctx, r.org, typ)
+	return err == nil
 }
 
 func deviceName(d client.Device) string { return d.Type + ":" + d.ID }
@@ -269,20 +306,29 @@ func (e *env) devicesCalled(ctx context.Context, name string) ([]client.Device, 
 	if !typed {
 		typ, id = "", name
 	}
-	isID := auth.CheckName("device", id) == nil
+	isID := auth.CheckDeviceID("device", id) == nil
 	if !isID {
 		return nil, nil
+	}
+	if !typed {
+		return e.devicesWithID(ctx, id)
 	}
 	r, err := e.inOrg(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if typed {
-		d, err := r.api().GetDevice(ctx, r.org, typ, id)
-		if err != nil {
-			return nil, err
-		}
-		return []client.Device{d}, nil
+	d, err := r.api().GetDevice(ctx, r.org, typ, id)
+	if err != nil {
+		return nil, err
+	}
+	return []client.Device{d}, nil
+}
+
+// devicesWithID returns the devices of all types that have an ID.
+func (e *env) devicesWithID(ctx context.Context, id string) ([]client.Device, error) {
+	r, err := e.inOrg(ctx)
+	if err != nil {
+		return nil, err
 	}
 	page, err := r.api().ListDevices(ctx, r.org, client.ListDevicesQuery{Limit: 1000, Prefix: id})
 	if err != nil {

@@ -114,7 +114,7 @@ type sourceLink struct {
 // SourceLink returns the link to an alarm's source.
 func (f frame) SourceLink(source string) sourceLink {
 	typ, id, _ := strings.Cut(source, ":")
-	if auth.CheckName("type", typ) != nil || auth.CheckName("id", id) != nil || !f.May("device:read") {
+	if auth.CheckName("type", typ) != nil || auth.CheckDeviceID("id", id) != nil || !f.May("device:read") {
 		return sourceLink{Name: source}
 	}
 	return sourceLink{id, pageOf("/devices/one", f.Org.ID, "type", typ, "id", id)}

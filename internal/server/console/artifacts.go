@@ -60,7 +60,7 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor i
 		input{Name: "names", Label: "Artifacts", Hint: "Such as firmware or pump-*@2.*", Optional: true},
 		input{Name: "downloads", Label: "Downloads", Optional: true}, input{Name: "until", Label: "Last day", Type: "date", Optional: true})
 	p.GatewayForm = refill(r, input{Name: "gateway_label", Label: "Purpose", Max: 100, Optional: true},
-		input{Name: "group", Label: "Only for this group", Max: 100, Optional: true},
+		input{Name: "group", Label: "Only for this group", Max: 200, Optional: true},
 		input{Name: "type", Label: "Only for this device type", Max: 100, Optional: true},
 		input{Name: "gateway_until", Label: "Valid until", Type: "date", Optional: true})
 	return s.render(w, r, p.status(), "artifacts.html", p)

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 const (
@@ -81,7 +82,7 @@ func (s *server) showEditDevice(w http.ResponseWriter, r *http.Request, actor ia
 	}
 	p := editDevicePage{frame: f, said: what, Device: d, Form: append(detailInputs(d.Info), position)}
 	if d.Class == records.ClassDevice {
-		p.Form = append(p.Form, input{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name.", Max: 73, Optional: true})
+		p.Form = append(p.Form, input{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name.", Max: auth.MaxDeviceName, Optional: true})
 	}
 	for _, in := range p.Form {
 		name, before := "before."+in.Name, digest(in.Value)

@@ -134,7 +134,7 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 func deviceNames(text string) (all []records.DeviceName, err error) {
 	for word := range strings.FieldsSeq(text) {
 		typ, id, ok := strings.Cut(word, ":")
-		if !ok || auth.CheckName("type", typ) != nil || auth.CheckName("name", id) != nil {
+		if !ok || auth.CheckName("type", typ) != nil || auth.CheckDeviceID("name", id) != nil {
 			return nil, errs.E(errs.Invalid, "%q is not a device: write type:name", safetext.Chars(word, maxText))
 		}
 		all = append(all, records.DeviceName{Type: typ, ID: id})

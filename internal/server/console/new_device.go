@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A newDevicePage makes a device or a gateway, and then shows its token this once.
@@ -84,10 +85,10 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor iam
 	}
 	d := p.Device
 	p.Form = []input{
-		{Name: "id", Label: "Name", Value: d.ID, Hint: "Letters, digits, dots, underscores and hyphens. It is part of each topic, and you cannot change it later.", Max: 36},
+		{Name: "id", Label: "Name", Value: d.ID, Hint: "Letters, digits, dots, underscores, hyphens and, except with iot-2, colons. It is part of each topic, and you cannot change it later.", Max: 128},
 		{Name: "type", Label: "Type", Value: d.Type, Hint: "Groups devices of one kind. It is created if it does not exist.", Max: 36, List: "types"},
 		{Name: "class", Label: "It is a", Value: d.Class, Choices: []choice{{records.ClassDevice, "Device"}, {records.ClassGateway, "Gateway, which also acts for other devices"}}},
-		{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name, if it does not connect itself.", Max: 73, Optional: true},
+		{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name, if it does not connect itself.", Max: auth.MaxDeviceName, Optional: true},
 		{Name: "history", Label: "If a deleted device had this name", Value: r.PostFormValue("history"),
 			Choices: []choice{{"fresh", "Start without its history"}, {"keep", "Take over its history and alarms"}}},
 	}

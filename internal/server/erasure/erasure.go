@@ -116,7 +116,7 @@ func (s *Service) EraseMany(ctx context.Context, a iam.Actor, org auth.OrgID, al
 // begin commits an erasure, unless that would remove evidence. The caller has checked MayErase.
 func (s *Service) begin(ctx context.Context, a iam.Actor, org auth.OrgID, d records.DeviceName) (records.Tombstone, error) {
 	id, _ := mapping.CutFormer(d.ID)
-	if auth.CheckName("type", d.Type) != nil || auth.CheckName("id", id) != nil {
+	if auth.CheckName("type", d.Type) != nil || auth.CheckDeviceID("id", id) != nil {
 		return records.Tombstone{}, records.NoDevice(d.Type, d.ID)
 	}
 	if err := s.backfill(ctx, org); err != nil {

@@ -67,7 +67,7 @@ func (f Filter) where(after string, args []any) (string, []any, error) {
 		}
 		p := arg(source)
 		sources = append(sources, "source = "+p)
-		if !strings.Contains(source, ":") {
+		if auth.CheckDeviceID("", source) == nil {
 			sources = append(sources, "source IN ("+records.DeviceNames+"AND d.id = "+p+")")
 		}
 	}

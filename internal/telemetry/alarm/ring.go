@@ -61,7 +61,7 @@ func (c change) stillApplies(ctx context.Context, tx *store.Tx, org auth.OrgID) 
 	case c.byEvent:
 		applies = true
 	default:
-		if auth.CheckName("device", id) != nil {
+		if auth.CheckDeviceID("device", id) != nil {
 			typ = "" // it is a topic
 		}
 		const isTopic = `profile <> $2 AND NOT EXISTS (SELECT 1` + records.FromTypes + `WHERE t.org = $1 AND t.id = $3)`

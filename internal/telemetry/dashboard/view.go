@@ -107,7 +107,7 @@ func (s *Service) view(ctx context.Context, c *caller, d Dashboard, device strin
 	if typ == "" {
 		return v, nil
 	}
-	if device != "" && !strings.Contains(device, ":") {
+	if device != "" && !strings.HasPrefix(device, typ+":") {
 		device = typ + ":" + device
 	}
 	found, err := c.selectSources(ctx, PanelSource{Device: device, Type: typ}, MaxDevices)

@@ -85,7 +85,7 @@ func (r *Reader) Source(ctx context.Context, name string) (string, error) {
 	if _, err := topic.ParseName(name); err != nil || len(name) > reading.MaxName {
 		return "", errs.E(errs.Invalid, "in this organisation, name a topic of at most %d bytes without wildcards, not %.60q", reading.MaxName, name)
 	}
-	mayBeID := r.Table.HasDevices() && auth.CheckName("device", name) == nil
+	mayBeID := r.Table.HasDevices() && auth.CheckDeviceID("device", name) == nil
 	if !mayBeID {
 		return name, nil
 	}
@@ -107,19 +107,24 @@ func (r *Reader) device(ctx context.Context, name string) (string, error) {
 		return r.formerDevice(ctx, name)
 	}
 	missing := errs.E(errs.NotFound, "device %.80q not found; keepmq device list shows the devices", name)
-	id := name[strings.Index(name, ":")+1:]
-	if auth.CheckName("device", id) != nil {
-		return "", missing
+	_, id, _ := strings.Cut(name, ":")
+	isTyped, isID := auth.CheckDeviceID("device", id) == nil, auth.CheckDeviceID("device", name) == nil
+	if isTyped {
+		if found, err := r.devices(ctx, id); err != nil || slices.Contains(found, name) {
+			return name, err
+		}
 	}
-	switch found, err := r.devices(ctx, id); {
-	case err != nil || slices.Contains(found, name):
-		return name, err
-	case id == name && len(found) == 1:
-		return found[0], nil
-	case id == name && len(found) > 1:
-		return "", errs.E(errs.Invalid, "several devices are called %q; name one with its type, as in %s", name, found[0])
+	if isID {
+		switch found, err := r.devices(ctx, name); {
+		case err != nil:
+			return name, err
+		case len(found) == 1:
+			return found[0], nil
+		case len(found) > 1:
+			return "", errs.E(errs.Invalid, "several devices are called %q; name one with its type, as in %s", name, found[0])
+		}
 	}
-	if r.All() == nil { // the history of a deleted device stays
+	if (isTyped || isID) && r.All() == nil { // the history of a deleted device stays
 		if names, err := r.s.Store.Names(ctx, r.org, name); err != nil || len(names) > 0 {
 			return name, err
 		}

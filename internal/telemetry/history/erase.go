@@ -80,7 +80,7 @@ func (r *recorder) addEvent(b *batch, source string, e *reading.Event, received 
 func isFormerName(name string) bool {
 	source, former := mapping.CutFormer(name)
 	typ, id, _ := strings.Cut(source, ":")
-	return former && auth.CheckName("type", typ) == nil && auth.CheckName("id", id) == nil
+	return former && auth.CheckName("type", typ) == nil && auth.CheckDeviceID("id", id) == nil
 }
 
 // formerDevice admits a former name, also one from another server, unless its device is erased.

@@ -33,7 +33,7 @@ func (r refusal) explain(typ string, name topic.Name) string {
 	where := "The topic " + safetext.Quote(safetext.Chars(name.String(), 80))
 	switch r.kind {
 	case kindInvalidID:
-		return fmt.Sprintf("%s has no valid device id: that is 1 to 36 letters, digits, dots, underscores and hyphens. "+
+		return fmt.Sprintf("%s has no valid device id: that is 1 to 128 letters, digits, colons, dots, underscores and hyphens. "+
 			"To make ids from other names, run keepmq type set %s --convert-ids.", where, typ)
 	case kindLimit:
 		return fmt.Sprintf("%s names a new device, but the type registers no more than %d. Raise that with keepmq type set %s --register.", where, r.limit, typ)

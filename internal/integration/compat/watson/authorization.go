@@ -85,7 +85,7 @@ func (s *server) listDeviceRights(ctx context.Context, c *compat.Call) (any, err
 
 // client returns the device that the client identifier in the path names.
 func (s *server) client(ctx context.Context, c *compat.Call) (records.Device, error) {
-	id := strings.Split(c.Path("client"), ":")
+	id := strings.SplitN(c.Path("client"), ":", 4)
 	none := errs.E(errs.NotFound, "there is no such device; its name here is its client identifier, as in d:%s:TYPE:DEVICE", string(c.Org))
 	if len(id) != 4 || id[1] != string(c.Org) {
 		return records.Device{}, none

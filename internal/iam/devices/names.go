@@ -1,0 +1,56 @@
+package devices
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// checkNewID refuses an id that the organisation's profile does not allow, or that could be taken for the name
+// of another client. Clients sign in as ID or as TYPE:ID, so no device's ID may be another's TYPE:ID.
+func checkNewID(ctx context.Context, tx *store.Tx, d records.Device) error {
+	if err := checkIDForm(ctx, tx, d); err != nil {
+		return err
+	}
+	name := d.Type + ":" + d.ID
+	typ, id, _ := strings.Cut(d.ID, ":")
+	const q = `SELECT type || ':' || id FROM device WHERE org = $1 AND id = $2
+		UNION ALL SELECT type || ':' || id FROM device WHERE org = $1 AND type = $3 AND id = $4 LIMIT 1`
+	others, err := store.Column[string](ctx, tx, q, d.Org, name, typ, id)
+	if err != nil {
+		return fmt.Errorf("look for devices of that name: %w", err)
+	}
+	if len(others) > 0 {
+		return errs.E(errs.Invalid, "device id: %s could be taken for %s, as the ID of one is the TYPE:ID of the other; choose another id or type",
+			name, others[0])
+	}
+	return nil
+}
+
+// checkIDForm checks an id that is long or has colons.
+func checkIDForm(ctx context.Context, tx *store.Tx, d records.Device) error {
+	notWatson := auth.CheckName("device id", d.ID)
+	if notWatson == nil {
+		return nil
+	}
+	org, err := records.ReadOrg(ctx, tx, d.Org)
+	if err != nil {
+		return err
+	}
+	first, rest, hasColon := strings.Cut(d.ID, ":")
+	switch {
+	case org.Profile == records.ProfileIoT2:
+		return errs.E(errs.Invalid, "%s; a plain organisation allows %d characters and colons", errs.Message(notWatson), auth.MaxDeviceID)
+	case hasColon && d.Type == string(d.Org): // device:TYPE:ID would read as device:ORG:TYPE:ID
+		return errs.E(errs.Invalid, "device id cannot have colons if the type is named like the organisation's id; choose another type")
+	case slices.Contains([]string{"d", "g", "a", "A"}, first) && strings.HasPrefix(rest, string(d.Org)+":"):
+		return errs.E(errs.Invalid, "device id must not begin with %s:%s:, as the client ids of others do; choose another id", first, string(d.Org))
+	}
+	return nil
+}
