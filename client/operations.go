@@ -2357,6 +2357,33 @@ func (c *Client) ListRefusals(ctx context.Context, org string, q ListRefusalsQue
 	return out, err
 }
 
+// ListRegisteredCertificatesQuery chooses what ListRegisteredCertificates does; what is empty is left out.
+type ListRegisteredCertificatesQuery struct {
+	Limit       int64  // The maximum number of results.
+	After       string // The next value of the previous page; absent for the first.
+	Device      string // Only those of this device, as TYPE:ID.
+	Fingerprint string // Only this one.
+}
+
+// ListRegisteredCertificates: list the certificates that are registered by fingerprint.
+func (c *Client) ListRegisteredCertificates(ctx context.Context, org string, q ListRegisteredCertificatesQuery) (out ListRegisteredCertificate, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	if q.Device != "" {
+		v.Set("device", q.Device)
+	}
+	if q.Fingerprint != "" {
+		v.Set("fingerprint", q.Fingerprint)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/registered-certificates"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
 // ListRequestDevicesQuery chooses what ListRequestDevices does; what is empty is left out.
 type ListRequestDevicesQuery struct {
 	Limit int64  // The maximum number of results.
@@ -2860,6 +2887,12 @@ func (c *Client) RefreshIssuer(ctx context.Context, org string, name string) (ou
 	return out, err
 }
 
+// RegisterCertificates: register certificates for devices, without their CA.
+func (c *Client) RegisterCertificates(ctx context.Context, org string, in CertificateRegistrations) (out CertificatesRegistered, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/registered-certificates", in, &out)
+	return out, err
+}
+
 // ReleaseArtifact: end a quarantine.
 func (c *Client) ReleaseArtifact(ctx context.Context, org string, name string, version string) (out Artifact, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifacts/"+url.PathEscape(name)+"/"+url.PathEscape(version)+"/release", nil, &out)
@@ -3156,6 +3189,11 @@ func (c *Client) UndoIncidentStep(ctx context.Context, id string, q UndoIncident
 	}
 	err = c.Do(ctx, "POST", "/incidents/"+url.PathEscape(id)+"/undo"+"?"+v.Encode(), in, &out)
 	return out, err
+}
+
+// UnregisterCertificate: remove a certificate's registration.
+func (c *Client) UnregisterCertificate(ctx context.Context, org string, fingerprint string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/registered-certificates/"+url.PathEscape(fingerprint), nil, nil)
 }
 
 // UpdateAlarmRule: change an alarm rule.

@@ -471,6 +471,19 @@ type Certificate struct {
 	Expires     time.Time `json:"expires"`
 }
 
+// CertificateRegistration is as the API has it.
+type CertificateRegistration struct {
+	Certificate string `json:"certificate,omitzero"` // The certificate as PEM, in place of fingerprint.
+	Fingerprint string `json:"fingerprint,omitzero"` // The certificate's SHA-256 in hexadecimal, or its ARN in AWS IoT.
+	ID          string `json:"id"`
+	Type        string `json:"type"`
+}
+
+// CertificateRegistrations is as the API has it.
+type CertificateRegistrations struct {
+	Items []CertificateRegistration `json:"items"` // If one is refused, none is registered.
+}
+
 // CertificateRequest is as the API has it.
 type CertificateRequest struct {
 	CSR string `json:"csr"` // PKCS #10 certificate request, PEM.
@@ -483,6 +496,11 @@ type CertificateStanding struct {
 	Good             int64  `json:"good"`              // Devices with a valid certificate.
 	Late             int64  `json:"late"`              // Those of them that are overdue for renewal.
 	Type             string `json:"type"`
+}
+
+// CertificatesRegistered is as the API has it.
+type CertificatesRegistered struct {
+	Added int64 `json:"added"` // How many were new. The others were already registered for their devices.
 }
 
 // Channel is as the API has it.
@@ -2112,6 +2130,12 @@ type ListRefusal struct {
 	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListRegisteredCertificate is as the API has it.
+type ListRegisteredCertificate struct {
+	Items []RegisteredCertificate `json:"items"`         // Sorted by name or by time.
+	Next  string                  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListRequest is as the API has it.
 type ListRequest struct {
 	Items []Request `json:"items"`         // Sorted by name or by time.
@@ -3051,6 +3075,18 @@ type RefusedConnects struct {
 	Type    string `json:"type"`    // Empty for applications, users and people.
 }
 
+// RegisteredCertificate is as the API has it.
+type RegisteredCertificate struct {
+	Created     time.Time `json:"created"`
+	Expires     time.Time `json:"expires,omitzero"`
+	Fingerprint string    `json:"fingerprint"` // Its SHA-256, in hexadecimal.
+	ID          string    `json:"id"`
+	Key         string    `json:"key,omitzero"` // The SHA-256 of its public key, in hexadecimal.
+	Revoked     bool      `json:"revoked"`
+	Serial      string    `json:"serial,omitzero"` // Absent, like key and expires, until the certificate has been uploaded or used.
+	Type        string    `json:"type"`
+}
+
 // Renewals is as the API has it.
 type Renewals struct {
 	Ended   int64 `json:"ended"`   // Devices whose latest certificate has expired.
@@ -3158,15 +3194,16 @@ type Revocation struct {
 
 // RevokeCertificatesRequest is as the API has it.
 type RevokeCertificatesRequest struct {
-	All       bool   `json:"all,omitzero"`       // All of the organisation. Required if nothing else is named.
-	Authority string `json:"authority,omitzero"` // Those that this authority issued, by its key identifier in hexadecimal digits.
-	Device    string `json:"device,omitzero"`    // Those of this device of the type.
-	Key       string `json:"key,omitzero"`       // With serial, for a certificate that was never used here: the SHA-256 of its public key.
-	Preview   bool   `json:"preview,omitzero"`   // Only count them.
-	Reason    string `json:"reason"`
-	Serial    string `json:"serial,omitzero"` // This certificate, by its serial number in hexadecimal digits.
-	Type      string `json:"type,omitzero"`   // Those of devices of this type.
-	User      string `json:"user,omitzero"`   // Those that this MQTT user has signed in with.
+	All         bool   `json:"all,omitzero"`         // All of the organisation. Required if nothing else is named.
+	Authority   string `json:"authority,omitzero"`   // Those that this authority issued, by its key identifier in hexadecimal digits.
+	Device      string `json:"device,omitzero"`      // Those of this device of the type.
+	Fingerprint string `json:"fingerprint,omitzero"` // This registered certificate, by its SHA-256.
+	Key         string `json:"key,omitzero"`         // With serial, for a certificate that was never used here: the SHA-256 of its public key.
+	Preview     bool   `json:"preview,omitzero"`     // Only count them.
+	Reason      string `json:"reason"`
+	Serial      string `json:"serial,omitzero"` // This certificate, by its serial number in hexadecimal digits.
+	Type        string `json:"type,omitzero"`   // Those of devices of this type.
+	User        string `json:"user,omitzero"`   // Those that this MQTT user has signed in with.
 }
 
 // RevokeOwnAuthorityRequest is as the API has it.
@@ -3179,10 +3216,11 @@ type RevokeOwnAuthorityRequest struct {
 
 // RevokedCertificate is as the API has it.
 type RevokedCertificate struct {
-	Created time.Time `json:"created"` // When it was revoked on this server.
-	Key     string    `json:"key"`     // The SHA-256 of its public key, in hexadecimal.
-	Reason  string    `json:"reason"`
-	Serial  string    `json:"serial"`
+	Created     time.Time `json:"created"`              // When it was revoked on this server.
+	Fingerprint string    `json:"fingerprint,omitzero"` // Of a registered certificate, in place of serial and key.
+	Key         string    `json:"key"`                  // The SHA-256 of its public key, in hexadecimal.
+	Reason      string    `json:"reason"`
+	Serial      string    `json:"serial"`
 }
 
 // Right is as the API has it.

@@ -144,6 +144,7 @@ func (s *site) checkAccess() {
 	}
 	s.checkJWT("nearby")
 	s.checkOwnCA("nearby")
+	s.checkRegistered("nearby")
 }
 
 // checkJWT connects an unregistered client through every node, and deletes its issuer.

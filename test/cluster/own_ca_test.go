@@ -4,10 +4,12 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"fmt"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -40,12 +42,31 @@ func (s *site) ownCertificate(org, name string) *tls.Config {
 
 // checkOwnCA uses one certificate of an organisation's own CA on every node, and revokes it.
 func (s *site) checkOwnCA(org string) {
-	config := s.ownCertificate(org, "cloned")
+	s.checkRevocation(org, s.ownCertificate(org, "cloned"), object{"user": "cloned", "reason": "key-compromise"})
+}
+
+// checkRegistered does the same with a self-signed certificate that is registered by its fingerprint.
+func (s *site) checkRegistered(org string) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	must(s.t, err)
+	leaf := x509.Certificate{NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
+	der, err := x509.CreateCertificate(rand.Reader, &leaf, &leaf, key.Public(), key)
+	must(s.t, err)
+	config := s.tls.Clone()
+	config.Certificates = []tls.Certificate{{PrivateKey: key, Certificate: [][]byte{der}}}
+	id, fingerprint := "02:00:00:12:34:56", fmt.Sprintf("%x", sha256.Sum256(der))
+	s.nodes[0].call("POST", "/orgs/"+org+"/types", object{"id": "thing"}, nil)
+	s.nodes[0].call("POST", "/orgs/"+org+"/devices", object{"type": "thing", "id": id}, nil)
+	s.nodes[0].call("POST", "/orgs/"+org+"/registered-certificates", object{"items": []object{{"type": "thing", "id": id, "fingerprint": fingerprint}}}, nil)
+	s.checkRevocation(org, config, object{"fingerprint": fingerprint, "reason": "key-compromise"})
+}
+
+func (s *site) checkRevocation(org string, config *tls.Config, revocation object) {
 	connect := func(n *node) (*conn, error) {
 		nc, err := tls.DialWithDialer(dialer(patience), "tcp", n.mqtt, config)
 		must(s.t, err)
 		s.t.Cleanup(func() { _ = nc.Close() })
-		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: s.name()}, patience)
+		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: s.name(), Username: mqtt.Some(org + "/")}, patience)
 	}
 	v := victims{site: s}
 	for _, n := range s.nodes {
@@ -53,7 +74,7 @@ func (s *site) checkOwnCA(org string) {
 		must(s.t, err)
 		v.conns = append(v.conns, c)
 	}
-	s.nodes[1].call("POST", "/orgs/"+org+"/revocations", object{"user": "cloned", "reason": "key-compromise"}, nil)
+	s.nodes[1].call("POST", "/orgs/"+org+"/revocations", revocation, nil)
 	v.checkDisconnected(time.Now())
 	for _, n := range s.nodes {
 		_, err := connect(n)

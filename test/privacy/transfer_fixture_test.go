@@ -83,6 +83,8 @@ POST /interface-definitions {"kind": "thing", "id": "room:r1", "definition": {"p
 PUT /types/pump/schema {"schema": "{\"type\": \"object\"}", "on_invalid": "refuse"}
 PATCH /devices/pump/p2 {"disabled": true}
 POST /revocations {"serial": "4711", "key": "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", "reason": "cessation"}
+POST /revocations {"fingerprint": "abababababababababababababababababababababababababababababababab", "reason": "cessation"}
+POST /registered-certificates {"items": [{"type": "pump", "id": "p1", "fingerprint": "cdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcd"}]}
 POST /locks {"kind": "address", "target": "192.0.2.0/24", "reason": "a scanner"}
 POST /locks {"kind": "principal", "target": "device:pump:p2", "reason": "stolen"}
 `

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
 const (
@@ -34,6 +35,8 @@ type Device struct {
 	Gateway string            `json:"gateway,omitempty"`
 	Token   string            `json:"token,omitempty"`
 	Info    map[string]string `json:"info,omitempty"`
+
+	Fingerprint string `json:"fingerprint,omitempty"` // of a certificate, which a request of its own registers
 }
 
 // A List is the content of a file.
@@ -60,7 +63,7 @@ func Parse(file []byte, defaultType string) (List, error) {
 	}
 	l := List{Ignored: h.ignored}
 	var bad []error
-	seen := map[string]int{}
+	seen := map[string]int{} // the line of each TYPE:ID and fingerprint
 	for row, err := range h.Rows {
 		if len(bad) == maxMistakes {
 			break
@@ -77,11 +80,14 @@ func Parse(file []byte, defaultType string) (List, error) {
 		if err == nil && seen[name] > 0 {
 			err = fmt.Errorf("%s is already in line %d", name, seen[name])
 		}
+		if err == nil && d.Fingerprint != "" && seen[d.Fingerprint] > 0 {
+			err = fmt.Errorf("the fingerprint is already in line %d; each device needs its own certificate", seen[d.Fingerprint])
+		}
 		if err != nil {
 			bad = append(bad, fmt.Errorf("line %d: %w", d.Line, err))
 			continue
 		}
-		seen[name] = d.Line
+		seen[name], seen[d.Fingerprint] = d.Line, d.Line
 		if l.Devices = append(l.Devices, d); len(l.Devices) > maxDevices {
 			return List{}, fmt.Errorf("there are more than %d devices; split the file", maxDevices)
 		}
@@ -126,6 +132,12 @@ func (h header) device(cells []string, defaultType string) (Device, error) {
 		return values[field]
 	}
 	d := Device{Type: cmp.Or(take("type"), defaultType), ID: take("id"), Gateway: take("gateway"), Token: take("token"), Info: values}
+	if text := take("fingerprint"); text != "" {
+		var err error
+		if d.Fingerprint, err = ca.ParseFingerprint(text); err != nil {
+			return d, errors.New(errs.Message(err))
+		}
+	}
 	return d, d.check()
 }
 

@@ -12,6 +12,7 @@ import (
 var columns = map[string]string{
 	"id": "id", "deviceid": "id", "type": "type", "devicetype": "type", "typeid": "type",
 	"token": "token", "authtoken": "token", "gateway": "gateway",
+	"fingerprint": "fingerprint", "certificateid": "fingerprint", "certificatearn": "fingerprint",
 	"serial": "serial_number", "serialnumber": "serial_number", "manufacturer": "manufacturer", "model": "model",
 	"description": "description", "deviceclass": "device_class",
 	"firmware": "firmware_version", "firmwareversion": "firmware_version",

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -32,7 +33,8 @@ type Row struct {
 	Problem  string        // why it failed
 	NewToken secret.String // of a created device whose row had none
 
-	token secret.String
+	token       secret.String
+	fingerprint string
 }
 
 // A Plan says what an import would do and, once it has been applied, what it did.
@@ -62,6 +64,7 @@ func (p *Plan) mistake(line int, format string, args ...any) {
 // An Importer creates the devices of a list in the registry, with the rights of Actor.
 type Importer struct {
 	Devices      *devices.Service
+	Certificates *certificates.Service
 	Actor        iam.Actor
 	Org          auth.OrgID
 	CreatesTypes bool // that do not exist; otherwise they are mistakes
@@ -90,7 +93,7 @@ func (im Importer) Plan(ctx context.Context, list []Device) (*Plan, error) {
 		classes[d.Type+":"+d.ID] = d.Class
 	}
 	for _, d := range list {
-		row := Row{Line: d.Line, Record: d.record(), Outcome: Exists, token: secret.New(d.Token)}
+		row := Row{Line: d.Line, Record: d.record(), Outcome: Exists, token: secret.New(d.Token), fingerprint: d.Fingerprint}
 		if name := d.Type + ":" + d.ID; classes[name] == "" {
 			row.Outcome, classes[name] = New, typeClasses[d.Type]
 		}

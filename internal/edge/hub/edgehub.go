@@ -156,21 +156,20 @@ func findIn(ctx context.Context, tx *store.Tx, org auth.OrgID, reach devices.Rea
 	if !oneLine(name) {
 		return device{}, notFound
 	}
-	query, args := `SELECT d.type`+records.FromDevices+`AND d.id = $2 AND `, []any{org, name}
-	if typ, id, ok := strings.Cut(name, ":"); ok {
-		query, args = query+`d.type = $3 AND `, []any{org, id, typ}
-	}
-	where, args := reach.Where("d", args)
-	types, err := store.Column[string](ctx, tx, query+where+` LIMIT 2`, args...)
+	typ, id, _ := strings.Cut(name, ":")
+	const query = `SELECT d.type || ':' || d.id` + records.FromDevices + `AND d.id IN ($2, $4) AND (d.id = $2 OR d.type = $3) AND `
+	where, args := reach.Where("d", []any{org, name, typ, id})
+	found, err := store.Column[string](ctx, tx, query+where+` LIMIT 2`, args...)
 	switch {
 	case err != nil:
 		return device{}, err
-	case len(types) == 0:
+	case len(found) == 0:
 		return device{}, notFound
-	case len(types) > 1:
-		return device{}, errs.E(errs.Invalid, "several devices are called %q; name one with its type, as in %s:%[1]s", name, types[0])
+	case len(found) > 1:
+		return device{}, errs.E(errs.Invalid, "several devices are called %q; name one with its type, as in %s", name, found[0])
 	}
-	return device{org, types[0], args[1].(string)}, nil
+	typ, id, _ = strings.Cut(found[0], ":")
+	return device{org, typ, id}, nil
 }
 
 const maxLine = 200

@@ -22,6 +22,8 @@ type Outside struct {
 	Org    auth.OrgID
 	Holder auth.Principal // a device, gateway or MQTT user; zero: the certificate names nobody, and may be shared
 	Ends   time.Time
+
+	Fingerprint string // empty: not known
 }
 
 // holder returns the values of the columns type, device and username.
@@ -37,12 +39,14 @@ func (c Outside) holder() (typ, device, user string) {
 
 // CheckOutside refuses a certificate that is revoked. It reports whether RecordOutside has nothing to add.
 func CheckOutside(ctx context.Context, r *Service, c Outside) (recorded bool, err error) {
-	const q = `SELECT EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = $2 AND key_hash = $3),
+	const q = `SELECT EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = $2 AND key_hash = $3)
+			OR EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = '' AND key_hash = $8),
 		EXISTS (SELECT 1 FROM outside_certificate WHERE org = $1 AND serial = $2 AND key_hash = $3 AND ends_at >= $4
-			AND COALESCE(type, '') = $5 AND COALESCE(device, '') = $6 AND COALESCE(username, '') = $7)`
+			AND COALESCE(type, '') = $5 AND COALESCE(device, '') = $6 AND COALESCE(username, '') = $7)
+			AND NOT EXISTS (SELECT 1 FROM registered_certificate WHERE org = $1 AND fingerprint = $8 AND serial = '')`
 	typ, device, user := c.holder()
 	var revoked bool
-	row := store.Row(iam.ForOrg(ctx, c.Org), r.core.DB, q, c.Org, c.Serial, c.Key, c.Ends.UnixMicro(), typ, device, user)
+	row := store.Row(iam.ForOrg(ctx, c.Org), r.core.DB, q, c.Org, c.Serial, c.Key, c.Ends.UnixMicro(), typ, device, user, c.Fingerprint)
 	if err := row.Scan(&revoked, &recorded); err != nil {
 		return false, fmt.Errorf("look for revocation: %w", err)
 	}
@@ -65,12 +69,16 @@ func RecordOutside(ctx context.Context, r *Service, c Outside) error {
 		if err := store.Exec(ctx, tx, prune, c.Org, now); err != nil {
 			return err
 		}
+		const complete = `UPDATE registered_certificate SET serial = $3, key_hash = $4, ends_at = $5 WHERE org = $1 AND fingerprint = $2`
+		if err := store.Exec(ctx, tx, complete, c.Org, c.Fingerprint, c.Serial, c.Key, c.Ends.UnixMicro()); err != nil {
+			return err
+		}
 		return store.Exec(ctx, tx, insert, c.Org, c.Serial, c.Key, c.Authority, typ, device, user, now, c.Ends.UnixMicro())
 	})
 	return errs.While("record certificate", err)
 }
 
-// An OutsideRevocation is a revoked certificate that KeepMQ did not issue.
+// An OutsideRevocation is a revoked certificate that KeepMQ did not issue. Without a Serial, Key is its fingerprint.
 type OutsideRevocation struct {
 	Serial, Key, Reason string
 	Revoked             time.Time

@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,6 +21,9 @@ const maxNamedHolders = 50
 func (v Revocation) outsideScope() (from string, args []any) {
 	var q iam.Statement
 	q.And("c.org = %s", v.Org)
+	if v.Fingerprint != "" {
+		q.And("(c.serial, c.key_hash) IN (SELECT serial, key_hash FROM registered_certificate WHERE org = %s AND fingerprint = %s)", v.Org, v.Fingerprint)
+	}
 	if v.devicesOnly {
 		q.And("c.device IS NOT NULL")
 	}
@@ -33,6 +37,8 @@ func (v Revocation) outsideScope() (from string, args []any) {
 	return ` FROM outside_certificate c WHERE ` + strings.Join(q.Where, " AND "), q.Args
 }
 
+const insertRevocation = `INSERT INTO outside_revocation (org, serial, key_hash, reason, revoked_at) `
+
 const unrevoked = ` AND NOT EXISTS (SELECT 1 FROM outside_revocation r WHERE r.org = c.org AND r.serial = c.serial AND r.key_hash = c.key_hash)`
 
 // countOutside returns what v would revoke of the certificates that KeepMQ did not issue.
@@ -43,12 +49,21 @@ func countOutside(ctx context.Context, tx *store.Tx, v Revocation) (Hit, error) 
 	if err := tx.QueryRowContext(ctx, q, args...).Scan(&hit.Certificates, &hit.Devices); err != nil {
 		return Hit{}, fmt.Errorf("count certificates: %w", err)
 	}
-	if v.Serial != "" && hit.Certificates > 1 {
+	unused, err := countUnused(ctx, tx, v)
+	if err != nil {
+		return Hit{}, err
+	}
+	hit.Certificates += unused.Certificates
+	hit.Devices += unused.Devices
+	if v.Device != "" {
+		hit.Devices = min(hit.Devices, 1)
+	}
+	if v.Serial != "" && v.Key == "" && hit.Certificates > 1 {
 		return Hit{}, errs.E(errs.Conflict, "%d certificates have this serial; also name the authority, device, user or key (--file)", hit.Certificates)
 	}
-	if v.Key != "" { // it need not have been seen
+	if key := cmp.Or(v.Key, v.Fingerprint); key != "" { // it need not have been seen
 		const q = `SELECT 1 - COUNT(*) FROM outside_revocation WHERE org = $1 AND serial = $2 AND key_hash = $3`
-		if err := tx.QueryRowContext(ctx, q, v.Org, v.Serial, v.Key).Scan(&hit.Certificates); err != nil {
+		if err := tx.QueryRowContext(ctx, q, v.Org, v.Serial, key).Scan(&hit.Certificates); err != nil {
 			return Hit{}, fmt.Errorf("look for revocation: %w", err)
 		}
 	}
@@ -61,13 +76,15 @@ func revokeOutside(ctx context.Context, tx *store.Tx, v Revocation, now time.Tim
 	if err != nil {
 		return nil, err
 	}
-	const insert = `INSERT INTO outside_revocation (org, serial, key_hash, reason, revoked_at) `
+	if err := revokeFingerprints(ctx, tx, v, now); err != nil {
+		return nil, err
+	}
 	if v.Key != "" {
-		return holders, store.Exec(ctx, tx, insert+`VALUES ($1, $2, $3, $4, $5)`, v.Org, v.Serial, v.Key, v.Reason, now.UnixMicro())
+		return holders, store.Exec(ctx, tx, insertRevocation+`VALUES ($1, $2, $3, $4, $5)`, v.Org, v.Serial, v.Key, v.Reason, now.UnixMicro())
 	}
 	from, args := v.outsideScope()
 	values := fmt.Sprintf(`SELECT c.org, c.serial, c.key_hash, CAST($%d AS TEXT), CAST($%d AS BIGINT)`, len(args)+1, len(args)+2)
-	return holders, store.Exec(ctx, tx, insert+values+from+unrevoked, append(args, v.Reason, now.UnixMicro())...)
+	return holders, store.Exec(ctx, tx, insertRevocation+values+from+unrevoked, append(args, v.Reason, now.UnixMicro())...)
 }
 
 // outsideHolders returns who has the certificates that v covers, or else the whole organisation.

@@ -12,21 +12,30 @@ var Resources = []resource.Resource{{
 	Name:    "device certificate",
 	Subject: "certificates",
 	Routes: `org/certificates org/certificate-standings org/recovery org/revocations org/devices/*/*/certificates /renew
-		/server/renewals`,
+		/server/renewals org/registered-certificates`,
 	Views:   "org/certificates org/certificate-standings",
-	Actions: "certificate.cloned certificate.readmit certificate.revoke certificate.sign recovery.update",
-	Opens:   []resource.Opening{{Kind: "device", Actions: "certificate.issue", Containment: resource.OwnSteps}},
-	Tables:  resource.Tables{Device: "certificate_recovery device_certificate outside_certificate", Org: "outside_revocation recovery_policy"},
+	Actions: "certificate.cloned certificate.readmit certificate.revoke certificate.sign certificate.unregister recovery.update",
+	Opens:   []resource.Opening{{Kind: "device", Actions: "certificate.issue certificate.register", Containment: resource.OwnSteps}},
+	Tables: resource.Tables{
+		Device: "certificate_recovery device_certificate outside_certificate registered_certificate",
+		Org:    "outside_revocation recovery_policy",
+	},
 	Export: []resource.Part{
 		{Name: "device-certificates", Parent: "devices", Path: "/devices/{type}/{id}/certificates"},
 		{Name: "certificate-recovery", Path: "/recovery"},
 		{Name: "revoked-certificates", Path: "/revocations"},
+		{Name: "registered-certificates", Path: "/registered-certificates?limit=1000"},
 	},
 	Import: []resource.Step{
 		{Part: "certificate-recovery", Phase: resource.Settings, Label: resource.Uncounted, Anonymous: true, Restricts: true,
 			Apply: resource.Send(http.MethodPut, "/recovery", resource.As[client.Recovery])},
-		{Part: "revoked-certificates", Phase: resource.Settings, Name: "{serial}", Parallel: true, Restricts: true,
-			Apply: resource.Send(http.MethodPost, "/revocations", resource.Fields("serial", "key", "reason"))},
+		{Part: "revoked-certificates", Phase: resource.Settings, Name: "{serial}{fingerprint}", Parallel: true, Restricts: true,
+			Apply: resource.Send(http.MethodPost, "/revocations", resource.Fields("serial", "key", "fingerprint", "reason"))},
+		{Part: "registered-certificates", Phase: resource.Trust, Name: "{fingerprint}", Parallel: true,
+			When: func(line resource.Object) bool { return !line.Is("revoked") },
+			Apply: resource.Send(http.MethodPost, "/registered-certificates", func(line resource.Object) resource.Object {
+				return resource.Object{}.With("items", []resource.Object{line.Only("type", "id", "fingerprint")})
+			})},
 	},
 	ToDo: []resource.Reminder{
 		{Part: "device-certificates", Text: "Enrol the devices that had certificates of the old server (%d certificates): keepmq device enrol"},

@@ -36,6 +36,8 @@ type Revocation struct {
 	User   string // an MQTT user, who can only have certificates that KeepMQ did not issue
 	Key    string // as KeyOf names it; with Serial, it names a certificate that need not have been seen
 
+	Fingerprint string // of a registered certificate; it stands alone
+
 	devicesOnly bool // the caller may not change MQTT users, so their certificates stay
 }
 
@@ -91,6 +93,14 @@ func (v *Revocation) check() (reason int, err error) {
 			bad.Add(errs.E(errs.Invalid, "key is named together with serial, and nothing else"))
 		}
 	}
+	if v.Fingerprint != "" {
+		fingerprint, err := ca.ParseFingerprint(v.Fingerprint)
+		bad.Add(err)
+		v.Fingerprint = fingerprint
+		if v.Serial+v.Type+v.User+v.Authority != "" {
+			bad.Add(errs.E(errs.Invalid, "fingerprint names one certificate; name nothing else with it"))
+		}
+	}
 	if v.Authority != "" {
 		v.Authority = strings.ToLower(strings.ReplaceAll(v.Authority, ":", ""))
 		if b, err := hex.DecodeString(v.Authority); err != nil || len(b) == 0 || len(b) > 64 {
@@ -113,7 +123,7 @@ func (r *Service) mayRevoke(ctx context.Context, a iam.Actor, v *Revocation) (co
 	}
 	limited, _ := h.Reach(rbac.UserWrite)
 	v.devicesOnly = !h.System && (limited || !h.Rights.Set().Has(rbac.UserWrite))
-	if v.User != "" || v.Key != "" { // a key may be anybody's
+	if v.User+v.Key+v.Fingerprint != "" { // a key or a fingerprint may be anybody's
 		ctx, _, err = r.access.Permit(ctx, a, v.Org, rbac.UserWrite, rbac.WholeOrg)
 	}
 	return ctx, []auth.Principal{{Org: v.Org}}, err
@@ -169,7 +179,7 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 		return Hit{}, iam.Outage.Wrap(err)
 	}
 	// Checking a large organisation again takes long, so it is spared where only known holders are hit.
-	if plan.issued.Certificates == 0 && plan.outside.Certificates > 0 && (v.Serial != "" || v.User != "") {
+	if plan.issued.Certificates == 0 && plan.outside.Certificates > 0 && v.Serial+v.User+v.Fingerprint != "" {
 		plan.asksIssuer, affected = false, nil
 	}
 	if plan.asksIssuer {
@@ -211,6 +221,9 @@ func (v Revocation) target() string {
 	if v.User != "" {
 		return "user " + v.User
 	}
+	if v.Fingerprint != "" {
+		return "fingerprint " + v.Fingerprint
+	}
 	return v.String()
 }
 
@@ -247,7 +260,7 @@ func (p *revocationPlan) countOutside(ctx context.Context, tx *store.Tx, v Revoc
 }
 
 func (r *Service) planRevocation(ctx context.Context, v Revocation) (p revocationPlan, err error) {
-	p.asksIssuer = v.User == ""
+	p.asksIssuer = v.User == "" && v.Fingerprint == ""
 	var unknownAuthority error
 	if p.asksIssuer {
 		p.issued.Certificates, p.issued.Devices, err = r.core.Issuer.Count(ctx, v.Scope)

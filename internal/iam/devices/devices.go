@@ -107,7 +107,7 @@ func readClass(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (s
 // insertOfClass is Insert after readClass.
 func (r *Service) insertOfClass(ctx context.Context, tx *store.Tx, d records.Device, class string, f tokens.Fresh, from origin) (records.Device, error) {
 	d.Class, d.Disabled, d.Created, d.TokenVersion = class, false, r.core.Now(), 1
-	if err := checkNewID(ctx, tx, d); err != nil {
+	if err := CheckNewID(ctx, tx, d); err != nil {
 		return d, err
 	}
 	if err := gatewayFits(ctx, tx, d, d.Gateway); err != nil {

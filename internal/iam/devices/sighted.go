@@ -27,8 +27,8 @@ func (r *Service) RegisterSighted(ctx context.Context, org auth.OrgID, all []rec
 			}
 			d.Org = org
 			made, err := r.insertFrom(ctx, tx, d, tokens.Fresh{Token: tokens.NewToken()}, sighted)
-			if errs.CodeOf(err) == errs.NotFound {
-				continue // its type was deleted meanwhile
+			if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Invalid {
+				continue // its type was deleted, or its name was taken, meanwhile
 			}
 			if err != nil {
 				return nil, err

@@ -234,8 +234,10 @@ func asksForCertificate(policy string) bool {
 }
 
 // hasCertificate says of a row d of device that it has a certificate that is good at $2:
-// one of ours, or one of its organisation's own authority, with which it was here.
+// one of ours, a registered one, or one of its organisation's own authority, with which it was here.
 const hasCertificate = `(EXISTS (SELECT 1 FROM device_certificate c WHERE c.org = d.org AND c.type = d.type AND c.device = d.id AND c.not_after > $2)
+	OR EXISTS (SELECT 1 FROM registered_certificate g WHERE g.org = d.org AND g.type = d.type AND g.device = d.id
+		AND (g.ends_at = 0 OR g.ends_at > $2) AND NOT ` + records.RegistrationRevoked + `)
 	OR EXISTS (SELECT 1 FROM client_certificate c JOIN client_authority x ON x.org = c.org AND x.id = c.authority AND x.active
 		WHERE c.org = d.org AND c.type = d.type AND c.device = d.id AND c.ends_at > $2))`
 

@@ -32,8 +32,8 @@ func TestParseClientID(t *testing.T) {
 		"d:abc123:t":                  {},
 		"d:abc123:t:":                 {},
 		"d:abc123::d":                 {},
-		"d:abc123:t:d:":               {},
-		"d:abc123:t:d:x":              {},
+		"d:abc123:t:d:":               {Kind: auth.Device, Org: "abc123", Type: "t", ID: "d:"},
+		"d:abc123:t:d:x":              {Kind: auth.Device, Org: "abc123", Type: "t", ID: "d:x"},
 		"d::t:d":                      {},
 		"d:ABC123:t:d":                {},
 		"d:abc12:t:d":                 {},
@@ -45,14 +45,14 @@ func TestParseClientID(t *testing.T) {
 		"d:abc123:t:d\n":              {},
 		"d:abc123:t:d\x00":            {},
 		"d:abc123:" + n37 + ":d":      {},
-		"d:abc123:t:" + n37:           {},
+		"d:abc123:t:" + n37:           {Kind: auth.Device, Org: "abc123", Type: "t", ID: n37},
 		"d:abc123:t/x:d":              {},
 		"d:abc123:+:+":                {},
 		"d:abc123:t:#":                {},
 		"d:abc123:t:é":                {},
 		"d:abc123:t:%u":               {},
 		"g:abc123:gw":                 {},
-		"g:abc123:gw:g1:x":            {},
+		"g:abc123:gw:g1:x":            {Kind: auth.Gateway, Org: "abc123", Type: "gw", ID: "g1:x"},
 		"a:abc123":                    {},
 		"a:abc123:":                   {},
 		"a:abc123:app1:":              {},
@@ -94,7 +94,7 @@ func FuzzParseClientID(f *testing.F) {
 			}
 			return
 		}
-		if c.String() != s || len(s) > 2+6+1+36+1+36 || strings.ContainsAny(s, "/+#%\x00 ") {
+		if c.String() != s || len(s) > 2+6+1+auth.MaxDeviceName || strings.ContainsAny(s, "/+#%\x00 ") {
 			t.Fatalf("ParseClientID(%q) = %+v, which is written as %q", s, c, c)
 		}
 	})

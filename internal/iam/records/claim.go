@@ -28,6 +28,9 @@ type Claim struct {
 	// Expected is the device that a Watson client id names beside such a certificate.
 	Expected auth.Principal
 
+	// Registered is the device for which Cert is registered by its fingerprint, if any.
+	Registered auth.Principal
+
 	SignedBy      string              // the id of the organisation's authority that Cert comes from, if any
 	Intermediates []*x509.Certificate // between Cert and that authority, verified, Cert's issuer first
 }

@@ -19,10 +19,11 @@ var enabledQueries = map[string]string{
 	"person":      `SELECT NOT disabled FROM person WHERE id = $2 AND ($1 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $1 AND person = $2))`,
 }
 
-// OtherProofs reports whether a device has certificates of ours, and whether something that
-// we did not issue may let it in. With the zero name, it asks only about the organisation's issuers.
+// OtherProofs reports whether a device has certificates that we issued or registered, and whether something
+// else may let it in. With the zero name, it asks only about the organisation's issuers.
 func OtherProofs(ctx context.Context, tx *store.Tx, org auth.OrgID, d DeviceName) (certificates, outside bool, err error) {
-	const q = `SELECT EXISTS (SELECT 1 FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3),
+	const q = `SELECT EXISTS (SELECT 1 FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3)
+			OR EXISTS (SELECT 1 FROM registered_certificate g WHERE org = $1 AND type = $2 AND device = $3 AND NOT ` + RegistrationRevoked + `),
 		EXISTS (SELECT 1 FROM issuer WHERE org = $1) OR EXISTS (SELECT 1 FROM client_certificate WHERE org = $1 AND type = $2 AND device = $3)`
 	err = tx.QueryRowContext(ctx, q, org, d.Type, d.ID).Scan(&certificates, &outside)
 	return certificates, outside, err

@@ -39,3 +39,10 @@ func ParseOutside(proof string) (OutsideProof, bool) {
 
 // NamesHolder reports whether the certificate says who the client is. If not, a whole fleet may share it.
 func (p OutsideProof) NamesHolder() bool { return p.Identity != "none" }
+
+// ByFingerprint is the Identity of a certificate that is registered without its CA. By is then its fingerprint.
+const ByFingerprint = "fingerprint"
+
+// RegistrationRevoked is the SQL condition that the row g of registered_certificate is revoked.
+const RegistrationRevoked = `(EXISTS (SELECT 1 FROM outside_revocation r WHERE r.org = g.org AND r.serial = '' AND r.key_hash = g.fingerprint)
+	OR EXISTS (SELECT 1 FROM outside_revocation r WHERE r.org = g.org AND r.serial = g.serial AND r.key_hash = g.key_hash))`

@@ -149,7 +149,7 @@ func TestBatchRefusals(t *testing.T) {
 		"too many":          {enrolment.Batch{Types: []string{"t"}, Most: enrolment.MaxBatchDevices + 1}, 0, errs.Invalid},
 		"too long":          {enrolment.Batch{Types: []string{"t"}, Most: 1}, enrolment.MaxBatch + 1, errs.Invalid},
 		"a bad pattern":     {enrolment.Batch{Types: []string{"t"}, Most: 1, Names: "[a-"}, 0, errs.Invalid},
-		"a long pattern":    {enrolment.Batch{Types: []string{"t"}, Most: 1, Names: strings.Repeat("*", 73)}, 0, errs.Invalid},
+		"a long pattern":    {enrolment.Batch{Types: []string{"t"}, Most: 1, Names: strings.Repeat("*", 129)}, 0, errs.Invalid},
 		"a bad explanation": {enrolment.Batch{Types: []string{"t"}, Most: 1, Description: "\x1b"}, 0, errs.Invalid},
 	} {
 		x.b.Org = org

@@ -55,6 +55,11 @@ func parsePasswordClaim(c auth.Credentials, d *hostnames.Directory, by *authorit
 	if !ok {
 		return parseClaim(c, d, by)
 	}
+	return claimDevice(c, d, by, device)
+}
+
+// claimDevice reads the claim of a client whose certificate is that of device.
+func claimDevice(c auth.Credentials, d *hostnames.Directory, by *authorities.Signer, device auth.Principal) (records.Claim, error) {
 	if !c.HasUsername {
 		c.Username = ""
 	}
@@ -236,27 +241,42 @@ func onlyToken(cl records.Claim) error {
 	return nil
 }
 
-// readClaim is parseClaim with the current directory and authorities.
+// readClaim is parseClaim with the current directory, authorities and registered certificates.
 func (r *Service) readClaim(ctx context.Context, c auth.Credentials) (records.Claim, error) {
-	return r.readWith(ctx, c, parseClaim)
+	return r.readWith(ctx, c, func(c auth.Credentials, d *hostnames.Directory, t trust) (records.Claim, error) {
+		return parseClaim(c, d, t.signer)
+	})
 }
 
 // readPasswordClaim is the same for parsePasswordClaim.
 func (r *Service) readPasswordClaim(ctx context.Context, c auth.Credentials) (records.Claim, error) {
-	return r.readWith(ctx, c, parsePasswordClaim)
+	return r.readWith(ctx, c, func(c auth.Credentials, d *hostnames.Directory, t trust) (records.Claim, error) {
+		if t.registered.ID != "" {
+			return claimDevice(c, d, nil, t.registered)
+		}
+		return parsePasswordClaim(c, d, t.signer)
+	})
 }
 
-type claimParser func(auth.Credentials, *hostnames.Directory, *authorities.Signer) (records.Claim, error)
+type claimParser func(auth.Credentials, *hostnames.Directory, trust) (records.Claim, error)
 
 func (r *Service) readWith(ctx context.Context, c auth.Credentials, parse claimParser) (records.Claim, error) {
 	d, err := r.hostnames.Directory(ctx)
-	var by *authorities.Signer
+	var t trust
 	if err == nil && c.Certificate != nil {
-		by, err = authorities.SignerOf(ctx, r.authorities, c.Certificate, c.Intermediates)
+		t, err = r.trustIn(ctx, c, d)
 	}
 	if err != nil {
 		cl, _ := parseClaim(c, new(hostnames.Directory), nil) // as far as it says anything
 		return cl, iam.Outage.Wrap(err)
 	}
-	return parse(c, d, by)
+	if t.elsewhere { // as if nobody had registered it
+		c.Certificate, c.Intermediates, c.UnknownCertificate = nil, nil, true
+	}
+	cl, err := parse(c, d, t)
+	cl.Registered = t.registered
+	if err != nil && t.elsewhere && cl.Principal.Org == "" {
+		err = errNoOrgForCertificate
+	}
+	return cl, err
 }

@@ -74,9 +74,12 @@ func (r *Service) refuseClaim(ctx context.Context, cl records.Claim, reason erro
 }
 
 // CertifiedDevice returns the device that a verified certificate has the name of, if its
-// authority takes names from certificates. It lets nobody in.
-func (r *Service) CertifiedDevice(ctx context.Context, cert *x509.Certificate, intermediates []*x509.Certificate) (auth.Principal, bool) {
-	cl, err := r.readClaim(ctx, auth.Credentials{Certificate: cert, Intermediates: intermediates})
+// authority takes names from certificates, or else for which org has registered it. It lets nobody in.
+func (r *Service) CertifiedDevice(ctx context.Context, org auth.OrgID, cert *x509.Certificate, intermediates []*x509.Certificate) (auth.Principal, bool) {
+	cl, err := r.readClaim(ctx, auth.Credentials{Certificate: cert, Intermediates: intermediates, HasUsername: true, Username: string(org) + "/"})
+	if cl.Registered.ID != "" {
+		return cl.Registered, true
+	}
 	if err != nil || cl.Name == "" {
 		return auth.Principal{}, false
 	}

@@ -4,16 +4,18 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// outsideCertificate describes the certificate of an organisation's own CA with which p signs in.
+// outsideCertificate describes a certificate that we did not issue, with which p signs in.
 func outsideCertificate(p auth.Principal, proof records.OutsideProof, ends time.Time) certificates.Outside {
 	c := certificates.Outside{Org: p.Org, Ends: ends}
 	c.Serial, c.Key, c.Authority = proof.Serial, proof.Key, proof.KeyID
+	if proof.Identity == records.ByFingerprint {
+		c.Fingerprint = proof.By
+	}
 	if proof.NamesHolder() {
 		c.Holder = p
 	}
@@ -22,7 +24,7 @@ func outsideCertificate(p auth.Principal, proof records.OutsideProof, ends time.
 
 // renewOutside checks such a certificate of an open connection. It also records one that an earlier release let in.
 func (r *Service) renewOutside(ctx context.Context, ref auth.Ref, proof records.OutsideProof) error {
-	if err := authorities.CheckOutside(ctx, r.authorities, ref.Principal.Org, proof); err != nil {
+	if err := r.stillTrusted(ctx, ref.Principal, proof); err != nil {
 		return err
 	}
 	c := outsideCertificate(ref.Principal, proof, ref.Expires)

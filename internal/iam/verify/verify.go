@@ -26,6 +26,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -187,16 +188,14 @@ type proof struct {
 
 // admit lets in who is as claimed: by the proof, the certificate or both.
 func (r *Service) admit(ctx context.Context, cl records.Claim, p proof) (*auth.Grant, error) {
-	var brought authorities.Presented
-	if cl.Cert != nil {
-		var err error
-		if brought, err = authorities.Present(ctx, r.authorities, cl); err != nil {
-			return nil, err
-		}
+	brought, err := r.present(ctx, cl)
+	if err != nil {
+		return nil, err
 	}
+	isOutside := brought.By != ""
 	outside, recorded := outsideCertificate(cl.Principal, brought.OutsideProof, brought.Expires), true
-	if brought.Authority != nil { // before a revoked certificate can register anybody
-		var err error
+	if isOutside { // before a revoked certificate can register anybody
+		outside.Fingerprint = ca.Fingerprint(cl.Cert)
 		if recorded, err = certificates.CheckOutside(ctx, r.certificates, outside); err != nil {
 			return nil, err
 		}
@@ -225,7 +224,7 @@ func (r *Service) admit(ctx context.Context, cl records.Claim, p proof) (*auth.G
 		proofs = append(proofs, with.Credential)
 	}
 	if cl.Cert != nil {
-		if brought.Authority != nil {
+		if isOutside {
 			proofs = append(proofs, brought.String())
 		} else if known, err = r.checkHeld(ctx, a, certificates.SerialOf(cl.Cert)); err != nil {
 			return nil, err

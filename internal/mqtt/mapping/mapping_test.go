@@ -142,7 +142,8 @@ func TestDeviceID(t *testing.T) {
 		{"a.b/c", "", "a.b.c-fc7cd9c4"},
 		{"Küche 1", "", "Kuche_1-2da14dd0"},
 		{"温度", "", "3732e264"},
-		{strings.Repeat("x", 37), "", strings.Repeat("x", 27) + "-6ee29e87"},
+		{"02:00:56", "02:00:56", "02_00_56-7c8eb938"},
+		{strings.Repeat("x", 37), strings.Repeat("x", 37), strings.Repeat("x", 27) + "-6ee29e87"},
 	} {
 		plain, _ := Mapping{}.DeviceID(c.name)
 		converted, _ := Mapping{ConvertIDs: true}.DeviceID(c.name)

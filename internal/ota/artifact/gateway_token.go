@@ -29,7 +29,7 @@ func (s *Service) checkGateway(ctx context.Context, a iam.Actor, org auth.OrgID,
 	case t.Names != "" || t.MaxDownloads != 0:
 		return errs.E(errs.Invalid, "a gateway token gets what rollouts offer, so it takes no names and no number of downloads")
 	case !safetext.IsLine(t.Group, 200) || !safetext.IsLine(t.DeviceType, 100):
-		return errs.E(errs.Invalid, "group and device type must be one line of at most 100 characters")
+		return errs.E(errs.Invalid, "group must be one line of at most 200 characters, and device type one of at most 100")
 	}
 	if err := s.May(ctx, a, org, rbac.DeviceManage); err != nil {
 		return err

@@ -103,7 +103,7 @@ func (s server) certificateOwner(ctx context.Context, shown auth.Credentials, or
 	if shown.Certificate == nil {
 		return auth.Principal{}, false
 	}
-	if named, ok := s.Verifier.CertifiedDevice(ctx, shown.Certificate, shown.Intermediates); ok {
+	if named, ok := s.Verifier.CertifiedDevice(ctx, org, shown.Certificate, shown.Intermediates); ok {
 		return named, named.Org == org
 	}
 	owner, err := ca.PrincipalOf(shown.Certificate)

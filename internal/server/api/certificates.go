@@ -18,6 +18,7 @@ func (s *server) certificateRoutes(r router) {
 	act(r, "/orgs/{org}/revocations", "revoke-certificates", "Revoke device certificates, or count them in a dry run", s.revokeCertificates)
 	get(r, "/orgs/{org}/revocations", "list-revoked-certificates", "List the revoked certificates that KeepMQ did not issue",
 		byPage(s.registry.Certificates.OutsideRevocations, revokedCertificateOf))
+	s.registeredCertificateRoutes(r)
 	get(r, "/orgs/{org}/certificates", "list-ending-certificates", "List devices whose newest certificate expires soon or has expired", s.listEnding)
 	get(r, "/orgs/{org}/certificate-standings", "list-certificate-standings", "Summarise device certificates by type",
 		byOrg(s.registry.Certificates.CertificateStandings, listOf(certificateStandingOf)))
@@ -145,13 +146,15 @@ func (s *server) revokeCertificates(ctx context.Context, actor iam.Actor, in *st
 		All       bool   `json:"all,omitempty" doc:"All of the organisation. Required if nothing else is named."`
 		Reason    string `json:"reason" enum:"unspecified,key-compromise,affiliation-changed,superseded,cessation,privilege-withdrawn"`
 		Preview   bool   `json:"preview,omitempty" doc:"Only count them."`
+
+		Fingerprint string `json:"fingerprint,omitempty" maxLength:"200" doc:"This registered certificate, by its SHA-256."`
 	}
 }) (*body[Revocation], error) {
 	b := in.Body
 	v := certificates.Revocation{Scope: ca.Scope{Org: in.org(), Serial: b.Serial, Type: b.Type, Device: b.Device, Authority: b.Authority}, Reason: b.Reason}
-	v.User, v.Key = b.User, b.Key
-	if b.All != (v.Scope == ca.Scope{Org: v.Org} && v.User == "") {
-		return nil, errs.E(errs.Invalid, "name what to revoke: serial, type, device with its type, user, or authority; or say all, and nothing else")
+	v.User, v.Key, v.Fingerprint = b.User, b.Key, b.Fingerprint
+	if b.All != (v.Scope == ca.Scope{Org: v.Org} && v.User == "" && v.Fingerprint == "") {
+		return nil, errs.E(errs.Invalid, "name what to revoke: serial, fingerprint, type, device with its type, user, or authority; or say all, and nothing else")
 	}
 	do := s.registry.Certificates.Revoke
 	if b.Preview {
@@ -170,8 +173,13 @@ type RevokedCertificate struct {
 	Key     string    `json:"key" doc:"The SHA-256 of its public key, in hexadecimal."`
 	Reason  string    `json:"reason"`
 	Created time.Time `json:"created" doc:"When it was revoked on this server."`
+
+	Fingerprint string `json:"fingerprint,omitempty" doc:"Of a registered certificate, in place of serial and key."`
 }
 
 func revokedCertificateOf(x certificates.OutsideRevocation) RevokedCertificate {
+	if x.Serial == "" {
+		return RevokedCertificate{Fingerprint: x.Key, Reason: x.Reason, Created: utc(x.Revoked)}
+	}
 	return RevokedCertificate{Serial: x.Serial, Key: x.Key, Reason: x.Reason, Created: utc(x.Revoked)}
 }

@@ -87,11 +87,12 @@ func (s *server) estAttributes(w http.ResponseWriter, _ *http.Request) error {
 func (s *server) estEnrol(w http.ResponseWriter, r *http.Request) error {
 	user, token, ok := r.BasicAuth()
 	if !ok || token == "" || len(token) > 512 {
-		return errs.E(errs.Unauthenticated, "send the enrolment token as the HTTP Basic password; for a batch token, the user name is TYPE/ID")
+		return errs.E(errs.Unauthenticated, "send the enrolment token as the HTTP Basic password; for a batch token, the user name is TYPE/ID, with %%3A for a colon")
 	}
 	var name records.DeviceName
 	if typ, id, ok := strings.Cut(user, "/"); ok {
-		name = records.DeviceName{Type: typ, ID: id}
+		// A user name of HTTP Basic cannot have colons.
+		name = records.DeviceName{Type: typ, ID: strings.ReplaceAll(id, "%3A", ":")}
 	}
 	csr, err := estRequest(r)
 	if err != nil {

@@ -15,11 +15,13 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
 func certCommand(e *env) *cobra.Command {
 	return group("cert", "Device certificates: expiry, recovery and revocation",
-		certList(e), certReport(e), certInspect(e), certRecovery(e), certRevoke(e), certRevoked(e))
+		certList(e), certReport(e), certInspect(e), certRecovery(e), certRevoke(e), certRevoked(e),
+		certRegister(e), certRegistered(e), certUnregister(e))
 }
 
 func renewalState(x client.EndingCertificate) string {
@@ -68,14 +70,18 @@ func certInspect(e *env) *cobra.Command {
 		if err == nil {
 			return inspectFile(e, text)
 		}
-		typ, id, ok := strings.Cut(a[0], ":")
-		if !ok {
+		if !strings.Contains(a[0], ":") {
 			return hint("name a file, or a device as TYPE:ID", "read certificate: %w", err)
 		}
 		r, err := e.inOrg(ctx)
 		if err != nil {
 			return err
 		}
+		name, err := e.withType(ctx, a[0])
+		if err != nil {
+			return err
+		}
+		typ, id, _ := strings.Cut(name, ":")
 		head := []string{"SERIAL", "GENERATION", "ISSUED", "UNTIL", "FIRST USED", "KEY"}
 		return listOf(r.api().ListCertificates(ctx, r.org, typ, id)).print(e, head, func(x client.DeviceCertificate) []string {
 			return []string{x.Serial, itoa(x.Generation), day(x.Issued), x.Expires.UTC().Format(time.RFC3339), never(x.Used), x.Key}
@@ -94,6 +100,8 @@ type fileCertificate struct {
 	Renew     time.Time `json:"renew_from"`
 	Key       string    `json:"key"`
 	Algorithm string    `json:"algorithm"`
+
+	Fingerprint string `json:"fingerprint"`
 }
 
 // firstCertificate returns the first certificate of a file: the others have signed it.
@@ -112,20 +120,31 @@ func firstCertificate(text []byte) (*x509.Certificate, error) {
 	return c, nil
 }
 
-// identifyCertificate returns what names the certificate of a file in a revocation.
-func identifyCertificate(file string) (serial, key string, err error) {
+func readFirstCertificate(file string) (*x509.Certificate, error) {
 	text, err := textfile.ReadPEM(file)
 	if err != nil {
-		return "", "", fmt.Errorf("read certificate: %w", err)
+		return nil, fmt.Errorf("read certificate: %w", err)
 	}
-	c, err := firstCertificate(text)
+	return firstCertificate(text)
+}
+
+// identifyCertificate names the certificate of a file in a revocation.
+func identifyCertificate(ctx context.Context, r *remote, file string, in *client.RevokeCertificatesRequest) error {
+	c, err := readFirstCertificate(file)
 	if err != nil {
-		return "", "", err
+		return err
 	}
-	if c.IsCA {
-		return "", "", hint("name a client's certificate, or use keepmq authority set ID --active=false", "%s is the certificate of a CA", file)
+	// Serial number and key revoke a registered one too, so a failure here does no harm.
+	registered, _ := r.api().ListRegisteredCertificates(ctx, r.org, client.ListRegisteredCertificatesQuery{Fingerprint: ca.Fingerprint(c)})
+	if len(registered.Items) > 0 && registered.Items[0].Serial == "" {
+		in.Fingerprint = ca.Fingerprint(c)
+		return nil
 	}
-	return fmt.Sprintf("%032x", c.SerialNumber), fmt.Sprintf("%x", sha256.Sum256(c.RawSubjectPublicKeyInfo)), nil
+	if c.IsCA && len(registered.Items) == 0 {
+		return hint("name a client's certificate, or use keepmq authority set ID --active=false", "%s is the certificate of a CA", file)
+	}
+	in.Serial, in.Key = fmt.Sprintf("%032x", c.SerialNumber), fmt.Sprintf("%x", sha256.Sum256(c.RawSubjectPublicKeyInfo))
+	return nil
 }
 
 func inspectFile(e *env, text []byte) error {
@@ -137,6 +156,7 @@ func inspectFile(e *env, text []byte) error {
 	x := fileCertificate{
 		Subject: c.Subject.String(), Issuer: c.Issuer.String(), Serial: fmt.Sprintf("%032x", c.SerialNumber), NotBefore: c.NotBefore.UTC(), Expires: c.NotAfter.UTC(),
 		Renew: c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) * 2 / 3).UTC(), Key: hex.EncodeToString(key[:]), Algorithm: c.PublicKeyAlgorithm.String(),
+		Fingerprint: ca.Fingerprint(c),
 	}
 	for _, u := range c.URIs {
 		x.Names = append(x.Names, u.String())
@@ -155,7 +175,8 @@ func inspectFile(e *env, text []byte) error {
 		state = "valid; due for renewal"
 	}
 	return e.facts("For", x.Subject, "Names", strings.Join(x.Names, " "), "Signed by", x.Issuer, "Serial", x.Serial, "Key", x.Key+" ("+x.Algorithm+")",
-		"From", x.NotBefore.Format(time.RFC3339), "Renew from", x.Renew.Format(time.RFC3339), "Until", x.Expires.Format(time.RFC3339), "State", state)
+		"From", x.NotBefore.Format(time.RFC3339), "Renew from", x.Renew.Format(time.RFC3339), "Until", x.Expires.Format(time.RFC3339), "State", state,
+		"SHA-256", x.Fingerprint)
 }
 
 func certRecovery(e *env) *cobra.Command {
@@ -187,7 +208,7 @@ func certRevoke(e *env) *cobra.Command {
 	var in client.RevokeCertificatesRequest
 	var yes bool
 	var file string
-	c := newCommand("revoke --reason REASON [--serial N | --file FILE | --type TYPE | --device TYPE:ID | --user NAME | --authority KEY | --all]",
+	c := newCommand("revoke --reason REASON [--serial N | --file FILE | --fingerprint SHA256 | --type TYPE | --device TYPE:ID | --user NAME | --authority KEY | --all]",
 		"Revoke device certificates and close their connections", args(0, 0))
 	c.Long = "It shows the number of certificates and asks first. REASON is key-compromise, superseded, cessation,\n" +
 		"affiliation-changed, privilege-withdrawn or unspecified; others read it in revocation lists. An authority\n" +
@@ -200,7 +221,8 @@ func certRevoke(e *env) *cobra.Command {
 	f.StringVar(&in.Authority, "authority", "", "those that this authority issued")
 	f.StringVar(&in.User, "user", "", "certificates of this MQTT user")
 	f.StringVar(&file, "file", "", "the certificate in this file, even if it was never used here")
-	c.MarkFlagsMutuallyExclusive("file", "serial")
+	f.StringVar(&in.Fingerprint, "fingerprint", "", "this registered certificate, by its SHA-256")
+	c.MarkFlagsMutuallyExclusive("file", "serial", "fingerprint")
 	f.BoolVar(&in.All, "all", false, "all of the organisation")
 	f.StringVar(&in.Reason, "reason", "", "the reason")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
@@ -216,8 +238,7 @@ func certRevoke(e *env) *cobra.Command {
 			in.Type, in.Device = typ, id
 		}
 		if file != "" {
-			var err error
-			if in.Serial, in.Key, err = identifyCertificate(file); err != nil {
+			if err := identifyCertificate(ctx, r, file, &in); err != nil {
 				return err
 			}
 		}
@@ -234,7 +255,7 @@ func certRevoke(e *env) *cobra.Command {
 			}
 		}
 		return answerOf(r.api().RevokeCertificates(ctx, r.org, in)).print(e, func(h client.Revocation) error {
-			if file == "" && (h.Certificates == 0 || h.Outside > 0 && in.Serial == "") {
+			if file == "" && in.Fingerprint == "" && (h.Certificates == 0 || h.Outside > 0 && in.Serial == "") {
 				e.note("Of your own CA, this covers the certificates that clients have signed in with. For others, use --file or its revocation list.")
 			}
 			return e.facts("Revoked", strconv.FormatInt(h.Certificates, 10), "Of devices", strconv.FormatInt(h.Devices, 10))
@@ -244,12 +265,12 @@ func certRevoke(e *env) *cobra.Command {
 
 func certRevoked(e *env) *cobra.Command {
 	var q client.ListRevokedCertificatesQuery
-	c := newCommand("revoked", "List the certificates of your own CAs that were revoked here", args(0, 0))
+	c := newCommand("revoked", "List the revoked certificates that KeepMQ did not issue", args(0, 0))
 	pageFlags(c, &q.Limit, &q.After)
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		found := listOf(r.pagedAPI().ListRevokedCertificates(ctx, r.org, q))
-		return found.printPage(e, []string{"SERIAL", "REVOKED", "REASON", "KEY"}, func(x client.RevokedCertificate) []string {
-			return []string{x.Serial, day(x.Created), x.Reason, x.Key}
+		return found.printPage(e, []string{"SERIAL", "REVOKED", "REASON", "KEY OR FINGERPRINT"}, func(x client.RevokedCertificate) []string {
+			return []string{x.Serial, day(x.Created), x.Reason, x.Key + x.Fingerprint}
 		})
 	})
 }

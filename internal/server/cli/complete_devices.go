@@ -34,7 +34,7 @@ func (e *env) completeDevices(c *cobra.Command, words []usageWord) {
 		case wordAt(words, n).form != notADevice:
 			return e.deviceProposals(ctx, typed, !isNew)
 		case takesChannel && n == 1:
-			return e.proposals(ctx, channelSource, withoutKind(given[0]), typed), cobra.ShellCompDirectiveNoFileComp
+			return e.proposals(ctx, channelSource, e.withoutKind(ctx, given[0]), typed), cobra.ShellCompDirectiveNoFileComp
 		case other != nil:
 			return other(c, given, typed)
 		case strings.Contains(c.Use, "FILE"):

@@ -20,7 +20,8 @@ func deviceImport(e *env) *cobra.Command {
 	var dry, update, noSCRAM bool
 	c := newCommand("import FILE", "Create devices from a CSV file and print their tokens once", args(1, 1))
 	c.Long = "Create devices from a CSV file with the columns type and id. Optional columns: token, gateway, serial,\n" +
-		"manufacturer, model, description, firmware, hardware, place.\n\n" +
+		"manufacturer, model, description, firmware, hardware, place, and fingerprint, which registers a\n" +
+		"certificate by its SHA-256, also for a device that exists.\n\n" +
 		"A file with mistakes creates nothing. Without --update, existing devices stay as they are, so you can run it again."
 	c.Example = "  keepmq device import devices.csv --dry-run\n  keepmq device import devices.csv --type sensor --json > tokens.json"
 	c.Flags().StringVar(&typ, "type", "", "the device type for rows that name none")
@@ -93,6 +94,7 @@ func (e *env) importDevices(ctx context.Context, importer *deviceImporter, all [
 	printer := newImportPrinter(e, all)
 	bar := e.errw.Progress("Importing")
 	made, existing := 0, 0
+	var registered int64
 	for sent := 0; sent < len(all); {
 		if err := ctx.Err(); err != nil {
 			bar.Clear()
@@ -111,11 +113,19 @@ func (e *env) importDevices(ctx context.Context, importer *deviceImporter, all [
 		if failure != nil {
 			return errors.Join(failure, printer.close())
 		}
+		added, err := importer.registerCertificates(context.WithoutCancel(ctx), batch)
+		if err != nil {
+			return errors.Join(err, printer.close())
+		}
+		registered += added
 		made += countImported(done, importMade)
 		existing += countImported(done, importThere)
 	}
 	if err := printer.close(); err != nil {
 		return err
+	}
+	if registered > 0 {
+		e.note("Certificates registered: %d. "+registeredNeedsOrg, registered, importer.remote.org)
 	}
 	if made > 0 && existing > 0 {
 		e.note("Devices that were there already keep their tokens. If an earlier run was killed before it printed one, use keepmq device rotate.")

@@ -21,6 +21,8 @@ type certificatesPage struct {
 	Next  string // the address of the next page
 	Now   time.Time
 	Wrong string // why something was not done
+
+	Registered registeredList
 }
 
 func (s *server) certificates(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
@@ -45,6 +47,14 @@ func (s *server) showCertificates(w http.ResponseWriter, r *http.Request, actor 
 	}
 	if next != "" {
 		p.Next = "/certificates?" + url.Values{"org": {string(p.Org.ID)}, "after": {next}}.Encode()
+	}
+	if p.MayForAll("device:read") {
+		p.Registered, err = s.registeredCertificates(r, actor, p.Org.ID)
+		if code := errs.CodeOf(err); code == errs.Invalid || code == errs.NotFound {
+			p.Wrong = errs.Message(err)
+		} else if err != nil {
+			return err
+		}
 	}
 	status := http.StatusOK
 	if p.Wrong != "" {

@@ -82,7 +82,8 @@ func (s *server) showEditDevice(w http.ResponseWriter, r *http.Request, actor ia
 	}
 	p := editDevicePage{frame: f, said: what, Device: d, Form: append(detailInputs(d.Info), position)}
 	if d.Class == records.ClassDevice {
-		p.Form = append(p.Form, input{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name.", Max: auth.MaxDeviceName, Optional: true})
+		p.Form = append(p.Form, input{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name.",
+			Max: auth.MaxDeviceName, Optional: true})
 	}
 	for _, in := range p.Form {
 		name, before := "before."+in.Name, digest(in.Value)

@@ -111,7 +111,8 @@ func (s *server) importDeviceFile(r *http.Request, actor iam.Actor, p *importDev
 	if len(list.Devices) > maxImported {
 		return errs.E(errs.Invalid, "the file has more than %s devices; split it, or use keepmq device import", grouped(maxImported))
 	}
-	importer := csvimport.Importer{Devices: s.registry.Devices, Actor: actor, Org: p.Org.ID, CreatesTypes: p.MayForAll("type:write")}
+	importer := csvimport.Importer{Devices: s.registry.Devices, Certificates: s.registry.Certificates,
+		Actor: actor, Org: p.Org.ID, CreatesTypes: p.MayForAll("type:write")}
 	plan, err := importer.Plan(r.Context(), list.Devices)
 	if err != nil {
 		return err
@@ -131,6 +132,7 @@ func (s *server) importDeviceFile(r *http.Request, actor iam.Actor, p *importDev
 	}
 	p.Imported = true
 	p.Tokens, err = s.tokenFile(r, p.Org, plan)
+	importer.RegisterCertificates(r.Context(), plan)
 	return err
 }
 

@@ -32,6 +32,7 @@ func (s *server) routes() http.Handler {
 	mux.Handle("GET /organisations/new", s.person(shows(s.newOrg)))
 	mux.Handle("POST /organisations/new", s.person(s.createOrg))
 	mux.Handle("GET /certificates", s.person(s.certificates))
+	mux.Handle("POST /certificates/registered", s.person(with(s.formOrg, s.changeRegistered)))
 	mux.Handle("POST /certificates", s.person(with(s.formOrg, s.setCertificateHours)))
 	mux.Handle("GET /certificates/authorities", s.person(shows(s.authorities)))
 	mux.Handle("POST /certificates/authorities", s.person(with(s.formOrg, s.changeAuthorities)))

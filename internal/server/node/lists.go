@@ -43,7 +43,7 @@ func (n *Node) verifyWebClient(s tls.ConnectionState) error {
 	return n.orOutside(s, n.ca.VerifyRenewal(s))
 }
 
-// orOutside asks the organisations' own authorities if ours refused a certificate with err.
+// orOutside asks the organisations' own authorities and registered certificates if ours refused a certificate with err.
 func (n *Node) orOutside(s tls.ConnectionState, err error) error {
 	if errs.CodeOf(err) != errs.Unauthenticated || len(s.PeerCertificates) == 0 {
 		return err
@@ -51,6 +51,9 @@ func (n *Node) orOutside(s tls.ConnectionState, err error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	if err := n.registry.Authorities.VerifyOutside(ctx, s.PeerCertificates[0], s.PeerCertificates[1:]...); !errors.Is(err, auth.ErrUnknownAuthority) {
+		return err
+	}
+	if registered, err := n.registry.Certificates.IsRegistered(ctx, s.PeerCertificates[0]); registered || err != nil {
 		return err
 	}
 	return err // unknown to our authorities too, or theirs and not good

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -144,6 +145,10 @@ func (dir *directory) register(ctx context.Context, key deviceKey, id string, fr
 	if taken || err != nil {
 		return nil, refusal{kind: kindUser}, err
 	}
+	ambiguous, err := dir.isAmbiguous(ctx, key.typ, id)
+	if ambiguous || err != nil {
+		return nil, refusal{kind: kindAmbiguousID}, err
+	}
 	count.devices++
 	who := auth.Principal{Org: dir.org, Kind: records.KindOf(count.class), ID: key.typ + ":" + id}
 	d := &device{key: key, principal: who, created: time.Now()}
@@ -152,6 +157,25 @@ func (dir *directory) register(ctx context.Context, key deviceKey, id string, fr
 	}
 	dir.devices[key], dir.changed[d] = d, &change{register: true, maker: from}
 	return d, refusal{}, nil
+}
+
+// isAmbiguous reports whether a new device could be taken for another client, also for a device of this batch.
+func (dir *directory) isAmbiguous(ctx context.Context, typ, id string) (bool, error) {
+	name := typ + ":" + id
+	for d := range dir.changed {
+		if _, other := d.principal.TypeAndID(); other == name || d.principal.ID == id {
+			return true, nil
+		}
+	}
+	var checked error
+	err := dir.view(ctx, func(tx *store.Tx) error {
+		checked = devices.CheckNewID(ctx, tx, records.Device{Org: dir.org, Type: typ, ID: id})
+		return checked
+	})
+	if errs.CodeOf(checked) == errs.Invalid {
+		return true, nil
+	}
+	return false, err
 }
 
 // confinesAnother reports whether a new device would confine an MQTT user other than the publisher.

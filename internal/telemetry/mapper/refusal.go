@@ -10,16 +10,18 @@ import (
 
 // Why a message has no device.
 const (
-	kindInvalidID = "invalid id"
-	kindUnknown   = "unknown device"
-	kindLimit     = "limit of devices"
-	kindUser      = "name of a user"
-	kindNearMiss  = "topics like " // followed by a filter
+	kindInvalidID   = "invalid id"
+	kindAmbiguousID = "ambiguous id"
+	kindUnknown     = "unknown device"
+	kindLimit       = "limit of devices"
+	kindUser        = "name of a user"
+	kindNearMiss    = "topics like " // followed by a filter
 )
 
 // IsUnmapped reports whether a kind of Problem is that of messages without a device.
 func IsUnmapped(kind string) bool {
-	return kind == kindInvalidID || kind == kindUnknown || kind == kindLimit || kind == kindUser || strings.HasPrefix(kind, kindNearMiss)
+	return kind == kindInvalidID || kind == kindAmbiguousID || kind == kindUnknown || kind == kindLimit || kind == kindUser ||
+		strings.HasPrefix(kind, kindNearMiss)
 }
 
 // A refusal is why a message has no device.
@@ -35,6 +37,8 @@ func (r refusal) explain(typ string, name topic.Name) string {
 	case kindInvalidID:
 		return fmt.Sprintf("%s has no valid device id: that is 1 to 128 letters, digits, colons, dots, underscores and hyphens. "+
 			"To make ids from other names, run keepmq type set %s --convert-ids.", where, typ)
+	case kindAmbiguousID:
+		return fmt.Sprintf("%s names a new device whose id could be taken for another client's name. keepmq device create %s:ID says why.", where, typ)
 	case kindLimit:
 		return fmt.Sprintf("%s names a new device, but the type registers no more than %d. Raise that with keepmq type set %s --register.", where, r.limit, typ)
 	case kindUser:
