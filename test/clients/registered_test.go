@@ -42,5 +42,6 @@ func TestRegisteredCertificates(t *testing.T) {
 		contains(t, keepmq("cert", "revoke", "--device", thing, "--reason", "key-compromise", "--yes"), "Revoked:     1")
 		firmware.next("closed")
 		contains(t, keepmq("cert", "registered", "--device", "device:pump:"+thing), "revoked")
+		keepmq("device", "delete", thing, "--erase", "--yes")
 	}
 }

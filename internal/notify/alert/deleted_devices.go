@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -15,18 +16,34 @@ import (
 )
 
 // deviceMention matches TYPE:ID and former names, with what principals and client ids put before them.
-var deviceMention = regexp.MustCompile(`(?:[\w.-]+:)*([\w.-]+:[\w.~-]+)`)
+var deviceMention = regexp.MustCompile(`[\w.-]+:[\w.:~-]+`)
 
 // deletedDevices finds the texts that are about some deleted devices.
 type deletedDevices struct {
 	formerNames map[string]bool
 	lineages    map[string]records.Lineage
+	types       []string // of the organisation, except those that may also stand before a TYPE:ID
+}
+
+// namesIn returns what may be the TYPE:ID in a mention. Whatever follows a type is an ID, even if it has colons.
+func (d deletedDevices) namesIn(mention string) (names []string) {
+	for {
+		first, rest, found := strings.Cut(mention, ":")
+		if !found {
+			return names
+		}
+		names = append(names, mention, strings.TrimSuffix(mention, "."), strings.TrimSuffix(mention, ":"))
+		if slices.Contains(d.types, first) {
+			return names
+		}
+		mention = rest
+	}
 }
 
 // mentionedIn reports whether a text names one of them, and not another device with the same id.
 func (d deletedDevices) mentionedIn(text string, micros int64) bool {
-	for _, m := range deviceMention.FindAllStringSubmatch(text, -1) {
-		for _, name := range []string{m[1], strings.TrimSuffix(m[1], ".")} {
+	for _, m := range deviceMention.FindAllString(text, -1) {
+		for _, name := range d.namesIn(m) {
 			t, deleted := d.lineages[name].At(micros / 1000)
 			if d.formerNames[name] || deleted && d.formerNames[t.FormerName()] {
 				return true
@@ -39,7 +56,13 @@ func (d deletedDevices) mentionedIn(text string, micros int64) bool {
 // DeleteAbout deletes the alerts that name deleted devices, and their notifications, within the
 // caller's transaction. The news that an alarm has cleared without a reading is still sent.
 func DeleteAbout(ctx context.Context, tx *store.Tx, org auth.OrgID, all []records.Tombstone) error {
-	d := deletedDevices{map[string]bool{}, map[string]records.Lineage{}}
+	types, err := records.TypeIDs(ctx, tx, org)
+	if err != nil {
+		return err
+	}
+	prefixes := []string{"device", "gateway", "user", "client", "d", "g", string(org)}
+	types = slices.DeleteFunc(types, func(typ string) bool { return slices.Contains(prefixes, typ) })
+	d := deletedDevices{map[string]bool{}, map[string]records.Lineage{}, types}
 	for _, t := range all {
 		lineage, err := records.ReadLineage(ctx, tx, org, t.Source)
 		if err != nil {

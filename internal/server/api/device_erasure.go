@@ -14,7 +14,7 @@ func (s *server) deviceErasureRoutes(r router) {
 
 func (s *server) eraseDevice(ctx context.Context, actor iam.Actor, in *struct {
 	InType
-	ID string `path:"id" minLength:"1" maxLength:"56" doc:"The device id, or ID~TIME for a deleted device whose id was reused."`
+	ID string `path:"id" minLength:"1" maxLength:"148" doc:"The device id, or ID~TIME for a deleted device whose id was reused."`
 }) (*body[erasure.DeviceErasure], error) {
 	report, err := s.Erasure.Erase(ctx, actor, in.org(), records.DeviceName{Type: in.Type, ID: in.ID})
 	return reply(report, err, same)

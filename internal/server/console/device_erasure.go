@@ -26,7 +26,7 @@ func (s *server) eraseDevice(w http.ResponseWriter, r *http.Request, actor iam.A
 	if err := s.registry.Devices.MayErase(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
-	p.Device = input{Name: "device", Label: "Device", Hint: "A deleted device, as TYPE:ID or TYPE:ID~TIME.", Value: r.PostFormValue("device"), Max: 93}
+	p.Device = input{Name: "device", Label: "Device", Hint: "A deleted device, as TYPE:ID or TYPE:ID~TIME.", Value: r.PostFormValue("device"), Max: 185}
 	if r.Method == http.MethodPost {
 		p.Report, err = s.erasePosted(r, actor, p.Org.ID)
 	}
