@@ -30,7 +30,7 @@ func TestPosition(t *testing.T) {
 	if err != nil || len(some) != 2 || after != names[1] {
 		t.Errorf("two: %v, then behind %v, %v", some, after, err)
 	}
-	for _, wrong := range []string{"a", "a:", ":1", "a:b:c", "a:%"} {
+	for _, wrong := range []string{"a", "a:", ":1", "a:b/c", "a:%"} {
 		if _, err := position(wrong); errs.CodeOf(err) != errs.Invalid {
 			t.Errorf("%q: %v", wrong, err)
 		}

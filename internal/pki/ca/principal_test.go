@@ -91,7 +91,7 @@ func TestPrincipalOf(t *testing.T) {
 		"upper case":  both("D:sensor:s-1"),
 		"no id":       both("d:sensor:"),
 		"no type":     both("d::s-1"),
-		"three":       both("d:sensor:s-1:x"),
+		"space":       both("d:sensor:s-1 x"),
 		"no letter":   both(":sensor:s-1"),
 		"slash":       both("d:sensor:s/1"),
 	} {

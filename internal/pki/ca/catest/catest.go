@@ -205,7 +205,7 @@ func testNames(t *testing.T, a Authority) {
 		{Org: "abc123", Kind: auth.Device, ID: ""},
 		{Org: "abc123", Kind: auth.Device, ID: "sensor"},
 		{Org: "abc123", Kind: auth.Device, ID: "sensor:"},
-		{Org: "abc123", Kind: auth.Device, ID: "a:b:c"},
+		{Org: "abc123", Kind: auth.Device, ID: "a:b/c"},
 		{Org: "abc123", Kind: auth.Device, ID: "sensor:s/1"},
 		{Org: "abc123", Kind: auth.Device, ID: "sensor:s\x001"},
 		{Org: "ABC123", Kind: auth.Device, ID: "sensor:s-1"},
