@@ -232,7 +232,7 @@ func FuzzTemplates(f *testing.F) {
 		}
 		if n, err := topic.ParseName(text); err == nil && a.filter.Match(n) {
 			id, ok := Mapping{ConvertIDs: true}.DeviceID(a.read(text).Device)
-			if ok && auth.CheckName("id", id) != nil {
+			if ok && auth.CheckDeviceID("id", id) != nil {
 				t.Errorf("%q gives the id %q", text, id)
 			}
 		}

@@ -113,7 +113,7 @@ func (t *Table) ShadowRequest(name topic.Name) (thing, operation string, ok bool
 // ShadowTopics returns the rules that allow a device its own shadows and jobs.
 // It returns none unless the device's type has shadows.
 func (t *Table) ShadowTopics(typ, id string) []auth.Rule {
-	if m := t.Of(typ); m == nil || !m.AWSShadow || auth.CheckName("", id) != nil {
+	if m := t.Of(typ); m == nil || !m.AWSShadow || auth.CheckDeviceID("", id) != nil {
 		return nil
 	}
 	rules := jobRules(id)
