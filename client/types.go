@@ -481,7 +481,8 @@ type CertificateRegistration struct {
 
 // CertificateRegistrations is as the API has it.
 type CertificateRegistrations struct {
-	Items []CertificateRegistration `json:"items"` // If one is refused, none is registered.
+	DryRun bool                      `json:"dry_run,omitzero"` // Only checks that none is revoked or another device's. The devices need not exist.
+	Items  []CertificateRegistration `json:"items"`            // If one is refused, none is registered.
 }
 
 // CertificateRequest is as the API has it.
@@ -3600,9 +3601,10 @@ type StartedImport struct {
 
 // StateChange is as the API has it.
 type StateChange struct {
-	Desired   json.RawMessage `json:"desired"`             // A JSON object. Objects are merged, null deletes a key, and arrays are replaced whole.
-	IfVersion *int64          `json:"if_version,omitzero"` // The change is refused with 409 unless this is the current version.
-	Replace   *bool           `json:"replace,omitzero"`    // Also deletes the keys that desired lacks.
+	Desired    json.RawMessage `json:"desired"`              // A JSON object. Objects are merged, null deletes a key, and arrays are replaced whole.
+	IfVersion  *int64          `json:"if_version,omitzero"`  // The change is refused with 409 unless this is the current version.
+	MinVersion *int64          `json:"min_version,omitzero"` // Raises a device's version to at least this.
+	Replace    *bool           `json:"replace,omitzero"`     // Also deletes the keys that desired lacks.
 }
 
 // StateDefaults is as the API has it.

@@ -71,6 +71,12 @@ func TestJobAndNamedShadowSurviveACrash(t *testing.T) {
 	}
 	publishAWS(t, c, "things/m1/jobs/"+sent.Items[0].ID+"/update", `{"status":"SUCCEEDED","expectedVersion":2}`, mqtt.Success)
 	typed("command list", "succeeded")
+	typed("state set m1 a=1 --min-version 1057", `Version: +1057\n`)
+	typed("state set --type meter a=1 --min-version 5", "for one device")
+	d.Typed("org export things --to all.zip", "Exported")
+	d.Typed("org import all.zip --id copy01 --name Copy", "copy01")
+	d.Typed("state show m1 --org copy01", `Version: +101057\n`)
+	d.Typed("state show m1 --shadow wifi --org copy01", `Version: +100002\n`)
 	typed("state delete m1 --shadow wifi --yes", "Deleted the shadow")
 	typed("state show m1 --shadow wifi", "no shadow with this name")
 }
@@ -122,4 +128,17 @@ func TestWhoIsABackend(t *testing.T) {
 	publishAWS(t, c, "things/m1/shadow/get", "", mqtt.NotAuthorized)
 	publishAWS(t, c, "things/m2/shadow/get", "", mqtt.Success)
 	typed("explain refusals", "fleet.*no backend")
+}
+
+func TestImportWithABadFingerprintCreatesNothing(t *testing.T) {
+	t.Parallel()
+	d, typed, _ := awsFleet(t, "--confine")
+	taken, revoked := strings.Repeat("a", 64), strings.Repeat("b", 64)
+	typed("cert register m1 --fingerprint "+taken, "registered")
+	typed("device certs m1", "cert registered --device meter:m1")
+	typed("cert revoke --reason key-compromise --yes --fingerprint "+revoked, "")
+	for row, want := range map[string]string{"n2," + taken: "registered for meter:m1", "n2," + revoked: "is revoked", "meter:n1,": "in line 2"} {
+		typed("device import --type meter "+d.File("things.csv", "id,fingerprint\nn1,\n"+row+"\n"), want)
+		typed("device show n1", "not found")
+	}
 }

@@ -59,7 +59,7 @@ func comparableLines(name, content string) []string {
 			if name == "dashboards.jsonl" || name == "locks.jsonl" {
 				delete(item, "id")
 			}
-			if name == "device-states.jsonl" {
+			if name == "device-states.jsonl" || name == "named-shadows.jsonl" {
 				delete(item, "version")
 			}
 			dropFields(item)

@@ -31,12 +31,31 @@ func (im Importer) RegisterCertificates(ctx context.Context, p *Plan) {
 	}
 }
 
-func (im Importer) register(ctx context.Context, rows []*Row) {
+// checkCertificates notes the fingerprints that would be refused as mistakes.
+func (im Importer) checkCertificates(ctx context.Context, p *Plan) error {
+	for rows := range slices.Chunk(p.withCertificates(), certificates.MaxRegistrations) {
+		err := im.Certificates.CheckRegistrations(ctx, im.Actor, im.Org, registrationsOf(rows))
+		if code := errs.CodeOf(err); code == errs.Conflict || code == errs.Denied {
+			p.Mistakes = append(p.Mistakes, errs.Message(err))
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func registrationsOf(rows []*Row) []certificates.Registration {
 	var all []certificates.Registration
 	for _, row := range rows {
 		all = append(all, certificates.Registration{Device: records.DeviceName{Type: row.Record.Type, ID: row.Record.ID}, Fingerprint: row.fingerprint})
 	}
-	_, err := im.Certificates.Register(ctx, im.Actor, im.Org, all)
+	return all
+}
+
+func (im Importer) register(ctx context.Context, rows []*Row) {
+	_, err := im.Certificates.Register(ctx, im.Actor, im.Org, registrationsOf(rows))
 	if err == nil {
 		return
 	}

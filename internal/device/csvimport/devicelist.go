@@ -92,6 +92,11 @@ func Parse(file []byte, defaultType string) (List, error) {
 			return List{}, fmt.Errorf("there are more than %d devices; split the file", maxDevices)
 		}
 	}
+	for _, d := range l.Devices {
+		if line := seen[d.ID]; line > 0 && strings.Contains(d.ID, ":") && len(bad) < maxMistakes {
+			bad = append(bad, fmt.Errorf("line %d: the id is the TYPE:ID of the device in line %d; choose another", d.Line, line))
+		}
+	}
 	if len(bad) > 0 {
 		return List{}, errors.Join(bad...)
 	}

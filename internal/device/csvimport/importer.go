@@ -110,7 +110,7 @@ func (im Importer) Plan(ctx context.Context, list []Device) (*Plan, error) {
 			p.mistake(d.Line, "%s is a gateway itself, and cannot be behind one", d.ID)
 		}
 	}
-	return p, nil
+	return p, im.checkCertificates(ctx, p)
 }
 
 // planTypes notes the types that are missing, and returns the class of each type in the list.

@@ -102,6 +102,9 @@ func (s *Service) SetDefaults(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err := s.mayUseDefaults(ctx, a, org, t, toChange); err != nil {
 		return d, err
 	}
+	if c.MinVersion != 0 {
+		return d, errs.E(errs.Invalid, "min_version is for one device; leave it out for defaults")
+	}
 	table, err := s.cfg.Access.Topics(ctx, org)
 	if err != nil {
 		return d, err

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"encoding/json"
 	"net/http"
 
 	"github.com/keepmq/keepmq/internal/storage/resource"
@@ -28,7 +29,6 @@ var Resources = []resource.Resource{{
 		{Part: "type-defaults", Phase: resource.Types, Name: "{id}",
 			Apply: resource.Send(http.MethodPatch, "/types/{id}/desired-state", resource.Fields("desired"))},
 		{Part: "device-states", Phase: resource.Devices, Name: "{type}:{id}", Parallel: true,
-			When:  resource.Having("own"),
 			Apply: resource.Send(http.MethodPatch, "/devices/{type}/{id}/desired-state", ownValues)},
 		{Part: "named-shadows", Phase: resource.Devices, Name: "{type}:{id} {shadow}", Parallel: true,
 			Apply: resource.Send(http.MethodPatch, shadowPath, ownValues)},
@@ -39,6 +39,18 @@ var Resources = []resource.Resource{{
 
 const shadowPath = "/devices/{type}/{id}/shadows/{shadow}"
 
+// An import skips the versions that a device may have seen since the export, and stays within 31 bits.
+const (
+	skippedByImport    = 100_000
+	maxImportedVersion = 2_000_000_000
+)
+
+// ownValues keeps the version rising, because running firmware discards lower ones.
 func ownValues(state resource.Object) resource.Object {
-	return resource.Object{"desired": state["own"]}
+	change := resource.Object{"desired": state["own"]}
+	var version int64
+	if json.Unmarshal(state["version"], &version) != nil {
+		return change
+	}
+	return change.With("min_version", min(version+skippedByImport, maxImportedVersion))
 }

@@ -145,6 +145,8 @@ type Change struct {
 	Replace bool            // keys that Values lacks are deleted too
 	// IfVersion, unless it is nil, must be the current version.
 	IfVersion *int64
+	// MinVersion raises the version to at least this, for a device that has seen higher ones on another server.
+	MinVersion int64
 	// OnlyOwn lets an earlier IfVersion pass if the device's own desired values have not changed since.
 	// A form needs that for a device that reports while somebody types.
 	OnlyOwn bool
@@ -217,9 +219,11 @@ func (s *Service) SetShadow(ctx context.Context, a iam.Actor, x Shadow, c Change
 		}
 		now := s.cfg.Now()
 		values, changes := c.apply(r.Desired, now)
-		if len(changes) == 0 && !slices.Contains(table.ShadowTypes(), d.Type) {
+		behind := c.MinVersion - r.version()
+		if len(changes) == 0 && behind <= 0 && !slices.Contains(table.ShadowTypes(), d.Type) {
 			return false, nil
 		}
+		r.ownVersion += max(behind-1, 0) // storing it adds one
 		if err := r.setDesired(values, now); err != nil {
 			return false, err
 		}

@@ -79,24 +79,70 @@ func (n Registration) parse(now time.Time) (x Registered, err error) {
 	return x, ca.CheckRegistered(cert, now)
 }
 
+// parseRegistrations checks the caller's right and the requests.
+func (r *Service) parseRegistrations(ctx context.Context, a iam.Actor, org auth.OrgID, all []Registration) (context.Context, []Registered, error) {
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.DeviceCredential, rbac.WholeOrg)
+	if err != nil {
+		return ctx, nil, err
+	}
+	if len(all) == 0 || len(all) > MaxRegistrations {
+		return ctx, nil, errs.E(errs.Invalid, "register 1 to %d certificates at a time", MaxRegistrations)
+	}
+	parsed := make([]Registered, len(all))
+	for i, n := range all {
+		parsed[i], err = n.parse(r.core.Clock())
+		if err != nil {
+			return ctx, nil, errs.E(errs.Invalid, "device %.128q: %s", n.Device.ID, errs.Message(err))
+		}
+		parsed[i].Created = r.core.Now()
+	}
+	return ctx, parsed, nil
+}
+
+// CheckRegistrations refuses a fingerprint that is revoked or another device's. It changes nothing, and the devices need not exist yet.
+func (r *Service) CheckRegistrations(ctx context.Context, a iam.Actor, org auth.OrgID, all []Registration) error {
+	ctx, parsed, err := r.parseRegistrations(ctx, a, org, all)
+	if err != nil {
+		return err
+	}
+	return r.core.View(ctx, func(tx *store.Tx) error {
+		for _, x := range parsed {
+			if _, err := isUnregistered(ctx, tx, org, x); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// isUnregistered reports whether a fingerprint is yet to be registered, and refuses one that cannot be.
+func isUnregistered(ctx context.Context, tx *store.Tx, org auth.OrgID, x Registered) (bool, error) {
+	switch before, err := readRegistered(ctx, tx, org, x.Fingerprint); {
+	case errors.Is(err, errNotRegistered):
+	case err != nil:
+		return false, err
+	case before.Device == x.Device:
+		return false, nil
+	default:
+		return false, errs.E(errs.Conflict, "fingerprint %s is registered for %s; to move it, first run keepmq cert unregister", x.Fingerprint, before.holder())
+	}
+	const q = `SELECT ` + records.RegistrationRevoked + ` FROM (SELECT CAST($1 AS TEXT) AS org, CAST($2 AS TEXT) AS fingerprint,
+		CAST($3 AS TEXT) AS serial, CAST($4 AS TEXT) AS key_hash) g`
+	revoked, err := store.Value[bool](ctx, tx, q, org, x.Fingerprint, x.Serial, x.Key)
+	if revoked {
+		return false, errs.E(errs.Conflict, "fingerprint %s is revoked; give %s a new certificate", x.Fingerprint, x.holder())
+	}
+	return true, errs.While("look for revocation", err)
+}
+
 // Register registers all the certificates or none, and returns how many were not registered before.
 //
 // A certificate is public, so anybody could claim that of another group's device. That is why the right to
 // single devices is not enough.
 func (r *Service) Register(ctx context.Context, a iam.Actor, org auth.OrgID, all []Registration) (added int, err error) {
-	ctx, _, err = r.access.Permit(ctx, a, org, rbac.DeviceCredential, rbac.WholeOrg)
+	ctx, parsed, err := r.parseRegistrations(ctx, a, org, all)
 	if err != nil {
 		return 0, err
-	}
-	if len(all) == 0 || len(all) > MaxRegistrations {
-		return 0, errs.E(errs.Invalid, "register 1 to %d certificates at a time", MaxRegistrations)
-	}
-	parsed := make([]Registered, len(all))
-	for i, n := range all {
-		if parsed[i], err = n.parse(r.core.Clock()); err != nil {
-			return 0, errs.E(errs.Invalid, "device %.128q: %s", n.Device.ID, errs.Message(err))
-		}
-		parsed[i].Created = r.core.Now()
 	}
 	err = r.core.ChangeMany(ctx, a, func(tx *store.Tx) ([]iam.Effect, error) {
 		var did []iam.Effect
@@ -125,14 +171,9 @@ func insertRegistered(ctx context.Context, tx *store.Tx, org auth.OrgID, x Regis
 	if _, err := records.ReadDevice(ctx, tx, org, x.Device.Type, x.Device.ID); err != nil {
 		return false, err
 	}
-	switch before, err := readRegistered(ctx, tx, org, x.Fingerprint); {
-	case errors.Is(err, errNotRegistered):
-	case err != nil:
+	isNew, err = isUnregistered(ctx, tx, org, x)
+	if err != nil || !isNew {
 		return false, err
-	case before.Device == x.Device:
-		return false, nil
-	default:
-		return false, errs.E(errs.Conflict, "fingerprint %s is registered for %s; to move it, first run keepmq cert unregister", x.Fingerprint, before.holder())
 	}
 	var ends int64
 	if !x.Ends.IsZero() {
@@ -143,14 +184,10 @@ func insertRegistered(ctx context.Context, tx *store.Tx, org auth.OrgID, x Regis
 	if err := store.Exec(ctx, tx, insert, org, x.Fingerprint, x.Device.Type, x.Device.ID, x.Serial, x.Key, ends, x.Created.UnixMicro()); err != nil {
 		return false, fmt.Errorf("register certificate: %w", err)
 	}
-	const check = `SELECT (SELECT COUNT(*) FROM registered_certificate o WHERE o.org = g.org AND o.type = g.type AND o.device = g.device), ` +
-		records.RegistrationRevoked + ` FROM registered_certificate g WHERE g.org = $1 AND g.fingerprint = $2`
-	var count int
-	switch err := tx.QueryRowContext(ctx, check, org, x.Fingerprint).Scan(&count, &x.Revoked); {
+	const check = `SELECT COUNT(*) FROM registered_certificate WHERE org = $1 AND type = $2 AND device = $3`
+	switch count, err := store.Value[int](ctx, tx, check, org, x.Device.Type, x.Device.ID); {
 	case err != nil:
-		return false, fmt.Errorf("check registration: %w", err)
-	case x.Revoked:
-		return false, errs.E(errs.Conflict, "fingerprint %s is revoked; give %s a new certificate", x.Fingerprint, x.holder())
+		return false, fmt.Errorf("count registrations: %w", err)
 	case count > maxRegisteredPerDevice:
 		return false, errs.E(errs.Conflict, "%s may have %d registered certificates; remove one with keepmq cert unregister",
 			x.holder(), maxRegisteredPerDevice)

@@ -27,7 +27,7 @@ var (
 var (
 	ErrClientID    = errors.New("the client id and the user name do not go together")
 	ErrNoProof     = errors.New("neither a password nor a certificate was presented")
-	ErrUnknownCert = errors.New("the certificate is from an unknown authority, and there is no password")
+	ErrUnknownCert = errors.New("the certificate is from an unknown authority, and there is no password; add its CA, or run keepmq cert register")
 	ErrServerName  = errors.New("the server name belongs to another organisation")
 	ErrOtherName   = errors.New("the certificate belongs to another client")
 	ErrPassword    = errors.New("a password is required")

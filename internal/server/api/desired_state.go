@@ -75,14 +75,15 @@ func desiredStateOf(x desired.State) DesiredState {
 
 // StateChange changes the desired values of a device, or defaults.
 type StateChange struct {
-	Desired   json.RawMessage `json:"desired" format:"json" doc:"A JSON object. Objects are merged, null deletes a key, and arrays are replaced whole."`
-	Replace   bool            `json:"replace,omitempty" doc:"Also deletes the keys that desired lacks."`
-	IfVersion *int64          `json:"if_version,omitempty" minimum:"0" doc:"The change is refused with 409 unless this is the current version."`
+	Desired    json.RawMessage `json:"desired" format:"json" doc:"A JSON object. Objects are merged, null deletes a key, and arrays are replaced whole."`
+	Replace    bool            `json:"replace,omitempty" doc:"Also deletes the keys that desired lacks."`
+	IfVersion  *int64          `json:"if_version,omitempty" minimum:"0" doc:"The change is refused with 409 unless this is the current version."`
+	MinVersion int64           `json:"min_version,omitempty" minimum:"0" maximum:"2000000000" doc:"Raises a device's version to at least this."`
 }
 
 func (c StateChange) value() (desired.Change, error) {
 	values, err := statedoc.Parse(c.Desired)
-	return desired.Change{Values: values, Replace: c.Replace, IfVersion: c.IfVersion}, err
+	return desired.Change{Values: values, Replace: c.Replace, IfVersion: c.IfVersion, MinVersion: c.MinVersion}, err
 }
 
 func stateDevice(in InDevice) downlink.Device {

@@ -51,7 +51,8 @@ type CertificateRegistration struct {
 
 // CertificateRegistrations is a list of certificates to register.
 type CertificateRegistrations struct {
-	Items []CertificateRegistration `json:"items" minItems:"1" maxItems:"500" doc:"If one is refused, none is registered."`
+	Items  []CertificateRegistration `json:"items" minItems:"1" maxItems:"500" doc:"If one is refused, none is registered."`
+	DryRun bool                      `json:"dry_run,omitempty" doc:"Only checks that none is revoked or another device's. The devices need not exist."`
 }
 
 // CertificatesRegistered is the result of CertificateRegistrations.
@@ -63,6 +64,9 @@ func (s *server) registerCertificates(ctx context.Context, actor iam.Actor, in *
 	var all []certificates.Registration
 	for _, x := range in.Body.Items {
 		all = append(all, certificates.Registration{Device: records.DeviceName{Type: x.Type, ID: x.ID}, Fingerprint: x.Fingerprint, PEM: x.Certificate})
+	}
+	if in.Body.DryRun {
+		return &body[CertificatesRegistered]{}, s.registry.Certificates.CheckRegistrations(ctx, actor, in.org(), all)
 	}
 	added, err := s.registry.Certificates.Register(ctx, actor, in.org(), all)
 	if err != nil {

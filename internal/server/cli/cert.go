@@ -82,6 +82,7 @@ func certInspect(e *env) *cobra.Command {
 			return err
 		}
 		typ, id, _ := strings.Cut(name, ":")
+		e.noteRegistered(ctx, r, name)
 		head := []string{"SERIAL", "GENERATION", "ISSUED", "UNTIL", "FIRST USED", "KEY"}
 		return listOf(r.api().ListCertificates(ctx, r.org, typ, id)).print(e, head, func(x client.DeviceCertificate) []string {
 			return []string{x.Serial, itoa(x.Generation), day(x.Issued), x.Expires.UTC().Format(time.RFC3339), never(x.Used), x.Key}

@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"encoding/pem"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/device/csvimport"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
@@ -105,4 +107,31 @@ func (im *deviceImporter) registerCertificates(ctx context.Context, batch []pend
 		return 0, hint(continueImport, "the certificates from line %d on are not registered: %w", batch[0].Line, err)
 	}
 	return result.Added, nil
+}
+
+// fingerprintsPerCheck keeps a request with the longest names within the size of a body.
+const fingerprintsPerCheck = 200
+
+// checkFingerprints stops an import before it creates a device whose certificate would be refused.
+func checkFingerprints(ctx context.Context, r *remote, all []csvimport.Device) error {
+	var items []client.CertificateRegistration
+	for _, d := range all {
+		if d.Fingerprint != "" {
+			items = append(items, client.CertificateRegistration{Type: d.Type, ID: d.ID, Fingerprint: d.Fingerprint})
+		}
+	}
+	for some := range slices.Chunk(items, fingerprintsPerCheck) {
+		if _, err := r.api().RegisterCertificates(ctx, r.org, client.CertificateRegistrations{Items: some, DryRun: true}); err != nil {
+			return hint("nothing was created", "%w", err)
+		}
+	}
+	return nil
+}
+
+// noteRegistered points to a device's certificates that KeepMQ did not issue, if it has any.
+func (e *env) noteRegistered(ctx context.Context, r *remote, device string) {
+	all, err := r.api().ListRegisteredCertificates(ctx, r.org, client.ListRegisteredCertificatesQuery{Device: device})
+	if err == nil && len(all.Items) > 0 {
+		e.note("This lists what KeepMQ has issued. For the device's other certificates, run: keepmq cert registered --device %s", device)
+	}
 }

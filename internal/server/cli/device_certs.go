@@ -12,6 +12,7 @@ import (
 func deviceCerts(e *env) *cobra.Command {
 	c := newCommand("certs TYPE ID", "List the certificates of a device", args(2, 2))
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		e.noteRegistered(ctx, r, a[0]+":"+a[1])
 		head := []string{"SERIAL", "ISSUED", "UNTIL"}
 		return listOf(r.api().ListCertificates(ctx, r.org, a[0], a[1])).print(e, head, func(x client.DeviceCertificate) []string {
 			return []string{x.Serial, day(x.Issued), day(x.Expires)}

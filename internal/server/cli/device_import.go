@@ -47,6 +47,9 @@ func deviceImport(e *env) *cobra.Command {
 		if err := checkReferences(ctx, r, l.Devices); err != nil {
 			return err
 		}
+		if err := checkFingerprints(ctx, r, l.Devices); err != nil {
+			return err
+		}
 		return e.importDevices(ctx, &deviceImporter{remote: r, dry: dry, update: update, noSCRAM: noSCRAM}, l.Devices)
 	})
 }

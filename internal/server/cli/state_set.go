@@ -24,14 +24,16 @@ import (
 // A stateChange is the flags that keepmq state set and unset share.
 type stateChange struct {
 	stateTarget
-	ifVersion int64
-	wait      time.Duration
-	replace   bool
+	ifVersion  int64
+	minVersion int64
+	wait       time.Duration
+	replace    bool
 }
 
 func (f *stateChange) flags(c *cobra.Command) {
 	f.stateTarget.flags(c)
 	c.Flags().Int64Var(&f.ifVersion, "if-version", 0, "refuse the change unless this is the current version")
+	c.Flags().Int64Var(&f.minVersion, "min-version", 0, "raise the version to at least this, for a device that comes from another server")
 	c.Flags().DurationVar(&f.wait, "wait", 0, "wait until the device, or every device, has caught up; at most 5 minutes, or as in --wait=1h")
 	c.Flags().Lookup("wait").NoOptDefVal = "5m"
 }
@@ -195,6 +197,7 @@ func (f stateChange) apply(e *env, c *cobra.Command, patch document.Object) erro
 	if c.Flags().Changed("if-version") {
 		in.IfVersion = &f.ifVersion
 	}
+	in.MinVersion = ifGiven(c, "min-version", f.minVersion)
 	stored, err := f.update(ctx, r, in)
 	if err != nil {
 		return err

@@ -21,6 +21,7 @@ type certificatesPage struct {
 	Next  string // the address of the next page
 	Now   time.Time
 	Wrong string // why something was not done
+	Done  string
 
 	Registered registeredList
 }
@@ -56,6 +57,7 @@ func (s *server) showCertificates(w http.ResponseWriter, r *http.Request, actor 
 			return err
 		}
 	}
+	p.Done = newSaid(r).Done
 	status := http.StatusOK
 	if p.Wrong != "" {
 		status = http.StatusUnprocessableEntity

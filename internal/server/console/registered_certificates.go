@@ -2,7 +2,6 @@ package console
 
 import (
 	"net/http"
-	"net/url"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -36,6 +35,7 @@ func (s *server) registeredCertificates(r *http.Request, actor iam.Actor, org au
 // changeRegistered registers, unregisters or revokes one certificate.
 func (s *server) changeRegistered(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	ctx, text := r.Context(), strings.TrimSpace(r.PostFormValue("certificate"))
+	done := "saved"
 	switch do := r.PostFormValue("do"); {
 	case text == "": // a revocation without it would cover the organisation
 		err = errs.E(errs.Invalid, "enter the certificate's fingerprint")
@@ -49,6 +49,7 @@ func (s *server) changeRegistered(w http.ResponseWriter, r *http.Request, actor 
 	case do == "unregister":
 		err = s.registry.Certificates.Unregister(ctx, actor, org.ID, text)
 	case do == "revoke":
+		done = "revoked"
 		_, err = s.registry.Certificates.Revoke(ctx, actor, certificates.Revocation{Scope: ca.Scope{Org: org.ID}, Fingerprint: text, Reason: "unspecified"})
 	default:
 		return s.notFound(w, r)
@@ -60,5 +61,5 @@ func (s *server) changeRegistered(w http.ResponseWriter, r *http.Request, actor 
 	if err != nil {
 		return err
 	}
-	return redirect(w, r, "/certificates?"+url.Values{"org": {string(org.ID)}, "device": {posted(r, "holder")}}.Encode()+"#registered")
+	return leadTo(w, r, "/certificates", org.ID, done, "device", posted(r, "holder"))
 }
