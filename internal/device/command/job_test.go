@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"math"
 	"regexp"
 	"strings"
 	"testing"
@@ -140,4 +141,19 @@ func TestJobRefusals(t *testing.T) {
 	f.must(f.registry.Applications.DeleteApplication(t.Context(), f.admin, f.org, app.Key))
 	f.thing("$aws/things/7/shadow/#").asks("start-next", "", "accepted", `{"timestamp":T}`)
 	f.becomes(revoked, Cancelled, "sender may no longer")
+}
+
+func TestJobOnAFullDisk(t *testing.T) {
+	f := startJobs(t)
+	id := f.send("install", "")
+	device := f.thing("$aws/things/7/shadow/#")
+	device.asks("start-next", "", "accepted", id)
+	f.updatesLeft.Store(0)
+	if device.tryReply(jobTopics+id+"/update", "", `{"status": "SUCCEEDED"}`) == nil {
+		t.Error("a result that was not stored is acknowledged")
+	}
+	f.updatesLeft.Store(math.MaxInt64)
+	f.becomes(id, Delivered, "still working")
+	f.thing("$aws/things/7/shadow/#").reply(jobTopics+id+"/update", "", `{"status": "SUCCEEDED"}`)
+	f.becomes(id, Succeeded, "")
 }
