@@ -97,17 +97,17 @@ type row struct {
 	doubt      sql.NullString
 	interim    []byte
 	jobVersion int64
-	replyBy    time.Time
+	replyDue   time.Time
 }
 
 const rowColumns = `org, id, type, device, seq, name, format, status, reason, sender, rights, can_reply, sends,
-	created_at, expires_at, delivered_at, updated_at, payload, reply, doubt, interim, job_version, reply_by`
+	created_at, expires_at, delivered_at, updated_at, payload, reply, doubt, interim, job_version, reply_due`
 
 func (r *row) fields() []any {
 	return []any{
 		&r.Device.Org, &r.ID, &r.Device.Type, &r.Device.ID, &r.seq, &r.Name, &r.Format, &r.Status, &r.Reason, &r.Sender, &r.rights, &r.CanReply, &r.sends,
 		store.Time(&r.Created), store.Time(&r.Expires), store.Time(&r.Delivered), store.Time(&r.Updated), &r.Payload, &r.Reply,
-		&r.doubt, &r.interim, &r.jobVersion, store.Time(&r.replyBy),
+		&r.doubt, &r.interim, &r.jobVersion, store.Time(&r.replyDue),
 	}
 }
 
@@ -134,8 +134,8 @@ func (s *Service) readRows(ctx context.Context, tx *store.Tx, rest string, args 
 		case !r.Pending():
 		case !r.Created.After(restored):
 			r.Status, r.Reason, r.Updated = Cancelled, reasonRestored, restored
-		case r.Status == Delivered && !r.replyBy.IsZero() && !r.replyBy.After(s.now()):
-			r.Status, r.Updated = Expired, r.replyBy
+		case r.Status == Delivered && !r.replyDue.IsZero() && !r.replyDue.After(s.now()):
+			r.Status, r.Updated = Expired, r.replyDue
 		case r.Status == Queued && !r.Expires.After(s.now()):
 			r.Status, r.Updated = Expired, r.Expires
 		}
@@ -157,10 +157,10 @@ func (s *Service) readRow(ctx context.Context, tx *store.Tx, org auth.OrgID, id 
 func (s *Service) updateRow(ctx context.Context, tx *store.Tx, r *row) error {
 	r.Updated = s.now()
 	const q = `UPDATE device_command SET status = $3, reason = $4, sends = $5, delivered_at = $6, updated_at = $7, reply = $8, size = $9,
-		can_reply = $10, doubt = $11, interim = $12, job_version = $13, reply_by = $14 WHERE org = $1 AND id = $2`
+		can_reply = $10, doubt = $11, interim = $12, job_version = $13, reply_due = $14 WHERE org = $1 AND id = $2`
 	_, err := tx.ExecContext(ctx, q, r.Device.Org, r.ID, string(r.Status), r.Reason, r.sends, store.MicrosOrZero(r.Delivered), r.Updated.UnixMicro(),
 		iam.OrNull(r.Reply), len(r.Payload)+len(r.Reply)+len(r.interim), r.CanReply,
-		r.doubt, iam.OrNull(r.interim), r.jobVersion, store.MicrosOrZero(r.replyBy))
+		r.doubt, iam.OrNull(r.interim), r.jobVersion, store.MicrosOrZero(r.replyDue))
 	return errs.While("update command", err)
 }
 

@@ -167,8 +167,8 @@ func (r row) execution(sealer *keyring.Sealer, now time.Time) (*jobExecution, er
 	if !r.Replied {
 		x.Status = jobStatuses[r.Status]
 	}
-	if r.Status == Delivered && !r.replyBy.IsZero() {
-		x.TimeoutIn = int64(r.replyBy.Sub(now).Seconds())
+	if r.Status == Delivered && !r.replyDue.IsZero() {
+		x.TimeoutIn = int64(r.replyDue.Sub(now).Seconds())
 	}
 	return x, nil
 }

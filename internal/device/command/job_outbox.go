@@ -206,8 +206,8 @@ func (o *jobOutbox) wakeAtDeadline(d downlink.Device, t *thing, jobs []row) {
 	for _, job := range jobs {
 		if job.Status == Queued {
 			wait = min(wait, job.Expires.Sub(o.s.now()))
-		} else if !job.replyBy.IsZero() {
-			wait = min(wait, job.replyBy.Sub(o.s.now()))
+		} else if !job.replyDue.IsZero() {
+			wait = min(wait, job.replyDue.Sub(o.s.now()))
 		}
 	}
 	t.timer = time.AfterFunc(wait, func() { o.queue.Wake(d) })

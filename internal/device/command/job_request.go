@@ -22,7 +22,7 @@ const nextJob = "$next"
 
 // isPendingJob selects the jobs of the device $4:$5 that are queued or in progress. Its arguments are waitingArgs.
 const isPendingJob = ` org = $1 AND type = $4 AND device = $5 AND job_version > 0 AND created_at > $3
-	AND (status = 'queued' AND expires_at > $2 OR status = 'delivered' AND (reply_by = 0 OR reply_by > $2)) `
+	AND (status = 'queued' AND expires_at > $2 OR status = 'delivered' AND (reply_due = 0 OR reply_due > $2)) `
 
 var errNoJob = &jobError{code: "ResourceNotFound", message: "the thing has no such job"}
 
@@ -240,9 +240,9 @@ func (c *jobCall) report(r *row) error {
 		r.Delivered = c.now()
 	}
 	if minutes := c.request.stepMinutes; minutes > 0 {
-		r.replyBy = c.now().Add(time.Duration(minutes) * time.Minute)
+		r.replyDue = c.now().Add(time.Duration(minutes) * time.Minute)
 	} else if minutes < 0 {
-		r.replyBy = time.Time{}
+		r.replyDue = time.Time{}
 	}
 	return nil
 }

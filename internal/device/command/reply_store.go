@@ -119,7 +119,7 @@ func speaksFor(ctx context.Context, tx *store.Tx, who auth.Principal, d downlink
 // are left. Otherwise one lost reply would make all later ones ambiguous.
 func (a *arrival) split(candidates []row) (current, overdue []row) {
 	for _, r := range candidates {
-		if r.Doubt == Ambiguous && !r.replyBy.After(a.now()) {
+		if r.Doubt == Ambiguous && !r.replyDue.After(a.now()) {
 			overdue = append(overdue, r)
 		} else {
 			current = append(current, r)
@@ -189,14 +189,14 @@ func (a *arrival) give(r *row, v verdict) {
 // reply ends the wait of the oldest, so that the next command is alone again once all have been answered.
 func (a *arrival) share(rows []row, v verdict) {
 	oldest := &rows[0]
-	replyBy := oldest.replyBy
+	replyDue := oldest.replyDue
 	if oldest.Doubt != Ambiguous {
-		replyBy = a.now().Add(max(oldest.Expires.Sub(a.now()), minPatience))
+		replyDue = a.now().Add(max(oldest.Expires.Sub(a.now()), minPatience))
 	}
 	for i := range rows {
 		r := &rows[i]
 		r.setDoubt(Ambiguous)
-		r.interim, r.replyBy = a.sealed(r, maxInterim), replyBy
+		r.interim, r.replyDue = a.sealed(r, maxInterim), replyDue
 	}
 	if v.status != Delivered {
 		oldest.Reply, oldest.interim = a.sealed(oldest, MaxPayload), nil

@@ -78,7 +78,7 @@ func (s *Service) sweep(ctx context.Context) error {
 
 func (s *Service) endOverdue(ctx context.Context, org auth.OrgID) error {
 	const overdue = ` WHERE org = $1 AND (status = 'queued' AND (expires_at <= $2 OR created_at <= $3)
-		OR status = 'delivered' AND job_version > 0 AND (reply_by BETWEEN 1 AND $2 OR created_at <= $3))`
+		OR status = 'delivered' AND job_version > 0 AND (reply_due BETWEEN 1 AND $2 OR created_at <= $3))`
 	count, err := store.Value[int](ctx, s.cfg.DB, `SELECT COUNT(*) FROM device_command`+overdue, s.waitingArgs(org)...)
 	if err != nil || count == 0 {
 		return errs.While("count expired commands", err)
@@ -87,7 +87,7 @@ func (s *Service) endOverdue(ctx context.Context, org auth.OrgID) error {
 		const q = `UPDATE device_command SET
 			status = CASE WHEN created_at <= $3 THEN 'cancelled' ELSE 'expired' END,
 			reason = CASE WHEN created_at <= $3 THEN $4 ELSE reason END,
-			updated_at = CASE WHEN created_at <= $3 THEN $3 WHEN status = 'queued' THEN expires_at ELSE reply_by END` + overdue
+			updated_at = CASE WHEN created_at <= $3 THEN $3 WHEN status = 'queued' THEN expires_at ELSE reply_due END` + overdue
 		_, err := tx.ExecContext(ctx, q, s.waitingArgs(org, reasonRestored)...)
 		return errs.While("end expired commands", err)
 	})

@@ -8,5 +8,5 @@ ALTER TABLE device_command ADD COLUMN doubt TEXT;
 ALTER TABLE device_command ADD COLUMN interim BYTEA;
 -- job_version is the version of a job's execution, and 0 for any other command.
 ALTER TABLE device_command ADD COLUMN job_version BIGINT NOT NULL DEFAULT 0;
--- reply_by is when a job times out or, after an ambiguous reply, when the missing one counts as lost. 0: never.
-ALTER TABLE device_command ADD COLUMN reply_by BIGINT NOT NULL DEFAULT 0;
+-- reply_due is when a job times out or, after an ambiguous reply, when the missing one counts as lost. 0: never.
+ALTER TABLE device_command ADD COLUMN reply_due BIGINT NOT NULL DEFAULT 0;
