@@ -52,7 +52,7 @@ func (s *Service) Identify(ctx context.Context, org auth.OrgID, name string) (au
 func (s *Service) SplitLogin(ctx context.Context, org auth.OrgID, typ, rest string) (id, token string, err error) {
 	id, token, _ = strings.Cut(rest, ":")
 	if !strings.Contains(token, ":") || auth.CheckName("", typ) != nil {
-		return id, token, nil
+		return id, token, nil //nolint:nilerr // the sign-in refuses an invalid type
 	}
 	err = s.view(ctx, org, func(tx *store.Tx) error {
 		for i := min(len(rest)-1, auth.MaxDeviceID); i > len(id); i-- {

@@ -274,7 +274,7 @@ func (e *env) withoutKind(ctx context.Context, text string) string {
 func (e *env) withType(ctx context.Context, name string) (string, error) {
 	typ, _, hasColon := strings.Cut(name, ":")
 	if !hasColon || auth.CheckDeviceID("device", name) != nil {
-		return name, nil
+		return name, nil //nolint:nilerr // it is no ID, and the command checks it as TYPE:ID
 	}
 	found, _ := e.devicesWithID(ctx, name) // after a failure, the command itself says what is wrong
 	if len(found) == 0 || e.isType(ctx, typ) {
