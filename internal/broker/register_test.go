@@ -62,17 +62,7 @@ func TestRegistration(t *testing.T) {
 			return w.connect(v, "gateway", func(p *mqtt.Connect) { as(p, testOrg, "gateway") })
 		}
 		c := connect()
-		c.publish("own/evt", "1")
-		sub.receive("own/evt", "1")
-		c.send(pub("new/evt", "2", 0, 0)) // also without an acknowledgement
-		sub.receive("new/evt", "2")
-		c.publish("new/evt", "3")
-		sub.receive("new/evt", "3")
-		c.publish("other/evt", "4")
-		sub.receive("other/evt", "4")
-		if got := desk.take(); got != "new/evt other/evt" {
-			t.Errorf("asked for %q", got)
-		}
+		// Refusals come first: a registration renews the grant in the background, which forgets them.
 		for _, s := range []string{"no/evt", "no/evt", "new2/cmd", "new2/x"} {
 			c.send(pub(s, "x", 1, 5))
 			if v < mqtt.V5 {
@@ -87,6 +77,17 @@ func TestRegistration(t *testing.T) {
 			want = "no/evt no/evt" // by two connections
 		}
 		if got := desk.take(); got != want {
+			t.Errorf("asked for %q", got)
+		}
+		c.publish("own/evt", "1")
+		sub.receive("own/evt", "1")
+		c.send(pub("new/evt", "2", 0, 0)) // also without an acknowledgement
+		sub.receive("new/evt", "2")
+		c.publish("new/evt", "3")
+		sub.receive("new/evt", "3")
+		c.publish("other/evt", "4")
+		sub.receive("other/evt", "4")
+		if got := desk.take(); got != "new/evt other/evt" {
 			t.Errorf("asked for %q", got)
 		}
 		c.sub("cmds/cmd", 1) // what it subscribes for is registered too
