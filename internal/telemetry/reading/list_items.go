@@ -43,6 +43,9 @@ func (e *Event) addList(field string, v any, at time.Time) bool {
 	if l.Positions {
 		return false
 	}
+	if event, ok := v.(map[string]any); ok && field == WholePayload && l.Name == ListKey && !e.lacksTime(event) {
+		at = e.takeTime(event) // that key names no reading
+	}
 	items := l.items(v)
 	if !slices.ContainsFunc(items, l.fits) {
 		e.guessList(field, v)
@@ -149,7 +152,7 @@ func (e *Event) addItem(prefix string, l List, item map[string]any, at time.Time
 	unit := writtenAs(takePath(item, l.Unit))
 	channel := joinNames(prefix, name)
 	switch lost := countValues(item); {
-	case lost == 0, e.hasOtherUnit(channel, unit, e.meanings.Of(channel)):
+	case lost == 0:
 		return
 	case l.Name != "" && name == "":
 		e.problem("list name", lost, "An item of a list lacks its name in %s, and is left out. Check the type's channels.", QuoteChannel(l.Name))
@@ -169,7 +172,10 @@ func (e *Event) addItem(prefix string, l List, item map[string]any, at time.Time
 	}
 	first := len(e.Values)
 	for _, path := range []string{l.Value, bareItem} {
-		e.add(cmp.Or(channel, e.name), takePath(item, path), at)
+		value, own := takePath(item, path), cmp.Or(channel, e.name)
+		if value != nil && !e.hasOtherUnit(own, unit, e.meanings.Of(own)) {
+			e.add(own, value, at)
+		}
 	}
 	e.setUnit(e.Values[first:], unit)
 	e.addFields(channel, item, at)

@@ -123,6 +123,25 @@ func TestListBesideOtherStatements(t *testing.T) {
 	}
 }
 
+func TestUnitsInAList(t *testing.T) {
+	const payload = `[{"tag":"c","v":21,"u":"°C"},{"tag":"c","v":70,"u":"°F","battery":9}]`
+	meanings := Meanings{".": {List: List{Name: "tag", Value: "v", Unit: "u"}}}
+	if got := describe(parseWith(meanings, payload)); got != "c=21 c=70 c.battery=9 !unit changed:0" {
+		t.Errorf("without a stated unit: %s", got)
+	}
+	meanings["c"] = &Meaning{SentUnit: "°C"}
+	if got := describe(parseWith(meanings, payload)); got != "c=21 c.battery=9 !other unit:1" {
+		t.Errorf("with a stated unit: %s", got)
+	}
+}
+
+func TestNamesAsKeysKeepTheEventsTime(t *testing.T) {
+	meanings := Meanings{".": {List: List{Name: ListKey, Value: "v"}}}
+	if got := describe(parseWith(meanings, `{"ts":1700000090,"c":{"v":1}}`)); got != "c=1@10s" {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestOrdinaryEventsAreNoGuess(t *testing.T) {
 	for _, payload := range []string{
 		`{"phases":[{"v":230,"a":1},{"v":231,"a":2}],"xy":[[1,2],[3,4]]}`,

@@ -97,8 +97,12 @@ func (e *Event) setUnit(values []Value, unit string) {
 	if e.Units == nil {
 		e.Units = map[string]string{}
 	}
+	unit = safetext.Mask(unit)
 	for _, v := range values {
-		e.Units[v.Channel] = safetext.Mask(unit)
+		if before := e.Units[v.Channel]; before != "" && before != unit {
+			e.problem("unit changed", 0, "One event has %s in both %q and %q. The readings are not converted.", QuoteChannel(v.Channel), before, unit)
+		}
+		e.Units[v.Channel] = unit
 	}
 }
 
