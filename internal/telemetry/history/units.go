@@ -19,7 +19,7 @@ const (
 	// retryUnitsAfter keeps a database that is away from slowing the recording.
 	retryUnitsAfter = 30 * time.Second
 	saveUnitsWithin = 2 * time.Second
-	unitsPerWrite   = 2000
+	unitsPerWrite   = 1000 // a new one takes two statements
 )
 
 // pendingUnits are the units that events have named and the database may lack. Those
