@@ -103,3 +103,15 @@ type DeviceName struct{ Type, ID string }
 
 // ScanRow reads the value from a database row.
 func (d *DeviceName) ScanRow(row store.Scanner) error { return row.Scan(&d.Type, &d.ID) }
+
+// String returns TYPE:ID.
+func (d DeviceName) String() string { return d.Type + ":" + d.ID }
+
+// NameList returns what follows "(type, id) IN" for at least one name, and adds its arguments to q.
+func NameList(q *iam.Statement, names []DeviceName) string {
+	values := make([]string, len(names))
+	for i, name := range names {
+		values[i] = "(" + q.Arg(name.Type) + ", " + q.Arg(name.ID) + ")"
+	}
+	return "(VALUES " + strings.Join(values, ", ") + ")"
+}
