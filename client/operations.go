@@ -187,11 +187,13 @@ func (c *Client) ControlRollout(ctx context.Context, org string, id string, in R
 
 // CountDevicesQuery chooses what CountDevices does; what is empty is left out.
 type CountDevicesQuery struct {
-	Search  string // Words, and phrases in quotation marks, that must all occur in the type, id, serial number, description, place or model. Case and accents do not matter.
-	Type    string // Only devices of this type.
-	Prefix  string // Only devices whose id has this prefix.
-	Gateway string // Only devices attached to this gateway, given as type:id.
-	Group   string // Only devices in this resource group.
+	Search   string // Words, and phrases in quotation marks, that must all occur in the type, id, serial number, description, place or model. Case and accents do not matter.
+	Type     string // Only devices of this type.
+	Prefix   string // Only devices whose id has this prefix.
+	Gateway  string // Only devices attached to this gateway, given as type:id.
+	Group    string // Only devices in this resource group.
+	Where    string // Only devices that meet this condition; see the manual's page choose-devices.
+	Disabled string // Only disabled or only enabled devices.
 }
 
 // CountDevices: count the devices that are online, offline, refused and in alarm.
@@ -211,6 +213,12 @@ func (c *Client) CountDevices(ctx context.Context, org string, q CountDevicesQue
 	}
 	if q.Group != "" {
 		v.Set("group", q.Group)
+	}
+	if q.Where != "" {
+		v.Set("where", q.Where)
+	}
+	if q.Disabled != "" {
+		v.Set("disabled", q.Disabled)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/device-counts"+"?"+v.Encode(), nil, &out)
 	return out, err
@@ -1837,9 +1845,10 @@ type ListDevicesQuery struct {
 	Prefix   string // Only devices whose id has this prefix.
 	Gateway  string // Only devices attached to this gateway, given as type:id.
 	Group    string // Only devices in this resource group.
+	Where    string // Only devices that meet this condition; see the manual's page choose-devices.
 	Disabled string // Only disabled or only enabled devices.
 	State    string // Only devices in this state, or with an open alarm.
-	Sort     string // name, type, state, last_seen, firmware or alarms; a leading - reverses the order. Numbers in names sort by value. The default is name with search, state or group, and otherwise the bytes of type and id.
+	Sort     string // name, type, state, last_seen, firmware, alarms, or channel:NAME for its latest reading; a leading - reverses the order. Numbers in names sort by value. The default is name with search, where, state or group, and otherwise the bytes of type and id.
 }
 
 // ListDevices: list devices.
@@ -1865,6 +1874,9 @@ func (c *Client) ListDevices(ctx context.Context, org string, q ListDevicesQuery
 	}
 	if q.Group != "" {
 		v.Set("group", q.Group)
+	}
+	if q.Where != "" {
+		v.Set("where", q.Where)
 	}
 	if q.Disabled != "" {
 		v.Set("disabled", q.Disabled)
@@ -2005,6 +2017,25 @@ func (c *Client) ListGroupDevices(ctx context.Context, org string, group string)
 	return out, err
 }
 
+// ListGroupMembersQuery chooses what ListGroupMembers does; what is empty is left out.
+type ListGroupMembersQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+}
+
+// ListGroupMembers: list the devices in a resource group, in pages.
+func (c *Client) ListGroupMembers(ctx context.Context, org string, group string, q ListGroupMembersQuery) (out ListDeviceName, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/groups/"+url.PathEscape(group)+"/members"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
 // ListGroupsQuery chooses what ListGroups does; what is empty is left out.
 type ListGroupsQuery struct {
 	Limit int64  // The maximum number of results.
@@ -2082,6 +2113,7 @@ type ListLaggingDevicesQuery struct {
 	After string // The next value of the previous page; absent for the first.
 	Type  string // Only devices of this type.
 	Group string // Only devices in this resource group.
+	Where string // Only devices that meet this condition; see the manual's page choose-devices.
 }
 
 // ListLaggingDevices: list the devices that have not caught up; a page may be empty and still have a next one.
@@ -2098,6 +2130,9 @@ func (c *Client) ListLaggingDevices(ctx context.Context, org string, q ListLaggi
 	}
 	if q.Group != "" {
 		v.Set("group", q.Group)
+	}
+	if q.Where != "" {
+		v.Set("where", q.Where)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/lagging-devices"+"?"+v.Encode(), nil, &out)
 	return out, err

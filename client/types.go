@@ -822,20 +822,22 @@ type DesiredState struct {
 
 // Device is as the API has it.
 type Device struct {
-	Alarms    int64          `json:"alarms,omitzero"` // Only in that list: how many open alarms it has.
-	Class     string         `json:"class"`
-	ClientID  string         `json:"client_id"`          // The MQTT client identifier with which it connects.
-	Connected bool           `json:"connected,omitzero"` // Only in the list of an organisation's devices: it is online. This lags by about two seconds.
-	Created   time.Time      `json:"created"`
-	Disabled  bool           `json:"disabled"`
-	Gateway   string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
-	ID        string         `json:"id"`
-	Info      DeviceInfo     `json:"info"`
-	LastSeen  time.Time      `json:"last_seen,omitzero"` // Only in that list: when it was last online. Absent while it is, and if it never was.
-	Metadata  map[string]any `json:"metadata,omitzero"`  // Custom metadata.
-	Registers bool           `json:"registers,omitzero"` // The gateway registers and attaches unknown devices of existing types.
-	State     string         `json:"state,omitzero"`     // Only in that list. Online includes devices of a connected gateway.
-	Type      string         `json:"type"`
+	Alarms         int64          `json:"alarms,omitzero"` // Only in that list: how many open alarms it has.
+	Class          string         `json:"class"`
+	ClientID       string         `json:"client_id"`          // The MQTT client identifier with which it connects.
+	Connected      bool           `json:"connected,omitzero"` // Only in the list of an organisation's devices: it is online. This lags by about two seconds.
+	Created        time.Time      `json:"created"`
+	Disabled       bool           `json:"disabled"`
+	Gateway        string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
+	ID             string         `json:"id"`
+	Info           DeviceInfo     `json:"info"`
+	LastSeen       time.Time      `json:"last_seen,omitzero"`       // Only in that list: when it was last online, or last reported through an application or gateway.
+	Metadata       map[string]any `json:"metadata,omitzero"`        // Custom metadata.
+	Registers      bool           `json:"registers,omitzero"`       // The gateway registers and attaches unknown devices of existing types.
+	State          string         `json:"state,omitzero"`           // Only in that list. Online includes devices of a connected gateway.
+	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Groups follow this.
+	Type           string         `json:"type"`
+	Value          any            `json:"value,omitzero"` // Only in a list that is sorted by a channel: its latest number, or the start of its text.
 }
 
 // DeviceCapacity is as the API has it.
@@ -896,6 +898,7 @@ type DeviceFilter struct {
 	Search  string `json:"search,omitzero"`  // As in the list of devices.
 	State   string `json:"state,omitzero"`   // As in the list of devices. Connected and away, which is connected before and not now, count only its own connection, and do not go with search.
 	Type    string `json:"type,omitzero"`    // Of this type.
+	Where   string `json:"where,omitzero"`   // A condition, as in the list of devices.
 }
 
 // DeviceImport is as the API has it.
@@ -985,23 +988,25 @@ type DeviceType struct {
 
 // DeviceWithToken is as the API has it.
 type DeviceWithToken struct {
-	Alarms    int64          `json:"alarms,omitzero"` // Only in that list: how many open alarms it has.
-	Class     string         `json:"class"`
-	ClientID  string         `json:"client_id"`          // The MQTT client identifier with which it connects.
-	Connected bool           `json:"connected,omitzero"` // Only in the list of an organisation's devices: it is online. This lags by about two seconds.
-	Created   time.Time      `json:"created"`
-	Disabled  bool           `json:"disabled"`
-	Gateway   string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
-	ID        string         `json:"id"`
-	Info      DeviceInfo     `json:"info"`
-	LastSeen  time.Time      `json:"last_seen,omitzero"` // Only in that list: when it was last online. Absent while it is, and if it never was.
-	Metadata  map[string]any `json:"metadata,omitzero"`  // Custom metadata.
-	Registers bool           `json:"registers,omitzero"` // The gateway registers and attaches unknown devices of existing types.
-	State     string         `json:"state,omitzero"`     // Only in that list. Online includes devices of a connected gateway.
-	Token     string         `json:"token"`              // Shown this once; the server keeps a hash only.
-	Topic     string         `json:"topic,omitzero"`     // In a plain or home organisation: a topic for its events, if its type's mapping gives one.
-	Type      string         `json:"type"`
-	Username  string         `json:"username,omitzero"` // In a plain or home organisation: the MQTT user name with which any client identifier works.
+	Alarms         int64          `json:"alarms,omitzero"` // Only in that list: how many open alarms it has.
+	Class          string         `json:"class"`
+	ClientID       string         `json:"client_id"`          // The MQTT client identifier with which it connects.
+	Connected      bool           `json:"connected,omitzero"` // Only in the list of an organisation's devices: it is online. This lags by about two seconds.
+	Created        time.Time      `json:"created"`
+	Disabled       bool           `json:"disabled"`
+	Gateway        string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
+	ID             string         `json:"id"`
+	Info           DeviceInfo     `json:"info"`
+	LastSeen       time.Time      `json:"last_seen,omitzero"`       // Only in that list: when it was last online, or last reported through an application or gateway.
+	Metadata       map[string]any `json:"metadata,omitzero"`        // Custom metadata.
+	Registers      bool           `json:"registers,omitzero"`       // The gateway registers and attaches unknown devices of existing types.
+	State          string         `json:"state,omitzero"`           // Only in that list. Online includes devices of a connected gateway.
+	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Groups follow this.
+	Token          string         `json:"token"`                    // Shown this once; the server keeps a hash only.
+	Topic          string         `json:"topic,omitzero"`           // In a plain or home organisation: a topic for its events, if its type's mapping gives one.
+	Type           string         `json:"type"`
+	Username       string         `json:"username,omitzero"` // In a plain or home organisation: the MQTT user name with which any client identifier works.
+	Value          any            `json:"value,omitzero"`    // Only in a list that is sorted by a channel: its latest number, or the start of its text.
 }
 
 // Diagnostics is as the API has it.
@@ -1451,12 +1456,16 @@ type GrantSupport struct {
 type Group struct {
 	Created     time.Time `json:"created"`
 	Description string    `json:"description,omitzero"`
+	Devices     int64     `json:"devices,omitzero"` // How many it has. A list does not count those of a gateway.
 	ID          string    `json:"id"`
+	Reported    bool      `json:"reported,omitzero"` // The condition looks at what devices report, so the group cannot grant access.
+	State       string    `json:"state,omitzero"`    // Absent once it has all its devices.
+	Where       string    `json:"where,omitzero"`    // The condition that chooses its devices.
 }
 
 // GroupChange is as the API has it.
 type GroupChange struct {
-	Add    []DeviceName `json:"add,omitzero"` // A group has at most 300 devices, and a device is in at most 10 groups.
+	Add    []DeviceName `json:"add,omitzero"` // A device can be added to 10 groups. The answer is the first page of list-group-members.
 	Remove []DeviceName `json:"remove,omitzero"`
 }
 
@@ -2574,14 +2583,15 @@ type NewDashboard struct {
 
 // NewDevice is as the API has it.
 type NewDevice struct {
-	Gateway     string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
-	ID          string         `json:"id"`
-	Info        DeviceInfo     `json:"info,omitzero"`
-	KeepHistory bool           `json:"keep_history,omitzero"` // Take over the history and alarms of the deleted device with this id. Not in imports.
-	Metadata    map[string]any `json:"metadata,omitzero"`     // Custom metadata; up to 8 KiB.
-	Registers   bool           `json:"registers,omitzero"`    // Lets a gateway register devices by publishing or subscribing for them.
-	Token       string         `json:"token,omitzero"`        // An existing token, such as one from another platform. Default: a generated one.
-	Type        string         `json:"type"`
+	Gateway        string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
+	ID             string         `json:"id"`
+	Info           DeviceInfo     `json:"info,omitzero"`
+	KeepHistory    bool           `json:"keep_history,omitzero"`    // Take over the history and alarms of the deleted device with this id. Not in imports.
+	Metadata       map[string]any `json:"metadata,omitzero"`        // Custom metadata; up to 8 KiB.
+	Registers      bool           `json:"registers,omitzero"`       // Lets a gateway register devices by publishing or subscribing for them.
+	StatedMetadata string         `json:"stated_metadata,omitzero"` // As in a device, for moving one from another server.
+	Token          string         `json:"token,omitzero"`           // An existing token, such as one from another platform. Default: a generated one.
+	Type           string         `json:"type"`
 }
 
 // NewDeviceJob is as the API has it.
@@ -2631,7 +2641,8 @@ type NewFactor struct {
 // NewGroup is as the API has it.
 type NewGroup struct {
 	Description string `json:"description,omitzero"`
-	ID          string `json:"id"` // Letters, digits, dot, underscore and hyphen.
+	ID          string `json:"id"`             // Letters, digits, dot, underscore and hyphen.
+	Where       string `json:"where,omitzero"` // A condition. The group then has the devices that meet it, and follows their changes.
 }
 
 // NewIncident is as the API has it.

@@ -58,6 +58,7 @@ type Config struct {
 	Refused          func(Refused)     // told of every refused CONNECT that the Verifier was not asked about, or let in; nil: nobody
 	Connected        func(Connect)     // told of every client that connected, and of takeovers; nil: nobody
 	Disconnected     func(Disconnect)  // told of every end of such a client's connection; nil: nobody
+	Reported         func(Report)      // told of the devices that others send events for; nil: nobody
 	Used             func(Use)         // told when a client first uses a topic or filter; nil: nobody
 	Budget           *inflight.Budget  // for the bodies of messages over HTTP; nil: no bound
 	MaxConnections   int               // open at one time; a million
@@ -107,6 +108,8 @@ const preConnect = 128 << 10
 
 // A Broker serves MQTT. Make one with New.
 type Broker struct {
+	reports recentReports
+
 	cfg     Config
 	log     *slog.Logger
 	tls     *tls.Config

@@ -286,6 +286,7 @@ func (b *Broker) postAs(r *http.Request, grant *auth.Grant, seen uint64, topicNa
 		return err
 	}
 	b.tellUse(grant, auth.Publish, n.String())
+	b.tellReported(m)
 	select {
 	case err := <-b.publishAdmitted(r.Context(), m, handed):
 		return err

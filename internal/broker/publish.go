@@ -309,6 +309,7 @@ func (c *conn) message(grant *auth.Grant, p *mqtt.Publish, size int) (handed fun
 		return nil, c.ask(grant, n.answer)
 	}
 	if !n.guarded {
+		c.b.tellReported(&c.work.message)
 		return nil, nil
 	}
 	c.block()

@@ -36,6 +36,14 @@ type Effect struct {
 	// Certificates says that the server may have others to show.
 	Certificates bool
 	Renew        []auth.Principal // by these: who is to be asked for again
+
+	Moves *Moves // nil: no group has other members
+}
+
+// Moves are the devices, as TYPE:ID, that have joined and left one group.
+type Moves struct {
+	Group   string
+	In, Out []string
 }
 
 // Change runs fn and the audit record of what it did in one transaction, and

@@ -30,6 +30,7 @@ type fact struct {
 	Answered     *ending          `cbor:",omitempty"`
 	Refused      *broker.Refused  `cbor:",omitempty"`
 	Used         *broker.Use      `cbor:",omitempty"`
+	Reported     *broker.Report   `cbor:",omitempty"`
 	Gone         *auth.Principal  `cbor:",omitempty"`
 	Refusal      *refusal.Refusal `cbor:",omitempty"`
 	Limit        *quota.Event     `cbor:",omitempty"`
@@ -72,6 +73,8 @@ func (x *fact) size() int {
 		return rest + len(x.Refused.Client)
 	case x.Used != nil:
 		return rest + len(x.Used.Client) + len(x.Used.Certificate) + len(x.Used.Topic)
+	case x.Reported != nil:
+		return rest/4 + len(x.Reported.Device)
 	case x.Limit != nil:
 		return rest + len(x.Limit.Client)
 	case x.Warning != nil:
@@ -96,6 +99,9 @@ func (q *factQueue) add(x fact) {
 	most := maxMinor
 	if x.Connected != nil || x.Disconnected != nil || x.Gone != nil || x.Usage != nil {
 		most = maxQueue
+	}
+	if x.Reported != nil {
+		most = maxMinor / 4 // the device's next event makes up for it
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -172,6 +178,7 @@ func (f *Front) fillFacts(c *broker.Config, timed bool) {
 	c.Disconnected = func(d broker.Disconnect) { add(fact{Disconnected: endingOf(d, 0)}) }
 	c.Failed = func(d broker.Disconnect) { add(fact{Failed: endingOf(d, 0)}) }
 	c.Refused = func(r broker.Refused) { add(fact{Refused: &r}) }
+	c.Reported = func(r broker.Report) { add(fact{Reported: &r}) }
 	c.Used = func(u broker.Use) { add(fact{Used: &u}) }
 	c.Gone = func(p auth.Principal) { add(fact{Gone: &p}) }
 	if timed {
@@ -196,6 +203,8 @@ func (p *peer) report(_ context.Context, facts []fact) (none, error) {
 			c.Refused(*x.Refused)
 		case x.Used != nil:
 			c.Used(*x.Used)
+		case x.Reported != nil && c.Reported != nil:
+			c.Reported(*x.Reported)
 		case x.Gone != nil:
 			if x.Gone.Kind == auth.AnyKind {
 				c.LimitLog.Forget(string(x.Gone.Org))

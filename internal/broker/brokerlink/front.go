@@ -70,6 +70,7 @@ type uplink struct {
 	conn    *rpc.Conn
 	leased  atomic.Bool // control has granted a lease on it
 	commons sync.Map    // number → *auth.Common
+	sets    recentSets
 
 	unbatched atomic.Bool // control is of a release without renewSome
 }
@@ -126,7 +127,9 @@ func (f *Front) Run(ctx context.Context, b *broker.Broker) {
 
 func (f *Front) serve(ctx context.Context, nc net.Conn) error {
 	var m rpc.Mux
-	configure.Handle(&m, func(_ context.Context, s Settings) (none, error) { return none{}, f.cfg.Configure(s) })
+	configure.Handle(&m, func(_ context.Context, s Settings) (abilities, error) {
+		return abilities{DeviceRules: true}, f.cfg.Configure(s)
+	})
 	observe.Handle(&m, f.observe)
 	f.keys.Handle(&m)
 	f.handleUsage(&m)

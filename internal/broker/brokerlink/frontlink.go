@@ -45,7 +45,7 @@ type Settings struct {
 	Tickets      [][32]byte
 }
 
-const configure rpc.Method[Settings, none] = "front.configure"
+const configure rpc.Method[Settings, abilities] = "front.configure"
 
 // signal wakes the receiver of a channel with a buffer of one.
 func signal(c chan none) {

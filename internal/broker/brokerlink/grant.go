@@ -17,6 +17,8 @@ type verdict struct {
 	Restored string     // see broker.Config.Restored
 	Reply    []byte     // for the client
 	Exchange uint64     // continues an authentication exchange
+
+	Sets []setNumber `cbor:",omitempty"` // the large sets of devices, which Grant lacks
 }
 
 type common struct {
@@ -35,6 +37,7 @@ func (p *peer) verdict(g *auth.Grant, err error) (verdict, error) {
 	}
 	s := g.Spec()
 	v := verdict{Grant: &s, Restored: p.hub.cfg.Broker.Restored(s.Principal.Org)}
+	p.packDeviceRules(&v)
 	if s.Common != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -62,6 +65,9 @@ func (f *Front) grant(ctx context.Context, u *uplink, v verdict) (_ *auth.Grant,
 		return nil, errGrant
 	}
 	if v.Grant.Common, err = u.common(ctx, v.Common); err != nil {
+		return nil, err
+	}
+	if err := u.unpackDeviceRules(ctx, v); err != nil {
 		return nil, err
 	}
 	f.restored.Store(v.Grant.Principal.Org, v.Restored)

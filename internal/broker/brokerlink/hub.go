@@ -67,6 +67,9 @@ type peer struct {
 	admitted  atomic.Bool
 	wake      chan none // answers the waiting ping
 
+	knowsDeviceRules atomic.Bool
+	sets             recentSets
+
 	configuring sync.Mutex // guards settings
 	settings    Settings
 
@@ -210,7 +213,10 @@ func (p *peer) configure(ctx context.Context) error {
 		return err
 	}
 	p.settings = s
-	_, err = configure.Call(ctx, p.conn, s)
+	able, err := configure.Call(ctx, p.conn, s)
+	if able.DeviceRules {
+		p.knowsDeviceRules.Store(true)
+	}
 	return err
 }
 

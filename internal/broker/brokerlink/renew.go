@@ -62,7 +62,7 @@ func (p *peer) renewSome(ctx context.Context, refs []auth.Ref) (answers []renewa
 		v, err := p.verdict(p.hub.cfg.Broker.Verifier.Renew(ctx, r))
 		answers = append(answers, renewal{v, rpc.ErrorOf(err)})
 		if v.Grant != nil {
-			rules += len(v.Grant.Rules)
+			rules += len(v.Grant.Rules) + len(v.Sets)*batchRules/4 // the front must fetch these while they are on offer
 		}
 		if rules > batchRules || time.Since(began) > batchTime {
 			break

@@ -136,6 +136,7 @@ func (x *exchange) Step(ctx context.Context, data []byte) ([]byte, *auth.Grant, 
 func (p *peer) handleVerifier(m *rpc.Mux) {
 	verifier := p.hub.cfg.Broker.Verifier
 	getCommon.Handle(m, p.common)
+	getDeviceSet.Handle(m, p.deviceSet)
 	nextStep.Handle(m, p.step)
 	renewSome.Handle(m, p.renewSome)
 	verifyChain.Handle(m, func(_ context.Context, chain [][]byte) (none, error) {

@@ -30,13 +30,14 @@ type Filter struct {
 	Group   string // in this resource group
 	State   string // Connected, Away, or a state of package inventory; empty: any
 	Search  string `json:",omitempty"` // as in inventory.Filter
+	Where   string `json:",omitempty"` // a condition of package selector
 }
 
 // OfInventory returns f as the inventory takes it, and whether only the inventory can apply it.
 func (f Filter) OfInventory() (inventory.Filter, bool) {
 	ownState := f.State == "" || f.State == Connected || f.State == Away || f.State == Disabled
-	of := inventory.Filter{Search: f.Search, Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway, Group: f.Group, State: f.State}
-	return of, f.Search != "" || !ownState
+	of := inventory.Filter{Search: f.Search, Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway, Group: f.Group, State: f.State, Where: f.Where}
+	return of, f.Search != "" || f.Where != "" || !ownState
 }
 
 func (f Filter) check() error {
@@ -144,21 +145,15 @@ func (s *Service) search(ctx context.Context, a iam.Actor, org auth.OrgID, f inv
 	return rows, found.Next, nil
 }
 
-// inGroup finds devices of a resource group, which has few.
+// inGroup finds devices of a resource group.
 func (s *Service) inGroup(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, p iam.Page) ([]Row, string, error) {
-	after, err := position(p.After)
-	if err != nil {
-		return nil, "", err
-	}
-	names, err := s.Devices.GroupDevices(ctx, a, org, f.Group)
+	names, next, err := s.Devices.GroupMembers(ctx, a, org, f.Group, iam.Page{Limit: maxPage, After: p.After})
 	if err != nil {
 		return nil, "", err
 	}
 	names = slices.DeleteFunc(names, func(d records.DeviceName) bool {
-		return compare(d, after) <= 0 || f.Type != "" && d.Type != f.Type || !strings.HasPrefix(d.ID, f.Prefix)
+		return f.Type != "" && d.Type != f.Type || !strings.HasPrefix(d.ID, f.Prefix)
 	})
-	slices.SortFunc(names, compare)
-	names, next := cut(names, maxPage)
 	devices, err := s.Devices.DevicesNamed(ctx, a, org, names)
 	if err != nil {
 		return nil, "", err

@@ -97,7 +97,7 @@ func (s *Service) Defaults(ctx context.Context, a iam.Actor, org auth.OrgID, t T
 }
 
 // SetDefaults changes the defaults of a type or a group, and so the version of each of its devices.
-// For a type that takes one row, however many devices it has. They are told in the background.
+// That takes one row, however many devices it has. They are told in the background.
 func (s *Service) SetDefaults(ctx context.Context, a iam.Actor, org auth.OrgID, t Target, c Change) (d Defaults, err error) {
 	if err := s.mayUseDefaults(ctx, a, org, t, toChange); err != nil {
 		return d, err
@@ -134,11 +134,15 @@ func (s *Service) SetDefaults(ctx context.Context, a iam.Actor, org auth.OrgID, 
 			return err
 		}
 		detail := auditDetail(changes, d.Version)
+		tx.OnCommit(func() { s.changedDefaults.add(defaultsName{org, t}) })
 		if t.Group == "" {
-			tx.OnCommit(func() { s.changedTypes.add(typeName{org, t.Type}) })
 			return a.Record(ctx, tx.Tx, org, "state.type-defaults", t.Type, detail)
 		}
-		if err := s.raiseGroup(ctx, tx.Tx, org, t.Group); err != nil {
+		if err := records.CheckGrantsAccess(ctx, tx.Tx, org, t.Group); err != nil { // values may be secrets
+			return err
+		}
+		const raise = `UPDATE state_group_default SET member_version = member_version + 1 WHERE org = $1 AND id = $2`
+		if err := store.Exec(ctx, tx.Tx, raise, org, t.Group); err != nil {
 			return err
 		}
 		return a.Record(ctx, tx.Tx, org, "state.group-defaults", t.Group, detail)

@@ -109,7 +109,8 @@ func start(t *testing.T, m *mapping.Mapping) *fixture {
 	running.Go(func() { _ = b.Serve(listener) })
 	running.Go(func() { dispatcher.Run(ctx) })
 	running.Go(func() { f.serveSubscriptions(ctx) })
-	running.Go(func() { f.serveChangedTypes(ctx) }) // serveChangedDevices would repeat a delta at any moment
+	running.Go(func() { f.serveMovedDevices(ctx) })
+	running.Go(func() { f.serveChangedDefaults(ctx) }) // serveChangedDevices would repeat a delta at any moment
 	t.Cleanup(func() {
 		f.must(b.Shutdown(context.Background()))
 		running.Wait()

@@ -6,7 +6,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -26,8 +28,8 @@ type Lagging struct {
 	ReportedAt time.Time
 }
 
-// A Filter narrows a list to the devices of a type, of a group, or both.
-type Filter struct{ Type, Group string }
+// A Filter narrows a list to the devices of a type, of a group, or that meet a condition.
+type Filter struct{ Type, Group, Where string }
 
 // Lagging lists the devices that have not caught up, by type and id, and returns the position of
 // the next page. After a change of defaults, a page may be short or empty and still have a next one.
@@ -57,7 +59,11 @@ func (s *Service) Lagging(ctx context.Context, a iam.Actor, org auth.OrgID, f Fi
 			if err != nil {
 				return err
 			}
-			found, err = tx.laggingAmong(ctx, candidates, size+1-len(all))
+			matching, err := tx.matching(ctx, f.Where, candidates)
+			if err != nil {
+				return err
+			}
+			found, err = tx.laggingAmong(ctx, matching, size+1-len(all))
 			return err
 		})
 		if err != nil {
@@ -95,7 +101,7 @@ func (s *Service) checkFilter(ctx context.Context, org auth.OrgID, visible scope
 func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, after records.DeviceName) ([]records.DeviceName, error) {
 	q := iam.Statement{Args: []any{tx.org, after.Type, after.ID}}
 	where := `d.org = $1 AND (d.type, d.id) > ($2, $3)
-		AND (s.version IS NULL AND t.body IS NOT NULL OR NOT s.caught_up OR s.type_version <> ` + typeVersion + `)`
+		AND (s.version IS NULL AND (t.body IS NOT NULL OR ` + groupVersion + ` > 0) OR NOT s.caught_up OR s.type_version <> ` + typeVersion + `)`
 	if f.Type != "" {
 		where += ` AND d.type = ` + q.Arg(f.Type)
 	}
@@ -111,7 +117,20 @@ func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, after re
 		where += ` AND (` + reached + `)`
 	}
 	query := `SELECT d.type, d.id` + records.FromAllDevices + joinVersions + `WHERE ` + where + ` ORDER BY d.type, d.id LIMIT ` + q.Arg(scanBatch)
-	return readNames(ctx, tx.Tx, query, q.Args...)
+	return records.ReadNames(ctx, tx.Tx, query, q.Args...)
+}
+
+// matching returns those of the names that meet a condition, in their order.
+func (tx *session) matching(ctx context.Context, where string, names []records.DeviceName) ([]records.DeviceName, error) {
+	if where == "" {
+		return names, nil
+	}
+	selection, err := devices.WholeOrg(tx.org).Select(ctx, tx.Tx, selector.Selector{Where: where, Devices: names})
+	if err != nil || len(names) == 0 {
+		return nil, err
+	}
+	batch, err := selection.Next(ctx, tx.Tx, records.DeviceName{}, len(names))
+	return batch.Devices, err
 }
 
 // laggingAmong opens the documents of devices until it has found the most that are wanted.

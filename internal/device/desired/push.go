@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -26,9 +26,9 @@ const (
 	retryPause = time.Second
 )
 
-type typeName struct {
+type defaultsName struct {
 	org auth.OrgID
-	id  string
+	of  Target
 }
 
 // Run sends devices their state when they subscribe and when their defaults change, until ctx ends.
@@ -37,16 +37,17 @@ func (s *Service) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	workers.Go(func() { s.serveSubscriptions(ctx) })
 	workers.Go(func() { s.serveChangedDevices(ctx) })
-	workers.Go(func() { s.serveChangedTypes(ctx) })
+	workers.Go(func() { s.serveChangedDefaults(ctx) })
+	workers.Go(func() { s.serveMovedDevices(ctx) })
 	workers.Wait()
 }
 
-// serveChangedTypes gives each type a goroutine, so that a large one does not hold up the others.
-func (s *Service) serveChangedTypes(ctx context.Context) {
+// serveChangedDefaults gives each type or group a goroutine, so that a large one does not hold up the others.
+func (s *Service) serveChangedDefaults(ctx context.Context) {
 	var workers sync.WaitGroup
-	running := map[typeName]context.CancelFunc{}
+	running := map[defaultsName]context.CancelFunc{}
 	for ctx.Err() == nil {
-		for _, t := range s.changedTypes.take(ctx) {
+		for _, t := range s.changedDefaults.take(ctx) {
 			if cancel := running[t]; cancel != nil {
 				cancel() // the new round starts from the first device
 			}
@@ -54,7 +55,7 @@ func (s *Service) serveChangedTypes(ctx context.Context) {
 			running[t] = cancel
 			workers.Go(func() {
 				defer cancel()
-				s.pushToType(round, t)
+				s.pushDefaults(round, t)
 			})
 		}
 	}
@@ -63,23 +64,24 @@ func (s *Service) serveChangedTypes(ctx context.Context) {
 
 const cannotFindDevices = "cannot find the devices to send their state; trying again"
 
-// pushToType tells every device of a type that its defaults have changed.
-func (s *Service) pushToType(ctx context.Context, t typeName) {
-	const q = `SELECT d.type, d.id` + records.FromDevices + `AND d.type = $2 AND d.id > $3 AND NOT d.disabled ORDER BY d.id LIMIT $4`
+// pushDefaults tells every device of a type or a group that its defaults have changed.
+func (s *Service) pushDefaults(ctx context.Context, t defaultsName) {
 	ctx = iam.ForOrg(ctx, t.org)
-	after := "" // a retry goes on from here
+	selection := devices.Of(t.org, t.of.Type, t.of.Group)
+	var last devices.Batch // a retry goes on from here
 	pushRest := func(ctx context.Context) error {
-		for {
-			names, err := readNames(ctx, s.cfg.DB, q, t.org, t.id, after, pushBatch)
-			if err != nil || len(names) == 0 {
+		for !last.Done {
+			next, err := selection.Next(ctx, s.cfg.DB, last.Cursor, pushBatch)
+			if err != nil {
 				return err
 			}
 			batch := pacer{Service: s}
-			for _, name := range names {
+			for _, name := range next.Devices {
 				batch.push(ctx, downlink.Device{Org: t.org, Type: name.Type, ID: name.ID}, afterChange)
 			}
-			after = names[len(names)-1].ID
+			last = next
 		}
+		return nil
 	}
 	background.UntilDone(ctx, s.cfg.Log, background.Job{
 		Do:      pushRest,
@@ -87,6 +89,16 @@ func (s *Service) pushToType(ctx context.Context, t typeName) {
 		Failure: cannotFindDevices,
 		Warn:    true,
 	})
+}
+
+// serveMovedDevices tells devices that have joined or left a group with defaults.
+func (s *Service) serveMovedDevices(ctx context.Context) {
+	for ctx.Err() == nil {
+		batch := pacer{Service: s}
+		for _, d := range s.movedDevices.take(ctx) {
+			batch.push(ctx, d, afterChange)
+		}
+	}
 }
 
 // serveChangedDevices sends their difference to devices that may have got a recipient.
@@ -112,7 +124,7 @@ func (s *Service) serveChangedDevices(ctx context.Context) {
 // mayHaveState reports false if an organisation certainly has no state.
 func (s *Service) mayHaveState(ctx context.Context, org auth.OrgID) bool {
 	const q = `SELECT EXISTS (SELECT 1 FROM state_document WHERE org = $1) OR EXISTS (SELECT 1 FROM state_type_default WHERE org = $1)
-		OR EXISTS (SELECT 1 FROM state_shadow WHERE org = $1)`
+		OR EXISTS (SELECT 1 FROM state_shadow WHERE org = $1) OR EXISTS (SELECT 1 FROM state_group_default WHERE org = $1)`
 	has, err := store.Value[bool](iam.ForOrg(ctx, org), s.cfg.DB, q, org)
 	return has || err != nil
 }

@@ -128,8 +128,10 @@ const joinVersions = `
 
 // Parts of queries with joinVersions.
 const (
-	ownVersion  = `COALESCE(s.version, x.version, 0)`
-	typeVersion = `COALESCE(t.version, 0)`
+	ownVersion   = `COALESCE(s.version, x.version, 0)`
+	groupVersion = `(SELECT CAST(COALESCE(SUM(v.member_version), 0) AS BIGINT) FROM state_group_default v
+		WHERE v.org = d.org AND v.id IN (` + records.GroupsOfRow + `))`
+	typeVersion = `(COALESCE(t.version, 0) + ` + groupVersion + `)` // counts all changes of its defaults
 	newDefaults = `COALESCE(s.type_version, 0) <> ` + typeVersion
 	fromOne     = records.FromAllDevices + joinVersions + `WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
 )

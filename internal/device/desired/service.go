@@ -63,9 +63,10 @@ type Service struct {
 	writers        chan struct{}
 	waitingWriters atomic.Int64
 
-	subscriptions  workSet[subscription]
-	changedTypes   workSet[typeName]
-	changedDevices workSet[downlink.Device]
+	subscriptions   workSet[subscription]
+	changedDefaults workSet[defaultsName]
+	changedDevices  workSet[downlink.Device]
+	movedDevices    workSet[downlink.Device]
 
 	mu       sync.Mutex // guards outboxes and what is in them
 	outboxes map[downlink.Device]*outbox
@@ -78,7 +79,8 @@ func New(c Config) *Service {
 	}
 	s := &Service{
 		cfg: c, writers: make(chan struct{}, maxWriters), outboxes: map[downlink.Device]*outbox{},
-		subscriptions: newWorkSet[subscription](), changedTypes: newWorkSet[typeName](), changedDevices: newWorkSet[downlink.Device](),
+		subscriptions: newWorkSet[subscription](), changedDefaults: newWorkSet[defaultsName](),
+		changedDevices: newWorkSet[downlink.Device](), movedDevices: newWorkSet[downlink.Device](),
 	}
 	s.queue = c.Downlink.NewQueue(source{s})
 	c.Downlink.OnSubscribe(s.subscribed)

@@ -163,7 +163,8 @@ func (tx *session) ownDevices(ctx context.Context, table *mapping.Table, who aut
 		typ, id := who.TypeAndID()
 		return []records.DeviceName{{Type: typ, ID: id}}, nil
 	case auth.Gateway:
-		return membersOf(ctx, tx.Tx, who.Org, records.GatewayGroups+string(who.Org)+":"+who.ID)
+		query, args := records.GroupDevices(who.Org, records.GatewayGroups+string(who.Org)+":"+who.ID)
+		return records.ReadNames(ctx, tx.Tx, query, args...)
 	}
 	for _, typ := range table.Mapped() {
 		if m := table.Of(typ); m.State != "" || m.AWSShadow {

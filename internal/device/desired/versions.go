@@ -32,32 +32,38 @@ func SkipVersions(ctx context.Context, tx *store.Tx, org auth.OrgID, age time.Du
 // A dependent keeps versions rising when the registry changes groups and deletes devices.
 type dependent struct{ *Service }
 
-// ChangingGroup implements devices.Dependent.
+// ChangingGroup implements devices.Dependent. A member's version includes its group's counter, so its own
+// counter makes up for that: the sum rises by one if the group has defaults, and otherwise stays.
 func (s dependent) ChangingGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group string, in, out []records.DeviceName) error {
-	has, err := hasDefaults(ctx, tx, org, group)
-	if err != nil || !has {
+	const q = `SELECT COALESCE(MAX(member_version), 0), COUNT(body) FROM state_group_default WHERE org = $1 AND id = $2`
+	var shared, step int64
+	err := tx.QueryRowContext(ctx, q, org, group).Scan(&shared, &step)
+	if err != nil || shared+step == 0 {
+		return errs.While("look for a group's defaults", err)
+	}
+	if step > 0 {
+		tx.OnCommit(func() {
+			for _, d := range slices.Concat(in, out) {
+				s.movedDevices.add(downlink.Device{Org: org, Type: d.Type, ID: d.ID})
+			}
+		})
+	}
+	if err := addToVersions(ctx, tx, org, in, step-shared); err != nil {
 		return err
 	}
-	members, err := membersOf(ctx, tx, org, group)
-	if err != nil {
-		return err
-	}
-	var moved []records.DeviceName
-	for _, d := range slices.Concat(in, out) {
-		if slices.Contains(members, d) != slices.Contains(in, d) {
-			moved = append(moved, d)
-		}
-	}
-	return s.raiseVersions(ctx, tx, org, moved)
+	return addToVersions(ctx, tx, org, out, step+shared)
 }
 
-// DeletingGroup implements devices.Dependent.
-func (s dependent) DeletingGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) error {
-	has, err := hasDefaults(ctx, tx, org, group)
-	if err != nil || !has {
-		return err
+func addToVersions(ctx context.Context, tx *store.Tx, org auth.OrgID, names []records.DeviceName, amount int64) error {
+	const q = `INSERT INTO state_document (org, type, device, version, type_version, caught_up)
+		SELECT d.org, d.type, d.id, ` + ownVersion + ` + $4, -1, FALSE` + fromOne + `
+		ON CONFLICT (org, type, device) DO UPDATE SET version = excluded.version, type_version = -1`
+	for _, d := range names {
+		if _, err := tx.ExecContext(ctx, q, org, d.Type, d.ID, amount); err != nil {
+			return errs.While("raise a device's version", err)
+		}
 	}
-	return s.raiseGroup(ctx, tx, org, group)
+	return nil
 }
 
 // DeletingDevice implements devices.Dependent. It keeps only the device's id and version.
@@ -96,42 +102,3 @@ func (s dependent) DeviceChanged(org auth.OrgID, d records.DeviceName) {
 
 // OrgChanged implements devices.Watcher. After a restore, devices connect and subscribe again.
 func (dependent) OrgChanged(auth.OrgID) {}
-
-func hasDefaults(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) (has bool, err error) {
-	const q = `SELECT EXISTS (SELECT 1 FROM state_group_default WHERE org = $1 AND id = $2 AND body IS NOT NULL)`
-	err = tx.QueryRowContext(ctx, q, org, group).Scan(&has)
-	return has, errs.While("look for a group's defaults", err)
-}
-
-func membersOf(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) ([]records.DeviceName, error) {
-	query, args := records.GroupDevices(org, group)
-	return readNames(ctx, tx, query, args...)
-}
-
-func readNames(ctx context.Context, from store.Viewer, query string, args ...any) ([]records.DeviceName, error) {
-	names, err := store.Collect(ctx, from, func(d *records.DeviceName) []any { return []any{&d.Type, &d.ID} }, query, args...)
-	return names, errs.While("list devices", err)
-}
-
-func (s *Service) raiseGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) error {
-	members, err := membersOf(ctx, tx, org, group)
-	if err != nil {
-		return err
-	}
-	return s.raiseVersions(ctx, tx, org, members)
-}
-
-// raiseVersions raises the versions of devices whose groups' defaults change, and has them told.
-// Groups are small enough for a row each.
-func (s *Service) raiseVersions(ctx context.Context, tx *store.Tx, org auth.OrgID, names []records.DeviceName) error {
-	const q = `INSERT INTO state_document (org, type, device, version, type_version, caught_up)
-		SELECT d.org, d.type, d.id, ` + ownVersion + ` + 1, -1, FALSE` + fromOne + `
-		ON CONFLICT (org, type, device) DO UPDATE SET version = excluded.version, type_version = -1`
-	for _, d := range names {
-		if _, err := tx.ExecContext(ctx, q, org, d.Type, d.ID); err != nil {
-			return errs.While("raise a device's version", err)
-		}
-		tx.OnCommit(func() { s.push(downlink.Device{Org: org, Type: d.Type, ID: d.ID}, afterChange) })
-	}
-	return nil
-}

@@ -32,7 +32,7 @@ func BenchmarkMillion(b *testing.B) {
 		}))
 	}
 	for i := range 1000 {
-		w.alarms[fmt.Sprint("t:cold-", 1_000_000+i*997)] = 1
+		w.alarms = w.alarms.With([]string{fmt.Sprint("t:cold-", 1_000_000+i*997, " warm")}, nil)
 	}
 	before, start := heapSize(), time.Now()
 	_, err := w.Count(ctx, root, ours, Filter{})

@@ -7,8 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -29,8 +31,9 @@ type catalog struct {
 	staleMu sync.Mutex // guards stale
 	stale   map[records.DeviceName]struct{}
 
-	mu  sync.RWMutex // guards all
-	all summaries
+	mu    sync.Mutex // guards the fields below
+	index index
+	views views
 }
 
 func newCatalog(db store.DB, org auth.OrgID, batch int) *catalog {
@@ -101,12 +104,10 @@ func (c *catalog) load(ctx context.Context) error {
 	if len(batch) == c.batch {
 		return nil
 	}
-	all := summaries(slices.Clone(c.loading)) // without the spare capacity
-	all.sort()
-	c.loading, c.loaded = nil, true
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.all = all
+	c.index.fill(c.loading)
+	c.loading, c.loaded = nil, true
 	return nil
 }
 
@@ -123,6 +124,16 @@ func (c *catalog) refresh(ctx context.Context) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.all = c.all.replace(names, existing)
+	c.index.replace(names, existing)
 	return nil
+}
+
+// choose picks a page, with the alarms and refusals that there are now.
+func (c *catalog) choose(p *page, alarms nameset.Set, refusals []refusal.Refusal) choice {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.index.setTrouble(alarms, lastRefusals(refusals))
+	chosen := p.of(&c.index, c.views.of(p))
+	chosen.counts.MoreRefused = refusal.Crowded(refusals) && chosen.counts.Refused > 0 && chosen.counts.Offline > 0
+	return chosen
 }

@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/refusal"
-	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // A Filter selects devices. The zero Filter selects all.
@@ -23,6 +23,7 @@ type Filter struct {
 	Prefix   string // of the ID, in the same case
 	Gateway  string // as TYPE:ID
 	Group    string
+	Where    string // a condition of package selector
 	Disabled *bool
 	State    string // a state, or InAlarm
 }
@@ -32,6 +33,9 @@ func (f Filter) Check() error {
 	if f.State != "" && f.State != InAlarm && !slices.Contains(stateNames[:], f.State) {
 		return errs.E(errs.Invalid, "state must be online, offline, refused, disabled or alarm, is %.40q", f.State)
 	}
+	if _, err := selector.Parse(f.Where); err != nil {
+		return err
+	}
 	_, err := parseSearch(f.Search)
 	return err
 }
@@ -39,7 +43,7 @@ func (f Filter) Check() error {
 // A Query asks for a page of devices.
 type Query struct {
 	Filter
-	Sort string // one of Orders, with a leading "-" to reverse it; "": by name
+	Sort string // one of Orders, or ByChannel and a name, with a leading "-" to reverse it; "": by name
 	Page iam.Page
 }
 
@@ -80,43 +84,56 @@ func (s *Service) Ready(ctx context.Context, a iam.Actor, org auth.OrgID) (bool,
 
 // Count counts the devices that f selects, apart from its State, and that a may see.
 func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter) (Counts, error) {
-	sel, err := s.newSelection(ctx, a, org, f)
-	if err != nil {
-		return Counts{}, err
-	}
-	c := s.catalog(org)
-	if err := c.update(ctx); err != nil {
-		return Counts{}, outage.Wrap(err)
-	}
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	sel.apply(c.all, func(int) {})
-	return sel.counts, nil
+	chosen, err := s.choose(ctx, a, org, Query{Filter: f, Page: iam.Page{Limit: 1}})
+	return chosen.counts, err
 }
 
 // Find returns a page of the devices that q selects and a may see.
 func (s *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, q Query) (Result, error) {
-	sel, err := s.newSelection(ctx, a, org, q.Filter)
+	chosen, err := s.choose(ctx, a, org, q)
 	if err != nil {
 		return Result{}, err
+	}
+	rows, err := s.rowsNamed(ctx, a, org, chosen.names)
+	if err != nil {
+		return Result{}, err
+	}
+	for i := range rows {
+		rows[i].SortedBy = chosen.values[rows[i].Name()]
+	}
+	return Result{Rows: rows, Next: chosen.next, Counts: chosen.counts}, nil
+}
+
+func (s *Service) choose(ctx context.Context, a iam.Actor, org auth.OrgID, q Query) (choice, error) {
+	sel, err := s.newSelection(ctx, a, org, q.Filter)
+	if err != nil {
+		return choice{}, err
 	}
 	p, err := newPage(sel, q.Sort, q.Page)
 	if err != nil {
-		return Result{}, err
+		return choice{}, err
 	}
 	c := s.catalog(org)
 	if err := c.update(ctx); err != nil {
-		return Result{}, outage.Wrap(err)
+		return choice{}, outage.Wrap(err)
 	}
-	c.mu.RLock()
-	names, next := p.of(c.all)
-	c.mu.RUnlock()
-
-	rows, err := s.rowsNamed(ctx, a, org, names, sel.alarms)
+	if p.by == ByChannel {
+		select {
+		case s.sorting <- struct{}{}:
+			defer func() { <-s.sorting }()
+		case <-ctx.Done():
+			return choice{}, outage.Wrap(ctx.Err())
+		}
+		p.values = newValues()
+		if err := s.Latest(ctx, a, org, p.channel, p.values.add); err != nil {
+			return choice{}, err
+		}
+	}
+	alarms, err := s.Alarms(ctx, org)
 	if err != nil {
-		return Result{}, err
+		return choice{}, outage.Wrap(err)
 	}
-	return Result{Rows: rows, Next: next, Counts: sel.counts}, nil
+	return c.choose(p, alarms, s.Refusals.List(string(org))), nil
 }
 
 // newSelection checks the caller and the filter, and gathers what the summaries do not have.
@@ -128,52 +145,44 @@ func (s *Service) newSelection(ctx context.Context, a iam.Actor, org auth.OrgID,
 	if err := f.Check(); err != nil {
 		return nil, err
 	}
-	sel := &selection{Filter: f}
+	sel := &selection{Filter: f, caller: a.Principal}
 	sel.terms, err = parseSearch(f.Search)
 	if err != nil {
 		return nil, err
 	}
-	sel.restricted = f.Group != "" || reach.All() != nil
-	if sel.restricted {
-		sel.within, err = s.namesWithin(ctx, a, org, reach, f.Group)
+	sel.within, err = s.Devices.Matcher(ctx, reach, selector.Selector{Where: f.Where})
+	if err != nil {
+		return nil, err
+	}
+	if f.Group != "" {
+		_, groups, err := s.Devices.Reach(ctx, a, org, rbac.GroupRead, rbac.Group(f.Group))
 		if err != nil {
 			return nil, err
 		}
+		members, err := s.Devices.Matcher(ctx, groups, selector.Selector{Group: f.Group})
+		if err != nil {
+			return nil, err
+		}
+		sel.within.Within = append(sel.within.Within, members.Within...)
 	}
-	sel.alarms, err = s.Alarms(ctx, a, org)
-	if err != nil {
-		return nil, err
-	}
-	refusals := s.Refusals.List(string(org))
-	sel.refusals = lastRefusals(refusals)
-	sel.crowded = refusal.Crowded(refusals)
-	return sel, nil
+	sel.alarmed, err = s.alarmsVisibleTo(ctx, a, org)
+	return sel, err
 }
 
-// namesWithin returns the devices that are within reach and, unless group is "", in that group.
-func (s *Service) namesWithin(ctx context.Context, a iam.Actor, org auth.OrgID, reach devices.Reach, group string) ([]records.DeviceName, error) {
-	if reach.All() == nil {
-		return s.Devices.GroupDevices(ctx, a, org, group)
+// alarmsVisibleTo returns the devices whose alarms a may see.
+func (s *Service) alarmsVisibleTo(ctx context.Context, a iam.Actor, org auth.OrgID) (devices.Matcher, error) {
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
+	if errs.CodeOf(err) == errs.Denied {
+		return devices.Matcher{Within: []nameset.Union{nil}}, nil
 	}
-	var reached []records.DeviceName
-	query, args := reach.Names([]any{org})
-	reached, err := store.Collect(ctx, s.DB, func(d *records.DeviceName) []any { return []any{&d.Type, &d.ID} }, query, args...)
-	if err != nil || group == "" {
-		return reached, outage.Wrap(err)
-	}
-	members, err := s.Devices.GroupDevices(ctx, a, org, group)
 	if err != nil {
-		return nil, err
+		return devices.Matcher{}, err
 	}
-	isMember := make(map[records.DeviceName]bool, len(members))
-	for _, name := range members {
-		isMember[name] = true
-	}
-	return slices.DeleteFunc(reached, func(name records.DeviceName) bool { return !isMember[name] }), nil
+	return s.Devices.Matcher(ctx, reach, selector.Selector{})
 }
 
 // rowsNamed reads devices with the caller's rights, in the order of names.
-func (s *Service) rowsNamed(ctx context.Context, a iam.Actor, org auth.OrgID, names []records.DeviceName, alarms map[string]int) ([]Row, error) {
+func (s *Service) rowsNamed(ctx context.Context, a iam.Actor, org auth.OrgID, names []records.DeviceName) ([]Row, error) {
 	found, err := s.Devices.DevicesNamed(ctx, a, org, names)
 	if err != nil {
 		return nil, err
@@ -182,6 +191,6 @@ func (s *Service) rowsNamed(ctx context.Context, a iam.Actor, org auth.OrgID, na
 	for i, name := range names {
 		place[name] = i
 	}
-	slices.SortFunc(found, func(a, b records.Device) int { return place[nameOf(a)] - place[nameOf(b)] })
-	return s.rows(ctx, a, org, found, alarms)
+	slices.SortFunc(found, func(a, b records.Device) int { return place[a.Name()] - place[b.Name()] })
+	return s.Rows(ctx, a, org, found...)
 }

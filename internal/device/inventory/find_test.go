@@ -2,13 +2,12 @@ package inventory
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -96,7 +95,7 @@ func (w *world) fleet() {
 	w.now = time.Now().Add(time.Minute)
 	w.connect(auth.Device, "t:recovered", true)
 	w.connect(auth.Device, "t:recovered", false)
-	w.alarms = map[string]int{"t:up": 1, "t:left": 300, "t:deleted": 1, "a/topic": 1}
+	w.alarms = nameset.Of("t:up warm", "t:left warm", "t:left open", "t:deleted warm", "a/topic warm")
 }
 
 // Each count is the length of the list that it stands for, and each row has the state that selected it.
@@ -259,52 +258,6 @@ func TestBorders(t *testing.T) {
 	}
 	if _, err := w.Count(ctx, a, theirs, Filter{}); err == nil {
 		t.Error("the devices of another organisation were counted")
-	}
-}
-
-// Random changes leave the summaries sorted, and pages that are cut by a sample miss nothing.
-func TestAgainstSorting(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	var all summaries
-	model := map[records.DeviceName]summary{}
-	for range 20 {
-		var names []records.DeviceName
-		var existing []summary
-		for _, n := range random.Perm(3000)[:300] {
-			name := records.DeviceName{Type: "t", ID: fmt.Sprint("d", n)}
-			names = append(names, name)
-			delete(model, name)
-			if random.IntN(4) > 0 {
-				d := summarise(name, records.DeviceName{}, records.DeviceInfo{})
-				d.leftAt = random.Int64N(50)
-				model[name] = d
-				existing = append(existing, d)
-			}
-		}
-		all = all.replace(names, existing)
-	}
-	var want summaries
-	for _, d := range model {
-		want = append(want, d)
-	}
-	want.sort()
-	if !slices.Equal(all, want) {
-		t.Fatal("the summaries differ from the model")
-	}
-
-	slices.SortStableFunc(want, func(a, b summary) int { return int(b.leftAt - a.leftAt) })
-	requested := iam.Page{Limit: 7}
-	for expected := range slices.Chunk(want, requested.Limit) {
-		p, err := newPage(&selection{}, "-"+ByLastSeen, requested)
-		must(t, err)
-		names, next := p.of(all)
-		if !slices.EqualFunc(names, expected, func(name records.DeviceName, d summary) bool { return name == d.name() }) {
-			t.Fatalf("a page has %v, and should start with %v", names, expected[0].name())
-		}
-		requested.After = next
-	}
-	if requested.After != "" {
-		t.Error("the last page has a next one")
 	}
 }
 

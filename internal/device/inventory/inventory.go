@@ -2,7 +2,8 @@
 //
 // No index that both databases have finds a part of a word, or sorts by a state that comes
 // from three places. So the package keeps a summary of each device in memory, about 130
-// bytes, and scans them all for every query. The summaries of an organisation are read on
+// bytes, in blocks. A search skips the blocks that cannot have its words, and a repeated query
+// skips those that have not changed. The summaries of an organisation are read on
 // first use. After that, the registry and presence name the devices that change, and only
 // those are read again: a query sees every change that was committed before it.
 //
@@ -19,6 +20,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -41,15 +43,18 @@ type Config struct {
 	Devices  *devices.Service
 	Presence *presence.Service
 	Refusals *refusal.Log
-	// Alarms counts the open alarms that the caller may see, by TYPE:ID.
-	Alarms func(context.Context, iam.Actor, auth.OrgID) (map[string]int, error)
+	// Alarms returns an organisation's open alarms, each as TYPE:ID, a space, and what tells it from the device's others.
+	Alarms func(context.Context, auth.OrgID) (nameset.Set, error)
+	// Latest calls visit with the latest value of a channel, for each TYPE:ID whose readings the caller may see.
+	Latest func(ctx context.Context, a iam.Actor, org auth.OrgID, channel string, visit func(device string, v Value)) error
 	Log    *slog.Logger
 }
 
 // A Service is the inventory of all organisations. It is safe for concurrent use.
 type Service struct {
 	Config
-	batch int // devices in one transaction of the first reading
+	batch   int           // devices in one transaction of the first reading
+	sorting chan struct{} // has a token for each query that holds the values of a channel
 
 	mu       sync.Mutex // guards catalogs, and the field used of each
 	catalogs map[auth.OrgID]*catalog
@@ -57,7 +62,7 @@ type Service struct {
 
 // New returns a Service that follows the changes of c.Devices and c.Presence.
 func New(c Config) *Service {
-	s := &Service{Config: c, batch: 10_000, catalogs: map[auth.OrgID]*catalog{}}
+	s := &Service{Config: c, batch: 10_000, sorting: make(chan struct{}, 4), catalogs: map[auth.OrgID]*catalog{}}
 	c.Devices.Watch(s)
 	if c.Presence != nil {
 		c.Presence.Watch(s)

@@ -3,7 +3,6 @@ package inventory
 import (
 	"cmp"
 	"slices"
-	"sort"
 	"strconv"
 	"strings"
 
@@ -21,6 +20,8 @@ const (
 	ByLastSeen = "last_seen"
 	ByFirmware = "firmware"
 	ByAlarms   = "alarms"
+	// ByChannel and the name of a channel sort by its latest reading.
+	ByChannel = "channel:"
 )
 
 // Orders lists what devices can be sorted by.
@@ -28,9 +29,10 @@ var Orders = []string{ByName, ByType, ByState, ByLastSeen, ByFirmware, ByAlarms}
 
 // A key is the place of a device in an order. An order uses number, text, or neither.
 type key struct {
-	number   int64
+	rank     int // only of a reading
+	number   float64
 	text     string
-	position int
+	position position
 }
 
 // A page picks the first devices of a selection that follow a cursor. The cursor has the
@@ -39,19 +41,28 @@ type page struct {
 	selection  *selection
 	list       string // names the order in cursors
 	by         string
+	channel    string // with ByChannel
 	descending bool
 	size       int
 
 	after     *key // nil on the first page
 	afterName records.DeviceName
+
+	values *values // of the channel
+	index  *index
 }
+
+var errCursor = errs.E(errs.Invalid, "after is not a position in this list; start again without it")
 
 func newPage(sel *selection, order string, requested iam.Page) (*page, error) {
 	order = cmp.Or(order, ByName)
 	p := &page{selection: sel, list: "device by " + order}
 	p.by, p.descending = strings.CutPrefix(order, "-")
-	if !slices.Contains(Orders, p.by) {
-		return nil, errs.E(errs.Invalid, "sort must be one of %s, with a leading - to reverse it, is %.40q", strings.Join(Orders, ", "), order)
+	if channel, ok := strings.CutPrefix(p.by, ByChannel); ok && channel != "" {
+		p.by, p.channel = ByChannel, channel
+	} else if !slices.Contains(Orders, p.by) {
+		return nil, errs.E(errs.Invalid, "sort must be one of %s or channel:NAME, with a leading - to reverse it, is %.40q",
+			strings.Join(Orders, ", "), order)
 	}
 	var err error
 	p.size, err = requested.Size()
@@ -62,39 +73,59 @@ func newPage(sel *selection, order string, requested iam.Page) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	number, err := strconv.ParseInt(cursor[0], 10, 64)
-	if err != nil {
-		return nil, errs.E(errs.Invalid, "after is not a position in this list; start again without it")
-	}
-	p.after = &key{number: number, text: cursor[1]}
+	p.after = &key{text: cursor[1]}
 	p.afterName = records.DeviceName{Type: cursor[2], ID: cursor[3]}
+	if rank := slices.Index(rankNames, cursor[0]); rank > rankNumber {
+		p.after.rank = rank
+		return p, nil
+	}
+	p.after.number, err = strconv.ParseFloat(cursor[0], 64)
+	if err != nil {
+		return nil, errCursor
+	}
 	return p, nil
 }
 
-func (p *page) keyAt(position int) key {
-	s, k := p.selection, key{position: position}
+// rankNames take the place of the number in a cursor.
+var rankNames = []string{rankText: "text", rankMissing: "missing"}
+
+func (p *page) cursor(last key) string {
+	name := p.index.at(last.position).name()
+	number := cmp.Or(rankNames[last.rank], strconv.FormatFloat(last.number, 'g', -1, 64))
+	return iam.Cursor(p.list, number, last.text, name.Type, name.ID)
+}
+
+func (p *page) keyAt(at position) key {
+	k := key{position: at}
 	switch p.by {
 	case ByType:
-		k.text = s.all[position].typ.Value()
+		k.text = p.index.at(at).typ.Value()
 	case ByFirmware:
-		k.text = s.all[position].firmware.Value()
+		k.text = p.index.at(at).firmware.Value()
 	case ByState:
-		k.number = int64(s.link(position).state())
+		l := p.index.link(p.index.at(at))
+		k.number = float64(l.state())
 	case ByLastSeen:
-		k.number = s.link(position).lastSeen()
+		l := p.index.link(p.index.at(at))
+		k.number = float64(l.lastSeen())
 	case ByAlarms:
-		k.number = int64(s.alarmsAt(position))
+		k.number = float64(p.selection.alarmsOf(p.index.at(at)))
+	case ByChannel:
+		p.values.fill(&k, p.index.at(at))
 	}
 	return k
 }
 
 func (p *page) compare(a, b key) int {
+	if a.rank != b.rank {
+		return a.rank - b.rank
+	}
 	order := cmp.Compare(a.number, b.number)
 	if order == 0 && a.text != b.text {
 		order = natural.Compare(a.text, b.text)
 	}
 	if order == 0 {
-		order = cmp.Compare(a.position, b.position)
+		order = a.position.compare(b.position)
 		if p.by != ByName {
 			return order // among equals, names ascend in either direction
 		}
@@ -105,83 +136,97 @@ func (p *page) compare(a, b key) int {
 	return order
 }
 
-// of returns the names of the page's devices, and the cursor of the next page.
-func (p *page) of(all summaries) (names []records.DeviceName, next string) {
-	matches := make([]int32, 0, len(all))
-	p.selection.apply(all, func(position int) {
-		matches = append(matches, int32(position)) //nolint:gosec // no memory holds 2^31 devices
+// survey scans one block for a view.
+func (p *page) survey(block int) blockResult {
+	none := key{position: position{device: -1}}
+	first, last := none, none
+	counted := p.selection.scan(p.index, block, func(at position) {
+		k := p.keyAt(at)
+		switch {
+		case first.position.device < 0:
+			first, last = k, k
+		case p.compare(k, last) > 0:
+			last = k
+		case p.compare(k, first) < 0:
+			first = k
+		}
 	})
-	p.placeCursor(all)
-	var keys []key
-	if p.by == ByName {
-		keys = p.firstByName(matches, p.size+1)
-	} else {
-		keys = p.first(matches, p.size+1)
+	return blockResult{
+		version: p.index.blocks[block].version, tally: counted,
+		first: int16(first.position.device), last: int16(last.position.device), //nolint:gosec // below twice the blockSize
 	}
+}
+
+// A choice is what a page has picked.
+type choice struct {
+	names  []records.DeviceName
+	values map[records.DeviceName]*Value // of the channel that it is sorted by
+	next   string                        // the cursor of the next page
+	counts Counts
+}
+
+// of picks the page's devices.
+func (p *page) of(x *index, v *view) choice {
+	p.index = x
+	c := choice{counts: v.update(p), values: map[records.DeviceName]*Value{}}
+	p.placeCursor()
+	keys := p.first(v, p.size+1)
 	if len(keys) > p.size {
 		keys = keys[:p.size]
-		last := keys[p.size-1]
-		name := all[last.position].name()
-		next = iam.Cursor(p.list, strconv.FormatInt(last.number, 10), last.text, name.Type, name.ID)
+		c.next = p.cursor(keys[p.size-1])
 	}
 	for _, k := range keys {
-		names = append(names, all[k.position].name())
+		name := x.at(k.position).name()
+		c.names = append(c.names, name)
+		if p.by == ByChannel {
+			c.values[name] = k.value()
+		}
 	}
-	return names, next
+	return c
 }
 
 // placeCursor finds the position of the cursor's device. If that has been deleted, the
 // neighbour that came before it takes its place.
-func (p *page) placeCursor(all summaries) {
+func (p *page) placeCursor() {
 	if p.after == nil {
 		return
 	}
-	position, found := all.find(p.afterName)
+	at, found := p.index.find(p.afterName)
 	namesDescend := p.by == ByName && p.descending
 	if !found && !namesDescend {
-		position--
+		at.device--
 	}
-	p.after.position = position
+	p.after.position = at
 }
 
-// firstByName returns the n first keys after the cursor. The matches are in the order of names already.
-func (p *page) firstByName(matches []int32, n int) []key {
-	if p.descending {
-		slices.Reverse(matches)
-	}
-	if p.after != nil {
-		start := sort.Search(len(matches), func(i int) bool { return p.compare(p.keyAt(int(matches[i])), *p.after) > 0 })
-		matches = matches[start:]
-	}
-	return p.sorted(matches[:min(n, len(matches))], 1, nil)
-}
+func (p *page) follows(k key) bool { return p.after == nil || p.compare(k, *p.after) > 0 }
 
-// sampleStep is the distance between the matches in the sample that first takes.
-const sampleStep = 64
-
-// first returns the n first keys after the cursor, without sorting all matches. The nth of
-// a sample is an upper bound for them, and only about n × sampleStep keys lie below it.
-func (p *page) first(matches []int32, n int) []key {
-	var bound *key
-	if sample := p.sorted(matches, sampleStep, nil); len(sample) >= n {
-		bound = &sample[n-1]
+// first returns the n first keys after the cursor. It scans the blocks in the order of their first keys,
+// until the next begins after the nth key so far.
+func (p *page) first(v *view, n int) []key {
+	var starts []key
+	for i, b := range v.blocks {
+		if b.first >= 0 && (p.after == nil || p.follows(p.keyAt(position{i, int(b.last)}))) {
+			starts = append(starts, p.keyAt(position{i, int(b.first)}))
+		}
+		if p.by == ByName && !p.descending && len(starts) == n {
+			break // each has a device for the page
+		}
 	}
-	keys := p.sorted(matches, 1, bound)
-	return keys[:min(n, len(keys))]
-}
-
-// sorted returns the keys of every step-th match that lie after the cursor and not beyond bound.
-func (p *page) sorted(matches []int32, step int, bound *key) []key {
+	slices.SortFunc(starts, p.compare)
 	var keys []key
-	for i := 0; i < len(matches); i += step {
-		k := p.keyAt(int(matches[i]))
-		if bound != nil && p.compare(k, *bound) > 0 {
-			continue
+	for _, start := range starts {
+		full := len(keys) == n
+		if full && p.compare(start, keys[n-1]) > 0 {
+			break
 		}
-		if p.after == nil || p.compare(k, *p.after) > 0 {
-			keys = append(keys, k)
-		}
+		p.selection.scan(p.index, start.position.block, func(at position) {
+			if k := p.keyAt(at); p.follows(k) && (!full || p.compare(k, keys[n-1]) < 0) {
+				keys = append(keys, k)
+			}
+		})
+		slices.SortFunc(keys, p.compare)
+		keys = keys[:min(n, len(keys))]
 	}
-	slices.SortFunc(keys, p.compare)
 	return keys
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -26,13 +25,10 @@ func readAfter(ctx context.Context, db store.DB, org auth.OrgID, after records.D
 // readNamed reads those of the named devices that exist.
 func readNamed(ctx context.Context, db store.DB, org auth.OrgID, names []records.DeviceName) ([]summary, error) {
 	var all []summary
-	for some := range slices.Chunk(names, 250) {
+	for some := range slices.Chunk(names, records.NamesAtOnce) {
 		q := iam.Statement{Args: []any{org}}
-		values := make([]string, len(some))
-		for i, name := range some {
-			values[i] = "(" + q.Arg(name.Type) + ", " + q.Arg(name.ID) + ")"
-		}
-		found, err := read(ctx, db, `(d.type, d.id) IN (VALUES `+strings.Join(values, ", ")+`)`, q.Args...)
+		named := `(d.type, d.id) IN ` + records.NameList(&q, some)
+		found, err := read(ctx, db, named, q.Args...)
 		if err != nil {
 			return nil, err
 		}
@@ -60,8 +56,8 @@ func scan(rows *sql.Rows) (summary, error) {
 	var name, gateway records.DeviceName
 	var disabled, connected bool
 	var stored []byte
-	var leftAt int64
-	if err := rows.Scan(&name.Type, &name.ID, &gateway.Type, &gateway.ID, &disabled, &stored, &connected, &leftAt); err != nil {
+	var leftAt, reportedAt int64
+	if err := rows.Scan(&name.Type, &name.ID, &gateway.Type, &gateway.ID, &disabled, &stored, &connected, &leftAt, &reportedAt); err != nil {
 		return summary{}, err
 	}
 	var info records.DeviceInfo
@@ -72,5 +68,6 @@ func scan(rows *sql.Rows) (summary, error) {
 	}
 	d := summarise(name, gateway, info)
 	d.disabled, d.connected, d.leftAt = disabled, connected, leftAt
+	d.reportedAt = reportedAt
 	return d, nil
 }

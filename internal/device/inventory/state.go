@@ -2,8 +2,9 @@ package inventory
 
 import (
 	"context"
+	"maps"
 	"math"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/presence"
@@ -42,10 +43,11 @@ const cutOffLead = 5 * time.Second
 
 // A link is what the state of a device follows from.
 type link struct {
-	disabled  bool
-	connected bool  // itself
-	leftAt    int64 // when its own connection last ended, in Unix microseconds
-	refusedAt int64 // 0: never
+	disabled   bool
+	connected  bool  // itself
+	leftAt     int64 // when its own connection last ended, in Unix microseconds
+	refusedAt  int64 // 0: never
+	reportedAt int64 // when an application or a gateway last sent an event for it; 0: never
 
 	gatewayConnected bool
 	gatewayLeftAt    int64
@@ -64,7 +66,11 @@ func (l *link) state() state {
 }
 
 // lastSeen returns when the device was last online. One that is online was seen later than all others.
+// Behind a gateway, its own last event says more than the gateway's connection.
 func (l *link) lastSeen() int64 {
+	if !l.connected && l.reportedAt != 0 {
+		return max(l.leftAt, l.reportedAt)
+	}
 	if l.state() == online {
 		return math.MaxInt64
 	}
@@ -75,64 +81,68 @@ func (l *link) lastSeen() int64 {
 type Row struct {
 	records.Device
 	State      string
-	LastSeen   time.Time      // when it was last online; zero if it is now, or never was
+	LastSeen   time.Time      // when it was last online or reported through another client; zero if that is now, or never was
 	ViaGateway bool           // it is online only through its gateway
 	Connection presence.State // its own last one; zero if it never had one
 	Alarms     int            // open ones
+	SortedBy   *Value         // in a list that is sorted by a channel: its latest reading, if any
 }
 
 // Rows completes devices that the caller has read from the registry. It does not need the summaries.
 func (s *Service) Rows(ctx context.Context, a iam.Actor, org auth.OrgID, devices ...records.Device) ([]Row, error) {
-	alarms, err := s.Alarms(ctx, a, org)
+	alarmed, err := s.alarmsVisibleTo(ctx, a, org)
 	if err != nil {
 		return nil, err
 	}
-	return s.rows(ctx, a, org, devices, alarms)
-}
-
-func (s *Service) rows(ctx context.Context, a iam.Actor, org auth.OrgID, devices []records.Device, alarms map[string]int) ([]Row, error) {
+	alarms, err := s.Alarms(ctx, org)
+	if err != nil {
+		return nil, outage.Wrap(err)
+	}
 	connections, err := s.Presence.Of(ctx, a, org, devices)
 	if err != nil {
 		return nil, err
 	}
-	gateways, err := s.gatewaysOf(ctx, org, devices)
+	stored, err := s.withGateways(ctx, org, devices)
 	if err != nil {
 		return nil, outage.Wrap(err)
 	}
 	refusedAt := lastRefusals(s.Refusals.List(string(org)))
 	all := make([]Row, len(devices))
 	for i, d := range devices {
-		name := nameOf(d)
-		own, gateway := connections[name], gateways[d.Gateway]
+		name := d.Name()
+		own, gateway := connections[name], stored[d.Gateway]
 		l := link{disabled: d.Disabled, connected: own.Connected, leftAt: store.MicrosOrZero(own.Until), refusedAt: refusedAt[name]}
 		l.gatewayConnected, l.gatewayLeftAt = gateway.connected, gateway.leftAt
-		all[i] = Row{Device: d, State: stateNames[l.state()], Connection: own, Alarms: alarms[d.Type+":"+d.ID]}
-		if l.state() == online {
-			all[i].ViaGateway = !own.Connected
-		} else {
-			all[i].LastSeen = store.TimeOrZero(l.lastSeen())
+		l.reportedAt = max(stored[name.String()].reportedAt, s.Presence.UnstoredReport(d))
+		all[i] = Row{Device: d, State: stateNames[l.state()], Connection: own, ViaGateway: l.state() == online && !own.Connected}
+		if alarmed.Has(name.String()) {
+			all[i].Alarms = countAlarms(alarms, name)
+		}
+		if seen := l.lastSeen(); seen != math.MaxInt64 {
+			all[i].LastSeen = store.TimeOrZero(seen)
 		}
 	}
 	return all, nil
 }
 
-// gatewaysOf reads the gateways that devices are attached to, by TYPE:ID.
-func (s *Service) gatewaysOf(ctx context.Context, org auth.OrgID, devices []records.Device) (map[string]summary, error) {
-	var names []records.DeviceName
+// withGateways reads the summaries of some devices and of their gateways, by TYPE:ID.
+func (s *Service) withGateways(ctx context.Context, org auth.OrgID, devices []records.Device) (map[string]summary, error) {
+	names := map[records.DeviceName]bool{}
 	for _, d := range devices {
+		names[d.Name()] = true
 		if d.Gateway != "" {
-			names = append(names, splitName(d.Gateway))
+			names[records.SplitName(d.Gateway)] = true
 		}
 	}
-	found, err := readNamed(iam.ForOrg(ctx, org), s.DB, org, names)
+	found, err := readNamed(iam.ForOrg(ctx, org), s.DB, org, slices.Collect(maps.Keys(names)))
 	if err != nil {
 		return nil, err
 	}
-	gateways := map[string]summary{}
-	for _, g := range found {
-		gateways[g.typ.Value()+":"+g.id()] = g
+	byName := make(map[string]summary, len(found))
+	for _, d := range found {
+		byName[d.name().String()] = d
 	}
-	return gateways, nil
+	return byName, nil
 }
 
 // lastRefusals returns when devices were last refused a connection, in Unix microseconds.
@@ -141,16 +151,9 @@ func lastRefusals(all []refusal.Refusal) map[records.DeviceName]int64 {
 	for _, r := range all {
 		who := records.ParseLogged(r.Principal)
 		if r.Action == "connect" && (who.Kind == auth.Device || who.Kind == auth.Gateway) {
-			name := splitName(who.ID)
+			name := records.SplitName(who.ID)
 			last[name] = max(last[name], r.Last.UnixMicro())
 		}
 	}
 	return last
 }
-
-func splitName(name string) records.DeviceName {
-	typ, id, _ := strings.Cut(name, ":")
-	return records.DeviceName{Type: typ, ID: id}
-}
-
-func nameOf(d records.Device) records.DeviceName { return records.DeviceName{Type: d.Type, ID: d.ID} }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -38,7 +39,8 @@ type world struct {
 	*Service
 	t        testing.TB
 	registry *registry.Registry
-	alarms   map[string]int
+	alarms   nameset.Set
+	latest   map[string]Value
 	now      time.Time // of presence
 }
 
@@ -56,14 +58,20 @@ func newWorld(t testing.TB) *world {
 			must(t, err)
 		}
 	}
-	w := &world{t: t, registry: r, alarms: map[string]int{}, now: time.Now().Add(-time.Hour)}
+	w := &world{t: t, registry: r, now: time.Now().Add(-time.Hour)}
 	w.Service = New(Config{
 		DB:       db,
 		Devices:  r.Devices,
 		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Log: log, Now: func() time.Time { return w.now }}),
 		Refusals: r.RefusalLog,
-		Alarms:   func(context.Context, iam.Actor, auth.OrgID) (map[string]int, error) { return w.alarms, nil },
-		Log:      log,
+		Alarms:   func(context.Context, auth.OrgID) (nameset.Set, error) { return w.alarms, nil },
+		Latest: func(_ context.Context, _ iam.Actor, _ auth.OrgID, _ string, visit func(string, Value)) error {
+			for device, value := range w.latest {
+				visit(device, value)
+			}
+			return nil
+		},
+		Log: log,
 	})
 	return w
 }

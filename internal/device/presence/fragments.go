@@ -15,9 +15,11 @@ const (
 
 // SQL for queries of other packages that have a device d from records.FromAllDevices.
 const (
-	// JoinOwnConnection adds the device's own connection c.
+	// JoinOwnConnection adds the device's own connection c, and its last report r.
 	JoinOwnConnection = ` LEFT JOIN client_state c ON c.org = d.org AND c.uid = d.uid
-		AND c.client = CASE d.class WHEN 'Gateway' THEN 'g:' ELSE 'd:' END || d.org || ':' || d.type || ':' || d.id `
-	// OwnConnection are two columns: whether it is connected, and when it last disconnected or else 0.
-	OwnConnection = `COALESCE(c.connected, FALSE), COALESCE(c.disconnected_at, 0)`
+		AND c.client = CASE d.class WHEN 'Gateway' THEN 'g:' ELSE 'd:' END || d.org || ':' || d.type || ':' || d.id
+		LEFT JOIN last_report r ON r.org = d.org AND r.type = d.type AND r.device = d.id `
+	// OwnConnection are three columns: whether it is connected, when it last disconnected, and when an application
+	// or a gateway last sent an event for it. The times may be 0.
+	OwnConnection = `COALESCE(c.connected, FALSE), COALESCE(c.disconnected_at, 0), COALESCE(r.reported_at, 0)`
 )

@@ -84,6 +84,7 @@ type Service struct {
 	open    map[key]int  // connections of devices that choose their client identifiers
 	early   map[key]bool // clients that were noted while Config.Settle waited; nil afterwards
 	mapped  *mappedDevices
+	reports reportQueues
 
 	watchers devices.Watchers
 
@@ -114,6 +115,7 @@ func New(c Config) *Service {
 	if c.Settle != nil {
 		s.early = map[key]bool{}
 	}
+	s.reports.byOrg = map[auth.OrgID]*reportQueue{}
 	s.mapped = newMappedDevices(s.note)
 	return s
 }
@@ -309,7 +311,7 @@ func (s *Service) Write(ctx context.Context) error {
 		}
 		clear(batch)
 	}
-	return nil
+	return s.writeReports(ctx)
 }
 
 // back gives back what could not be written, as far as nothing later is known.

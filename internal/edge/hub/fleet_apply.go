@@ -157,6 +157,9 @@ func (d *draft) findTarget(ctx context.Context, tx *store.Tx, c EdgeFleetChange)
 	if d.settings.Group != "" && !d.groupExists {
 		return errs.E(errs.NotFound, "group %.60q not found; give one that keepmq group list shows", d.settings.Group)
 	}
+	if c.Group != "" { // a configuration may have secrets
+		return records.CheckGrantsAccess(ctx, tx, d.org, c.Group)
+	}
 	return nil
 }
 

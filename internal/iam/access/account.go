@@ -129,7 +129,7 @@ func (r *Guard) readHolder(ctx context.Context, tx *store.Tx, a *Account) error 
 		return err
 	}
 	a.Parts, a.Until, a.makers = held.Parts, held.Until, held.Makers
-	return ReachDevices(ctx, tx, p.Org, a.Parts)
+	return nil
 }
 
 const (

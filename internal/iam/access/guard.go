@@ -14,9 +14,10 @@ type Guard struct {
 	core     *iam.Core
 	refusals *refusals.Service
 
-	known  cache
-	locks  iam.OrgCache[lockSet]
-	topics iam.OrgCache[mapping.Table]
+	known   cache
+	members memberCache
+	locks   iam.OrgCache[lockSet]
+	topics  iam.OrgCache[mapping.Table]
 
 	schemas iam.OrgCache[eventschema.Spec]
 }
@@ -30,6 +31,7 @@ func New(c *iam.Core, refusals *refusals.Service) *Guard {
 
 // forget drops the cached rows that e made stale.
 func (r *Guard) forget(e iam.Effect) {
+	r.members.forget(e)
 	if e.Types { // first, because accounts are made from them
 		r.topics.Clear()
 		r.schemas.Clear()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -46,19 +47,20 @@ func (r *Guard) TopicGrant(ctx context.Context, a iam.Actor, org auth.OrgID) (*a
 	for _, rights := range h.Rights {
 		account.Parts = append(account.Parts, profile.Part{Rights: rights})
 	}
+	account.Parts, err = r.WithDevices(ctx, org, account.Parts)
+	if err != nil {
+		return nil, err
+	}
+	var names nameset.Union
+	for _, part := range account.Parts {
+		names = append(names, part.Devices...)
+	}
 	var o records.Org
 	var reused map[string]int64
 	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
 		o, err = records.ReadOrg(ctx, tx, org)
 		if err != nil {
 			return err
-		}
-		if err := ReachDevices(ctx, tx, org, account.Parts); err != nil {
-			return err
-		}
-		var names []string
-		for _, part := range account.Parts {
-			names = append(names, part.Devices...)
 		}
 		reused, err = reusedIDs(ctx, tx, org, h, names)
 		return err
@@ -106,21 +108,15 @@ func (r *Guard) VisibleClients(ctx context.Context, a iam.Actor, org auth.OrgID)
 	if err != nil {
 		return nil, err
 	}
-	names, err := store.Read(ctx, r.core, func(tx *store.Tx) ([]string, error) {
-		limited, groups := h.Reach(rbac.DeviceRead)
-		return devicesOf(ctx, tx, org, rbac.Rights{Limited: limited, Groups: groups})
-	})
+	_, groups := h.Reach(rbac.DeviceRead)
+	devices, err := r.Members(ctx, org, groups...)
 	if err != nil {
 		return nil, err
-	}
-	devices := make(map[string]bool, len(names))
-	for _, name := range names {
-		devices[name] = true
 	}
 	forAll := rbac.AllowForAll(h)
 	return func(who auth.Principal) bool {
 		see, _, ok := clientPermissions(who.Kind)
-		return ok && (forAll.Has(see) || see == rbac.DeviceRead && devices[who.ID])
+		return ok && (forAll.Has(see) || see == rbac.DeviceRead && devices.Has(who.ID))
 	}, nil
 }
 

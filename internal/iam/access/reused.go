@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -15,17 +16,17 @@ import (
 
 // reusedIDs returns auth.Spec.Reused for h, who reaches the named devices. It reads no more
 // tombstones than their number calls for. Whoever is not limited could see the deleted devices too.
-func reusedIDs(ctx context.Context, tx *store.Tx, org auth.OrgID, h rbac.Holder, names []string) (map[string]int64, error) {
+func reusedIDs(ctx context.Context, tx *store.Tx, org auth.OrgID, h rbac.Holder, names nameset.Union) (map[string]int64, error) {
 	if !h.Limited {
 		return nil, nil
 	}
 	// Most organisations have reused few ids, and one query finds them all.
-	all, err := records.ReadTombstones(ctx, tx, `AND reused_at > 0 LIMIT $2`, org, len(names)+1)
+	all, err := records.ReadTombstones(ctx, tx, `AND reused_at > 0 LIMIT $2`, org, names.MaxLen()+1)
 	if err != nil {
 		return nil, err
 	}
-	if len(all) > len(names) {
-		all, err = tombstonesOf(ctx, tx, org, names)
+	if len(all) > names.MaxLen() {
+		all, err = tombstonesOf(ctx, tx, org, slices.Collect(names.All()))
 		if err != nil {
 			return nil, err
 		}

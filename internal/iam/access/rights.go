@@ -161,43 +161,6 @@ func partsWithin(parts []profile.Part, rights rbac.Rights) []profile.Part {
 	return all
 }
 
-// ReachDevices fills in the devices that each of parts reaches.
-func ReachDevices(ctx context.Context, tx *store.Tx, org auth.OrgID, parts []profile.Part) (err error) {
-	for i := range parts {
-		if parts[i].Devices, err = devicesOf(ctx, tx, org, parts[i].Rights); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// devicesOf returns the devices ("type:id") that rights limited to groups reach.
-func devicesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, rights rbac.Rights) ([]string, error) {
-	var all []string
-	if !rights.Limited {
-		return nil, nil
-	}
-	seen := map[string]bool{}
-	for _, g := range rights.Groups {
-		q, args := records.GroupDevices(org, g)
-		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
-			var typ, id string
-			if err := rows.Scan(&typ, &id); err != nil {
-				return err
-			}
-			if d := typ + ":" + id; !seen[d] {
-				seen[d] = true
-				all = append(all, d)
-			}
-			return nil
-		}, q, args...)
-		if err != nil {
-			return nil, errs.While("list devices of group", err)
-		}
-	}
-	return all, nil
-}
-
 // AffectHolders adds everybody to e whose rights follow from roles, members,
 // groups or makers: the API keys and the people of org, not its devices and users.
 func AffectHolders(ctx context.Context, tx *store.Tx, org auth.OrgID, e *iam.Effect) error {

@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -15,7 +16,7 @@ import (
 // A DeviceSet is all devices of an organisation, or some of them. The zero value is empty.
 type DeviceSet struct {
 	all   bool
-	names map[string]bool
+	names nameset.Union
 	every *mapping.Table // if set, it has all devices of this table, and no topics
 
 	reused map[string]int64 // see Predates
@@ -23,7 +24,7 @@ type DeviceSet struct {
 
 // Has reports whether the set contains a device, named TYPE:ID, or a topic that belongs
 // to no device. A set contains all of those topics or none.
-func (s DeviceSet) Has(name string) bool { return s.all || s.names[name] || s.every.IsDevice(name) }
+func (s DeviceSet) Has(name string) bool { return s.all || s.names.Has(name) || s.every.IsDevice(name) }
 
 // Receivable returns the devices whose events a may receive now. It returns an error if
 // a lacks the permission altogether.
@@ -32,15 +33,14 @@ func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (De
 	if err != nil {
 		return DeviceSet{}, err
 	}
+	names, err := r.Members(ctx, org, h.Groups...)
+	if err != nil {
+		return DeviceSet{}, err
+	}
 	var o records.Org
-	var names []string
 	var reused map[string]int64
 	err = r.core.View(ctx, func(tx *store.Tx) (err error) {
 		o, err = records.ReadOrg(ctx, tx, org)
-		if err != nil {
-			return err
-		}
-		names, err = devicesOf(ctx, tx, org, rbac.Rights{Limited: h.Limited, Groups: h.Groups})
 		if err != nil {
 			return err
 		}
@@ -50,10 +50,7 @@ func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (De
 	if err != nil {
 		return DeviceSet{}, err
 	}
-	set := DeviceSet{all: !h.Limited, reused: reused, names: make(map[string]bool, len(names))}
-	for _, name := range names {
-		set.names[name] = true
-	}
+	set := DeviceSet{all: !h.Limited, reused: reused, names: names}
 	if o.Profile == profile.IoT2 {
 		return set, nil
 	}

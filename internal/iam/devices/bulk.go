@@ -124,6 +124,7 @@ func (r *Service) createSome(ctx context.Context, a iam.Actor, org auth.OrgID, p
 	written := false
 	insert := func(tx *store.Tx) ([]iam.Effect, error) {
 		var did []iam.Effect
+		var names []records.DeviceName
 		classes := map[string]string{} // by type
 		for i := range made {
 			made[i].Err = prepared[i].err
@@ -160,6 +161,10 @@ func (r *Service) createSome(ctx context.Context, a iam.Actor, org auth.OrgID, p
 				return nil, err
 			}
 			made[i].Device, did = d, append(did, e)
+			names = append(names, d.Name())
+		}
+		if _, err := r.regroup(ctx, tx, org, names...); err != nil {
+			return nil, err
 		}
 		written = true
 		return did, nil

@@ -11,9 +11,8 @@ import (
 // A Dependent stores something that must change together with devices and groups. It is called inside
 // the transaction, before the change is made. An error undoes the change.
 type Dependent interface {
-	// ChangingGroup says that devices are put into a group and taken out. Some may be there, or gone, already.
+	// ChangingGroup says that devices join a group and leave it. All leave before the group or they themselves are deleted.
 	ChangingGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group string, in, out []records.DeviceName) error
-	DeletingGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) error
 	DeletingDevice(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName) error
 }
 

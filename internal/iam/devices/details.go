@@ -35,10 +35,14 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 			return err
 		}
 		d.Updated = now
+		if c.Metadata != nil {
+			d.StatedMetadata = ""
+		}
 		changed, e.Affected, e.Detail = d, nil, map[string]any{"changed": names}
-		const q = `UPDATE device SET info = $4, metadata = $5, extensions = $6, alert = $7, alert_at = $8, updated_at = $9
+		const q = `UPDATE device SET info = $4, metadata = $5, extensions = $6, alert = $7, alert_at = $8, updated_at = $9, stated_metadata = $10
 			WHERE org = $1 AND type = $2 AND id = $3`
-		_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, d.Extensions, d.Alert, store.MicrosOrZero(d.Alerted), now.UnixMicro())
+		_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, d.Extensions, d.Alert, store.MicrosOrZero(d.Alerted), now.UnixMicro(),
+			d.StatedMetadata)
 		return errs.While("update device", err)
 	})
 	if err != nil {

@@ -21,6 +21,7 @@ func checkDevice(d records.Device) error {
 	bad.Add(auth.CheckDeviceID("device id", d.ID))
 	bad.Add(checkGateway(d.Gateway))
 	bad.Add(d.Details.Check())
+	bad.Add((&records.Details{Metadata: d.StatedMetadata}).Check())
 	return bad.Err()
 }
 
@@ -92,7 +93,12 @@ func (r *Service) insertFrom(ctx context.Context, tx *store.Tx, d records.Device
 	if err != nil {
 		return d, err
 	}
-	return r.insertOfClass(ctx, tx, d, class, f, from)
+	d, err = r.insertOfClass(ctx, tx, d, class, f, from)
+	if err != nil {
+		return d, err
+	}
+	_, err = r.regroup(ctx, tx, d.Org, d.Name())
+	return d, err
 }
 
 // readClass returns the class of a type's devices. It fails if the organisation or the type is missing.
@@ -104,7 +110,7 @@ func readClass(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (s
 	return t.Class, err
 }
 
-// insertOfClass is Insert after readClass.
+// insertOfClass is Insert after readClass, and before regroup.
 func (r *Service) insertOfClass(ctx context.Context, tx *store.Tx, d records.Device, class string, f tokens.Fresh, from origin) (records.Device, error) {
 	d.Class, d.Disabled, d.Created, d.TokenVersion = class, false, r.core.Now(), 1
 	if err := CheckNewID(ctx, tx, d); err != nil {
@@ -124,11 +130,11 @@ func (r *Service) insertOfClass(ctx context.Context, tx *store.Tx, d records.Dev
 	}
 	gatewayType, gatewayID, _ := strings.Cut(d.Gateway, ":")
 	const q = `INSERT INTO device (org, type, id, uid, class, gateway_type, gateway_id, token_hash, token_version, created_at, token_at, scram, registers,
-			info, metadata, extensions, maker_kind, maker)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $10, $11, $12, $13, $14, $15, $16, $17)`
+			info, metadata, extensions, maker_kind, maker, stated_metadata)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $10, $11, $12, $13, $14, $15, $16, $17, $18)`
 	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, uid, d.Class, gatewayType, gatewayID,
 		tokens.HashToken(r.core.Ring, d.Principal(), f.Token), d.TokenVersion, d.Created.UnixMicro(), iam.OrNull(f.Scram), d.Registers,
-		d.Info.Text(), d.Metadata, d.Extensions, int64(d.Maker.Kind), d.Maker.ID)
+		d.Info.Text(), d.Metadata, d.Extensions, int64(d.Maker.Kind), d.Maker.ID, d.StatedMetadata)
 	if store.IsUnique(err) {
 		return d, errs.E(errs.Conflict, "device %q of type %q exists", d.ID, d.Type)
 	}
@@ -164,7 +170,7 @@ func (r *Service) Device(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 // who may do p with it.
 func Change(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission, org auth.OrgID, typ, id, action string,
 	do func(*store.Tx, records.Device, *iam.Effect) error) error {
-	ctx, _, err := r.access.Permit(ctx, a, org, p, rbac.Device{Type: typ, ID: id})
+	ctx, reach, err := r.Reach(ctx, a, org, p, rbac.Device{Type: typ, ID: id})
 	if err != nil {
 		return err
 	}
@@ -182,7 +188,10 @@ func Change(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission, org
 			return e, err
 		}
 		r.watchers.DeviceChanged(tx, org, typ, id)
-		err = do(tx, d, &e)
+		if err := do(tx, d, &e); err != nil {
+			return e, err
+		}
+		err = r.regroupChanged(ctx, tx, reach, d.Name(), &e)
 		return e, err
 	})
 }
@@ -251,11 +260,10 @@ func (r *Service) revokeAll(ctx context.Context, a iam.Actor, org auth.OrgID, ty
 func (r *Service) deleteRevoked(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) error {
 	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.delete", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 		deleted := records.DeviceName{Type: typ, ID: id}
-		if err := r.tellDependents(func(x Dependent) error { return x.DeletingDevice(ctx, tx, org, deleted) }); err != nil {
+		if err := r.leaveGroups(ctx, tx, org, deleted); err != nil {
 			return err
 		}
-		// A later device of that name is in none of its groups.
-		if err := affectHoldersOf(ctx, tx, org, deleted, e); err != nil {
+		if err := r.tellDependents(func(x Dependent) error { return x.DeletingDevice(ctx, tx, org, deleted) }); err != nil {
 			return err
 		}
 		if err := AffectGatewayGroup(ctx, tx, org, d.Gateway, e); err != nil {
@@ -270,6 +278,9 @@ func (r *Service) deleteRevoked(ctx context.Context, a iam.Actor, org auth.OrgID
 			}
 			for _, name := range detached {
 				r.watchers.DeviceChanged(tx, org, name.Type, name.ID)
+			}
+			if _, err := r.regroup(ctx, tx, org, detached...); err != nil {
+				return err
 			}
 			own := typ + ":" + id
 			if err := AffectGatewayGroup(ctx, tx, org, own, e); err != nil {

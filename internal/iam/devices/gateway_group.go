@@ -2,11 +2,9 @@ package devices
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -61,13 +59,5 @@ func AffectGatewayGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, gatew
 	if gateway == "" {
 		return nil
 	}
-	var n int
-	const q = `SELECT COUNT(*) FROM resource_group_holder WHERE org = $1 AND group_id = $2`
-	if err := tx.QueryRowContext(ctx, q, org, gatewayGroup(org, gateway)).Scan(&n); err != nil {
-		return fmt.Errorf("count who has a group: %w", err)
-	}
-	if n == 0 {
-		return nil
-	}
-	return access.AffectHolders(ctx, tx, org, e)
+	return affectHoldersOf(ctx, tx, org, gatewayGroup(org, gateway), e)
 }

@@ -2,7 +2,6 @@ package devices
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -52,11 +52,18 @@ func (r *Service) Group(ctx context.Context, a iam.Actor, org auth.OrgID, id str
 		return records.Group{}, err
 	}
 	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Group, error) {
-		return records.ReadGroup(ctx, tx, org, id)
+		g, err := records.ReadGroup(ctx, tx, org, id)
+		if _, _, ofGateway := records.GatewayOf(org, id); err != nil || !ofGateway {
+			return g, err
+		}
+		members, args := records.GroupDevices(org, id)
+		g.Members, err = store.Value[int64](ctx, tx, `SELECT COUNT(*) FROM (`+members+`) AS m`, args...)
+		return g, err
 	})
 }
 
-// CreateGroup makes a resource group without devices.
+// CreateGroup makes a resource group without devices, or with those that meet its condition.
+// In a large fleet it returns the group as filling, and Run does the rest.
 func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group) (records.Group, error) {
 	ctx, _, err := r.access.Permit(ctx, a, g.Org, rbac.GroupWrite, rbac.WholeOrg)
 	if err != nil {
@@ -65,8 +72,15 @@ func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group)
 	var bad iam.Mistakes
 	bad.Add(auth.CheckName("group id", g.ID))
 	bad.Add(g.Check())
+	condition, err := selector.Parse(g.Where)
+	bad.Add(err)
 	if err := bad.Err(); err != nil {
 		return records.Group{}, err
+	}
+	if g.Where != "" { // its members give away what the condition asks about
+		if err := r.mayForAll(ctx, a, g.Org, rbac.DeviceRead); err != nil {
+			return records.Group{}, err
+		}
 	}
 	g.Created = r.core.Now()
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
@@ -77,12 +91,24 @@ func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group)
 		if err := iam.CheckRoom(ctx, tx, g.Org, "resource_group", records.MaxGroups); err != nil {
 			return e, err
 		}
-		const q = `INSERT INTO resource_group (org, id, description, created_at, name, tags) VALUES ($1, $2, $3, $4, $5, $6)`
-		_, err := tx.ExecContext(ctx, q, g.Org, g.ID, g.Description, g.Created.UnixMicro(), g.Name, strings.Join(g.Tags, "\n"))
+		if old, err := records.ReadGroup(ctx, tx, g.Org, g.ID); err == nil && old.State == records.GroupDeleting {
+			return e, old.CheckComplete()
+		}
+		const q = `INSERT INTO resource_group (org, id, description, created_at, name, tags, condition, reported) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
+		_, err := tx.ExecContext(ctx, q, g.Org, g.ID, g.Description, g.Created.UnixMicro(), g.Name, strings.Join(g.Tags, "\n"),
+			g.Where, condition.UsesInfo)
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "resource group %q exists", g.ID)
 		}
-		return e, errs.While("insert group", err)
+		if err != nil || g.Where == "" {
+			return e, errs.While("insert group", err)
+		}
+		e.Detail = map[string]any{"where": g.Where}
+		if err := r.fillSome(ctx, tx, g); err != nil {
+			return e, err
+		}
+		g, err = records.ReadGroup(ctx, tx, g.Org, g.ID)
+		return e, err
 	})
 	if err != nil {
 		return records.Group{}, err
@@ -137,14 +163,13 @@ func (r *Service) GroupsOf(ctx context.Context, a iam.Actor, d records.Device) (
 }
 
 // DeleteGroup deletes a resource group. Who was limited to it reaches its devices
-// no more.
+// no more. A large one remains as deleting until Run has emptied it.
 func (r *Service) DeleteGroup(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	return r.changeGroup(ctx, a, org, id, "group.delete", func(tx *store.Tx, _ *iam.Effect) error {
-		if err := r.tellDependents(func(x Dependent) error { return x.DeletingGroup(ctx, tx, org, id) }); err != nil {
+		if err := store.Exec(ctx, tx, `DELETE FROM resource_group_holder WHERE org = $1 AND group_id = $2`, org, id); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, `DELETE FROM resource_group WHERE org = $1 AND id = $2`, org, id)
-		return errs.While("delete group", err)
+		return r.emptySome(ctx, tx, org, id)
 	})
 }
 
@@ -169,7 +194,28 @@ func (r *Service) changeGroup(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	})
 }
 
-// GroupDevices lists the devices in a resource group.
+// GroupMembers returns a page of the devices in a resource group, by type and ID. Its cursor is the last TYPE:ID.
+func (r *Service) GroupMembers(ctx context.Context, a iam.Actor, org auth.OrgID, id string, p iam.Page) ([]records.DeviceName, string, error) {
+	if _, err := r.Group(ctx, a, org, id); err != nil {
+		return nil, "", err
+	}
+	size, err := p.Size()
+	if err != nil {
+		return nil, "", err
+	}
+	if checkGateway(p.After) != nil {
+		return nil, "", errs.E(errs.Invalid, "after is not a position in this list; start again without it")
+	}
+	members, args := records.GroupDevices(org, id)
+	q, after := iam.Statement{Args: args}, records.SplitName(p.After)
+	query := `SELECT type, device FROM (` + members + `) AS m WHERE (type, device) > (` + q.Arg(after.Type) + `, ` + q.Arg(after.ID) + `)
+		ORDER BY type, device LIMIT ` + q.Arg(size+1)
+	names, err := records.ReadNames(iam.ForOrg(ctx, org), r.core, query, q.Args...)
+	names, next := iam.Cut(names, size, records.DeviceName.String)
+	return names, next, err
+}
+
+// GroupDevices lists all devices in a resource group, for the routes that were released without pages.
 func (r *Service) GroupDevices(ctx context.Context, a iam.Actor, org auth.OrgID, id string) ([]records.DeviceName, error) {
 	ctx, _, err := r.access.Permit(ctx, a, org, rbac.GroupRead, rbac.Group(id))
 	if err != nil {
@@ -180,87 +226,4 @@ func (r *Service) GroupDevices(ctx context.Context, a iam.Actor, org auth.OrgID,
 	}
 	q, args := records.GroupDevices(org, id)
 	return iam.List[records.DeviceName](ctx, r.core, q, args...)
-}
-
-// ChangeGroupDevices puts devices into a resource group and takes others out: all
-// of them, or none if one cannot be. Who changes it must reach the devices that
-// come in.
-func (r *Service) ChangeGroupDevices(ctx context.Context, a iam.Actor, org auth.OrgID, id string, in, out []records.DeviceName) error {
-	if len(in)+len(out) > 2*records.MaxGroupDevices {
-		return errs.E(errs.Invalid, "add and remove must name at most %d devices together, name %d", 2*records.MaxGroupDevices, len(in)+len(out))
-	}
-	for _, d := range in {
-		if _, err := r.access.Device(ctx, a, rbac.GroupWrite, org, d.Type, d.ID); err != nil {
-			return err
-		}
-	}
-	return r.changeGroup(ctx, a, org, id, "group.devices", func(tx *store.Tx, e *iam.Effect) error {
-		e.Detail = map[string]any{"added": printed(in), "removed": printed(out)}
-		if err := r.tellDependents(func(x Dependent) error { return x.ChangingGroup(ctx, tx, org, id, in, out) }); err != nil {
-			return err
-		}
-		for _, d := range out {
-			const q = `DELETE FROM resource_group_device WHERE org = $1 AND group_id = $2 AND type = $3 AND device = $4`
-			if _, err := tx.ExecContext(ctx, q, org, id, d.Type, d.ID); err != nil {
-				return fmt.Errorf("delete device from group: %w", err)
-			}
-		}
-		for _, d := range in {
-			if err := addToGroup(ctx, tx, org, id, d); err != nil {
-				return err
-			}
-		}
-		var n int
-		const count = `SELECT COUNT(*) FROM resource_group_device WHERE org = $1 AND group_id = $2`
-		if err := tx.QueryRowContext(ctx, count, org, id).Scan(&n); err != nil {
-			return fmt.Errorf("count devices of group: %w", err)
-		}
-		if n > records.MaxGroupDevices {
-			return errs.E(errs.Exhausted, "a resource group may have %d devices, and would have %d", records.MaxGroupDevices, n)
-		}
-		return nil
-	})
-}
-
-func addToGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, id string, d records.DeviceName) error {
-	if _, err := records.ReadDevice(ctx, tx, org, d.Type, d.ID); err != nil {
-		return err
-	}
-	const q = `INSERT INTO resource_group_device (org, group_id, type, device) VALUES ($1, $2, $3, $4)
-		ON CONFLICT (org, group_id, type, device) DO NOTHING`
-	if _, err := tx.ExecContext(ctx, q, org, id, d.Type, d.ID); err != nil {
-		return fmt.Errorf("insert device into group: %w", err)
-	}
-	n, err := groupsOfDevice(ctx, tx, org, d)
-	if err != nil {
-		return err
-	}
-	if n > records.MaxGroupsOf {
-		return errs.E(errs.Exhausted, "device %q of type %q is in %d resource groups already", d.ID, d.Type, records.MaxGroupsOf)
-	}
-	return nil
-}
-
-func printed(all []records.DeviceName) string {
-	names := make([]string, 0, len(all))
-	for _, d := range all {
-		names = append(names, d.Type+":"+d.ID)
-	}
-	return strings.Join(names, " ")
-}
-
-// affectHoldersOf is AffectHolders if the device is in a resource group.
-func affectHoldersOf(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName, e *iam.Effect) error {
-	n, err := groupsOfDevice(ctx, tx, org, d)
-	if n == 0 || err != nil {
-		return err
-	}
-	return access.AffectHolders(ctx, tx, org, e)
-}
-
-// groupsOfDevice returns in how many resource groups a device is.
-func groupsOfDevice(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName) (n int, err error) {
-	const q = `SELECT COUNT(*) FROM resource_group_device WHERE org = $1 AND type = $2 AND device = $3`
-	err = tx.QueryRowContext(ctx, q, org, d.Type, d.ID).Scan(&n)
-	return n, errs.While("count groups of device", err)
 }

@@ -2,10 +2,12 @@ package devices
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -36,6 +38,23 @@ func (c *Lineages) Of(source string) records.Lineage {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.bySource[source]
+}
+
+// Reused returns auth.Spec.Reused for some devices. It goes through them or through the tombstones, whichever are fewer.
+func (c *Lineages) Reused(devices nameset.Union) map[string]int64 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	sources := devices.All()
+	if len(c.bySource) < devices.MaxLen() {
+		sources = maps.Keys(c.bySource)
+	}
+	reused := map[string]int64{}
+	for source := range sources {
+		if t := c.bySource[source].Last(); t.Reused != 0 && t.Covers(0) && devices.Has(source) {
+			reused[source] = t.Reused
+		}
+	}
+	return reused
 }
 
 // Empty reports whether the organisation has never deleted a device.

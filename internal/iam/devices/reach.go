@@ -1,9 +1,8 @@
 package devices
 
 import (
+	"cmp"
 	"context"
-	"database/sql"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -98,38 +97,12 @@ func (x Reach) Devices(ctx context.Context, tx *store.Tx, all []records.DeviceNa
 	if _, err := records.ReadOrg(ctx, tx, x.org); err != nil {
 		return err
 	}
-	if x.limited { // resource groups are small
-		for _, d := range all {
-			if _, err := x.Device(ctx, tx, d.Type, d.ID); err != nil {
-				return err
-			}
-		}
-		return nil
+	reached, err := Selection{reach: x}.Among(ctx, tx, all)
+	if err != nil {
+		return err
 	}
-	for some := range slices.Chunk(all, 250) {
-		q, args := `SELECT type, id FROM device WHERE org = $1 AND (type, id) IN (VALUES `, []any{x.org}
-		for i, d := range some {
-			if i > 0 {
-				q += ", "
-			}
-			q += fmt.Sprintf("($%d, $%d)", len(args)+1, len(args)+2)
-			args = append(args, d.Type, d.ID)
-		}
-		there := map[records.DeviceName]bool{}
-		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
-			var d records.DeviceName
-			err := d.ScanRow(rows)
-			there[d] = true
-			return err
-		}, q+")", args...)
-		if err != nil {
-			return errs.While("find devices", err)
-		}
-		for _, d := range some {
-			if !there[d] {
-				return records.NoDevice(d.Type, d.ID)
-			}
-		}
+	if missing := without(all, reached); len(missing) > 0 {
+		return records.NoDevice(missing[0].Type, missing[0].ID)
 	}
 	return nil
 }
@@ -142,9 +115,13 @@ func (r *Service) Describe(ctx context.Context, tx *store.Tx, org auth.OrgID, ty
 		return err
 	}
 	r.watchers.DeviceChanged(tx, org, typ, id)
-	const q = `UPDATE device SET info = $4, metadata = $5, updated_at = $6 WHERE org = $1 AND type = $2 AND id = $3`
-	_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, r.core.Now().UnixMicro())
-	return errs.While("update device", err)
+	const q = `UPDATE device SET info = $4, metadata = $5, updated_at = $6, stated_metadata = $7 WHERE org = $1 AND type = $2 AND id = $3`
+	_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, r.core.Now().UnixMicro(), d.StatedMetadata)
+	if err != nil {
+		return errs.While("update device", err)
+	}
+	_, err = r.regroup(ctx, tx, org, d.Name())
+	return err
 }
 
 // Described reports whether all that c says about a device is known already.
@@ -160,5 +137,9 @@ func (r *Service) described(ctx context.Context, tx *store.Tx, org auth.OrgID, t
 	}
 	before := d.Details
 	_, err = c.Apply(&d.Details, r.core.Now())
+	d.StatedMetadata = cmp.Or(d.StatedMetadata, before.Metadata, "{}")
+	if d.StatedMetadata == cmp.Or(d.Metadata, "{}") {
+		d.StatedMetadata = ""
+	}
 	return d, d.Details == before, err
 }

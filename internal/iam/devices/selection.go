@@ -15,20 +15,24 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-const (
-	scanBatch  = 10_000 // devices that Each looks at in one transaction
-	namedBatch = 250    // names in one statement
-)
+// scanBatch is how many devices a scan looks at in one transaction.
+const scanBatch = 10_000
 
 // A Selection is a checked selector, within somebody's reach. It holds no devices: each call reads the registry as it is then.
 type Selection struct {
 	selector.Selector
 	reach     Reach
 	condition selector.Condition
+	stated    bool // the condition sees the owner's metadata, not what a device has reported
 }
 
 // WholeOrg returns the reach of the server's own work, for which the rights were checked when it was set up.
 func WholeOrg(org auth.OrgID) Reach { return Reach{org: org} }
+
+// Of returns the devices of a type, a group or both, without the checks of Select: a missing group has none.
+func Of(org auth.OrgID, typ, group string) Selection {
+	return Selection{Selector: selector.Selector{Type: typ, Group: group}, reach: WholeOrg(org)}
+}
 
 // Select checks a selector: its condition, and that its type and group exist for x. Named devices that do not exist
 // for x are simply not selected; Reach.Devices refuses them.
@@ -46,7 +50,11 @@ func (x Reach) Select(ctx context.Context, tx *store.Tx, s selector.Selector) (S
 		if !x.CoversGroup(s.Group) {
 			return Selection{}, records.NoGroup(s.Group)
 		}
-		if _, err := records.ReadGroup(ctx, tx, x.org, s.Group); err != nil {
+		group, err := records.ReadGroup(ctx, tx, x.org, s.Group)
+		if err != nil {
+			return Selection{}, err
+		}
+		if err := group.CheckComplete(); err != nil {
 			return Selection{}, err
 		}
 	}
@@ -109,7 +117,7 @@ func (s Selection) nextNamed(ctx context.Context, from store.Viewer, after recor
 // Among returns those of the names that are selected, in no particular order.
 func (s Selection) Among(ctx context.Context, from store.Viewer, names []records.DeviceName) ([]records.DeviceName, error) {
 	var selected []records.DeviceName
-	for some := range slices.Chunk(names, namedBatch) {
+	for some := range slices.Chunk(names, records.NamesAtOnce) {
 		q := iam.Statement{Args: []any{s.reach.org}}
 		query := `SELECT ` + s.columns(&q, s.Group) + records.FromDevices + `AND (d.type, d.id) IN ` + records.NameList(&q, some)
 		batch, _, err := s.scan(ctx, from, query, q.Args)
@@ -172,7 +180,9 @@ func (s Selection) columns(q *iam.Statement, group string) string {
 	if s.condition.UsesInfo {
 		columns += ", d.info"
 	}
-	if s.condition.UsesMetadata {
+	if s.condition.UsesMetadata && s.stated {
+		columns += ", COALESCE(NULLIF(d.stated_metadata, ''), d.metadata)"
+	} else if s.condition.UsesMetadata {
 		columns += ", d.metadata"
 	}
 	return columns

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
@@ -25,6 +26,9 @@ type Service struct {
 	setAsides   []SetAside
 	lineages    sync.Map // auth.OrgID to *Lineages
 	pending     background.Signal
+
+	unfinishedGroups background.Signal
+	conditions       conditionCache
 }
 
 // New returns a Service that works on the store of c.
@@ -34,6 +38,9 @@ func New(c *iam.Core, tokens *tokens.Maker, access *access.Guard, typeChanged fu
 		typeChanged = func(context.Context, TypeChange) {}
 	}
 	r := &Service{core: c, tokens: tokens, access: access, typeChanged: typeChanged, pending: background.NewSignal()}
+	r.unfinishedGroups = background.NewSignal()
+	r.conditions.byOrg = map[auth.OrgID][]cachedCondition{}
+	r.Watch(&r.conditions)
 	c.OnChange(r.countDeletion)
 	c.OnChange(r.tellReplacement)
 	return r

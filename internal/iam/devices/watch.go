@@ -41,14 +41,14 @@ func (ws *Watchers) each(tell func(Watcher)) {
 
 // DeviceChanged tells the watchers about a device when tx has been committed.
 func (ws *Watchers) DeviceChanged(tx *store.Tx, org auth.OrgID, typ, id string) {
-	tx.OnCommit(func() {
+	tx.UnlessUndone(func() {
 		ws.each(func(w Watcher) { w.DeviceChanged(org, records.DeviceName{Type: typ, ID: id}) })
 	})
 }
 
 // OrgChanged tells the watchers about an organisation when tx has been committed.
 func (ws *Watchers) OrgChanged(tx *store.Tx, org auth.OrgID) {
-	tx.OnCommit(func() {
+	tx.UnlessUndone(func() {
 		ws.each(func(w Watcher) { w.OrgChanged(org) })
 	})
 }
@@ -62,6 +62,7 @@ func (r *Service) tellReplacement(e iam.Effect) {
 	if restored || e.Action == "org.delete" {
 		r.reloadLineages(e.Org)
 		r.signalPending()
+		r.unfinishedGroups.Notify()
 		r.watchers.each(func(w Watcher) { w.OrgChanged(e.Org) })
 	}
 }

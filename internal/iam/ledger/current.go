@@ -92,11 +92,6 @@ func (w writer) current(ctx context.Context, s scope) (map[key]string, error) {
 	switch s.kind {
 	case deviceFact:
 		return facts(ctx, w.tx, `SELECT `+deviceRows+` AND type = $2 AND id = $3`, s.org, typ, id)
-	case groupFact:
-		if s.name == "" {
-			return facts(ctx, w.tx, `SELECT `+groupRows+` AND group_id = $2`, s.org, s.parent)
-		}
-		return facts(ctx, w.tx, `SELECT `+groupRows+` AND type = $2 AND device = $3`, s.org, typ, id)
 	case lockFact:
 		return facts(ctx, w.tx, `SELECT `+lockRows, s.org)
 	case orgFact:

@@ -82,13 +82,8 @@ func stale(e iam.Effect) (all []scope) {
 	if e.Action == "role.update" || e.Action == "group.delete" || e.Action == "device.delete" && slices.Contains(e.Affected, gateway) {
 		all = append(all, scope{org: e.Org, kind: applicationFact}, scope{org: e.Org, kind: serviceFact}, scope{org: e.Org, kind: personFact})
 	}
-	switch e.Action {
-	case "group.devices":
-		return append(all, scope{org: e.Org, kind: groupFact, parent: e.Target})
-	case "group.delete":
-		all = append(all, scope{org: e.Org, kind: groupFact, parent: e.Target})
-	case "device.delete":
-		all = append(all, scope{org: e.Org, kind: groupFact, name: e.Target})
+	if e.Action == "group.devices" {
+		return all // see writer.move
 	}
 	for _, p := range e.Affected {
 		switch p.Kind {
@@ -115,6 +110,9 @@ func (r *Service) record(ctx context.Context, tx *store.Tx, did []iam.Effect) er
 	var scopes []scope
 	for _, e := range did {
 		var err error
+		if e.Moves != nil {
+			err = w.move(ctx, e.Org, *e.Moves)
+		}
 		switch e.Action {
 		case "org.create":
 			err = w.all(ctx, e.Org)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/base/timeset"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/profile"
@@ -214,7 +215,7 @@ func (x *replay) holder(org value, id profile.Identity, held rbac.Held, when tim
 		for _, group := range groups {
 			for _, d := range x.members(group) {
 				one := id
-				one.Parts = []profile.Part{{Rights: rights, Devices: []string{d.name}}}
+				one.Parts = []profile.Part{{Rights: rights, Devices: nameset.Union{nameset.Of(d.name)}}}
 				x.topics(org, one, when.Intersect(d.when))
 			}
 		}

@@ -2,9 +2,12 @@ package ledger
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -55,6 +58,30 @@ func (w writer) sync(ctx context.Context, scopes ...scope) error {
 			if _, err := w.tx.ExecContext(ctx, begin, s.org, s.kind, k.name, k.parent, w.now.UnixMicro(), v); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+// move ends and begins memberships of a group. Unlike sync, it does not read the other members.
+func (w writer) move(ctx context.Context, org auth.OrgID, m iam.Moves) error {
+	for some := range slices.Chunk(m.Out, records.NamesAtOnce) {
+		q := iam.Statement{Args: []any{org, groupFact, m.Group, w.now.UnixMicro()}}
+		end := `UPDATE rights_fact SET ended_at = $4 WHERE org = $1 AND kind = $2 AND parent = $3 AND ended_at = 0 AND ` + q.In("name", some)
+		if err := store.Exec(ctx, w.tx, end, q.Args...); err != nil {
+			return err
+		}
+	}
+	for some := range slices.Chunk(m.In, records.NamesAtOnce) {
+		q := iam.Statement{Args: []any{org, groupFact, m.Group, w.now.UnixMicro()}}
+		rows := make([]string, len(some))
+		for i, name := range some {
+			rows[i] = `($1, $2, $3, $4, ` + q.Arg(name) + `, '{}')`
+		}
+		begin := `INSERT INTO rights_fact (org, kind, parent, began_at, name, value) VALUES ` + strings.Join(rows, ", ") + `
+			ON CONFLICT (org, kind, name, parent, began_at) DO UPDATE SET ended_at = 0`
+		if err := store.Exec(ctx, w.tx, begin, q.Args...); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -167,7 +167,7 @@ func Given(ctx context.Context, tx *store.Tx, org auth.OrgID, role string, limit
 		return rights, errs.E(errs.Invalid, "groups must be at most %d, are %d", records.MaxGroupsOf, len(groups))
 	}
 	for _, g := range groups {
-		if _, err := records.ReadGroup(ctx, tx, org, g); err != nil {
+		if err := records.CheckGrantsAccess(ctx, tx, org, g); err != nil {
 			return rights, err
 		}
 	}

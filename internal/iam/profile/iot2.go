@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -54,7 +55,7 @@ func iot2(spec *auth.Spec, id Identity) error {
 	if err == nil {
 		err = b.err
 	}
-	spec.Rules, spec.Guarded = b.rules, b.guarded
+	spec.Rules, spec.Guarded, spec.PerDevice = b.rules, b.guarded, b.perDevice
 	return err
 }
 
@@ -109,28 +110,31 @@ func gateway(spec *auth.Spec, b *builder, attached []string) error {
 	b.allow("iot-2/type/+/id/+/mon", auth.Subscribe)
 	b.allow("iot-2/type/+/id/+/state/#", auth.Subscribe)
 	b.allow("iotdm-1/#", auth.Subscribe)
-	for i := -1; i < len(attached); i++ {
-		which := spec.Principal.ID
-		if i >= 0 {
-			which = attached[i]
-		}
-		typ, id, _ := strings.Cut(which, ":")
+	names := append([]string{spec.Principal.ID}, attached...)
+	for _, name := range names {
+		typ, id, _ := strings.Cut(name, ":")
 		if err := checkDevice(typ, id); err != nil {
 			return err
 		}
-		own := part(typ, id)
-		b.send(own)
-		b.allow("iot-2/"+own+"cmd/+/fmt/+", auth.Receive)
-		b.allow("iot-2/"+own+"cmd/+/reply", auth.Publish)
-		b.state(own)
-		b.allow("iot-2/"+own+"mon", auth.Receive)
-		b.allow("iotdm-1/"+own+"#", auth.Receive)
-		if i < 0 {
-			b.allow("iot-2/"+own+"notify", auth.Subscribe, auth.Receive)
-		}
 	}
-	return nil
+	b.allow("iot-2/"+part(spec.Principal.TypeAndID())+"notify", auth.Subscribe, auth.Receive)
+	rules, err := gatewayRules()
+	b.perDevice = []auth.DeviceRules{{Devices: nameset.Union{nameset.Of(names...)}, Rules: rules}}
+	return err
 }
+
+// gatewayRules are what a gateway may do for itself and for each of its devices.
+var gatewayRules = sync.OnceValues(func() ([]auth.Rule, error) {
+	var b builder
+	each := part("+", "+")
+	b.send(each)
+	b.allow("iot-2/"+each+"cmd/+/fmt/+", auth.Receive)
+	b.allow("iot-2/"+each+"cmd/+/reply", auth.Publish)
+	b.state(each)
+	b.allow("iot-2/"+each+"mon", auth.Receive)
+	b.allow("iotdm-1/"+each+"#", auth.Receive)
+	return b.rules, b.err
+})
 
 // registrable is what a gateway does when it begins to speak for a device.
 func registrable(b *builder) []auth.Rule {
@@ -187,16 +191,9 @@ func application(b *builder, id Identity) error {
 // onePart is application for rights from one side.
 func onePart(b *builder, x Part) error {
 	r := x.Rights
-	which := []string{part("+", "+")}
+	each := b // takes the rules that hold for each of its devices
 	if r.Limited {
-		which = which[:0]
-		for _, d := range x.Devices {
-			typ, dev, _ := strings.Cut(d, ":")
-			if err := checkDevice(typ, dev); err != nil {
-				return err
-			}
-			which = append(which, part(typ, dev))
-		}
+		each = &builder{}
 	}
 	for _, x := range []struct {
 		publish, receive rbac.Permission
@@ -205,29 +202,27 @@ func onePart(b *builder, x Part) error {
 		{rbac.EventPublish, rbac.EventReceive, "evt/+/fmt/+"},
 		{rbac.CommandPublish, rbac.CommandReceive, "cmd/+/fmt/+"},
 	} {
+		filter := "iot-2/" + part("+", "+") + x.levels
 		if r.Set.Has(x.receive) {
-			b.allow("iot-2/"+part("+", "+")+x.levels, auth.Subscribe)
+			b.allow(filter, auth.Subscribe)
+			each.allow(filter, auth.Receive)
 		}
-		for _, own := range which {
-			if r.Set.Has(x.publish) {
-				b.allow("iot-2/"+own+x.levels, auth.Publish)
-			}
-			if r.Set.Has(x.receive) {
-				b.allow("iot-2/"+own+x.levels, auth.Receive)
-			}
+		if r.Set.Has(x.publish) {
+			each.allow(filter, auth.Publish)
 		}
 	}
-	monitor(b, r, which)
-	return nil
+	monitor(b, each, r)
+	if r.Limited {
+		b.perDevice = append(b.perDevice, auth.DeviceRules{Devices: x.Devices, Rules: each.rules, AlarmDetails: r.Set.Has(rbac.AlertRead)})
+	}
+	return each.err
 }
 
 // monitor lets an application receive what the platform says.
-func monitor(b *builder, r rbac.Rights, which []string) {
+func monitor(b, each *builder, r rbac.Rights) {
 	if r.Set.Has(rbac.MonitorReceive) {
 		b.allow("iot-2/"+part("+", "+")+"mon", auth.Subscribe)
-		for _, own := range which {
-			b.allow("iot-2/"+own+"mon", auth.Receive)
-		}
+		each.allow("iot-2/"+part("+", "+")+"mon", auth.Receive)
 		if !r.Limited {
 			b.allow("iot-2/app/+/mon", auth.Subscribe, auth.Receive)
 		}
@@ -237,9 +232,7 @@ func monitor(b *builder, r rbac.Rights, which []string) {
 	}
 	for _, levels := range [...]string{"intf/+/evt/state", "err/data", "alarm"} {
 		b.allow("iot-2/"+part("+", "+")+levels, auth.Subscribe)
-		for _, own := range which {
-			b.allow("iot-2/"+own+levels, auth.Receive)
-		}
+		each.allow("iot-2/"+part("+", "+")+levels, auth.Receive)
 	}
 	if r.Limited {
 		return

@@ -8,9 +8,8 @@
 package profile
 
 import (
-	"strings"
-
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -76,7 +75,7 @@ func Grant(profile string, id Identity) (*auth.Grant, error) {
 	if err != nil {
 		return nil, err
 	}
-	spec.AlarmDetails, err = id.alarmDetails(profile)
+	spec.AlarmDetails, err = id.alarmDetails()
 	if err != nil {
 		return nil, err
 	}
@@ -85,37 +84,22 @@ func Grant(profile string, id Identity) (*auth.Grant, error) {
 	return auth.NewGrant(spec), nil
 }
 
-// alarmDetails returns the topics of the alarms for which id has alert:read.
-func (id Identity) alarmDetails(profile string) ([]topic.Filter, error) {
-	var filters []topic.Filter
+// alarmDetails returns all topics if id has alert:read for the whole organisation. Within groups, auth.DeviceRules say so.
+func (id Identity) alarmDetails() ([]topic.Filter, error) {
 	for _, x := range id.parts() {
-		if !x.Rights.Set.Has(rbac.AlertRead) {
-			continue
-		}
-		if !x.Rights.Limited {
+		if x.Rights.Set.Has(rbac.AlertRead) && !x.Rights.Limited {
 			all, err := topic.ParseFilter("#")
 			return []topic.Filter{all}, err
 		}
-		if profile != IoT2 {
-			continue // free topics belong to no group
-		}
-		for _, d := range x.Devices {
-			typ, device, _ := strings.Cut(d, ":")
-			f, err := topic.ParseFilter("iot-2/" + part(typ, device) + "alarm")
-			if err != nil {
-				return nil, err
-			}
-			filters = append(filters, f)
-		}
 	}
-	return filters, nil
+	return nil, nil
 }
 
 // A Part is what somebody may do from one side.
 type Part struct {
 	Rights  rbac.Rights
-	Devices []string // "type:id" of every device that they are limited to
-	From    string   // where they come from, for who asks why
+	Devices nameset.Union // "type:id" of every device that they are limited to
+	From    string        // where they come from, for who asks why
 }
 
 // parts returns what id may do that acts for its organisation. KeepMQ's own parts
@@ -152,6 +136,8 @@ type builder struct {
 	rules   []auth.Rule
 	guarded []topic.Filter
 	err     error // the first one
+
+	perDevice []auth.DeviceRules
 }
 
 func (b *builder) parse(filter string) (topic.Filter, bool) {

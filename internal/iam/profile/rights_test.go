@@ -3,6 +3,7 @@ package profile_test
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -12,7 +13,7 @@ import (
 // limitedTo is an application with few permissions, for one device or for all.
 func limitedTo(limited bool, devices []string, ps ...rbac.Permission) profile.Identity {
 	id := identity(auth.Application, "a-abc123-0123456789", "a:abc123:app")
-	id.Parts = []profile.Part{{Rights: rbac.Rights{Set: rbac.Of(ps...), Limited: limited}, Devices: devices}}
+	id.Parts = []profile.Part{{Rights: rbac.Rights{Set: rbac.Of(ps...), Limited: limited}, Devices: nameset.Union{nameset.Of(devices...)}}}
 	return id
 }
 

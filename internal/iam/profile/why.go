@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
@@ -44,12 +45,16 @@ func whose(id Identity, r auth.Rule) string {
 	typ, dev, one := DeviceIn(r.Filter.String())
 	for _, x := range id.Parts {
 		var b builder
+		// Only the rules for this device need to be written out.
+		reached := one && x.Devices.Has(typ+":"+dev)
+		x.Devices = nameset.Union{nameset.Of(typ + ":" + dev)}
 		if r.Filter.String() == "#" || auth.IsAWS(r.Filter.String()) {
 			b.rules = Identity{Ref: id.Ref, Parts: []Part{x}}.everything()
-		} else if x.Rights.Limited && one && !slices.Contains(x.Devices, typ+":"+dev) || onePart(&b, x) != nil {
+		} else if x.Rights.Limited && one && !reached || onePart(&b, x) != nil {
 			continue
 		}
-		if x.From != "" && slices.ContainsFunc(b.rules, func(o auth.Rule) bool { return o.Action == r.Action && o.Filter.String() == r.Filter.String() }) {
+		rules := auth.Spec{Rules: b.rules, PerDevice: b.perDevice}.Expanded().Rules
+		if x.From != "" && slices.ContainsFunc(rules, func(o auth.Rule) bool { return o.Action == r.Action && o.Filter.String() == r.Filter.String() }) {
 			return x.From
 		}
 	}

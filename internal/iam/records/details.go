@@ -30,8 +30,8 @@ type DeviceInfo struct {
 	DescriptiveLocation string `json:"descriptiveLocation,omitempty"`
 }
 
-// Details are what people and programs say about a device, or about a type. No
-// right follows from them.
+// Details are what people and programs say about a device, or about a type. Rights
+// follow only from the owner's metadata, through groups with a condition.
 type Details struct {
 	Info     DeviceInfo
 	Metadata string // a JSON object; empty: there is none

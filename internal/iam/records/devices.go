@@ -24,7 +24,12 @@ type Device struct {
 	TokenVersion int            // counts the tokens it was given
 	Maker        auth.Principal // who made it known; zero: it was made before that was kept
 	Details
+	// StatedMetadata is the owner's JSON object, once the device has reported another. Groups follow it. "": Metadata is the owner's.
+	StatedMetadata string
 }
+
+// Name returns the type and ID of d.
+func (d Device) Name() DeviceName { return DeviceName{Type: d.Type, ID: d.ID} }
 
 // Principal returns who d is when it connects.
 func (d Device) Principal() auth.Principal {
@@ -55,7 +60,7 @@ func (d Device) Affected() []auth.Principal {
 
 // DeviceColumns lists the columns of one device, in the order ScanRow reads them.
 const DeviceColumns = `org, type, id, class, gateway_type, gateway_id, registers, disabled, token_version, created_at,
-	info, metadata, extensions, alert, alert_at, updated_at, maker_kind, maker`
+	info, metadata, extensions, alert, alert_at, updated_at, maker_kind, maker, stated_metadata`
 
 // ScanRow reads the value from a database row.
 func (d *Device) ScanRow(row store.Scanner) error {
@@ -63,7 +68,7 @@ func (d *Device) ScanRow(row store.Scanner) error {
 	var gatewayType, gatewayID, info string
 	err := row.Scan(&d.Org, &d.Type, &d.ID, &d.Class, &gatewayType, &gatewayID,
 		&d.Registers, &d.Disabled, &d.TokenVersion, store.UnixTime(&d.Created),
-		&info, &d.Metadata, &d.Extensions, &d.Alert, store.Time(&d.Alerted), store.Time(&d.Updated), &kind, &d.Maker.ID)
+		&info, &d.Metadata, &d.Extensions, &d.Alert, store.Time(&d.Alerted), store.Time(&d.Updated), &kind, &d.Maker.ID, &d.StatedMetadata)
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,8 @@ const (
 	DeviceNames = `SELECT d.type || ':' || d.id` + FromDevices
 	// GroupsOfDevice selects the groups that the device of FromDevice was put into.
 	GroupsOfDevice = `SELECT group_id FROM resource_group_device WHERE org = $1 AND type = $2 AND device = $3`
+	// GroupsOfRow selects the groups of the device d.
+	GroupsOfRow = `SELECT m.group_id FROM resource_group_device m WHERE m.org = d.org AND m.type = d.type AND m.device = d.id`
 	// FromTypes has the device types t. Its WHERE clause must name the organisation.
 	FromTypes = ` FROM device_type t `
 	// JoinType joins the device d to its type t.

@@ -50,8 +50,9 @@ func InGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group, typ, id s
 // GroupDevices returns the statement that lists the devices of a resource group.
 func GroupDevices(org auth.OrgID, group string) (string, []any) {
 	if gt, gid, ok := GatewayOf(org, group); ok {
-		return `SELECT type, id FROM device WHERE org = $1 AND (type = $2 AND id = $3 OR gateway_type = $2 AND gateway_id = $3 AND gateway_id <> '')
-			ORDER BY type, id`, []any{org, gt, gid}
+		return `SELECT type, id AS device FROM device WHERE org = $1 AND type = $2 AND id = $3
+			UNION ALL SELECT type, id FROM device WHERE org = $1 AND gateway_type = $2 AND gateway_id = $3 AND gateway_id <> ''
+			ORDER BY type, device`, []any{org, gt, gid}
 	}
 	return `SELECT type, device FROM resource_group_device WHERE org = $1 AND group_id = $2 ORDER BY type, device`, []any{org, group}
 }

@@ -3,6 +3,7 @@ package records
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,10 +15,10 @@ import (
 
 // Limits of resource groups.
 const (
-	MaxGroups       = 10_000 // of an organisation
-	MaxGroupDevices = 300    // in one group
-	MaxGroupsOf     = 10     // of one member, API key or device
-	maxGroupTags    = 20     // of one group
+	MaxGroups      = 10_000 // of an organisation
+	MaxGroupChange = 2000   // devices that one request adds and removes
+	MaxGroupsOf    = 10     // of one member, API key or device; groups with a condition do not count for a device
+	maxGroupTags   = 20     // of one group
 )
 
 // A Group is a resource group: devices that rights can be limited to.
@@ -28,15 +29,53 @@ type Group struct {
 	Created     time.Time
 	Name        string   // for people; the id when empty
 	Tags        []string // words by which it is found
+
+	Where    string // the condition that chooses its devices; "": they are added by hand
+	Reported bool   // the condition looks at what devices report
+	State    string // "", GroupFilling or GroupDeleting
+	Members  int64  // not counted for the group of a gateway
+}
+
+// The states of a large group while its members are written or removed in batches.
+const (
+	GroupFilling  = "filling"
+	GroupDeleting = "deleting"
+)
+
+// CheckComplete refuses a group that has only some of its members.
+func (g Group) CheckComplete() error {
+	switch g.State {
+	case GroupFilling:
+		return errs.E(errs.Conflict, "group %q is still being filled, and has %d devices so far; try again when keepmq group list shows it as ready",
+			g.ID, g.Members)
+	case GroupDeleting:
+		return errs.E(errs.Conflict, "group %q is being deleted, with %d devices to go", g.ID, g.Members)
+	}
+	return nil
+}
+
+// CheckGrantsAccess refuses a group on which no rights or secrets may depend, because a device could move itself into it.
+func CheckGrantsAccess(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) error {
+	g, err := ReadGroup(ctx, tx, org, id)
+	switch {
+	case err != nil:
+		return err
+	case g.State == GroupDeleting:
+		return g.CheckComplete()
+	case g.Reported:
+		return errs.E(errs.Invalid, "group %q cannot grant access or carry settings, because a device could join it by what it reports; "+
+			"use a group whose condition has only type, id, gateway, disabled and metadata", g.ID)
+	}
+	return nil
 }
 
 // GroupColumns lists the columns of one group, in the order ScanRow reads them.
-const GroupColumns = `org, id, description, created_at, name, tags`
+const GroupColumns = `org, id, description, created_at, name, tags, condition, reported, state, members`
 
 // ScanRow reads the value from a database row.
 func (g *Group) ScanRow(row store.Scanner) error {
 	var tags string
-	err := row.Scan(&g.Org, &g.ID, &g.Description, store.UnixTime(&g.Created), &g.Name, &tags)
+	err := row.Scan(&g.Org, &g.ID, &g.Description, store.UnixTime(&g.Created), &g.Name, &tags, &g.Where, &g.Reported, &g.State, &g.Members)
 	if tags != "" {
 		g.Tags = strings.Split(tags, "\n")
 	}
@@ -90,6 +129,9 @@ func ReplaceGroupsOf(ctx context.Context, tx *store.Tx, p auth.Principal, groups
 		if err := keepGatewayGroup(ctx, tx, p.Org, g); err != nil {
 			return err
 		}
+		if err := CheckGrantsAccess(ctx, tx, p.Org, g); err != nil {
+			return err
+		}
 		const q = `INSERT INTO resource_group_holder (org, kind, holder, group_id) VALUES ($1, $2, $3, $4)`
 		if _, err := tx.ExecContext(ctx, q, p.Org, int64(p.Kind), p.ID, g); err != nil {
 			return fmt.Errorf("insert group: %w", err)
@@ -98,20 +140,17 @@ func ReplaceGroupsOf(ctx context.Context, tx *store.Tx, p auth.Principal, groups
 	return nil
 }
 
-// A DeviceName names a device in its organisation.
-type DeviceName struct{ Type, ID string }
-
-// ScanRow reads the value from a database row.
-func (d *DeviceName) ScanRow(row store.Scanner) error { return row.Scan(&d.Type, &d.ID) }
-
-// String returns TYPE:ID.
-func (d DeviceName) String() string { return d.Type + ":" + d.ID }
-
-// NameList returns what follows "(type, id) IN" for at least one name, and adds its arguments to q.
-func NameList(q *iam.Statement, names []DeviceName) string {
-	values := make([]string, len(names))
-	for i, name := range names {
-		values[i] = "(" + q.Arg(name.Type) + ", " + q.Arg(name.ID) + ")"
+// MembersAmong returns those of the names that are in a group, which is not that of a gateway.
+func MembersAmong(ctx context.Context, from store.Viewer, org auth.OrgID, group string, names []DeviceName) ([]DeviceName, error) {
+	var members []DeviceName
+	for some := range slices.Chunk(names, NamesAtOnce) {
+		q := iam.Statement{Args: []any{org, group}}
+		query := `SELECT type, device FROM resource_group_device WHERE org = $1 AND group_id = $2 AND (type, device) IN ` + NameList(&q, some)
+		found, err := ReadNames(ctx, from, query, q.Args...)
+		if err != nil {
+			return nil, err
+		}
+		members = append(members, found...)
 	}
-	return "(VALUES " + strings.Join(values, ", ") + ")"
+	return members, nil
 }

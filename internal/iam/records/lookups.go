@@ -67,7 +67,7 @@ func GroupExists(ctx context.Context, tx *store.Tx, org auth.OrgID, group string
 
 // GroupCreated returns when a group was created, in microseconds, or 0 if there is none.
 func GroupCreated(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) (int64, error) {
-	const q = `SELECT COALESCE(MAX(created_at), 0) FROM resource_group WHERE org = $1 AND id = $2`
+	const q = `SELECT COALESCE(MAX(created_at), 0) FROM resource_group WHERE org = $1 AND id = $2 AND state <> 'deleting'`
 	return store.Value[int64](ctx, tx, q, org, group)
 }
 
@@ -89,7 +89,7 @@ func ListedDevices(ctx context.Context, tx *store.Tx, org auth.OrgID, group stri
 func DeviceMatches(ctx context.Context, tx *store.Tx, device auth.Principal, wantType, group string, asOf time.Time) (bool, error) {
 	const q = `SELECT 1` + FromDevice + `AND $4 IN ('', d.type) AND ($5 = '' OR EXISTS (
 		SELECT 1 FROM resource_group_device m JOIN resource_group g ON g.org = m.org AND g.id = m.group_id
-		WHERE m.org = $1 AND m.group_id = $5 AND m.type = d.type AND m.device = d.id AND g.created_at <= $6))`
+		WHERE m.org = $1 AND m.group_id = $5 AND m.type = d.type AND m.device = d.id AND g.created_at <= $6 AND g.state <> 'deleting'))`
 	typ, id := device.TypeAndID()
 	return exists(ctx, tx, q, device.Org, typ, id, wantType, group, asOf.UnixMicro())
 }

@@ -320,7 +320,7 @@ func TestGroupLimits(t *testing.T) {
 			wantCode(t, err, errs.Exhausted)
 		}
 	}
-	many := make([]records.DeviceName, 2*records.MaxGroupDevices+1)
+	many := make([]records.DeviceName, records.MaxGroupChange+1)
 	wantCode(t, w.Devices.ChangeGroupDevices(ctx, w.admin, org, "ga", many, nil), errs.Invalid)
 	wantCode(t, w.Devices.ChangeGroupDevices(ctx, w.admin, org, "ga", []records.DeviceName{{Type: "t", ID: "x"}}, nil), errs.NotFound)
 	wantCode(t, second(w.Devices.CreateGroup(ctx, w.admin, records.Group{Org: org, ID: "a b"})), errs.Invalid)

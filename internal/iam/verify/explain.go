@@ -71,7 +71,7 @@ func (r *Service) someone(ctx context.Context, p auth.Principal) (*access.Accoun
 				return missing
 			}
 			acc = &access.Account{Principal: p, Profile: o.Profile, Disabled: o.Disabled, Home: o.Home, Parts: held.Parts}
-			return access.ReachDevices(ctx, tx, p.Org, acc.Parts)
+			return nil
 		})
 		if err != nil {
 			return nil, err
@@ -110,6 +110,10 @@ func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) 
 		return e, err
 	}
 	id := acc.Identity(ref)
+	id.Parts, err = r.access.WithDevices(ctx, acc.Principal.Org, id.Parts)
+	if err != nil {
+		return Explanation{}, err
+	}
 	switch e.Allowed = d.Allowed; {
 	case q.Action == auth.Publish && auth.ServerOnly(e.Topic):
 		e.Reason = "this statistic belongs to the server, so no rule can allow this"

@@ -2,8 +2,8 @@ package verify
 
 import (
 	"context"
-	"slices"
 
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 )
@@ -11,25 +11,19 @@ import (
 // reusedIDs returns auth.Spec.Reused for a gateway or an account that is limited to groups. Their
 // wildcard subscriptions queue the messages of all devices, and the grant filters at delivery.
 func (r *Service) reusedIDs(ctx context.Context, id profile.Identity) (map[string]int64, error) {
-	sources := slices.Clip(id.Attached)
+	var sources nameset.Union
 	for _, part := range id.Parts {
 		if !part.Rights.Limited && part.Rights.Set.Covers(rbac.Of(rbac.EventReceive, rbac.CommandReceive)) {
 			return nil, nil
 		}
 		sources = append(sources, part.Devices...)
 	}
-	if len(sources) == 0 {
+	if sources.MaxLen()+len(id.Attached) == 0 {
 		return nil, nil
 	}
 	lineages, err := r.devices.Lineages(ctx, id.Ref.Principal.Org)
 	if err != nil || lineages.Empty() {
 		return nil, err
 	}
-	reused := map[string]int64{}
-	for _, source := range sources {
-		if t := lineages.Of(source).Last(); t.Reused != 0 && t.Covers(0) {
-			reused[source] = t.Reused
-		}
-	}
-	return reused, nil
+	return lineages.Reused(append(sources, nameset.Of(id.Attached...))), nil
 }

@@ -306,6 +306,9 @@ func (r *Service) rightsOf(ctx context.Context, a *access.Account, ref auth.Ref)
 	if id.Attached, err = r.access.UnlockedOf(ctx, a.Principal.Org, a.Attached); err != nil {
 		return nil, err
 	}
+	if id.Parts, err = r.access.WithDevices(ctx, a.Principal.Org, a.Parts); err != nil {
+		return nil, err
+	}
 	if id.OrgLimits, id.TypeLimits, err = limits.LimitsOf(ctx, r.limits, a.Principal); err != nil {
 		return nil, err
 	}
@@ -394,7 +397,7 @@ func (r *Service) personGrant(ctx context.Context, ref auth.Ref,
 		if s.App != "" && !ref.Expires.IsZero() && ref.Expires.Before(expires) {
 			expires = ref.Expires // of the access token; the session goes on without it
 		}
-		return access.ReachDevices(ctx, tx, org, a.Parts)
+		return nil
 	})
 	if err != nil {
 		return nil, err

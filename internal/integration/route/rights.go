@@ -112,7 +112,7 @@ func (r *rights) allowsSome(action auth.Action, f topic.Filter) bool {
 	if r.grant == nil {
 		return false
 	}
-	return slices.ContainsFunc(r.grant.Rules(action), func(rule auth.Rule) bool { return !rule.Deny && rule.Filter.Overlaps(f) })
+	return r.grant.AllowsSome(action, f)
 }
 
 func (r *rights) receivesSome(f topic.Filter) bool {

@@ -24,6 +24,11 @@ func (g *Grant) Payload(from Principal, n topic.Name, payload []byte) []byte {
 			return payload
 		}
 	}
+	for _, d := range g.perDevice {
+		if d.AlarmDetails && d.has(n.String()) {
+			return payload
+		}
+	}
 	return WithoutAlarmDetails(payload)
 }
 

@@ -65,6 +65,8 @@ type Spec struct {
 
 	Rules    []Rule
 	Rewrites []Rewrite
+	// PerDevice adds rights to publish and to receive.
+	PerDevice []DeviceRules `cbor:",omitempty"`
 	// Guarded are the topics on which a message is looked at too before it is
 	// accepted: what it may say does not follow from its topic alone.
 	Guarded []topic.Filter
@@ -110,6 +112,7 @@ type Grant struct {
 	rules    *ruleSets
 	own      *own // nil: it has no Common
 
+	perDevice    []DeviceRules
 	aws          *AWS
 	alarmDetails []topic.Filter
 	reused       map[string]int64
@@ -123,6 +126,7 @@ func NewGrant(s Spec) *Grant {
 	g := &Grant{
 		ref: s.Ref, rewrites: s.Rewrites, guarded: s.Guarded, register: s.Registrable, asks: s.Questions, retain: s.Retain, shared: s.Shared, separate: s.Separate, named: s.Named,
 		orgLimits: one(&s.OrgLimits), typeLimits: one(&s.TypeLimits), alarmDetails: s.AlarmDetails, reused: s.Reused, aws: s.AWS,
+		perDevice: s.PerDevice,
 	}
 	if s.Schemas != "" {
 		g.schemas = unique.Make(s.Schemas)
@@ -284,7 +288,7 @@ func (g *Grant) Allow(a Action, n topic.Name) error {
 			return err
 		}
 	}
-	if g.mine(n.String()) && g.rules[a].allows(n) {
+	if g.allows(a, n) {
 		return nil
 	}
 	return errs.E(errs.Denied, "not allowed to %s on topic %q", a, topic.Clip(g.Present(n)))
@@ -293,7 +297,7 @@ func (g *Grant) Allow(a Action, n topic.Name) error {
 // Receives is Allow for Receive, without a reason and without an allocation: it
 // is asked for every delivery.
 func (g *Grant) Receives(n topic.Name) bool {
-	return g.mine(n.String()) && g.rules[Receive].allows(n) || g.aws.isRejection(n)
+	return g.allows(Receive, n) || g.aws.isRejection(n)
 }
 
 // mine reports whether the rules say anything of a topic or filter of the organisation.
@@ -304,7 +308,11 @@ func (g *Grant) mine(s string) bool { return g.own == nil || g.own.has(s) }
 // that it is not certain. The answer is for this grant and this filter only: a
 // session may have subscriptions that an earlier grant allowed.
 func (g *Grant) ReceivesAll(f topic.Filter) bool {
-	return g.mine(f.String()) && g.rules[Receive].allowsAll(f)
+	if !g.mine(f.String()) {
+		return false
+	}
+	_, ofDevice := g.deviceRule(Receive, f.String(), func(own topic.Filter) bool { return own.Covers(f) })
+	return g.rules[Receive].allowsAll(f, ofDevice)
 }
 
 // AllowFilter reports whether the principal may subscribe to the organisation's
@@ -330,7 +338,16 @@ func (g *Grant) isNamed(f topic.Filter) bool {
 }
 
 // Rules returns the rules of an action in order, with the organisation's topics.
+// It writes out those of each device, so it is not for a large fleet.
 func (g *Grant) Rules(a Action) []Rule {
+	var rules []Rule
+	for _, d := range g.perDevice {
+		rules = append(rules, d.expand(a)...)
+	}
+	return append(rules, g.ordinaryRules(a)...)
+}
+
+func (g *Grant) ordinaryRules(a Action) []Rule {
 	rules := slices.Clone(g.rules[a].list)
 	for i := 0; g.own != nil && i < len(rules); i++ {
 		rules[i] = g.own.specific(rules[i])
@@ -354,7 +371,14 @@ func (g *Grant) Decide(a Action, n topic.Name) Decision {
 	if err := g.aws.checkPublish(n); err != nil && a == Publish {
 		return Decision{Unserved: errs.Message(err)}
 	}
-	return g.decision(a, n.String(), func(s *ruleSet) int { return s.last(n) })
+	decision := g.decision(a, n.String(), func(s *ruleSet) int { return s.last(n) })
+	rule, found := g.deviceRule(a, n.String(), func(f topic.Filter) bool { return f.Match(n) })
+	if found && decision.Rule == (Rule{}) {
+		typ, id, _ := cutDevice(n.String())
+		rule.Filter, decision.Allowed = forDevice(rule.Filter.String(), typ, id)
+		decision.Rule = rule
+	}
+	return decision
 }
 
 // DecideFilter is AllowFilter with the rule that decided.

@@ -3,7 +3,7 @@ package auth
 import "github.com/keepmq/keepmq/internal/mqtt/topic"
 
 // scanned is up to how many rules are looked at one after the other: then a tree
-// is faster. A gateway has some for each device attached to it.
+// is faster.
 const scanned = 4
 
 // A ruleSet holds the rules of one action, in order.
@@ -76,12 +76,6 @@ func (s *ruleSet) decision(i int) Decision {
 	return Decision{Allowed: !s.list[i].Deny, Rule: s.list[i]}
 }
 
-// allows reports whether the last rule that matches n allows it.
-func (s *ruleSet) allows(n topic.Name) bool {
-	i := s.last(n)
-	return i >= 0 && !s.list[i].Deny
-}
-
 // allowsFilter reports whether the last rule that covers f allows it.
 func (s *ruleSet) allowsFilter(f topic.Filter) bool {
 	i := s.lastCovering(f)
@@ -89,8 +83,8 @@ func (s *ruleSet) allowsFilter(f topic.Filter) bool {
 }
 
 // allowsAll reports whether every name that f matches is certainly allowed: one
-// rule allows them all, and none after it denies any.
-func (s *ruleSet) allowsAll(f topic.Filter) bool {
+// rule allows them all, and none after it denies any. If no rule decides, it returns fallback.
+func (s *ruleSet) allowsAll(f topic.Filter, fallback bool) bool {
 	for i := len(s.list) - 1; i >= 0; i-- {
 		switch r := s.list[i]; {
 		case r.Deny && r.Filter.Overlaps(f):
@@ -99,5 +93,5 @@ func (s *ruleSet) allowsAll(f topic.Filter) bool {
 			return true
 		}
 	}
-	return false
+	return fallback
 }

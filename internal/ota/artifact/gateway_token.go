@@ -40,6 +40,11 @@ func (s *Service) checkGateway(ctx context.Context, a iam.Actor, org auth.OrgID,
 		if err != nil {
 			return err
 		}
+		if hasGroup {
+			if err := records.CheckGrantsAccess(ctx, tx, org, t.Group); err != nil {
+				return err
+			}
+		}
 		hasType, err = records.TypeExists(ctx, tx, org, t.DeviceType)
 		return err
 	})

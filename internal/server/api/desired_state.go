@@ -168,8 +168,9 @@ func (s *server) listLaggingDevices(ctx context.Context, actor iam.Actor, in *st
 	InPage
 	Type  string `query:"type" maxLength:"36" doc:"Only devices of this type."`
 	Group string `query:"group" maxLength:"200" doc:"Only devices in this resource group."`
+	Where string `query:"where" maxLength:"1000" doc:"Only devices that meet this condition; see the manual's page choose-devices."`
 }) (*body[list[LaggingDevice]], error) {
-	all, next, err := s.Desired.Lagging(ctx, actor, in.org(), desired.Filter{Type: in.Type, Group: in.Group}, in.page())
+	all, next, err := s.Desired.Lagging(ctx, actor, in.org(), desired.Filter{Type: in.Type, Group: in.Group, Where: in.Where}, in.page())
 	return replyPage(all, next, err, func(l desired.Lagging) LaggingDevice {
 		return LaggingDevice{
 			Device: l.Device.Type + ":" + l.Device.ID, Version: l.Version, Differs: l.Differs, Keys: l.Keys, ReportedAt: optional(l.ReportedAt),

@@ -26,6 +26,7 @@ type DeviceFilter struct {
 	Group   string `json:"group,omitempty" maxLength:"200" doc:"In this resource group."`
 	State   string `json:"state,omitempty" enum:"connected,away,disabled,online,offline,refused,alarm" doc:"As in the list of devices. Connected and away, which is connected before and not now, count only its own connection, and do not go with search."`
 	Search  string `json:"search,omitempty" maxLength:"200" doc:"As in the list of devices."`
+	Where   string `json:"where,omitempty" doc:"A condition, as in the list of devices."`
 }
 
 // NewDeviceJob is one thing to do with many devices: those named, or all that a filter finds.
@@ -81,8 +82,9 @@ func (s *server) createJob(ctx context.Context, actor iam.Actor, in *inOrgBody[N
 	if b.Until != nil {
 		n.Action.Until = *b.Until
 	}
-	if b.Filter != nil {
-		n.Filter = bulk.Filter(*b.Filter)
+	if f := b.Filter; f != nil {
+		n.Filter = bulk.Filter{Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway, Group: f.Group, State: f.State, Search: f.Search}
+		n.Filter.Where = f.Where
 	}
 	for _, d := range b.Devices {
 		n.Devices = append(n.Devices, records.DeviceName(d))

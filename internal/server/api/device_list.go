@@ -15,33 +15,35 @@ func (s *server) deviceListRoutes(r router) {
 
 // InDeviceFilter has the parameters that select devices for a list or a count.
 type InDeviceFilter struct {
-	Search  string `query:"search" maxLength:"200" doc:"Words, and phrases in quotation marks, that must all occur in the type, id, serial number, description, place or model. Case and accents do not matter."`
-	Type    string `query:"type" maxLength:"36" doc:"Only devices of this type."`
-	Prefix  string `query:"prefix" maxLength:"128" doc:"Only devices whose id has this prefix."`
-	Gateway string `query:"gateway" maxLength:"165" doc:"Only devices attached to this gateway, given as type:id."`
-	Group   string `query:"group" maxLength:"200" doc:"Only devices in this resource group."`
+	Search   string `query:"search" maxLength:"200" doc:"Words, and phrases in quotation marks, that must all occur in the type, id, serial number, description, place or model. Case and accents do not matter."`
+	Type     string `query:"type" maxLength:"36" doc:"Only devices of this type."`
+	Prefix   string `query:"prefix" maxLength:"128" doc:"Only devices whose id has this prefix."`
+	Gateway  string `query:"gateway" maxLength:"165" doc:"Only devices attached to this gateway, given as type:id."`
+	Group    string `query:"group" maxLength:"200" doc:"Only devices in this resource group."`
+	Where    string `query:"where" maxLength:"1000" doc:"Only devices that meet this condition; see the manual's page choose-devices."`
+	Disabled string `query:"disabled" enum:"true,false" doc:"Only disabled or only enabled devices."`
 }
 
 func (in InDeviceFilter) filter() inventory.Filter {
-	return inventory.Filter{Search: in.Search, Type: in.Type, Prefix: in.Prefix, Gateway: in.Gateway, Group: in.Group}
+	f := inventory.Filter{Search: in.Search, Type: in.Type, Prefix: in.Prefix, Gateway: in.Gateway, Group: in.Group, Where: in.Where}
+	if in.Disabled != "" {
+		f.Disabled = new(in.Disabled == "true")
+	}
+	return f
 }
 
 type inDeviceList struct {
 	InOrg
 	InPage
 	InDeviceFilter
-	Disabled string `query:"disabled" enum:"true,false" doc:"Only disabled or only enabled devices."`
-	State    string `query:"state" enum:"online,offline,refused,disabled,alarm" doc:"Only devices in this state, or with an open alarm."`
-	Sort     string `query:"sort" maxLength:"20" doc:"name, type, state, last_seen, firmware or alarms; a leading - reverses the order. Numbers in names sort by value. The default is name with search, state or group, and otherwise the bytes of type and id."`
+	State string `query:"state" enum:"online,offline,refused,disabled,alarm" doc:"Only devices in this state, or with an open alarm."`
+	Sort  string `query:"sort" maxLength:"209" doc:"name, type, state, last_seen, firmware, alarms, or channel:NAME for its latest reading; a leading - reverses the order. Numbers in names sort by value. The default is name with search, where, state or group, and otherwise the bytes of type and id."`
 }
 
 func (s *server) listDevices(ctx context.Context, actor iam.Actor, in *inDeviceList) (*body[list[Device]], error) {
 	q := inventory.Query{Filter: in.filter(), Sort: in.Sort, Page: in.page()}
 	q.State = in.State
-	if in.Disabled != "" {
-		q.Disabled = new(in.Disabled == "true")
-	}
-	if q.Search != "" || q.State != "" || q.Group != "" || q.Sort != "" {
+	if q.Search != "" || q.State != "" || q.Group != "" || q.Sort != "" || q.Where != "" {
 		found, err := s.Inventory.Find(ctx, actor, in.org(), q)
 		if err != nil {
 			return nil, err
@@ -63,6 +65,11 @@ func listedDevice(row inventory.Row) Device {
 	d := device(row.Device)
 	d.Connected = row.Connection.Connected
 	d.State, d.LastSeen, d.Alarms = row.State, optional(row.LastSeen), row.Alarms
+	if v := row.SortedBy; v != nil && v.IsText {
+		d.Value = v.Text
+	} else if v != nil {
+		d.Value = v.Number
+	}
 	return d
 }
 

@@ -33,13 +33,16 @@ type Device struct {
 	Connected bool `json:"connected,omitempty" doc:"Only in the list of an organisation's devices: it is online. This lags by about two seconds."`
 
 	State    string     `json:"state,omitempty" enum:"online,offline,refused,disabled" doc:"Only in that list. Online includes devices of a connected gateway."`
-	LastSeen *time.Time `json:"last_seen,omitempty" doc:"Only in that list: when it was last online. Absent while it is, and if it never was."`
+	LastSeen *time.Time `json:"last_seen,omitempty" doc:"Only in that list: when it was last online, or last reported through an application or gateway."`
 	Alarms   int        `json:"alarms,omitempty" doc:"Only in that list: how many open alarms it has."`
+	Value    any        `json:"value,omitempty" doc:"Only in a list that is sorted by a channel: its latest number, or the start of its text."`
 
 	Created time.Time `json:"created"`
 
 	Info     DeviceInfo     `json:"info"`
 	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata."`
+
+	StatedMetadata string `json:"stated_metadata,omitempty" doc:"The owner's metadata as JSON, if the device has reported other. Groups follow this."`
 }
 
 func device(d records.Device) Device {
@@ -49,7 +52,7 @@ func device(d records.Device) Device {
 	}
 	return Device{
 		Type: d.Type, ID: d.ID, Class: d.Class, Gateway: d.Gateway, Registers: d.Registers, Disabled: d.Disabled, Created: utc(d.Created),
-		Info: DeviceInfo(d.Info), Metadata: metadata(d.Metadata),
+		Info: DeviceInfo(d.Info), Metadata: metadata(d.Metadata), StatedMetadata: d.StatedMetadata,
 		ClientID: class + ":" + string(d.Org) + ":" + d.Type + ":" + d.ID,
 	}
 }
@@ -90,11 +93,13 @@ type NewDevice struct {
 	Info     *DeviceInfo    `json:"info,omitempty"`
 	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata; up to 8 KiB."`
 
+	StatedMetadata string `json:"stated_metadata,omitempty" maxLength:"8192" doc:"As in a device, for moving one from another server."`
+
 	KeepHistory bool `json:"keep_history,omitempty" doc:"Take over the history and alarms of the deleted device with this id. Not in imports."`
 }
 
 func (n NewDevice) record(org auth.OrgID) records.Device {
-	d := records.Device{Org: org, Type: n.Type, ID: n.ID, Gateway: n.Gateway, Registers: n.Registers}
+	d := records.Device{Org: org, Type: n.Type, ID: n.ID, Gateway: n.Gateway, Registers: n.Registers, StatedMetadata: n.StatedMetadata}
 	if n.Info != nil {
 		d.Info = records.DeviceInfo(*n.Info)
 	}

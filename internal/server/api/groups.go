@@ -16,6 +16,7 @@ func (s *server) groupRoutes(r router) {
 	remove(r, "/orgs/{org}/groups/{group}", "delete-group", "Delete a resource group; its devices stay",
 		doByID[InGroup](s.registry.Devices.DeleteGroup))
 	get(r, "/orgs/{org}/groups/{group}/devices", "list-group-devices", "List the devices in a resource group", s.listGroupDevices)
+	get(r, "/orgs/{org}/groups/{group}/members", "list-group-members", "List the devices in a resource group, in pages", s.listGroupMembers)
 	update(r, "/orgs/{org}/groups/{group}/devices", "update-group-devices", "Add and remove the devices of a resource group", s.updateGroupDevices)
 }
 
@@ -25,10 +26,15 @@ type Group struct {
 	ID          string    `json:"id"`
 	Description string    `json:"description,omitempty"`
 	Created     time.Time `json:"created"`
+
+	Where    string `json:"where,omitempty" doc:"The condition that chooses its devices."`
+	Reported bool   `json:"reported,omitempty" doc:"The condition looks at what devices report, so the group cannot grant access."`
+	State    string `json:"state,omitempty" enum:"filling,deleting" doc:"Absent once it has all its devices."`
+	Devices  int64  `json:"devices,omitempty" doc:"How many it has. A list does not count those of a gateway."`
 }
 
 func group(g records.Group) Group {
-	return Group{ID: g.ID, Description: g.Description, Created: utc(g.Created)}
+	return Group{ID: g.ID, Description: g.Description, Created: utc(g.Created), Where: g.Where, Reported: g.Reported, State: g.State, Devices: g.Members}
 }
 
 type InGroup struct {
@@ -42,10 +48,11 @@ func (in InGroup) id() string { return in.Group }
 type NewGroup struct {
 	ID          string `json:"id" minLength:"1" maxLength:"36" doc:"Letters, digits, dot, underscore and hyphen."`
 	Description string `json:"description,omitempty" maxLength:"200"`
+	Where       string `json:"where,omitempty" maxLength:"1000" doc:"A condition. The group then has the devices that meet it, and follows their changes."`
 }
 
 func (s *server) createGroup(ctx context.Context, actor iam.Actor, in *inOrgBody[NewGroup]) (*created[Group], error) {
-	g, err := s.registry.Devices.CreateGroup(ctx, actor, records.Group{Org: in.org(), ID: in.Body.ID, Description: in.Body.Description})
+	g, err := s.registry.Devices.CreateGroup(ctx, actor, records.Group{Org: in.org(), ID: in.Body.ID, Description: in.Body.Description, Where: in.Body.Where})
 	if err != nil {
 		return nil, err
 	}
@@ -65,10 +72,18 @@ func (s *server) listGroupDevices(ctx context.Context, actor iam.Actor, in *InGr
 	return reply(all, err, listOf(deviceNameOf))
 }
 
+func (s *server) listGroupMembers(ctx context.Context, actor iam.Actor, in *struct {
+	InGroup
+	InPage
+}) (*body[list[DeviceName]], error) {
+	names, next, err := s.registry.Devices.GroupMembers(ctx, actor, in.org(), in.Group, in.page())
+	return replyPage(names, next, err, deviceNameOf)
+}
+
 // GroupChange is which devices come into a resource group, and which leave it.
 type GroupChange struct {
-	Add    []DeviceName `json:"add,omitempty" maxItems:"300" doc:"A group has at most 300 devices, and a device is in at most 10 groups."`
-	Remove []DeviceName `json:"remove,omitempty" maxItems:"300"`
+	Add    []DeviceName `json:"add,omitempty" maxItems:"1000" doc:"A device can be added to 10 groups. The answer is the first page of list-group-members."`
+	Remove []DeviceName `json:"remove,omitempty" maxItems:"1000"`
 }
 
 func (s *server) updateGroupDevices(ctx context.Context, actor iam.Actor, in *struct {
@@ -79,7 +94,8 @@ func (s *server) updateGroupDevices(ctx context.Context, actor iam.Actor, in *st
 	if err != nil {
 		return nil, err
 	}
-	return s.listGroupDevices(ctx, actor, &in.InGroup)
+	first, next, err := s.registry.Devices.GroupMembers(ctx, actor, in.org(), in.Group, iam.Page{Limit: iam.MaxLimit})
+	return replyPage(first, next, err, deviceNameOf)
 }
 
 func deviceNames(from []DeviceName) []records.DeviceName {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/device/desired/document"
+
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
@@ -29,10 +31,18 @@ func deviceFacts(d client.Device, runs string) []string {
 		registers = "devices that it acts for"
 	}
 	i := d.Info
+	var metadata, stated string
+	if len(d.Metadata) > 0 {
+		metadata = string(document.Encode(d.Metadata))
+	}
+	if d.StatedMetadata != "" {
+		stated = d.StatedMetadata + ", not what the device has reported"
+	}
 	return []string{
 		"Device", d.Type + " " + d.ID, "Class", d.Class, "Description", i.Description, "Manufacturer", i.Manufacturer,
 		"Model", i.Model, "Serial number", i.SerialNumber, "Runs", runs, "Firmware", i.FirmwareVersion,
 		"Hardware", i.HardwareVersion, "Place", i.DescriptiveLocation, "Client id", d.ClientID, "Gateway", d.Gateway,
+		"Metadata", metadata, "Groups follow", stated,
 		"Registers", registers, "State", state(d.Disabled), "Created", day(d.Created),
 	}
 }

@@ -2,12 +2,18 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/device/desired/document"
+	"github.com/keepmq/keepmq/internal/device/inventory"
 )
 
 // deviceFilter adds the flags that select devices, and returns the query that they fill in.
@@ -19,21 +25,50 @@ func deviceFilter(c *cobra.Command) *client.CountDevicesQuery {
 	flags.StringVar(&q.Prefix, "prefix", "", "only ids with this prefix")
 	flags.StringVar(&q.Gateway, "gateway", "", "only attached to this gateway, as TYPE:ID")
 	flags.StringVar(&q.Group, "group", "", "only in this group")
+	whereFlag(c, &q.Where, "only those that meet this condition")
 	return &q
+}
+
+// whereFlag adds the flag that chooses devices by a condition.
+func whereFlag(c *cobra.Command, where *string, usage string) {
+	c.Flags().Var((*condition)(where), "where", usage+"; see: keepmq manual choose-devices")
+}
+
+// A condition is the value of --where.
+type condition string
+
+// String implements pflag.Value.
+func (c *condition) String() string { return string(*c) }
+
+// Type implements pflag.Value.
+func (c *condition) Type() string { return "condition" }
+
+// Set implements pflag.Value. It refuses what would silently choose more devices than were meant.
+func (c *condition) Set(text string) error {
+	if strings.TrimSpace(text) == "" {
+		return errors.New("the condition is empty; leave the flag out instead")
+	}
+	if *c != "" {
+		return errors.New(`it is given twice; join the conditions with "and"`)
+	}
+	*c = condition(text)
+	return nil
 }
 
 func deviceList(e *env) *cobra.Command {
 	var q client.ListDevicesQuery
-	var disabled, enabled bool
+	var disabled, enabled, count bool
 	c := newCommand("list", "List devices", args(0, 0))
 	c.Example = "  keepmq device list --search \"bremen dairy\"\n  keepmq device list --state offline --sort -last_seen\n" +
+		"  keepmq device list --where 'firmware != \"2.4.0\"' --count\n  keepmq device list --type meter --sort -channel:kw --limit 10\n" +
 		"  keepmq device list --type sensor --prefix hall- --json"
 	filter := deviceFilter(c)
 	pageFlags(c, &q.Limit, &q.After)
 	c.Flags().StringVar(&q.State, "state", "", "only those in this state: online, offline, refused, disabled or alarm")
-	c.Flags().StringVar(&q.Sort, "sort", "", "sort by name, type, state, last_seen, firmware or alarms; a leading - reverses it")
+	c.Flags().StringVar(&q.Sort, "sort", "", "sort by name, type, state, last_seen, firmware, alarms or channel:NAME; a leading - reverses it")
 	c.Flags().BoolVar(&disabled, "disabled", false, "only disabled ones")
 	c.Flags().BoolVar(&enabled, "enabled", false, "only enabled ones")
+	c.Flags().BoolVar(&count, "count", false, "print only how many there are")
 	for flag, values := range map[string][]string{
 		"state": {"online", "offline", "refused", "disabled", "alarm"},
 		"sort":  {"name", "type", "state", "last_seen", "firmware", "alarms"},
@@ -49,14 +84,52 @@ func deviceList(e *env) *cobra.Command {
 			return err
 		}
 		q.Search, q.Type, q.Prefix = filter.Search, filter.Type, filter.Prefix
-		q.Gateway, q.Group = filter.Gateway, filter.Group
+		q.Gateway, q.Group, q.Where = filter.Gateway, filter.Group, filter.Where
 		if disabled || enabled {
 			q.Disabled = strconv.FormatBool(disabled)
 		}
+		if count {
+			filter.Disabled = q.Disabled
+			return e.printDeviceCount(ctx, r, *filter, q.State)
+		}
 		head := []string{"TYPE", "ID", "CLASS", "STATE", "CREATED", "GATEWAY", "CONNECTION", "LAST SEEN", "ALARMS", "SERIAL", "FIRMWARE"}
-		return listOf(r.pagedAPI().ListDevices(ctx, r.org, q)).printPage(e, head, listedDeviceRow)
+		row := listedDeviceRow
+		if _, channel, ok := strings.Cut(q.Sort, inventory.ByChannel); ok {
+			head = slices.Insert(head, 2, strings.ToUpper(channel))
+			row = func(d client.Device) []string { return slices.Insert(listedDeviceRow(d), 2, sortedValue(d)) }
+		}
+		return listOf(r.pagedAPI().ListDevices(ctx, r.org, q)).printPage(e, head, row)
 	})
 }
+
+func sortedValue(d client.Device) string {
+	if d.Value == nil {
+		return "-"
+	}
+	return string(document.Encode(d.Value))
+}
+
+// printDeviceCount prints how many devices a list has on all of its pages.
+func (e *env) printDeviceCount(ctx context.Context, r *remote, q client.CountDevicesQuery, state string) error {
+	if err := (inventory.Filter{State: state}).Check(); err != nil {
+		return err
+	}
+	_, err := r.api().CountDevices(ctx, r.org, q)
+	counts, err := reread[inventory.Counts](e, err)
+	if err != nil {
+		return err
+	}
+	if counts.MoreRefused && (state == inventory.Refused || state == inventory.Offline) {
+		e.note(forgottenRefusals)
+	}
+	if e.json {
+		return e.printJSON(document.Encode(map[string]int{"count": counts.Of(state)}))
+	}
+	_, err = fmt.Fprintln(e.out, counts.Of(state))
+	return err
+}
+
+const forgottenRefusals = "the server has forgotten some refusals, so some offline devices may have been refused too"
 
 func listedDeviceRow(d client.Device) []string {
 	connection, lastSeen, alarms := "offline", "never", ""
@@ -83,7 +156,7 @@ func deviceCount(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		return answerOf(r.api().CountDevices(ctx, r.org, *filter)).print(e, func(counts client.DeviceCounts) error {
 			if counts.MoreRefused {
-				e.note("the server has forgotten some refusals, so some offline devices may have been refused too")
+				e.note(forgottenRefusals)
 			}
 			row := mapped([]int64{counts.Total, counts.Online, counts.Offline, counts.Refused, counts.Disabled, counts.InAlarm}, itoa)
 			return e.table([]string{"TOTAL", "ONLINE", "OFFLINE", "REFUSED", "DISABLED", "IN ALARM"}, [][]string{row})

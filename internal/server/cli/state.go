@@ -177,6 +177,7 @@ func stateLagging(e *env) *cobra.Command {
 	c.Aliases = []string{"list"}
 	c.Flags().StringVar(&q.Type, "type", "", "only devices of this type")
 	c.Flags().StringVar(&q.Group, "group", "", "only devices in this resource group")
+	whereFlag(c, &q.Where, "only devices that meet this condition")
 	pageFlags(c, &q.Limit, &q.After)
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		found, err := readLagging(ctx, r, q)

@@ -3,18 +3,14 @@ package console
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/natural"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -31,8 +27,6 @@ const (
 
 	// valueOrder and a channel sort the list by its latest values.
 	valueOrder = "value:"
-	// maxSortedByValue bounds such a list, since each value takes a lookup.
-	maxSortedByValue = 1000
 
 	// columnsCookie remembers the chosen columns, for one organisation at a time.
 	columnsCookie = "__Host-keepmq-columns"
@@ -195,74 +189,4 @@ func (c valueColumns) values(ctx context.Context, channels []history.Channel, di
 		}
 	}
 	return values, nil
-}
-
-// last returns the latest reading of a device's channel, or nil.
-func (v valueReader) last(ctx context.Context, d records.Device, name string) (*tsdb.Point, error) {
-	channels, err := v.channels(ctx, d)
-	for _, c := range channels {
-		if c.Channel == name {
-			return c.Last(ctx)
-		}
-	}
-	return nil, err
-}
-
-// findByValue is Inventory.Find for an order by a channel's latest value. Its cursor is an
-// offset. If there are too many devices for that, it sorts them by name, and the page says so.
-func (s *server) findByValue(ctx context.Context, actor iam.Actor, p *devicesPage, values valueReader, q inventory.Query) (inventory.Result, error) {
-	order, descending := strings.CutPrefix(q.Sort, "-")
-	channel := strings.TrimPrefix(order, valueOrder)
-	all, err := s.Inventory.Find(ctx, actor, p.Org.ID, inventory.Query{Filter: q.Filter, Page: iam.Page{Limit: maxSortedByValue}})
-	if err != nil {
-		return all, err
-	}
-	if all.Next != "" {
-		p.Notice = fmt.Sprintf("Sorted by name: at most %s devices can be sorted by a value. Narrow the list first.", grouped(maxSortedByValue))
-		p.Sort, q.Sort = inventory.ByName, inventory.ByName
-		return s.Inventory.Find(ctx, actor, p.Org.ID, q)
-	}
-	offset, err := strconv.Atoi(cmp.Or(q.Page.After, "0"))
-	if err != nil || offset < 0 {
-		return all, errs.E(errs.Invalid, "after is not a position in this list; start again without it")
-	}
-	latest := map[[2]string]*tsdb.Point{}
-	for _, row := range all.Rows {
-		latest[[2]string{row.Type, row.ID}], err = values.last(ctx, row.Device, channel)
-		if err != nil {
-			return all, err
-		}
-	}
-	slices.SortStableFunc(all.Rows, func(a, b inventory.Row) int {
-		return compareReadings(latest[[2]string{a.Type, a.ID}], latest[[2]string{b.Type, b.ID}], descending)
-	})
-	all.Rows = all.Rows[min(offset, len(all.Rows)):]
-	if len(all.Rows) > q.Page.Limit {
-		all.Rows, all.Next = all.Rows[:q.Page.Limit], strconv.Itoa(offset+q.Page.Limit)
-	}
-	return all, nil
-}
-
-// compareReadings puts numbers before texts, and missing readings last, in either direction.
-func compareReadings(a, b *tsdb.Point, descending bool) int {
-	const number, text, missing = 0, 1, 2
-	kind := func(p *tsdb.Point) int {
-		switch {
-		case p == nil:
-			return missing
-		case p.Count == 0:
-			return text
-		}
-		return number
-	}
-	if kind(a) != kind(b) || a == nil {
-		return kind(a) - kind(b)
-	}
-	if descending {
-		a, b = b, a
-	}
-	if kind(a) == text {
-		return natural.Compare(a.Text, b.Text)
-	}
-	return cmp.Compare(a.Mean(), b.Mean())
 }

@@ -2,15 +2,20 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A devicesPage finds devices and gateways.
@@ -22,7 +27,9 @@ type devicesPage struct {
 	Filter  bulk.Filter
 	Types   []choice
 	Groups  []choice
-	Loading bool // the inventory is not ready yet
+	Loading bool // the inventory is not ready yet, so there are no Counts, and at most the first Devices
+
+	BadCondition string // why the filter's condition cannot be read
 
 	Counts  inventory.Counts
 	Sort    string // as inventory.Query has it, or valueOrder and a channel
@@ -62,10 +69,10 @@ func (s *server) devices(w http.ResponseWriter, r *http.Request, actor iam.Actor
 		return err
 	}
 	p.Loading = !ready
-	if ready {
-		if err := s.findDevices(r, actor, &p); err != nil {
-			return err
-		}
+	if _, err := selector.Parse(p.Filter.Where); err != nil {
+		p.BadCondition = errs.Message(err) // it may be half typed
+	} else if err := s.findDevices(r, actor, &p); err != nil {
+		return err
 	}
 	return s.render(w, r, http.StatusOK, "devices.html", p)
 }
@@ -80,8 +87,9 @@ func (s *server) findDevices(r *http.Request, actor iam.Actor, p *devicesPage) e
 	filter, _ := p.Filter.OfInventory()
 	q := inventory.Query{Filter: filter, Sort: p.Sort, Page: iam.Page{Limit: devicesPerPage, After: p.query.Get("after")}}
 	var found inventory.Result
-	if strings.HasPrefix(strings.TrimPrefix(p.Sort, "-"), valueOrder) {
-		found, err = s.findByValue(ctx, actor, p, values, q)
+	q.Sort = strings.Replace(q.Sort, valueOrder, inventory.ByChannel, 1)
+	if p.Loading {
+		found.Rows, err = s.firstDevices(ctx, actor, p.Org.ID, q)
 	} else {
 		found, err = s.Inventory.Find(ctx, actor, p.Org.ID, q)
 	}
@@ -106,12 +114,25 @@ func (s *server) findDevices(r *http.Request, actor iam.Actor, p *devicesPage) e
 	return nil
 }
 
+// firstDevices returns the start of a plain list from the registry, which needs no inventory. For other lists it returns none.
+func (s *server) firstDevices(ctx context.Context, actor iam.Actor, org auth.OrgID, q inventory.Query) ([]inventory.Row, error) {
+	if q.Filter != (inventory.Filter{Type: q.Type}) || q.Sort != inventory.ByName || q.Page.After != "" {
+		return nil, nil
+	}
+	found, _, err := s.registry.Devices.Devices(ctx, actor, org, devices.DeviceFilter{Type: q.Type}, q.Page)
+	if err != nil {
+		return nil, err
+	}
+	return s.Inventory.Rows(ctx, actor, org, found...)
+}
+
 // filterOf reads what devices a request asks for.
 func filterOf(q url.Values) bulk.Filter {
 	state := q.Get("state")
 	formerNames := map[string]string{bulk.Connected: inventory.Online, bulk.Away: inventory.Offline} // in bookmarks
 	return bulk.Filter{
 		Search:  strings.TrimSpace(q.Get("search")),
+		Where:   strings.TrimSpace(q.Get("where")),
 		Type:    q.Get("type"),
 		Prefix:  strings.TrimSpace(q.Get("name")),
 		Gateway: q.Get("gateway"),

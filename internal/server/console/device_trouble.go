@@ -98,6 +98,10 @@ func (p devicePage) offline() *trouble {
 			t.Links = []tab{{Words: "Go to " + gatewayID, Address: pageOf("/devices/one", p.Org.ID, "type", gatewayType, "id", gatewayID)}}
 		}
 		return t
+	case last.Client == "" && !p.LastSeen.IsZero():
+		t.Level, t.Title = "off", "Reports through an application"
+		t.Remedy = "It has no connection of its own, so it counts as offline."
+		return t
 	case last.Client == "":
 		t.Level, t.Title = "off", "Never connected"
 		t.Remedy = "If it is trying, check its network, the server's address and port, its client identifier, and that it trusts the server's certificate."

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -36,6 +37,8 @@ func (s *server) showGroups(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	}
 	p.Pages = pageAfter(r, next)
 	p.Form = append([]input{{Name: "group", Label: "Short name", Value: typed.ID, Hint: "Letters, digits, dots, underscores and hyphens. You cannot change it later.", Max: 36}}, aboutGroup(typed)...)
+	p.Form = append(p.Form, input{Name: "where", Label: "Condition", Value: typed.Where, Max: selector.MaxLength, Optional: true,
+		Hint: `Such as type = "meter" and metadata.region = "north". Without one, you add the devices by hand. You cannot change it later.`})
 	return s.render(w, r, p.status(), "groups.html", p)
 }
 
@@ -49,6 +52,7 @@ func aboutGroup(g records.Group) []input {
 
 func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	g := records.Group{Org: org.ID, ID: r.PostFormValue("group"), Name: r.PostFormValue("name"), Description: r.PostFormValue("description")}
+	g.Where = posted(r, "where")
 	if _, err := s.registry.Devices.CreateGroup(r.Context(), actor, g); err != nil {
 		var p groupsPage
 		if err := p.refused(err); err != nil {
@@ -84,10 +88,13 @@ func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if p.Group, err = s.registry.Devices.Group(ctx, actor, org, id); err != nil {
 		return err
 	}
-	members := inventory.Query{Filter: inventory.Filter{Group: id}, Page: iam.Page{Limit: iam.MaxLimit, After: r.URL.Query().Get("after")}}
-	found, err := s.Inventory.Find(ctx, actor, org, members)
-	if err != nil {
-		return err
+	members := inventory.Query{Filter: inventory.Filter{Group: id}, Page: iam.Page{Limit: devicesPerPage, After: r.URL.Query().Get("after")}}
+	var found inventory.Result
+	if p.Group.State == "" {
+		found, err = s.Inventory.Find(ctx, actor, org, members)
+		if err != nil {
+			return err
+		}
 	}
 	p.Devices, p.Pages, p.Form = found.Rows, pageAfter(r, found.Next), aboutGroup(p.Group)
 	p.Gateway = auth.CheckName("group", id) != nil // nobody can make one of such a name

@@ -56,7 +56,9 @@ func (p devicesPage) Deeds() (all []choice) {
 func (p devicesPage) Hidden() [][2]string { return hiddenFilter(p.Filter) }
 
 func hiddenFilter(f bulk.Filter) (all [][2]string) {
-	for _, x := range [][2]string{{"search", f.Search}, {"type", f.Type}, {"name", f.Prefix}, {"state", f.State}, {"group", f.Group}, {"gateway", f.Gateway}} {
+	for _, x := range [][2]string{
+		{"search", f.Search}, {"where", f.Where}, {"type", f.Type}, {"name", f.Prefix}, {"state", f.State}, {"group", f.Group}, {"gateway", f.Gateway},
+	} {
 		if x[1] != "" {
 			all = append(all, x)
 		}

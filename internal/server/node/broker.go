@@ -72,6 +72,7 @@ func (n *Node) openBroker() (err error) {
 	c.Schemas = n.registry.Verifier
 	c.LimitLog, c.Refusals, c.Restored = n.limitLog, n.registry.RefusalLog, n.lastRestore
 	c.Connected, c.Disconnected, c.Used, c.Gone = n.noteConnect, n.noteDisconnect, n.noteUse, n.monitor.Forget
+	c.Reported = func(r broker.Report) { n.presence.Reported(r.Org, r.Device, r.At) }
 	c.Refused, c.Failed, c.Answered = n.noteRefused, n.noteFailed, n.answered()
 	if p := n.placed; p != nil {
 		n.fronts = brokerlink.NewHub(brokerlink.HubConfig{Broker: c, Superseded: n.noteSuperseded, VerifyClient: n.verifyClient,

@@ -299,6 +299,7 @@ func (s Set) Run(ctx context.Context) {
 	workers.Go(func() { s.Personal.Run(ctx) })
 	workers.Go(func() { s.Erasure.Run(ctx) })
 	workers.Go(func() { s.Inventory.Run(ctx) })
+	workers.Go(func() { s.Inventory.Devices.Run(ctx) })
 	workers.Go(func() { s.Deliveries.Run(ctx) })
 	workers.Go(func() { s.Downlink.Run(ctx) })
 	workers.Go(func() { s.Commands.Run(ctx) })

@@ -44,6 +44,7 @@ type Tx struct {
 	tx        *sql.Tx
 	committed []func()
 	undone    []func()
+	inDoubt   []func()
 	priority  Priority
 	keys      Keys
 }
@@ -72,6 +73,13 @@ func (t *Tx) OnCommit(fn func()) { t.committed = append(t.committed, fn) }
 // elsewhere on its behalf. It is not called when the commit itself failed: then
 // nobody knows whether the change is there.
 func (t *Tx) OnUndo(fn func()) { t.undone = append(t.undone, fn) }
+
+// UnlessUndone is OnCommit, but also calls fn if the commit itself failed, and so may have happened.
+// It is for invalidating a cache.
+func (t *Tx) UnlessUndone(fn func()) {
+	t.OnCommit(fn)
+	t.inDoubt = append(t.inDoubt, fn)
+}
 
 // A Beginner begins transactions: *sql.DB or *sql.Conn.
 type Beginner interface {
@@ -103,6 +111,9 @@ func Transact(ctx context.Context, b Beginner, opts *sql.TxOptions, fn func(*Tx)
 	}
 	committing = true
 	if err := inner.Commit(); err != nil {
+		for _, f := range tx.inDoubt {
+			f()
+		}
 		return fmt.Errorf("commit transaction: %w", err)
 	}
 	// Commit point: the change is on disk.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -134,25 +135,9 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 	return all[0], nil
 }
 
-// Standing counts the alarms that have not cleared, by source. It returns none to a caller
-// who may not see alarms.
-func (s *Service) Standing(ctx context.Context, a iam.Actor, org auth.OrgID) (map[string]int, error) {
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
-	if errs.CodeOf(err) == errs.Denied {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	within, args := withinReach(reach, org)
-	sources, err := store.Column[string](ctx, s.DB,
-		`SELECT source FROM alarm WHERE org = $1 AND cleared_at = 0 AND `+within, args...)
-	if err != nil {
-		return nil, err
-	}
-	counts := make(map[string]int, len(sources))
-	for _, source := range sources {
-		counts[source]++
-	}
-	return counts, nil
+// Standing returns the alarms that have not cleared, each as its source, a space and its rule. It checks no permission.
+func (s *Service) Standing(ctx context.Context, org auth.OrgID) (nameset.Set, error) {
+	const q = `SELECT source || ' ' || rule FROM alarm WHERE org = $1 AND cleared_at = 0 AND source NOT LIKE '% %'`
+	names, err := store.Column[string](iam.ForOrg(ctx, org), s.DB, q, org)
+	return nameset.Of(names...), err
 }

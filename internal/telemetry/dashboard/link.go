@@ -180,7 +180,7 @@ func (s *Service) insertLink(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 		return errs.E(errs.Exhausted, "a dashboard can have %d links; revoke one first", maxLinks)
 	}
 	if l.Group != "" {
-		if _, err := records.ReadGroup(ctx, tx, org, l.Group); err != nil {
+		if err := records.CheckGrantsAccess(ctx, tx, org, l.Group); err != nil {
 			return err
 		}
 	}

@@ -82,6 +82,9 @@ func (l *Link) checkSubjects(ctx context.Context, tx *store.Tx, org auth.OrgID) 
 		if group, err = records.ReadGroup(ctx, tx, org, l.Group); err != nil {
 			return err
 		}
+		if group.State == records.GroupDeleting {
+			return records.NoGroup(l.Group)
+		}
 	}
 	var device records.Device
 	if l.Device != "" {

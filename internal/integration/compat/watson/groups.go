@@ -1,14 +1,13 @@
 package watson
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -86,39 +85,25 @@ func (s *server) updateGroup(ctx context.Context, c *compat.Call) (any, error) {
 	return reply(g, err, groupOf)
 }
 
-// groupDevices lists the devices of a group: on one page, unless it is that of a gateway
-// with very many.
+// groupDevices lists the devices of a group.
 func (s *server) groupDevices(ctx context.Context, c *compat.Call) (any, error) {
 	p, err := pageOf(c, nil)
 	if err != nil {
 		return nil, err
 	}
-	names, err := s.Registry.Devices.GroupDevices(ctx, c.Actor, c.Org, c.Path("group"))
+	group := c.Path("group")
+	names, next, err := s.Registry.Devices.GroupMembers(ctx, c.Actor, c.Org, group, iam.Page{Limit: first(p.Limit, 1000), After: p.After})
 	if err != nil {
 		return nil, err
 	}
-	total := int64(len(names))
-	typ, id, _ := strings.Cut(p.After, ":")
-	names = slices.DeleteFunc(names, func(n records.DeviceName) bool {
-		return p.After != "" && cmp.Or(strings.Compare(n.Type, typ), strings.Compare(n.ID, id)) <= 0
+	all, err := s.Registry.Devices.DevicesNamed(ctx, c.Actor, c.Org, names)
+	if err != nil {
+		return nil, err
+	}
+	return newList(p, all, next, deviceOf, func() (int64, error) {
+		g, err := s.Registry.Devices.Group(ctx, c.Actor, c.Org, group)
+		return g.Members, err
 	})
-	next := ""
-	if most := first(p.Limit, 1000); len(names) > most {
-		names = names[:most]
-		next = names[most-1].Type + ":" + names[most-1].ID
-	}
-	all := make([]records.Device, 0, len(names))
-	for _, n := range names {
-		d, err := s.Registry.Devices.Device(ctx, c.Actor, c.Org, n.Type, n.ID)
-		if errs.CodeOf(err) == errs.NotFound { // deleted meanwhile
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, d)
-	}
-	return newList(p, all, next, deviceOf, func() (int64, error) { return total, nil })
 }
 
 func (s *server) groupIDs(ctx context.Context, c *compat.Call) (any, error) {

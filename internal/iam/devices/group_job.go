@@ -1,0 +1,104 @@
+package devices
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// groupBatch is how many devices one transaction looks at to fill or to empty a group.
+const groupBatch = 1000
+
+// Run fills new groups and empties deleted ones, until ctx ends. After a restart it goes on where it was.
+func (r *Service) Run(ctx context.Context) {
+	background.Run(ctx, r.core.Log, background.Job{
+		Do:      r.advanceGroups,
+		AtStart: true,
+		Wake:    r.unfinishedGroups,
+		Retry:   background.RetryAfter(time.Second),
+		Failure: "cannot fill or empty a group; trying again",
+	})
+}
+
+// advanceGroups does one batch for each unfinished group, which wakes the job again if there is more to do.
+func (r *Service) advanceGroups(ctx context.Context) error {
+	const q = `SELECT ` + records.GroupColumns + ` FROM resource_group WHERE state <> ''`
+	groups, err := iam.List[records.Group](store.ForAll(ctx), r.core, q)
+	for _, g := range groups {
+		err = errors.Join(err, r.advanceGroup(iam.ForOrg(ctx, g.Org), g.Org, g.ID))
+	}
+	return err
+}
+
+func (r *Service) advanceGroup(ctx context.Context, org auth.OrgID, id string) error {
+	return r.core.DB.Update(ctx, func(tx *store.Tx) error {
+		g, err := records.ReadGroup(ctx, tx, org, id)
+		switch {
+		case errs.CodeOf(err) == errs.NotFound:
+			return nil
+		case g.State == records.GroupFilling:
+			return r.fillSome(ctx, tx, g)
+		case g.State == records.GroupDeleting:
+			return r.emptySome(ctx, tx, org, id)
+		}
+		return err
+	})
+}
+
+// fillSome adds the next devices that meet a group's condition. Those that change meanwhile are moved by regroup.
+func (r *Service) fillSome(ctx context.Context, tx *store.Tx, g records.Group) error {
+	cursor, err := store.Value[string](ctx, tx, `SELECT filled_to FROM resource_group WHERE org = $1 AND id = $2`, g.Org, g.ID)
+	if err != nil {
+		return err
+	}
+	selection, err := WholeOrg(g.Org).Select(ctx, tx, selector.Selector{Where: g.Where})
+	if err != nil {
+		return err
+	}
+	selection.stated = true
+	batch, err := selection.Next(ctx, tx, records.SplitName(cursor), groupBatch)
+	if err != nil {
+		return err
+	}
+	members, err := records.MembersAmong(ctx, tx, g.Org, g.ID, batch.Devices)
+	if err != nil {
+		return err
+	}
+	if err := r.move(ctx, tx, g.Org, g.ID, without(batch.Devices, members), nil); err != nil {
+		return err
+	}
+	if batch.Done {
+		return r.setGroupState(ctx, tx, g.Org, g.ID, "", "")
+	}
+	return r.setGroupState(ctx, tx, g.Org, g.ID, records.GroupFilling, batch.Cursor.String())
+}
+
+// emptySome removes the next members of a deleted group, and with the last ones the group.
+func (r *Service) emptySome(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) error {
+	q, args := records.GroupDevices(org, id)
+	members, err := records.ReadNames(ctx, tx, q+` LIMIT `+strconv.Itoa(groupBatch), args...)
+	if err != nil {
+		return err
+	}
+	if err := r.move(ctx, tx, org, id, nil, members); err != nil {
+		return err
+	}
+	if len(members) == groupBatch {
+		return r.setGroupState(ctx, tx, org, id, records.GroupDeleting, "")
+	}
+	return store.Exec(ctx, tx, `DELETE FROM resource_group WHERE org = $1 AND id = $2`, org, id)
+}
+
+func (r *Service) setGroupState(ctx context.Context, tx *store.Tx, org auth.OrgID, id, state, cursor string) error {
+	tx.UnlessUndone(r.unfinishedGroups.Notify)
+	return store.Exec(ctx, tx, `UPDATE resource_group SET state = $3, filled_to = $4 WHERE org = $1 AND id = $2`, org, id, state, cursor)
+}

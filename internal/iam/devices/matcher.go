@@ -1,0 +1,136 @@
+package devices
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/keepmq/keepmq/internal/base/nameset"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Matcher is a selector's result in memory, for lists and sums that test a whole fleet. It is a snapshot,
+// and safe for concurrent use.
+type Matcher struct {
+	Type string // "": any
+	// Within has the unions that must each contain a device: for the reach, the group, the names and the condition.
+	Within []nameset.Union
+}
+
+// Has reports whether a device, given as TYPE:ID, is selected. Without Within, it does not check that the device exists.
+func (m Matcher) Has(name string) bool {
+	if m.Type != "" && records.SplitName(name).Type != m.Type {
+		return false
+	}
+	for _, union := range m.Within {
+		if !union.Has(name) {
+			return false
+		}
+	}
+	return true
+}
+
+// Matcher checks a selector as Reach.Select does, and returns what it selects now. The first use of a group or
+// a condition reads its devices, and later ones read only the changes. Do not call it in a transaction.
+func (r *Service) Matcher(ctx context.Context, x Reach, s selector.Selector) (Matcher, error) {
+	ctx = iam.ForOrg(ctx, x.org)
+	selection, err := store.Read(ctx, r.core, func(tx *store.Tx) (Selection, error) { return x.Select(ctx, tx, s) })
+	if err != nil {
+		return Matcher{}, err
+	}
+	m := Matcher{Type: s.Type}
+	if x.limited || s.Group != "" {
+		groups := x.groups
+		if s.Group != "" {
+			groups = []string{s.Group} // Select has checked that it is within reach
+		}
+		members, err := r.access.Members(ctx, x.org, groups...)
+		if err != nil {
+			return Matcher{}, err
+		}
+		m.Within = append(m.Within, members)
+	}
+	if len(s.Devices) > 0 {
+		named, err := selection.Among(ctx, r.core, s.Devices)
+		m.Within = append(m.Within, nameset.Union{nameset.Of(records.JoinNames(named)...)})
+		return m, err
+	}
+	if s.Where != "" {
+		whole := Selection{Selector: selector.Selector{Where: s.Where}, reach: WholeOrg(x.org), condition: selection.condition}
+		matching, err := r.conditions.of(selectedDevices{r.core, whole}).Get(ctx)
+		if err != nil {
+			return Matcher{}, iam.Outage.Wrap(err)
+		}
+		m.Within = append(m.Within, nameset.Union{matching})
+	}
+	return m, nil
+}
+
+// cachedConditions is how many results of conditions an organisation keeps in memory, at about 20 bytes a device.
+const cachedConditions = 16
+
+// A conditionCache has the devices that meet the conditions which were used last. It is a Watcher.
+type conditionCache struct {
+	mu    sync.Mutex                       // guards byOrg
+	byOrg map[auth.OrgID][]cachedCondition // the last used comes first
+}
+
+type cachedCondition struct {
+	where   string
+	devices *nameset.Cache
+}
+
+func (c *conditionCache) of(source selectedDevices) *nameset.Cache {
+	org, where := source.selection.reach.org, source.selection.Where
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := c.byOrg[org]
+	wanted := cachedCondition{where, nameset.NewCache(source)}
+	if i := slices.IndexFunc(all, func(x cachedCondition) bool { return x.where == where }); i >= 0 {
+		wanted = all[i]
+		all = slices.Delete(all, i, i+1)
+	}
+	c.byOrg[org] = slices.Insert(all[:min(len(all), cachedConditions-1)], 0, wanted)
+	return wanted.devices
+}
+
+// DeviceChanged implements Watcher.
+func (c *conditionCache) DeviceChanged(org auth.OrgID, name records.DeviceName) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, x := range c.byOrg[org] {
+		x.devices.MarkStale(name.String())
+	}
+}
+
+// OrgChanged implements Watcher.
+func (c *conditionCache) OrgChanged(org auth.OrgID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.byOrg, org)
+}
+
+// selectedDevices is the nameset.Source of a Selection.
+type selectedDevices struct {
+	db        store.Viewer
+	selection Selection
+}
+
+// Next implements nameset.Source.
+func (s selectedDevices) Next(ctx context.Context, cursor string) (names []string, next string, err error) {
+	batch, err := s.selection.Next(ctx, s.db, records.SplitName(cursor), scanBatch)
+	if !batch.Done {
+		next = batch.Cursor.String()
+	}
+	return records.JoinNames(batch.Devices), next, err
+}
+
+// Among implements nameset.Source.
+func (s selectedDevices) Among(ctx context.Context, names []string) ([]string, error) {
+	selected, err := s.selection.Among(ctx, s.db, records.SplitNames(names))
+	return records.JoinNames(selected), err
+}
