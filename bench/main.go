@@ -34,7 +34,8 @@ type bench struct {
 	sustain time.Duration // of the row sustained
 	// How far the rows of growth go, and how many messages are drained.
 	connections, orgs, stored, subscriptions, retained int
-	sessions                                           int // of the row restart
+	sessions                                           int   // of the row restart
+	fleets                                             []int // of the row million
 
 	// fleetNice lowers the priority of the clients of a storm. Tests leave it at 0, or a busy machine would starve them.
 	fleetNice int
@@ -88,6 +89,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f.IntVar(&b.sessions, "sessions", 10_000, "sessions of the row restart, each with fifty stored messages")
 	f.StringVar(&b.profile, "profile", "", "folder for what /proc says of each broker over time, and the generator's own profile")
 	f.StringVar(&b.out, "out", "bench/out", "folder for the results as JSON")
+	b.fleets = []int{1_000_000, 100_000}
+	f.Func("fleets", "comma-separated numbers of devices of the row million (default 1000000,100000)", b.setFleets)
 	binary := f.String("keepmq", "bin/keepmq", "our server")
 	limit := f.Duration("limit", 2*time.Hour, "end the run after this time")
 	if err := f.Parse(args); err != nil {

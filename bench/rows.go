@@ -101,6 +101,7 @@ func allRows() []row {
 		{"recorded", "2,000 devices send five-field JSON events, QoS 1, one alarm rule", recordedRow},
 		{"sustained", "the same load, sustained", sustainedRow},
 		{"sizing", "each device sends such an event every ten seconds", sizingRow},
+		{"million", "one organisation of meters behind gateways, and its daily jobs", millionRow},
 	}
 	for _, w := range []struct {
 		name, title string

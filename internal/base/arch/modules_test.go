@@ -23,7 +23,7 @@ var direct = strings.Fields(`
 	github.com/theupdateframework/go-tuf/v2 github.com/sigstore/sigstore
 	github.com/twmb/franz-go github.com/twmb/franz-go/pkg/kmsg github.com/twmb/franz-go/pkg/kfake
 	github.com/fxamacker/cbor/v2 github.com/influxdata/line-protocol/v2 github.com/gopcua/opcua github.com/hashicorp/yamux go.etcd.io/raft/v3 go.bug.st/serial golang.org/x/net
-	golang.org/x/crypto golang.org/x/mod golang.org/x/sys golang.org/x/term golang.org/x/text golang.org/x/time modernc.org/sqlite pgregory.net/rapid github.com/anishathalye/porcupine`)
+	golang.org/x/crypto golang.org/x/mod golang.org/x/sync golang.org/x/sys golang.org/x/term golang.org/x/text golang.org/x/time modernc.org/sqlite pgregory.net/rapid github.com/anishathalye/porcupine`)
 
 type module struct {
 	Path, Version, Dir, GoMod string

@@ -64,6 +64,7 @@ var Resources = []resource.Resource{{
 	Name:    "resource group",
 	Subject: "resource groups",
 	Routes:  "org/groups watson/groups watson/accesscontrol",
+	Views:   "org/groups/*/devices",
 	Actions: "group.create group.delete group.describe group.devices",
 	Tables:  resource.Tables{Device: "resource_group_device", Org: "resource_group resource_group_holder"},
 	PersonRows: []resource.PersonRows{
@@ -72,7 +73,7 @@ var Resources = []resource.Resource{{
 	},
 	Export: []resource.Part{
 		{Name: "groups", Path: "/groups"},
-		{Name: "group-devices", Parent: "groups", Path: "/groups/{id}/devices"},
+		{Name: "group-devices", Parent: "groups", Path: "/groups/{id}/members?limit=1000"},
 		{Name: "watson-groups"},
 	},
 	Import: []resource.Step{

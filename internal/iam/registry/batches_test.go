@@ -80,7 +80,7 @@ func TestBatch(t *testing.T) {
 	check(t, err)
 	more, end, err := w.Enrolment.BatchUses(ctx, w.admin, org, b.ID, iam.Page{Limit: 2, After: next})
 	check(t, err)
-	if got := fmt.Sprint(uses[0].Device, uses[1].Device, more[0].Device, end); got != "{g hall-1-a} {t hall-1-a} {t hall-3-a}" || uses[0].Address != "192.0.2.9" {
+	if got := fmt.Sprint(uses[0].Device, uses[1].Device, more[0].Device, end); got != "g:hall-1-a t:hall-1-a t:hall-3-a" || uses[0].Address != "192.0.2.9" {
 		t.Errorf("used by %s: %+v", got, uses)
 	}
 }

@@ -66,12 +66,12 @@ var infoKeys = map[string]string{
 	"firmware": "fwVersion", "firmware_version": "fwVersion",
 	"hardware": "hwVersion", "hardware_version": "hwVersion",
 	"serial": "serialNumber", "serial_number": "serialNumber",
-	"location": "descriptiveLocation", "descriptive_location": "descriptiveLocation",
+	"place": "descriptiveLocation", "location": "descriptiveLocation", "descriptive_location": "descriptiveLocation",
 	"manufacturer": "manufacturer", "model": "model", "device_class": "deviceClass", "description": "description",
 }
 
 const fieldNames = "type, id, gateway, disabled, firmware, hardware, model, manufacturer, serial, device_class, " +
-	"description, location or metadata.KEY"
+	"description, place or metadata.KEY"
 
 // A field is the left side of a comparison.
 type field struct {

@@ -73,9 +73,9 @@ func Find(ctx context.Context, api *client.Client) ([]string, error) {
 	}
 }
 
-// devicesOf lists an organisation's devices: all of the fleet's, or else some that are not.
-func devicesOf(ctx context.Context, api *client.Client, org string) ([]client.Device, error) {
-	page, err := api.ListDevices(ctx, org, client.ListDevicesQuery{Limit: 1000})
+// devicesOf lists the first of an organisation's devices that meet a condition: more than the cold chain has.
+func devicesOf(ctx context.Context, api *client.Client, org, where string) ([]client.Device, error) {
+	page, err := api.ListDevices(ctx, org, client.ListDevicesQuery{Limit: 1000, Where: where})
 	if err != nil {
 		return nil, fmt.Errorf("list the devices of %s: %w", org, err)
 	}
@@ -84,7 +84,7 @@ func devicesOf(ctx context.Context, api *client.Client, org string) ([]client.De
 
 // Running reports whether devices are connected to a simulation's organisation.
 func Running(ctx context.Context, api *client.Client, org string) (bool, error) {
-	devices, err := devicesOf(ctx, api, org)
+	devices, err := devicesOf(ctx, api, org, "")
 	return slices.ContainsFunc(devices, func(d client.Device) bool { return d.Connected }), err
 }
 
@@ -101,7 +101,7 @@ func Remove(ctx context.Context, api *client.Client, org string) error {
 	if !isSimulated(current) {
 		return fmt.Errorf("organisation %s %w, because it was renamed", org, ErrKept)
 	}
-	devices, err := devicesOf(ctx, api, org)
+	devices, err := devicesOf(ctx, api, org, fmt.Sprintf("manufacturer != %q", meterMaker))
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,9 @@ var ErrRemoved = errors.New("the simulated fleet was removed from the server")
 // Run connects the devices, calls ready, and has them send events until ctx ends. A device
 // comes back after it was disconnected or the server has restarted.
 func (s *Simulation) Run(ctx context.Context, ready func()) error {
+	if s.meters != nil {
+		return s.meters.run(ctx, ready)
+	}
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
@@ -39,7 +42,7 @@ func (s *Simulation) Run(ctx context.Context, ready func()) error {
 		if d.fault == wrongToken {
 			continue
 		}
-		conn, err := s.connect(ctx, d, d.token)
+		conn, err := s.config.dial(ctx, d.clientID, d.token)
 		if ctx.Err() != nil {
 			break
 		}
@@ -63,19 +66,19 @@ func (s *Simulation) Run(ctx context.Context, ready func()) error {
 	return nil
 }
 
-func (s *Simulation) connect(ctx context.Context, d *device, token string) (*mqttclient.Client, error) {
+func (c Config) dial(ctx context.Context, clientID, token string) (*mqttclient.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectIn)
 	defer cancel()
 	return mqttclient.Dial(ctx, mqttclient.Config{
-		Address: s.config.Broker, TLS: s.config.TLS.Clone(), CleanStart: true,
-		ClientID: d.clientID, Username: "use-token-auth", Password: secret.New(token),
+		Address: c.Broker, TLS: c.TLS.Clone(), CleanStart: true,
+		ClientID: clientID, Username: "use-token-auth", Password: secret.New(token),
 	})
 }
 
 // keepFailing is the life of a device with a wrong token.
 func (s *Simulation) keepFailing(ctx context.Context, d *device) {
 	for {
-		conn, err := s.connect(ctx, d, "factory-default-token")
+		conn, err := s.config.dial(ctx, d.clientID, "factory-default-token")
 		if err == nil {
 			conn.Abort()
 		}
@@ -118,7 +121,7 @@ func (s *Simulation) reconnect(ctx context.Context, d *device) (*mqttclient.Clie
 		if stored.Disabled {
 			continue
 		}
-		conn, err := s.connect(ctx, d, d.token)
+		conn, err := s.config.dial(ctx, d.clientID, d.token)
 		if err == nil {
 			return conn, nil
 		}

@@ -5,6 +5,7 @@
 package simulate
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	_ "embed"
@@ -31,6 +32,11 @@ type Config struct {
 	API    *client.Client // of an administrator of the installation
 	Broker string         // host:port
 	TLS    *tls.Config
+
+	// Meters, if set, is the size of a fleet of meters, which takes the place of the cold chain. It needs the next two fields.
+	Meters   int
+	Progress func(registered int)
+	Warn     func(error) // a gateway could not report, and will try again; called from any goroutine
 }
 
 // A Simulation is a fleet that exists on a server.
@@ -40,10 +46,11 @@ type Simulation struct {
 
 	config Config
 	fleet  []*device
+	meters *Meters // nil for the cold chain
 }
 
 // Devices returns the size of the fleet.
-func (s *Simulation) Devices() int { return len(s.fleet) }
+func (s *Simulation) Devices() int { return cmp.Or(s.config.Meters, len(s.fleet)) }
 
 // Create makes the organisation with its devices, their history, alarm rules and a dashboard.
 // If that fails, it removes the organisation again.
@@ -60,7 +67,9 @@ func Create(ctx context.Context, config Config) (*Simulation, error) {
 }
 
 func (s *Simulation) populate(ctx context.Context) error {
-	api := s.config.API
+	if s.config.Meters > 0 {
+		return s.populateWithMeters(ctx)
+	}
 	for _, typ := range deviceTypes {
 		if err := s.createType(ctx, typ); err != nil {
 			return fmt.Errorf("create type %s: %w", typ.id, err)
@@ -79,7 +88,12 @@ func (s *Simulation) populate(ctx context.Context) error {
 			return fmt.Errorf("create group %s: %w", depot.group, err)
 		}
 	}
-	for _, rule := range alarmRules {
+	return s.createRulesAndDashboard(ctx, alarmRules, dashboard)
+}
+
+func (s *Simulation) createRulesAndDashboard(ctx context.Context, rules []client.AlarmRule, dashboard json.RawMessage) error {
+	api := s.config.API
+	for _, rule := range rules {
 		if _, err := api.CreateAlarmRule(ctx, s.Org, rule); err != nil {
 			return fmt.Errorf("create alarm rule %q: %w", rule.Name, err)
 		}

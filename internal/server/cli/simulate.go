@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/spf13/cobra"
 
@@ -13,15 +16,20 @@ import (
 func simulateCommand(e *env) *cobra.Command {
 	var remove bool
 	var broker string
+	var meters int
 	c := newCommand("simulate", "Run a simulated fleet of 40 devices, with history, an alarm and a dashboard", args(0, 0))
 	c.Long = "Run a simulated fleet of 40 cold rooms, freezers, meters and trucks over real MQTT connections.\n\n" +
 		"It lives in an organisation of its own, which is deleted when you press Ctrl-C. If the command is\n" +
 		"killed, the next run or --remove deletes it. You must be an administrator of the server."
 	c.Flags().BoolVar(&remove, "remove", false, "only remove a simulated fleet, also one that is running")
 	c.Flags().StringVar(&broker, "broker", "", "the MQTT address, as host:port (default: $KEEPMQ_BROKER, else where you are signed in)")
+	c.Flags().IntVar(&meters, "devices", 0, "instead, run this many meters with five channels each, behind gateways")
 	return withRun(c, func(ctx context.Context, _ []string) error {
 		if e.org != "" {
 			return usage(c, "the fleet gets an organisation of its own; leave out --org")
+		}
+		if c.Flags().Changed("devices") && (meters < 1 || meters > simulate.MaxMeters) {
+			return usage(c, "--devices must be from 1 to %d", simulate.MaxMeters)
 		}
 		r, err := e.remote()
 		if err != nil {
@@ -33,7 +41,7 @@ func simulateCommand(e *env) *cobra.Command {
 		if err := e.removeSimulations(ctx, r, remove); err != nil || remove {
 			return refusalAlone(err)
 		}
-		return refusalAlone(e.simulate(ctx, r, first(broker, e.getenv("KEEPMQ_BROKER"), r.broker)))
+		return refusalAlone(e.simulate(ctx, r, first(broker, e.getenv("KEEPMQ_BROKER"), r.broker), meters))
 	})
 }
 
@@ -85,10 +93,21 @@ func (e *env) removeSimulation(ctx context.Context, r *remote, org string) error
 }
 
 // simulate runs a fleet until ctx ends, and then removes it.
-func (e *env) simulate(ctx context.Context, r *remote, broker string) error {
+func (e *env) simulate(ctx context.Context, r *remote, broker string, meters int) error {
 	e.keepDefaultOrg(ctx, r)
-	e.note("Creating the fleet and a day of its history…")
-	s, err := simulate.Create(ctx, simulate.Config{API: r.bareAPI(), Broker: broker, TLS: r.tls})
+	if meters > 0 {
+		e.note("Registering %d meters, which will each report every %v…", meters, simulate.MeterInterval(meters))
+	} else {
+		e.note("Creating the fleet and a day of its history…")
+	}
+	progress, warnings := rate.Sometimes{Interval: 5 * time.Second}, rate.Sometimes{Interval: time.Minute}
+	s, err := simulate.Create(ctx, simulate.Config{
+		API: r.bareAPI(), Broker: broker, TLS: r.tls, Meters: meters,
+		Progress: func(n int) { progress.Do(func() { e.note("%d of %d are registered", n, meters) }) },
+		Warn: func(err error) {
+			warnings.Do(func() { e.note("A gateway could not report, and will try again: %v", err) })
+		},
+	})
 	if err != nil {
 		return err
 	}

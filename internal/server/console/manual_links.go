@@ -27,7 +27,7 @@ var manualSections = map[string]string{
 	"/devices/types/commands": "guides/commands.md",
 	"/devices/state":          "guides/desired-state.md",
 	"/devices/state/defaults": "guides/desired-state.md#defaults-for-a-type-or-a-group",
-	"/groups":                 "guides/access.md#roles-groups-and-teams",
+	"/groups":                 "guides/choose-devices.md#keep-devices-in-a-group",
 	"/rollouts":               "guides/rollouts.md",
 	"/edge":                   "guides/edge.md",
 	"/edge/fleets":            "guides/edge-fleets.md",
