@@ -16,9 +16,10 @@ import (
 )
 
 // simulate starts keepmq simulate, and returns once the fleet runs, with p in its organisation.
-func (p plant) simulate() (plant, *exec.Cmd) {
+func (p plant) simulate(flags ...string) (plant, *exec.Cmd) {
 	p.t.Helper()
 	cmd := exec.CommandContext(p.t.Context(), server.Program(p.t), "simulate", "--json", "--broker", "127.0.0.1:"+strconv.Itoa(p.server.MQTTPort))
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env = []string{"KEEPMQ_CONFIG_DIR=" + p.config}
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
@@ -116,4 +117,30 @@ func TestSimulate(t *testing.T) {
 		t.Errorf("the organisations are %q, want %q", left, others)
 	}
 	p.prints(`no simulated fleet`, "simulate", "--remove")
+}
+
+// The commands of the manual's page choose-devices, on a fleet that has more than one gateway.
+func TestSimulatedMeters(t *testing.T) {
+	t.Parallel()
+	admin := startPlant(t)
+	admin.refuses("from 1 to", "simulate", "--devices", "0")
+	p, cmd := admin.simulate("--devices", "1040")
+	p.prints(`Devices: +260`, "group", "create", "north", "--where", `type = "meter" and metadata.region = "north"`)
+	p.prints(`^104\n$`, "device", "list", "--type", "meter", "--where", `firmware != "2.4.0"`, "--count")
+	p.prints(`^52\n$`, "device", "list", "--group", "north", "--where", `firmware < "2.4"`, "--count")
+	p.refuses("quotation marks", "device", "list", "--where", "firmware = 2.4")
+	p.refuses("empty", "command", "send", "--type", "meter", "--where", "", "reboot")
+	eventually(t, "a meter of each gateway is too warm", func() bool {
+		var counts keepmq.DeviceCounts
+		p.call(http.MethodGet, "/device-counts", nil, &counts)
+		return counts.InAlarm == 2
+	})
+	eventually(t, "they are the warmest, and have been seen", func() bool {
+		var top keepmq.ListDevice
+		p.call(http.MethodGet, "/devices?sort=-channel:celsius&limit=2", nil, &top)
+		return top.Items[0].ID == "m-0000007" && top.Items[1].ID == "m-0001007" && !top.Items[1].LastSeen.IsZero()
+	})
+	must(t, cmd.Process.Signal(os.Interrupt))
+	must(t, cmd.Wait())
+	admin.prints(`no simulated fleet`, "simulate", "--remove")
 }

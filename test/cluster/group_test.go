@@ -1,0 +1,58 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"testing"
+)
+
+// A group is filled across a change of leader. It is large enough to reach the brokers apart from the grants,
+// and a connected client on any node loses a device that leaves it.
+func TestLargeGroup(t *testing.T) {
+	t.Parallel()
+	s := newCluster(t, options{})
+	control := s.leader(0)
+	others := s.except(control)
+	const org, size, atOnce = "/orgs/meters", 5500, 500
+	control.call("POST", "/orgs", object{"id": "meters"}, nil)
+	control.call("POST", org+"/types", object{"id": "t"}, nil)
+	for first := 0; first < size; first += atOnce {
+		var devices []object
+		for i := range atOnce {
+			devices = append(devices, object{"type": "t", "id": strconv.Itoa(first + i), "metadata": object{"region": "north"}})
+		}
+		control.call("POST", org+"/device-imports", object{"devices": devices, "no_scram": true}, nil)
+	}
+	control.call("POST", org+"/groups", object{"id": "north", "where": `metadata.region = "north"`}, nil)
+	control.kill()
+	s.served(others...)
+	await(t, "the group is filled", func() error {
+		var group struct {
+			State   string
+			Devices int
+		}
+		err := others[0].do(others[0].token, "GET", org+"/groups/north", nil, &group)
+		return errors.Join(err, expect(group.State == "" && group.Devices == size, "%+v", group))
+	})
+
+	var key struct{ Key, Token string }
+	others[0].call("POST", org+"/apps", object{"role": "owner", "limited": true, "groups": []string{"north"}}, &key)
+	for i, n := range others {
+		app := n.client(account{Username: key.Key, Password: key.Token}.as(fmt.Sprint("a:meters:", i)))
+		event := fmt.Sprintf("iot-2/type/t/id/%d/evt/e/fmt/json", i)
+		must(t, app.publish(event, "1", false))
+		await(t, "the device has been seen", func() error {
+			var found object
+			err := n.do(n.token, "GET", fmt.Sprint(org, "/devices?limit=1&prefix=", i), nil, &found)
+			return errors.Join(err, matches("last_seen", found))
+		})
+		n.call("PATCH", fmt.Sprint(org, "/devices/t/", i), object{"metadata": object{"region": "south"}}, nil)
+		await(t, "the client has lost the device", func() error {
+			return expect(app.publish(event, "2", false) != nil, "it may still publish")
+		})
+		must(t, app.publish("iot-2/type/t/id/5000/evt/e/fmt/json", "3", false))
+	}
+	control.start()
+	s.finish()
+}
