@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -76,17 +77,24 @@ type Dispatcher struct {
 	stop      context.CancelFunc
 	started   chan struct{} // closed by Run
 	lookups   chan struct{} // a semaphore
+	turns     chan struct{} // a semaphore for WakeInTurn
+	resident  int           // maxResident, except in tests
+	relayDue  background.Signal
 	workers   sync.WaitGroup
 	observers []func(auth.Principal, string)
 
-	mu      sync.Mutex // guards waiting, the workers of all queues, and adding to workers
-	waiting map[auth.Principal]map[*worker][]topic.Name
+	mu        sync.Mutex // guards the fields below, the maps of all queues, and adding to workers
+	waiting   map[auth.Principal]map[*worker][]topic.Name
+	queues    []*Queue
+	dueRelays map[relay]time.Time // when each has subscribed
 }
 
 // New returns a Dispatcher, which sends nothing before Run.
 func New(c Config) *Dispatcher {
 	d := &Dispatcher{
 		cfg: c, started: make(chan struct{}), lookups: make(chan struct{}, maxLookups),
+		turns: make(chan struct{}, maxLookups/2), resident: maxResident,
+		relayDue: background.NewSignal(), dueRelays: map[relay]time.Time{},
 		waiting: map[auth.Principal]map[*worker][]topic.Name{},
 	}
 	d.life, d.stop = context.WithCancel(context.Background())
@@ -96,7 +104,10 @@ func New(c Config) *Dispatcher {
 // Run sends until ctx ends, and returns when all work has stopped. Call it once.
 func (d *Dispatcher) Run(ctx context.Context) {
 	close(d.started)
-	<-ctx.Done()
+	d.workers.Go(func() {
+		background.Run(ctx, d.cfg.Log, background.Job{Do: d.recheck, Next: background.After(minIdlePause)})
+	})
+	background.Run(ctx, d.cfg.Log, background.Job{Do: d.wakeRelayed, Wake: d.relayDue})
 	d.mu.Lock()
 	d.stop()
 	d.mu.Unlock()
@@ -116,6 +127,9 @@ func (d *Dispatcher) Subscribed(who auth.Principal, filter string) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	for _, q := range d.queues {
+		q.wakeParked(who, filter)
+	}
 	if len(d.waiting[who]) == 0 {
 		return
 	}

@@ -28,6 +28,7 @@ func (w *worker) lookUp(ctx context.Context) (*Message, *broker.Direct, error) {
 	if err != nil {
 		return first, nil, err
 	}
+	w.recipients = recipients
 	messages := append([]*Message{first}, first.Later...)
 	var topics []topic.Name
 	for _, m := range messages {

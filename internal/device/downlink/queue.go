@@ -2,11 +2,13 @@ package downlink
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // The pauses before a device is tried again.
@@ -20,29 +22,62 @@ const (
 
 // A Queue sends the messages of one Source.
 type Queue struct {
-	d       *Dispatcher
-	source  Source
-	workers map[Device]*worker
+	d        *Dispatcher
+	source   Source
+	workers  map[Device]*worker
+	resident map[auth.OrgID]int // counts workers
+	parked   map[auth.OrgID]*parked
 }
 
 // NewQueue returns the Queue of a Source. After a start, Wake it for each device that has messages.
 func (d *Dispatcher) NewQueue(s Source) *Queue {
-	return &Queue{d: d, source: s, workers: map[Device]*worker{}}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	q := &Queue{d: d, source: s, workers: map[Device]*worker{}, resident: map[auth.OrgID]int{}, parked: map[auth.OrgID]*parked{}}
+	d.queues = append(d.queues, q)
+	return q
 }
 
 // Wake says that the messages of a device have changed. It does not wait.
 func (q *Queue) Wake(device Device) {
 	q.d.mu.Lock()
 	defer q.d.mu.Unlock()
+	q.wakeLocked(device, time.Time{}, func() {})
+}
+
+// WakeInTurn is Wake for a loop over a fleet. It waits while the devices before are being looked up,
+// though not for their acknowledgements. It fails only when ctx ends. Do not call it within a transaction.
+func (q *Queue) WakeInTurn(ctx context.Context, device Device) error {
+	return q.wakeInTurn(ctx, device, time.Time{})
+}
+
+func (q *Queue) wakeInTurn(ctx context.Context, device Device, subscribedAt time.Time) error {
+	select {
+	case q.d.turns <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	q.d.mu.Lock()
+	defer q.d.mu.Unlock()
+	q.wakeLocked(device, subscribedAt, sync.OnceFunc(func() { <-q.d.turns }))
+	return nil
+}
+
+// wakeLocked signals or starts the worker of a device. The caller holds d.mu.
+func (q *Queue) wakeLocked(device Device, subscribedAt time.Time, endTurn func()) {
 	if w := q.workers[device]; w != nil {
 		w.signal()
+		endTurn()
 		return
 	}
 	if q.d.life.Err() != nil {
+		endTurn()
 		return
 	}
-	w := &worker{Queue: q, device: device, wake: background.NewSignal(), unwatch: func() {}}
+	q.unpark(device)
+	w := &worker{Queue: q, device: device, wake: background.NewSignal(), unwatch: func() {}, endTurn: endTurn, subscribedAt: subscribedAt}
 	q.workers[device] = w
+	q.resident[device.Org]++
 	q.d.workers.Go(func() { w.run(q.d.life) })
 }
 
@@ -52,6 +87,9 @@ func (q *Queue) Interrupt(device Device, id string) {
 	defer q.d.mu.Unlock()
 	w := q.workers[device]
 	if w == nil {
+		if q.isParked(device) {
+			q.wakeLocked(device, time.Time{}, func() {})
+		}
 		return
 	}
 	if w.interrupt != nil && w.sending == id {
@@ -63,11 +101,13 @@ func (q *Queue) Interrupt(device Device, id string) {
 // A worker serves one device while messages wait for it.
 type worker struct {
 	*Queue
-	device    Device
-	wake      background.Signal // has room for one
-	unwatch   func()
-	blockedAt time.Time // since when only later messages have had a subscriber
-	heldUntil time.Time // of the last lookUp: when a message that has a subscriber may be sent
+	device     Device
+	wake       background.Signal // has room for one
+	unwatch    func()
+	endTurn    func()      // lets WakeInTurn go on; it may be called repeatedly
+	recipients []Recipient // of the last lookUp
+	blockedAt  time.Time   // since when only later messages have had a subscriber
+	heldUntil  time.Time   // of the last lookUp: when a message that has a subscriber may be sent
 
 	// Guarded by d.mu.
 	subscribedAt time.Time // the last new subscription to a message that waited
@@ -80,6 +120,7 @@ func (w *worker) signal() {
 }
 
 func (w *worker) run(ctx context.Context) {
+	defer w.endTurn()
 	defer func() { w.unwatch() }()
 	select {
 	case <-w.d.started:
@@ -106,6 +147,10 @@ func (w *worker) run(ctx context.Context) {
 			pause.Reset()
 			continue
 		}
+		if err == nil && direct == nil && w.heldUntil.IsZero() && w.park() {
+			return
+		}
+		w.endTurn()
 		wait := pause.Next()
 		if err == nil && direct == nil {
 			wait = idlePause.Next()
@@ -133,8 +178,17 @@ func (w *worker) retire() bool {
 	if len(w.wake) > 0 {
 		return false
 	}
-	delete(w.workers, w.device)
+	w.remove()
 	return true
+}
+
+// remove needs d.mu.
+func (w *worker) remove() {
+	delete(w.workers, w.device)
+	w.resident[w.device.Org]--
+	if w.resident[w.device.Org] == 0 {
+		delete(w.resident, w.device.Org)
+	}
 }
 
 // send sends a message, and reports whether to go on at once.
@@ -148,6 +202,7 @@ func (w *worker) send(ctx context.Context, m *Message, direct broker.Direct) (pr
 	if err != nil || !wanted {
 		return err == nil, err
 	}
+	w.endTurn()
 	outcome, sendErr := w.d.cfg.Brokers().SendDirect(sending, direct)
 	if sendErr != nil {
 		outcome = broker.Unconfirmed

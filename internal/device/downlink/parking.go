@@ -1,0 +1,197 @@
+package downlink
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+const (
+	// maxResident is how many workers a queue may have for an organisation before it parks the devices that have no subscriber.
+	maxResident = 1000
+	// recheckPause is the time between two parked devices that are looked up without news of a subscription.
+	recheckPause = 10 * time.Millisecond
+)
+
+// A deviceSet has the ids of devices of one organisation, by their type.
+type deviceSet map[string]map[string]struct{}
+
+func (s deviceSet) add(d Device) {
+	if s[d.Type] == nil {
+		s[d.Type] = map[string]struct{}{}
+	}
+	s[d.Type][d.ID] = struct{}{}
+}
+
+func (s deviceSet) has(d Device) bool {
+	_, ok := s[d.Type][d.ID]
+	return ok
+}
+
+func (s deviceSet) remove(d Device) {
+	delete(s[d.Type], d.ID)
+	if len(s[d.Type]) == 0 {
+		delete(s, d.Type)
+	}
+}
+
+// parked is the devices of one queue and organisation that wait for a subscriber without a worker.
+// Only their names are kept. It is guarded by Dispatcher.mu.
+type parked struct {
+	all deviceSet
+	// relayed has them by the gateway or shared user that receives for them. It may name some that are no longer parked.
+	relayed map[auth.Principal]deviceSet
+}
+
+// A relay is a gateway or shared user with parked devices in a queue.
+type relay struct {
+	queue *Queue
+	who   auth.Principal
+}
+
+// park replaces the worker by its device's name, if the queue has many and it was not woken meanwhile.
+func (w *worker) park() bool {
+	w.d.mu.Lock()
+	defer w.d.mu.Unlock()
+	if w.resident[w.device.Org] <= w.d.resident || len(w.wake) > 0 {
+		return false
+	}
+	w.remove()
+	p := w.parked[w.device.Org]
+	if p == nil {
+		p = &parked{all: deviceSet{}, relayed: map[auth.Principal]deviceSet{}}
+		w.parked[w.device.Org] = p
+	}
+	p.all.add(w.device)
+	for _, r := range w.recipients {
+		if r.Who.ID == w.device.ID || r.Who.ID == w.device.Type+":"+w.device.ID {
+			continue // its name leads to the device
+		}
+		if p.relayed[r.Who] == nil {
+			p.relayed[r.Who] = deviceSet{}
+		}
+		p.relayed[r.Who].add(w.device)
+	}
+	return true
+}
+
+// isParked needs d.mu.
+func (q *Queue) isParked(device Device) bool {
+	p := q.parked[device.Org]
+	return p != nil && p.all.has(device)
+}
+
+// unpark forgets a device that gets a worker. The caller holds d.mu.
+func (q *Queue) unpark(device Device) {
+	p := q.parked[device.Org]
+	if p == nil {
+		return
+	}
+	p.all.remove(device)
+	if len(p.all) == 0 {
+		delete(q.parked, device.Org)
+	}
+}
+
+// wakeParked wakes the parked devices that a subscription may be for. The caller holds d.mu.
+func (q *Queue) wakeParked(who auth.Principal, filter string) {
+	p := q.parked[who.Org]
+	if p == nil {
+		return
+	}
+	wake := func(device Device) {
+		if p.all.has(device) {
+			q.wakeLocked(device, time.Now(), func() {})
+		}
+	}
+	if who.Kind == auth.User {
+		for typ := range p.all {
+			wake(Device{who.Org, typ, who.ID})
+		}
+	} else {
+		typ, id := who.TypeAndID()
+		wake(Device{who.Org, typ, id})
+	}
+	relayed, named := p.relayed[who], false
+	for typ := range relayed {
+		for level := range strings.SplitSeq(filter, "/") {
+			if device := (Device{who.Org, typ, level}); relayed.has(device) {
+				named = true
+				wake(device)
+			}
+		}
+	}
+	if len(relayed) > 0 && !named {
+		q.d.dueRelays[relay{q, who}] = time.Now()
+		q.d.relayDue.Notify()
+	}
+}
+
+// wakeRelayed wakes the parked devices of the relays that have subscribed.
+func (d *Dispatcher) wakeRelayed(ctx context.Context) error {
+	d.mu.Lock()
+	due := d.dueRelays
+	d.dueRelays = map[relay]time.Time{}
+	d.mu.Unlock()
+	for r, subscribedAt := range due {
+		relayed := func(p *parked) deviceSet { return p.relayed[r.who] }
+		for device := range r.queue.parkedIn(r.who.Org, relayed) {
+			if err := r.queue.wakeInTurn(ctx, device, subscribedAt); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// recheck slowly looks up all parked devices, because messages expire and the news of a subscription can be lost.
+func (d *Dispatcher) recheck(ctx context.Context) error {
+	d.mu.Lock()
+	orgs := map[*Queue][]auth.OrgID{}
+	for _, q := range d.queues {
+		orgs[q] = slices.Collect(maps.Keys(q.parked))
+	}
+	d.mu.Unlock()
+	for q := range orgs {
+		for _, org := range orgs[q] {
+			for device := range q.parkedIn(org, func(p *parked) deviceSet { return p.all }) {
+				if err := q.WakeInTurn(ctx, device); err != nil {
+					return err
+				}
+				sleep.For(ctx, recheckPause)
+			}
+		}
+	}
+	return nil
+}
+
+// parkedIn yields those devices of one of an organisation's sets that are still parked. It works on a copy.
+func (q *Queue) parkedIn(org auth.OrgID, choose func(*parked) deviceSet) iter.Seq[Device] {
+	q.d.mu.Lock()
+	defer q.d.mu.Unlock()
+	byType := map[string][]string{}
+	if p := q.parked[org]; p != nil {
+		for typ, ids := range choose(p) {
+			byType[typ] = slices.AppendSeq(make([]string, 0, len(ids)), maps.Keys(ids))
+		}
+	}
+	return func(yield func(Device) bool) {
+		for typ, ids := range byType {
+			for _, id := range ids {
+				device := Device{org, typ, id}
+				q.d.mu.Lock()
+				waits := q.isParked(device)
+				q.d.mu.Unlock()
+				if waits && !yield(device) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package downlink
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+func TestParkedDeviceIsWoken(t *testing.T) {
+	gateway := auth.Principal{Org: pump.Org, Kind: auth.Gateway, ID: "hub:1"}
+	user := auth.Principal{Org: pump.Org, Kind: auth.User, ID: pump.ID}
+	for name, wake := range map[string]func(*script){
+		"by itself":               func(s *script) { s.d.Subscribed(pumpWho, "cmd/+") },
+		"by its user":             func(s *script) { s.d.Subscribed(user, "cmd/+") },
+		"by its gateway, for all": func(s *script) { s.d.Subscribed(gateway, "cmd/+") },
+		"by its gateway, by name": func(s *script) { s.d.Subscribed(gateway, "cmd/7") },
+		"by a cancellation":       func(s *script) { s.q.Interrupt(pump, "earlier") },
+		"without news":            func(*script) { time.Sleep(maxPause) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := &script{waiting: []string{"a"}}
+				s.d = New(Config{
+					Brokers: func() Brokers { return s },
+					Recipients: func(context.Context, Device) ([]Recipient, error) {
+						return []Recipient{{Who: pumpWho}, {Who: gateway}, {Who: user}}, nil
+					},
+					Log: slog.New(slog.DiscardHandler),
+				})
+				s.d.resident = 0
+				s.q = s.d.NewQueue(s)
+				go s.d.Run(t.Context())
+				s.q.Wake(pump)
+				synctest.Wait()
+				s.d.mu.Lock()
+				if len(s.q.workers)+len(s.d.waiting) > 0 {
+					t.Error("the device keeps its worker")
+				}
+				s.d.mu.Unlock()
+				s.change(func() { s.subscribed = true })
+				wake(s)
+				s.hasSent(t, "a")
+			})
+		})
+	}
+}
