@@ -88,6 +88,12 @@ func (c *Client) CancelCommand(ctx context.Context, org string, id string) (out 
 	return out, err
 }
 
+// CancelCommandBroadcast: cancel all pending commands of a broadcast.
+func (c *Client) CancelCommandBroadcast(ctx context.Context, org string, id string) (out CommandBroadcast, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/command-broadcasts/"+url.PathEscape(id)+"/cancel", nil, &out)
+	return out, err
+}
+
 // CancelDeviceJob: cancel a job for its remaining devices.
 func (c *Client) CancelDeviceJob(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/device-jobs/"+url.PathEscape(id)+"/cancel", nil, nil)
@@ -1013,6 +1019,12 @@ func (c *Client) GetCommand(ctx context.Context, org string, id string) (out Com
 	return out, err
 }
 
+// GetCommandBroadcast: show how many of a broadcast's commands have each status.
+func (c *Client) GetCommandBroadcast(ctx context.Context, org string, id string) (out CommandBroadcast, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/command-broadcasts/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
 // GetDashboard: show a dashboard.
 func (c *Client) GetDashboard(ctx context.Context, org string, id string) (out Dashboard, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/dashboards/"+url.PathEscape(id), nil, &out)
@@ -1702,11 +1714,32 @@ func (c *Client) ListClients(ctx context.Context, org string, q ListClientsQuery
 	return out, err
 }
 
+// ListCommandBroadcastsQuery chooses what ListCommandBroadcasts does; what is empty is left out.
+type ListCommandBroadcastsQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+}
+
+// ListCommandBroadcasts: list commands to many devices, newest first.
+func (c *Client) ListCommandBroadcasts(ctx context.Context, org string, q ListCommandBroadcastsQuery) (out ListCommandBroadcast, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/command-broadcasts"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
 // ListCommandsQuery chooses what ListCommands does; what is empty is left out.
 type ListCommandsQuery struct {
-	Limit  int64  // The maximum number of results.
-	After  string // The next value of the previous page; absent for the first.
-	Device string // Only the commands of this device, as TYPE:ID, and its management requests.
+	Limit     int64  // The maximum number of results.
+	After     string // The next value of the previous page; absent for the first.
+	Device    string // Only the commands of this device, as TYPE:ID, and its management requests.
+	Status    string // Only the commands with this status.
+	Broadcast string // Only the commands of this broadcast.
 }
 
 // ListCommands: list commands, newest first.
@@ -1720,6 +1753,12 @@ func (c *Client) ListCommands(ctx context.Context, org string, q ListCommandsQue
 	}
 	if q.Device != "" {
 		v.Set("device", q.Device)
+	}
+	if q.Status != "" {
+		v.Set("status", q.Status)
+	}
+	if q.Broadcast != "" {
+		v.Set("broadcast", q.Broadcast)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/commands"+"?"+v.Encode(), nil, &out)
 	return out, err
@@ -3173,6 +3212,12 @@ func (c *Client) SkipRouteMessages(ctx context.Context, org string, name string,
 // StartArtifactUpload: start or find the upload of a file; HEAD and PATCH of its ID continue it, as in tus.
 func (c *Client) StartArtifactUpload(ctx context.Context, org string, in UploadFile) (out ArtifactUpload, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/artifact-uploads", in, &out)
+	return out, err
+}
+
+// StartCommandBroadcast: queue a command for any number of devices, in the background.
+func (c *Client) StartCommandBroadcast(ctx context.Context, org string, in NewCommand) (out CommandBroadcast, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/command-broadcasts", in, &out)
 	return out, err
 }
 

@@ -603,7 +603,8 @@ type Code struct {
 
 // Command is as the API has it.
 type Command struct {
-	CanReply      bool      `json:"can_reply"` // The device has a topic for replies. Without one, delivered is the last status.
+	Broadcast     string    `json:"broadcast,omitzero"` // The broadcast that it is part of, unless its device was named.
+	CanReply      bool      `json:"can_reply"`          // The device has a topic for replies. Without one, delivered is the last status.
 	Created       time.Time `json:"created"`
 	Delivered     time.Time `json:"delivered,omitzero"` // When the device acknowledged it.
 	Device        string    `json:"device"`             // As TYPE:ID.
@@ -622,6 +623,23 @@ type Command struct {
 	Sender        string    `json:"sender"`
 	Status        string    `json:"status"`
 	Updated       time.Time `json:"updated"`
+}
+
+// CommandBroadcast is as the API has it.
+type CommandBroadcast struct {
+	AwaitingReply map[string]int64 `json:"awaiting_reply"` // How many of the sent and of the delivered ones can still get a reply.
+	Commands      map[string]int64 `json:"commands"`       // How many of them have each status.
+	Created       time.Time        `json:"created"`
+	Expires       time.Time        `json:"expires,omitzero"` // When the last of them expires.
+	Group         string           `json:"group,omitzero"`
+	ID            string           `json:"id"`
+	Name          string           `json:"name"`
+	Reason        string           `json:"reason,omitzero"` // Why it was stopped.
+	Sender        string           `json:"sender"`
+	State         string           `json:"state"` // Queued says that every device has been given its command.
+	Total         int64            `json:"total"` // How many commands it has so far.
+	Type          string           `json:"type,omitzero"`
+	Where         string           `json:"where,omitzero"`
 }
 
 // CompleteOrgServerCertificateRequest is as the API has it.
@@ -1864,6 +1882,12 @@ type ListCommand struct {
 	Next  string    `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListCommandBroadcast is as the API has it.
+type ListCommandBroadcast struct {
+	Items []CommandBroadcast `json:"items"`         // Sorted by name or by time.
+	Next  string             `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListCompliance is as the API has it.
 type ListCompliance struct {
 	Items []Compliance `json:"items"`         // Sorted by name or by time.
@@ -2570,6 +2594,7 @@ type NewCommand struct {
 	Payload        string   `json:"payload,omitzero"`        // At most 64 KiB. Default: {}, or nothing with the format text or bin.
 	PayloadBase64  []byte   `json:"payload_base64,omitzero"` // In place of payload, for one that is not UTF-8.
 	Type           string   `json:"type,omitzero"`           // A device type, in place of devices: all of its devices that the caller may send commands to.
+	Where          string   `json:"where,omitzero"`          // A condition, in place of devices. Group, type and where narrow each other.
 }
 
 // NewDashboard is as the API has it.
@@ -2956,6 +2981,7 @@ type Plan struct {
 	Timeout     string   `json:"timeout,omitzero"`      // How long a device may take to download, and again to install. Default: 1h.
 	Type        string   `json:"type,omitzero"`         // Devices of this type.
 	Via         string   `json:"via,omitzero"`          // https, hawkbit or watson. Default: whichever the device speaks.
+	Where       string   `json:"where,omitzero"`        // Devices that meet this condition, as in the list of devices.
 	Window      string   `json:"window,omitzero"`       // When updates may start, such as Mon-Fri 22:00-04:00 Europe/Berlin.
 }
 
@@ -3255,7 +3281,8 @@ type Role struct {
 // Rollout is as the API has it.
 type Rollout struct {
 	Changed      time.Time        `json:"changed"`
-	Devices      map[string]int64 `json:"devices"` // How many devices are in each state.
+	Choosing     bool             `json:"choosing,omitzero"` // It is still choosing its devices, so total grows. None updates before that is over.
+	Devices      map[string]int64 `json:"devices"`           // How many devices are in each state.
 	ID           string           `json:"id"`
 	Phase        int64            `json:"phase"`         // From 1.
 	PhaseDevices []int64          `json:"phase_devices"` // How many devices are updated by the end of each phase.

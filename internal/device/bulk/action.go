@@ -39,6 +39,13 @@ type Action struct {
 
 func (a Action) needs() rbac.Permission { return Actions[a.Do] }
 
+func (a Action) batchSize() int {
+	if a.Do == Group {
+		return groupAtOnce
+	}
+	return atOnce
+}
+
 func (a Action) check() error {
 	if _, ok := Actions[a.Do]; !ok {
 		return errs.E(errs.Invalid, "action must be %q, %q, %q, %q, %q, %q or %q, is %q", Disable, Enable, Lock, Delete, Erase, Group, Restart, a.Do)
@@ -55,6 +62,9 @@ func (a Action) check() error {
 // do does what j asks with each of the devices, and returns with which it could not be
 // done. An error says that it is to be tried again with all of them.
 func (s *Service) do(ctx context.Context, j Job, devices []records.DeviceName) (failures []Failure, err error) {
+	if len(devices) == 0 || s.together(ctx, j, devices) {
+		return nil, nil
+	}
 	if j.Action.Do == Restart {
 		return s.restart(ctx, j, devices)
 	}
@@ -75,6 +85,26 @@ func (s *Service) do(ctx context.Context, j Job, devices []records.DeviceName) (
 		failures = append(failures, Failure{d, errs.Message(err)})
 	}
 	return failures, nil
+}
+
+// together tries to do what j asks with all devices in one transaction, and reports whether that has worked.
+// If not, taking them one by one shows for which it fails, and why.
+func (s *Service) together(ctx context.Context, j Job, devices []records.DeviceName) bool {
+	if j.Action.Do == Group {
+		return s.Devices.ChangeGroupDevices(ctx, j.by, j.Org, j.Action.Group, devices, nil) == nil
+	}
+	if s.Atomically == nil || j.Action.Do != Disable && j.Action.Do != Enable {
+		return false
+	}
+	err := s.Atomically(ctx, j.by, j.Org, func(ctx context.Context) error {
+		for _, d := range devices {
+			if err := s.one(ctx, j, d); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return err == nil
 }
 
 func (s *Service) erase(ctx context.Context, j Job, devices []records.DeviceName) (failures []Failure, err error) {

@@ -25,7 +25,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Config is what a Service works with. All fields are required except Now.
+// A Config is what a Service works with. All fields are required except Now and Atomically.
 type Config struct {
 	DB        store.DB
 	Access    access.Checker
@@ -38,6 +38,8 @@ type Config struct {
 	Log       *slog.Logger
 	Now       func() time.Time // nil: time.Now
 
+	// Atomically is that of the registry. Without it, each device is disabled or enabled in a transaction of its own.
+	Atomically func(context.Context, iam.Actor, auth.OrgID, func(context.Context) error) error
 	// Erase erases devices, and returns why each was refused, or nil.
 	Erase func(context.Context, iam.Actor, auth.OrgID, []records.DeviceName) ([]error, error)
 }

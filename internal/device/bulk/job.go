@@ -41,6 +41,7 @@ type NewJob struct {
 	Action  Action
 	Devices []records.DeviceName // with these; none: with all that Filter finds
 	Filter  Filter
+	Where   string // a condition of package selector, which narrows either
 }
 
 // A Job is one thing that is done with many devices.
@@ -55,8 +56,9 @@ type Job struct {
 	Total          int64  // devices; 0: not known
 	Done, Failed   int64  // of them
 
-	by       iam.Actor
-	position string
+	by         iam.Actor
+	position   string
+	bySelector bool
 }
 
 // A Failure is a device with which it could not be done, and why.
@@ -78,7 +80,9 @@ func (j *Job) scan(row store.Scanner) error {
 		typ, id, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":")
 		j.Devices = append(j.Devices, records.DeviceName{Type: typ, ID: id})
 	}
-	err = errors.Join(json.Unmarshal([]byte(action), &j.Action), json.Unmarshal([]byte(filter), &j.Filter), json.Unmarshal([]byte(actor), &j.by))
+	var stored storedFilter
+	err = errors.Join(json.Unmarshal([]byte(action), &j.Action), json.Unmarshal([]byte(filter), &stored), json.Unmarshal([]byte(actor), &j.by))
+	j.Filter, j.Where, j.bySelector = stored.Filter, stored.Condition, stored.BySelector
 	j.Maker = j.by.Principal
 	return err
 }
@@ -94,6 +98,9 @@ func (n *NewJob) check() error {
 		if err := errors.Join(auth.CheckName("device type", d.Type), auth.CheckDeviceID("device id", d.ID)); err != nil {
 			return errs.E(errs.Invalid, "devices must be named by type and id")
 		}
+	}
+	if n.Where != "" && strings.TrimSpace(n.Where) == "" {
+		return errs.E(errs.Invalid, "where is blank; give a condition, or leave it out")
 	}
 	if err := n.Filter.check(); err != nil {
 		return err
@@ -142,13 +149,18 @@ func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	f := n.Filter
 	searched, needed := f.OfInventory()
 	switch {
+	case n.Where != "", n.fitsSelector():
+		return s.countSelected(ctx, a, org, n)
 	case len(n.Devices) > 0:
 		return int64(len(n.Devices)), nil
 	case needed:
 		counts, err := s.Inventory.Count(ctx, a, org, searched)
 		return int64(counts.Of(f.State)), err
 	case f.Group != "":
-		all, _, err := s.inGroup(ctx, a, org, f, iam.Page{})
+		all, more, err := s.Find(ctx, a, org, f, iam.Page{Limit: maxPage})
+		if more != "" {
+			return 0, err
+		}
 		return int64(len(all)), err
 	case f.State == Connected || f.State == Away:
 		return 0, nil
@@ -177,7 +189,7 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, a iam.Actor, j Job) 
 	if err != nil {
 		return fmt.Errorf("encode action: %w", err)
 	}
-	filter, err := json.Marshal(j.Filter)
+	filter, err := json.Marshal(storedFilter{Filter: j.Filter, Condition: j.Where, BySelector: j.fitsSelector()})
 	if err != nil {
 		return fmt.Errorf("encode filter: %w", err)
 	}

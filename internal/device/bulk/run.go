@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	atOnce = 100 // devices of one job before it is the next one's turn
-	retry  = 5 * time.Second
-	lookAt = time.Minute
+	atOnce      = 100  // devices of one job before it is the next one's turn
+	groupAtOnce = 1000 // the same, for a job that adds them to a group
+	retry       = 5 * time.Second
+	lookAt      = time.Minute
 )
 
 // Run does the jobs, until ctx ends. What is left then is done after the next start.
@@ -79,9 +80,8 @@ func temporary(err error) bool {
 	return c == errs.Unavailable || c == errs.Internal
 }
 
-// next returns the devices to which j comes now, and its position behind them; "": these
-// are the last.
-func (s *Service) next(ctx context.Context, j Job) ([]records.DeviceName, string, error) {
+// nextFound is next for the devices that are named, or that Find finds.
+func (s *Service) nextFound(ctx context.Context, j Job) ([]records.DeviceName, string, error) {
 	if len(j.Devices) > 0 {
 		after, err := position(j.position)
 		if err != nil {
@@ -91,10 +91,10 @@ func (s *Service) next(ctx context.Context, j Job) ([]records.DeviceName, string
 		for len(rest) > 0 && compare(rest[0], after) <= 0 {
 			rest = rest[1:]
 		}
-		names, next := cut(rest, atOnce)
+		names, next := cut(rest, j.Action.batchSize())
 		return names, next, nil
 	}
-	rows, next, err := s.Find(ctx, j.by, j.Org, j.Filter, iam.Page{Limit: atOnce, After: j.position})
+	rows, next, err := s.Find(ctx, j.by, j.Org, j.Filter, iam.Page{Limit: j.Action.batchSize(), After: j.position})
 	names := make([]records.DeviceName, len(rows))
 	for i, r := range rows {
 		names[i] = records.DeviceName{Type: r.Type, ID: r.ID}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"slices"
@@ -75,6 +76,8 @@ type Command struct {
 	Management bool
 	// Job says that it is served on the topics of AWS IoT's Jobs service.
 	Job bool
+	// Broadcast is the ID of the broadcast that it is part of, if any.
+	Broadcast string
 
 	Status   Status
 	Doubt    Doubt
@@ -85,6 +88,9 @@ type Command struct {
 
 	Created, Expires, Updated time.Time
 	Delivered                 time.Time // zero: the device has not confirmed it
+
+	idField string // of the payload, for the ID
+	refusal error  // why a draft has failed
 }
 
 // A row is a command as it is stored. Its Payload, Reply and interim are sealed. The migrations explain the columns.
@@ -98,16 +104,29 @@ type row struct {
 	interim    []byte
 	jobVersion int64
 	replyDue   time.Time
+
+	stored      counter   // before anticipateEnd and any change
+	payloadSize int       // that counts against the limits
+	cancelled   time.Time // its broadcast
 }
 
-const rowColumns = `org, id, type, device, seq, name, format, status, reason, sender, rights, can_reply, sends,
-	created_at, expires_at, delivered_at, updated_at, payload, reply, doubt, interim, job_version, reply_due`
+// Fragments about the broadcast of a row of device_command.
+const (
+	ofBroadcast = ` FROM command_broadcast b WHERE b.org = device_command.org AND b.id = device_command.broadcast`
+	cancelledAt = `COALESCE((SELECT b.cancelled_at` + ofBroadcast + `), 0)`
+	sharedSize  = `COALESCE((SELECT LENGTH(b.payload)` + ofBroadcast + `), 0)`
+)
+
+const rowColumns = `org, id, type, device, seq, name, format, status, reason, sender,
+	COALESCE((SELECT b.rights` + ofBroadcast + `), rights), can_reply, sends,
+	created_at, expires_at, delivered_at, updated_at, COALESCE((SELECT b.payload` + ofBroadcast + `), payload),
+	reply, doubt, interim, job_version, reply_due, broadcast, id_field, size, ` + cancelledAt
 
 func (r *row) fields() []any {
 	return []any{
 		&r.Device.Org, &r.ID, &r.Device.Type, &r.Device.ID, &r.seq, &r.Name, &r.Format, &r.Status, &r.Reason, &r.Sender, &r.rights, &r.CanReply, &r.sends,
 		store.Time(&r.Created), store.Time(&r.Expires), store.Time(&r.Delivered), store.Time(&r.Updated), &r.Payload, &r.Reply,
-		&r.doubt, &r.interim, &r.jobVersion, store.Time(&r.replyDue),
+		&r.doubt, &r.interim, &r.jobVersion, store.Time(&r.replyDue), &r.Broadcast, &r.idField, &r.payloadSize, store.Time(&r.cancelled),
 	}
 }
 
@@ -119,8 +138,7 @@ func (r *row) setDoubt(d Doubt) {
 // Such a one can be cancelled.
 func (c Command) Pending() bool { return c.Status == Queued || c.Job && c.Status == Delivered }
 
-// readRows returns the commands that the rest of a query selects. A pending one whose time
-// is over has the status that sweep will store for it.
+// readRows returns the commands that the rest of a query selects.
 func (s *Service) readRows(ctx context.Context, tx *store.Tx, rest string, args ...any) ([]row, error) {
 	rows, err := store.Collect(ctx, tx, (*row).fields, `SELECT `+rowColumns+` FROM device_command WHERE `+rest, args...)
 	if err != nil {
@@ -129,18 +147,27 @@ func (s *Service) readRows(ctx context.Context, tx *store.Tx, rest string, args 
 	for i := range rows {
 		r := &rows[i]
 		r.Replied, r.Job, r.Doubt = len(r.Reply) > 0, r.jobVersion > 0, Doubt(r.doubt.String)
-		restored := s.cfg.Restored(r.Device.Org)
-		switch {
-		case !r.Pending():
-		case !r.Created.After(restored):
-			r.Status, r.Reason, r.Updated = Cancelled, reasonRestored, restored
-		case r.Status == Delivered && !r.replyDue.IsZero() && !r.replyDue.After(s.now()):
-			r.Status, r.Updated = Expired, r.replyDue
-		case r.Status == Queued && !r.Expires.After(s.now()):
-			r.Status, r.Updated = Expired, r.Expires
-		}
+		r.stored = r.counter()
+		r.payloadSize -= len(r.Reply) + len(r.interim)
+		s.anticipateEnd(r)
 	}
 	return rows, nil
+}
+
+// anticipateEnd gives a pending command whose time is over the status that sweep will store for it. See also statusNow.
+func (s *Service) anticipateEnd(r *row) {
+	restored := s.cfg.Restored(r.Device.Org)
+	switch {
+	case !r.Pending():
+	case !r.Created.After(restored):
+		r.Status, r.Reason, r.Updated = Cancelled, reasonRestored, restored
+	case !r.cancelled.IsZero() && (r.Status == Delivered || r.cancelled.Before(r.Expires)):
+		r.Status, r.Updated = Cancelled, r.cancelled
+	case r.Status == Delivered && !r.replyDue.IsZero() && !r.replyDue.After(s.now()):
+		r.Status, r.Updated = Expired, r.replyDue
+	case r.Status == Queued && !r.Expires.After(s.now()):
+		r.Status, r.Updated = Expired, r.Expires
+	}
 }
 
 func (s *Service) readRow(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (row, error) {
@@ -156,10 +183,15 @@ func (s *Service) readRow(ctx context.Context, tx *store.Tx, org auth.OrgID, id 
 
 func (s *Service) updateRow(ctx context.Context, tx *store.Tx, r *row) error {
 	r.Updated = s.now()
+	counts := tally{}
+	counts.move(r)
+	if err := counts.save(ctx, tx); err != nil {
+		return err
+	}
 	const q = `UPDATE device_command SET status = $3, reason = $4, sends = $5, delivered_at = $6, updated_at = $7, reply = $8, size = $9,
 		can_reply = $10, doubt = $11, interim = $12, job_version = $13, reply_due = $14 WHERE org = $1 AND id = $2`
 	_, err := tx.ExecContext(ctx, q, r.Device.Org, r.ID, string(r.Status), r.Reason, r.sends, store.MicrosOrZero(r.Delivered), r.Updated.UnixMicro(),
-		iam.OrNull(r.Reply), len(r.Payload)+len(r.Reply)+len(r.interim), r.CanReply,
+		iam.OrNull(r.Reply), r.payloadSize+len(r.Reply)+len(r.interim), r.CanReply,
 		r.doubt, iam.OrNull(r.interim), r.jobVersion, store.MicrosOrZero(r.replyDue))
 	return errs.While("update command", err)
 }
@@ -173,9 +205,12 @@ func sealedAs(part, id string) []byte { return []byte("command " + part + " " + 
 func (r row) open(sealer *keyring.Sealer) (Command, error) {
 	c := r.Command
 	var err error
-	c.Payload, err = sealer.Open(nil, r.Payload, sealedAs("payload", r.ID))
+	c.Payload, err = sealer.Open(nil, r.Payload, sealedAs("payload", cmp.Or(r.Broadcast, r.ID)))
 	if err != nil {
 		return Command{}, errs.While("open a command's payload", err)
+	}
+	if r.idField != "" {
+		c.Payload = withID(c.Payload, r.idField, r.ID)
 	}
 	if !r.Replied {
 		c.Reply = r.interim

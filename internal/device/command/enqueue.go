@@ -3,7 +3,7 @@ package command
 import (
 	"context"
 	"encoding/json"
-	"slices"
+	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/downlink"
@@ -18,10 +18,11 @@ import (
 const (
 	maxBatch      = 200
 	maxBatchBytes = 1 << 20
+	walkBatch     = 500 // devices or commands of one step in the background
 )
 
-// enqueue stores commands of one organisation in one transaction, with their audit records.
-func (s *Service) enqueue(ctx context.Context, a iam.Actor, reach devices.Reach, commands []Command) error {
+// enqueue stores commands of one organisation in one transaction, with their audit records. b is zero for named devices.
+func (s *Service) enqueue(ctx context.Context, a iam.Actor, reach devices.Reach, b Broadcast, commands []Command) error {
 	org := commands[0].Device.Org
 	sealer, err := s.cfg.Ring.Sealer(ctx, org)
 	if err != nil {
@@ -34,7 +35,7 @@ func (s *Service) enqueue(ctx context.Context, a iam.Actor, reach devices.Reach,
 	return s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
 		for i := range commands {
 			c := &commands[i]
-			c.Sender = a.Principal.String()
+			c.Sender, c.Broadcast = a.Principal.String(), b.ID
 			if _, err := reach.Device(ctx, tx, c.Device.Type, c.Device.ID); err != nil {
 				return err
 			}
@@ -46,40 +47,76 @@ func (s *Service) enqueue(ctx context.Context, a iam.Actor, reach devices.Reach,
 			if err := a.Record(ctx, tx, org, "command.send", c.Device.Type+":"+c.Device.ID, detail); err != nil {
 				return err
 			}
-			if err := s.insert(ctx, tx, *c, sealer, string(rights)); err != nil {
+			if err := s.append(ctx, tx, *c, sealer, string(rights)); err != nil {
 				return err
 			}
 		}
-		return s.checkOrgQueue(ctx, tx, org, nil)
+		if err := joinBroadcast(ctx, tx, b, commands); err != nil {
+			return err
+		}
+		return s.checkOrgQueue(ctx, tx, org, len(commands[0].Payload), 0)
 	})
 }
 
-// insert puts a command at the end of its device's queue.
-func (s *Service) insert(ctx context.Context, tx *store.Tx, c Command, sealer *keyring.Sealer, rights string) error {
+// joinBroadcast adds commands to a broadcast, if there is one. The first of them create it.
+func joinBroadcast(ctx context.Context, tx *store.Tx, b Broadcast, commands []Command) error {
+	if b.ID == "" {
+		return nil
+	}
+	if err := b.insert(ctx, tx); err != nil {
+		return err
+	}
+	b, err := readBroadcast(ctx, tx, b.org, b.ID)
+	if err != nil {
+		return err
+	}
+	return b.admit(ctx, tx, commands)
+}
+
+// append puts a command at the end of its device's queue.
+func (s *Service) append(ctx context.Context, tx *store.Tx, c Command, sealer *keyring.Sealer, rights string) error {
+	last, full, err := s.queueEnd(ctx, tx, c.Device)
+	switch {
+	case err != nil:
+		return err
+	case full:
+		return deviceQueueFull(c.Device)
+	case c.Broadcast != "":
+		return insert(ctx, tx, c, last+1, []byte{}, "")
+	}
+	return insert(ctx, tx, c, last+1, sealer.Seal(nil, c.Payload, sealedAs("payload", c.ID)), rights)
+}
+
+// queueEnd returns the number of a device's last command, and whether its queue is full.
+func (s *Service) queueEnd(ctx context.Context, tx *store.Tx, d downlink.Device) (last int64, full bool, err error) {
+	const latest = `SELECT COALESCE(MAX(seq), 0) FROM device_command WHERE org = $1 AND type = $2 AND device = $3`
+	last, err = store.Value[int64](ctx, tx, latest, d.Org, d.Type, d.ID)
+	if err != nil || last < maxDeviceQueue {
+		return last, false, errs.While("find a device's last command", err)
+	}
+	const count = `SELECT COUNT(*) FROM device_command WHERE` + isWaiting + `AND type = $4 AND device = $5`
+	waiting, err := store.Value[int](ctx, tx, count, s.waitingArgs(d.Org, d.Type, d.ID)...)
+	return last, waiting >= maxDeviceQueue, errs.While("count a device's commands", err)
+}
+
+// insert stores a command, and deletes its device's oldest ones.
+func insert(ctx context.Context, tx *store.Tx, c Command, seq int64, sealed []byte, rights string) error {
 	d := c.Device
-	var last, waiting int64
-	const count = `SELECT COALESCE(MAX(seq), 0), COUNT(CASE WHEN ` + isWaiting + ` THEN 1 END)
-		FROM device_command WHERE org = $1 AND type = $4 AND device = $5`
-	if err := tx.QueryRowContext(ctx, count, s.waitingArgs(d.Org, d.Type, d.ID)...).Scan(&last, &waiting); err != nil {
-		return errs.While("count a device's commands", err)
+	if seq > maxDeviceHistory {
+		const trim = `DELETE FROM device_command WHERE org = $1 AND type = $2 AND device = $3 AND seq <= $4 AND status <> 'queued'`
+		if _, err := tx.ExecContext(ctx, trim, d.Org, d.Type, d.ID, seq-maxDeviceHistory); err != nil {
+			return errs.While("delete a device's oldest commands", err)
+		}
 	}
-	if waiting >= maxDeviceQueue {
-		return deviceQueueFull(d)
-	}
-	const trim = `DELETE FROM device_command WHERE org = $1 AND type = $2 AND device = $3 AND seq <= $4 AND status <> 'queued'`
-	if _, err := tx.ExecContext(ctx, trim, d.Org, d.Type, d.ID, last+1-maxDeviceHistory); err != nil {
-		return errs.While("delete a device's oldest commands", err)
-	}
-	sealed := sealer.Seal(nil, c.Payload, sealedAs("payload", c.ID))
 	jobVersion := 0
 	if c.Job {
 		jobVersion = 1
 	}
-	const q = `INSERT INTO device_command (org, id, type, device, seq, name, format, status, reason, sender, rights, can_reply, sends, size,
-			created_at, expires_at, delivered_at, updated_at, payload, job_version)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, 'queued', '', $8, $9, $10, 0, $11, $12, $13, 0, $12, $14, $15)`
-	_, err := tx.ExecContext(ctx, q, d.Org, c.ID, d.Type, d.ID, last+1, c.Name, c.Format, c.Sender, rights, c.CanReply, len(sealed),
-		c.Created.UnixMicro(), c.Expires.UnixMicro(), sealed, jobVersion)
+	const q = `INSERT INTO device_command (org, id, type, device, seq, name, format, sender, rights, can_reply, sends, size,
+			created_at, expires_at, delivered_at, updated_at, payload, job_version, status, reason, broadcast, id_field)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, $11, $12, $13, 0, $12, $14, $15, $16, $17, $18, $19)`
+	_, err := tx.ExecContext(ctx, q, d.Org, c.ID, d.Type, d.ID, seq, c.Name, c.Format, c.Sender, rights, c.CanReply, len(sealed),
+		c.Created.UnixMicro(), c.Expires.UnixMicro(), sealed, jobVersion, string(c.Status), c.Reason, c.Broadcast, c.idField)
 	return errs.While("insert command", err)
 }
 
@@ -87,38 +124,39 @@ func deviceQueueFull(d downlink.Device) error {
 	return errs.E(errs.Exhausted, "device %s:%s has %d commands queued, which is the limit; cancel some, or wait for it", d.Type, d.ID, maxDeviceQueue)
 }
 
-// checkOrgQueue checks that the queued commands of an organisation and some more are within its limits.
-func (s *Service) checkOrgQueue(ctx context.Context, tx *store.Tx, org auth.OrgID, more []Command) error {
-	var count, size int
-	const q = `SELECT COUNT(*), COALESCE(SUM(size), 0) FROM device_command WHERE` + isWaiting
-	if err := tx.QueryRowContext(ctx, q, s.waitingArgs(org)...).Scan(&count, &size); err != nil {
+// checkOrgQueue checks that the large payloads that an organisation has queued, and more copies of one, are within its limit.
+// Small ones are bounded by the queues of the devices.
+func (s *Service) checkOrgQueue(ctx context.Context, tx *store.Tx, org auth.OrgID, payloadSize, copies int) error {
+	sealedSize := payloadSize + keyring.Overhead
+	if sealedSize <= smallPayload {
+		return nil
+	}
+	q := `SELECT COALESCE(SUM(size), 0) FROM device_command WHERE` + isWaiting + `AND size > ` + strconv.Itoa(smallPayload)
+	size, err := store.Value[int](ctx, tx, q, s.waitingArgs(org)...)
+	if err != nil {
 		return errs.While("count queued commands", err)
 	}
-	for _, c := range more {
-		count++
-		size += len(c.Payload) + keyring.Overhead
-	}
-	if count > maxOrgQueue || size > maxOrgBytes {
-		return errs.E(errs.Exhausted, "an organisation may have %d commands with %d MiB queued, and this would make %d with %d MiB; "+
-			"cancel some, or let them expire sooner", maxOrgQueue, maxOrgBytes>>20, count, size>>20)
+	size += copies * sealedSize
+	if size > maxOrgBytes {
+		return errs.E(errs.Exhausted, "an organisation may have %d MiB of large payloads queued, and this would make %d MiB; "+
+			"cancel some, or send to a group or type, whose devices share one", maxOrgBytes>>20, size>>20)
 	}
 	return nil
 }
 
 // checkRoom checks that the queues have room for all commands, before the first is stored.
-func (s *Service) checkRoom(ctx context.Context, org auth.OrgID, commands []Command) error {
+func (s *Service) checkRoom(ctx context.Context, org auth.OrgID, r Request, commands []Command) error {
 	return s.cfg.DB.View(ctx, func(tx *store.Tx) error {
-		const q = `SELECT org, type, device FROM device_command WHERE` + isWaiting + `GROUP BY org, type, device HAVING COUNT(*) >= $4`
-		full, err := store.Collect(ctx, tx, deviceFields, q, s.waitingArgs(org, maxDeviceQueue)...)
-		if err != nil {
-			return errs.While("find full queues", err)
-		}
 		for _, c := range commands {
-			if slices.Contains(full, c.Device) {
+			_, full, err := s.queueEnd(ctx, tx, c.Device)
+			if err != nil {
+				return err
+			}
+			if full {
 				return deviceQueueFull(c.Device)
 			}
 		}
-		return s.checkOrgQueue(ctx, tx, org, commands)
+		return s.checkOrgQueue(ctx, tx, org, len(r.Payload), max(len(r.Devices), 1))
 	})
 }
 

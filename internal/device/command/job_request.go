@@ -21,7 +21,7 @@ import (
 const nextJob = "$next"
 
 // isPendingJob selects the jobs of the device $4:$5 that are queued or in progress. Its arguments are waitingArgs.
-const isPendingJob = ` org = $1 AND type = $4 AND device = $5 AND job_version > 0 AND created_at > $3
+const isPendingJob = ` org = $1 AND type = $4 AND device = $5 AND job_version > 0 AND created_at > $3 AND ` + cancelledAt + ` = 0
 	AND (status = 'queued' AND expires_at > $2 OR status = 'delivered' AND (reply_due = 0 OR reply_due > $2)) `
 
 var errNoJob = &jobError{code: "ResourceNotFound", message: "the thing has no such job"}

@@ -88,6 +88,12 @@ func (s *Service) openAll(ctx context.Context, org auth.OrgID, rows []row) ([]Co
 // With a device, it returns only that device's, and its management requests among them.
 // A page of large commands is shorter than was asked for.
 func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, device records.DeviceName, page iam.Page) (_ []Command, next string, _ error) {
+	return s.Find(ctx, a, org, Filter{Device: device}, page)
+}
+
+// Find is List with a filter.
+func (s *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, page iam.Page) (_ []Command, next string, _ error) {
+	device := f.Device
 	right, err := s.readingRight(ctx, a, org)
 	if err != nil {
 		return nil, "", err
@@ -105,8 +111,10 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, device 
 		return nil, "", err
 	}
 	before, ofOne := position[0], device != records.DeviceName{}
-	q := iam.Statement{Args: []any{org}}
-	where := `org = $1`
+	where, q, err := s.narrow(ctx, a, org, f, before)
+	if err != nil {
+		return nil, "", err
+	}
 	switch {
 	case ofOne:
 		where += ` AND type = ` + q.Arg(device.Type) + ` AND device = ` + q.Arg(device.ID)
@@ -117,9 +125,6 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, device 
 	}
 	if right == rbac.CommandPublish {
 		where += ` AND sender = ` + q.Arg(a.Principal.String())
-	}
-	if before != "" {
-		where += ` AND id < ` + q.Arg(before)
 	}
 	var rows []row
 	err = s.cfg.DB.View(ctx, func(tx *store.Tx) (err error) {
@@ -138,11 +143,12 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, device 
 	if err != nil {
 		return nil, "", err
 	}
-	if ofOne {
+	if ofOne && f.Broadcast == "" {
 		requests, err := s.managementRequests(ctx, a, downlink.Device{Org: org, Type: device.Type, ID: device.ID}, before)
 		if err != nil {
 			return nil, "", err
 		}
+		requests = slices.DeleteFunc(requests, func(c Command) bool { return f.Status != "" && c.Status != f.Status })
 		commands = append(commands, requests...)
 		slices.SortFunc(commands, func(x, y Command) int { return strings.Compare(y.ID, x.ID) }) // the ids of both begin with their time
 	}
@@ -154,7 +160,7 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, device 
 func (s *Service) readPage(ctx context.Context, tx *store.Tx, where string, args []any, asked int) (_ []row, size int, _ error) {
 	q := iam.Statement{Args: slices.Clone(args)}
 	rest := where + ` ORDER BY id DESC LIMIT ` + q.Arg(asked+1)
-	sizes, err := store.Column[int](ctx, tx, `SELECT size FROM device_command WHERE `+rest, q.Args...)
+	sizes, err := store.Column[int](ctx, tx, `SELECT size + `+sharedSize+` FROM device_command WHERE `+rest, q.Args...)
 	if err != nil {
 		return nil, 0, errs.While("list commands", err)
 	}
@@ -231,12 +237,7 @@ func (s *Service) Cancel(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 		}
 		r.Status = Cancelled
 		tx.Raise(store.Urgent) // a full disk must not keep anybody from stopping a command
-		tx.OnCommit(func() {
-			s.queue.Interrupt(c.Device, id)
-			if c.Job {
-				s.jobs.changed(c.Device, id)
-			}
-		})
+		tx.OnCommit(func() { s.withdraw(c) })
 		return true, a.Record(ctx, tx, org, "command.cancel", c.Device.Type+":"+c.Device.ID, map[string]any{"command": id, "name": c.Name})
 	})
 	if err != nil {

@@ -8,15 +8,19 @@ import (
 
 // Resources declares the life cycle of what this package keeps.
 var Resources = []resource.Resource{{
-	Name:       "command",
-	Subject:    "commands",
-	Routes:     "org/commands org/types/*/commands",
-	Actions:    "command.cancel command.send type.commands",
-	Tables:     resource.Tables{Device: "device_command", Org: "command_declaration"},
-	PersonRows: []resource.PersonRows{{Table: "device_command", Where: resource.ActorIs("sender"), Export: "org created_at"}},
+	Name:    "command",
+	Subject: "commands",
+	Routes:  "org/commands org/command-broadcasts org/types/*/commands",
+	Actions: "command.broadcast command.cancel command.cancel_broadcast command.send type.commands",
+	Tables:  resource.Tables{Device: "device_command", Org: "command_broadcast command_count command_declaration"},
+	PersonRows: []resource.PersonRows{
+		{Table: "device_command", Where: resource.ActorIs("sender"), Export: "org created_at"},
+		{Table: "command_broadcast", Where: resource.ActorIs("sender"), Export: "org created_at"},
+	},
 	Export: []resource.Part{
 		{Name: "type-commands", Parent: "types", Path: "/types/{id}/commands", Needs: []string{"declaration"}},
 		{Name: "commands", Path: "/commands", NoStep: true},
+		{Name: "command-broadcasts", Path: "/command-broadcasts", NoStep: true},
 	},
 	Import: []resource.Step{
 		{Part: "type-commands", Phase: resource.Types, Name: "{id}", Anonymous: true, Restricts: true,

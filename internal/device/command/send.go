@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -19,13 +20,15 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Request asks for one command to some devices, or to those of a group or of a type.
+// A Request asks for one command to some devices, or to those that match a group, a type and a condition.
+// A broadcast stores its JSON.
 type Request struct {
 	Devices []records.DeviceName
 	Group   string
 	Type    string // only the devices that the sender may reach
+	Where   string
 	Name    string
-	Payload []byte
+	Payload []byte        `json:"-"`
 	Format  string        // "": it follows from the payload
 	TTL     time.Duration // 0: what the type declares, or DefaultTTL
 	// Job has it served as an AWS IoT job. That is the default for a type with AWS's topics and no others for commands.
@@ -33,14 +36,9 @@ type Request struct {
 }
 
 func (r *Request) complete() (err error) {
-	targets := 0
-	for _, given := range []bool{len(r.Devices) > 0, r.Group != "", r.Type != ""} {
-		if given {
-			targets++
-		}
-	}
-	if targets != 1 {
-		return errs.E(errs.Invalid, "name either devices, a group or a type")
+	r.Where = strings.TrimSpace(r.Where)
+	if named := len(r.Devices) > 0; named != r.Selector().IsZero() {
+		return errs.E(errs.Invalid, "name either devices, or any of a group, a type and a condition")
 	}
 	if err := checkName("name", r.Name); err != nil {
 		return err
@@ -62,25 +60,39 @@ func (s *Service) Send(ctx context.Context, a iam.Actor, org auth.OrgID, r Reque
 	if err := r.complete(); err != nil {
 		return nil, err
 	}
-	commands, err := s.prepare(ctx, reach, org, r)
+	names, err := s.selectFirst(ctx, reach, r, maxDevices+1)
+	if err != nil {
+		return nil, outage.Wrap(err)
+	}
+	if len(names) > maxDevices {
+		return nil, errs.E(errs.Invalid, "one answer lists %d commands, and this is for more devices; %s", maxDevices, NeedsBroadcast)
+	}
+	var b Broadcast
+	if len(r.Devices) == 0 {
+		b, err = s.newBroadcast(ctx, a, org, r, BroadcastQueued)
+		if err != nil {
+			return nil, outage.Wrap(err)
+		}
+	}
+	commands, err := s.prepare(ctx, reach, org, r, names)
 	if err != nil {
 		return nil, outage.Wrap(err)
 	}
 	batchSize := min(maxBatch, maxBatchBytes/max(len(r.Payload), 1))
 	if len(commands) > batchSize {
-		if err := s.checkRoom(ctx, org, commands); err != nil {
+		if err := s.checkRoom(ctx, org, r, commands); err != nil {
 			return nil, outage.Wrap(err)
 		}
 	}
 	// Delivery begins at the end, so that its writes do not slow these. A failed commit may have stored commands too.
 	defer func() {
 		for _, c := range commands {
-			s.wake(c.Device, c.Job)
+			s.queueOf(c.Job).Wake(c.Device)
 		}
 	}()
 	stored := 0
 	for batch := range slices.Chunk(commands, batchSize) {
-		err := outage.Wrap(s.enqueue(ctx, a, reach, batch))
+		err := outage.Wrap(s.enqueue(ctx, a, reach, b, batch))
 		if err != nil && stored > 0 {
 			last := commands[stored-1].Device
 			return nil, errs.E(errs.Conflict, "the command is queued only for the first %d of %d devices, up to %s:%s: %s",
@@ -95,7 +107,23 @@ func (s *Service) Send(ctx context.Context, a iam.Actor, org auth.OrgID, r Reque
 }
 
 // prepare checks a request against each device and its type, and returns the commands to store.
-func (s *Service) prepare(ctx context.Context, reach devices.Reach, org auth.OrgID, r Request) ([]Command, error) {
+func (s *Service) prepare(ctx context.Context, reach devices.Reach, org auth.OrgID, r Request, names []records.DeviceName) ([]Command, error) {
+	commands, err := s.draft(ctx, reach, org, r, names, s.now())
+	for _, c := range commands {
+		if c.refusal != nil {
+			return nil, c.refusal
+		}
+	}
+	return commands, err
+}
+
+// refuse fails a command that is not stored yet.
+func (c *Command) refuse(why error) {
+	c.Status, c.Reason, c.refusal = Failed, errs.Message(why), why
+}
+
+// draft returns a command for each device. That of a device which cannot get it has failed.
+func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID, r Request, names []records.DeviceName, now time.Time) ([]Command, error) {
 	table, err := s.cfg.Access.Topics(ctx, org)
 	if err != nil {
 		return nil, err
@@ -103,7 +131,11 @@ func (s *Service) prepare(ctx context.Context, reach devices.Reach, org auth.Org
 	var targets []records.Device
 	var declarations map[string]Declaration
 	err = s.cfg.DB.View(ctx, func(tx *store.Tx) error {
-		targets, err = readTargets(ctx, tx, reach, org, r)
+		if len(r.Devices) > 0 {
+			targets, err = readNamed(ctx, tx, reach, names)
+		} else {
+			targets, err = readSelected(ctx, tx, org, names)
+		}
 		if err != nil {
 			return err
 		}
@@ -113,38 +145,30 @@ func (s *Service) prepare(ctx context.Context, reach devices.Reach, org auth.Org
 	if err != nil {
 		return nil, err
 	}
-	if len(targets)*len(r.Payload) > maxOrgBytes {
-		return nil, errs.E(errs.Invalid, "the payloads for %d devices would exceed %d MiB; send it to fewer", len(targets), maxOrgBytes>>20)
+	refusals := map[string]error{} // by type
+	for typ, declaration := range declarations {
+		_, refusals[typ] = declaration.admit(typ, r.Name, r.Format, r.Payload)
 	}
-	lifetimes := map[string]time.Duration{} // by type
 	var commands []Command
 	for _, d := range targets {
-		declaration := declarations[d.Type]
-		if _, checked := lifetimes[d.Type]; !checked {
-			definition, err := declaration.admit(d.Type, r.Name, r.Format, r.Payload)
-			if err != nil {
-				return nil, err
-			}
-			lifetimes[d.Type] = cmp.Or(r.TTL, definition.TTL())
-		}
-		definition := declaration.definition(r.Name)
-		job, err := checkRoute(table, d, r, definition)
-		if err != nil {
-			return nil, err
-		}
 		id, err := uuid.NewV7()
 		if err != nil {
 			return nil, errs.While("make an id", err)
 		}
-		now := s.now()
-		hasReplies := table == mapping.Watson || len(table.Of(d.Type).Replies) > 0
+		definition := declarations[d.Type].definition(r.Name)
+		job, noRoute := checkRoute(table, d, r, definition)
 		c := Command{
 			ID: id.String(), Device: downlink.Device{Org: org, Type: d.Type, ID: d.ID}, Name: r.Name, Format: r.Format, Payload: r.Payload,
-			Status: Queued, Job: job, CanReply: job || hasReplies && !definition.NoReply,
-			Created: now, Updated: now, Expires: now.Add(lifetimes[d.Type]),
+			Status: Queued, Job: job, Created: now, Updated: now, Expires: now.Add(cmp.Or(r.TTL, definition.TTL())),
 		}
-		if declaration.IDField != "" && !job {
-			c.Payload = withID(c.Payload, declaration.IDField, c.ID)
+		switch refusal := cmp.Or(refusals[d.Type], noRoute); {
+		case refusal != nil:
+			c.refuse(refusal)
+		case job:
+			c.CanReply = true
+		default:
+			hasReplies := table == mapping.Watson || len(table.Of(d.Type).Replies) > 0
+			c.CanReply, c.idField = hasReplies && !definition.NoReply, declarations[d.Type].IDField
 		}
 		commands = append(commands, c)
 	}

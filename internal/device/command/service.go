@@ -8,8 +8,10 @@ package command
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/device/downlink"
@@ -32,10 +34,10 @@ const (
 	MaxPayload = 64 << 10 // bytes of a command, and of what is kept of a reply
 
 	maxName        = 64
-	maxDevices     = 10_000 // of one request
+	maxDevices     = 10_000 // of Send, which lists them; StartBroadcast takes any number
 	maxDeviceQueue = 100
-	maxOrgQueue    = 20_000
-	maxOrgBytes    = 64 << 20 // of the payloads that are queued
+	smallPayload   = 1024     // bytes, sealed; the index device_command_large has this number too
+	maxOrgBytes    = 64 << 20 // of the larger payloads that are queued
 	maxSends       = 5        // of one command without an acknowledgement
 
 	writesPerSecond = 2
@@ -66,6 +68,10 @@ type Service struct {
 	queue  *downlink.Queue
 	jobs   *jobOutbox
 	limits ratelimit.Limiter[downlink.Device]
+	batch  int // walkBatch, except in tests
+
+	queueing, cancellation background.Signal
+	cancelledIn            sync.Map // has the auth.OrgID of each broadcast that endCancelled is to see
 }
 
 // New returns a Service. Call it before the Dispatcher runs.
@@ -76,18 +82,26 @@ func New(c Config) *Service {
 	if c.Restored == nil {
 		c.Restored = func(auth.OrgID) time.Time { return time.Time{} }
 	}
-	s := &Service{cfg: c}
+	s := &Service{cfg: c, batch: walkBatch, queueing: background.NewSignal(), cancellation: background.NewSignal()}
+	c.Devices.AddDependent(dependent{s})
 	s.queue = c.Downlink.NewQueue(source{s})
 	s.jobs = newJobOutbox(s)
 	return s
 }
 
-// wake has a device's commands, or its jobs, looked at.
-func (s *Service) wake(d downlink.Device, job bool) {
+// queueOf returns the queue for jobs, or that for other commands.
+func (s *Service) queueOf(job bool) *downlink.Queue {
 	if job {
-		s.jobs.queue.Wake(d)
-	} else {
-		s.queue.Wake(d)
+		return s.jobs.queue
+	}
+	return s.queue
+}
+
+// withdraw stops sending a command that has been cancelled.
+func (s *Service) withdraw(c Command) {
+	s.queue.Interrupt(c.Device, c.ID)
+	if c.Job {
+		s.jobs.changed(c.Device, c.ID)
 	}
 }
 
@@ -100,7 +114,7 @@ func (s *Service) allowWrite(d downlink.Device) bool {
 func (s *Service) now() time.Time { return s.cfg.Now().UTC().Truncate(time.Microsecond) }
 
 // isWaiting selects the commands of the organisation $1 that may still be sent. Its arguments are waitingArgs.
-const isWaiting = ` org = $1 AND status = 'queued' AND expires_at > $2 AND created_at > $3 `
+const isWaiting = ` org = $1 AND status = 'queued' AND expires_at > $2 AND created_at > $3 AND ` + cancelledAt + ` = 0 `
 
 func (s *Service) waitingArgs(org auth.OrgID, more ...any) []any {
 	return append([]any{org, s.now().UnixMicro(), store.MicrosOrZero(s.cfg.Restored(org))}, more...)

@@ -4,31 +4,57 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// readTargets returns the devices of a request, each once. One that is named must be enabled. In a
-// group or a type, a disabled one gets its command too, which waits as it does for one that is offline.
-func readTargets(ctx context.Context, tx *store.Tx, reach devices.Reach, org auth.OrgID, r Request) ([]records.Device, error) {
-	names := r.Devices
-	var err error
-	switch {
-	case r.Group != "":
-		names, err = readGroup(ctx, tx, reach, org, r.Group)
-	case r.Type != "":
-		names, err = readType(ctx, tx, reach, org, r.Type)
+// NeedsBroadcast ends the refusal of a command to more devices than one answer can list. The command line looks for it.
+const NeedsBroadcast = "send it as a broadcast, with POST /command-broadcasts"
+
+// Selector returns the devices of a request that names none.
+func (r Request) Selector() selector.Selector {
+	return selector.Selector{Type: r.Type, Group: r.Group, Where: r.Where}
+}
+
+func (s *Service) selection(ctx context.Context, reach devices.Reach, r Request) (devices.Selection, error) {
+	return store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (devices.Selection, error) {
+		return reach.Select(ctx, tx, r.Selector())
+	})
+}
+
+// selectFirst returns the devices of a request, of which there is at least one. It stops once it has enough.
+func (s *Service) selectFirst(ctx context.Context, reach devices.Reach, r Request, enough int) (names []records.DeviceName, _ error) {
+	if len(r.Devices) > 0 {
+		return r.Devices, nil
 	}
+	selection, err := s.selection(ctx, reach, r)
 	if err != nil {
 		return nil, err
 	}
-	if len(names) > maxDevices {
-		return nil, errs.E(errs.Invalid, "a command may go to %d devices at once, and this is for more; name them in parts", maxDevices)
+	var batch devices.Batch
+	for !batch.Done && len(names) < enough {
+		batch, err = selection.Next(ctx, s.cfg.DB, batch.Cursor, s.batch)
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, batch.Devices...)
 	}
-	var all []records.Device
+	switch {
+	case len(names) > 0:
+		return names, nil
+	case r.Type == "" && r.Where == "":
+		return nil, errs.E(errs.Conflict, "group %q has no devices", r.Group)
+	case r.Group == "" && r.Where == "":
+		return nil, errs.E(errs.Conflict, "device type %q has no devices that you may send commands to", r.Type)
+	}
+	return nil, errs.E(errs.Conflict, "no device that you may send commands to matches; try the choice with keepmq device list")
+}
+
+// readNamed returns the devices that a request names, each once. They must be enabled.
+func readNamed(ctx context.Context, tx *store.Tx, reach devices.Reach, names []records.DeviceName) (all []records.Device, _ error) {
 	seen := map[records.DeviceName]bool{}
 	for _, name := range names {
 		if seen[name] {
@@ -39,7 +65,7 @@ func readTargets(ctx context.Context, tx *store.Tx, reach devices.Reach, org aut
 		if err != nil {
 			return nil, err
 		}
-		if d.Disabled && len(r.Devices) > 0 {
+		if d.Disabled {
 			return nil, errs.E(errs.Conflict, "device %s:%s is disabled; enable it first", d.Type, d.ID)
 		}
 		all = append(all, d)
@@ -47,40 +73,18 @@ func readTargets(ctx context.Context, tx *store.Tx, reach devices.Reach, org aut
 	return all, nil
 }
 
-func readGroup(ctx context.Context, tx *store.Tx, reach devices.Reach, org auth.OrgID, group string) ([]records.DeviceName, error) {
-	if !reach.CoversGroup(group) {
-		return nil, records.NoGroup(group)
+// readSelected returns the selected devices that still exist. A disabled one gets its command too,
+// which waits as it does for one that is offline.
+func readSelected(ctx context.Context, tx *store.Tx, org auth.OrgID, names []records.DeviceName) (all []records.Device, _ error) {
+	for _, name := range names {
+		d, err := records.ReadDevice(ctx, tx, org, name.Type, name.ID)
+		if errs.CodeOf(err) == errs.NotFound {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, d)
 	}
-	if _, err := records.ReadGroup(ctx, tx, org, group); err != nil {
-		return nil, err
-	}
-	query, args := records.GroupDevices(org, group)
-	names, err := store.Collect(ctx, tx, nameFields, query, args...)
-	if err != nil {
-		return nil, errs.While("read the group's devices", err)
-	}
-	if len(names) == 0 {
-		return nil, errs.E(errs.Conflict, "group %q has no devices", group)
-	}
-	return names, nil
+	return all, nil
 }
-
-// readType returns the devices of a type that are within reach, and at most one more than maxDevices.
-func readType(ctx context.Context, tx *store.Tx, reach devices.Reach, org auth.OrgID, typ string) ([]records.DeviceName, error) {
-	if _, err := records.ReadType(ctx, tx, org, typ); err != nil {
-		return nil, err
-	}
-	reached, args := reach.Where("d", []any{org, typ})
-	q := iam.Statement{Args: args}
-	query := `SELECT d.type, d.id` + records.FromDevices + `AND d.type = $2 AND (` + reached + `) ORDER BY d.id LIMIT ` + q.Arg(maxDevices+1)
-	names, err := store.Collect(ctx, tx, nameFields, query, q.Args...)
-	if err != nil {
-		return nil, errs.While("read the type's devices", err)
-	}
-	if len(names) == 0 {
-		return nil, errs.E(errs.Conflict, "device type %q has no devices that you may send commands to", typ)
-	}
-	return names, nil
-}
-
-func nameFields(d *records.DeviceName) []any { return []any{&d.Type, &d.ID} }

@@ -1,66 +1,104 @@
 package command
 
 import (
+	"cmp"
 	"context"
-	"database/sql"
+	"errors"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
-	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// How much is kept of the commands that are no longer queued. The audit log has them all.
+// How much is kept of the commands that are no longer queued.
 const (
 	keptDays         = 30
 	maxDeviceHistory = 1000
-	maxOrgHistory    = 100_000
-	maxHistoryBytes  = 256 << 20
+	// An organisation keeps the first of each pair, and the second for each of its devices.
+	orgHistory, historyPerDevice           = 100_000, 5
+	orgHistoryBytes, historyBytesPerDevice = 256 << 20, 1 << 10
 )
 
 const (
 	sweepInterval = 5 * time.Minute
-	deleteBatch   = 1000
+	afterAllIDs   = "z"
 )
 
-// Run resumes the queues, and tidies the store until ctx ends.
+// Run resumes the queues, queues broadcasts and tidies the store until ctx ends.
 func (s *Service) Run(ctx context.Context) {
+	retry := sleep.Backoff{Min: time.Second, Max: time.Minute}
+	// Sweeping a large store takes at most a twentieth of the time.
+	nextSweep := func(last background.Result) time.Duration { return max(sweepInterval, 20*last.Took) }
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, job := range []background.Job{
+		{Do: s.queueBatches, AtStart: true, Every: time.Minute, Wake: s.queueing, Retry: retry, Failure: "cannot queue a broadcast; trying again"},
+		{Do: s.endCancelled, Wake: s.cancellation, Failure: "cannot store the end of cancelled commands; trying again later", Warn: true},
+		{Do: s.sweep, Next: nextSweep, Failure: "cannot delete old commands; trying again later", Warn: true},
+	} {
+		running.Go(func() { background.Run(ctx, s.cfg.Log, job) })
+	}
 	background.UntilDone(ctx, s.cfg.Log, background.Job{
 		Do:      s.resume,
-		Retry:   sleep.Backoff{Min: time.Second, Max: time.Minute},
+		Retry:   retry,
 		Failure: "cannot read the queued commands; trying again",
-		Warn:    true,
-	})
-	background.Run(ctx, s.cfg.Log, background.Job{
-		Do:      s.sweep,
-		Next:    background.After(sweepInterval),
-		Failure: "cannot delete old commands; trying again later",
 		Warn:    true,
 	})
 }
 
-// resume wakes the queue of every device that has commands.
+// orgsWithCommands skips through the index, from each organisation to the next.
+func (s *Service) orgsWithCommands(ctx context.Context) (all []auth.OrgID, _ error) {
+	var last auth.OrgID
+	for {
+		const q = `SELECT org FROM device_command WHERE org > $1 ORDER BY org LIMIT 1`
+		next, err := store.Column[auth.OrgID](store.ForAll(ctx), s.cfg.DB, q, last)
+		if err != nil || len(next) == 0 {
+			return all, err
+		}
+		last = next[0]
+		all = append(all, last)
+	}
+}
+
+// resume wakes the queue of every device that has commands, the latest first. Organisations take turns.
 func (s *Service) resume(ctx context.Context) error {
-	ctx = store.ForAll(ctx)
-	type waiter struct {
-		downlink.Device
-		job bool
+	orgs, err := s.orgsWithCommands(ctx)
+	if err != nil {
+		return err
 	}
-	const q = `SELECT DISTINCT org, type, device, job_version > 0 FROM device_command WHERE status = 'queued'`
-	waiting, err := store.Collect(ctx, s.cfg.DB, func(w *waiter) []any { return append(deviceFields(&w.Device), &w.job) }, q)
-	for _, w := range waiting {
-		s.wake(w.Device, w.job)
+	before := map[auth.OrgID]string{}
+	fields := func(c *Command) []any { return append(deviceFields(&c.Device), &c.ID, &c.Job) }
+	const q = `SELECT org, type, device, id, job_version > 0 FROM device_command
+		WHERE org = $1 AND status = 'queued' AND id < $2 ORDER BY id DESC LIMIT $3`
+	for ; len(orgs) > 0; orgs = orgs[1:] {
+		org := orgs[0]
+		waiting, err := store.Collect(iam.ForOrg(ctx, org), s.cfg.DB, fields, q, org, cmp.Or(before[org], afterAllIDs), s.batch)
+		if err != nil {
+			return err
+		}
+		for _, c := range waiting {
+			if err := s.queueOf(c.Job).WakeInTurn(ctx, c.Device); err != nil {
+				return err
+			}
+			before[org] = c.ID
+		}
+		if len(waiting) == s.batch {
+			orgs = append(orgs, org)
+		}
 	}
-	return err
+	return nil
 }
 
 // sweep stores the ends of commands that can no longer be sent, and deletes the oldest.
 func (s *Service) sweep(ctx context.Context) error {
-	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), s.cfg.DB, `SELECT DISTINCT org FROM device_command`)
+	orgs, err := s.orgsWithCommands(ctx)
 	if err != nil {
 		return err
 	}
@@ -70,60 +108,152 @@ func (s *Service) sweep(ctx context.Context) error {
 			return err
 		}
 		if err := s.prune(ctx, org); err != nil {
-			return err
+			return errs.While("delete old commands", err)
+		}
+	}
+	return errs.While("delete old broadcasts", s.pruneBroadcasts(ctx))
+}
+
+// endCancelled is endOverdue for the organisations that have just cancelled a broadcast.
+func (s *Service) endCancelled(ctx context.Context) (err error) {
+	for key := range s.cancelledIn.Range {
+		s.cancelledIn.Delete(key)
+		org, _ := key.(auth.OrgID)
+		err = errors.Join(err, s.endOverdue(iam.ForOrg(ctx, org), org))
+	}
+	return err
+}
+
+// endOverdue stores what anticipateEnd says, a batch at a time.
+func (s *Service) endOverdue(ctx context.Context, org auth.OrgID) error {
+	const q = `SELECT id FROM device_command WHERE org = $1 AND status = $4 AND id > $5 AND ` + statusNow + ` <> status ORDER BY id LIMIT $6`
+	for _, status := range []Status{Queued, Delivered} {
+		after := ""
+		for {
+			ids, err := store.Column[string](ctx, s.cfg.DB, q, s.waitingArgs(org, string(status), after, maxBatch)...)
+			if err != nil {
+				return errs.While("find ended commands", err)
+			}
+			if len(ids) == 0 {
+				break
+			}
+			if err := s.storeEnds(ctx, org, ids); err != nil {
+				return errs.While("end commands", err)
+			}
+			after = ids[len(ids)-1]
 		}
 	}
 	return nil
 }
 
-func (s *Service) endOverdue(ctx context.Context, org auth.OrgID) error {
-	const overdue = ` WHERE org = $1 AND (status = 'queued' AND (expires_at <= $2 OR created_at <= $3)
-		OR status = 'delivered' AND job_version > 0 AND (reply_due BETWEEN 1 AND $2 OR created_at <= $3))`
-	count, err := store.Value[int](ctx, s.cfg.DB, `SELECT COUNT(*) FROM device_command`+overdue, s.waitingArgs(org)...)
-	if err != nil || count == 0 {
-		return errs.While("count expired commands", err)
-	}
-	return s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
-		const q = `UPDATE device_command SET
-			status = CASE WHEN created_at <= $3 THEN 'cancelled' ELSE 'expired' END,
-			reason = CASE WHEN created_at <= $3 THEN $4 ELSE reason END,
-			updated_at = CASE WHEN created_at <= $3 THEN $3 WHEN status = 'queued' THEN expires_at ELSE reply_due END` + overdue
-		_, err := tx.ExecContext(ctx, q, s.waitingArgs(org, reasonRestored)...)
-		return errs.While("end expired commands", err)
+func (s *Service) storeEnds(ctx context.Context, org auth.OrgID, ids []string) error {
+	var rows []row
+	q := iam.Statement{Args: []any{org}}
+	chosen := `org = $1 AND ` + q.In("id", ids)
+	err := s.cfg.DB.Update(ctx, func(tx *store.Tx) (err error) {
+		rows, err = s.readRows(ctx, tx, chosen, q.Args...)
+		if err != nil {
+			return err
+		}
+		counts := tally{}
+		for _, r := range rows {
+			counts.move(&r)
+			const end = `UPDATE device_command SET status = $3, reason = $4, updated_at = $5 WHERE org = $1 AND id = $2`
+			if err := store.Exec(ctx, tx, end, org, r.ID, string(r.Status), r.Reason, r.Updated.UnixMicro()); err != nil {
+				return err
+			}
+		}
+		return counts.save(ctx, tx)
 	})
+	if err != nil {
+		return err
+	}
+	for _, r := range rows {
+		if r.Broadcast == "" {
+			continue
+		}
+		if err := s.queueOf(r.Job).WakeInTurn(ctx, r.Device); err != nil {
+			return err
+		}
+		if r.Status == Cancelled {
+			s.withdraw(r.Command)
+		}
+	}
+	return nil
+}
+
+// newestToDelete returns the id from which on the ended commands are too old or too many, or "".
+func (s *Service) newestToDelete(ctx context.Context, org auth.OrgID) (string, error) {
+	fleet, err := store.Value[int64](ctx, s.cfg.DB, `SELECT COUNT(*)`+records.FromDevices, org)
+	if err != nil {
+		return "", err
+	}
+	room, bytes := orgHistory+fleet*historyPerDevice, orgHistoryBytes+fleet*historyBytesPerDevice
+	oldest := s.now().AddDate(0, 0, -keptDays).UnixMicro()
+	type ended struct {
+		id            string
+		size, created int64
+	}
+	const q = `SELECT id, size, created_at FROM device_command WHERE org = $1 AND id < $2 AND status <> 'queued' ORDER BY id DESC LIMIT $3`
+	before := afterAllIDs
+	for {
+		some, err := store.Collect(ctx, s.cfg.DB, func(e *ended) []any { return []any{&e.id, &e.size, &e.created} }, q, org, before, s.batch)
+		if err != nil || len(some) == 0 {
+			return "", err
+		}
+		for _, e := range some {
+			room--
+			bytes -= e.size
+			if e.created < oldest || room < 0 || bytes < 0 {
+				return e.id, nil
+			}
+			before = e.id
+		}
+	}
 }
 
 // prune deletes the ended commands that are too old or too many.
 func (s *Service) prune(ctx context.Context, org auth.OrgID) error {
-	oldest := s.now().AddDate(0, 0, -keptDays).UnixMicro()
-	var newestToDelete string
-	var excess int
-	err := s.cfg.DB.View(ctx, func(tx *store.Tx) error {
-		newestToDelete, excess = "", 0
-		var count, total int64
-		return store.Each(ctx, tx, func(rows *sql.Rows) error {
-			var id string
-			var size, created int64
-			if err := rows.Scan(&id, &size, &created); err != nil {
-				return err
-			}
-			count++
-			total += size
-			if excess == 0 && (created < oldest || count > maxOrgHistory || total > maxHistoryBytes) {
-				newestToDelete = id
-			}
-			if newestToDelete != "" {
-				excess++
+	newest, err := s.newestToDelete(ctx, org)
+	if err != nil || newest == "" {
+		return err
+	}
+	for {
+		const find = `SELECT id FROM device_command WHERE org = $1 AND id <= $2 AND status <> 'queued' ORDER BY id DESC LIMIT $3`
+		ids, err := store.Column[string](ctx, s.cfg.DB, find, org, newest, maxBatch)
+		if err != nil || len(ids) == 0 {
+			return err
+		}
+		q := iam.Statement{Args: []any{org}}
+		query := `DELETE FROM device_command WHERE org = $1 AND ` + q.In("id", ids)
+		if err := s.cfg.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, q.Args...) }); err != nil {
+			return err
+		}
+		newest = ids[len(ids)-1]
+	}
+}
+
+// pruneBroadcasts deletes the broadcasts that are an hour old and have no commands left.
+func (s *Service) pruneBroadcasts(ctx context.Context) error {
+	const empty = `state <> 'queueing' AND created_at < $1 AND NOT EXISTS (SELECT 1 FROM device_command c
+		WHERE c.org = command_broadcast.org AND c.id BETWEEN first_id AND last_id AND c.broadcast = command_broadcast.id)`
+	ctx = store.ForAll(ctx)
+	all, err := readBroadcasts(ctx, s.cfg.DB, empty, s.now().Add(-time.Hour).UnixMicro())
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(all, maxBatch) {
+		err := s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+			for _, b := range some {
+				if err := store.Exec(ctx, tx, `DELETE FROM command_broadcast WHERE org = $1 AND id = $2`, b.org, b.ID); err != nil {
+					return err
+				}
 			}
 			return nil
-		}, `SELECT id, size, created_at FROM device_command WHERE org = $1 AND status <> 'queued' ORDER BY id DESC`, org)
-	})
-	for ; err == nil && excess > 0; excess -= deleteBatch {
-		err = s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
-			const q = `DELETE FROM device_command WHERE org = $1 AND id IN
-				(SELECT id FROM device_command WHERE org = $1 AND id <= $2 AND status <> 'queued' LIMIT $3)`
-			return store.Exec(ctx, tx, q, org, newestToDelete, deleteBatch)
 		})
+		if err != nil {
+			return err
+		}
 	}
-	return errs.While("delete old commands", err)
+	return nil
 }

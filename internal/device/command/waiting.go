@@ -14,6 +14,8 @@ import (
 const (
 	// explainWithin bounds the time for which one page of commands asks the brokers.
 	explainWithin = 2 * time.Second
+	// maxExplained is for how many commands of a page it asks them.
+	maxExplained = 20
 	// writeGrace is how long after its expiry the result of a write may still be on its way.
 	writeGrace = 30 * time.Second
 )
@@ -21,6 +23,7 @@ const (
 // explainWaits says what the commands are waiting for.
 func (s *Service) explainWaits(ctx context.Context, commands []Command) {
 	deadline := time.Now().Add(explainWithin)
+	explained := 0
 	for i := range commands {
 		c := &commands[i]
 		_, _, isWrite := c.write()
@@ -32,7 +35,8 @@ func (s *Service) explainWaits(ctx context.Context, commands []Command) {
 			continue
 		}
 		c.Reason = "it has not been sent yet; keepmq command show says why"
-		if time.Now().After(deadline) {
+		explained++
+		if explained > maxExplained || time.Now().After(deadline) {
 			continue
 		}
 		if reason, err := s.whyQueued(ctx, c); err == nil {

@@ -19,8 +19,11 @@ import (
 // Wake makes Run look at the rollouts soon.
 func (s *Service) Wake() { s.wake.Notify() }
 
-// Run advances the rollouts until ctx ends. It works at most a fifth of the time.
+// Run advances the rollouts until ctx ends. Apart from backlogs, it works at most a fifth of the time.
 func (s *Service) Run(ctx context.Context) {
+	var backlogs sync.WaitGroup
+	defer backlogs.Wait()
+	backlogs.Go(func() { s.runBacklogs(ctx) })
 	var open int
 	background.Run(ctx, s.Log, background.Job{
 		Do: func(ctx context.Context) (err error) {
@@ -97,6 +100,9 @@ func (r Rollout) free() int {
 	room := r.Plan.Parallel - n[Updating] - n[Reverting]
 	switch r.State {
 	case Running:
+		if !r.backlog.isEmpty() {
+			return 0
+		}
 		return max(0, min(room, r.Phases[r.Phase-1]-n[Updating]-n[Watching]-n[Healthy]))
 	case RollingBack:
 		return max(0, room)
@@ -104,8 +110,15 @@ func (r Rollout) free() int {
 	return 0
 }
 
+// phaseIsOver reports whether the counts of r allow its next phase, or its end.
+func (r Rollout) phaseIsOver() bool {
+	n := r.Devices
+	return r.State == Running && r.backlog.isEmpty() && n[Updating]+n[Watching]+n[Reverting] == 0 && (r.free() == 0 || n[Waiting] == 0)
+}
+
 // advance stops or ends a rollout, opens its next phase, or refills its slots.
 func (s *Service) advance(ctx context.Context, which Rollout) error {
+	var counted failureCounts // on the snapshot, because that may take too long under the write lock
 	return s.ifNeeded(ctx, which.org, func(tx *store.Tx) (writer, error) {
 		r, err := read(ctx, tx, which.org, which.ID)
 		if err != nil {
@@ -114,7 +127,7 @@ func (s *Service) advance(ctx context.Context, which Rollout) error {
 		if err := s.count(ctx, tx, &r); err != nil {
 			return nil, err
 		}
-		state, reason, err := s.trouble(ctx, tx, r)
+		state, reason, err := s.trouble(ctx, tx, r, &counted)
 		enter := func(state, reason string) writer {
 			return func() error { return s.enter(ctx, tx, self, &r, state, reason) }
 		}
@@ -123,11 +136,11 @@ func (s *Service) advance(ctx context.Context, which Rollout) error {
 		case err != nil:
 		case state != "":
 			return func() error { return s.stop(ctx, tx, r, state, reason) }, nil
-		case r.State == RollingBack && busy+n[ToRevert] == 0:
+		case r.State == RollingBack && r.backlog.isEmpty() && busy+n[ToRevert] == 0:
 			return enter(RolledBack, r.Reason), nil
-		case r.State == Running && busy+n[Waiting] == 0:
+		case r.phaseIsOver() && n[Waiting] == 0:
 			return enter(Done, ""), nil
-		case r.State == Running && busy == 0 && r.free() == 0 && r.Phase < len(r.Phases):
+		case r.phaseIsOver() && r.Phase < len(r.Phases):
 			for r.free() == 0 && r.Phase < len(r.Phases) { // in a small fleet, phases coincide
 				r.Phase++
 			}
@@ -143,6 +156,11 @@ func (s *Service) advance(ctx context.Context, which Rollout) error {
 
 // stop halts r or rolls it back, and raises an alert.
 func (s *Service) stop(ctx context.Context, tx *store.Tx, r Rollout, state, reason string) error {
+	if state == RollingBack {
+		if err := s.give(ctx, tx, &r, orderBack); err != nil {
+			return err
+		}
+	}
 	err := s.enter(ctx, tx, self, &r, state, reason)
 	if err != nil {
 		return err
@@ -158,8 +176,14 @@ func (s *Service) restored(r Rollout) bool {
 	return r.State == Running && s.Restored != nil && s.Restored(r.org).After(r.Changed)
 }
 
+// failureCounts decide between a halt and a rollback.
+type failureCounts struct {
+	last                string // the device that failed last, and why; "": nothing is counted yet
+	settled, byFirmware int
+}
+
 // trouble returns the state that a rollout must stop in, if any, and why.
-func (s *Service) trouble(ctx context.Context, tx *store.Tx, r Rollout) (state, reason string, err error) {
+func (s *Service) trouble(ctx context.Context, tx *store.Tx, r Rollout, counted *failureCounts) (state, reason string, err error) {
 	if !r.delivers() {
 		return "", "", nil
 	}
@@ -167,23 +191,24 @@ func (s *Service) trouble(ctx context.Context, tx *store.Tx, r Rollout) (state, 
 		return Halted, restoredReason, nil
 	}
 	failures, tolerated := r.Devices[Failed], r.terms.failures.floor(r.Phases[r.Phase-1])
-	if failures <= tolerated {
+	if failures <= tolerated || r.backlog.Order != "" { // the order is to retry or skip them
 		if _, err = artifact.Usable(ctx, tx, r.org, r.name, r.version); errs.Message(err) != "" {
 			return Halted, errs.Message(err), nil
 		}
 		return "", "", err
 	}
-	var settled, byFirmware int
 	const of = ` FROM rollout_device WHERE org = $1 AND rollout = $2 AND state = `
 	const q = `SELECT device || ': ' || reason, (SELECT COUNT(*)` + of + `'healthy' AND changed_at < $3), (SELECT COUNT(*)` + of + `'failed' AND cause = '')` +
 		of + `'failed' ORDER BY cause <> '', changed_at DESC LIMIT 1`
-	err = tx.QueryRowContext(ctx, q, r.org, r.ID, s.Now().Add(-proven).UnixMicro()).Scan(&reason, &settled, &byFirmware)
-	reason = "device " + reason
+	if counted.last == "" {
+		err = tx.QueryRowContext(ctx, q, r.org, r.ID, s.Now().Add(-proven).UnixMicro()).Scan(&counted.last, &counted.settled, &counted.byFirmware)
+	}
+	reason = "device " + counted.last
 	if failures > 1 {
 		reason = fmt.Sprintf("%d devices failed, last %s", failures, reason)
 	}
-	isProven := r.wasDone || settled > r.Total/2 // a latecomer does not undo such a release
-	if r.Plan.OnFailure == "halt" || isProven || byFirmware <= tolerated {
+	isProven := r.wasDone || counted.settled > r.Total/2 // a latecomer does not undo such a release
+	if r.Plan.OnFailure == "halt" || isProven || counted.byFirmware <= tolerated {
 		return Halted, reason, err
 	}
 	return RollingBack, reason, err

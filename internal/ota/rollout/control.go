@@ -43,14 +43,16 @@ func (s *Service) Control(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 		if r, err = read(ctx, tx, org, id); err != nil {
 			return err
 		}
-		if !r.Allows(c.Do) {
+		if !r.Allows(c.Do) || r.backlog.Order == orderDelete {
 			return errs.E(errs.Conflict, "cannot %.10s rollout %s, which is %s", c.Do, r.ID, strings.ReplaceAll(r.State, "_", " "))
 		}
 		switch c.Do {
 		case "resume":
-			r.Reason, err = "", s.retry(ctx, tx, r, c.SkipFailed)
+			err = s.resume(ctx, tx, a, &r, c.SkipFailed)
+		case "cancel":
+			err = s.give(ctx, tx, &r, orderCancel)
 		case "back":
-			err = s.retryStuck(ctx, tx, r)
+			err = s.give(ctx, tx, &r, orderBackAgain)
 			if c.Now {
 				r.Plan.Window, r.terms.window = "", nil
 			}
@@ -63,28 +65,35 @@ func (s *Service) Control(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 	return r, err
 }
 
-// retry gives failed devices another attempt, or another soak if they have the version.
-func (s *Service) retry(ctx context.Context, tx *store.Tx, r Rollout, skip bool) error {
+func (s *Service) resume(ctx context.Context, tx *store.Tx, a iam.Actor, r *Rollout, skipFailed bool) error {
 	if _, err := artifact.Usable(ctx, tx, r.org, r.name, r.version); err != nil {
 		return err
 	}
-	if skip {
-		return s.applyAll(ctx, tx, r, leftOut, `TRUE`)
+	r.Reason = ""
+	if r.backlog.Choice != nil {
+		r.backlog.Choice.Actor = unattended(a)
 	}
-	err := s.applyAll(ctx, tx, r, leftOut, `superseded`)
-	if err != nil {
+	if skipFailed {
+		return s.give(ctx, tx, r, orderSkip)
+	}
+	return s.give(ctx, tx, r, orderRetry)
+}
+
+// retry gives failed devices another attempt, or another soak if they have the version.
+func (s *Service) retry(ctx context.Context, tx *store.Tx, r Rollout, some subset) error {
+	if err := s.applyAll(ctx, tx, r, some, leftOut, `superseded`); err != nil {
 		return err
 	}
-	const forget = `UPDATE rollout_device SET reason = '', started_at = $3, ` + forgetFailure + ` WHERE org = $1 AND rollout = $2 AND state = 'failed'`
-	_, err = tx.ExecContext(ctx, forget, r.org, r.ID, s.Now().UnixMicro())
-	if err != nil {
+	q := iam.Statement{Args: []any{r.org, r.ID, s.Now().UnixMicro()}}
+	forget := `UPDATE rollout_device AS t SET reason = '', started_at = $3, ` + forgetFailure + `
+		WHERE org = $1 AND rollout = $2 AND state = 'failed' AND ` + some.condition(&q)
+	if err := store.Exec(ctx, tx, forget, q.Args...); err != nil {
 		return err
 	}
-	err = s.applyAll(ctx, tx, r, rewatched, `installed`)
-	if err != nil {
+	if err := s.applyAll(ctx, tx, r, some, rewatched, `installed`); err != nil {
 		return err
 	}
-	return s.applyAll(ctx, tx, r, retried, `state = 'failed'`)
+	return s.applyAll(ctx, tx, r, some, retried, `state = 'failed'`)
 }
 
 // forgetFailure resets all that a device can fail by. It keeps that it has had the file.
@@ -92,9 +101,11 @@ const forgetFailure = `cause = '', tries = 0, fallbacks = 0, connects = 0, seen 
 
 // retryStuck lets the devices that could not go back try again. Their earlier version may
 // have been pushed since, with or without a v.
-func (s *Service) retryStuck(ctx context.Context, tx *store.Tx, r Rollout) error {
-	const stuck = ` org = $1 AND rollout = $2 AND state = 'stuck' AND NOT superseded`
-	versions, err := store.Column[string](ctx, tx, `SELECT DISTINCT previous FROM rollout_device WHERE`+stuck, r.org, r.ID)
+func (s *Service) retryStuck(ctx context.Context, tx *store.Tx, r Rollout, some subset) error {
+	const isStuck = `state = 'stuck' AND superseded = FALSE`
+	q := iam.Statement{Args: []any{r.org, r.ID}}
+	stuck := ` WHERE org = $1 AND rollout = $2 AND ` + isStuck + ` AND ` + some.condition(&q)
+	versions, err := store.Column[string](ctx, tx, `SELECT DISTINCT previous FROM rollout_device t`+stuck, q.Args...)
 	if err != nil {
 		return err
 	}
@@ -103,12 +114,14 @@ func (s *Service) retryStuck(ctx context.Context, tx *store.Tx, r Rollout) error
 		if err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, `UPDATE rollout_device SET previous = $4, `+forgetFailure+` WHERE previous = $3 AND`+stuck, r.org, r.ID, version, stored)
+		q := iam.Statement{Args: slices.Clone(q.Args)}
+		query := `UPDATE rollout_device AS t SET previous = ` + q.Arg(stored) + `, ` + forgetFailure + stuck + ` AND previous = ` + q.Arg(version)
+		err = store.Exec(ctx, tx, query, q.Args...)
 		if err != nil {
 			return err
 		}
 	}
-	return s.applyAll(ctx, tx, r, retried, stuck)
+	return s.applyAll(ctx, tx, r, some, retried, isStuck)
 }
 
 // reopen lets a rollout that has ended serve a device that has lost the version, or has
@@ -124,25 +137,14 @@ func (s *Service) reopen(ctx context.Context, tx *store.Tx, r Rollout) error {
 	return s.enter(ctx, tx, self, &r, Running, "")
 }
 
-// enter moves a rollout and its devices to a state, and records and announces that.
+// enter moves a rollout to a state, and records and announces that.
 func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, r *Rollout, state, reason string) (err error) {
 	r.State, r.Reason, r.Changed = state, reason, s.Now().UTC()
 	if state != Running {
 		tx.Raise(store.Urgent) // a full disk must not keep bad firmware flowing
 	}
-	switch state {
-	case RollingBack:
-		err = s.applyAll(ctx, tx, *r, withheld, `NOT superseded`)
-		if err == nil {
-			err = s.applyAll(ctx, tx, *r, rolledBack, `NOT superseded AND installed AND phase > 0`)
-		}
-	case Cancelled:
-		err = s.applyAll(ctx, tx, *r, cancelled, `NOT superseded`)
-	case Done:
+	if state == Done {
 		r.wasDone = true
-	}
-	if err != nil {
-		return err
 	}
 	plan, err := json.Marshal(r.Plan)
 	if err != nil {
@@ -153,6 +155,7 @@ func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, r *Rollo
 		return err
 	}
 	tx.OnCommit(s.Wake)
+	tx.OnCommit(s.backlogDue.Notify)
 	_, err = tx.ExecContext(ctx, `UPDATE rollout SET state = $3, reason = $4, phase = $5, slots = $6, changed_at = $7, plan = $8, was_done = $9 WHERE org = $1 AND id = $2`,
 		r.org, r.ID, state, reason, r.Phase, r.free(), r.Changed.UnixMicro(), string(plan), r.wasDone)
 	if err != nil {

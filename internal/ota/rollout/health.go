@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -44,22 +45,19 @@ func (o *observation) fields() []any {
 		&o.canGoBack, &o.asked, &o.status, &o.message)
 }
 
-// observe returns the devices whose state may change without a word from them. An alarm
+// observe returns those of some devices whose state may change without a word from them. An alarm
 // that came and went during the installation does not count.
-func (s *Service) observe(ctx context.Context, tx *store.Tx, r Rollout) ([]observation, error) {
+func (s *Service) observe(ctx context.Context, tx *store.Tx, r Rollout, state string, some span) ([]observation, error) {
+	provenBefore := s.Now().Add(-proven).UnixMicro()
+	q := iam.Statement{Args: []any{r.org, r.ID, r.name, r.version, state, r.Phase, provenBefore, int(mgmt.Cancelled)}}
 	stored := `t.previous IN (SELECT version` + artifact.FromVersions("$3") + `AND version <> $4 AND state = 'available')`
-	q := `SELECT ` + targetColumns + `, d.disabled, ` + presence.IsOnline + `, ` + presence.ConnectionTimes + `,
+	query := `SELECT ` + targetColumns + `, d.disabled, ` + presence.IsOnline + `, ` + presence.ConnectionTimes + `,
 		COALESCE(` + alarm.RaisedSince("t", "t.started_at", "t.changed_at") + `, ''),
 			` + stored + `, COALESCE(q.action, ''), COALESCE(m.status, $8), COALESCE(m.message, 'its request was deleted')
 		FROM rollout_device t` + withConnections + mgmt.JoinRequest + `
-		WHERE t.org = $1 AND t.rollout = $2 AND t.state IN ('updating', 'watching', 'reverting', 'to_revert', $5) AND t.superseded = FALSE
+		WHERE t.org = $1 AND t.rollout = $2 AND t.state = $5 AND ` + some.condition(&q) + ` AND t.superseded = FALSE
 			AND (t.state <> 'healthy' OR t.phase = $6 AND t.changed_at > $7) AND (t.state <> 'to_revert' OR NOT ` + stored + `)`
-	also := ""
-	if r.watchesPhase() {
-		also = Healthy
-	}
-	provenBefore := s.Now().Add(-proven).UnixMicro()
-	return store.Collect(ctx, tx, (*observation).fields, q, r.org, r.ID, r.name, r.version, also, r.Phase, provenBefore, int(mgmt.Cancelled))
+	return store.Collect(ctx, tx, (*observation).fields, query, q.Args...)
 }
 
 // watchesPhase reports whether the healthy devices of the current phase can still fail.
@@ -72,14 +70,59 @@ func (r Rollout) watches(t Target, now time.Time) bool {
 	return r.watchesPhase() && t.Phase == r.Phase && now.Sub(t.Changed) < proven
 }
 
-// examine judges the devices of a rollout.
+// examine judges one span of a rollout's devices in each state. Before a phase ends, it judges all that are healthy.
 func (s *Service) examine(ctx context.Context, r Rollout) error {
+	count := func(tx *store.Tx) error { return s.count(ctx, tx, &r) }
+	if err := s.view(ctx, r.org, count); err != nil {
+		return err
+	}
+	// Later states come first, so that a device takes one step in a round.
+	for _, state := range []string{ToRevert, Reverting, Healthy, Watching, Updating} {
+		if r.Devices[state] == 0 || state == Healthy && !r.watchesPhase() {
+			continue
+		}
+		if _, err := s.examineSpan(ctx, r, rotation{r.org, r.ID, state, "examine"}); err != nil {
+			return err
+		}
+	}
+	if r.Devices[Healthy] < s.atOnce || !r.watchesPhase() {
+		return nil
+	}
+	if err := s.view(ctx, r.org, count); err != nil || !r.phaseIsOver() {
+		return err
+	}
+	for {
+		last, err := s.examineSpan(ctx, r, rotation{r.org, r.ID, Healthy, "end of phase"})
+		if err != nil || last {
+			return err
+		}
+	}
+}
+
+// examineSpan judges the next devices of a rotation, and reports whether they are its last.
+func (s *Service) examineSpan(ctx context.Context, r Rollout, walk rotation) (last bool, err error) {
 	var all []observation
+	var some span
 	now := s.Now()
-	err := s.view(ctx, r.org, func(tx *store.Tx) (err error) {
-		all, err = s.observe(ctx, tx, r)
+	err = s.view(ctx, r.org, func(tx *store.Tx) (err error) {
+		some, err = s.currentSpan(ctx, tx, r, walk)
+		if err != nil {
+			return err
+		}
+		all, err = s.observe(ctx, tx, r, walk.state, some)
 		return err
 	})
+	if err != nil {
+		return false, err
+	}
+	if err := s.judgeAll(ctx, r, all, now); err != nil {
+		return false, err
+	}
+	s.rotate(walk, some)
+	return some.reachesEnd(), nil
+}
+
+func (s *Service) judgeAll(ctx context.Context, r Rollout, all []observation, now time.Time) error {
 	all = slices.DeleteFunc(all, func(o observation) bool { return s.judge(r, o, now) == o.Target })
 	for some := range slices.Chunk(all, chunk) {
 		err := s.update(ctx, r.org, func(tx *store.Tx) error {
@@ -93,7 +136,7 @@ func (s *Service) examine(ctx context.Context, r Rollout) error {
 			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // overdue reports whether the server has been up for limit since a moment.

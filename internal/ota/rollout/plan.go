@@ -20,11 +20,12 @@ const (
 
 const maxPhases = 20
 
-// A Plan says which devices get what, and how carefully. Groups, Type and Devices each narrow the choice.
+// A Plan says which devices get what, and how carefully. Groups, Type, Where and Devices each narrow the choice.
 type Plan struct {
 	Artifact    string   `json:"artifact" doc:"NAME@VERSION."`
 	Groups      []string `json:"groups,omitempty" doc:"Devices in any of these resource groups."`
 	Type        string   `json:"type,omitempty" doc:"Devices of this type."`
+	Where       string   `json:"where,omitempty" doc:"Devices that meet this condition, as in the list of devices."`
 	Devices     []string `json:"devices,omitempty" doc:"These devices, as TYPE:ID."`
 	All         bool     `json:"all,omitempty" doc:"Every device."`
 	Phases      string   `json:"phases,omitempty" doc:"Rising counts or percentages. Default: 1%,10%,100%."`

@@ -3,9 +3,11 @@ package rollout
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -34,12 +36,13 @@ func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, p Pl
 	if err != nil {
 		return Preview{}, err
 	}
+	first, err := s.selectFirst(ctx, a, &r)
+	if err != nil {
+		return Preview{}, err
+	}
 	var examples []string
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		if err := r.prepare(ctx, tx); err != nil {
-			return err
-		}
-		if err := s.count(ctx, tx, &r); err != nil {
+		if err := s.prepare(ctx, tx, &r, first); err != nil {
 			return err
 		}
 		const q = `SELECT type || ':' || device FROM rollout_device WHERE org = $1 AND rollout = $2 AND state = 'waiting' ORDER BY type, device LIMIT $3`
@@ -52,6 +55,11 @@ func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, p Pl
 	if !errors.Is(err, errPreviewed) {
 		return Preview{}, outage.Wrap(err)
 	}
+	if r.Choosing {
+		if err := s.countChoice(ctx, &r); err != nil {
+			return Preview{}, err
+		}
+	}
 	return Preview{
 		Artifact: r.Plan.Artifact,
 		Total:    r.Total,
@@ -59,4 +67,42 @@ func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, p Pl
 		Phases:   r.Phases,
 		Examples: append([]string{}, examples...),
 	}, nil
+}
+
+// countChoice fills in the counts that r would have with all of its devices, without writing.
+func (s *Service) countChoice(ctx context.Context, r *Rollout) error {
+	r.Total, r.Devices[Current] = 0, 0
+	for at := new(choice); at != nil; {
+		names, next, err := s.selectNext(ctx, *r, *at)
+		if err != nil {
+			return err
+		}
+		for _, some := range listsOf(names) {
+			q := iam.Statement{Args: []any{r.org, some.typ, r.name, bare(r.version)}}
+			query := `SELECT EXISTS (SELECT 1 FROM rollout_device t CROSS JOIN rollout r WHERE r.org = t.org AND r.id = t.rollout
+				AND t.org = d.org AND t.type = d.type AND t.device = d.id AND t.state IN ('healthy', 'current') AND t.superseded = FALSE
+				AND r.name = $3 AND r.version IN ($4, 'v' || $4, 'V' || $4))` +
+				records.FromDevices + `AND d.type = $2 AND d.disabled = FALSE AND ` + q.In("d.id", some.ids)
+			if at.Group > 0 { // those of the groups before have been counted
+				var before []string
+				for _, group := range r.Plan.Groups[:at.Group] {
+					before = append(before, q.Arg(group))
+				}
+				query += ` AND NOT EXISTS (` + records.ListedInAny(strings.Join(before, ", ")) + ` AND type = d.type AND device = d.id)`
+			}
+			haveVersion, err := store.Column[bool](iam.ForOrg(ctx, r.org), s.DB, query, q.Args...)
+			if err != nil {
+				return outage.Wrap(err)
+			}
+			for _, has := range haveVersion {
+				r.Total++
+				if has && !r.Plan.Force {
+					r.Devices[Current]++
+				}
+			}
+		}
+		at = next
+	}
+	r.Phases = Schedule{r.terms}.Sizes(r.Total - r.Devices[Current])
+	return nil
 }

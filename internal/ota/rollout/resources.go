@@ -17,7 +17,7 @@ var Resources = []resource.Resource{{
 	Actions: `rollout.auto_confirm rollout.cancelled rollout.confirm rollout.done rollout.halted rollout.paused
 		rollout.result rollout.rolled_back rollout.rolling_back`,
 	Opens:      []resource.Opening{{Kind: "rollout", Actions: "rollout.running", Containment: resource.Stop}},
-	Tables:     resource.Tables{Device: "device_auto_confirm device_software rollout_device", Org: "rollout"},
+	Tables:     resource.Tables{Device: "device_auto_confirm device_software rollout_device", Org: "rollout rollout_count"},
 	PersonRows: []resource.PersonRows{{Table: "rollout", Where: resource.ActorIs("maker"), Export: "org"}},
 	Export: []resource.Part{
 		{Name: "device-software", Parent: "devices", Path: "/devices/{type}/{id}/software", NoStep: true},

@@ -7,7 +7,8 @@
 //
 // states.go is the state machine of a device. attempt.go, version.go and health.go turn
 // what a device does into its events, and advance.go decides about a rollout. Devices ask
-// through poll.go, or are told through watson.go.
+// through poll.go, or are told through watson.go. What concerns all devices of a large
+// rollout is done in batches: see backlog.go.
 package rollout
 
 import (
@@ -69,6 +70,10 @@ type Service struct {
 	started time.Time // deadlines leave out the time before, when no device could answer
 	wake    background.Signal
 	turns   sync.Map // auth.OrgID to the *sync.Mutex that its devices take to write
+
+	backlogDue    background.Signal
+	rotations     sync.Map // a rotation to the last records.DeviceName that it has reached
+	atOnce, batch int      // maxAtOnce and maxBatch, except in tests
 }
 
 // New returns a Service, which needs Run.
@@ -76,7 +81,8 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, started: c.Now(), wake: background.NewSignal()}
+	c.Devices.AddDependent(dependent{})
+	return &Service{Config: c, started: c.Now(), wake: background.NewSignal(), backlogDue: background.NewSignal(), atOnce: maxAtOnce, batch: maxBatch}
 }
 
 // A Rollout is a plan and its progress. Its JSON is that of the API and of webhooks.
@@ -94,12 +100,16 @@ type Rollout struct {
 	Created time.Time      `json:"started"`
 	Changed time.Time      `json:"changed"`
 
+	Choosing bool `json:"choosing,omitempty" doc:"It is still choosing its devices, so total grows. None updates before that is over."`
+
 	org           auth.OrgID
 	name, version string
 	slots         int
 	wasDone       bool   // it may be open again, for devices that have lost the version
 	stored        []byte // the plan
 	terms         terms
+	storedBacklog string
+	backlog       backlog
 }
 
 // Open reports whether the rollout has not ended.
@@ -110,16 +120,22 @@ func (r Rollout) delivers() bool { return r.State == Running || r.State == Pause
 
 func (r Rollout) goesBack() bool { return r.State == RollingBack || r.State == RolledBack }
 
-const rolloutColumns = `r.org, r.id, r.name, r.version, r.plan, r.state, r.reason, r.phase, r.slots, r.was_done, r.maker, r.created_at, r.changed_at`
+const rolloutColumns = `r.org, r.id, r.name, r.version, r.plan, r.state, r.reason, r.phase, r.slots, r.was_done, r.maker,
+	r.created_at, r.changed_at, r.backlog`
 
 func (r *Rollout) fields() []any {
 	return []any{
 		&r.org, &r.ID, &r.name, &r.version, &r.stored, &r.State, &r.Reason, &r.Phase, &r.slots, &r.wasDone, &r.Maker,
-		store.Time(&r.Created), store.Time(&r.Changed),
+		store.Time(&r.Created), store.Time(&r.Changed), &r.storedBacklog,
 	}
 }
 
 func (r *Rollout) decode() (err error) {
+	if r.storedBacklog != "" {
+		if err := json.Unmarshal([]byte(r.storedBacklog), &r.backlog); err != nil {
+			return err
+		}
+	}
 	if err = json.Unmarshal(r.stored, &r.Plan); err == nil {
 		r.terms, err = r.Plan.parse()
 	}
@@ -158,12 +174,13 @@ func (s *Service) count(ctx context.Context, tx *store.Tx, r *Rollout) error {
 		n     int
 	}
 	groups, err := store.Collect(ctx, tx, func(g *group) []any { return []any{&g.state, &g.n} },
-		`SELECT state, COUNT(*) FROM rollout_device WHERE org = $1 AND rollout = $2 GROUP BY state`, r.org, r.ID)
+		`SELECT state, total FROM rollout_count WHERE org = $1 AND rollout = $2 AND total <> 0`, r.org, r.ID)
 	r.Devices, r.Total, r.Phases = map[string]int{}, 0, nil
 	for _, g := range groups {
 		r.Devices[g.state], r.Total = g.n, r.Total+g.n
 	}
 	r.Phases = Schedule{r.terms}.Sizes(r.Total - r.Devices[Current])
+	r.Choosing = r.backlog.Choice != nil
 	r.Waits = r.waitsFor(s.Now())
 	return err
 }
@@ -172,6 +189,10 @@ func (r Rollout) waitsFor(now time.Time) string {
 	switch n := r.Devices; {
 	case r.State != Running && r.State != RollingBack:
 		return ""
+	case r.Choosing:
+		return "the server to choose the other devices"
+	case r.backlog.Order != "":
+		return "the server to pass the last order on to every device"
 	case n[Updating]+n[Reverting] > 0:
 		return "devices to install and report"
 	case n[Watching] > 0:
@@ -230,13 +251,27 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 func InUse(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, installed bool) (used []string, err error) {
 	all, err := selectRollouts(ctx, tx, `org = $1 AND name = $2 AND ($3 OR `+isOpen+`)`, org, name, installed)
 	for _, r := range all {
-		previous, err := store.Column[string](ctx, tx, `SELECT DISTINCT previous FROM rollout_device WHERE org = $1 AND rollout = $2 AND NOT superseded`, org, r.ID)
+		previous, err := previousVersions(ctx, tx, r)
 		if err != nil {
 			return nil, err
 		}
-		if len(previous) > 0 {
+		if len(previous) > 0 || r.backlog.Choice != nil {
 			used = append(append(used, previous...), r.version, r.Plan.Fallback)
 		}
 	}
 	return used, err
+}
+
+// previousVersions returns what the devices of r would go back to. It skips through the index, from each version to the next.
+func previousVersions(ctx context.Context, tx *store.Tx, r Rollout) (all []string, err error) {
+	follows, last := ">=", ""
+	for {
+		q := `SELECT previous FROM rollout_device WHERE org = $1 AND rollout = $2 AND NOT superseded AND previous ` + follows + ` $3 ORDER BY previous LIMIT 1`
+		next, err := store.Column[string](ctx, tx, q, r.org, r.ID, last)
+		if err != nil || len(next) == 0 {
+			return all, err
+		}
+		follows, last = ">", next[0]
+		all = append(all, last)
+	}
 }

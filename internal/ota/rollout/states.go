@@ -2,12 +2,9 @@ package rollout
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -100,26 +97,25 @@ func (t *Target) catchUp(r Rollout, now time.Time) {
 	}
 }
 
-// nextState returns the table's column for e as SQL: the state that follows, and a
-// condition for the rows whose state lists the event.
-func nextState(e event) (expression, condition string) {
-	var cases, states []string
-	for _, state := range slices.Sorted(maps.Keys(transitions)) {
+// applyAll applies an event to those of some devices of r that meet an SQL condition.
+func (s *Service) applyAll(ctx context.Context, tx *store.Tx, r Rollout, some subset, e event, where string) error {
+	for _, state := range DeviceStates() { // no order leads to a state that lists it too
 		next, listed := transitions[state][e]
-		if listed {
-			cases = append(cases, fmt.Sprintf("WHEN '%s' THEN '%s'", state, next))
-			states = append(states, "'"+state+"'")
+		if !listed {
+			continue
+		}
+		q := iam.Statement{Args: []any{r.org, r.ID, state, next, s.Now().UnixMicro()}}
+		query := `UPDATE rollout_device AS t SET revision = revision + 1, state = $4, changed_at = $5
+			WHERE org = $1 AND rollout = $2 AND state = $3 AND ` + some.condition(&q) + ` AND ` + where
+		n, err := store.Affected(ctx, tx, query, q.Args...)
+		if err != nil {
+			return err
+		}
+		if err := moveCount(ctx, tx, r, state, next, n); err != nil {
+			return err
 		}
 	}
-	return "CASE state " + strings.Join(cases, " ") + " ELSE state END", "state IN (" + strings.Join(states, ", ") + ")"
-}
-
-// applyAll applies an event to the devices of r that meet an SQL condition.
-func (s *Service) applyAll(ctx context.Context, tx *store.Tx, r Rollout, e event, where string) error {
-	next, listed := nextState(e)
-	q := `UPDATE rollout_device SET revision = revision + 1, state = ` + next + `, changed_at = $3
-		WHERE org = $1 AND rollout = $2 AND ` + listed + ` AND ` + where
-	return store.Exec(ctx, tx, q, r.org, r.ID, s.Now().UnixMicro())
+	return nil
 }
 
 func (t Target) queued() bool { return t.State == Waiting || t.State == ToRevert }

@@ -80,6 +80,9 @@ func (s *Service) save(ctx context.Context, tx *store.Tx, r Rollout, old, t Targ
 	if err != nil || len(saved) == 0 {
 		return err
 	}
+	if err := moveCount(ctx, tx, r, old.State, t.State, 1); err != nil {
+		return err
+	}
 	if t.Runs != old.Runs {
 		err = s.saveSoftware(ctx, tx, r.org, records.DeviceName{Type: t.Type, ID: t.Device}, Software{Name: r.name, Version: t.Runs})
 		if err != nil {
@@ -122,13 +125,20 @@ func (s *Service) Targets(ctx context.Context, a iam.Actor, org auth.OrgID, id, 
 	if known := append(DeviceStates(), Problems); !slices.Contains(known, cmp.Or(state, Problems)) {
 		return nil, "", errs.E(errs.Invalid, "state must be one of %s", strings.Join(known, ", "))
 	}
-	const q = `SELECT ` + targetColumns + ` FROM rollout_device t WHERE org = $1 AND rollout = $2 AND (type, device) > ($3, $4)
-		AND ($5 IN ('', state) OR $5 = 'problems' AND reason <> '') ORDER BY type, device LIMIT $6`
+	chosen := `state = '` + state + `'` // it is a known one
+	switch state {
+	case "":
+		chosen = `TRUE`
+	case Problems:
+		chosen = `reason <> ''`
+	}
+	q := `SELECT ` + targetColumns + ` FROM rollout_device t WHERE org = $1 AND rollout = $2 AND (type, device) > ($3, $4)
+		AND ` + chosen + ` ORDER BY type, device LIMIT $5`
 	typ, device, _ := strings.Cut(safetext.Line(p.After, auth.MaxDeviceName), ":")
 	err = s.view(ctx, org, func(tx *store.Tx) error {
 		r, err := read(ctx, tx, org, id)
 		if err == nil {
-			all, err = store.Collect(ctx, tx, (*Target).fields, q, org, r.ID, typ, device, state, p.Limit+1)
+			all, err = store.Collect(ctx, tx, (*Target).fields, q, org, r.ID, typ, device, p.Limit+1)
 		}
 		return err
 	})

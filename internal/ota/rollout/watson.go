@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
@@ -66,27 +67,35 @@ type managed struct {
 
 // ready returns such devices: those that have downloaded, and some whose turn it is.
 func (s *Service) ready(ctx context.Context, tx *store.Tx, r Rollout) ([]managed, error) {
-	q := `SELECT ` + targetColumns + `, d.info FROM rollout_device t` + mgmt.JoinManaged + withConnections + mgmt.JoinRequest + `
+	query := `SELECT ` + targetColumns + `, d.info FROM rollout_device t` + mgmt.JoinManaged + withConnections + mgmt.JoinRequest + `
 		WHERE t.org = $1 AND t.rollout = $2 AND t.state = $3 AND ($5 OR t.reason <> '') AND NOT d.disabled AND ` + presence.IsOnline + `
 			AND ' ' || x.supports || ' ' LIKE '% firmwareActions %' AND (x.dormant_at = 0 OR x.dormant_at > $6)
 			AND ($4 OR t.via = 'watson' AND q.action = 'firmware/download' AND m.status = 0)
 			AND ` + mgmt.IsIdle + `
 			AND NOT EXISTS (SELECT 1 FROM rollout_device b WHERE b.org = t.org AND b.type = t.type AND b.device = t.device
-				AND b.rollout <> t.rollout AND b.state IN ('updating', 'reverting'))
-		LIMIT $7`
+				AND b.rollout <> t.rollout AND b.state IN ('updating', 'reverting')) AND `
 	waiting, busy := Waiting, Updating
 	if r.goesBack() {
 		waiting, busy = ToRevert, Reverting
 	}
-	in := func(state string) ([]managed, error) {
-		return store.Collect(ctx, tx, func(m *managed) []any { return append(m.fields(), &m.info) },
-			q, r.org, r.ID, state, state == waiting, r.terms.window.open(s.Now()), s.Now().Add(time.Minute).UnixMicro(), 2*chunk)
+	in := func(state string, some span) ([]managed, error) {
+		q := iam.Statement{Args: []any{r.org, r.ID, state, state == waiting, r.terms.window.open(s.Now()), s.Now().Add(time.Minute).UnixMicro(), 2 * chunk}}
+		query := query + some.condition(&q) + ` LIMIT $7`
+		return store.Collect(ctx, tx, func(m *managed) []any { return append(m.fields(), &m.info) }, query, q.Args...)
 	}
-	downloaded, err := in(busy)
+	downloaded, err := in(busy, span{})
 	if err != nil || r.slots <= 0 {
 		return downloaded, err
 	}
-	next, err := in(waiting)
+	walk := rotation{r.org, r.ID, waiting, "tell"}
+	some, err := s.currentSpan(ctx, tx, r, walk)
+	if err != nil {
+		return nil, err
+	}
+	next, err := in(waiting, some)
+	if len(next) == 0 {
+		s.rotate(walk, some)
+	}
 	return append(downloaded, next...), err
 }
 

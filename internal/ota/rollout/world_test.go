@@ -233,6 +233,7 @@ func (w *world) after(d time.Duration, want string) Rollout {
 	w.must(err)
 	r, err := w.Get(w.t.Context(), w.admin, w.org, w.id)
 	w.must(err)
+	w.checkCounts()
 	if got := strings.Replace(fmt.Sprintln(r.State, r.Phase, r.Devices, r.Reason), "map", "", 1); !strings.Contains(got, want) {
 		w.t.Fatalf("got %q, want %q", got, want)
 	}

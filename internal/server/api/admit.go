@@ -41,6 +41,7 @@ var largeBodies = []largeBody{
 	{edgeVariables, 2 * template.MaxSheetSize, []rbac.Permission{rbac.DeviceManage}},
 	{"{type}" + commandsRoute, 8 * command.MaxPayload, []rbac.Permission{rbac.TypeWrite}},
 	{commandsRoute, 8 * command.MaxPayload, []rbac.Permission{rbac.CommandPublish}},
+	{broadcastsRoute, 8 * command.MaxPayload, []rbac.Permission{rbac.CommandPublish}},
 	{desiredStateRoute, 2 * statedoc.MaxText, []rbac.Permission{rbac.DeviceManage}},
 	{shadowRoute, 2 * statedoc.MaxText, []rbac.Permission{rbac.DeviceManage}},
 	{importBatches, maxImportBatch, []rbac.Permission{rbac.EventPublish}},

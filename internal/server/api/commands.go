@@ -24,6 +24,7 @@ func (s *server) commandRoutes(r router) {
 	replace(r, "/orgs/{org}/types/{type}/commands", "put-type-commands", "Declare the commands of a device type", s.putTypeCommands)
 	remove(r, "/orgs/{org}/types/{type}/commands", "delete-type-commands", "Let a type's devices be sent any command",
 		doByID[InType](s.Commands.Undeclare))
+	s.broadcastRoutes(r)
 }
 
 // commandsRoute ends the paths of commands, and of those that a type declares.
@@ -34,6 +35,7 @@ type NewCommand struct {
 	Devices        []string `json:"devices,omitempty" maxItems:"1000" doc:"Each as TYPE:ID."`
 	Group          string   `json:"group,omitempty" doc:"A resource group, in place of devices."`
 	Type           string   `json:"type,omitempty" doc:"A device type, in place of devices: all of its devices that the caller may send commands to."`
+	Where          string   `json:"where,omitempty" doc:"A condition, in place of devices. Group, type and where narrow each other."`
 	Name           string   `json:"name" minLength:"1" maxLength:"64"`
 	Payload        string   `json:"payload,omitempty" doc:"At most 64 KiB. Default: {}, or nothing with the format text or bin."`
 	PayloadBase64  []byte   `json:"payload_base64,omitempty" doc:"In place of payload, for one that is not UTF-8."`
@@ -53,6 +55,7 @@ type Command struct {
 	Sender        string `json:"sender"`
 	Management    bool   `json:"management,omitempty" doc:"It is a management request, which is shown and cancelled under /requests."`
 	Job           bool   `json:"job,omitempty" doc:"It is served as an AWS IoT job, with the same id."`
+	Broadcast     string `json:"broadcast,omitempty" doc:"The broadcast that it is part of, unless its device was named."`
 
 	Status      string `json:"status" enum:"queued,sent,delivered,succeeded,failed,expired,cancelled,running"`
 	Doubt       string `json:"doubt,omitempty" enum:"assumed,ambiguous,unknown" doc:"Why the status may not be the truth."`
@@ -70,7 +73,7 @@ type Command struct {
 func commandOf(c command.Command) Command {
 	out := Command{
 		ID: c.ID, Device: c.Device.Type + ":" + c.Device.ID, Name: c.Name, Format: c.Format, Sender: c.Sender, Management: c.Management,
-		Status: string(c.Status), Doubt: string(c.Doubt), Job: c.Job, Reason: c.Reason, CanReply: c.CanReply,
+		Status: string(c.Status), Doubt: string(c.Doubt), Job: c.Job, Reason: c.Reason, CanReply: c.CanReply, Broadcast: c.Broadcast,
 		Created: utc(c.Created), Expires: utc(c.Expires), Delivered: optional(c.Delivered), Updated: utc(c.Updated),
 	}
 	out.Payload, out.PayloadBase64 = textOrBytes(c.Payload)
@@ -93,21 +96,28 @@ func commandDevice(name string) (records.DeviceName, error) {
 	return records.DeviceName{Type: typ, ID: id}, nil
 }
 
-func (s *server) sendCommand(ctx context.Context, actor iam.Actor, in *inOrgBody[NewCommand]) (*body[list[Command]], error) {
-	b := in.Body
+func (b NewCommand) request() (command.Request, error) {
 	if b.Payload != "" && len(b.PayloadBase64) > 0 {
-		return nil, errs.E(errs.Invalid, "give payload or payload_base64, not both")
+		return command.Request{}, errs.E(errs.Invalid, "give payload or payload_base64, not both")
 	}
 	r := command.Request{
-		Group: b.Group, Type: b.Type, Name: b.Name, Payload: append(b.PayloadBase64, b.Payload...), Format: b.Format,
+		Group: b.Group, Type: b.Type, Where: b.Where, Name: b.Name, Payload: append(b.PayloadBase64, b.Payload...), Format: b.Format,
 		TTL: time.Duration(b.ExpiresSeconds) * time.Second, Job: b.Job,
 	}
 	for _, name := range b.Devices {
 		d, err := commandDevice(name)
 		if err != nil {
-			return nil, err
+			return r, err
 		}
 		r.Devices = append(r.Devices, d)
+	}
+	return r, nil
+}
+
+func (s *server) sendCommand(ctx context.Context, actor iam.Actor, in *inOrgBody[NewCommand]) (*body[list[Command]], error) {
+	r, err := in.Body.request()
+	if err != nil {
+		return nil, err
 	}
 	all, err := s.Commands.Send(ctx, actor, in.org(), r)
 	return replyPage(all, "", err, func(c command.Command) Command {
@@ -119,7 +129,9 @@ func (s *server) sendCommand(ctx context.Context, actor iam.Actor, in *inOrgBody
 func (s *server) listCommands(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
-	Device string `query:"device" maxLength:"165" doc:"Only the commands of this device, as TYPE:ID, and its management requests."`
+	Device    string `query:"device" maxLength:"165" doc:"Only the commands of this device, as TYPE:ID, and its management requests."`
+	Status    string `query:"status" enum:"queued,sent,delivered,succeeded,failed,expired,cancelled,running" doc:"Only the commands with this status."`
+	Broadcast string `query:"broadcast" maxLength:"36" doc:"Only the commands of this broadcast."`
 }) (*body[list[Command]], error) {
 	var device records.DeviceName
 	if in.Device != "" {
@@ -129,7 +141,8 @@ func (s *server) listCommands(ctx context.Context, actor iam.Actor, in *struct {
 			return nil, err
 		}
 	}
-	all, next, err := s.Commands.List(ctx, actor, in.org(), device, in.page())
+	filter := command.Filter{Device: device, Status: command.Status(in.Status), Broadcast: in.Broadcast}
+	all, next, err := s.Commands.Find(ctx, actor, in.org(), filter, in.page())
 	return replyPage(all, next, err, commandOf)
 }
 

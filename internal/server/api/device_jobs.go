@@ -84,7 +84,7 @@ func (s *server) createJob(ctx context.Context, actor iam.Actor, in *inOrgBody[N
 	}
 	if f := b.Filter; f != nil {
 		n.Filter = bulk.Filter{Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway, Group: f.Group, State: f.State, Search: f.Search}
-		n.Filter.Where = f.Where
+		n.Where = f.Where
 	}
 	for _, d := range b.Devices {
 		n.Devices = append(n.Devices, records.DeviceName(d))

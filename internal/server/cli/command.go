@@ -15,13 +15,15 @@ import (
 )
 
 func commandCommand(e *env) *cobra.Command {
-	return group("command", "Commands to devices, and what became of each", commandSend(e), commandList(e), commandShow(e), commandCancel(e))
+	return group("command", "Commands to devices, and what became of each", commandSend(e), commandList(e), commandShow(e), commandCancel(e), commandBroadcast(e))
 }
 
 func commandList(e *env) *cobra.Command {
 	var q client.ListCommandsQuery
 	c := newCommand("list [TYPE:ID]", "List commands, latest first; those of one device with its management requests", args(0, 1))
 	pageFlags(c, &q.Limit, &q.After)
+	c.Flags().StringVar(&q.Status, "status", "", "only those that are queued, sent, delivered, succeeded, failed, expired or cancelled")
+	c.Flags().StringVar(&q.Broadcast, "broadcast", "", "only those of this broadcast")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		q.Device = first(a...)
 		return listOf(r.pagedAPI().ListCommands(ctx, r.org, q)).printPage(e, commandHead, commandRow)
@@ -44,7 +46,7 @@ func (e *env) printCommand(c client.Command) error {
 		expires = c.Expires.Local().Format(time.DateTime)
 	}
 	return e.facts("ID", c.ID, "Device", c.Device, "Command", c.Name, "Payload", textOrBase64(c.Payload, c.PayloadBase64),
-		"Sender", c.Sender, "Created", c.Created.Local().Format(time.DateTime), "Expires", expires,
+		"Broadcast", c.Broadcast, "Sender", c.Sender, "Created", c.Created.Local().Format(time.DateTime), "Expires", expires,
 		"Outcome", command.Doubt(c.Doubt).Explain(), "Status", c.Status, "Reason", c.Reason, "Reply", textOrBase64(c.Reply, c.ReplyBase64))
 }
 

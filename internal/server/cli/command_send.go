@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,20 +24,22 @@ const waitGrace = 3 * time.Second
 
 // sendFlags are the flags of keepmq command send.
 type sendFlags struct {
-	group, typ, file, format, wait string
-	expires                        seconds
-	job                            bool
+	group, typ, where, file, format, wait string
+	expires                               seconds
+	job, background                       bool
 }
 
 func commandSend(e *env) *cobra.Command {
 	var f sendFlags
-	c := newCommand("send {DEVICE | --group GROUP | --type TYPE} NAME [PAYLOAD]", "Queue a command for one or many devices", args(1, 3))
+	c := newCommand("send {DEVICE | --group GROUP | --type TYPE | --where CONDITION} NAME [PAYLOAD]", "Queue a command for one or many devices", args(1, 3))
 	c.Long = "The command waits until the device subscribes, and is not sent after it has expired. With --wait, the exit code\n" +
 		"is 0 only if every device has replied with success, or has acknowledged the command if it has no topic for replies."
 	c.Example = "  keepmq command send pump-7 stop '{\"ramp\": 5}' --expires 1h --wait\n  keepmq command send --group greenhouses reboot"
 	flags := c.Flags()
 	flags.StringVar(&f.group, "group", "", "send it to every device of this resource group")
 	flags.StringVar(&f.typ, "type", "", "send it to every device of this type")
+	flags.StringVar(&f.where, "where", "", "send it to every device that meets this condition")
+	flags.BoolVar(&f.background, "background", false, "queue it in the background and print totals, as for more than 10,000 devices")
 	flags.Var(&f.expires, "expires", "do not send it later than this, 1s to 7d (default: what the type declares, else 1h)")
 	flags.StringVar(&f.wait, "wait", "", "wait for the reply until the command expires; --wait=delivered waits only for the acknowledgement")
 	flags.Lookup("wait").NoOptDefVal = waitForReply
@@ -52,7 +55,13 @@ func commandSend(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if f.background {
+			return e.broadcast(ctx, r, in, f.wait)
+		}
 		sent, err := r.api().SendCommand(ctx, r.org, in)
+		if isFinal(err) && strings.Contains(err.Error(), command.NeedsBroadcast) {
+			return e.broadcast(ctx, r, in, f.wait)
+		}
 		if err != nil {
 			return err
 		}
@@ -64,18 +73,18 @@ func commandSend(e *env) *cobra.Command {
 }
 
 func (f sendFlags) request(e *env, c *cobra.Command, a []string) (in client.NewCommand, err error) {
-	in = client.NewCommand{Group: f.group, Type: f.typ, Format: f.format, ExpiresSeconds: int64(f.expires), Job: f.job}
+	in = client.NewCommand{Group: f.group, Type: f.typ, Where: f.where, Format: f.format, ExpiresSeconds: int64(f.expires), Job: f.job}
 	ttl := time.Duration(f.expires) * time.Second
 	device := ""
-	toOne := f.group == "" && f.typ == ""
+	toOne := f.group == "" && f.typ == "" && f.where == ""
 	if toOne {
 		device, a = a[0], a[1:]
 	}
 	switch {
 	case len(a) == 0:
-		return in, usage(c, "name a device and a command, or a command and --group or --type")
-	case len(a) > 2, f.group != "" && f.typ != "":
-		return in, usage(c, "give only one of a device, --group and --type")
+		return in, usage(c, "name a device and a command, or a command and --group, --type or --where")
+	case len(a) > 2:
+		return in, usage(c, "give either a device, or any of --group, --type and --where")
 	case len(a) == 2 && f.file != "":
 		return in, usage(c, "give a payload or --file, not both")
 	case f.file == "-" && e.tokenStdin:

@@ -36,6 +36,7 @@ func rolloutStart(e *env) *cobra.Command {
 	usual, f := rollout.Plan{}.WithDefaults(), c.Flags()
 	f.StringSliceVar(&p.Groups, "group", nil, "devices in these resource groups")
 	f.StringVar(&p.Type, "type", "", "devices of this type")
+	f.StringVar(&p.Where, "where", "", "devices that meet this condition")
 	f.StringSliceVar(&p.Devices, "device", nil, "these devices, as TYPE:ID")
 	f.BoolVar(&p.All, "all", false, "every device")
 	f.StringVar(&p.Phases, "phases", usual.Phases, "rising counts or percentages of the devices")
@@ -54,8 +55,8 @@ func rolloutStart(e *env) *cobra.Command {
 	f.BoolVar(&dryRun, "dry-run", false, "show what it would do, and start nothing")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		p.Artifact = strings.Join(a, "@")
-		if !p.All && p.Type == "" && len(p.Groups)+len(p.Devices) == 0 {
-			return usage(c, "choose the devices with --group, --type, --device or --all")
+		if !p.All && p.Type == "" && p.Where == "" && len(p.Groups)+len(p.Devices) == 0 {
+			return usage(c, "choose the devices with --group, --type, --where, --device or --all")
 		}
 		if p.Parallel < 1 || p.Reconnects < 1 {
 			return usage(c, "--parallel and --reconnects must be 1 or more")

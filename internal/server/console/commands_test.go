@@ -48,3 +48,23 @@ func TestDeviceCommands(t *testing.T) {
 	text := url.Values{"org": {string(org)}, "type": {d.Type}, "id": {d.ID}, "name": {"load"}, "payload": {"[section]"}, "format": {"text"}}
 	f.post(t, "/devices/one/command", text).is(t, http.StatusSeeOther)
 }
+
+func TestBroadcasts(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	f.signIn(t)
+	const page = "/devices/jobs/commands"
+	org := f.first.Org.ID
+	form := url.Values{"org": {string(org)}, "name": {"reboot"}}
+	f.post(t, page, form).is(t, http.StatusUnprocessableEntity).says(t, `value="reboot"`)
+	form.Set("where", `id != "none"`)
+	f.post(t, page, form).is(t, http.StatusSeeOther)
+	f.do(t, "GET", page+"?org="+string(org)).is(t, http.StatusOK).says(t, "Cancel reboot")
+	all, _, err := f.services.Commands.Broadcasts(t.Context(), f.admin, org, iam.Page{})
+	if err != nil || len(all) != 1 {
+		t.Fatalf("got %+v: %v", all, err)
+	}
+	form.Set("cancel", all[0].ID)
+	f.post(t, page, form).is(t, http.StatusSeeOther)
+	f.do(t, "GET", page+"?org="+string(org)).is(t, http.StatusOK).says(t, ">cancelled")
+}

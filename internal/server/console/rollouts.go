@@ -78,8 +78,9 @@ func (s *server) renderRollouts(w http.ResponseWriter, r *http.Request, actor ia
 	if len(versions) > 0 {
 		usual := rollout.Plan{}.WithDefaults()
 		p.Form = refill(r, input{Name: "artifact", Label: "Artifact", Choices: versions, Value: r.FormValue("artifact")},
-			input{Name: "groups", Label: "Groups", Hint: "Give groups, a type or both", Optional: true},
+			input{Name: "groups", Label: "Groups", Hint: "Give groups, a type, a condition or several", Optional: true},
 			input{Name: "type", Label: "Device type", Optional: true},
+			input{Name: "where", Label: "Condition", Hint: `Such as firmware != "2.4.0"`, Max: 1000, Optional: true},
 			input{Name: "phases", Label: "Phases", Value: usual.Phases},
 			input{Name: "soak", Label: "Soak", Hint: "How long devices must stay healthy", Value: usual.Soak},
 			input{Name: "timeout", Label: "Timeout", Hint: "For the download, and again for the installation", Value: usual.Timeout},
@@ -117,7 +118,7 @@ func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor ia
 }
 
 func postedPlan(r *http.Request) rollout.Plan {
-	return rollout.Plan{Artifact: posted(r, "artifact"), Type: posted(r, "type"),
+	return rollout.Plan{Artifact: posted(r, "artifact"), Type: posted(r, "type"), Where: posted(r, "where"),
 		Groups: strings.Fields(strings.ReplaceAll(posted(r, "groups"), ",", " ")), Phases: posted(r, "phases"), Soak: posted(r, "soak"),
 		MaxFailures: posted(r, "max_failures"), OnFailure: posted(r, "on_failure"), Window: posted(r, "window"), Fallback: posted(r, "fallback"),
 		Timeout: posted(r, "timeout"), Force: posted(r, "force") == "yes", Confirm: posted(r, "confirm") == "yes"}

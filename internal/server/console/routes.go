@@ -216,6 +216,8 @@ func (s *server) fleetRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /devices/many", s.person(with(s.formOrg, s.doMany)))
 	mux.Handle("GET /devices/jobs", s.person(with(s.frame, s.jobs)))
 	mux.Handle("GET /devices/jobs/one", s.person(with(s.frame, s.job)))
+	mux.Handle("GET /devices/jobs/commands", s.person(s.broadcasts))
+	mux.Handle("POST /devices/jobs/commands", s.person(with(s.formOrg, s.changeBroadcasts)))
 	mux.Handle("POST /devices/jobs/cancel", s.person(with(s.formOrg, s.cancelJob)))
 	mux.Handle("GET /artifacts", s.person(shows(s.showArtifacts)))
 	mux.Handle("POST /artifacts", s.person(s.submits(s.showArtifacts, s.changeArtifacts)))

@@ -303,7 +303,7 @@ func (n *Node) openFaces(version string) (err error) {
 	n.fleet = bulk.New(bulk.Config{
 		DB: n.db, Access: n.registry.Access, Devices: n.registry.Devices, Locks: n.registry.Locks,
 		Presence: n.presence, Manage: n.manage, Latest: n.latest, Inventory: n.services.Inventory, Log: n.log,
-		Erase: n.services.Erasure.EraseMany,
+		Erase: n.services.Erasure.EraseMany, Atomically: n.registry.Atomically,
 	})
 	n.twin = twin.New(twin.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Ring: n.ring, Log: n.log,
 		AwaitDevices: n.history.AwaitDevices})

@@ -1,0 +1,77 @@
+package bulk
+
+import (
+	"context"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A storedFilter is the column filter of a job.
+type storedFilter struct {
+	Filter
+	Condition string `json:",omitempty"` // NewJob.Where
+	// BySelector says that the job's position is that of a selector. Otherwise it is one of Find.
+	BySelector bool `json:",omitempty"`
+}
+
+// fitsSelector reports whether a selector alone chooses the devices of n.
+func (n NewJob) fitsSelector() bool {
+	return len(n.Devices) == 0 && n.Filter == Filter{Type: n.Filter.Type, Group: n.Filter.Group}
+}
+
+// selection returns the devices with n's type, group and condition that a may see, and the context to read them in.
+func (s *Service) selection(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) (context.Context, devices.Selection, error) {
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
+	if err != nil {
+		return ctx, devices.Selection{}, err
+	}
+	selection, err := store.Read(ctx, s.DB, func(tx *store.Tx) (devices.Selection, error) {
+		return reach.Select(ctx, tx, selector.Selector{Type: n.Filter.Type, Group: n.Filter.Group, Where: n.Where})
+	})
+	return ctx, selection, outage.Wrap(err)
+}
+
+func (s *Service) countSelected(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) (int64, error) {
+	ctx, selection, err := s.selection(ctx, a, org, n)
+	if err != nil || !n.fitsSelector() {
+		return 0, err
+	}
+	count, err := selection.Count(ctx, s.DB)
+	return int64(count), outage.Wrap(err)
+}
+
+// next returns the devices to which j comes now, and its position behind them; "": these are the last.
+// It refuses a job whose maker has lost the right to it.
+func (s *Service) next(ctx context.Context, j Job) ([]records.DeviceName, string, error) {
+	if err := s.Access.May(ctx, j.by, j.Org, j.Action.needs(), rbac.SomeDevices); err != nil {
+		return nil, "", err
+	}
+	if !j.bySelector && j.Where == "" {
+		return s.nextFound(ctx, j)
+	}
+	ctx, selection, err := s.selection(ctx, j.by, j.Org, j.NewJob)
+	if err != nil {
+		return nil, "", err
+	}
+	if !j.bySelector {
+		names, next, err := s.nextFound(ctx, j)
+		if err != nil {
+			return nil, "", err
+		}
+		names, err = selection.Among(ctx, s.DB, names)
+		return names, next, err
+	}
+	typ, id, _ := strings.Cut(j.position, ":")
+	batch, err := selection.Next(ctx, s.DB, records.DeviceName{Type: typ, ID: id}, j.Action.batchSize())
+	if err != nil || batch.Done {
+		return batch.Devices, "", err
+	}
+	return batch.Devices, batch.Cursor.Type + ":" + batch.Cursor.ID, nil
+}

@@ -1,0 +1,220 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// The states of a broadcast. The values are stored.
+const (
+	BroadcastQueueing  = "queueing"
+	BroadcastQueued    = "queued" // every device has its command
+	BroadcastCancelled = "cancelled"
+	BroadcastStopped   = "stopped" // before every device had its command
+)
+
+// A Broadcast is one command to the devices of a selector. Each gets a Command of its own, and they share the payload.
+type Broadcast struct {
+	ID      string
+	Request Request // without the payload
+	Sender  string
+	State   string
+	Reason  string // why it was stopped
+	Created time.Time
+	Expires time.Time      // of its last command to expire
+	Total   int            // commands so far
+	Counts  map[Status]int // of them
+	// AwaitingReply has those of the sent and the delivered ones whose device can reply.
+	AwaitingReply map[Status]int
+
+	// The migration explains these.
+	org              auth.OrgID
+	rights, position string
+	firstID, lastID  string
+	cancelled        time.Time
+	sealed           []byte
+}
+
+// Pending reports whether some devices are still to get the command.
+func (b Broadcast) Pending() bool { return b.State == BroadcastQueueing || b.Counts[Queued] > 0 }
+
+const broadcastColumns = `org, id, request, sender, rights, state, reason, position, first_id, last_id, created_at, expires_at, cancelled_at`
+
+func (b *Broadcast) scan(row store.Scanner) error {
+	var request []byte
+	err := row.Scan(&b.org, &b.ID, &request, &b.Sender, &b.rights, &b.State, &b.Reason, &b.position, &b.firstID, &b.lastID,
+		store.Time(&b.Created), store.Time(&b.Expires), store.Time(&b.cancelled))
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(request, &b.Request)
+}
+
+func readBroadcasts(ctx context.Context, from store.Viewer, rest string, args ...any) ([]Broadcast, error) {
+	all, err := store.List(ctx, from, (*Broadcast).scan, `SELECT `+broadcastColumns+` FROM command_broadcast WHERE `+rest, args...)
+	return all, errs.While("read broadcasts", err)
+}
+
+func readBroadcast(ctx context.Context, from store.Viewer, org auth.OrgID, id string) (Broadcast, error) {
+	if uuid.Validate(id) != nil {
+		return Broadcast{}, noBroadcast(id)
+	}
+	all, err := readBroadcasts(ctx, from, `org = $1 AND id = $2`, org, id)
+	if err != nil {
+		return Broadcast{}, err
+	}
+	if len(all) == 0 {
+		return Broadcast{}, noBroadcast(id)
+	}
+	return all[0], nil
+}
+
+func noBroadcast(id string) error {
+	return errs.E(errs.NotFound, "broadcast %q not found; keepmq command broadcast list shows the IDs", iam.Clip(id))
+}
+
+// newBroadcast returns a broadcast that is not stored yet.
+func (s *Service) newBroadcast(ctx context.Context, a iam.Actor, org auth.OrgID, r Request, state string) (Broadcast, error) {
+	id, err := uuid.NewV7()
+	if err != nil {
+		return Broadcast{}, errs.While("make an id", err)
+	}
+	rights, err := json.Marshal(senderOf(a))
+	if err != nil {
+		return Broadcast{}, errs.While("encode the sender", err)
+	}
+	sealer, err := s.cfg.Ring.Sealer(ctx, org)
+	if err != nil {
+		return Broadcast{}, err
+	}
+	b := Broadcast{ID: id.String(), Request: r, Sender: a.Principal.String(), State: state, Created: s.now(), org: org, rights: string(rights)}
+	b.sealed, b.Request.Payload = sealer.Seal(nil, r.Payload, sealedAs("payload", b.ID)), nil
+	return b, nil
+}
+
+// insert stores b, unless it is stored.
+func (b Broadcast) insert(ctx context.Context, tx *store.Tx) error {
+	request, err := json.Marshal(b.Request)
+	if err != nil {
+		return errs.While("encode a broadcast", err)
+	}
+	const q = `INSERT INTO command_broadcast (` + broadcastColumns + `, payload)
+		VALUES ($1, $2, $3, $4, $5, $6, '', '', '', '', $7, 0, 0, $8) ON CONFLICT DO NOTHING`
+	err = store.Exec(ctx, tx, q, b.org, b.ID, string(request), b.Sender, b.rights, b.State, b.Created.UnixMicro(), b.sealed)
+	return errs.While("insert broadcast", err)
+}
+
+func (b Broadcast) update(ctx context.Context, tx *store.Tx) error {
+	if b.State != BroadcastQueueing {
+		b.position = "" // it names a device, which may be erased
+	}
+	const q = `UPDATE command_broadcast SET state = $3, reason = $4, position = $5, first_id = $6, last_id = $7, expires_at = $8, cancelled_at = $9
+		WHERE org = $1 AND id = $2`
+	err := store.Exec(ctx, tx, q, b.org, b.ID, b.State, b.Reason, b.position, b.firstID, b.lastID,
+		store.MicrosOrZero(b.Expires), store.MicrosOrZero(b.cancelled))
+	return errs.While("update broadcast", err)
+}
+
+// visibleSender returns whose broadcasts a sees, or "" for everybody's. Those of others count devices
+// outside a's groups, so they take command:receive for the whole organisation.
+func (s *Service) visibleSender(ctx context.Context, a iam.Actor, org auth.OrgID) (string, error) {
+	right, err := s.readingRight(ctx, a, org)
+	if err != nil {
+		return "", err
+	}
+	_, reach, err := s.cfg.Devices.Reach(ctx, a, org, right, rbac.SomeDevices)
+	if right == rbac.CommandReceive && reach.All() == nil {
+		return "", err
+	}
+	return a.Principal.String(), err
+}
+
+// Broadcast returns a broadcast with its counts.
+func (s *Service) Broadcast(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Broadcast, error) {
+	only, err := s.visibleSender(ctx, a, org)
+	if err != nil {
+		return Broadcast{}, err
+	}
+	ctx = iam.ForOrg(ctx, org)
+	b, err := readBroadcast(ctx, s.cfg.DB, org, id)
+	if err != nil {
+		return Broadcast{}, outage.Wrap(err)
+	}
+	if only != "" && only != b.Sender {
+		return Broadcast{}, noBroadcast(id)
+	}
+	err = s.count(ctx, &b)
+	return b, outage.Wrap(err)
+}
+
+// Broadcasts returns a page of the broadcasts that a may see, the latest first.
+func (s *Service) Broadcasts(ctx context.Context, a iam.Actor, org auth.OrgID, page iam.Page) (_ []Broadcast, next string, _ error) {
+	only, err := s.visibleSender(ctx, a, org)
+	if err != nil {
+		return nil, "", err
+	}
+	size, err := page.Size()
+	if err != nil {
+		return nil, "", err
+	}
+	position, err := page.Position("broadcasts", 1)
+	if err != nil {
+		return nil, "", err
+	}
+	ctx = iam.ForOrg(ctx, org)
+	const latest = `org = $1 AND id < $2 AND $3 IN ('', sender) ORDER BY id DESC LIMIT $4`
+	all, err := readBroadcasts(ctx, s.cfg.DB, latest, org, cmp.Or(position[0], afterAllIDs), only, size+1)
+	if err != nil {
+		return nil, "", outage.Wrap(err)
+	}
+	all, next = iam.Cut(all, size, func(b Broadcast) string { return iam.Cursor("broadcasts", b.ID) })
+	for i := range all {
+		if err := s.count(ctx, &all[i]); err != nil {
+			return nil, "", outage.Wrap(err)
+		}
+	}
+	return all, next, nil
+}
+
+// CancelBroadcast withdraws all of a broadcast's pending commands at once. Run stores that with each of them later.
+func (s *Service) CancelBroadcast(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Broadcast, error) {
+	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, org, rbac.CommandPublish, rbac.SomeDevices)
+	if err != nil {
+		return Broadcast{}, err
+	}
+	b, err := s.Broadcast(ctx, a, org, id)
+	if err != nil {
+		return Broadcast{}, err
+	}
+	if err := reach.All(); err != nil && b.Sender != a.Principal.String() {
+		return Broadcast{}, err
+	}
+	err = s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+		b, err := readBroadcast(ctx, tx, org, id)
+		if err != nil || b.State == BroadcastCancelled {
+			return err
+		}
+		b.State, b.cancelled = BroadcastCancelled, s.now()
+		tx.Raise(store.Urgent) // a full disk must not keep anybody from stopping a command
+		if err := b.update(ctx, tx); err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, org, "command.cancel_broadcast", id, map[string]any{"name": b.Request.Name})
+	})
+	if err != nil {
+		return Broadcast{}, outage.Wrap(err)
+	}
+	s.cancelledIn.Store(org, true)
+	s.cancellation.Notify()
+	return s.Broadcast(ctx, a, org, id)
+}

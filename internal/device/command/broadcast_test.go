@@ -1,0 +1,151 @@
+package command
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt"
+)
+
+// startFleet adds the pumps 1 to 4, and works in batches of two.
+func startFleet(t *testing.T) *fixture {
+	f := start(t)
+	f.batch = 2
+	for _, id := range []string{"1", "2", "3", "4"} {
+		f.newDevice(records.Device{Type: "pump", ID: id})
+	}
+	return f
+}
+
+func (f *fixture) broadcast(a iam.Actor, r Request) string {
+	f.t.Helper()
+	b, err := f.StartBroadcast(f.t.Context(), a, f.org, r)
+	f.must(err)
+	return b.ID
+}
+
+// afterBatches queues some batches. want is part of "STATE COUNTS REASON".
+func (f *fixture) afterBatches(n int, id, want string) {
+	f.t.Helper()
+	for range n {
+		f.must(f.queueBatches(f.t.Context()))
+	}
+	b, err := f.Broadcast(f.t.Context(), f.admin, f.org, id)
+	if got := fmt.Sprintln(b.State, b.Counts, b.Reason); err != nil || !strings.Contains(got, want) {
+		f.t.Fatalf("got %q (%v), want %q", got, err, want)
+	}
+}
+
+func (f *fixture) finds(filter Filter, want int) []Command {
+	f.t.Helper()
+	all, _, err := f.Find(f.t.Context(), f.admin, f.org, filter, iam.Page{})
+	if err != nil || len(all) != want {
+		f.t.Fatalf("%+v finds %d commands (%v), want %d", filter, len(all), err, want)
+	}
+	return all
+}
+
+func TestBroadcast(t *testing.T) {
+	f, ctx := startFleet(t), t.Context()
+	_, err := f.Declare(ctx, f.admin, f.org, "pump", `{"id_field": "id", "commands": [{"name": "stop"}]}`)
+	f.must(err)
+	_, err = f.StartBroadcast(ctx, f.admin, f.org, Request{Type: "pump", Name: "stpo"})
+	f.refused(err, errs.Invalid, "it declares stop")
+	_, err = f.StartBroadcast(ctx, f.admin, f.org, Request{Where: " ", Name: "stop"})
+	f.refused(err, errs.Invalid, "name either")
+	id := f.broadcast(f.admin, Request{Where: `id != "3"`, Name: "stop", Payload: []byte(`{"ramp":5}`)})
+	f.afterBatches(1, id, "queueing map[queued:2]")
+	f.updatesLeft.Store(0)
+	if f.queueBatches(ctx) == nil {
+		t.Error("a batch was stored on a full disk")
+	}
+	f.updatesLeft.Store(math.MaxInt64)
+	f.afterBatches(2, id, "queued map[queued:4]")
+
+	own := f.finds(Filter{Device: pump, Broadcast: id}, 1)[0]
+	if m := f.connect(mqtt.V5, 1).takes("iot-2/cmd/stop/fmt/json"); string(m.Payload) != `{"id":"`+own.ID+`","ramp":5}` {
+		t.Errorf("the payload is %s", m.Payload)
+	}
+	f.becomes(own.ID, Delivered, "")
+	f.must(f.registry.Devices.DeleteDevice(ctx, f.admin, f.org, "pump", "1"))
+	f.ahead.Store(int64(2 * DefaultTTL))
+	for range 2 { // before the ends are stored, and after
+		f.afterBatches(0, id, "map[cancelled:1 delivered:1 expired:2]")
+		f.finds(Filter{Status: Expired, Broadcast: id}, 2)
+		f.finds(Filter{Status: Queued}, 0)
+		f.must(f.sweep(ctx))
+	}
+	f.ahead.Store(int64((keptDays + 1) * 24 * time.Hour))
+	f.must(f.sweep(ctx))
+	_, err = f.Broadcast(ctx, f.admin, f.org, id)
+	f.refused(err, errs.NotFound, "not found")
+}
+
+func TestBroadcastIsCancelledAtOnce(t *testing.T) {
+	f, ctx := startFleet(t), t.Context()
+	sent, err := f.Send(ctx, f.admin, f.org, Request{Type: "pump", Name: "stop"})
+	f.must(err)
+	begun := f.broadcast(f.admin, Request{Type: "pump", Name: "stop"})
+	f.afterBatches(1, begun, "queued:2")
+	for _, id := range []string{sent[0].Broadcast, begun} {
+		_, err := f.CancelBroadcast(ctx, f.admin, f.org, id)
+		f.must(err)
+	}
+	f.send("next", "")
+	f.connect(mqtt.V5, 1).takes("iot-2/cmd/next/fmt/json")
+	for range 2 {
+		f.afterBatches(1, begun, "cancelled map[cancelled:2]")
+		f.finds(Filter{Status: Cancelled}, 7)
+		f.must(f.endCancelled(ctx))
+	}
+}
+
+func TestBroadcastFailsOnlyUnfitDevices(t *testing.T) {
+	f, ctx := startFleet(t), t.Context()
+	_, err := f.registry.Devices.CreateDeviceType(ctx, f.admin, records.DeviceType{Org: f.org, ID: "valve"})
+	f.must(err)
+	f.newDevice(records.Device{Type: "valve", ID: "1"})
+	_, err = f.Declare(ctx, f.admin, f.org, "valve", `{"id_field": "id"}`)
+	f.must(err)
+	id := f.broadcast(f.admin, Request{Where: `id = "1"`, Name: "stop", Format: Text})
+	f.afterBatches(4, id, "queued map[failed:1 queued:1]")
+	f.becomes(f.finds(Filter{Status: Failed}, 1)[0].ID, Failed, "must be a JSON object")
+}
+
+func TestRestoreStopsBroadcast(t *testing.T) {
+	f := startFleet(t)
+	id := f.broadcast(f.admin, Request{Type: "pump", Name: "stop"})
+	f.afterBatches(1, id, "queued:2")
+	f.restored.Store(time.Now().UnixMicro())
+	f.afterBatches(1, id, "stopped map[cancelled:2] it was restored")
+}
+
+func TestBroadcastOfLimitedSender(t *testing.T) {
+	f, ctx := startFleet(t), t.Context()
+	_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: f.org, ID: "north"})
+	f.must(err)
+	f.must(f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", []records.DeviceName{{Type: "pump", ID: "1"}, pump}, nil))
+	key := records.Application{Org: f.org, Role: "owner", Limited: true, Groups: []string{"north"}}
+	key, _, err = f.registry.Applications.CreateApplication(ctx, f.admin, key)
+	f.must(err)
+	limited := iam.Actor{Principal: key.Principal()}
+	own := f.broadcast(limited, Request{Type: "pump", Name: "stop"})
+	others := f.broadcast(f.admin, Request{Type: "pump", Name: "stop"})
+	_, err = f.CancelBroadcast(ctx, limited, f.org, others)
+	f.refused(err, errs.NotFound, others)
+	if seen, _, err := f.Broadcasts(ctx, limited, f.org, iam.Page{}); err != nil || len(seen) != 1 {
+		t.Errorf("it sees %d broadcasts: %v", len(seen), err)
+	}
+	f.afterBatches(1, own, "queueing map[queued:1]")
+	f.must(f.registry.Applications.SetApplicationDisabled(ctx, f.admin, f.org, limited.Principal.ID, true))
+	f.afterBatches(1, own, "stopped map[queued:1] its sender may no longer")
+	f.newOrg(records.ProfileIoT2, records.DeviceType{ID: "pump"})
+	_, err = f.Broadcast(ctx, f.admin, f.org, own)
+	f.refused(err, errs.NotFound, own)
+}

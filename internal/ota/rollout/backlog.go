@@ -1,0 +1,179 @@
+package rollout
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const (
+	// maxAtOnce is how many devices a request changes before it answers, and how many in each state a round looks at.
+	maxAtOnce = 10_000
+	// maxBatch is how many of the others one transaction changes.
+	maxBatch = 1000
+)
+
+// A backlog is the work on a rollout's devices that did not fit into one transaction.
+// It is stored with each batch, and no device starts an update until it is done.
+type backlog struct {
+	Choice *choice            `json:"choice,omitempty"`
+	Order  order              `json:"order,omitempty"`
+	After  records.DeviceName `json:"after,omitzero"` // the last device that Order has reached
+}
+
+func (b backlog) isEmpty() bool { return b.Choice == nil && b.Order == "" }
+
+// An order is a change to all devices of a rollout. The values are stored.
+type order string
+
+const (
+	orderRetry     order = "retry"
+	orderSkip      order = "skip"
+	orderBack      order = "back"
+	orderBackAgain order = "back again" // also for the stuck devices
+	orderCancel    order = "cancel"
+	orderDelete    order = "delete"
+)
+
+// states returns those of the devices that o may change.
+func (o order) states() []string {
+	switch o {
+	case orderRetry, orderSkip:
+		return []string{Failed}
+	case orderCancel:
+		return []string{Waiting, ToRevert}
+	default:
+		return DeviceStates()
+	}
+}
+
+func (r Rollout) saveBacklog(ctx context.Context, tx *store.Tx) error {
+	text, err := json.Marshal(r.backlog)
+	if err != nil {
+		return err
+	}
+	if r.backlog.isEmpty() {
+		text = nil
+	}
+	return store.Exec(ctx, tx, `UPDATE rollout SET backlog = $3 WHERE org = $1 AND id = $2`, r.org, r.ID, string(text))
+}
+
+// give carries out an order with the first devices, and leaves the rest to the backlog, in place of an earlier order.
+func (s *Service) give(ctx context.Context, tx *store.Tx, r *Rollout, o order) error {
+	r.backlog.Order, r.backlog.After = o, records.DeviceName{}
+	if o != orderRetry && o != orderSkip {
+		r.backlog.Choice = nil
+	}
+	if err := s.count(ctx, tx, r); err != nil {
+		return err
+	}
+	if r.Total > s.atOnce {
+		return s.continueOrder(ctx, tx, r, s.batch)
+	}
+	return s.continueOrder(ctx, tx, r, s.atOnce+1)
+}
+
+func (s *Service) continueOrder(ctx context.Context, tx *store.Tx, r *Rollout, size int) error {
+	some, err := nextSpan(ctx, tx, *r, r.backlog.After, size, r.backlog.Order.states()...)
+	if err != nil {
+		return err
+	}
+	if err := s.carryOut(ctx, tx, *r, some); err != nil {
+		return err
+	}
+	r.backlog.After = some.last
+	if !some.reachesEnd() {
+		return r.saveBacklog(ctx, tx)
+	}
+	if r.backlog.Order == orderDelete {
+		return store.Exec(ctx, tx, `DELETE FROM rollout WHERE org = $1 AND id = $2`, r.org, r.ID)
+	}
+	r.backlog.Order = ""
+	tx.OnCommit(s.Wake)
+	return r.saveBacklog(ctx, tx)
+}
+
+// carryOut applies r's order, if it has one, to some of its devices.
+func (s *Service) carryOut(ctx context.Context, tx *store.Tx, r Rollout, some subset) error {
+	switch r.backlog.Order {
+	case orderRetry:
+		return s.retry(ctx, tx, r, some)
+	case orderSkip:
+		return s.applyAll(ctx, tx, r, some, leftOut, `TRUE`)
+	case orderCancel:
+		return s.applyAll(ctx, tx, r, some, cancelled, `superseded = FALSE`)
+	case orderDelete:
+		q := iam.Statement{Args: []any{r.org, r.ID}}
+		query := `DELETE FROM rollout_device AS t WHERE org = $1 AND rollout = $2 AND ` + some.condition(&q)
+		return store.Exec(ctx, tx, query, q.Args...)
+	case orderBackAgain:
+		if err := s.retryStuck(ctx, tx, r, some); err != nil {
+			return err
+		}
+		fallthrough
+	case orderBack:
+		if err := s.applyAll(ctx, tx, r, some, withheld, `superseded = FALSE`); err != nil {
+			return err
+		}
+		return s.applyAll(ctx, tx, r, some, rolledBack, `superseded = FALSE AND installed AND phase > 0`)
+	}
+	return nil
+}
+
+// workOff does one batch of each rollout's backlog, and reports whether any has got further.
+func (s *Service) workOff(ctx context.Context) (progress bool, err error) {
+	all, err := store.Read(store.ForAll(ctx), s.DB, func(tx *store.Tx) ([]Rollout, error) {
+		return selectRollouts(ctx, tx, `backlog <> '' AND r.org IN (`+records.EnabledOrgs+`)`)
+	})
+	for _, r := range all {
+		var problem error
+		switch {
+		case r.backlog.Order != "":
+			problem = s.orderMore(ctx, r)
+		case r.State == Running && !s.restored(r):
+			problem = s.chooseMore(ctx, r)
+		default:
+			continue
+		}
+		if problem != nil {
+			err = errors.Join(err, fmt.Errorf("%s of %s: %w", r.ID, r.org, problem))
+			continue
+		}
+		progress = true
+	}
+	return progress, err
+}
+
+func (s *Service) orderMore(ctx context.Context, which Rollout) error {
+	return s.update(ctx, which.org, func(tx *store.Tx) error {
+		r, err := read(ctx, tx, which.org, which.ID)
+		if err != nil || r.backlog.Order == "" {
+			return err
+		}
+		return s.continueOrder(ctx, tx, &r, s.batch)
+	})
+}
+
+func (s *Service) runBacklogs(ctx context.Context) {
+	background.Run(ctx, s.Log, background.Job{
+		Do: func(ctx context.Context) error {
+			progress, err := s.workOff(ctx)
+			if progress {
+				s.backlogDue.Notify()
+			}
+			return err
+		},
+		AtStart: true,
+		Wake:    s.backlogDue,
+		Next:    background.After(time.Minute),
+		Retry:   background.RetryAfter(5 * time.Second),
+		Failure: "cannot change the devices of a large rollout; trying again",
+	})
+}

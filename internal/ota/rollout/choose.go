@@ -1,0 +1,192 @@
+package rollout
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A choice is how far a rollout has come in choosing its devices. It walks the plan's groups one after the other.
+type choice struct {
+	Group int                `json:"group"`
+	After records.DeviceName `json:"after"`
+	Actor iam.Actor          `json:"actor"` // who started or last resumed it, and must keep the right to
+}
+
+// unattended returns a without its request and session, which may end while the work goes on.
+func unattended(a iam.Actor) iam.Actor {
+	return iam.Actor{Principal: a.Principal, Verified: a.Verified, Provider: a.Provider, Within: a.Within, Unattended: true}
+}
+
+// selectors returns one selector for each group of the plan, or just one.
+func (p Plan) selectors() []selector.Selector {
+	one := selector.Selector{Type: safetext.Line(p.Type, 200), Where: p.Where}
+	for _, name := range p.Devices {
+		typ, id, _ := strings.Cut(safetext.Line(name, 200), ":")
+		one.Devices = append(one.Devices, records.DeviceName{Type: typ, ID: id})
+	}
+	if len(p.Groups) == 0 {
+		return []selector.Selector{one}
+	}
+	var all []selector.Selector
+	for _, group := range p.Groups {
+		one.Group = safetext.Line(group, 200)
+		all = append(all, one)
+	}
+	return all
+}
+
+// checkChoice checks that all that the plan names exists.
+func (r Rollout) checkChoice(ctx context.Context, tx *store.Tx) error {
+	p := r.Plan
+	named := len(p.Groups) + len(p.Devices)
+	narrowed := named > 0 || p.Type != "" || strings.TrimSpace(p.Where) != ""
+	if p.All == narrowed || named > maxNamed {
+		return errs.E(errs.Invalid, "choose the devices either by group, type, condition or name (at most %d groups and names), or all", maxNamed)
+	}
+	all := p.selectors()
+	for _, one := range all {
+		if len(p.Groups) > 0 && one.Group == "" { // it would choose every device
+			return records.NoGroup("")
+		}
+		if p.Type != "" && one.Type == "" {
+			return errs.E(errs.NotFound, "device type %.40q not found", p.Type)
+		}
+		if _, err := devices.WholeOrg(r.org).Select(ctx, tx, one); err != nil {
+			return err
+		}
+	}
+	for i, d := range all[0].Devices {
+		found, err := records.DeviceExists(ctx, tx, r.org, d.Type, d.ID)
+		if err != nil {
+			return err
+		}
+		if !found {
+			return errs.E(errs.NotFound, "device (TYPE:ID) %.200q not found", p.Devices[i])
+		}
+	}
+	return nil
+}
+
+// selectNext looks at one batch of devices. It returns the selected ones, and where to go on, or nil at the end.
+func (s *Service) selectNext(ctx context.Context, r Rollout, at choice) ([]records.DeviceName, *choice, error) {
+	all := r.Plan.selectors()
+	var found devices.Batch
+	err := s.view(ctx, r.org, func(tx *store.Tx) error {
+		selection, err := devices.WholeOrg(r.org).Select(ctx, tx, all[at.Group])
+		if err != nil {
+			return err
+		}
+		found, err = selection.Next(ctx, tx, at.After, s.batch)
+		return err
+	})
+	at.After = found.Cursor
+	if found.Done {
+		at.Group, at.After = at.Group+1, records.DeviceName{}
+	}
+	if at.Group == len(all) {
+		return found.Devices, nil, err
+	}
+	return found.Devices, &at, err
+}
+
+// selectFirst returns the devices that a new rollout is stored with, and leaves any others to its backlog.
+func (s *Service) selectFirst(ctx context.Context, a iam.Actor, r *Rollout) (first []records.DeviceName, err error) {
+	err = s.view(ctx, r.org, func(tx *store.Tx) error {
+		if err := r.resolve(ctx, tx); err != nil {
+			return err
+		}
+		return r.checkChoice(ctx, tx)
+	})
+	if err != nil {
+		return nil, err
+	}
+	var all []records.DeviceName
+	for at := (&choice{Actor: unattended(a)}); at != nil; {
+		var names []records.DeviceName
+		names, at, err = s.selectNext(ctx, *r, *at)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, names...)
+		if len(first) == 0 {
+			first, r.backlog.Choice = names, at
+		}
+		if len(all) > s.atOnce {
+			return first, nil
+		}
+	}
+	r.backlog.Choice = nil
+	return all, nil
+}
+
+// chooseMore adds the next devices to a rollout. It halts the rollout if that is refused.
+func (s *Service) chooseMore(ctx context.Context, which Rollout) error {
+	refusal := s.addNext(ctx, which)
+	if !slices.Contains([]errs.Code{errs.Denied, errs.Unauthenticated, errs.NotFound, errs.Conflict}, errs.CodeOf(refusal)) {
+		return refusal
+	}
+	return s.update(ctx, which.org, func(tx *store.Tx) error {
+		r, err := read(ctx, tx, which.org, which.ID)
+		if err != nil || r.State != Running {
+			return err
+		}
+		return s.stop(ctx, tx, r, Halted, "it cannot choose its other devices in the name of whoever started it: "+errs.Message(refusal))
+	})
+}
+
+func (s *Service) addNext(ctx context.Context, which Rollout) error {
+	at := *which.backlog.Choice
+	if err := s.may(ctx, at.Actor, which.org, rbac.DeviceManage); err != nil {
+		return err
+	}
+	names, next, err := s.selectNext(ctx, which, at)
+	if err != nil {
+		return err
+	}
+	return s.update(ctx, which.org, func(tx *store.Tx) error {
+		r, err := read(ctx, tx, which.org, which.ID)
+		if err != nil || r.State != Running || r.backlog.Choice == nil || *r.backlog.Choice != at {
+			return err
+		}
+		r.backlog.Choice = next
+		if err := s.add(ctx, tx, r, names); err != nil || next != nil {
+			return err
+		}
+		tx.OnCommit(s.Wake)
+		return s.endEmptied(ctx, tx, at.Actor, r)
+	})
+}
+
+// add gives r those of some devices that are enabled, and stores its backlog with them.
+func (s *Service) add(ctx context.Context, tx *store.Tx, r Rollout, names []records.DeviceName) error {
+	others, err := selectRollouts(ctx, tx, `org = $1 AND id <> $2 AND name = $3 AND `+hasDevices, r.org, r.ID, r.name)
+	if err != nil {
+		return err
+	}
+	for _, some := range listsOf(names) {
+		q := iam.Statement{Args: []any{r.org, r.ID, some.typ}}
+		query := `INSERT INTO rollout_device (org, rollout, type, device) SELECT org, $2, type, id` + records.FromDevices +
+			`AND type = $3 AND disabled = FALSE AND ` + q.In("id", some.ids) + ` ON CONFLICT DO NOTHING RETURNING device`
+		some.ids, err = store.Column[string](ctx, tx, query, q.Args...)
+		if err != nil {
+			return err
+		}
+		if err := addCount(ctx, tx, r, Waiting, int64(len(some.ids))); err != nil {
+			return err
+		}
+		if err := s.takeOver(ctx, tx, r, others, some); err != nil {
+			return err
+		}
+	}
+	return r.saveBacklog(ctx, tx)
+}
