@@ -31,13 +31,14 @@ const statusNow = `CASE WHEN NOT (status = 'queued' OR status = 'delivered' AND 
 // narrow returns the condition for the status and the broadcast of a filter, and for the ids below before.
 func (s *Service) narrow(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, before string) (where string, q iam.Statement, _ error) {
 	where, q.Args = `org = $1`, []any{org}
+	indexed := f.Status != "" && f.Status != Expired && f.Status != Cancelled // only these two are anticipated
 	if f.Status != "" {
 		if !slices.Contains(Statuses(), f.Status) {
 			return "", q, errs.E(errs.Invalid, "status must be one of %v", Statuses())
 		}
 		q.Args = s.waitingArgs(org, string(f.Status))
 		where += ` AND ` + statusNow + ` = $4`
-		if f.Status != Expired && f.Status != Cancelled { // no other is anticipated, so the index finds it
+		if indexed {
 			where += ` AND status = $4`
 		}
 	}
@@ -46,7 +47,10 @@ func (s *Service) narrow(ctx context.Context, a iam.Actor, org auth.OrgID, f Fil
 		if err != nil {
 			return "", q, err
 		}
-		where += ` AND broadcast = ` + q.Arg(b.ID) + ` AND id >= ` + q.Arg(b.firstID)
+		where += ` AND broadcast = ` + q.Arg(b.ID)
+		if !indexed { // with two bounds, SQLite prefers the primary key
+			where += ` AND id >= ` + q.Arg(b.firstID)
+		}
 		if before == "" {
 			where += ` AND id <= ` + q.Arg(b.lastID)
 		}

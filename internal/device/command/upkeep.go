@@ -21,9 +21,11 @@ import (
 const (
 	keptDays         = 30
 	maxDeviceHistory = 1000
-	// An organisation keeps the first of each pair, and the second for each of its devices.
-	orgHistory, historyPerDevice           = 100_000, 5
-	orgHistoryBytes, historyBytesPerDevice = 256 << 20, 1 << 10
+	maxOrgHistory    = 100_000
+	maxHistoryBytes  = 256 << 20
+	// Each device of the organisation adds this much to those two.
+	historyPerDevice      = 5
+	historyBytesPerDevice = 1 << 10
 )
 
 const (
@@ -188,7 +190,7 @@ func (s *Service) newestToDelete(ctx context.Context, org auth.OrgID) (string, e
 	if err != nil {
 		return "", err
 	}
-	room, bytes := orgHistory+fleet*historyPerDevice, orgHistoryBytes+fleet*historyBytesPerDevice
+	room, bytes := maxOrgHistory+fleet*historyPerDevice, maxHistoryBytes+fleet*historyBytesPerDevice
 	oldest := s.now().AddDate(0, 0, -keptDays).UnixMicro()
 	type ended struct {
 		id            string

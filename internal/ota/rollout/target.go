@@ -125,15 +125,13 @@ func (s *Service) Targets(ctx context.Context, a iam.Actor, org auth.OrgID, id, 
 	if known := append(DeviceStates(), Problems); !slices.Contains(known, cmp.Or(state, Problems)) {
 		return nil, "", errs.E(errs.Invalid, "state must be one of %s", strings.Join(known, ", "))
 	}
-	chosen := `state = '` + state + `'` // it is a known one
-	switch state {
-	case "":
-		chosen = `TRUE`
-	case Problems:
-		chosen = `reason <> ''`
+	chosen := `(type, device) > ($3, $4) ORDER BY type, device`
+	if state == Problems {
+		chosen = `reason <> '' AND ` + chosen
+	} else if state != "" { // written as a range, or SQLite would read the devices in all states
+		chosen = `(state, type, device) > ('` + state + `', $3, $4) AND state <= '` + state + `' ORDER BY state, type, device`
 	}
-	q := `SELECT ` + targetColumns + ` FROM rollout_device t WHERE org = $1 AND rollout = $2 AND (type, device) > ($3, $4)
-		AND ` + chosen + ` ORDER BY type, device LIMIT $5`
+	q := `SELECT ` + targetColumns + ` FROM rollout_device t WHERE org = $1 AND rollout = $2 AND ` + chosen + ` LIMIT $5`
 	typ, device, _ := strings.Cut(safetext.Line(p.After, auth.MaxDeviceName), ":")
 	err = s.view(ctx, org, func(tx *store.Tx) error {
 		r, err := read(ctx, tx, org, id)

@@ -15,7 +15,8 @@ import (
 )
 
 func commandCommand(e *env) *cobra.Command {
-	return group("command", "Commands to devices, and what became of each", commandSend(e), commandList(e), commandShow(e), commandCancel(e), commandBroadcast(e))
+	return group("command", "Commands to devices, and what became of each",
+		commandSend(e), commandList(e), commandShow(e), commandCancel(e), commandBroadcast(e))
 }
 
 func commandList(e *env) *cobra.Command {
