@@ -109,3 +109,15 @@ func TestCommandsOnAFullDisk(t *testing.T) {
 		device.Write(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: d.NextCommand(device, name).PacketID})
 	}
 }
+
+func TestBroadcastOutlastsACrash(t *testing.T) {
+	t.Parallel()
+	d := desk.New(t, t.TempDir()+"/data")
+	d.Org, d.Welcome = d.Server.Org, d.Server.Welcome
+	d.Typed("command send --type sensor late --background --expires 1s --wait", "have confirmed it")
+	d.Typed("command send --type sensor reboot --background", "State: +queueing")
+	d.Server.Kill()
+	d.Start()
+	d.NextCommand(d.AwaitingCommands(), "reboot")
+	d.Typed("command broadcast list", "1 expired")
+}

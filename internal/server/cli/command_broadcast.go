@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/device/command"
 	"github.com/keepmq/keepmq/internal/iam/selector"
