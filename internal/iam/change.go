@@ -73,7 +73,8 @@ func (r *Core) ChangeMany(ctx context.Context, a Actor, fn func(*store.Tx) ([]Ef
 		for i, e := range did {
 			events[i] = e.Event(a)
 		}
-		if err := audit.AppendAll(ctx, tx, events); err != nil {
+		// These statements are many and short, and tx ends with ctx anyway.
+		if err := audit.AppendAll(context.WithoutCancel(ctx), tx, events); err != nil {
 			return fmt.Errorf("append audit record: %w", err)
 		}
 		if err := r.Changed(ctx, tx, did); err != nil {

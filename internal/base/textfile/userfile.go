@@ -118,18 +118,21 @@ func Open(name string) (*os.File, error) {
 const maxFile = 64 << 20
 
 // ReadText reads a file and applies Text.
-func ReadText(name string) ([]byte, error) {
+func ReadText(name string) ([]byte, error) { return ReadLargeText(name, maxFile) }
+
+// ReadLargeText is ReadText with another limit, in bytes.
+func ReadLargeText(name string, limit int) ([]byte, error) {
 	f, err := Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // read only
-	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	b, err := io.ReadAll(io.LimitReader(f, int64(limit)+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(b) > maxFile {
-		return nil, fmt.Errorf("%s is larger than %d MiB", name, maxFile>>20)
+	if len(b) > limit {
+		return nil, fmt.Errorf("%s is larger than %d MiB", name, limit>>20)
 	}
 	return Text(b), nil
 }

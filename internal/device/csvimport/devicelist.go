@@ -16,12 +16,12 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
 const (
-	maxDevices  = 100_000
 	maxColumns  = 1000 // that have a title
 	maxMistakes = 20   // that are reported
 	maxInfo     = 500  // characters, as the API allows
@@ -35,6 +35,8 @@ type Device struct {
 	Gateway string            `json:"gateway,omitempty"`
 	Token   string            `json:"token,omitempty"`
 	Info    map[string]string `json:"info,omitempty"`
+
+	Metadata map[string]any `json:"metadata,omitempty"` // its values are texts
 
 	Fingerprint string `json:"fingerprint,omitempty"` // of a certificate, which a request of its own registers
 }
@@ -88,9 +90,7 @@ func Parse(file []byte, defaultType string) (List, error) {
 			continue
 		}
 		seen[name], seen[d.Fingerprint] = d.Line, d.Line
-		if l.Devices = append(l.Devices, d); len(l.Devices) > maxDevices {
-			return List{}, fmt.Errorf("there are more than %d devices; split the file", maxDevices)
-		}
+		l.Devices = append(l.Devices, d)
 	}
 	for _, d := range l.Devices {
 		if line := seen[d.ID]; line > 0 && strings.Contains(d.ID, ":") && len(bad) < maxMistakes {
@@ -137,6 +137,16 @@ func (h header) device(cells []string, defaultType string) (Device, error) {
 		return values[field]
 	}
 	d := Device{Type: cmp.Or(take("type"), defaultType), ID: take("id"), Gateway: take("gateway"), Token: take("token"), Info: values}
+	for field := range values {
+		key, ok := strings.CutPrefix(field, metadataPrefix)
+		if !ok {
+			continue
+		}
+		if d.Metadata == nil {
+			d.Metadata = map[string]any{}
+		}
+		d.Metadata[key] = take(field)
+	}
 	if text := take("fingerprint"); text != "" {
 		var err error
 		if d.Fingerprint, err = ca.ParseFingerprint(text); err != nil {
@@ -151,6 +161,9 @@ var tokenForm = regexp.MustCompile(`^[!-~]{8,36}$`)
 func (d Device) check() error {
 	if err := cmp.Or(auth.CheckDeviceID("id", d.ID), auth.CheckName("type", d.Type)); err != nil {
 		return errors.New(errs.Message(err))
+	}
+	if len(d.record().Metadata) > records.MaxMetadata {
+		return fmt.Errorf("the metadata has more than %d bytes; shorten it", records.MaxMetadata)
 	}
 	if d.Token != "" && !tokenForm.MatchString(d.Token) {
 		return errors.New("token must have 8 to 36 ASCII characters and no spaces; leave it empty to get a new one")

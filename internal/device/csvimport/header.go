@@ -61,4 +61,13 @@ func (h *header) mapColumns() error {
 	return nil
 }
 
-func fieldOf(title string) string { return columns[textfile.TitleKey(title)] }
+// metadataPrefix begins the title, and the field, of a column that sets one key of the metadata.
+const metadataPrefix = "metadata."
+
+func fieldOf(title string) string {
+	prefix, key, _ := strings.Cut(strings.TrimSpace(title), ".")
+	if strings.EqualFold(prefix+".", metadataPrefix) && key != "" && !strings.Contains(key, ".") {
+		return metadataPrefix + key
+	}
+	return columns[textfile.TitleKey(title)]
+}

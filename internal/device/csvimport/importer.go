@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/device/desired/document"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -159,6 +160,9 @@ func (d Device) record() records.Device {
 		HardwareVersion:     d.Info["hardware_version"],
 		DescriptiveLocation: d.Info["descriptive_location"],
 	}
+	if len(d.Metadata) > 0 {
+		r.Metadata = string(document.Encode(d.Metadata))
+	}
 	return r
 }
 
@@ -202,12 +206,13 @@ func (im Importer) Apply(ctx context.Context, p *Plan) {
 func (im Importer) Update(ctx context.Context, p *Plan) {
 	for i := range p.Rows {
 		row := &p.Rows[i]
-		if row.Outcome != Exists || row.Record.Info == (records.DeviceInfo{}) {
+		if row.Outcome != Exists || row.Record.Details == (records.Details{}) {
 			continue
 		}
 		info, err := json.Marshal(row.Record.Info) // it omits empty fields
 		if err == nil {
-			_, err = im.Devices.DescribeDevice(ctx, im.Actor, im.Org, row.Record.Type, row.Record.ID, records.DetailsChange{Info: info})
+			change := records.DetailsChange{Info: info, SomeMetadata: row.Record.Metadata}
+			_, err = im.Devices.DescribeDevice(ctx, im.Actor, im.Org, row.Record.Type, row.Record.ID, change)
 		}
 		row.Outcome = Updated
 		if err != nil {

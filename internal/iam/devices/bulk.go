@@ -125,39 +125,29 @@ func (r *Service) createSome(ctx context.Context, a iam.Actor, org auth.OrgID, p
 	insert := func(tx *store.Tx) ([]iam.Effect, error) {
 		var did []iam.Effect
 		var names []records.DeviceName
-		classes := map[string]string{} // by type
+		// The transaction still ends with the caller's context. Watching it for each statement takes a goroutine.
+		ctx := context.WithoutCancel(ctx)
+		batch, err := r.newInsertBatch(ctx, tx, org, made)
+		if err != nil {
+			return nil, err
+		}
 		for i := range made {
 			made[i].Err = prepared[i].err
 			if made[i].Err != nil {
 				continue
 			}
-			d := made[i].Device
 			// What is there is found before it is inserted: PostgreSQL goes on with no
 			// transaction in which a statement failed.
-			if _, err := records.ReadDevice(ctx, tx, org, d.Type, d.ID); err == nil {
-				made[i].Err = errs.E(errs.Conflict, "device %q of type %q exists", d.ID, d.Type)
+			if batch.existing[made[i].Name()] {
+				made[i].Err = errs.E(errs.Conflict, "device %q of type %q exists", made[i].ID, made[i].Type)
 				continue
-			} else if errs.CodeOf(err) != errs.NotFound {
-				return nil, err
 			}
-			d, err := r.insertAnother(ctx, tx, classes, d, prepared[i].fresh)
+			d, e, err := batch.insert(ctx, made[i].Device, prepared[i].fresh)
 			if c := errs.CodeOf(err); c == errs.NotFound || c == errs.Invalid { // its type or its gateway; nothing was written
 				made[i].Err = err
 				continue
 			}
 			if err != nil {
-				return nil, err
-			}
-			affected, err := Affected(ctx, tx, d)
-			if err != nil {
-				return nil, err
-			}
-			e := iam.Effect{Org: org, Action: "device.create", Target: d.Type + ":" + d.ID, Affected: affected,
-				Detail: map[string]any{"class": d.Class, "gateway": d.Gateway, "registers": d.Registers}}
-			if len(prepared[i].fresh.Scram) == 0 {
-				e.Detail["scram"] = false
-			}
-			if err := AffectGatewayGroup(ctx, tx, org, d.Gateway, &e); err != nil {
 				return nil, err
 			}
 			made[i].Device, did = d, append(did, e)
@@ -185,17 +175,4 @@ func (r *Service) createSome(ctx context.Context, a iam.Actor, org auth.OrgID, p
 		}
 	}
 	return err
-}
-
-// insertAnother is Insert that reads each type once, and notes its class in classes.
-func (r *Service) insertAnother(ctx context.Context, tx *store.Tx, classes map[string]string, d records.Device, f tokens.Fresh) (records.Device, error) {
-	class, known := classes[d.Type]
-	if !known {
-		var err error
-		if class, err = readClass(ctx, tx, d.Org, d.Type); err != nil {
-			return d, err
-		}
-		classes[d.Type] = class
-	}
-	return r.insertOfClass(ctx, tx, d, class, f, created)
 }

@@ -1,7 +1,9 @@
 package devices
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -34,6 +36,12 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 		if err != nil {
 			return err
 		}
+		if c.SomeMetadata != "" {
+			names = append(names, "metadata")
+			if err := mergeMetadata(&d, c.SomeMetadata); err != nil {
+				return err
+			}
+		}
 		d.Updated = now
 		if c.Metadata != nil {
 			d.StatedMetadata = ""
@@ -49,6 +57,33 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 		return records.Device{}, err
 	}
 	return changed, nil
+}
+
+// mergeMetadata sets some keys. The others that the device has reported do not become the owner's by that.
+func mergeMetadata(d *records.Device, some string) (err error) {
+	d.Metadata, err = withKeys(d.Metadata, some)
+	if err != nil || d.StatedMetadata == "" {
+		return err
+	}
+	d.StatedMetadata, err = withKeys(d.StatedMetadata, some)
+	if d.StatedMetadata == d.Metadata {
+		d.StatedMetadata = ""
+	}
+	return err
+}
+
+func withKeys(object, some string) (string, error) {
+	merged := map[string]json.RawMessage{}
+	for _, text := range []string{cmp.Or(object, "{}"), some} {
+		if err := json.Unmarshal([]byte(text), &merged); err != nil {
+			return "", errs.Wrap(errs.Invalid, err, "metadata must be a JSON object")
+		}
+	}
+	text, err := json.Marshal(merged)
+	if err != nil {
+		return "", err
+	}
+	return string(text), (&records.Details{Metadata: string(text)}).Check()
 }
 
 // DescribeDeviceType changes what is said about a device type.

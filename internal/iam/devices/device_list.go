@@ -103,7 +103,7 @@ func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (iam.Statement, str
 }
 
 // reached returns the condition that a row d of device is in one of groups, which are
-// not none. What an index found is looked up; a group has few devices.
+// not none. What an index found is looked up.
 func reached(q *iam.Statement, org auth.OrgID, d string, groups []string) string {
 	is := fmt.Sprintf(`EXISTS (SELECT 1 FROM resource_group_device g WHERE g.org = %[1]s.org
 		AND g.type = %[1]s.type AND g.device = %[1]s.id AND %[2]s)`, d, q.In("g.group_id", groups))
@@ -164,13 +164,9 @@ func (r *Service) DevicesNamed(ctx context.Context, a iam.Actor, org auth.OrgID,
 	if err != nil || h.Limited && len(h.Groups) == 0 {
 		return nil, err
 	}
-	for some := range slices.Chunk(names, 250) {
+	for some := range slices.Chunk(names, records.NamesAtOnce) {
 		q := iam.Statement{Args: []any{org}}
-		places := make([]string, len(some))
-		for i, d := range some {
-			places[i] = "(" + q.Arg(d.Type) + ", " + q.Arg(d.ID) + ")"
-		}
-		q.Where = []string{"org = $1", "(type, id) IN (VALUES " + strings.Join(places, ", ") + ")"}
+		q.Where = []string{"org = $1", "(type, id) IN " + records.NameList(&q, some)}
 		if h.Limited {
 			q.Where = append(q.Where, reached(&q, org, "device", h.Groups))
 		}

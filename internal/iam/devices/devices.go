@@ -93,7 +93,8 @@ func (r *Service) insertFrom(ctx context.Context, tx *store.Tx, d records.Device
 	if err != nil {
 		return d, err
 	}
-	d, err = r.insertOfClass(ctx, tx, d, class, f, from)
+	d.Class = class
+	d, err = r.insertChecked(ctx, tx, d, f, from)
 	if err != nil {
 		return d, err
 	}
@@ -110,15 +111,24 @@ func readClass(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (s
 	return t.Class, err
 }
 
-// insertOfClass is Insert after readClass, and before regroup.
-func (r *Service) insertOfClass(ctx context.Context, tx *store.Tx, d records.Device, class string, f tokens.Fresh, from origin) (records.Device, error) {
-	d.Class, d.Disabled, d.Created, d.TokenVersion = class, false, r.core.Now(), 1
+// insertChecked is Insert after readClass, and before regroup.
+func (r *Service) insertChecked(ctx context.Context, tx *store.Tx, d records.Device, f tokens.Fresh, from origin) (records.Device, error) {
 	if err := CheckNewID(ctx, tx, d); err != nil {
 		return d, err
 	}
 	if err := gatewayFits(ctx, tx, d, d.Gateway); err != nil {
 		return d, err
 	}
+	d, err := r.insertRow(ctx, tx, d, f)
+	if err != nil {
+		return d, err
+	}
+	return d, r.takeID(ctx, tx, d, from)
+}
+
+// insertRow stores a device whose name and gateway have been checked.
+func (r *Service) insertRow(ctx context.Context, tx *store.Tx, d records.Device, f tokens.Fresh) (records.Device, error) {
+	d.Disabled, d.Created, d.TokenVersion = false, r.core.Now(), 1
 	if d.Registers {
 		if err := mayRegister(d); err != nil {
 			return d, err
@@ -142,7 +152,7 @@ func (r *Service) insertOfClass(ctx context.Context, tx *store.Tx, d records.Dev
 		return d, fmt.Errorf("insert device: %w", err)
 	}
 	r.watchers.DeviceChanged(tx, d.Org, d.Type, d.ID)
-	return d, r.takeID(ctx, tx, d, from)
+	return d, nil
 }
 
 // gatewayFits checks that d may be attached to gateway ("type:id", or "").

@@ -36,11 +36,11 @@ var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, A
 // A fleet is an organisation with the device type t.
 type fleet struct {
 	*registry.Registry
-	t  *testing.T
+	t  testing.TB
 	db store.DB
 }
 
-func newFleet(t *testing.T) fleet {
+func newFleet(t testing.TB) fleet {
 	t.Helper()
 	base := registrytest.New(t)
 	f := fleet{base.Registry, t, base.DB}

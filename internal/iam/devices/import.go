@@ -13,8 +13,9 @@ import (
 
 // ImportOptions say what ImportDevices changes.
 type ImportOptions struct {
-	Update bool // give existing devices the details that are not empty
-	DryRun bool // change nothing
+	Update         bool // give existing devices the details that are not empty
+	UpdateMetadata bool // also set the keys of their metadata
+	DryRun         bool // change nothing
 }
 
 // An ImportedDevice is the outcome of ImportDevices for one device. In a dry run it is what
@@ -43,7 +44,7 @@ func (r *Service) ImportDevices(ctx context.Context, a iam.Actor, org auth.OrgID
 			continue
 		}
 		outcomes[i].Device, outcomes[i].Existed = found, true
-		if o.Update && d.Info != (records.DeviceInfo{}) {
+		if o.Update && (d.Info != (records.DeviceInfo{}) || o.UpdateMetadata && d.Metadata != "") {
 			outcomes[i].Updated = true
 			described = append(described, i)
 		}
@@ -56,7 +57,7 @@ func (r *Service) ImportDevices(ctx context.Context, a iam.Actor, org auth.OrgID
 	}
 	// From here on errors go into the outcomes, which hold the new tokens.
 	for some := range slices.Chunk(described, bulkAtOnce) {
-		err := r.describeSome(ctx, a, org, all, some)
+		err := r.describeSome(ctx, a, org, all, some, o.UpdateMetadata)
 		for _, i := range some {
 			outcomes[i].Updated, outcomes[i].Err = err == nil, err
 		}
@@ -108,14 +109,18 @@ func (r *Service) createMissing(ctx context.Context, a iam.Actor, org auth.OrgID
 }
 
 // describeSome stores the details of the devices at some indexes of all, in one transaction.
-func (r *Service) describeSome(ctx context.Context, a iam.Actor, org auth.OrgID, all []NewDevice, indexes []int) error {
+func (r *Service) describeSome(ctx context.Context, a iam.Actor, org auth.OrgID, all []NewDevice, indexes []int, withMetadata bool) error {
 	return r.core.Atomically(ctx, a, org, func(ctx context.Context) error {
 		for _, i := range indexes {
 			info, err := json.Marshal(all[i].Info) // it omits empty fields
 			if err != nil {
 				return err
 			}
-			if _, err := r.DescribeDevice(ctx, a, org, all[i].Type, all[i].ID, records.DetailsChange{Info: info}); err != nil {
+			change := records.DetailsChange{Info: info}
+			if withMetadata {
+				change.SomeMetadata = all[i].Metadata
+			}
+			if _, err := r.DescribeDevice(ctx, a, org, all[i].Type, all[i].ID, change); err != nil {
 				return err
 			}
 		}

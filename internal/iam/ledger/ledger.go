@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -108,7 +109,12 @@ func stale(e iam.Effect) (all []scope) {
 func (r *Service) record(ctx context.Context, tx *store.Tx, did []iam.Effect) error {
 	w := writer{r, tx, r.core.Now()}
 	var scopes []scope
+	created := map[auth.OrgID][]records.DeviceName{}
 	for _, e := range did {
+		if e.Action == "device.create" && len(e.Affected) == 1 { // no other fact changes
+			created[e.Org] = append(created[e.Org], records.SplitName(e.Target))
+			continue
+		}
 		var err error
 		if e.Moves != nil {
 			err = w.move(ctx, e.Org, *e.Moves)
@@ -129,6 +135,11 @@ func (r *Service) record(ctx context.Context, tx *store.Tx, did []iam.Effect) er
 			return fmt.Errorf("record rights: %w", err)
 		}
 		scopes = append(scopes, stale(e)...)
+	}
+	for org, names := range created {
+		if err := w.beginDevices(ctx, org, names); err != nil {
+			return fmt.Errorf("record rights: %w", err)
+		}
 	}
 	return errs.While("record rights", w.sync(ctx, scopes...))
 }

@@ -63,6 +63,20 @@ func (w writer) sync(ctx context.Context, scopes ...scope) error {
 	return nil
 }
 
+// beginDevices is sync for new devices, of which no fact holds yet.
+func (w writer) beginDevices(ctx context.Context, org auth.OrgID, names []records.DeviceName) error {
+	for some := range slices.Chunk(names, records.NamesAtOnce) {
+		q := iam.Statement{Args: []any{org, deviceFact, w.now.UnixMicro()}}
+		begin := `INSERT INTO rights_fact (org, kind, began_at, name, parent, value) SELECT CAST($1 AS TEXT), $2, $3, ` + deviceRows +
+			` AND (type, id) IN ` + records.NameList(&q, some) + `
+			ON CONFLICT (org, kind, name, parent, began_at) DO UPDATE SET ended_at = 0, value = excluded.value`
+		if err := store.Exec(ctx, w.tx, begin, q.Args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // move ends and begins memberships of a group. Unlike sync, it does not read the other members.
 func (w writer) move(ctx context.Context, org auth.OrgID, m iam.Moves) error {
 	for some := range slices.Chunk(m.Out, records.NamesAtOnce) {

@@ -49,6 +49,9 @@ type DetailsChange struct {
 	Metadata    json.RawMessage
 	Extensions  json.RawMessage // of a device only
 	Alert       *bool           // of a device only
+
+	// SomeMetadata is a JSON object whose keys replace those of the owner's metadata of a device. The others stay.
+	SomeMetadata string
 }
 
 func (i DeviceInfo) check() error {

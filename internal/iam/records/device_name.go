@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// NamesAtOnce is how many names one statement takes. SQLite's driver binds parameters in quadratic time.
+// NamesAtOnce is how many names one statement takes. SQLite looks up the names of parameters in quadratic time.
 const NamesAtOnce = 50
 
 // A DeviceName names a device in its organisation.

@@ -18,7 +18,9 @@ type DeviceImport struct {
 	Devices []NewDevice `json:"devices" minItems:"1" maxItems:"1000" doc:"Gateways must come before the devices that are attached to them."`
 	Update  bool        `json:"update,omitempty" doc:"Give existing devices the fields of info that are not empty. Nothing else of them changes."`
 	DryRun  bool        `json:"dry_run,omitempty" doc:"Only report which devices exist."`
-	NoSCRAM bool        `json:"no_scram,omitempty" doc:"Derive no SCRAM keys, which is about twice as fast. The new tokens work as passwords, but not with SCRAM-SHA-256."`
+	NoSCRAM bool        `json:"no_scram,omitempty" doc:"Derive no SCRAM keys, which is faster. The new tokens work as passwords, but not with SCRAM-SHA-256."`
+
+	UpdateMetadata bool `json:"update_metadata,omitempty" doc:"With update: also set the given keys of their metadata."`
 }
 
 // DeviceImportResult says what became of each device of a DeviceImport.
@@ -44,7 +46,7 @@ func (s *server) importDevices(ctx context.Context, actor iam.Actor, in *inOrgBo
 		}
 		wanted[i] = devices.NewDevice{Device: d.record(in.org()), Token: secret.New(d.Token), NoSCRAM: in.Body.NoSCRAM}
 	}
-	options := devices.ImportOptions{Update: in.Body.Update, DryRun: in.Body.DryRun}
+	options := devices.ImportOptions{Update: in.Body.Update, UpdateMetadata: in.Body.UpdateMetadata, DryRun: in.Body.DryRun}
 	outcomes, err := s.registry.Devices.ImportDevices(ctx, actor, in.org(), wanted, options)
 	if err != nil {
 		return nil, err

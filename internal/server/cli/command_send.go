@@ -38,7 +38,7 @@ func commandSend(e *env) *cobra.Command {
 	flags := c.Flags()
 	flags.StringVar(&f.group, "group", "", "send it to every device of this resource group")
 	flags.StringVar(&f.typ, "type", "", "send it to every device of this type")
-	flags.StringVar(&f.where, "where", "", "send it to every device that meets this condition")
+	whereFlag(c, &f.where, "send it to every device that meets this condition")
 	flags.BoolVar(&f.background, "background", false, "queue it in the background and print totals, as for more than 10,000 devices")
 	flags.Var(&f.expires, "expires", "do not send it later than this, 1s to 7d (default: what the type declares, else 1h)")
 	flags.StringVar(&f.wait, "wait", "", "wait for the reply until the command expires; --wait=delivered waits only for the acknowledgement")

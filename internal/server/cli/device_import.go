@@ -15,6 +15,9 @@ import (
 	"github.com/keepmq/keepmq/internal/device/csvimport"
 )
 
+// maxDeviceFile has room for a million rows of 250 bytes.
+const maxDeviceFile = 256 << 20
+
 func deviceImport(e *env) *cobra.Command {
 	var typ string
 	var dry, update, noSCRAM bool
@@ -29,7 +32,7 @@ func deviceImport(e *env) *cobra.Command {
 	c.Flags().BoolVar(&noSCRAM, "no-scram", false, "import about twice as fast; the tokens work as passwords, but not with SCRAM-SHA-256")
 	c.Flags().BoolVar(&dry, "dry-run", false, "check the file and list its devices, and create nothing")
 	return withRun(c, func(ctx context.Context, a []string) error {
-		text, err := textfile.ReadText(a[0])
+		text, err := textfile.ReadLargeText(a[0], maxDeviceFile)
 		if err != nil {
 			return err
 		}

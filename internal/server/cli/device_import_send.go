@@ -54,7 +54,7 @@ func (p pendingDevice) request() client.NewDevice {
 		HardwareVersion:     p.Info["hardware_version"],
 		DescriptiveLocation: p.Info["descriptive_location"],
 	}
-	return client.NewDevice{Type: p.Type, ID: p.ID, Gateway: p.Gateway, Token: p.Token, Info: info}
+	return client.NewDevice{Type: p.Type, ID: p.ID, Gateway: p.Gateway, Token: p.Token, Info: info, Metadata: p.Metadata}
 }
 
 // outcome returns the row to print, which has a token only if that is new and may be valid.
@@ -103,6 +103,7 @@ func (im *deviceImporter) send(ctx context.Context, batch []pendingDevice) ([]im
 	request := client.DeviceImport{Update: im.update, DryRun: im.dry, NoScram: im.noSCRAM}
 	for _, p := range batch {
 		request.Devices = append(request.Devices, p.request())
+		request.UpdateMetadata = request.UpdateMetadata || im.update && len(p.Metadata) > 0
 	}
 	unconfirmed, err := im.post(ctx, func(ctx context.Context) (err error) {
 		answer, err = im.remote.api().ImportDevices(ctx, im.remote.org, request)

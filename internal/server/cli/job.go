@@ -56,7 +56,7 @@ func jobCreate(e *env) *cobra.Command {
 	f.StringVar(&in.Filter.Gateway, "gateway", "", "devices behind this gateway, given as TYPE:ID")
 	f.StringVar(&in.Filter.Group, "group", "", "devices in this resource group")
 	f.StringVar(&in.Filter.State, "state", "", "only devices that are online, offline, refused, disabled, in alarm, connected or away")
-	f.StringVar(&in.Filter.Where, "where", "", "devices that meet this condition")
+	whereFlag(c, &in.Filter.Where, "devices that meet this condition")
 	f.StringVar(&in.Filter.Search, "search", "", "devices that keepmq device list --search finds")
 	f.StringVar(&in.Group, "into", "", "the resource group to add them to")
 	f.StringVar(&in.Reason, "reason", "", "the reason, which locked clients see")

@@ -36,7 +36,7 @@ func rolloutStart(e *env) *cobra.Command {
 	usual, f := rollout.Plan{}.WithDefaults(), c.Flags()
 	f.StringSliceVar(&p.Groups, "group", nil, "devices in these resource groups")
 	f.StringVar(&p.Type, "type", "", "devices of this type")
-	f.StringVar(&p.Where, "where", "", "devices that meet this condition")
+	whereFlag(c, &p.Where, "devices that meet this condition")
 	f.StringSliceVar(&p.Devices, "device", nil, "these devices, as TYPE:ID")
 	f.BoolVar(&p.All, "all", false, "every device")
 	f.StringVar(&p.Phases, "phases", usual.Phases, "rising counts or percentages of the devices")

@@ -1,0 +1,52 @@
+package devices_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
+)
+
+// BenchmarkImport measures one device of an import without SCRAM keys.
+func BenchmarkImport(b *testing.B) {
+	f := newFleet(b)
+	b.ResetTimer()
+	for first := 0; first < b.N; first += 500 {
+		wanted := make([]devices.NewDevice, min(500, b.N-first))
+		for i := range wanted {
+			wanted[i] = devices.NewDevice{Device: records.Device{Type: "t", ID: fmt.Sprintf("m-%07d", first+i)}, NoSCRAM: true}
+		}
+		made, err := f.Devices.ImportDevices(b.Context(), root, org, wanted, devices.ImportOptions{})
+		f.must(err)
+		f.must(made[0].Err)
+	}
+}
+
+func TestImportSetsSomeMetadata(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.create("south", "a")
+	f.group("north", inNorth)
+	f.group("gold", `metadata.tier = "gold" and metadata.region = "south"`)
+	f.report("a", region("north"))
+	d := records.Device{Type: "t", ID: "a", Details: records.Details{Metadata: `{"tier":"gold"}`}}
+	_, err := f.Devices.ImportDevices(t.Context(), root, org, []devices.NewDevice{{Device: d}}, devices.ImportOptions{Update: true, UpdateMetadata: true})
+	f.must(err)
+	f.expect("gold", "a")
+	f.expect("north")
+}
+
+// The checks that a batch makes for all its devices at once also find one in its middle.
+func TestImportNoticesADeletedDevice(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.create("north", "b")
+	f.must(f.Devices.DeleteDevice(t.Context(), root, org, "t", "b"))
+	f.create("north", "a", "b", "c")
+	lineages, err := f.Devices.Lineages(t.Context(), org)
+	f.must(err)
+	if lineages.Of("t:b").Last().Reused == 0 {
+		t.Error("the new device would get the history of the deleted one")
+	}
+}
