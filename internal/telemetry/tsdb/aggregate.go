@@ -19,12 +19,21 @@ func (v *view) Aggregate(from, to int64, grid Grid, limit int) ([]Point, error) 
 	if err != nil {
 		return nil, err
 	}
+	if err := v.readHead(); err != nil {
+		return nil, err
+	}
+	a := aggregation{v: v, cal: cal, limit: limit}
+	return a.of(from, to)
+}
+
+// of returns the aggregates of the view's channel. They are valid until the next call.
+func (a *aggregation) of(from, to int64) ([]Point, error) {
 	from, to = clamp(from, to)
 	if from == to {
 		return nil, nil
 	}
-	from, to = clamp(cal.periodOf(from).start, cal.periodOf(to-1).end)
-	a := aggregation{v: v, cal: cal, span: period{from, to}, limit: limit, periods: periodSet{latest: grid.Latest}}
+	a.span.start, a.span.end = clamp(a.cal.periodOf(from).start, a.cal.periodOf(to-1).end)
+	a.periods = periodSet{latest: a.cal.Latest, starts: a.periods.starts[:0], ordered: a.periods.ordered[:0]}
 	if err := a.run(); err != nil && !errors.Is(err, errEnough) {
 		return nil, err
 	}
@@ -205,6 +214,9 @@ func (s *periodSet) add(b bucket) {
 func (s *periodSet) len() int { return len(s.ordered) + len(s.late) }
 
 func (s *periodSet) sorted() []Point {
+	if len(s.late) == 0 {
+		return s.ordered
+	}
 	all := slices.AppendSeq(s.ordered, maps.Values(s.late))
 	slices.SortFunc(all, byTime)
 	return all

@@ -1,10 +1,11 @@
 package tsdb
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
-	"time"
+	"maps"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -27,7 +28,7 @@ const (
 	Moved              // its time had MaxPerTime values, so it is stored at its arrival
 	Aggregated         // only an aggregate is left of its period, and may include it
 	Crowded            // its time has MaxPerTime values
-	NoChannel          // it would exceed MaxPerSource or MaxPerOrg
+	NoChannel          // it would exceed MaxPerSource or the organisation's limit
 	OverQuota          // the organisation has used its bytes
 )
 
@@ -49,82 +50,95 @@ func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, a
 	if err != nil {
 		return nil, err
 	}
+	maxChannels, err := s.options.MaxChannels(ctx, id)
+	if err != nil {
+		return nil, err
+	}
 	err = s.with(ctx, id, func(o *org) error {
 		if s.unflushed.Load() > 2*MaxFlushAt && o.unflushed.Load() > 1<<20 {
 			if err := s.Flush(ctx, id); err != nil {
 				return err
 			}
 		}
-		// Memory changes before the commit: if that fails, so has the whole store.
-		return o.locked(func() error {
-			it, err := s.db.NewIter(nil)
-			if err != nil {
-				return err
-			}
-			a := appender{o: o, batch: s.db.NewBatch(), it: it, quota: quota, growth: newGrowth()}
+		a := appender{quota: quota, maxChannels: maxChannels}
+		err := o.change(ctx, pebble.Sync, func(e *edit) error {
+			a.edit, e.eager = e, true
 			outcomes = a.addAll(readings)
 			if at != nil {
 				o.position = *at
-				o.set(a.batch, key(id, keyPosition), binary.AppendUvarint(nil, *at))
+				e.set(key(id, keyPosition), binary.AppendUvarint(nil, *at))
 			}
-			return errors.Join(it.Close(), s.commitGrowth(a.batch, pebble.Sync, a.growth))
+			return a.err
 		})
+		if err != nil {
+			return err
+		}
+		// Commit point: the readings are durable.
+		if err := o.rewrite(context.WithoutCancel(ctx), slices.Sorted(maps.Keys(a.full)), (*edit).spill); err != nil {
+			s.options.Log.Warn("history: cannot merge readings into a block; they stay in the journal", "org", id, "err", err)
+		}
+		return nil
 	})
 	return outcomes, err
 }
 
 // An appender builds the batch of one Append, while the organisation is locked.
 type appender struct {
-	o       *org
-	batch   *pebble.Batch
-	it      *pebble.Iterator
-	quota   int64
-	growth  *growth
-	journal journalWriter
-	lookups map[*channel]*lookup
-	full    []*channel // whose heads have reached maxHead
+	*edit
+	quota       int64
+	maxChannels int64
+	journal     journalWriter
+	lookups     map[int64]*lookup
+	full        map[int64]bool // channels whose heads have reached maxHead
+	err         error          // the index could not be read; it ends the Append
 
-	// The last reading's source and channel. An event's readings follow one another.
+	// The last reading's source. An event's readings follow one another.
 	source string
-	last   *channel
+	refs   []ref
+	nth    int     // how many readings of the source there were in a row
+	order  [64]int // by nth, where in refs the last source had that reading's channel
 }
 
 func (a *appender) addAll(readings []Reading) []Outcome {
 	outcomes := make([]Outcome, len(readings))
 	a.journal.record = make([]byte, 0, len(readings)*usualEntry)
+	a.full = map[int64]bool{}
 	for i := range readings {
 		outcomes[i] = a.add(&readings[i])
+		if a.err != nil {
+			return nil
+		}
 	}
 	if record := a.journal.record; len(record) > 0 {
 		a.o.account(int64(len(record)))
-		a.o.set(a.batch, key(a.o.id, keyJournal, a.o.nextID()), record)
-	}
-	for _, c := range a.full {
-		c.full = false
-		if err := a.spill(c); err != nil {
-			a.o.s.options.Log.Warn("history: cannot merge readings into a block; they stay in the journal", "org", a.o.id, "err", err)
-		}
+		a.set(key(a.o.id, keyJournal, a.nextID()), record)
 	}
 	return outcomes
 }
 
 func (a *appender) add(r *Reading) Outcome {
-	o := a.o
-	overQuota := o.bytes >= a.quota
-	c := a.channel(r.Name)
-	if c == nil {
-		if len(o.sources[r.Source]) >= MaxPerSource || o.channels.Load() >= MaxPerOrg {
+	overQuota := a.bytes >= a.quota
+	id, found := a.find(&r.Name)
+	if !found {
+		if a.err != nil || len(a.refs) >= MaxPerSource || a.channels >= a.maxChannels {
 			return NoChannel
 		}
 		if overQuota {
 			return OverQuota
 		}
-		c = newChannel(o.nextID(), r.Name)
-		o.add(c)
-		o.set(a.batch, key(o.id, keyChannel, c.id), c.record(c.state))
+		id, a.err = a.create(r.Name, a.refs)
+		if a.err != nil {
+			return NoChannel
+		}
+		a.refs = a.o.sources[r.Source]
 	}
-	e := entry{channel: c.id, arrived: r.Arrived, arrival: r.Arrival}
-	outcome := a.place(c, r, &e.point)
+	h, err := a.o.head(pageOf(id))
+	if err != nil || slotOf(id) >= len(h.slots) {
+		a.err = cmp.Or(err, errRecord)
+		return NoChannel
+	}
+	e := entry{channel: id, arrived: r.Arrived, arrival: r.Arrival}
+	outcome := a.place(h, id, r, &e.point)
 	if overQuota && (outcome == Stored || outcome == Moved) {
 		outcome = OverQuota
 	}
@@ -133,46 +147,51 @@ func (a *appender) add(r *Reading) Outcome {
 		return outcome
 	}
 	a.journal.add(&e)
-	o.apply(c, &e)
-	if l := a.lookups[c]; l != nil && e.store {
-		l.add(e.point)
+	h.add(&e)
+	if e.store {
+		a.bytes += e.point.cost()
+		if l := a.lookups[id]; l != nil {
+			l.add(e.point)
+		}
 	}
-	if len(c.head) >= maxHead && !c.full && !c.busy {
-		c.full = true
-		a.full = append(a.full, c)
+	if h.slots[slotOf(id)].size >= maxHead {
+		a.full[id] = true
 	}
 	return outcome
 }
 
-// channel returns the channel of a name, or nil. A source's events mostly have the same
-// channels, so it first tries the one that came next in the last event.
-func (a *appender) channel(name Name) *channel {
-	previous := a.last
-	if previous == nil || a.source != name.Source {
-		a.source, a.last = name.Source, a.o.sources[name.Source][name.Channel]
-		return a.last
+// find returns the number of a channel. Events mostly have the same channels in the same order,
+// so it first tries where the last event had its channel.
+func (a *appender) find(name *Name) (id int64, found bool) {
+	if a.nth == 0 || a.source != name.Source {
+		a.source, a.nth = name.Source, 0
+		a.refs, a.err = a.o.source(name.Source)
 	}
-	if c := previous.next; c == nil || c.removed || c.Channel != name.Channel {
-		previous.next = a.o.sources[name.Source][name.Channel]
+	i := &a.order[a.nth%len(a.order)]
+	a.nth++
+	if *i >= len(a.refs) || a.refs[*i].name.Value() != name.Channel {
+		*i, found = findRef(a.refs, name.Channel)
+		if !found {
+			return 0, false
+		}
 	}
-	a.last = previous.next
-	return a.last
+	return a.refs[*i].id, true
 }
 
 // place sets p to the point that a reading becomes, and returns whether it is new.
-func (a *appender) place(c *channel, r *Reading, p *Point) Outcome {
+func (a *appender) place(h *head, id int64, r *Reading, p *Point) Outcome {
 	r.fill(p)
+	if h.slots[slotOf(id)].newest().before(p.instant()) {
+		return Stored
+	}
 	if r.Arrival {
-		a.atArrival(c, p)
+		a.atArrival(h, id, p)
 		return Stored
 	}
-	if c.newest.before(p.instant()) {
-		return Stored
-	}
-	outcome := a.lookup(c).classify(*p)
+	outcome := a.lookup(h, id).classify(*p)
 	if outcome == Crowded && r.Arrived != 0 {
 		p.Time, p.Nanos = r.Arrived, 0
-		a.atArrival(c, p)
+		a.atArrival(h, id, p)
 		return Moved
 	}
 	return outcome
@@ -180,55 +199,47 @@ func (a *appender) place(c *channel, r *Reading, p *Point) Outcome {
 
 // atArrival gives a point without a time of its own the next free nanosecond, so that
 // equal values of one millisecond stay apart and in order.
-func (a *appender) atArrival(c *channel, p *Point) {
-	at := p.instant()
-	if !c.arrival.before(at) && c.arrival.milli-at.milli < minute { // unless the server's clock was set back
-		at = c.arrival.next()
+func (a *appender) atArrival(h *head, id int64, p *Point) {
+	s, at := &h.slots[slotOf(id)], p.instant()
+	if s.arrival {
+		at = at.following(s.newest())
 	}
-	for !c.newest.before(at) && a.lookup(c).has(at) {
-		at = at.next()
+	if !s.newest().before(at) {
+		at = a.lookup(h, id).freeFrom(at)
 	}
-	c.arrival = at
 	p.Time, p.Nanos = at.milli, at.nanos
 }
 
-func (a *appender) lookup(c *channel) *lookup {
+// following returns a time of arrival that is after the previous one, unless the server's clock was set back.
+func (t instant) following(previous instant) instant {
+	if previous.before(t) || previous.milli-t.milli >= minute {
+		return t
+	}
+	return previous.next()
+}
+
+func (a *appender) lookup(h *head, id int64) *lookup {
+	if l := a.lookups[id]; l != nil {
+		return l
+	}
 	if a.lookups == nil {
-		a.lookups = map[*channel]*lookup{}
+		a.lookups = map[int64]*lookup{}
 	}
-	if a.lookups[c] == nil {
-		a.lookups[c] = newLookup(c, newBlocks(a.o, a.it, c.id))
+	l := &lookup{a: a, log: h, blocks: newBlocks(a.o, a.blocks.it, id), hour: -1}
+	a.lookups[id] = l
+	a.err = a.o.readPage(&l.page, pageOf(id), id)
+	if len(l.page.channels) == 0 { // this Append has created it
+		l.page.channels = []channel{{id: id}}
 	}
-	return a.lookups[c]
-}
-
-// spill moves a channel's head into its blocks. After an error nothing has changed.
-func (a *appender) spill(c *channel) error {
-	b := a.o.s.db.NewBatch()
-	defer b.Close()
-	x := newBlocks(a.o, a.it, c.id)
-	x.growth = a.growth
-	f := a.o.freeze(c)
-	if err := f.flush(b, x); err != nil {
-		return err
-	}
-	f.save(b, x)
-	if err := a.batch.Apply(b, nil); err != nil {
-		return err
-	}
-	a.o.settle(f)
-	return nil
-}
-
-// nextID follows the clock, so that the number of a deleted or lost channel is not reused.
-func (o *org) nextID() int64 {
-	o.lastID = max(o.lastID+1, time.Now().Unix()<<24)
-	return o.lastID
+	c := &l.page.channels[0]
+	c.apply(l.entries())
+	l.last = c.last
+	return l
 }
 
 // Position returns what Append stored last.
 func (s *Store) Position(ctx context.Context, id auth.OrgID) (at uint64, err error) {
-	err = s.with(ctx, id, func(o *org) error { return o.locked(func() error { at = o.position; return nil }) })
+	err = s.with(ctx, id, func(o *org) error { return o.locked(ctx, func() error { at = o.position; return nil }) })
 	return at, err
 }
 
@@ -244,32 +255,4 @@ func (s *Store) Bytes(ctx context.Context, id auth.OrgID) (bytes int64, err erro
 		return nil
 	})
 	return bytes, err
-}
-
-// Delete removes a channel with all its data or, without a channel, all of the source.
-func (s *Store) Delete(ctx context.Context, id auth.OrgID, name Name) error {
-	return s.with(ctx, id, func(o *org) error {
-		o.tending.Lock()
-		defer o.tending.Unlock()
-		return o.locked(func() error {
-			b := s.db.NewBatch()
-			for _, c := range o.sources[name.Source] {
-				if name.Channel == "" || name.Channel == c.Channel {
-					o.remove(b, c)
-				}
-			}
-			return s.commit(b, pebble.Sync)
-		})
-	})
-}
-
-func (o *org) remove(b *pebble.Batch, c *channel) {
-	_ = b.Delete(key(o.id, keyChannel, c.id), nil)
-	_ = b.DeleteRange(key(o.id, keyBlock, c.id), key(o.id, keyBlock, c.id+1), nil)
-	o.bytes -= c.size()
-	o.channels.Add(-1)
-	c.removed = true
-	if delete(o.sources[c.Source], c.Channel); len(o.sources[c.Source]) == 0 {
-		delete(o.sources, c.Source)
-	}
 }

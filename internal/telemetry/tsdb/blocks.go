@@ -27,6 +27,7 @@ type blocks struct {
 	// Space that is reused.
 	block, head []Point
 	encoded     []byte
+	spare       [days + 1][]Point // for the next block that load reads, by tier
 }
 
 // A cachedBlock is a decoded block with the period whose points belong in it.
@@ -42,6 +43,20 @@ func newBlocks(o *org, it *pebble.Iterator, channel int64) *blocks {
 // reset has x go on with another channel.
 func (x *blocks) reset(channel int64) {
 	*x = blocks{o: x.o, it: x.it, channel: channel, growth: x.growth, block: x.block, head: x.head, encoded: x.encoded}
+}
+
+// recycle is reset for a reader that has kept none of the points that load returned.
+func (x *blocks) recycle(c *channel) {
+	x.channel = c.id
+	for t := range x.cache {
+		if points := x.cache[t].points; cap(points) > cap(x.spare[t]) {
+			x.spare[t] = points
+		}
+		x.cache[t] = cachedBlock{}
+		if c.bytes == 0 { // there is no block to look for
+			x.cache[t].to.milli = endOfTime
+		}
+	}
 }
 
 // key ends with the block's tier and millisecond, and then its nanoseconds unless they are 0.
@@ -106,7 +121,9 @@ func (x *blocks) load(t tier, at instant) (points []Point, next instant, err err
 		if start := x.start(); !at.before(start) {
 			c.from = start
 		}
-		if c.points, err = x.read(nil, t); err != nil {
+		c.points, err = x.read(x.spare[t], t)
+		x.spare[t] = nil
+		if err != nil {
 			return nil, c.to, err
 		}
 		if x.it.Next() {
@@ -307,20 +324,11 @@ func unionAtOneTime(old, more []Point) (all, fresh []Point) {
 	return append(all, more...), fresh
 }
 
-// pending returns the readings in a head, sorted and without repeats. It puts them in buffer,
-// if that has the capacity.
-func pending(buffer []Point, head []byte, since int64) []Point {
-	points := slices.Grow(buffer[:0], len(head)/4)
+// inOrder sorts readings that are in order of arrival, and removes repeats.
+func inOrder(points []Point) []Point {
 	increasing := true
-	for d := (decoder{b: head}); len(d.b) > 0; {
-		n := len(points)
-		points = append(points, Point{})
-		p := &points[n]
-		d.fill(p, since)
-		since = p.Time
-		if n > 0 && !points[n-1].instant().before(p.instant()) {
-			increasing = false
-		}
+	for i := 1; i < len(points) && increasing; i++ {
+		increasing = points[i-1].instant().before(points[i].instant())
 	}
 	if increasing {
 		return points

@@ -2,35 +2,17 @@ package tsdb
 
 import (
 	"encoding/binary"
-	"strings"
-	"unique"
 )
 
 // channelOverhead is roughly what a channel's record takes beside its name.
 const channelOverhead = 100
 
-// A channel is what memory holds of one channel. The organisation's mutex guards it.
-// The fields that every reading needs are next to each other, to take few cache lines.
+// A channel is one channel as its page has it.
 type channel struct {
-	interned unique.Handle[string] // keeps Channel shared among sources, and so in the processor's cache
-	since    int64                 // the time that the first reading in head counts from
 	Name
-	next    *channel // of the same source, whose reading followed this one's last time; may be nil or removed
-	id      int64
-	head    []byte  // readings that are only in the journal, in order of arrival
-	until   int64   // the time of the last of them
-	arrival instant // the last time given to a reading without one
-	dirty   bool    // the journal has something that the blocks and the record lack
-	busy    bool    // Flush or Expire is rewriting the blocks
-	full    bool    // the running Append will move the head into blocks
-	removed bool
+	id int64
 	state
-}
-
-// newChannel returns a channel that shares no memory with name.
-func newChannel(id int64, name Name) *channel {
-	interned := unique.Make(name.Channel)
-	return &channel{id: id, Name: Name{strings.Clone(name.Source), interned.Value()}, interned: interned}
+	last Point // the latest reading, if that exists
 }
 
 // A state is what a channel's record holds beside its name.
@@ -41,9 +23,9 @@ type state struct {
 	bytes   int64   // of the blocks, with their keys
 }
 
-// size returns the bytes that the channel counts against the quota.
+// size returns the bytes that the channel counts against the quota, without the readings that are in no block.
 func (c *channel) size() int64 {
-	return c.bytes + int64(len(c.head)+len(c.Source)+len(c.Channel)+channelOverhead)
+	return c.bytes + int64(len(c.Source)+len(c.Channel)+channelOverhead)
 }
 
 // record returns the stored form of the channel in a state.
@@ -73,24 +55,55 @@ func (d *decoder) state() state {
 	s.bytes = d.signed()
 	s.newest.milli = d.signed()
 	s.newest.nanos = int32(d.signed())
-	s.live = d.entry(entry{})
+	d.next(&s.live)
+	if s.live.arrived == 0 {
+		s.live = entry{}
+	}
 	return s
 }
 
-// apply changes a channel as an entry of the journal says.
-func (o *org) apply(c *channel, e *entry) {
-	c.dirty = true
-	if e.arrived != 0 {
-		c.live = *e
+// apply changes a channel as entries of the journal say.
+func (c *channel) apply(entries []entry) {
+	live, last := &c.live, &c.last
+	for i := range entries {
+		e := &entries[i]
+		if e.arrived != 0 {
+			live = e
+		}
+		if e.store && !e.point.instant().before(last.instant()) {
+			last = &e.point
+		}
 	}
-	if !e.store {
+	c.live, c.last = *live, *last
+	if c.newest.before(last.instant()) {
+		c.newest = last.instant()
+	}
+}
+
+// findLast takes the channel's latest reading from its blocks, unless it knows a later one.
+func (c *channel) findLast(x *blocks) {
+	if !x.seek(raw, instant{milli: endOfTime - 1}) {
 		return
 	}
-	before := len(c.head)
-	c.head = appendReading(c.head, c.until, &e.point)
-	c.until = e.point.Time
-	o.bytes += int64(len(c.head) - before)
-	if at := e.point.instant(); c.newest.before(at) {
-		c.newest = at
+	block, err := x.read(x.block, raw)
+	if err != nil {
+		return // queries report a damaged block
 	}
+	x.block = block
+	if last := block[len(block)-1]; !c.last.exists() || byTime(c.last, last) < 0 {
+		c.last = last
+	}
+}
+
+// exists tells a reading from the zero Point.
+func (p *Point) exists() bool { return p.Count > 0 || p.Text != "" }
+
+// cost returns the bytes that a reading counts against the quota until it is in a block.
+func (p *Point) cost() int64 { return int64(5 + len(p.Text)) }
+
+func costOf(points []Point) (bytes int64) {
+	for i := range points {
+		bytes += points[i].cost()
+	}
+	return bytes
 }

@@ -10,6 +10,7 @@ import (
 // A Database is a Store in this process or another. Store documents the methods.
 type Database interface {
 	Upkeep
+	Fleet
 	Append(ctx context.Context, id auth.OrgID, readings []Reading, at *uint64) ([]Outcome, error)
 	Position(ctx context.Context, id auth.OrgID) (uint64, error)
 	Bytes(ctx context.Context, id auth.OrgID) (int64, error)
@@ -17,6 +18,14 @@ type Database interface {
 	Read(ctx context.Context, id auth.OrgID, name Name, fn func(View) error) (found bool, err error)
 	Delete(ctx context.Context, id auth.OrgID, name Name) error
 	Close() error
+}
+
+// Fleet is the queries of a Database that cover all sources.
+type Fleet interface {
+	Channels(ctx context.Context, id auth.OrgID) (int64, error)
+	ChannelNames(ctx context.Context, id auth.OrgID) ([]ChannelName, error)
+	Latest(ctx context.Context, id auth.OrgID, channel string, fn func([]Latest) error) error
+	Scan(ctx context.Context, id auth.OrgID, r Range, fn func(Name, []Point) error) error
 }
 
 // Upkeep is the housekeeping and the backups of a Database.

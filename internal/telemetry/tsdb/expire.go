@@ -3,6 +3,7 @@ package tsdb
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"slices"
 	"time"
 
@@ -55,27 +56,80 @@ func (o *org) advanceHorizon(horizon int64) error {
 	return o.s.commit(b, pebble.NoSync)
 }
 
+// expireChunk is how many channels expire at a time.
+const expireChunk = 4096
+
+// noteFlushed has the next Expire look at all channels, if a reading is due at once. The caller holds mu.
+func (o *org) noteFlushed(milli int64) {
+	if milli < o.expired[raw] {
+		o.expired = cutoffs{}
+	}
+}
+
+// swapExpired sets expired, and returns what it was.
+func (o *org) swapExpired(before cutoffs) cutoffs {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	old := o.expired
+	o.expired = before
+	return old
+}
+
+// expire looks at every channel, but only once for the same cutoffs, which move daily.
 func (o *org) expire(ctx context.Context, before cutoffs) error {
-	due, err := o.expiring(before)
-	if err != nil || len(due) == 0 {
+	if o.swapExpired(before) == before {
+		return nil
+	}
+	err := o.expireAll(ctx, before)
+	if err != nil {
+		o.swapExpired(cutoffs{})
+	}
+	return err
+}
+
+func (o *org) expireAll(ctx context.Context, before cutoffs) error {
+	var pages []int64
+	err := o.walk(ctx, "", func(_ *pebble.Iterator, p *page, _ *head) error {
+		if p.runs > 0 && p.oldest < before[raw] {
+			pages = append(pages, p.number)
+		}
+		return nil
+	})
+	if err != nil {
 		return err
 	}
-	o.mu.Lock()
-	channels := slices.DeleteFunc(o.all(), func(c *channel) bool { return !due[c.id] })
-	o.mu.Unlock()
+	if err := o.tend(ctx, pages, func(e *edit, number int64) error { return e.flushPage(number, false) }); err != nil {
+		return err
+	}
+	for from := int64(0); ; {
+		due, err := o.expiring(ctx, from, before)
+		if err != nil || len(due) == 0 {
+			return err
+		}
+		if err := o.expireChannels(ctx, due, before); err != nil {
+			return err
+		}
+		from = due[len(due)-1] + 1
+	}
+}
+
+func (o *org) expireChannels(ctx context.Context, ids []int64, before cutoffs) error {
 	for _, step := range expirySteps {
-		err := o.rewrite(ctx, channels, func(_ *frozen, b *pebble.Batch, x *blocks) error {
-			removed, err := x.cut(b, step.from, before[step.from], step.width)
+		err := o.rewrite(ctx, ids, func(e *edit, _ *page, c *channel) error {
+			if step.from == raw && c.last.Time < before[raw] {
+				c.last = Point{}
+			}
+			removed, err := e.blocks.cut(e.batch, step.from, before[step.from], step.width)
 			if err != nil || step.into == 0 {
 				return err
 			}
 			if step.into == hours {
-				removed, err = x.tracesForHours(removed)
+				removed, err = e.blocks.tracesForHours(removed)
 				if err != nil {
 					return err
 				}
 			}
-			_, err = x.merge(b, step.into, removed)
+			_, err = e.blocks.merge(e.batch, step.into, removed)
 			return err
 		})
 		if err != nil {
@@ -85,19 +139,19 @@ func (o *org) expire(ctx context.Context, before cutoffs) error {
 	return nil
 }
 
-// expiring returns the channels that have points to expire. It looks only at the key of each tier's first block.
-func (o *org) expiring(before cutoffs) (map[int64]bool, error) {
-	it, err := o.s.db.NewIter(&pebble.IterOptions{LowerBound: key(o.id, keyBlock), UpperBound: key(o.id, keyBlock+1)})
+// expiring returns the next channels from a number on that have points to expire. It looks only at
+// the key of each tier's first block.
+func (o *org) expiring(ctx context.Context, from int64, before cutoffs) (due []int64, err error) {
+	it, err := o.s.db.NewIter(&pebble.IterOptions{LowerBound: key(o.id, keyBlock, from), UpperBound: key(o.id, keyBlock+1)})
 	if err != nil {
 		return nil, err
 	}
-	due := map[int64]bool{}
-	for ok := it.First(); ok; {
+	for ok := it.First(); ok && len(due) < expireChunk && ctx.Err() == nil; {
 		channel, t, start := parseBlockKey(o.id, it.Key())
 		if t <= days && start.milli < before[t] {
-			due[channel] = true
+			due = append(due, channel)
 		}
 		ok = it.SeekGE(endOfTier(tierOf(o.id, it.Key())))
 	}
-	return due, it.Close()
+	return slices.Compact(due), errors.Join(ctx.Err(), it.Close())
 }

@@ -55,9 +55,12 @@ func (e *exporter) run(after []byte) error {
 	return e.growing(key(e.id, keyBlock))
 }
 
-// others exports the records before the blocks.
+// others exports the records before the blocks, without the index.
 func (e *exporter) others(after []byte) error {
 	for ok := e.it.SeekGE(justAfter(after)); ok && kindOfKey(e.it.Key()) < keyBlock; ok = e.it.Next() {
+		if isIndexKey(e.id, e.it.Key()) {
+			continue
+		}
 		if err := e.add(e.it.Key(), e.it.Value()); err != nil {
 			return err
 		}
@@ -70,13 +73,18 @@ func (e *exporter) complete(after []byte) error {
 	next, err := e.firstBlocks(after)
 	for len(next) > 0 && err == nil {
 		today := slices.Min(slices.Collect(maps.Keys(next)))
-		for _, k := range slices.SortedFunc(slices.Values(next[today]), bytes.Compare) {
+		slices.Sort(next[today])
+		for _, ref := range next[today] {
+			k := ref.key(e.id, today)
+			if after != nil && bytes.HasPrefix(after, tierOf(e.id, k)) && dayOf(e.id, after) == today {
+				k = justAfter(after)
+			}
 			later, err := e.oneDay(k)
 			if err != nil {
 				return err
 			}
 			if later != nil {
-				next[dayOf(e.id, later)] = append(next[dayOf(e.id, later)], later)
+				next[dayOf(e.id, later)] = append(next[dayOf(e.id, later)], ref)
 			}
 		}
 		delete(next, today)
@@ -84,9 +92,23 @@ func (e *exporter) complete(after []byte) error {
 	return err
 }
 
-// firstBlocks returns the key of each tier's first complete block that follows after, by day.
-func (e *exporter) firstBlocks(after []byte) (map[int64][][]byte, error) {
-	first := map[int64][][]byte{}
+// A tierRef is a channel's number with a tier in two more bits. An export holds one for each
+// tier of each channel, so it is far smaller than a key.
+type tierRef int64
+
+func tierRefOf(id auth.OrgID, blockKey []byte) tierRef {
+	channel, t, _ := parseBlockKey(id, blockKey)
+	return tierRef(channel<<2 | int64(t))
+}
+
+// key returns the key from which the tier's blocks start at a time or later.
+func (r tierRef) key(id auth.OrgID, milli int64) []byte {
+	return key(id, keyBlock, int64(r>>2), int64(r&3)<<56|milli)
+}
+
+// firstBlocks returns the tiers by the day of their first complete block that follows after.
+func (e *exporter) firstBlocks(after []byte) (map[int64][]tierRef, error) {
+	first := map[int64][]tierRef{}
 	for ok := e.it.SeekGE(key(e.id, keyBlock)); ok; {
 		tier := tierOf(e.id, bytes.Clone(e.it.Key()))
 		if after != nil {
@@ -97,7 +119,7 @@ func (e *exporter) firstBlocks(after []byte) (map[int64][][]byte, error) {
 		}
 		k := bytes.Clone(e.it.Key())
 		if ok = e.it.Next(); ok && bytes.HasPrefix(e.it.Key(), tier) {
-			first[dayOf(e.id, k)] = append(first[dayOf(e.id, k)], k)
+			first[dayOf(e.id, k)] = append(first[dayOf(e.id, k)], tierRefOf(e.id, k))
 			ok = e.it.SeekGE(endOfTier(tier))
 		}
 	}

@@ -79,7 +79,9 @@ func inExportOrder(t *testing.T, s *LocalSnapshot) []exported {
 	must(t, err)
 	var all []exported
 	for it.First(); it.Valid(); it.Next() {
-		all = append(all, exported{string(it.Key()), string(it.Value())})
+		if !isIndexKey("a", it.Key()) {
+			all = append(all, exported{string(it.Key()), string(it.Value())})
+		}
 	}
 	must(t, it.Close())
 	section := map[string]int64{}

@@ -1,19 +1,21 @@
 package tsdb
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"maps"
+	"runtime"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// tendChunk is how many channels are rewritten in one commit.
-const tendChunk = 128
+// A commit of upkeep ends at either of these, so that appends and queries get their turn.
+const (
+	tendTime  = 20 * time.Millisecond
+	tendBytes = 1 << 20
+)
 
 // A flush takes time for every channel, and unflushed readings take memory. So the more channels
 // there are, the more may wait. At twice MaxFlushAt, Append flushes by itself, which slows the writer down.
@@ -29,123 +31,152 @@ func (s *Store) FlushAt() int64 {
 	defer s.mu.Unlock()
 	var channels int64
 	for _, o := range s.orgs {
-		channels += o.channels.Load()
+		channels += o.channelCount.Load()
 	}
 	return min(max(channels*flushAtPerChannel, minFlushAt), MaxFlushAt)
 }
 
-// A frozen channel is a channel as it was when a rewrite of its blocks began.
-type frozen struct {
-	c       *channel
-	next    state // to be stored
-	head    []byte
-	since   int64
-	until   int64
-	lastID  int64 // of the journal's records that the head includes
-	flushed bool
-}
-
-// freeze begins a rewrite of a channel's blocks. The caller holds mu.
-func (o *org) freeze(c *channel) *frozen {
-	return &frozen{c: c, next: c.state, head: c.head, since: c.since, until: c.until, lastID: o.lastID}
-}
-
-// flush merges the head into the readings and the hourly aggregates.
-func (f *frozen) flush(b *pebble.Batch, x *blocks) error {
-	x.head = pending(x.head, f.head, f.since)
-	added, err := x.merge(b, raw, x.head)
-	if err != nil {
-		return err
-	}
-	_, err = x.merge(b, hours, fold(added, hour))
-	f.next.through, f.flushed = f.lastID, true
-	return err
-}
-
-// save writes the channel's record, if the rewrite has changed it.
-func (f *frozen) save(b *pebble.Batch, x *blocks) {
-	if f.flushed || x.grown != 0 {
-		f.next.bytes += x.grown
-		x.o.set(b, key(x.o.id, keyChannel, f.c.id), f.c.record(f.next))
-	}
-}
-
-// settle brings a channel up to date with a rewrite that is committed. The caller holds mu.
-func (o *org) settle(f *frozen) {
-	c := f.c
-	o.bytes -= c.size()
-	c.bytes, c.through = f.next.bytes, f.next.through
-	if f.flushed {
-		c.head, c.since = bytes.Clone(c.head[len(f.head):]), f.until
-		c.dirty = len(c.head) > 0 || c.live != f.next.live
-	}
-	o.bytes += c.size()
-}
-
-// all returns the channels in the order of their keys. The caller holds mu.
-func (o *org) all() (all []*channel) {
-	for _, source := range o.sources {
-		all = slices.AppendSeq(all, maps.Values(source))
-	}
-	slices.SortFunc(all, func(a, b *channel) int { return cmp.Compare(a.id, b.id) })
-	return all
-}
-
-// A rewriter changes the blocks of one channel.
-type rewriter func(*frozen, *pebble.Batch, *blocks) error
-
-// rewrite applies fn to each channel. Appends go on meanwhile.
-func (o *org) rewrite(ctx context.Context, all []*channel, fn rewriter) error {
-	for channels := range slices.Chunk(all, tendChunk) {
+// tend calls fn with each of some different numbers, in short commits. These are not synced:
+// the journal still has what they add.
+func (o *org) tend(ctx context.Context, numbers []int64, fn func(*edit, int64) error) error {
+	for len(numbers) > 0 {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		chunk := make([]*frozen, len(channels))
-		o.mu.Lock()
-		for i, c := range channels {
-			c.busy = true
-			chunk[i] = o.freeze(c)
-		}
-		o.mu.Unlock()
-
-		err := o.rewriteChunk(chunk, fn)
-
-		o.mu.Lock()
-		for _, f := range chunk {
-			f.c.busy = false
-			if err == nil {
-				o.settle(f)
+		err := o.change(ctx, pebble.NoSync, func(e *edit) error {
+			for start := time.Now(); len(numbers) > 0 && e.batch.Len() < tendBytes && time.Since(start) < tendTime; {
+				if err := fn(e, numbers[0]); err != nil {
+					return err
+				}
+				numbers = numbers[1:]
 			}
-		}
-		o.mu.Unlock()
+			return nil
+		})
 		if err != nil {
 			return err
 		}
+		runtime.Gosched() // or this goroutine has the lock again before one that waits for it wakes
 	}
 	return nil
 }
 
-// rewriteChunk makes one commit. It is not synced: the journal still has what it adds.
-func (o *org) rewriteChunk(chunk []*frozen, fn rewriter) error {
-	it, err := o.s.db.NewIter(nil)
+// A rewriter changes one channel of a page, through the edit's blocks.
+type rewriter func(*edit, *page, *channel) error
+
+// rewrite applies fn to those of some channels that exist.
+func (o *org) rewrite(ctx context.Context, ids []int64, fn rewriter) error {
+	return o.tend(ctx, ids, func(e *edit, id int64) error {
+		p, err := e.page(pageOf(id))
+		if err != nil {
+			return err
+		}
+		c := p.channel(id)
+		if c == nil {
+			return nil
+		}
+		e.blocks.reset(id)
+		if err := fn(e, p, c); err != nil {
+			return err
+		}
+		if e.blocks.grown != 0 {
+			e.save(c)
+		}
+		return nil
+	})
+}
+
+// save writes the record of a channel whose blocks were rewritten.
+func (e *edit) save(c *channel) {
+	c.bytes += e.blocks.grown
+	e.bytes += e.blocks.grown
+	e.blocks.grown = 0
+	e.writeChannel(c)
+}
+
+// merge moves a channel's staged readings and its head into the readings and the hourly aggregates.
+func (e *edit) merge(c *channel, h *head, s *staged) error {
+	if h.tail(c.id) == 0 && !s.changed[slotOf(c.id)] {
+		return nil
+	}
+	x := e.blocks
+	x.reset(c.id)
+	e.entries = h.entries(e.entries, c.id, h.tail(c.id))
+	c.apply(e.entries)
+	x.head = append(x.head[:0], s.points[slotOf(c.id)]...)
+	x.head = appendStored(x.head, e.entries)
+	e.bytes -= costOf(x.head)
+	x.head = inOrder(x.head)
+	if len(x.head) > 0 {
+		e.o.noteFlushed(x.head[0].Time)
+	}
+	added, err := x.merge(e.batch, raw, x.head)
 	if err != nil {
 		return err
 	}
-	defer it.Close()
-	b := o.s.db.NewBatch()
-	x := newBlocks(o, it, 0)
-	x.growth = newGrowth()
-	for _, f := range chunk {
-		x.reset(f.c.id)
-		if err := fn(f, b, x); err != nil {
-			return err
-		}
-		f.save(b, x)
+	if _, err := x.merge(e.batch, hours, fold(added, hour)); err != nil {
+		return err
 	}
-	return o.s.commitGrowth(b, pebble.NoSync, x.growth)
+	c.through = e.lastID
+	e.save(c)
+	return nil
 }
 
-// Flush moves an organisation's readings from the journal into blocks.
+// spill merges one channel, and leaves the others of its page.
+func (e *edit) spill(p *page, c *channel) error {
+	h, err := e.o.head(p.number)
+	if err != nil {
+		return err
+	}
+	s, err := e.o.readRuns(e.blocks.it, p)
+	if err != nil {
+		return err
+	}
+	defer s.release()
+	e.committed = append(e.committed, func() { h.release(c.id) })
+	return e.merge(c, h, s)
+}
+
+// mergeAll merges all channels of a page, and deletes its runs.
+func (e *edit) mergeAll(p *page, h *head) error {
+	s, err := e.o.readRuns(e.blocks.it, p)
+	if err != nil {
+		return err
+	}
+	defer s.release()
+	for i := range p.channels {
+		if err := e.merge(&p.channels[i], h, s); err != nil {
+			return err
+		}
+	}
+	for _, number := range s.runs {
+		e.delete(runKey(e.o.id, p.number, number))
+	}
+	p.runs, p.staged, p.oldest = 0, 0, 0
+	return nil
+}
+
+// flushPage empties the head of a page: into a run if that is allowed and cheaper, or else into blocks.
+func (e *edit) flushPage(number int64, mayStage bool) error {
+	h, err := e.o.head(number)
+	if err != nil {
+		return err
+	}
+	p := &e.o.scratch
+	if err := e.o.readPage(p, number, wholePage); err != nil {
+		return err
+	}
+	if mayStage && !p.isWorthMerging(len(h.log)) {
+		e.stage(p, h)
+		e.o.noteFlushed(p.oldest)
+	} else if err := e.mergeAll(p, h); err != nil {
+		return err
+	}
+	e.writePage(p)
+	e.committed = append(e.committed, h.releaseAll)
+	return nil
+}
+
+// Flush moves an organisation's readings from the journal into blocks or runs. Appends go on meanwhile.
 func (s *Store) Flush(ctx context.Context, id auth.OrgID) error {
 	return s.with(ctx, id, func(o *org) error {
 		o.tending.Lock()
@@ -155,26 +186,33 @@ func (s *Store) Flush(ctx context.Context, id auth.OrgID) error {
 }
 
 func (o *org) flush(ctx context.Context) error {
-	o.mu.Lock()
-	dirty := slices.DeleteFunc(o.all(), func(c *channel) bool { return !c.dirty })
-	last, journal := o.lastID, o.unflushed.Load()
-	o.mu.Unlock()
-	if len(dirty) == 0 && journal == 0 {
+	var dirty []int64
+	var last, journal int64
+	err := o.locked(ctx, func() error {
+		for number, h := range o.heads {
+			if h.isDirty() {
+				dirty = append(dirty, number)
+			}
+		}
+		last, journal = o.lastID, o.unflushed.Load()
 		return nil
+	})
+	if err != nil || journal == 0 {
+		return err
 	}
 	if err := o.s.needRoom(); err != nil {
 		return err
 	}
-	if err := o.rewrite(ctx, dirty, (*frozen).flush); err != nil {
+	slices.Sort(dirty)
+	err = o.tend(ctx, dirty, func(e *edit, number int64) error { return e.flushPage(number, e.channels >= o.s.stageFrom) })
+	if err != nil {
 		return err
 	}
-	b := o.s.db.NewBatch()
-	for _, kind := range [...]byte{keyJournal4, keyJournal} {
-		_ = b.DeleteRange(key(o.id, kind), key(o.id, kind, last+1), nil) // fails only on a closed batch
-	}
-	if err := o.s.commit(b, pebble.Sync); err != nil {
-		return err
-	}
-	o.account(-journal)
-	return nil
+	return o.change(ctx, pebble.Sync, func(e *edit) error {
+		for _, kind := range [...]byte{keyJournal4, keyJournal} {
+			e.deleteRange(key(o.id, kind, 1), key(o.id, kind, last+1))
+		}
+		e.committed = append(e.committed, func() { o.account(-journal) })
+		return nil
+	})
 }

@@ -1,18 +1,11 @@
 package tsdb
 
 // Up to stored format 4, a channel's record had only its name, and the journal had neither flags
-// nor times of arrival. Both are replaced at the first flush. Until an event arrives, a channel's
+// nor times of arrival. Both are replaced by the first flush. Until an event arrives, a channel's
 // newest reading counts as its last one from an event.
 
 // measure fills in the state of a channel from its blocks.
-func (o *org) measure(c *channel) error {
-	it, err := o.s.db.NewIter(nil)
-	if err != nil {
-		return err
-	}
-	defer it.Close()
-	x := newBlocks(o, it, c.id)
-	c.dirty = true
+func (c *channel) measure(x *blocks) error {
 	for _, t := range [...]tier{days, hours, minutes, raw} { // the finest one has the last word
 		for ok := x.seek(t, instant{}); ok; ok = x.it.Next() {
 			c.bytes += x.size()
@@ -33,21 +26,21 @@ func (o *org) measure(c *channel) error {
 	return nil
 }
 
-// replayFormat4 is replay for a record of the old journal.
-func (o *org) replayFormat4(d *decoder, number int64, channels map[int64]*channel) {
-	var id int64
-	var p Point
-	for len(d.b) > 0 {
-		id += d.signed()
-		p = d.reading(p.Time)
-		c := channels[id]
-		if c == nil || number <= c.through {
-			continue
-		}
-		e := entry{point: p, store: true}
-		if p.Time >= c.live.point.Time {
-			e.arrived = p.Time
-		}
-		o.apply(c, &e)
+// arrivalUnknown is when an entry of the old journal arrived.
+const arrivalUnknown = -1
+
+// nextOfFormat4 is next for a record of the old journal.
+func (d *decoder) nextOfFormat4(e *entry) {
+	e.channel += d.signed()
+	e.point = d.reading(e.point.Time)
+	e.store, e.arrived = true, arrivalUnknown
+}
+
+// guessArrival makes an entry of the old journal an event, if it is the channel's latest so far.
+func guessArrival(e entry, c *channel, latest *int64) *entry {
+	e.arrived = 0
+	if e.point.Time >= max(*latest, c.live.point.Time) {
+		e.arrived, *latest = e.point.Time, e.point.Time
 	}
+	return &e
 }

@@ -1,6 +1,11 @@
 package tsdb
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
 
 // An entry is one reading in a record of the journal.
 type entry struct {
@@ -28,17 +33,21 @@ type journalWriter struct {
 	last   struct{ channel, time, arrived int64 }
 }
 
-func (w *journalWriter) add(e *entry) {
-	header := (e.channel - w.last.channel) << entryFlagBits
+func (e *entry) flags() (flags int64) {
 	if e.store {
-		header |= entryStore
+		flags |= entryStore
 	}
 	if e.arrival {
-		header |= entryArrival
+		flags |= entryArrival
 	}
 	if e.arrived != 0 {
-		header |= entryArrived
+		flags |= entryArrived
 	}
+	return flags
+}
+
+func (w *journalWriter) add(e *entry) {
+	header := (e.channel-w.last.channel)<<entryFlagBits | e.flags()
 	w.record = binary.AppendVarint(w.record, header)
 	w.record = appendReading(w.record, w.last.time, &e.point)
 	if e.arrived != 0 {
@@ -47,41 +56,75 @@ func (w *journalWriter) add(e *entry) {
 	w.last.channel, w.last.time, w.last.arrived = e.channel, e.point.Time, e.arrived
 }
 
-// entry reads the entry that follows last.
-func (d *decoder) entry(last entry) entry {
+// next replaces e by the entry that follows it.
+func (d *decoder) next(e *entry) {
 	header := d.signed()
-	e := entry{channel: last.channel + header>>entryFlagBits, store: header&entryStore != 0, arrival: header&entryArrival != 0}
-	e.point = d.reading(last.point.Time)
+	e.channel += header >> entryFlagBits
+	e.store, e.arrival = header&entryStore != 0, header&entryArrival != 0
+	since := e.point.Time
+	e.point = Point{}
+	d.fill(&e.point, since)
 	if header&entryArrived != 0 {
-		e.arrived = last.arrived + d.signed()
+		e.arrived += d.signed()
+	} else {
+		e.arrived = 0
 	}
-	return e
 }
 
-// replay applies a record of the journal to the channels whose blocks do not include it.
-func (o *org) replay(d *decoder, number int64, channels map[int64]*channel) {
-	var e entry
-	for len(d.b) > 0 {
-		e = d.entry(e)
-		c := channels[e.channel] // nil if it was deleted
-		if c != nil && number > c.through {
-			o.apply(c, &e)
+// nextOfKind is next for either kind of journal.
+func (d *decoder) nextOfKind(kind byte, e *entry) {
+	if kind == keyJournal4 {
+		d.nextOfFormat4(e)
+	} else {
+		d.next(e)
+	}
+}
+
+// replay sorts the journal's entries into the backlogs of their pages, and returns the number of its
+// last record. It reads neither pages nor runs, so its time does not grow with the channels.
+func (o *org) replay(it *pebble.Iterator) (end int64, err error) {
+	for _, kind := range [...]byte{keyJournal4, keyJournal} {
+		err := o.each(it, key(o.id, kind, 1), key(o.id, kind+1), func(k []byte, d *decoder) error {
+			number := lastNumber(k)
+			end = max(end, number)
+			o.account(int64(len(d.b)))
+			var e entry
+			for len(d.b) > 0 {
+				d.nextOfKind(kind, &e)
+				h := o.heads[pageOf(e.channel)]
+				if h == nil {
+					h = &head{backlog: &backlog{}}
+					o.heads[pageOf(e.channel)] = h
+				}
+				h.backlog.append(number, &e)
+			}
+			return nil
+		})
+		if err != nil {
+			return 0, err
 		}
 	}
+	return end, nil
 }
 
 // storedEntries calls fn with each reading that a record of either kind of journal stores.
 func (d *decoder) storedEntries(kind byte, fn func(entry)) {
 	var e entry
 	for len(d.b) > 0 && d.err == nil {
-		if kind == keyJournal4 {
-			e.channel += d.signed()
-			e.point, e.store = d.reading(e.point.Time), true
-		} else {
-			e = d.entry(e)
-		}
+		d.nextOfKind(kind, &e)
 		if e.store && d.err == nil {
 			fn(e)
 		}
 	}
+}
+
+// appendStored appends the readings that entries store.
+func appendStored(points []Point, entries []entry) []Point {
+	points = slices.Grow(points, len(entries))
+	for i := range entries {
+		if entries[i].store {
+			points = append(points, entries[i].point)
+		}
+	}
+	return points
 }

@@ -8,10 +8,14 @@ import "slices"
 // A block that cannot be read counts as empty, so that its damage costs no new reading.
 // The next flush reports it.
 type lookup struct {
-	c      *channel
-	blocks *blocks
+	a       *appender
+	page    page // with only this channel
+	log     *head
+	last    Point   // the latest reading
+	arrival instant // what freeFrom returned last
+	blocks  *blocks
 
-	head     map[instant][]Point // of the channel's head, from headFrom on; nil until it is needed
+	head     map[instant][]Point // the readings that are in no block, from headFrom on; nil until it is needed
 	headFrom instant
 
 	hour       int64 // the last hour that expiredHour was asked about; -1: none
@@ -19,10 +23,28 @@ type lookup struct {
 	hourFolded bool
 }
 
-func newLookup(c *channel, x *blocks) *lookup { return &lookup{c: c, blocks: x, hour: -1} }
+// entries returns those of the channel's head. They are valid until the next call.
+func (l *lookup) entries() []entry {
+	id := l.blocks.channel
+	l.a.entries = l.log.entries(l.a.entries, id, l.log.tail(id))
+	return l.a.entries
+}
+
+// freeFrom returns the first time of arrival from at on that has no reading.
+func (l *lookup) freeFrom(at instant) instant {
+	at = at.following(l.arrival)
+	for l.has(at) {
+		at = at.next()
+	}
+	l.arrival = at
+	return at
+}
 
 // classify returns the outcome of a reading that has its own time.
 func (l *lookup) classify(p Point) Outcome {
+	if p == l.last {
+		return Repeated
+	}
 	stored, head := l.at(p.instant())
 	latest := head
 	if len(head) == 0 {
@@ -60,10 +82,11 @@ func (l *lookup) at(t instant) (stored, head []Point) {
 
 func (l *lookup) indexHead(from instant) {
 	l.head, l.headFrom = map[instant][]Point{}, from
-	since := l.c.since
-	for d := (decoder{b: l.c.head}); len(d.b) > 0; {
-		p := d.reading(since)
-		since = p.Time
+	points, err := l.a.o.unmerged(l.blocks.it, &l.page, l.entries())
+	if err != nil {
+		l.a.err = err
+	}
+	for _, p := range points {
 		l.add(p)
 	}
 }
@@ -71,6 +94,9 @@ func (l *lookup) indexHead(from instant) {
 // add notes a reading that was added to the head.
 func (l *lookup) add(p Point) {
 	t := p.instant()
+	if !t.before(l.last.instant()) {
+		l.last = p
+	}
 	if l.head == nil || t.before(l.headFrom) {
 		return
 	}

@@ -14,17 +14,24 @@ import (
 )
 
 // A key is a version, the organisation, a kind and some numbers. Every value is
-// sealed together with its key. The kinds are stored, and load relies on their order.
+// sealed together with its key. The kinds are stored, and Export relies on their order.
 const (
 	keyVersion = 1
 
 	keyChannel  = 'c' // channel: its name and state
 	keyHorizon  = 'h' // before this time no minutes are left
 	keyJournal4 = 'j' // sequence number, up to stored format 4
-	keyJournal  = 'k' // sequence number
+	keyJournal  = 'k' // sequence number; or 0, page and sequence number of a run; or only 0, the index's marker
 	keyPosition = 'p'
 	keyBlock    = 'x' // channel, tier, time of the first point
 	keyEnd      = 0xff
+
+	// These are the index.
+	keyPage     = 'l' // page
+	keySource   = 'm' // hash of a source: its channels
+	keyName     = 'n' // hash of a channel name
+	keyNamePage = 'o' // hash of a channel name, page
+	keySummary  = 'q'
 
 	// These are never in the store.
 	keyRebuild   = 'r' // channel: asks Import to rebuild it
@@ -32,7 +39,7 @@ const (
 )
 
 func key(org auth.OrgID, kind byte, numbers ...int64) []byte {
-	k := append(append(append(make([]byte, 0, 32), keyVersion, byte(len(org))), org...), kind)
+	k := append(append(append(make([]byte, 0, 48), keyVersion, byte(len(org))), org...), kind)
 	for _, n := range numbers {
 		k = binary.BigEndian.AppendUint64(k, uint64(n))
 	}
@@ -59,20 +66,28 @@ func kindOfKey(key []byte) byte {
 
 // An org is the history of one organisation.
 type org struct {
-	s         *Store
-	id        auth.OrgID
-	unflushed atomic.Int64 // bytes of the journal
-	channels  atomic.Int64 // how many there are; changed under mu
+	s            *Store
+	id           auth.OrgID
+	unflushed    atomic.Int64 // bytes of the journal
+	cached       atomic.Int64 // bytes of sources and heads
+	channelCount atomic.Int64 // as in the summary
 
-	tending sync.Mutex // held during Flush, Expire and Delete; taken before mu
+	tending sync.Mutex // held during Flush, Expire and Import; taken before mu
 
-	mu       sync.Mutex // guards the fields below and the channels; held while they are committed
-	sealer   Sealer     // nil until loaded
-	sources  map[string]map[string]*channel
-	bytes    int64 // the sizes of all channels
-	lastID   int64 // of channels and journal records
+	mu sync.Mutex // guards the fields below; held during each commit
+	summary
+	sealer   Sealer           // set once, at the first use
+	loaded   bool             // memory agrees with the store
+	marked   bool             // the index's marker is stored
+	sources  map[string][]ref // a cache
+	heads    map[int64]*head  // by page; a cache, except for those that are dirty
 	position uint64
 	horizon  int64
+	expired  cutoffs // no flushed point is before these; zero if that is unknown
+
+	// Space that is reused.
+	scratch page
+	plain   []byte
 }
 
 // with runs fn with an organisation, which it loads on first use.
@@ -93,90 +108,119 @@ func (s *Store) with(ctx context.Context, id auth.OrgID, fn func(*org) error) er
 	if err := context.Cause(s.life); err != nil {
 		return err
 	}
-	if err := o.locked(func() error { return o.load(ctx) }); err != nil {
+	if err := o.locked(ctx, func() error { return nil }); err != nil {
 		return err
 	}
 	return fn(o)
 }
 
-func (o *org) locked(fn func() error) error {
+// locked runs fn while the organisation is loaded and locked.
+func (o *org) locked(ctx context.Context, fn func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if err := o.load(ctx); err != nil {
+		return err
+	}
+	defer o.trimCache()
 	return fn()
 }
 
+// change is edit for a caller that does not hold mu.
+func (o *org) change(ctx context.Context, sync *pebble.WriteOptions, fn func(*edit) error) error {
+	return o.locked(ctx, func() error { return o.edit(sync, fn) })
+}
+
 func (o *org) load(ctx context.Context) error {
-	if o.sealer != nil {
+	if o.loaded {
 		return nil
 	}
-	sealer, err := o.s.options.Sealer(ctx, o.id)
-	if err != nil {
+	if err := context.Cause(o.s.life); err != nil {
 		return err
 	}
-	o.sealer = sealer
-	if err := o.read(); err != nil {
-		o.sealer = nil
-		return err
-	}
-	return nil
-}
-
-// read replaces what is in memory by what is stored.
-func (o *org) read() error {
-	it, err := o.s.db.NewIter(&pebble.IterOptions{LowerBound: key(o.id, 0), UpperBound: key(o.id, keyBlock)})
-	if err != nil {
-		return err
-	}
-	o.sources, o.bytes, o.position, o.horizon = map[string]map[string]*channel{}, 0, 0, 0
-	o.channels.Store(0)
-	o.account(-o.unflushed.Load())
-	byID := map[int64]*channel{}
-	for it.First(); it.Valid() && err == nil; it.Next() {
-		var d decoder
-		d.b, d.err = o.sealer.Open(nil, it.Value(), it.Key())
-		switch kind := it.Key()[2+len(o.id)]; kind {
-		case keyChannel:
-			id := lastNumber(it.Key())
-			byID[id] = o.readChannel(&d, id)
-		case keyHorizon:
-			o.horizon = d.signed()
-		case keyJournal4, keyJournal:
-			number := lastNumber(it.Key())
-			o.lastID = max(o.lastID, number)
-			o.account(int64(len(d.b)))
-			if kind == keyJournal4 {
-				o.replayFormat4(&d, number, byID)
-			} else {
-				o.replay(&d, number, byID)
-			}
-		case keyPosition:
-			o.position = d.number()
+	if o.sealer == nil {
+		sealer, err := o.s.options.Sealer(ctx, o.id)
+		if err != nil {
+			return err
 		}
-		err = d.err
+		o.sealer = sealer
 	}
-	return errors.Join(err, it.Close())
+	it, err := o.s.db.NewIter(nil)
+	if err != nil {
+		return err
+	}
+	err = errors.Join(o.read(it), it.Close())
+	o.loaded = err == nil
+	o.channelCount.Store(o.channels)
+	return err
 }
 
-// readChannel adds the channel of a record. It leaves an error in d.
-func (o *org) readChannel(d *decoder, id int64) *channel {
-	c := newChannel(id, Name{d.text(), d.text()})
-	if len(d.b) > 0 {
-		c.state = d.state()
-	} else if d.err == nil {
-		d.err = o.measure(c)
+// read empties the cache, and reads the journal and the organisation's own records.
+func (o *org) read(it *pebble.Iterator) error {
+	o.sources, o.heads = map[string][]ref{}, map[int64]*head{}
+	o.position, o.horizon, o.expired = 0, 0, cutoffs{}
+	o.account(-o.unflushed.Load())
+	o.accountCache(-o.cached.Load())
+	err := o.each(it, key(o.id, keyHorizon), key(o.id, keyHorizon+1), func(_ []byte, d *decoder) error {
+		o.horizon = d.signed()
+		return nil
+	})
+	if err != nil {
+		return err
 	}
-	o.lastID = max(o.lastID, id, c.through)
-	o.add(c)
-	return c
+	err = o.each(it, key(o.id, keyPosition), key(o.id, keyPosition+1), func(_ []byte, d *decoder) error {
+		o.position = d.number()
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	end, err := o.replay(it)
+	if err != nil {
+		return err
+	}
+	o.marked, err = o.readSummary(it, end)
+	if err != nil || o.marked {
+		return err
+	}
+	return o.reindex(it, end)
 }
 
-func (o *org) add(c *channel) {
-	if o.sources[c.Source] == nil {
-		o.sources[c.Source] = map[string]*channel{}
+// get returns an opened record, or nil. It is valid until the next call. The caller holds mu.
+func (o *org) get(k []byte) ([]byte, error) {
+	sealed, closer, err := o.s.db.Get(k)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil, nil
 	}
-	o.sources[c.Source][c.Channel] = c
-	o.channels.Add(1)
-	o.bytes += c.size()
+	if err != nil {
+		return nil, err
+	}
+	o.plain, err = o.sealer.Open(o.plain[:0], sealed, k)
+	if err := errors.Join(err, closer.Close()); err != nil {
+		return nil, err
+	}
+	return o.plain, nil
+}
+
+// each calls fn with the opened records from one key to before another. It fails if fn leaves an error in d.
+func (o *org) each(it *pebble.Iterator, from, to []byte, fn func(k []byte, d *decoder) error) (err error) {
+	plain := sealings.Get().(*[]byte)
+	defer sealings.Put(plain)
+	var d decoder
+	it.SetBounds(from, to)
+	for ok := it.First(); ok; ok = it.Next() {
+		*plain, err = o.sealer.Open((*plain)[:0], it.Value(), it.Key())
+		if err != nil {
+			return err
+		}
+		d.b = *plain
+		if err := fn(it.Key(), &d); err != nil {
+			return err
+		}
+		if d.err != nil {
+			return d.err
+		}
+	}
+	return it.Error()
 }
 
 func (o *org) account(bytes int64) {
@@ -184,7 +228,7 @@ func (o *org) account(bytes int64) {
 	o.s.unflushed.Add(bytes)
 }
 
-// sealings lends the space for a sealed record, until the batch has copied it.
+// sealings lends the space in which a record is sealed or opened.
 var sealings = sync.Pool{New: func() any { return new([]byte) }}
 
 // set seals and writes a record, and returns its size.

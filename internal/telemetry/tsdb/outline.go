@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -28,18 +29,22 @@ func (t *tally) add(count, from, to int64) {
 // the position as they are, the key of each block with its number of points, and for each channel
 // a tally of the readings that are only in the journal.
 type Outliner struct {
-	org       auth.OrgID
-	sealer    Sealer
-	pace      func()
-	through   map[int64]int64
-	unflushed map[int64]tally
-	plain     []byte
+	org    auth.OrgID
+	sealer Sealer
+	pace   func()
+	pages  map[int64][]outlinedChannel // by page and slot, which takes half the memory of a map of channels
+	plain  []byte
+}
+
+type outlinedChannel struct {
+	through   int64
+	unflushed tally
 }
 
 // NewOutliner returns an Outliner that calls pace for each record of the journal, because it passes
 // none of them on.
 func NewOutliner(org auth.OrgID, sealer Sealer, pace func()) *Outliner {
-	return &Outliner{org: org, sealer: sealer, pace: pace, through: map[int64]int64{}, unflushed: map[int64]tally{}}
+	return &Outliner{org: org, sealer: sealer, pace: pace, pages: map[int64][]outlinedChannel{}}
 }
 
 // Outline returns the outline of the export. If the reading of that was stopped among the blocks,
@@ -49,18 +54,31 @@ func (o *Outliner) Outline(export Records) Records {
 		if err := export(func(k, value []byte) error { return o.record(k, value, add) }); err != nil {
 			return err
 		}
-		for _, id := range slices.Sorted(maps.Keys(o.unflushed)) {
-			t := o.unflushed[id]
-			var value []byte
-			for _, n := range [...]int64{t.count, t.from, t.to} {
-				value = binary.AppendVarint(value, n)
-			}
-			if err := add(key(o.org, keyUnflushed, id), value); err != nil {
+		for _, number := range slices.Sorted(maps.Keys(o.pages)) {
+			if err := o.tallies(number, add); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
+}
+
+// tallies passes on those of a page's channels.
+func (o *Outliner) tallies(number int64, add func(key, value []byte) error) error {
+	for slot, c := range o.pages[number] {
+		t := c.unflushed
+		if t.count == 0 {
+			continue
+		}
+		var value []byte
+		for _, n := range [...]int64{t.count, t.from, t.to} {
+			value = binary.AppendVarint(value, n)
+		}
+		if err := add(key(o.org, keyUnflushed, number+int64(slot)), value); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // record passes on what the outline has of one record.
@@ -71,14 +89,19 @@ func (o *Outliner) record(k, value []byte, add func(key, value []byte) error) er
 	o.plain = d.b
 	switch kind := kindOfKey(k); kind {
 	case keyChannel:
-		o.through[lastNumber(k)] = d.channel().through
+		id := lastNumber(k)
+		slots := o.pages[pageOf(id)]
+		for len(slots) <= slotOf(id) {
+			slots = append(slots, outlinedChannel{through: math.MaxInt64}) // nothing counts for a channel without a record
+		}
+		slots[slotOf(id)].through = d.channel().through
+		o.pages[pageOf(id)] = slots
 	case keyJournal4, keyJournal:
 		o.pace()
 		d.storedEntries(kind, func(e entry) {
-			if last, known := o.through[e.channel]; known && lastNumber(k) > last {
-				t := o.unflushed[e.channel]
-				t.add(1, e.point.Time, e.point.Time+1)
-				o.unflushed[e.channel] = t
+			slots, i := o.pages[pageOf(e.channel)], slotOf(e.channel)
+			if i < len(slots) && lastNumber(k) > slots[i].through {
+				slots[i].unflushed.add(1, e.point.Time, e.point.Time+1)
 			}
 		})
 		return nil

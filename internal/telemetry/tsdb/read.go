@@ -1,63 +1,125 @@
 package tsdb
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// Names returns the sorted channels of a source or, with "", of the organisation.
+// Names returns the sorted channels of a source or, with "", of the organisation. The latter
+// takes memory for every channel, which Latest does not.
 func (s *Store) Names(ctx context.Context, id auth.OrgID, source string) (all []Name, err error) {
 	err = s.with(ctx, id, func(o *org) error {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		sources := o.sources
-		if source != "" {
-			sources = map[string]map[string]*channel{source: o.sources[source]}
+		if source == "" {
+			all, err = o.allNames(ctx)
+			return err
 		}
-		for _, channels := range sources {
-			for _, c := range channels {
-				all = append(all, c.Name)
+		return o.locked(ctx, func() error {
+			refs, err := o.source(source)
+			for _, r := range refs {
+				all = append(all, Name{source, r.name.Value()})
 			}
+			return err
+		})
+	})
+	return slices.Compact(all), err // damage can bring back a deleted channel beside its successor
+}
+
+func (o *org) allNames(ctx context.Context) (all []Name, err error) {
+	all = slices.Grow(all, int(o.channelCount.Load()))
+	err = o.walk(ctx, "", func(_ *pebble.Iterator, p *page, _ *head) error {
+		for i := range p.channels {
+			all = append(all, p.channels[i].Name)
 		}
 		return nil
 	})
-	slices.SortFunc(all, func(a, b Name) int { return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Channel, b.Channel)) })
+	slices.SortFunc(all, Name.Compare)
 	return all, err
+}
+
+// Compare orders names by source, then by channel.
+func (n Name) Compare(other Name) int {
+	if n.Source != other.Source {
+		return strings.Compare(n.Source, other.Source)
+	}
+	return strings.Compare(n.Channel, other.Channel)
 }
 
 // A view is one channel at one moment. Its periods include from and exclude to.
 type view struct {
+	*channel
 	blocks    *blocks
-	name      Name
-	head      []Point
-	live      entry
+	head      []Point      // the readings that are in no block, after readHead
 	cancelled func() error // of the caller's context
+
+	// What head is made of. page is nil once that is done.
+	page    *page
+	entries []entry
 }
 
 // Read calls fn with a view of a channel, and reports whether the channel exists.
 // fn may take its time: it holds up no writer.
 func (s *Store) Read(ctx context.Context, id auth.OrgID, name Name, fn func(View) error) (found bool, err error) {
 	err = s.with(ctx, id, func(o *org) error {
-		o.mu.Lock()
-		c := o.sources[name.Source][name.Channel]
-		if found = c != nil; !found {
-			o.mu.Unlock()
-			return nil
-		}
-		it, err := s.db.NewIter(nil)
-		v, head, since := &view{blocks: newBlocks(o, it, c.id), name: name, live: c.live, cancelled: ctx.Err}, c.head, c.since
-		o.mu.Unlock()
-		if err != nil {
+		var v *view
+		err := o.locked(ctx, func() (err error) {
+			v, err = o.view(ctx, name)
+			return err
+		})
+		if v == nil {
 			return err
 		}
-		v.head = pending(nil, head, since)
-		return errors.Join(fn(v), it.Close())
+		found = true
+		return errors.Join(fn(v), v.blocks.it.Close())
 	})
 	return found, err
+}
+
+// view returns the view of a channel, or nil. The caller holds mu, and must close the view's iterator.
+func (o *org) view(ctx context.Context, name Name) (*view, error) {
+	refs, err := o.source(name.Source)
+	i, found := findRef(refs, name.Channel)
+	if !found {
+		return nil, err
+	}
+	id := refs[i].id
+	h, err := o.headToRead(pageOf(id))
+	if err != nil {
+		return nil, err
+	}
+	v := &view{page: &page{}, entries: h.entries(nil, id, h.tail(id)), cancelled: ctx.Err}
+	if err := o.readPage(v.page, pageOf(id), id); err != nil {
+		return nil, err
+	}
+	v.channel = v.page.channel(id)
+	if v.channel == nil {
+		return nil, errRecord
+	}
+	v.apply(v.entries)
+	it, err := o.s.db.NewIter(nil)
+	if err != nil {
+		return nil, err
+	}
+	v.blocks = newBlocks(o, it, id)
+	return v, nil
+}
+
+// readHead reads the runs, which Last and Live do not need.
+func (v *view) readHead() error {
+	if v.page == nil {
+		return nil
+	}
+	points, err := v.blocks.o.unmerged(v.blocks.it, v.page, v.entries)
+	if err != nil {
+		return err
+	}
+	v.head, v.page, v.entries = inOrder(points), nil, nil
+	return nil
 }
 
 func clamp(from, to int64) (int64, int64) {
@@ -67,6 +129,9 @@ func clamp(from, to int64) (int64, int64) {
 
 // Readings calls fn with the readings of a period, in order, some at a time.
 func (v *view) Readings(from, to int64, fn func([]Point) error) error {
+	if err := v.readHead(); err != nil {
+		return err
+	}
 	from, to = clamp(from, to)
 	head := between(v.head, from, to)
 	err := v.blocks.each(raw, from, to, func(stored []Point) error {
@@ -83,21 +148,13 @@ func (v *view) Readings(from, to int64, fn func([]Point) error) error {
 
 // Last returns the latest reading, if any is left.
 func (v *view) Last() (last Point, ok bool, err error) {
-	from := int64(0)
-	if v.blocks.seek(raw, instant{milli: endOfTime - 1}) {
-		from = v.blocks.start().milli
-	}
-	err = v.Readings(from, endOfTime, func(points []Point) error {
-		last, ok = points[len(points)-1], true
-		return nil
-	})
-	return last, ok, err
+	return v.last, v.last.exists(), nil
 }
 
 // Live returns the reading that arrived last in an event, even if it was left out or has expired.
 func (v *view) Live() (last Reading, ok bool, err error) {
 	p := v.live.point
-	last = Reading{Name: v.name, Time: p.Time, Nanos: p.Nanos, Value: p.Sum, Residue: p.Residue, Text: p.Text,
+	last = Reading{Name: v.Name, Time: p.Time, Nanos: p.Nanos, Value: p.Sum, Residue: p.Residue, Text: p.Text,
 		Arrival: v.live.arrival, Arrived: v.live.arrived}
 	return last, last.Arrived != 0, nil
 }

@@ -14,21 +14,27 @@ import (
 const rebuildBatch = 1 << 20
 
 // rebuild recovers what channels that lost blocks still have elsewhere: readings from the
-// journal, and hourly aggregates from the readings. The caller holds tending and mu.
+// journal, and hourly aggregates from the readings. The caller holds tending.
 func (o *org) rebuild(ctx context.Context, ids map[int64]bool) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	channels := map[int64]*channel{}
-	for _, c := range o.all() {
-		if ids[c.id] {
-			channels[c.id] = c
+	through := map[int64]int64{}
+	err := o.walk(ctx, "", func(_ *pebble.Iterator, p *page, _ *head) error {
+		for i := range p.channels {
+			if c := &p.channels[i]; ids[c.id] {
+				through[c.id] = c.through
+			}
 		}
-	}
-	if err := o.mergeJournal(ctx, channels); err != nil {
+		return nil
+	})
+	if err != nil {
 		return err
 	}
-	if err := o.rewriteLocked(ctx, slices.Collect(maps.Values(channels)), rebuildHours); err != nil {
+	if err := o.mergeJournal(ctx, through); err != nil {
+		return err
+	}
+	if err := o.rewrite(ctx, slices.Sorted(maps.Keys(through)), rebuildHours); err != nil {
 		return err
 	}
 	b := o.s.db.NewBatch()
@@ -38,30 +44,32 @@ func (o *org) rebuild(ctx context.Context, ids map[int64]bool) error {
 
 // mergeJournal merges the readings of the journal that were in blocks already into the raw
 // blocks again. The later ones are in the channels' heads.
-func (o *org) mergeJournal(ctx context.Context, channels map[int64]*channel) (err error) {
+func (o *org) mergeJournal(ctx context.Context, through map[int64]int64) (err error) {
 	it, err := o.s.db.NewIter(&pebble.IterOptions{LowerBound: key(o.id, keyJournal4), UpperBound: key(o.id, keyJournal+1)})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, it.Close()) }()
 	for it.First(); it.Valid(); {
-		heads, until := map[*channel][]byte{}, map[*channel]int64{}
+		if err := o.s.needRoom(); err != nil {
+			return err
+		}
+		found := map[int64][]Point{}
 		for size := 0; it.Valid() && size < rebuildBatch; it.Next() {
 			var d decoder
 			d.b, d.err = o.sealer.Open(nil, it.Value(), it.Key())
 			size += len(d.b)
 			d.storedEntries(kindOfKey(it.Key()), func(e entry) {
-				if c := channels[e.channel]; c != nil && lastNumber(it.Key()) <= c.through {
-					heads[c] = appendReading(heads[c], until[c], &e.point)
-					until[c] = e.point.Time
+				if lastNumber(it.Key()) <= through[e.channel] {
+					found[e.channel] = append(found[e.channel], e.point)
 				}
 			})
 			if d.err != nil {
 				return d.err
 			}
 		}
-		err := o.rewriteLocked(ctx, slices.Collect(maps.Keys(heads)), func(f *frozen, b *pebble.Batch, x *blocks) error {
-			_, err := x.merge(b, raw, pending(nil, heads[f.c], 0))
+		err := o.rewrite(ctx, slices.Sorted(maps.Keys(found)), func(e *edit, _ *page, c *channel) error {
+			_, err := e.blocks.merge(e.batch, raw, inOrder(found[c.id]))
 			return err
 		})
 		if err != nil {
@@ -73,7 +81,9 @@ func (o *org) mergeJournal(ctx context.Context, channels map[int64]*channel) (er
 
 // rebuildHours computes the hourly aggregates from the readings and the minutes. A stored
 // aggregate stays unless the computed one stands for more readings.
-func rebuildHours(_ *frozen, b *pebble.Batch, x *blocks) error {
+func rebuildHours(e *edit, _ *page, c *channel) error {
+	b, x := e.batch, e.blocks
+	c.findLast(x)
 	var computed []Point
 	for _, t := range [...]tier{minutes, raw} {
 		err := x.each(t, 0, endOfTime, func(points []Point) error {
@@ -95,28 +105,5 @@ func rebuildHours(_ *frozen, b *pebble.Batch, x *blocks) error {
 	all := slices.Concat(stored, fold(computed, hour))
 	slices.SortStableFunc(all, func(p, q Point) int { return cmp.Or(byTime(p, q), cmp.Compare(q.Count, p.Count)) })
 	x.write(b, hours, slices.CompactFunc(all, func(p, q Point) bool { return p.Time == q.Time }))
-	return nil
-}
-
-// rewriteLocked is rewrite for a caller that holds mu.
-func (o *org) rewriteLocked(ctx context.Context, all []*channel, fn rewriter) error {
-	for channels := range slices.Chunk(all, tendChunk) {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if err := o.s.needRoom(); err != nil {
-			return err
-		}
-		chunk := make([]*frozen, len(channels))
-		for i, c := range channels {
-			chunk[i] = o.freeze(c)
-		}
-		if err := o.rewriteChunk(chunk, fn); err != nil {
-			return err
-		}
-		for _, f := range chunk {
-			o.settle(f)
-		}
-	}
 	return nil
 }

@@ -106,9 +106,12 @@ func checkSalvagedBytes(t *testing.T, s *Store) {
 		difference -= int64(len(it.Key()) + len(it.Value()))
 	}
 	must(t, it.Close())
-	for _, c := range s.orgs["a"].sources[celsius.Source] {
-		difference += c.bytes
-	}
+	must(t, s.orgs["a"].walk(t.Context(), "", func(_ *pebble.Iterator, p *page, _ *head) error {
+		for _, c := range p.channels {
+			difference += c.bytes
+		}
+		return nil
+	}))
 	if difference != 0 {
 		t.Errorf("the count is off by %d bytes", difference)
 	}

@@ -5,6 +5,10 @@
 // Flush merges them into each channel's blocks and hourly aggregates, then deletes
 // the journal. Expire folds old readings into minutes, and old hours into days.
 //
+// Channels are found through an index on disk (index.go), of which memory has a bounded cache
+// (cache.go). Those of one name are stored together in pages (page.go), so that a query of a
+// whole fleet reads little else (fleet.go). A large fleet's flush goes through runs (runs.go).
+//
 // Times have nanoseconds. A channel can have several values at one time, but each of them
 // only once, which makes sending a reading twice harmless.
 //
@@ -21,8 +25,8 @@ import (
 // Limits on channels.
 const (
 	MaxPerSource = 2000
-	MaxPerOrg    = 200_000
-	MaxPerTime   = 1024 // different values of one channel
+	MaxPerOrg    = 1_000_000 // unless Options.MaxChannels says otherwise
+	MaxPerTime   = 1024      // different values of one channel
 )
 
 // A Name identifies a channel within an organisation.

@@ -208,7 +208,7 @@ func FuzzBlock(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = decodeBlock(nil, raw, b)
 		_, _ = decodeBlock(nil, hours, b)
-		pending(nil, b, 0)
+		_ = new(page).decode(0, b, wholePage)
 		(&decoder{b: b}).state()
 		want := []Point{pointOf(0, 0.1, "")}
 		for ; len(b) >= 8 && len(want) < blockPoints; b = b[8:] {
@@ -216,12 +216,12 @@ func FuzzBlock(f *testing.F) {
 				want = append(want, pointOf(int64(len(want))*300+int64(b[0]), v, ""))
 			}
 		}
-		var c channel
+		h := head{slots: make([]slot, 1)}
 		for i := range want {
 			want[i].Nanos, want[i].Residue = int32(len(b)*i), int16(-len(b))
-			new(org).apply(&c, &entry{point: want[i], store: true})
+			h.add(&entry{point: want[i], store: true})
 		}
-		head := pending(nil, c.head, 0)
+		head := inOrder(appendStored(nil, h.entries(nil, 0, h.tail(0))))
 		if got, err := decodeBlock(nil, raw, appendBlock(nil, raw, head)); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%v came back as %v, %v", want, got, err)
 		}

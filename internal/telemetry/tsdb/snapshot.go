@@ -41,34 +41,40 @@ func (s *Store) Import(ctx context.Context, id auth.OrgID, records func(func(key
 	return s.with(ctx, id, func(o *org) error {
 		o.tending.Lock()
 		defer o.tending.Unlock()
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		b := s.db.NewBatch()
-		_ = b.DeleteRange(key(id, 0), key(id, keyEnd), nil)
 		rebuild := map[int64]bool{}
-		err := records(func(k, value []byte) error {
-			if string(orgOfKey(k)) != string(id) {
-				return errRecord
-			}
-			if kindOfKey(k) == keyRebuild {
-				rebuild[lastNumber(k)] = true
-				return nil
-			}
-			_ = b.Set(k, value, nil)
-			if b.Len() < 2<<20 {
-				return nil
-			}
-			full := b
-			b = s.db.NewBatch()
-			return errors.Join(s.needRoom(), s.commit(full, pebble.Sync))
+		err := o.locked(ctx, func() error {
+			o.loaded = false
+			return errors.Join(s.replace(id, records, rebuild), o.load(ctx))
 		})
-		if err == nil {
-			err = s.commit(b, pebble.Sync)
-		}
-		err = errors.Join(err, o.read())
 		if err != nil {
 			return err
 		}
 		return o.rebuild(ctx, rebuild)
 	})
+}
+
+// replace stores records in place of those of an organisation, and notes the channels to rebuild.
+func (s *Store) replace(id auth.OrgID, records Records, rebuild map[int64]bool) error {
+	b := s.db.NewBatch()
+	_ = b.DeleteRange(key(id, 0), key(id, keyEnd), nil)
+	err := records(func(k, value []byte) error {
+		switch {
+		case string(orgOfKey(k)) != string(id):
+			return errRecord
+		case kindOfKey(k) == keyRebuild:
+			rebuild[lastNumber(k)] = true
+		case !isIndexKey(id, k): // an older node of a cluster exports the index too
+			_ = b.Set(k, value, nil)
+		}
+		if b.Len() < 2<<20 {
+			return nil
+		}
+		full := b
+		b = s.db.NewBatch()
+		return errors.Join(s.needRoom(), s.commit(full, pebble.Sync))
+	})
+	if err != nil {
+		return err
+	}
+	return s.commit(b, pebble.Sync)
 }

@@ -30,7 +30,7 @@ type Sealer interface {
 	Open(dst, sealed, additional []byte) ([]byte, error)
 }
 
-// Options say where a Store keeps its data. All but FS, Quota and Replica are required.
+// Options say where a Store keeps its data. All but FS, Quota, MaxChannels and Replica are required.
 type Options struct {
 	Dir     string
 	FS      vfs.FS // nil: the disk
@@ -40,6 +40,9 @@ type Options struct {
 	Aside   string                        // the folder that damaged files are moved to
 	Damaged func(corruption.Report) error // is told of each during Open
 	Replica Replica                       // if not nil, it is used instead of a store in Dir
+
+	// MaxChannels returns how many channels an organisation may have. If it is nil, that is MaxPerOrg.
+	MaxChannels func(context.Context, auth.OrgID) (int64, error)
 }
 
 // A Replica is a store that a cluster replicates and this node leads.
@@ -55,6 +58,9 @@ type Store struct {
 	db        *pebble.DB
 	witness   *dbrepair.Witness
 	unflushed atomic.Int64 // bytes of all journals
+	cached    atomic.Int64 // bytes of all caches
+	cacheSize int64        // the bound on cached
+	stageFrom int64        // the channels from which an organisation has runs
 
 	life context.Context // ends when the store fails
 	stop context.CancelCauseFunc
@@ -79,7 +85,11 @@ func Open(o Options) (*Store, error) {
 	if o.Quota == nil {
 		o.Quota = func(context.Context, auth.OrgID) (int64, error) { return math.MaxInt64, nil }
 	}
+	if o.MaxChannels == nil {
+		o.MaxChannels = func(context.Context, auth.OrgID) (int64, error) { return MaxPerOrg, nil }
+	}
 	s := &Store{options: o, orgs: map[auth.OrgID]*org{}, opened: stamps.Add(1), changed: map[auth.OrgID]dayStamps{}}
+	s.cacheSize, s.stageFrom = defaultCache, defaultStageFrom
 	s.life, s.stop = context.WithCancelCause(context.Background())
 	if o.Replica != nil {
 		s.db = o.Replica.DB()
@@ -89,7 +99,7 @@ func Open(o Options) (*Store, error) {
 	s.witness = dbrepair.NewWitness(guard, o.Dir, orgOfKey)
 	options := StoreOptions()
 	options.FS, options.Logger = s.witness, logger{s}
-	err := repair(o)
+	plan, err := repair(o)
 	if err == nil {
 		s.db, err = pebble.Open(o.Dir, options)
 	}
@@ -97,6 +107,15 @@ func Open(o Options) (*Store, error) {
 		return nil, fmt.Errorf("open history in %s: %w; if it is damaged, restore a backup or move this folder away", o.Dir, err)
 	}
 	guard.Arm()
+	if len(plan.Findings) == 0 {
+		return s, nil
+	}
+	if err := s.discardIndexes(); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	if err := plan.Done(); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
 	return s, nil
 }
 
@@ -111,14 +130,14 @@ func StoreOptions() *pebble.Options {
 	return options
 }
 
-// repair needs no pass over the data afterwards: every record stands by itself.
-func repair(o Options) error {
+// repair replaces and reports damaged files. Every record stands by itself, except those of the indexes.
+func repair(o Options) (*dbrepair.Plan, error) {
 	plan, err := dbrepair.Inspect(o.FS, o.Dir)
 	if err != nil {
-		return err
+		return plan, err
 	}
 	if err := plan.Repair(o.Aside); err != nil || len(plan.Findings) == 0 {
-		return err
+		return plan, err
 	}
 	for _, f := range plan.Findings {
 		r := corruption.Report{File: o.FS.PathJoin(o.FS.PathBase(o.Dir), f.File), Problem: f.Problem, To: f.To}
@@ -133,10 +152,10 @@ func repair(o Options) error {
 			r.Losses = []corruption.Loss{{What: "possibly readings of the history"}}
 		}
 		if err := o.Damaged(r); err != nil {
-			return err
+			return plan, err
 		}
 	}
-	return plan.Done()
+	return plan, nil
 }
 
 func (s *Store) fail(cause error) {
@@ -228,6 +247,7 @@ func (s *Store) Drop(id auth.OrgID) error {
 	s.mu.Unlock()
 	if o != nil {
 		s.unflushed.Add(-o.unflushed.Swap(0))
+		s.cached.Add(-o.cached.Swap(0))
 	}
 	b := s.db.NewBatch()
 	return errors.Join(b.DeleteRange(key(id, 0), key(id, keyEnd), nil), s.commit(b, pebble.Sync))

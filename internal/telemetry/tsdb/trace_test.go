@@ -49,7 +49,8 @@ func TestTracesOfShuffledReadingsSurviveExpiryAndRebuild(t *testing.T) {
 	}
 	for _, keep := range coarser {
 		must(t, s.Expire(t.Context(), "a", keep, time.UnixMilli(110*day)))
-		must(t, s.with(t.Context(), "a", func(o *org) error { return o.rewrite(t.Context(), o.all(), rebuildHours) }))
+		o := s.orgs["a"]
+		must(t, o.rewrite(t.Context(), []int64{o.sources[celsius.Source][0].id}, rebuildHours))
 		if got := tracesByDay(t, s); !slices.Equal(got, []Trace{want}) {
 			t.Errorf("%v: got %+v, want %+v", keep, got, want)
 		}
