@@ -25,6 +25,8 @@ type Limits struct {
 	Org  quota.Limits
 	Kind quota.Limits
 	Type quota.Limits
+	// Grown has the defaults that have grown with the organisation's devices.
+	Grown quota.Limits
 	// HideUsage says that the caller is limited to groups, and so may not see how much the
 	// organisation, a kind or a type uses: that counts the messages of other groups.
 	HideUsage bool
@@ -32,7 +34,7 @@ type Limits struct {
 
 // Effective returns what holds where base holds for everybody.
 func (l Limits) Effective(base quota.Limits) quota.Limits {
-	return l.Type.Over(l.Kind).Under(l.Org.Over(base))
+	return l.Type.Over(l.Kind).Under(l.Org.Over(l.Grown.Over(base)))
 }
 
 // The kinds of clients that limits can be set for. No device type has such a name.
@@ -80,7 +82,21 @@ func (r *Service) shownLimits(ctx context.Context, a iam.Actor, k iam.LimitKey) 
 	l, err := store.Read(ctx, r.core, func(tx *store.Tx) (Limits, error) {
 		return readBoth(ctx, tx, k)
 	})
+	if err != nil {
+		return Limits{}, err
+	}
 	l.HideUsage = h.Limited
+	if l.HideUsage { // a grown default tells the number of devices
+		return l, nil
+	}
+	return r.withGrown(ctx, k, l)
+}
+
+// withGrown completes the limits of a whole organisation.
+func (r *Service) withGrown(ctx context.Context, k iam.LimitKey, l Limits) (_ Limits, err error) {
+	if k.Type == "" {
+		l.Grown, err = r.grown(ctx, k.Org)
+	}
 	return l, err
 }
 
@@ -156,7 +172,10 @@ func (r *Service) PresetLimits(ctx context.Context, a iam.Actor, org auth.OrgID,
 		}
 		return e, err
 	})
-	return now, err
+	if err != nil {
+		return Limits{}, err
+	}
+	return r.withGrown(ctx, iam.LimitKey{Org: org}, now)
 }
 
 // PresetLimits sets the limits of a preset, and tells in detail what they are and were.
@@ -200,7 +219,7 @@ func (r *Service) setLimits(ctx context.Context, a iam.Actor, k iam.LimitKey, ch
 	if err != nil {
 		return Limits{}, err
 	}
-	return now, nil
+	return r.withGrown(ctx, k, now)
 }
 
 // changeLimits changes what is set for what k names.

@@ -3,6 +3,8 @@
 package limits
 
 import (
+	"sync"
+
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
@@ -11,17 +13,19 @@ import (
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
 type Service struct {
-	core   *iam.Core
-	access *access.Guard
-	base   quota.Limits // the installation's limits
+	core       *iam.Core
+	access     *access.Guard
+	base       quota.Limits // the installation's limits
+	configured quota.Limits // those of base that were given
 
+	counts   sync.Map // auth.OrgID to its deviceCount
 	cached   limitCache
 	requests ratelimit.Limiter[requestKey] // to the APIs
 }
 
 // New returns a Service that works on the store of c.
-func New(c *iam.Core, access *access.Guard, base quota.Limits) *Service {
-	r := &Service{core: c, access: access, base: base}
+func New(c *iam.Core, access *access.Guard, configured quota.Limits) *Service {
+	r := &Service{core: c, access: access, base: configured.Over(quota.Defaults()), configured: configured}
 	c.OnChange(r.forget)
 	return r
 }

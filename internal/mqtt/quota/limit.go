@@ -52,6 +52,7 @@ const (
 	OrgArtifactBytes
 	OrgRequestRate
 	OrgHistoryBytes
+	OrgHistoryChannels
 
 	count
 )
@@ -165,6 +166,9 @@ var table = [count]struct {
 	OrgHistoryBytes: {"org.history_bytes", 100 * gib, kib, 100_000 * gib,
 		"bytes of stored readings and their aggregates",
 		"new readings are left out, with an alert; events are still delivered, and alarms still see them"},
+	OrgHistoryChannels: {"org.history_channels", 1_000_000, 1, 1_000_000_000,
+		"channels in the history, of all devices and topics together",
+		"new channels are left out, with an alert; existing ones keep recording"},
 }
 
 // All returns all limits, in the order of the table.

@@ -31,6 +31,9 @@ func TestReference(t *testing.T) {
 			listed++
 			least, most := limit.Range()
 			value := withUnit(limit.Default())
+			if growth := limit.Growth(); growth != "" {
+				value += ", or " + growth + " if that is more"
+			}
 			allowed := fmt.Sprintf("%d to %d", least, most)
 			if limit == quota.ClientQueueFull {
 				value = reftest.Code(fmt.Sprint(quota.Defaults().Value(limit)))

@@ -50,6 +50,8 @@ var rules = []About{
 	{"edge.invalid", "A device cannot get its fleet's configuration", Medium, "It keeps what it runs. Set its variables with keepmq edge variables set."},
 	{"edge.rollback", "An edge configuration was rolled back", Medium, "The device runs its previous version. Correct the configuration and send it again."},
 	{"edge.sensor", "A sensor cannot be read", Medium, "The other sensors are still being read. keepmq edge status lists all problems of the device."},
+	{"limit.near", "A limit is nearly reached", Medium,
+		"See what is used with keepmq limit list, and raise the limit with keepmq limit set before it is reached."},
 	{"history.filling", "The history is nearly full", Medium,
 		"Raise the limit org.history_bytes, shorten the retention, or delete channels, before new readings are left out."},
 	{"queue.dropped", "A full queue drops messages", Medium,

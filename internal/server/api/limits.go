@@ -60,7 +60,7 @@ func (s *server) showLimits(ctx context.Context, org auth.OrgID, typ string, l l
 			delete(used, k) // that is counted by type
 		}
 		limit := Limit{Name: k.String(), About: k.About(), AtLimit: k.AtLimit(),
-			Default: s.limits.Value(k), Set: set.Value(k), Effective: holds.Value(k)}
+			Default: l.Grown.Over(s.limits).Value(k), Set: set.Value(k), Effective: holds.Value(k)}
 		if n, ok := used[k]; ok {
 			limit.Used = &n
 		}

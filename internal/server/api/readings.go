@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"math"
 	"net/http"
 	"strconv"
 	"time"
@@ -139,7 +140,7 @@ func (s *server) listChannels(ctx context.Context, actor iam.Actor, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	all, err := r.Channels(ctx, in.Device)
+	all, err := r.FirstChannels(ctx, in.Device, min(in.After, math.MaxInt/2)+in.Limit+1)
 	if err != nil {
 		return nil, err
 	}

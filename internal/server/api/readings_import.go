@@ -152,10 +152,14 @@ func (s *server) previewImport(ctx context.Context, actor iam.Actor, in *inOrgBo
 	if err != nil {
 		return nil, err
 	}
+	limit, err := s.history.MaxChannels(ctx, in.org())
+	if err != nil {
+		return nil, err
+	}
 	out := ImportPreview{
 		Devices:     make([]DeviceCapacity, len(sources)),
 		Available:   available,
-		Limit:       tsdb.MaxPerOrg,
+		Limit:       int(limit),
 		DeviceLimit: tsdb.MaxPerSource,
 	}
 	for i, c := range sources {

@@ -48,7 +48,7 @@ func checkCapacity(ctx context.Context, r *remote, all map[string][]string) (sta
 			}
 		}
 		if total > preview.Available {
-			return nil, hint(remedy, "the file has too many new channels: an organisation may have %d, and this one has room for %d more",
+			return nil, hint(remedy, "the file has too many new channels: the limit org.history_channels is %d, and the organisation has room for %d more",
 				preview.Limit, preview.Available)
 		}
 	}

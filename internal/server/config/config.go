@@ -203,7 +203,7 @@ func Default() Config {
 			MaxSessionExpiry: 30 * 24 * time.Hour,
 			DrainTime:        10 * time.Second,
 		},
-		Limits: quota.Defaults(),
+		Limits: quota.FixedDefaults(),
 		CA:     CA{Listen: ":8884", Keys: Sealed},
 		HTTPS:  HTTPS{Listen: ":8443"},
 		Log:    Log{Level: slog.LevelInfo, Format: "text"},
@@ -341,6 +341,9 @@ func (c Config) Validate() error {
 	}
 	between("mqtt.max_connections", int64(c.MQTT.MaxConnections), 0, 10_000_000)
 	for _, l := range quota.All() {
+		if c.Limits.Get(l) == 0 && l.Growth() != "" {
+			continue // its default holds
+		}
 		least, most := l.Range()
 		between("limits."+l.String(), c.Limits.Get(l), least, most)
 	}

@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -67,12 +67,8 @@ func (s *server) ruleForm(r *http.Request, actor iam.Actor, f frame, rule alarm.
 		return x, optional(err)
 	}
 	// The form works without proposals, so it does not depend on the store of readings.
-	if channels, err := reader.Channels(r.Context(), ""); err == nil {
-		names := map[string]bool{}
-		for _, c := range channels {
-			names[c.Channel] = true
-		}
-		x.Channels = slices.Sorted(maps.Keys(names))
+	if fleet, err := reader.Fleet(r.Context(), selector.Selector{}); err == nil {
+		x.Channels, _ = fleet.ChannelNames(r.Context())
 		x.Channels = x.Channels[:min(len(x.Channels), maxChoices)]
 	}
 	if x.Types, err = s.typesInUse(r, actor, f, reader); err != nil {

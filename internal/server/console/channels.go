@@ -2,6 +2,7 @@ package console
 
 import (
 	"maps"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
@@ -42,11 +44,8 @@ func (s *server) channels(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	if err != nil {
 		return err
 	}
-	all, err := reader.Channels(ctx, "")
+	all, err := matchingChannels(r, reader, p.Search)
 	if err != nil {
-		return err
-	}
-	if all, err = matchingChannels(r, reader, all, p.Search); err != nil {
 		return err
 	}
 	all, p.Pages = pageOfChannels(r, all)
@@ -81,11 +80,18 @@ func pageOfChannels[T any](r *http.Request, all []T) ([]T, pager) {
 	return all, pageAfter(r, next)
 }
 
-// matchingChannels keeps the channels that have each word of a search in their device, name or label.
-func matchingChannels(r *http.Request, reader *history.Reader, all []history.Channel, search string) ([]history.Channel, error) {
+// matchingChannels returns the channels that have each word of a search in their device, name or label,
+// up to the first one after the requested page.
+func matchingChannels(r *http.Request, reader *history.Reader, search string) ([]history.Channel, error) {
+	fleet, err := reader.Fleet(r.Context(), selector.Selector{})
+	if err != nil {
+		return nil, err
+	}
+	after, _ := strconv.Atoi(r.URL.Query().Get("after")) // as in pageOfChannels
+	n := min(max(after, 0), math.MaxInt/2) + channelRows + 1
 	words := strings.Fields(strings.ToLower(search))
 	if len(words) == 0 {
-		return all, nil
+		return fleet.First(r.Context(), n, nil)
 	}
 	// The devices of a type share their labels, so one channel of each name is enough to ask about.
 	kindOf := func(c history.Channel) [2]string {
@@ -93,16 +99,22 @@ func matchingChannels(r *http.Request, reader *history.Reader, all []history.Cha
 		return [2]string{typ, c.Channel}
 	}
 	examples := map[[2]string]history.Channel{}
-	for _, c := range all {
+	err = fleet.Each(r.Context(), func(c history.Channel) {
 		if reader.Table.IsDevice(c.Source) {
 			examples[kindOf(c)] = c
 		}
+	})
+	if err != nil {
+		return nil, err
 	}
 	displays, err := reader.Displays(r.Context(), slices.Collect(maps.Values(examples))...)
-	return slices.DeleteFunc(all, func(c history.Channel) bool {
+	if err != nil {
+		return nil, err
+	}
+	return fleet.First(r.Context(), n, func(c history.Channel) bool {
 		text := strings.ToLower(c.Source + " " + c.Channel + " " + displays[examples[kindOf(c)].Name].Label)
-		return slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
-	}), err
+		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
+	})
 }
 
 const typeChannelsPath = "/devices/types/channels"

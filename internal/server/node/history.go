@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -20,8 +22,9 @@ const historyFolder = "history"
 func (n *Node) openHistory() (err error) {
 	n.series, err = n.openSeries()
 	n.history = history.New(history.Config{DB: n.db, Access: n.registry.Access, Devices: n.registry.Devices, Engine: n.engine, Store: n.series, Alerts: n.alerts, Log: n.log,
-		Quota:   n.historyQuota,
-		Sighted: func(all []presence.Sighting) { n.presence.Sighted(all) },
+		Quota:       n.historyQuota,
+		MaxChannels: n.historyChannels,
+		Sighted:     func(all []presence.Sighting) { n.presence.Sighted(all) },
 		Observe: func(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) error {
 			return n.alarms.Observe(ctx, org, readings)
 		}})
@@ -42,7 +45,9 @@ func (n *Node) typeChanged(ctx context.Context, c devices.TypeChange) {
 
 func (n *Node) openSeries() (tsdb.Database, error) {
 	if p := n.peer(config.RoleHistory); p != nil {
-		return remote.NewClient(p.Dialer(linkSeries), n.ring, n.historyQuota), nil
+		client := remote.NewClient(p.Dialer(linkSeries), n.ring, n.historyQuota)
+		client.MaxChannels = n.historyChannels
+		return client, nil
 	}
 	f, dir := n.folder, n.folder.join(historyFolder)
 	var replica tsdb.Replica
@@ -50,8 +55,9 @@ func (n *Node) openSeries() (tsdb.Database, error) {
 		dir, replica = f.path, r.History()
 	}
 	s, err := tsdb.Open(tsdb.Options{Dir: dir, Replica: replica, Log: n.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
-		Quota:  n.historyQuota,
-		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return n.ring.Sealer(ctx, org) }})
+		Quota:       n.historyQuota,
+		MaxChannels: n.historyChannels,
+		Sealer:      func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return n.ring.Sealer(ctx, org) }})
 	if err != nil {
 		return nil, err
 	}
@@ -63,4 +69,19 @@ func (n *Node) historyQuota(ctx context.Context, org auth.OrgID) (int64, error) 
 	own, err := n.registry.Limits.Limits(ctx, org, "")
 	limits := own.Over(n.config.Limits.Over(quota.Defaults()))
 	return limits.Get(quota.OrgHistoryBytes), err
+}
+
+// historyChannels returns how many channels an organisation may have.
+func (n *Node) historyChannels(ctx context.Context, org auth.OrgID) (int64, error) {
+	limits, err := n.registry.Limits.Effective(ctx, org)
+	return limits.Get(quota.OrgHistoryChannels), err
+}
+
+// followDisk sets the limits whose defaults depend on the disk, unless the configuration has them.
+func (n *Node) followDisk() {
+	disk, err := vfs.Default.GetDiskUsage(n.folder.path)
+	if err != nil {
+		return // not every file system can tell
+	}
+	n.config.Limits = n.config.Limits.Over(quota.ForDisk(disk.TotalBytes))
 }

@@ -237,6 +237,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	if err := n.openAuthority(ctx); err != nil {
 		return err
 	}
+	n.followDisk()
 	n.ca.PublishAt(n.statusURL())
 	c := registry.Config{DB: n.db, Ring: n.ring, Issuer: n.ca, Log: n.log, Limits: n.config.Limits, Domain: n.config.Domain, Names: slices.Concat(n.config.Names, n.config.TLS.ACME.Names),
 		CertificatesChanged: func(ctx context.Context) error { return n.certificates.Changed(ctx) },
@@ -428,6 +429,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("state", func() error { return n.keepStore(ctx) })
 	part("certificate", func() error { n.keepCertificate(ctx); return nil })
 	part("server certificates", func() error { n.certificates.Run(ctx); return nil })
+	part("limits", func() error { n.watchLimits(ctx); return nil })
 	part("janitor", func() error { n.homes.Run(ctx); return nil })
 	part("device management", func() error { n.manage.Run(ctx); return nil })
 	part("services", func() error { n.services.Run(ctx); return nil })

@@ -164,7 +164,7 @@ func (r *Role) openBroker(ctx context.Context) error {
 func (r *Role) openHistory() error {
 	f, server := r.folder, new(seriesremote.Server)
 	db, err := tsdb.Open(tsdb.Options{Dir: f.join(historyFolder), Log: r.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
-		Sealer: server.Sealer, Quota: server.Quota})
+		Sealer: server.Sealer, Quota: server.Quota, MaxChannels: server.MaxChannels})
 	if err != nil {
 		return err
 	}

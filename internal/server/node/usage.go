@@ -6,9 +6,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/integration/quickstart"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/server/usage"
 )
 
@@ -28,24 +30,43 @@ func (n *Node) usage(ctx context.Context, org auth.OrgID, typ string) (map[quota
 	if err != nil {
 		return nil, err
 	}
-	recorded, err := n.series.Bytes(ctx, org)
+	recorded, channels, err := n.historyUsage(ctx, org)
 	if err != nil && errs.CodeOf(err) != errs.Unavailable { // the rest is of use while the history role is away
 		return nil, err
 	}
 	return map[quota.Limit]int64{
-		quota.OrgConnections:   u.Connections,
-		quota.OrgMessageRate:   u.Rate.Messages,
-		quota.OrgByteRate:      u.Rate.Bytes,
-		quota.OrgSessions:      kept.Persistent,
-		quota.OrgSubscriptions: kept.Subscriptions,
-		quota.OrgQueue:         kept.Queued,
-		quota.OrgQueueBytes:    kept.QueuedBytes,
-		quota.OrgRetained:      kept.Retained,
-		quota.OrgRetainedBytes: kept.RetainedBytes,
-		quota.OrgWillBytes:     u.WillBytes,
-		quota.OrgArtifactBytes: stored,
-		quota.OrgHistoryBytes:  recorded,
+		quota.OrgConnections:     u.Connections,
+		quota.OrgMessageRate:     u.Rate.Messages,
+		quota.OrgByteRate:        u.Rate.Bytes,
+		quota.OrgSessions:        kept.Persistent,
+		quota.OrgSubscriptions:   kept.Subscriptions,
+		quota.OrgQueue:           kept.Queued,
+		quota.OrgQueueBytes:      kept.QueuedBytes,
+		quota.OrgRetained:        kept.Retained,
+		quota.OrgRetainedBytes:   kept.RetainedBytes,
+		quota.OrgWillBytes:       u.WillBytes,
+		quota.OrgArtifactBytes:   stored,
+		quota.OrgHistoryBytes:    recorded,
+		quota.OrgHistoryChannels: channels,
 	}, nil
+}
+
+func (n *Node) historyUsage(ctx context.Context, org auth.OrgID) (bytes, channels int64, err error) {
+	bytes, err = n.series.Bytes(ctx, org)
+	if err != nil {
+		return 0, 0, err
+	}
+	channels, err = n.series.Channels(ctx, org)
+	return bytes, channels, err
+}
+
+// watchLimits alerts organisations that come near a limit, until ctx ends.
+func (n *Node) watchLimits(ctx context.Context) {
+	warn := func(ctx context.Context, org auth.OrgID, limit quota.Limit, summary string) error {
+		return n.alerts.Raise(ctx, alert.Alert{Org: org, Rule: "limit.near", Subject: limit.String(), Summary: summary})
+	}
+	watch := limits.Watch{Limits: n.registry.Limits, Usage: n.usage, Warn: warn}
+	watch.Run(ctx, n.log)
 }
 
 // clientUsage returns how much of its limits one device, API key or MQTT user uses now.

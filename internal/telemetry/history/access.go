@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strings"
 
@@ -65,12 +66,9 @@ func (s *Service) mayManage(ctx context.Context, a iam.Actor, org auth.OrgID) er
 	return s.Access.May(ctx, a, org, rbac.EventReceive, rbac.WholeOrg)
 }
 
-// devices returns the devices within reach that have an ID or, with "", all of them.
+// devices returns the devices within reach that have an ID.
 func (r *Reader) devices(ctx context.Context, id string) (all []string, err error) {
-	query, args := records.DeviceNames+`AND `, []any{r.org}
-	if id != "" {
-		query, args = query+`d.id = $2 AND `, append(args, id)
-	}
+	query, args := records.DeviceNames+`AND d.id = $2 AND `, []any{r.org, id}
 	where, args := r.reach.Where("d", args)
 	all, err = store.Column[string](store.ForOrg(ctx, string(r.org)), r.s.DB, query+where, args...)
 	slices.Sort(all)
@@ -138,23 +136,19 @@ type Channel struct {
 	r *Reader
 }
 
-// Channels returns the sorted channels of a source or, with "", all within reach.
+// Channels returns the sorted channels of a source or, with "", all within reach. The latter takes
+// memory for every channel, which the queries of a Fleet do not.
 func (r *Reader) Channels(ctx context.Context, source string) (all []Channel, err error) {
-	var within []string
-	limited := source == "" && r.All() != nil
-	if limited {
-		within, err = r.devices(ctx, "")
-	} else if source != "" {
-		source, err = r.Source(ctx, source)
+	if source == "" {
+		return r.FirstChannels(ctx, "", math.MaxInt)
 	}
+	source, err = r.Source(ctx, source)
 	if err != nil {
 		return nil, err
 	}
 	names, err := r.s.Store.Names(ctx, r.org, source)
 	for _, name := range names {
-		if _, ok := slices.BinarySearch(within, name.Source); ok || !limited {
-			all = append(all, Channel{name, r})
-		}
+		all = append(all, Channel{name, r})
 	}
 	return all, err
 }

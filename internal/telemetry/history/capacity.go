@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam"
@@ -33,7 +34,11 @@ func (s *Service) Capacity(
 	if err != nil {
 		return nil, 0, err
 	}
-	names, err := s.Store.Names(ctx, org, "")
+	limit, err := s.MaxChannels(ctx, org)
+	if err != nil {
+		return nil, 0, err
+	}
+	used, err := s.Store.Channels(ctx, org)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -41,29 +46,31 @@ func (s *Service) Capacity(
 	if err != nil {
 		return nil, 0, err
 	}
-	exists := make(map[tsdb.Name]bool, len(names))
-	used := map[string]int{}
-	for _, name := range names {
-		exists[name] = true
-		used[name.Source]++
-	}
 	for _, w := range wanted {
 		source, err := r.Source(ctx, w.Source)
 		if err != nil {
 			return nil, 0, err
 		}
-		c := SourceCapacity{Source: source, Available: tsdb.MaxPerSource - used[source]}
+		names, err := s.Store.Names(ctx, org, source)
+		if err != nil {
+			return nil, 0, err
+		}
+		c := SourceCapacity{Source: source, Available: tsdb.MaxPerSource - len(names)}
 		typ, _, _ := strings.Cut(source, ":")
 		for _, channel := range w.Channels {
 			if m := meanings[typ].Of(channel); m != nil && r.Table.IsDevice(source) {
 				converted := m.Scales() || len(m.Missing) > 0
 				c.Stated = append(c.Stated, readingfile.Statement{Device: w.Source, Channel: channel, Kind: m.Kind, Converted: converted})
 			}
-			if !exists[tsdb.Name{Source: source, Channel: channel}] {
+			if _, exists := slices.BinarySearchFunc(names, channel, compareChannel); !exists {
 				c.New++
 			}
 		}
 		sources = append(sources, c)
 	}
-	return sources, tsdb.MaxPerOrg - len(names), nil
+	return sources, int(max(limit-used, 0)), nil
+}
+
+func compareChannel(name tsdb.Name, channel string) int {
+	return strings.Compare(name.Channel, channel)
 }

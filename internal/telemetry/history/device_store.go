@@ -130,3 +130,58 @@ func (s deviceStore) Delete(ctx context.Context, org auth.OrgID, name tsdb.Name)
 	name.Source, _ = storedName(lineages, name.Source)
 	return s.Database.Delete(ctx, org, name)
 }
+
+// show gives the sources of some items their shown names, and removes those that nobody may see.
+func show[T any](lineages *devices.Lineages, items []T, sourceOf func(*T) *string) []T {
+	if lineages.Empty() {
+		return items
+	}
+	shown := items[:0]
+	for i := range items {
+		source := sourceOf(&items[i])
+		if name, visible := shownName(lineages, *source); visible {
+			*source = name
+			shown = append(shown, items[i])
+		}
+	}
+	return shown
+}
+
+// EachName implements tsdb.Database.
+func (s deviceStore) EachName(ctx context.Context, org auth.OrgID, fn func([]tsdb.Name) error) error {
+	lineages, err := s.devices.Lineages(ctx, org)
+	if err != nil {
+		return err
+	}
+	return s.Database.EachName(ctx, org, func(some []tsdb.Name) error {
+		return fn(show(lineages, some, func(n *tsdb.Name) *string { return &n.Source }))
+	})
+}
+
+// Latest implements tsdb.Database.
+func (s deviceStore) Latest(ctx context.Context, org auth.OrgID, channel string, fn func([]tsdb.Latest) error) error {
+	lineages, err := s.devices.Lineages(ctx, org)
+	if err != nil {
+		return err
+	}
+	return s.Database.Latest(ctx, org, channel, func(some []tsdb.Latest) error {
+		return fn(show(lineages, some, func(l *tsdb.Latest) *string { return &l.Source }))
+	})
+}
+
+// Scan implements tsdb.Database.
+func (s deviceStore) Scan(ctx context.Context, org auth.OrgID, r tsdb.Range, fn func(tsdb.Name, []tsdb.Point) error) error {
+	lineages, err := s.devices.Lineages(ctx, org)
+	if err != nil {
+		return err
+	}
+	wants := r.Wants
+	r.Wants = func(stored string) bool {
+		source, visible := shownName(lineages, stored)
+		return visible && (wants == nil || wants(source))
+	}
+	return s.Database.Scan(ctx, org, r, func(name tsdb.Name, points []tsdb.Point) error {
+		name.Source, _ = shownName(lineages, name.Source)
+		return fn(name, points)
+	})
+}

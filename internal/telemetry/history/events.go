@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-const tooManyChannels = "New channels are not recorded: a device may have 2,000, and an organisation 200,000. Existing channels keep recording. " +
-	"Keep changing values out of field names, and make room with keepmq history delete."
+const tooManyChannels = "New channels are not recorded: a device may have 2,000, and an organisation as many as org.history_channels. " +
+	"Existing channels keep recording. Keep changing values out of field names, then raise the limit or use keepmq history delete."
 
 // A batch is what the recorder stores in one commit.
 type batch struct {

@@ -174,7 +174,7 @@ func TestCSVExportAllocatesLittle(t *testing.T) {
 }
 
 func TestImportAllowsAColumnForEachChannel(t *testing.T) {
-	if readingfile.MaxChannelColumns != tsdb.MaxPerSource || readingfile.MaxChannels != tsdb.MaxPerOrg {
+	if readingfile.MaxChannelColumns != tsdb.MaxPerSource || readingfile.MaxChannels > tsdb.MaxPerOrg {
 		t.Errorf("a file may have %d channels, and a device %d", readingfile.MaxChannelColumns, tsdb.MaxPerSource)
 	}
 }

@@ -26,7 +26,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A Config is what a Service works with. All fields are required except Sighted.
+// A Config is what a Service works with. All fields are required except MaxChannels and Sighted.
 type Config struct {
 	DB      store.DB
 	Access  access.Checker
@@ -37,6 +37,8 @@ type Config struct {
 	Log     *slog.Logger
 	// Quota returns the bytes that an organisation may use, as Store has been told.
 	Quota func(context.Context, auth.OrgID) (int64, error)
+	// MaxChannels is as in tsdb.Options.
+	MaxChannels func(context.Context, auth.OrgID) (int64, error)
 	// Observe sees readings from events before they are stored. After an error or
 	// a crash it sees them again. It may use the slice until the Watcher's Stored returns.
 	Observe func(context.Context, auth.OrgID, []tsdb.Reading) error
@@ -66,6 +68,9 @@ type Service struct {
 
 // New returns a Service. Start it before clients connect, then call Run.
 func New(c Config) *Service {
+	if c.MaxChannels == nil {
+		c.MaxChannels = func(context.Context, auth.OrgID) (int64, error) { return tsdb.MaxPerOrg, nil }
+	}
 	c.Store = deviceStore{c.Store, c.Devices}
 	c.Devices.OnSetAside(setAsideUnits)
 	s := &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 )
@@ -140,16 +141,16 @@ func (x *notice) alert(key noticeKey) alert.Alert {
 	return a
 }
 
-// warnIfFilling raises an alert if an organisation has used nine tenths of its quota.
+// warnIfFilling raises an alert if an organisation has used most of its quota.
 func (s *Service) warnIfFilling(ctx context.Context, org auth.OrgID) error {
-	quota, err := s.Quota(ctx, org)
+	limit, err := s.Quota(ctx, org)
 	if err != nil {
 		return err
 	}
 	used, err := s.Store.Bytes(ctx, org)
-	if err != nil || used < quota/10*9 {
+	if err != nil || float64(used)*100 < float64(limit)*quota.NearPercent {
 		return err
 	}
-	summary := fmt.Sprintf("The history takes %d of the %d bytes that the limit org.history_bytes allows.", used, quota)
+	summary := fmt.Sprintf("The history takes %d of the %d bytes that the limit org.history_bytes allows.", used, limit)
 	return s.Alerts.Raise(ctx, alert.Alert{Org: org, Rule: "history.filling", Subject: wholeHistory, Summary: summary})
 }

@@ -40,6 +40,7 @@ type recording struct {
 	*Service
 	t     *testing.T
 	local engine.Engine
+	base  *registrytest.Fixture
 	quota atomic.Int64
 	acks  sync.WaitGroup
 }
@@ -52,6 +53,7 @@ func newRecording(t *testing.T, remote bool) *recording {
 	root := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 	ctx := t.Context()
 	base := registrytest.New(t)
+	h.base = base
 	db, log, ring := base.DB, base.Log, base.Ring
 	r := base.Registry
 	_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: recordedOrg, Profile: records.ProfilePlain})

@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"hash/maphash"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -14,12 +16,18 @@ import (
 )
 
 const (
-	// saveUnitsEvery bounds how often an organisation's events can cause a write to the database.
+	// saveUnitsEvery bounds how often an organisation's events can cause a write to the database,
+	// unless more units wait than one write takes.
 	saveUnitsEvery = 2 * time.Second
 	// retryUnitsAfter keeps a database that is away from slowing the recording.
 	retryUnitsAfter = 30 * time.Second
 	saveUnitsWithin = 2 * time.Second
 	unitsPerWrite   = 1000 // a new one takes two statements
+	// backlogPause is how many times as long as a write took the next one waits, while there is a backlog.
+	backlogPause = 4
+	// maxPendingUnits is how many units may wait before the recording waits for them.
+	maxPendingUnits = 200_000
+	maxSavedUnits   = 7_000_000 // about 150 MB
 )
 
 // pendingUnits are the units that events have named and the database may lack. Those
@@ -27,10 +35,52 @@ const (
 type pendingUnits struct {
 	byChannel map[tsdb.Name]string
 	next      time.Time // no write before this
+	failed    bool      // the last write
+
+	// saved has hashes of the channels and units that were written during a backlog. Without it, a large
+	// fleet would repeat its units faster than they can be compared with the database.
+	saved   map[uint64]uint64
+	deleted atomic.Bool // the database has lost a unit that saved may have
+}
+
+var unitSeed = maphash.MakeSeed()
+
+// savedKey returns the key of a channel in saved. A later device with the same id has another.
+func (r *recorder) savedKey(name tsdb.Name) uint64 {
+	name.Source, _ = storedName(r.lineages, name.Source)
+	return maphash.Comparable(unitSeed, name)
+}
+
+// isSaved reports whether the database is known to have a unit. If not, it forgets the channel.
+func (r *recorder) isSaved(name tsdb.Name, unit string) bool {
+	if r.units.deleted.Swap(false) {
+		r.units.saved = nil
+	}
+	if len(r.units.saved) == 0 {
+		return false
+	}
+	key := r.savedKey(name)
+	if r.units.saved[key] == maphash.String(unitSeed, unit) {
+		return true
+	}
+	delete(r.units.saved, key)
+	return false
+}
+
+func (r *recorder) noteSaved(name tsdb.Name, unit string) {
+	if r.units.saved == nil {
+		r.units.saved = map[uint64]uint64{}
+	}
+	if len(r.units.saved) < maxSavedUnits {
+		r.units.saved[r.savedKey(name)] = maphash.String(unitSeed, unit)
+	}
 }
 
 // noteUnit remembers the unit of a channel that exists.
 func (r *recorder) noteUnit(name tsdb.Name, unit string) {
+	if r.isSaved(name, unit) {
+		return
+	}
 	if len(r.units.byChannel) == 0 {
 		r.units.byChannel = map[tsdb.Name]string{}
 		time.AfterFunc(time.Until(r.units.next), r.consumer.Wake)
@@ -50,14 +100,24 @@ func (r *recorder) reportOtherUnit(name tsdb.Name, before, after string) {
 
 // saveUnits writes pending units if that is due.
 func (r *recorder) saveUnits(ctx context.Context) {
-	if len(r.units.byChannel) == 0 || time.Now().Before(r.units.next) {
-		return
+	if len(r.units.byChannel) > 0 && !time.Now().Before(r.units.next) {
+		r.writeUnits(ctx)
 	}
+	for len(r.units.byChannel) > maxPendingUnits && !r.units.failed {
+		time.Sleep(time.Until(r.units.next) / backlogPause) // other writers get half of the time
+		r.writeUnits(ctx)
+	}
+}
+
+// writeUnits makes one write, and sets the time of the next.
+func (r *recorder) writeUnits(ctx context.Context) {
+	start, backlog := time.Now(), len(r.units.byChannel) > unitsPerWrite
 	var some []tsdb.Name
 	for name := range r.units.byChannel {
-		if len(some) < unitsPerWrite {
-			some = append(some, name)
+		if len(some) == unitsPerWrite {
+			break
 		}
+		some = append(some, name)
 	}
 	limited, cancel := context.WithTimeout(ctx, saveUnitsWithin)
 	defer cancel()
@@ -82,12 +142,19 @@ func (r *recorder) saveUnits(ctx context.Context) {
 		return nil
 	})
 	pause := saveUnitsEvery
+	if backlog {
+		pause = min(pause, backlogPause*time.Since(start))
+	}
+	r.units.failed = err != nil
 	if err != nil {
 		r.s.try(ctx, "store the units of "+string(r.org), err)
 		pause, some = retryUnitsAfter, nil
 	}
 	for _, name := range some {
 		r.reportOtherUnit(name, replaced[name], r.units.byChannel[name])
+		if backlog {
+			r.noteSaved(name, r.units.byChannel[name])
+		}
 		delete(r.units.byChannel, name)
 	}
 	r.units.next = time.Now().Add(pause)
@@ -125,6 +192,9 @@ func readUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, source string)
 
 // deleteUnits forgets the unit of a channel or, if its name is empty, those of a source.
 func (s *Service) deleteUnits(ctx context.Context, org auth.OrgID, name tsdb.Name) error {
+	if r, running := s.running.Load(org); running {
+		defer r.(*recorder).units.deleted.Store(true)
+	}
 	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		const query = `DELETE FROM channel_unit WHERE org = $1 AND source = $2 AND (channel = $3 OR $3 = '')`
 		return store.Exec(ctx, tx, query, org, name.Source, name.Channel)

@@ -75,11 +75,18 @@ type directory struct {
 // begin starts a batch. It forgets all that a failed batch or a deletion may have made wrong.
 func (dir *directory) begin() {
 	deletions := dir.s.Devices.Deletions()
-	if dir.devices == nil || deletions != dir.deletions || len(dir.changed) > 0 || len(dir.devices) > maxCached {
+	if dir.devices == nil || deletions != dir.deletions || len(dir.changed) > 0 {
 		dir.deletions, dir.devices, dir.counts = deletions, map[deviceKey]*device{}, map[string]*census{}
 		dir.missing, dir.changed = map[deviceKey]bool{}, map[*device]*change{}
 	}
 	clear(dir.missing)
+	// Evicting at random keeps some hits when a larger fleet reports in turn.
+	for key := range dir.devices {
+		if len(dir.devices) <= maxCached {
+			break
+		}
+		delete(dir.devices, key)
+	}
 }
 
 func (dir *directory) view(ctx context.Context, fn func(*store.Tx) error) error {

@@ -2,6 +2,7 @@ package reading
 
 import (
 	"encoding/json"
+	"hash/maphash"
 	"math"
 	"slices"
 	"strconv"
@@ -30,27 +31,42 @@ type Clock struct {
 	arrived int64   // Unix milliseconds
 }
 
-// maxClocks bounds the sources that Clocks remembers.
-const maxClocks = 200_000
+// maxClocks bounds the sources that Clocks remembers, to about 100 MB.
+const maxClocks = 2_000_000
+
+var clockSeed = maphash.MakeSeed()
 
 // Clocks remembers the Clock of each source whose times are wrong. The zero value is empty.
-type Clocks struct{ of map[string]Clock }
+type Clocks struct {
+	of map[uint64]Clock // by the hash of the source
+}
 
 // Parse is ParseEvent with the clock of a source.
 func (c *Clocks) Parse(source string, m Message) Event {
-	m.Clock = c.of[source]
+	key := maphash.String(clockSeed, source)
+	m.Clock = c.of[key]
 	e := ParseEvent(m)
 	switch e.Clock {
 	case m.Clock:
 	case Clock{}:
-		delete(c.of, source)
+		delete(c.of, key)
 	default:
-		if c.of == nil || len(c.of) > maxClocks {
-			c.of = map[string]Clock{} // sources that still send are known again with their next event
-		}
-		c.of[source] = e.Clock
+		c.remember(key, e.Clock)
 	}
 	return e
+}
+
+func (c *Clocks) remember(key uint64, clock Clock) {
+	if c.of == nil {
+		c.of = map[uint64]Clock{}
+	}
+	if len(c.of) >= maxClocks {
+		for other := range c.of { // any one; it is known again with its next event
+			delete(c.of, other)
+			break
+		}
+	}
+	c.of[key] = clock
 }
 
 // maxUptimeLead is how much more than the time between their arrivals two uptimes may differ,

@@ -23,7 +23,7 @@ const (
 	// MaxChannelColumns is how many columns with readings a file may have. It equals the
 	// number of channels that a device may have.
 	MaxChannelColumns = 2000
-	// MaxChannels is how many channels a file may have. It equals the limit of an organisation.
+	// MaxChannels is how many channels a file may have.
 	MaxChannels = 200_000
 
 	maxNameBytes     = 64 << 20        // of all devices and channels
@@ -318,7 +318,7 @@ func (s *surveyor) addRow(r *row) error {
 		}
 	}
 	if s.columns > MaxChannels || s.nameBytes > maxNameBytes {
-		return mistake("%s: the file has too many channels: an organisation may have %d, with names of up to 200 bytes; remove channels from the file",
+		return mistake("%s: the file has too many channels: one file may have %d, with names of up to 200 bytes; split the file by device",
 			r.Place, MaxChannels)
 	}
 	return nil

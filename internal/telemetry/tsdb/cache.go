@@ -47,6 +47,7 @@ func (o *org) trimCache() {
 		if fits() {
 			return
 		}
+		clear(o.buckets)
 		o.cacheSource(source, nil)
 	}
 	for number, h := range o.heads {
@@ -58,4 +59,41 @@ func (o *org) trimCache() {
 			delete(o.heads, number)
 		}
 	}
+}
+
+// prefetchWindow is how many readings prefetch takes. It pays from about prefetchFrom channels.
+const (
+	prefetchWindow = 160
+	prefetchFrom   = 200_000
+)
+
+// prefetch touches the memory that some readings will probably need. In a large fleet each step from a name
+// to a log misses the processor's cache. One reading's steps wait for each other, but in these short
+// loops those of different readings overlap. The result only keeps the compiler from removing them.
+func (o *org) prefetch(readings []Reading) (sum int64) {
+	sources := make([][]ref, 0, prefetchWindow)
+	for i := range readings {
+		if i == 0 || readings[i].Source != readings[i-1].Source {
+			sources = append(sources, o.sources[readings[i].Source])
+		}
+	}
+	ids := make([]int64, 0, 2*prefetchWindow)
+	for _, refs := range sources {
+		if len(ids)+len(refs) > cap(ids) {
+			return 0 // the events have few of their sources' channels
+		}
+		for _, r := range refs {
+			ids = append(ids, r.id)
+		}
+	}
+	var heads [2 * prefetchWindow]*head
+	for i, id := range ids {
+		heads[i] = o.heads[pageOf(id)]
+	}
+	for i, id := range ids {
+		if h := heads[i]; h != nil && len(h.log) > 0 {
+			sum += int64(h.tail(id)) + int64(h.log[len(h.log)-1])
+		}
+	}
+	return sum
 }

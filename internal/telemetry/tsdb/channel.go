@@ -62,9 +62,9 @@ func (d *decoder) state() state {
 	return s
 }
 
-// apply changes a channel as entries of the journal say.
-func (c *channel) apply(entries []entry) {
-	live, last := &c.live, &c.last
+// after returns what live and last are once entries are applied.
+func (c *channel) after(entries []entry) (live *entry, last *Point) {
+	live, last = &c.live, &c.last
 	for i := range entries {
 		e := &entries[i]
 		if e.arrived != 0 {
@@ -74,7 +74,14 @@ func (c *channel) apply(entries []entry) {
 			last = &e.point
 		}
 	}
-	c.live, c.last = *live, *last
+	return live, last
+}
+
+// apply changes a channel as entries of the journal say.
+func (c *channel) apply(entries []entry) {
+	live, last := c.after(entries)
+	c.live = *live
+	c.last = *last
 	if c.newest.before(last.instant()) {
 		c.newest = last.instant()
 	}

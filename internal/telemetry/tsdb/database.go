@@ -24,6 +24,7 @@ type Database interface {
 type Fleet interface {
 	Channels(ctx context.Context, id auth.OrgID) (int64, error)
 	ChannelNames(ctx context.Context, id auth.OrgID) ([]ChannelName, error)
+	EachName(ctx context.Context, id auth.OrgID, fn func([]Name) error) error
 	Latest(ctx context.Context, id auth.OrgID, channel string, fn func([]Latest) error) error
 	Scan(ctx context.Context, id auth.OrgID, r Range, fn func(Name, []Point) error) error
 }

@@ -82,7 +82,7 @@ func (e *edit) writeIndex() {
 		if refs := o.sources[source]; len(refs) == 0 {
 			e.delete(o.hashedKey(keySource, source))
 		} else {
-			e.set(o.hashedKey(keySource, source), sourceRecord(refs))
+			e.set(o.hashedKey(keySource, source), sourceRecord(source, refs))
 			o.cacheSource(source, slices.Clone(refs)) // without spare capacity
 		}
 	}

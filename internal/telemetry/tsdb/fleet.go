@@ -38,6 +38,31 @@ func (s *Store) ChannelNames(ctx context.Context, id auth.OrgID) (all []ChannelN
 	return all, err
 }
 
+// EachName calls fn with all channels of an organisation: some at a time, and in no particular order.
+// fn may change the slice, but not keep it.
+func (s *Store) EachName(ctx context.Context, id auth.OrgID, fn func([]Name) error) error {
+	var some []Name
+	return s.with(ctx, id, func(o *org) error {
+		return o.walk(ctx, "", func(_ *pebble.Iterator, p *page, _ *head) error {
+			some = some[:0]
+			for i := range p.channels {
+				some = append(some, p.channels[i].Name)
+			}
+			return fn(some)
+		})
+	})
+}
+
+// AllNames returns the sorted channels of an organisation. Unlike EachName, it takes memory for each.
+func AllNames(ctx context.Context, db Fleet, id auth.OrgID) (all []Name, err error) {
+	err = db.EachName(ctx, id, func(some []Name) error {
+		all = append(all, some...)
+		return nil
+	})
+	slices.SortFunc(all, Name.Compare)
+	return slices.Compact(all), err
+}
+
 // A Latest is the present state of one channel.
 type Latest struct {
 	Name
@@ -56,8 +81,8 @@ func (s *Store) Latest(ctx context.Context, id auth.OrgID, channel string, fn fu
 			for i := range p.channels {
 				c := &p.channels[i]
 				entries = h.entries(entries, c.id, h.tail(c.id))
-				c.apply(entries)
-				some = append(some, Latest{c.Name, c.last, c.live.arrived})
+				live, last := c.after(entries)
+				some = append(some, Latest{c.Name, *last, live.arrived})
 			}
 			return fn(some)
 		})
@@ -71,7 +96,7 @@ type Range struct {
 	Grid     Grid  // without a Step, the answer has the readings themselves
 	Limit    int   // with a Step, as in View.Aggregate, for each channel; 0: none
 	// Wants, unless it is nil, chooses the sources.
-	Wants func(source string) bool `cbor:"-"`
+	Wants func(source string) bool
 }
 
 // Scan calls fn with the points that each channel has in a Range, in no particular order of channels. A channel's
@@ -184,7 +209,10 @@ func (w *walker) capture() (err error) {
 			return errors.Join(err, w.it.Close())
 		}
 		copied := &w.heads[len(w.numbers)]
-		copied.headLog, copied.slots = h.headLog, append(copied.slots[:0], h.slots...)
+		copied.headLog, copied.slots = h.headLog, copied.slots[:0]
+		if len(h.log) > 0 {
+			copied.slots = append(copied.slots, h.slots...)
+		}
 		w.numbers, w.next = append(w.numbers, number), number+1
 	}
 	if err := w.it.Error(); err != nil {
@@ -205,7 +233,7 @@ func (w *walker) visit(ctx context.Context, fn pageVisitor) error {
 		if err != nil {
 			return err
 		}
-		if w.name != "" {
+		if w.name != "" && p.mixed {
 			p.channels = slices.DeleteFunc(p.channels, func(c channel) bool { return c.Channel != w.name })
 		}
 		if err := fn(w.it, p, &w.heads[i]); err != nil {

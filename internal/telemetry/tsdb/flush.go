@@ -204,7 +204,7 @@ func (o *org) flush(ctx context.Context) error {
 		return err
 	}
 	slices.Sort(dirty)
-	err = o.tend(ctx, dirty, func(e *edit, number int64) error { return e.flushPage(number, e.channels >= o.s.stageFrom) })
+	err = o.tend(ctx, dirty, func(e *edit, number int64) error { return e.flushPage(number, o.isLarge()) })
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -59,13 +60,15 @@ func isIndexKey(id auth.OrgID, k []byte) bool {
 	return kind >= keyPage && kind <= keyNamePage || kind == keySummary || kind == keyJournal && bytes.Equal(k, markerKey(id))
 }
 
+const hashSize = 16
+
 // hashedKey returns the key for a name. Keys are not sealed, so it has a keyed hash in place of
 // the name. The caller holds mu.
 func (o *org) hashedKey(kind byte, name string) []byte {
 	input := append(make([]byte, 0, 128), o.secret[:]...)
 	input = append(input, kind)
 	sum := sha256.Sum256(append(input, name...))
-	return append(key(o.id, kind), sum[:16]...)
+	return append(key(o.id, kind), sum[:hashSize]...)
 }
 
 // namePageKey returns the key which says that a page has channels of a name.
@@ -83,7 +86,8 @@ func findRef(refs []ref, name string) (int, bool) {
 	return slices.BinarySearchFunc(refs, name, func(r ref, name string) int { return strings.Compare(r.name.Value(), name) })
 }
 
-func sourceRecord(refs []ref) (b []byte) {
+func sourceRecord(source string, refs []ref) []byte {
+	b := appendText(make([]byte, 0, 96), source)
 	var last int64
 	for _, r := range refs {
 		b = appendText(b, r.name.Value())
@@ -98,21 +102,62 @@ func (o *org) source(source string) ([]ref, error) {
 	if refs, ok := o.sources[source]; ok {
 		return refs, nil
 	}
-	var d decoder
-	d.b, d.err = o.get(o.hashedKey(keySource, source))
-	read := make([]ref, 0, 32)
+	k := o.hashedKey(keySource, source)
+	bucket := bucketOf(k)
+	if o.buckets[bucket] {
+		return nil, nil
+	}
+	if o.isLarge() && o.s.cached.Load() < o.s.cacheSize/8*7 {
+		err := o.readBucket(bucket)
+		return o.sources[source], err
+	}
+	record, err := o.get(k)
+	if record == nil {
+		return nil, err
+	}
+	d := decoder{b: record}
+	o.readSource(&d)
+	return o.sources[source], d.err
+}
+
+// readSource caches the record of a source, unless the cache has the source. It leaves an error in d.
+func (o *org) readSource(d *decoder) {
+	source := d.text()
+	if o.sources[source] != nil {
+		return
+	}
+	refs := make([]ref, 0, 32)
 	var id int64
 	for len(d.b) > 0 {
 		name := unique.Make(d.text())
 		id += d.signed()
-		read = append(read, ref{name, id})
+		refs = append(refs, ref{name, id})
 	}
-	if d.err != nil || len(read) == 0 {
-		return nil, d.err
+	if d.err == nil {
+		o.cacheSource(source, slices.Clone(refs))
 	}
-	refs := slices.Clone(read)
-	o.cacheSource(source, refs)
-	return refs, nil
+}
+
+// A bucket has the sources whose hashes begin with the same 15 bits: about 30 of a million. Reading it costs
+// little more than reading one of them, and while the cache has all of it, a new source needs no read at all.
+func bucketOf(sourceKey []byte) uint16 {
+	return binary.BigEndian.Uint16(sourceKey[len(sourceKey)-hashSize:]) &^ 1
+}
+
+func (o *org) readBucket(bucket uint16) error {
+	it, err := o.s.db.NewIter(nil)
+	if err != nil {
+		return err
+	}
+	from := binary.BigEndian.AppendUint16(key(o.id, keySource), bucket)
+	to := binary.BigEndian.AppendUint16(key(o.id, keySource), bucket+1)
+	to = append(to, bytes.Repeat([]byte{0xff}, hashSize)...)
+	err = o.each(it, from, to, func(_ []byte, d *decoder) error {
+		o.readSource(d)
+		return nil
+	})
+	o.buckets[bucket] = err == nil
+	return errors.Join(err, it.Close())
 }
 
 // A ChannelName is a name that channels have.

@@ -83,6 +83,8 @@ func (d *decoder) nextOfKind(kind byte, e *entry) {
 // replay sorts the journal's entries into the backlogs of their pages, and returns the number of its
 // last record. It reads neither pages nor runs, so its time does not grow with the channels.
 func (o *org) replay(it *pebble.Iterator) (end int64, err error) {
+	// Two passes, as in a radix sort, each write to few enough places for the processor's cache.
+	var parts [251]backlog
 	for _, kind := range [...]byte{keyJournal4, keyJournal} {
 		err := o.each(it, key(o.id, kind, 1), key(o.id, kind+1), func(k []byte, d *decoder) error {
 			number := lastNumber(k)
@@ -91,12 +93,7 @@ func (o *org) replay(it *pebble.Iterator) (end int64, err error) {
 			var e entry
 			for len(d.b) > 0 {
 				d.nextOfKind(kind, &e)
-				h := o.heads[pageOf(e.channel)]
-				if h == nil {
-					h = &head{backlog: &backlog{}}
-					o.heads[pageOf(e.channel)] = h
-				}
-				h.backlog.append(number, &e)
+				parts[uint64(e.channel/pageSize)%uint64(len(parts))].append(number, &e)
 			}
 			return nil
 		})
@@ -104,7 +101,30 @@ func (o *org) replay(it *pebble.Iterator) (end int64, err error) {
 			return 0, err
 		}
 	}
+	for i := range parts {
+		o.distribute(parts[i].record)
+		parts[i].record = nil
+	}
 	return end, nil
+}
+
+// distribute splits a backlog that has all entries of some pages.
+func (o *org) distribute(record []byte) {
+	backlogs := map[int64]*backlog{}
+	var e entry
+	var number int64
+	d := decoder{b: record}
+	for len(d.b) > 0 {
+		number += d.signed()
+		d.next(&e)
+		b := backlogs[pageOf(e.channel)]
+		if b == nil {
+			b = &backlog{}
+			backlogs[pageOf(e.channel)] = b
+			o.heads[pageOf(e.channel)] = &head{backlog: b}
+		}
+		b.append(number, &e)
+	}
 }
 
 // storedEntries calls fn with each reading that a record of either kind of journal stores.

@@ -80,6 +80,7 @@ type org struct {
 	loaded   bool             // memory agrees with the store
 	marked   bool             // the index's marker is stored
 	sources  map[string][]ref // a cache
+	buckets  map[uint16]bool  // those of which sources has all
 	heads    map[int64]*head  // by page; a cache, except for those that are dirty
 	position uint64
 	horizon  int64
@@ -157,6 +158,7 @@ func (o *org) load(ctx context.Context) error {
 // read empties the cache, and reads the journal and the organisation's own records.
 func (o *org) read(it *pebble.Iterator) error {
 	o.sources, o.heads = map[string][]ref{}, map[int64]*head{}
+	o.buckets = map[uint16]bool{}
 	o.position, o.horizon, o.expired = 0, 0, cutoffs{}
 	o.account(-o.unflushed.Load())
 	o.accountCache(-o.cached.Load())
@@ -222,6 +224,9 @@ func (o *org) each(it *pebble.Iterator, from, to []byte, fn func(k []byte, d *de
 	}
 	return it.Error()
 }
+
+// isLarge reports whether the organisation has runs and reads ahead. The caller holds mu.
+func (o *org) isLarge() bool { return o.channels >= o.s.stageFrom }
 
 func (o *org) account(bytes int64) {
 	o.unflushed.Add(bytes)

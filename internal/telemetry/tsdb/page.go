@@ -22,6 +22,7 @@ type page struct {
 	runs     int64     // how many there are
 	staged   int64     // bytes of the runs
 	oldest   int64     // the earliest time in the runs
+	mixed    bool      // as it was decoded, it has several names
 	channels []channel // by number
 }
 
@@ -98,9 +99,12 @@ func (base *pageBase) appendChannel(b []byte, c *channel) []byte {
 	return b
 }
 
-func (base *pageBase) readChannel(d *decoder, c *channel) {
+// readChannel reads a channel. text has the same bytes as d, and the source becomes a part of it.
+func (base *pageBase) readChannel(d *decoder, text string, c *channel) {
 	flags := d.number()
-	c.Name = Name{d.text(), base.name}
+	size := len(d.take(d.number()))
+	end := len(text) - len(d.b)
+	c.Name = Name{text[end-size : end], base.name}
 	c.through = base.through + d.signed()
 	c.bytes = d.signed()
 	c.newest.milli = base.time + d.signed()
@@ -128,14 +132,25 @@ func (p *page) decode(number int64, record []byte, only int64) error {
 	d := decoder{b: record}
 	*p = page{number: number, covered: d.signed(), runs: d.signed(), staged: d.signed(), oldest: d.signed(), channels: p.channels[:0]}
 	base := pageBase{through: d.signed(), time: d.signed(), name: d.text()}
+	var text string // a copy of the record, which saves allocating each source
 	for len(d.b) > 0 {
 		id := number + int64(d.number()%pageSize)
 		one := decoder{b: d.take(d.number())}
 		if only != wholePage && only != id {
 			continue
 		}
-		p.channels = append(p.channels, channel{id: id})
-		base.readChannel(&one, &p.channels[len(p.channels)-1])
+		if only == id {
+			record, d.b = one.b, nil
+		}
+		if text == "" {
+			text = string(record)
+		}
+		p.channels = append(p.channels, make([]channel, 1)...) // clears it in place
+		c := &p.channels[len(p.channels)-1]
+		c.id = id
+		end := len(text) - len(d.b)
+		base.readChannel(&one, text[end-len(one.b):end], c)
+		p.mixed = p.mixed || c.Channel != base.name
 		if one.err != nil {
 			return one.err
 		}

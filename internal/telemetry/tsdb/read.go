@@ -6,19 +6,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// Names returns the sorted channels of a source or, with "", of the organisation. The latter
-// takes memory for every channel, which Latest does not.
+// Names returns the sorted channels of a source or, with "", AllNames.
 func (s *Store) Names(ctx context.Context, id auth.OrgID, source string) (all []Name, err error) {
+	if source == "" {
+		return AllNames(ctx, s, id)
+	}
 	err = s.with(ctx, id, func(o *org) error {
-		if source == "" {
-			all, err = o.allNames(ctx)
-			return err
-		}
 		return o.locked(ctx, func() error {
 			refs, err := o.source(source)
 			for _, r := range refs {
@@ -28,18 +24,6 @@ func (s *Store) Names(ctx context.Context, id auth.OrgID, source string) (all []
 		})
 	})
 	return slices.Compact(all), err // damage can bring back a deleted channel beside its successor
-}
-
-func (o *org) allNames(ctx context.Context) (all []Name, err error) {
-	all = slices.Grow(all, int(o.channelCount.Load()))
-	err = o.walk(ctx, "", func(_ *pebble.Iterator, p *page, _ *head) error {
-		for i := range p.channels {
-			all = append(all, p.channels[i].Name)
-		}
-		return nil
-	})
-	slices.SortFunc(all, Name.Compare)
-	return all, err
 }
 
 // Compare orders names by source, then by channel.

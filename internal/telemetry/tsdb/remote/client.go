@@ -16,6 +16,9 @@ import (
 // A Client is a tsdb.Database in another process. It dials when it is used. A change that
 // fails with errs.Unavailable may have been made.
 type Client struct {
+	// MaxChannels is as in tsdb.Options. Set it before the first call.
+	MaxChannels func(context.Context, auth.OrgID) (int64, error)
+
 	link    *rpc.Client
 	quota   func(context.Context, auth.OrgID) (int64, error)
 	imports sources
@@ -63,7 +66,14 @@ func (c *Client) Append(ctx context.Context, id auth.OrgID, all []tsdb.Reading, 
 	if err != nil {
 		return nil, err
 	}
-	return call(ctx, c, appendTo, request{Org: id, Readings: all, At: at, Quota: quota})
+	q := request{Org: id, Readings: all, At: at, Quota: quota}
+	if c.MaxChannels != nil {
+		q.Channels, err = c.MaxChannels(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return call(ctx, c, appendTo, q)
 }
 
 // Bytes implements tsdb.Database.
@@ -78,6 +88,9 @@ func (c *Client) Position(ctx context.Context, id auth.OrgID) (uint64, error) {
 
 // Names implements tsdb.Database.
 func (c *Client) Names(ctx context.Context, id auth.OrgID, source string) ([]tsdb.Name, error) {
+	if source == "" { // they may not fit into one message
+		return tsdb.AllNames(ctx, c, id)
+	}
 	return call(ctx, c, names, request{Org: id, Name: tsdb.Name{Source: source}})
 }
 

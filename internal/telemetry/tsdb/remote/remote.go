@@ -25,6 +25,7 @@ type request struct {
 	Readings []tsdb.Reading
 	At       *uint64
 	Quota    int64
+	Channels int64 // the limit on them; 0 from an earlier release
 	Keep     tsdb.Retention
 	Now      time.Time
 	Handle   uint64 // of a snapshot or an import; the client chooses it

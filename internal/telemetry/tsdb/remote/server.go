@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -11,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A Server offers a Store to one client at a time. Open the Store with its Sealer and Quota.
+// A Server offers a Store to one client at a time. Open the Store with its Sealer, Quota and MaxChannels.
 type Server struct {
 	taking sync.Mutex // one change of client at a time
 	mu     sync.Mutex // guards conn
@@ -39,6 +40,14 @@ func (*Server) Quota(ctx context.Context, _ auth.OrgID) (int64, error) {
 	return quota, nil
 }
 
+type channelsKey struct{}
+
+// MaxChannels is for tsdb.Options, like Quota.
+func (*Server) MaxChannels(ctx context.Context, _ auth.OrgID) (int64, error) {
+	limit, _ := ctx.Value(channelsKey{}).(int64)
+	return cmp.Or(limit, tsdb.MaxPerOrg), nil
+}
+
 func (s *Server) client(context.Context) (*rpc.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,6 +64,7 @@ func (s *Server) Serve(ctx context.Context, nc net.Conn, db tsdb.Database) {
 	var snapshots sources
 	handleChanges(&m, db)
 	handleQueries(&m, db)
+	handleFleet(&m, db)
 	s.handleBackups(&m, db, &snapshots)
 	s.borrower().Handle(&m)
 
@@ -79,6 +89,7 @@ func (s *Server) Serve(ctx context.Context, nc net.Conn, db tsdb.Database) {
 
 func handleChanges(m *rpc.Mux, db tsdb.Database) {
 	appendTo.Handle(m, func(ctx context.Context, q request) ([]tsdb.Outcome, error) {
+		ctx = context.WithValue(ctx, channelsKey{}, q.Channels)
 		return db.Append(context.WithValue(ctx, quotaKey{}, q.Quota), q.Org, q.Readings, q.At)
 	})
 	remove.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Delete(ctx, q.Org, q.Name) })

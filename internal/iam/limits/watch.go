@@ -1,0 +1,89 @@
+package limits
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const (
+	watchEvery  = 5 * time.Minute
+	remindAfter = 24 * time.Hour
+)
+
+// A Watch warns organisations that come near a limit on their fleet. For another limit to be
+// watched, quota.Limits.Near must know it, and Usage must count it.
+type Watch struct {
+	Limits *Service
+	Usage  func(ctx context.Context, org auth.OrgID, typ string) (map[quota.Limit]int64, error)
+	Warn   func(ctx context.Context, org auth.OrgID, limit quota.Limit, summary string) error
+
+	warned map[warning]time.Time
+}
+
+// A warning has the limit's value, so that a changed limit is warned of anew.
+type warning struct {
+	org   auth.OrgID
+	limit quota.Limit
+	value int64
+}
+
+// Run checks every few minutes until ctx ends.
+func (w *Watch) Run(ctx context.Context, log *slog.Logger) {
+	tick := time.NewTicker(watchEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case now := <-tick.C:
+			if err := w.Check(ctx, now); err != nil && ctx.Err() == nil {
+				log.Warn("cannot compare the usage with the limits; will retry", "err", err)
+			}
+		}
+	}
+}
+
+// Check looks at every organisation once. It repeats a warning after a day.
+func (w *Watch) Check(ctx context.Context, now time.Time) error {
+	if w.warned == nil {
+		w.warned = map[warning]time.Time{}
+	}
+	maps.DeleteFunc(w.warned, func(_ warning, at time.Time) bool { return now.Sub(at) >= remindAfter })
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), w.Limits.core, `SELECT id FROM org`)
+	for _, org := range orgs {
+		err = cmp.Or(err, w.checkOrg(iam.ForOrg(ctx, org), org, now))
+	}
+	return err
+}
+
+func (w *Watch) checkOrg(ctx context.Context, org auth.OrgID, now time.Time) error {
+	holds, err := w.Limits.Effective(ctx, org)
+	if err != nil {
+		return err
+	}
+	used, err := w.Usage(ctx, org, "")
+	if err != nil {
+		return err
+	}
+	for _, l := range holds.Near(used) {
+		key := warning{org, l, holds.Get(l)}
+		if _, done := w.warned[key]; done {
+			continue
+		}
+		summary := fmt.Sprintf("The organisation uses %d of the %d that %s allows. At the limit, %s.", used[l], key.value, l, l.AtLimit())
+		if err := w.Warn(ctx, org, l, summary); err != nil {
+			return err
+		}
+		w.warned[key] = now
+	}
+	return nil
+}

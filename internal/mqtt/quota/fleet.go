@@ -1,0 +1,53 @@
+package quota
+
+import "fmt"
+
+// channelsPerDevice is what each registered device counts towards the default of OrgHistoryChannels.
+const channelsPerDevice = 50
+
+// NearPercent is the share of a limit from which its owner is warned.
+const NearPercent = 80
+
+// Growth says what a limit's default rises to, or "" if that is fixed.
+func (l Limit) Growth() string {
+	switch l {
+	case OrgHistoryBytes:
+		return "half of the data folder's disk"
+	case OrgHistoryChannels:
+		return fmt.Sprintf("%d for each registered device", channelsPerDevice)
+	default:
+		return ""
+	}
+}
+
+// FixedDefaults returns Defaults without those that grow, so that one can tell whether they were set.
+func FixedDefaults() Limits {
+	return Defaults().With(OrgHistoryBytes, 0).With(OrgHistoryChannels, 0)
+}
+
+// ForDevices returns the defaults that are higher for an organisation with so many devices.
+func ForDevices(devices int64) Limits { return grown(OrgHistoryChannels, devices*channelsPerDevice) }
+
+// ForDisk returns the defaults that are higher on a disk of that size.
+func ForDisk(bytes uint64) Limits { return grown(OrgHistoryBytes, int64(bytes/2/gib*gib)) }
+
+func grown(l Limit, value int64) Limits {
+	if value <= l.Default() {
+		return Limits{}
+	}
+	return Limits{}.With(l, min(value, table[l].max))
+}
+
+// fleetLimits are those that a growing fleet approaches. OrgHistoryBytes has an alert of its own.
+var fleetLimits = [...]Limit{OrgConnections, OrgSessions, OrgSubscriptions, OrgRetained, OrgRetainedBytes, OrgHistoryChannels}
+
+// Near returns the limits on a fleet of which NearPercent or more is used.
+func (s Limits) Near(used map[Limit]int64) []Limit {
+	var near []Limit
+	for _, l := range fleetLimits {
+		if used[l]*100 >= s.Get(l)*NearPercent {
+			near = append(near, l)
+		}
+	}
+	return near
+}

@@ -1,0 +1,110 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net"
+	"sync"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb/remote"
+)
+
+// describeFleet returns what each query of a fleet answers.
+func (h *recording) describeFleet(a iam.Actor, s selector.Selector) string {
+	ctx := h.t.Context()
+	r, err := h.Reader(ctx, a, recordedOrg)
+	h.check(err)
+	f, err := r.Fleet(ctx, s)
+	h.check(err)
+	var latest, scanned float64
+	h.check(f.Latest(ctx, "kw", func(some []tsdb.Latest) error {
+		for _, l := range some {
+			latest += l.Last.Sum
+		}
+		return nil
+	}))
+	h.check(f.Scan(ctx, tsdb.Range{Channel: "kw", To: math.MaxInt64}, func(_ tsdb.Name, points []tsdb.Point) error {
+		scanned += points[0].Sum
+		return nil
+	}))
+	names, err := f.ChannelNames(ctx)
+	h.check(err)
+	first, err := f.First(ctx, 1, nil)
+	h.check(err)
+	return fmt.Sprint(latest, scanned, names, first[0].Name)
+}
+
+func TestFleetHasOnlyWhatTheCallerMayRead(t *testing.T) {
+	t.Parallel()
+	h, ctx := newRecording(t, false), t.Context()
+	h.mapMeters()
+	h.publish("site/a", 1, `{"kw": 1, "secret": 1}`)
+	h.publish("site/b", 1, `{"kw": 2}`)
+	h.publish("site/c", 1, `{"kw": 4}`)
+	h.publish("hall", 1, `{"kw": 8}`)
+	h.finish()
+	h.check(h.Devices.DeleteDevice(ctx, administrator, recordedOrg, "meter", "c"))
+	_, err := h.Devices.CreateGroup(ctx, administrator, records.Group{Org: recordedOrg, ID: "north"})
+	h.check(err)
+	h.check(h.Devices.ChangeGroupDevices(ctx, administrator, recordedOrg, "north", []records.DeviceName{{Type: "meter", ID: "b"}}, nil))
+	app := records.Application{Org: recordedOrg, Role: "viewer", Limited: true, Groups: []string{"north"}}
+	app, _, err = h.base.Registry.Applications.CreateApplication(ctx, administrator, app)
+	h.check(err)
+	limited := iam.Actor{Principal: app.Principal()}
+
+	local := h.Store.(deviceStore).Database
+	near, far := net.Pipe()
+	var serving sync.WaitGroup
+	serving.Go(func() { new(remote.Server).Serve(ctx, far, local) })
+	defer serving.Wait()
+	client := remote.NewClient(func(context.Context) (net.Conn, error) { return near, nil }, h.base.Ring, nil)
+	defer func() { _ = client.Close() }()
+
+	for _, db := range []tsdb.Database{client, local} {
+		h.Store = deviceStore{db, h.Devices}
+		for _, c := range []struct {
+			who  iam.Actor
+			of   selector.Selector
+			want string
+		}{
+			{administrator, selector.Selector{}, "15 15 [kw secret] {hall kw}"},
+			{administrator, selector.Selector{Type: "meter"}, "3 3 [kw secret] {meter:a kw}"},
+			{administrator, selector.Selector{Group: "north"}, "2 2 [kw] {meter:b kw}"},
+			{limited, selector.Selector{}, "2 2 [kw] {meter:b kw}"},
+			{limited, selector.Selector{Type: "meter"}, "2 2 [kw] {meter:b kw}"},
+		} {
+			if got := h.describeFleet(c.who, c.of); got != c.want {
+				t.Errorf("%T, %v, %v: got %s, want %s", db, c.who.Principal, c.of, got, c.want)
+			}
+		}
+	}
+}
+
+func TestSavedUnitsOfABacklogAreNotComparedAgain(t *testing.T) {
+	t.Parallel()
+	h := newRecording(t, false)
+	h.publish("hall", 1, "1")
+	h.finish()
+	r := h.recorders[recordedOrg]
+	pendingAfter := func(unit string) int {
+		for i := range unitsPerWrite + 1 {
+			r.noteUnit(tsdb.Name{Source: fmt.Sprint(i), Channel: "power"}, unit)
+		}
+		return len(r.units.byChannel)
+	}
+	pendingAfter("kW")
+	r.writeUnits(store.ForOrg(t.Context(), string(recordedOrg)))
+	if r.units.failed {
+		t.Skip("the machine is too busy for one write")
+	}
+	if same, other := pendingAfter("kW"), pendingAfter("W"); same != 1 || other != unitsPerWrite+1 {
+		t.Errorf("%d repeated units wait, and %d changed ones", same, other)
+	}
+}
