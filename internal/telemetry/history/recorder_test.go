@@ -278,7 +278,7 @@ func TestWarningBeforeTheQuota(t *testing.T) {
 	h.check(h.tend(t.Context(), true))
 	used, err := h.Store.Bytes(t.Context(), recordedOrg)
 	h.check(err)
-	for _, c := range []struct{ percent, alerts int }{{80, 0}, {95, 1}} {
+	for _, c := range []struct{ percent, alerts int }{{75, 0}, {85, 1}} {
 		h.quota.Store(used * 100 / int64(c.percent))
 		h.check(h.tend(t.Context(), true))
 		if alerts, _ := h.reported(); len(alerts) != c.alerts {

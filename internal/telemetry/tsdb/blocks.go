@@ -223,10 +223,13 @@ func (x *blocks) takeBlock(b *pebble.Batch, t tier, points []Point) (old []Point
 	}
 	k := bytes.Clone(x.it.Key())
 	stays := t == raw && isFullEnough(old, points)
-	if stays {
+	switch {
+	case stays:
 		old = old[:0]
-	} else {
+	case first.before(x.start()):
 		x.remove(b)
+	default: // its successor has the same key, so a tombstone would only be work
+		x.grown -= x.size()
 	}
 	switch {
 	case !isLast && x.it.Next():

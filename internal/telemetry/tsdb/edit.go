@@ -26,6 +26,7 @@ type edit struct {
 
 	// Space that is reused.
 	entries []entry
+	hours   []Point
 	encoded []byte
 }
 

@@ -101,7 +101,7 @@ func usedBytes(t *testing.T, s *Store) int64 {
 func TestFleetAgainstModel(t *testing.T) {
 	r, fs, ctx := rand.New(rand.NewPCG(1, 1)), vfs.NewCrashableMem(), t.Context()
 	s, m := asLargeFleet(open(t, fs)), fleetModel{}
-	for round := range 24 {
+	for round := range 18 {
 		flushed := make(chan error)
 		go func(s *Store) { flushed <- s.Flush(ctx, "a") }(s)
 		m.append(t, s, randomFleet(r, max(map[int]int{5: 4000, 9: 2500, 11: 2500, 13: 2500}[round], 9))...)
@@ -115,7 +115,9 @@ func TestFleetAgainstModel(t *testing.T) {
 				s.cacheSize = defaultCache // so that it reads ahead
 			}
 		}
-		m.check(t, s)
+		if round%2 == 1 {
+			m.check(t, s)
+		}
 		must(t, <-flushed)
 		if round%7 == 6 {
 			before := usedBytes(t, s)

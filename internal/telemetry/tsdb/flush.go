@@ -113,7 +113,8 @@ func (e *edit) merge(c *channel, h *head, s *staged) error {
 	if err != nil {
 		return err
 	}
-	if _, err := x.merge(e.batch, hours, fold(added, hour)); err != nil {
+	e.hours = foldInto(e.hours, added, hour)
+	if _, err := x.merge(e.batch, hours, e.hours); err != nil {
 		return err
 	}
 	c.through = e.lastID

@@ -161,7 +161,11 @@ const (
 func floor(t, step int64) int64 { return t - t%step }
 
 // fold aggregates the numbers among sorted points by periods of step.
-func fold(points []Point, step int64) (out []Point) {
+func fold(points []Point, step int64) []Point { return foldInto(nil, points, step) }
+
+// foldInto is fold that reuses buffer.
+func foldInto(buffer, points []Point, step int64) []Point {
+	out := buffer[:0]
 	for i := range points {
 		p := &points[i]
 		if p.Count == 0 {
