@@ -1,7 +1,6 @@
 package limits
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -60,7 +59,9 @@ func (w *Watch) Check(ctx context.Context, now time.Time) error {
 	maps.DeleteFunc(w.warned, func(_ warning, at time.Time) bool { return now.Sub(at) >= remindAfter })
 	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), w.Limits.core, `SELECT id FROM org`)
 	for _, org := range orgs {
-		err = cmp.Or(err, w.checkOrg(iam.ForOrg(ctx, org), org, now))
+		if failed := w.checkOrg(iam.ForOrg(ctx, org), org, now); failed != nil {
+			err = failed // the others are still checked
+		}
 	}
 	return err
 }

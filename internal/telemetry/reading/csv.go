@@ -46,7 +46,7 @@ func (o Outcome) Reason() string {
 	case Crowded:
 		return "a channel may have 1,024 values at one time; give the readings more exact times"
 	case NoChannel:
-		return "a device may have 2,000 channels, and an organisation as many as the limit org.history_channels; raise that, or make room with keepmq history delete"
+		return "a device may have 2,000 channels, and an organisation as many as org.history_channels; raise that limit, or use keepmq history delete"
 	case OverQuota:
 		return "the history has reached the limit org.history_bytes; raise it, or make room with keepmq history delete"
 	}

@@ -13,7 +13,6 @@ type Database interface {
 	Fleet
 	Append(ctx context.Context, id auth.OrgID, readings []Reading, at *uint64) ([]Outcome, error)
 	Position(ctx context.Context, id auth.OrgID) (uint64, error)
-	Bytes(ctx context.Context, id auth.OrgID) (int64, error)
 	Names(ctx context.Context, id auth.OrgID, source string) ([]Name, error)
 	Read(ctx context.Context, id auth.OrgID, name Name, fn func(View) error) (found bool, err error)
 	Delete(ctx context.Context, id auth.OrgID, name Name) error
@@ -22,6 +21,7 @@ type Database interface {
 
 // Fleet is the queries of a Database that cover all sources.
 type Fleet interface {
+	Bytes(ctx context.Context, id auth.OrgID) (int64, error)
 	Channels(ctx context.Context, id auth.OrgID) (int64, error)
 	ChannelNames(ctx context.Context, id auth.OrgID) ([]ChannelName, error)
 	EachName(ctx context.Context, id auth.OrgID, fn func([]Name) error) error

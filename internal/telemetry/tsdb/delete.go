@@ -96,7 +96,8 @@ func (e *edit) removeFromRuns(p *page, ids []int64) error {
 				e.bytes -= x.point.cost()
 			}
 		}
-		if k := runKey(e.o.id, p.number, number); len(w.record) == 0 {
+		k := runKey(e.o.id, p.number, number)
+		if len(w.record) == 0 {
 			e.delete(k)
 		} else {
 			e.set(k, w.record)

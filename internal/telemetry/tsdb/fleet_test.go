@@ -148,7 +148,8 @@ func TestCrashBetweenRunsAndTheEndOfAFlush(t *testing.T) {
 	must(t, o.tend(t.Context(), slices.Collect(maps.Keys(o.heads)), func(e *edit, n int64) error { return e.flushPage(n, true) }))
 	m.append(t, s, Reading{Name: celsius, Time: someDay})
 	restarted, _ := crash(t, fs)
-	if usedBytes(t, restarted); restarted.cached.Load() != 0 {
+	usedBytes(t, restarted) // loads the organisation
+	if restarted.cached.Load() != 0 {
 		t.Error("the start has read channels")
 	}
 	s.stageFrom = defaultStageFrom
