@@ -105,6 +105,9 @@ func (s *Service) Start(ctx context.Context) {
 	}
 }
 
+// leastFlush is the size up to which the journal waits for the hourly flush.
+const leastFlush = 8 << 20
+
 // Run flushes and expires readings until ctx ends, then stops recording.
 func (s *Service) Run(ctx context.Context) {
 	defer s.stop()
@@ -135,7 +138,7 @@ func (s *Service) Run(ctx context.Context) {
 			}
 			// A lull, as after an import, is a cheap time to free memory and the journal's space.
 			lull := time.Since(changed) > 15*time.Second
-			if unflushed > tsdb.MaxFlushAt/8 && (lull || unflushed > s.Store.FlushAt()) {
+			if unflushed > leastFlush && (lull || unflushed > s.Store.FlushAt()) {
 				changed = time.Now()
 				s.try(ctx, "flush readings", s.tend(ctx, false))
 			}

@@ -104,9 +104,6 @@ func (a *appender) addAll(readings []Reading) []Outcome {
 	a.journal.record = make([]byte, 0, len(readings)*usualEntry)
 	a.full = map[int64]bool{}
 	for i := range readings {
-		if i%prefetchWindow == 0 && a.channels >= prefetchFrom {
-			a.o.prefetch(readings[i:min(i+prefetchWindow, len(readings))])
-		}
 		outcomes[i] = a.add(&readings[i])
 		if a.err != nil {
 			return nil

@@ -175,6 +175,11 @@ type decoder struct {
 func (d *decoder) fail() { d.b, d.err = nil, errRecord }
 
 func (d *decoder) number() uint64 {
+	if len(d.b) > 0 && d.b[0] < 0x80 { // most numbers have one byte
+		v := d.b[0]
+		d.b = d.b[1:]
+		return uint64(v)
+	}
 	v, n := binary.Uvarint(d.b)
 	if n <= 0 {
 		d.fail()

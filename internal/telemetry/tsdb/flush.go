@@ -20,18 +20,27 @@ const (
 // A flush takes time for every channel, and unflushed readings take memory. So the more channels
 // there are, the more may wait. At twice MaxFlushAt, Append flushes by itself, which slows the writer down.
 const (
-	MaxFlushAt        = 64 << 20
-	minFlushAt        = 16 << 20
-	flushAtPerChannel = 2 << 10
+	MaxFlushAt        = 88 << 20
+	minFlushAt        = 22 << 20
+	flushAtPerChannel = 2816
+
+	// A larger fleet flushes sooner: its flushes mostly write runs, which is cheap, and its journal takes longer to replay.
+	largeFleet   = 250_000 // channels
+	largeFlushAt = 56 << 20
 )
 
 // FlushAt returns how many unflushed bytes call for a Flush.
 func (s *Store) FlushAt() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var channels int64
+	var channels, largest int64
 	for _, o := range s.orgs {
-		channels += o.channelCount.Load()
+		n := o.channelCount.Load()
+		channels += n
+		largest = max(largest, n)
+	}
+	if largest > largeFleet {
+		return largeFlushAt
 	}
 	return min(max(channels*flushAtPerChannel, minFlushAt), MaxFlushAt)
 }

@@ -39,3 +39,27 @@ func BenchmarkFleet(b *testing.B) {
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(events*channels), "ns/reading")
 }
+
+// BenchmarkLatest sums the latest values of 100,000 devices, each of which has one unflushed reading.
+func BenchmarkLatest(b *testing.B) {
+	s := open(b, vfs.NewMem())
+	batch := make([]Reading, 100_000)
+	for round := range int64(2) {
+		must(b, s.Flush(b.Context(), "a"))
+		for i := range batch {
+			at := someDay + round*minute
+			batch[i] = Reading{Name: Name{fmt.Sprint("meter:", i), "kw"}, Time: at, Arrived: at, Value: 1.5}
+		}
+		_, err := s.Append(b.Context(), "a", batch, nil)
+		must(b, err)
+	}
+	var sum float64
+	for b.Loop() {
+		must(b, s.Latest(b.Context(), "a", "kw", func(some []Latest) error {
+			for i := range some {
+				sum += some[i].Last.Sum
+			}
+			return nil
+		}))
+	}
+}
