@@ -168,6 +168,7 @@ func New(c Config) Set {
 		Presence: c.Presence,
 		Refusals: c.Registry.RefusalLog,
 		Alarms:   c.Alarms.Standing,
+		Latest:   latestValues{c.History}.each,
 		Log:      c.Log,
 	})
 	s.Broker = brokeradmin.New(brokeradmin.Config{DB: c.DB, Access: c.Registry.Messaging, Engine: c.Engine, Guard: c.Guard, Brokers: c.Brokers})
