@@ -921,10 +921,11 @@ type DeviceFilter struct {
 
 // DeviceImport is as the API has it.
 type DeviceImport struct {
-	Devices []NewDevice `json:"devices"`           // Gateways must come before the devices that are attached to them.
-	DryRun  bool        `json:"dry_run,omitzero"`  // Only report which devices exist.
-	NoScram bool        `json:"no_scram,omitzero"` // Derive no SCRAM keys, which is about twice as fast. The new tokens work as passwords, but not with SCRAM-SHA-256.
-	Update  bool        `json:"update,omitzero"`   // Give existing devices the fields of info that are not empty. Nothing else of them changes.
+	Devices        []NewDevice `json:"devices"`                  // Gateways must come before the devices that are attached to them.
+	DryRun         bool        `json:"dry_run,omitzero"`         // Only report which devices exist.
+	NoScram        bool        `json:"no_scram,omitzero"`        // Derive no SCRAM keys, which is faster. The new tokens work as passwords, but not with SCRAM-SHA-256.
+	Update         bool        `json:"update,omitzero"`          // Give existing devices the fields of info that are not empty. Nothing else of them changes.
+	UpdateMetadata bool        `json:"update_metadata,omitzero"` // With update: also set the given keys of their metadata.
 }
 
 // DeviceImportResult is as the API has it.

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -39,6 +40,9 @@ type Core struct {
 	Permitted func(Actor, auth.OrgID, rbac.Permission)
 	// Changed runs at the end of every change, inside its transaction.
 	Changed func(context.Context, *store.Tx, []Effect) error
+
+	// Limits returns those that hold for an organisation. Do not call it in a transaction.
+	Limits func(context.Context, auth.OrgID) (quota.Limits, error)
 
 	// Feed tells the broker whose grants may have changed.
 	Feed Feed

@@ -53,6 +53,9 @@ func TestLargeGroup(t *testing.T) {
 		})
 		must(t, app.publish("iot-2/type/t/id/5000/evt/e/fmt/json", "3", false))
 	}
+	await(t, "the organisation, which is too large for one transaction, is deleted", func() error {
+		return matches("not found", others[0].do(others[0].token, "DELETE", org, nil, nil))
+	})
 	control.start()
 	s.finish()
 }

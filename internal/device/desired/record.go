@@ -12,12 +12,10 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
-
-// maxOrgBytes bounds the stored documents of an organisation's devices.
-const maxOrgBytes = 512 << 20
 
 // A body is the sealed part of a device's row, or of a row of defaults.
 type body struct {
@@ -83,6 +81,7 @@ type session struct {
 	org      auth.OrgID
 	sealer   *keyring.Sealer
 	defaults map[Target]document.Object // those that it has opened
+	maxBytes int64                      // quota.OrgStateBytes
 }
 
 // inSession calls do within View or Update of the store.
@@ -92,8 +91,12 @@ func (s *Service) inSession(ctx context.Context, org auth.OrgID, transact func(c
 	if err != nil {
 		return outage.Wrap(err)
 	}
+	maxBytes, err := s.cfg.Devices.Limit(ctx, org, quota.OrgStateBytes)
+	if err != nil {
+		return outage.Wrap(err)
+	}
 	return outage.Wrap(transact(ctx, func(tx *store.Tx) error {
-		return do(&session{Tx: tx, org: org, sealer: sealer, defaults: map[Target]document.Object{}})
+		return do(&session{Tx: tx, org: org, sealer: sealer, maxBytes: maxBytes, defaults: map[Target]document.Object{}})
 	}))
 }
 
@@ -194,7 +197,7 @@ func (tx *session) write(ctx context.Context, r *record) error {
 	if r.exists {
 		sealed = tx.seal(Shadow{d, r.shadow}.target(), r.body)
 	}
-	if err := addBytes(ctx, tx.Tx, d.Org, len(sealed)-r.size); err != nil {
+	if err := addBytes(ctx, tx.Tx, d.Org, len(sealed)-r.size, tx.maxBytes); err != nil {
 		return err
 	}
 	r.ownVersion++
@@ -210,7 +213,7 @@ func (tx *session) write(ctx context.Context, r *record) error {
 }
 
 // addBytes counts how much an organisation's documents have grown, and refuses growth beyond the limit.
-func addBytes(ctx context.Context, tx *store.Tx, org auth.OrgID, growth int) error {
+func addBytes(ctx context.Context, tx *store.Tx, org auth.OrgID, growth int, limit int64) error {
 	if growth == 0 {
 		return nil
 	}
@@ -220,11 +223,15 @@ func addBytes(ctx context.Context, tx *store.Tx, org auth.OrgID, growth int) err
 	if err := tx.QueryRowContext(ctx, q, org, growth).Scan(&total); err != nil {
 		return errs.While("count the bytes of state", err)
 	}
-	if growth > 0 && total > maxOrgBytes {
-		return errs.E(errs.Exhausted, "an organisation's devices may have %d MiB of state; move common values into defaults, or delete some",
-			maxOrgBytes>>20)
+	if growth > 0 && total > limit {
+		return errs.E(errs.Exhausted, "the limit org.state_bytes allows %d bytes of state; raise it, move common values into defaults, or delete some", limit)
 	}
 	return nil
+}
+
+// Bytes returns an organisation's use of quota.OrgStateBytes. It checks no permission.
+func (s *Service) Bytes(ctx context.Context, org auth.OrgID) (int64, error) {
+	return store.Value[int64](iam.ForOrg(ctx, org), s.cfg.DB, `SELECT COALESCE(MAX(bytes), 0) FROM state_org WHERE org = $1`, org)
 }
 
 // update lets edit change the record of a shadow, and stores it if edit reports a change. After the

@@ -101,9 +101,10 @@ func TestValuesAreSealedAndDeletedWithTheOrganisation(t *testing.T) {
 	if got := f.column(bodies); got == "" || strings.Contains(got, "hunter2") {
 		t.Errorf("stored as %q", got)
 	}
-	f.must(f.db.Update(iam.ForOrg(t.Context(), f.org), func(tx *store.Tx) error { return addBytes(t.Context(), tx, f.org, maxOrgBytes-1000) }))
-	_, err := f.Set(t.Context(), f.admin, f.pump("7"), f.patch(`{"b":"`+strings.Repeat("x", 1000)+`"}`))
-	f.refused(err, errs.Exhausted, "512 MiB")
+	_, err := f.registry.Limits.SetOrgLimits(t.Context(), f.admin, f.org, map[string]any{"org.state_bytes": 1024})
+	f.must(err)
+	_, err = f.Set(t.Context(), f.admin, f.pump("7"), f.patch(`{"b":"`+strings.Repeat("x", 1000)+`"}`))
+	f.refused(err, errs.Exhausted, "org.state_bytes")
 
 	f.must(f.registry.Orgs.DeleteOrg(t.Context(), f.admin, f.org))
 	if got := f.column(bodies) + f.column(`SELECT org FROM state_org`); got != "" {

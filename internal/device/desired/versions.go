@@ -2,6 +2,7 @@ package desired
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -91,7 +92,7 @@ func (dependent) DeletingDevice(ctx context.Context, tx *store.Tx, org auth.OrgI
 	if _, err := tx.ExecContext(ctx, keep, org, d.ID, version+1); err != nil {
 		return errs.While("keep a device's version", err)
 	}
-	return addBytes(ctx, tx, org, -size-namedSize)
+	return addBytes(ctx, tx, org, -size-namedSize, math.MaxInt64)
 }
 
 // DeviceChanged implements devices.Watcher. A client may have subscribed for the device before it

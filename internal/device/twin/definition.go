@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"encoding/json"
+	"math"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -78,7 +79,7 @@ func (s *Service) Definitions(ctx context.Context, a iam.Actor, org auth.OrgID) 
 			return nil, err
 		}
 		if id, ok := ThingID(t.Type.Type); ok {
-			some, _, err := s.Things(ctx, a, org, id, "", maxThings)
+			some, _, err := s.Things(ctx, a, org, id, "", math.MaxInt32-1)
 			if err != nil {
 				return nil, err
 			}

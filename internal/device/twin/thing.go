@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -87,6 +88,10 @@ func (s *Service) CreateThing(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	}
 	t.Made = Made{}
 	t.by(a, s.now())
+	limit, err := s.Devices.Limit(ctx, org, quota.OrgThings)
+	if err != nil {
+		return Thing{}, err
+	}
 	return t, s.changeThing(ctx, a, org, "thing.create", &t, func(ctx context.Context, tx *store.Tx) error {
 		typ, err := readType(ctx, tx, org, OfThings(t.Type), true)
 		if err != nil {
@@ -95,12 +100,12 @@ func (s *Service) CreateThing(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		if typ.Thing == nil {
 			return errs.E(errs.Conflict, "%s is not active; activate it first", called(typ.Type))
 		}
-		var n int
-		if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM thing WHERE org = $1`, org).Scan(&n); err != nil {
+		var n int64
+		if err := tx.QueryRowContext(ctx, countThings, org).Scan(&n); err != nil {
 			return fmt.Errorf("count things: %w", err)
 		}
-		if n >= maxThings {
-			return errs.E(errs.Exhausted, "an organisation may have %d things", maxThings)
+		if n >= limit {
+			return errs.E(errs.Exhausted, "an organisation may have %d things; raise the limit org.things", limit)
 		}
 		text, err := json.Marshal(t)
 		if err != nil {
@@ -294,4 +299,11 @@ func (s *Service) Things(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 		return err
 	})
 	return all, n, err
+}
+
+const countThings = `SELECT COUNT(*) FROM thing WHERE org = $1`
+
+// CountThings returns an organisation's use of quota.OrgThings. It checks no permission.
+func (s *Service) CountThings(ctx context.Context, org auth.OrgID) (int64, error) {
+	return store.Value[int64](iam.ForOrg(ctx, org), s.DB, countThings, org)
 }

@@ -20,7 +20,6 @@ import (
 // Limits of things.
 const (
 	maxThingTypes = 1000
-	maxThings     = 10_000
 	maxMetadata   = 8 << 10 // bytes of what programs keep about one
 )
 

@@ -17,12 +17,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/pki/ca/ocsp"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 const (
-	maxStatuses = 200_000 // certificates of an organisation whose status is asked for
 	// askedAtOnce is how many clients of an organisation wait for answers. Others
 	// come again: who waits holds one of the places for newcomers, which are
 	// everybody's.
@@ -67,7 +67,12 @@ type statuses struct {
 func (s *statuses) know(ctx context.Context, r *Service, by *ClientAuthority, of auth.Principal, cert *x509.Certificate, url string) error {
 	key := statusKey{by.Org, by.ID, certificates.SerialOf(cert)}
 	now := r.core.Clock()
-	x, first, err := s.enter(key, &certStatus{of: of, by: by, url: url, expires: cert.NotAfter, next: now.Add(ListRetry), ready: make(chan struct{})})
+	limits, err := r.core.Limits(ctx, by.Org)
+	if err != nil {
+		return err
+	}
+	x, first, err := s.enter(key, limits.Get(quota.OrgOCSPCertificates),
+		&certStatus{of: of, by: by, url: url, expires: cert.NotAfter, next: now.Add(ListRetry), ready: make(chan struct{})})
 	if err != nil {
 		return err
 	}
@@ -97,7 +102,7 @@ func (s *statuses) know(ctx context.Context, r *Service, by *ClientAuthority, of
 
 // enter returns the status of that key, or makes x that. Who is first has a place
 // among those who wait.
-func (s *statuses) enter(key statusKey, x *certStatus) (_ *certStatus, first bool, err error) {
+func (s *statuses) enter(key statusKey, limit int64, x *certStatus) (_ *certStatus, first bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if have := s.all[key]; have != nil {
@@ -106,8 +111,8 @@ func (s *statuses) enter(key statusKey, x *certStatus) (_ *certStatus, first boo
 	switch {
 	case s.waiting[key.org] >= askedAtOnce:
 		return nil, false, errs.E(errs.Unavailable, "the authority's OCSP responder is busy; try again")
-	case s.count[key.org] >= maxStatuses:
-		return nil, false, errs.E(errs.Exhausted, "the status of more than %d certificates would have to be asked for", maxStatuses)
+	case int64(s.count[key.org]) >= limit:
+		return nil, false, errs.E(errs.Exhausted, "the status of more than %d certificates would have to be asked for; raise org.ocsp_certificates", limit)
 	case s.all == nil:
 		s.all, s.count, s.waiting = map[statusKey]*certStatus{}, map[auth.OrgID]int{}, map[auth.OrgID]int{}
 		s.silent, s.busy = map[string]time.Time{}, map[auth.OrgID]bool{}
@@ -116,6 +121,13 @@ func (s *statuses) enter(key statusKey, x *certStatus) (_ *certStatus, first boo
 	s.count[key.org]++
 	s.waiting[key.org]++
 	return x, true, nil
+}
+
+// FollowedCertificates returns an organisation's use of quota.OrgOCSPCertificates.
+func (r *Service) FollowedCertificates(org auth.OrgID) int64 {
+	r.statuses.mu.Lock()
+	defer r.statuses.mu.Unlock()
+	return int64(r.statuses.count[org])
 }
 
 func (s *statuses) leave(org auth.OrgID) {

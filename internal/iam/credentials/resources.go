@@ -17,7 +17,8 @@ var Resources = []resource.Resource{{
 	Subject: "credentials",
 	Routes:  "org/credentials",
 	Actions: "org.import-secrets",
-	Tables:  resource.Tables{Org: "credential_use withdrawn_token"},
+	Tables: resource.Tables{Org: "credential_use withdrawn_token",
+		Large: map[string]string{"credential_use": "uid, version"}},
 	PersonRows: []resource.PersonRows{
 		{Table: "credential_use", Where: `uid = $1`, Export: "org used_at address", Erase: `DELETE FROM credential_use`},
 	},

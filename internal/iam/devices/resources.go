@@ -3,8 +3,10 @@ package devices
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
@@ -38,8 +40,9 @@ var Resources = []resource.Resource{{
 	Views: "org/device-counts",
 	Actions: `device.attach device.delete device.describe device.detach device.disable device.enable device.erase
 		device.expiry device.provision device.register device.registers device.restore device.retire device.revoke`,
-	Opens:      []resource.Opening{{Kind: "device", Actions: "device.create device.rotate", Containment: resource.OwnSteps}},
-	Tables:     resource.Tables{Device: "device", Org: "device_tombstone tombstone_backfill"},
+	Opens: []resource.Opening{{Kind: "device", Actions: "device.create device.rotate", Containment: resource.OwnSteps}},
+	Tables: resource.Tables{Device: "device", Org: "device_tombstone tombstone_backfill",
+		Large: map[string]string{"device_tombstone": "source, deleted_at", "device": "type, id"}},
 	DeviceRows: []resource.DeviceRows{{Table: "device_tombstone", Note: "only its id remains"}},
 	PersonRows: []resource.PersonRows{{Table: "device", Where: resource.ActorIs("maker"), Export: "org"}},
 	Export: []resource.Part{
@@ -78,11 +81,9 @@ var Resources = []resource.Resource{{
 	},
 	Import: []resource.Step{
 		{Part: "groups", Phase: resource.Groups, Name: "{id}", Creates: true, Anonymous: true,
+			When:  func(group resource.Object) bool { return group.Text("state") != records.GroupDeleting },
 			Apply: resource.Send(http.MethodPost, "/groups", resource.As[client.NewGroup])},
-		{Part: "group-devices", Phase: resource.Groups, Name: "{id}", Parallel: true, Anonymous: true,
-			Apply: resource.Send(http.MethodPatch, "/groups/{id}/devices", func(line resource.Object) resource.Object {
-				return resource.Object{}.With("add", []resource.Object{line.Only("type", "id")})
-			})},
+		{Part: "group-devices", Phase: resource.Groups, Anonymous: true, Instead: importMembers},
 	},
 	ToDo: []resource.Reminder{
 		{Part: "watson-groups", Text: "Set the groups' names and tags of watson-groups.jsonl (%d) with Watson's API."},
@@ -102,6 +103,43 @@ func importType(ctx context.Context, im resource.Importer, typ resource.Object) 
 		return nil
 	}
 	return im.Call(ctx, http.MethodPut, typ.Path("/types/{id}/mapping"), typ.Child("mapping"), nil)
+}
+
+// importMembers adds the devices of the groups without a condition, and waits for the server to fill the others.
+func importMembers(ctx context.Context, im resource.Importer) error {
+	byHand := map[string]bool{}
+	err := im.Each("groups", func(group resource.Object) error {
+		byHand[group.Text("id")] = !group.Has("where") && !group.Has("state")
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	err = im.Run(ctx, resource.Step{Part: "group-devices", Name: "{id}", Parallel: true,
+		When: func(line resource.Object) bool { return byHand[line.Name("{id}")] },
+		Apply: resource.Send(http.MethodPatch, "/groups/{id}/devices", func(line resource.Object) resource.Object {
+			return resource.Object{}.With("add", []resource.Object{line.Only("type", "id")})
+		})})
+	if err != nil {
+		return err
+	}
+	return awaitFilledGroups(ctx, im)
+}
+
+func awaitFilledGroups(ctx context.Context, im resource.Importer) error {
+	for {
+		filling := false
+		err := im.List(ctx, "/groups", func(group resource.Object) error {
+			filling = filling || group.Text("state") == records.GroupFilling
+			return nil
+		})
+		if err != nil || !filling {
+			return err
+		}
+		if !sleep.For(ctx, time.Second) {
+			return ctx.Err()
+		}
+	}
 }
 
 func importDevice(ctx context.Context, im resource.Importer, device resource.Object) error {

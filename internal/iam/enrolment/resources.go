@@ -19,7 +19,8 @@ var Resources = []resource.Resource{{
 		{Kind: "device", Actions: "enrolment.create", Containment: resource.OwnSteps},
 		{Kind: "batch", Actions: "batch.create", Containment: resource.Stop},
 	},
-	Tables:     resource.Tables{Device: "enrolment", Org: "enrolment_batch enrolment_batch_device"},
+	Tables: resource.Tables{Device: "enrolment", Org: "enrolment_batch enrolment_batch_device",
+		Large: map[string]string{"enrolment_batch_device": "batch, type, device"}},
 	DeviceRows: []resource.DeviceRows{{Table: "enrolment_batch_device", Erase: eraseBatchUse}},
 	PersonRows: []resource.PersonRows{{Table: "enrolment_batch", Where: resource.ActorIs("maker"), Export: "org"}},
 	Export: []resource.Part{

@@ -219,6 +219,13 @@ func (r *Service) SetOrgDisabled(ctx context.Context, a iam.Actor, id auth.OrgID
 		return err
 	}
 	return r.core.Change(iam.ForOrg(ctx, id), a, func(tx *store.Tx) (iam.Effect, error) {
+		deleting, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM org WHERE id = $1 AND deleting)`, id)
+		if err != nil {
+			return iam.Effect{}, err
+		}
+		if deleting {
+			return iam.Effect{}, errDeleting
+		}
 		res, err := tx.ExecContext(ctx, `UPDATE org SET disabled = $2 WHERE id = $1`, id, disabled)
 		return iam.Effect{Org: id, Action: iam.EnableAction("org", disabled), Target: string(id), Certificates: true,
 			Affected: []auth.Principal{{Org: id}}}, store.Found(res, err, iam.NoOrg(id))
@@ -240,45 +247,5 @@ func (r *Service) RestartOrg(ctx context.Context, a iam.Actor, org auth.OrgID, r
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		_, err := records.ReadOrg(ctx, tx, org)
 		return iam.Effect{Org: org, Action: action, Target: string(org)}, err
-	})
-}
-
-// DeleteOrg deletes an organisation with everything in it and shreds its data
-// key: what was sealed with it can never be read again, in no backup either. Its
-// id is never given to another.
-func (r *Service) DeleteOrg(ctx context.Context, a iam.Actor, id auth.OrgID) error {
-	if err := a.MayAdminister(); err != nil {
-		return err
-	}
-	forget, err := r.core.Issuer.Forget(ctx, id)
-	if errs.CodeOf(err) == errs.NotFound {
-		return iam.NoOrg(id)
-	}
-	if err != nil {
-		return iam.Outage.Wrap(err)
-	}
-	return r.core.Change(iam.ForOrg(ctx, id), a, func(tx *store.Tx) (iam.Effect, error) {
-		tx.OnCommit(forget)
-		e := iam.Effect{Org: id, Action: "org.delete", Target: string(id), Gates: true, Locks: true, Types: true, Names: true, Certificates: true, Affected: []auth.Principal{{Org: id}}}
-		// The devices go first: their types must not go before them.
-		if _, err := tx.ExecContext(ctx, `DELETE FROM device WHERE org = $1`, id); err != nil {
-			return e, fmt.Errorf("delete devices: %w", err)
-		}
-		res, err := tx.ExecContext(ctx, `DELETE FROM org WHERE id = $1`, id)
-		if err := store.Found(res, err, iam.NoOrg(id)); err != nil {
-			return e, err
-		}
-		if r.core.DeleteOrgRows != nil {
-			if err := r.core.DeleteOrgRows(ctx, tx, id); err != nil {
-				return e, err
-			}
-		}
-		if _, err := tx.ExecContext(ctx, `DELETE FROM lockout WHERE org = $1`, id); err != nil {
-			return e, fmt.Errorf("delete locks: %w", err)
-		}
-		if err := records.RetireOrg(ctx, tx, id, r.core.Now()); err != nil {
-			return e, fmt.Errorf("retire organisation id: %w", err)
-		}
-		return e, errs.While("shred data key", r.core.Ring.Delete(ctx, tx, id))
 	})
 }

@@ -4,6 +4,7 @@ package orgs
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -14,10 +15,10 @@ type Service struct {
 	core       *iam.Core
 	access     *access.Guard
 	orgCreated func(context.Context, auth.OrgID) // may be nil
-
+	deletions  background.Signal
 }
 
 // New returns a Service that works on the store of c.
 func New(c *iam.Core, access *access.Guard, orgCreated func(context.Context, auth.OrgID)) *Service {
-	return &Service{core: c, access: access, orgCreated: orgCreated}
+	return &Service{core: c, access: access, orgCreated: orgCreated, deletions: background.NewSignal()}
 }

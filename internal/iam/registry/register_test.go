@@ -116,10 +116,14 @@ func TestRegisterIsBoundedInBulk(t *testing.T) {
 	token := w.newDevice(t, records.Device{Org: org, Type: "g", ID: "one", Registers: true})
 	g, err := w.Verifier.Verify(ctx, login("g:"+string(org)+":g:one", verify.UserDeviceToken, token))
 	check(t, err)
-	for i := range verify.MaxRegistered {
+	check(t, second(w.Limits.SetOrgLimits(ctx, w.admin, org, map[string]any{"org.gateway_devices": 10})))
+	for i := range 10 {
 		check(t, w.Verifier.Register(ctx, g.Ref(), fmt.Sprintf("iot-2/type/t/id/d%d/evt/e/fmt/f", i)))
 	}
 	wantCode(t, w.Verifier.Register(ctx, g.Ref(), "iot-2/type/t/id/more/evt/e/fmt/f"), errs.Exhausted)
+	if used, err := w.Devices.MostAttached(ctx, org); err != nil || used != 10 {
+		t.Errorf("it uses %d: %v", used, err)
+	}
 	check(t, w.Devices.DeleteDevice(ctx, w.admin, org, "t", "d7"))
 	check(t, w.Verifier.Register(ctx, g.Ref(), "iot-2/type/t/id/more/evt/e/fmt/f"))
 }

@@ -167,6 +167,7 @@ func New(c Config) *Registry {
 	r.Refusals = refusals.New(r.core, connects, c.Refused)
 	r.access = access.New(r.core, r.Refusals)
 	r.Limits = limits.New(r.core, r.access, c.Limits)
+	r.core.Limits = r.Limits.Effective
 	r.Networks = networks.New(r.core, r.Refusals, r.access)
 	r.Members = members.New(r.core, r.access)
 	r.Orgs = orgs.New(r.core, r.access, c.OrgCreated)

@@ -11,11 +11,9 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
-
-// MaxRegistered is up to how many attached devices a gateway may register more.
-const MaxRegistered = 300
 
 // Register makes the device known that stands in a topic of the organisation, for
 // a gateway that may do so: of a device type that is there and not of gateways, a
@@ -43,8 +41,12 @@ func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) er
 	if err != nil {
 		return iam.Outage.Wrap(err)
 	}
+	limit, err := r.devices.Limit(ctx, d.Org, quota.OrgGatewayDevices)
+	if err != nil {
+		return iam.Outage.Wrap(err)
+	}
 	err = r.core.Change(iam.ForOrg(ctx, d.Org), iam.Actor{Principal: ref.Principal}, func(tx *store.Tx) (iam.Effect, error) {
-		if err := readRegistrar(ctx, tx, ref.Principal); err != nil {
+		if err := readRegistrar(ctx, tx, ref.Principal, limit); err != nil {
 			return iam.Effect{}, err
 		}
 		made, err := devices.Insert(ctx, r.devices, tx, d, f)
@@ -64,7 +66,7 @@ func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) er
 }
 
 // readRegistrar checks that gateway p may register one more device.
-func readRegistrar(ctx context.Context, tx *store.Tx, p auth.Principal) error {
+func readRegistrar(ctx context.Context, tx *store.Tx, p auth.Principal, limit int64) error {
 	typ, id := p.TypeAndID()
 	g, err := records.ReadDevice(ctx, tx, p.Org, typ, id)
 	if err != nil {
@@ -73,13 +75,13 @@ func readRegistrar(ctx context.Context, tx *store.Tx, p auth.Principal) error {
 	if p.Kind != auth.Gateway || g.Class != records.ClassGateway || g.Disabled || !g.Registers {
 		return errs.E(errs.Denied, "this gateway may not register devices")
 	}
-	var n int
+	var n int64
 	const q = `SELECT COUNT(*) FROM device WHERE org = $1 AND gateway_type = $2 AND gateway_id = $3 AND gateway_id <> ''`
 	if err := tx.QueryRowContext(ctx, q, p.Org, typ, id).Scan(&n); err != nil {
 		return fmt.Errorf("count attached devices: %w", err)
 	}
-	if n >= MaxRegistered {
-		return errs.E(errs.Exhausted, "a gateway with %d devices cannot register more", n)
+	if n >= limit {
+		return errs.E(errs.Exhausted, "a gateway with %d devices cannot register more; raise the limit org.gateway_devices", n)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
 // A simulation's organisation is known by its name together with the start of its id, which
@@ -111,7 +112,11 @@ func Remove(ctx context.Context, api *client.Client, org string) error {
 			return fmt.Errorf("organisation %s %w, because somebody has added the device %s:%s", org, ErrKept, found.Type, found.ID)
 		}
 	}
-	if err := api.DeleteOrg(ctx, org); err != nil {
+	err = api.DeleteOrg(ctx, org)
+	for hasStatus(err, http.StatusConflict) && sleep.For(ctx, time.Second) { // a large one takes longer than a request
+		err = api.DeleteOrg(ctx, org)
+	}
+	if err != nil && !hasStatus(err, http.StatusNotFound) {
 		return fmt.Errorf("remove organisation %s: %w", org, err)
 	}
 	return nil

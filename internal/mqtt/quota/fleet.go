@@ -2,19 +2,19 @@ package quota
 
 import "fmt"
 
-// channelsPerDevice is what each registered device counts towards the default of OrgHistoryChannels.
-const channelsPerDevice = 50
+// perDevice is what each registered device counts towards the defaults that grow with the fleet.
+var perDevice = map[Limit]int64{OrgHistoryChannels: 50, OrgStateBytes: 4 * kib, OrgThings: 1, OrgOCSPCertificates: 2}
 
 // NearPercent is the share of a limit from which its owner is warned.
 const NearPercent = 80
 
 // Growth says what a limit's default rises to, or "" if that is fixed.
 func (l Limit) Growth() string {
-	switch l {
-	case OrgHistoryBytes:
+	switch {
+	case l == OrgHistoryBytes:
 		return "half of the data folder's disk"
-	case OrgHistoryChannels:
-		return fmt.Sprintf("%d for each registered device", channelsPerDevice)
+	case perDevice[l] > 0:
+		return fmt.Sprintf("%d for each registered device", perDevice[l])
 	default:
 		return ""
 	}
@@ -22,11 +22,21 @@ func (l Limit) Growth() string {
 
 // FixedDefaults returns Defaults without those that grow, so that one can tell whether they were set.
 func FixedDefaults() Limits {
-	return Defaults().With(OrgHistoryBytes, 0).With(OrgHistoryChannels, 0)
+	fixed := Defaults().With(OrgHistoryBytes, 0)
+	for l := range perDevice {
+		fixed = fixed.With(l, 0)
+	}
+	return fixed
 }
 
 // ForDevices returns the defaults that are higher for an organisation with so many devices.
-func ForDevices(devices int64) Limits { return grown(OrgHistoryChannels, devices*channelsPerDevice) }
+func ForDevices(devices int64) Limits {
+	var all Limits
+	for l, each := range perDevice {
+		all = grown(l, devices*each).Over(all)
+	}
+	return all
+}
 
 // ForDisk returns the defaults that are higher on a disk of that size.
 func ForDisk(bytes uint64) Limits { return grown(OrgHistoryBytes, int64(bytes/2/gib*gib)) }
@@ -39,7 +49,10 @@ func grown(l Limit, value int64) Limits {
 }
 
 // fleetLimits are those that a growing fleet approaches. OrgHistoryBytes has an alert of its own.
-var fleetLimits = [...]Limit{OrgConnections, OrgSessions, OrgSubscriptions, OrgRetained, OrgRetainedBytes, OrgHistoryChannels}
+var fleetLimits = [...]Limit{
+	OrgConnections, OrgSessions, OrgSubscriptions, OrgRetained, OrgRetainedBytes,
+	OrgHistoryChannels, OrgStateBytes, OrgThings, OrgOCSPCertificates, OrgGatewayDevices,
+}
 
 // Near returns the limits on a fleet of which NearPercent or more is used.
 func (s Limits) Near(used map[Limit]int64) []Limit {

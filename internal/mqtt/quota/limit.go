@@ -53,6 +53,10 @@ const (
 	OrgRequestRate
 	OrgHistoryBytes
 	OrgHistoryChannels
+	OrgStateBytes
+	OrgThings
+	OrgOCSPCertificates
+	OrgGatewayDevices
 
 	count
 )
@@ -169,6 +173,18 @@ var table = [count]struct {
 	OrgHistoryChannels: {"org.history_channels", 1_000_000, 1, 1_000_000_000,
 		"channels in the history, of all devices and topics together",
 		"new channels are left out, with an alert; existing ones keep recording"},
+	OrgStateBytes: {"org.state_bytes", 512 * mib, kib, 100_000 * gib,
+		"bytes of the desired and reported state of all devices",
+		"a change that adds to them is refused"},
+	OrgThings: {"org.things", 10_000, 1, 100_000_000,
+		"things, which combine the state of devices",
+		"a new one is refused"},
+	OrgOCSPCertificates: {"org.ocsp_certificates", 200_000, 1, 100_000_000,
+		"certificates of external CAs whose status is followed by OCSP",
+		"a CONNECT with another one is refused"},
+	OrgGatewayDevices: {"org.gateway_devices", 300, 1, 100_000,
+		"attached devices up to which one gateway may register more",
+		"the gateway's message for a new device is refused"},
 }
 
 // All returns all limits, in the order of the table.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"time"
 
@@ -29,11 +30,17 @@ const (
 	rest  = time.Millisecond
 )
 
+// pacer returns a function that ends a burst by yielding to whatever else can run. With one core it
+// sleeps instead, because the runtime is slow to notice network input while no core is idle.
 func pacer() func() {
+	pause := runtime.Gosched
+	if runtime.GOMAXPROCS(0) == 1 {
+		pause = func() { time.Sleep(rest) }
+	}
 	began := time.Now()
 	return func() {
 		if time.Since(began) > burst {
-			time.Sleep(rest)
+			pause()
 			began = time.Now()
 		}
 	}

@@ -4,6 +4,7 @@ package catalog
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -170,4 +171,13 @@ func OfRoute(path string) (resource.Resource, bool) {
 		}
 		path = path[:end]
 	}
+}
+
+// LargeTables returns resource.Tables.Large of all resources.
+func LargeTables() map[string]string {
+	large := map[string]string{}
+	for _, r := range Resources {
+		maps.Copy(large, r.Tables.Large)
+	}
+	return large
 }

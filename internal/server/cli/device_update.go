@@ -28,7 +28,7 @@ func deviceRegisters(e *env) *cobra.Command {
 	var off bool
 	c := newCommand("registers TYPE ID", "Let a gateway register new devices automatically", args(2, 2))
 	c.Long = "When the gateway publishes or subscribes for an unknown device of an existing type, the\n" +
-		"device is created and attached, until the gateway has 300. Existing devices are never\n" +
+		"device is created and attached, up to org.gateway_devices. Existing devices are never\n" +
 		"taken over."
 	c.Flags().BoolVar(&off, "off", false, "turn it off")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {

@@ -34,7 +34,7 @@ func (n *Node) usage(ctx context.Context, org auth.OrgID, typ string) (map[quota
 	if err != nil && errs.CodeOf(err) != errs.Unavailable { // the rest is of use while the history role is away
 		return nil, err
 	}
-	return map[quota.Limit]int64{
+	used := map[quota.Limit]int64{
 		quota.OrgConnections:     u.Connections,
 		quota.OrgMessageRate:     u.Rate.Messages,
 		quota.OrgByteRate:        u.Rate.Bytes,
@@ -48,7 +48,19 @@ func (n *Node) usage(ctx context.Context, org auth.OrgID, typ string) (map[quota
 		quota.OrgArtifactBytes:   stored,
 		quota.OrgHistoryBytes:    recorded,
 		quota.OrgHistoryChannels: channels,
-	}, nil
+	}
+	used[quota.OrgOCSPCertificates] = n.registry.Authorities.FollowedCertificates(org)
+	for limit, count := range map[quota.Limit]func(context.Context, auth.OrgID) (int64, error){
+		quota.OrgStateBytes:     n.services.Desired.Bytes,
+		quota.OrgThings:         n.twin.CountThings,
+		quota.OrgGatewayDevices: n.registry.Devices.MostAttached,
+	} {
+		used[limit], err = count(ctx, org)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return used, nil
 }
 
 func (n *Node) historyUsage(ctx context.Context, org auth.OrgID) (bytes, channels int64, err error) {

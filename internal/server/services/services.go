@@ -52,6 +52,8 @@ import (
 
 // A Set holds the services. The API and the console embed it.
 type Set struct {
+	registry *registry.Registry
+
 	Artifacts *artifact.Service // firmware and other files
 	Rollouts  *rollout.Service  // updates of devices, in phases
 	Edge      *hub.Service      // edge agents and their tunnels
@@ -162,6 +164,7 @@ func New(c Config) Set {
 		Subscribed: s.Downlink.Subscribed,
 		StoreReply: s.Commands.StoreReply,
 	})
+	s.registry = c.Registry
 	s.Inventory = inventory.New(inventory.Config{
 		DB:       c.DB,
 		Devices:  c.Registry.Devices,
@@ -300,7 +303,8 @@ func (s Set) Run(ctx context.Context) {
 	workers.Go(func() { s.Personal.Run(ctx) })
 	workers.Go(func() { s.Erasure.Run(ctx) })
 	workers.Go(func() { s.Inventory.Run(ctx) })
-	workers.Go(func() { s.Inventory.Devices.Run(ctx) })
+	workers.Go(func() { s.registry.Devices.Run(ctx) })
+	workers.Go(func() { s.registry.Orgs.Run(ctx, catalog.LargeTables()) })
 	workers.Go(func() { s.Deliveries.Run(ctx) })
 	workers.Go(func() { s.Downlink.Run(ctx) })
 	workers.Go(func() { s.Commands.Run(ctx) })

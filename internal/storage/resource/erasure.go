@@ -18,6 +18,10 @@ type Tables struct {
 	// These two have a column org, but no foreign key, because some of their rows are the server's.
 	Swept string // the deletion of an organisation has a statement for them
 	Kept  string // they outlive it
+
+	// Large has those of Org and Swept that grow with the fleet, each with the columns of its key besides org.
+	// They are emptied in batches before a large organisation is deleted.
+	Large map[string]string
 }
 
 // DeviceRows says what the erasure of a device does in a table that does not cascade from it.

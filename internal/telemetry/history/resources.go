@@ -17,7 +17,8 @@ var Resources = []resource.Resource{{
 	Routes:  "org/recording org/channels org/readings org/prometheus org/types/*/channels watson/historian",
 	Views:   "org/readings org/readings/export",
 	Actions: "history.delete history.import history.update type.channels",
-	Tables:  resource.Tables{Org: "channel_display channel_unit reading_import"},
+	Tables: resource.Tables{Org: "channel_display channel_unit reading_import",
+		Large: map[string]string{"channel_unit": "source, channel"}},
 	DeviceRows: []resource.DeviceRows{
 		{Table: "channel_unit", Note: "setAsideUnits erases them"},
 		{Table: "reading_import", Note: "only its id remains"},

@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"runtime"
 	"slices"
-	"time"
 )
 
 // partial is the name of the object that is being written.
@@ -42,7 +42,7 @@ func (d folder) Put(_ context.Context, name string, data []byte) error {
 		if _, err = f.Write(piece); err != nil {
 			break
 		}
-		time.Sleep(time.Millisecond)
+		runtime.Gosched()
 	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		_ = d.Remove(partial)
