@@ -138,6 +138,11 @@ func (k backups) speed(ctx context.Context, r *Result, size string) error {
 		return err
 	}
 	r.add("back up "+size+", s", k.Peer.Name(), time.Since(start).Seconds())
+	plain, err := k.plainArchive(ctx)
+	if err != nil {
+		return err
+	}
+	r.add("tar, zstd and age "+size+", s", k.Peer.Name(), plain.Seconds())
 	steps := [][]string{{"restore", k.proc.cmd.Path, "restore", "--from", "usb", "--data", "new"}, {"cp and sync", "sh", "-c", "cp -r usb new && sync -f new"}}
 	for _, step := range steps {
 		c := exec.CommandContext(ctx, step[1], step[2:]...)

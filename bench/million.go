@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	keepmqapi "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/integration/simulate"
 )
 
@@ -56,7 +58,7 @@ type largeFleet struct {
 	rest    *keepmqapi.Client
 	meters  *simulate.Meters
 	markers int           // events that were sent to see how far the recorder is
-	slowest time.Duration // to disable a device during a job
+	slowest time.Duration // to change a device during a job
 }
 
 // A fleetStep is something to measure.
@@ -104,6 +106,11 @@ func (f *largeFleet) run(ctx context.Context) error {
 	if err := f.addMemory("peak memory with all jobs, MiB"); err != nil {
 		return err
 	}
+	plain, err := f.plainArchive(ctx)
+	if err != nil {
+		return err
+	}
+	f.add("tar, zstd and age instead of the backup, s", plain.Seconds())
 	f.add("slowest change of another device meanwhile, ms", float64(f.slowest.Milliseconds()))
 	return f.restart(ctx)
 }
@@ -132,33 +139,43 @@ func (f *largeFleet) addMemory(measure string) error {
 	return err
 }
 
-// job measures work on the whole fleet, and how long it takes meanwhile to disable or enable the spare device.
+// job measures work on the whole fleet, and how long it takes meanwhile to change the spare device.
 func (f *largeFleet) job(ctx context.Context, step fleetStep) error {
 	before, err := f.Usage()
 	if err != nil {
 		return err
 	}
 	during, done := context.WithCancel(ctx)
-	var toggling errgroup.Group
-	var waits []int64
-	toggling.Go(func() (err error) {
-		waits, err = toggleDevice(ctx, during, f.Broker, "/devices/spare/spare")
+	var changing errgroup.Group
+	var slowest time.Duration
+	changing.Go(func() (err error) {
+		slowest, err = f.changeSpare(ctx, during)
 		return err
 	})
 	start := time.Now()
 	err = step.do(ctx)
 	elapsed := time.Since(start)
 	done()
-	if err := errors.Join(err, toggling.Wait()); err != nil {
+	if err := errors.Join(err, changing.Wait()); err != nil {
 		return err
 	}
-	slowest := time.Duration(slices.Max(append(waits, 0)))
 	f.slowest = max(f.slowest, slowest)
 	after, err := f.Usage()
 	f.add(step.name+", CPU s", (after.cpu() - before.cpu()).Seconds())
 	f.add(step.name+", s", elapsed.Seconds())
 	fmt.Fprintf(f.progress, " (%d MiB, slowest change %v)", after.Resident>>20, slowest.Round(time.Millisecond))
 	return err
+}
+
+// changeSpare describes the spare device twice a second until during ends. A revocation would wait as long for the database.
+func (f *largeFleet) changeSpare(ctx, during context.Context) (slowest time.Duration, err error) {
+	for err == nil && sleep.For(during, 500*time.Millisecond) {
+		start := time.Now()
+		change := keepmqapi.DeviceChange{Metadata: map[string]any{"at": start}}
+		err = f.api.call(ctx, http.MethodPatch, "/orgs/"+f.org+"/devices/spare/spare", change, new(any))
+		slowest = max(slowest, time.Since(start))
+	}
+	return slowest, err
 }
 
 // request measures the median time of an answer.

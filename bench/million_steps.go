@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	keepmqapi "github.com/keepmq/keepmq/client"
@@ -30,7 +31,7 @@ func expectCount(what string, got int64, want int) error {
 }
 
 func (f *largeFleet) register(ctx context.Context) (err error) {
-	f.meters, err = simulate.RegisterMeters(ctx, f.address(), f.org, f.size, func(int) {})
+	f.meters, err = simulate.RegisterMeters(ctx, simulate.Config{API: f.rest, Broker: f.Addr, TLS: f.TLS}, f.org, f.size, func(int) {})
 	if err != nil {
 		return err
 	}
@@ -101,8 +102,8 @@ func (f *largeFleet) awaitRecorder(ctx context.Context, celsius float64) error {
 		return err
 	}
 	return pollUntil(ctx, func() (bool, error) {
-		last, err := f.query(ctx, fmt.Sprintf(`celsius{type="meter",device=%q}`, simulate.MeterID(0)))
-		return last == celsius, err
+		channels, err := f.rest.ListChannels(ctx, f.org, keepmqapi.ListChannelsQuery{Device: "meter:" + simulate.MeterID(0)})
+		return slices.ContainsFunc(channels.Items, func(c keepmqapi.Channel) bool { return c.Last.Value == celsius }), err
 	})
 }
 
@@ -189,7 +190,19 @@ func (f *largeFleet) createGroup(ctx context.Context) error {
 }
 
 func (f *largeFleet) acknowledge(ctx context.Context) error {
-	return nil // ACK
+	selection := keepmqapi.AlarmSelection{Rule: simulate.MeterRule.Name}
+	var count int64
+	for {
+		done, err := f.rest.AcknowledgeAlarms(ctx, f.org, selection)
+		if err != nil {
+			return err
+		}
+		count += done.Count
+		if done.Next == "" {
+			return expectCount("acknowledged alarms", count, f.size)
+		}
+		selection.After = done.Next
+	}
 }
 
 func (f *largeFleet) broadcast(ctx context.Context) error {

@@ -83,8 +83,7 @@ func (b *insertBatch) insert(ctx context.Context, d records.Device, f tokens.Fre
 		e.Detail["scram"] = false
 	}
 	if b.usual && b.gateways[d.Gateway] && d.Class == records.ClassDevice {
-		d, err = b.insertRow(ctx, b.tx, d, f)
-		e.Affected = []auth.Principal{d.Principal()}
+		d, err = b.insertRow(ctx, b.tx, d, f) // it affects nobody: no client has had its name
 	} else {
 		d, err = b.insertWithChecks(ctx, d, f, &e)
 	}

@@ -111,7 +111,7 @@ func (r *Service) record(ctx context.Context, tx *store.Tx, did []iam.Effect) er
 	var scopes []scope
 	created := map[auth.OrgID][]records.DeviceName{}
 	for _, e := range did {
-		if e.Action == "device.create" && len(e.Affected) == 1 { // no other fact changes
+		if e.Action == "device.create" && len(e.Affected) <= 1 { // no other fact changes
 			created[e.Org] = append(created[e.Org], records.SplitName(e.Target))
 			continue
 		}

@@ -122,7 +122,8 @@ func (r *Service) deleteAtOnce(ctx context.Context, a iam.Actor, id auth.OrgID) 
 	}
 	return r.core.Change(iam.ForOrg(ctx, id), a, func(tx *store.Tx) (iam.Effect, error) {
 		tx.OnCommit(forget)
-		e := iam.Effect{Org: id, Action: "org.delete", Target: string(id), Gates: true, Locks: true, Types: true, Names: true, Certificates: true, Affected: []auth.Principal{{Org: id}}}
+		e := iam.Effect{Org: id, Action: "org.delete", Target: string(id), Gates: true, Locks: true, Types: true, Names: true, Certificates: true,
+			Affected: []auth.Principal{{Org: id}}}
 		// The devices go first: their types must not go before them.
 		if _, err := tx.ExecContext(ctx, `DELETE FROM device WHERE org = $1`, id); err != nil {
 			return e, fmt.Errorf("delete devices: %w", err)

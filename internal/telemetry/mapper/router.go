@@ -21,6 +21,7 @@ type router struct {
 	meanings    reading.TypeMeanings // may be replaced between messages
 	advice      map[string]string    // for near misses, by their kind
 
+	room    payload.Room
 	message payload.Message // reused, like result
 	result  payload.Result
 }
@@ -30,7 +31,7 @@ func newRouter(org auth.OrgID, table *mapping.Table, states map[string]map[strin
 	r := &router{table: table, decoders: map[string]payload.Decoder{}, advice: map[string]string{}}
 	for _, typ := range table.Mapped() {
 		m := table.Of(typ)
-		r.decoders[typ] = payload.New(payload.Config{Org: org, Type: typ, Mapping: m, Table: table, States: states[typ]})
+		r.decoders[typ] = payload.New(payload.Config{Org: org, Type: typ, Mapping: m, Table: table, States: states[typ], Room: &r.room})
 		if preset, _ := mapping.PresetNamed(m.Preset); preset.Discovers {
 			r.discoverers = append(r.discoverers, typ)
 		}

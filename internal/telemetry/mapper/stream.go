@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/telemetry/payload"
@@ -82,7 +83,12 @@ func (st *Stream) Begin(ctx context.Context) error {
 	}
 	st.reset()
 	clear(st.problems)
+	channels, err := st.s.Devices.Limit(ctx, st.org, quota.OrgHistoryChannels)
+	if err != nil {
+		return err
+	}
 	if st.router != nil {
+		st.router.room.ChannelLimit = channels
 		return nil
 	}
 	states, err := st.directory.states(ctx)
@@ -90,6 +96,7 @@ func (st *Stream) Begin(ctx context.Context) error {
 		return err
 	}
 	st.router = newRouter(st.org, st.table, states)
+	st.router.room.ChannelLimit = channels
 	if err := st.replay(ctx); err != nil {
 		st.router = nil
 		return err

@@ -5,11 +5,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// Bounds of the units that a Stream remembers.
-const (
-	maxUnitDevices  = 100_000
-	maxUnitChannels = 2000 // of one device
-)
+// maxUnitChannels bounds the units that a Stream remembers of one device.
+const maxUnitChannels = 2000
 
 // rememberUnits keeps the units that a decoder announces for a device, which may not exist yet.
 func (st *Stream) rememberUnits(key deviceKey, units map[string]string) {
@@ -18,7 +15,7 @@ func (st *Stream) rememberUnits(key deviceKey, units map[string]string) {
 	}
 	known := st.units[key]
 	if known == nil {
-		if len(st.units) >= maxUnitDevices || len(key.name) > reading.MaxName {
+		if len(st.units) >= st.router.room.Devices() || len(key.name) > reading.MaxName {
 			return
 		}
 		known = map[string]string{}

@@ -14,9 +14,6 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// maxComponents bounds the components that an espHome decoder remembers, of all devices together.
-const maxComponents = 1_000_000
-
 // espHome reads the states of ESPHome's components. Their units are only in Home Assistant discovery.
 type espHome struct {
 	Config
@@ -50,7 +47,7 @@ func newESPHome(c Config) Decoder {
 
 // device returns what is known of a device, or nil if there is no room.
 func (d *espHome) device(name string) *espDevice {
-	if d.devices[name] == nil && len(d.devices) < maxDevices && len(name) <= maxNameSize {
+	if d.devices[name] == nil && len(d.devices) < d.Room.Devices() && len(name) <= maxNameSize {
 		d.devices[strings.Clone(name)] = &espDevice{owners: map[string]string{}, replayed: map[string]bool{}}
 	}
 	return d.devices[name]
@@ -94,7 +91,7 @@ func (d *espHome) Listen(m *Message, out *Result) {
 	if device := d.devices[name]; device != nil && device.from == m.From && len(m.Payload) > 0 {
 		u.Type, u.Device = d.Type, name
 		out.add(u)
-	} else if len(d.announced) < maxDevices {
+	} else if len(d.announced) < d.Room.Devices() {
 		d.announced[ownTopic{m.From, name}] = u
 	}
 }
@@ -128,7 +125,7 @@ func (d *espHome) channel(device *espDevice, b *builder) string {
 		d.components++
 	}
 	owner := device.owners[name]
-	hasRoom := d.components < maxComponents && len(device.owners) < maxDeviceEntities && len(name)+len(component) < reading.MaxName
+	hasRoom := d.components < d.Room.Channels() && len(device.owners) < maxDeviceEntities && len(name)+len(component) < reading.MaxName
 	switch {
 	case component == "" || owner == component:
 		return name

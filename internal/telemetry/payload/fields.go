@@ -12,11 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// Bounds of what a decoder remembers.
-const (
-	maxDevices  = 100_000
-	maxNameSize = 512 // bytes of a name or topic
-)
+// maxNameSize bounds the bytes of a name or topic that a decoder remembers.
+const maxNameSize = 512
 
 // firstRealYear tells a clock that was never set, which begins in 1970 or 2000, from a wrong one.
 const firstRealYear = 2016
@@ -183,5 +180,5 @@ func (r *Result) add(u Update) { r.Updates = append(r.Updates, u) }
 
 // tooMany reports that a decoder has no room for something that a message announces.
 func (r *Result) tooMany(what string) {
-	r.Problem("size", 1, "The type has too many or too long "+what+" to follow more. Remove those that are out of use.")
+	r.Problem("size", 1, "The type has too many or too long "+what+" to follow more. Remove those that are out of use, or raise the limit org.history_channels.")
 }

@@ -7,9 +7,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// maxFeatures bounds the features that a hemtjanst decoder follows, of all devices together.
-const maxFeatures = 100_000
-
 // hemtjanstUnits are the units that the protocol and HomeKit fix, by feature, and HomeKit's names for units.
 var hemtjanstUnits = map[string]string{
 	"currentTemperature": "°C", "targetTemperature": "°C", "currentRelativeHumidity": "%", "targetRelativeHumidity": "%",
@@ -26,6 +23,7 @@ type ownTopic struct {
 
 // hemtjanst reads versions 1 and 0 of Hemtjänst. Devices announce the topics of their features.
 type hemtjanst struct {
+	room      *Room
 	prefixes  []string
 	devices   map[string]*homeDevice // by the topic of the announcement
 	features  map[ownTopic]homeFeature
@@ -47,7 +45,7 @@ type homeFeature struct {
 
 func newHemtjanst(c Config) Decoder {
 	d := &hemtjanst{
-		prefixes: []string{string(c.Org) + "/"}, devices: map[string]*homeDevice{},
+		room: c.Room, prefixes: []string{string(c.Org) + "/"}, devices: map[string]*homeDevice{},
 		features: map[ownTopic]homeFeature{}, reachable: map[string]*homeDevice{},
 	}
 	if c.Mapping.Prefix != "" {
@@ -92,7 +90,7 @@ func (d *hemtjanst) announce(m *Message, prefix string, version0 bool, id string
 	}
 	features := fields.object("features", "feature")
 	size := len(key) + len(fields.text("root")) + len(fields.text("lastWillID"))
-	if len(d.devices) >= maxDevices || len(d.features)+len(features) >= maxFeatures || size > maxNameSize {
+	if len(d.devices) >= d.room.Devices() || len(d.features)+len(features) >= d.room.Devices() || size > maxNameSize {
 		out.tooMany("devices and features")
 		return
 	}

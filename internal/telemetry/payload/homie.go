@@ -7,9 +7,6 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// maxHomieProperties bounds the properties whose datatype a homie decoder remembers.
-const maxHomieProperties = 1_000_000
-
 // homieStates says for each state of a device's life cycle whether it is connected.
 var homieStates = map[string]Presence{
 	"init": Online, "ready": Online, "alert": Online,
@@ -97,7 +94,7 @@ func (d *homie) setDatatype(p homieProperty, datatype string, out *Result) {
 	delete(d.texts, p)
 	switch {
 	case !slices.Contains(homieTexts, datatype):
-	case len(d.texts) >= maxHomieProperties || len(p.device)+len(p.channel) > reading.MaxName:
+	case len(d.texts) >= d.Room.Channels() || len(p.device)+len(p.channel) > reading.MaxName:
 		out.tooMany("properties")
 	default:
 		d.texts[p] = true

@@ -86,12 +86,15 @@ func (chirpStack) Decode(m *Message, out *Result) {
 
 // thingsStack reads the JSON messages of The Things Stack.
 type thingsStack struct {
+	room   *Room
 	owners map[string]endDevice // by name, which is unique only within an application
 }
 
 type endDevice struct{ application, eui string }
 
-func newThingsStack(Config) Decoder { return &thingsStack{owners: map[string]endDevice{}} }
+func newThingsStack(c Config) Decoder {
+	return &thingsStack{room: c.Room, owners: map[string]endDevice{}}
+}
 
 // Decode implements Decoder.
 func (d *thingsStack) Decode(m *Message, out *Result) {
@@ -128,7 +131,7 @@ func (d *thingsStack) isNamesake(name string, sender endDevice) bool {
 	if known && owner.application != sender.application && owner.eui != sender.eui {
 		return true
 	}
-	if (known || len(d.owners) < maxDevices) && len(name)+len(sender.application)+len(sender.eui) <= maxNameSize {
+	if (known || len(d.owners) < d.room.Devices()) && len(name)+len(sender.application)+len(sender.eui) <= maxNameSize {
 		d.owners[strings.Clone(name)] = sender
 	}
 	return false

@@ -120,6 +120,7 @@ type Config struct {
 	Mapping *mapping.Mapping
 	Table   *mapping.Table    // of the whole organisation
 	States  map[string]string // the last Update.State of each device, by its name
+	Room    *Room             // may be nil
 }
 
 // decoders makes the Decoder of each preset.

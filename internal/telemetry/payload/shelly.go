@@ -11,6 +11,7 @@ import (
 
 // shelly reads all generations, because later devices are often given the first one's prefix.
 type shelly struct {
+	room   *Room
 	words  generic
 	scales map[string]string // C or F, as Gen1 sensors state it
 	// untimed has the devices that also publish their status without a time. Two clocks would reorder their readings.
@@ -18,7 +19,7 @@ type shelly struct {
 }
 
 func newShelly(c Config) Decoder {
-	return &shelly{words: generic{mapping: c.Mapping}, scales: map[string]string{}, untimed: map[string]bool{}}
+	return &shelly{room: c.Room, words: generic{mapping: c.Mapping}, scales: map[string]string{}, untimed: map[string]bool{}}
 }
 
 // Of Gen2 and later: the components and fields that are no readings, and the units of those that are.
@@ -68,7 +69,7 @@ func (d *shelly) Decode(m *Message, out *Result) {
 	case strings.HasSuffix(name, "/events/rpc"):
 		u.Info = addShellyNotification(b, b.object(m.Payload), d.untimed[u.Device])
 	case strings.HasSuffix(name, "/status/"+last):
-		if !d.untimed[u.Device] && len(d.untimed) < maxDevices && len(u.Device) <= maxNameSize {
+		if !d.untimed[u.Device] && len(d.untimed) < d.room.Devices() && len(u.Device) <= maxNameSize {
 			d.untimed[strings.Clone(u.Device)] = true
 		}
 		addShellyComponent(b, last, b.object(m.Payload))
@@ -154,7 +155,7 @@ func (d *shelly) addGen1(b *builder, m *Message) {
 	case isShellyProbeError(kind, v):
 		b.Report("probe", 1, "The probe of "+reading.QuoteChannel(channel)+" cannot be read, so there is a gap. Check its wires.")
 	case kind == "sensor.unit":
-		if len(d.scales) < maxDevices && len(device) <= maxNameSize {
+		if len(d.scales) < d.room.Devices() && len(device) <= maxNameSize {
 			d.scales[strings.Clone(device)] = degrees(bareText(m.Payload))
 		}
 	case kind == "sensor.temperature": // in the scale that the device is set to

@@ -9,8 +9,6 @@ import (
 )
 
 const (
-	// maxDeclared bounds the births, metrics and aliases that a sparkplug decoder remembers.
-	maxDeclared = 1_000_000
 	// rebirthPause is the least time between two requests to an edge node.
 	rebirthPause = 30 * time.Second
 	seqModulus   = 256
@@ -18,6 +16,7 @@ const (
 
 // sparkplug reads Sparkplug B. An edge node is the device GROUP/NODE, and each of its devices GROUP/NODE/DEVICE.
 type sparkplug struct {
+	room     *Room
 	nodes    map[string]*edgeNode
 	declared int
 }
@@ -42,7 +41,7 @@ type sparkplugMessage struct {
 }
 
 func newSparkplug(c Config) Decoder {
-	d := &sparkplug{nodes: map[string]*edgeNode{}}
+	d := &sparkplug{room: c.Room, nodes: map[string]*edgeNode{}}
 	for name, state := range c.States {
 		b, node := &birth{}, d.node(strings.Split(name, "/"))
 		if node != nil && json.Unmarshal([]byte(state), b) == nil {
@@ -55,7 +54,7 @@ func newSparkplug(c Config) Decoder {
 // node returns the edge node that a device's levels name, or nil if there is no room.
 func (d *sparkplug) node(levels []string) *edgeNode {
 	name := strings.Join(levels[:min(2, len(levels))], "/")
-	if d.nodes[name] == nil && len(d.nodes) < maxDevices {
+	if d.nodes[name] == nil && len(d.nodes) < d.room.Devices() {
 		d.nodes[name] = &edgeNode{name: name, births: map[string]*birth{}}
 	}
 	return d.nodes[name]
@@ -65,7 +64,7 @@ func (d *sparkplug) node(levels []string) *edgeNode {
 func (d *sparkplug) remember(node *edgeNode, name string, b *birth) bool {
 	d.declared -= node.births[name].size()
 	delete(node.births, name)
-	if d.declared+b.size() > maxDeclared {
+	if d.declared+b.size() > d.room.Channels() {
 		return false
 	}
 	d.declared += b.size()

@@ -13,6 +13,7 @@ import (
 
 // zigbee2MQTT reads the messages of one Zigbee2MQTT bridge.
 type zigbee2MQTT struct {
+	room       *Room
 	words      generic
 	devices    map[string]*zigbeeDevice // by friendly name
 	groups     map[string]bool
@@ -29,7 +30,7 @@ type zigbeeDevice struct {
 }
 
 func newZigbee2MQTT(c Config) Decoder {
-	return &zigbee2MQTT{words: generic{mapping: c.Mapping}, devices: map[string]*zigbeeDevice{}}
+	return &zigbee2MQTT{room: c.Room, words: generic{mapping: c.Mapping}, devices: map[string]*zigbeeDevice{}}
 }
 
 // zigbeeMetadata are the fields of a state that are no readings.
@@ -68,7 +69,7 @@ func (d *zigbee2MQTT) device(name string, out *Result) *zigbeeDevice {
 		return nil
 	}
 	if d.devices[name] == nil {
-		if len(d.devices) >= maxDevices || len(name) > maxNameSize {
+		if len(d.devices) >= d.room.Devices() || len(name) > maxNameSize {
 			out.tooMany("device names")
 			return nil
 		}
