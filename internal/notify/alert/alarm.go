@@ -28,6 +28,8 @@ type AlarmNotice struct {
 	Device    string `json:"device"`
 	Channel   string `json:"channel,omitempty"`
 	Condition string `json:"condition"`
+	// Count is the number of alarms in a storm. Such a notice has no Device, and the ID of its alert.
+	Count int64 `json:"count,omitempty"`
 	// Value or Text is the reading that raised or cleared the alarm, if one did.
 	Value json.Number `json:"value,omitempty"`
 	Text  string      `json:"text,omitempty"`

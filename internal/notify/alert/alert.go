@@ -164,6 +164,11 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, a Alert, now time.Ti
 	if a.ID, err = newID(); err != nil {
 		return false, err
 	}
+	return s.insertWithID(ctx, tx, a, now)
+}
+
+// insertWithID is insert for an alert that has its ID.
+func (s *Service) insertWithID(ctx context.Context, tx *store.Tx, a Alert, now time.Time) (sent bool, err error) {
 	a.State, a.Count, a.First, a.Last = Open, 1, now, now
 	if err := prune(ctx, tx, "alert", a.Org, maxAlerts); err != nil {
 		return false, err

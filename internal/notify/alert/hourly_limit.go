@@ -11,8 +11,9 @@ import (
 
 // Limits of an organisation's deliveries in an hour. Alerts beyond them are only kept.
 const (
-	maxPerHour     = 200
-	maxHighPerHour = 400 // so that a flood of lesser alerts holds back no urgent one
+	maxPerHour       = 200
+	maxHighPerHour   = 400 // so that a flood of lesser alerts holds back no urgent one
+	maxStormsPerHour = 600 // so that single alarms hold back no storm
 )
 
 // unsent is the alert that says so. It is sent in any case, and merged like any other.
@@ -28,6 +29,9 @@ func (s *Service) maySend(ctx context.Context, tx *store.Tx, a Alert, now time.T
 		return false, fmt.Errorf("count deliveries: %w", err)
 	}
 	if lately < maxPerHour || a.Severity() == High && lately < maxHighPerHour || a.Rule == unsent.Rule {
+		return true, nil
+	}
+	if a.notice != nil && a.notice.Count > 0 && lately < maxStormsPerHour {
 		return true, nil
 	}
 	s.Log.Warn("an organisation raises alerts too fast; they are stored but not all sent", "org", a.Org)

@@ -17,8 +17,13 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// alarmPath returns the page of an alarm in the console.
-func alarmPath(org auth.OrgID, id string) string { return "/alarms/" + id + "?org=" + string(org) }
+// path returns the console's page for an alarm or a storm.
+func (n AlarmNotice) path(org auth.OrgID) string {
+	if n.Count > 0 {
+		return "/alarms?org=" + string(org)
+	}
+	return "/alarms/" + n.ID + "?org=" + string(org)
+}
 
 // link returns the address of a page of the console, or "" if there is no console.
 func (s *Service) link(path string) string {
@@ -36,7 +41,7 @@ func (s *Service) readPayload(body string, withheld rbac.Set) (payload, error) {
 	}
 	p.Data.redact(withheld)
 	if n := p.Data.Alarm; n != nil {
-		n.URL = s.link(alarmPath(p.Data.Org, n.ID))
+		n.URL = s.link(n.path(p.Data.Org))
 	}
 	return p, nil
 }
@@ -52,6 +57,9 @@ func orgName(ctx context.Context, tx *store.Tx, org auth.OrgID) (name string, er
 // alarmTitle names the rule, the device and the value, as in "Too warm on fridge:a, celsius 9.5".
 func (p payload) alarmTitle() string {
 	n := p.Data.Alarm
+	if n.Count > 0 {
+		return n.Rule + ", " + n.counted()
+	}
 	title := n.Rule + " on " + safetext.Chars(n.Device, 80)
 	if n.reading() != "" {
 		title += ", " + safetext.Chars(n.Channel, 40) + " " + safetext.Chars(n.reading(), 40)
@@ -73,11 +81,15 @@ func (p payload) alarmLetter(orgName string) mailqueue.Content {
 		Subject: subject + chat.Inert(p.alarmTitle()),
 		Text:    []string{news + "."},
 		Button:  "Open the alarm",
-		Link:    alarmPath(p.Data.Org, n.ID),
+		Link:    n.path(p.Data.Org),
 	}
 	add := func(name, value string) { c.Facts = append(c.Facts, mailqueue.Fact{Name: name, Value: value}) }
 	add("Rule", mailqueue.Said(n.Rule))
-	add("Device", mailqueue.Said(n.Device))
+	if n.Count > 0 {
+		c.Text, c.Button = []string{n.stormNews(p.Type) + "."}, "Open the alarms"
+	} else {
+		add("Device", mailqueue.Said(n.Device))
+	}
 	add("Condition", mailqueue.Said(n.Condition))
 	switch {
 	case n.Withheld:
@@ -90,7 +102,7 @@ func (p payload) alarmLetter(orgName string) mailqueue.Content {
 	add("Severity", string(SeverityOf(p.Data.Rule)))
 	add("Organisation", mailqueue.Said(orgName)+" ("+string(p.Data.Org)+")")
 	add("Time", p.Timestamp.UTC().Format("2006-01-02 15:04:05 UTC"))
-	if p.Type != typeResolved {
+	if p.Type != typeResolved && n.Count == 0 {
 		c.After = []string{strings.TrimSpace(acknowledgeHint) + " " + n.ID + " --org " + string(p.Data.Org)}
 	}
 	return c

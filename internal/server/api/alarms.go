@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
@@ -19,6 +20,7 @@ func (s *server) alarmRoutes(r router) {
 	get(r, "/orgs/{org}/alarms", "list-alarms", "List alarms, active ones first", s.listAlarms)
 	get(r, "/orgs/{org}/alarms/{id}", "get-alarm", "Show an alarm", byID[InAlarm](s.alarms.Get, same[alarm.Alarm]))
 	act(r, "/orgs/{org}/alarms/{id}/acknowledge", "acknowledge-alarm", "Acknowledge an alarm", s.acknowledgeAlarm)
+	act(r, "/orgs/{org}/alarms/acknowledge", "acknowledge-alarms", "Acknowledge all active alarms of a rule", s.acknowledgeAlarms)
 }
 
 // AlarmRule is a condition on a channel: above, below, both for a range, rate, equals, or silence.
@@ -28,6 +30,7 @@ type AlarmRule struct {
 	Device     string   `json:"device,omitempty" maxLength:"200" doc:"Default: every device with the channel."`
 	Type       string   `json:"type,omitempty" maxLength:"200" doc:"Only the devices of this type."`
 	Group      string   `json:"group,omitempty" maxLength:"200" doc:"Only the devices that are in this group at the time."`
+	Where      string   `json:"where,omitempty" doc:"Only the devices that meet this condition at the time."`
 	Above      *float64 `json:"above,omitempty"`
 	Below      *float64 `json:"below,omitempty"`
 	Rate       *float64 `json:"rate,omitempty" doc:"Change per minute, up or down."`
@@ -41,7 +44,7 @@ type AlarmRule struct {
 }
 
 func alarmRuleOf(r alarm.Rule) AlarmRule {
-	return AlarmRule{Name: r.Name, Channel: r.Channel, Device: r.Source, Type: r.Type, Group: r.Group,
+	return AlarmRule{Name: r.Name, Channel: r.Channel, Device: r.Source, Type: r.Type, Group: r.Group, Where: r.Where,
 		Above: r.Above, Below: r.Below, Rate: r.Rate, Equals: r.Equals, Silent: int64(r.Silent.Seconds()), For: int64(r.For.Seconds()),
 		Hysteresis: r.Hysteresis, Severity: string(r.Severity), Condition: r.Condition(), Warning: r.Warning}
 }
@@ -49,7 +52,7 @@ func alarmRuleOf(r alarm.Rule) AlarmRule {
 func (s *server) createAlarmRule(ctx context.Context, actor iam.Actor, in *inOrgBody[AlarmRule]) (*body[AlarmRule], error) {
 	b := in.Body
 	r, err := s.alarms.Create(ctx, actor, in.org(), alarm.Rule{Name: b.Name, Channel: b.Channel, Source: b.Device, Type: b.Type, Group: b.Group,
-		Above: b.Above, Below: b.Below, Rate: b.Rate, Equals: b.Equals, Silent: time.Duration(b.Silent) * time.Second,
+		Where: b.Where, Above: b.Above, Below: b.Below, Rate: b.Rate, Equals: b.Equals, Silent: time.Duration(b.Silent) * time.Second,
 		For: time.Duration(b.For) * time.Second, Hysteresis: b.Hysteresis, Severity: alert.Severity(b.Severity)})
 	return reply(r, err, alarmRuleOf)
 }
@@ -61,6 +64,7 @@ type AlarmRuleChange struct {
 	Device     *string  `json:"device,omitempty" maxLength:"200" doc:"Empty: every device with the channel."`
 	Type       *string  `json:"type,omitempty" maxLength:"200"`
 	Group      *string  `json:"group,omitempty" maxLength:"200"`
+	Where      *string  `json:"where,omitempty" doc:"Empty: no condition on devices."`
 	Above      *float64 `json:"above,omitempty"`
 	Below      *float64 `json:"below,omitempty"`
 	Remove     []string `json:"remove,omitempty" maxItems:"2" enum:"above,below" doc:"A limit to remove from a range."`
@@ -86,6 +90,7 @@ func (c AlarmRuleChange) apply(r *alarm.Rule) {
 	if c.Device != nil || c.Type != nil || c.Group != nil {
 		r.Source, r.Type, r.Group = valueOr(c.Device, ""), valueOr(c.Type, ""), valueOr(c.Group, "")
 	}
+	r.Where = valueOr(c.Where, r.Where)
 	c.applyCondition(r)
 	if slices.Contains(c.Remove, "above") {
 		r.Above = nil
@@ -172,4 +177,27 @@ func (s *server) acknowledgeAlarm(ctx context.Context, actor iam.Actor, in *stru
 }) (*body[alarm.Alarm], error) {
 	a, err := s.alarms.Acknowledge(ctx, actor, in.org(), in.ID, in.Body.Comment)
 	return &body[alarm.Alarm]{Body: a}, err
+}
+
+// AlarmSelection chooses the active alarms of a rule.
+type AlarmSelection struct {
+	Rule    string `json:"rule" minLength:"1" maxLength:"80"`
+	Type    string `json:"type,omitempty" maxLength:"200" doc:"Only on the devices of this type."`
+	Group   string `json:"group,omitempty" maxLength:"200" doc:"Only on the devices in this group."`
+	Where   string `json:"where,omitempty" doc:"Only on the devices that meet this condition."`
+	Comment string `json:"comment,omitempty" maxLength:"500"`
+	After   string `json:"after,omitempty" maxLength:"1024" doc:"The next value of the previous answer."`
+}
+
+// AlarmsAcknowledged is what one request has done.
+type AlarmsAcknowledged struct {
+	Count int64  `json:"count"`
+	Next  string `json:"next,omitempty" doc:"If present, there are more: repeat the request with this as after."`
+}
+
+func (s *server) acknowledgeAlarms(ctx context.Context, actor iam.Actor, in *inOrgBody[AlarmSelection]) (*body[AlarmsAcknowledged], error) {
+	b := in.Body
+	chosen := selector.Selector{Type: b.Type, Group: b.Group, Where: b.Where}
+	count, next, err := s.alarms.AcknowledgeAll(ctx, actor, in.org(), alarm.Acknowledgement{Rule: b.Rule, Devices: chosen, Comment: b.Comment, After: b.After})
+	return &body[AlarmsAcknowledged]{Body: AlarmsAcknowledged{Count: count, Next: next}}, err
 }

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -36,10 +38,55 @@ func alarmList(e *env) *cobra.Command {
 }
 
 func alarmAck(e *env) *cobra.Command {
-	var in client.AlarmComment
-	c := setCommand(e, "ack ID", "Acknowledge an alarm", op.AcknowledgeAlarm, &in, func(x client.Alarm) error {
-		return e.done("Acknowledged %s on %s.", x.Rule, x.Device)
+	var in client.AlarmSelection
+	c := newCommand("ack [ID]", "Acknowledge an alarm, or all of a rule", args(0, 1))
+	c.Example = "  keepmq alarm ack ao7adwxhfw --comment \"door closed\"\n" +
+		"  keepmq alarm ack --rule 'Too warm' --all --group north"
+	f := c.Flags()
+	all := f.Bool("all", false, "acknowledge all active alarms of --rule")
+	f.StringVar(&in.Comment, "comment", "", "what you found or did")
+	f.StringVar(&in.Rule, "rule", "", "with --all: the name of the rule")
+	f.StringVar(&in.Type, "type", "", "with --all: only on the devices of this type")
+	f.StringVar(&in.Group, "group", "", "with --all: only on the devices in this group")
+	whereFlag(c, &in.Where, "with --all: only on the devices that meet this condition")
+	return withRun(c, func(ctx context.Context, a []string) error {
+		one := len(a) == 1 && !*all && in == client.AlarmSelection{Comment: in.Comment}
+		many := len(a) == 0 && *all && in.Rule != ""
+		if !one && !many {
+			return usage(c, "give either the ID of an alarm, or --rule NAME --all")
+		}
+		if f.Changed("type") && in.Type == "" || f.Changed("group") && in.Group == "" {
+			return usage(c, "--type or --group is empty; leave it out to acknowledge the alarms of all devices")
+		}
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		if many {
+			return e.acknowledgeAlarms(ctx, r, in)
+		}
+		return answerOf(r.api().AcknowledgeAlarm(ctx, r.org, a[0], client.AlarmComment{Comment: in.Comment})).print(e, func(x client.Alarm) error {
+			return e.done("Acknowledged %s on %s.", x.Rule, x.Device)
+		})
 	})
-	c.Flags().StringVar(&in.Comment, "comment", "", "what you found or did")
-	return c
+}
+
+func (e *env) acknowledgeAlarms(ctx context.Context, r *remote, in client.AlarmSelection) error {
+	var total int64
+	for {
+		some, err := r.api().AcknowledgeAlarms(ctx, r.org, in)
+		if err != nil {
+			return err
+		}
+		total += some.Count
+		if some.Next == "" {
+			break
+		}
+		in.After = some.Next
+		e.note("%d so far.", total)
+	}
+	if e.json {
+		return e.printJSON(json.RawMessage(fmt.Sprintf(`{"count":%d}`, total)))
+	}
+	return e.done("Alarms of %s acknowledged: %d.", in.Rule, total)
 }

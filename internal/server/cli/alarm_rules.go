@@ -16,6 +16,7 @@ func ruleFlags(c *cobra.Command, severity string) *client.AlarmRule {
 	f.StringVar(&x.Device, "device", "", "watch only this device; empty: all devices")
 	f.StringVar(&x.Type, "type", "", "watch only the devices of this type")
 	f.StringVar(&x.Group, "group", "", "watch only the devices in this group")
+	f.StringVar(&x.Where, "where", "", "watch only the devices that meet this condition; see: keepmq manual choose-devices")
 	f.StringVar(&x.Equals, "equals", "", "trigger at this text in any letter case, or at this number, true or false")
 	f.StringVar(&x.Severity, "severity", severity, "low, medium or high")
 	f.Float64Var(&x.Above, "above", 0, "trigger above this value")
@@ -28,6 +29,10 @@ func ruleFlags(c *cobra.Command, severity string) *client.AlarmRule {
 }
 
 func ruleScope(x client.AlarmRule) string {
+	if where := x.Where; where != "" {
+		x.Where = ""
+		return ruleScope(x) + " where " + where
+	}
 	switch {
 	case x.Type != "":
 		return "type " + x.Type
@@ -58,7 +63,7 @@ func alarmCreate(e *env) *cobra.Command {
 		"  keepmq alarm create Leak --group cellar --channel state --equals ON\n" +
 		"  keepmq alarm create Offline --device pump-1 --channel bar --silent 15m --severity high"
 	x := ruleFlags(c, "medium")
-	warnOfEmpty(c, "type", "group")
+	warnOfEmpty(c, "type", "group", "where")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		if x.Channel == "" {
 			return usage(c, "give --channel; keepmq history list shows the channels")
@@ -89,6 +94,7 @@ func alarmEdit(e *env) *cobra.Command {
 			Device:        ifGiven(c, "device", x.Device),
 			Type:          ifGiven(c, "type", x.Type),
 			Group:         ifGiven(c, "group", x.Group),
+			Where:         ifGiven(c, "where", x.Where),
 			Equals:        ifGiven(c, "equals", x.Equals),
 			Severity:      ifGiven(c, "severity", x.Severity),
 			Above:         ifGiven(c, "above", x.Above),

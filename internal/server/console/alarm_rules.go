@@ -37,7 +37,7 @@ func (f ruleForm) Sections() []formSection {
 		return slices.DeleteFunc(slices.Clone(f.Form), func(in input) bool { return !slices.Contains(names, in.Name) })
 	}
 	return []formSection{
-		{"What to watch", named("channel", "device", "type", "group")},
+		{"What to watch", named("channel", "device", "type", "group", "where")},
 		{"When it is an alarm", named("above", "below", "equals", "rate", "silent")},
 		{"How to raise it", named("name", "severity", "delay", "hysteresis")},
 	}
@@ -87,7 +87,8 @@ func (s *server) ruleForm(r *http.Request, actor iam.Actor, f frame, rule alarm.
 		x.Form = append(x.Form,
 			input{Name: "device", Label: "Device", Value: rule.Source, Hint: "Leave empty for all devices", Max: 200, Optional: true},
 			input{Name: "type", Label: "Or device type", Value: rule.Type, Max: 200, List: "types", Optional: true},
-			input{Name: "group", Label: "Or group", Value: rule.Group, Max: 200, List: "groups", Optional: true})
+			input{Name: "group", Label: "Or group", Value: rule.Group, Max: 200, List: "groups", Optional: true},
+			input{Name: "where", Label: "Where", Value: rule.Where, Hint: `Such as metadata.region = "north"`, Optional: true})
 	} else {
 		x.Form = append(x.Form, input{Name: "device", Label: "Topic", Value: rule.Source, Hint: "Leave empty for all topics", Max: 200, Optional: true})
 	}
@@ -179,7 +180,7 @@ func postedRule(r *http.Request) (alarm.Rule, error) {
 		return d
 	}
 	rule := alarm.Rule{Name: text("name"), Channel: text("channel"), Source: text("device"), Type: text("type"), Group: text("group"),
-		Equals: text("equals"), Severity: alert.Severity(text("severity")),
+		Where: text("where"), Equals: text("equals"), Severity: alert.Severity(text("severity")),
 		Above: number("above"), Below: number("below"), Rate: number("rate"), Silent: duration("silent"), For: duration("delay"),
 		Hysteresis: *cmp.Or(number("hysteresis"), new(0.0))}
 	return rule, bad

@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
@@ -81,6 +82,8 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 		} else if after := r.PostFormValue("after"); after != "" {
 			back = pageOf("/alarms", org.ID, "after", after, "done", "saved")
 		}
+	case "acknowledge-all":
+		err = s.acknowledgeAlarms(r, actor, org.ID)
 	case "delete":
 		back, err = pageOf("/alarms", org.ID, "done", "deleted"), s.alarms.Delete(ctx, actor, org.ID, r.PostFormValue("rule"))
 	default:
@@ -94,6 +97,17 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 		return showRefusal(w, r, actor, err, s.showAlarms, alarmsPage{})
 	}
 	return redirect(w, r, back)
+}
+
+func (s *server) acknowledgeAlarms(r *http.Request, actor iam.Actor, org auth.OrgID) (err error) {
+	chosen := selector.Selector{Type: r.PostFormValue("only_type"), Group: r.PostFormValue("only_group"), Where: r.PostFormValue("only_where")}
+	x := alarm.Acknowledgement{Rule: r.PostFormValue("rule"), Devices: chosen, Comment: r.PostFormValue("comment")}
+	for {
+		_, x.After, err = s.alarms.AcknowledgeAll(r.Context(), actor, org, x)
+		if err != nil || x.After == "" {
+			return err
+		}
+	}
 }
 
 // alarmDetails explains alarms. They are shown even if the history cannot be read.

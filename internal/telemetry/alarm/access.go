@@ -2,34 +2,17 @@ package alarm
 
 import (
 	"context"
-	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/storage/store"
 )
-
-// devicesInReach returns a query for the devices that reach covers, as TYPE:ID, and args
-// with its own arguments appended. The first argument must be the organisation.
-func devicesInReach(reach devices.Reach, args ...any) (string, []any) {
-	names, args := reach.Names(args)
-	return `SELECT n.type || ':' || n.id FROM (` + names + `) n`, args
-}
-
-// withinReach is devicesInReach as a condition on the table alarm. Without a limit it also
-// holds for topics and deleted devices.
-func withinReach(reach devices.Reach, args ...any) (string, []any) {
-	if reach.All() == nil {
-		return "TRUE", args
-	}
-	devices, args := devicesInReach(reach, args...)
-	return `source IN (` + devices + `)`, args
-}
 
 // rulesWithinReach removes the rules for a device, a type or a group that cover no device
 // within reach. It also removes the names of groups that a may not see.
@@ -37,28 +20,23 @@ func (s *Service) rulesWithinReach(ctx context.Context, a iam.Actor, org auth.Or
 	if reach.All() == nil {
 		return rules, nil
 	}
-	query, args := devicesInReach(reach, org)
-	err = s.DB.View(ctx, func(tx *store.Tx) error {
-		devices, err := store.Column[string](ctx, tx, query, args...)
-		if err != nil {
-			return err
-		}
-		for _, r := range rules {
-			members, err := groupMembers(ctx, tx, org, r.Group)
-			if err != nil {
-				return err
-			}
-			forAll := r.Source == "" && r.Type == "" && r.Group == ""
-			if forAll || slices.ContainsFunc(devices, func(source string) bool { return r.selects(source, members) }) {
-				kept = append(kept, r)
-			}
-		}
-		return nil
-	})
+	within, err := s.Devices.Matcher(ctx, reach, selector.Selector{})
 	if err != nil {
 		return nil, err
 	}
+	for _, r := range rules {
+		members, _, err := s.members(ctx, org, &r)
+		if err != nil {
+			return nil, err
+		}
+		if r.selectsAny(within.Within[0], members) {
+			kept = append(kept, r)
+		}
+	}
 	for i, r := range kept {
+		if r.Where != "" {
+			kept[i].Where = withheld // it may name other devices
+		}
 		if r.Group == "" {
 			continue
 		}
@@ -67,6 +45,28 @@ func (s *Service) rulesWithinReach(ctx context.Context, a iam.Actor, org auth.Or
 		}
 	}
 	return kept, nil
+}
+
+// selectsAny reports whether the rule is for all devices, or for one of those reached. It walks the smallest set.
+func (r *Rule) selectsAny(reached nameset.Union, members *devices.Matcher) bool {
+	if r.Source != "" {
+		return reached.Has(r.Source)
+	}
+	if r.Type == "" && !r.hasMembers() {
+		return true
+	}
+	smallest := reached
+	for _, union := range members.Within {
+		if union.MaxLen() < smallest.MaxLen() {
+			smallest = union
+		}
+	}
+	for source := range smallest.All() {
+		if r.selects(source, members) && reached.Has(source) {
+			return true
+		}
+	}
+	return false
 }
 
 // withheld stands for a part of a rule that the caller may not see.
@@ -101,7 +101,6 @@ func (s *Service) mayRead(ctx context.Context, a iam.Actor, x Alarm) bool {
 	if err != nil {
 		return false
 	}
-	within, args := withinReach(reach, x.org, x.ID)
-	found, err := s.selectAlarms(ctx, `org = $1 AND id = $2 AND `+within, args...)
-	return err == nil && len(found) == 1
+	within, err := s.Devices.Matcher(ctx, reach, selector.Selector{})
+	return err == nil && within.Has(x.Source)
 }

@@ -2,7 +2,9 @@
 //
 // An alarm is stored in one transaction with its alert, which goes out by e-mail and
 // webhook. So it rings once, also across a restart. Each change of its state is
-// then published over MQTT, at least once.
+// then published over MQTT, at least once. In a storm, the alarms of a rule share one alert.
+//
+// Work that grows with the fleet is done in batches, between which readings are judged.
 package alarm
 
 import (
@@ -21,6 +23,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/orgs"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -57,6 +60,7 @@ type Service struct {
 	stamped atomic.Int64      // the last result of stamp
 
 	// Tests replace these.
+	batch    int // how many sources one transaction, or one hold of a board's lock, deals with
 	now      func() time.Time
 	progress func(auth.OrgID) (history.Progress, bool)
 }
@@ -64,7 +68,7 @@ type Service struct {
 // New returns a Service, which needs Run. It attaches itself to c.History and c.Alerts; the
 // caller passes the history's readings to Observe.
 func New(c Config) *Service {
-	s := &Service{Config: c, changed: background.NewSignal(), now: time.Now, progress: c.History.Progress}
+	s := &Service{Config: c, batch: 500, changed: background.NewSignal(), now: time.Now, progress: c.History.Progress}
 	c.History.SetWatcher(s)
 	c.Devices.OnSetAside(s.setAside)
 	c.Alerts.AlarmFollows = s.followAlert
@@ -124,15 +128,19 @@ func (s *Service) Acknowledge(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		return x, err
 	}
 	key := strings.ToLower(id)
-	within, args := withinReach(reach, org, key, time.Now().UnixMicro(), a.Principal.String(), sealed.AlarmComment.Arg(comment, org, key))
+	within, err := s.Devices.Matcher(ctx, reach, selector.Selector{})
+	if err != nil {
+		return x, err
+	}
+	args := []any{org, key, time.Now().UnixMicro(), a.Principal.String(), sealed.AlarmComment.Arg(comment, org, key)}
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {
 		all, err := queryAlarms(ctx, tx, `UPDATE alarm SET acked_at = $3, acked_by = $4, comment = CASE WHEN $5 = '' THEN comment ELSE $5 END,
-			state = CASE WHEN cleared_at = 0 THEN 'acknowledged' ELSE state END WHERE org = $1 AND id = $2 AND `+within+` RETURNING `+columns, args...)
+			state = CASE WHEN cleared_at = 0 THEN 'acknowledged' ELSE state END WHERE org = $1 AND id = $2 RETURNING `+columns, args...)
 		if err != nil {
 			return err
 		}
-		if len(all) == 0 {
-			return noAlarm(id)
+		if len(all) == 0 || !within.Has(all[0].Source) {
+			return noAlarm(id) // which rolls the update back
 		}
 		x = all[0]
 		if err := s.Alerts.AlarmAcknowledged(ctx, tx, org, x.ID, a.Principal); err != nil {

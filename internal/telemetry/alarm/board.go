@@ -2,11 +2,11 @@ package alarm
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -19,25 +19,40 @@ type board struct {
 	org   auth.OrgID
 	stale atomic.Bool // everything is to be rebuilt
 
-	setAside sync.Map // the sources whose watches are to be dropped
+	setAside   sync.Map // the sources whose watches are to be dropped
+	standing   standingCache
+	upkeep     upkeep
+	catchingUp atomic.Bool // a worker ticks it until it is no longer behind
 
-	mu        sync.Mutex            // guards the fields below, and is held while changes are stored
-	loaded    bool                  // rules has the stored rules
-	rules     map[string][]*running // by channel; nil: everything is to be rebuilt
-	inFlight  []tsdb.Reading        // they have been judged, but may not be in the history yet
-	settings  history.Settings
-	coverage  coverage
-	unsaved   bool // the checkpoint must be written before anything else happens
-	saved     time.Time
-	refreshed time.Time // the members of groups
-	tidied    time.Time // the alarms of deleted devices
+	mu       sync.Mutex            // guards the fields below, and is held while changes are stored
+	loaded   bool                  // rules has the stored rules
+	rules    map[string][]*running // by channel; nil: everything is to be rebuilt
+	inFlight []tsdb.Reading        // they have been judged, but may not be in the history yet
+	settings history.Settings
+	coverage coverage
+	unsaved  bool // the checkpoint must be written before anything else happens
+	saved    time.Time
+	storming bool               // alarm_storm may have rows
+	behind   bool               // the last tick has left work for the next
+	cleanups map[string]cleanup // by rule
 }
 
 // A running rule has a watch for each source.
 type running struct {
 	Rule
-	watches map[string]*watch
-	members map[string]bool // of its group
+	watches watchTable
+	loading bool     // some sources in the history may have no watch yet
+	due     []string // sources whose silence or delay may have run out
+
+	// These serve rules with a group or a condition on devices.
+	members *devices.Matcher // nil until it is loaded
+	recheck []string         // sources that left before members knew
+
+	// These are what the checkpoint lacks.
+	started map[string]bool // sources with a new pending violation
+	ended   []string        // sources whose stored violation has ended
+
+	recent map[string]time.Time // when sources last raised an alarm with an alert of its own
 }
 
 // A change is a transition of one rule for one source.
@@ -47,6 +62,7 @@ type change struct {
 	transition
 	byEvent bool   // a new reading caused it
 	reason  string // why it clears, if no reading clears it
+	at      int64  // its stamp, once it is being stored
 }
 
 // all iterates over the rules.
@@ -60,34 +76,29 @@ func (b *board) all(yield func(*running) bool) {
 	}
 }
 
-// selects reports whether a source is the rule's device, of its type, or among the members of its group.
-func (r Rule) selects(source string, members map[string]bool) bool {
-	switch {
-	case r.Source != "":
-		return source == r.Source
-	case r.Type != "":
-		return strings.HasPrefix(source, r.Type+":")
-	case r.Group != "":
-		return members[source]
+// put stores a watch, and notes what the checkpoint lacks. since is its pendingSince before the change.
+func (r *running) put(source string, w *watch, since int64) {
+	if w.checkpointed && (w.pendingSince == 0 || w.pendingSince > since) {
+		w.checkpointed = false
+		r.ended = append(r.ended, source) // or a restart would continue a delay that has ended
 	}
-	return true
-}
-
-// watchOf returns the watch of a rule for a source, or nil if the rule does not apply to it.
-func (b *board) watchOf(r *running, source string) *watch {
-	w := r.watches[source]
-	if w == nil && r.selects(source, r.members) && len(r.watches) < tsdb.MaxPerOrg && b.settings.Covers(source) {
-		w = &watch{}
-		r.watches[source] = w
+	if w.pendingSince == 0 {
+		delete(r.started, source)
+	} else if !w.checkpointed {
+		r.started[source] = true
 	}
-	return w
+	r.watches.put(&r.Rule, source, w)
 }
 
 // drop ends the watch of a rule for a source, and appends the clearing of its alarm.
 func (r *running) drop(changes []change, source, reason string) []change {
-	w := r.watches[source]
-	delete(r.watches, source)
-	if w == nil || !w.firing {
+	w, _ := r.watches.get(source)
+	r.watches.remove(source)
+	delete(r.started, source)
+	if w.checkpointed {
+		r.ended = append(r.ended, source)
+	}
+	if !w.firing {
 		return changes
 	}
 	return append(changes, change{rule: r, source: source, reason: reason})
@@ -102,7 +113,11 @@ func (s *Service) board(org auth.OrgID) *board {
 }
 
 // Reload has an organisation's rules and alarms read again, as after a restore.
-func (s *Service) Reload(org auth.OrgID) { s.board(org).stale.Store(true) }
+func (s *Service) Reload(org auth.OrgID) {
+	b := s.board(org)
+	b.stale.Store(true)
+	b.standing.reset()
+}
 
 // withBoard runs fn with an organisation's board, locked and up to date. After an error the
 // board starts again from what is stored.
@@ -114,6 +129,7 @@ func (s *Service) withBoard(ctx context.Context, org auth.OrgID, fn func(context
 	defer func() {
 		if err != nil {
 			b.rules = nil
+			b.standing.reset() // a commit may have succeeded without an answer
 		}
 	}()
 	b.dropSetAside(s.now().UnixMilli())
@@ -127,6 +143,9 @@ func (s *Service) withBoard(ctx context.Context, org auth.OrgID, fn func(context
 	}
 	s.followRecorder(b)
 	if err := fn(ctx, b); err != nil {
+		return err
+	}
+	if err := s.deleteEnded(ctx, b); err != nil {
 		return err
 	}
 	if !b.unsaved {
@@ -161,10 +180,23 @@ func (s *Service) followRecorder(b *board) (through int64) {
 func (s *Service) Observe(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) error {
 	return s.withBoard(ctx, org, func(ctx context.Context, b *board) error {
 		var changes []change
+		unwatched := map[*running][]tsdb.Reading{}
 		for series := range b.watched(readings) {
+			source := series[0].Source
 			for _, r := range b.rules[series[0].Channel] {
-				changes = b.observe(changes, r, series[0].Source, series)
+				if w, found := r.watches.get(source); found {
+					changes = b.observe(changes, r, &w, series)
+				} else if r.selects(source, r.members) {
+					unwatched[r] = append(unwatched[r], series...)
+				}
 			}
+		}
+		for r, first := range unwatched {
+			more, err := s.observeFirst(ctx, b, r, first)
+			if err != nil {
+				return err
+			}
+			changes = append(changes, more...)
 		}
 		if err := s.apply(ctx, org, changes); err != nil {
 			return err
@@ -186,11 +218,8 @@ func (s *Service) Stored(org auth.OrgID, err error) {
 }
 
 // observe appends the changes that one source's readings cause for a rule.
-func (b *board) observe(changes []change, r *running, source string, readings []tsdb.Reading) []change {
-	w := b.watchOf(r, source)
-	if w == nil {
-		return changes
-	}
+func (b *board) observe(changes []change, r *running, w *watch, readings []tsdb.Reading) []change {
+	source := readings[0].Source
 	for len(readings) > 0 {
 		n := 1
 		for n < len(readings) && readings[n].Arrived == readings[0].Arrived {
@@ -200,9 +229,7 @@ func (b *board) observe(changes []change, r *running, source string, readings []
 		for _, t := range w.observe(&r.Rule, readings[:n], &b.coverage) {
 			changes = append(changes, change{rule: r, source: source, transition: t, byEvent: true})
 		}
-		if w.checkpointed && (w.pendingSince == 0 || w.pendingSince > since) {
-			b.unsaved = true // or a restart would continue a delay that has ended
-		}
+		r.put(source, w, since)
 		readings = readings[n:]
 	}
 	return changes
@@ -210,14 +237,13 @@ func (b *board) observe(changes []change, r *running, source string, readings []
 
 // tick raises the alarms that depend on time, and keeps the board current.
 func (s *Service) tick(ctx context.Context, b *board) error {
+	b.behind = false
 	if b.coverage.until > s.now().UnixMilli()+clockSlack {
 		// The server's clock was set back, so every new reading would look old.
 		return s.DB.Update(ctx, func(tx *store.Tx) error { return s.Reconfigured(ctx, tx, b.org) })
 	}
-	if s.now().Sub(b.refreshed) >= refreshEvery {
-		if err := s.refresh(ctx, b); err != nil {
-			return err
-		}
+	if err := s.notifyStorms(ctx, b); err != nil {
+		return err
 	}
 	through := s.followRecorder(b)
 	b.coverage.until = max(b.coverage.until, through)
@@ -238,12 +264,28 @@ func (s *Service) tick(ctx context.Context, b *board) error {
 		if r.wait() == 0 || !ok {
 			continue
 		}
-		for source, w := range r.watches {
-			if t, raised := w.tick(&r.Rule, cutoff); raised {
-				changes = append(changes, change{rule: r, source: source, transition: t})
-				b.unsaved = b.unsaved || w.checkpointed
-			}
+		if len(r.due) == 0 {
+			r.due = r.watches.due(&r.Rule, cutoff)
 		}
+		changes = r.tick(changes, cutoff, max(s.batch-len(changes), 1))
+		b.behind = b.behind || len(r.due) > 0
 	}
 	return s.apply(ctx, b.org, changes)
+}
+
+// tick appends the alarms of up to limit sources that are due.
+func (r *running) tick(changes []change, cutoff int64, limit int) []change {
+	n := min(limit, len(r.due))
+	for _, source := range r.due[:n] {
+		w, found := r.watches.get(source)
+		if !found {
+			continue
+		}
+		if t, raised := w.tick(&r.Rule, cutoff); raised {
+			changes = append(changes, change{rule: r, source: source, transition: t})
+		}
+		r.put(source, &w, w.pendingSince)
+	}
+	r.due = r.due[n:]
+	return changes
 }

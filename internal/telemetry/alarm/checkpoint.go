@@ -6,8 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -17,22 +20,13 @@ import (
 // It has the board's coverage and its pending violations. The time since the last checkpoint
 // looks like a gap afterwards, so an old checkpoint can delay an alarm but never cause one.
 
-const maxPending = 2000 // in a checkpoint; the other delays count from the last reading
-
-// A pendingKey names a violation that waits for its delay. Editing the rule ends it.
-type pendingKey struct {
+// A pendingRecord is a violation that waits for its delay. Editing the rule ends it.
+// Up to stored format 14, the checkpoint had them as JSON.
+type pendingRecord struct {
 	Rule    string `json:"rule"`
 	Version int64  `json:"version"`
 	Source  string `json:"source"`
-}
-
-type pendingRecord struct {
-	pendingKey
-	Since int64 `json:"since"`
-}
-
-func (r *running) pendingKey(source string) pendingKey {
-	return pendingKey{r.Name, r.version().UnixMicro(), source}
+	Since   int64  `json:"since"`
 }
 
 // checkpointEvery returns how often a checkpoint is due, or 0 if no rule depends on time.
@@ -45,61 +39,101 @@ func (b *board) checkpointEvery() (every time.Duration) {
 	return every
 }
 
-func (s *Service) readCheckpoint(ctx context.Context, b *board) (map[pendingKey]int64, error) {
+func (s *Service) readCheckpoint(ctx context.Context, b *board) error {
 	b.coverage = coverage{}
 	var gaps, pending []byte
 	const q = `SELECT since_ms, until_ms, gaps, pending FROM alarm_checkpoint WHERE org = $1`
 	err := store.Row(ctx, s.DB, q, b.org).Scan(&b.coverage.since, &b.coverage.until, &gaps, &pending)
 	if errors.Is(err, sql.ErrNoRows) {
-		return map[pendingKey]int64{}, nil
+		return nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read checkpoint: %w", err)
+		return fmt.Errorf("read checkpoint: %w", err)
 	}
 	var pendingRecords []pendingRecord
 	if err := errors.Join(json.Unmarshal(gaps, &b.coverage.gaps), json.Unmarshal(pending, &pendingRecords)); err != nil {
-		return nil, fmt.Errorf("read checkpoint: %w", err)
+		return fmt.Errorf("read checkpoint: %w", err)
 	}
-	all := make(map[pendingKey]int64, len(pendingRecords))
-	for _, p := range pendingRecords {
-		all[p.pendingKey] = p.Since
+	if len(pendingRecords) == 0 {
+		return nil
 	}
-	return all, nil
+	return s.DB.Update(ctx, func(tx *store.Tx) error {
+		if err := b.insertPending(ctx, tx, pendingRecords); err != nil {
+			return err
+		}
+		return store.Exec(ctx, tx, `UPDATE alarm_checkpoint SET pending = '[]' WHERE org = $1`, b.org)
+	})
+}
+
+func (b *board) insertPending(ctx context.Context, tx *store.Tx, all []pendingRecord) error {
+	for some := range slices.Chunk(all, rowsAtOnce) {
+		q := iam.Statement{Args: []any{b.org, b.coverage.since}}
+		var rows []string
+		for _, p := range some {
+			rows = append(rows, "($1, $2, "+placeholders[any](&q, p.Rule, p.Source, p.Version, p.Since)+")")
+		}
+		query := `INSERT INTO alarm_pending (org, epoch_ms, rule, source, version, since_ms) VALUES ` + strings.Join(rows, ", ") + `
+			ON CONFLICT (org, rule, source) DO UPDATE SET epoch_ms = $2, version = excluded.version, since_ms = excluded.since_ms`
+		if err := store.Exec(ctx, tx, query, q.Args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteEnded deletes the stored violations that have ended.
+func (s *Service) deleteEnded(ctx context.Context, b *board) error {
+	for r := range b.all {
+		for some := range slices.Chunk(r.ended, s.batch) {
+			q := iam.Statement{Args: []any{b.org, r.Name}}
+			query := `DELETE FROM alarm_pending WHERE org = $1 AND rule = $2 AND ` + q.In("source", some)
+			if err := s.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, q.Args...) }); err != nil {
+				return err
+			}
+		}
+		r.ended = nil
+	}
+	return nil
+}
+
+// takeStarted returns up to limit violations that are not stored. If there are more, the next checkpoint is due at once.
+func (b *board) takeStarted(limit int) (started []pendingRecord) {
+	for r := range b.all {
+		for source := range r.started {
+			if len(started) == limit {
+				b.behind, b.saved = true, time.Time{}
+				return started
+			}
+			delete(r.started, source)
+			w, _ := r.watches.get(source)
+			w.checkpointed = true
+			r.watches.put(&r.Rule, source, &w)
+			started = append(started, pendingRecord{r.Name, r.version().UnixMicro(), source, w.pendingSince})
+		}
+		r.started = map[string]bool{} // an emptied map keeps its memory
+	}
+	return started
 }
 
 func (s *Service) writeCheckpoint(ctx context.Context, b *board) error {
-	var pendingRecords []pendingRecord
-	for r := range b.all {
-		if r.For == 0 {
-			continue
-		}
-		for source, w := range r.watches {
-			w.checkpointed = w.pendingSince != 0 && len(pendingRecords) < maxPending
-			if w.checkpointed {
-				pendingRecords = append(pendingRecords, pendingRecord{r.pendingKey(source), w.pendingSince})
-			}
-		}
-	}
+	started := b.takeStarted(s.batch)
 	gaps, err := json.Marshal(b.coverage.gaps)
 	if err != nil {
 		return err
 	}
-	pending, err := json.Marshal(pendingRecords)
-	if err != nil {
-		return err
-	}
 	// The condition keeps what Reconfigured may have stored meanwhile.
-	const q = `INSERT INTO alarm_checkpoint (org, since_ms, until_ms, gaps, pending) SELECT id, $2, $3, $4, $5 ` + records.FromOrg + `
-		ON CONFLICT (org) DO UPDATE SET since_ms = $2, until_ms = $3, gaps = $4, pending = $5 WHERE alarm_checkpoint.since_ms <= $2`
+	const q = `INSERT INTO alarm_checkpoint (org, since_ms, until_ms, gaps) SELECT id, $2, $3, $4 ` + records.FromOrg + `
+		ON CONFLICT (org) DO UPDATE SET since_ms = $2, until_ms = $3, gaps = $4 WHERE alarm_checkpoint.since_ms <= $2`
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
-		n, err := store.Affected(ctx, tx, q, b.org, b.coverage.since, b.coverage.until, string(gaps), string(pending))
+		n, err := store.Affected(ctx, tx, q, b.org, b.coverage.since, b.coverage.until, string(gaps))
 		if err != nil {
 			return err
 		}
 		if n == 0 {
 			b.stale.Store(true) // that has happened, or the organisation is gone
+			return nil
 		}
-		return err
+		return b.insertPending(ctx, tx, started)
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 
 // setAside is a devices.SetAside. Standing alarms clear first, so that receivers learn of their end.
 func (s *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, t records.Tombstone) error {
-	rules, err := store.Column[string](ctx, tx, `SELECT rule FROM alarm WHERE org = $1 AND source = $2 AND cleared_at = 0`, org, name)
+	rules, err := store.Column[string](ctx, tx, `SELECT rule FROM alarm WHERE org = $1 AND source = $2 AND cleared_at + 0 = 0`, org, name)
 	if err != nil {
 		return err
 	}
@@ -20,6 +20,11 @@ func (s *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, na
 		if err := s.clear(ctx, tx, org, &Rule{Name: rule}, change{source: name, reason: reasonDeviceDeleted}); err != nil {
 			return err
 		}
+	}
+	const forget = `DELETE FROM alarm_pending WHERE org = $1 AND source = $2
+		AND rule IN (SELECT name FROM alarm_rule WHERE org = $1 UNION SELECT rule FROM alarm_cleanup WHERE org = $1)`
+	if err := store.Exec(ctx, tx, forget, org, name); err != nil {
+		return err
 	}
 	// The board's lock is taken before a transaction, never within one.
 	tx.OnCommit(func() { s.board(org).setAside.Store(name, true) })
@@ -34,22 +39,12 @@ func (b *board) dropSetAside(now int64) {
 	for source := range b.setAside.Range {
 		b.setAside.Delete(source)
 		for r := range b.all {
-			delete(r.watches, source.(string))
+			r.drop(nil, source.(string), "") // setAside has cleared its alarm
 			if r.Source == source && r.Silent != 0 && !r.Retired {
-				r.watches[r.Source] = &watch{heard: now} // the new device can be silent before its first reading
+				r.put(r.Source, &watch{heard: now}, 0) // the new device can be silent before its first reading
 			}
 		}
 	}
-}
-
-// wasSetAside reports whether that has happened to the device of c's reading while it was judged.
-func (c change) wasSetAside(ctx context.Context, tx *store.Tx, org auth.OrgID) (bool, error) {
-	if c.reading == nil {
-		return false, nil
-	}
-	lineage, err := records.ReadLineage(ctx, tx, org, c.source)
-	t, _ := lineage.At(c.reading.Arrived)
-	return t.Erased || t.Reused != 0, err
 }
 
 // deleteIfOrphaned deletes the alarms and alerts of a source if that is a deleted device.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -29,13 +30,13 @@ func (s *Service) LimitRules(ctx context.Context, a iam.Actor, org auth.OrgID, d
 			if r.Above == nil && r.Below == nil {
 				continue
 			}
-			var member bool
-			if r.Group != "" {
-				if member, err = records.InGroup(ctx, tx, org, r.Group, device.Type, device.ID); err != nil {
+			var members *devices.Matcher
+			if r.hasMembers() {
+				if members, err = r.membersAmong(ctx, tx, org, []string{source}); err != nil {
 					return err
 				}
 			}
-			if r.selects(source, map[string]bool{source: member}) {
+			if r.selects(source, members) {
 				limits = append(limits, r)
 			}
 		}

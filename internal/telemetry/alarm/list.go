@@ -2,16 +2,20 @@ package alarm
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
+	"math"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -23,9 +27,6 @@ type Filter struct {
 
 	id string
 }
-
-// isCleared sorts standing alarms first.
-const isCleared = `CASE WHEN cleared_at = 0 THEN 0 ELSE 1 END`
 
 // cursor returns where the page after a begins.
 func (a Alarm) cursor() string {
@@ -48,42 +49,113 @@ func parseCursor(text string) (cleared, raised int64, id string, err error) {
 	return int64(parts[0][0] - '0'), raised, parts[2], nil
 }
 
-// where returns the condition for a page, and args with its own arguments appended.
-func (f Filter) where(after string, args []any) (string, []any, error) {
-	arg := func(v any) string {
-		args = append(args, v)
-		return "$" + strconv.Itoa(len(args))
-	}
-	all := []string{"org = $1"}
-	if !f.Cleared {
-		all = append(all, "cleared_at = 0")
-	}
-	if f.id != "" {
-		all = append(all, "id = "+arg(f.id))
-	}
-	var sources []string
-	for _, source := range f.Sources {
-		if !safetext.IsLine(source, 200) {
-			return "", nil, errs.E(errs.Invalid, "the device must be one line of at most 200 characters")
+// A position is a place in the list of alarms.
+type position struct {
+	cleared int64 // 0 among the standing alarms, 1 among the cleared
+	raised  int64
+	id      string
+}
+
+// A listing finds the alarms of a Filter within somebody's reach.
+type listing struct {
+	Filter
+	org    auth.OrgID
+	reach  devices.Reach
+	within devices.Matcher
+	few    bool // so few devices are within reach that it is quicker to start from them
+}
+
+// query returns the statement for the raised_at, id and source of some alarms after a position.
+func (l listing) query(after position, limit int) (string, []any) {
+	q := iam.Statement{Args: []any{l.org}, Where: []string{"org = $1"}}
+	cleared, raised := "cleared_at + 0", "raised_at + 0" // which keeps the planner from the indexes by time
+	switch {
+	case l.id != "":
+		q.And("id = %s", l.id)
+	case len(l.Sources) > 0:
+		var rows []string
+		ids := []string{"''"}
+		for _, source := range l.Sources {
+			p := q.Arg(source)
+			rows = append(rows, "(CAST("+p+" AS TEXT))")
+			if auth.CheckDeviceID("", source) == nil {
+				ids = append(ids, p)
+			}
 		}
-		p := arg(source)
-		sources = append(sources, "source = "+p)
-		if auth.CheckDeviceID("", source) == nil {
-			sources = append(sources, "source IN ("+records.DeviceNames+"AND d.id = "+p+")")
-		}
+		named := records.DeviceNames + "AND d.type IN (SELECT t.id" + records.FromTypes + "WHERE t.org = $1) AND d.id IN (" + strings.Join(ids, ", ") + ")"
+		q.Where = append(q.Where, "source IN (SELECT column1 FROM (VALUES "+strings.Join(rows, ", ")+") v UNION ALL "+named+")")
+	case l.few:
+		var names string
+		names, q.Args = l.reach.Names(q.Args)
+		q.Where = append(q.Where, "source IN (SELECT n.type || ':' || n.id FROM ("+names+") n)")
+	default:
+		cleared, raised = "cleared_at", "raised_at"
 	}
-	if sources != nil {
-		all = append(all, "("+strings.Join(sources, " OR ")+")")
+	if after.cleared == 0 {
+		q.Where = append(q.Where, cleared+" = 0")
+	} else {
+		q.Where = append(q.Where, cleared+" > 0")
 	}
-	if after != "" {
-		cleared, raised, id, err := parseCursor(after)
+	q.And("("+raised+", id) < (%s, %s)", after.raised, after.id)
+	query := `SELECT raised_at, id, source FROM alarm WHERE ` + strings.Join(q.Where, " AND ") + ` ORDER BY ` + raised + ` DESC, id DESC LIMIT ` + q.Arg(limit)
+	return query, q.Args
+}
+
+// find returns the IDs of up to limit alarms after a position, in order.
+func (l listing) find(ctx context.Context, tx *store.Tx, after position, limit int) (ids []string, err error) {
+	for step := limit; len(ids) < limit; step = min(2*step, 10_000) {
+		seen := 0
+		query, args := l.query(after, step)
+		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+			var source string
+			if err := rows.Scan(&after.raised, &after.id, &source); err != nil {
+				return err
+			}
+			seen++
+			if len(ids) < limit && l.within.Has(source) {
+				ids = append(ids, after.id)
+			}
+			return nil
+		}, query, args...)
 		if err != nil {
-			return "", nil, err
+			return nil, err
 		}
-		all = append(all, fmt.Sprintf("(%[1]s > %[2]d OR %[1]s = %[2]d AND (raised_at < %[3]s OR raised_at = %[3]s AND id < %[4]s))",
-			isCleared, cleared, arg(raised), arg(id)))
+		if seen == step {
+			continue
+		}
+		if after.cleared == 1 || !l.Cleared {
+			break
+		}
+		after = position{cleared: 1, raised: math.MaxInt64}
 	}
-	return strings.Join(all, " AND "), args, nil
+	return ids, nil
+}
+
+// page returns up to limit alarms after a cursor.
+func (l listing) page(ctx context.Context, tx *store.Tx, cursor string, limit int) (all []Alarm, err error) {
+	after := position{raised: math.MaxInt64}
+	if cursor != "" {
+		if after.cleared, after.raised, after.id, err = parseCursor(cursor); err != nil {
+			return nil, err
+		}
+	}
+	if after.cleared == 1 && !l.Cleared {
+		return nil, nil
+	}
+	ids, err := l.find(ctx, tx, after, limit)
+	if err != nil {
+		return nil, err
+	}
+	for some := range slices.Chunk(ids, rowsAtOnce) {
+		q := iam.Statement{Args: []any{l.org}}
+		query := `SELECT ` + columns + ` FROM alarm WHERE org = $1 AND ` + q.In("id", some) + ` ORDER BY cleared_at > 0, raised_at DESC, id DESC`
+		found, err := queryAlarms(ctx, tx, query, q.Args...)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	return all, nil
 }
 
 // List returns a page of the standing alarms and then, if asked, the cleared ones, each
@@ -97,12 +169,15 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, f Filte
 	if err != nil {
 		return nil, "", err
 	}
-	within, args := withinReach(reach, org, p.Limit+1)
-	where, args, err := f.where(p.After, args)
-	if err != nil {
+	if slices.ContainsFunc(f.Sources, func(source string) bool { return !safetext.IsLine(source, 200) }) {
+		return nil, "", errs.E(errs.Invalid, "the device must be one line of at most 200 characters")
+	}
+	l := listing{Filter: f, org: org, reach: reach}
+	if l.within, err = s.Devices.Matcher(ctx, reach, selector.Selector{}); err != nil {
 		return nil, "", err
 	}
-	all, err = s.selectAlarms(ctx, where+` AND `+within+` ORDER BY `+isCleared+`, raised_at DESC, id DESC LIMIT $2`, args...)
+	l.few = reach.All() != nil && l.within.Within[0].MaxLen() <= 20*s.batch
+	all, err = store.Read(ctx, s.DB, func(tx *store.Tx) ([]Alarm, error) { return l.page(ctx, tx, p.After, p.Limit+1) })
 	if err != nil {
 		return nil, "", err
 	}
@@ -133,11 +208,4 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 		return Alarm{}, noAlarm(id)
 	}
 	return all[0], nil
-}
-
-// Standing returns the alarms that have not cleared, each as its source, a space and its rule. It checks no permission.
-func (s *Service) Standing(ctx context.Context, org auth.OrgID) (nameset.Set, error) {
-	const q = `SELECT source || ' ' || rule FROM alarm WHERE org = $1 AND cleared_at = 0 AND source NOT LIKE '% %'`
-	names, err := store.Column[string](iam.ForOrg(ctx, org), s.DB, q, org)
-	return nameset.Of(names...), err
 }

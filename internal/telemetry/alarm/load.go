@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -16,12 +19,15 @@ func (s *Service) load(ctx context.Context, b *board) error {
 	if err != nil {
 		return err
 	}
-	var pending map[pendingKey]int64
+	if b.cleanups, err = s.readCleanups(ctx, b.org); err != nil {
+		return err
+	}
+	b.storming = true
 	if b.rules == nil {
 		if b.settings, err = s.History.SettingsOf(ctx, b.org); err != nil {
 			return err
 		}
-		if pending, err = s.readCheckpoint(ctx, b); err != nil {
+		if err := s.readCheckpoint(ctx, b); err != nil {
 			return err
 		}
 		s.followRecorder(b)
@@ -31,7 +37,7 @@ func (s *Service) load(ctx context.Context, b *board) error {
 	var fresh []*running
 	for _, rule := range rules {
 		i := slices.IndexFunc(old[rule.Channel], func(r *running) bool { return r.Name == rule.Name && r.version().Equal(rule.version()) })
-		r := &running{Rule: rule, watches: map[string]*watch{}}
+		r := &running{Rule: rule, loading: true, started: map[string]bool{}, recent: map[string]time.Time{}}
 		if i >= 0 {
 			r = old[rule.Channel][i]
 		} else {
@@ -39,22 +45,9 @@ func (s *Service) load(ctx context.Context, b *board) error {
 		}
 		b.rules[r.Channel] = append(b.rules[r.Channel], r)
 	}
-	if len(fresh) == 0 {
-		return nil
-	}
-	names, err := s.History.Store.Names(ctx, b.org, "")
-	if err != nil {
-		return err
-	}
-	sources := map[string][]string{} // by channel
-	for _, name := range names {
-		if b.rules[name.Channel] != nil {
-			sources[name.Channel] = append(sources[name.Channel], name.Source)
-		}
-	}
-	l := s.newLoader(b, pending)
+	l := s.newLoader(b)
 	for _, r := range fresh {
-		if err := l.start(ctx, r, sources[r.Channel]); err != nil {
+		if err := l.start(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -66,14 +59,13 @@ type loader struct {
 	s        *Service
 	b        *board
 	now      int64
-	pending  map[pendingKey]int64
 	inFlight map[tsdb.Name][]tsdb.Reading
 	latest   map[tsdb.Name]latest // a cache, for rules on the same channel
 	changes  []change
 }
 
-func (s *Service) newLoader(b *board, pending map[pendingKey]int64) *loader {
-	l := &loader{s: s, b: b, now: s.now().UnixMilli(), pending: pending, latest: map[tsdb.Name]latest{}}
+func (s *Service) newLoader(b *board) *loader {
+	l := &loader{s: s, b: b, now: s.now().UnixMilli(), latest: map[tsdb.Name]latest{}}
 	l.inFlight = map[tsdb.Name][]tsdb.Reading{}
 	for series := range b.watched(b.inFlight) {
 		l.inFlight[series[0].Name] = slices.Clone(series)
@@ -81,89 +73,146 @@ func (s *Service) newLoader(b *board, pending map[pendingKey]int64) *loader {
 	return l
 }
 
-// A storedState sums up the stored alarms of one rule and source.
-type storedState struct {
-	source  string
-	cleared int64 // 0 if one is firing
-	heard   int64 // in microseconds, at the last transition
-}
-
-// start builds the watches of a rule. sources are those that have its channel.
-func (l *loader) start(ctx context.Context, r *running, sources []string) error {
-	var states []storedState
-	err := l.s.DB.View(ctx, func(tx *store.Tx) (err error) {
-		if r.members, err = groupMembers(ctx, tx, l.b.org, r.Group); err != nil {
-			return err
+// start builds the watches of a rule, if they are few. Otherwise the rule stays loading: a source gets
+// its watch with its next reading, or when loadRest comes to it.
+func (l *loader) start(ctx context.Context, r *running) error {
+	var sources []string
+	err := l.s.eachSource(ctx, l.b.org, r.Rule, func(some []string) error {
+		sources = append(sources, some...)
+		if len(sources) > l.s.batch {
+			return errFound
 		}
-		const q = `SELECT source, MIN(cleared_at), MAX(reading_at) FROM alarm WHERE org = $1 AND rule = $2 GROUP BY source`
-		states, err = store.Collect(ctx, tx, func(x *storedState) []any { return []any{&x.source, &x.cleared, &x.heard} }, q, l.b.org, r.Name)
-		return err
+		return nil
 	})
-	if err != nil {
+	many := errors.Is(err, errFound)
+	if err != nil && !many {
 		return err
 	}
-	bySource := map[string]storedState{}
-	sources = slices.Clone(sources)
-	for _, x := range states {
-		bySource[x.source] = x
-		sources = append(sources, x.source)
+	if many {
+		sources = nil
 	}
 	for name := range l.inFlight {
 		if name.Channel == r.Channel {
 			sources = append(sources, name.Source)
 		}
 	}
-	if r.Source != "" {
-		sources = append(sources, r.Source)
+	r.loading = many
+	return l.review(ctx, r, sources, true)
+}
+
+// eachSource calls fn with the sources that have a rule's channel or one of its alarms. Some come twice.
+func (s *Service) eachSource(ctx context.Context, org auth.OrgID, r Rule, fn func([]string) error) error {
+	if err := s.eachFiring(ctx, org, r.Name, fn); err != nil {
+		return err
 	}
-	slices.Sort(sources)
-	for _, source := range slices.Compact(sources) {
-		if err := l.restore(ctx, r, source, bySource[source]); err != nil {
+	if r.Source != "" {
+		return fn([]string{r.Source})
+	}
+	return s.History.Store.Latest(ctx, org, r.Channel, func(some []tsdb.Latest) error {
+		sources := make([]string, len(some))
+		for i, x := range some {
+			sources[i] = x.Source
+		}
+		return fn(sources)
+	})
+}
+
+// observeFirst judges the readings of sources that have no watch yet.
+func (s *Service) observeFirst(ctx context.Context, b *board, r *running, readings []tsdb.Reading) ([]change, error) {
+	var sources []string
+	for _, x := range readings {
+		sources = append(sources, x.Source)
+	}
+	l := s.newLoader(b)
+	if r.loading {
+		if err := l.review(ctx, r, sources, true); err != nil {
+			return nil, err
+		}
+	}
+	if err := l.review(ctx, r, sources, false); err != nil {
+		return nil, err
+	}
+	for series := range b.watched(readings) {
+		if w, found := r.watches.get(series[0].Source); found {
+			l.changes = b.observe(l.changes, r, &w, series)
+		}
+	}
+	return l.changes, nil
+}
+
+// review gives a watch to each of the sources that a rule covers, and takes it from the others.
+// With judge, a new watch judges the current value in the history.
+func (l *loader) review(ctx context.Context, r *running, sources []string, judge bool) error {
+	sources = slices.Compact(slices.Sorted(slices.Values(sources)))
+	members := r.members
+	if members == nil && r.hasMembers() {
+		var err error
+		members, err = store.Read(ctx, l.s.DB, func(tx *store.Tx) (*devices.Matcher, error) { return r.membersAmong(ctx, tx, l.b.org, sources) })
+		if err != nil {
 			return err
+		}
+	}
+	covers := func(source string) bool { return r.selects(source, members) && l.b.settings.Covers(source) }
+	var unwatched []string
+	for _, source := range sources {
+		if r.watches.find(source) == nil {
+			unwatched = append(unwatched, source)
+		} else if !covers(source) {
+			l.changes = r.drop(l.changes, source, reasonNotCovered)
+		}
+	}
+	states, err := l.readStates(ctx, r, unwatched)
+	if err != nil {
+		return err
+	}
+	for _, source := range unwatched {
+		stored := states[source]
+		if c, found := l.b.cleanups[r.Name]; found && stored.firingSince != 0 && stored.firingSince <= c.until {
+			l.changes = append(l.changes, change{rule: r, source: source, reason: c.reason})
+			stored.firingSince, stored.heard = 0, 0
+		}
+		w := watch{firing: stored.firingSince != 0, checkpointed: stored.checkpointed}
+		if heard := stored.heard / 1000; heard <= l.now {
+			w.judged, w.heard = heard, heard
+		}
+		switch {
+		case !covers(source):
+			r.put(source, &w, 0)
+			l.changes = r.drop(l.changes, source, reasonNotCovered)
+		case !judge:
+			r.put(source, &w, 0)
+		default:
+			if err := l.restore(ctx, r, source, &w, stored.pendingSince); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// restore builds the watch of a rule for one source, and has it judge the current value.
-func (l *loader) restore(ctx context.Context, r *running, source string, stored storedState) error {
-	firing := stored.source != "" && stored.cleared == 0
-	w := l.b.watchOf(r, source)
-	if w == nil {
-		if firing {
-			l.changes = append(l.changes, change{rule: r, source: source, reason: reasonNotCovered})
-		}
-		return nil
-	}
+// restore has a new watch judge the current value, and continues the delay that began at since, if any.
+func (l *loader) restore(ctx context.Context, r *running, source string, w *watch, since int64) error {
 	name := tsdb.Name{Source: source, Channel: r.Channel}
 	last, err := l.readLatest(ctx, name)
 	if err != nil {
 		return err
 	}
-	w.firing = firing
-	if heard := stored.heard / 1000; heard <= l.now {
-		w.judged, w.heard = heard, heard
-	}
 	switch inFlight := l.inFlight[name]; {
 	case inFlight != nil && !last.is(inFlight[len(inFlight)-1]):
 		w.timeline = last.timeline()
-		l.changes = l.b.observe(l.changes, r, source, inFlight)
+		l.changes = l.b.observe(l.changes, r, w, inFlight)
 	case last.Arrived != 0:
 		l.judgeLatest(r, w, last)
 	case r.Source != "" && !r.Retired:
 		w.heard = max(w.heard, r.version().UnixMilli()) // it can be silent before its first reading
-	case r.Silent != 0 && !firing:
-		delete(r.watches, source) // its channel was imported or deleted
+	case r.Silent != 0 && !w.firing:
+		return nil // its channel was imported or deleted
 	}
-	if since, ok := l.pending[r.pendingKey(source)]; ok {
-		w.checkpointed = true
-		if w.pendingSince != 0 {
-			w.pendingSince = min(w.pendingSince, since)
-			w.pendingFor = max(w.pendingFor, w.heard-since-l.b.coverage.unheard(since, w.heard))
-		} else {
-			l.b.unsaved = true
-		}
+	if since != 0 && w.pendingSince != 0 {
+		w.pendingSince = min(w.pendingSince, since)
+		w.pendingFor = max(w.pendingFor, w.heard-since-l.b.coverage.unheard(since, w.heard))
 	}
+	r.put(source, w, since)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package alarm
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -17,58 +18,175 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-const (
-	keepCleared = 10_000 // alarms of an organisation
-	applyChunk  = 50     // changes in one transaction, so that a storm delays no revocation
-)
+// maxSingles is after how many changes with an alert of their own a transaction ends, so that it delays no revocation.
+const maxSingles = 50
 
 var self = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: auth.AlarmService}}
 
 // apply stores changes. The caller holds the board's lock.
 func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) error {
-	for chunk := range slices.Chunk(changes, applyChunk) {
-		err := s.DB.Update(ctx, func(tx *store.Tx) (err error) {
-			for _, c := range chunk {
-				if c.firing {
-					err = s.ring(ctx, tx, org, c)
-				} else {
-					err = s.clear(ctx, tx, org, &c.rule.Rule, c)
+	for i := range changes {
+		changes[i].at = s.stamp()
+	}
+	batches := batchesOf(changes, s.batch)
+	for len(batches) > 0 {
+		var done int
+		err := s.DB.Update(ctx, func(tx *store.Tx) error {
+			tx.OnCommit(s.wake)
+			rows := 0
+			for done = 0; done < len(batches) && rows < maxSingles; done++ {
+				batch, write := batches[done], s.clearBatch
+				if batch[0].firing {
+					write = s.raiseBatch
 				}
-				if err != nil {
+				if err := write(ctx, tx, org, batch); err != nil {
 					return err
 				}
+				rows += len(batch)
 			}
-			return store.Exec(ctx, tx, `DELETE FROM alarm WHERE org = $1 AND cleared_at > 0 AND cleared_at <
-				(SELECT cleared_at FROM alarm WHERE org = $1 ORDER BY cleared_at DESC LIMIT 1 OFFSET $2)`, org, keepCleared)
+			return nil
 		})
 		if err != nil {
+			return err
+		}
+		batches = batches[done:]
+	}
+	return nil
+}
+
+// batchesOf sorts changes into batches with one rule, direction and reason each. The changes of
+// one rule and source go into different batches, in their order.
+func batchesOf(changes []change, size int) (batches [][]change) {
+	type kind struct {
+		rule   *running
+		firing bool
+		reason string
+	}
+	type subject struct {
+		rule   *running
+		source string
+	}
+	open := map[kind][]int{}      // the batches with room, in order
+	earliest := map[subject]int{} // the first batch that may take the next change
+	for _, c := range changes {
+		k, about := kind{c.rule, c.firing, c.reason}, subject{c.rule, c.source}
+		n, _ := slices.BinarySearch(open[k], earliest[about])
+		if n == len(open[k]) {
+			open[k] = append(open[k], len(batches))
+			batches = append(batches, nil)
+		}
+		i := open[k][n]
+		batches[i] = append(batches[i], c)
+		earliest[about] = i + 1
+		if len(batches[i]) == size {
+			open[k] = slices.Delete(open[k], n, n+1)
+		}
+	}
+	return batches
+}
+
+func sourcesOf(changes []change) []string {
+	sources := make([]string, len(changes))
+	for i, c := range changes {
+		sources[i] = c.source
+	}
+	return sources
+}
+
+func (s *Service) raiseBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []change) error {
+	batch, err := s.board(org).stillApplying(ctx, tx, batch)
+	if err != nil || len(batch) == 0 {
+		return err
+	}
+	r := batch[0].rule
+	tx.OnCommit(func() { s.board(org).standing.note(r.Name, sourcesOf(batch), true) })
+	grouped, err := s.inStorm(ctx, tx, org, batch)
+	if err != nil {
+		return err
+	}
+	if grouped {
+		return s.raiseGrouped(ctx, tx, org, batch)
+	}
+	for _, c := range batch {
+		r.recent[c.source] = s.now()
+		if err := s.ring(ctx, tx, org, c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// stillApplies checks what the board learns only with a delay: that the device is still in
-// the rule's group and, unless it has just sent an event, that it has not been deleted.
-func (c change) stillApplies(ctx context.Context, tx *store.Tx, org auth.OrgID) (applies bool, err error) {
-	if gone, err := c.wasSetAside(ctx, tx, org); gone || err != nil {
-		return false, err
+func (s *Service) clearBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []change) error {
+	singles, err := s.clearGrouped(ctx, tx, org, batch)
+	if err != nil {
+		return err
 	}
-	typ, id, _ := strings.Cut(c.source, ":")
-	switch {
-	case c.rule.Group != "":
-		applies, err = records.GroupLists(ctx, tx, org, c.rule.Group, typ, id)
-	case c.byEvent:
-		applies = true
-	default:
-		if auth.CheckDeviceID("device", id) != nil {
-			typ = "" // it is a topic
+	for _, c := range singles {
+		if err := s.clear(ctx, tx, org, &c.rule.Rule, c); err != nil {
+			return err
 		}
-		const isTopic = `profile <> $2 AND NOT EXISTS (SELECT 1` + records.FromTypes + `WHERE t.org = $1 AND t.id = $3)`
-		const q = `SELECT EXISTS (SELECT 1` + records.FromOrg + `AND (` + isTopic + ` OR EXISTS (SELECT 1` + records.FromDevices + `AND type = $3 AND id = $4)))`
-		err = tx.QueryRowContext(ctx, q, org, records.ProfileIoT2, typ, id).Scan(&applies)
 	}
-	return applies, err
+	return nil
+}
+
+// stillApplying checks what the board learns only with a delay: that a device is still among the rule's
+// members, that it was not erased or replaced while its reading was judged and, unless it has just sent an
+// event, that it has not been deleted. It returns the changes that pass.
+func (b *board) stillApplying(ctx context.Context, tx *store.Tx, batch []change) ([]change, error) {
+	r := batch[0].rule
+	types, err := records.TypeIDs(ctx, tx, b.org)
+	if err != nil {
+		return nil, err
+	}
+	var profile string
+	if err := tx.QueryRowContext(ctx, `SELECT profile`+records.FromOrg, b.org).Scan(&profile); err != nil {
+		return nil, err
+	}
+	exempt := func(c change) bool {
+		name := records.SplitName(c.source)
+		isTopic := profile != records.ProfileIoT2 && (!slices.Contains(types, name.Type) || auth.CheckDeviceID("device", name.ID) != nil)
+		return !r.hasMembers() && (c.byEvent || isTopic)
+	}
+	members, err := r.membersAmong(ctx, tx, b.org, sourcesOf(slices.DeleteFunc(slices.Clone(batch), exempt)))
+	if err != nil {
+		return nil, err
+	}
+	lineages, err := readLineages(ctx, tx, b.org, sourcesOf(batch))
+	if err != nil {
+		return nil, err
+	}
+	kept := make([]change, 0, len(batch))
+	for _, c := range batch {
+		var t records.Tombstone
+		if c.reading != nil {
+			t, _ = lineages[c.source].At(c.reading.Arrived)
+		}
+		if !t.Erased && t.Reused == 0 && (exempt(c) || members.Has(c.source)) {
+			kept = append(kept, c)
+			continue
+		}
+		r.drop(nil, c.source, "") // the watch must not believe in an alarm that was never stored
+		if r.hasMembers() {
+			r.recheck = append(r.recheck, c.source)
+		}
+	}
+	return kept, nil
+}
+
+func readLineages(ctx context.Context, tx *store.Tx, org auth.OrgID, sources []string) (map[string]records.Lineage, error) {
+	lineages := map[string]records.Lineage{}
+	for some := range slices.Chunk(sources, rowsAtOnce) {
+		q := iam.Statement{Args: []any{org}}
+		rest := `AND ` + q.In("source", some) + ` ORDER BY source, deleted_at`
+		all, err := records.ReadTombstones(ctx, tx, rest, q.Args...)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range all {
+			lineages[t.Source] = append(lineages[t.Source], t)
+		}
+	}
+	return lineages, nil
 }
 
 // notice returns what notifications say about a, which x raised or cleared unless it is nil.
@@ -84,16 +202,6 @@ func (a Alarm) notice(channel, condition string, x *tsdb.Reading) alert.AlarmNot
 
 func (s *Service) ring(ctx context.Context, tx *store.Tx, org auth.OrgID, c change) error {
 	r := c.rule
-	applies, err := c.stillApplies(ctx, tx, org)
-	if err != nil {
-		return err
-	}
-	if !applies {
-		// The watch must not believe in an alarm that was never stored.
-		delete(r.watches, c.source)
-		delete(r.members, c.source)
-		return nil
-	}
 	a := Alarm{ID: strings.ToLower(rand.Text()[:10]), Rule: r.Name, Source: c.source}
 	n := a.notice(r.Channel, r.PublicCondition(), c.reading)
 	notified, err := s.Alerts.AlarmRaised(ctx, tx, org, r.Severity, n) // which puts it on the audit record
@@ -103,7 +211,7 @@ func (s *Service) ring(ctx context.Context, tx *store.Tx, org auth.OrgID, c chan
 	tx.OnCommit(s.wake)
 	const q = `INSERT INTO alarm (org, id, rule, source, severity, summary, state, raised_at, reading_at, notified) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
 	summary := sealed.AlarmSummary.Arg(n.Summary(), org, a.ID)
-	return sealed.Exec(ctx, tx, q, org, a.ID, a.Rule, a.Source, string(r.Severity), summary, Active, s.stamp(), c.heard*1000, notified)
+	return sealed.Exec(ctx, tx, q, org, a.ID, a.Rule, a.Source, string(r.Severity), summary, Active, c.at, c.heard*1000, notified)
 }
 
 // stamp returns the time in microseconds, later than any before, so that the alarms of one
@@ -121,12 +229,11 @@ func (s *Service) stamp() int64 {
 	}
 }
 
-// clear ends the firing alarm of a rule for c's source or, if that is "", for all sources.
+// clear ends the firing alarm of a rule for c's source.
 func (s *Service) clear(ctx context.Context, tx *store.Tx, org auth.OrgID, r *Rule, c change) error {
-	where, args := `org = $1 AND rule = $2 AND cleared_at = 0`, []any{org, r.Name, s.stamp(), c.heard * 1000, c.reason}
-	if c.source != "" {
-		where, args = where+` AND source = $6`, append(args, c.source)
-	}
+	const where = `org = $1 AND rule = $2 AND cleared_at = 0 AND source = $6`
+	args := []any{org, r.Name, cmp.Or(c.at, s.stamp()), c.heard * 1000, c.reason, c.source}
+	tx.OnCommit(func() { s.board(org).standing.note(r.Name, []string{c.source}, false) })
 	all, err := queryAlarms(ctx, tx, `UPDATE alarm SET state = 'cleared', cleared_at = $3, reading_at = $4, reason = $5 WHERE `+where+` RETURNING `+columns, args...)
 	if err != nil {
 		return err

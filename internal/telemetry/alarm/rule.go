@@ -24,6 +24,7 @@ type Rule struct {
 	Source     string         `json:"source,omitempty"`
 	Type       string         `json:"type,omitempty"`
 	Group      string         `json:"group,omitempty"`
+	Where      string         `json:"where,omitempty"` // a condition on devices, which narrows Type or Group
 	Equals     string         `json:"equals,omitempty"`
 	Above      *float64       `json:"above,omitempty"`
 	Below      *float64       `json:"below,omitempty"`
@@ -82,6 +83,8 @@ func (r Rule) check() error {
 		problem = "give one condition: above, below, both for a range, rate, equals, or silent"
 	case count(r.Source != "", r.Type != "", r.Group != "") > 1:
 		problem = "give at most one of device, type and group"
+	case r.Source != "" && r.Where != "":
+		problem = "give either a device or where"
 	case !safetext.IsLine(r.Type, 200) || !safetext.IsLine(r.Group, 200):
 		problem = "the type or group must be one line of at most 200 characters"
 	case len(r.Equals) > reading.MaxText || !safetext.IsLine(r.Equals, reading.MaxText):
@@ -147,6 +150,10 @@ func (r Rule) describeAs(channel, equals string, number func(float64) string) st
 
 // Scope says which devices the rule applies to, as in "type fridge".
 func (r Rule) Scope() string {
+	if where := r.Where; where != "" {
+		r.Where = ""
+		return r.Scope() + " where " + where
+	}
 	switch {
 	case r.Source != "":
 		return r.Source

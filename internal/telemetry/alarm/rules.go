@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -88,16 +89,25 @@ func (s *Service) mayDefine(ctx context.Context, a iam.Actor, org auth.OrgID) (*
 }
 
 // prepare completes and checks a rule. A device, type or group that old names too need not exist any more.
-func (s *Service) prepare(ctx context.Context, reader *history.Reader, r *Rule, old Rule) (err error) {
+func (s *Service) prepare(ctx context.Context, a iam.Actor, reader *history.Reader, r *Rule, old Rule) (err error) {
 	r.Severity, r.Equals = cmp.Or(r.Severity, alert.Medium), strings.TrimSpace(r.Equals)
 	if err := r.check(); err != nil {
 		return err
+	}
+	if r.Where != "" && r.Where != old.Where {
+		if _, err := selector.Parse(r.Where); err != nil {
+			return err
+		}
+		// The rule's alarms would give away what the condition asks about.
+		if err := s.Access.May(ctx, a, reader.Org(), rbac.DeviceRead, rbac.WholeOrg); err != nil {
+			return err
+		}
 	}
 	if r.Source != "" && r.Source != old.Source {
 		r.Source, err = reader.Source(ctx, r.Source)
 		return err
 	}
-	if r.Type == "" && r.Group == "" || r.Type == old.Type && r.Group == old.Group {
+	if r.Type == "" && !r.hasMembers() || r.Type == old.Type && r.Group == old.Group && r.Where == old.Where {
 		return nil
 	}
 	if !reader.Table.HasDevices() {
@@ -112,17 +122,22 @@ func (s *Service) prepare(ctx context.Context, reader *history.Reader, r *Rule, 
 
 // auditDetail leaves out the text that the rule looks for: an auditor may see alarms, but no readings.
 func (r Rule) auditDetail() map[string]any {
-	return map[string]any{"condition": r.PublicCondition(), "hysteresis": number(r.Hysteresis), "device": r.Source, "type": r.Type, "group": r.Group, "severity": string(r.Severity)}
+	detail := map[string]any{"condition": r.PublicCondition(), "hysteresis": number(r.Hysteresis), "device": r.Source,
+		"type": r.Type, "group": r.Group, "severity": string(r.Severity)}
+	if r.Where != "" {
+		detail["where"] = r.Where
+	}
+	return detail
 }
 
-// Create adds a rule, which judges the current values before it returns.
+// Create adds a rule, which judges the current values: before it returns, if they are no more than a batch.
 func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, r Rule) (Rule, error) {
 	reader, err := s.mayDefine(ctx, a, org)
 	if err != nil {
 		return r, err
 	}
 	r.Created = s.now().UTC()
-	if err := s.prepare(ctx, reader, &r, Rule{}); err != nil {
+	if err := s.prepare(ctx, a, reader, &r, Rule{}); err != nil {
 		return r, err
 	}
 	if !reader.Enabled {
@@ -171,7 +186,7 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 		}
 		r = old
 		edit(&r)
-		if err := s.prepare(ctx, reader, &r, old); err != nil {
+		if err := s.prepare(ctx, a, reader, &r, old); err != nil {
 			return err
 		}
 		r.Name, r.Created, r.Changed = old.Name, old.Created, s.now().UTC()
@@ -185,7 +200,7 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 				return err
 			}
 			if r.Channel != old.Channel || !slices.Equal(r.kinds(), old.kinds()) {
-				if err := s.clear(ctx, tx, org, &old, change{reason: reasonEdited}); err != nil {
+				if err := s.clearRule(ctx, tx, org, old, reasonEdited); err != nil {
 					return err
 				}
 			}
@@ -214,7 +229,7 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 			if _, err := tx.ExecContext(ctx, `DELETE FROM alarm_rule WHERE org = $1 AND name = $2`, org, name); err != nil {
 				return err
 			}
-			if err := s.clear(ctx, tx, org, &r, change{reason: reasonRuleDeleted}); err != nil {
+			if err := s.clearRule(ctx, tx, org, r, reasonRuleDeleted); err != nil {
 				return err
 			}
 			return a.Record(ctx, tx, org, "alarm.delete", name, nil)

@@ -4,9 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -15,8 +18,7 @@ import (
 )
 
 const (
-	tidyEvery    = time.Minute
-	publishChunk = 200 // of one organisation at a time
+	tidyEvery = time.Minute
 	// suspendedAfter is how long a wait for the next tick must take to show that the process was suspended.
 	suspendedAfter = 3 * time.Second
 )
@@ -25,42 +27,64 @@ func (s *Service) wake() { s.changed.Notify() }
 
 // Run rings the alarms that depend on time, and publishes changes, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { s.runPublisher(ctx) })
 	tick, tidy := time.NewTicker(time.Second), time.NewTimer(0)
 	defer tick.Stop()
 	defer tidy.Stop()
-	var away engine.Outage
 	for {
-		var err error
 		waitingSince := s.now().UnixMilli()
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 			s.noteSuspension(waitingSince)
-			for org := range s.boards.Range {
-				err = errors.Join(err, s.withBoard(ctx, org.(auth.OrgID), s.tick))
+			for _, b := range s.boards.Range {
+				s.tickBoard(ctx, b.(*board), &workers)
 			}
 		case <-tidy.C:
 			s.noteSuspension(waitingSince)
 			tidy.Reset(tidyEvery)
-			err = s.eachOrg(ctx, `SELECT DISTINCT org FROM alarm_rule`, func(_ context.Context, org auth.OrgID) error {
+			const q = `SELECT org FROM alarm_rule UNION SELECT org FROM alarm_cleanup UNION SELECT org FROM alarm_storm`
+			orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, q)
+			s.logDelay(ctx, err)
+			for _, org := range orgs {
 				s.board(org) // the next tick loads it
-				return nil
-			})
-			s.wake()
-		case <-away.Retry():
-			s.noteSuspension(waitingSince)
-			s.wake()
-		case <-s.changed:
-			s.noteSuspension(waitingSince)
-			err = s.eachOrg(ctx, `SELECT DISTINCT org FROM alarm WHERE published <> state`, s.publishChanges)
-			if !away.Note(err) {
-				continue
 			}
+			s.wake()
 		}
-		if err != nil && ctx.Err() == nil {
-			s.Log.Warn("alarms are delayed; will retry", "err", err)
+	}
+}
+
+// tickBoard ticks a board, and leaves what may take long to workers, so that it holds up no other organisation.
+func (s *Service) tickBoard(ctx context.Context, b *board, workers *sync.WaitGroup) {
+	var behind, inUse bool
+	tick := func() {
+		err := s.withBoard(ctx, b.org, s.tick)
+		s.logDelay(ctx, err)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		behind, inUse = err == nil && b.behind, len(b.rules)+len(b.cleanups) > 0
+	}
+	tick()
+	if inUse {
+		workers.Go(func() { s.logDelay(ctx, s.maintain(ctx, b)) })
+	}
+	if !behind || b.catchingUp.Swap(true) {
+		return
+	}
+	workers.Go(func() {
+		defer b.catchingUp.Store(false)
+		for behind && ctx.Err() == nil {
+			tick()
 		}
+	})
+}
+
+func (s *Service) logDelay(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
+		s.Log.Warn("alarms are delayed; will retry", "err", err)
 	}
 }
 
@@ -72,12 +96,32 @@ func (s *Service) noteSuspension(waitingSince int64) {
 	}
 }
 
-func (s *Service) eachOrg(ctx context.Context, query string, fn func(context.Context, auth.OrgID) error) error {
-	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, query)
-	for _, org := range orgs {
-		err = errors.Join(err, fn(store.ForOrg(ctx, string(org)), org))
+func (s *Service) runPublisher(ctx context.Context) {
+	var away engine.Outage
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-away.Retry():
+		case <-s.changed:
+		}
+		if err := s.publishRound(ctx); away.Note(err) {
+			s.logDelay(ctx, err)
+		}
 	}
-	return err
+}
+
+// publishRound publishes a batch for each organisation that has changes.
+func (s *Service) publishRound(ctx context.Context) (failed error) {
+	const q = `SELECT org FROM alarm WHERE published <> state AND org > $1 ORDER BY org LIMIT 1`
+	for org := auth.OrgID(""); ; {
+		next, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, q, org)
+		if err != nil || len(next) == 0 {
+			return errors.Join(failed, err)
+		}
+		org = next[0]
+		failed = errors.Join(failed, s.publishChanges(store.ForOrg(ctx, string(org)), org))
+	}
 }
 
 func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
@@ -85,49 +129,68 @@ func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
 	if err != nil {
 		return err
 	}
-	all, err := s.selectAlarms(ctx, `org = $1 AND published <> state ORDER BY raised_at LIMIT $2`, org, publishChunk)
+	all, err := s.selectAlarms(ctx, `org = $1 AND published <> state ORDER BY raised_at LIMIT $2`, org, s.batch)
 	if err != nil {
 		return err
 	}
+	// A batch has one message for each rule and source, so a crash repeats only their last change.
+	seen := map[[2]string]bool{}
+	byState := map[string][]string{}
+	done := make(chan error, len(all))
 	for _, a := range all {
-		name := a.Source + "/alarm"
-		if typ, id, _ := strings.Cut(a.Source, ":"); profile == records.ProfileIoT2 {
-			name = "iot-2/type/" + typ + "/id/" + id + "/alarm"
+		key := [2]string{a.Rule, a.Source}
+		if seen[key] {
+			continue
 		}
-		overtaken := a.published == "" && a.State != Active
-		if overtaken { // subscribers see it ring first
+		seen[key] = true
+		if a.published == "" { // subscribers see it ring first
 			a.State, a.Cleared = Active, time.Time{}
 		}
-		if err := s.publish(ctx, name, a); err != nil {
-			return err
-		}
-		err := s.DB.Update(ctx, func(tx *store.Tx) error {
-			return store.Exec(ctx, tx, `UPDATE alarm SET published = $3 WHERE org = $1 AND id = $2`, org, a.ID, a.State)
-		})
+		m, err := a.message(profile)
 		if err != nil {
 			return err
 		}
-		if s.wake(); overtaken {
-			break // its present state goes out before a later alarm
+		s.Engine.Publish(ctx, m, func(err error) { done <- err })
+		byState[a.State] = append(byState[a.State], a.ID)
+	}
+	for range seen {
+		select {
+		case err = <-done:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return nil
+	return s.markPublished(ctx, org, byState)
 }
 
-func (s *Service) publish(ctx context.Context, name string, a Alarm) (err error) {
-	m := &engine.Message{Org: a.org, QoS: 1, From: auth.Principal{Org: a.org, Kind: auth.System, ID: auth.AlarmService}}
+func (s *Service) markPublished(ctx context.Context, org auth.OrgID, byState map[string][]string) error {
+	return s.DB.Update(ctx, func(tx *store.Tx) error {
+		tx.OnCommit(s.wake)
+		for state, ids := range byState {
+			for some := range slices.Chunk(ids, rowsAtOnce) {
+				q := iam.Statement{Args: []any{org, state}}
+				query := `UPDATE alarm SET published = $2 WHERE org = $1 AND ` + q.In("id", some)
+				if err := store.Exec(ctx, tx, query, q.Args...); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func (a Alarm) message(profile string) (m *engine.Message, err error) {
+	name := a.Source + "/alarm"
+	if typ, id, _ := strings.Cut(a.Source, ":"); profile == records.ProfileIoT2 {
+		name = "iot-2/type/" + typ + "/id/" + id + "/alarm"
+	}
+	m = &engine.Message{Org: a.org, QoS: 1, From: auth.Principal{Org: a.org, Kind: auth.System, ID: auth.AlarmService}}
 	if m.Topic, err = topic.ParseName(name); err != nil {
-		return err
+		return nil, err
 	}
-	if m.Payload, err = json.Marshal(a); err != nil {
-		return err
-	}
-	done := make(chan error, 1)
-	s.Engine.Publish(ctx, m, func(err error) { done <- err })
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	m.Payload, err = json.Marshal(a)
+	return m, err
 }

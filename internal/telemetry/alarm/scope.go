@@ -3,11 +3,14 @@ package alarm
 import (
 	"context"
 	"encoding/json"
-	"maps"
-	"slices"
+	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -30,96 +33,87 @@ const (
 	reasonHistoryDeleted = "its history was deleted"
 )
 
-// groupMembers returns the devices of a group as TYPE:ID. A group that does not exist has none.
-func groupMembers(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) (map[string]bool, error) {
-	members := map[string]bool{}
-	if group == "" {
-		return members, nil
+// hasMembers reports whether the rule's devices depend on the registry.
+func (r *Rule) hasMembers() bool { return r.Group != "" || r.Where != "" }
+
+// selects reports whether a source is the rule's device, of its type, and among members unless that is nil.
+func (r *Rule) selects(source string, members *devices.Matcher) bool {
+	if r.Source != "" {
+		return source == r.Source
 	}
-	all, err := records.ListedDevices(ctx, tx, org, group)
-	for _, source := range all {
-		members[source] = true
+	if r.Type != "" && !strings.HasPrefix(source, r.Type+":") {
+		return false
 	}
-	return members, err
+	return members == nil || members.Has(source)
 }
 
-// refresh follows devices into and out of groups, and clears the alarms of deleted devices.
-func (s *Service) refresh(ctx context.Context, b *board) error {
-	b.refreshed = s.now()
-	if len(b.rules) == 0 || !b.settings.Table.HasDevices() {
+// membersAmong returns those of the sources that are devices, are in the rule's group and meet its Where.
+func (r *Rule) membersAmong(ctx context.Context, tx *store.Tx, org auth.OrgID, sources []string) (*devices.Matcher, error) {
+	selection, err := devices.WholeOrg(org).Select(ctx, tx, selector.Selector{Where: r.Where})
+	if err != nil {
+		return nil, err
+	}
+	selection.Group = r.Group // Select would refuse one that is gone
+	names, err := selection.Among(ctx, tx, records.SplitNames(sources))
+	return &devices.Matcher{Within: []nameset.Union{{nameset.Of(records.JoinNames(names)...)}}}, err
+}
+
+// members returns the devices of a rule's group and Where. A group that does not exist has none.
+// Nor has one that is being filled, and then complete is false.
+func (s *Service) members(ctx context.Context, org auth.OrgID, r *Rule) (_ *devices.Matcher, complete bool, err error) {
+	if !r.hasMembers() {
+		return &devices.Matcher{}, true, nil
+	}
+	m, err := s.Devices.Matcher(ctx, devices.WholeOrg(org), selector.Selector{Group: r.Group, Where: r.Where})
+	if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Conflict {
+		return &devices.Matcher{Within: []nameset.Union{{nameset.Set{}}}}, code == errs.NotFound, nil
+	}
+	return &m, true, err
+}
+
+// followMembers follows devices into and out of a rule.
+func (s *Service) followMembers(ctx context.Context, b *board, r *running) error {
+	if !r.hasMembers() {
 		return nil
 	}
-	groups := map[string]map[string]bool{}
-	var orphans []string
-	err := s.DB.View(ctx, func(tx *store.Tx) (err error) {
-		for r := range b.all {
-			if groups[r.Group] != nil {
-				continue
-			}
-			if groups[r.Group], err = groupMembers(ctx, tx, b.org, r.Group); err != nil {
-				return err
-			}
-		}
-		orphans, err = b.orphans(ctx, tx)
+	members, complete, err := s.members(ctx, b.org, &r.Rule)
+	if err != nil || !complete {
 		return err
+	}
+	b.mu.Lock()
+	before, changed := r.members, r.recheck
+	r.members, r.recheck = members, nil
+	reload := before == nil || len(before.Within) != len(members.Within)
+	r.loading = r.loading || reload
+	b.mu.Unlock()
+	if reload {
+		return nil
+	}
+	for i, union := range members.Within {
+		changed = append(changed, union[0].Diff(before.Within[i][0])...) // one group or condition is one set
+	}
+	return s.reviewInBatches(ctx, b, r, changed)
+}
+
+// clearOrphans clears a rule's alarms of deleted devices.
+func (s *Service) clearOrphans(ctx context.Context, b *board, r *running) error {
+	return s.eachFiring(ctx, b.org, r.Name, func(sources []string) error {
+		found, err := devices.Of(b.org, "", "").Among(ctx, s.DB, records.SplitNames(sources))
+		if err != nil || len(found) == len(sources) {
+			return err
+		}
+		orphans := nameset.Of(sources...).With(nil, records.JoinNames(found))
+		return s.withRule(ctx, b, r, func() error {
+			var changes []change
+			for source := range orphans.All() {
+				w := r.watches.find(source)
+				if w != nil && b.settings.Table.IsDevice(source) && s.now().UnixMilli()-w.heard >= orphanAfter.Milliseconds() {
+					changes = r.drop(changes, source, reasonDeviceDeleted)
+				}
+			}
+			return s.apply(ctx, b.org, changes)
+		})
 	})
-	if err != nil {
-		return err
-	}
-	l := s.newLoader(b, nil)
-	for r := range b.all {
-		if err := l.regroup(ctx, r, groups[r.Group]); err != nil {
-			return err
-		}
-		for _, source := range orphans {
-			if w := r.watches[source]; w != nil && l.now-w.heard >= orphanAfter.Milliseconds() {
-				l.changes = r.drop(l.changes, source, reasonDeviceDeleted)
-			}
-		}
-	}
-	return s.apply(ctx, b.org, l.changes)
-}
-
-// orphans returns the sources that have a firing alarm but no device.
-func (b *board) orphans(ctx context.Context, tx *store.Tx) ([]string, error) {
-	const q = `SELECT source FROM alarm WHERE org = $1 AND cleared_at = 0 EXCEPT ` + records.DeviceNames
-	if b.refreshed.Sub(b.tidied) < orphanAfter/4 || !b.anyFiring() {
-		return nil, nil
-	}
-	b.tidied = b.refreshed
-	sources, err := store.Column[string](ctx, tx, q, b.org)
-	return slices.DeleteFunc(sources, func(source string) bool { return !b.settings.Table.IsDevice(source) }), err
-}
-
-func (b *board) anyFiring() bool {
-	for r := range b.all {
-		for _, w := range r.watches {
-			if w.firing {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// regroup gives a rule the present members of its group.
-func (l *loader) regroup(ctx context.Context, r *running, members map[string]bool) error {
-	before := r.members
-	r.members = maps.Clone(members)
-	for source := range before {
-		if !members[source] {
-			l.changes = r.drop(l.changes, source, reasonNotCovered)
-		}
-	}
-	for source := range members {
-		if before[source] {
-			continue
-		}
-		if err := l.restore(ctx, r, source, storedState{}); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // Deleting implements history.Watcher. The alarms of the deleted channels clear, and their
@@ -132,7 +126,13 @@ func (s *Service) Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, 
 			if name.Channel != "" && name.Channel != r.Channel {
 				continue
 			}
-			b.unsaved = b.unsaved || r.watches[name.Source] != nil && r.watches[name.Source].checkpointed
+			if r.loading { // it may have an alarm, but no watch yet
+				l := s.newLoader(b)
+				if err := l.review(ctx, r, []string{name.Source}, false); err != nil {
+					return err
+				}
+				changes = append(changes, l.changes...)
+			}
 			changes = r.drop(changes, name.Source, reasonHistoryDeleted)
 			if r.Source == name.Source && r.Silent != 0 && !r.Retired {
 				named = append(named, r)

@@ -2,13 +2,14 @@ package alarm
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -28,27 +29,16 @@ func (s *Service) withWarning(ctx context.Context, reader *history.Reader, r Rul
 // warn sets the Warning of each rule that cannot raise an alarm as things are. Rules are of
 // use without it, so an error is only logged.
 func (s *Service) warn(ctx context.Context, reader *history.Reader, rules []Rule) {
-	if len(rules) == 0 {
-		return
-	}
-	channels, err := reader.Channels(ctx, "")
-	if err != nil {
-		s.Log.Info("alarm rules cannot be checked against the history", "err", err)
-		return
-	}
-	byName := map[string][]history.Channel{}
-	for _, c := range channels {
-		byName[c.Channel] = append(byName[c.Channel], c)
-	}
+	var err error
 	for i, r := range rules {
-		if rules[i].Warning, err = s.warning(ctx, reader, r, byName); err != nil {
+		if rules[i].Warning, err = s.warning(ctx, reader, r); err != nil {
 			s.Log.Info("alarm rules cannot be checked against the history", "err", err)
 			return
 		}
 	}
 }
 
-func (s *Service) warning(ctx context.Context, reader *history.Reader, r Rule, byName map[string][]history.Channel) (string, error) {
+func (s *Service) warning(ctx context.Context, reader *history.Reader, r Rule) (string, error) {
 	if !reader.Enabled {
 		return "history is off, so the rule gets no readings; run keepmq history enable", nil
 	}
@@ -58,30 +48,91 @@ func (s *Service) warning(ctx context.Context, reader *history.Reader, r Rule, b
 	if problem, err := s.missingScope(ctx, reader.Org(), r); err != nil || problem != "" {
 		return problem, err
 	}
-	var members map[string]bool
-	if r.Group != "" {
-		err := s.DB.View(store.ForOrg(ctx, string(reader.Org())), func(tx *store.Tx) (err error) {
-			members, err = groupMembers(ctx, tx, reader.Org(), r.Group)
-			return err
-		})
-		if err != nil {
-			return "", err
-		}
+	channels, err := s.sample(ctx, reader, r, r.Channel)
+	if err != nil {
+		return "", err
 	}
-	selected := func(c history.Channel) bool { return r.selects(c.Source, members) }
-	if slices.ContainsFunc(byName[r.Channel], selected) {
-		return mismatch(ctx, r, byName[r.Channel], selected)
+	if len(channels) > 0 {
+		return mismatch(ctx, r, channels)
 	}
 	text := "the rule matches no channel yet: " + r.nobodyHas() + " " + reading.QuoteChannel(r.Channel)
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(byName)), func(name string) bool { return !slices.ContainsFunc(byName[name], selected) })
-	if name := nearest(r.Channel, names); name != "" {
+	name, err := s.suggest(ctx, reader, r)
+	if err != nil {
+		return "", err
+	}
+	if name != "" {
 		return text + "; did you mean " + reading.QuoteChannel(name) + "?", nil
 	}
 	return text + "; keepmq history list shows the channels", nil
 }
 
+// sample returns up to maxSampled channels of a name, of the sources that a rule selects.
+func (s *Service) sample(ctx context.Context, reader *history.Reader, r Rule, channel string) (sample []history.Channel, err error) {
+	fleet, err := reader.Fleet(ctx, selector.Selector{})
+	if err != nil {
+		return nil, err
+	}
+	add := func(name tsdb.Name) {
+		if c, ok := fleet.Channel(name); ok && name.Channel == channel && len(sample) < maxSampled {
+			sample = append(sample, c)
+		}
+	}
+	if r.Source != "" {
+		names, err := s.History.Store.Names(ctx, reader.Org(), r.Source)
+		for _, name := range names {
+			add(name)
+		}
+		return sample, err
+	}
+	members, _, err := s.members(ctx, reader.Org(), &r)
+	if err != nil {
+		return nil, err
+	}
+	err = fleet.Latest(ctx, channel, func(some []tsdb.Latest) error {
+		for _, x := range some {
+			if r.selects(x.Source, members) {
+				add(x.Name)
+			}
+		}
+		if len(sample) == maxSampled {
+			return errFound
+		}
+		return nil
+	})
+	if errors.Is(err, errFound) {
+		return sample, nil
+	}
+	return sample, err
+}
+
+// suggest returns the channel of the rule's sources that is nearest to the rule's own, or "".
+func (s *Service) suggest(ctx context.Context, reader *history.Reader, r Rule) (string, error) {
+	all, err := s.History.Store.ChannelNames(ctx, reader.Org())
+	if err != nil {
+		return "", err
+	}
+	var names []string
+	for _, x := range all {
+		names = append(names, x.Channel)
+	}
+	name := r.Channel
+	for range maxSampled {
+		names = slices.DeleteFunc(names, func(x string) bool { return x == name })
+		name = nearest(r.Channel, names)
+		if name == "" {
+			break
+		}
+		if found, err := s.sample(ctx, reader, r, name); err != nil || len(found) > 0 {
+			return name, err
+		}
+	}
+	return "", nil
+}
+
 func (r Rule) nobodyHas() string {
 	switch {
+	case r.Where != "":
+		return "no device that the rule chooses has sent"
 	case r.Source != "":
 		return safetext.Quote(r.Source) + " has not sent"
 	case r.Type != "":
@@ -93,16 +144,13 @@ func (r Rule) nobodyHas() string {
 }
 
 // mismatch warns if a rule compares numbers and its channels hold only texts, or the reverse.
-func mismatch(ctx context.Context, r Rule, channels []history.Channel, selected func(history.Channel) bool) (string, error) {
+func mismatch(ctx context.Context, r Rule, channels []history.Channel) (string, error) {
 	_, _, numeric := r.equalsNumber()
 	if r.Silent != 0 || numeric {
 		return "", nil
 	}
 	sampled := 0
 	for _, c := range channels {
-		if !selected(c) || sampled == maxSampled {
-			continue
-		}
 		var last tsdb.Point
 		var found bool
 		err := c.Read(ctx, func(v tsdb.View) (err error) {

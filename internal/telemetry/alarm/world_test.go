@@ -23,7 +23,7 @@ import (
 // A world is a Service with real stores. The test plays the recorder, and moves the clock.
 type world struct {
 	*Service
-	t     *testing.T
+	t     testing.TB
 	org   auth.OrgID
 	admin iam.Actor
 
@@ -35,7 +35,7 @@ type world struct {
 }
 
 // newWorld returns an organisation with history on. With devices, it has fridge:a, fridge:b and pump:c.
-func newWorld(t *testing.T, profile string) *world {
+func newWorld(t testing.TB, profile string) *world {
 	ctx := t.Context()
 	w := &world{t: t, org: "ours00", admin: iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}}
 	base := registrytest.New(t)
@@ -82,7 +82,11 @@ func (w *world) check(err error) {
 func (w *world) millis() int64 { return epoch + int64(w.second*1000) }
 
 func (w *world) start(c Config) {
+	before := w.Service
 	w.Service = New(c)
+	if before != nil {
+		w.batch = before.batch
+	}
 	w.now = func() time.Time { return time.UnixMilli(w.millis()) }
 	w.progress = func(auth.OrgID) (history.Progress, bool) { return w.recorder, !w.off }
 	w.recorder = history.Progress{Since: w.millis()}
@@ -109,6 +113,10 @@ func (w *world) pass(seconds int) {
 			w.recorder.Through = w.millis()
 		}
 		w.check(w.withBoard(w.t.Context(), w.org, w.tick))
+		for w.board(w.org).behind {
+			w.check(w.withBoard(w.t.Context(), w.org, w.tick))
+		}
+		w.check(w.maintain(w.t.Context(), w.board(w.org)))
 	}
 }
 

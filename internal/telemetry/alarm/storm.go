@@ -1,0 +1,165 @@
+package alarm
+
+import (
+	"context"
+	"crypto/rand"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// When a rule raises alarms for many devices, they are grouped as in Alertmanager. Each is stored and
+// published, but they share one alert, and a batch has one audit record. The count in alarm_storm
+// commits with the alarms, and the notified count with the notification, so a crash loses or repeats neither.
+const (
+	stormAbove    = 20               // devices within groupInterval
+	groupWait     = 10 * time.Second // before the first notification
+	groupInterval = 5 * time.Minute  // between notifications
+)
+
+// inStorm reports whether a batch of new alarms begins or continues a storm.
+func (s *Service) inStorm(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []change) (bool, error) {
+	r, since := batch[0].rule, s.now().Add(-groupInterval)
+	maps.DeleteFunc(r.recent, func(_ string, at time.Time) bool { return at.Before(since) })
+	sources := len(r.recent)
+	for _, c := range batch {
+		if r.recent[c.source].IsZero() {
+			sources++
+		}
+	}
+	if sources > stormAbove {
+		return true, nil
+	}
+	var continues bool
+	const q = `SELECT EXISTS (SELECT 1 FROM alarm_storm WHERE org = $1 AND rule = $2 AND raised_at > $3)`
+	err := tx.QueryRowContext(ctx, q, org, r.Name, since.UnixMicro()).Scan(&continues)
+	return continues, err
+}
+
+func (s *Service) raiseGrouped(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []change) error {
+	r := batch[0].rule
+	condition, suffix := r.PublicCondition(), strings.ToLower(rand.Text()[:4])
+	for some := range slices.Chunk(batch, rowsAtOnce) {
+		q := iam.Statement{Args: []any{org, r.Name, string(r.Severity)}}
+		rows := make([]string, len(some))
+		for i, c := range some {
+			id := strconv.FormatInt(c.at, 36) + suffix // in order, so that a batch writes to few pages of the index
+			summary := sealed.AlarmSummary.Arg(Alarm{}.notice(r.Channel, condition, c.reading).Summary(), org, id)
+			rows[i] = `($1, $2, $3, 'active', FALSE, TRUE, ` + placeholders[any](&q, id, c.source, summary, c.at, c.heard*1000) + `)`
+		}
+		const insert = `INSERT INTO alarm (org, rule, severity, state, notified, grouped, id, source, summary, raised_at, reading_at) VALUES `
+		if err := sealed.Exec(ctx, tx, insert+strings.Join(rows, ", "), q.Args...); err != nil {
+			return err
+		}
+	}
+	s.board(org).storming = true
+	const q = `INSERT INTO alarm_storm (org, rule, severity, wording, raised, raised_at, due_at) VALUES ($1, $2, $3, $4, $5, $6, $7)
+		ON CONFLICT (org, rule) DO UPDATE SET severity = $3, wording = $4, raised = alarm_storm.raised + $5, raised_at = $6,
+			due_at = CASE WHEN alarm_storm.raised = alarm_storm.notified AND alarm_storm.due_at < $7 THEN $7 ELSE alarm_storm.due_at END`
+	now := s.now()
+	if err := store.Exec(ctx, tx, q, org, r.Name, string(r.Severity), condition, len(batch), now.UnixMicro(), now.Add(groupWait).UnixMicro()); err != nil {
+		return err
+	}
+	return self.Record(ctx, tx, org, "alarm.raise", r.Name, map[string]any{"rule": r.Name, "count": len(batch)})
+}
+
+// clearGrouped clears the grouped alarms of a batch, and returns the other changes.
+func (s *Service) clearGrouped(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []change) (singles []change, err error) {
+	rule, reason := batch[0].rule.Name, batch[0].reason
+	for some := range slices.Chunk(batch, rowsAtOnce) {
+		q := iam.Statement{Args: []any{org, rule, s.stamp(), reason}}
+		var sources, heard []string
+		for _, c := range some {
+			source := q.Arg(c.source)
+			sources = append(sources, source)
+			heard = append(heard, "WHEN "+source+" THEN "+q.Arg(c.heard*1000))
+		}
+		query := `UPDATE alarm SET state = 'cleared', cleared_at = $3, reason = $4, reading_at = CASE source ` + strings.Join(heard, " ") + ` ELSE reading_at END
+			WHERE org = $1 AND rule = $2 AND cleared_at = 0 AND grouped AND source IN (` + strings.Join(sources, ", ") + `) RETURNING source`
+		cleared, err := store.Column[string](ctx, tx, query, q.Args...)
+		if err != nil {
+			return nil, err
+		}
+		tx.OnCommit(func() { s.board(org).standing.note(rule, cleared, false) })
+		for _, c := range some {
+			if !slices.Contains(cleared, c.source) {
+				singles = append(singles, c)
+			}
+		}
+	}
+	if len(singles) == len(batch) {
+		return singles, nil
+	}
+	detail := map[string]any{"rule": rule, "count": len(batch) - len(singles)}
+	if reason != "" {
+		detail["reason"] = reason
+	}
+	return singles, self.Record(ctx, tx, org, "alarm.clear", rule, detail)
+}
+
+// A storm is a row of alarm_storm.
+type storm struct {
+	alert.Storm
+	notified int64
+	due      int64
+	firing   bool
+}
+
+// notifyStorms sends the notifications that are due. A storm's end is sent at once, but never before its start.
+func (s *Service) notifyStorms(ctx context.Context, b *board) error {
+	if !b.storming {
+		return nil
+	}
+	const q = `SELECT alert, rule, wording, severity, raised, notified, due_at,
+		EXISTS (SELECT 1 FROM alarm a WHERE a.org = $1 AND a.rule = s.rule AND a.cleared_at = 0 AND a.grouped) FROM alarm_storm s WHERE org = $1`
+	fields := func(x *storm) []any {
+		return []any{&x.Alert, &x.Rule, &x.Condition, &x.Severity, &x.Count, &x.notified, &x.due, &x.firing}
+	}
+	storms, err := store.Collect(ctx, s.DB, fields, q, b.org)
+	if err != nil {
+		return err
+	}
+	b.storming = len(storms) > 0
+	for _, x := range storms {
+		wait := time.UnixMicro(x.due).Sub(s.now())
+		due := wait <= 0 || wait > groupInterval // or the clock was set back
+		switch {
+		case !x.firing && x.notified > 0:
+			err = s.DB.Update(ctx, func(tx *store.Tx) error { return s.endStorm(ctx, tx, b.org, x) })
+		case due && x.Count > x.notified:
+			err = s.DB.Update(ctx, func(tx *store.Tx) error { return s.notifyStorm(ctx, tx, b.org, x) })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// notifyStorm sends a storm's count. Beyond the hourly limit, that is tried again after groupInterval.
+func (s *Service) notifyStorm(ctx context.Context, tx *store.Tx, org auth.OrgID, x storm) error {
+	id, sent, err := s.Alerts.StormGrew(ctx, tx, org, x.Storm)
+	if err != nil {
+		return err
+	}
+	if sent {
+		x.notified = x.Count
+	}
+	const q = `UPDATE alarm_storm SET alert = $3, notified = $4, due_at = $5 WHERE org = $1 AND rule = $2`
+	return store.Exec(ctx, tx, q, org, x.Rule, id, x.notified, s.now().Add(groupInterval).UnixMicro())
+}
+
+func (s *Service) endStorm(ctx context.Context, tx *store.Tx, org auth.OrgID, x storm) error {
+	if err := s.Alerts.StormEnded(ctx, tx, org, x.Storm); err != nil {
+		return err
+	}
+	return store.Exec(ctx, tx, `DELETE FROM alarm_storm WHERE org = $1 AND rule = $2`, org, x.Rule)
+}
