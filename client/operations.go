@@ -22,6 +22,12 @@ func (c *Client) AcknowledgeAlarm(ctx context.Context, org string, id string, in
 	return out, err
 }
 
+// AcknowledgeAlarms: acknowledge all active alarms of a rule.
+func (c *Client) AcknowledgeAlarms(ctx context.Context, org string, in AlarmSelection) (out AlarmsAcknowledged, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/alarms/acknowledge", in, &out)
+	return out, err
+}
+
 // AddAdministrator: make somebody an administrator of the server.
 func (c *Client) AddAdministrator(ctx context.Context, in NewAdministrator) (out Administrator, err error) {
 	err = c.Do(ctx, "POST", "/server/admins", in, &out)

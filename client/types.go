@@ -91,6 +91,7 @@ type AlarmRule struct {
 	SilentSeconds int64   `json:"silent_seconds,omitzero"` // Time without a reading.
 	Type          string  `json:"type,omitzero"`           // Only the devices of this type.
 	Warning       string  `json:"warning,omitzero"`        // Why the rule cannot raise an alarm as things are.
+	Where         string  `json:"where,omitzero"`          // Only the devices that meet this condition at the time.
 }
 
 // AlarmRuleChange is as the API has it.
@@ -108,6 +109,23 @@ type AlarmRuleChange struct {
 	Severity      *string  `json:"severity,omitzero"`
 	SilentSeconds *int64   `json:"silent_seconds,omitzero"`
 	Type          *string  `json:"type,omitzero"`
+	Where         *string  `json:"where,omitzero"` // Empty: no condition on devices.
+}
+
+// AlarmSelection is as the API has it.
+type AlarmSelection struct {
+	After   string `json:"after,omitzero"` // The next value of the previous answer.
+	Comment string `json:"comment,omitzero"`
+	Group   string `json:"group,omitzero"` // Only on the devices in this group.
+	Rule    string `json:"rule"`
+	Type    string `json:"type,omitzero"`  // Only on the devices of this type.
+	Where   string `json:"where,omitzero"` // Only on the devices that meet this condition.
+}
+
+// AlarmsAcknowledged is as the API has it.
+type AlarmsAcknowledged struct {
+	Count int64  `json:"count"`
+	Next  string `json:"next,omitzero"` // If present, there are more: repeat the request with this as after.
 }
 
 // Alert is as the API has it.

@@ -38,7 +38,8 @@ func (s *Service) clearRule(ctx context.Context, tx *store.Tx, org auth.OrgID, r
 		return err
 	}
 	tx.OnCommit(s.wake)
-	return s.clearBatch(ctx, tx, org, c.changes(sources))
+	_, err = s.clearBatch(ctx, tx, org, c.changes(sources))
+	return err
 }
 
 func (s *Service) readCleanups(ctx context.Context, org auth.OrgID) (map[string]cleanup, error) {

@@ -31,15 +31,18 @@ func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) e
 	batches := batchesOf(changes, s.batch)
 	for len(batches) > 0 {
 		var done int
-		err := s.DB.Update(ctx, func(tx *store.Tx) error {
+		var rest []change // of the last batch that was done
+		err := s.DB.Update(ctx, func(tx *store.Tx) (err error) {
 			tx.OnCommit(s.wake)
-			rows := 0
-			for done = 0; done < len(batches) && rows < maxSingles; done++ {
-				batch, write := batches[done], s.clearBatch
+			done, rest = 0, nil
+			for rows := 0; done < len(batches) && rows < maxSingles; done++ {
+				batch := batches[done]
 				if batch[0].firing {
-					write = s.raiseBatch
+					err = s.raiseBatch(ctx, tx, org, batch)
+				} else {
+					rest, err = s.clearBatch(ctx, tx, org, batch)
 				}
-				if err := write(ctx, tx, org, batch); err != nil {
+				if err != nil {
 					return err
 				}
 				rows += len(batch)
@@ -48,6 +51,10 @@ func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) e
 		})
 		if err != nil {
 			return err
+		}
+		if len(rest) > 0 {
+			done--
+			batches[done] = rest
 		}
 		batches = batches[done:]
 	}
@@ -116,17 +123,19 @@ func (s *Service) raiseBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 	return nil
 }
 
-func (s *Service) clearBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []change) error {
+// clearBatch clears the grouped alarms of a batch, and up to maxSingles others. It returns the rest.
+func (s *Service) clearBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []change) (rest []change, err error) {
 	singles, err := s.clearGrouped(ctx, tx, org, batch)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, c := range singles {
+	n := min(len(singles), maxSingles)
+	for _, c := range singles[:n] {
 		if err := s.clear(ctx, tx, org, &c.rule.Rule, c); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return nil
+	return singles[n:], nil
 }
 
 // stillApplying checks what the board learns only with a delay: that a device is still among the rule's

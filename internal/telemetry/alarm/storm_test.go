@@ -1,6 +1,7 @@
 package alarm
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -167,4 +168,24 @@ func TestAcknowledgeAllWithinReach(t *testing.T) {
 	if err != nil || len(all) != 2 || all[1].Source != "fridge:a" {
 		t.Fatal(all, err)
 	}
+}
+
+// Stored format 14 has alarms that are not grouped in any number, and delays in the checkpoint.
+func TestFormat14(t *testing.T) {
+	w := newWorld(t, records.ProfilePlain)
+	ctx := iam.ForOrg(t.Context(), w.org)
+	exec := func(query string, args ...any) {
+		w.check(w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, args...) }))
+	}
+	r := w.create(Rule{Above: new(8.0), For: 10 * time.Second})
+	w.pass(8)
+	w.sendAll(60, 9)
+	exec(`UPDATE alarm_checkpoint SET pending = $1`, string(must(json.Marshal([]pendingRecord{{"R", r.version().UnixMicro(), "meter/0000000", epoch}}))))
+	w.restart(0)
+	w.pass(4)
+	w.wantAlarms(1, 1)
+	w.pass(8)
+	exec(`UPDATE alarm SET grouped = FALSE`)
+	w.sendAll(60, 1)
+	w.wantAlarms(0, 60)
 }

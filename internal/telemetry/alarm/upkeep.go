@@ -1,7 +1,6 @@
 package alarm
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -47,7 +46,10 @@ func (s *Service) withRule(ctx context.Context, b *board, r *running, fn func() 
 		}
 		return fn()
 	})
-	return cmp.Or(err, replaced)
+	if err != nil {
+		return err
+	}
+	return replaced
 }
 
 // maintain does a board's long jobs, unless they are under way. It holds the board's lock for a batch at a time.
@@ -63,7 +65,7 @@ func (s *Service) maintain(ctx context.Context, b *board) error {
 	eachRule := func(job func(context.Context, *board, *running) error) (failed error) {
 		for _, r := range rules {
 			if err := job(ctx, b, r); !errors.Is(err, errReplaced) {
-				failed = cmp.Or(failed, err)
+				failed = errors.Join(failed, err)
 			}
 		}
 		return failed
