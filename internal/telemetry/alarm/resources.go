@@ -9,11 +9,12 @@ import (
 
 // Resources declares the life cycle of what this package keeps.
 var Resources = []resource.Resource{{
-	Name:       "alarm",
-	Subject:    "alarms",
-	Routes:     "org/alarms org/alarm-rules",
-	Actions:    "alarm.acknowledge alarm.clear alarm.create alarm.delete alarm.raise alarm.reopen alarm.update",
-	Tables:     resource.Tables{Org: "alarm alarm_checkpoint alarm_cleanup alarm_pending alarm_rule alarm_storm"},
+	Name:    "alarm",
+	Subject: "alarms",
+	Routes:  "org/alarms org/alarm-rules",
+	Actions: "alarm.acknowledge alarm.clear alarm.create alarm.delete alarm.raise alarm.reopen alarm.update",
+	Tables: resource.Tables{Org: "alarm alarm_checkpoint alarm_cleanup alarm_pending alarm_rule alarm_storm",
+		Large: map[string]string{"alarm": "id", "alarm_pending": "rule, source"}},
 	DeviceRows: []resource.DeviceRows{{Table: "alarm", Note: "setAside erases them"}, {Table: "alarm_pending", Note: "setAside erases them"}},
 	PersonRows: []resource.PersonRows{{Table: "alarm", Where: resource.ActorIs("acked_by"), Export: "org acked_at"}},
 	Export: []resource.Part{
