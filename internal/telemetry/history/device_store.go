@@ -175,6 +175,9 @@ func (s deviceStore) Scan(ctx context.Context, org auth.OrgID, r tsdb.Range, fn 
 	if err != nil {
 		return err
 	}
+	if lineages.Empty() {
+		return s.Database.Scan(ctx, org, r, fn)
+	}
 	wants := r.Wants
 	r.Wants = func(stored string) bool {
 		source, visible := shownName(lineages, stored)

@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/nameset"
 
 	"github.com/keepmq/keepmq/internal/iam/devices"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
-	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -18,6 +17,7 @@ import (
 type Fleet struct {
 	r   *Reader
 	has func(source string) bool // nil: all
+	few []tsdb.Name              // unless nil, all its channels, which are read one by one
 }
 
 // Fleet returns the devices within reach that a selector chooses. For a caller who may read everything,
@@ -26,47 +26,52 @@ func (r *Reader) Fleet(ctx context.Context, s selector.Selector) (Fleet, error) 
 	if r.All() == nil && s.IsZero() {
 		return Fleet{r: r}, nil
 	}
-	ctx = store.ForOrg(ctx, string(r.org))
-	selection, err := store.Read(ctx, r.s.DB, func(tx *store.Tx) (devices.Selection, error) { return r.reach.Select(ctx, tx, s) })
-	if err != nil {
-		return Fleet{}, err
-	}
-	rest := s
-	rest.Type = ""
-	if r.All() == nil && rest.IsZero() {
-		return r.fleetOfType(ctx, s.Type)
-	}
-	chosen := map[string]bool{}
-	err = selection.Each(ctx, r.s.DB, func(names []records.DeviceName) error {
-		for _, name := range names {
-			chosen[name.Type+":"+name.ID] = true
-		}
-		return nil
-	})
-	return Fleet{r, func(source string) bool { return chosen[source] }}, err
+	return r.DevicesOf(ctx, s)
 }
 
-func (r *Reader) fleetOfType(ctx context.Context, typ string) (Fleet, error) {
+// DevicesOf returns the devices within reach that all of some selectors choose, without topics and deleted devices.
+func (r *Reader) DevicesOf(ctx context.Context, s selector.Selector, more ...selector.Selector) (Fleet, error) {
+	var matchers []devices.Matcher
+	var sets []nameset.Union
+	for _, one := range append([]selector.Selector{s}, more...) {
+		m, err := r.s.Devices.Matcher(ctx, r.reach, one)
+		if err != nil {
+			return Fleet{}, err
+		}
+		matchers = append(matchers, m)
+		sets = append(sets, m.Within...)
+	}
 	lineages, err := r.s.Devices.Lineages(ctx, r.org)
 	if err != nil {
 		return Fleet{}, err
 	}
-	prefix := typ + ":"
-	has := func(source string) bool {
-		if !strings.HasPrefix(source, prefix) || !r.Table.IsDevice(source) || isFormerName(source) {
-			return false
+	f := Fleet{r: r}
+	f.has = func(source string) bool {
+		for _, m := range matchers {
+			if !m.Has(source) {
+				return false
+			}
+		}
+		if len(sets) > 0 {
+			return true // they have only registered devices
 		}
 		_, deleted := lineages.Of(source).Named(source)
-		return !deleted
+		return !deleted && r.Table.IsDevice(source) && !isFormerName(source)
 	}
-	return Fleet{r, has}, nil
+	for _, set := range sets {
+		if set.MaxLen() <= FewSources {
+			return f.Only(ctx, slices.Collect(set.All()))
+		}
+	}
+	return f, nil
 }
 
-func (f Fleet) lacks(source string) bool { return f.has != nil && !f.has(source) }
+// Has reports whether a source is in the fleet.
+func (f Fleet) Has(source string) bool { return f.has == nil || f.has(source) }
 
 // Channel returns a channel that a query has named, unless its source is not in the fleet.
 func (f Fleet) Channel(name tsdb.Name) (Channel, bool) {
-	if f.lacks(name.Source) {
+	if !f.Has(name.Source) {
 		return Channel{}, false
 	}
 	return Channel{name, f.r}, true
@@ -74,20 +79,33 @@ func (f Fleet) Channel(name tsdb.Name) (Channel, bool) {
 
 // Latest is tsdb.Store.Latest for the fleet.
 func (f Fleet) Latest(ctx context.Context, channel string, fn func([]tsdb.Latest) error) error {
+	if f.few != nil {
+		return tsdb.LatestOf(ctx, f.r.s.Store, f.r.org, f.few, channel, fn)
+	}
 	return f.r.s.Store.Latest(ctx, f.r.org, channel, func(some []tsdb.Latest) error {
-		return fn(slices.DeleteFunc(some, func(l tsdb.Latest) bool { return f.lacks(l.Source) }))
+		return fn(slices.DeleteFunc(some, func(l tsdb.Latest) bool { return !f.Has(l.Source) }))
 	})
 }
 
 // Scan is tsdb.Store.Scan for the fleet.
 func (f Fleet) Scan(ctx context.Context, r tsdb.Range, fn func(tsdb.Name, []tsdb.Point) error) error {
-	wants := r.Wants
-	r.Wants = func(source string) bool { return !f.lacks(source) && (wants == nil || wants(source)) }
+	if f.few != nil {
+		return tsdb.ScanOf(ctx, f.r.s.Store, f.r.org, f.few, r, fn)
+	}
+	if wants := r.Wants; f.has != nil {
+		r.Wants = func(source string) bool { return f.has(source) && (wants == nil || wants(source)) }
+	}
 	return f.r.s.Store.Scan(ctx, f.r.org, r, fn)
 }
 
-// Each calls fn with every channel of the fleet. It reads the names of all the organisation's channels.
+// Each calls fn with every channel of the fleet. Unless that is small, it reads the names of all the organisation's channels.
 func (f Fleet) Each(ctx context.Context, fn func(Channel)) error {
+	if f.few != nil {
+		for _, name := range f.few {
+			fn(Channel{name, f.r})
+		}
+		return nil
+	}
 	return f.r.s.Store.EachName(ctx, f.r.org, func(some []tsdb.Name) error {
 		for _, name := range some {
 			if c, ok := f.Channel(name); ok {
@@ -98,10 +116,42 @@ func (f Fleet) Each(ctx context.Context, fn func(Channel)) error {
 	})
 }
 
+// EachNamed calls fn with the fleet's channels of one name.
+func (f Fleet) EachNamed(ctx context.Context, channel string, fn func(Channel) error) error {
+	if f.few == nil {
+		return f.Latest(ctx, channel, func(some []tsdb.Latest) error {
+			for i := range some {
+				if err := fn(Channel{some[i].Name, f.r}); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	for _, name := range f.few {
+		if name.Channel != channel {
+			continue
+		}
+		if err := fn(Channel{name, f.r}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Candidates returns the channel names that the fleet may have, each with the most sources that it may have.
+// They are for planning a query, and must not be shown: they can include what is out of reach.
+func (f Fleet) Candidates(ctx context.Context) ([]tsdb.ChannelName, error) {
+	if f.few != nil {
+		return tsdb.ChannelNamesOf(f.few), nil
+	}
+	return f.r.s.Store.ChannelNames(ctx, f.r.org)
+}
+
 // ChannelNames returns the different names of the fleet's channels, sorted. For part of an organisation,
 // it reads the channels of each name up to the first that is in the fleet.
 func (f Fleet) ChannelNames(ctx context.Context) ([]string, error) {
-	all, err := f.r.s.Store.ChannelNames(ctx, f.r.org)
+	all, err := f.Candidates(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +169,7 @@ func (f Fleet) ChannelNames(ctx context.Context) ([]string, error) {
 }
 
 func (f Fleet) hasChannel(ctx context.Context, channel string) (bool, error) {
-	if f.has == nil {
+	if f.has == nil || f.few != nil {
 		return true, nil
 	}
 	err := f.Latest(ctx, channel, func(some []tsdb.Latest) error {

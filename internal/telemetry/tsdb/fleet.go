@@ -110,6 +110,10 @@ func (s *Store) Scan(ctx context.Context, id auth.OrgID, r Range, fn func(Name, 
 				return err
 			}
 			scan.aggregation = aggregation{v: &scan.view, cal: cal, limit: cmp.Or(r.Limit, math.MaxInt)}
+			from, to := clamp(r.From, r.To)
+			if p := cal.periodOf(from); r.Grid.Latest && from < to && to <= p.end {
+				scan.onlyLast = p
+			}
 		}
 		return o.walk(ctx, r.Channel, scan.page)
 	})
@@ -122,6 +126,8 @@ type scanner struct {
 	view        view
 	aggregation aggregation
 	entries     []entry
+	onlyLast    period // set if the Range asks for the last number of one period
+	one         [1]Point
 }
 
 func (s *scanner) page(it *pebble.Iterator, p *page, h *head) error {
@@ -130,22 +136,47 @@ func (s *scanner) page(it *pebble.Iterator, p *page, h *head) error {
 	}
 	x := s.view.blocks
 	x.it = it
-	staged, err := x.o.readRuns(it, p)
-	if err != nil {
-		return err
-	}
-	defer staged.release()
+	var runs *staged
 	for i := range p.channels {
 		c := &p.channels[i]
-		x.recycle(c)
 		s.entries = h.entries(s.entries, c.id, h.tail(c.id))
-		points := append(s.view.head[:0], staged.points[slotOf(c.id)]...)
+		done, err := s.fromIndex(c)
+		if err != nil {
+			return err
+		}
+		if done {
+			continue
+		}
+		if runs == nil {
+			runs, err = x.o.readRuns(it, p)
+			if err != nil {
+				return err
+			}
+		}
+		x.recycle(c)
+		points := append(s.view.head[:0], runs.points[slotOf(c.id)]...)
 		s.view.head = inOrder(appendStored(points, s.entries))
 		if err := s.channel(c.Name); err != nil {
 			return err
 		}
 	}
+	if runs != nil {
+		runs.release()
+	}
 	return nil
+}
+
+// fromIndex answers for a channel if its latest reading is enough for that.
+func (s *scanner) fromIndex(c *channel) (done bool, err error) {
+	_, last := c.after(s.entries)
+	if last.Count == 0 || last.Time >= s.onlyLast.end || last.instant().before(c.newest) {
+		return false, nil
+	}
+	if last.Time < s.onlyLast.start {
+		return true, nil
+	}
+	s.one[0] = *last
+	return true, s.emit(c.Name, s.one[:])
 }
 
 func (s *scanner) channel(name Name) error {

@@ -3,6 +3,7 @@ package prom
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -13,13 +14,14 @@ type budget struct {
 	memory   float64 // bytes, as estimated
 	work     float64 // operations in a loop where the engine does not check its context
 	readings int     // of one channel; reading them takes eight times the memory of keeping them
+	series   int64   // that a fold reads
 	answer   int     // bytes
 	time     time.Duration
 }
 
 var (
-	smallBudget = budget{memory: 32 << 20, work: 5e7, readings: 100_000, answer: 4 << 20, time: time.Second}
-	largeBudget = budget{memory: 256 << 20, work: 5e8, readings: 1_000_000, answer: 64 << 20, time: timeout}
+	smallBudget = budget{memory: 32 << 20, work: 5e7, readings: 100_000, series: 50_000, answer: 4 << 20, time: time.Second}
+	largeBudget = budget{memory: 256 << 20, work: 5e8, readings: 1_000_000, series: math.MaxInt64, answer: 64 << 20, time: timeout}
 )
 
 // selectLess is the remedy for most queries that are too large.

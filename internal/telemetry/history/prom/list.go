@@ -2,6 +2,7 @@ package prom
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
 
 // list answers the endpoints series, labels and label/NAME/values.
@@ -36,32 +38,111 @@ func (a *API) list(ctx context.Context, s *source, req request, out *encoder) er
 	if len(selectors) == 0 {
 		selectors = append(selectors, nil)
 	}
-	found, err := s.match(ctx, selectors...)
-	if err != nil {
+	if req.path == "series" {
+		found, err := s.match(ctx, limit, selectors...)
+		list(out, found, func(c labelled) { out.json(c.labels) })
 		return err
 	}
-
-	if req.path == "series" {
-		list(out, limited(found, limit), func(c labelled) { out.json(c.labels) })
-		return nil
+	words := wordList{s: s, label: label, values: values, limit: limit, words: map[string]bool{}}
+	for _, matchers := range selectors {
+		if err := words.addSelector(ctx, matchers); err != nil {
+			return err
+		}
 	}
-	words := map[string]bool{}
-	for _, c := range found {
-		c.labels.Range(func(l labels.Label) {
-			if !values {
-				words[l.Name] = true
-			} else if l.Name == label {
-				words[l.Value] = true
-			}
-		})
-	}
-	list(out, limited(slices.Sorted(maps.Keys(words)), limit), func(word string) { out.json(word) })
+	list(out, words.trim(), func(word string) { out.json(word) })
 	return nil
 }
 
-func limited[T any](all []T, limit int) []T {
-	if limit > 0 && limit < len(all) {
-		return all[:limit]
+const warnLimit = "results truncated due to limit" // the words of Prometheus
+
+// exactLists is up to how many series are read to list the labels or the types that they have. Beyond it, the answer has
+// those that they can have. Prometheus, too, may list more than a query finds.
+const exactLists = 100_000
+
+// A wordList collects the names of labels, or the values of one.
+type wordList struct {
+	s      *source
+	label  string
+	values bool
+	limit  int // if above 0
+	words  map[string]bool
+	beyond string // unless it is "", no word from this one on is within the limit
+}
+
+func (w *wordList) addSelector(ctx context.Context, matchers []*labels.Matcher) error {
+	sc, err := w.s.scopeOf(ctx, matchers)
+	if err != nil {
+		return err
 	}
-	return all
+	reader := w.s.reader
+	isLarge := sc.series > exactLists && reader.All() == nil && len(sc.ofSource) == 0
+	hasTopics := !reader.Devices && reader.All() == nil
+	isMixed := hasTopics && reader.Table.HasDevices()
+	switch {
+	case w.label == "topic" && !hasTopics:
+		return nil
+	case isLarge && !w.values && isMixed:
+		return w.add(model.MetricNameLabel, "channel", "device", "topic", "type")
+	case isLarge && w.label == "type":
+		types, err := reader.Types(ctx)
+		if err != nil {
+			return err
+		}
+		return w.add(types...)
+	}
+	differs := isSourceLabel(w.label) || !w.values && isMixed // among the series of a metric
+	for _, m := range sc.metrics {
+		err := w.s.eachSeries(ctx, sc, m, func(_ history.Channel, set []labels.Label) error {
+			if err := w.addSeries(set); err != nil || differs {
+				return err
+			}
+			return errEnough
+		})
+		if err != nil && !errors.Is(err, errEnough) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *wordList) addSeries(set []labels.Label) error {
+	for _, l := range set {
+		if !w.values {
+			w.words[l.Name] = true
+		} else if l.Name == w.label {
+			return w.add(l.Value)
+		}
+	}
+	return nil
+}
+
+func (w *wordList) add(words ...string) error {
+	for _, word := range words {
+		if w.beyond != "" && word >= w.beyond || w.words[word] {
+			continue
+		}
+		w.words[strings.Clone(word)] = true
+		if err := w.s.charge(wordBytes + len(word)); err != nil {
+			return err
+		}
+	}
+	if w.limit > 0 && len(w.words)/2 > w.limit {
+		w.trim()
+	}
+	return nil
+}
+
+// trim forgets the words beyond the limit, and returns the others in order.
+func (w *wordList) trim() []string {
+	all := slices.Sorted(maps.Keys(w.words))
+	if w.limit <= 0 || len(all) <= w.limit {
+		return all
+	}
+	w.s.warn(warnLimit)
+	w.beyond = all[w.limit]
+	for _, word := range all[w.limit:] {
+		delete(w.words, word)
+		w.s.memory -= float64(wordBytes + len(word))
+	}
+	return all[:w.limit]
 }

@@ -6,7 +6,8 @@
 // The engine counts samples, but not the labels and buffers that it allocates, so each
 // query is checked first: its text in text.go, and its memory in estimate.go. Queries are
 // scheduled as in a multilevel feedback queue. Each starts with a small budget, and one
-// that outgrows it starts again in the queue for large queries.
+// that outgrows it starts again in the queue for large queries. Aggregations of many
+// series are computed as those stream past: see fold.go.
 package prom
 
 import (
@@ -35,8 +36,9 @@ const (
 
 // An API answers queries. It is safe for concurrent use.
 type API struct {
-	engine *promql.Engine
-	parser parser.Parser
+	engine     *promql.Engine
+	parser     parser.Parser
+	manySeries int64 // see defaultManySeries
 
 	requests     *fairqueue.Queue // held until the answer is sent
 	small, large lane
@@ -61,11 +63,12 @@ func New() *API {
 		NoStepSubqueryIntervalFn: func(int64) int64 { return defaultSubqueryStep.Milliseconds() },
 	})
 	return &API{
-		engine:   engine,
-		parser:   p,
-		requests: &fairqueue.Queue{Total: 128, PerOrg: 8},
-		small:    lane{&fairqueue.Queue{Total: 8, PerOrg: 2}, smallBudget},
-		large:    lane{&fairqueue.Queue{Total: 4, PerOrg: 2}, largeBudget},
+		engine:     engine,
+		parser:     p,
+		manySeries: defaultManySeries,
+		requests:   &fairqueue.Queue{Total: 128, PerOrg: 8},
+		small:      lane{&fairqueue.Queue{Total: 8, PerOrg: 2}, smallBudget},
+		large:      lane{&fairqueue.Queue{Total: 4, PerOrg: 2}, largeBudget},
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
@@ -43,22 +44,36 @@ func (a *API) query(ctx context.Context, s *source, req request, out *encoder) e
 		return err
 	}
 
-	// The engine selects all series before it evaluates anything. The source checks the
-	// budget again after each selector, and stops the engine if that fails.
+	s.folded = map[*labels.Matcher][]promql.Series{}
+	for _, f := range findFolds(statement.Expr) {
+		if err := a.fold(ctx, s, f); err != nil {
+			return err
+		}
+	}
+	value, err := s.execute(ctx, q)
+	if err != nil {
+		return err
+	}
+	out.result(value) // before Close takes its memory back
+	return nil
+}
+
+// execute runs a query of s. The engine selects all series before it evaluates anything. The source
+// checks the budget again after each selector, and stops the engine if that fails.
+func (s *source) execute(ctx context.Context, q promql.Query) (parser.Value, error) {
 	ctx, s.stop = context.WithCancel(ctx)
 	defer s.stop()
 	result := q.Exec(ctx)
 	if s.failure != nil {
-		return s.failure
+		return nil, s.failure
 	}
 	if errors.As(result.Err, new(promql.ErrTooManySamples)) {
-		return errs.E(errs.Invalid, "the query needs more than %d samples at a time; %s", maxSamples, selectLess)
+		return nil, errs.E(errs.Invalid, "the query needs more than %d samples at a time; %s", maxSamples, selectLess)
 	}
 	if result.Err != nil {
-		return invalid(result.Err)
+		return nil, invalid(result.Err)
 	}
-	out.result(result.Value) // before Close takes its memory back
-	return nil
+	return result.Value, nil
 }
 
 // withQuotingHint adds the remedy to the error for a metric name beyond ASCII without quotes.

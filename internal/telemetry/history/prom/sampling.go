@@ -33,7 +33,7 @@ type sampling struct {
 }
 
 // isTraced reports whether the samples are readings, or stand in for them, and are not aggregates that the query asks for.
-func (s sampling) isTraced() bool {
+func (s *sampling) isTraced() bool {
 	return !s.labelled && s.method != perWindow
 }
 
@@ -207,13 +207,14 @@ func (s sampling) query(from, to int64) (int64, int64, tsdb.Grid) {
 	}
 }
 
-// samples turns the points of the sampling's query into those for the engine.
-func (s sampling) samples(points []tsdb.Point) []tsdb.Point {
+// samples turns the points of the sampling's query into those for the engine. It may reuse previous, its last result.
+func (s *sampling) samples(previous, points []tsdb.Point) []tsdb.Point {
 	t := s.times
 	switch s.method {
 	case perWindow:
-		return windows(points, t, s.window)
+		return appendWindows(previous[:0], points, t, s.window)
 	case perPeriod:
+		points = append(previous[:0], points...)
 		for i := range points {
 			if since := points[i].Time - t.first; since > -t.step {
 				points[i].Time = t.first + (since+t.step-1)/t.step*t.step
@@ -224,9 +225,16 @@ func (s sampling) samples(points []tsdb.Point) []tsdb.Point {
 	return points
 }
 
-// windows returns, at each of the times, the aggregate of the sorted periods that start
+// appendWindows appends, at each of the times, the aggregate of the sorted periods that start
 // within the window up to it. It is the two-stack algorithm for sliding windows.
-func windows(periods []tsdb.Point, t times, window int64) (all []tsdb.Point) {
+func appendWindows(all, periods []tsdb.Point, t times, window int64) []tsdb.Point {
+	if window == t.step { // each period is a window
+		for i := range periods {
+			all = append(all, periods[i])
+			all[len(all)-1].Time += window - 1
+		}
+		return all
+	}
 	var older []tsdb.Point // each is the aggregate from its own time up to newer; the oldest is last
 	var newer tsdb.Point   // the aggregate of periods[moved:next]
 	moved, next := 0, 0

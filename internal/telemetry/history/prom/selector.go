@@ -10,11 +10,14 @@ import (
 
 // A selector is a list of label matchers, ready to match in linear time.
 type selector struct {
-	conditions []condition // those that are quick to check come first
+	ofMetric, ofSource conditions
 	// spelled has the metric names that it spells out, as in x or {__name__=~"x|y"}.
 	// Only these select a channel by its alias.
 	spelled map[string]bool
 }
+
+// conditions must all hold. Those that are quick to check come first.
+type conditions []condition
 
 type condition struct {
 	label   string
@@ -26,7 +29,7 @@ var literals = regexp.MustCompile(`^\(?(?:[^\\.+*?()\[\]{}^$]|\\[[:punct:]])*\)?
 
 func newSelector(matchers []*labels.Matcher) (selector, error) {
 	s := selector{spelled: map[string]bool{}}
-	var slow []condition
+	var quick, slow conditions
 	for _, m := range matchers {
 		if m.Name == "step" || m.Name == "aggregate" {
 			continue // they are not labels
@@ -38,7 +41,7 @@ func newSelector(matchers []*labels.Matcher) (selector, error) {
 			}
 		}
 		if m.Type == labels.MatchEqual || m.Type == labels.MatchNotEqual || literals.MatchString(m.Value) {
-			s.conditions = append(s.conditions, condition{m.Name, m.Matches})
+			quick = append(quick, condition{m.Name, m.Matches})
 			continue
 		}
 		// The matcher's own shortcuts backtrack: .*a(.*a(.*a(…))) takes exponential time.
@@ -49,7 +52,13 @@ func newSelector(matchers []*labels.Matcher) (selector, error) {
 		want := m.Type == labels.MatchRegexp
 		slow = append(slow, condition{m.Name, func(value string) bool { return re.MatchString(value) == want }})
 	}
-	s.conditions = append(s.conditions, slow...)
+	for _, c := range append(quick, slow...) {
+		if isSourceLabel(c.label) {
+			s.ofSource = append(s.ofSource, c)
+		} else {
+			s.ofMetric = append(s.ofMetric, c)
+		}
+	}
 	return s, nil
 }
 
@@ -62,9 +71,9 @@ func compileWhole(pattern string) (*regexp.Regexp, error) {
 	return regexp.Compile("^(?s:" + tree.String() + ")$") // String closes what \Q leaves open
 }
 
-// matches reports whether a series has the labels that the selector asks for.
-func (s selector) matches(set []labels.Label) bool {
-	for _, c := range s.conditions {
+// match reports whether a series has the labels that are asked for.
+func (all conditions) match(set []labels.Label) bool {
+	for _, c := range all {
 		value := ""
 		for _, l := range set {
 			if l.Name == c.label {

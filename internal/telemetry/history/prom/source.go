@@ -23,12 +23,14 @@ type source struct {
 	plan   *plan  // nil if the request only lists channels
 	stop   func() // stops the engine
 
-	channels []history.Channel      // all within reach
-	names    map[string]metricNames // by channel; nil until the channels are listed
-	loaded   int                    // samples
-	memory   float64                // bytes held, apart from the engine's
-	warnings []string               // for the caller, if the answer is not exact
-	failure  error                  // the first that Select met
+	fleet  *history.Fleet                      // all within reach, once it is needed
+	taken  map[string]bool                     // its metric names, likewise
+	folded map[*labels.Matcher][]promql.Series // what stands in for a selector, by its first matcher
+
+	loaded   int      // samples
+	memory   float64  // bytes held, apart from the engine's
+	warnings []string // for the caller, if the answer is not exact
+	failure  error    // the first that Select met
 }
 
 // charge adds to the memory that the source holds.
@@ -70,7 +72,10 @@ func (q querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints,
 
 // load returns those series of one selector that have readings.
 func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Matcher) ([]promql.Series, error) {
-	found, err := s.match(ctx, matchers)
+	if series, ok := s.folded[matchers[0]]; ok {
+		return series, nil
+	}
+	found, err := s.match(ctx, 0, matchers)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +94,7 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 		if err != nil {
 			return nil, err
 		}
-		floats, err := s.sample(how, how.samples(points))
+		floats, err := s.sample(how, how.samples(nil, points))
 		if err != nil {
 			return nil, err
 		}

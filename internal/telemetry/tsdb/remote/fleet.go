@@ -97,21 +97,41 @@ func (c *Client) ChannelNames(ctx context.Context, id auth.OrgID) (all []tsdb.Ch
 		all = append(all, some...)
 		return nil
 	})
-	return all, err
+	if !errors.Is(err, rpc.ErrUnknownMethod) {
+		return all, err
+	}
+	every, err := call(ctx, c, names, request{Org: id})
+	return tsdb.ChannelNamesOf(every), err
 }
 
 // Latest implements tsdb.Database.
 func (c *Client) Latest(ctx context.Context, id auth.OrgID, channel string, fn func([]tsdb.Latest) error) error {
-	return stream(ctx, c, latest, request{Org: id, Name: tsdb.Name{Channel: channel}}, fn)
+	err := stream(ctx, c, latest, request{Org: id, Name: tsdb.Name{Channel: channel}}, fn)
+	if !errors.Is(err, rpc.ErrUnknownMethod) {
+		return err
+	}
+	every, err := call(ctx, c, names, request{Org: id})
+	if err != nil {
+		return err
+	}
+	return tsdb.LatestOf(ctx, c, id, every, channel, fn)
 }
 
 // Scan implements tsdb.Database. The server reads all sources, and Wants is applied here.
 func (c *Client) Scan(ctx context.Context, id auth.OrgID, r tsdb.Range, fn func(tsdb.Name, []tsdb.Point) error) error {
 	q := request{Org: id, Name: tsdb.Name{Channel: r.Channel}, From: r.From, To: r.To, Grid: r.Grid, Limit: r.Limit}
-	return stream(ctx, c, scan, q, func(s series) error {
+	err := stream(ctx, c, scan, q, func(s series) error {
 		if r.Wants != nil && !r.Wants(s.Name.Source) {
 			return nil
 		}
 		return fn(s.Name, s.Points)
 	})
+	if !errors.Is(err, rpc.ErrUnknownMethod) {
+		return err
+	}
+	every, err := call(ctx, c, names, request{Org: id})
+	if err != nil {
+		return err
+	}
+	return tsdb.ScanOf(ctx, c, id, every, r, fn)
 }

@@ -1,0 +1,98 @@
+package history
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// FewSources is up to how many sources are better looked up one by one than found among all others.
+const FewSources = 500
+
+// Only returns the part of the fleet that is among some sources. Its queries read no other source.
+func (f Fleet) Only(ctx context.Context, sources []string) (Fleet, error) {
+	f.few = []tsdb.Name{}
+	chosen := map[string]bool{}
+	for _, source := range sources {
+		if source == "" || chosen[source] || !f.Has(source) {
+			continue
+		}
+		chosen[source] = true
+		names, err := f.r.s.Store.Names(ctx, f.r.org, source)
+		if err != nil {
+			return Fleet{}, err
+		}
+		// A deleted device is also found by a name that it is not shown under.
+		f.few = append(f.few, slices.DeleteFunc(names, func(n tsdb.Name) bool { return n.Source != source })...)
+	}
+	f.has = func(source string) bool { return chosen[source] }
+	return f, nil
+}
+
+// WithIDs returns a part of the fleet that has all its devices with one of some IDs, of whatever type.
+// It returns the whole fleet if an ID has no history under a type that the registry knows.
+func (f Fleet) WithIDs(ctx context.Context, ids []string) (Fleet, error) {
+	if f.few != nil || len(ids) > FewSources {
+		return f, nil
+	}
+	ctx = store.ForOrg(ctx, string(f.r.org))
+	sources, err := f.r.deletedWithIDs(ctx, ids)
+	if err != nil {
+		return Fleet{}, err
+	}
+	types, err := f.r.types(ctx)
+	if err != nil || len(types)*len(ids) > 10*FewSources {
+		return f, err
+	}
+	for _, id := range ids {
+		for _, typ := range types {
+			sources = append(sources, typ+":"+id)
+		}
+	}
+	part, err := f.Only(ctx, sources)
+	if err != nil || f.has != nil { // such a fleet has only registered devices
+		return part, err
+	}
+	found := map[string]bool{}
+	for _, name := range part.few {
+		found[records.SplitName(name.Source).ID] = true
+	}
+	if slices.ContainsFunc(ids, func(id string) bool { return !found[id] }) {
+		return f, nil
+	}
+	return part, nil
+}
+
+// deletedWithIDs returns the deleted devices that may have one of some IDs. Their types need not exist any more.
+func (r *Reader) deletedWithIDs(ctx context.Context, ids []string) ([]string, error) {
+	q := iam.Statement{Args: []any{r.org}}
+	var patterns []string
+	for _, id := range ids {
+		if auth.CheckDeviceID("device", id) == nil {
+			patterns = append(patterns, "source LIKE "+q.Arg("%:"+id))
+		}
+	}
+	if len(patterns) == 0 {
+		return nil, nil
+	}
+	query := `SELECT source FROM device_tombstone WHERE org = $1 AND (` + strings.Join(patterns, " OR ") + `)`
+	return store.Column[string](ctx, r.s.DB, query, q.Args...)
+}
+
+func (r *Reader) types(ctx context.Context) ([]string, error) {
+	return store.Column[string](store.ForOrg(ctx, string(r.org)), r.s.DB, `SELECT id FROM device_type WHERE org = $1`, r.org)
+}
+
+// Types returns the organisation's device types, to a caller who may read everything.
+func (r *Reader) Types(ctx context.Context) ([]string, error) {
+	if err := r.All(); err != nil {
+		return nil, err
+	}
+	return r.types(ctx)
+}

@@ -1,0 +1,153 @@
+package prom
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// The engine gets at most so many series, or about so many samples and steps, at a time.
+const (
+	batchSeries  = 512
+	batchSamples = 100_000
+)
+
+var errLongSeries = errors.New("a series has too many readings")
+
+// An operand computes what a fold aggregates. Where that is a series' latest sample at each step, it does so
+// itself. Anything else is evaluated by the engine, for a batch of series at a time.
+type operand struct {
+	fold
+	engine    *promql.Engine
+	s         *source
+	groups    *groups
+	statement parser.EvalStmt // of the operand alone
+
+	window    int64 // how far the latest sample may be back; 0: the engine is needed
+	dropsName bool
+	steps     []promql.FPoint
+
+	batch   []promql.Series
+	samples int // in batch
+}
+
+func newOperand(engine *promql.Engine, s *source, f fold, into *groups) *operand {
+	o := &operand{fold: f, engine: engine, s: s, groups: into, statement: *s.plan.statement}
+	o.statement.Expr = f.node.Expr
+	switch expr := f.node.Expr.(type) {
+	case *parser.VectorSelector:
+		o.window = lookback.Milliseconds()
+	case *parser.Call:
+		matrix, ok := expr.Args[0].(*parser.MatrixSelector)
+		o.dropsName = ok && expr.Func.Name == "max_over_time" && matrix.Range == time.Millisecond // see sampling.forRange
+		if o.dropsName || ok && expr.Func.Name == "last_over_time" {
+			o.window = matrix.Range.Milliseconds()
+		}
+	}
+	return o
+}
+
+// scan reads the series of one metric.
+func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
+	s := o.s
+	how := s.plan.samplings[o.selector.LabelMatchers[0]]
+	first, last := promql.FindMinMaxTime(&o.statement)
+	r := tsdb.Range{Channel: m.channel, Limit: s.budget.readings}
+	r.From, r.To, r.Grid = how.query(first, last+1)
+	r.Grid.Traced = how.isTraced()
+	how.from, how.to = r.From, r.To
+	set := m.appendLabels(make([]labels.Label, 0, 4))
+	if len(sc.ofSource) > 0 {
+		r.Wants = func(source string) bool { return ctx.Err() == nil && sc.ofSource.match(s.appendSource(set, source)) }
+	}
+	out := sampler{sampling: how, warn: s.warn, room: 2 * r.Limit}
+	var sampled []tsdb.Point
+	err := sc.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
+		out.floats = out.floats[:0]
+		sampled = how.samples(sampled, points)
+		for i := range sampled {
+			out.add(sampled[i])
+		}
+		if len(points) > r.Limit || len(out.floats) > out.room {
+			return errLongSeries
+		}
+		return o.add(ctx, s.appendSource(set, name.Source), out.floats)
+	})
+	return cmp.Or(err, ctx.Err())
+}
+
+// add takes one series, and keeps neither slice.
+func (o *operand) add(ctx context.Context, set []labels.Label, samples []promql.FPoint) error {
+	if o.window > 0 {
+		if o.dropsName {
+			set = set[1:]
+		}
+		return o.groups.add(set, o.latestAtSteps(samples))
+	}
+	o.batch = append(o.batch, promql.Series{Metric: labels.New(set...), Floats: slices.Clone(samples)})
+	o.samples += len(samples) + o.groups.steps
+	if len(o.batch) < batchSeries && o.samples < batchSamples {
+		return nil
+	}
+	return o.flush(ctx)
+}
+
+// latestAtSteps returns the latest sample within the window of each step. The result is valid until the next call.
+func (o *operand) latestAtSteps(samples []promql.FPoint) []promql.FPoint {
+	steps, offset := o.steps[:0], o.selector.OriginalOffset.Milliseconds()
+	next := 0
+	for step := range o.groups.steps {
+		at := o.groups.timeOf(step)
+		for next < len(samples) && samples[next].T <= at-offset {
+			next++
+		}
+		if next > 0 && samples[next-1].T > at-offset-o.window {
+			steps = append(steps, promql.FPoint{T: at, F: samples[next-1].F})
+		}
+	}
+	o.steps = steps
+	return steps
+}
+
+// flush has the engine evaluate the batch.
+func (o *operand) flush(ctx context.Context) error {
+	if len(o.batch) == 0 {
+		return nil
+	}
+	p := *o.s.plan
+	p.statement, p.selections = &o.statement, map[*labels.Matcher]shape{}
+	batch := &source{budget: o.s.budget, plan: &p, memory: o.s.memory}
+	batch.folded = map[*labels.Matcher][]promql.Series{o.selector.LabelMatchers[0]: o.batch}
+	o.batch, o.samples = o.batch[:0], 0
+
+	// The engine takes only text, and the operand's would lose what the plan has rewritten.
+	step := max(o.statement.Interval, time.Millisecond)
+	q, err := o.engine.NewRangeQuery(ctx, batch, nil, "0", o.statement.Start, o.statement.End, step)
+	if err != nil {
+		return invalid(err)
+	}
+	defer q.Close()
+	q.Statement().(*parser.EvalStmt).Expr = o.statement.Expr
+	value, err := batch.execute(ctx, q)
+	o.selector.Series = nil // where the engine keeps what it has selected
+	if err != nil {
+		return err
+	}
+	var set []labels.Label
+	for _, series := range value.(promql.Matrix) {
+		set = set[:0]
+		series.Metric.Range(func(l labels.Label) { set = append(set, l) })
+		if err := o.groups.add(set, series.Floats); err != nil {
+			return err
+		}
+	}
+	return nil
+}
