@@ -2,10 +2,13 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -42,6 +45,8 @@ type recorder interface {
 	eventSink
 	// hours returns how many hourly averages the last year of a device's first channel has.
 	hours(ctx context.Context, device int) (int, error)
+	// query answers an instant query in PromQL.
+	query(ctx context.Context, form url.Values, out any) error
 }
 
 func historyRow(ctx context.Context, b *bench, r *Result) error {
@@ -101,7 +106,39 @@ func measureHistory(ctx context.Context, r *Result, name string, to recorder, p 
 		return nil
 	})
 	r.add("bytes per reading", name, float64(size)/(historyReadings+yearMinutes))
-	return err
+	if err != nil {
+		return err
+	}
+	return measureDaySum(ctx, r, name, to)
+}
+
+// measureDaySum gives 100,000 further series a reading every quarter of an hour for a day, and adds them up.
+func measureDaySum(ctx context.Context, r *Result, name string, to recorder) error {
+	const first, devices, events = 100_000, 100_000, 96
+	if err := sendWalks(ctx, to, first, devices, 1, events, 15*time.Minute); err != nil {
+		return err
+	}
+	if err := pause(ctx, 15*time.Second); err != nil {
+		return err
+	}
+	for range 5 {
+		var out struct {
+			Data struct {
+				Result [1]struct{ Value [2]json.Number }
+			}
+		}
+		start := time.Now()
+		if err := to.query(ctx, url.Values{"query": {`sum(sum_over_time({__name__=~"c0|m_c0"}[1d]))`}}, &out); err != nil {
+			return err
+		}
+		r.add("a day's sum of 100,000 series, ms", name, time.Since(start).Seconds()*1000)
+		// The walks stay around 20, and the earlier devices have the channel too.
+		const want = 20 * (devices*events + historyDevices*historyEvents)
+		if sum, _ := out.Data.Result[0].Value[1].Float64(); math.Abs(sum/want-1) > 0.02 {
+			return fmt.Errorf("a day's sum is %v, not about %d", sum, want)
+		}
+	}
+	return nil
 }
 
 // sendWalks sends random walks that end now, with 20 ms of jitter in their times.
@@ -190,4 +227,8 @@ func (k ownRecorder) hours(ctx context.Context, device int) (int, error) {
 	since := time.Now().Add(-yearMinutes * time.Minute).UTC().Format(time.RFC3339)
 	err := k.api.call(ctx, http.MethodGet, fmt.Sprint("/orgs/", k.org, "/readings?channel=c0&step=3600&device=d", device, "&since=", since), nil, &l)
 	return len(l.Items), err
+}
+
+func (k ownRecorder) query(ctx context.Context, form url.Values, out any) error {
+	return k.api.call(ctx, http.MethodGet, "/orgs/"+k.org+"/prometheus/api/v1/query?"+form.Encode(), nil, out)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os/exec"
 	"path/filepath"
 	"time"
@@ -104,4 +105,8 @@ func (v victoria) hours(ctx context.Context, device int) (int, error) {
 	now := time.Now().Unix()
 	err := v.call(ctx, fmt.Sprintf(`/api/v1/query_range?query=avg_over_time(m_c0{device="d%d"}[1h])&step=3600&start=%d&end=%d`, device, now-yearMinutes*60, now), nil, &out)
 	return len(out.Data.Result[0].Values), err
+}
+
+func (v victoria) query(ctx context.Context, form url.Values, out any) error {
+	return v.call(ctx, "/api/v1/query?"+form.Encode(), nil, out)
 }

@@ -46,7 +46,8 @@ type sourceRow struct {
 	dashboard.PanelSource
 	Scope    string
 	Channels []choice
-	Combines bool // it stands for several devices, which the panel can combine
+	Many     bool // it stands for several devices
+	Combines bool // which the panel can combine
 }
 
 // ThresholdRows returns the thresholds, and a row to add another with.
@@ -61,6 +62,7 @@ func (p panelPage) ThresholdRows() []thresholdRow {
 func (panelPage) Combinations() []choice {
 	return []choice{
 		{"", "Each device"}, {dashboard.Mean, "Their average"}, {dashboard.Sum, "Their sum"}, {dashboard.Min, "The lowest"}, {dashboard.Max, "The highest"},
+		{dashboard.Count, "How many report"}, {dashboard.Top, "The top devices"}, {dashboard.Bottom, "The bottom devices"},
 	}
 }
 
@@ -246,28 +248,18 @@ func singleScopes(r *http.Request, reader *history.Reader) (all []choiceGroup, m
 			add(name.Type, d.Name, name.ID)
 		}
 	}
-	more = len(devices) == dashboard.MaxDevices
-	if hasTopics := !reader.Devices && reader.All() == nil; !hasTopics {
-		return all, more, nil
-	}
-	channels, err := reader.Channels(r.Context(), "")
-	var topics []string
-	for _, c := range channels {
-		if !reader.Table.IsDevice(c.Source) {
-			topics = append(topics, c.Source)
-		}
-	}
-	topics = slices.Compact(topics)
-	for _, topic := range topics[:min(len(topics), dashboard.MaxDevices)] {
+	topics, more, err := reader.Topics(r.Context(), dashboard.MaxDevices)
+	for _, topic := range topics {
 		add("Topics", topic, topic)
 	}
-	return all, more || len(topics) > dashboard.MaxDevices, err
+	return all, more || len(devices) == dashboard.MaxDevices, err
 }
 
 // sourceRow returns a source with the channels that it can name, and makes sure that its devices are among the choices.
 func (p *panelPage) sourceRow(r *http.Request, v *dashboard.View, source dashboard.PanelSource) (sourceRow, error) {
 	row := sourceRow{PanelSource: source, Scope: scopeOf(source)}
-	isOne := source.Device != "" || row.Scope == "" && v.Definition.Type != ""
+	isOne := source.Device != "" || row.Scope == "" && source.Where == "" && v.Definition.Type != ""
+	row.Many = !isOne
 	row.Combines = !isOne && dashboard.Panel{Kind: p.Kind}.MayCombine()
 	listed := slices.ContainsFunc(p.Scopes, func(g choiceGroup) bool {
 		return slices.ContainsFunc(g.Choices, func(c choice) bool { return c.Value == row.Scope })

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"math"
 	"net/url"
 	"slices"
@@ -88,6 +89,13 @@ func readPanelForm(values url.Values) panelForm {
 			source = dashboard.PanelSource{Device: typed}
 		}
 		source.Channel, source.Label, source.Combine = field("channel", i), field("label", i), field("combine", i)
+		if source.Device == "" {
+			source.Where = field("where", i)
+		}
+		if limit := field("limit", i); limit != "" {
+			n, _ := strconv.Atoi(limit)
+			source.Limit = cmp.Or(n, -1) // the panel's check refuses what is no number
+		}
 		f.Sources = append(f.Sources, source)
 	}
 	for i := range min(len(values["level"]), dashboard.MaxThresholds+1) {
@@ -105,11 +113,14 @@ func (f panelForm) chosenSources() (all []dashboard.PanelSource) {
 		if !kind.MayCombine() {
 			s.Combine = ""
 		}
+		if !s.Ranks() {
+			s.Limit = 0
+		}
 		if f.Kind == dashboard.KindAlarms {
 			s.Channel, s.Label = "", ""
 		}
-		repeated := slices.ContainsFunc(all, func(other dashboard.PanelSource) bool { return scopeOf(other) == scopeOf(s) })
-		if s.Channel != "" || !kind.NeedsChannel() && scopeOf(s) != "" && !repeated {
+		repeated := slices.ContainsFunc(all, func(other dashboard.PanelSource) bool { return scopeOf(other) == scopeOf(s) && other.Where == s.Where })
+		if s.Channel != "" || !kind.NeedsChannel() && (scopeOf(s) != "" || s.Where != "") && !repeated {
 			all = append(all, s)
 		}
 	}
@@ -122,6 +133,7 @@ func (f panelForm) rows() []dashboard.PanelSource {
 	var spare dashboard.PanelSource
 	if n := len(f.Sources); n > 0 && f.Kind != dashboard.KindAlarms {
 		spare = sourceIn(scopeOf(f.Sources[n-1]))
+		spare.Where = f.Sources[n-1].Where
 	}
 	if len(rows) < dashboard.MaxSources {
 		rows = append(rows, spare)

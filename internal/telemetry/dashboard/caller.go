@@ -30,8 +30,8 @@ type caller struct {
 }
 
 type selectionKey struct {
-	device, typ, group string
-	limit              int
+	device, typ, group, where string
+	limit                     int
 }
 
 // caller admits whoever may read the organisation's history.
@@ -100,19 +100,23 @@ func (s Sharing) check() error {
 	return nil
 }
 
-// selectSources returns up to limit of the devices, or the topic, that s names within the caller's reach.
-func (c *caller) selectSources(ctx context.Context, s PanelSource, limit int) ([]history.Source, error) {
-	key := selectionKey{s.Device, s.Type, s.Group, limit}
-	if found, ok := c.selected[key]; ok {
-		return found, nil
-	}
-	selection := history.Selection{Source: s.Device, Type: s.Type}
+func (c *caller) selection(s PanelSource) history.Selection {
+	selection := history.Selection{Source: s.Device, Type: s.Type, Where: s.Where}
 	for _, group := range []string{s.Group, c.group} {
 		if group != "" {
 			selection.Groups = append(selection.Groups, group)
 		}
 	}
-	found, err := c.reader.Select(ctx, selection, limit)
+	return selection
+}
+
+// selectSources returns up to limit of the devices, or the topic, that s names within the caller's reach.
+func (c *caller) selectSources(ctx context.Context, s PanelSource, limit int) ([]history.Source, error) {
+	key := selectionKey{s.Device, s.Type, s.Group, s.Where, limit}
+	if found, ok := c.selected[key]; ok {
+		return found, nil
+	}
+	found, err := c.reader.Select(ctx, c.selection(s), limit)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +141,7 @@ func (c *caller) ownPanels(ctx context.Context, panels []Panel) (own []Panel, wh
 				if err != nil && errs.CodeOf(err) != errs.Invalid { // an ambiguous name is for the panel to report
 					return nil, false, err
 				}
-				if err == nil && len(found) == 0 {
+				if len(found) == 0 && (err == nil || s.Where != "") {
 					whole = false
 					continue
 				}

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/iam/selector"
+
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/textfile"
@@ -183,12 +185,19 @@ func (s PanelSource) check(p Panel) error {
 		return errs.E(errs.Invalid, "label must be one line of at most %d characters", MaxName)
 	case s.Device != "" && (s.Type != "" || s.Group != ""):
 		return errs.E(errs.Invalid, "name a device, or else a type or a group")
+	case s.Device != "" && s.Where != "":
+		return errs.E(errs.Invalid, "name a device, or else give a condition in where")
 	case s.Channel == "" && p.NeedsChannel():
 		return errs.E(errs.Invalid, "choose a channel")
-	case !slices.Contains([]string{"", Mean, Sum, Min, Max}, s.Combine):
-		return errs.E(errs.Invalid, "combine must be mean, sum, min or max")
+	case !slices.Contains([]string{"", Mean, Sum, Min, Max, Count, Top, Bottom}, s.Combine):
+		return errs.E(errs.Invalid, "combine must be mean, sum, min, max, count, top or bottom")
 	case s.Combine != "" && !p.MayCombine():
 		return errs.E(errs.Invalid, "only series, value, gauge and bar panels can combine devices")
+	case s.Limit != 0 && !s.Ranks():
+		return errs.E(errs.Invalid, "limit needs top or bottom in combine")
+	case s.Limit < 0 || s.Limit > kinds[p.Kind].maxLines:
+		return errs.E(errs.Invalid, "limit must be from 1 to %d in a %s panel", kinds[p.Kind].maxLines, p.Kind)
 	}
-	return nil
+	_, err := selector.Parse(s.Where)
+	return err
 }

@@ -83,7 +83,7 @@ func (p Panel) NeedsChannel() bool { return kinds[p.Kind].maxLines > 0 }
 // MayCombine reports whether the panel can make one value of several devices.
 func (p Panel) MayCombine() bool { return p.NeedsChannel() && p.Kind != KindTimeline }
 
-// A PanelSource is a channel of one device or of many. Without a device, a type and a group it
+// A PanelSource is a channel of one device or of many. Without a device, a type, a group and a condition it
 // means every device or, in a dashboard for a type, the chosen one.
 type PanelSource struct {
 	Device  string `json:"device,omitempty" doc:"ID or TYPE:ID, or a topic."`
@@ -91,18 +91,28 @@ type PanelSource struct {
 	Group   string `json:"group,omitempty"`
 	Channel string `json:"channel,omitempty"`
 	Label   string `json:"label,omitempty" doc:"Default: the channel's label, or the device."`
-	Combine string `json:"combine,omitempty" doc:"Makes one value of all devices: mean, sum, min or max."`
+	Combine string `json:"combine,omitempty" doc:"Makes one value of all devices: mean, sum, min, max or count. top and bottom rank them by their latest values."`
+	Limit   int    `json:"limit,omitempty" doc:"How many devices top or bottom shows. Default: 10."`
+	Where   string `json:"where,omitempty" doc:"A condition that the devices meet, as in a list of devices."`
 }
 
 // namesDevices reports whether s chooses devices by itself.
-func (s PanelSource) namesDevices() bool { return s.Device != "" || s.Type != "" || s.Group != "" }
+func (s PanelSource) namesDevices() bool {
+	return s.Device != "" || s.Type != "" || s.Group != "" || s.Where != ""
+}
+
+// Ranks reports whether s shows the devices with the highest or the lowest values.
+func (s PanelSource) Ranks() bool { return s.Combine == Top || s.Combine == Bottom }
 
 // The ways to combine devices.
 const (
-	Mean = "mean"
-	Sum  = "sum"
-	Min  = "min"
-	Max  = "max"
+	Mean   = "mean"
+	Sum    = "sum"
+	Min    = "min"
+	Max    = "max"
+	Count  = "count"
+	Top    = "top"
+	Bottom = "bottom"
 )
 
 // The levels of a Threshold.

@@ -28,10 +28,12 @@ type Line struct {
 	MaxGap int64        // points that are more milliseconds apart have no readings between them
 	States []State      // of a timeline
 
-	label    string // of the panel's source
-	ofMany   bool   // the source stands for all devices of a kind, however few they are
-	combine  string
-	channels []history.Channel
+	label       string // of the panel's source
+	ofMany      bool   // the source stands for all devices of a kind, however few they are
+	combine     string
+	channel     history.Channel // or the first of those that it combines
+	combined    *fleetChannel
+	lastOfSteps bool // see loader.points
 }
 
 // Label returns what the line measures, whatever its device.
@@ -62,7 +64,7 @@ func (l *loader) fillLines(ctx context.Context, c *Content) error {
 	}
 	first := make([]history.Channel, len(c.Lines))
 	for i, line := range c.Lines {
-		first[i] = line.channels[0]
+		first[i] = line.channel
 	}
 	displays, err := l.caller.reader.Displays(ctx, first...)
 	if err != nil {
@@ -103,90 +105,74 @@ func (c *Content) noteUndrawable() {
 
 // linesOf returns a line for each device of a source that has the channel, or one for all of them.
 func (l *loader) linesOf(ctx context.Context, c *Content, source PanelSource) ([]Line, error) {
+	if source.Combine != "" {
+		return l.combinedLines(ctx, c, source)
+	}
 	found, err := l.sources(ctx, c, source)
 	if err != nil {
 		return nil, err
 	}
 	ofMany := source.Device == "" && (source.namesDevices() || l.Definition.Type == "")
 	var lines []Line
-	var channels []history.Channel
 	for _, s := range found {
 		channel, ok, err := l.channelOf(ctx, s, source.Channel)
 		if err != nil {
 			return nil, err
 		}
 		if ok {
-			channels = append(channels, channel)
-			lines = append(lines, Line{Source: s.Name, Origin: shortName(s), label: source.Label, ofMany: ofMany, channels: []history.Channel{channel}})
+			lines = append(lines, Line{Source: s.Name, Origin: shortName(s), label: source.Label, ofMany: ofMany, channel: channel})
 		}
 	}
 	if len(found) > 0 && len(lines) == 0 {
 		c.note("no readings of %s yet", reading.QuoteChannel(source.Channel))
 	}
-	if source.Combine != "" && len(lines) > 0 {
-		return []Line{{label: source.Label, combine: source.Combine, channels: channels}}, nil
-	}
 	return lines, nil
 }
 
 func (l *loader) fillLast(ctx context.Context, c *Content, line *Line, display history.Display) error {
-	var all []tsdb.Point
-	for _, channel := range line.channels {
-		last, err := l.last(ctx, channel)
-		if err != nil {
-			return err
-		}
-		if last != nil {
-			all = append(all, *last)
-		}
+	f := line.combined
+	if f != nil {
+		display.States = nil // a sum of open doors is no door's state
+	}
+	kind := c.value(display, nil).Display.Kind()
+	line.lastOfSteps = kind == reading.KindCounter || kind == reading.KindState
+	if f == nil {
+		last, err := l.last(ctx, line.channel)
+		line.Value = c.value(display, last)
+		return err
+	}
+	if line.combine == Count {
+		display = history.Display{Label: display.Label}
 	}
 	var last *tsdb.Point
-	switch {
-	case line.combine != "":
-		last, line.Origin = combineLatest(line.combine, all, len(line.channels))
-		display.States = nil // a sum of open doors is no door's state
-	case len(all) > 0:
-		last = &all[0]
+	if f.count > 0 {
+		last = new(f.point(line.combine, f.newest))
 	}
 	line.Value = c.value(display, last)
 	return nil
 }
 
-func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) error {
-	if l.period == nil || c.Kind == KindGauge || c.Kind == KindBar {
+func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) (err error) {
+	switch {
+	case l.period == nil || c.Kind == KindGauge || c.Kind == KindBar:
 		return nil
+	case line.combined != nil:
+		return l.fillCombinedPast(ctx, c, line)
+	case !l.mayQuery(c, 1):
+		return nil
+	case c.Kind == KindTimeline:
+		return l.fillStates(ctx, c, line)
 	}
-	var all [][]tsdb.Point
-	for _, channel := range line.channels {
-		if !l.mayQuery(c) {
-			return nil
-		}
-		if c.Kind == KindTimeline {
-			return l.fillStates(ctx, c, line)
-		}
-		points, err := l.points(ctx, c, line, channel)
-		if err != nil {
-			return err
-		}
-		all = append(all, points)
-	}
-	line.Points = all[0]
-	if line.combine != "" {
-		var missing int
-		line.Points, missing = combineSeries(line.combine, all, l.period.Step().Milliseconds())
-		if missing > 0 && line.combine == Sum && c.Kind == KindSeries {
-			c.notePast("at times the sum lacks up to %d of %d devices, which were silent", missing, len(all))
-		}
-	}
+	line.Points, err = l.points(ctx, c, line, line.channel)
 	line.MaxGap = maxGap(line.Points, l.period.Step().Milliseconds())
-	return nil
+	return err
 }
 
 // points returns a channel's average in each step. That of a state, or of a counter at its reset,
 // is a value that the device never had, so those have their last number instead.
 func (l *loader) points(ctx context.Context, c *Content, line *Line, channel history.Channel) ([]tsdb.Point, error) {
 	p := l.period
-	if kind := line.Display.Kind(); kind != reading.KindCounter && kind != reading.KindState {
+	if !line.lastOfSteps {
 		return channel.Query(ctx, p.From, p.To, p.Step(), "")
 	}
 	points, err := channel.LastOfSteps(ctx, p.From, p.To, p.Step())
@@ -199,7 +185,7 @@ func (l *loader) points(ctx context.Context, c *Content, line *Line, channel his
 // maxGap returns the longest time between two points that is no outage: four times what
 // nine in ten intervals stay within, so that slow and irregular senders keep their line.
 func maxGap(points []tsdb.Point, step int64) int64 {
-	intervals := []int64{step}
+	intervals := append(make([]int64, 0, 128), step)
 	if len(points) > 1 {
 		intervals = intervals[:0]
 	}

@@ -68,10 +68,12 @@ func (c *Content) notePast(format string, args ...any) {
 // A loader reads the panels of a View once.
 type loader struct {
 	*View
-	period  *Period // nil: only the latest values
-	latest  map[tsdb.Name]*tsdb.Point
-	queries int
-	alarms  *alarmList // once they are read
+	period    *Period // nil: only the latest values
+	latest    map[tsdb.Name]*tsdb.Point
+	fleets    map[PanelSource]*fleetChannel
+	plotUntil time.Time // see plotTime
+	queries   int
+	alarms    *alarmList // once they are read
 }
 
 // Load reads every panel for a period.
@@ -102,7 +104,8 @@ func (s *Service) Warnings(ctx context.Context, a iam.Actor, org auth.OrgID, def
 }
 
 func (v *View) load(ctx context.Context, p *Period) ([]Content, error) {
-	l := &loader{View: v, period: p, latest: map[tsdb.Name]*tsdb.Point{}}
+	l := &loader{View: v, period: p, latest: map[tsdb.Name]*tsdb.Point{}, fleets: map[PanelSource]*fleetChannel{}}
+	l.plotUntil = time.Now().Add(plotTime)
 	all := make([]Content, len(v.Definition.Panels))
 	for i, panel := range v.Definition.Panels {
 		all[i].Panel = panel
@@ -132,13 +135,20 @@ func (l *loader) fill(ctx context.Context, c *Content) error {
 
 // sources returns the devices of a panel's source, and notes if there are none or too many.
 func (l *loader) sources(ctx context.Context, c *Content, source PanelSource) ([]history.Source, error) {
+	found, err := l.firstSources(ctx, c, source)
+	if len(found) > MaxDevices {
+		c.note("this covers only the first %d devices; narrow them with a condition, or show their total or the highest", MaxDevices)
+		return found[:MaxDevices], nil
+	}
+	return found, err
+}
+
+// firstSources returns up to one more than MaxDevices of a source's devices, and notes if there are none.
+func (l *loader) firstSources(ctx context.Context, c *Content, source PanelSource) ([]history.Source, error) {
 	found, err := l.Select(ctx, source, MaxDevices+1)
 	switch {
 	case err != nil:
 		return nil, err
-	case len(found) > MaxDevices:
-		c.note("this covers only %d of the devices; choose a type or a group", MaxDevices)
-		return found[:MaxDevices], nil
 	case len(found) == 0 && source.Device != "":
 		c.note("there is no device %s", source.Device)
 	case len(found) == 1 && found[0].Deleted:
@@ -158,6 +168,9 @@ func (s PanelSource) scope() string {
 	if s.Group != "" {
 		words.WriteString(" in group " + s.Group)
 	}
+	if s.Where != "" {
+		words.WriteString(" that meet the condition")
+	}
 	return words.String()
 }
 
@@ -173,9 +186,9 @@ func (l *loader) last(ctx context.Context, c history.Channel) (*tsdb.Point, erro
 	return p, err
 }
 
-// mayQuery counts a query for past readings, and notes when there were too many.
-func (l *loader) mayQuery(c *Content) bool {
-	l.queries++
+// mayQuery counts queries for past readings, and notes when there were too many.
+func (l *loader) mayQuery(c *Content, channels int) bool {
+	l.queries += channels
 	if l.queries > maxQueries {
 		c.notePast("a dashboard plots at most %d channels; move this panel to another one", maxQueries)
 	}

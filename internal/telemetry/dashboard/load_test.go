@@ -205,14 +205,43 @@ func TestDashboardOfAType(t *testing.T) {
 
 func TestLargeFleetInBulk(t *testing.T) {
 	w := newWorld(t)
-	for i := range MaxDevices {
-		id := fmt.Sprint("many-", i)
-		w.fridge(id)
-		w.record(id, "celsius", 0, 1)
+	var ids []string
+	for i := range MaxDevices + 10 {
+		ids = append(ids, fmt.Sprint("many-", i))
+		w.fridge(ids[i])
+		w.record(ids[i], "celsius", 0, 1, i)
 	}
 	table, plot := w.show(panelOf(KindTable, allFridges)), w.show(panelOf(KindSeries, allFridges))
-	w.equal([]any{len(table.Rows), table.Notes}, "[500 [this covers only 500 of the devices; choose a type or a group]]")
+	w.equal([]any{len(table.Rows), table.Notes[0][:38]}, "[500 this covers only the first 500 devices]")
 	w.equal([]any{len(plot.Lines), len(plot.Notes)}, "[24 2]")
+
+	sum := w.show(panelOf(KindSeries, PanelSource{Type: "fridge", Channel: "celsius", Combine: Sum}))
+	w.equal([]any{sum.Lines[0].Origin, means(sum.Lines[0]), sum.Notes, sum.PastNotes}, "[Sum of 510 [510 129795] [] []]")
+
+	w.group("most", ids[:505]...)
+	w.check(w.Devices.DeleteDevice(t.Context(), w.owner, w.org, "fridge", "many-509"))
+	id := w.share(everybody, panelOf(KindBar,
+		PanelSource{Channel: "celsius", Combine: Count},
+		PanelSource{Channel: "celsius", Combine: Top, Limit: 2},
+		PanelSource{Channel: "celsius", Combine: Bottom, Limit: 1, Where: `id != "many-0"`},
+		PanelSource{Channel: "celsius", Combine: Max, Group: "most", Where: `id != "many-504"`},
+		PanelSource{Channel: "celsius", Where: `id = "many-507"`}))
+	w.equal(w.summary(must(w.Open(t.Context(), w.owner, w.org, id, ""))),
+		"Count of 509=509 many-508=508 °C many-507=507 °C many-1=1 °C Highest of 504=503 °C many-507=507 °C")
+	w.equal(w.summary(must(w.Open(t.Context(), w.key("viewer", "most"), w.org, id, ""))),
+		"Count of 505=505 many-504=504 °C many-503=503 °C many-1=1 °C Highest of 504=503 °C")
+}
+
+func TestRefusedSources(t *testing.T) {
+	for says, source := range map[string]PanelSource{
+		"where":            {Where: "id ="},
+		"name a device":    {Device: "a", Where: `id = "a"`},
+		"limit needs top":  {Limit: 3},
+		"from 1 to 100 in": {Combine: Top, Limit: 101},
+	} {
+		source.Channel = "kw"
+		(&world{t: t}).refused(panelOf(KindBar, source).Check(), errs.Invalid, says)
+	}
 }
 
 func TestAlarmRulesColourTheDashboardOfAType(t *testing.T) {

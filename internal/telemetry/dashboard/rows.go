@@ -91,18 +91,28 @@ func (l *loader) alarmsOf(ctx context.Context, c *Content, all []alarm.Alarm) ([
 		if !source.namesDevices() && l.Definition.Type == "" && l.caller.group == "" {
 			return all, nil
 		}
-		if source.Type != "" && source.Group == "" && l.caller.group == "" { // however many devices the type has
+		if source.Type != "" && source.Group == "" && source.Where == "" && l.caller.group == "" { // however many devices the type has
 			for _, a := range all {
 				chosen[a.Source] = chosen[a.Source] || strings.HasPrefix(a.Source, source.Type+":")
 			}
 			continue
 		}
-		found, err := l.sources(ctx, c, source)
+		found, err := l.firstSources(ctx, c, source)
 		if err != nil {
 			return nil, err
 		}
 		for _, s := range found {
 			chosen[s.Name] = true
+		}
+		if len(found) <= MaxDevices {
+			continue
+		}
+		fleet, err := l.fleetOf(ctx, source, found)
+		if err != nil {
+			return nil, err
+		}
+		for _, a := range all {
+			chosen[a.Source] = chosen[a.Source] || fleet.Has(a.Source)
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(a alarm.Alarm) bool { return !chosen[a.Source] }), nil

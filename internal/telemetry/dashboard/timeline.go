@@ -61,7 +61,7 @@ type timeline struct {
 
 func (l *loader) fillStates(ctx context.Context, c *Content, line *Line) error {
 	t := &timeline{panel: c.Panel, line: line, from: l.period.From.UnixMilli(), to: l.period.To.UnixMilli()}
-	err := line.channels[0].Read(ctx, func(v tsdb.View) error {
+	err := line.channel.Read(ctx, func(v tsdb.View) error {
 		before, err := readingsBefore(v, t.from)
 		if err != nil {
 			return err

@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
 
-// MaxDevices is how many devices one source of a panel stands for, at most.
+// MaxDevices is how many devices one source of a panel lists, at most. One that combines them has no limit.
 const MaxDevices = 500
 
 // A View is a dashboard that is open for one viewer, for one request.

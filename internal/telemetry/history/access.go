@@ -23,6 +23,7 @@ type Reader struct {
 	Settings
 	s        *Service
 	org      auth.OrgID
+	actor    iam.Actor
 	reach    devices.Reach
 	noTopics error // why the caller may not see topics that belong to no device
 }
@@ -43,7 +44,7 @@ func (s *Service) reader(ctx context.Context, a iam.Actor, org auth.OrgID, p, fo
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{Settings: all[org], s: s, org: org, reach: reach, noTopics: reach.All()}
+	r := &Reader{Settings: all[org], s: s, org: org, actor: a, reach: reach, noTopics: reach.All()}
 	if r.noTopics == nil && !r.Devices {
 		r.noTopics = s.Access.May(ctx, a, org, forTopics, rbac.WholeOrg)
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/keepmq/keepmq/internal/base/nameset"
-
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -26,42 +24,34 @@ func (r *Reader) Fleet(ctx context.Context, s selector.Selector) (Fleet, error) 
 	if r.All() == nil && s.IsZero() {
 		return Fleet{r: r}, nil
 	}
-	return r.DevicesOf(ctx, s)
+	m, err := r.s.Devices.Matcher(ctx, r.reach, s)
+	if err != nil {
+		return Fleet{}, err
+	}
+	return r.fleetMatching(ctx, m)
 }
 
-// DevicesOf returns the devices within reach that all of some selectors choose, without topics and deleted devices.
-func (r *Reader) DevicesOf(ctx context.Context, s selector.Selector, more ...selector.Selector) (Fleet, error) {
-	var matchers []devices.Matcher
-	var sets []nameset.Union
-	for _, one := range append([]selector.Selector{s}, more...) {
-		m, err := r.s.Devices.Matcher(ctx, r.reach, one)
-		if err != nil {
-			return Fleet{}, err
+// fleetMatching returns the devices of a matcher that includes the caller's reach.
+func (r *Reader) fleetMatching(ctx context.Context, m devices.Matcher) (Fleet, error) {
+	f := Fleet{r: r, has: m.Has}
+	for _, set := range m.Within {
+		if set.MaxLen() <= FewSources {
+			return f.Only(ctx, slices.Collect(set.All()))
 		}
-		matchers = append(matchers, m)
-		sets = append(sets, m.Within...)
+	}
+	if len(m.Within) > 0 {
+		return f, nil // those sets have only registered devices
 	}
 	lineages, err := r.s.Devices.Lineages(ctx, r.org)
 	if err != nil {
 		return Fleet{}, err
 	}
-	f := Fleet{r: r}
 	f.has = func(source string) bool {
-		for _, m := range matchers {
-			if !m.Has(source) {
-				return false
-			}
-		}
-		if len(sets) > 0 {
-			return true // they have only registered devices
+		if !m.Has(source) || !r.Table.IsDevice(source) || isFormerName(source) {
+			return false
 		}
 		_, deleted := lineages.Of(source).Named(source)
-		return !deleted && r.Table.IsDevice(source) && !isFormerName(source)
-	}
-	for _, set := range sets {
-		if set.MaxLen() <= FewSources {
-			return f.Only(ctx, slices.Collect(set.All()))
-		}
+		return !deleted
 	}
 	return f, nil
 }

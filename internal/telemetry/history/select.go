@@ -2,9 +2,16 @@ package history
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/nameset"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -17,6 +24,7 @@ type Selection struct {
 	Source string // a device as ID or TYPE:ID, or a topic
 	Type   string
 	Groups []string // a device must be in each
+	Where  string   // a condition of package selector; not with Source
 }
 
 // A Source is a device or a topic whose history a caller may read.
@@ -44,6 +52,9 @@ func (s Source) Channels(ctx context.Context) ([]Channel, error) {
 
 // Select returns up to limit sources within reach, by type and id.
 func (r *Reader) Select(ctx context.Context, x Selection, limit int) ([]Source, error) {
+	if x.Where != "" {
+		return r.selectWhere(ctx, x, limit)
+	}
 	q := iam.Statement{Args: []any{r.org}}
 	if x.Source != "" {
 		name, err := r.Source(ctx, x.Source)
@@ -87,6 +98,125 @@ func (r *Reader) Select(ctx context.Context, x Selection, limit int) ([]Source, 
 		return err
 	})
 	return all, err
+}
+
+func (r *Reader) selectWhere(ctx context.Context, x Selection, limit int) ([]Source, error) {
+	m, err := r.matcher(ctx, x)
+	if err != nil {
+		return nil, err
+	}
+	smallest := slices.MinFunc(m.Within, func(a, b nameset.Union) int { return a.MaxLen() - b.MaxLen() })
+	first := firstNames{limit: limit}
+	for name := range smallest.All() {
+		if first.wants(name) && m.Has(name) {
+			first.add(name)
+		}
+	}
+	var all []Source
+	for _, name := range first.names {
+		all = append(all, Source{Name: name, r: r})
+	}
+	return all, nil
+}
+
+// firstNames keeps the first of some names in sorted order, up to a limit above 0.
+type firstNames struct {
+	limit int
+	names []string
+}
+
+func (f *firstNames) wants(name string) bool {
+	return len(f.names) < f.limit || name < f.names[f.limit-1]
+}
+
+func (f *firstNames) add(name string) {
+	if i, found := slices.BinarySearch(f.names, name); !found {
+		f.names = slices.Insert(f.names, i, strings.Clone(name))
+		f.names = f.names[:min(len(f.names), f.limit)]
+	}
+}
+
+// matcher returns the devices within reach that a Selection without a Source chooses. As in Select,
+// a group need neither exist nor be the caller's own.
+func (r *Reader) matcher(ctx context.Context, x Selection) (devices.Matcher, error) {
+	m, err := r.s.Devices.Matcher(ctx, r.reach, selector.Selector{})
+	if err != nil {
+		return m, err
+	}
+	m.Type = x.Type
+	for _, group := range x.Groups {
+		members, err := r.s.Devices.Matcher(ctx, devices.WholeOrg(r.org), selector.Selector{Group: group})
+		switch {
+		case errs.CodeOf(err) == errs.NotFound:
+			members.Within = []nameset.Union{nil}
+		case errs.CodeOf(err) == errs.Conflict:
+			return m, errs.E(errs.Invalid, "group %q is being filled or deleted; try again when that is done", group)
+		case err != nil:
+			return m, err
+		}
+		m.Within = append(m.Within, members.Within...)
+	}
+	if x.Where == "" {
+		return m, nil
+	}
+	// A condition tells something of the details of devices, which the right to their events does not cover.
+	_, readable, err := r.s.Devices.Reach(ctx, r.actor, r.org, rbac.DeviceRead, rbac.SomeDevices)
+	if errs.CodeOf(err) == errs.Denied {
+		return m, errs.E(errs.Invalid, "choosing devices by a condition needs the permission %s", rbac.DeviceRead)
+	}
+	if err != nil {
+		return m, err
+	}
+	matching, err := r.s.Devices.Matcher(ctx, readable, selector.Selector{Where: x.Where})
+	m.Within = append(m.Within, matching.Within...)
+	return m, err
+}
+
+// DevicesOf returns all devices within reach that a Selection without a Source chooses.
+func (r *Reader) DevicesOf(ctx context.Context, x Selection) (Fleet, error) {
+	m, err := r.matcher(ctx, x)
+	if err != nil {
+		return Fleet{}, err
+	}
+	return r.fleetMatching(ctx, m)
+}
+
+// FleetOf returns the fleet of some sources from r's Select.
+func (r *Reader) FleetOf(ctx context.Context, sources []Source) (Fleet, error) {
+	var names []string
+	for _, s := range sources {
+		if s.r == r {
+			names = append(names, s.Name)
+		}
+	}
+	return Fleet{r: r}.Only(ctx, names)
+}
+
+// topicSearch is among how many channels Topics looks.
+const topicSearch = 200_000
+
+// Topics returns up to limit recorded topics that belong to no device, sorted, and whether there may be more.
+func (r *Reader) Topics(ctx context.Context, limit int) (topics []string, more bool, err error) {
+	if hasTopics := !r.Devices && r.All() == nil; !hasTopics {
+		return nil, false, nil
+	}
+	first, seen := firstNames{limit: limit + 1}, 0
+	err = r.s.Store.EachName(ctx, r.org, func(some []tsdb.Name) error {
+		for _, name := range some {
+			if first.wants(name.Source) && !r.Table.IsDevice(name.Source) {
+				first.add(name.Source)
+			}
+		}
+		seen += len(some)
+		if seen > topicSearch {
+			return errFound
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errFound) {
+		return nil, false, err
+	}
+	return first.names[:min(limit, len(first.names))], seen > topicSearch || len(first.names) > limit, nil
 }
 
 // Limited reports whether the caller reaches only the devices of some groups.
