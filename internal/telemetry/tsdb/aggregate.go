@@ -64,6 +64,9 @@ func (a *aggregation) run() error {
 	}
 	err = x.each(hours, floor(a.span.start, hour), a.span.end, func(points []Point) error {
 		for i := range points {
+			if a.extendsLast(&points[i]) {
+				continue
+			}
 			if err := a.addHour(points[i : i+1]); err != nil {
 				return err
 			}
@@ -78,6 +81,19 @@ func (a *aggregation) run() error {
 		return a.add(raw, head)
 	}
 	return a.v.unflushed(head, func(points []Point) error { return a.add(raw, points) })
+}
+
+// extendsLast adds the aggregate of an hour to the last period so far, if it lies within that. It is a shortcut for addHour.
+func (a *aggregation) extendsLast(p *Point) bool {
+	n, within := len(a.periods.starts), a.cal.periodOf(p.Time)
+	if a.cal.Latest || a.cal.Traced || p.Trace != nil || p.Count == 0 {
+		return false
+	}
+	if n == 0 || a.periods.starts[n-1] != within.start || within.end < p.Time+hour {
+		return false
+	}
+	a.periods.ordered[n-1].add(*p)
+	return true
 }
 
 // addHour adds the aggregate of one hour or, if a period's border divides it, its finer data.
@@ -123,6 +139,9 @@ func (a *aggregation) group(buckets []bucket, t tier, points []Point) []bucket {
 	if a.cal.Traced && !a.cal.Latest && t == raw {
 		return a.groupReadings(buckets, points)
 	}
+	if t == raw && !a.cal.Latest {
+		return a.sumReadings(buckets, points)
+	}
 	var middle int64
 	if a.cal.Step >= t.span() || a.cal.Latest {
 		middle = t.span() / 2 // an aggregate belongs to the period that has most of it
@@ -134,6 +153,26 @@ func (a *aggregation) group(buckets []bucket, t tier, points []Point) []bucket {
 			p.Trace = nil
 		}
 		buckets = a.place(buckets, p)
+	}
+	return buckets
+}
+
+// sumReadings is group for readings in a plain grid. It copies only the first reading of each period.
+func (a *aggregation) sumReadings(buckets []bucket, readings []Point) []bucket {
+	var end int64 // of the last bucket
+	for i := range readings {
+		p := &readings[i]
+		switch {
+		case p.Count == 0 || !a.span.has(p.Time):
+		case p.Time < end:
+			b := &buckets[len(buckets)-1]
+			b.Sum += p.Sum
+			b.Min, b.Max = min(b.Min, p.Min), max(b.Max, p.Max)
+			b.Count++
+		default:
+			buckets = a.place(buckets, *p)
+			end = a.cal.periodOf(p.Time).end
+		}
 	}
 	return buckets
 }

@@ -22,7 +22,8 @@ type blocks struct {
 	grown   int64                 // bytes written, less those deleted
 	cache   [days + 1]cachedBlock // the last one that load returned, by tier
 
-	growth *growth // of the batch; merge needs it
+	ahead  readAhead // only in a scan
+	growth *growth   // of the batch; merge needs it
 
 	// Space that is reused.
 	block, head []Point
@@ -102,7 +103,11 @@ func (x *blocks) seek(t tier, at instant) bool {
 
 // read returns the points of the current block. It puts them in buffer, if that has the capacity.
 func (x *blocks) read(buffer []Point, t tier) ([]Point, error) {
-	b, err := x.o.sealer.Open(x.encoded[:0], x.it.Value(), x.it.Key())
+	return x.open(buffer, t, x.it.Key(), x.it.Value())
+}
+
+func (x *blocks) open(buffer []Point, t tier, k, sealed []byte) ([]Point, error) {
+	b, err := x.o.sealer.Open(x.encoded[:0], sealed, k)
 	if err != nil {
 		return nil, err
 	}
@@ -113,8 +118,11 @@ func (x *blocks) read(buffer []Point, t tier) ([]Point, error) {
 // load returns the block where a point at that time belongs, and the start of the next one.
 // The caller must not change the points.
 func (x *blocks) load(t tier, at instant) (points []Point, next instant, err error) {
-	if c := x.cache[t]; !at.before(c.from) && at.before(c.to) {
+	if c := &x.cache[t]; !at.before(c.from) && at.before(c.to) {
 		return c.points, c.to, nil
+	}
+	if x.ahead.channel != 0 && x.ahead.channel == x.channel {
+		return x.loadAhead(t, at)
 	}
 	c := cachedBlock{to: instant{milli: endOfTime}}
 	if x.seek(t, at) {

@@ -135,7 +135,7 @@ func (s *scanner) page(it *pebble.Iterator, p *page, h *head) error {
 		p.channels = slices.DeleteFunc(p.channels, func(c channel) bool { return !s.Wants(c.Source) })
 	}
 	x := s.view.blocks
-	x.it = it
+	x.it, x.ahead.channel = it, 0
 	var runs *staged
 	for i := range p.channels {
 		c := &p.channels[i]
@@ -154,6 +154,11 @@ func (s *scanner) page(it *pebble.Iterator, p *page, h *head) error {
 			}
 		}
 		x.recycle(c)
+		if c.bytes > 0 && c.bytes <= readAheadBytes {
+			if err := x.readAhead(); err != nil {
+				return err
+			}
+		}
 		points := append(s.view.head[:0], runs.points[slotOf(c.id)]...)
 		s.view.head = inOrder(appendStored(points, s.entries))
 		if err := s.channel(c.Name); err != nil {
@@ -260,8 +265,10 @@ func (w *walker) visit(ctx context.Context, fn pageVisitor) error {
 		}
 		p.channels = p.channels[:0]
 		k := key(w.o.id, keyPage, number)
-		err := w.o.each(w.it, k, justAfter(k), func(_ []byte, d *decoder) error { return p.decode(number, d.b, wholePage) })
-		if err != nil {
+		err := w.o.each(w.it, k, justAfter(k), func(_ []byte, d *decoder) error {
+			return cmp.Or(p.decode(number, d.b, wholePage), errEnough) // going on would read the page's replaced versions
+		})
+		if err != nil && !errors.Is(err, errEnough) {
 			return err
 		}
 		if w.name != "" && p.mixed {

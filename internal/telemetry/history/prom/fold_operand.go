@@ -22,8 +22,8 @@ const (
 
 var errLongSeries = errors.New("a series has too many readings")
 
-// An operand computes what a fold aggregates. Where that is a series' latest sample at each step, it does so
-// itself. Anything else is evaluated by the engine, for a batch of series at a time.
+// An operand computes what a fold aggregates. Where that is a series' latest sample at each step and some operations,
+// it does so itself. Anything else is evaluated by the engine, for a batch of series at a time.
 type operand struct {
 	fold
 	engine    *promql.Engine
@@ -31,9 +31,10 @@ type operand struct {
 	groups    *groups
 	statement parser.EvalStmt // of the operand alone
 
-	window    int64 // how far the latest sample may be back; 0: the engine is needed
-	dropsName bool
-	steps     []promql.FPoint
+	window     int64 // how far the latest sample may be back; 0: the engine is needed
+	dropsName  bool
+	operations []operation
+	steps      []promql.FPoint
 
 	batch   []promql.Series
 	samples int // in batch
@@ -42,7 +43,8 @@ type operand struct {
 func newOperand(engine *promql.Engine, s *source, f fold, into *groups) *operand {
 	o := &operand{fold: f, engine: engine, s: s, groups: into, statement: *s.plan.statement}
 	o.statement.Expr = f.node.Expr
-	switch expr := f.node.Expr.(type) {
+	inner, operations := splitOperations(f.node.Expr)
+	switch expr := inner.(type) {
 	case *parser.VectorSelector:
 		o.window = lookback.Milliseconds()
 	case *parser.Call:
@@ -52,6 +54,8 @@ func newOperand(engine *promql.Engine, s *source, f fold, into *groups) *operand
 			o.window = matrix.Range.Milliseconds()
 		}
 	}
+	o.operations = operations
+	o.dropsName = o.dropsName || slices.ContainsFunc(operations, func(op operation) bool { return op.compute != nil })
 	return o
 }
 
@@ -90,7 +94,11 @@ func (o *operand) add(ctx context.Context, set []labels.Label, samples []promql.
 		if o.dropsName {
 			set = set[1:]
 		}
-		return o.groups.add(set, o.latestAtSteps(samples))
+		samples = o.latestAtSteps(samples)
+		for _, op := range o.operations {
+			samples = op.apply(samples)
+		}
+		return o.groups.add(set, samples)
 	}
 	o.batch = append(o.batch, promql.Series{Metric: labels.New(set...), Floats: slices.Clone(samples)})
 	o.samples += len(samples) + o.groups.steps

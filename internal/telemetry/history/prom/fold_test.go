@@ -80,7 +80,8 @@ func TestFoldsAgreeWithTheEngine(t *testing.T) {
 
 	distinct := []string{`kw`, `a_b offset 7m`, `kw offset -3m`, `{type=~"t[01]"}`, `last_over_time(kw[1h])`, `sum_over_time(kw[17m])`,
 		`rate(kw[20m])`, `increase(a_b[1h] offset 1m)`, `-kw * 2 + time()`, `(kw > 50)`, `kw{step="10m", aggregate="max"}`,
-		`label_replace(kw, "n", "$1", "device", "d(.).*")`, `kw - scalar(avg(kw))`, `max by (device) (kw)`, `nothing`}
+		`label_replace(kw, "n", "$1", "device", "d(.).*")`, `kw - scalar(avg(kw))`, `max by (device) (kw)`, `nothing`,
+		`(kw - 3) / 2 + 1 <= 30`, `50 < kw`, `kw != 1 >= 20 < 80`}
 	tied := []string{`kw > bool 50`, `sqrt(kw - 70)`, `kw / 0`, `kw * 1e306`, `timestamp(kw)`, `count_over_time(kw[1h])`, `absent(kw)`}
 	groupings := []string{"", "by (type)", "without (device)", "by (__name__, n)", "without ()"}
 	for i, operand := range slices.Concat(distinct, tied) {
