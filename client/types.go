@@ -2949,11 +2949,11 @@ type Panel struct {
 // PanelSource is as the API has it.
 type PanelSource struct {
 	Channel string `json:"channel,omitzero"`
-	Combine string `json:"combine,omitzero"` // Makes one value of all devices: mean, sum, min, max or count. top and bottom rank them by their latest values.
+	Combine string `json:"combine,omitzero"` // Makes one value of all devices: mean, sum, min, max or count. top and bottom rank them.
 	Device  string `json:"device,omitzero"`  // ID or TYPE:ID, or a topic.
 	Group   string `json:"group,omitzero"`
 	Label   string `json:"label,omitzero"` // Default: the channel's label, or the device.
-	Limit   int64  `json:"limit,omitzero"` // How many devices top or bottom shows. Default: 10.
+	Limit   int64  `json:"limit,omitzero"` // How many devices top or bottom shows. 0: ten.
 	Type    string `json:"type,omitzero"`
 	Where   string `json:"where,omitzero"` // A condition that the devices meet, as in a list of devices.
 }

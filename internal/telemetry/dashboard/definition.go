@@ -91,8 +91,8 @@ type PanelSource struct {
 	Group   string `json:"group,omitempty"`
 	Channel string `json:"channel,omitempty"`
 	Label   string `json:"label,omitempty" doc:"Default: the channel's label, or the device."`
-	Combine string `json:"combine,omitempty" doc:"Makes one value of all devices: mean, sum, min, max or count. top and bottom rank them by their latest values."`
-	Limit   int    `json:"limit,omitempty" doc:"How many devices top or bottom shows. Default: 10."`
+	Combine string `json:"combine,omitempty" doc:"Makes one value of all devices: mean, sum, min, max or count. top and bottom rank them."`
+	Limit   int    `json:"limit,omitempty" doc:"How many devices top or bottom shows. 0: ten."`
 	Where   string `json:"where,omitempty" doc:"A condition that the devices meet, as in a list of devices."`
 }
 

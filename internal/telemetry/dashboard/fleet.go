@@ -82,7 +82,10 @@ func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSour
 	for _, r := range ranked[:min(len(ranked), cmp.Or(source.Limit, defaultRanked))] {
 		if channel, ok := f.fleet.Channel(r.Name); ok {
 			l.latest[r.Name] = &r.Last // the value by which it was ranked
-			origin := cmp.Or(deviceName(r.Source).ID, r.Source)
+			origin := r.Source
+			if l.caller.reader.Table.IsDevice(origin) {
+				origin = deviceName(origin).ID
+			}
 			lines = append(lines, Line{Source: r.Source, Origin: origin, label: source.Label, ofMany: true, channel: channel})
 		}
 	}

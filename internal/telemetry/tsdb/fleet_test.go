@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -257,5 +258,41 @@ func TestIndexFollowsAnOlderLeader(t *testing.T) {
 				must(t, leader.Close())
 			}
 		})
+	}
+}
+
+// A scan's shortcuts change no answer, whatever the size of a channel and however much of it has expired.
+func TestScanAgreesWithSingleReads(t *testing.T) {
+	r, ctx := rand.New(rand.NewPCG(2, 2)), t.Context()
+	s, start := open(t, vfs.NewCrashableMem()), floor(someDay, day)
+	var batch []Reading
+	for source, n := range []int{1, 50, 1100, 2500, 3, 200, 2} {
+		for range n {
+			batch = append(batch, Reading{Name: Name{fmt.Sprint(source), "kw"}, Time: start + r.Int64N(5*day), Value: r.Float64()})
+		}
+	}
+	_, err := s.Append(ctx, "a", batch, nil)
+	must(t, err)
+	names, err := AllNames(ctx, s, "a")
+	must(t, err)
+	into := func(all map[Name][]Point) func(Name, []Point) error {
+		return func(n Name, points []Point) error {
+			all[n] = append(all[n], points...)
+			return nil
+		}
+	}
+	for _, age := range []int64{0, 5 * day} {
+		must(t, s.Expire(ctx, "a", Retention{2, 3, 4, 9}, time.UnixMilli(start+age)))
+		for range 60 {
+			from, step := start+r.Int64N(5*day), 1+r.Int64N(3*day)
+			grid := Grid{Step: step, Origin: from, Latest: r.IntN(2) == 0, Traced: r.IntN(2) == 0}
+			q := Range{Channel: "kw", From: from, To: from + step*(1+r.Int64N(2)), Grid: grid}
+			got, want := map[Name][]Point{}, map[Name][]Point{}
+			must(t, s.Scan(ctx, "a", q, into(got)))
+			must(t, ScanOf(ctx, s, "a", names, q, into(want)))
+			if !reflect.DeepEqual(got, want) {
+				t.Fatalf("%+v:\n got %v\nwant %v", q, got, want)
+			}
+		}
 	}
 }

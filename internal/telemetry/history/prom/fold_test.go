@@ -83,6 +83,9 @@ func TestFoldsAgreeWithTheEngine(t *testing.T) {
 		`label_replace(kw, "n", "$1", "device", "d(.).*")`, `kw - scalar(avg(kw))`, `max by (device) (kw)`, `nothing`,
 		`(kw - 3) / 2 + 1 <= 30`, `50 < kw`, `kw != 1 >= 20 < 80`}
 	tied := []string{`kw > bool 50`, `sqrt(kw - 70)`, `kw / 0`, `kw * 1e306`, `timestamp(kw)`, `count_over_time(kw[1h])`, `absent(kw)`}
+	// Mimir and Cortex have had trouble splitting such queries: mimir#1173, #1539 and #7582, and cortex#5204 and #5205.
+	tied = append(tied, `kw * on (type) group_left avg by (type) (a_b)`, `max_over_time(avg(kw)[10m:5m])`,
+		`topk(2, sum by (type) (kw))`, `absent(kw{device="none"})`, `bottomk(scalar(count(last_over_time(kw[1d]))) / 4, kw)`)
 	groupings := []string{"", "by (type)", "without (device)", "by (__name__, n)", "without ()"}
 	for i, operand := range slices.Concat(distinct, tied) {
 		formats := []string{"sum %s (%s)", "min %s (%s)", "max %s (%s)", "avg %s (%s)", "count %s (%s)", "group %s (%s)"}
