@@ -82,7 +82,8 @@ func (f Fleet) Scan(ctx context.Context, r tsdb.Range, fn func(tsdb.Name, []tsdb
 	if f.few != nil {
 		return tsdb.ScanOf(ctx, f.r.s.Store, f.r.org, f.few, r, fn)
 	}
-	if wants := r.Wants; f.has != nil {
+	if f.has != nil {
+		wants := r.Wants
 		r.Wants = func(source string) bool { return f.has(source) && (wants == nil || wants(source)) }
 	}
 	return f.r.s.Store.Scan(ctx, f.r.org, r, fn)

@@ -46,7 +46,7 @@ func (f Fleet) WithIDs(ctx context.Context, ids []string) (Fleet, error) {
 	if err != nil {
 		return Fleet{}, err
 	}
-	types, err := f.r.types(ctx)
+	types, err := records.TypeIDs(ctx, f.r.s.DB, f.r.org)
 	if err != nil || len(types)*len(ids) > 10*FewSources {
 		return f, err
 	}
@@ -81,12 +81,14 @@ func (r *Reader) deletedWithIDs(ctx context.Context, ids []string) ([]string, er
 	if len(patterns) == 0 {
 		return nil, nil
 	}
-	query := `SELECT source FROM device_tombstone WHERE org = $1 AND (` + strings.Join(patterns, " OR ") + `)`
-	return store.Column[string](ctx, r.s.DB, query, q.Args...)
-}
-
-func (r *Reader) types(ctx context.Context) ([]string, error) {
-	return store.Column[string](store.ForOrg(ctx, string(r.org)), r.s.DB, `SELECT id FROM device_type WHERE org = $1`, r.org)
+	deleted, err := store.Read(ctx, r.s.DB, func(tx *store.Tx) ([]records.Tombstone, error) {
+		return records.ReadTombstones(ctx, tx, "AND ("+strings.Join(patterns, " OR ")+")", q.Args...)
+	})
+	var sources []string
+	for _, t := range deleted {
+		sources = append(sources, t.Source)
+	}
+	return sources, err
 }
 
 // Types returns the organisation's device types, to a caller who may read everything.
@@ -94,5 +96,5 @@ func (r *Reader) Types(ctx context.Context) ([]string, error) {
 	if err := r.All(); err != nil {
 		return nil, err
 	}
-	return r.types(ctx)
+	return records.TypeIDs(store.ForOrg(ctx, string(r.org)), r.s.DB, r.org)
 }

@@ -266,7 +266,10 @@ func (w *walker) visit(ctx context.Context, fn pageVisitor) error {
 		p.channels = p.channels[:0]
 		k := key(w.o.id, keyPage, number)
 		err := w.o.each(w.it, k, justAfter(k), func(_ []byte, d *decoder) error {
-			return cmp.Or(p.decode(number, d.b, wholePage), errEnough) // going on would read the page's replaced versions
+			if err := p.decode(number, d.b, wholePage); err != nil {
+				return err
+			}
+			return errEnough // going on would read the page's replaced versions
 		})
 		if err != nil && !errors.Is(err, errEnough) {
 			return err

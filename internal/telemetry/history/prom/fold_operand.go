@@ -1,7 +1,6 @@
 package prom
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -85,7 +84,10 @@ func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
 		}
 		return o.add(ctx, s.appendSource(set, name.Source), out.floats)
 	})
-	return cmp.Or(err, ctx.Err())
+	if err != nil {
+		return err
+	}
+	return ctx.Err() // Wants may have left out series
 }
 
 // add takes one series, and keeps neither slice.
