@@ -3,7 +3,6 @@ package inventory
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -55,16 +54,17 @@ func read(ctx context.Context, db store.DB, condition string, args ...any) (all 
 func scan(rows *sql.Rows) (summary, error) {
 	var name, gateway records.DeviceName
 	var disabled, connected bool
-	var stored []byte
+	var stored string
 	var leftAt, reportedAt int64
 	if err := rows.Scan(&name.Type, &name.ID, &gateway.Type, &gateway.ID, &disabled, &stored, &connected, &leftAt, &reportedAt); err != nil {
 		return summary{}, err
 	}
-	var info records.DeviceInfo
-	if len(stored) > 0 {
-		if err := json.Unmarshal(stored, &info); err != nil {
-			return summary{}, err
-		}
+	info := records.DeviceInfo{
+		SerialNumber:        records.InfoField(stored, "serialNumber"),
+		Model:               records.InfoField(stored, "model"),
+		Description:         records.InfoField(stored, "description"),
+		FirmwareVersion:     records.InfoField(stored, "fwVersion"),
+		DescriptiveLocation: records.InfoField(stored, "descriptiveLocation"),
 	}
 	d := summarise(name, gateway, info)
 	d.disabled, d.connected, d.leftAt = disabled, connected, leftAt

@@ -47,6 +47,9 @@ func prefix(s string, n int) string {
 
 // fold removes the differences that a search ignores: case, accents, and kinds and amounts of space.
 func fold(s string) string {
+	if !strings.ContainsFunc(s, func(c rune) bool { return c <= ' ' || c >= utf8.RuneSelf }) {
+		return strings.ToLower(s) // as most names and serial numbers
+	}
 	if strings.ContainsFunc(s, func(c rune) bool { return c >= utf8.RuneSelf }) {
 		s = cases.Fold().String(norm.NFKD.String(s))
 		s = strings.Map(dropInvisible, s)

@@ -197,7 +197,7 @@ func (s Selection) scan(ctx context.Context, from store.Viewer, query string, ar
 		fields = append(fields, &d.Gateway, &d.Disabled)
 	}
 	if s.condition.UsesInfo {
-		fields = append(fields, &d.Info.JSON)
+		fields = append(fields, &d.Info)
 	}
 	if s.condition.UsesMetadata {
 		fields = append(fields, &d.Metadata.JSON)

@@ -146,6 +146,18 @@ func (i DeviceInfo) Fields() (all []string) {
 	return all
 }
 
+// InfoField returns one field of a stored DeviceInfo by its JSON key, several times as fast as parsing all.
+// Quotation marks within values are escaped, so the key is found nowhere but in its place.
+func InfoField(stored, key string) string {
+	_, rest, _ := strings.Cut(stored, `"`+key+`":"`)
+	value, _, _ := strings.Cut(rest, `"`)
+	if !strings.Contains(value, `\`) {
+		return value
+	}
+	_ = json.NewDecoder(strings.NewReader(`"` + rest)).Decode(&value) // Text has written it
+	return value
+}
+
 func parseInfo(s string) (i DeviceInfo, err error) {
 	if s != "" {
 		err = json.Unmarshal([]byte(s), &i)

@@ -12,14 +12,14 @@ type Device struct {
 	records.DeviceName
 	Gateway  string // as TYPE:ID
 	Disabled bool
-	Info     Object
+	Info     string // as it is stored
 	Metadata Object
 }
 
 // DeviceOf returns what a condition sees of a stored device.
 func DeviceOf(d records.Device) *Device {
 	device := &Device{DeviceName: records.DeviceName{Type: d.Type, ID: d.ID}, Gateway: d.Gateway, Disabled: d.Disabled}
-	device.Info.JSON = d.Info.Text()
+	device.Info = d.Info.Text()
 	device.Metadata.JSON = d.Metadata
 	return device
 }
@@ -98,6 +98,6 @@ func (f field) of(d *Device) any {
 	case "metadata":
 		return d.Metadata.at(f.path)
 	default:
-		return d.Info.at(f.path)
+		return records.InfoField(d.Info, f.path[0])
 	}
 }

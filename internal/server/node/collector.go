@@ -13,6 +13,7 @@ import (
 // caches, memtables and unflushed readings. Leaving those out saves memory at little cost.
 const (
 	leastGrowth    = 64 << 20
+	largeGrowth    = 512 << 20 // beyond it, the heap grows by at most half
 	leastGCPercent = 20
 	gcPercentStep  = 10 // a change stops all goroutines for a moment, so small ones are not made
 )
@@ -20,6 +21,7 @@ const (
 // gcPercent returns the GOGC for a heap with that many live bytes, of which scanned have pointers.
 func gcPercent(live, scanned uint64) int {
 	growth := max(leastGrowth, scanned+scanned/2) // that is about all of a heap of connections
+	growth = min(growth, max(largeGrowth, live/2))
 	if growth >= live {
 		return 100
 	}
