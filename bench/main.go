@@ -92,7 +92,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	b.fleets = []int{1_000_000, 100_000}
 	f.Func("fleets", "comma-separated numbers of devices of the row million (default 1000000,100000)", b.setFleets)
 	binary := f.String("keepmq", "bin/keepmq", "our server")
-	limit := f.Duration("limit", 2*time.Hour, "end the run after this time")
+	limit := f.Duration("limit", 4*time.Hour, "end the run after this time")
 	if err := f.Parse(args); err != nil {
 		return err
 	}

@@ -13,7 +13,8 @@ func TestGCPercent(t *testing.T) {
 	}{
 		{"before the first collection", 0, 0, 100},
 		{"a small server", 60 * mib, 25 * mib, 100},
-		{"many connections", 1200 * mib, 800 * mib, 100},
+		{"many connections", 480 * mib, 320 * mib, 100},
+		{"a large fleet", 1200 * mib, 800 * mib, 50},
 		{"caches and unflushed readings", 128 * mib, 35 * mib, 50},
 		{"hardly any pointers", 4000 * mib, 30 * mib, leastGCPercent},
 	} {
