@@ -129,6 +129,7 @@ func TestSimulatedMeters(t *testing.T) {
 	p.prints(`^104\n$`, "device", "list", "--type", "meter", "--where", `firmware != "2.4.0"`, "--count")
 	p.prints(`^52\n$`, "device", "list", "--group", "north", "--where", `firmware < "2.4"`, "--count")
 	p.refuses("quotation marks", "device", "list", "--where", "firmware = 2.4")
+	p.refuses("follow from its condition", "group", "add", "north", "meter:m-0000001")
 	p.refuses("empty", "command", "send", "--type", "meter", "--where", "", "reboot")
 	eventually(t, "a meter of each gateway is too warm", func() bool {
 		var counts keepmq.DeviceCounts

@@ -3,6 +3,7 @@ package nameset
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 )
 
 // A Source reads a set from where it is stored.
@@ -20,6 +21,7 @@ const maxStale = 50_000
 // It is safe for concurrent use.
 type Cache struct {
 	source Source
+	size   atomic.Int64 // of set
 
 	turn   chan struct{} // has a token during a read, and guards the next three fields
 	set    Set
@@ -33,6 +35,9 @@ type Cache struct {
 
 // NewCache returns a Cache that has read nothing yet.
 func NewCache(source Source) *Cache { return &Cache{source: source, turn: make(chan struct{}, 1)} }
+
+// Len returns how many names the cache holds.
+func (c *Cache) Len() int64 { return c.size.Load() }
 
 // MarkStale says that some names may have entered or left the stored set. It does not block.
 func (c *Cache) MarkStale(names ...string) {
@@ -57,7 +62,10 @@ func (c *Cache) takeStale() (names []string, overflow bool) {
 func (c *Cache) Get(ctx context.Context) (Set, error) {
 	select {
 	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+		defer func() {
+			c.size.Store(int64(c.set.Len()))
+			<-c.turn
+		}()
 	case <-ctx.Done():
 		return Set{}, ctx.Err()
 	}

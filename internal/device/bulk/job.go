@@ -125,6 +125,9 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 			return Job{}, err
 		}
 	}
+	if err := s.checkGroup(ctx, a, org, n.Action.Group); err != nil {
+		return Job{}, err
+	}
 	total, err := s.Count(ctx, a, org, n)
 	if err != nil {
 		return Job{}, err
@@ -142,6 +145,21 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	}
 	s.wake.Notify()
 	return j, nil
+}
+
+// checkGroup refuses a job that adds to a group which takes no devices. A group that a cannot see is left to each device's failure.
+func (s *Service) checkGroup(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
+	if id == "" {
+		return nil
+	}
+	g, err := s.Devices.Group(ctx, a, org, id)
+	if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Denied {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return g.CheckManual()
 }
 
 // Count returns how many devices a job would be about; 0: none, or that is not known.

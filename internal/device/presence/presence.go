@@ -397,18 +397,15 @@ func writeGone(ctx context.Context, tx *store.Tx, k key, n *news) error {
 // forget deletes what nobody asks for any more: applications that were away for a
 // week, and devices for which there is none.
 func (s *Service) forget(ctx context.Context) error {
-	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		for _, q := range []string{
-			`DELETE FROM client_state WHERE kind = 3 AND NOT connected AND disconnected_at < $1`,
-			`DELETE FROM client_state WHERE kind <> 3 AND NOT connected AND disconnected_at < $1
-				AND NOT EXISTS (SELECT 1` + records.FromDeviceOf("client_state") + `AND d.uid = client_state.uid)`,
-		} {
-			if _, err := tx.ExecContext(ctx, q, s.Now().AddDate(0, 0, -7).UnixMicro()); err != nil {
-				return fmt.Errorf("delete old clients: %w", err)
-			}
-		}
-		return nil
-	}))
+	ctx = store.ForAll(ctx)
+	before := s.Now().AddDate(0, 0, -7)
+	old, err := store.Collect(ctx, s.DB, (*storedClient).fields, selectClients+`NOT connected AND disconnected_at < $1
+		AND (kind = 3 OR NOT EXISTS (SELECT 1`+records.FromDeviceOf("client_state")+`AND d.uid = client_state.uid))`, before.UnixMicro())
+	if err != nil {
+		return outage.Wrap(err)
+	}
+	const remove = `DELETE FROM client_state WHERE org = $1 AND client = $2 AND NOT connected AND disconnected_at < $3`
+	return outage.Wrap(s.changeClients(ctx, old, remove, before))
 }
 
 // outage is what callers see when the store fails.

@@ -3,6 +3,7 @@ package presence
 import (
 	"context"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,25 +25,17 @@ func (s *Service) nobody(ctx context.Context) error {
 	s.mu.Lock()
 	noted := maps.Clone(s.early)
 	s.mu.Unlock()
-	var sleepers []sleeper
-	err := s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		sleepers = nil
-		orgs, err := store.Column[auth.OrgID](ctx, tx, `SELECT DISTINCT org FROM client_state WHERE connected`)
-		if err != nil {
-			return errs.While("list organisations", err)
-		}
-		for _, org := range orgs {
-			kept, err := s.disconnectOrg(ctx, tx, org, noted)
-			if err != nil {
-				return err
-			}
-			s.watchers.OrgChanged(tx, org)
-			sleepers = append(sleepers, kept...)
-		}
-		return nil
-	})
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, `SELECT DISTINCT org FROM client_state WHERE connected`)
 	if err != nil {
 		return outage.Wrap(err)
+	}
+	var sleepers []sleeper
+	for _, org := range orgs {
+		kept, err := s.disconnectOrg(store.ForOrg(ctx, string(org)), org, noted)
+		if err != nil {
+			return outage.Wrap(err)
+		}
+		sleepers = append(sleepers, kept...)
 	}
 	s.mu.Lock()
 	s.early = nil
@@ -54,43 +47,61 @@ func (s *Service) nobody(ctx context.Context) error {
 }
 
 // disconnectOrg is nobody for one organisation. It returns the devices that stay online.
-func (s *Service) disconnectOrg(ctx context.Context, tx *store.Tx, org auth.OrgID, noted map[key]bool) ([]sleeper, error) {
-	types, err := records.ReadMappings(ctx, tx, org)
+func (s *Service) disconnectOrg(ctx context.Context, org auth.OrgID, noted map[key]bool) ([]sleeper, error) {
+	types, err := store.Read(ctx, s.DB, func(tx *store.Tx) (records.TypeMappings, error) {
+		all, err := records.ReadMappings(ctx, tx, org)
+		return all[org], err
+	})
 	if err != nil {
 		return nil, err
 	}
-	connected, err := store.Column[string](ctx, tx, `SELECT DISTINCT type FROM client_state WHERE org = $1 AND connected`, org)
+	connected, err := store.Collect(ctx, s.DB, (*storedClient).fields, selectClients+`org = $1 AND connected`, org)
 	if err != nil {
-		return nil, errs.While("list types", err)
+		return nil, errs.While("list connected clients", err)
 	}
 	var kept []sleeper
-	for _, typ := range connected {
-		const ofType = ` WHERE org = $1 AND type = $2 AND connected`
-		const disconnect = `UPDATE client_state SET connected = FALSE, disconnected_at = $3, cause = 'server', reason = 'the server was restarted'`
-		m := types[org][typ]
-		sleeps := m != nil && m.OfflineAfter != 0
-		if !sleeps && len(noted) == 0 {
-			if _, err := tx.ExecContext(ctx, disconnect+ofType, org, typ, s.Now().UnixMicro()); err != nil {
-				return nil, errs.While("disconnect clients", err)
-			}
-			continue
-		}
-		clients, err := store.Column[string](ctx, tx, `SELECT client FROM client_state`+ofType, org, typ)
-		if err != nil {
-			return nil, errs.While("list devices", err)
-		}
-		for _, client := range clients {
-			if sleeps {
-				kept = append(kept, sleeper{deviceOf(org, client), m.OfflineAfter})
-			} else if !noted[key{org, client}] {
-				_, err := tx.ExecContext(ctx, disconnect+` WHERE org = $1 AND client = $2`, org, client, s.Now().UnixMicro())
-				if err != nil {
-					return nil, errs.While("disconnect a client", err)
-				}
-			}
+	var gone []storedClient
+	for _, c := range connected {
+		if m := types[c.device.Type]; m != nil && m.OfflineAfter != 0 {
+			kept = append(kept, sleeper{deviceOf(org, c.client), m.OfflineAfter})
+		} else if !noted[c.key] {
+			gone = append(gone, c)
 		}
 	}
-	return kept, nil
+	const disconnect = `UPDATE client_state SET connected = FALSE, disconnected_at = $3, cause = 'server', reason = 'the server was restarted'
+		WHERE org = $1 AND client = $2 AND connected`
+	return kept, s.changeClients(ctx, gone, disconnect, s.Now())
+}
+
+// A storedClient names a row of client_state.
+type storedClient struct {
+	key
+	device records.DeviceName // zero for an application
+}
+
+const selectClients = `SELECT org, client, type, device FROM client_state WHERE `
+
+func (c *storedClient) fields() []any { return []any{&c.org, &c.client, &c.device.Type, &c.device.ID} }
+
+// changeClients runs a statement for each client, with its organisation, its identifier and a time, in short transactions.
+func (s *Service) changeClients(ctx context.Context, clients []storedClient, statement string, at time.Time) error {
+	for some := range slices.Chunk(clients, atOnce) {
+		err := s.DB.Update(ctx, func(tx *store.Tx) error {
+			for _, c := range some {
+				if err := store.Exec(ctx, tx, statement, c.org, c.client, at.UnixMicro()); err != nil {
+					return err
+				}
+				if c.device.ID != "" {
+					s.watchers.DeviceChanged(tx, c.org, c.device.Type, c.device.ID)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return errs.While("change the states of clients", err)
+		}
+	}
+	return nil
 }
 
 // deviceOf is the reverse of clientOf.

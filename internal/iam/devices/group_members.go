@@ -27,7 +27,11 @@ func (r *Service) ChangeGroupDevices(ctx context.Context, a iam.Actor, org auth.
 	return r.changeGroup(ctx, a, org, id, "group.devices", func(tx *store.Tx, e *iam.Effect) error {
 		e.Affected = nil // move tells those whom it concerns
 		e.Detail = map[string]any{"added": printed(in), "removed": printed(out)}
-		if err := CheckManualGroup(ctx, tx, org, id); err != nil {
+		g, err := records.ReadGroup(ctx, tx, org, id)
+		if err != nil {
+			return err
+		}
+		if err := g.CheckManual(); err != nil {
 			return err
 		}
 		if err := reach.Devices(ctx, tx, in); err != nil {
@@ -43,18 +47,6 @@ func (r *Service) ChangeGroupDevices(ctx context.Context, a iam.Actor, org auth.
 		}
 		return r.move(ctx, tx, org, id, joining, without(members, in))
 	})
-}
-
-// CheckManualGroup refuses a group whose devices cannot be added and removed by hand.
-func CheckManualGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) error {
-	g, err := records.ReadGroup(ctx, tx, org, id)
-	if err != nil {
-		return err
-	}
-	if g.Where != "" {
-		return errs.E(errs.Invalid, "the devices of group %q follow from its condition; change the devices, or use another group", id)
-	}
-	return g.CheckComplete()
 }
 
 func printed(names []records.DeviceName) string { return strings.Join(records.JoinNames(names), " ") }

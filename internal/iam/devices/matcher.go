@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -70,8 +71,14 @@ func (r *Service) Matcher(ctx context.Context, x Reach, s selector.Selector) (Ma
 	return m, nil
 }
 
-// cachedConditions is how many results of conditions an organisation keeps in memory, at about 20 bytes a device.
-const cachedConditions = 16
+// An organisation keeps the results of its last conditions in memory, at about 20 bytes a device. It keeps
+// more of them while they are in steady use, as by alarm rules and dashboards.
+const (
+	keptConditions = 16
+	maxConditions  = 1000
+	maxMatches     = 32_000_000 // of all conditions together
+	steadyUse      = 2 * time.Minute
+)
 
 // A conditionCache has the devices that meet the conditions which were used last. It is a Watcher.
 type conditionCache struct {
@@ -82,6 +89,7 @@ type conditionCache struct {
 type cachedCondition struct {
 	where   string
 	devices *nameset.Cache
+	used    time.Time
 }
 
 func (c *conditionCache) of(source selectedDevices) *nameset.Cache {
@@ -89,21 +97,34 @@ func (c *conditionCache) of(source selectedDevices) *nameset.Cache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := c.byOrg[org]
-	wanted := cachedCondition{where, nameset.NewCache(source)}
+	wanted := cachedCondition{where: where, devices: nameset.NewCache(source)}
 	if i := slices.IndexFunc(all, func(x cachedCondition) bool { return x.where == where }); i >= 0 {
 		wanted = all[i]
 		all = slices.Delete(all, i, i+1)
 	}
-	c.byOrg[org] = slices.Insert(all[:min(len(all), cachedConditions-1)], 0, wanted)
+	wanted.used = time.Now()
+	c.byOrg[org] = withoutUnused(slices.Insert(all, 0, wanted))
 	return wanted.devices
+}
+
+func withoutUnused(all []cachedCondition) []cachedCondition {
+	var matches int64
+	for i, x := range all {
+		matches += x.devices.Len()
+		if i >= keptConditions && (i >= maxConditions || matches > maxMatches || time.Since(x.used) > steadyUse) {
+			return slices.Delete(all, i, len(all))
+		}
+	}
+	return all
 }
 
 // DeviceChanged implements Watcher.
 func (c *conditionCache) DeviceChanged(org auth.OrgID, name records.DeviceName) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	changed := name.String()
 	for _, x := range c.byOrg[org] {
-		x.devices.MarkStale(name.String())
+		x.devices.MarkStale(changed)
 	}
 }
 

@@ -46,13 +46,6 @@ func (ws *Watchers) DeviceChanged(tx *store.Tx, org auth.OrgID, typ, id string) 
 	})
 }
 
-// OrgChanged tells the watchers about an organisation when tx has been committed.
-func (ws *Watchers) OrgChanged(tx *store.Tx, org auth.OrgID) {
-	tx.UnlessUndone(func() {
-		ws.each(func(w Watcher) { w.OrgChanged(org) })
-	})
-}
-
 // Watch has w told of every change to a device's name, details, gateway or disabled state.
 func (r *Service) Watch(w Watcher) { r.watchers.Add(w) }
 

@@ -54,6 +54,14 @@ func (g Group) CheckComplete() error {
 	return nil
 }
 
+// CheckManual refuses a group whose devices cannot be added and removed by hand.
+func (g Group) CheckManual() error {
+	if g.Where != "" {
+		return errs.E(errs.Invalid, "the devices of group %q follow from its condition; change the devices, or use another group", g.ID)
+	}
+	return g.CheckComplete()
+}
+
 // CheckGrantsAccess refuses a group on which no rights or secrets may depend, because a device could move itself into it.
 func CheckGrantsAccess(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) error {
 	g, err := ReadGroup(ctx, tx, org, id)

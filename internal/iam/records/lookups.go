@@ -71,19 +71,6 @@ func GroupCreated(ctx context.Context, tx *store.Tx, org auth.OrgID, group strin
 	return store.Value[int64](ctx, tx, q, org, group)
 }
 
-// GroupLists reports whether a device was put into a group. Unlike InGroup, it does not
-// count the devices behind a gateway as members of that gateway's group.
-func GroupLists(ctx context.Context, tx *store.Tx, org auth.OrgID, group, typ, id string) (bool, error) {
-	const q = `SELECT 1 FROM resource_group_device WHERE org = $1 AND group_id = $2 AND type = $3 AND device = $4`
-	return exists(ctx, tx, q, org, group, typ, id)
-}
-
-// ListedDevices returns TYPE:ID for each device that was put into a group.
-func ListedDevices(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) ([]string, error) {
-	const q = `SELECT type || ':' || device FROM resource_group_device WHERE org = $1 AND group_id = $2`
-	return store.Column[string](ctx, tx, q, org, group)
-}
-
 // DeviceMatches reports whether a device exists, has the type and is in the group; "" stands
 // for any. A group created after asOf is another group than the one meant, and matches nothing.
 func DeviceMatches(ctx context.Context, tx *store.Tx, device auth.Principal, wantType, group string, asOf time.Time) (bool, error) {
