@@ -1450,6 +1450,7 @@ type ListAlarmsQuery struct {
 	Limit  int64  // The maximum number of results.
 	After  string // The next value of the previous page; absent for the first.
 	Device string // Only the alarms of this device or topic.
+	Rule   string // Only the alarms of this rule.
 }
 
 // ListAlarms: list alarms, active ones first.
@@ -1466,6 +1467,9 @@ func (c *Client) ListAlarms(ctx context.Context, org string, q ListAlarmsQuery) 
 	}
 	if q.Device != "" {
 		v.Set("device", q.Device)
+	}
+	if q.Rule != "" {
+		v.Set("rule", q.Rule)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alarms"+"?"+v.Encode(), nil, &out)
 	return out, err

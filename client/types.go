@@ -871,7 +871,7 @@ type Device struct {
 	Metadata       map[string]any `json:"metadata,omitzero"`        // Custom metadata.
 	Registers      bool           `json:"registers,omitzero"`       // The gateway registers and attaches unknown devices of existing types.
 	State          string         `json:"state,omitzero"`           // Only in that list. Online includes devices of a connected gateway.
-	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Groups follow this.
+	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Conditions see this.
 	Type           string         `json:"type"`
 	Value          any            `json:"value,omitzero"` // Only in a list that is sorted by a channel: its latest number, or the start of its text.
 }
@@ -1038,7 +1038,7 @@ type DeviceWithToken struct {
 	Metadata       map[string]any `json:"metadata,omitzero"`        // Custom metadata.
 	Registers      bool           `json:"registers,omitzero"`       // The gateway registers and attaches unknown devices of existing types.
 	State          string         `json:"state,omitzero"`           // Only in that list. Online includes devices of a connected gateway.
-	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Groups follow this.
+	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Conditions see this.
 	Token          string         `json:"token"`                    // Shown this once; the server keeps a hash only.
 	Topic          string         `json:"topic,omitzero"`           // In a plain or home organisation: a topic for its events, if its type's mapping gives one.
 	Type           string         `json:"type"`

@@ -130,6 +130,7 @@ func TestSimulatedMeters(t *testing.T) {
 	p.prints(`^52\n$`, "device", "list", "--group", "north", "--where", `firmware < "2.4"`, "--count")
 	p.refuses("quotation marks", "device", "list", "--where", "firmware = 2.4")
 	p.refuses("follow from its condition", "group", "add", "north", "meter:m-0000001")
+	p.refuses("no device has metadata", "job", "create", "disable", "--where", `metadata.regoin != "west"`)
 	p.refuses("empty", "command", "send", "--type", "meter", "--where", "", "reboot")
 	eventually(t, "a meter of each gateway is too warm", func() bool {
 		var counts keepmq.DeviceCounts
@@ -141,6 +142,7 @@ func TestSimulatedMeters(t *testing.T) {
 		p.call(http.MethodGet, "/devices?sort=-channel:celsius&limit=2", nil, &top)
 		return top.Items[0].ID == "m-0000007" && top.Items[1].ID == "m-0001007" && !top.Items[1].LastSeen.IsZero()
 	})
+	p.prints(`m-0001007`, "alarm", "list", "--rule", "Too warm")
 	must(t, cmd.Process.Signal(os.Interrupt))
 	must(t, cmd.Wait())
 	admin.prints(`no simulated fleet`, "simulate", "--remove")

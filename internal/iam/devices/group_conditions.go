@@ -1,7 +1,6 @@
 package devices
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"slices"
@@ -69,7 +68,6 @@ func planMoves(ctx context.Context, tx *store.Tx, org auth.OrgID, name records.D
 	if err != nil {
 		return errs.While("list groups of device", err)
 	}
-	d.Metadata = cmp.Or(d.StatedMetadata, d.Metadata)
 	device := selector.DeviceOf(d)
 	for i := range moves {
 		m := &moves[i]

@@ -64,7 +64,6 @@ func (r *Service) fillSome(ctx context.Context, tx *store.Tx, g records.Group) e
 	if err != nil {
 		return err
 	}
-	selection.stated = true
 	batch, err := selection.Next(ctx, tx, records.SplitName(cursor), groupBatch)
 	if err != nil {
 		return err

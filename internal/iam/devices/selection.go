@@ -23,7 +23,6 @@ type Selection struct {
 	selector.Selector
 	reach     Reach
 	condition selector.Condition
-	stated    bool // the condition sees the owner's metadata, not what a device has reported
 }
 
 // WholeOrg returns the reach of the server's own work, for which the rights were checked when it was set up.
@@ -180,10 +179,8 @@ func (s Selection) columns(q *iam.Statement, group string) string {
 	if s.condition.UsesInfo {
 		columns += ", d.info"
 	}
-	if s.condition.UsesMetadata && s.stated {
+	if s.condition.UsesMetadata {
 		columns += ", COALESCE(NULLIF(d.stated_metadata, ''), d.metadata)"
-	} else if s.condition.UsesMetadata {
-		columns += ", d.metadata"
 	}
 	return columns
 }

@@ -24,7 +24,7 @@ type Device struct {
 	TokenVersion int            // counts the tokens it was given
 	Maker        auth.Principal // who made it known; zero: it was made before that was kept
 	Details
-	// StatedMetadata is the owner's JSON object, once the device has reported another. Groups follow it. "": Metadata is the owner's.
+	// StatedMetadata is the owner's JSON object, once the device has reported another. Conditions see it. "": Metadata is the owner's.
 	StatedMetadata string
 }
 

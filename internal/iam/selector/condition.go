@@ -16,12 +16,20 @@ type Condition struct {
 	test predicate
 	// UsesInfo and UsesMetadata say which objects of a Device must be filled in.
 	UsesInfo, UsesMetadata bool
+
+	keys, optionalKeys []string // of the metadata; exists tests the optional ones
 }
 
 type predicate func(*Device) bool
 
 // Matches reports whether a device meets the condition.
 func (c Condition) Matches(d *Device) bool { return c.test == nil || c.test(d) }
+
+// ExpectedKeys returns the fields of the metadata that the condition compares without asking whether they exist.
+func (c Condition) ExpectedKeys() []string {
+	keys := slices.Compact(slices.Sorted(slices.Values(c.keys)))
+	return slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(c.optionalKeys, key) })
+}
 
 func negate(test predicate) predicate {
 	return func(d *Device) bool { return !test(d) }

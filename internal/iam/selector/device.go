@@ -1,6 +1,7 @@
 package selector
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 
@@ -13,14 +14,14 @@ type Device struct {
 	Gateway  string // as TYPE:ID
 	Disabled bool
 	Info     string // as it is stored
-	Metadata Object
+	Metadata Object // the owner's, never what the device has reported
 }
 
 // DeviceOf returns what a condition sees of a stored device.
 func DeviceOf(d records.Device) *Device {
 	device := &Device{DeviceName: records.DeviceName{Type: d.Type, ID: d.ID}, Gateway: d.Gateway, Disabled: d.Disabled}
 	device.Info = d.Info.Text()
-	device.Metadata.JSON = d.Metadata
+	device.Metadata.JSON = cmp.Or(d.StatedMetadata, d.Metadata)
 	return device
 }
 
@@ -77,6 +78,18 @@ const fieldNames = "type, id, gateway, disabled, firmware, hardware, model, manu
 type field struct {
 	name string
 	path []string // into the metadata or the info
+}
+
+var escapeQuotes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
+// key returns how a condition can name a field of the metadata.
+func (f field) key() string {
+	var text strings.Builder
+	text.WriteString(f.name)
+	for _, key := range f.path {
+		text.WriteString(`["` + escapeQuotes.Replace(key) + `"]`)
+	}
+	return text.String()
 }
 
 func (f field) isVersion() bool {

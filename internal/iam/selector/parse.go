@@ -156,7 +156,9 @@ func (p *parser) metadata() (field, error) {
 		return field{}, p.expected(aKey)
 	}
 	p.result.UsesMetadata = true
-	return field{name: "metadata", path: path}, nil
+	f := field{name: "metadata", path: path}
+	p.result.keys = append(p.result.keys, f.key())
+	return f, nil
 }
 
 func (p *parser) comparison(f field) (predicate, error) {
@@ -174,6 +176,7 @@ func (p *parser) comparison(f field) (predicate, error) {
 		test, err := p.comparison(f)
 		return negate(test), err
 	case p.accept("exists"):
+		p.result.optionalKeys = append(p.result.optionalKeys, f.key())
 		return exists(f), nil
 	case p.accept("in"):
 		return p.list(f)

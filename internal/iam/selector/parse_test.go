@@ -1,6 +1,7 @@
 package selector
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,6 +52,13 @@ func TestConditions(t *testing.T) {
 		if err != nil || c.Matches(meter()) != want {
 			t.Errorf("%s: want %v, error %v", text, want, err)
 		}
+	}
+}
+
+func TestExpectedKeys(t *testing.T) {
+	c, err := Parse(`metadata.a.b = 1 and metadata.a["b"] < 2 and (metadata.hold not exists or metadata.hold != "yes")`)
+	if keys := c.ExpectedKeys(); err != nil || !slices.Equal(keys, []string{`metadata["a"]["b"]`}) {
+		t.Errorf("got %q, %v", keys, err)
 	}
 }
 

@@ -113,13 +113,27 @@ func (m *Meters) run(ctx context.Context, ready func()) error {
 func (m *Meters) keepReporting(ctx context.Context, first int) error {
 	for ctx.Err() == nil {
 		next := time.Now().Add(MeterInterval(m.size))
-		if err := m.report(ctx, first, min(first+metersPerGateway, m.size), usualCelsius); err != nil && ctx.Err() == nil {
+		if err := m.reportSlowly(ctx, first, min(first+metersPerGateway, m.size)); err != nil && ctx.Err() == nil {
 			if _, missing := m.Config.API.GetOrg(ctx, m.Org); hasStatus(missing, http.StatusNotFound) {
 				return ErrRemoved
 			}
 			m.Config.Warn(err)
 		}
 		sleep.For(ctx, time.Until(next))
+	}
+	return nil
+}
+
+// reportSlowly is report at half the rate that a gateway may have by default.
+func (m *Meters) reportSlowly(ctx context.Context, from, to int) error {
+	const perSecond = 50
+	for ; from < to; from += perSecond {
+		if err := m.report(ctx, from, min(from+perSecond, to), usualCelsius); err != nil {
+			return err
+		}
+		if !sleep.For(ctx, time.Second) {
+			return ctx.Err()
+		}
 	}
 	return nil
 }

@@ -149,8 +149,9 @@ func (s *server) listAlarms(ctx context.Context, actor iam.Actor, in *struct {
 	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"The maximum number of results."`
 	After  string `query:"after" maxLength:"1024" doc:"The next value of the previous page; absent for the first."`
 	Device string `query:"device" maxLength:"200" doc:"Only the alarms of this device or topic."`
+	Rule   string `query:"rule" maxLength:"200" doc:"Only the alarms of this rule."`
 }) (*body[list[alarm.Alarm]], error) {
-	f := alarm.Filter{Cleared: in.All}
+	f := alarm.Filter{Cleared: in.All, Rule: in.Rule}
 	if in.Device != "" {
 		f.Sources = []string{in.Device}
 	}

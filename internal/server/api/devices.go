@@ -42,7 +42,7 @@ type Device struct {
 	Info     DeviceInfo     `json:"info"`
 	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata."`
 
-	StatedMetadata string `json:"stated_metadata,omitempty" doc:"The owner's metadata as JSON, if the device has reported other. Groups follow this."`
+	StatedMetadata string `json:"stated_metadata,omitempty" doc:"The owner's metadata as JSON, if the device has reported other. Conditions see this."`
 }
 
 func device(d records.Device) Device {

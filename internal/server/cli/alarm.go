@@ -23,6 +23,7 @@ func alarmList(e *env) *cobra.Command {
 	c.Flags().Int64Var(&q.Limit, "limit", 100, "show at most this many")
 	c.Flags().StringVar(&q.After, "after", "", "continue after the previous page")
 	c.Flags().StringVar(&q.Device, "device", "", "only the alarms of this device or topic")
+	c.Flags().StringVar(&q.Rule, "rule", "", "only the alarms of this rule")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		return answerOf(r.pagedAPI().ListAlarms(ctx, r.org, q)).print(e, func(l client.ListAlarm) error {
 			if len(l.Items) == 0 {

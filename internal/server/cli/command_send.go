@@ -55,6 +55,9 @@ func commandSend(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := checkKeys(ctx, r, f.where); err != nil {
+			return err
+		}
 		if f.background {
 			return e.broadcast(ctx, r, in, f.wait)
 		}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -27,32 +26,6 @@ func deviceFilter(c *cobra.Command) *client.CountDevicesQuery {
 	flags.StringVar(&q.Group, "group", "", "only in this group")
 	whereFlag(c, &q.Where, "only those that meet this condition")
 	return &q
-}
-
-// whereFlag adds the flag that chooses devices by a condition.
-func whereFlag(c *cobra.Command, where *string, usage string) {
-	c.Flags().Var((*condition)(where), "where", usage+"; see: keepmq manual choose-devices")
-}
-
-// A condition is the value of --where.
-type condition string
-
-// String implements pflag.Value.
-func (c *condition) String() string { return string(*c) }
-
-// Type implements pflag.Value.
-func (c *condition) Type() string { return "condition" }
-
-// Set implements pflag.Value. It refuses what would silently choose more devices than were meant.
-func (c *condition) Set(text string) error {
-	if strings.TrimSpace(text) == "" {
-		return errors.New("the condition is empty; leave the flag out instead")
-	}
-	if *c != "" {
-		return errors.New(`it is given twice; join the conditions with "and"`)
-	}
-	*c = condition(text)
-	return nil
 }
 
 func deviceList(e *env) *cobra.Command {
@@ -88,6 +61,7 @@ func deviceList(e *env) *cobra.Command {
 		if disabled || enabled {
 			q.Disabled = strconv.FormatBool(disabled)
 		}
+		e.warnOfKeys(ctx, r, q.Where)
 		if count {
 			filter.Disabled = q.Disabled
 			return e.printDeviceCount(ctx, r, *filter, q.State)

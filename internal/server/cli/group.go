@@ -26,6 +26,7 @@ func groupCreate(e *env) *cobra.Command {
 	whereFlag(c, &in.Where, "keep the devices that meet this condition in the group")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in.ID = a[0]
+		e.warnOfKeys(ctx, r, in.Where)
 		g, err := r.api().CreateGroup(ctx, r.org, in)
 		if err == nil && g.State == records.GroupFilling {
 			g, err = e.awaitFilled(ctx, r, g.ID)

@@ -88,6 +88,9 @@ func jobCreate(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := checkKeys(ctx, r, in.Filter.Where); err != nil {
+			return err
+		}
 		return answerOf(r.apiWith(fields).CreateDeviceJob(ctx, r.org, in)).print(e, func(j client.DeviceJob) error {
 			e.note("To see its progress: keepmq job show %s", j.ID)
 			return e.printJob(j)

@@ -54,6 +54,9 @@ func rolloutStart(e *env) *cobra.Command {
 	f.BoolVar(&p.Confirm, "confirm", false, "wait for each device's consent, through hawkBit's confirmationBase")
 	f.BoolVar(&dryRun, "dry-run", false, "show what it would do, and start nothing")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		if err := checkKeys(ctx, r, p.Where); err != nil {
+			return err
+		}
 		p.Artifact = strings.Join(a, "@")
 		if !p.All && p.Type == "" && p.Where == "" && len(p.Groups)+len(p.Devices) == 0 {
 			return usage(c, "choose the devices with --group, --type, --where, --device or --all")

@@ -24,6 +24,9 @@ import (
 type Filter struct {
 	Cleared bool     // cleared alarms too
 	Sources []string // only those of these devices, as TYPE:ID or ID, or topics; none: all
+	Rule    string   // only those of this rule
+	// Chosen, unless it is nil, tells the sources whose alarms are wanted. It must not use the database.
+	Chosen func(source string) bool
 
 	id string
 }
@@ -91,6 +94,9 @@ func (l listing) query(after position, limit int) (string, []any) {
 	default:
 		cleared, raised = "cleared_at", "raised_at"
 	}
+	if l.Rule != "" {
+		q.And("rule || '' = %s", l.Rule)
+	}
 	if after.cleared == 0 {
 		q.Where = append(q.Where, cleared+" = 0")
 	} else {
@@ -112,7 +118,7 @@ func (l listing) find(ctx context.Context, tx *store.Tx, after position, limit i
 				return err
 			}
 			seen++
-			if len(ids) < limit && l.within.Has(source) {
+			if len(ids) < limit && l.within.Has(source) && (l.Chosen == nil || l.Chosen(source)) {
 				ids = append(ids, after.id)
 			}
 			return nil
@@ -171,6 +177,9 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, f Filte
 	}
 	if slices.ContainsFunc(f.Sources, func(source string) bool { return !safetext.IsLine(source, 200) }) {
 		return nil, "", errs.E(errs.Invalid, "the device must be one line of at most 200 characters")
+	}
+	if !safetext.IsLine(f.Rule, 200) {
+		return nil, "", errs.E(errs.Invalid, "the rule must be one line of at most 200 characters")
 	}
 	l := listing{Filter: f, org: org, reach: reach}
 	if l.within, err = s.Devices.Matcher(ctx, reach, selector.Selector{}); err != nil {

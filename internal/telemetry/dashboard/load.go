@@ -73,7 +73,6 @@ type loader struct {
 	fleets    map[PanelSource]*fleetChannel
 	plotUntil time.Time // see plotTime
 	queries   int
-	alarms    *alarmList // once they are read
 }
 
 // Load reads every panel for a period.

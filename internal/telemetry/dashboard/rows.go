@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	maxAlarms      = 1000 // that a dashboard reads, newest first
+	maxAlarms      = 1000 // that a panel counts
 	maxPanelAlarms = 50
 )
 
@@ -34,25 +34,6 @@ type Row struct {
 	source history.Source
 }
 
-// An alarmList is the open alarms that a viewer may see.
-type alarmList struct {
-	all    []alarm.Alarm
-	more   bool
-	denied bool
-}
-
-func (l *loader) openAlarms(ctx context.Context) (*alarmList, error) {
-	if l.alarms != nil {
-		return l.alarms, nil
-	}
-	all, next, err := l.s.Alarms.List(ctx, l.caller.actor, l.caller.org, alarm.Filter{}, iam.Page{Limit: maxAlarms})
-	if err != nil && errs.CodeOf(err) != errs.Denied {
-		return nil, err
-	}
-	l.alarms = &alarmList{all: all, more: next != "", denied: err != nil}
-	return l.alarms, nil
-}
-
 // orAll returns the panel's sources or, without any, one for all devices.
 func (c *Content) orAll() []PanelSource {
 	if len(c.Sources) == 0 {
@@ -62,39 +43,36 @@ func (c *Content) orAll() []PanelSource {
 }
 
 func (l *loader) fillAlarms(ctx context.Context, c *Content) error {
-	open, err := l.openAlarms(ctx)
+	isChosen, err := l.alarmSources(ctx, c)
 	if err != nil {
 		return err
 	}
-	if open.denied {
+	chosen, next, err := l.s.Alarms.List(ctx, l.caller.actor, l.caller.org, alarm.Filter{Chosen: isChosen}, iam.Page{Limit: maxAlarms})
+	switch {
+	case errs.CodeOf(err) == errs.Denied:
 		c.note("alarms need the permission alert:read")
-	}
-	if open.more {
-		c.note("this covers only the newest %d alarms", maxAlarms)
-	}
-	chosen, err := l.alarmsOf(ctx, c, open.all)
-	if err != nil {
+	case err != nil:
 		return err
-	}
-	if len(chosen) > maxPanelAlarms {
+	case next != "":
+		c.note("these are the newest %d of more than %d alarms", maxPanelAlarms, maxAlarms)
+	case len(chosen) > maxPanelAlarms:
 		c.note("these are the newest %d of %d alarms", maxPanelAlarms, len(chosen))
-		chosen = chosen[:maxPanelAlarms]
 	}
+	chosen = chosen[:min(len(chosen), maxPanelAlarms)]
 	c.Alarms, err = l.s.Alarms.Details(ctx, l.caller.actor, l.caller.org, chosen...)
 	return err
 }
 
-// alarmsOf returns those of all that are about a panel's devices.
-func (l *loader) alarmsOf(ctx context.Context, c *Content, all []alarm.Alarm) ([]alarm.Alarm, error) {
-	chosen := map[string]bool{}
+// alarmSources returns a function that reports whether a panel shows the alarms of a source.
+func (l *loader) alarmSources(ctx context.Context, c *Content) (func(string) bool, error) {
+	named := map[string]bool{}
+	var others []func(string) bool
 	for _, source := range c.orAll() {
 		if !source.namesDevices() && l.Definition.Type == "" && l.caller.group == "" {
-			return all, nil
+			return func(string) bool { return true }, nil
 		}
 		if source.Type != "" && source.Group == "" && source.Where == "" && l.caller.group == "" { // however many devices the type has
-			for _, a := range all {
-				chosen[a.Source] = chosen[a.Source] || strings.HasPrefix(a.Source, source.Type+":")
-			}
+			others = append(others, func(name string) bool { return strings.HasPrefix(name, source.Type+":") })
 			continue
 		}
 		found, err := l.firstSources(ctx, c, source)
@@ -102,7 +80,7 @@ func (l *loader) alarmsOf(ctx context.Context, c *Content, all []alarm.Alarm) ([
 			return nil, err
 		}
 		for _, s := range found {
-			chosen[s.Name] = true
+			named[s.Name] = true
 		}
 		if len(found) <= MaxDevices {
 			continue
@@ -111,11 +89,11 @@ func (l *loader) alarmsOf(ctx context.Context, c *Content, all []alarm.Alarm) ([
 		if err != nil {
 			return nil, err
 		}
-		for _, a := range all {
-			chosen[a.Source] = chosen[a.Source] || fleet.Has(a.Source)
-		}
+		others = append(others, fleet.Has)
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(a alarm.Alarm) bool { return !chosen[a.Source] }), nil
+	return func(name string) bool {
+		return named[name] || slices.ContainsFunc(others, func(has func(string) bool) bool { return has(name) })
+	}, nil
 }
 
 // fillRows makes a row of each device of the panel's sources, and a column of each channel that they name.
