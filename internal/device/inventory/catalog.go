@@ -137,3 +137,10 @@ func (c *catalog) choose(p *page, alarms nameset.Set, refusals []refusal.Refusal
 	chosen.counts.MoreRefused = refusal.Crowded(refusals) && chosen.counts.Refused > 0 && chosen.counts.Offline > 0
 	return chosen
 }
+
+// size returns about how many devices there are.
+func (c *catalog) size() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.index.blocks) * blockSize
+}

@@ -124,7 +124,7 @@ func (s *Service) choose(ctx context.Context, a iam.Actor, org auth.OrgID, q Que
 		case <-ctx.Done():
 			return choice{}, outage.Wrap(ctx.Err())
 		}
-		p.values = newValues()
+		p.values = newValues(c.size())
 		if err := s.Latest(ctx, a, org, p.channel, p.values.add); err != nil {
 			return choice{}, err
 		}

@@ -27,8 +27,8 @@ type values struct {
 	texts   map[uint64]string
 }
 
-func newValues() *values {
-	return &values{seed: maphash.MakeSeed(), numbers: map[uint64]float64{}, texts: map[uint64]string{}}
+func newValues(devices int) *values {
+	return &values{seed: maphash.MakeSeed(), numbers: make(map[uint64]float64, devices), texts: map[uint64]string{}}
 }
 
 func (v *values) add(device string, value Value) {

@@ -62,20 +62,20 @@ func TestSlowListsHoldUpNoOtherOrganisation(t *testing.T) {
 func TestOutsideResponderBounded(t *testing.T) {
 	var s statuses
 	for i := range askedAtOnce {
-		if _, first, err := s.enter(statusKey{"aaaaaa", "1", big.NewInt(int64(i)).String()}, &certStatus{}); !first || err != nil {
+		if _, first, err := s.enter(statusKey{"aaaaaa", "1", big.NewInt(int64(i)).String()}, 1000, &certStatus{}); !first || err != nil {
 			t.Fatalf("%d: %v, %v", i, first, err)
 		}
 	}
-	_, _, err := s.enter(statusKey{"aaaaaa", "1", "x"}, &certStatus{})
+	_, _, err := s.enter(statusKey{"aaaaaa", "1", "x"}, 1000, &certStatus{})
 	wantCode(t, err, errs.Unavailable)
-	if _, first, err := s.enter(statusKey{"aaaaaa", "1", "1"}, &certStatus{}); first || err != nil {
+	if _, first, err := s.enter(statusKey{"aaaaaa", "1", "1"}, 1000, &certStatus{}); first || err != nil {
 		t.Errorf("the same again: %v, %v", first, err)
 	}
-	if _, _, err = s.enter(statusKey{"bbbbbb", "2", "x"}, &certStatus{}); err != nil {
+	if _, _, err = s.enter(statusKey{"bbbbbb", "2", "x"}, 1000, &certStatus{}); err != nil {
 		t.Errorf("another organisation: %v", err)
 	}
 	s.leave("aaaaaa")
-	if _, _, err = s.enter(statusKey{"aaaaaa", "1", "x"}, &certStatus{}); err != nil {
+	if _, _, err = s.enter(statusKey{"aaaaaa", "1", "x"}, 1000, &certStatus{}); err != nil {
 		t.Errorf("when one has left: %v", err)
 	}
 }
