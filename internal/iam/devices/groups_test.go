@@ -28,7 +28,7 @@ func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
 const (
 	org     auth.OrgID = "ours00"
-	inNorth            = `type = "t" and metadata.region = "north"`
+	inNorth string     = `type = "t" and metadata.region = "north"`
 )
 
 var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}

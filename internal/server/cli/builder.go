@@ -16,12 +16,11 @@ type op = *client.Client
 
 // The shapes of operations on an organisation's resources.
 type (
-	listOp[L any]       = func(api op, ctx context.Context, org string) (L, error)
-	pagedOp[Q, L any]   = func(api op, ctx context.Context, org string, query Q) (L, error)
-	createOp[In, T any] = func(api op, ctx context.Context, org string, in In) (T, error)
-	showOp[T any]       = func(api op, ctx context.Context, org, name string) (T, error)
-	setOp[In, T any]    = func(api op, ctx context.Context, org, name string, in In) (T, error)
-	actionOp            = func(api op, ctx context.Context, org, name string) error
+	listOp[L any]     = func(api op, ctx context.Context, org string) (L, error)
+	pagedOp[Q, L any] = func(api op, ctx context.Context, org string, query Q) (L, error)
+	showOp[T any]     = func(api op, ctx context.Context, org, name string) (T, error)
+	setOp[In, T any]  = func(api op, ctx context.Context, org, name string, in In) (T, error)
+	actionOp          = func(api op, ctx context.Context, org, name string) error
 )
 
 // pageQuery is satisfied by the queries that choose a page and nothing else.
@@ -96,15 +95,6 @@ func showCommand[T any](e *env, use, short string, get showOp[T], print func(T) 
 	c := newCommand(use, short, args(1, 1))
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		return answerOf(get(r.api(), ctx, r.org, a[0])).print(e, print)
-	})
-}
-
-// createCommand sends in, to whose fields the caller binds flags. Its argument goes into the field name.
-func createCommand[In, T any](e *env, use, short string, create createOp[In, T], in *In, name *string, print func(T) error) *cobra.Command {
-	c := newCommand(use, short, args(1, 1))
-	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
-		*name = a[0]
-		return answerOf(create(r.api(), ctx, r.org, *in)).print(e, print)
 	})
 }
 

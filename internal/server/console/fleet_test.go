@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -178,7 +179,8 @@ func TestValueColumns(t *testing.T) {
 	next := f.opens(t, "/devices?sort=-value:celsius").matches(`href="([^"]+)" rel="next"`)
 	f.opens(t, next[0]).listsDevices(t, "x45 x46 x47 x48 x49")
 	f.sensors(t, ids[50:]...)
-	f.opens(t, "/devices?sort=-value:celsius").says(t, "Sorted by name: at most 1,000 devices")
+	f.reads(t, "x999", "celsius", 99.0) // the last of 1,005 by name
+	f.opens(t, "/devices?sort=-value:celsius").listsDevices(t, "x999 sensor-1 warm cold odd mute "+strings.Join(slices.Sorted(slices.Values(ids))[:44], " "))
 }
 
 // The text that a rule looks for is shown to those who may see the reading.

@@ -69,7 +69,8 @@ func (s *Service) AcknowledgeAll(ctx context.Context, a iam.Actor, org auth.OrgI
 			return total, sources[len(sources)-1], nil // never a device beyond the caller's reach
 		}
 	}
-	if reach.All() != nil || !x.Devices.IsZero() {
+	everyDevice := reach.All() == nil && x.Devices.IsZero()
+	if !everyDevice {
 		return total, "", nil
 	}
 	return total, "", s.acknowledgeStorm(ctx, a, org, x.Rule)
