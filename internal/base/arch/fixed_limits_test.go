@@ -35,7 +35,7 @@ var fixedLimits = map[string]string{
 	"Declared commands":                        "device/command: maxDeclared MaxDeclaration",
 	"Desired values":                           "device/desired/document: MaxBytes maxValues maxDepth maxKey",
 	"Named shadows":                            "device/desired: maxShadows maxShadowName",
-	"Groups":                                   "iam/records: MaxGroups MaxGroupsOf iam/selector: MaxLength",
+	"Groups":                                   "iam/records: MaxConditionGroups MaxGroupsOf iam/selector: MaxLength",
 	"Refusals that are remembered":             "mqtt/refusal: maxPerOrg",
 	"Changes of its state":                     "device/desired: writesPerSecond writeBurst",
 	"Messages about its state":                 "device/desired: readsPerSecond readBurst",

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 const (
@@ -51,11 +52,12 @@ func (s *Service) Lagging(ctx context.Context, a iam.Actor, org auth.OrgID, f Fi
 	}
 	cursor := func(d records.DeviceName) string { return iam.Cursor("lagging", d.Type, d.ID) }
 	last := records.DeviceName{Type: position[0], ID: position[1]}
-	for range maxScanned / scanBatch {
+	for scanned := 0; scanned < maxScanned; {
 		var candidates []records.DeviceName
 		var found []Lagging
+		var read records.DeviceRange
 		err := s.view(ctx, org, func(tx *session) (err error) {
-			candidates, err = tx.mayLag(ctx, visible, f, last)
+			candidates, read, err = tx.mayLag(ctx, visible, f, last)
 			if err != nil {
 				return err
 			}
@@ -70,11 +72,12 @@ func (s *Service) Lagging(ctx context.Context, a iam.Actor, org auth.OrgID, f Fi
 			return nil, "", err
 		}
 		all = append(all, found...)
-		if len(all) > size || len(candidates) < scanBatch {
+		if len(all) > size || read.IsFinal() {
 			all, next = iam.Cut(all, size, func(l Lagging) string { return cursor(l.Device) })
 			return all, next, nil
 		}
-		last = candidates[len(candidates)-1]
+		scanned += len(candidates)
+		last = read.Last
 	}
 	return all, cursor(last), nil
 }
@@ -98,12 +101,26 @@ func (s *Service) checkFilter(ctx context.Context, org auth.OrgID, visible scope
 }
 
 // mayLag returns the next devices that lagged at their last change, or whose defaults have changed since.
-func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, after records.DeviceName) ([]records.DeviceName, error) {
-	q := iam.Statement{Args: []any{tx.org, after.Type, after.ID}}
-	where := `d.org = $1 AND (d.type, d.id) > ($2, $3)
+// It also returns the range that it has looked at.
+func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, after records.DeviceName) ([]records.DeviceName, records.DeviceRange, error) {
+	const hasState = `SELECT EXISTS (SELECT 1 FROM state_document WHERE org = $1)
+		OR EXISTS (SELECT 1 FROM state_type_default WHERE org = $1) OR EXISTS (SELECT 1 FROM state_group_default WHERE org = $1)`
+	inUse, err := store.Value[bool](ctx, tx.Tx, hasState, tx.org)
+	if err != nil || !inUse {
+		return nil, records.DeviceRange{}, err
+	}
+	if f.Type != "" && after.Type != f.Type {
+		after = records.DeviceName{Type: f.Type}
+	}
+	read, err := records.RangeAfter(ctx, tx.Tx, tx.org, after)
+	if err != nil {
+		return nil, read, err
+	}
+	q := iam.Statement{Args: []any{tx.org}}
+	where := `d.org = $1 AND ` + read.Where(&q) + `
 		AND (s.version IS NULL AND (t.body IS NOT NULL OR ` + groupVersion + ` > 0) OR NOT s.caught_up OR s.type_version <> ` + typeVersion + `)`
 	if f.Type != "" {
-		where += ` AND d.type = ` + q.Arg(f.Type)
+		where += ` AND d.type || '' = ` + q.Arg(f.Type) // an expression, so that the index is used for the range
 	}
 	if typ, id, ok := records.GatewayOf(tx.org, f.Group); ok {
 		gateway := `(` + q.Arg(typ) + `, ` + q.Arg(id) + `)`
@@ -117,7 +134,13 @@ func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, after re
 		where += ` AND (` + reached + `)`
 	}
 	query := `SELECT d.type, d.id` + records.FromAllDevices + joinVersions + `WHERE ` + where + ` ORDER BY d.type, d.id LIMIT ` + q.Arg(scanBatch)
-	return records.ReadNames(ctx, tx.Tx, query, q.Args...)
+	names, err := records.ReadNames(ctx, tx.Tx, query, q.Args...)
+	if len(names) == scanBatch {
+		read.Last = names[scanBatch-1]
+	} else if f.Type != "" && read.Last.Type != f.Type {
+		read.Last = records.DeviceName{}
+	}
+	return names, read, err
 }
 
 // matching returns those of the names that meet a condition, in their order.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -202,5 +203,25 @@ func TestPermissions(t *testing.T) {
 	f.must(err)
 	if _, err := f.Get(ctx, key(other.ID, "manager"), f.pump("7")); err == nil {
 		t.Error("a key of another organisation reads the state")
+	}
+}
+
+// The devices are read in ranges. Those without a lagging device do not end the list.
+func TestLaggingAmongMany(t *testing.T) {
+	f := start(t, nil)
+	var many []devices.NewDevice
+	for i := range 510 {
+		many = append(many, devices.NewDevice{Device: records.Device{Type: "pump", ID: fmt.Sprintf("%04d", i)}, NoSCRAM: true})
+	}
+	_, err := f.registry.Devices.CreateDevices(t.Context(), f.admin, f.org, many)
+	f.must(err)
+	for _, id := range []string{"0499", "0500", "7"} {
+		_, err := f.Set(t.Context(), f.admin, f.pump(id), f.patch(`{"a":1}`))
+		f.must(err)
+	}
+	for _, filter := range []Filter{{}, {Type: "pump"}} {
+		if got := f.lagging(f.admin, filter, 10); got != "0499[a] 0500[a] 7[a]" {
+			t.Errorf("%v: got %q", filter, got)
+		}
 	}
 }

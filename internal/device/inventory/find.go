@@ -133,7 +133,16 @@ func (s *Service) choose(ctx context.Context, a iam.Actor, org auth.OrgID, q Que
 	if err != nil {
 		return choice{}, outage.Wrap(err)
 	}
-	return c.choose(p, alarms, s.Refusals.List(string(org))), nil
+	refusals := s.Refusals.List(string(org))
+	if p.by == ByChannel {
+		if p.after == nil && p.values.indexBest(p.descending, p.size) {
+			if chosen := c.choose(p, alarms, refusals); chosen.endsWithNumber() {
+				return chosen, nil
+			}
+		}
+		p.values.indexAll()
+	}
+	return c.choose(p, alarms, refusals), nil
 }
 
 // newSelection checks the caller and the filter, and gathers what the summaries do not have.

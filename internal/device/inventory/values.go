@@ -2,6 +2,8 @@ package inventory
 
 import (
 	"hash/maphash"
+	"math/rand/v2"
+	"slices"
 	"strings"
 )
 
@@ -23,12 +25,18 @@ const (
 // of the time and memory that the names would.
 type values struct {
 	seed    maphash.Seed
-	numbers map[uint64]float64
+	all     []hashedNumber
+	numbers map[uint64]float64 // those of all that are indexed
 	texts   map[uint64]string
 }
 
+type hashedNumber struct {
+	hash   uint64
+	number float64
+}
+
 func newValues(devices int) *values {
-	return &values{seed: maphash.MakeSeed(), numbers: make(map[uint64]float64, devices), texts: map[uint64]string{}}
+	return &values{seed: maphash.MakeSeed(), all: make([]hashedNumber, 0, devices), texts: map[uint64]string{}}
 }
 
 func (v *values) add(device string, value Value) {
@@ -37,7 +45,49 @@ func (v *values) add(device string, value Value) {
 		v.texts[hash] = strings.Clone(prefix(value.Text, maxFirmware))
 		return
 	}
-	v.numbers[hash] = value.Number
+	v.all = append(v.all, hashedNumber{hash, value.Number})
+}
+
+// indexAll makes fill know every number.
+func (v *values) indexAll() {
+	v.numbers = make(map[uint64]float64, len(v.all))
+	for _, n := range v.all {
+		v.numbers[n.hash] = n.number
+	}
+}
+
+// indexBest makes fill know only the numbers up to a limit that about one in a hundred meets. A map of
+// those stays in the processor's cache. It returns false if they are too few to fill a page.
+func (v *values) indexBest(descending bool, pageSize int) bool {
+	const share, samples = 100, 1000
+	if len(v.all) < 2*share*pageSize {
+		return false
+	}
+	sign := 1.0
+	if descending {
+		sign = -1
+	}
+	sample := make([]float64, samples)
+	for i := range sample {
+		sample[i] = sign * v.all[rand.IntN(len(v.all))].number //nolint:gosec // it affects only the speed
+	}
+	slices.Sort(sample)
+	v.numbers = map[uint64]float64{}
+	for _, n := range v.all {
+		if sign*n.number <= sample[samples/share] {
+			v.numbers[n.hash] = n.number
+		}
+	}
+	return len(v.numbers) >= pageSize
+}
+
+// endsWithNumber reports whether the page is full of numbers, so that no device beyond the limit of indexBest belongs on it.
+func (c choice) endsWithNumber() bool {
+	if c.next == "" {
+		return false
+	}
+	last := c.values[c.names[len(c.names)-1]]
+	return last != nil && !last.IsText
 }
 
 // fill gives a key the reading of a device.

@@ -137,3 +137,17 @@ func TestLastSeenThroughAnotherClient(t *testing.T) {
 	}
 	w.expect(Query{Sort: "-last_seen"}, "b a c")
 }
+
+// The first page of a large fleet looks only at the best readings, unless those are of other devices.
+func TestSortByChannelAmongManyReadings(t *testing.T) {
+	w := newWorld(t)
+	w.create(named("a b c d e")...)
+	w.latest = map[string]Value{"t:b": {Number: 5000}, "t:c": {Number: 6000}, "t:d": {Text: "off", IsText: true}, "t:e": {Number: 1000}}
+	for i := range 2000 {
+		w.latest[fmt.Sprint("other:", i)] = Value{Number: float64(i)}
+	}
+	for limit := 1; limit <= 5; limit++ {
+		w.expect(Query{Sort: "-channel:kw", Page: iam.Page{Limit: limit}}, "c b e d a")
+		w.expect(Query{Sort: "channel:kw", Page: iam.Page{Limit: limit}}, "e b c d a")
+	}
+}

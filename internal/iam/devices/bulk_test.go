@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
@@ -48,5 +50,26 @@ func TestImportNoticesADeletedDevice(t *testing.T) {
 	f.must(err)
 	if lineages.Of("t:b").Last().Reused == 0 {
 		t.Error("the new device would get the history of the deleted one")
+	}
+}
+
+func TestComplianceCoversEveryRangeOfDevices(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	var ids []string
+	for i := range 510 {
+		ids = append(ids, fmt.Sprintf("%04d", i))
+	}
+	f.create("north", ids...)
+	_, err := f.Networks.SetPolicies(t.Context(), root, org, networks.Policies{Default: networks.PolicyCertificate})
+	f.must(err)
+	counts, err := f.Networks.Compliance(t.Context(), root, org, networks.Policies{})
+	f.must(err)
+	first, next, err := f.Networks.NonCompliant(t.Context(), root, org, iam.Page{Limit: 500})
+	f.must(err)
+	rest, end, err := f.Networks.NonCompliant(t.Context(), root, org, iam.Page{Limit: 500, After: next})
+	f.must(err)
+	if counts[0].Without != 510 || len(first) != 500 || len(rest) != 10 || end != "" {
+		t.Errorf("counted %+v, and listed %d and %d devices", counts, len(first), len(rest))
 	}
 }

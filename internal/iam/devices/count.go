@@ -3,8 +3,10 @@ package devices
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -37,4 +39,34 @@ func (r *Service) MostAttached(ctx context.Context, org auth.OrgID) (int64, erro
 		WHERE d.org = g.org AND d.gateway_type = g.type AND d.gateway_id = g.id AND d.gateway_id <> '')), 0)
 		FROM device g WHERE g.org = $1 AND g.registers`
 	return store.Value[int64](iam.ForOrg(ctx, org), r.core, q, org)
+}
+
+const countGroups = `SELECT COUNT(*) FROM resource_group WHERE org = $1`
+
+// GroupsUsed returns an organisation's use of quota.OrgGroups. It checks no permission.
+func (r *Service) GroupsUsed(ctx context.Context, org auth.OrgID) (int64, error) {
+	return store.Value[int64](iam.ForOrg(ctx, org), r.core, countGroups, org)
+}
+
+// checkGroupRoom checks that the organisation of g may have one more such group.
+func checkGroupRoom(ctx context.Context, tx *store.Tx, g records.Group, limit int64) error {
+	all, err := store.Value[int64](ctx, tx, countGroups, g.Org)
+	if err != nil {
+		return errs.While("count groups", err)
+	}
+	if all >= limit {
+		return errs.E(errs.Exhausted, "an organisation may have %d groups; delete one, or raise the limit org.groups", limit)
+	}
+	if g.Where == "" {
+		return nil
+	}
+	following, err := store.Value[int64](ctx, tx, countGroups+` AND condition <> ''`, g.Org)
+	if err != nil {
+		return errs.While("count groups", err)
+	}
+	if following >= records.MaxConditionGroups {
+		return errs.E(errs.Exhausted, "where: an organisation may have %d groups with a condition; delete one, or add the devices by hand",
+			records.MaxConditionGroups)
+	}
+	return nil
 }

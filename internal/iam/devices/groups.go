@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -82,13 +83,17 @@ func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group)
 			return records.Group{}, err
 		}
 	}
+	limit, err := r.Limit(ctx, g.Org, quota.OrgGroups)
+	if err != nil {
+		return records.Group{}, err
+	}
 	g.Created = r.core.Now()
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: g.Org, Action: "group.create", Target: g.ID}
 		if _, err := records.ReadOrg(ctx, tx, g.Org); err != nil {
 			return e, err
 		}
-		if err := iam.CheckRoom(ctx, tx, g.Org, "resource_group", records.MaxGroups); err != nil {
+		if err := checkGroupRoom(ctx, tx, g, limit); err != nil {
 			return e, err
 		}
 		if old, err := records.ReadGroup(ctx, tx, g.Org, g.ID); err == nil && old.State == records.GroupDeleting {

@@ -243,3 +243,22 @@ func TestLargeGroupIsWrittenInBatches(t *testing.T) {
 	f.group("north", "")
 	f.expect("north")
 }
+
+func TestGroupsAreLimitedByASetting(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	_, err := f.Limits.SetOrgLimits(t.Context(), root, org, map[string]any{"org.groups": 1})
+	f.must(err)
+	f.group("north", inNorth)
+	_, err = f.Devices.CreateGroup(t.Context(), root, records.Group{Org: org, ID: "south"})
+	if errs.CodeOf(err) != errs.Exhausted || !strings.Contains(err.Error(), "org.groups") {
+		t.Fatalf("a group beyond the limit: %v", err)
+	}
+	_, err = f.Limits.SetOrgLimits(t.Context(), root, org, map[string]any{"org.groups": 2})
+	f.must(err)
+	f.group("south", "")
+	used, err := f.Devices.GroupsUsed(t.Context(), org)
+	if err != nil || used != 2 {
+		t.Errorf("%d groups are counted, want 2: %v", used, err)
+	}
+}

@@ -15,10 +15,10 @@ import (
 
 // Limits of resource groups.
 const (
-	MaxGroups      = 10_000 // of an organisation
-	MaxGroupChange = 2000   // devices that one request adds and removes
-	MaxGroupsOf    = 10     // of one member, API key or device; groups with a condition do not count for a device
-	maxGroupTags   = 20     // of one group
+	MaxConditionGroups = 1000 // of an organisation; each change of a device is tested against all
+	MaxGroupChange     = 2000 // devices that one request adds and removes
+	MaxGroupsOf        = 10   // of one member, API key or device; groups with a condition do not count for a device
+	maxGroupTags       = 20   // of one group
 )
 
 // A Group is a resource group: devices that rights can be limited to.

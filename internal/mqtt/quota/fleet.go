@@ -3,7 +3,7 @@ package quota
 import "fmt"
 
 // perDevice is what each registered device counts towards the defaults that grow with the fleet.
-var perDevice = map[Limit]int64{OrgHistoryChannels: 50, OrgStateBytes: 4 * kib, OrgThings: 1, OrgOCSPCertificates: 2}
+var perDevice = map[Limit]int64{OrgHistoryChannels: 50, OrgStateBytes: 4 * kib, OrgThings: 1, OrgOCSPCertificates: 2, OrgGroups: 1}
 
 // NearPercent is the share of a limit from which its owner is warned.
 const NearPercent = 80
@@ -51,7 +51,7 @@ func grown(l Limit, value int64) Limits {
 // fleetLimits are those that a growing fleet approaches. OrgHistoryBytes has an alert of its own.
 var fleetLimits = [...]Limit{
 	OrgConnections, OrgSessions, OrgSubscriptions, OrgRetained, OrgRetainedBytes,
-	OrgHistoryChannels, OrgStateBytes, OrgThings, OrgOCSPCertificates, OrgGatewayDevices,
+	OrgHistoryChannels, OrgStateBytes, OrgThings, OrgOCSPCertificates, OrgGatewayDevices, OrgGroups,
 }
 
 // Near returns the limits on a fleet of which NearPercent or more is used.

@@ -57,6 +57,7 @@ const (
 	OrgThings
 	OrgOCSPCertificates
 	OrgGatewayDevices
+	OrgGroups
 
 	count
 )
@@ -185,6 +186,9 @@ var table = [count]struct {
 	OrgGatewayDevices: {"org.gateway_devices", 300, 1, 100_000,
 		"attached devices up to which one gateway may register more",
 		"the gateway's message for a new device is refused"},
+	OrgGroups: {"org.groups", 10_000, 1, 100_000_000,
+		"groups of devices",
+		"a new one is refused"},
 }
 
 // All returns all limits, in the order of the table.

@@ -2,8 +2,10 @@ package console
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -16,6 +18,7 @@ const (
 	alarmsPerPage = 50
 	// maxDeviceAlarms bounds the alarms on the page of a device.
 	maxDeviceAlarms = 100
+	acknowledgeTime = 15 * time.Second
 	// alarmPages starts the path of one alarm, to which notifications link.
 	alarmPages = "/alarms/"
 )
@@ -31,6 +34,8 @@ type alarmsPage struct {
 	Alarms []alarm.Detail
 	Pages  pager
 	Rules  []alarm.Rule
+
+	Unfinished alarm.Acknowledgement // fills in the form, to go on with it
 }
 
 func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor, p alarmsPage) (err error) {
@@ -83,7 +88,7 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 			back = pageOf("/alarms", org.ID, "after", after, "done", "saved")
 		}
 	case "acknowledge-all":
-		err = s.acknowledgeAlarms(r, actor, org.ID)
+		return s.acknowledgeAlarms(w, r, actor, org.ID)
 	case "delete":
 		back, err = pageOf("/alarms", org.ID, "done", "deleted"), s.alarms.Delete(ctx, actor, org.ID, r.PostFormValue("rule"))
 	default:
@@ -99,15 +104,28 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 	return redirect(w, r, back)
 }
 
-func (s *server) acknowledgeAlarms(r *http.Request, actor iam.Actor, org auth.OrgID) (err error) {
+// acknowledgeAlarms acknowledges as many alarms of a rule as one request has time for, and says how far it came.
+func (s *server) acknowledgeAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor, org auth.OrgID) error {
 	chosen := selector.Selector{Type: r.PostFormValue("only_type"), Group: r.PostFormValue("only_group"), Where: r.PostFormValue("only_where")}
 	x := alarm.Acknowledgement{Rule: r.PostFormValue("rule"), Devices: chosen, Comment: r.PostFormValue("comment")}
-	for {
-		_, x.After, err = s.alarms.AcknowledgeAll(r.Context(), actor, org, x)
-		if err != nil || x.After == "" {
-			return err
+	var total int64
+	for began := time.Now(); time.Since(began) < acknowledgeTime; {
+		count, next, err := s.alarms.AcknowledgeAll(r.Context(), actor, org, x)
+		if err != nil {
+			return showRefusal(w, r, actor, err, s.showAlarms, alarmsPage{})
+		}
+		total += count
+		x.After = next
+		if next == "" {
+			break
 		}
 	}
+	p := alarmsPage{said: said{Done: fmt.Sprintf("Alarms acknowledged: %d.", total)}}
+	if x.After != "" {
+		p.Done += " There was no time for the rest; choose Acknowledge all again."
+		p.Unfinished = x
+	}
+	return s.showAlarms(w, r, actor, p)
 }
 
 // alarmDetails explains alarms. They are shown even if the history cannot be read.

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -180,7 +179,7 @@ func TestValueColumns(t *testing.T) {
 	f.opens(t, next[0]).listsDevices(t, "x45 x46 x47 x48 x49")
 	f.sensors(t, ids[50:]...)
 	f.reads(t, "x999", "celsius", 99.0) // the last of 1,005 by name
-	f.opens(t, "/devices?sort=-value:celsius").listsDevices(t, "x999 sensor-1 warm cold odd mute "+strings.Join(slices.Sorted(slices.Values(ids))[:44], " "))
+	f.opens(t, "/devices?sort=-value:celsius").listsDevices(t, "x999 sensor-1 warm cold odd mute "+strings.Join(ids[:44], " "))
 }
 
 // The text that a rule looks for is shown to those who may see the reading.
@@ -324,4 +323,22 @@ func TestPagesWhileDevicesAreRead(t *testing.T) {
 		f.opens(t, page).says(t, waiting).says(t, `hx-trigger="every 1s"`).omits(t, "No devices yet")
 		f.opens(t, page).says(t, "10,001")
 	}
+}
+
+func TestAcknowledgeAllAlarmsOfARule(t *testing.T) {
+	f := start(t)
+	f.signIn(t)
+	f.withReading(t)
+	f.sensors(t, "a", "b", "c")
+	for _, id := range []string{"a", "b", "c"} {
+		f.reads(t, id, "door", "ajar")
+	}
+	_, err := f.alarms.Create(t.Context(), f.admin, f.first.Org.ID, alarm.Rule{Name: "Door", Channel: "door", Equals: "ajar"})
+	must(t, err)
+	form := url.Values{"org": {string(f.first.Org.ID)}, "do": {"acknowledge-all"}, "rule": {"Door"}, "only_where": {`id =`}}
+	f.post(t, "/alarms", form).omits(t, "Alarms acknowledged")
+	form.Set("only_where", `id = "a"`)
+	f.post(t, "/alarms", form).is(t, http.StatusOK).says(t, "Alarms acknowledged: 1.")
+	form.Del("only_where")
+	f.post(t, "/alarms", form).is(t, http.StatusOK).says(t, "Alarms acknowledged: 2.").omits(t, "no time for the rest")
 }

@@ -54,6 +54,7 @@ func (n *Node) usage(ctx context.Context, org auth.OrgID, typ string) (map[quota
 		quota.OrgStateBytes:     n.services.Desired.Bytes,
 		quota.OrgThings:         n.twin.CountThings,
 		quota.OrgGatewayDevices: n.registry.Devices.MostAttached,
+		quota.OrgGroups:         n.registry.Devices.GroupsUsed,
 	} {
 		used[limit], err = count(ctx, org)
 		if err != nil {

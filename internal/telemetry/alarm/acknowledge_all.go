@@ -19,6 +19,9 @@ import (
 // acknowledgeFor is how long one call of AcknowledgeAll works, so that no request times out.
 const acknowledgeFor = 5 * time.Second
 
+const activeAfter = `SELECT source FROM alarm WHERE org = $1 AND rule = $2 AND cleared_at = 0 AND state = 'active' AND source > $3
+	ORDER BY source LIMIT $4`
+
 // An Acknowledgement is for all active alarms of a rule, on some or all devices.
 type Acknowledgement struct {
 	Rule    string
@@ -48,7 +51,7 @@ func (s *Service) AcknowledgeAll(ctx context.Context, a iam.Actor, org auth.OrgI
 		if err != nil {
 			return total, "", err
 		}
-		sources, err := store.Column[string](ctx, s.DB, firingAfter, org, x.Rule, x.After, s.batch)
+		sources, err := store.Column[string](ctx, s.DB, activeAfter, org, x.Rule, x.After, s.batch)
 		if err != nil {
 			return total, "", err
 		}
