@@ -51,13 +51,13 @@ func (s *Service) Lagging(ctx context.Context, a iam.Actor, org auth.OrgID, f Fi
 		return nil, "", err
 	}
 	cursor := func(d records.DeviceName) string { return iam.Cursor("lagging", d.Type, d.ID) }
-	last := records.DeviceName{Type: position[0], ID: position[1]}
+	previous := records.DeviceRange{Last: records.DeviceName{Type: position[0], ID: position[1]}}
 	for scanned := 0; scanned < maxScanned; {
 		var candidates []records.DeviceName
 		var found []Lagging
 		var read records.DeviceRange
 		err := s.view(ctx, org, func(tx *session) (err error) {
-			candidates, read, err = tx.mayLag(ctx, visible, f, last)
+			candidates, read, err = tx.mayLag(ctx, visible, f, previous)
 			if err != nil {
 				return err
 			}
@@ -77,9 +77,9 @@ func (s *Service) Lagging(ctx context.Context, a iam.Actor, org auth.OrgID, f Fi
 			return all, next, nil
 		}
 		scanned += len(candidates)
-		last = read.Last
+		previous = read
 	}
-	return all, cursor(last), nil
+	return all, cursor(previous.Last), nil
 }
 
 // checkFilter refuses a misspelt name, whose empty list would say that all is well.
@@ -102,17 +102,17 @@ func (s *Service) checkFilter(ctx context.Context, org auth.OrgID, visible scope
 
 // mayLag returns the next devices that lagged at their last change, or whose defaults have changed since.
 // It also returns the range that it has looked at.
-func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, after records.DeviceName) ([]records.DeviceName, records.DeviceRange, error) {
+func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, previous records.DeviceRange) ([]records.DeviceName, records.DeviceRange, error) {
 	const hasState = `SELECT EXISTS (SELECT 1 FROM state_document WHERE org = $1)
 		OR EXISTS (SELECT 1 FROM state_type_default WHERE org = $1) OR EXISTS (SELECT 1 FROM state_group_default WHERE org = $1)`
 	inUse, err := store.Value[bool](ctx, tx.Tx, hasState, tx.org)
 	if err != nil || !inUse {
 		return nil, records.DeviceRange{}, err
 	}
-	if f.Type != "" && after.Type != f.Type {
-		after = records.DeviceName{Type: f.Type}
+	if f.Type != "" && previous.Last.Type != f.Type {
+		previous.Last = records.DeviceName{Type: f.Type}
 	}
-	read, err := records.RangeAfter(ctx, tx.Tx, tx.org, after)
+	read, err := previous.Next(ctx, tx.Tx, tx.org)
 	if err != nil {
 		return nil, read, err
 	}

@@ -4,7 +4,7 @@
 // from three places. So the package keeps a summary of each device in memory, about 130
 // bytes, in blocks. A search skips the blocks that cannot have its words, and a repeated query
 // skips those that have not changed. The summaries of an organisation are read on
-// first use. After that, the registry and presence name the devices that change, and only
+// first use, or at the start if it is large. After that, the registry and presence name the devices that change, and only
 // those are read again: a query sees every change that was committed before it.
 //
 // The summaries only select devices. What a caller gets is read from the registry, with
@@ -102,6 +102,15 @@ func (s *Service) catalog(org auth.OrgID) *catalog {
 
 // Run keeps the summaries current until ctx ends, so that a query has little to catch up on.
 func (s *Service) Run(ctx context.Context) {
+	// Reading a large fleet takes seconds, which its first page should not wait for.
+	const q = `SELECT o.id FROM org o WHERE (SELECT 1 FROM device d WHERE d.org = o.id LIMIT 1 OFFSET $1) = 1`
+	large, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, q, 5*s.batch)
+	if err != nil && ctx.Err() == nil {
+		s.Log.Error("could not find the large fleets; each is read on first use", "err", err)
+	}
+	for _, org := range large {
+		s.catalog(org)
+	}
 	background.Every(ctx, refreshEvery, func() {
 		for org, c := range s.dropUnused() {
 			if err := c.update(ctx); err != nil && ctx.Err() == nil {

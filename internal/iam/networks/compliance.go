@@ -54,39 +54,16 @@ func (r *Service) Compliance(ctx context.Context, a iam.Actor, org auth.OrgID, p
 		if c.Devices == 0 || !asksForCertificate(c.Policy) {
 			continue
 		}
-		err := r.eachWithoutCertificate(ctx, org, records.DeviceName{Type: c.Type}, func(some []records.DeviceName) bool {
-			c.Without += int64(len(some))
-			return true
+		err := r.eachWithoutCertificate(ctx, org, records.DeviceName{Type: c.Type}, func(from string, q iam.Statement) (bool, error) {
+			without, err := store.Value[int64](ctx, r.core, `SELECT COUNT(*)`+from, q.Args...)
+			c.Without += without
+			return true, err
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
 	return all, nil
-}
-
-// eachWithoutCertificate calls more with the devices that follow one within its type and have no good certificate,
-// some at a time, until it returns false.
-func (r *Service) eachWithoutCertificate(ctx context.Context, org auth.OrgID, after records.DeviceName, more func([]records.DeviceName) bool) error {
-	for {
-		var read records.DeviceRange
-		some, err := store.Read(ctx, r.core, func(tx *store.Tx) (_ []records.DeviceName, err error) {
-			read, err = records.RangeAfter(ctx, tx, org, after)
-			if err != nil {
-				return nil, err
-			}
-			q := iam.Statement{Args: []any{org, r.core.Now().UnixMicro(), after.Type, after.ID}}
-			query := `SELECT d.type, d.id FROM device d WHERE d.org = $1 AND d.type = $3 AND d.id > $4 AND NOT ` + hasCertificate
-			if read.Last.Type == after.Type {
-				query += ` AND d.id <= ` + q.Arg(read.Last.ID)
-			}
-			return records.ReadNames(ctx, tx, query+` ORDER BY d.id`, q.Args...)
-		})
-		if err != nil || !more(some) || read.Last.Type != after.Type {
-			return err
-		}
-		after = read.Last
-	}
 }
 
 // after returns the policy of a type if p were changed as change says.
@@ -143,9 +120,11 @@ func (r *Service) NonCompliant(ctx context.Context, a iam.Actor, org auth.OrgID,
 		if typ == key[0] {
 			after.ID = key[1]
 		}
-		err := r.eachWithoutCertificate(ctx, org, after, func(some []records.DeviceName) bool {
+		err := r.eachWithoutCertificate(ctx, org, after, func(from string, q iam.Statement) (bool, error) {
+			query := `SELECT d.type, d.id` + from + ` ORDER BY d.id LIMIT ` + q.Arg(size+1)
+			some, err := records.ReadNames(ctx, r.core, query, q.Args...)
 			all = append(all, some...)
-			return len(all) <= size
+			return len(all) <= size, err
 		})
 		if err != nil {
 			return nil, "", err
@@ -156,4 +135,29 @@ func (r *Service) NonCompliant(ctx context.Context, a iam.Actor, org auth.OrgID,
 	}
 	all, next := iam.Cut(all, size, func(d records.DeviceName) string { return iam.Cursor("noncompliant", d.Type, d.ID) })
 	return all, next, nil
+}
+
+// A rangeQuery completes and runs a query from its FROM on. It reports whether the next range is wanted.
+type rangeQuery func(from string, q iam.Statement) (more bool, err error)
+
+// eachWithoutCertificate runs a query on the devices that follow one within its type and have no good certificate, range by range.
+func (r *Service) eachWithoutCertificate(ctx context.Context, org auth.OrgID, after records.DeviceName, run rangeQuery) error {
+	previous := records.DeviceRange{Last: after}
+	for previous.Last.Type == after.Type {
+		next, err := store.Read(ctx, r.core, func(tx *store.Tx) (records.DeviceRange, error) { return previous.Next(ctx, tx, org) })
+		if err != nil {
+			return err
+		}
+		q := iam.Statement{Args: []any{org, r.core.Now().UnixMicro(), after.Type, next.After.ID}}
+		from := ` FROM device d WHERE d.org = $1 AND d.type = $3 AND d.id > $4 AND NOT ` + hasCertificate
+		if next.Last.Type == after.Type {
+			from += ` AND d.id <= ` + q.Arg(next.Last.ID)
+		}
+		more, err := run(from, q)
+		if err != nil || !more {
+			return err
+		}
+		previous = next
+	}
+	return nil
 }

@@ -8,24 +8,29 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// rangeSize is how many devices a DeviceRange has at most.
-const rangeSize = 500
+// How many devices a DeviceRange has. The first is small, because it often fills a page.
+const (
+	firstRange = 500
+	maxRange   = 16_000
+)
 
 // A DeviceRange is consecutive devices of an organisation, by type and ID. A query that may have to look at the whole
 // fleet takes a transaction for each range, so that a revocation never waits long for a connection to the database.
 type DeviceRange struct {
 	After DeviceName
 	Last  DeviceName // zero: up to the last device
+	size  int
 }
 
-// RangeAfter returns the range that follows a device or, with the zero name, the first one.
-func RangeAfter(ctx context.Context, tx *store.Tx, org auth.OrgID, after DeviceName) (DeviceRange, error) {
+// Next returns the range that follows r.Last. For the zero range, that is the first.
+func (r DeviceRange) Next(ctx context.Context, tx *store.Tx, org auth.OrgID) (DeviceRange, error) {
+	next := DeviceRange{After: r.Last, size: min(max(firstRange, 2*r.size), maxRange)}
 	const q = `SELECT type, id FROM device WHERE org = $1 AND (type, id) > ($2, $3) ORDER BY type, id LIMIT 1 OFFSET $4`
-	last, err := ReadNames(ctx, tx, q, org, after.Type, after.ID, rangeSize-1)
-	if err != nil || len(last) == 0 {
-		return DeviceRange{After: after}, err
+	last, err := ReadNames(ctx, tx, q, org, r.Last.Type, r.Last.ID, next.size-1)
+	if len(last) > 0 {
+		next.Last = last[0]
 	}
-	return DeviceRange{After: after, Last: last[0]}, nil
+	return next, err
 }
 
 // IsFinal reports whether no range follows.
