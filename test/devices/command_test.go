@@ -121,3 +121,39 @@ func TestBroadcastOutlastsACrash(t *testing.T) {
 	d.NextCommand(d.AwaitingCommands(), "reboot")
 	d.Typed("command broadcast list", "1 expired")
 }
+
+// With a full disk, a group with a condition and a broadcast to it are each either refused or kept.
+func TestGroupsAndBroadcastsOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	data := desk.RAMDisk(t, 400)
+	d := desk.New(t, data)
+	d.Org, d.Welcome = d.Server.Org, d.Server.Welcome
+	var groups, commands []string
+	createBoth := func(name string) {
+		if d.API.Do(http.MethodPost, "/orgs/"+d.Org+"/groups", keepmq.NewGroup{ID: name, Where: `type = "sensor"`}, nil) == nil {
+			groups = append(groups, name)
+		}
+		large := keepmq.NewCommand{Group: "first", Name: name, Payload: `"` + strings.Repeat("x", 60_000) + `"`}
+		if d.API.Do(http.MethodPost, "/orgs/"+d.Org+"/command-broadcasts", large, nil) == nil {
+			commands = append(commands, name)
+		}
+	}
+	createBoth("first")
+	if len(commands) == 0 {
+		t.Fatal("the broadcast was refused before the disk was full")
+	}
+	free := desk.Fill(t, filepath.Dir(data)+"/.", 0)
+	for i := range 10 {
+		createBoth(fmt.Sprint("full-", i))
+	}
+	d.Server.Kill()
+	free()
+	d.Start()
+	for _, name := range groups {
+		d.Typed("device list --group "+name, "sensor-1")
+	}
+	device := d.AwaitingCommands()
+	for _, name := range commands {
+		device.Write(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: d.NextCommand(device, name).PacketID})
+	}
+}
