@@ -100,7 +100,7 @@ func (p panel) Origin() string {
 
 // DevicePage returns the address of a source's page, or "" if the viewer has none.
 func (p panel) DevicePage(row dashboard.Row) string {
-	if !p.Board.Links || row.Name == row.Source {
+	if !p.Board.Links || !row.IsDevice() {
 		return ""
 	}
 	typ, id, _ := strings.Cut(row.Source, ":")

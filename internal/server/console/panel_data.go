@@ -19,6 +19,8 @@ type plotData struct {
 	Min        *float64              `json:"min"`
 	Max        *float64              `json:"max"`
 	Thresholds []dashboard.Threshold `json:"thresholds"`
+	// Unit is that of the thresholds; nil if no line has it.
+	Unit *string `json:"unit"`
 }
 
 // A plotLine has columns of one length. A null is a gap.
@@ -38,15 +40,18 @@ func (p panel) Plot() (string, error) {
 	data := plotData{Lines: []plotLine{}, Min: p.Min, Max: p.Max, Thresholds: p.Thresholds}
 	for _, line := range p.Lines {
 		x := plotLine{Name: line.Name, Unit: line.Display.Unit, Decimals: line.Display.Decimals, MaxGap: line.MaxGap}
+		if !line.OtherUnit {
+			data.Unit = &line.Display.Unit
+		}
 		add := func(at int64, mean, lowest, highest *float64) {
 			x.Times, x.Values = append(x.Times, max(at, p.Board.From)), append(x.Values, mean)
-			if len(p.Lines) <= maxBands {
+			if len(p.Lines) <= maxBands || line.Peaks { // a step may have a peak on both sides
 				x.Lowest, x.Highest = append(x.Lowest, lowest), append(x.Highest, highest)
 			}
 		}
 		for i, point := range line.Points {
 			if i > 0 && point.Time-line.Points[i-1].Time > line.MaxGap {
-				add(line.Points[i-1].Time+p.Board.Step, nil, nil, nil)
+				add(line.Points[i-1].Time+line.Step, nil, nil, nil)
 			}
 			add(point.Time, finite(point.Mean()), finite(point.Min), finite(point.Max))
 		}
@@ -88,6 +93,9 @@ func (p panel) Markers() (string, error) {
 			}
 			lines = []string{d.Info.Description, m.State}
 		}
+		if note := p.placeNote(row); note != "" {
+			lines = append(lines, note)
+		}
 		for j, v := range row.Values {
 			if v.Last != nil {
 				lines = append(lines, p.Columns[j]+": "+v.Display.Text(*v.Last))
@@ -101,4 +109,17 @@ func (p panel) Markers() (string, error) {
 	}
 	text, err := json.Marshal(markers)
 	return string(text), err
+}
+
+// placeNote says where a marker's position is from, unless it is current.
+func (p panel) placeNote(row dashboard.Row) string {
+	switch {
+	case row.NoFix && row.PlacedAt.IsZero():
+		return "No fix; this is its stored location"
+	case row.NoFix:
+		return "No fix; it was here " + p.Ago(row.PlacedAt)
+	case !row.PlacedAt.IsZero() && p.now.Sub(row.PlacedAt) > freshFor:
+		return "It was here " + p.Ago(row.PlacedAt)
+	}
+	return ""
 }

@@ -60,6 +60,15 @@ func (p panel) scale(lines ...dashboard.Line) scale {
 	return s
 }
 
+// inUnitOf returns the panel with only the lines and thresholds that a line can be compared with.
+func (p panel) inUnitOf(line dashboard.Line) panel {
+	p.Lines = slices.DeleteFunc(slices.Clone(p.Lines), func(other dashboard.Line) bool { return other.Display.Unit != line.Display.Unit })
+	if line.OtherUnit {
+		p.Thresholds = nil
+	}
+	return p
+}
+
 // roundUp returns the next round number at or above v, which must not be negative.
 func roundUp(v float64) float64 {
 	if v == 0 {
@@ -89,8 +98,8 @@ type gauge struct {
 
 // Gauge returns the geometry of a line's gauge.
 func (p panel) Gauge(line dashboard.Line) gauge {
-	sameUnit := slices.DeleteFunc(slices.Clone(p.Lines), func(other dashboard.Line) bool { return other.Display.Unit != line.Display.Unit })
-	s := p.scale(sameUnit...)
+	p = p.inUnitOf(line)
+	s := p.scale(p.Lines...)
 	plain := line.Display
 	plain.Decimals = nil
 	g := gauge{Low: plain.Number(s.low), High: plain.Number(s.high)}
@@ -111,10 +120,11 @@ func (p panel) Gauge(line dashboard.Line) gauge {
 
 // Bars returns the bar of each line. They start at 0 if the scale has it.
 func (p panel) Bars() []segment {
-	s := p.scale(p.Lines...)
 	bars := make([]segment, len(p.Lines))
 	for i, line := range p.Lines {
 		if line.Last != nil && line.Last.Count > 0 {
+			alike := p.inUnitOf(line)
+			s := alike.scale(alike.Lines...)
 			zero, end := s.percent(0), s.percent(line.Last.Mean())
 			bars[i] = segment{min(zero, end), math.Abs(end - zero), line.Level}
 		}

@@ -20,8 +20,8 @@ const automaticChannels = 12
 
 // The names of channels that tell where a device is.
 var (
-	latitudeNames  = []string{"latitude", "lat", "location.latitude", "location.lat", "gps.lat"}
-	longitudeNames = []string{"longitude", "lon", "lng", "location.longitude", "location.lon", "location.lng", "gps.lon", "gps.lng"}
+	latitudeNames  = []string{"latitude", "lat", "location.latitude", "location.lat", "gps.lat", "Latitude"}
+	longitudeNames = []string{"longitude", "lon", "lng", "location.longitude", "location.lon", "location.lng", "gps.lon", "gps.lng", "Longitude"}
 )
 
 // panelsForChannels returns panels for the chosen device: a value for each channel, a plot for

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -21,8 +20,9 @@ var combineWords = map[string]string{Mean: "Average", Sum: "Sum", Min: "Lowest",
 
 // A total combines one point of each device.
 type total struct {
-	count                int
-	sum, lowest, highest float64
+	count                     int
+	sum, lowest, highest      float64
+	sumOfLowest, sumOfHighest float64
 }
 
 func (t *total) add(p *tsdb.Point) {
@@ -31,6 +31,8 @@ func (t *total) add(p *tsdb.Point) {
 	}
 	t.count++
 	t.sum += p.Mean()
+	t.sumOfLowest += p.Min
+	t.sumOfHighest += p.Max
 	t.lowest, t.highest = min(t.lowest, p.Min), max(t.highest, p.Max)
 }
 
@@ -59,23 +61,32 @@ type summary struct {
 	devices, silent int       // that have the channel
 	first           tsdb.Name // by source
 	oldest, newest  int64
-	top, bottom     []tsdb.Latest // the best first
+	top, bottom     []tsdb.Latest   // the best first
+	ownUnits        map[string]bool // that the devices with numbers have
 }
 
 // summarise reads a fleet once or, if that shows that some devices are silent, again without those.
-func summarise(ctx context.Context, fleet history.Fleet, channel string) (*summary, error) {
-	s, err := summariseSince(ctx, fleet, channel, 0)
+func (f *fleetChannel) summarise(ctx context.Context) (*summary, error) {
+	s, err := f.summariseSince(ctx, 0)
 	since := s.newest - staleAfter.Milliseconds()
 	if err != nil || s.oldest >= since {
 		return s, err
 	}
-	return summariseSince(ctx, fleet, channel, since)
+	return f.summariseSince(ctx, since)
 }
 
-func summariseSince(ctx context.Context, fleet history.Fleet, channel string, since int64) (*summary, error) {
-	s := &summary{oldest: math.MaxInt64}
-	err := fleet.Latest(ctx, channel, func(some []tsdb.Latest) error {
+func (f *fleetChannel) summariseSince(ctx context.Context, since int64) (*summary, error) {
+	s := &summary{oldest: math.MaxInt64, ownUnits: map[string]bool{}}
+	err := f.fleet.Latest(ctx, f.channel, func(some []tsdb.Latest) error {
+		if err := f.units.Add(ctx, some); err != nil {
+			return err
+		}
 		for i := range some {
+			own := f.units.Of(some[i].Source)
+			if some[i].Last.Text == "" {
+				s.ownUnits[own] = true
+			}
+			convert(&some[i].Last, f.conversion(own))
 			s.add(&some[i], since)
 		}
 		return nil

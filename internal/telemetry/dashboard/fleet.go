@@ -1,6 +1,11 @@
 package dashboard
 
 import (
+	"maps"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/unit"
+
 	"cmp"
 	"context"
 	"time"
@@ -21,10 +26,14 @@ const (
 // A fleetChannel is one channel of all devices of a source.
 type fleetChannel struct {
 	*summary
-	fleet   history.Fleet
-	isLarge bool            // the source has more than MaxDevices
-	past    *combinedSeries // once it is read
-	guessed bool            // some of past is estimated
+	fleet     history.Fleet
+	channel   string
+	units     *history.ChannelUnits
+	target    string                   // the unit that its numbers are converted to; "": they are as they were stored
+	converted map[string]*fleetChannel // the same devices, by target
+	isLarge   bool                     // the source has more than MaxDevices
+	past      *combinedSeries          // once it is read
+	guessed   bool                     // some of past is estimated
 }
 
 // fleetChannelOf reads the latest values of a source, of which found has the first devices. Panels share the result.
@@ -37,12 +46,54 @@ func (l *loader) fleetChannelOf(ctx context.Context, source PanelSource, found [
 	if err != nil {
 		return nil, err
 	}
-	latest, err := summarise(ctx, fleet, source.Channel)
+	f := &fleetChannel{fleet: fleet, channel: source.Channel, converted: map[string]*fleetChannel{}, isLarge: len(found) > MaxDevices}
+	f.units, err = l.caller.reader.UnitsOf(ctx, source.Channel)
 	if err != nil {
 		return nil, err
 	}
-	l.fleets[source] = &fleetChannel{summary: latest, fleet: fleet, isLarge: len(found) > MaxDevices}
-	return l.fleets[source], nil
+	f.summary, err = f.summarise(ctx)
+	if err != nil {
+		return nil, err
+	}
+	l.fleets[source] = f
+	return f, nil
+}
+
+func (f *fleetChannel) conversion(own string) (c unit.Conversion) {
+	if f.target != "" {
+		c, _ = unit.Between(own, f.target)
+	}
+	return c
+}
+
+// inOneUnit returns f with all numbers in the unit that a panel shows them in. If they do not convert, it notes that and returns nil.
+func (f *fleetChannel) inOneUnit(ctx context.Context, c *Content, units *unitChoice) (*fleetChannel, error) {
+	first := f.units.Of(f.first.Source)
+	target := units.target(f.channel, first)
+	changes := false
+	for _, own := range slices.Sorted(maps.Keys(f.ownUnits)) {
+		conversion, ok := unit.Between(cmp.Or(own, c.Unit), target)
+		if !ok {
+			c.note("%s is %s on some devices and %s on others, which cannot be combined; set the unit on their types, or choose one type",
+				reading.QuoteChannel(f.channel), inUnit(first), inUnit(own))
+			return nil, nil
+		}
+		changes = changes || conversion.Changes()
+	}
+	if !changes {
+		return f, nil
+	}
+	if known, ok := f.converted[target]; ok {
+		return known, nil
+	}
+	converted := &fleetChannel{fleet: f.fleet, channel: f.channel, units: f.units, target: target, isLarge: f.isLarge}
+	latest, err := converted.summarise(ctx)
+	if err != nil {
+		return nil, err
+	}
+	converted.summary = latest
+	f.converted[target] = converted
+	return converted, nil
 }
 
 func (l *loader) fleetOf(ctx context.Context, source PanelSource, found []history.Source) (history.Fleet, error) {
@@ -53,7 +104,7 @@ func (l *loader) fleetOf(ctx context.Context, source PanelSource, found []histor
 }
 
 // combinedLines returns one line for all devices of a source, or those of the devices that it ranks first.
-func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSource) ([]Line, error) {
+func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSource, units *unitChoice) ([]Line, error) {
 	found, err := l.firstSources(ctx, c, source)
 	if err != nil || len(found) == 0 {
 		return nil, err
@@ -66,6 +117,12 @@ func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSour
 	if f.devices == 0 || !ok {
 		c.note("no readings of %s yet", reading.QuoteChannel(source.Channel))
 		return nil, nil
+	}
+	if source.Combine != Count {
+		f, err = f.inOneUnit(ctx, c, units)
+		if f == nil {
+			return nil, err
+		}
 	}
 	if !source.Ranks() {
 		origin := combineWords[source.Combine] + " of " + f.coverage()
@@ -81,7 +138,9 @@ func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSour
 	var lines []Line
 	for _, r := range ranked[:min(len(ranked), cmp.Or(source.Limit, defaultRanked))] {
 		if channel, ok := f.fleet.Channel(r.Name); ok {
-			l.latest[r.Name] = &r.Last // the value by which it was ranked
+			if f.target == "" {
+				l.latest[r.Name] = &r.Last // the value by which it was ranked
+			}
 			origin := r.Source
 			if l.caller.reader.Table.IsDevice(origin) {
 				origin = deviceName(origin).ID
@@ -101,7 +160,11 @@ func (l *loader) fillCombinedPast(ctx context.Context, c *Content, line *Line) e
 	}
 	var missing int
 	line.Points, missing = f.past.result(line.combine, f.devices)
-	line.MaxGap = maxGap(line.Points, f.past.step)
+	line.Step = f.past.step
+	line.MaxGap = maxGap(line.Points, line.Step)
+	if c.Kind == KindSeries && !line.OtherUnit && f.past.mayHideBreach(c.Panel, line.combine) {
+		c.notePast("%s may have passed a threshold between its points; zoom in to see", line.Label())
+	}
 	if missing > 0 && line.combine == Sum && c.Kind == KindSeries {
 		c.notePast("at times the sum lacks up to %d of %d devices, which were silent", missing, f.devices)
 	}
@@ -130,9 +193,11 @@ func (l *loader) readPast(ctx context.Context, c *Content, line *Line) error {
 	r := tsdb.Range{Channel: line.channel.Channel, From: p.From.UnixMilli(), To: p.To.UnixMilli(), Grid: grid, Limit: history.MaxPoints}
 	past := newCombinedSeries(p, step)
 	var aligned []tsdb.Point
-	err := f.fleet.Scan(limited, r, func(_ tsdb.Name, points []tsdb.Point) error {
+	err := f.fleet.Scan(limited, r, func(name tsdb.Name, points []tsdb.Point) error {
+		conversion := f.conversion(f.units.Of(name.Source))
 		aligned = append(aligned[:0], points...)
 		for i := range aligned {
+			convert(&aligned[i], conversion)
 			aligned[i].Time -= aligned[i].Time % step
 			f.guessed = f.guessed || aligned[i].Estimated
 		}

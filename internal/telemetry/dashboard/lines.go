@@ -1,6 +1,8 @@
 package dashboard
 
 import (
+	"github.com/keepmq/keepmq/internal/base/unit"
+
 	"cmp"
 	"context"
 	"slices"
@@ -15,6 +17,10 @@ type Value struct {
 	Display history.Display
 	Last    *tsdb.Point // nil: there is none
 	Level   string      // by the panel's thresholds
+	// OtherUnit says that it cannot be converted to the unit of the panel's first value, so the thresholds do not apply.
+	OtherUnit bool
+
+	conversion unit.Conversion // from the channel's unit
 }
 
 // A Line is one channel in a panel: of one device, or of several combined.
@@ -25,8 +31,10 @@ type Line struct {
 	Origin string // the device's ID, or what was combined, as in "Average of 12"
 
 	Points []tsdb.Point // averages of the period's steps
+	Step   int64        // the milliseconds that a point covers
 	MaxGap int64        // points that are more milliseconds apart have no readings between them
 	States []State      // of a timeline
+	Peaks  bool         // some Points have the extreme of their step as their mean; see showBreaches
 
 	label       string // of the panel's source
 	ofMany      bool   // the source stands for all devices of a kind, however few they are
@@ -39,48 +47,50 @@ type Line struct {
 // Label returns what the line measures, whatever its device.
 func (l Line) Label() string { return cmp.Or(l.label, l.Display.Label) }
 
-// value returns a reading as a panel shows it.
-func (p Panel) value(display history.Display, last *tsdb.Point) Value {
-	display.Unit = cmp.Or(p.Unit, display.Unit)
-	display.Decimals = cmp.Or(p.Decimals, display.Decimals)
-	v := Value{Display: display, Last: last}
-	if last != nil && last.Count > 0 {
-		v.Level = p.Level(last.Mean())
-	}
-	return v
-}
-
 func (l *loader) fillLines(ctx context.Context, c *Content) error {
+	units := newUnitChoice(c.Panel)
+	limit, found := kinds[c.Kind].maxLines, 0
 	for _, source := range c.Sources {
-		lines, err := l.linesOf(ctx, c, source)
+		lines, err := l.linesOf(ctx, c, source, units)
 		if err != nil {
+			return err
+		}
+		found += len(lines)
+		lines = lines[:min(len(lines), limit-len(c.Lines))]
+		if err := l.fillValues(ctx, c, lines, units); err != nil {
 			return err
 		}
 		c.Lines = append(c.Lines, lines...)
 	}
-	if limit := kinds[c.Kind].maxLines; len(c.Lines) > limit {
-		c.note("this shows %d of %d channels; choose fewer devices, or a table", limit, len(c.Lines))
-		c.Lines = c.Lines[:limit]
+	if found > limit {
+		c.note("this shows %d of %d channels; choose fewer devices, or a table", limit, found)
 	}
-	first := make([]history.Channel, len(c.Lines))
-	for i, line := range c.Lines {
-		first[i] = line.channel
+	tellTypesApart(c.Lines, func(line *Line) (*string, string) { return &line.Origin, line.Source })
+	nameLines(c.Lines)
+	c.noteUndrawable()
+	return nil
+}
+
+// fillValues reads the latest and the past values of one source's lines.
+func (l *loader) fillValues(ctx context.Context, c *Content, lines []Line, units *unitChoice) error {
+	channels := make([]history.Channel, len(lines))
+	for i, line := range lines {
+		channels[i] = line.channel
 	}
-	displays, err := l.caller.reader.Displays(ctx, first...)
+	displays, err := l.caller.reader.Displays(ctx, channels...)
 	if err != nil {
 		return err
 	}
-	for i := range c.Lines {
-		line := &c.Lines[i]
-		if err := l.fillLast(ctx, c, line, displays[first[i].Name]); err != nil {
+	for i := range lines {
+		line := &lines[i]
+		if err := l.fillLast(ctx, line, displays[line.channel.Name], units); err != nil {
 			return err
 		}
+		units.noteOtherUnit(c, line.Value)
 		if err := l.fillPast(ctx, c, line); err != nil {
 			return err
 		}
 	}
-	nameLines(c.Lines)
-	c.noteUndrawable()
 	return nil
 }
 
@@ -104,9 +114,9 @@ func (c *Content) noteUndrawable() {
 }
 
 // linesOf returns a line for each device of a source that has the channel, or one for all of them.
-func (l *loader) linesOf(ctx context.Context, c *Content, source PanelSource) ([]Line, error) {
+func (l *loader) linesOf(ctx context.Context, c *Content, source PanelSource, units *unitChoice) ([]Line, error) {
 	if source.Combine != "" {
-		return l.combinedLines(ctx, c, source)
+		return l.combinedLines(ctx, c, source, units)
 	}
 	found, err := l.sources(ctx, c, source)
 	if err != nil {
@@ -129,17 +139,17 @@ func (l *loader) linesOf(ctx context.Context, c *Content, source PanelSource) ([
 	return lines, nil
 }
 
-func (l *loader) fillLast(ctx context.Context, c *Content, line *Line, display history.Display) error {
+func (l *loader) fillLast(ctx context.Context, line *Line, display history.Display, units *unitChoice) error {
+	line.lastOfSteps = display.Kind() == reading.KindCounter || display.Kind() == reading.KindState
 	f := line.combined
-	if f != nil {
-		display.States = nil // a sum of open doors is no door's state
-	}
-	kind := c.value(display, nil).Display.Kind()
-	line.lastOfSteps = kind == reading.KindCounter || kind == reading.KindState
 	if f == nil {
 		last, err := l.last(ctx, line.channel)
-		line.Value = c.value(display, last)
+		line.Value = units.value(line.channel.Channel, display, last)
 		return err
+	}
+	display.States = nil // a sum of open doors is no door's state
+	if f.target != "" && f.target != display.Unit {
+		display.Unit, display.Decimals = f.target, nil
 	}
 	if line.combine == Count {
 		display = history.Display{Label: display.Label}
@@ -148,7 +158,7 @@ func (l *loader) fillLast(ctx context.Context, c *Content, line *Line, display h
 	if f.count > 0 {
 		last = new(f.point(line.combine, f.newest))
 	}
-	line.Value = c.value(display, last)
+	line.Value = units.value(line.channel.Channel, display, last)
 	return nil
 }
 
@@ -164,8 +174,15 @@ func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) (err erro
 		return l.fillStates(ctx, c, line)
 	}
 	line.Points, err = l.points(ctx, c, line, line.channel)
-	line.MaxGap = maxGap(line.Points, l.period.Step().Milliseconds())
-	return err
+	if err != nil {
+		return err
+	}
+	for i := range line.Points {
+		convert(&line.Points[i], line.conversion)
+	}
+	line.Step = l.period.Step().Milliseconds()
+	line.MaxGap = maxGap(line.Points, line.Step)
+	return l.showBreaches(ctx, c, line)
 }
 
 // points returns a channel's average in each step. That of a state, or of a counter at its reset,

@@ -171,7 +171,7 @@ func TestPositions(t *testing.T) {
 		w.record(id, "lon", 0, degrees[1])
 	}
 	c := w.show(panelOf(KindMap, PanelSource{Type: "fridge"}))
-	w.equal([]any{len(c.Rows), c.Rows[0].Place.Latitude, c.Rows[1].Place.Latitude, len(c.Notes)}, "[2 53 1 1]")
+	w.equal([]any{len(c.Rows), c.Rows[0].Place.Latitude, c.Rows[1].Place.Latitude, len(c.Notes)}, "[2 53 1 2]")
 }
 
 func TestDashboardOfAType(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/inventory"
@@ -23,15 +24,23 @@ const (
 
 // A Row is a device in a table or on a map.
 type Row struct {
-	Source string // TYPE:ID, or a topic
-	Name   string
-	Device *inventory.Row // nil for a topic, or if the viewer may not see devices
-	Values []Value        // one for each column
-	Place  *mgmt.Place    // on a map
+	Source   string // TYPE:ID, or a topic
+	Name     string
+	Device   *inventory.Row // nil for a topic, or if the viewer may not see devices
+	Values   []Value        // one for each column
+	Place    *mgmt.Place    // on a map
+	PlacedAt time.Time      // when the device reported Place; zero for its stored location
+	NoFix    bool           // its latest position is not valid
 
 	Commands []string // that a commands panel offers
 
 	source history.Source
+}
+
+// IsDevice reports whether the row is of a device, and not of a topic.
+func (r *Row) IsDevice() bool {
+	_, ok := r.source.Device()
+	return ok
 }
 
 // orAll returns the panel's sources or, without any, one for all devices.
@@ -115,6 +124,7 @@ func (l *loader) fillRows(ctx context.Context, c *Content) error {
 			columns = append(columns, source)
 		}
 	}
+	tellTypesApart(c.Rows, func(row *Row) (*string, string) { return &row.Name, row.Source })
 	for i, column := range columns {
 		panel := c.Panel
 		if i > 0 { // a unit and thresholds suit one channel only
@@ -150,12 +160,15 @@ func (l *loader) fillColumn(ctx context.Context, c *Content, panel Panel, column
 	if err != nil {
 		return err
 	}
+	units := newUnitChoice(panel)
 	for i, channel := range channels {
 		last, err := l.last(ctx, channel)
 		if err != nil {
 			return err
 		}
-		rows[i].Values[len(c.Columns)] = panel.value(displays[channel.Name], last)
+		v := units.value(channel.Channel, displays[channel.Name], last)
+		units.noteOtherUnit(c, v)
+		rows[i].Values[len(c.Columns)] = v
 	}
 	label := column.Channel
 	if len(channels) > 0 {
@@ -194,48 +207,4 @@ func (l *loader) fillDevices(ctx context.Context, c *Content) error {
 		c.Rows[i].Device = bySource[c.Rows[i].Source]
 	}
 	return err
-}
-
-// fillPlaces gives each row the position in its readings or else its stored location, and drops those with neither.
-func (l *loader) fillPlaces(ctx context.Context, c *Content) error {
-	stored, err := l.s.Manage.Places(ctx, l.caller.actor, l.caller.org, c.deviceNames())
-	if err != nil && errs.CodeOf(err) != errs.Denied {
-		return err
-	}
-	for i := range c.Rows {
-		row := &c.Rows[i]
-		if row.Place, err = l.reportedPlace(ctx, row.source); err != nil {
-			return err
-		}
-		if place, ok := stored[deviceName(row.Source)]; ok && row.Place == nil {
-			row.Place = &place
-		}
-	}
-	devices := len(c.Rows)
-	c.Rows = slices.DeleteFunc(c.Rows, func(row Row) bool { return row.Place == nil })
-	if len(c.Rows) < devices {
-		c.note("%d of %d devices have no valid position; send the channels latitude and longitude, or set a location", devices-len(c.Rows), devices)
-	}
-	return nil
-}
-
-// reportedPlace returns the position in a source's latest readings, or nil. Receivers without a fix report 0, 0.
-func (l *loader) reportedPlace(ctx context.Context, source history.Source) (*mgmt.Place, error) {
-	var degrees [2]float64
-	for i, names := range [][]string{latitudeNames, longitudeNames} {
-		channel, ok, err := l.channelOf(ctx, source, names...)
-		if err != nil || !ok {
-			return nil, err
-		}
-		last, err := l.last(ctx, channel)
-		if err != nil || last == nil || last.Count == 0 {
-			return nil, err
-		}
-		degrees[i] = last.Mean()
-	}
-	place := mgmt.Place{Latitude: degrees[0], Longitude: degrees[1]}
-	if valid := place.Check() == nil; !valid || degrees == [2]float64{} {
-		return nil, nil
-	}
-	return &place, nil
 }

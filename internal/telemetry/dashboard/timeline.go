@@ -61,6 +61,9 @@ type timeline struct {
 
 func (l *loader) fillStates(ctx context.Context, c *Content, line *Line) error {
 	t := &timeline{panel: c.Panel, line: line, from: l.period.From.UnixMilli(), to: l.period.To.UnixMilli()}
+	if line.OtherUnit {
+		t.panel.Thresholds = nil
+	}
 	err := line.channel.Read(ctx, func(v tsdb.View) error {
 		before, err := readingsBefore(v, t.from)
 		if err != nil {
@@ -108,6 +111,7 @@ func readingsBefore(v tsdb.View, at int64) ([]tsdb.Point, error) {
 
 // add ends the previous reading's state, and starts that of p.
 func (t *timeline) add(p tsdb.Point) {
+	convert(&p, t.line.conversion)
 	t.closeAt(p.Time)
 	if t.previous == nil {
 		t.previous, t.state = new(p), t.stateOf(p)

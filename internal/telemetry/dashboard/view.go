@@ -226,3 +226,20 @@ func shortName(source history.Source) string {
 	}
 	return source.Name
 }
+
+// tellTypesApart replaces a device's ID by TYPE:ID where another type has a device with that ID.
+func tellTypesApart[T any](all []T, namesOf func(*T) (short *string, source string)) {
+	sourceOf, ambiguous := map[string]string{}, map[string]bool{}
+	for i := range all {
+		short, source := namesOf(&all[i])
+		if other, seen := sourceOf[*short]; seen && other != source {
+			ambiguous[*short] = true
+		}
+		sourceOf[*short] = source
+	}
+	for i := range all {
+		if short, source := namesOf(&all[i]); ambiguous[*short] && source != "" {
+			*short = source
+		}
+	}
+}

@@ -113,6 +113,16 @@ func readDisplays(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string)
 	return all, errs.While("read channel displays", err)
 }
 
+// displayOf returns what a type sets for a channel, which may be an item of a list.
+func displayOf(ofType map[string]Display, channel string) Display {
+	d := ofType[channel]
+	common := ofType[reading.WithoutBrackets(channel)]
+	if d.Meaning == nil && common.Meaning != nil {
+		d.Meaning, d.Unit = common.Meaning, cmp.Or(d.Unit, common.Unit)
+	}
+	return d
+}
+
 // declared returns what the types of the channels' devices set, with the unit that events
 // have named where the type sets none.
 func (r *Reader) declared(ctx context.Context, channels []Channel) (map[tsdb.Name]Display, error) {
@@ -129,11 +139,7 @@ func (r *Reader) declared(ctx context.Context, channels []Channel) (map[tsdb.Nam
 						return err
 					}
 				}
-				d = ofType[typ][c.Channel]
-				common := ofType[typ][reading.WithoutBrackets(c.Channel)]
-				if d.Meaning == nil && common.Meaning != nil {
-					d.Meaning, d.Unit = common.Meaning, cmp.Or(d.Unit, common.Unit)
-				}
+				d = displayOf(ofType[typ], c.Channel)
 			}
 			if d.Unit == "" && ofSource[c.Source] == nil {
 				if ofSource[c.Source], err = readUnits(ctx, tx, r.org, c.Source); err != nil {

@@ -89,7 +89,7 @@ function showValues(plot) {
   showTip(box.left + left, box.top + top, u.data[0][idx], rows);
 }
 
-// scalesOf gives each unit a scale. The first two have an axis, and the first has the panel's ends and thresholds.
+// scalesOf gives each unit a scale. The first two have an axis, and the panel's own has its ends and thresholds.
 function scalesOf(plot) {
   const units = [...new Set(plot.data.lines.map((line) => line.unit))];
   const style = { stroke: () => colour("--dim"), ticks: { show: false }, font: "11px Inter, system-ui", gap: 4 };
@@ -97,7 +97,7 @@ function scalesOf(plot) {
   const scales = { x: { range: () => [plot.period.from, plot.period.to] } };
   const axes = [{ ...style, grid: { show: false }, size: 24, space: 72, values: (_u, ticks, _axis, _space, step) => ticks.map((t) => tickLabel(t, step)) }];
   units.forEach((unit, i) => {
-    const { min, max, thresholds } = i === 0 ? plot.data : {};
+    const { min, max, thresholds } = unit === plot.data.unit ? plot.data : {};
     const limits = (thresholds ?? []).flatMap((t) => [t.above, t.below]).filter((v) => v != null);
     const range = (_, low, high) => {
       const padded = uPlot.rangeNum(Math.min(low ?? 0, ...limits), Math.max(high ?? 1, ...limits), 0.1, true);
@@ -135,13 +135,13 @@ function create(plot, area) {
   };
   plot.u?.destroy();
   plot.u = new uPlot({
-    width: area.clientWidth, height: area.clientHeight, ms: 1, padding: [8, 10, 0, 0], legend: { show: false },
+    width: area.clientWidth, height: area.clientHeight, ms: 1, padding: [8, 20, 0, 0], legend: { show: false },
     cursor: { y: false, sync: { key: "board" }, drag: { setScale: false }, points: { show: false } },
     ...scalesOf(plot), ...seriesOf(plot.data),
     hooks: {
       setSelect: [zoomIn],
       setCursor: [() => showValues(plot)],
-      draw: [(u) => drawThresholds(u, plot.data, `unit ${plot.data.lines[0].unit}`)],
+      draw: [(u) => plot.data.unit != null && drawThresholds(u, plot.data, `unit ${plot.data.unit}`)],
     },
   }, plot.columns, area);
   plot.u.over.addEventListener("mouseleave", hideTip);

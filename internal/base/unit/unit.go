@@ -1,0 +1,84 @@
+// Package unit converts numbers between the units of one quantity, such as W and kW.
+package unit
+
+import "math"
+
+// A definition says that a number in a unit is (number - zero) * size in its quantity's base unit.
+type definition struct {
+	quantity   string
+	size, zero float64
+}
+
+// sizes has the units of each quantity, with the spellings of SenML. Case matters: mW is not MW.
+// Units that mean different things, such as gal, t, C and F, are left out.
+var sizes = map[string]map[string]float64{
+	"power":           {"mW": 1e-3, "W": 1, "kW": 1e3, "KW": 1e3, "kw": 1e3, "MW": 1e6, "GW": 1e9},
+	"energy":          {"J": 1, "kJ": 1e3, "MJ": 1e6, "GJ": 1e9, "Wh": 3.6e3, "kWh": 3.6e6, "KWh": 3.6e6, "kwh": 3.6e6, "MWh": 3.6e9, "GWh": 3.6e12},
+	"apparent power":  {"VA": 1, "kVA": 1e3, "MVA": 1e6},
+	"reactive power":  {"var": 1, "kvar": 1e3, "Mvar": 1e6},
+	"reactive energy": {"varh": 1, "kvarh": 1e3},
+	"voltage":         {"mV": 1e-3, "V": 1, "kV": 1e3},
+	"current":         {"mA": 1e-3, "A": 1, "kA": 1e3},
+	"charge":          {"mAh": 1e-3, "Ah": 1},
+	"frequency":       {"Hz": 1, "kHz": 1e3, "MHz": 1e6},
+	"pressure":        {"Pa": 1, "hPa": 100, "kPa": 1e3, "MPa": 1e6, "mbar": 100, "bar": 1e5, "psi": 6894.757293168361},
+	"length":          {"mm": 1e-3, "cm": 1e-2, "m": 1, "km": 1e3, "in": 0.0254, "ft": 0.3048, "mi": 1609.344},
+	"speed":           {"km/h": 1, "m/s": 3.6, "mph": 1.609344, "kn": 1.852},
+	"volume":          {"ml": 1e-3, "mL": 1e-3, "l": 1, "L": 1, "m³": 1e3, "m3": 1e3},
+	"flow":            {"l/h": 1, "L/h": 1, "l/min": 60, "L/min": 60, "l/s": 3600, "L/s": 3600, "m³/h": 1e3, "m3/h": 1e3, "m3/s": 3.6e6},
+	"mass":            {"mg": 1e-3, "g": 1, "kg": 1e3, "lb": 453.59237},
+	"time":            {"ms": 1e-3, "s": 1, "min": 60, "h": 3600},
+	"data":            {"B": 1, "kB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30},
+	"concentration":   {"ppb": 1e-3, "ppm": 1},
+	"percentage":      {"%": 1, "%RH": 1, "%EL": 1},
+}
+
+var definitions = defineAll()
+
+func defineAll() map[string]definition {
+	celsius := definition{quantity: "temperature", size: 1}
+	fahrenheit := definition{quantity: "temperature", size: 5.0 / 9, zero: 32}
+	// K is left out, because it as often stands for a difference or for the colour of a lamp.
+	all := map[string]definition{"°C": celsius, "℃": celsius, "Cel": celsius, "degC": celsius, "°F": fahrenheit, "degF": fahrenheit}
+	for quantity, units := range sizes {
+		for name, size := range units {
+			all[name] = definition{quantity: quantity, size: size}
+		}
+	}
+	return all
+}
+
+// IsKnown reports whether a unit can be converted to others.
+func IsKnown(name string) bool { return definitions[name].quantity != "" }
+
+// A Conversion turns numbers in one unit into another. The zero value changes nothing.
+type Conversion struct{ from, to definition }
+
+// Between returns the conversion between two units, if they are the same or known units of one quantity.
+func Between(from, to string) (c Conversion, ok bool) {
+	if from == to {
+		return Conversion{}, true
+	}
+	c = Conversion{definitions[from], definitions[to]}
+	if c.from.quantity == "" || c.from.quantity != c.to.quantity {
+		return Conversion{}, false
+	}
+	return c, true
+}
+
+// Changes reports whether c changes numbers.
+func (c Conversion) Changes() bool { return c.from != c.to }
+
+// Apply converts a number. It keeps 14 digits, so that 46.4 °F does not exceed a limit of 8 °C by an error of rounding.
+func (c Conversion) Apply(v float64) float64 {
+	if !c.Changes() {
+		return v
+	}
+	v = (v-c.from.zero)*c.from.size/c.to.size + c.to.zero
+	size := math.Abs(v) + c.from.zero + c.to.zero
+	if size < 1e-8 || size >= 1e13 {
+		return v
+	}
+	shift := math.Pow10(13 - int(math.Floor(math.Log10(size))))
+	return math.Round(v*shift) / shift
+}

@@ -1,0 +1,37 @@
+package unit
+
+import "testing"
+
+func TestConversions(t *testing.T) {
+	for _, c := range []struct {
+		number float64
+		from   string
+		want   float64
+		to     string
+	}{
+		{900, "W", 0.9, "kW"},
+		{1.1, "kW", 1100, "W"},
+		{500, "mW", 5e-7, "MW"},
+		{1, "kWh", 3.6, "MJ"},
+		{46.4, "°F", 8, "°C"},
+		{32.18, "°F", 0.1, "Cel"},
+		{-40, "°C", -40, "°F"},
+		{50, "l/min", 3, "m³/h"},
+		{0, "bar", 0, "hPa"},
+		{7, "pallets", 7, "pallets"},
+	} {
+		there, ok := Between(c.from, c.to)
+		back, _ := Between(c.to, c.from)
+		if !ok || there.Apply(c.number) != c.want || back.Apply(c.want) != c.number {
+			t.Errorf("%v: got %v, and back %v", c, there.Apply(c.number), back.Apply(c.want))
+		}
+	}
+}
+
+func TestUnitsThatDoNotConvert(t *testing.T) {
+	for _, pair := range [][2]string{{"kW", "kWh"}, {"kW", "kVA"}, {"mw", "W"}, {"", "W"}, {"gal", "l"}, {"K", "°C"}, {"boxes", "pallets"}} {
+		if _, ok := Between(pair[0], pair[1]); ok {
+			t.Errorf("%q converts", pair)
+		}
+	}
+}
