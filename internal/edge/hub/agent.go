@@ -57,7 +57,6 @@ func (s *Service) Attach(ctx context.Context, c auth.Credentials, upgrade Upgrad
 	a.session = link.Multiplex(conn, true)
 	s.enter(a)
 	defer s.leave(a)
-	s.WakeFleets()
 	if s.Subscribed != nil {
 		s.Subscribed(a.ref.Principal, a.commandTopics()+"+/fmt/+")
 	}
@@ -100,6 +99,7 @@ func (s *Service) admit(d device) error {
 
 // enter makes a the link of its device, in place of an older one.
 func (s *Service) enter(a *agent) {
+	defer s.touch(a.device)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.agents[a.org] == nil {
@@ -115,6 +115,7 @@ func (s *Service) enter(a *agent) {
 }
 
 func (s *Service) leave(a *agent) {
+	defer s.touch(a.device)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.agents[a.org][a.device] == a {

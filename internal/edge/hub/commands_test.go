@@ -28,10 +28,11 @@ func (otherBrokers) SendDirect(context.Context, broker.Direct) (broker.Outcome, 
 // sendTo sends a command, while serve plays the agent of the gateway gw:1 in the organisation a.
 // It returns the outcome, and the reply that was stored.
 func sendTo(t *testing.T, org auth.OrgID, name string, expires time.Time, serve func(net.Conn)) (outcome broker.Outcome, reply string) {
-	s := New(Config{StoreReply: func(_ context.Context, _ auth.Principal, _ string, payload []byte) error {
+	s := &Service{agents: map[auth.OrgID]map[device]*agent{}}
+	s.StoreReply = func(_ context.Context, _ auth.Principal, _ string, payload []byte) error {
 		reply = string(payload)
 		return nil
-	}})
+	}
 	ours, theirs := net.Pipe()
 	who := auth.Principal{Org: "a", Kind: auth.Gateway, ID: "gw:1"}
 	a := &agent{device: deviceOf(who), ref: auth.Ref{Principal: who}, life: t.Context(), session: link.Multiplex(ours, true)}

@@ -59,6 +59,8 @@ type Service struct {
 
 	started   time.Time
 	fleetWake background.Signal
+	inbox     changeInbox
+	batch     int // roundBatch, except in tests
 
 	mu      sync.Mutex // guards the fields below
 	running bool
@@ -71,7 +73,10 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, agents: map[auth.OrgID]map[device]*agent{}, started: c.Now(), fleetWake: background.NewSignal()}
+	s := &Service{Config: c, agents: map[auth.OrgID]map[device]*agent{}, started: c.Now(), fleetWake: background.NewSignal(), batch: roundBatch}
+	c.Devices.Watch(registryWatcher{s})
+	c.Devices.AddDependent(registryWatcher{s})
+	return s
 }
 
 // Run has agents checked again whenever their rights change. When ctx ends, it
@@ -130,6 +135,8 @@ func deviceOf(p auth.Principal) device {
 }
 
 func (d device) String() string { return d.typ + ":" + d.id }
+
+func (d device) name() records.DeviceName { return records.DeviceName{Type: d.typ, ID: d.id} }
 
 // ofDevice is the SQL condition that goes with args.
 const ofDevice = ` org = $1 AND type = $2 AND device = $3 `

@@ -22,7 +22,8 @@ import (
 // wanted (fleet_apply.go, fleet_control.go, variables.go). A loop compares that with what
 // devices have (fleet_run.go), moves each device through its states (fleet_member.go),
 // and sends it an ordinary version when its phase allows (fleet_round.go, fleet_write.go).
-// All progress is in the database.
+// All progress is in the database. A round takes one batch of devices, of those to which something
+// has happened (fleet_tracker.go), and knows the others by their counts (fleet_count.go).
 
 // The states of a fleet. Only the first three are stored.
 const (
@@ -88,6 +89,8 @@ type fleet struct {
 	ignoreWindow  bool // the present phases go on at any time
 	created       time.Time
 	changed       time.Time // by a request
+	orders        orderLog
+	adoptBefore   int64 // it is taking over the devices that were configured by hand before this, in microseconds
 
 	schedule    rollout.Schedule
 	groupExists bool
@@ -96,14 +99,16 @@ type fleet struct {
 
 func (f *fleet) fields() []any {
 	return []any{&f.org, &f.name, &f.stored, &f.groupCreated, &f.revision, &f.state, &f.reason, &f.phase,
-		&f.checked, &f.skipInvalid, &f.ignoreWindow, store.Time(&f.created), store.Time(&f.changed)}
+		&f.checked, &f.skipInvalid, &f.ignoreWindow, store.Time(&f.created), store.Time(&f.changed),
+		&f.orders.pending, &f.orders.last, &f.adoptBefore}
 }
 
-const fleetColumns = `org, name, settings, group_created_at, revision, state, reason, phase, checked, skip_invalid, ignore_window, created_at, changed_at`
+const fleetColumns = `org, name, settings, group_created_at, revision, state, reason, phase, checked, skip_invalid, ignore_window,
+	created_at, changed_at, orders, last_order, adopt_before`
 
 // readFleets returns an organisation's fleets, in the order in which they claim devices.
 func readFleets(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]fleet, error) {
-	all, err := store.Collect(ctx, tx, (*fleet).fields, `SELECT `+fleetColumns+` FROM edge_fleet WHERE org = $1`, org)
+	all, err := store.Collect(ctx, tx, (*fleet).fields, `SELECT `+fleetColumns+` FROM edge_fleet WHERE org = $1 AND state <> $2`, org, deleted)
 	if err != nil {
 		return nil, err
 	}
@@ -136,11 +141,13 @@ func (f fleet) save(ctx context.Context, tx *store.Tx) error {
 	if err != nil {
 		return err
 	}
-	return store.Exec(ctx, tx, `INSERT INTO edge_fleet (`+fleetColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)
+	return store.Exec(ctx, tx, `INSERT INTO edge_fleet (`+fleetColumns+`)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16)
 		ON CONFLICT (org, name) DO UPDATE SET settings = $3, group_created_at = $4, revision = $5, state = $6, reason = $7, phase = $8,
-			checked = $9, skip_invalid = $10, ignore_window = $11, changed_at = $13`,
+			checked = $9, skip_invalid = $10, ignore_window = $11, changed_at = $13, orders = $14, last_order = $15, adopt_before = $16`,
 		f.org, f.name, string(settings), f.groupCreated, f.revision, f.state, f.reason, f.phase,
-		f.checked, f.skipInvalid, f.ignoreWindow, f.created.UnixMicro(), f.changed.UnixMicro())
+		f.checked, f.skipInvalid, f.ignoreWindow, f.created.UnixMicro(), f.changed.UnixMicro(),
+		f.orders.pending, f.orders.last, f.adoptBefore)
 }
 
 func (f fleet) lastPhase() bool { return f.phase >= f.schedule.Phases() }
@@ -221,39 +228,14 @@ func (s *Service) withFleet(ctx context.Context, a iam.Actor, org auth.OrgID, na
 	})
 }
 
-// A tally counts the devices of a fleet by their state.
-type tally struct {
-	all    map[string]int
-	phased map[string]int // those that take part in the present phases
+// target describes which devices f matches, for comparing.
+func (f fleet) target() string {
+	return fmt.Sprintf("%q %q %d %t", f.settings.Type, f.settings.Group, f.groupCreated, f.groupExists)
 }
 
-func newTally() tally { return tally{map[string]int{}, map[string]int{}} }
-
-func (t tally) add(p progress, n int) {
-	t.all[p.shown()] += n
-	if p.phased {
-		t.phased[p.shown()] += n
-	}
-}
-
-// due returns how many devices the phases are about.
-func (t tally) due() int {
-	n := t.phased
-	return n[Checking] + n[Waiting] + n[OnTrial] + n[Watching] + n[Healthy] + n[Failed]
-}
-
-func (f fleet) count(ctx context.Context, tx *store.Tx) (tally, error) {
-	type group struct {
-		progress
-		n int
-	}
-	groups, err := store.Collect(ctx, tx, func(g *group) []any { return []any{&g.state, &g.stale, &g.phased, &g.n} },
-		`SELECT state, stale, phased, COUNT(*) FROM edge_fleet_device WHERE org = $1 AND fleet = $2 GROUP BY state, stale, phased`, f.org, f.name)
-	t := newTally()
-	for _, g := range groups {
-		t.add(g.progress, g.n)
-	}
-	return t, err
+// selection returns the devices of f's type and group. Unlike matches, it takes a later group with the same ID for f's.
+func (f fleet) selection() devices.Selection {
+	return devices.Of(f.org, f.settings.Type, f.settings.Group)
 }
 
 // describe returns f with its counts.

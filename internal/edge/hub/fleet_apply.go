@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -27,6 +26,8 @@ const (
 	// previewTime is how long a request parses configurations. The fleet's own check, which
 	// precedes sending, does the rest.
 	previewTime = 5 * time.Second
+	// forecastTime is how long a request looks at devices at all.
+	forecastTime = 15 * time.Second
 )
 
 var fleetName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,59}$`)
@@ -61,6 +62,7 @@ type EdgeFleetResult struct {
 	Overridden int               `json:"overridden"`
 	NoAgent    int               `json:"no_agent"`
 	Unchecked  int               `json:"unchecked" doc:"Changing devices whose configuration there was no time to parse. The fleet does so before it sends anything."`
+	Partial    bool              `json:"partial,omitempty" doc:"The numbers cover only the devices that there was time for. The fleet checks all."`
 	Devices    []EdgeFleetDevice `json:"devices,omitempty" doc:"Up to 1,000 devices that will not get it, and why; invalid ones first."`
 }
 
@@ -86,10 +88,11 @@ func (c EdgeFleetChange) applyTo(x EdgeFleetSettings) EdgeFleetSettings {
 // A draft is a fleet as a change would leave it.
 type draft struct {
 	fleet
-	old    fleet             // its revision is 0 if the fleet is new
-	newest EdgeFleetRevision // of old
-	text   string
-	all    []fleet // of the organisation, before the change
+	old      fleet             // its revision is 0 if the fleet is new
+	newest   EdgeFleetRevision // of old
+	text     string
+	all      []fleet // of the organisation, before the change
+	adopting int     // how many manual devices it takes over
 }
 
 // draft checks a change, apart from its template.
@@ -128,6 +131,13 @@ func (s *Service) draft(ctx context.Context, tx *store.Tx, org auth.OrgID, reach
 	}
 	if d.schedule, err = d.settings.schedule(); err != nil {
 		return d, err
+	}
+	purging, err := isDeleted(ctx, tx, org, name)
+	if err != nil {
+		return d, err
+	}
+	if purging {
+		return d, errs.E(errs.Conflict, "a fleet with this name is still being deleted; try again in a minute, or choose another name")
 	}
 	err = d.findTarget(ctx, tx, c)
 	return d, err
@@ -178,12 +188,13 @@ func (s *Service) ApplyFleet(ctx context.Context, a iam.Actor, org auth.OrgID, n
 	}
 	ctx = store.ForOrg(ctx, string(org))
 	var seen draft
-	var members []member
 	err = s.DB.View(ctx, func(tx *store.Tx) (err error) {
 		if seen, err = s.draft(ctx, tx, org, reach, name, c); err != nil {
 			return err
 		}
-		members, err = seen.readMembers(ctx, tx, seen.all, nil)
+		if c.Force {
+			seen.adopting, err = seen.countManual(ctx, tx)
+		}
 		return err
 	})
 	if err != nil {
@@ -192,7 +203,7 @@ func (s *Service) ApplyFleet(ctx context.Context, a iam.Actor, org auth.OrgID, n
 	if err := s.checkOrigin(ctx, seen, c.Origin); err != nil {
 		return EdgeFleetResult{}, err
 	}
-	result, err := s.forecast(ctx, seen, members, c.Force)
+	result, err := s.forecast(ctx, seen, c.Force, time.Now().Add(forecastTime))
 	if err != nil || c.DryRun {
 		return result, err
 	}
@@ -208,6 +219,7 @@ func (s *Service) ApplyFleet(ctx context.Context, a iam.Actor, org auth.OrgID, n
 		if d.newest.id != seen.newest.id {
 			return errs.E(errs.Conflict, "somebody has changed the fleet meanwhile; look at it, and try again")
 		}
+		d.adopting = seen.adopting
 		err = s.storeDraft(ctx, tx, a, &d, c)
 		result.Revision = d.revision
 		return err
@@ -215,19 +227,21 @@ func (s *Service) ApplyFleet(ctx context.Context, a iam.Actor, org auth.OrgID, n
 	return result, err
 }
 
+// countManual counts the devices that would be the fleet's if they had not been configured by hand.
+func (d draft) countManual(ctx context.Context, tx *store.Tx) (int, error) {
+	claimedBy, args := d.claimedBy(d.all, []any{d.org})
+	matches, args := d.matches(args)
+	return store.Value[int](ctx, tx, `SELECT COUNT(*) FROM edge_device e WHERE e.org = $1 AND e.manual
+		AND EXISTS (SELECT 1`+records.FromDeviceOf("e")+`AND `+matches+` AND `+claimedBy+` = '')`, args...)
+}
+
 func (s *Service) storeDraft(ctx context.Context, tx *store.Tx, a iam.Actor, d *draft, c EdgeFleetChange) error {
-	var adopted []string
-	if c.Force {
-		claimedBy, args := d.claimedBy(d.all, []any{d.org})
-		matches, args := d.matches(args)
-		var err error
-		adopted, err = store.Column[string](ctx, tx, `UPDATE edge_device SET manual = FALSE WHERE org = $1 AND manual AND EXISTS (SELECT 1`+records.FromDevices+`
-			AND d.type = edge_device.type AND d.id = edge_device.device AND `+matches+` AND `+claimedBy+` = '') RETURNING device`, args...)
-		if err != nil {
-			return err
-		}
+	if d.adopting > 0 {
+		d.adoptBefore = time.Now().UnixMicro() // the clock of Configure
+	} else if d.target() != d.old.target() || d.settings.Priority != d.old.settings.Priority {
+		d.adoptBefore = 0 // it was meant for other devices
 	}
-	revises := d.revises() || len(adopted) > 0
+	revises := d.revises() || d.adopting > 0
 	if !revises && d.settings == d.old.settings {
 		return nil
 	}
@@ -244,7 +258,7 @@ func (s *Service) storeDraft(ctx context.Context, tx *store.Tx, a iam.Actor, d *
 		return err
 	}
 	return d.record(ctx, tx, a, "edge.fleet.apply", map[string]any{"comment": c.Comment, "sha256": sha(d.text),
-		"settings": fmt.Sprintf("%+v", d.settings), "adopted": len(adopted), "skip_invalid": c.SkipInvalid})
+		"settings": fmt.Sprintf("%+v", d.settings), "adopted": d.adopting, "skip_invalid": c.SkipInvalid})
 }
 
 func (s *Service) revise(ctx context.Context, tx *store.Tx, a iam.Actor, d *draft, c EdgeFleetChange) error {
@@ -268,101 +282,4 @@ func (s *Service) revise(ctx context.Context, tx *store.Tx, a iam.Actor, d *draf
 		return err
 	}
 	return s.addRevision(ctx, tx, a, &d.fleet, r)
-}
-
-// forecast renders a draft for each device, and parses as many results as previewTime allows.
-func (s *Service) forecast(ctx context.Context, d draft, members []member, force bool) (EdgeFleetResult, error) {
-	result := EdgeFleetResult{Matched: len(members)}
-	r, err := s.parseTemplate(ctx, d.org, d.text)
-	if err != nil {
-		return result, err
-	}
-	checker := s.newChecker()
-	var invalid, others []EdgeFleetDevice
-	for i := range members {
-		m := &members[i]
-		m.manual = m.manual && !force
-		state, reason := m.outside()
-		x := EdgeFleetDevice{Device: m.device.String(), State: state, Reason: reason, Online: s.online(m.device)}
-		switch state {
-		case Manual:
-			result.Manual++
-		case Overridden:
-			result.Overridden++
-		case NoAgent, "":
-			v, err := checker.check(ctx, r, m)
-			if err != nil {
-				return result, err
-			}
-			x.Reason = v.mistake
-			switch {
-			case state == NoAgent:
-				result.NoAgent++
-			case v.mistake != "":
-				x.State = Invalid
-				result.Invalid++
-			case v.digest != m.wantedDigest || m.outcome != Applied:
-				result.Changing++
-				if !v.parsed {
-					result.Unchecked++
-				}
-			}
-		}
-		if x.State == Invalid {
-			invalid = append(invalid, x)
-		} else if x.Reason != "" {
-			others = append(others, x)
-		}
-	}
-	result.Devices = slices.Concat(invalid, others)
-	result.Devices = result.Devices[:min(len(result.Devices), maxNamed)]
-	if len(members) == 0 && len(r.Missing(exampleDevice)) == 0 {
-		_, err = s.renderText(ctx, d.org, r, exampleDevice)
-	}
-	return result, err
-}
-
-// refusal names the first invalid devices.
-func refusal(result EdgeFleetResult) error {
-	const named = 5
-	var lines []string
-	for _, x := range result.Devices[:min(result.Invalid, named)] {
-		lines = append(lines, x.Device+": "+safetext.Ellipsis(x.Reason, 400))
-	}
-	if result.Invalid > named {
-		lines = append(lines, fmt.Sprintf("and %d more, which a dry run lists", result.Invalid-named))
-	}
-	return errs.E(errs.Invalid, "nothing was changed, because %d of %d devices cannot get it; correct the template, set their variables, or skip invalid devices. %s",
-		result.Invalid, result.Matched, strings.Join(lines, "; "))
-}
-
-// A checker checks the configurations of devices within a request.
-type checker struct {
-	*Service
-	until time.Time
-	known verdicts
-}
-
-// A finding is what a checker has learnt about one device.
-type finding struct {
-	digest, mistake string
-	parsed          bool
-}
-
-func (s *Service) newChecker() checker { return checker{s, time.Now().Add(previewTime), verdicts{}} }
-
-// check always finds missing values, but parses only until its time is up.
-func (c checker) check(ctx context.Context, r renderer, m *member) (finding, error) {
-	x, err := m.render(r)
-	if mistake := errs.Message(err); mistake != "" {
-		return finding{mistake: mistake}, nil
-	}
-	if err != nil {
-		return finding{}, err
-	}
-	if _, known := c.known[x.digest]; !known && time.Now().After(c.until) {
-		return finding{digest: x.digest}, nil
-	}
-	mistake, err := c.judge(ctx, m.org, r, x, c.known)
-	return finding{x.digest, safetext.Ellipsis(mistake, 1000), true}, err
 }

@@ -60,10 +60,10 @@ func (s *Service) ControlFleet(ctx context.Context, a iam.Actor, org auth.OrgID,
 func (f *fleet) resume(ctx context.Context, tx *store.Tx, skipFailed bool) error {
 	f.state, f.reason = Running, ""
 	if !skipFailed {
-		return f.retry(ctx, tx, `'failed'`)
+		return f.give(ctx, tx, orderRetry)
 	}
 	f.skipInvalid = true
-	return store.Exec(ctx, tx, `UPDATE edge_fleet_device SET state = 'skipped' WHERE org = $1 AND fleet = $2 AND state = 'failed'`, f.org, f.name)
+	return f.give(ctx, tx, orderSkip)
 }
 
 // goBack makes an earlier text the newest revision, without phases, and returns its number.
@@ -90,24 +90,6 @@ func (s *Service) goBack(ctx context.Context, tx *store.Tx, a iam.Actor, f *flee
 	return number, s.addRevision(ctx, tx, a, f, earlier)
 }
 
-// DeleteFleet deletes a fleet. Its devices keep their versions and their variables.
-func (s *Service) DeleteFleet(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
-	return s.withFleet(ctx, a, org, name, rbac.DeviceManage, func(ctx context.Context, tx *store.Tx, f fleet) error {
-		if _, err := tx.ExecContext(ctx, `DELETE FROM edge_fleet WHERE org = $1 AND name = $2`, org, f.name); err != nil {
-			return err
-		}
-		for _, x := range []alert.Alert{haltedAlert(f), invalidAlert(f, "", "")} {
-			if err := s.Alerts.Follow(ctx, tx, x, alert.Resolved); err != nil {
-				return err
-			}
-		}
-		if err := dropSkeletons(ctx, tx, org); err != nil {
-			return err
-		}
-		return f.record(ctx, tx, a, "edge.fleet.delete", map[string]any{})
-	})
-}
-
 // Adopt hands a device that was configured by hand to the fleet that matches it.
 func (s *Service) Adopt(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (x EdgeVariables, err error) {
 	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceManage)
@@ -118,7 +100,6 @@ func (s *Service) Adopt(ctx context.Context, a iam.Actor, org auth.OrgID, name s
 	if err != nil {
 		return x, err
 	}
-	defer s.WakeFleets()
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {
 		var f fleet
 		if x, f, err = readVariables(ctx, tx, d); err != nil {
@@ -137,8 +118,11 @@ func (s *Service) Adopt(ctx context.Context, a iam.Actor, org auth.OrgID, name s
 		if _, err := tx.ExecContext(ctx, `UPDATE edge_device SET manual = FALSE WHERE`+ofDevice, d.args()...); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, `UPDATE edge_fleet_device SET state = 'waiting', reason = '', digest = '', stale = TRUE, sent = FALSE
-			WHERE`+ofDevice+`AND fleet = $4`, d.args(x.Fleet)...)
+		err := s.editProgress(ctx, tx, d, func(fleet string, p *progress) {
+			if fleet == x.Fleet {
+				*p = progress{state: Waiting, stale: true, phased: p.phased, changed: p.changed}
+			}
+		})
 		if err != nil {
 			return err
 		}

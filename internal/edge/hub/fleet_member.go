@@ -5,14 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -32,8 +28,6 @@ const (
 	Overridden = "overridden"
 	NoAgent    = "no_agent"
 	Disabled   = "disabled"
-
-	outsideStates = `'manual', 'overridden', 'no_agent', 'disabled'`
 )
 
 // FleetDeviceStates returns the states of a fleet's devices, in the order to show them.
@@ -59,12 +53,15 @@ func (p progress) shown() string {
 	return p.state
 }
 
-// A member is a device that a fleet matches.
+// A member is a device that a fleet matches, or has matched.
 type member struct {
 	device
 	progress
-	stored progress // its state is empty if the device has just joined
+	stored storedProgress
+	before progress // when it was read; its state is empty if the device has just joined
 
+	matched                    bool
+	adopted                    bool   // it is stored as manual, and the fleet takes it over
 	claimedBy                  string // another fleet
 	disabled, hasAgent, manual bool
 	values                     string // JSON
@@ -72,39 +69,67 @@ type member struct {
 	// Of its newest version.
 	wanted                 int64
 	wantedDigest           string
+	wantedAt               int64 // microseconds
 	outcome, outcomeReason string
 }
 
 func (m *member) fields() []any {
-	p := &m.stored
-	return []any{&m.org, &m.typ, &m.id, &m.disabled, &m.claimedBy, &m.hasAgent, &m.manual, &m.wanted, &m.wantedDigest, &m.outcome, &m.outcomeReason, &m.values,
-		&p.state, &p.reason, &p.digest, &p.stale, &p.phased, &p.sent, &p.problems, store.Time(&p.changed)}
+	return append([]any{new(string), &m.typ, &m.id, &m.matched, &m.disabled, &m.claimedBy, &m.hasAgent, &m.manual,
+		&m.wanted, &m.wantedDigest, &m.wantedAt, &m.outcome, &m.outcomeReason, &m.values}, m.stored.fields()...)
 }
 
-// readMembers returns the devices that f matches now, or of those only one. all is the
-// organisation's fleets.
-func (f fleet) readMembers(ctx context.Context, tx *store.Tx, all []fleet, only *device) ([]member, error) {
+// catchUp completes a member that has just been read.
+func (m *member) catchUp(f fleet) {
+	m.org = f.org
+	m.before = f.orders.current(m.stored)
+	m.progress = m.before
+	if m.manual && m.matched && m.claimedBy == "" && m.wantedAt < f.adoptBefore {
+		m.manual, m.adopted = false, true
+	}
+}
+
+// unsaved reports whether m differs from what its rows say, with or without the pending orders.
+func (m *member) unsaved() bool {
+	return m.progress != m.before || m.progress != m.stored.written || m.adopted
+}
+
+// memberQuery returns the query for member.fields, to be followed by a records.NameList. It reads the uid
+// because SQLite would otherwise scan an index that covers the other columns, instead of looking up each name.
+func (f fleet) memberQuery(all []fleet) (query string, args []any) {
 	claimedBy, args := f.claimedBy(all, []any{f.org, f.name})
 	matches, args := f.matches(args)
-	if only != nil {
-		args = append(args, only.typ, only.id)
-		matches += fmt.Sprintf(" AND d.type = $%d AND d.id = $%d", len(args)-1, len(args))
-	}
-	members, err := store.Collect(ctx, tx, (*member).fields, `SELECT d.org, d.type, d.id, d.disabled, `+claimedBy+`,
+	return `SELECT d.uid, d.type, d.id, ` + matches + `, d.disabled, ` + claimedBy + `,
 			COALESCE(e.reported_at, 0) > 0, COALESCE(e.manual, FALSE), COALESCE(e.wanted, 0), COALESCE(e.wanted_digest, ''),
-			COALESCE(v.outcome, ''), COALESCE(v.reason, ''), COALESCE(x.content, '{}'),
+			COALESCE(v.created_at, 0), COALESCE(v.outcome, ''), COALESCE(v.reason, ''), COALESCE(x.content, '{}'),
 			COALESCE(m.state, ''), COALESCE(m.reason, ''), COALESCE(m.digest, ''), COALESCE(m.stale, FALSE), COALESCE(m.phased, FALSE),
-			COALESCE(m.sent, FALSE), COALESCE(m.problems, ''), m.changed_at
-		`+records.FromAllDevices+`
+			COALESCE(m.sent, FALSE), COALESCE(m.problems, ''), m.changed_at, COALESCE(m.last_order, 0)
+		` + records.FromAllDevices + `
 		LEFT JOIN edge_device e ON e.org = d.org AND e.type = d.type AND e.device = d.id
 		LEFT JOIN edge_version v ON v.org = d.org AND v.type = d.type AND v.device = d.id AND v.number = e.wanted
 		LEFT JOIN edge_variables x ON x.org = d.org AND x.type = d.type AND x.device = d.id
 		LEFT JOIN edge_fleet_device m ON m.org = d.org AND m.fleet = $2 AND m.type = d.type AND m.device = d.id
-		WHERE d.org = $1 AND `+matches+` ORDER BY d.type, d.id`, args...)
-	for i := range members {
-		members[i].progress = members[i].stored
+		WHERE d.org = $1 AND (d.type, d.id) IN `, args
+}
+
+// readMembers returns those of the named devices that exist, by name. all is the organisation's fleets.
+func (f fleet) readMembers(ctx context.Context, from store.Viewer, all []fleet, names []records.DeviceName) ([]member, error) {
+	query, args := f.memberQuery(all)
+	names = slices.Compact(slices.SortedFunc(slices.Values(names), compareNames))
+	members := make([]member, 0, len(names))
+	for some := range slices.Chunk(names, records.NamesAtOnce) {
+		q := iam.Statement{Args: slices.Clone(args)}
+		list := records.NameList(&q, some)
+		found, err := store.Collect(ctx, from, (*member).fields, query+list, q.Args...)
+		if err != nil {
+			return nil, err
+		}
+		members = append(members, found...)
 	}
-	return members, err
+	for i := range members {
+		members[i].catchUp(f)
+	}
+	slices.SortFunc(members, func(a, b member) int { return compareNames(a.name(), b.name()) })
+	return members, nil
 }
 
 // outside returns why the fleet does not configure m, or two empty texts.
@@ -140,53 +165,21 @@ func (m *member) enter(state, reason string, now time.Time) {
 	}
 }
 
-func (m *member) save(ctx context.Context, tx *store.Tx, fleet string) error {
-	return store.Exec(ctx, tx, `INSERT INTO edge_fleet_device (org, type, device, fleet, state, reason, digest, stale, phased, sent, problems, changed_at)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) ON CONFLICT (org, fleet, type, device)
-		DO UPDATE SET state = $5, reason = $6, digest = $7, stale = $8, phased = $9, sent = $10, problems = $11, changed_at = $12`,
-		m.args(fleet, m.state, m.reason, m.digest, m.stale, m.phased, m.sent, m.problems, m.changed.UnixMicro())...)
-}
-
-// An EdgeFleetDevice is a device that a fleet matches.
-type EdgeFleetDevice struct {
-	Device  string    `json:"device" doc:"TYPE:ID."`
-	State   string    `json:"state" enum:"checking,waiting,trial,watching,healthy,current,failed,invalid,skipped,manual,overridden,no_agent,disabled"`
-	Reason  string    `json:"reason,omitempty"`
-	Online  bool      `json:"online"`
-	Changed time.Time `json:"changed,omitzero"`
-}
-
-// FleetDevices returns a page of a fleet's devices, and where the next begins. only is a
-// state, rollout.Problems for all devices with a reason, or empty.
-func (s *Service) FleetDevices(
-	ctx context.Context, a iam.Actor, org auth.OrgID, name, only string, page iam.Page,
-) (all []EdgeFleetDevice, next string, err error) {
-	const state, reason = `CASE WHEN m.stale THEN 'checking' ELSE m.state END`, `CASE WHEN m.stale THEN '' ELSE m.reason END`
-	err = s.withFleet(ctx, a, org, name, rbac.DeviceRead, func(ctx context.Context, tx *store.Tx, f fleet) error {
-		if only != "" && only != rollout.Problems && !slices.Contains(FleetDeviceStates(), only) {
-			return errs.E(errs.Invalid, "state must be %s or one of %s", rollout.Problems, strings.Join(FleetDeviceStates(), ", "))
-		}
-		if !oneLine(page.After) {
-			return errs.E(errs.Invalid, "after must be the last device of the previous page")
-		}
-		typ, id, _ := strings.Cut(page.After, ":")
-		matches, args := f.matches([]any{org, f.name, typ, id, only, page.Limit + 1}) // one that has just left is beyond the reach
-		all, err = store.Collect(ctx, tx, func(x *EdgeFleetDevice) []any { return []any{&x.Device, &x.State, &x.Reason, store.Time(&x.Changed)} },
-			`SELECT m.type || ':' || m.device, `+state+`, `+reason+`, m.changed_at
-			FROM edge_fleet_device m`+records.JoinDevice("m")+`
-			WHERE m.org = $1 AND m.fleet = $2 AND (m.type, m.device) > ($3, $4) AND `+matches+`
-				AND ($5 = '' OR $5 = `+state+` OR $5 = 'problems' AND `+reason+` <> '')
-			ORDER BY m.type, m.device LIMIT $6`, args...)
-		return err
-	})
-	if len(all) > page.Limit {
-		all, next = all[:page.Limit], all[page.Limit-1].Device
+// save writes m's rows. Only saveMembers calls it, which keeps the counts.
+func (m *member) save(ctx context.Context, tx *store.Tx, f fleet) error {
+	if m.state == "" {
+		return store.Exec(ctx, tx, `DELETE FROM edge_fleet_device WHERE`+ofDevice+`AND fleet = $4`, m.args(f.name)...)
 	}
-	for i := range all {
-		typ, id, _ := strings.Cut(all[i].Device, ":")
-		all[i].Online = s.online(device{org, typ, id})
+	if m.adopted {
+		if err := store.Exec(ctx, tx, `UPDATE edge_device SET manual = FALSE WHERE`+ofDevice, m.args()...); err != nil {
+			return err
+		}
 	}
-	return all, next, err
+	return store.Exec(ctx, tx, `INSERT INTO edge_fleet_device
+			(org, type, device, fleet, state, reason, digest, stale, phased, sent, problems, changed_at, last_order)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) ON CONFLICT (org, fleet, type, device)
+		DO UPDATE SET state = $5, reason = $6, digest = $7, stale = $8, phased = $9, sent = $10, problems = $11, changed_at = $12, last_order = $13`,
+		m.args(f.name, m.state, m.reason, m.digest, m.stale, m.phased, m.sent, m.problems, m.changed.UnixMicro(), f.orders.last)...)
 }
 
 func (s *Service) online(d device) bool {
@@ -200,7 +193,8 @@ func (s *Service) withheld(ctx context.Context, d device, v EdgeVersion) (withhe
 	if v.Fleet == "" || v.Outcome != "" {
 		return false, nil
 	}
-	err = store.Row(ctx, s.DB,
-		`SELECT NOT EXISTS (SELECT 1 FROM edge_fleet_device WHERE`+ofDevice+`AND state = 'trial')`, d.args()...).Scan(&withheld)
+	const q = `SELECT NOT EXISTS (SELECT 1 FROM edge_fleet f CROSS JOIN edge_fleet_device m
+		WHERE f.org = $1 AND f.state <> $4 AND m.org = $1 AND m.fleet = f.name AND m.type = $2 AND m.device = $3 AND m.state = 'trial')`
+	err = store.Row(ctx, s.DB, q, d.args(deleted)...).Scan(&withheld)
 	return withheld, err
 }

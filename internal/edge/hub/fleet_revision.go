@@ -61,6 +61,9 @@ func (s *Service) addRevision(ctx context.Context, tx *store.Tx, a iam.Actor, f 
 	}
 	f.revision++
 	f.checked = false
+	if err := f.give(ctx, tx, orderRevise); err != nil {
+		return err
+	}
 	if err := f.save(ctx, tx); err != nil {
 		return err
 	}
@@ -75,21 +78,7 @@ func (s *Service) addRevision(ctx context.Context, tx *store.Tx, a iam.Actor, f 
 	if err != nil {
 		return err
 	}
-	if err := f.retry(ctx, tx, `'failed', 'skipped'`); err != nil {
-		return err
-	}
-	_, err = tx.ExecContext(ctx, `UPDATE edge_fleet_device SET stale = TRUE, phased = TRUE, state = CASE WHEN state = 'healthy' THEN 'current' ELSE state END
-		WHERE org = $1 AND fleet = $2 AND state NOT IN (`+outsideStates+`)`, f.org, f.name)
-	if err != nil {
-		return err
-	}
 	return dropSkeletons(ctx, tx, f.org)
-}
-
-// retry has the devices in some states, given as SQL, wait for another turn.
-func (f fleet) retry(ctx context.Context, tx *store.Tx, states string) error {
-	return store.Exec(ctx, tx, `UPDATE edge_fleet_device SET state = 'waiting', reason = '', sent = FALSE
-		WHERE org = $1 AND fleet = $2 AND state IN (`+states+`)`, f.org, f.name)
 }
 
 // dropSkeletons deletes the skeletons that no version needs.

@@ -10,14 +10,15 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // Limits of one round, which holds up all other changes while it writes.
 const (
-	maxWrites = 500
-	maxSends  = 100
+	roundBatch = 250 // devices
+	maxSends   = 100
 )
 
 const (
@@ -27,59 +28,65 @@ const (
 	reasonRestored    = "it was restored from a backup; resume it if this revision is still wanted"
 )
 
-// A round is one step of one fleet. decide reads a snapshot and changes only the round's
-// memory, and write stores the difference.
+// A round is one step of one fleet, for a batch of its devices. decide reads them and changes
+// only the round's memory, and write stores the difference in the same transaction.
 type round struct {
 	*Service
 	snapshot *store.Tx // during decide
 	now      time.Time
 	renderer renderer
 	verdicts verdicts
+	names    []records.DeviceName
+	// last says that no other device needs a round. Until then a failure may be unknown, so nothing is sent.
+	last bool
 
-	fleet   fleet
-	before  fleet
-	members []member
-	rows    int // that the fleet has stored, including devices that have left
-	sends   []*member
-	restart bool // the phases begin again
+	fleet    fleet
+	before   fleet
+	members  []member
+	tally    tally       // of the whole fleet, without the sends
+	unparsed []rendering // that lack a verdict
+	sends    []*member
+	restart  bool   // the phases begin again, and the members are left to a later round
+	blamed   string // the state of the devices for which the fleet halts
 }
 
 func (r *round) decide(ctx context.Context) error {
 	for i := range r.members {
 		r.admit(&r.members[i])
 	}
-	r.restartPhases()
+	changing := r.changingAfterPhases()
+	if len(changing) > 1 {
+		r.restart, r.fleet.phase, r.fleet.ignoreWindow = true, 1, false
+		return nil
+	}
 	for i := range r.members {
 		m := &r.members[i]
-		if m.stale {
+		mayGetCompany := !r.last && slices.Contains(changing, m)
+		if m.stale && !mayGetCompany {
 			r.check(m)
 		}
 		if err := r.observe(ctx, m); err != nil {
 			return err
 		}
 	}
-	if r.fleet.state != Running {
+	r.tally.add(countChanges(r.members))
+	if r.last { // every row has had its orders
+		r.fleet.orders.pending, r.fleet.adoptBefore = "", 0
+	}
+	if r.fleet.state == Running {
+		r.haltOnTrouble(r.tally)
+	}
+	if r.fleet.state != Running || !r.last {
 		return nil
 	}
-	t := newTally()
-	for i := range r.members {
-		t.add(r.members[i].progress, 1)
-	}
-	if reason := r.trouble(t); reason != "" {
-		r.fleet.state, r.fleet.reason = Halted, reason
-		return nil
-	}
-	if len(r.unsaved()) > maxWrites { // the counts are ahead of what will be stored
-		return nil
-	}
-	if t.all[Checking] == 0 {
+	if r.tally.all[Checking] == 0 {
 		r.fleet.checked = true
 	}
-	if r.fleet.checked {
-		r.advance(t)
-		return r.choose(ctx, t)
+	if !r.fleet.checked {
+		return nil
 	}
-	return nil
+	r.advance(r.tally)
+	return r.choose(ctx)
 }
 
 // admit handles a device that joins the fleet, or that the fleet may no longer configure.
@@ -87,6 +94,8 @@ func (r *round) admit(m *member) {
 	state, reason := m.outside()
 	replaced := (m.sent || m.state == Current) && m.digest != m.wantedDigest // between two rounds, by hand or by another fleet
 	switch {
+	case !m.matched:
+		m.progress = progress{}
 	case state != "":
 		m.enter(state, reason, r.now)
 		m.progress = progress{state: m.state, reason: m.reason, changed: m.changed}
@@ -95,14 +104,13 @@ func (r *round) admit(m *member) {
 	}
 }
 
-// restartPhases begins the phases again when, after the last one, several configured
-// devices are to change at once, as through a file of values. A single device needs no
+// changingAfterPhases returns the configured devices that are to change after the last phase. For
+// several at once, as through a file of values, the phases begin again. A single device needs no
 // phases, and neither do new ones, which have nothing to lose.
-func (r *round) restartPhases() {
-	if !r.fleet.checked || !r.fleet.lastPhase() {
-		return
+func (r *round) changingAfterPhases() (changing []*member) {
+	if !r.fleet.checked || !r.fleet.lastPhase() || r.fleet.schedule.Phases() == 1 {
+		return nil
 	}
-	var changing []*member
 	for i := range r.members {
 		if m := &r.members[i]; m.stale && m.wanted > 0 {
 			if x, err := m.render(r.renderer); err == nil && x.digest != m.digest && x.digest != m.wantedDigest {
@@ -110,15 +118,7 @@ func (r *round) restartPhases() {
 			}
 		}
 	}
-	if len(changing) < 2 || r.fleet.schedule.Phases() == 1 {
-		return
-	}
-	r.restart, r.fleet.phase, r.fleet.ignoreWindow = true, 1, false
-	for i := range r.members {
-		if m := &r.members[i]; m.state == Healthy || m.state == Failed {
-			m.phased, m.stored.phased = false, false // write does this in one statement
-		}
-	}
+	return changing
 }
 
 // check brings a stale device up to date with its template and values, if its rendering
@@ -135,6 +135,7 @@ func (r *round) check(m *member) {
 	case x.digest == m.wantedDigest && m.outcome == Applied: // so going back parses only what has moved
 		m.enter(Current, "", r.now)
 	case !parsed:
+		r.unparsed = append(r.unparsed, x)
 		return
 	case mistake != "":
 		m.enter(Invalid, safetext.Ellipsis(mistake, 1000), r.now)
@@ -145,15 +146,33 @@ func (r *round) check(m *member) {
 	m.phased = !r.fleet.checked || !r.fleet.lastPhase()
 }
 
+// awaitedSince returns when a device's timeout began. No device could report while the server was down.
+func (r *round) awaitedSince(m *member) time.Time {
+	if m.changed.Before(r.started) {
+		return r.started
+	}
+	return m.changed
+}
+
+// deadline returns when observe must see a device on trial or in its soak again, if nothing happens to it.
+func (r *round) deadline(m *member) time.Time {
+	overdue := r.awaitedSince(m).Add(r.fleet.schedule.Timeout() + time.Microsecond)
+	if m.state == OnTrial {
+		return overdue
+	}
+	soak := r.fleet.schedule.Soak()
+	if end := m.changed.Add(soak); soak == 0 || end.After(r.now) {
+		return end
+	}
+	return overdue.Add(soak)
+}
+
 // observe follows a device that has been given its configuration.
 func (r *round) observe(ctx context.Context, m *member) error {
 	if m.stale || !m.sent || m.state == Skipped {
 		return nil
 	}
-	since := m.changed
-	if since.Before(r.started) { // no device could report while the server was down
-		since = r.started
-	}
+	since := r.awaitedSince(m)
 	overdue := r.now.Sub(since) > r.fleet.schedule.Timeout()
 	switch {
 	case m.outcome == RolledBack:
@@ -219,28 +238,28 @@ func (r *round) report(ctx context.Context, m *member) (EdgeDevice, error) {
 	return all[0], nil
 }
 
-// trouble returns why the fleet must halt, if it must.
-func (r *round) trouble(t tally) string {
-	f := r.fleet
-	example := func(state string, n int, verb string) string {
-		i := slices.IndexFunc(r.members, func(m member) bool { return m.shown() == state && (m.phased || state == Invalid) })
-		text := fmt.Sprintf("device %s: %s", r.members[i].device, r.members[i].reason)
-		if n > 1 {
-			text = fmt.Sprintf("%d devices %s, such as %s", n, verb, text)
+// haltOnTrouble halts the fleet if it must. write adds one of the blamed devices to the reason.
+func (r *round) haltOnTrouble(t tally) {
+	f := &r.fleet
+	several := func(n int, verb string) string {
+		if n == 1 {
+			return ""
 		}
-		return text
+		return fmt.Sprintf("%d devices %s, such as ", n, verb)
 	}
 	switch {
 	case f.settings.Group != "" && !f.groupExists:
-		return "its group " + f.settings.Group + " was deleted; apply the fleet with a group again, or delete it"
+		f.reason = "its group " + f.settings.Group + " was deleted; apply the fleet with a group again, or delete it"
 	case t.all[Waiting] > 0 && r.Restored != nil && r.Restored(f.org).After(f.changed):
-		return reasonRestored
-	case !f.checked && !f.skipInvalid && t.all[Checking] == 0 && t.all[Invalid] > 0:
-		return "nothing was sent; " + example(Invalid, t.all[Invalid], "cannot get it")
+		f.reason = reasonRestored
+	case r.last && !f.checked && !f.skipInvalid && t.all[Checking] == 0 && t.all[Invalid] > 0:
+		f.reason, r.blamed = "nothing was sent; "+several(t.all[Invalid], "cannot get it"), Invalid
 	case f.checked && t.phased[Failed] > f.schedule.Tolerated(f.schedule.Sizes(t.due())[f.phase-1]):
-		return example(Failed, t.phased[Failed], "failed")
+		f.reason, r.blamed = several(t.phased[Failed], "failed"), Failed
+	default:
+		return
 	}
-	return ""
+	f.state = Halted
 }
 
 // advance opens the next phase once the slots of this one hold healthy devices. A revision
@@ -256,24 +275,40 @@ func (r *round) advance(t tally) {
 	}
 }
 
+// vacancies says to how many devices a round may send: in all, and with and without a part in the phases.
+type vacancies struct{ total, phased, unphased int }
+
+func (f fleet) vacancies(t tally, now time.Time) (free vacancies) {
+	if f.state != Running || !f.checked {
+		return free
+	}
+	free.total = min(maxSends, f.settings.Parallel-t.all[OnTrial])
+	open := f.schedule.Open(now)
+	if open {
+		free.unphased = free.total
+	}
+	if open || f.ignoreWindow {
+		free.phased = f.schedule.Sizes(t.due())[f.phase-1] - t.phased[OnTrial] - t.phased[Watching] - t.phased[Healthy]
+	}
+	return free
+}
+
 // choose gives the free slots to waiting devices that are online.
-func (r *round) choose(ctx context.Context, t tally) error {
-	f := r.fleet
-	open := f.schedule.Open(r.now)
-	room := min(maxSends, f.settings.Parallel-t.all[OnTrial])
-	slots := f.schedule.Sizes(t.due())[f.phase-1] - t.phased[OnTrial] - t.phased[Watching] - t.phased[Healthy]
+func (r *round) choose(ctx context.Context) error {
+	free := r.fleet.vacancies(r.tally, r.now)
 	for i := range r.members {
 		m := &r.members[i]
-		if len(r.sends) >= room {
+		if len(r.sends) >= free.total {
 			break
 		}
-		mayStart := open || f.ignoreWindow && m.phased
-		if m.shown() != Waiting || !mayStart || m.phased && slots <= 0 || !r.online(m.device) {
+		slots := &free.unphased
+		if m.phased {
+			slots = &free.phased
+		}
+		if m.shown() != Waiting || *slots <= 0 || !r.online(m.device) {
 			continue
 		}
-		if m.phased {
-			slots--
-		}
+		*slots--
 		if m.wantedDigest != m.digest || m.outcome != Applied { // else it is watched again, against the problems from before
 			report, err := r.report(ctx, m)
 			if err != nil {

@@ -16,6 +16,9 @@ import (
 // parseTime is how long a step parses one organisation's configurations before the next has its turn.
 const parseTime = time.Second
 
+// maxVerdicts is how many verdicts a fleet remembers from one round to the next.
+const maxVerdicts = 10_000
+
 // WakeFleets makes RunFleets look at the fleets soon.
 func (s *Service) WakeFleets() { s.fleetWake.Notify() }
 
@@ -39,11 +42,11 @@ func (s *Service) RunFleets(ctx context.Context) {
 			case len(runner.templates) == 0:
 				return time.Minute
 			}
-			return min(max(time.Second, 30*last.Took), 30*time.Second) // polling finds joiners, and the ends of soaks
+			return min(max(time.Second, 30*last.Took), 30*time.Second) // polling finds the ends of soaks, and open windows
 		},
 		Rest: func(last background.Result) time.Duration {
 			if busy { // other writers need the database too
-				return min(max(last.Took, 50*time.Millisecond), time.Second)
+				return min(max(last.Took, 5*time.Millisecond), time.Second)
 			}
 			return min(max(4*last.Took, 50*time.Millisecond), 5*time.Second)
 		},
@@ -61,6 +64,7 @@ type fleetRunner struct {
 type parsedRevision struct {
 	renderer renderer
 	verdicts verdicts
+	tracker  tracker
 }
 
 // A fleetHead names a fleet and its newest revision.
@@ -76,15 +80,20 @@ func (h *fleetHead) fields() []any { return []any{&h.org, &h.name, &h.revisionID
 // step takes one round with each fleet. It reports whether one has more to do at once.
 func (x *fleetRunner) step(ctx context.Context) (busy bool, err error) {
 	heads, err := store.Collect(store.ForAll(ctx), x.DB, (*fleetHead).fields,
-		selectHeads+`WHERE f.org IN (`+records.EnabledOrgs+`)`)
+		selectHeads+`WHERE f.state <> $1 AND f.org IN (`+records.EnabledOrgs+`)`, deleted)
 	if err != nil {
 		return false, err
 	}
+	busy, err = x.purgeDeleted(ctx)
+	changes := x.inbox.swap(heads)
 	known := x.templates
 	x.templates = map[string]*parsedRevision{}
 	x.spent = map[auth.OrgID]time.Duration{}
 	for _, h := range heads {
 		x.templates[h.revisionID] = known[h.revisionID]
+		if parsed := known[h.revisionID]; parsed != nil {
+			parsed.tracker.hear(changes[h.org], queuedBatches*x.batch)
+		}
 		more, problem := x.stepFleet(store.ForOrg(ctx, string(h.org)), h)
 		if problem != nil {
 			err = errors.Join(err, fmt.Errorf("fleet %s of %s: %w", h.name, h.org, problem))
@@ -94,36 +103,84 @@ func (x *fleetRunner) step(ctx context.Context) (busy bool, err error) {
 	return busy, err
 }
 
-// stepFleet decides on a snapshot, and parses outside any transaction. So it holds the
-// write lock only as long as its changes take, however large the fleet is.
+// stepFleet gives the next batch of a fleet's devices a round.
 func (x *fleetRunner) stepFleet(ctx context.Context, h fleetHead) (busy bool, err error) {
 	parsed, err := x.template(ctx, h)
 	if err != nil || parsed == nil {
 		return false, err
 	}
-	var r *round
+	var f fleet
+	var all []fleet
+	var t tally
 	err = x.DB.View(ctx, func(tx *store.Tx) error {
-		if r, err = x.begin(ctx, tx, h, parsed); err != nil || r == nil {
-			return err
-		}
-		return r.decide(ctx)
+		f, all, t, err = h.read(ctx, tx)
+		return err
 	})
-	if err != nil || r == nil {
+	if err != nil {
+		return retryIfChanged(err)
+	}
+	tracker := &parsed.tracker
+	tracker.follow(f, all)
+	blank := round{Service: x.Service, now: x.Now(), renderer: parsed.renderer, verdicts: parsed.verdicts}
+	blank.names, blank.last, err = tracker.next(ctx, x.DB, f, blank.now, x.batch)
+	if err != nil {
 		return false, err
 	}
-	if r.changed() {
-		busy = true
-		if err := x.DB.Update(ctx, func(tx *store.Tx) error { return r.write(ctx, tx) }); err != nil {
-			return false, err
-		}
+	var candidates []records.DeviceName
+	if blank.last {
+		candidates = tracker.candidates(f.vacancies(t, blank.now))
 	}
-	if slices.ContainsFunc(r.members, func(m member) bool { return m.stale }) {
-		return true, x.parseStale(ctx, r)
+	blank.names = append(blank.names, candidates...)
+	r, err := x.play(ctx, h, tracker.scope, blank)
+	if err != nil {
+		tracker.enqueue(blank.names...)
+		return retryIfChanged(err)
 	}
-	if !busy {
+	tracker.remember(r)
+	tracker.setPace(r.fleet)
+	busy = !r.last || r.changed() || len(candidates)+tracker.queue.size() > 0
+	if !busy || len(parsed.verdicts) > maxVerdicts {
 		parsed.verdicts = verdicts{}
 	}
 	return busy, nil
+}
+
+var errFleetChanged = errors.New("a request has changed the fleet during its round")
+
+func retryIfChanged(err error) (busy bool, _ error) {
+	if errors.Is(err, errFleetChanged) {
+		return true, nil
+	}
+	return false, err
+}
+
+// play tries a round on a snapshot, which shows whether it has anything to write, and what must be parsed.
+// It parses that outside any transaction, and then decides again with the write lock.
+func (x *fleetRunner) play(ctx context.Context, h fleetHead, scope string, blank round) (*round, error) {
+	var r round
+	decide := func(tx *store.Tx) error {
+		r = blank
+		if err := r.read(ctx, tx, h, scope); err != nil {
+			return err
+		}
+		return r.decide(ctx)
+	}
+	if err := x.DB.View(ctx, decide); err != nil {
+		return nil, err
+	}
+	if !r.changed() && len(r.unparsed) == 0 {
+		return &r, nil
+	}
+	if err := x.parse(ctx, &r); err != nil {
+		return nil, err
+	}
+	err := x.DB.Update(ctx, func(tx *store.Tx) error {
+		if err := decide(tx); err != nil {
+			return err
+		}
+		return r.write(ctx, tx)
+	})
+	return &r, err
 }
 
 // template returns the parsed revision of h, or nil if it has been deleted meanwhile.
@@ -141,45 +198,54 @@ func (x *fleetRunner) template(ctx context.Context, h fleetHead) (*parsedRevisio
 	if err != nil {
 		return nil, err
 	}
-	x.templates[h.revisionID] = &parsedRevision{r, verdicts{}}
+	x.templates[h.revisionID] = &parsedRevision{renderer: r, verdicts: verdicts{}}
 	return x.templates[h.revisionID], nil
 }
 
-// begin reads what a round needs. It returns nil if the fleet is no longer at h.
-func (x *fleetRunner) begin(ctx context.Context, tx *store.Tx, h fleetHead, parsed *parsedRevision) (*round, error) {
+// read returns the fleet, all of its organisation, and its counts. It fails with errFleetChanged if the fleet is no longer at h.
+func (h *fleetHead) read(ctx context.Context, tx *store.Tx) (f fleet, all []fleet, t tally, err error) {
 	heads, err := store.Collect(ctx, tx, (*fleetHead).fields, selectHeads+`WHERE f.org = $1 AND f.name = $2`, h.org, h.name)
-	if err != nil || !slices.Contains(heads, h) {
-		return nil, err
-	}
-	all, err := readFleets(ctx, tx, h.org)
 	if err != nil {
-		return nil, err
+		return f, nil, t, err
 	}
-	f := all[slices.IndexFunc(all, func(f fleet) bool { return f.name == h.name })]
-	r := &round{Service: x.Service, snapshot: tx, now: x.Now(), renderer: parsed.renderer, verdicts: parsed.verdicts, fleet: f, before: f}
-	if r.members, err = f.readMembers(ctx, tx, all, nil); err != nil {
-		return nil, err
+	all, err = readFleets(ctx, tx, h.org)
+	if err != nil {
+		return f, nil, t, err
 	}
-	err = tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM edge_fleet_device WHERE org = $1 AND fleet = $2`, h.org, h.name).Scan(&r.rows)
-	return r, err
+	i := slices.IndexFunc(all, func(f fleet) bool { return f.name == h.name })
+	if i < 0 || !slices.Contains(heads, *h) {
+		return f, nil, t, errFleetChanged
+	}
+	t, err = all[i].count(ctx, tx)
+	return all[i], all, t, err
 }
 
-// parseStale adds to the round's verdicts while the organisation has parseTime left.
-func (x *fleetRunner) parseStale(ctx context.Context, r *round) error {
-	for i := range r.members {
-		m := &r.members[i]
-		if !m.stale || x.spent[m.org] > parseTime {
-			continue
+// read gets what decide needs. scope is that of the tracker which has chosen the devices.
+func (r *round) read(ctx context.Context, tx *store.Tx, h fleetHead, scope string) error {
+	f, all, t, err := h.read(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if scopeOf(f, all) != scope {
+		return errFleetChanged
+	}
+	r.snapshot, r.fleet, r.before, r.tally = tx, f, f, t
+	r.members, err = f.readMembers(ctx, tx, all, r.names)
+	return err
+}
+
+// parse adds to the round's verdicts while the organisation has parseTime left.
+func (x *fleetRunner) parse(ctx context.Context, r *round) error {
+	org := r.fleet.org
+	for _, rendered := range r.unparsed {
+		if x.spent[org] > parseTime {
+			break
 		}
 		began := time.Now()
-		rendered, err := m.render(r.renderer)
-		if err != nil {
-			return err // check has dealt with missing values
-		}
-		if _, err := x.judge(ctx, m.org, r.renderer, rendered, r.verdicts); err != nil {
+		if _, err := x.judge(ctx, org, r.renderer, rendered, r.verdicts); err != nil {
 			return err
 		}
-		x.spent[m.org] += time.Since(began)
+		x.spent[org] += time.Since(began)
 	}
 	return nil
 }

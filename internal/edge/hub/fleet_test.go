@@ -426,18 +426,19 @@ func TestLimitedAccount(t *testing.T) {
 }
 
 var (
-	fleetSize   = flag.Int("fleet.devices", maxWrites+50, "devices of TestFleetInBulk")
+	fleetSize   = flag.Int("fleet.devices", roundBatch+50, "devices of TestFleetInBulk")
 	fleetPoints = flag.Int("fleet.points", 1, "points in its template")
 )
 
 // The default size is just beyond what one round writes.
 func TestFleetInBulk(t *testing.T) {
 	w := newWorld(t, *fleetSize)
+	w.batch = roundBatch
 	db := &watchedDB{DB: w.DB}
 	w.DB = db
 	began := time.Now()
 	lap := func(what string) {
-		t.Logf("%s: %v; longest write %v", what, time.Since(began).Round(time.Millisecond), db.longest.Round(time.Millisecond))
+		t.Logf("%s: %v; longest write %v", what, time.Since(began).Round(time.Microsecond), db.longest.Round(time.Millisecond))
 		began, db.longest = time.Now(), 0
 	}
 	var changes []EdgeVariableChange
@@ -455,7 +456,8 @@ func TestFleetInBulk(t *testing.T) {
 	lap(fmt.Sprintf("apply %d bytes, %d unchecked", len(text), result.Unchecked))
 	w.settle()
 	lap("check")
-	if got, want := w.column(`SELECT COUNT(*) FROM edge_version`), fmt.Sprint((*fleetSize+99)/100); got != want {
+	firstPhase := min((*fleetSize+99)/100, DefaultFleetSettings().Parallel)
+	if got, want := w.column(`SELECT COUNT(*) FROM edge_version`), fmt.Sprint(firstPhase); got != want {
 		t.Errorf("the first phase has %s devices, want %s", got, want)
 	}
 	w.finish()
@@ -466,4 +468,22 @@ func TestFleetInBulk(t *testing.T) {
 		t.Errorf("%+v: %v", f, err)
 	}
 	t.Log("bytes of all versions:", w.column(`SELECT SUM(LENGTH(content)) FROM edge_version`))
+	lap("count the bytes")
+	for _, only := range []string{"", "problems", Healthy, Failed} {
+		_, _, err := w.FleetDevices(w.ctx, w.admin, w.org, "pumps", only, iam.Page{Limit: 100})
+		w.must(err)
+	}
+	lap("four pages")
+	w.set("host", "moved", 7)
+	w.finish()
+	lap("change one device")
+	w.crash()
+	w.settle()
+	lap("scan after a start")
+	w.control(EdgeFleetControl{Do: "back", Revision: 1})
+	w.settle()
+	lap("go back")
+	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
+	w.settle()
+	lap("delete")
 }

@@ -2,6 +2,7 @@ package hub
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/iam"
@@ -13,75 +14,49 @@ import (
 
 var fleetActor = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "edge-fleet"}}
 
-// unsaved returns the members that differ from their rows.
-func (r *round) unsaved() (all []*member) {
-	for i := range r.members {
-		if m := &r.members[i]; m.progress != m.stored {
-			all = append(all, m)
-		}
-	}
-	return all
-}
-
-// leavers returns how many stored devices the fleet no longer matches.
-func (r *round) leavers() int {
-	n := r.rows
-	for i := range r.members {
-		if r.members[i].stored.state != "" {
-			n--
-		}
-	}
-	return n
-}
-
 func (r *round) fleetChanged() bool {
-	return r.fleet.state != r.before.state || r.fleet.phase != r.before.phase || r.fleet.checked != r.before.checked
+	is, was := r.fleet, r.before
+	return is.state != was.state || is.phase != was.phase || is.checked != was.checked || is.orders != was.orders
 }
 
 func (r *round) changed() bool {
-	return r.fleetChanged() || r.leavers() > 0 || len(r.unsaved()) > 0
+	return r.fleetChanged() || slices.ContainsFunc(r.members, func(m member) bool { return m.unsaved() })
 }
 
-// sameAs reports whether no request has changed a fleet between two readings.
-func (f fleet) sameAs(g fleet) bool {
-	return f.name == g.name && f.created.Equal(g.created) && f.changed.Equal(g.changed) &&
-		f.revision == g.revision && f.settings == g.settings && f.state == g.state && f.groupExists == g.groupExists
-}
-
-// write stores what the round decided, with optimistic concurrency control: a fleet or a
-// device that has changed since the snapshot is left to the next round.
+// write stores what the round decided.
 func (r *round) write(ctx context.Context, tx *store.Tx) error {
-	f := r.fleet
-	all, err := readFleets(ctx, tx, f.org)
-	if err != nil || !slices.ContainsFunc(all, r.before.sameAs) {
-		return err
-	}
-	if r.leavers() > 0 {
-		matches, args := f.matches([]any{f.org, f.name})
-		_, err := tx.ExecContext(ctx, `DELETE FROM edge_fleet_device WHERE org = $1 AND fleet = $2 AND NOT EXISTS (SELECT 1`+records.FromDevices+`
-			AND d.type = edge_fleet_device.type AND d.id = edge_fleet_device.device AND `+matches+`)`, args...)
-		if err != nil {
-			return err
-		}
-	}
 	if r.restart {
-		_, err := tx.ExecContext(ctx, `UPDATE edge_fleet_device SET phased = FALSE WHERE org = $1 AND fleet = $2 AND state IN ('healthy', 'failed')`, f.org, f.name)
-		if err != nil {
+		if err := r.fleet.give(ctx, tx, orderRestart); err != nil {
 			return err
 		}
+		return r.saveFleet(ctx, tx)
 	}
-	saved, err := r.saveMembers(ctx, tx, all)
-	if err != nil {
+	if err := r.saveMembers(ctx, tx, r.fleet, r.members); err != nil {
 		return err
 	}
-	if err := r.send(ctx, tx, saved); err != nil {
+	if err := r.send(ctx, tx); err != nil {
 		return err
 	}
-	if err := r.alertInvalid(ctx, tx, saved); err != nil {
+	if err := r.alertInvalid(ctx, tx); err != nil {
 		return err
 	}
 	if !r.fleetChanged() {
 		return nil
+	}
+	return r.saveFleet(ctx, tx)
+}
+
+func (r *round) saveFleet(ctx context.Context, tx *store.Tx) error {
+	f := r.fleet
+	if r.blamed != "" {
+		counted := func(m *member) bool { return m.phased || m.state == Invalid }
+		examples, err := f.findListed(ctx, tx, r.blamed, records.DeviceName{}, 1, counted)
+		if err != nil {
+			return err
+		}
+		if len(examples) > 0 {
+			f.reason += fmt.Sprintf("device %s: %s", examples[0].device, examples[0].reason)
+		}
 	}
 	if err := f.save(ctx, tx); err != nil {
 		return err
@@ -98,48 +73,55 @@ func (r *round) write(ctx context.Context, tx *store.Tx) error {
 	return nil
 }
 
-// saveMembers stores the members that are still as they were read, and returns them.
-func (r *round) saveMembers(ctx context.Context, tx *store.Tx, all []fleet) (saved []*member, err error) {
-	unsaved := r.unsaved()
-	if len(r.sends) == 0 { // otherwise there are few enough
-		unsaved = unsaved[:min(len(unsaved), maxWrites)]
+// countChanges returns how members have changed their fleet's counts since they were read.
+func countChanges(members []member) counts {
+	changes := counts{}
+	for i := range members {
+		changes.move(members[i].before, members[i].progress, 1)
 	}
-	for _, m := range unsaved {
-		present, err := r.fleet.readMembers(ctx, tx, all, &m.device)
-		if err != nil {
-			return nil, err
-		}
-		read := *m
-		read.progress = m.stored
-		if !slices.Contains(present, read) {
-			continue
-		}
-		if err := m.save(ctx, tx, r.fleet.name); err != nil {
-			return nil, err
-		}
-		saved = append(saved, m)
-	}
-	return saved, nil
+	return changes
 }
 
-// alertInvalid tells of devices that became invalid while nobody applied anything, and
-// resolves the alert when none is left.
-func (r *round) alertInvalid(ctx context.Context, tx *store.Tx, saved []*member) error {
-	for _, m := range saved {
-		if m.state == Invalid && !m.stale && r.before.checked && m.reason != m.stored.reason {
-			return r.Alerts.Follow(ctx, tx, invalidAlert(r.fleet, m.device.String(), m.reason), alert.Open)
+// saveMembers stores members that were read in tx, and their counts. It resolves the alert about invalid devices when none is left.
+func (s *Service) saveMembers(ctx context.Context, tx *store.Tx, f fleet, members []member) error {
+	repaired := false
+	for i := range members {
+		m := &members[i]
+		if !m.unsaved() {
+			continue
+		}
+		if err := m.save(ctx, tx, f); err != nil {
+			return err
+		}
+		repaired = repaired || m.before.state == Invalid && m.state != Invalid
+	}
+	if err := f.addCounts(ctx, tx, countChanges(members)); err != nil || !repaired {
+		return err
+	}
+	left, err := f.readCounts(ctx, tx)
+	if err != nil {
+		return err
+	}
+	for kind := range left {
+		if kind.state == Invalid {
+			return nil
 		}
 	}
-	repaired := slices.ContainsFunc(saved, func(m *member) bool { return m.stored.state == Invalid })
-	left := slices.ContainsFunc(r.members, func(m member) bool { return m.state == Invalid })
-	if !left && (repaired || r.leavers() > 0) {
-		return r.Alerts.Follow(ctx, tx, invalidAlert(r.fleet, "", ""), alert.Resolved)
+	return s.Alerts.Follow(ctx, tx, invalidAlert(f, "", ""), alert.Resolved)
+}
+
+// alertInvalid tells of devices that became invalid while nobody applied anything.
+func (r *round) alertInvalid(ctx context.Context, tx *store.Tx) error {
+	for i := range r.members {
+		if m := &r.members[i]; m.shown() == Invalid && r.before.checked && m.reason != m.before.reason {
+			return r.Alerts.Follow(ctx, tx, invalidAlert(r.fleet, m.device.String(), m.reason), alert.Open)
+		}
 	}
 	return nil
 }
 
-// send gives each chosen and saved device a version, unless its newest has the same text and has not failed.
-func (r *round) send(ctx context.Context, tx *store.Tx, saved []*member) error {
+// send gives each chosen device a version, unless its newest has the same text and has not failed.
+func (r *round) send(ctx context.Context, tx *store.Tx) error {
 	if len(r.sends) == 0 {
 		return nil
 	}
@@ -154,10 +136,10 @@ func (r *round) send(ctx context.Context, tx *store.Tx, saved []*member) error {
 		return err
 	}
 	for _, m := range r.sends {
-		if !slices.Contains(saved, m) {
-			continue
-		}
-		tx.OnCommit(func() { r.wakeAgent(m.device) })
+		tx.UnlessUndone(func() {
+			r.wakeAgent(m.device)
+			r.touch(m.device)
+		})
 		if m.wantedDigest == m.digest && m.outcome != RolledBack {
 			continue
 		}

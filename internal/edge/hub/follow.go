@@ -108,7 +108,7 @@ func (s *Service) note(a *agent, old, state link.State) error {
 	if err != nil {
 		return err
 	}
-	defer s.WakeFleets()
+	defer s.touch(a.device)
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO edge_device (org, type, device, state, reported_at) VALUES ($1, $2, $3, $4, $5)
 			ON CONFLICT (org, type, device) DO UPDATE SET state = $4, reported_at = $5`, a.args(string(text), time.Now().UnixMicro())...)

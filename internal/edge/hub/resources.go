@@ -21,7 +21,7 @@ var Resources = []resource.Resource{{
 	Actions: `edge.fleet.adopt edge.fleet.back edge.fleet.delete edge.fleet.halt edge.fleet.pause edge.fleet.phase
 		edge.fleet.resume edge.variables`,
 	Opens:  []resource.Opening{{Kind: "edge-fleet", Actions: "edge.fleet.apply", Containment: resource.Stop}},
-	Tables: resource.Tables{Device: "edge_fleet_device edge_variables", Org: "edge_fleet edge_fleet_revision"},
+	Tables: resource.Tables{Device: "edge_fleet_device edge_variables", Org: "edge_fleet edge_fleet_count edge_fleet_revision"},
 	Export: []resource.Part{
 		{Name: "edge-variables", Parent: "devices", Path: "/edge/{type}:{id}/variables", Needs: []string{"values", "manual"}},
 		{Name: "edge-fleets", Path: "/edge-fleets"},

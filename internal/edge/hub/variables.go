@@ -21,7 +21,7 @@ import (
 // point its own configuration anywhere, or halt its fleet.
 
 const (
-	maxValuesSize  = 8 << 10 // of one device, as JSON; a round reads those of all devices
+	maxValuesSize  = 8 << 10 // of one device, as JSON
 	devicesPerTurn = 200     // whose variables one transaction writes
 )
 
@@ -207,13 +207,12 @@ func (s *Service) SetVariables(ctx context.Context, a iam.Actor, org auth.OrgID,
 		return result, err
 	}
 	result.Named = len(edits)
-	defer s.WakeFleets()
 	// A request that times out must not leave a checked file half stored.
 	ctx = context.WithoutCancel(ctx)
 	for some := range slices.Chunk(edits, devicesPerTurn) {
 		var changed int
 		err := s.DB.Update(ctx, func(tx *store.Tx) error {
-			changed, err = storeEdits(ctx, tx, a, some)
+			changed, err = s.storeEdits(ctx, tx, a, some)
 			return err
 		})
 		if err != nil {
@@ -328,7 +327,7 @@ func (s *Service) forecastEdits(ctx context.Context, org auth.OrgID, edits []val
 }
 
 // storeEdits returns how many devices it changed.
-func storeEdits(ctx context.Context, tx *store.Tx, a iam.Actor, edits []valueEdit) (changed int, err error) {
+func (s *Service) storeEdits(ctx context.Context, tx *store.Tx, a iam.Actor, edits []valueEdit) (changed int, err error) {
 	for _, e := range edits {
 		d := e.member.device
 		old, err := readValues(ctx, tx, d)
@@ -348,7 +347,7 @@ func storeEdits(ctx context.Context, tx *store.Tx, a iam.Actor, edits []valueEdi
 		if err != nil {
 			return 0, err
 		}
-		_, err = tx.ExecContext(ctx, `UPDATE edge_fleet_device SET stale = TRUE WHERE`+ofDevice+`AND state NOT IN (`+outsideStates+`)`, d.args()...)
+		err = s.editProgress(ctx, tx, d, func(_ string, p *progress) { p.stale = !isOutside(p.state) })
 		if err != nil {
 			return 0, err
 		}

@@ -112,7 +112,7 @@ func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, na
 			map[string]any{"version": v.Number, "comment": comment, "sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(text)))})
 	})
 	s.wakeAgent(d)
-	s.WakeFleets()
+	s.touch(d)
 	return v, err
 }
 

@@ -3,6 +3,7 @@ package hub
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
 	"testing"
@@ -65,6 +66,7 @@ func newWorld(t testing.TB, devices int) *world {
 		Log:      log,
 		Now:      func() time.Time { return w.now },
 	})
+	w.batch = 2
 	w.runner.Service = w.Service
 	w.exec(`INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
 	o, err := r.Orgs.CreateOrg(ctx, w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
@@ -120,14 +122,18 @@ func (w *world) pump(i int) device { return device{w.org, "pump", fmt.Sprint(i)}
 func (w *world) connect(i int) {
 	principal := auth.Principal{Org: w.org, Kind: auth.Device, ID: w.pump(i).String()}
 	w.agents[w.org][w.pump(i)] = &agent{device: w.pump(i), life: w.ctx, ref: auth.Ref{Principal: principal}}
+	w.touch(w.pump(i))
 }
 
-func (w *world) disconnect(i int) { delete(w.agents[w.org], w.pump(i)) }
+func (w *world) disconnect(i int) {
+	delete(w.agents[w.org], w.pump(i))
+	w.touch(w.pump(i))
+}
 
 // settle runs the fleets until they have nothing to do.
 func (w *world) settle() {
 	w.t.Helper()
-	for range 5000 {
+	for range 5000 + *fleetSize {
 		busy, err := w.runner.step(w.ctx)
 		w.must(err)
 		if !busy {
@@ -165,8 +171,9 @@ func (w *world) rollsBack(i int) {
 
 // finish has devices apply whatever the fleets send them, until that ends.
 func (w *world) finish() {
-	for w.settle(); w.column(`SELECT device FROM edge_fleet_device WHERE state = 'trial'`) != ""; w.after(time.Hour) {
-		for id := range strings.FieldsSeq(w.column(`SELECT device FROM edge_fleet_device WHERE state = 'trial'`)) {
+	const onTrial = `SELECT m.device FROM edge_fleet f CROSS JOIN edge_fleet_device m WHERE m.org = f.org AND m.fleet = f.name AND m.state = 'trial'`
+	for w.settle(); w.column(onTrial) != ""; w.after(time.Hour) {
+		for id := range strings.FieldsSeq(w.column(onTrial)) {
 			var i int
 			_, _ = fmt.Sscan(id, &i)
 			w.applies(i)
@@ -222,8 +229,13 @@ func (w *world) is(name, want string) EdgeFleet {
 	devices, _, err := w.FleetDevices(w.ctx, w.admin, w.org, name, "", iam.Page{Limit: 100})
 	w.must(err)
 	got := f.State + ":"
+	listed := map[string]int{}
 	for _, d := range devices {
 		got += " " + d.State
+		listed[d.State]++
+	}
+	if !maps.Equal(listed, f.Devices) {
+		w.t.Errorf("%s lists %v, and counts %v", name, listed, f.Devices)
 	}
 	if got != want {
 		w.t.Fatalf("%s is %q, want %q\n%+v\n%+v", name, got, want, f, devices)

@@ -99,6 +99,9 @@ func (e *env) printFleetResult(name string, r client.EdgeFleetResult) error {
 	if err != nil {
 		return err
 	}
+	if r.Partial {
+		e.note("These numbers cover only the first %d devices. The fleet checks all before it sends anything.", r.Matched)
+	}
 	if r.Revision > 0 {
 		defer e.note("To follow it: keepmq edge fleet status %s --wait", name)
 	}
