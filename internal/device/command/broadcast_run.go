@@ -1,18 +1,23 @@
 package command
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -119,12 +124,7 @@ func (s *Service) queueBatch(ctx context.Context, b Broadcast) error {
 	err = s.cfg.DB.Update(ctx, func(tx *store.Tx) error { // commit point, of the commands and the position together
 		return s.storeBatch(ctx, tx, b, commands, batch)
 	})
-	for _, c := range commands { // a failed commit may have stored them too
-		if err := s.queueOf(c.Job).WakeInTurn(ctx, c.Device); err != nil {
-			return err
-		}
-	}
-	return err
+	return cmp.Or(s.offer(ctx, commands), err) // a failed commit may have stored them too
 }
 
 // draftBatch returns the commands for the devices after b's position.
@@ -159,16 +159,17 @@ func (s *Service) storeBatch(ctx context.Context, tx *store.Tx, drafted Broadcas
 	if err != nil || b.State != BroadcastQueueing || b.position != drafted.position {
 		return err
 	}
-	var stored []Command
+	ends, err := lastNumbers(ctx, tx, b.org, batch.Devices)
+	if err != nil {
+		return err
+	}
+	stored := make([]Command, 0, len(commands))
 	for _, c := range commands {
-		exists, err := records.DeviceExists(ctx, tx, b.org, c.Device.Type, c.Device.ID)
-		if err != nil {
-			return err
-		}
+		last, exists := ends[c.Device]
 		if !exists {
 			continue
 		}
-		last, full, err := s.queueEnd(ctx, tx, c.Device)
+		full, err := s.isFull(ctx, tx, c.Device, last)
 		if err != nil {
 			return err
 		}
@@ -186,4 +187,59 @@ func (s *Service) storeBatch(ctx context.Context, tx *store.Tx, drafted Broadcas
 		b.State = BroadcastQueued
 	}
 	return b.admit(ctx, tx, stored)
+}
+
+// lastNumbers returns the number of the last command, or 0, of each of the devices that still exists.
+func lastNumbers(ctx context.Context, tx *store.Tx, org auth.OrgID, names []records.DeviceName) (map[downlink.Device]int64, error) {
+	const query = `SELECT d.type, d.id, COALESCE((SELECT MAX(seq) FROM device_command c WHERE c.org = $1 AND c.type = d.type AND c.device = d.id), 0)` +
+		records.FromDevices + `AND (d.type, d.id) IN `
+	numbers := make(map[downlink.Device]int64, len(names))
+	scan := func(rows *sql.Rows) error {
+		d := downlink.Device{Org: org}
+		var last int64
+		err := rows.Scan(&d.Type, &d.ID, &last)
+		numbers[d] = last
+		return err
+	}
+	for some := range slices.Chunk(names, records.NamesAtOnce) {
+		q := iam.Statement{Args: []any{org}}
+		list := records.NameList(&q, some)
+		if err := store.Each(ctx, tx, scan, query+list, q.Args...); err != nil {
+			return nil, errs.While("find the last commands of devices", err)
+		}
+	}
+	return numbers, nil
+}
+
+// offer starts the delivery of commands from draft.
+func (s *Service) offer(ctx context.Context, commands []Command) error {
+	for _, c := range commands {
+		if c.Status != Queued {
+			continue
+		}
+		if err := s.queueOf(c.Job).Offer(ctx, c.Device, c.recipients, c.ways); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// waysOf returns a message without content for each topic on which a device can hear of a command.
+func waysOf(table *mapping.Table, d records.Device, c Command) (ways []*downlink.Message) {
+	add := func(to address, err error) {
+		if err != nil {
+			return // the command fails when its device is looked up
+		}
+		ways = append(ways, &downlink.Message{Topic: to.topic, DeviceLevels: to.deviceLevels})
+		for _, other := range to.others {
+			ways = append(ways, &downlink.Message{Topic: other.Name, DeviceLevels: other.DeviceLevels})
+		}
+	}
+	if c.Job {
+		add(jobAddress(c.Device, notifyList))
+		add(jobAddress(c.Device, notifyNext))
+	} else {
+		add(addressOf(table, d, c.Name, c.Format))
+	}
+	return ways
 }

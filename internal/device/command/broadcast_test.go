@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // startFleet adds the pumps 1 to 4, and works in batches of two.
@@ -148,4 +149,48 @@ func TestBroadcastOfLimitedSender(t *testing.T) {
 	f.newOrg(records.ProfileIoT2, records.DeviceType{ID: "pump"})
 	_, err = f.Broadcast(ctx, f.admin, f.org, own)
 	f.refused(err, errs.NotFound, own)
+}
+
+// BenchmarkBroadcast queues a command for b.N devices that are offline.
+func BenchmarkBroadcast(b *testing.B) {
+	f := start(b)
+	f.addOffline(b.N)
+	b.ResetTimer()
+	id := f.broadcast(f.admin, Request{Type: "pump", Name: "stop"})
+	f.afterBatches(b.N/f.batch+2, id, fmt.Sprintf("queued map[queued:%d]", b.N+1))
+}
+
+// addOffline adds n pumps.
+func (f *fixture) addOffline(n int) {
+	ctx := iam.ForOrg(f.t.Context(), f.org)
+	f.must(f.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+		return store.Exec(ctx, tx, `WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < $2)
+			INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
+			SELECT $1, 'pump', '0' || i, '0' || i, 'Device', $3, 1, 1 FROM n`, f.org, n, []byte{0})
+	}))
+}
+
+// In a large fleet, only these recipients and topics decide whether a device is looked up.
+func TestDraftKnowsWhoReceivesItAndHow(t *testing.T) {
+	t.Parallel()
+	for want, begin := range map[string]func(*testing.T) *fixture{
+		"pump:7 iot-2/type/pump/id/7/cmd/stop/fmt/json":                 startFleet,
+		"pump:7 7 " + jobTopics + "notify " + jobTopics + "notify-next": startJobs,
+	} {
+		t.Run("", func(t *testing.T) {
+			f := begin(t)
+			sent, err := f.Send(t.Context(), f.admin, f.org, Request{Where: `id = "7"`, Name: "stop"})
+			f.must(err)
+			var got []string
+			for _, r := range sent[0].recipients {
+				got = append(got, r.Who.ID)
+			}
+			for _, m := range sent[0].ways {
+				got = append(got, m.Topic.String())
+			}
+			if strings.Join(got, " ") != want {
+				t.Errorf("got %v, want %s", got, want)
+			}
+		})
+	}
 }

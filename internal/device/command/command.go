@@ -91,6 +91,9 @@ type Command struct {
 
 	idField string // of the payload, for the ID
 	refusal error  // why a draft has failed
+	// Only a draft has these, for downlink.Queue.Offer.
+	recipients []downlink.Recipient
+	ways       []*downlink.Message
 }
 
 // A row is a command as it is stored. Its Payload, Reply and interim are sealed. The migrations explain the columns.

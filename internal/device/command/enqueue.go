@@ -91,12 +91,21 @@ func (s *Service) append(ctx context.Context, tx *store.Tx, c Command, sealer *k
 func (s *Service) queueEnd(ctx context.Context, tx *store.Tx, d downlink.Device) (last int64, full bool, err error) {
 	const latest = `SELECT COALESCE(MAX(seq), 0) FROM device_command WHERE org = $1 AND type = $2 AND device = $3`
 	last, err = store.Value[int64](ctx, tx, latest, d.Org, d.Type, d.ID)
-	if err != nil || last < maxDeviceQueue {
-		return last, false, errs.While("find a device's last command", err)
+	if err != nil {
+		return 0, false, errs.While("find a device's last command", err)
+	}
+	full, err = s.isFull(ctx, tx, d, last)
+	return last, full, err
+}
+
+// isFull reports whether a device's queue is full, given the number of its last command.
+func (s *Service) isFull(ctx context.Context, tx *store.Tx, d downlink.Device, last int64) (bool, error) {
+	if last < maxDeviceQueue {
+		return false, nil
 	}
 	const count = `SELECT COUNT(*) FROM device_command WHERE` + isWaiting + `AND type = $4 AND device = $5`
 	waiting, err := store.Value[int](ctx, tx, count, s.waitingArgs(d.Org, d.Type, d.ID)...)
-	return last, waiting >= maxDeviceQueue, errs.While("count a device's commands", err)
+	return waiting >= maxDeviceQueue, errs.While("count a device's commands", err)
 }
 
 // insert stores a command, and deletes its device's oldest ones.

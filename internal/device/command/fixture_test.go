@@ -41,7 +41,7 @@ var pump = records.DeviceName{Type: "pump", ID: "7"}
 // A fixture is a Service with a real broker and registry, and an iot-2 organisation with the device pump:7.
 type fixture struct {
 	*Service
-	t        *testing.T
+	t        testing.TB
 	registry *registry.Registry
 	admin    iam.Actor
 	org      auth.OrgID
@@ -66,8 +66,10 @@ func (db fillableDB) Update(ctx context.Context, fn func(*store.Tx) error) error
 	return db.DB.Update(ctx, fn)
 }
 
-func start(t *testing.T) *fixture {
-	t.Parallel()
+func start(t testing.TB) *fixture {
+	if test, ok := t.(*testing.T); ok {
+		test.Parallel()
+	}
 	f := &fixture{t: t, admin: iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "tester"}, Admin: true}}
 	f.updatesLeft.Store(math.MaxInt64)
 	ctx := t.Context()

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/downlink"
@@ -35,8 +34,9 @@ type jobOutbox struct {
 	s     *Service
 	queue *downlink.Queue
 
-	mu     sync.Mutex // guards things, and what it points to
-	things map[downlink.Device]*thing
+	mu        sync.Mutex // guards the fields below, and what they point to
+	deadlines deadlineWheel
+	things    map[downlink.Device]*thing
 }
 
 // A thing is what is kept of a device while it has jobs, requests or answers.
@@ -47,7 +47,7 @@ type thing struct {
 	next, list string
 	// offeredNext and offeredList take their place once the notifications from Next have arrived.
 	offeredNext, offeredList string
-	timer                    *time.Timer // for the first job that expires or times out
+	deadline                 int64 // its slot in deadlines, for the first job that expires or times out
 }
 
 func newJobOutbox(s *Service) *jobOutbox {
@@ -192,25 +192,6 @@ func (t *thing) dueTopics() (endings []string) {
 		endings = append(endings, notifyNext)
 	}
 	return endings
-}
-
-// wakeAtDeadline has the device's jobs looked at again when the first of them ends by itself.
-func (o *jobOutbox) wakeAtDeadline(d downlink.Device, t *thing, jobs []row) {
-	if t.timer != nil {
-		t.timer.Stop()
-	}
-	if len(jobs) == 0 {
-		return
-	}
-	wait := 24 * time.Hour // which also forgets a device that was deleted
-	for _, job := range jobs {
-		if job.Status == Queued {
-			wait = min(wait, job.Expires.Sub(o.s.now()))
-		} else if !job.replyDue.IsZero() {
-			wait = min(wait, job.replyDue.Sub(o.s.now()))
-		}
-	}
-	t.timer = time.AfterFunc(wait, func() { o.queue.Wake(d) })
 }
 
 // notification returns a message about the pending jobs. Unless there are none, it waits for a subscriber.

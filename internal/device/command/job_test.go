@@ -157,3 +157,28 @@ func TestJobOnAFullDisk(t *testing.T) {
 	f.thing("$aws/things/7/shadow/#").reply(jobTopics+id+"/update", "", `{"status": "SUCCEEDED"}`)
 	f.becomes(id, Succeeded, "")
 }
+
+func TestJobsOfABroadcastShareTheirDeadline(t *testing.T) {
+	f := startJobs(t)
+	f.newDevice(records.Device{Type: "pump", ID: "8"})
+	device := f.thing(jobTopics + "notify-next")
+	f.afterBatches(1, f.broadcast(f.admin, Request{Type: "pump", Name: "stop"}), "queued:2")
+	device.hears("notify-next", "QUEUED")
+	keeps := func(things, slots int) {
+		t.Helper()
+		for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+			f.must(f.jobs.wakeDue(t.Context()))
+			f.jobs.mu.Lock()
+			reached := len(f.jobs.things) == things && len(f.jobs.deadlines.slots) == slots
+			f.jobs.mu.Unlock()
+			if reached {
+				return
+			}
+		}
+		t.Fatalf("want %d things with %d deadlines", things, slots)
+	}
+	keeps(2, 1)
+	f.ahead.Store(int64(2 * DefaultTTL))
+	keeps(0, 0)
+	device.hears("notify-next", `{"timestamp":T}`)
+}

@@ -129,6 +129,7 @@ func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID
 		return nil, err
 	}
 	var targets []records.Device
+	var recipients map[downlink.Device][]downlink.Recipient
 	var declarations map[string]Declaration
 	err = s.cfg.DB.View(ctx, func(tx *store.Tx) error {
 		if len(r.Devices) > 0 {
@@ -136,6 +137,10 @@ func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID
 		} else {
 			targets, err = readSelected(ctx, tx, org, names)
 		}
+		if err != nil {
+			return err
+		}
+		recipients, err = downlink.RecipientsOf(ctx, tx, targets)
 		if err != nil {
 			return err
 		}
@@ -149,7 +154,7 @@ func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID
 	for typ, declaration := range declarations {
 		_, refusals[typ] = declaration.admit(typ, r.Name, r.Format, r.Payload)
 	}
-	var commands []Command
+	commands := make([]Command, 0, len(targets))
 	for _, d := range targets {
 		id, err := uuid.NewV7()
 		if err != nil {
@@ -170,6 +175,7 @@ func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID
 			hasReplies := table == mapping.Watson || len(table.Of(d.Type).Replies) > 0
 			c.CanReply, c.idField = hasReplies && !definition.NoReply, declarations[d.Type].IDField
 		}
+		c.recipients, c.ways = recipients[c.Device], waysOf(table, d, c)
 		commands = append(commands, c)
 	}
 	return commands, nil

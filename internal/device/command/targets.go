@@ -1,9 +1,12 @@
 package command
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
@@ -76,15 +79,16 @@ func readNamed(ctx context.Context, tx *store.Tx, reach devices.Reach, names []r
 // readSelected returns the selected devices that still exist. A disabled one gets its command too,
 // which waits as it does for one that is offline.
 func readSelected(ctx context.Context, tx *store.Tx, org auth.OrgID, names []records.DeviceName) (all []records.Device, _ error) {
-	for _, name := range names {
-		d, err := records.ReadDevice(ctx, tx, org, name.Type, name.ID)
-		if errs.CodeOf(err) == errs.NotFound {
-			continue
-		}
+	all = make([]records.Device, 0, len(names))
+	for some := range slices.Chunk(names, records.NamesAtOnce) {
+		q := iam.Statement{Args: []any{org}}
+		query := `SELECT ` + records.DeviceColumns + records.FromDevices + `AND (d.type, d.id) IN ` + records.NameList(&q, some)
+		found, err := store.List(ctx, tx, (*records.Device).ScanRow, query, q.Args...)
 		if err != nil {
-			return nil, err
+			return nil, errs.While("read devices", err)
 		}
-		all = append(all, d)
+		slices.SortFunc(found, func(a, b records.Device) int { return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.ID, b.ID)) })
+		all = append(all, found...)
 	}
 	return all, nil
 }

@@ -43,6 +43,7 @@ func (s *Service) Run(ctx context.Context) {
 	for _, job := range []background.Job{
 		{Do: s.queueBatches, AtStart: true, Every: time.Minute, Wake: s.queueing, Retry: retry, Failure: "cannot queue a broadcast; trying again"},
 		{Do: s.endCancelled, Wake: s.cancellation, Failure: "cannot store the end of cancelled commands; trying again later", Warn: true},
+		{Do: s.jobs.wakeDue, Every: time.Second},
 		{Do: s.sweep, Next: nextSweep, Failure: "cannot delete old commands; trying again later", Warn: true},
 	} {
 		running.Go(func() { background.Run(ctx, s.cfg.Log, job) })

@@ -63,22 +63,64 @@ func (w *worker) park() bool {
 		return false
 	}
 	w.remove()
-	p := w.parked[w.device.Org]
+	w.addParked(w.device, w.recipients)
+	return true
+}
+
+// addParked needs d.mu.
+func (q *Queue) addParked(device Device, recipients []Recipient) {
+	p := q.parked[device.Org]
 	if p == nil {
 		p = &parked{all: deviceSet{}, relayed: map[auth.Principal]deviceSet{}}
-		w.parked[w.device.Org] = p
+		q.parked[device.Org] = p
 	}
-	p.all.add(w.device)
-	for _, r := range w.recipients {
-		if r.Who.ID == w.device.ID || r.Who.ID == w.device.Type+":"+w.device.ID {
+	p.all.add(device)
+	for _, r := range recipients {
+		if r.Who.ID == device.ID || r.Who.ID == device.Type+":"+device.ID {
 			continue // its name leads to the device
 		}
 		if p.relayed[r.Who] == nil {
 			p.relayed[r.Who] = deviceSet{}
 		}
-		p.relayed[r.Who].add(w.device)
+		p.relayed[r.Who].add(device)
 	}
-	return true
+}
+
+// Offer is WakeInTurn for a caller that has just stored one message for the device, and knows its recipients and
+// the ways to send it, of which only the topics count. A queue that has many workers parks the device
+// without asking its Source, unless somebody subscribes.
+func (q *Queue) Offer(ctx context.Context, device Device, recipients []Recipient, ways []*Message) error {
+	select {
+	case <-q.d.started:
+	default: // there are no brokers yet
+		return q.WakeInTurn(ctx, device)
+	}
+	endTurn, err := q.d.takeTurn(ctx)
+	if err != nil {
+		return err
+	}
+	q.d.mu.Lock()
+	defer q.d.mu.Unlock()
+	if q.workers[device] != nil || q.resident[device.Org] < q.d.resident || q.d.life.Err() != nil {
+		q.wakeLocked(device, time.Time{}, endTurn)
+		return nil
+	}
+	// Park first, then ask: a subscription in between is heard.
+	q.addParked(device, recipients)
+	q.d.workers.Go(func() {
+		mayBeWanted := slices.ContainsFunc(ways, func(m *Message) bool {
+			to, err := q.d.probe(q.d.life, recipients, m, false)
+			return to != nil || err != nil
+		})
+		if !mayBeWanted {
+			endTurn()
+			return
+		}
+		q.d.mu.Lock()
+		defer q.d.mu.Unlock()
+		q.wakeLocked(device, time.Time{}, endTurn)
+	})
+	return nil
 }
 
 // isParked needs d.mu.

@@ -3,6 +3,7 @@ package downlink
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,4 +48,39 @@ func TestParkedDeviceIsWoken(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOfferLooksUpOnlySubscribers(t *testing.T) {
+	for _, subscribed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startScript(t)
+			synctest.Wait()
+			s.d.mu.Lock()
+			s.d.resident = 0
+			s.d.mu.Unlock()
+			s.change(func() { s.waiting, s.subscribed = []string{"a"}, subscribed })
+			source := &countingSource{Source: s}
+			gateway := auth.Principal{Org: pump.Org, Kind: auth.Gateway, ID: "hub:1"}
+			if err := s.d.NewQueue(source).Offer(t.Context(), pump, []Recipient{{Who: gateway}}, []*Message{{}}); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			if asked := source.asked.Load(); (asked > 0) != subscribed {
+				t.Errorf("subscribed is %v, and the source was asked %d times", subscribed, asked)
+			}
+			s.change(func() { s.subscribed = true })
+			s.d.Subscribed(gateway, "cmd/+")
+			s.hasSent(t, "a")
+		})
+	}
+}
+
+type countingSource struct {
+	Source
+	asked atomic.Int32
+}
+
+func (s *countingSource) Next(ctx context.Context, d Device) (*Message, error) {
+	s.asked.Add(1)
+	return s.Source.Next(ctx, d)
 }

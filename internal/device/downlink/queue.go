@@ -52,15 +52,24 @@ func (q *Queue) WakeInTurn(ctx context.Context, device Device) error {
 }
 
 func (q *Queue) wakeInTurn(ctx context.Context, device Device, subscribedAt time.Time) error {
-	select {
-	case q.d.turns <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
+	endTurn, err := q.d.takeTurn(ctx)
+	if err != nil {
+		return err
 	}
 	q.d.mu.Lock()
 	defer q.d.mu.Unlock()
-	q.wakeLocked(device, subscribedAt, sync.OnceFunc(func() { <-q.d.turns }))
+	q.wakeLocked(device, subscribedAt, endTurn)
 	return nil
+}
+
+// takeTurn waits until another device of a fleet may be looked up. end may be called repeatedly.
+func (d *Dispatcher) takeTurn(ctx context.Context) (end func(), _ error) {
+	select {
+	case d.turns <- struct{}{}:
+		return sync.OnceFunc(func() { <-d.turns }), nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // wakeLocked signals or starts the worker of a device. The caller holds d.mu.

@@ -38,22 +38,58 @@ func ReadRecipients(ctx context.Context, tx *store.Tx, d Device) ([]Recipient, e
 	if err != nil {
 		return nil, err
 	}
-	all := []Recipient{{Who: device.Principal()}}
-	if gateway, ok := device.GatewayPrincipal(); ok {
-		all = append(all, Recipient{Who: gateway})
-	}
-	typ, err := records.ReadType(ctx, tx, d.Org, d.Type)
-	if err != nil || typ.Mapping == nil || typ.Mapping.Shared() {
-		return all, err
-	}
-	org, err := records.ReadOrg(ctx, tx, d.Org)
-	if err != nil || org.Profile != records.ProfilePlain {
-		return all, err
-	}
-	ownUser := auth.Principal{Org: d.Org, Kind: auth.User, ID: d.ID}
-	all = append(all, Recipient{Who: ownUser})
-	if device.Maker.Kind == auth.User && device.Maker != ownUser && !typ.Mapping.Confine {
-		all = append(all, Recipient{Who: device.Maker, Shared: true})
+	all, err := RecipientsOf(ctx, tx, []records.Device{device})
+	return all[d], err
+}
+
+// RecipientsOf is ReadRecipients for devices of one organisation that have been read. It reads each type once.
+func RecipientsOf(ctx context.Context, tx *store.Tx, devices []records.Device) (map[Device][]Recipient, error) {
+	all := make(map[Device][]Recipient, len(devices))
+	byType := map[string]userRecipients{}
+	for _, d := range devices {
+		users, known := byType[d.Type]
+		if !known {
+			var err error
+			users, err = readUserRecipients(ctx, tx, d.Org, d.Type)
+			if err != nil {
+				return nil, err
+			}
+			byType[d.Type] = users
+		}
+		all[Device{d.Org, d.Type, d.ID}] = recipientsWith(d, users)
 	}
 	return all, nil
+}
+
+// userRecipients says which MQTT users receive for a device: the one with its name, and the one that registered it.
+type userRecipients struct{ namesake, maker bool }
+
+func readUserRecipients(ctx context.Context, tx *store.Tx, orgID auth.OrgID, typeID string) (userRecipients, error) {
+	typ, err := records.ReadType(ctx, tx, orgID, typeID)
+	if err != nil || typ.Mapping == nil || typ.Mapping.Shared() {
+		return userRecipients{}, err
+	}
+	org, err := records.ReadOrg(ctx, tx, orgID)
+	if err != nil || org.Profile != records.ProfilePlain {
+		return userRecipients{}, err
+	}
+	return userRecipients{namesake: true, maker: !typ.Mapping.Confine}, nil
+}
+
+func recipientsWith(d records.Device, users userRecipients) []Recipient {
+	if d.Disabled {
+		return nil
+	}
+	all := []Recipient{{Who: d.Principal()}}
+	if gateway, ok := d.GatewayPrincipal(); ok {
+		all = append(all, Recipient{Who: gateway})
+	}
+	ownUser := auth.Principal{Org: d.Org, Kind: auth.User, ID: d.ID}
+	if users.namesake {
+		all = append(all, Recipient{Who: ownUser})
+	}
+	if users.maker && d.Maker.Kind == auth.User && d.Maker != ownUser {
+		all = append(all, Recipient{Who: d.Maker, Shared: true})
+	}
+	return all
 }
