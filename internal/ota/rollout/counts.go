@@ -51,6 +51,3 @@ func (dependent) DeletingDevice(ctx context.Context, tx *store.Tx, org auth.OrgI
 func (dependent) ChangingGroup(context.Context, *store.Tx, auth.OrgID, string, []records.DeviceName, []records.DeviceName) error {
 	return nil
 }
-
-// DeletingGroup implements devices.Dependent.
-func (dependent) DeletingGroup(context.Context, *store.Tx, auth.OrgID, string) error { return nil }
