@@ -932,7 +932,7 @@ type DeviceFilter struct {
 	Group   string `json:"group,omitzero"`   // In this resource group.
 	Prefix  string `json:"prefix,omitzero"`  // Only ids with this prefix.
 	Search  string `json:"search,omitzero"`  // As in the list of devices.
-	State   string `json:"state,omitzero"`   // As in the list of devices. Connected and away, which is connected before and not now, count only its own connection, and do not go with search.
+	State   string `json:"state,omitzero"`   // As in the list of devices. Connected and away, which is connected before and not now, count only its own connection, and do not go with search or where.
 	Type    string `json:"type,omitzero"`    // Of this type.
 	Where   string `json:"where,omitzero"`   // A condition, as in the list of devices.
 }
@@ -985,6 +985,7 @@ type DeviceJob struct {
 	Failures []DeviceFailure `json:"failures,omitzero"` // The first 1000 of them; only where one job is shown.
 	ID       string          `json:"id"`
 	Maker    string          `json:"maker"`            // Who started it, as kind:org:id.
+	Note     string          `json:"note,omitzero"`    // Says so if no device matches.
 	Problem  string          `json:"problem,omitzero"` // Why it was stopped.
 	State    string          `json:"state"`
 	Total    int64           `json:"total,omitzero"` // How many devices there were when it began; absent: that is not known.
@@ -1196,8 +1197,9 @@ type EdgeFleetResult struct {
 	Matched    int64             `json:"matched"`
 	NoAgent    int64             `json:"no_agent"`
 	Overridden int64             `json:"overridden"`
-	Revision   int64             `json:"revision"`  // The fleet's revision now; 0 after a dry run.
-	Unchecked  int64             `json:"unchecked"` // Changing devices whose configuration there was no time to parse. The fleet does so before it sends anything.
+	Partial    bool              `json:"partial,omitzero"` // The numbers cover only the devices that there was time for. The fleet checks all.
+	Revision   int64             `json:"revision"`         // The fleet's revision now; 0 after a dry run.
+	Unchecked  int64             `json:"unchecked"`        // Changing devices whose configuration there was no time to parse. The fleet does so before it sends anything.
 }
 
 // EdgeFleetRevision is as the API has it.

@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,8 +41,11 @@ type Action struct {
 func (a Action) needs() rbac.Permission { return Actions[a.Do] }
 
 func (a Action) batchSize() int {
-	if a.Do == Group {
+	switch a.Do {
+	case Group:
 		return groupAtOnce
+	case Delete:
+		return deleteAtOnce
 	}
 	return atOnce
 }
@@ -93,7 +97,7 @@ func (s *Service) together(ctx context.Context, j Job, devices []records.DeviceN
 	if j.Action.Do == Group {
 		return s.Devices.ChangeGroupDevices(ctx, j.by, j.Org, j.Action.Group, devices, nil) == nil
 	}
-	if s.Atomically == nil || j.Action.Do != Disable && j.Action.Do != Enable {
+	if s.Atomically == nil || !s.mayShareCommit(ctx, j, devices) {
 		return false
 	}
 	err := s.Atomically(ctx, j.by, j.Org, func(ctx context.Context) error {
@@ -105,6 +109,19 @@ func (s *Service) together(ctx context.Context, j Job, devices []records.DeviceN
 		return nil
 	})
 	return err == nil
+}
+
+// mayShareCommit reports whether one transaction can take all the devices. Each still gets its own audit
+// record, and a deleted one has its certificates revoked before that transaction begins.
+func (s *Service) mayShareCommit(ctx context.Context, j Job, names []records.DeviceName) bool {
+	switch j.Action.Do {
+	case Disable, Enable, Lock:
+		return true
+	case Delete: // a gateway may have thousands of devices to detach
+		found, err := s.Devices.DevicesNamed(ctx, j.by, j.Org, names)
+		return err == nil && !slices.ContainsFunc(found, func(d records.Device) bool { return d.Class == records.ClassGateway })
+	}
+	return false
 }
 
 func (s *Service) erase(ctx context.Context, j Job, devices []records.DeviceName) (failures []Failure, err error) {

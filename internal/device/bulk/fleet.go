@@ -38,7 +38,7 @@ type Config struct {
 	Log       *slog.Logger
 	Now       func() time.Time // nil: time.Now
 
-	// Atomically is that of the registry. Without it, each device is disabled or enabled in a transaction of its own.
+	// Atomically is that of the registry. Without it, each device is changed in a transaction of its own.
 	Atomically func(context.Context, iam.Actor, auth.OrgID, func(context.Context) error) error
 	// Erase erases devices, and returns why each was refused, or nil.
 	Erase func(context.Context, iam.Actor, auth.OrgID, []records.DeviceName) ([]error, error)

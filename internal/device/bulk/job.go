@@ -41,7 +41,6 @@ type NewJob struct {
 	Action  Action
 	Devices []records.DeviceName // with these; none: with all that Filter finds
 	Filter  Filter
-	Where   string // a condition of package selector, which narrows either
 }
 
 // A Job is one thing that is done with many devices.
@@ -59,6 +58,15 @@ type Job struct {
 	by         iam.Actor
 	position   string
 	bySelector bool
+	foundNone  bool // known only to Begin
+}
+
+// Note returns what its maker should know about a job that has nothing to do, and otherwise "".
+func (j Job) Note() string {
+	if j.foundNone || j.State == Done && j.Done+j.Failed == 0 {
+		return "no device matches, so nothing is done; try the choice with keepmq device list"
+	}
+	return ""
 }
 
 // A Failure is a device with which it could not be done, and why.
@@ -82,7 +90,7 @@ func (j *Job) scan(row store.Scanner) error {
 	}
 	var stored storedFilter
 	err = errors.Join(json.Unmarshal([]byte(action), &j.Action), json.Unmarshal([]byte(filter), &stored), json.Unmarshal([]byte(actor), &j.by))
-	j.Filter, j.Where, j.bySelector = stored.Filter, stored.Condition, stored.BySelector
+	j.Filter, j.bySelector = stored.Filter, stored.BySelector
 	j.Maker = j.by.Principal
 	return err
 }
@@ -99,7 +107,10 @@ func (n *NewJob) check() error {
 			return errs.E(errs.Invalid, "devices must be named by type and id")
 		}
 	}
-	if n.Where != "" && strings.TrimSpace(n.Where) == "" {
+	if n.Filter.Where != "" && len(n.Devices) > 0 {
+		return errs.E(errs.Invalid, "give devices or where, not both")
+	}
+	if n.Filter.Where != "" && strings.TrimSpace(n.Filter.Where) == "" {
 		return errs.E(errs.Invalid, "where is blank; give a condition, or leave it out")
 	}
 	if err := n.Filter.check(); err != nil {
@@ -139,6 +150,7 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	j := Job{NewJob: n, Org: org, ID: id.String(), Maker: a.Principal, Created: s.Now().UTC().Truncate(time.Microsecond), State: Running, Total: total}
 	// What it may do follows from who it is. The session may end; the job goes on.
 	j.by = iam.Actor{Principal: a.Principal, Address: a.Address, RequestID: j.ID, Verified: a.Verified, Provider: a.Provider, Within: a.Within}
+	j.foundNone = s.findsNone(ctx, j)
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error { return s.insert(ctx, tx, a, j) })
 	if err != nil {
 		return Job{}, outage.Wrap(err)
@@ -167,7 +179,7 @@ func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	f := n.Filter
 	searched, needed := f.OfInventory()
 	switch {
-	case n.Where != "", n.fitsSelector():
+	case n.fitsSelector():
 		return s.countSelected(ctx, a, org, n)
 	case len(n.Devices) > 0:
 		return int64(len(n.Devices)), nil
@@ -207,7 +219,7 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, a iam.Actor, j Job) 
 	if err != nil {
 		return fmt.Errorf("encode action: %w", err)
 	}
-	filter, err := json.Marshal(storedFilter{Filter: j.Filter, Condition: j.Where, BySelector: j.fitsSelector()})
+	filter, err := json.Marshal(storedFilter{Filter: j.Filter, BySelector: j.fitsSelector()})
 	if err != nil {
 		return fmt.Errorf("encode filter: %w", err)
 	}

@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	atOnce      = 100  // devices of one job before it is the next one's turn
-	groupAtOnce = 1000 // the same, for a job that adds them to a group
-	retry       = 5 * time.Second
-	lookAt      = time.Minute
+	atOnce       = 100  // devices of one job before it is the next one's turn
+	groupAtOnce  = 1000 // the same, for a job that adds them to a group
+	deleteAtOnce = 25   // the same, for one that deletes them, each with up to a thousand commands
+	retry        = 5 * time.Second
+	lookAt       = time.Minute
 )
 
 // Run does the jobs, until ctx ends. What is left then is done after the next start.

@@ -16,14 +16,13 @@ import (
 // A storedFilter is the column filter of a job.
 type storedFilter struct {
 	Filter
-	Condition string `json:",omitempty"` // NewJob.Where
 	// BySelector says that the job's position is that of a selector. Otherwise it is one of Find.
 	BySelector bool `json:",omitempty"`
 }
 
 // fitsSelector reports whether a selector alone chooses the devices of n.
 func (n NewJob) fitsSelector() bool {
-	return len(n.Devices) == 0 && n.Filter == Filter{Type: n.Filter.Type, Group: n.Filter.Group}
+	return len(n.Devices) == 0 && n.Filter == Filter{Type: n.Filter.Type, Group: n.Filter.Group, Where: n.Filter.Where}
 }
 
 // selection returns the devices with n's type, group and condition that a may see, and the context to read them in.
@@ -33,14 +32,14 @@ func (s *Service) selection(ctx context.Context, a iam.Actor, org auth.OrgID, n 
 		return ctx, devices.Selection{}, err
 	}
 	selection, err := store.Read(ctx, s.DB, func(tx *store.Tx) (devices.Selection, error) {
-		return reach.Select(ctx, tx, selector.Selector{Type: n.Filter.Type, Group: n.Filter.Group, Where: n.Where})
+		return reach.Select(ctx, tx, selector.Selector{Type: n.Filter.Type, Group: n.Filter.Group, Where: n.Filter.Where})
 	})
 	return ctx, selection, outage.Wrap(err)
 }
 
 func (s *Service) countSelected(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) (int64, error) {
 	ctx, selection, err := s.selection(ctx, a, org, n)
-	if err != nil || !n.fitsSelector() {
+	if err != nil {
 		return 0, err
 	}
 	count, err := selection.Count(ctx, s.DB)
@@ -53,20 +52,12 @@ func (s *Service) next(ctx context.Context, j Job) ([]records.DeviceName, string
 	if err := s.Access.May(ctx, j.by, j.Org, j.Action.needs(), rbac.SomeDevices); err != nil {
 		return nil, "", err
 	}
-	if !j.bySelector && j.Where == "" {
+	if !j.bySelector {
 		return s.nextFound(ctx, j)
 	}
 	ctx, selection, err := s.selection(ctx, j.by, j.Org, j.NewJob)
 	if err != nil {
 		return nil, "", err
-	}
-	if !j.bySelector {
-		names, next, err := s.nextFound(ctx, j)
-		if err != nil {
-			return nil, "", err
-		}
-		names, err = selection.Among(ctx, s.DB, names)
-		return names, next, err
 	}
 	typ, id, _ := strings.Cut(j.position, ":")
 	batch, err := selection.Next(ctx, s.DB, records.DeviceName{Type: typ, ID: id}, j.Action.batchSize())
@@ -74,4 +65,13 @@ func (s *Service) next(ctx context.Context, j Job) ([]records.DeviceName, string
 		return batch.Devices, "", err
 	}
 	return batch.Devices, batch.Cursor.Type + ":" + batch.Cursor.ID, nil
+}
+
+// findsNone reports whether a new job is known to have no devices. If they cannot be read, the job itself says so later.
+func (s *Service) findsNone(ctx context.Context, j Job) bool {
+	if j.Total > 0 || j.fitsSelector() {
+		return j.Total == 0
+	}
+	names, next, err := s.nextFound(ctx, j)
+	return err == nil && len(names) == 0 && next == ""
 }

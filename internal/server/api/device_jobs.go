@@ -24,7 +24,7 @@ type DeviceFilter struct {
 	Prefix  string `json:"prefix,omitempty" maxLength:"128" doc:"Only ids with this prefix."`
 	Gateway string `json:"gateway,omitempty" maxLength:"165" doc:"Attached to this gateway, given as type:id."`
 	Group   string `json:"group,omitempty" maxLength:"200" doc:"In this resource group."`
-	State   string `json:"state,omitempty" enum:"connected,away,disabled,online,offline,refused,alarm" doc:"As in the list of devices. Connected and away, which is connected before and not now, count only its own connection, and do not go with search."`
+	State   string `json:"state,omitempty" enum:"connected,away,disabled,online,offline,refused,alarm" doc:"As in the list of devices. Connected and away, which is connected before and not now, count only its own connection, and do not go with search or where."`
 	Search  string `json:"search,omitempty" maxLength:"200" doc:"As in the list of devices."`
 	Where   string `json:"where,omitempty" doc:"A condition, as in the list of devices."`
 }
@@ -45,6 +45,7 @@ type DeviceJob struct {
 	Action   string          `json:"action"`
 	State    string          `json:"state" enum:"running,done,cancelled,stopped"`
 	Problem  string          `json:"problem,omitempty" doc:"Why it was stopped."`
+	Note     string          `json:"note,omitempty" doc:"Says so if no device matches."`
 	Maker    string          `json:"maker" doc:"Who started it, as kind:org:id."`
 	Created  time.Time       `json:"created"`
 	Ended    *time.Time      `json:"ended,omitempty"`
@@ -62,7 +63,7 @@ type DeviceFailure struct {
 
 func job(j bulk.Job) DeviceJob {
 	return DeviceJob{ID: j.ID, Action: j.Action.Do, State: j.State, Problem: j.Problem, Maker: j.Maker.String(), Created: utc(j.Created), Ended: optional(j.Ended),
-		Total: j.Total, Done: j.Done, Failed: j.Failed}
+		Total: j.Total, Done: j.Done, Failed: j.Failed, Note: j.Note()}
 }
 
 func (s *server) listJobs(ctx context.Context, actor iam.Actor, in *inOrgPage) (*body[list[DeviceJob]], error) {
@@ -83,8 +84,7 @@ func (s *server) createJob(ctx context.Context, actor iam.Actor, in *inOrgBody[N
 		n.Action.Until = *b.Until
 	}
 	if f := b.Filter; f != nil {
-		n.Filter = bulk.Filter{Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway, Group: f.Group, State: f.State, Search: f.Search}
-		n.Where = f.Where
+		n.Filter = bulk.Filter{Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway, Group: f.Group, State: f.State, Search: f.Search, Where: f.Where}
 	}
 	for _, d := range b.Devices {
 		n.Devices = append(n.Devices, records.DeviceName(d))

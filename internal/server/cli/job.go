@@ -31,7 +31,7 @@ func jobProgress(j client.DeviceJob) string {
 }
 
 func (e *env) printJob(j client.DeviceJob) error {
-	err := e.facts("Job", j.ID, "Action", j.Action, "State", j.State, "Problem", j.Problem, "Devices", jobProgress(j))
+	err := e.facts("Job", j.ID, "Action", j.Action, "State", j.State, "Problem", j.Problem, "Devices", jobProgress(j), "Note", j.Note)
 	if err != nil || len(j.Failures) == 0 {
 		return err
 	}

@@ -186,9 +186,6 @@ func (j jobRow) Which() string {
 	for _, f := range hiddenFilter(j.Filter) {
 		with = append(with, f[0]+" "+f[1])
 	}
-	if j.Where != "" {
-		with = append(with, j.Where)
-	}
 	if len(with) == 0 {
 		return "all devices"
 	}
