@@ -1,7 +1,6 @@
 package command
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -124,7 +123,10 @@ func (s *Service) queueBatch(ctx context.Context, b Broadcast) error {
 	err = s.cfg.DB.Update(ctx, func(tx *store.Tx) error { // commit point, of the commands and the position together
 		return s.storeBatch(ctx, tx, b, commands, batch)
 	})
-	return cmp.Or(s.offer(ctx, commands), err) // a failed commit may have stored them too
+	if err := s.offer(ctx, commands); err != nil { // a failed commit may have stored them too
+		return err
+	}
+	return err
 }
 
 // draftBatch returns the commands for the devices after b's position.
