@@ -36,6 +36,7 @@ var fixedLimits = map[string]string{
 	"Desired values":                           "device/desired/document: MaxBytes maxValues maxDepth maxKey",
 	"Named shadows":                            "device/desired: maxShadows maxShadowName",
 	"Groups":                                   "iam/records: MaxConditionGroups MaxGroupsOf iam/selector: MaxLength",
+	"Locks":                                    "iam/records: MaxLocks",
 	"Refusals that are remembered":             "mqtt/refusal: maxPerOrg",
 	"Changes of its state":                     "device/desired: writesPerSecond writeBurst",
 	"Messages about its state":                 "device/desired: readsPerSecond readBurst",

@@ -143,6 +143,10 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	if err != nil {
 		return Job{}, err
 	}
+	if n.Action.Do == Lock && total > records.MaxLocks {
+		return Job{}, errs.E(errs.Invalid, "this would take %d locks, and an organisation may have %d; disable the devices instead, or lock their type",
+			total, records.MaxLocks)
+	}
 	id, err := uuid.NewV7()
 	if err != nil {
 		return Job{}, fmt.Errorf("make id: %w", err)

@@ -299,3 +299,11 @@ func TestWrongJobs(t *testing.T) {
 		}
 	}
 }
+
+func TestJobForTooManyLocksIsRefusedInBulk(t *testing.T) {
+	w := newWorld(t, records.MaxLocks+1)
+	_, err := w.Begin(t.Context(), root, ours, NewJob{Action: Action{Do: Lock, Reason: "stolen"}, Filter: Filter{Type: "t"}})
+	if err == nil || !strings.Contains(errs.Message(err), "disable the devices instead") {
+		t.Errorf("got %v", err)
+	}
+}
