@@ -106,16 +106,15 @@ func some(items []string, separator string) string {
 
 // describeHistory returns one line for each thing that a history lost.
 func describeHistory(l tsdb.Loss) []string {
-	const most = 100 // channels; the lines are stored in the audit log
 	if l.Everything {
 		return []string{"history: all readings of all channels; their names are lost too"}
 	}
 	var all []string
-	for _, c := range l.Channels[:min(len(l.Channels), most)] {
+	for _, c := range l.Channels {
 		all = append(all, "history of "+safetext.Printable(c.Source+" "+c.Channel, 100)+": "+describeChannel(c))
 	}
-	if len(l.Channels) > most {
-		all = append(all, fmt.Sprintf("history: some or all readings or averages of %d more channels", len(l.Channels)-most))
+	if l.More > 0 {
+		all = append(all, fmt.Sprintf("history: some or all readings or averages of %d more channels", l.More))
 	}
 	if l.Unnamed > 0 {
 		all = append(all, fmt.Sprintf("history: all readings of %d channels, whose names are lost too", l.Unnamed))

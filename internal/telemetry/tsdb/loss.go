@@ -1,14 +1,17 @@
 package tsdb
 
 import (
-	"cmp"
 	"slices"
 	"time"
 )
 
+// maxLossNames is how many channels a Loss names. A restore stores them in the audit log.
+const maxLossNames = 100
+
 // A Loss is what a Salvage found to be missing.
 type Loss struct {
-	Channels []ChannelLoss // by name
+	Channels []ChannelLoss // the first by name
+	More     int           // how many others have lost something
 
 	// The others are set only if there was no Outline.
 	Estimated  bool // Channels may be incomplete, and has no counts
@@ -47,22 +50,34 @@ func (s *Salvage) Loss() Loss {
 	if !s.outlined {
 		loss = Loss{Estimated: true, Everything: len(s.channels) == 0, Recent: s.journalGap, Unnamed: len(s.orphans), Unknown: s.channelGap}
 	}
-	for _, c := range s.channels {
-		var l ChannelLoss
-		if s.outlined {
-			l = c.exactLoss(s.horizon)
-		} else {
-			l = s.estimatedLoss(c)
-		}
-		if l.Readings != nil || l.Averages != nil {
-			l.Name, l.All = c.Name, l.Readings != nil && !c.hasReadings
-			loss.Channels = append(loss.Channels, l)
-		}
-	}
-	slices.SortFunc(loss.Channels, func(a, b ChannelLoss) int {
-		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Channel, b.Channel))
-	})
+	s.trimLost()
+	loss.Channels, loss.More = s.lost, s.moreLost
 	return loss
+}
+
+// noteLoss notes what a channel has lost, if anything.
+func (s *Salvage) noteLoss(name Name, c *salvagedChannel) {
+	var l ChannelLoss
+	if s.outlined {
+		l = c.exactLoss(s.horizon)
+	} else {
+		l = s.estimatedLoss(c)
+	}
+	if l.Readings == nil && l.Averages == nil {
+		return
+	}
+	l.Name, l.All = name, l.Readings != nil && !c.hasReadings
+	s.lost = append(s.lost, l)
+	if len(s.lost) > 2*maxLossNames {
+		s.trimLost()
+	}
+}
+
+func (s *Salvage) trimLost() {
+	slices.SortFunc(s.lost, func(a, b ChannelLoss) int { return a.Compare(b.Name) })
+	kept := min(len(s.lost), maxLossNames)
+	s.moreLost += len(s.lost) - kept
+	s.lost = s.lost[:kept]
 }
 
 // exactLoss compares what was found with the Outline. Hourly averages from the horizon on

@@ -122,11 +122,12 @@ type outlinedBlock struct {
 // ReadOutline takes the Outline of the Export, before Filter is called. If that fails, the
 // Salvage uses the channels that it got, and can only estimate the loss.
 func (s *Salvage) ReadOutline(outline Records) error {
+	from := s.newOrigin(outline)
 	err := outline(func(k, value []byte) error {
 		d := decoder{b: value}
 		switch kindOfKey(k) {
 		case keyChannel:
-			return s.addChannel(k, value)
+			return s.addChannel(from, k, value)
 		case keyBlock:
 			id, t, start := parseBlockKey(s.org, k)
 			if c := s.channels[id]; c != nil {

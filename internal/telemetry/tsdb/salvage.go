@@ -1,16 +1,17 @@
 package tsdb
 
 import (
-	"bytes"
 	"errors"
+	"fmt"
 	"hash/maphash"
-	"maps"
-	"slices"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A Salvage makes an Export fit for Import of which some runs of records were lost.
+//
+// It holds a few numbers for each channel, but no names or records: at the end it reads those again.
+// So all Records that it is given must be repeatable.
 type Salvage struct {
 	org      auth.OrgID
 	sealer   Sealer
@@ -20,6 +21,11 @@ type Salvage struct {
 	journal  []journalRecord
 	outlined bool // the whole Outline is known
 
+	origins   []*origin
+	finishing bool          // the origins are being read again
+	lost      []ChannelLoss // the first by name, as of the last trimLost
+	moreLost  int           // how many that has dropped
+
 	// Without an Outline, the loss is estimated from where the gaps are.
 	orphans    map[int64]bool // channels that have blocks, but no record
 	gaps       int
@@ -28,11 +34,23 @@ type Salvage struct {
 	journalGap bool // a gap may have had records of the journal
 }
 
+// An origin is a stream that begins with records of channels.
+type origin struct {
+	records  Records
+	channels int // how many are taken from it
+}
+
+// recordedState is what a Salvage needs of a channel's record, as in state.
+type recordedState struct {
+	origin         *origin
+	through, bytes int64
+	newest         instant
+}
+
 type salvagedChannel struct {
-	channel
-	key, value  []byte // of its record
-	found       int64  // bytes of its blocks
-	hasReadings bool   // in a block or in the journal
+	recordedState
+	found       int64 // bytes of its blocks
+	hasReadings bool  // in a block or in the journal
 
 	blocks    [days + 1][]outlinedBlock // by tier, in order
 	unflushed tally                     // outlined readings that are only in the journal
@@ -62,6 +80,9 @@ func NewSalvage(org auth.OrgID, sealer Sealer) *Salvage {
 
 // Gap says that records are missing at the present point of the Export.
 func (s *Salvage) Gap() {
+	if s.finishing {
+		return
+	}
 	s.gaps++
 	s.channelGap = s.channelGap || s.lastKind <= keyChannel
 	s.journalGap = s.journalGap || s.lastKind <= keyJournal
@@ -71,14 +92,12 @@ func (s *Salvage) Gap() {
 // sizes of the others, and asks Import to rebuild those that lost blocks.
 func (s *Salvage) Filter(records Records) Records {
 	return func(add func(key, value []byte) error) error {
+		from := s.newOrigin(records)
 		err := records(func(k, value []byte) error {
 			s.lastKind = kindOfKey(k)
 			switch s.lastKind {
 			case keyChannel:
-				if s.channels[lastNumber(k)] != nil {
-					return nil
-				}
-				return s.addChannel(k, value)
+				return s.addChannel(from, k, value)
 			case keyJournal4, keyJournal:
 				plain, err := s.sealer.Open(nil, value, k)
 				if err != nil {
@@ -104,11 +123,31 @@ func (s *Salvage) Filter(records Records) Records {
 	}
 }
 
-func (s *Salvage) addChannel(k, value []byte) error {
+func (s *Salvage) newOrigin(records Records) *origin {
+	o := &origin{records: records}
+	s.origins = append(s.origins, o)
+	return o
+}
+
+func (s *Salvage) openChannel(k, value []byte) (channel, error) {
 	var d decoder
 	d.b, d.err = s.sealer.Open(nil, value, k)
-	s.channels[lastNumber(k)] = &salvagedChannel{channel: d.channel(), key: bytes.Clone(k), value: bytes.Clone(value)}
-	return d.err
+	c := d.channel()
+	return c, d.err
+}
+
+// addChannel notes a channel, unless it is known.
+func (s *Salvage) addChannel(from *origin, k, value []byte) error {
+	if s.channels[lastNumber(k)] != nil {
+		return nil
+	}
+	c, err := s.openChannel(k, value)
+	if err != nil {
+		return err
+	}
+	from.channels++
+	s.channels[lastNumber(k)] = &salvagedChannel{recordedState: recordedState{origin: from, through: c.through, bytes: c.bytes, newest: c.newest}}
+	return nil
 }
 
 // addBlock counts a block, and reports whether its channel is known.
@@ -181,58 +220,106 @@ func (s *Salvage) finish(add func(key, value []byte) error) error {
 			return err
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(s.channels)) {
-		c := s.channels[id]
-		value := c.value
-		if c.found < c.bytes {
-			corrected := c.state
-			corrected.bytes = c.found
-			value = s.sealer.Seal(nil, c.record(corrected), c.key)
-		}
-		if err := add(c.key, value); err != nil {
+	s.finishing = true
+	for _, from := range s.origins {
+		if err := s.finishChannels(from, add); err != nil {
 			return err
-		}
-		if c.mayLackBlocks() {
-			if err := add(key(s.org, keyRebuild, id), nil); err != nil {
-				return err
-			}
 		}
 	}
 	return nil
+}
+
+// errNoMoreChannels stops the reading of an origin.
+var errNoMoreChannels = errors.New("no more channels follow")
+
+// finishChannels reads an origin again, up to the last channel that is taken from it.
+func (s *Salvage) finishChannels(from *origin, add func(key, value []byte) error) error {
+	left := from.channels
+	if left == 0 {
+		return nil
+	}
+	err := from.records(func(k, value []byte) error {
+		if kindOfKey(k) != keyChannel {
+			return nil
+		}
+		c := s.channels[lastNumber(k)]
+		if c == nil || c.origin != from {
+			return nil
+		}
+		if err := s.finishChannel(c, k, value, add); err != nil {
+			return err
+		}
+		left--
+		if left == 0 {
+			return errNoMoreChannels
+		}
+		return nil
+	})
+	if errors.Is(err, errNoMoreChannels) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("the records of %d channels could not be read a second time; try again", left)
+}
+
+func (s *Salvage) finishChannel(c *salvagedChannel, k, value []byte, add func(key, value []byte) error) error {
+	stored, err := s.openChannel(k, value)
+	if err != nil {
+		return err
+	}
+	s.noteLoss(stored.Name, c)
+	if c.found < c.bytes {
+		stored.bytes = c.found
+		value = s.sealer.Seal(nil, stored.record(stored.state), k)
+	}
+	if err := add(k, value); err != nil || !c.mayLackBlocks() {
+		return err
+	}
+	return add(key(s.org, keyRebuild, lastNumber(k)), nil)
 }
 
 // BorrowNames looks for the channels that have blocks but no record in another Export or
 // Outline of the organisation, after Filter was read. The number of a channel is never reused.
 // It returns a new Salvage that knows the names that were found, or nil if there are none.
 func (s *Salvage) BorrowNames(other Records) (*Salvage, error) {
-	errDone := errors.New("no more channels follow")
 	next := NewSalvage(s.org, s.sealer)
-	err := other(func(k, value []byte) error {
-		if kindOfKey(k) != keyChannel {
-			return errDone
-		}
-		if !s.orphans[lastNumber(k)] {
-			return nil
-		}
-		var d decoder
-		d.b, d.err = s.sealer.Open(nil, value, k)
-		c := d.channel()
-		if d.err != nil {
-			return d.err
-		}
-		// The state is of another time. Import measures a channel that has none.
-		return next.addChannel(k, s.sealer.Seal(nil, appendText(appendText(nil, c.Source), c.Channel), k))
-	})
-	if err != nil && !errors.Is(err, errDone) {
+	from := next.newOrigin(s.namesOfOrphans(other))
+	if err := from.records(func(k, value []byte) error { return next.addChannel(from, k, value) }); err != nil {
 		return nil, err
 	}
 	if len(next.channels) == 0 {
 		return nil, nil
 	}
-	for _, c := range s.channels {
-		if err := next.addChannel(c.key, c.value); err != nil {
-			return nil, err
-		}
+	next.origins = append(next.origins, s.origins...)
+	for id, c := range s.channels {
+		next.channels[id] = &salvagedChannel{recordedState: c.recordedState}
 	}
 	return next, nil
+}
+
+// namesOfOrphans returns the records that other has of the orphans, with nothing but their names.
+// Their state is of another time, and Import measures a channel that has none.
+func (s *Salvage) namesOfOrphans(other Records) Records {
+	errDone := errors.New("other records follow")
+	return func(add func(key, value []byte) error) error {
+		err := other(func(k, value []byte) error {
+			if kindOfKey(k) != keyChannel {
+				return errDone
+			}
+			if !s.orphans[lastNumber(k)] {
+				return nil
+			}
+			c, err := s.openChannel(k, value)
+			if err != nil {
+				return err
+			}
+			return add(k, s.sealer.Seal(nil, appendText(appendText(nil, c.Source), c.Channel), k))
+		})
+		if errors.Is(err, errDone) {
+			return nil
+		}
+		return err
+	}
 }

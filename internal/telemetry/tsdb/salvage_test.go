@@ -2,6 +2,7 @@ package tsdb
 
 import (
 	"bytes"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"testing"
@@ -56,7 +57,9 @@ func TestSalvage(t *testing.T) {
 					salvage.Gap()
 				}
 				if i < first || i >= end {
-					must(t, add(record[0], record[1]))
+					if err := add(record[0], record[1]); err != nil {
+						return err
+					}
 				}
 			}
 			return nil
@@ -114,5 +117,16 @@ func checkSalvagedBytes(t *testing.T, s *Store) {
 	}))
 	if difference != 0 {
 		t.Errorf("the count is off by %d bytes", difference)
+	}
+}
+
+func TestLossNamesTheFirstChannelsAndCountsTheRest(t *testing.T) {
+	s := NewSalvage("a", nil)
+	for i := 999; i >= 0; i-- {
+		s.noteLoss(Name{"t:d", fmt.Sprintf("%03d", i)}, &salvagedChannel{recordedState: recordedState{bytes: 1}})
+	}
+	loss := s.Loss()
+	if len(loss.Channels) != 100 || loss.More != 900 || loss.Channels[0].Channel != "000" || loss.Channels[99].Channel != "099" {
+		t.Errorf("got %+v", loss)
 	}
 }
