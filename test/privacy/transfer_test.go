@@ -302,6 +302,35 @@ func TestImportContinuesAfterACrash(t *testing.T) {
 	}
 }
 
+// More than a thousand lines go in batches, in which a bad line costs the others nothing.
+func TestLargeImportNamesEachRefusal(t *testing.T) {
+	t.Parallel()
+	const devices = 1010
+	d := desk.NewFleet(t)
+	apply(d, d.Org, `POST /groups {"id": "g"}`)
+	_, files := export(d, d.Org)
+	var lines, members strings.Builder
+	lines.WriteString(`{"type":"nothing","id":"x"}` + "\n")
+	for i := 1; i < devices; i++ {
+		fmt.Fprintf(&lines, `{"type":"sensor","id":"s%04d"}`+"\n", i)
+		fmt.Fprintf(&members, `{"type":"sensor","id":"s%04d","of":{"id":"g"}}`+"\n", i)
+	}
+	files["devices.jsonl"] += lines.String() + `{"type":"sensor","id":"no spaces"}`
+	files["group-devices.jsonl"] = members.String() + `{"type":"sensor","id":"absent","of":{"id":"g"}}`
+	files["manifest.json"] = strings.Replace(files["manifest.json"], `"devices.jsonl": 1`, `"devices.jsonl": 1012, "group-devices.jsonl": 1010`, 1)
+	d.Keepmq(`devices +1010\n(?s:.*)group devices +1009\n(?s:.*)nothing:x(?s:.*)refused 3 parts`, "org", "import", pack(d, files), "--id", "copy01")
+	secrets := newSecrets(d, "copy01")
+	admits(d, sensor("copy01", "s0500", secrets["sensor:s0500"][3]), true)
+
+	apply(d, "copy01", `PUT /devices/sensor/s1005/location {"latitude": 1, "longitude": 2}`)
+	_, after := export(d, "copy01")
+	for name, want := range map[string]int{"devices.jsonl": devices, "group-devices.jsonl": devices - 1, "device-locations.jsonl": 1} {
+		if got := strings.Count(after[name], "\n"); got != want {
+			t.Errorf("%s has %d lines, want %d", name, got, want)
+		}
+	}
+}
+
 func TestAnonymisedRestore(t *testing.T) {
 	t.Parallel()
 	d, usb := desk.NewFleet(t), t.TempDir()

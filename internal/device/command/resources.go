@@ -19,7 +19,7 @@ var Resources = []resource.Resource{{
 	},
 	Export: []resource.Part{
 		{Name: "type-commands", Parent: "types", Path: "/types/{id}/commands", Needs: []string{"declaration"}},
-		{Name: "commands", Path: "/commands", NoStep: true},
+		{Name: "commands", Path: "/commands?limit=1000", NoStep: true},
 		{Name: "command-broadcasts", Path: "/command-broadcasts", NoStep: true},
 	},
 	Import: []resource.Step{

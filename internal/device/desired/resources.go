@@ -22,8 +22,10 @@ var Resources = []resource.Resource{{
 	Export: []resource.Part{
 		{Name: "type-defaults", Parent: "types", Path: "/types/{id}/desired-state", Needs: []string{"desired"}},
 		{Name: "group-defaults", Parent: "groups", Path: "/groups/{id}/desired-state", Needs: []string{"desired"}},
-		{Name: "device-states", Parent: "devices", Path: "/devices/{type}/{id}/desired-state", Needs: []string{"own", "reported"}},
-		{Name: "named-shadows", Parent: "devices", Path: "/devices/{type}/{id}/shadows", Detail: shadowPath},
+		{Name: "device-states", Parent: "devices", Path: "/devices/{type}/{id}/desired-state", Needs: []string{"own", "reported"},
+			Devices: resource.WithRowIn("state_document")},
+		{Name: "named-shadows", Parent: "devices", Path: "/devices/{type}/{id}/shadows", Detail: shadowPath,
+			Devices: resource.WithRowIn("state_shadow")},
 	},
 	Import: []resource.Step{
 		{Part: "type-defaults", Phase: resource.Types, Name: "{id}",

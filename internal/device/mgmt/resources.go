@@ -18,9 +18,12 @@ var Resources = []resource.Resource{{
 		device.manage device.unmanage`,
 	Tables: resource.Tables{Device: "device_error_code device_location device_log managed_device"},
 	Export: []resource.Part{
-		{Name: "device-diagnostics", Parent: "devices", Path: "/devices/{type}/{id}/diagnostics", Needs: []string{"error_codes", "log"}, NoStep: true},
-		{Name: "device-locations", Parent: "devices", Path: "/devices/{type}/{id}/location"},
-		{Name: "device-management", Parent: "devices", Path: "/devices/{type}/{id}/management", Needs: []string{"supports", "firmware"}, NoStep: true},
+		{Name: "device-diagnostics", Parent: "devices", Path: "/devices/{type}/{id}/diagnostics", Needs: []string{"error_codes", "log"}, NoStep: true,
+			Devices: resource.WithRowIn("device_error_code", "device_log")},
+		{Name: "device-locations", Parent: "devices", Path: "/devices/{type}/{id}/location",
+			Devices: resource.WithRowIn("device_location")},
+		{Name: "device-management", Parent: "devices", Path: "/devices/{type}/{id}/management", Needs: []string{"supports", "firmware"}, NoStep: true,
+			Devices: resource.WithRowIn("managed_device")},
 	},
 	Import: []resource.Step{
 		{Part: "device-locations", Phase: resource.Devices, Name: "{type}:{id}", Parallel: true,
@@ -39,7 +42,7 @@ var Resources = []resource.Resource{{
 	Export: []resource.Part{
 		{Name: "action-bundles", Path: "/action-bundles"},
 		{Name: "requests", Path: "/requests", NoStep: true},
-		{Name: "request-devices", Parent: "requests", Path: "/requests/{id}/devices", NoStep: true},
+		{Name: "request-devices", Parent: "requests", Path: "/requests/{id}/devices?limit=1000", NoStep: true},
 	},
 	Import: []resource.Step{
 		{Part: "action-bundles", Phase: resource.Management, Name: "{id}", Anonymous: true,

@@ -23,7 +23,9 @@ var Resources = []resource.Resource{{
 			Erase: `DELETE FROM client_state`},
 	},
 	Export: []resource.Part{
-		{Name: "device-connections", Parent: "devices", Path: "/devices/{type}/{id}/connection", Needs: []string{"log"}, NoStep: true},
+		{Name: "device-connections", Parent: "devices", Path: "/devices/{type}/{id}/connection", Needs: []string{"log"}, NoStep: true,
+			Devices: `EXISTS (SELECT 1 FROM client_state c WHERE c.org = d.org
+				AND c.client = CASE d.class WHEN 'Gateway' THEN 'g:' ELSE 'd:' END || d.org || ':' || d.type || ':' || d.id)`},
 	},
 }}
 

@@ -23,7 +23,8 @@ var Resources = []resource.Resource{{
 		Org:    "thing thing_state twin_draft twin_model twin_part twin_position",
 	},
 	Export: []resource.Part{
-		{Name: "device-interface-states", Parent: "devices", Path: "/devices/{type}/{id}/states", NoStep: true},
+		{Name: "device-interface-states", Parent: "devices", Path: "/devices/{type}/{id}/states", NoStep: true,
+			Devices: `EXISTS (SELECT 1 FROM twin_model m WHERE m.org = d.org AND m.type = d.type)`},
 		{Name: "interfaces", Path: "/interface-definitions"},
 	},
 	Import: []resource.Step{

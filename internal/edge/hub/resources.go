@@ -23,7 +23,8 @@ var Resources = []resource.Resource{{
 	Opens:  []resource.Opening{{Kind: "edge-fleet", Actions: "edge.fleet.apply", Containment: resource.Stop}},
 	Tables: resource.Tables{Device: "edge_fleet_device edge_variables", Org: "edge_fleet edge_fleet_count edge_fleet_revision"},
 	Export: []resource.Part{
-		{Name: "edge-variables", Parent: "devices", Path: "/edge/{type}:{id}/variables", Needs: []string{"values", "manual"}},
+		{Name: "edge-variables", Parent: "devices", Path: "/edge/{type}:{id}/variables", Needs: []string{"values", "manual"},
+			Devices: resource.WithRowIn("edge_device", "edge_variables")},
 		{Name: "edge-fleets", Path: "/edge-fleets"},
 		{Name: "edge-fleet-devices", Parent: "edge-fleets", Path: "/edge-fleets/{name}/devices", NoStep: true},
 		{Name: "edge-fleet-revisions", Parent: "edge-fleets", Path: "/edge-fleets/{name}/revisions",

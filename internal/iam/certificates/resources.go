@@ -21,7 +21,8 @@ var Resources = []resource.Resource{{
 		Org:    "outside_revocation recovery_policy",
 	},
 	Export: []resource.Part{
-		{Name: "device-certificates", Parent: "devices", Path: "/devices/{type}/{id}/certificates"},
+		{Name: "device-certificates", Parent: "devices", Path: "/devices/{type}/{id}/certificates",
+			Devices: resource.WithRowIn("device_certificate")},
 		{Name: "certificate-recovery", Path: "/recovery"},
 		{Name: "revoked-certificates", Path: "/revocations"},
 		{Name: "registered-certificates", Path: "/registered-certificates?limit=1000"},

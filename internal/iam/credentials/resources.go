@@ -23,7 +23,7 @@ var Resources = []resource.Resource{{
 		{Table: "credential_use", Where: `uid = $1`, Export: "org used_at address", Erase: `DELETE FROM credential_use`},
 	},
 	Export: []resource.Part{
-		{Name: "credentials", Path: "/credentials"},
+		{Name: "credentials", Path: "/credentials?limit=1000"},
 		{Name: "secrets-left-out"},
 	},
 	Import: []resource.Step{

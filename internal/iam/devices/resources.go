@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"time"
@@ -52,10 +53,10 @@ var Resources = []resource.Resource{{
 	Import: []resource.Step{
 		{Part: "devices", Phase: resource.Devices, Name: "{type}:{id}", Creates: true, Parallel: true, Anonymous: true,
 			When:  isGateway,
-			Apply: importDevice},
+			Apply: importDevice, Batch: importDevices},
 		{Part: "devices", Phase: resource.Devices, Name: "{type}:{id}", Creates: true, Parallel: true, Anonymous: true,
-			Apply: importDevice,
-			When:  func(line resource.Object) bool { return !isGateway(line) }},
+			Apply: importDevice, Batch: importDevices,
+			When: func(line resource.Object) bool { return !isGateway(line) }},
 		{Part: "devices", Phase: resource.Restrictions, Name: "{type}:{id}", Label: resource.Uncounted, Parallel: true, Anonymous: true,
 			Restricts: true, When: resource.Being("disabled"),
 			Apply: resource.Restrict("/devices/{type}/{id}", "disabled", true)},
@@ -116,7 +117,8 @@ func importMembers(ctx context.Context, im resource.Importer) error {
 		return err
 	}
 	err = im.Run(ctx, resource.Step{Part: "group-devices", Name: "{id}", Parallel: true,
-		When: func(line resource.Object) bool { return byHand[line.Name("{id}")] },
+		When:  func(line resource.Object) bool { return byHand[line.Name("{id}")] },
+		Batch: addMembers,
 		Apply: resource.Send(http.MethodPatch, "/groups/{id}/devices", func(line resource.Object) resource.Object {
 			return resource.Object{}.With("add", []resource.Object{line.Only("type", "id")})
 		})})
@@ -124,6 +126,21 @@ func importMembers(ctx context.Context, im resource.Importer) error {
 		return err
 	}
 	return awaitFilledGroups(ctx, im)
+}
+
+// addMembers is a resource.BatchFunc with one request for each group.
+func addMembers(ctx context.Context, im resource.Importer, lines []resource.Object) ([]resource.Object, error) {
+	byPath := map[string][]resource.Object{}
+	for _, line := range lines {
+		path := line.Path("/groups/{id}/devices")
+		byPath[path] = append(byPath[path], line.Only("type", "id"))
+	}
+	for path, members := range byPath {
+		if err := im.Call(ctx, http.MethodPatch, path, resource.Object{}.With("add", members), nil); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
 }
 
 func awaitFilledGroups(ctx context.Context, im resource.Importer) error {
@@ -143,15 +160,46 @@ func awaitFilledGroups(ctx context.Context, im resource.Importer) error {
 }
 
 func importDevice(ctx context.Context, im resource.Importer, device resource.Object) error {
-	request := resource.As[client.NewDevice](device)
-	if im.Target().Anonymised {
-		request = anonymousDevice(device)
-	}
 	var made resource.Object
-	if err := im.Call(ctx, http.MethodPost, "/devices", request, &made); err != nil {
+	if err := im.Call(ctx, http.MethodPost, "/devices", deviceRequest(im, device), &made); err != nil {
 		return err
 	}
-	holder := records.KindOf(made.Text("class")).String() + device.Name(":{type}:{id}")
+	return handOverToken(im, device, made)
+}
+
+// importDevices is importDevice as a resource.BatchFunc.
+func importDevices(ctx context.Context, im resource.Importer, lines []resource.Object) (rest []resource.Object, err error) {
+	requests := make([]resource.Object, len(lines))
+	for i, device := range lines {
+		requests[i] = deviceRequest(im, device)
+	}
+	var answer struct {
+		Items []resource.Object `json:"items"`
+	}
+	if err := im.Call(ctx, http.MethodPost, "/device-imports", resource.Object{}.With("devices", requests), &answer); err != nil {
+		return nil, err
+	}
+	for i, device := range lines {
+		if i >= len(answer.Items) || answer.Items[i].Text("result") != "created" {
+			rest = append(rest, device)
+			continue
+		}
+		if err := handOverToken(im, device, answer.Items[i]); err != nil {
+			return nil, err
+		}
+	}
+	return rest, nil
+}
+
+func deviceRequest(im resource.Importer, device resource.Object) resource.Object {
+	if im.Target().Anonymised {
+		return anonymousDevice(device)
+	}
+	return resource.As[client.NewDevice](device)
+}
+
+func handOverToken(im resource.Importer, device, made resource.Object) error {
+	holder := records.KindOf(cmp.Or(made.Text("class"), device.Text("class"))).String() + device.Name(":{type}:{id}")
 	credential := resource.Credential{Kind: "device", Name: device.Name("{type}:{id}"), Login: made.Text("client_id"), Secret: made.Text("token")}
 	return im.HandOver(holder, credential)
 }

@@ -25,7 +25,7 @@ var Resources = []resource.Resource{{
 	PersonRows: []resource.PersonRows{{Table: "enrolment_batch", Where: resource.ActorIs("maker"), Export: "org"}},
 	Export: []resource.Part{
 		{Name: "enrolments", Path: "/enrolments"},
-		{Name: "enrolment-devices", Parent: "enrolments", Path: "/enrolments/{id}/devices", NoStep: true},
+		{Name: "enrolment-devices", Parent: "enrolments", Path: "/enrolments/{id}/devices?limit=1000", NoStep: true},
 	},
 	ToDo: []resource.Reminder{
 		{Part: "enrolments", Text: "Make the enrolment tokens for batches (%d) again: keepmq enrolment create"},

@@ -20,9 +20,10 @@ var Resources = []resource.Resource{{
 	Tables:     resource.Tables{Device: "device_auto_confirm device_software rollout_device", Org: "rollout rollout_count"},
 	PersonRows: []resource.PersonRows{{Table: "rollout", Where: resource.ActorIs("maker"), Export: "org"}},
 	Export: []resource.Part{
-		{Name: "device-software", Parent: "devices", Path: "/devices/{type}/{id}/software", NoStep: true},
+		{Name: "device-software", Parent: "devices", Path: "/devices/{type}/{id}/software", NoStep: true,
+			Devices: resource.WithRowIn("device_software")},
 		{Name: "rollouts", Path: "/rollouts"},
-		{Name: "rollout-devices", Parent: "rollouts", Path: "/rollouts/{id}/devices", NoStep: true},
+		{Name: "rollout-devices", Parent: "rollouts", Path: "/rollouts/{id}/devices?limit=1000", NoStep: true},
 	},
 	ToDo: []resource.Reminder{
 		{Part: "rollouts", Text: "Start those of rollouts.jsonl (%d) again that had not finished: keepmq rollout"},

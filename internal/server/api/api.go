@@ -178,6 +178,7 @@ func New(c Config) http.Handler {
 	handler := s.wrap(mux)
 	if s.Exports != nil {
 		s.Exports.API = handler
+		s.Exports.ShowChannels = showChannels
 	}
 	return handler
 }

@@ -148,6 +148,17 @@ func (s *server) listChannels(ctx context.Context, actor iam.Actor, in *struct {
 	if all = all[min(in.After, len(all)):]; len(all) > in.Limit {
 		all, out.Body.Next = all[:in.Limit], strconv.Itoa(in.After+in.Limit)
 	}
+	out.Body.Items, err = channelsOf(ctx, r, all)
+	return out, err
+}
+
+// showChannels is channelsOf for an export.
+func showChannels(ctx context.Context, r *history.Reader, all []history.Channel) (any, error) {
+	return channelsOf(ctx, r, all)
+}
+
+func channelsOf(ctx context.Context, r *history.Reader, all []history.Channel) ([]Channel, error) {
+	items := make([]Channel, 0, len(all))
 	units, err := r.Units(ctx, all...)
 	if err != nil {
 		return nil, err
@@ -159,9 +170,9 @@ func (s *server) listChannels(ctx context.Context, actor iam.Actor, in *struct {
 		} else if last != nil {
 			x.Last = new(readingOf(*last, false))
 		}
-		out.Body.Items = append(out.Body.Items, x)
+		items = append(items, x)
 	}
-	return out, nil
+	return items, nil
 }
 
 func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *struct {

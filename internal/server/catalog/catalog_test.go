@@ -84,6 +84,9 @@ func TestEveryResourceStatesItsExport(t *testing.T) {
 			if p.Parent != "" && !exported[p.Parent] {
 				t.Errorf("%s: the part %s would be empty, because %s is not exported before it", r.Name, p.Name, p.Parent)
 			}
+			if (p.Parent == "devices") != (p.Devices != "") {
+				t.Errorf("%s: the part %s needs Devices if, and only if, its Parent is devices", r.Name, p.Name)
+			}
 			exported[p.Name] = true
 			delete(handled, p.Name)
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/server/catalog"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -70,5 +71,17 @@ func TestEveryTableIsDeclaredAsTheSchemaHasIt(t *testing.T) {
 	}
 	for table := range declared {
 		t.Errorf("no migration creates the declared table %s", table)
+	}
+}
+
+func TestConditionsOnDevicesAreValidSQL(t *testing.T) {
+	db := dbtest.Open(t, t.TempDir())
+	for _, p := range catalog.Parts {
+		if p.Devices == "" {
+			continue
+		}
+		if _, err := store.Column[bool](store.ForOrg(t.Context(), "abc123"), db, `SELECT `+p.Devices+records.FromDevices, "abc123"); err != nil {
+			t.Errorf("%s: %v", p.Name, err)
+		}
 	}
 }

@@ -14,8 +14,9 @@ import (
 
 // This file reads from the services what our own API does not show. Most of that is reached only by Watson's.
 
-// readers give the lines of the parts of which the API does not have all.
+// readers give the lines of the parts of which the API does not have all, or would be too slow.
 var readers = map[string]func(ctx context.Context, x *export, write func(object) error) error{
+	"channels":           readChannels,
 	"members":            readMembers,
 	"watson-services":    readWatsonServices,
 	"watson-connectors":  readWatsonConnectors,

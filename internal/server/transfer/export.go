@@ -41,6 +41,9 @@ type Exporter struct {
 	Ring     *keyring.Ring
 	Registry *registry.Registry
 
+	// ShowChannels returns channels as the API lists them. The API sets it too.
+	ShowChannels func(context.Context, *history.Reader, []history.Channel) (any, error)
+
 	// Whoever builds these two sets them.
 	Forwarding *forwarding.Service
 	LastEvents *lastevent.Service
@@ -156,7 +159,7 @@ func (x *export) writePart(ctx context.Context, p resource.Part) error {
 	if p.Profile != "" && p.Profile != x.kept["organisation"][0].Text("profile") {
 		return nil
 	}
-	isParent := slices.ContainsFunc(catalog.Parts, func(child resource.Part) bool { return child.Parent == p.Name })
+	isParent := slices.ContainsFunc(catalog.Parts, func(child resource.Part) bool { return child.Parent == p.Name && child.Devices == "" })
 	neededLater := isParent || slices.Contains([]string{"organisation", "recording", "artifacts"}, p.Name)
 	var lines *json.Encoder
 	write := func(item object) error {
@@ -180,17 +183,28 @@ func (x *export) writePart(ctx context.Context, p resource.Part) error {
 	if p.Parent == "" {
 		return x.readPart(ctx, p, nil, write)
 	}
-	for _, parent := range x.kept[p.Parent] {
-		// In a large fleet, minutes can pass without a line. An empty write renews the deadline of
-		// the download, which HTTP/2 also enforces between writes, and checks the caller again.
-		if _, err := x.out.Write(nil); err != nil {
+	readChildren := func(parent object) error {
+		if err := x.keepAlive(); err != nil {
 			return err
 		}
-		if err := x.readPart(ctx, p, parent.Only(resource.Placeholders(p.Path)...), write); err != nil {
+		return x.readPart(ctx, p, parent.Only(resource.Placeholders(p.Path)...), write)
+	}
+	if p.Devices != "" {
+		return x.eachDevice(ctx, p.Devices, readChildren)
+	}
+	for _, parent := range x.kept[p.Parent] {
+		if err := readChildren(parent); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// keepAlive is for a large fleet, in which minutes can pass without a line. An empty write renews the deadline
+// of the download, which HTTP/2 also enforces between writes, and checks the caller again.
+func (x *export) keepAlive() error {
+	_, err := x.out.Write(nil)
+	return err
 }
 
 // readPart calls write with each line that a part has for one parent, which may be nil.
@@ -219,16 +233,20 @@ func (x *export) readPart(ctx context.Context, p resource.Part, parent object, w
 }
 
 func (x *export) writeHistory(ctx context.Context, r *history.Reader) error {
-	channels, err := r.PortableChannels(ctx)
-	if err != nil {
-		return err
-	}
 	release, err := r.ExportTurn(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
-	all := history.Export{Channels: channels, From: time.UnixMilli(0), To: time.Now().Add(reading.MaxAhead)}
+	channels := func(fn func([]history.Channel) error) error {
+		return x.eachChannels(ctx, r, func(some []history.Channel) error {
+			if err := r.MakePortable(ctx, some); err != nil {
+				return err
+			}
+			return fn(some)
+		})
+	}
+	all := history.Export{Batches: channels, From: time.UnixMilli(0), To: time.Now().Add(reading.MaxAhead)}
 	w, err := x.create(readingsFile)
 	if err != nil {
 		return err

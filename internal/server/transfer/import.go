@@ -183,8 +183,6 @@ func (im *importer) finish(ctx context.Context) error {
 	return errs.While("name the organisation", im.Call(ctx, http.MethodPatch, "", change, nil))
 }
 
-const workers = 8 // so that the server commits several lines at once
-
 // runBuiltin takes a step that needs more of the archive than the lines of parts.
 func (im *importer) runBuiltin(ctx context.Context, part string) error {
 	switch part {
@@ -214,10 +212,7 @@ func (im *importer) Run(ctx context.Context, s resource.Step) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	var running sync.WaitGroup
-	slots := make(chan struct{}, workers)
+	run := im.startStep(ctx, s)
 	err = im.Each(s.Part, func(line object) error {
 		if s.When != nil && !s.When(line) {
 			return nil
@@ -227,23 +222,9 @@ func (im *importer) Run(ctx context.Context, s resource.Step) error {
 			im.count(s.What(), 1)
 			return nil
 		}
-		if !s.Parallel {
-			return im.Apply(ctx, s, line)
-		}
-		slots <- struct{}{}
-		running.Go(func() {
-			defer func() { <-slots }()
-			if err := im.Apply(ctx, s, line); err != nil {
-				stop(err)
-			}
-		})
-		return context.Cause(ctx)
+		return run.add(line)
 	})
-	running.Wait()
-	if err != nil {
-		return err
-	}
-	return context.Cause(ctx)
+	return run.finish(err)
 }
 
 // Each is Archive.each, with e-mail addresses replaced if the import anonymises.

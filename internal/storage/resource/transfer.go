@@ -16,10 +16,22 @@ type Part struct {
 	Parent string   // the part whose lines fill the placeholders of Path
 	Detail string   // the path of one item, if the list leaves out some of its fields
 	Needs  []string // a line without any of these fields says nothing, and is left out
+	// Devices is for a part whose Parent is "devices". It is an SQL condition on the device d that holds at least
+	// for those that have a line. An export asks the API about no others.
+	Devices string
 
 	Profile  string // of the organisations that have it; "": all
 	Optional bool   // the API answers 404 until it is set, as it may for any nested part
 	NoStep   bool   // it has no Step and no Reminder: it is for the record, or is read by another part's step
+}
+
+// WithRowIn returns the Part.Devices that have a row in any of some tables with the columns org, type and device.
+func WithRowIn(tables ...string) string {
+	var conditions []string
+	for _, table := range tables {
+		conditions = append(conditions, `EXISTS (SELECT 1 FROM `+table+` x WHERE x.org = d.org AND x.type = d.type AND x.device = d.id)`)
+	}
+	return strings.Join(conditions, " OR ")
 }
 
 // File returns the name of the part's file.
@@ -68,6 +80,7 @@ type Step struct {
 
 	When    func(Object) bool // chooses the lines for Apply; nil: all
 	Apply   ApplyFunc
+	Batch   BatchFunc                             // optional, beside Apply: a faster way for a part with many lines
 	Instead func(context.Context, Importer) error // for lines that cannot be imported one by one
 	Builtin bool                                  // package transfer has the code, because it needs more of the archive than lines
 }
@@ -82,6 +95,10 @@ func (s Step) What() string {
 
 // An ApplyFunc imports one line.
 type ApplyFunc func(ctx context.Context, im Importer, line Object) error
+
+// A BatchFunc imports several lines with few requests. Apply gets those that it returns, and all of them
+// if its error is a refusal, so that the report names each refused line.
+type BatchFunc func(ctx context.Context, im Importer, lines []Object) (rest []Object, err error)
 
 // An Importer is a running import, as its steps see it. Paths are below the new organisation.
 type Importer interface {

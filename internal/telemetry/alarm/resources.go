@@ -19,7 +19,7 @@ var Resources = []resource.Resource{{
 	PersonRows: []resource.PersonRows{{Table: "alarm", Where: resource.ActorIs("acked_by"), Export: "org acked_at"}},
 	Export: []resource.Part{
 		{Name: "alarm-rules", Path: "/alarm-rules"},
-		{Name: "alarms", Path: "/alarms?all=true", NoStep: true},
+		{Name: "alarms", Path: "/alarms?all=true&limit=1000", NoStep: true},
 	},
 	Import: []resource.Step{
 		{Part: "alarm-rules", Phase: resource.Rules, Name: "{name}", Creates: true, Anonymous: true,

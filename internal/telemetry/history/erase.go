@@ -95,21 +95,16 @@ func (r *Reader) formerDevice(ctx context.Context, name string) (string, error) 
 	return name, nil
 }
 
-// PortableChannels returns all channels within reach, with those of deleted devices under their
-// former names. Another organisation has no tombstones, and would give a TYPE:ID to its next device.
-func (r *Reader) PortableChannels(ctx context.Context) ([]Channel, error) {
-	all, err := r.Channels(ctx, "")
-	if err != nil {
-		return nil, err
-	}
+// MakePortable gives the channels of deleted devices their former names, which another server takes for what they are.
+func (r *Reader) MakePortable(ctx context.Context, channels []Channel) error {
 	lineages, err := r.s.Devices.Lineages(ctx, r.org)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	for i, c := range all {
+	for i, c := range channels {
 		if t, deleted := lineages.Of(c.Source).Named(c.Source); deleted {
-			all[i].Source = t.FormerName()
+			channels[i].Source = t.FormerName()
 		}
 	}
-	return all, nil
+	return nil
 }

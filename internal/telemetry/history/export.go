@@ -8,6 +8,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -15,26 +16,57 @@ import (
 // An Export is the readings of some channels in a period. It is written in constant memory.
 type Export struct {
 	Channels []Channel
+	// Batches, unless nil, takes the place of Channels. It passes them to fn, some at a time.
+	Batches  func(fn func([]Channel) error) error
 	From, To time.Time
 }
 
-func (x Export) each(ctx context.Context, fn func(tsdb.Name, tsdb.Point) error) error {
-	for _, c := range x.Channels {
-		err := c.Read(ctx, func(v tsdb.View) error {
-			return v.Readings(x.From.UnixMilli(), x.To.UnixMilli(), func(points []tsdb.Point) error {
-				for _, p := range points {
-					if err := fn(c.Name, p); err != nil {
-						return err
-					}
-				}
-				return ctx.Err()
-			})
-		})
-		if err != nil {
+// InOrder calls fn with all channels by name, n at a time. Each call takes a pass over all names. fn may change its slice.
+func (r *Reader) InOrder(ctx context.Context, n int, fn func([]Channel) error) error {
+	f, err := r.Fleet(ctx, selector.Selector{})
+	if err != nil {
+		return err
+	}
+	var last tsdb.Name
+	for {
+		some, err := f.First(ctx, n, func(c Channel) bool { return c.Compare(last) > 0 })
+		if err != nil || len(some) == 0 {
+			return err
+		}
+		last = some[len(some)-1].Name
+		if err := fn(some); err != nil || len(some) < n {
 			return err
 		}
 	}
-	return nil
+}
+
+// read calls fn with each channel and its view.
+func (x Export) read(ctx context.Context, fn func(Channel, tsdb.View) error) error {
+	readAll := func(channels []Channel) error {
+		for _, c := range channels {
+			if err := c.Read(ctx, func(v tsdb.View) error { return fn(c, v) }); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if x.Batches != nil {
+		return x.Batches(readAll)
+	}
+	return readAll(x.Channels)
+}
+
+func (x Export) each(ctx context.Context, fn func(tsdb.Name, tsdb.Point) error) error {
+	return x.read(ctx, func(c Channel, v tsdb.View) error {
+		return v.Readings(x.From.UnixMilli(), x.To.UnixMilli(), func(points []tsdb.Point) error {
+			for _, p := range points {
+				if err := fn(c.Name, p); err != nil {
+					return err
+				}
+			}
+			return ctx.Err()
+		})
+	})
 }
 
 // WriteCSV writes a file that is safe to open in a spreadsheet, and that can be imported again.

@@ -26,20 +26,18 @@ var errFound = errors.New("found")
 func (x Export) WriteAggregatesCSV(ctx context.Context, w io.Writer, expiry time.Time) error {
 	out := csv.NewWriter(w)
 	_ = out.Write(aggregateTitles) // Error reports it
-	for _, c := range x.Channels {
-		err := c.Read(ctx, func(v tsdb.View) error {
-			return x.eachAggregate(v, expiry, func(p tsdb.Point) error {
-				average := p.Sum / float64(p.Count)
-				row := []string{
-					exportTime(p), reading.Escape(c.Source), reading.Escape(c.Channel), strconv.FormatInt(p.Count, 10),
-					reading.FormatNumber(average, 0), reading.FormatNumber(p.Min, 0), reading.FormatNumber(p.Max, 0),
-				}
-				return out.Write(append(row, traceCells(p.Trace)...))
-			})
+	err := x.read(ctx, func(c Channel, v tsdb.View) error {
+		return x.eachAggregate(v, expiry, func(p tsdb.Point) error {
+			average := p.Sum / float64(p.Count)
+			row := []string{
+				exportTime(p), reading.Escape(c.Source), reading.Escape(c.Channel), strconv.FormatInt(p.Count, 10),
+				reading.FormatNumber(average, 0), reading.FormatNumber(p.Min, 0), reading.FormatNumber(p.Max, 0),
+			}
+			return out.Write(append(row, traceCells(p.Trace)...))
 		})
-		if err != nil {
-			return err
-		}
+	})
+	if err != nil {
+		return err
 	}
 	out.Flush()
 	return out.Error()

@@ -178,3 +178,22 @@ func TestImportAllowsAColumnForEachChannel(t *testing.T) {
 		t.Errorf("a file may have %d channels, and a device %d", readingfile.MaxChannelColumns, tsdb.MaxPerSource)
 	}
 }
+
+func TestInOrderHasEachChannelOnce(t *testing.T) {
+	var readings []tsdb.Reading
+	for i := range 12 {
+		readings = append(readings, tsdb.Reading{Name: tsdb.Name{Source: strconv.Itoa(i % 4), Channel: strconv.Itoa(i)}, Time: exportStart})
+	}
+	want := exportOf(t, readings).Channels
+	for _, n := range []int{1, 5, 12, 13} {
+		var got []Channel
+		err := want[0].r.InOrder(t.Context(), n, func(some []Channel) error {
+			got = append(got, some...)
+			clear(some)
+			return nil
+		})
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("%d at a time: got %v, %v", n, got, err)
+		}
+	}
+}
