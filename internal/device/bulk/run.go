@@ -37,7 +37,7 @@ func (s *Service) Run(ctx context.Context) {
 func (s *Service) work(ctx context.Context) error {
 	for ctx.Err() == nil {
 		all, err := store.List(store.ForAll(ctx), s.DB, (*Job).scan,
-			`SELECT `+jobColumns+` FROM device_job WHERE state = 'running' ORDER BY id`)
+			`SELECT `+jobColumns+` FROM device_job WHERE state = 'running' AND org NOT IN (`+records.RestoringOrgs+`) ORDER BY id`)
 		if err != nil || len(all) == 0 {
 			return err
 		}

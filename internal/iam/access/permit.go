@@ -67,6 +67,9 @@ func (r *Guard) checkPermission(a iam.Actor, org auth.OrgID, h rbac.Holder, p rb
 	case rbac.Allowed:
 		return nil
 	case rbac.Denied:
+		if h.Restoring {
+			return records.ErrRestoring
+		}
 		if h.Unverified {
 			return ErrUnverified
 		}

@@ -55,8 +55,9 @@ func (r *Guard) holds(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Ho
 	default:
 		return rbac.Holder{}, nil
 	}
-	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
-		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
+		o, err := records.ReadOrg(ctx, tx, org)
+		if err != nil {
 			return err
 		}
 		var m Membership
@@ -64,6 +65,9 @@ func (r *Guard) holds(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Ho
 		m = ComesFrom(a, org, m)
 		h.Member, h.Rights = m.Holds, RightsIn(m.Parts)
 		h.Unverified = m.Factor && !a.Verified
+		if o.Restoring {
+			h.Restoring, h.Rights = true, nil
+		}
 		return err
 	})
 	return h, err

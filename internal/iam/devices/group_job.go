@@ -31,7 +31,7 @@ func (r *Service) Run(ctx context.Context) {
 
 // advanceGroups does one batch for each unfinished group, which wakes the job again if there is more to do.
 func (r *Service) advanceGroups(ctx context.Context) error {
-	const q = `SELECT ` + records.GroupColumns + ` FROM resource_group WHERE state <> ''`
+	const q = `SELECT ` + records.GroupColumns + ` FROM resource_group WHERE state <> '' AND org NOT IN (` + records.RestoringOrgs + `)`
 	groups, err := iam.List[records.Group](store.ForAll(ctx), r.core, q)
 	for _, g := range groups {
 		err = errors.Join(err, r.advanceGroup(iam.ForOrg(ctx, g.Org), g.Org, g.ID))

@@ -154,7 +154,7 @@ func (r *Service) RecordRights(ctx context.Context) error {
 		if _, err := tx.ExecContext(ctx, `DELETE FROM rights_fact WHERE ended_at <> 0 AND ended_at < $1`, now.Add(-Keep).UnixMicro()); err != nil {
 			return err
 		}
-		if orgs, err = store.Column[string](ctx, tx, `SELECT id FROM org`); err != nil {
+		if orgs, err = store.Column[string](ctx, tx, `SELECT id FROM org WHERE restoring = ''`); err != nil {
 			return err
 		}
 		return writer{r, tx, now}.sync(ctx, scope{kind: lockFact})

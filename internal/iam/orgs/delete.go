@@ -34,7 +34,7 @@ func (r *Service) DeleteOrg(ctx context.Context, a iam.Actor, id auth.OrgID) err
 	if err := a.MayAdminister(); err != nil {
 		return err
 	}
-	const q = `SELECT deleting, (SELECT COUNT(*) FROM device WHERE org = $1) > $2 FROM org WHERE id = $1`
+	const q = `SELECT deleting, restoring <> '' OR (SELECT COUNT(*) FROM device WHERE org = $1) > $2 FROM org WHERE id = $1`
 	ctx = iam.ForOrg(ctx, id)
 	var begun, large bool
 	err := r.core.View(ctx, func(tx *store.Tx) error {

@@ -226,6 +226,13 @@ func (r *Service) SetOrgDisabled(ctx context.Context, a iam.Actor, id auth.OrgID
 		if deleting {
 			return iam.Effect{}, errDeleting
 		}
+		restoring, err := records.OrgRestoring(ctx, tx, id)
+		if err != nil {
+			return iam.Effect{}, err
+		}
+		if restoring {
+			return iam.Effect{}, records.ErrRestoring
+		}
 		res, err := tx.ExecContext(ctx, `UPDATE org SET disabled = $2 WHERE id = $1`, id, disabled)
 		return iam.Effect{Org: id, Action: iam.EnableAction("org", disabled), Target: string(id), Certificates: true,
 			Affected: []auth.Principal{{Org: id}}}, store.Found(res, err, iam.NoOrg(id))

@@ -97,6 +97,7 @@ type Holder struct {
 	Administrator bool // administers the installation
 	Member        bool // belongs to the organisation: a member of it, or an API key
 	Unverified    bool // has not proved a second factor where the organisation asks for one
+	Restoring     bool // has no rights for now, because the organisation is being restored
 	Rights        Held
 
 	// How far the permission goes that was asked for last, as Reach says.

@@ -40,9 +40,10 @@ func RetiredOrgs(ctx context.Context, tx *store.Tx) ([]string, error) {
 	return store.Column[string](ctx, tx, `SELECT id FROM retired_org ORDER BY id`)
 }
 
-// OrgRetired reports whether an organisation with this id was deleted.
+// OrgRetired reports whether an organisation with this id was deleted, or is being deleted.
 func OrgRetired(ctx context.Context, tx *store.Tx, org auth.OrgID) (bool, error) {
-	return exists(ctx, tx, `SELECT 1 FROM retired_org WHERE id = $1`, org)
+	const q = `SELECT EXISTS (SELECT 1 FROM retired_org WHERE id = $1) OR EXISTS (SELECT 1 FROM org WHERE id = $1 AND deleting)`
+	return store.Value[bool](ctx, tx, q, org)
 }
 
 // RetireOrg records that an organisation was deleted, so that its id is never used again.

@@ -28,15 +28,16 @@ type Org struct {
 
 	SecondFactor bool // its members need one
 	AnyClient    bool // %c in its rules stands for any client id, as in Mosquitto
+	Restoring    bool // see BeginRestore
 }
 
 // OrgColumns lists the columns of one organisation, in the order ScanRow reads them.
-const OrgColumns = `id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, second_factor, any_client`
+const OrgColumns = `id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, second_factor, any_client, restoring <> ''`
 
 // ScanRow reads the value from a database row.
 func (o *Org) ScanRow(row store.Scanner) error {
 	return row.Scan(&o.ID, &o.Name, &o.Profile, &o.Disabled, store.UnixTime(&o.Created),
-		&o.Home.Anonymous, &o.Home.Prefix, &o.Home.V0, &o.SecondFactor, &o.AnyClient)
+		&o.Home.Anonymous, &o.Home.Prefix, &o.Home.V0, &o.SecondFactor, &o.AnyClient, &o.Restoring)
 }
 
 // Check reports what is wrong with the value.

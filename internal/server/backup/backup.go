@@ -89,6 +89,7 @@ type Service struct {
 	gaps    sync.Map             // auth.OrgID to Gap
 
 	chunks chunkCaches // of the last backup; only Run uses it
+	batch  int         // rows in one transaction of a restore
 
 	mu   sync.Mutex // guards jobs and their fields
 	jobs []*Job
@@ -97,6 +98,7 @@ type Service struct {
 // Open returns a Service. Jobs wait until Run is called.
 func Open(ctx context.Context, c Config) (*Service, error) {
 	s := &Service{Config: c, waiting: make(chan *Job, maxWaiting), wake: background.NewSignal(), warned: map[string]time.Time{}}
+	s.batch = restoreBatch
 	return s, s.loadGaps(ctx)
 }
 

@@ -16,10 +16,14 @@ type Gap struct{ From, To time.Time }
 
 func newGap(backup time.Time) Gap { return Gap{backup, time.Now()} }
 
-func (g Gap) record(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, lost []string) error {
+func (g Gap) save(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 	const q = `INSERT INTO restore_gap (org, backup_at, restored_at) VALUES ($1, $2, $3)
 		ON CONFLICT (org) DO UPDATE SET backup_at = excluded.backup_at, restored_at = excluded.restored_at`
-	if _, err := tx.ExecContext(ctx, q, org, g.From.UnixMicro(), g.To.UnixMicro()); err != nil {
+	return store.Exec(ctx, tx, q, org, g.From.UnixMicro(), g.To.UnixMicro())
+}
+
+func (g Gap) record(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, lost []string) error {
+	if err := g.save(ctx, tx, org); err != nil {
 		return err
 	}
 	if err := desired.SkipVersions(ctx, tx, org, g.To.Sub(g.From)); err != nil {

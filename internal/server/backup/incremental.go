@@ -69,7 +69,7 @@ func (s *Service) writeOrg(ctx context.Context, w *archive.Writer, n *snapshot, 
 	case errs.CodeOf(err) != errs.NotFound: // otherwise the organisation was deleted during the backup
 		return err
 	}
-	p := partStreams{whole: map[string]archive.Records{streamState: n.state[string(org)], streamArtifacts: s.Blobs.Export(ctx, org)}}
+	p := partStreams{whole: map[string]archive.Records{streamState: n.rows(string(org)), streamArtifacts: s.Blobs.Export(ctx, org)}}
 	p.addMessages(ctx, n.messages, org)
 	p.addHistory(n.history, org, outliner)
 	for _, in := range p.incremental {

@@ -51,6 +51,9 @@ func (src *Source) LoadState(ctx context.Context, file string) (*sqlite.DB, erro
 }
 
 func (src *Source) load(ctx context.Context, db *sqlite.DB, schema dump.Schema) error {
+	if src.single {
+		return src.loadSingle(store.ForAll(ctx), db, schema)
+	}
 	for { // each round has one organisation less
 		var current auth.OrgID
 		err := db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
@@ -66,11 +69,22 @@ func (src *Source) load(ctx context.Context, db *sqlite.DB, schema dump.Schema) 
 			return err
 		case current == archive.Installation:
 			return essential("the server's own "+unsafeInPart, err)
-		case src.single:
-			return essential("organisation "+string(current)+": its "+unsafeInPart, err)
 		}
 		src.leaveOut(current, "its "+unsafeInPart)
 	}
+}
+
+// loadSingle commits in batches, because one commit of gigabytes would hold up a running server on the same disk.
+func (src *Source) loadSingle(ctx context.Context, db *sqlite.DB, schema dump.Schema) error {
+	batches := dump.Batches{Size: 10 * restoreBatch, Update: db.Update}
+	if err := batches.Insert(ctx, schema, src.parts[archive.Installation].Stream(ctx, streamState)); err != nil {
+		return essential("the server's own "+unsafeInPart, err)
+	}
+	org := string(src.Orgs()[0])
+	if err := batches.Insert(ctx, schema, src.parts[org].Stream(ctx, streamState)); err != nil {
+		return essential("organisation "+org+": its "+unsafeInPart, err)
+	}
+	return db.View(ctx, func(tx *store.Tx) error { return src.checkCounts(ctx, tx, schema) })
 }
 
 func (src *Source) checkCounts(ctx context.Context, tx *store.Tx, schema dump.Schema) error {

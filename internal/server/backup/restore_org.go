@@ -7,15 +7,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
-	"github.com/keepmq/keepmq/internal/storage/store/dump"
-	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 )
 
 // current lists the tables that a restore into a running server leaves alone: keys,
@@ -80,6 +76,10 @@ func (s *Service) restoreOrg(ctx context.Context, a iam.Actor, src *Source, file
 	if p.about.Installation != s.installation() {
 		return errors.New("the backup is of another server; restore it into a new folder with --data")
 	}
+	// Its files are gone with it, which would look like damage.
+	if err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error { return refuseDeleted(ctx, tx, org) }); err != nil {
+		return err
+	}
 	state, err := src.LoadState(ctx, file)
 	if err != nil {
 		return err
@@ -125,59 +125,6 @@ func (s *Service) restoreOrg(ctx context.Context, a iam.Actor, src *Source, file
 	if err := src.checkLosses(); err != nil {
 		return err
 	}
-	ctx, begun := context.WithoutCancel(ctx), false // a graceful stop waits for the end
-	err = s.Replacing(ctx, org, func() error {
-		return s.Engine.Import(ctx, org, messages, func() error {
-			if err := s.replaceRows(ctx, a, src, state, ring); err != nil {
-				return err
-			}
-			begun = true
-			s.Registry.Restored(org)
-			// A backup from an older release has no history of rights.
-			return errors.Join(s.Registry.Ledger.RecordRights(ctx), s.Series.Import(ctx, org, history))
-		})
-	})
-	if begun {
-		return errs.While("the organisation is only partly restored; fix the cause and restore it again", err)
-	}
-	return err
-}
-
-func (s *Service) replaceRows(ctx context.Context, a iam.Actor, src *Source, from *sqlite.DB, ring *keyring.Ring) error {
-	org, gap := src.Orgs()[0], newGap(src.Time)
-	all, err := dump.ReadSchema(ctx, from)
-	if err != nil {
-		return err
-	}
-	all = all.Without("data_key") // its row is merged, not copied
-	return s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		exists, err := records.OrgExists(ctx, tx, org)
-		if err != nil {
-			return err
-		}
-		deleted, err := records.OrgRetired(ctx, tx, org)
-		if err != nil {
-			return err
-		}
-		schema := all
-		if deleted {
-			return archive.ErrDeleted
-		} else if exists {
-			schema = all.Without(current...)
-		}
-		if err := schema.Empty(ctx, tx, string(org)); err != nil {
-			return err
-		}
-		if err := copyRows(ctx, schema, from, tx, org); err != nil {
-			return err
-		}
-		if err := s.Ring.Import(ctx, tx, ring, org); err != nil {
-			return err
-		}
-		if err := src.quarantineLost(ctx, tx); err != nil {
-			return err
-		}
-		tx.OnCommit(func() { s.gaps.Store(org, gap) })
-		return gap.record(ctx, tx, a, org, src.lostOf(org))
-	})
+	r := &replacement{Service: s, actor: a, org: org, src: src, state: state, ring: ring, messages: messages, history: history}
+	return r.run(context.WithoutCancel(ctx)) // a graceful stop waits for the end
 }

@@ -51,6 +51,7 @@ func (p Place) Warnings() []string {
 // Run does jobs, scheduled backups and pending deletions until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	_ = os.RemoveAll(s.scratch()) // left by a crash; if it stays, its next use says so
+	s.reportInterrupted(ctx)
 	failed := map[string]time.Time{}
 	look := func(ctx context.Context) error {
 		err := s.each(ctx, func(set *settings, t *target) (err error) {

@@ -13,15 +13,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
-	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
-	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dump"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 // A backup works in short bursts, so that messages rarely wait for a core.
@@ -43,29 +39,6 @@ func pacer() func() {
 			pause()
 			began = time.Now()
 		}
-	}
-}
-
-// A snapshot is all stores at one moment. The SQL rows are spooled, because a
-// transaction must not stay open for a slow upload.
-type snapshot struct {
-	time     time.Time
-	messages engine.Snapshot
-	history  tsdb.Snapshot
-	spool    *archive.Spool
-	state    map[string]archive.Records
-	about    map[string]about
-}
-
-func (n *snapshot) close() {
-	if n.messages != nil {
-		_ = n.messages.Close()
-	}
-	if n.history != nil {
-		_ = n.history.Close()
-	}
-	if n.spool != nil {
-		_ = n.spool.Close()
 	}
 }
 
@@ -119,14 +92,11 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 		}
 	}
 	defer s.Blobs.Hold()()
-	n := &snapshot{state: map[string]archive.Records{}, about: map[string]about{}}
+	n, err := s.takeSnapshot(ctx)
+	if err != nil {
+		return err
+	}
 	defer n.close()
-	if n.spool, err = archive.NewSpool(s.Dir); err != nil {
-		return err
-	}
-	if err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error { return s.snapshot(ctx, tx, n, w.Pace) }); err != nil {
-		return err
-	}
 	w.Time = n.time
 	chunks := chunkCaches{}
 	for _, part := range slices.Sorted(maps.Keys(n.state)) {
@@ -138,6 +108,9 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 		}
 	}
 	s.chunks = chunks
+	if err := n.wait(); err != nil {
+		return err
+	}
 	return s.writeInstallation(ctx, w, n)
 }
 
@@ -148,61 +121,8 @@ func (s *Service) writeInstallation(ctx context.Context, w *archive.Writer, n *s
 	if p := s.Ring.Master().Protection(); p.Kind != keyring.File {
 		a.Protection = p.String()
 	}
-	streams := map[string]archive.Records{streamState: n.state[archive.Installation], streamFiles: s.files()}
+	streams := map[string]archive.Records{streamState: n.rows(archive.Installation), streamFiles: s.files()}
 	return w.WritePart(ctx, archive.Installation, a, streams)
-}
-
-func (s *Service) snapshot(ctx context.Context, tx *store.Tx, n *snapshot, pace func()) (err error) {
-	var resume func() bool
-	n.time = time.Now().UTC().Truncate(time.Millisecond)
-	if n.messages, resume, err = s.Engine.Snapshot(); err != nil {
-		return err
-	}
-	orgs, err := records.OrgIDs(ctx, tx) // the first read fixes what tx sees
-	if err == nil {
-		n.history, err = s.Series.Snapshot()
-	}
-	inTime := resume() // also after an error
-	if err != nil {
-		return err
-	}
-	if !inTime {
-		return errors.New("the database answered too slowly for a consistent backup; try again")
-	}
-	missing, err := s.schema.Count(ctx, tx)
-	if err != nil {
-		return err
-	}
-	for _, org := range append(orgs, "") {
-		part := archive.Installation
-		a := about{
-			Installation: s.installation(),
-			Format:       s.Format,
-			Schema:       sqlite.Version(),
-			Parts:        len(orgs) + 1,
-			Rows:         map[string]int64{},
-		}
-		if org != "" {
-			part = org
-			a.Name, err = records.OrgName(ctx, tx, auth.OrgID(org))
-			if err != nil {
-				return err
-			}
-		}
-		n.about[part] = a
-		n.state[part], err = n.spool.Keep(func(add func(key, value []byte) error) error {
-			return s.schema.Rows(ctx, tx, org)(func(table, row []byte) error {
-				a.Rows[string(table)]++
-				missing[string(table)]--
-				pace()
-				return add(table, row)
-			})
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return balanced(missing)
 }
 
 // balanced fails unless two counts of rows cancel out in every table.
@@ -218,7 +138,8 @@ func balanced(difference map[string]int64) error {
 // readSchema describes the tables. PostgreSQL has those of a new SQLite database.
 func (s *Service) readSchema(ctx context.Context) (schema dump.Schema, err error) {
 	if db, ok := s.DB.(*sqlite.DB); ok {
-		return dump.ReadSchema(ctx, db)
+		schema, err = dump.ReadSchema(ctx, db)
+		return schema.ForSQLite(), err
 	}
 	err = s.withScratch(func(file string) error {
 		db, err := sqlite.Open(ctx, file)

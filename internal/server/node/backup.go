@@ -41,7 +41,8 @@ func (n *Node) openPlace(ctx context.Context, a place.Access) (place.Place, erro
 
 func (n *Node) replacing(ctx context.Context, org auth.OrgID, replace func() error) error {
 	return n.history.Paused(ctx, org, func() error {
-		defer n.alarms.Reload(org)
+		resumeAlarms := n.alarms.Pause(org)
+		defer resumeAlarms()
 		defer n.services.Artifacts.Reload(org)
 		defer n.services.Rollouts.Wake()
 		defer n.services.Deliveries.Sync(ctx)

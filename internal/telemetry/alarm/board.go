@@ -23,6 +23,7 @@ type board struct {
 	standing   standingCache
 	upkeep     upkeep
 	catchingUp atomic.Bool // a worker ticks it until it is no longer behind
+	paused     atomic.Bool // see Pause
 
 	mu       sync.Mutex            // guards the fields below, and is held while changes are stored
 	loaded   bool                  // rules has the stored rules

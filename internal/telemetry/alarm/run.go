@@ -59,6 +59,9 @@ func (s *Service) Run(ctx context.Context) {
 
 // tickBoard ticks a board, and leaves what may take long to workers, so that it holds up no other organisation.
 func (s *Service) tickBoard(ctx context.Context, b *board, workers *sync.WaitGroup) {
+	if b.paused.Load() {
+		return
+	}
 	var behind, inUse bool
 	tick := func() {
 		err := s.withBoard(ctx, b.org, s.tick)
@@ -76,7 +79,7 @@ func (s *Service) tickBoard(ctx context.Context, b *board, workers *sync.WaitGro
 	}
 	workers.Go(func() {
 		defer b.catchingUp.Store(false)
-		for behind && ctx.Err() == nil {
+		for behind && !b.paused.Load() && ctx.Err() == nil {
 			tick()
 		}
 	})
@@ -193,4 +196,16 @@ func (a Alarm) message(profile string) (m *engine.Message, err error) {
 	}
 	m.Payload, err = json.Marshal(a)
 	return m, err
+}
+
+// Pause stops the timers and the upkeep of an organisation whose rows are being replaced. resume reloads them.
+func (s *Service) Pause(org auth.OrgID) (resume func()) {
+	b := s.board(org)
+	b.upkeep.mu.Lock()
+	b.paused.Store(true)
+	return func() {
+		s.Reload(org)
+		b.paused.Store(false)
+		b.upkeep.mu.Unlock()
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -63,6 +64,7 @@ type Service struct {
 
 	following sync.Mutex // guards the fields below
 	recorders map[auth.OrgID]*recorder
+	paused    []auth.OrgID // these get no recorder
 	stopped   bool
 }
 
@@ -184,16 +186,29 @@ func (s *Service) Created(ctx context.Context, org auth.OrgID) {
 	s.try(ctx, "start recording", s.follow(store.ForOrg(ctx, string(org)), org))
 }
 
-// Paused runs fn while nothing is recorded for org.
+// Paused runs fn while nothing is recorded for org. However long that takes, it holds up no other organisation.
 func (s *Service) Paused(ctx context.Context, org auth.OrgID, fn func() error) error {
-	defer s.Created(ctx, org)
+	s.pause(org)
+	defer s.resume(ctx, org)
+	return fn()
+}
+
+func (s *Service) pause(org auth.OrgID) {
 	s.following.Lock()
 	defer s.following.Unlock()
+	s.paused = append(s.paused, org)
 	if r := s.recorders[org]; r != nil {
 		r.stop()
 		delete(s.recorders, org)
 	}
-	return fn()
+}
+
+func (s *Service) resume(ctx context.Context, org auth.OrgID) {
+	s.following.Lock()
+	i := slices.Index(s.paused, org)
+	s.paused = slices.Delete(s.paused, i, i+1)
+	s.following.Unlock()
+	s.Created(ctx, org)
 }
 
 // follow reconciles one organisation, now or else as soon as possible.
@@ -230,7 +245,7 @@ func (s *Service) reconcile(ctx context.Context, only auth.OrgID) error {
 		return outdated
 	})
 	for org, set := range all {
-		if s.recorders[org] == nil {
+		if s.recorders[org] == nil && !slices.Contains(s.paused, org) {
 			r, failed := s.startRecorder(ctx, org, set)
 			if err = errors.Join(err, failed); failed == nil {
 				s.recorders[org] = r

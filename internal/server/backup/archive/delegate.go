@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -24,7 +25,7 @@ func PutChunk(ctx context.Context, p place.Place, name string, plain []byte, rec
 	}
 	w := Writer{Archive: Archive{Place: p}, Pace: func() {}, plain: plain}
 	err = w.putChunk(ctx, name, to)
-	return w.Written, err
+	return w.Written, errors.Join(err, w.uploads.wait())
 }
 
 // store stores the current chunk of a stream, through an Encrypter if that may see it.
@@ -32,6 +33,9 @@ func (w *Writer) store(ctx context.Context, stream, name string, to age.Recipien
 	e, ok := w.Place.(Encrypter)
 	if !ok || !slices.Contains(w.Delegated, stream) {
 		return w.putChunk(ctx, name, to)
+	}
+	if err := w.uploads.wait(); err != nil {
+		return err
 	}
 	n, err := e.PutChunk(ctx, name, w.plain, fmt.Sprint(to))
 	w.Written += n

@@ -43,10 +43,18 @@ func readRecords(from io.Reader, add func(key, value []byte) error) error {
 	}
 }
 
+// A Spool is written to the disk and freed in steps. If the system did either for gigabytes at once,
+// each commit of the database would wait for that.
+const (
+	spoolSyncStep = 16 << 20
+	spoolFreeStep = 64 << 20
+)
+
 // A Spool holds records in a file without a name, which a crash cannot leave behind.
 type Spool struct {
-	file *os.File
-	size int64
+	file   *os.File
+	size   int64
+	synced int64 // size at the last sync
 }
 
 // NewSpool makes a Spool on the disk of dir.
@@ -64,7 +72,11 @@ func (s *Spool) Keep(records Records) (Records, error) {
 	err := records(func(key, value []byte) error {
 		n, err := w.Write(appendRecord(w.AvailableBuffer(), key, value))
 		s.size += int64(n)
-		return err
+		if err != nil || s.size-s.synced < spoolSyncStep {
+			return err
+		}
+		s.synced = s.size
+		return s.file.Sync()
 	})
 	size := s.size - start
 	return func(add func(key, value []byte) error) error {
@@ -73,4 +85,11 @@ func (s *Spool) Keep(records Records) (Records, error) {
 }
 
 // Close frees the space.
-func (s *Spool) Close() error { return s.file.Close() }
+func (s *Spool) Close() error {
+	for size := s.size - spoolFreeStep; size > 0; size -= spoolFreeStep {
+		if s.file.Truncate(size) != nil || s.file.Sync() != nil {
+			break // closing frees the rest
+		}
+	}
+	return s.file.Close()
+}

@@ -9,9 +9,11 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"maps"
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"filippo.io/age"
@@ -24,6 +26,7 @@ const (
 	maxChunk    = 4 << 20
 	smallChunks = 8        // by how much those of a Small stream are smaller
 	slice       = 64 << 10 // of a chunk, between two calls of Pace
+	stride      = 2 << 10  // of small records, which are hashed and paced together
 
 	keyPurpose = "backup key"
 )
@@ -47,10 +50,11 @@ type Writer struct {
 	Delegated []string // the streams that an Encrypter may see
 	Copied    []string // the streams that are stored twice
 
-	index  Index
-	plain  []byte
-	sealed bytes.Buffer
-	packer *s2.Writer
+	index   Index
+	plain   []byte
+	packed  bytes.Buffer // plain, compressed; empty until it is needed
+	uploads uploader
+	packer  *s2.Writer
 }
 
 // ParseRecipient reads an age public key.
@@ -62,8 +66,14 @@ func ParseRecipient(text string) (age.Recipient, error) {
 	return all[0], nil
 }
 
-// WritePart writes the streams of a part. about is stored with them.
+// WritePart writes the streams of a part. about is stored with them, as it is once they are read.
+// The incremental streams are read first, and then the others in the order of their names.
 func (w *Writer) WritePart(ctx context.Context, name string, about any, streams map[string]Records, incremental ...*Incremental) error {
+	err := w.writePart(ctx, name, about, streams, incremental)
+	return errors.Join(err, w.uploads.wait())
+}
+
+func (w *Writer) writePart(ctx context.Context, name string, about any, streams map[string]Records, incremental []*Incremental) error {
 	key, to, err := w.keyOf(ctx, name)
 	if err != nil {
 		return err
@@ -94,11 +104,6 @@ func (w *Writer) WritePart(ctx context.Context, name string, about any, streams 
 		part.Copied = append(part.Copied, c.Name)
 		return w.ensure(ctx, stored, stream, copyOf(object), to)
 	}
-	for stream, records := range streams {
-		if err := w.split(ctx, records, func(hash []byte) error { return write(stream, hash) }); err != nil {
-			return err
-		}
-	}
 	for _, in := range incremental {
 		reuse := func(hash []byte) bool {
 			c := chunkOf(hash)
@@ -114,6 +119,11 @@ func (w *Writer) WritePart(ctx context.Context, name string, about any, streams 
 			return true
 		}
 		if err := w.splitIncremental(ctx, in, func(hash []byte) error { return write(in.Stream, hash) }, reuse); err != nil {
+			return err
+		}
+	}
+	for _, stream := range slices.Sorted(maps.Keys(streams)) {
+		if err := w.split(ctx, streams[stream], func(hash []byte) error { return write(stream, hash) }); err != nil {
 			return err
 		}
 	}
@@ -147,6 +157,9 @@ func (w *Writer) ensure(ctx context.Context, stored map[string]bool, stream, obj
 	}
 	stored[object] = true
 	if stored[object+suspect] {
+		if err := w.uploads.wait(); err != nil {
+			return err
+		}
 		// A note that stays costs one upload per backup. Prune reports deletions that fail.
 		_ = w.Delete(ctx, object+suspect)
 		delete(stored, object+suspect)
@@ -162,19 +175,26 @@ func (w *Writer) split(ctx context.Context, records Records, chunk func(hash []b
 // splitAt is split for chunks of at least least bytes, and on average mean more.
 func (w *Writer) splitAt(ctx context.Context, records Records, least int, mean uint32, chunk func(hash []byte) error) error {
 	h := sha256.New()
+	hashed := 0 // bytes of w.plain
 	cut := func() error {
+		h.Write(w.plain[hashed:])
 		err := errors.Join(ctx.Err(), chunk(h.Sum(nil)))
 		w.index.Bytes += int64(len(w.plain))
 		w.plain = w.plain[:0]
+		w.packed.Reset()
 		h.Reset()
+		hashed = 0
 		return err
 	}
 	err := records(func(key, value []byte) error {
 		start := len(w.plain)
 		w.plain = appendRecord(w.plain, key, value)
 		record := w.plain[start:]
-		h.Write(record)
-		w.Pace()
+		if len(w.plain)-hashed >= stride {
+			h.Write(w.plain[hashed:])
+			hashed = len(w.plain)
+			w.Pace()
+		}
 		if len(w.plain) >= maxChunk || len(w.plain) >= least && int(crc32.ChecksumIEEE(record)%mean) < len(record) {
 			return cut()
 		}
@@ -186,27 +206,53 @@ func (w *Writer) splitAt(ctx context.Context, records Records, least int, mean u
 	return cut()
 }
 
-func (w *Writer) putChunk(ctx context.Context, name string, to age.Recipient) error {
-	w.sealed.Reset()
-	sum := sha256.New()
-	sum.Write([]byte(name + "\x00"))
-	sealer, err := age.Encrypt(io.MultiWriter(&w.sealed, sum), to)
-	if err != nil {
-		return err
+// pack compresses the current chunk, once for both its copies.
+func (w *Writer) pack() error {
+	if w.packed.Len() > 0 {
+		return nil
 	}
 	if w.packer == nil {
 		w.packer = s2.NewWriter(nil, s2.WriterConcurrency(1), s2.WriterBlockSize(slice))
 	}
-	w.packer.Reset(sealer)
-	for piece := range slices.Chunk(w.plain, slice) {
-		_, _ = w.packer.Write(piece) // Close reports it
+	w.packer.Reset(&w.packed)
+	return w.feed(w.packer, w.plain)
+}
+
+// feed writes data at the Writer's pace, and closes to.
+func (w *Writer) feed(to io.WriteCloser, data []byte) error {
+	for piece := range slices.Chunk(data, slice) {
+		if _, err := to.Write(piece); err != nil {
+			return err
+		}
 		w.Pace()
 	}
-	if err := errors.Join(w.packer.Close(), sealer.Close()); err != nil {
+	return to.Close()
+}
+
+var sealedChunks = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+// putChunk encrypts the current chunk, and queues it in w.uploads. Each copy is encrypted by itself,
+// so that a disk that deduplicates keeps both.
+func (w *Writer) putChunk(ctx context.Context, name string, to age.Recipient) error {
+	if err := w.pack(); err != nil {
 		return err
 	}
-	w.Written += int64(w.sealed.Len())
-	return w.Put(ctx, name, sum.Sum(w.sealed.Bytes()))
+	sealed := sealedChunks.Get().(*bytes.Buffer)
+	sealed.Reset()
+	sum := sha256.New()
+	sum.Write([]byte(name + "\x00"))
+	sealer, err := age.Encrypt(io.MultiWriter(sealed, sum), to)
+	if err != nil {
+		return err
+	}
+	if err := w.feed(sealer, w.packed.Bytes()); err != nil {
+		return err
+	}
+	w.Written += int64(sealed.Len())
+	return w.uploads.add(func() error {
+		defer sealedChunks.Put(sealed)
+		return w.Put(ctx, name, sum.Sum(sealed.Bytes()))
+	})
 }
 
 // keyOf returns the part's key for the operator's present key, and makes one if there is none.

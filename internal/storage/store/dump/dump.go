@@ -23,6 +23,7 @@ type table struct {
 	key, parents   []string
 	optionalOrg    bool
 	alwaysOfOrg    bool // each row refers to an organisation that exists, directly or through its parents
+	inSQLite       bool // see ForSQLite
 }
 
 // ReadSchema describes the tables of a SQLite database.
@@ -110,7 +111,11 @@ func (t *table) read(ctx context.Context, tx *store.Tx, org string, add func(key
 	if org == "" {
 		args = nil
 	}
-	rows, err := tx.QueryContext(ctx, `SELECT `+quoted(t.columns)+` FROM `+t.name+` WHERE `+where+` ORDER BY `+quoted(t.key), args...)
+	from := ` FROM ` + t.name + ` WHERE ` + where + ` ORDER BY ` + quoted(t.key)
+	if t.inSQLite {
+		return t.readEncoded(ctx, tx, from, args, add)
+	}
+	rows, err := tx.QueryContext(ctx, `SELECT `+quoted(t.columns)+from, args...)
 	if err != nil {
 		return err
 	}
@@ -137,6 +142,12 @@ func (t *table) read(ctx context.Context, tx *store.Tx, org string, add func(key
 // Inserter returns a function that inserts records. It replaces the two kinds of
 // row that can exist already: the head of the audit record, and an organisation.
 func (s Schema) Inserter(ctx context.Context, tx *store.Tx) func(key, value []byte) error {
+	return s.inserter(ctx, tx, false)
+}
+
+// inserter is Inserter. With replace, it replaces existing rows in all tables.
+func (s Schema) inserter(ctx context.Context, tx *store.Tx, replace bool) func(key, value []byte) error {
+	ctx = context.WithoutCancel(ctx) // tx ends with it anyway, and watching it takes a goroutine for each statement
 	var t *table
 	var insert string
 	return func(key, value []byte) error {
@@ -145,7 +156,7 @@ func (s Schema) Inserter(ctx context.Context, tx *store.Tx) func(key, value []by
 			if i < 0 {
 				return fmt.Errorf("unknown table %.60q", key)
 			}
-			t, insert = s[i], s[i].insert()
+			t, insert = s[i], s[i].insert(replace)
 		}
 		values, err := parseRow(value, t.types)
 		if i := slices.Index(t.columns, "person"); err == nil && i >= 0 && values[i] != nil && t.where(true) != "" && t.needsPerson() {
@@ -169,19 +180,27 @@ func (t *table) needsPerson() bool {
 	return slices.Contains(t.parents, "person") || slices.Contains(t.parents, "member")
 }
 
-func (t *table) insert() string {
+// orgState is the columns of an existing organisation that a restore leaves alone, because they are the operator's decisions.
+var orgState = []string{"disabled", "deleting", "restoring"}
+
+func (t *table) insert(replace bool) string {
 	var numbers, set []string
 	for i, c := range t.columns {
 		numbers = append(numbers, fmt.Sprint("$", i+1))
-		if c != "id" && c != "disabled" { // a restore does not undo the operator's decision
-			set = append(set, fmt.Sprintf(`%q = excluded.%q`, c, c))
+		if slices.Contains(t.key, c) || t.name == "org" && slices.Contains(orgState, c) {
+			continue
 		}
+		set = append(set, fmt.Sprintf(`%q = excluded.%q`, c, c))
 	}
 	q := `INSERT INTO ` + t.name + ` (` + quoted(t.columns) + `) VALUES (` + strings.Join(numbers, ", ") + `)`
-	if t.name == "org" || t.name == "audit_head" {
-		q += ` ON CONFLICT (id) DO UPDATE SET ` + strings.Join(set, ", ")
+	if !replace && t.name != "org" && t.name != "audit_head" {
+		return q
 	}
-	return q
+	q += ` ON CONFLICT (` + quoted(t.key) + `) DO `
+	if len(set) == 0 {
+		return q + `NOTHING`
+	}
+	return q + `UPDATE SET ` + strings.Join(set, ", ")
 }
 
 // Empty deletes the rows of an organisation, except the organisation itself.

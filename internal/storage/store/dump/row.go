@@ -17,9 +17,9 @@ const (
 
 var errRow = errors.New("a row is malformed")
 
-func appendRow(b []byte, values []any) ([]byte, error) {
+func appendRow[V any](b []byte, values []V) ([]byte, error) {
 	for _, v := range values {
-		switch v := v.(type) {
+		switch v := any(v).(type) {
 		case nil:
 			b = append(b, tagNull, 0)
 		case bool:
