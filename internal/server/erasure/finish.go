@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -32,44 +31,13 @@ func (s *Service) Run(ctx context.Context) {
 }
 
 func (s *Service) finishAll(ctx context.Context) error {
-	orgs, err := s.column(store.ForAll(ctx), `SELECT org FROM tombstone_backfill UNION SELECT org FROM device_tombstone WHERE pending > 0`)
+	const q = `SELECT org FROM tombstone_backfill UNION SELECT org FROM device_tombstone WHERE pending > 0 EXCEPT ` + records.RestoringOrgs
+	orgs, err := s.column(store.ForAll(ctx), q)
 	for _, org := range orgs {
 		ctx := store.ForOrg(ctx, org)
 		err = errors.Join(err, s.backfill(ctx, auth.OrgID(org)), s.Finish(ctx, auth.OrgID(org)))
 	}
 	return err
-}
-
-// backfill finds the devices that an earlier release has deleted, once.
-func (s *Service) backfill(ctx context.Context, org auth.OrgID) error {
-	due, err := s.column(ctx, `SELECT org FROM tombstone_backfill WHERE org = $1`, org)
-	if err != nil || len(due) == 0 {
-		return err
-	}
-	const traces = `SELECT source FROM alarm WHERE org = $1 UNION SELECT target FROM audit_search WHERE org = $1 AND action = 'device.delete'`
-	sources, err := s.column(ctx, traces, org)
-	if err != nil {
-		return err
-	}
-	channels, err := s.History.Store.Names(ctx, org, "")
-	if err != nil {
-		return err
-	}
-	existing, err := s.column(ctx, records.DeviceNames, org)
-	if err != nil {
-		return err
-	}
-	orphans := map[string]bool{}
-	for _, source := range sources {
-		orphans[source] = true
-	}
-	for _, c := range channels {
-		orphans[c.Source] = true
-	}
-	for _, source := range existing {
-		delete(orphans, source)
-	}
-	return s.Devices.Backfill(ctx, org, slices.Sorted(maps.Keys(orphans)))
 }
 
 // Finish works off the pending tombstones of an organisation.
