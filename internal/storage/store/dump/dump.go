@@ -145,7 +145,7 @@ func (s Schema) Inserter(ctx context.Context, tx *store.Tx) func(key, value []by
 	return s.inserter(ctx, tx, false)
 }
 
-// inserter is Inserter. With replace, it replaces existing rows in all tables.
+// inserter is Inserter. With replace, it replaces existing rows too, wherever their key shows that they are the same organisation's.
 func (s Schema) inserter(ctx context.Context, tx *store.Tx, replace bool) func(key, value []byte) error {
 	ctx = context.WithoutCancel(ctx) // tx ends with it anyway, and watching it takes a goroutine for each statement
 	var t *table
@@ -156,7 +156,7 @@ func (s Schema) inserter(ctx context.Context, tx *store.Tx, replace bool) func(k
 			if i < 0 {
 				return fmt.Errorf("unknown table %.60q", key)
 			}
-			t, insert = s[i], s[i].insert(replace)
+			t, insert = s[i], s[i].insert(replace && slices.Contains(s[i].key, "org"))
 		}
 		values, err := parseRow(value, t.types)
 		if i := slices.Index(t.columns, "person"); err == nil && i >= 0 && values[i] != nil && t.where(true) != "" && t.needsPerson() {
