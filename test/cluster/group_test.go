@@ -59,3 +59,30 @@ func TestLargeGroup(t *testing.T) {
 	control.start()
 	s.finish()
 }
+
+func TestRestoreOfALargeOrganisation(t *testing.T) {
+	t.Parallel()
+	s := newCluster(t, options{})
+	control, place := s.leader(0), t.TempDir()
+	const org, size, atOnce = "/orgs/meters", 1200, 400
+	control.call("POST", "/orgs", object{"id": "meters"}, nil)
+	control.call("POST", org+"/types", object{"id": "t"}, nil)
+	for first := 0; first < size; first += atOnce {
+		var devices []object
+		for i := range atOnce {
+			devices = append(devices, object{"type": "t", "id": strconv.Itoa(first + i)})
+		}
+		control.call("POST", org+"/device-imports", object{"devices": devices, "no_scram": true}, nil)
+	}
+	control.keepmq("backup", "key")
+	control.keepmq("backup", "create", "--to", place)
+	control.call("DELETE", org+"/devices/t/7", nil, nil)
+	control.keepmq("restore", "--from", place, "--org", "meters", "--yes")
+	others := s.except(control)
+	control.kill()
+	s.served(others...)
+	await(t, "the next leader has the restored device", func() error {
+		return others[0].do(others[0].token, "GET", org+"/devices/t/7", nil, new(object))
+	})
+	must(t, matches(`^1200\n`, others[0].keepmq("device", "list", "--count", "--org", "meters")))
+}

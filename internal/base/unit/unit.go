@@ -31,6 +31,7 @@ var sizes = map[string]map[string]float64{
 	"data":            {"B": 1, "kB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30},
 	"concentration":   {"ppb": 1e-3, "ppm": 1},
 	"percentage":      {"%": 1, "%RH": 1, "%EL": 1},
+	"kelvin":          {"K": 1}, // not converted, because it as often stands for a difference or for the colour of a lamp
 }
 
 var definitions = defineAll()
@@ -38,7 +39,6 @@ var definitions = defineAll()
 func defineAll() map[string]definition {
 	celsius := definition{quantity: "temperature", size: 1}
 	fahrenheit := definition{quantity: "temperature", size: 5.0 / 9, zero: 32}
-	// K is left out, because it as often stands for a difference or for the colour of a lamp.
 	all := map[string]definition{"°C": celsius, "℃": celsius, "Cel": celsius, "degC": celsius, "°F": fahrenheit, "degF": fahrenheit}
 	for quantity, units := range sizes {
 		for name, size := range units {
@@ -48,7 +48,7 @@ func defineAll() map[string]definition {
 	return all
 }
 
-// IsKnown reports whether a unit can be converted to others.
+// IsKnown reports whether a unit's quantity is known.
 func IsKnown(name string) bool { return definitions[name].quantity != "" }
 
 // A Conversion turns numbers in one unit into another. The zero value changes nothing.

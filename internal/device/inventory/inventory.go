@@ -103,8 +103,7 @@ func (s *Service) catalog(org auth.OrgID) *catalog {
 // Run keeps the summaries current until ctx ends, so that a query has little to catch up on.
 func (s *Service) Run(ctx context.Context) {
 	// Reading a large fleet takes seconds, which its first page should not wait for.
-	const q = `SELECT o.id FROM org o WHERE (SELECT 1 FROM device d WHERE d.org = o.id LIMIT 1 OFFSET $1) = 1`
-	large, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, q, 5*s.batch)
+	large, err := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, records.LargeOrgs, 5*s.batch)
 	if err != nil && ctx.Err() == nil {
 		s.Log.Error("could not find the large fleets; each is read on first use", "err", err)
 	}

@@ -73,6 +73,9 @@ func alarmAck(e *env) *cobra.Command {
 }
 
 func (e *env) acknowledgeAlarms(ctx context.Context, r *remote, in client.AlarmSelection) error {
+	if err := checkKeys(ctx, r, in.Where); err != nil {
+		return err
+	}
 	var total int64
 	for {
 		some, err := r.api().AcknowledgeAlarms(ctx, r.org, in)

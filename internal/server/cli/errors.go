@@ -162,6 +162,9 @@ func remoteAdvice(e *client.Error) string {
 	case 401:
 		return signInAgain
 	case 429, 503:
+		if strings.Contains(e.Error(), "raise the limit") {
+			return "keepmq limit list shows the limits"
+		}
 		return "try again in a moment"
 	case 500:
 		return "the server's log says more under request " + strings.TrimPrefix(printable(e.Instance), "urn:uuid:")

@@ -31,6 +31,7 @@ type alarmsPage struct {
 	One    bool   // it shows one alarm
 	Self   string // its address, for refreshing
 	After  string // where its page of the list starts
+	OfRule string // the rule whose alarms it lists; "": all
 	Alarms []alarm.Detail
 	Pages  pager
 	Rules  []alarm.Rule
@@ -43,13 +44,14 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	alarms, next, err := s.alarms.List(ctx, actor, p.Org.ID, alarm.Filter{Cleared: true}, iam.Page{Limit: alarmsPerPage, After: after})
+	p.OfRule = r.URL.Query().Get("of")
+	alarms, next, err := s.alarms.List(ctx, actor, p.Org.ID, alarm.Filter{Cleared: true, Rule: p.OfRule}, iam.Page{Limit: alarmsPerPage, After: after})
 	if err != nil {
 		return err
 	}
 	p.Alarms = s.alarmDetails(ctx, actor, p.Org.ID, alarms)
-	p.Self, p.After = pageOf("/alarms", p.Org.ID, "after", after), after
-	p.Pages = pagerOf(after, next, "/alarms", p.Org.ID)
+	p.Self, p.After = pageOf("/alarms", p.Org.ID, "after", after, "of", p.OfRule), after
+	p.Pages = pagerOf(after, next, "/alarms", p.Org.ID, "of", p.OfRule)
 	if r.Header.Get("HX-Request") == "" { // a refresh uses only the alarms
 		if p.Rules, err = s.alarms.Rules(ctx, actor, p.Org.ID); err != nil {
 			return err
@@ -108,6 +110,9 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 func (s *server) acknowledgeAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor, org auth.OrgID) error {
 	chosen := selector.Selector{Type: r.PostFormValue("only_type"), Group: r.PostFormValue("only_group"), Where: r.PostFormValue("only_where")}
 	x := alarm.Acknowledgement{Rule: r.PostFormValue("rule"), Devices: chosen, Comment: r.PostFormValue("comment")}
+	if err := s.checkKeys(r.Context(), actor, org, chosen.Where); err != nil {
+		return showRefusal(w, r, actor, err, s.showAlarms, alarmsPage{})
+	}
 	var total int64
 	for began := time.Now(); time.Since(began) < acknowledgeTime; {
 		count, next, err := s.alarms.AcknowledgeAll(r.Context(), actor, org, x)

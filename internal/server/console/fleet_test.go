@@ -337,6 +337,10 @@ func TestAcknowledgeAllAlarmsOfARule(t *testing.T) {
 	must(t, err)
 	form := url.Values{"org": {string(f.first.Org.ID)}, "do": {"acknowledge-all"}, "rule": {"Door"}, "only_where": {`id =`}}
 	f.post(t, "/alarms", form).omits(t, "Alarms acknowledged")
+	form.Set("only_where", `metadata.regoin != "north"`)
+	f.post(t, "/alarms", form).says(t, "No device has metadata")
+	f.opens(t, "/alarms?of=Door").says(t, `value="acknowledge"`)
+	f.opens(t, "/alarms?of=Other").omits(t, `value="acknowledge"`)
 	form.Set("only_where", `id = "a"`)
 	f.post(t, "/alarms", form).is(t, http.StatusOK).says(t, "Alarms acknowledged: 1.")
 	form.Del("only_where")

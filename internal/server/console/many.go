@@ -184,7 +184,7 @@ func (j jobRow) Which() string {
 	}
 	var with []string
 	for _, f := range hiddenFilter(j.Filter) {
-		with = append(with, f[0]+" "+f[1])
+		with = append(with, strings.TrimPrefix(f[0]+" "+f[1], "where "))
 	}
 	if len(with) == 0 {
 		return "all devices"

@@ -36,3 +36,11 @@ func TestMeta(t *testing.T) {
 		}
 	}
 }
+
+func TestUnitsOfSenML(t *testing.T) {
+	const pack = `[{"bu": "W", "n": "a", "v": 1}, {"n": "b", "u": "Cel", "v": 2}, {"n": "c", "v": 3, "s": 4}, {"n": "d", "vb": true}]`
+	e := ParseEvent(Message{Name: "m", Payload: []byte(pack), Arrived: time.Now()})
+	if got := fmt.Sprint(e.Units); got != "map[a:W b:°C c:W]" {
+		t.Errorf("got %s", got)
+	}
+}

@@ -1,6 +1,7 @@
 package reading
 
 import (
+	"cmp"
 	"encoding/json"
 	"math"
 	"math/big"
@@ -105,7 +106,11 @@ func (e *Event) addSenML(records []senMLRecord) {
 			case field == "vs" && r.text(field) != "":
 				e.add(name, verbatim(r.text(field)), at)
 			case field == "v" && isNumber(v):
+				first := len(e.Values)
 				e.add(name, addNumbers(base["bv"], v), at)
+				if m := e.meanings.Of(name); m == nil || !m.Scales() { // a scaled number is no longer in that unit
+					e.setUnit(e.Values[first:], r.unit(base))
+				}
 			default:
 				e.add(name, v, at)
 			}
@@ -114,6 +119,15 @@ func (e *Event) addSenML(records []senMLRecord) {
 			e.add(name+".sum", addNumbers(base["bs"], r["s"]), at)
 		}
 	}
+}
+
+// unit returns the record's unit as people write it.
+func (r senMLRecord) unit(base senMLRecord) string {
+	unit := cmp.Or(r.text("u"), base.text("bu"))
+	if unit == "Cel" {
+		return "°C"
+	}
+	return unit
 }
 
 // channel returns the record's name. Records without one of their own may differ only in
