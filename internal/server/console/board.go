@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"net/http"
@@ -10,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -31,12 +29,9 @@ func (t Tiles) allowedIn(policy string) string {
 
 // A board is the panels of a dashboard for one period: part "board". assets/board.js keeps it current.
 type board struct {
+	boardPeriod
 	Source    string // the address of the part alone; "": it stands still
 	Signature string // changes with the definition
-	Range     string // "": the period is fixed
-	From, To  int64  // Unix milliseconds
-	Step      int64
-	Ranges    []tab
 	Panels    []panel
 	Tiles     Tiles
 
@@ -48,29 +43,11 @@ type board struct {
 	Device   string
 }
 
-// periodOf returns the period that a query asks for, and the name of its range unless it is fixed.
-func periodOf(q url.Values, fallback string, now time.Time) (dashboard.Period, string, error) {
-	if q.Has("from") || q.Has("to") {
-		from, badFrom := strconv.ParseUint(q.Get("from"), 10, 47)
-		to, badTo := strconv.ParseUint(q.Get("to"), 10, 47)
-		if badFrom != nil || badTo != nil {
-			return dashboard.Period{}, "", errs.E(errs.Invalid, "from and to must be times in milliseconds since 1970")
-		}
-		return dashboard.Period{From: time.UnixMilli(int64(from)), To: time.UnixMilli(int64(to))}, "", nil
-	}
-	name := cmp.Or(q.Get("range"), fallback, dashboard.DefaultRange)
-	length := dashboard.RangeLength(name)
-	if length == 0 {
-		return dashboard.Period{}, "", errs.E(errs.Invalid, "range must be 15m, 1h, 6h, 24h, 7d, 30d or 1y")
-	}
-	return dashboard.Period{From: now.Add(-length), To: now}, name, nil
-}
-
 // newBoard reads the panels of a view for the period that the request names. source is the
 // address of the part alone, without a period.
 func (s *server) newBoard(r *http.Request, org auth.OrgID, v *dashboard.View, source string) (*board, error) {
 	q, now := r.URL.Query(), time.Now()
-	period, name, err := periodOf(q, v.Definition.Range, now)
+	shown, err := newBoardPeriod(r, v.Definition, now)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +55,7 @@ func (s *server) newBoard(r *http.Request, org auth.OrgID, v *dashboard.View, so
 	if q.Has("latest") {
 		contents, err = v.Latest(r.Context())
 	} else {
-		contents, err = v.Load(r.Context(), period)
+		contents, err = v.Load(r.Context(), shown.period)
 	}
 	if err != nil {
 		return nil, err
@@ -89,14 +66,11 @@ func (s *server) newBoard(r *http.Request, org auth.OrgID, v *dashboard.View, so
 	}
 	sum := sha256.Sum256(definition)
 	b := &board{
-		Signature: hex.EncodeToString(sum[:8]), Range: name, Ranges: rangeTabs(r, name), Tiles: s.tiles,
-		From: period.From.UnixMilli(), To: period.To.UnixMilli(), Step: period.Step().Milliseconds(),
+		Signature: hex.EncodeToString(sum[:8]), boardPeriod: shown, Tiles: s.tiles,
 		Org: org, Links: v.OrgName == "", ID: v.ID, Version: v.Version, Device: v.Device,
 	}
 	if source != "" {
-		shown := only(q, "from", "to")
-		shown.Set("range", name)
-		b.Source = source + "&" + shown.Encode()
+		b.Source = source + "&" + shown.query.Encode()
 	}
 	for i, c := range contents {
 		b.Panels = append(b.Panels, panel{Content: c, Index: i, Board: b, now: now})
@@ -113,20 +87,6 @@ func only(q url.Values, names ...string) url.Values {
 		}
 	}
 	return some
-}
-
-// rangeTabs returns links to the request's page for each range.
-func rangeTabs(r *http.Request, current string) (tabs []tab) {
-	q := only(r.URL.Query(), "org", "id", "type", "device", "show", "after")
-	path := r.URL.Path
-	if strings.HasPrefix(path, "/devices/one/") { // a form's answer shows the device's page
-		path, q = "/devices/one", only(r.Form, "org", "id", "type")
-	}
-	for _, x := range dashboard.Ranges {
-		q.Set("range", x.Name)
-		tabs = append(tabs, tab{x.Name, path + "?" + q.Encode(), x.Name == current})
-	}
-	return tabs
 }
 
 // channelsPerPage is how many channels a device's history shows at a time.
