@@ -1,0 +1,36 @@
+package csvsheet
+
+import (
+	"strings"
+	"time"
+
+	"golang.org/x/text/language"
+	"golang.org/x/text/message"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+)
+
+// A Format is what depends on where a file is opened. The zero value is decimal points and UTC.
+type Format struct {
+	DecimalComma bool // 1,5 with semicolons between cells, instead of 1.5 with commas
+	Zone         *time.Location
+}
+
+// ParseDecimal reports whether the name of a decimal sign is that of the comma.
+func ParseDecimal(name string) (comma bool, err error) {
+	if name != "" && name != "point" && name != "comma" {
+		return false, errs.E(errs.Invalid, "decimal must be point (1.5, with commas between cells) or comma (1,5, with semicolons)")
+	}
+	return name == "comma", nil
+}
+
+// UsesDecimalComma reports whether the first language of an Accept-Language field writes 1,5.
+func UsesDecimalComma(acceptLanguage string) bool {
+	first, _, _ := strings.Cut(acceptLanguage, ",")
+	first, _, _ = strings.Cut(first, ";")
+	tag, err := language.Parse(strings.TrimSpace(first))
+	if err != nil {
+		return false
+	}
+	return strings.Contains(message.NewPrinter(tag).Sprintf("%.1f", 1.5), ",")
+}
