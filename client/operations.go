@@ -787,6 +787,36 @@ func (c *Client) ExplainReach(ctx context.Context, q ExplainReachQuery) (out Rea
 	return out, err
 }
 
+// ExportAlarmsQuery chooses what ExportAlarms does; what is empty is left out.
+type ExportAlarmsQuery struct {
+	Decimal string // For a spreadsheet: with comma, numbers are 1,5 and semicolons separate cells. Default: point.
+	Zone    string // For a spreadsheet: the time zone, such as Europe/Berlin. Default: UTC.
+	All     bool   // Cleared alarms too.
+	Device  string // Only the alarms of this device or topic.
+	Rule    string // Only the alarms of this rule.
+}
+
+// ExportAlarms: export the list of alarms as CSV for a spreadsheet.
+func (c *Client) ExportAlarms(ctx context.Context, org string, q ExportAlarmsQuery) (io.ReadCloser, error) {
+	v := url.Values{}
+	if q.Decimal != "" {
+		v.Set("decimal", q.Decimal)
+	}
+	if q.Zone != "" {
+		v.Set("zone", q.Zone)
+	}
+	if q.All {
+		v.Set("all", "true")
+	}
+	if q.Device != "" {
+		v.Set("device", q.Device)
+	}
+	if q.Rule != "" {
+		v.Set("rule", q.Rule)
+	}
+	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alarm-export"+"?"+v.Encode())
+}
+
 // ExportAuditQuery chooses what ExportAudit does; what is empty is left out.
 type ExportAuditQuery struct {
 	Org            string    // Only this organisation. Without it, an administrator gets the installation's entries. For an organisation they do not belong to, they get what administrators did to it.
@@ -835,6 +865,60 @@ func (c *Client) ExportAudit(ctx context.Context, q ExportAuditQuery) (io.ReadCl
 		v.Set("checkpoint_size", list(q.CheckpointSize))
 	}
 	return c.Open(ctx, "GET", "/audit/export"+"?"+v.Encode())
+}
+
+// ExportDevicesQuery chooses what ExportDevices does; what is empty is left out.
+type ExportDevicesQuery struct {
+	Search   string   // Words, and phrases in quotation marks, that must all occur in the type, id, serial number, description, place or model. Case and accents do not matter.
+	Type     string   // Only devices of this type.
+	Prefix   string   // Only devices whose id has this prefix.
+	Gateway  string   // Only devices attached to this gateway, given as type:id.
+	Group    string   // Only devices in this resource group.
+	Where    string   // Only devices that meet this condition; see the manual's page choose-devices.
+	Disabled string   // Only disabled or only enabled devices.
+	Decimal  string   // For a spreadsheet: with comma, numbers are 1,5 and semicolons separate cells. Default: point.
+	Zone     string   // For a spreadsheet: the time zone, such as Europe/Berlin. Default: UTC.
+	State    string   // Only devices in this state, or with an open alarm.
+	Channel  []string // Add the latest readings of up to 6 channels, with commas between them.
+}
+
+// ExportDevices: export the list of devices as CSV for a spreadsheet.
+func (c *Client) ExportDevices(ctx context.Context, org string, q ExportDevicesQuery) (io.ReadCloser, error) {
+	v := url.Values{}
+	if q.Search != "" {
+		v.Set("search", q.Search)
+	}
+	if q.Type != "" {
+		v.Set("type", q.Type)
+	}
+	if q.Prefix != "" {
+		v.Set("prefix", q.Prefix)
+	}
+	if q.Gateway != "" {
+		v.Set("gateway", q.Gateway)
+	}
+	if q.Group != "" {
+		v.Set("group", q.Group)
+	}
+	if q.Where != "" {
+		v.Set("where", q.Where)
+	}
+	if q.Disabled != "" {
+		v.Set("disabled", q.Disabled)
+	}
+	if q.Decimal != "" {
+		v.Set("decimal", q.Decimal)
+	}
+	if q.Zone != "" {
+		v.Set("zone", q.Zone)
+	}
+	if q.State != "" {
+		v.Set("state", q.State)
+	}
+	if len(q.Channel) > 0 {
+		v.Set("channel", list(q.Channel))
+	}
+	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/device-export"+"?"+v.Encode())
 }
 
 // ExportIncidentReportQuery chooses what ExportIncidentReport does; what is empty is left out.
@@ -886,7 +970,9 @@ type ExportReadingsQuery struct {
 	Channel string    // The channel.
 	Since   time.Time // Default: 24 hours before until.
 	Until   time.Time // Not included. Default: up to the latest reading.
-	Format  string    // The format.
+	Format  string    // csv can be imported again; spreadsheet is CSV with units and local times.
+	Decimal string    // For a spreadsheet: with comma, numbers are 1,5 and semicolons separate cells. Default: point.
+	Zone    string    // For a spreadsheet: the time zone, such as Europe/Berlin. Default: UTC.
 }
 
 // ExportReadings: export readings as CSV or Parquet.
@@ -906,6 +992,12 @@ func (c *Client) ExportReadings(ctx context.Context, org string, q ExportReading
 	}
 	if q.Format != "" {
 		v.Set("format", q.Format)
+	}
+	if q.Decimal != "" {
+		v.Set("decimal", q.Decimal)
+	}
+	if q.Zone != "" {
+		v.Set("zone", q.Zone)
 	}
 	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/readings/export"+"?"+v.Encode())
 }

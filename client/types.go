@@ -772,6 +772,7 @@ type DashboardDefinition struct {
 type DashboardLink struct {
 	Created time.Time `json:"created"`
 	Device  string    `json:"device,omitzero"`
+	Embed   string    `json:"embed,omitzero"` // The sites that may show it in a frame, with spaces between them.
 	Expires time.Time `json:"expires"`
 	Group   string    `json:"group,omitzero"`
 	ID      string    `json:"id"`
@@ -783,6 +784,7 @@ type DashboardLink struct {
 // DashboardLinkTerms is as the API has it.
 type DashboardLinkTerms struct {
 	Device  string    `json:"device,omitzero"`  // Show a dashboard for a type for this device only.
+	Embed   string    `json:"embed,omitzero"`   // Up to 10 sites that may show it in a frame, as https://HOST[:PORT], with spaces between them.
 	Expires time.Time `json:"expires,omitzero"` // Within 366 days. Default: in 30 days.
 	Group   string    `json:"group,omitzero"`   // Show only the devices of this group.
 	Name    string    `json:"name,omitzero"`    // Who or what it is for.

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
@@ -65,6 +66,7 @@ func (r *Core) Forget(e Effect) {
 // hears of the change reads the new state.
 func (r *Core) Announce(e Effect) {
 	r.Forget(e)
+	r.announceToViewers(e)
 	switch {
 	case e.Everyone:
 		r.Feed.TellEveryone()
@@ -82,5 +84,15 @@ func (r *Core) Announce(e Effect) {
 		if err := r.CertificatesChanged(ctx); err != nil {
 			r.Log.Error("cannot load the changed server certificates; retrying", "err", err)
 		}
+	}
+}
+
+// announceToViewers repeats what the audit record announced at the commit, when the caches were still stale.
+func (r *Core) announceToViewers(e Effect) {
+	changes := r.DB.Changes()
+	changes.Announce(store.Change{Org: string(e.Org), Kind: store.Audited, Name: e.Action})
+	isPerson := func(p auth.Principal) bool { return p.Kind == auth.Person }
+	if e.Everyone || e.Locks || slices.ContainsFunc(e.Affected, isPerson) { // who may be looking at another organisation
+		changes.Announce(store.Change{Kind: store.Audited})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 func TestSlowReaderIsTold(t *testing.T) {
@@ -60,7 +61,7 @@ func TestChangesEndWithTheContext(t *testing.T) {
 }
 
 func TestEveryoneIsToldByAnError(t *testing.T) {
-	var r Core
+	r := Core{DB: feedOnly{}}
 	changes := r.Changes(t.Context())
 	r.Announce(Effect{Everyone: true})
 	for _, err := range changes {
@@ -70,3 +71,8 @@ func TestEveryoneIsToldByAnError(t *testing.T) {
 		return
 	}
 }
+
+// feedOnly is a database that can only announce changes.
+type feedOnly struct{ store.DB }
+
+func (feedOnly) Changes() *store.ChangeFeed { return new(store.ChangeFeed) }

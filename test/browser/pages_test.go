@@ -17,7 +17,7 @@ import (
 // and what other programs and letters send somebody to.
 var noPages = []string{"/dashboards/panels", "/dashboards/export", "/brand.css", "/live/mqtt", "/events", "/trace/{id}/events",
 	"/numbers", "/numbers/live", "/assets/{name}", "/sign-in/with/{org}/{name}", "/reset/{code}", "/disown/{code}",
-	"/incidents/{id}/report", "/manual/images/{name}", "/unsubscribe/{org}/{person}/{proof}"}
+	"/incidents/{id}/report", "/manual/images/{name}", "/unsubscribe/{org}/{person}/{proof}", "/devices.csv", "/devices/history.csv", "/alarms.csv"}
 
 // pageTime limits the checks of one page, which take under two seconds on an idle machine.
 const pageTime = 2 * time.Minute

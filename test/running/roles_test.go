@@ -122,6 +122,7 @@ func TestSeparateRoles(t *testing.T) {
 	s.useCommands()
 	s.useState()
 	s.useTransfer()
+	s.useOpenDashboard()
 	session := s.useBrowser()
 	disk := t.TempDir()
 	s.do("backup", "key")

@@ -191,6 +191,7 @@ func (s *Service) updateRow(ctx context.Context, tx *store.Tx, r *row) error {
 	if err := counts.save(ctx, tx); err != nil {
 		return err
 	}
+	tx.AnnounceDevice(string(r.Device.Org), r.Device.Type, r.Device.ID)
 	const q = `UPDATE device_command SET status = $3, reason = $4, sends = $5, delivered_at = $6, updated_at = $7, reply = $8, size = $9,
 		can_reply = $10, doubt = $11, interim = $12, job_version = $13, reply_due = $14 WHERE org = $1 AND id = $2`
 	_, err := tx.ExecContext(ctx, q, r.Device.Org, r.ID, string(r.Status), r.Reason, r.sends, store.MicrosOrZero(r.Delivered), r.Updated.UnixMicro(),

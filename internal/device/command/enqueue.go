@@ -111,6 +111,7 @@ func (s *Service) isFull(ctx context.Context, tx *store.Tx, d downlink.Device, l
 // insert stores a command, and deletes its device's oldest ones.
 func insert(ctx context.Context, tx *store.Tx, c Command, seq int64, sealed []byte, rights string) error {
 	d := c.Device
+	tx.AnnounceDevice(string(d.Org), d.Type, d.ID)
 	if seq > maxDeviceHistory {
 		const trim = `DELETE FROM device_command WHERE org = $1 AND type = $2 AND device = $3 AND seq <= $4 AND status <> 'queued'`
 		if _, err := tx.ExecContext(ctx, trim, d.Org, d.Type, d.ID, seq-maxDeviceHistory); err != nil {

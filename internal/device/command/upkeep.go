@@ -161,6 +161,7 @@ func (s *Service) storeEnds(ctx context.Context, org auth.OrgID, ids []string) e
 		counts := tally{}
 		for _, r := range rows {
 			counts.move(&r)
+			tx.AnnounceDevice(string(r.Device.Org), r.Device.Type, r.Device.ID)
 			const end = `UPDATE device_command SET status = $3, reason = $4, updated_at = $5 WHERE org = $1 AND id = $2`
 			if err := store.Exec(ctx, tx, end, org, r.ID, string(r.Status), r.Reason, r.Updated.UnixMicro()); err != nil {
 				return err

@@ -200,6 +200,7 @@ func (tx *session) write(ctx context.Context, r *record) error {
 	if err := addBytes(ctx, tx.Tx, d.Org, len(sealed)-r.size, tx.maxBytes); err != nil {
 		return err
 	}
+	tx.AnnounceDevice(string(d.Org), d.Type, d.ID)
 	r.ownVersion++
 	r.size, r.newDefaults = len(sealed), false
 	if r.shadow != "" {

@@ -82,6 +82,7 @@ func writeLocation(ctx context.Context, tx *store.Tx, d Name, l Location) error 
 	if err != nil {
 		return fmt.Errorf("encode location: %w", err)
 	}
+	tx.AnnounceDevice(string(d.Org), d.Type, d.ID)
 	const q = `INSERT INTO device_location (org, type, device, place, measured_at, updated_at) VALUES ($1, $2, $3, $4, $5, $6)
 		ON CONFLICT (org, type, device) DO UPDATE SET place = excluded.place, measured_at = excluded.measured_at, updated_at = excluded.updated_at`
 	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, string(place), l.Measured.UnixMicro(), l.Updated.UnixMicro())

@@ -28,6 +28,11 @@ func (r *Service) Reach(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac
 	return ctx, Reach{org, h.Limited, h.Groups}, err
 }
 
+// Fingerprint is access.Guard.Fingerprint for the packages outside iam.
+func (r *Service) Fingerprint(ctx context.Context, a iam.Actor, org auth.OrgID) (string, error) {
+	return r.access.Fingerprint(ctx, a, org)
+}
+
 // All refuses who reaches some devices only.
 func (x Reach) All() error { return access.Unlimited(rbac.Holder{Limited: x.limited}) }
 

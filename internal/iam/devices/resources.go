@@ -36,9 +36,9 @@ var Resources = []resource.Resource{{
 }, {
 	Name:    "device",
 	Subject: "devices",
-	Routes: `org/devices org/device-counts org/device-imports watson/device/types/*/devices watson/bulk/devices
+	Routes: `org/devices org/device-counts org/device-export org/device-imports watson/device/types/*/devices watson/bulk/devices
 		watson/authorization/devices`,
-	Views: "org/device-counts",
+	Views: "org/device-counts org/device-export",
 	Actions: `device.attach device.delete device.describe device.detach device.disable device.enable device.erase
 		device.expiry device.provision device.register device.registers device.restore device.retire device.revoke`,
 	Opens: []resource.Opening{{Kind: "device", Actions: "device.create device.rotate", Containment: resource.OwnSteps}},

@@ -18,6 +18,7 @@ func (s *server) alarmRoutes(r router) {
 	remove(r, "/orgs/{org}/alarm-rules/{name}", "delete-alarm-rule", "Delete an alarm rule, and clear its alarms",
 		doByID[InAlarmRule](s.alarms.Delete))
 	get(r, "/orgs/{org}/alarms", "list-alarms", "List alarms, active ones first", s.listAlarms)
+	get(r, "/orgs/{org}/alarm-export", "export-alarms", "Export the list of alarms as CSV for a spreadsheet", s.exportAlarms)
 	get(r, "/orgs/{org}/alarms/{id}", "get-alarm", "Show an alarm", byID[InAlarm](s.alarms.Get, same[alarm.Alarm]))
 	act(r, "/orgs/{org}/alarms/{id}/acknowledge", "acknowledge-alarm", "Acknowledge an alarm", s.acknowledgeAlarm)
 	act(r, "/orgs/{org}/alarms/acknowledge", "acknowledge-alarms", "Acknowledge all active alarms of a rule", s.acknowledgeAlarms)

@@ -125,6 +125,7 @@ type DashboardLinkTerms struct {
 	Group   string    `json:"group,omitempty" doc:"Show only the devices of this group."`
 	Device  string    `json:"device,omitempty" doc:"Show a dashboard for a type for this device only."`
 	Expires time.Time `json:"expires,omitzero" required:"false" doc:"Within 366 days. Default: in 30 days."`
+	Embed   string    `json:"embed,omitempty" doc:"Up to 10 sites that may show it in a frame, as https://HOST[:PORT], with spaces between them."`
 }
 
 // DashboardLink shows one dashboard to whoever has its address, with the present rights of its maker.
@@ -133,6 +134,7 @@ type DashboardLink struct {
 	Name    string    `json:"name,omitempty"`
 	Group   string    `json:"group,omitempty"`
 	Device  string    `json:"device,omitempty"`
+	Embed   string    `json:"embed,omitempty" doc:"The sites that may show it in a frame, with spaces between them."`
 	Maker   string    `json:"maker"`
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
@@ -140,14 +142,15 @@ type DashboardLink struct {
 }
 
 func dashboardLinkOf(l dashboard.Link) DashboardLink {
-	return DashboardLink{ID: l.ID, Name: l.Name, Group: l.Group, Device: l.Device, Maker: l.Maker.String(), Created: l.Created, Expires: l.Expires}
+	return DashboardLink{ID: l.ID, Name: l.Name, Group: l.Group, Device: l.Device, Embed: l.Embed,
+		Maker: l.Maker.String(), Created: l.Created, Expires: l.Expires}
 }
 
 func (s *server) createDashboardLink(ctx context.Context, actor iam.Actor, in *struct {
 	InDashboard
 	Body DashboardLinkTerms
 }) (*body[DashboardLink], error) {
-	terms := dashboard.LinkTerms{Name: in.Body.Name, Group: in.Body.Group, Device: in.Body.Device}
+	terms := dashboard.LinkTerms{Name: in.Body.Name, Group: in.Body.Group, Device: in.Body.Device, Embed: in.Body.Embed}
 	if !in.Body.Expires.IsZero() {
 		terms.Life = time.Until(in.Body.Expires)
 	}

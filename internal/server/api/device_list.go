@@ -10,6 +10,7 @@ import (
 
 func (s *server) deviceListRoutes(r router) {
 	get(r, "/orgs/{org}/devices", "list-devices", "List devices", s.listDevices)
+	get(r, "/orgs/{org}/device-export", "export-devices", "Export the list of devices as CSV for a spreadsheet", s.exportDevices)
 	single(r, "/orgs/{org}/device-counts", "count-devices", "Count the devices that are online, offline, refused and in alarm", s.countDevices)
 }
 

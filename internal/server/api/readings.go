@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/recheck"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -199,8 +200,15 @@ func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *struct {
 
 func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct {
 	InReadings
-	Format string `query:"format" enum:"csv,parquet" default:"csv"`
+	Format string `query:"format" enum:"csv,parquet,spreadsheet" default:"csv" doc:"csv can be imported again; spreadsheet is CSV with units and local times."`
+	InSheet
 }) (*huma.StreamResponse, error) {
+	if in.Format == "spreadsheet" {
+		return s.readingsSheet(in.InReadings, in.InSheet)
+	}
+	if in.InSheet != (InSheet{}) {
+		return nil, errs.E(errs.Invalid, "decimal and zone need the format spreadsheet")
+	}
 	r, err := s.history.Reader(ctx, actor, in.org())
 	if err != nil {
 		return nil, err

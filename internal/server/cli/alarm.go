@@ -12,7 +12,7 @@ import (
 
 func alarmCommand(e *env) *cobra.Command {
 	return group("alarm", "Alarms on readings",
-		alarmCreate(e), alarmEdit(e), alarmRules(e), alarmList(e), alarmAck(e),
+		alarmCreate(e), alarmEdit(e), alarmRules(e), alarmList(e), alarmExport(e), alarmAck(e),
 		deleteCommand(e, "delete NAME", "Delete a rule, and clear its alarms", op.DeleteAlarmRule, "alarm rule"))
 }
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -51,6 +52,7 @@ func dashboardLinkCreate(e *env) *cobra.Command {
 	c.Flags().StringVar(&terms.Group, "group", "", "show only the devices of this group")
 	c.Flags().StringVar(&terms.Device, "device", "", "show a dashboard for a type for this device only")
 	c.Flags().StringVar(&expires, "expires", "30d", "how long it works, or its last day; at most 366 days")
+	sites := c.Flags().StringArray("embed", nil, "let this site, as https://HOST[:PORT], show it in a frame; may be repeated")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		if c.Flags().Changed("group") && terms.Group == "" || c.Flags().Changed("device") && terms.Device == "" {
 			return usage(c, "--group or --device is empty; leave it out if the link is to show all devices")
@@ -62,8 +64,9 @@ func dashboardLinkCreate(e *env) *cobra.Command {
 		if terms.Expires, err = parseUntil(expires, time.Now()); err != nil {
 			return err
 		}
+		terms.Embed = strings.Join(*sites, " ")
 		return answerOf(r.api().CreateDashboardLink(ctx, r.org, d.ID, terms)).print(e, func(l client.DashboardLink) error {
-			return e.facts("Link", l.ID, "Shows", linkScope(l), "Expires", day(l.Expires), "Address", l.URL)
+			return e.facts("Link", l.ID, "Shows", linkScope(l), "Expires", day(l.Expires), "Embedded in", l.Embed, "Address", l.URL)
 		})
 	})
 }
@@ -75,9 +78,9 @@ func dashboardLinkList(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		head := []string{"ID", "NAME", "SHOWS", "CREATED", "EXPIRES"}
+		head := []string{"ID", "NAME", "SHOWS", "CREATED", "EXPIRES", "EMBEDDED IN"}
 		return listOf(r.api().ListDashboardLinks(ctx, r.org, d.ID)).printTable(e, head, func(l client.DashboardLink) []string {
-			return []string{l.ID, l.Name, linkScope(l), day(l.Created), day(l.Expires)}
+			return []string{l.ID, l.Name, linkScope(l), day(l.Created), day(l.Expires), l.Embed}
 		})
 	})
 }

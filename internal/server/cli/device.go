@@ -13,7 +13,7 @@ import (
 
 func deviceCommand(e *env) *cobra.Command {
 	return group("device", "Devices and gateways",
-		deviceCreate(e), deviceImport(e), deviceList(e), deviceCount(e), deviceShow(e), deviceDescribe(e), deviceConnection(e), deviceState(e),
+		deviceCreate(e), deviceImport(e), deviceList(e), deviceCount(e), deviceExport(e), deviceShow(e), deviceDescribe(e), deviceConnection(e), deviceState(e),
 		deviceChange(e, "disable", "Close a device's connection and refuse new ones", client.DeviceChange{Disabled: new(true)}),
 		deviceChange(e, "enable", "Let a device connect again", client.DeviceChange{Disabled: new(false)}),
 		deviceChange(e, "detach", "Detach a device from its gateway", client.DeviceChange{Gateway: new("")}),

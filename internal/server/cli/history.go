@@ -170,12 +170,12 @@ func historyQuery(e *env) *cobra.Command {
 
 func historyExport(e *env) *cobra.Command {
 	var p period
-	var format, file string
+	var format string
 	c := newCommand("export [DEVICE [CHANNEL]]", "Write readings as CSV or Parquet", args(0, 2))
 	c.Example = "  keepmq history export sensor-1 --since 7d --format parquet --file week.parquet"
 	p.flags(c)
-	c.Flags().StringVar(&format, "format", "csv", "csv or parquet")
-	c.Flags().StringVarP(&file, "file", "f", "", "write to this file (default: standard output)")
+	c.Flags().StringVar(&format, "format", "csv", "csv, parquet, or spreadsheet: CSV with units and local times")
+	sheet := addSheetFlags(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
 		since, until, err := p.parse(c)
 		if err != nil {
@@ -183,7 +183,11 @@ func historyExport(e *env) *cobra.Command {
 		}
 		q := client.ExportReadingsQuery{Since: since, Until: until, Format: strings.ToLower(format)}
 		q.Device, q.Channel = selection(a)
-		if file == "" && q.Format == "parquet" && e.out.IsTerminal() {
+		q.Decimal = sheet.decimal
+		if q.Format == "spreadsheet" {
+			q.Zone = p.zone.name()
+		}
+		if sheet.file == "" && q.Format == "parquet" && e.out.IsTerminal() {
 			return usage(c, "Parquet is binary; give --file, or redirect the output")
 		}
 		r, err := e.inOrg(ctx)
@@ -191,11 +195,7 @@ func historyExport(e *env) *cobra.Command {
 			return err
 		}
 		e.noteExpired(ctx, r, since, "keepmq history query --step shows them")
-		open := func(api *client.Client) (io.ReadCloser, error) { return api.ExportReadings(ctx, r.org, q) }
-		if file == "" {
-			return r.download(e.out, nil, open)
-		}
-		return r.downloadFile(file, nil, open)
+		return sheet.save(e, r, func(api *client.Client) (io.ReadCloser, error) { return api.ExportReadings(ctx, r.org, q) })
 	})
 }
 

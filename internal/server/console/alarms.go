@@ -34,6 +34,7 @@ type alarmsPage struct {
 	OfRule string // the rule whose alarms it lists; "": all
 	Alarms []alarm.Detail
 	Pages  pager
+	CSV    csvForm
 	Rules  []alarm.Rule
 
 	Unfinished alarm.Acknowledgement // fills in the form, to go on with it
@@ -52,6 +53,7 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	p.Alarms = s.alarmDetails(ctx, actor, p.Org.ID, alarms)
 	p.Self, p.After = pageOf("/alarms", p.Org.ID, "after", after, "of", p.OfRule), after
 	p.Pages = pagerOf(after, next, "/alarms", p.Org.ID, "of", p.OfRule)
+	p.CSV = newCSVForm(r, "/alarms.csv", p.Org.ID, only(r.URL.Query(), "of"), "The alarms on all pages of this list.")
 	if r.Header.Get("HX-Request") == "" { // a refresh uses only the alarms
 		if p.Rules, err = s.alarms.Rules(ctx, actor, p.Org.ID); err != nil {
 			return err

@@ -119,31 +119,50 @@ func (s *server) boardOf(r *http.Request, actor iam.Actor, org auth.OrgID, q url
 	if err != nil {
 		return nil, nil, "", err
 	}
+	b, err := s.loadBoard(r, memberBoard(org, v, q))
+	return v, b, next, err
+}
+
+// memberBoard describes a view that openBoard has returned for a query.
+func memberBoard(org auth.OrgID, v *dashboard.View, q url.Values) openedBoard {
 	source := only(q, "id", "type", "channels", "after")
 	source.Set("org", string(org))
 	source.Set("device", v.Device)
-	b, err := s.newBoard(r, org, v, "/dashboards/panels?"+source.Encode())
-	if err != nil {
-		return nil, nil, "", err
-	}
-	b.Editable = v.Editable && q.Has("id")
-	return v, b, next, nil
+	return openedBoard{org: org, view: v, source: "/dashboards/panels?" + source.Encode(), editable: v.Editable && q.Has("id")}
 }
 
-// panels answers with the part "board" alone.
-func (s *server) panels(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
-	q := r.URL.Query()
-	_, b, _, err := s.boardOf(r, actor, org.ID, q)
+// panels answers with the part "board" alone or, with the parameter live, with a stream of it.
+func (s *server) panels(w http.ResponseWriter, r *http.Request, _ iam.Actor, org records.Org) error {
+	open := func(r *http.Request) (openedBoard, error) {
+		actor, err := s.session(r)
+		if err != nil {
+			return openedBoard{}, err
+		}
+		if _, err := s.org(r, actor, string(org.ID)); err != nil {
+			return openedBoard{}, err
+		}
+		q := r.URL.Query()
+		v, _, err := s.openBoard(r, actor, org.ID, q)
+		if err != nil {
+			return openedBoard{}, err
+		}
+		return memberBoard(org.ID, v, q), nil
+	}
+	if r.URL.Query().Has("live") {
+		return s.streamBoard(w, r, org.ID, open)
+	}
+	o, err := open(r)
 	if err != nil {
 		return err
 	}
-	return s.render(w, r, http.StatusOK, "panels.html", b)
+	return s.writePanels(w, r, o)
 }
 
 // charts are a board within another page: part "charts".
 type charts struct {
 	Board *board
 	Pages pager
+	CSV   csvForm
 }
 
 // deviceBoard gives a device's page the dashboard of its type, if the device's readings are recorded and that has panels.
@@ -165,6 +184,6 @@ func (s *server) deviceHistory(r *http.Request, actor iam.Actor, p *devicePage) 
 	if err != nil {
 		return err
 	}
-	p.Charts, p.Recording = charts{Board: b, Pages: pageAfter(r, next)}, v.Recording()
+	p.Charts, p.Recording = charts{Board: b, Pages: pageAfter(r, next), CSV: historyCSVForm(r, b)}, v.Recording()
 	return nil
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/bridge"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/quota/fairqueue"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/server/backup"
@@ -120,6 +121,9 @@ type server struct {
 	streams  streams
 	searches ratelimit.Limiter[struct{}] // of the manual
 
+	boards     boardFeeds
+	boardReads *fairqueue.Queue // bounds the reads of feeds, which are part of no request
+
 	// These have the values of the constants in events.go, except in tests.
 	writeIn, checkEvery time.Duration
 
@@ -155,7 +159,7 @@ func newServer(c Config) (*server, error) {
 	return &server{Set: c.Services, history: c.History, alarms: c.Alarms, backups: c.Backups, cluster: c.Cluster,
 		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, usageLog: c.UsageLog, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
 		tiles: c.Tiles, pages: pages, assets: assets, manual: manual.New(docs.Files), streams: streams{person: map[string]int{}},
-		writeIn: writeIn, checkEvery: checkEvery,
+		writeIn: writeIn, checkEvery: checkEvery, boardReads: &fairqueue.Queue{Total: 16, PerOrg: 4},
 		base: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, standings: c.Standings,
 	}, nil
 }

@@ -3,6 +3,7 @@ package console
 import (
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/inflight"
@@ -37,16 +38,17 @@ func (s *server) sharedDashboard(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	part := r.URL.Query().Get("part")
-	if part == "brand" {
+	switch q := r.URL.Query(); {
+	case q.Get("part") == "brand":
 		return s.writeBrand(w, r, org)
+	case q.Get("part") == "panels" && q.Has("live"):
+		return s.streamBoard(w, r, org, s.linkOpener(org))
+	case q.Get("part") == "panels":
+		return s.writePanels(w, r, linkBoard(r, org, v))
 	}
-	b, err := s.newBoard(r, org, v, r.URL.Path+"?"+url.Values{"part": {"panels"}, "device": {v.Device}}.Encode())
+	b, err := s.loadBoard(r, linkBoard(r, org, v))
 	if err != nil {
 		return err
-	}
-	if part == "panels" {
-		return s.render(w, r, http.StatusOK, "panels.html", b)
 	}
 	p := sharedPage{OrgName: v.OrgName}
 	if p.dashboardHead, err = newDashboardHead(r, v, b); err != nil {
@@ -59,5 +61,31 @@ func (s *server) sharedDashboard(w http.ResponseWriter, r *http.Request) error {
 	if digest != "" {
 		p.Brand = r.URL.Path + "?part=brand&v=" + digest
 	}
+	allowFraming(w.Header(), v.Link.Embed)
 	return s.render(w, r, http.StatusOK, "shared.html", p)
+}
+
+func linkBoard(r *http.Request, org auth.OrgID, v *dashboard.View) openedBoard {
+	return openedBoard{org: org, view: v, source: r.URL.Path + "?" + url.Values{"part": {"panels"}, "device": {v.Device}}.Encode()}
+}
+
+func (s *server) linkOpener(org auth.OrgID) boardOpener {
+	return func(r *http.Request) (openedBoard, error) {
+		v, err := s.Dashboards.ReopenLink(r.Context(), org, secret.New(r.PathValue("token")), address(r), r.URL.Query().Get("device"))
+		if err != nil {
+			return openedBoard{}, err
+		}
+		return linkBoard(r, org, v), nil
+	}
+}
+
+// allowFraming lets some origins show this one answer in a frame. That is safe for a link's page,
+// which uses no session and can change nothing.
+func allowFraming(h http.Header, origins string) {
+	if origins == "" {
+		return
+	}
+	const field = "Content-Security-Policy"
+	h.Set(field, strings.Replace(h.Get(field), "frame-ancestors 'none'", "frame-ancestors "+origins, 1))
+	h.Del("X-Frame-Options") // it cannot name sites
 }

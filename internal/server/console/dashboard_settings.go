@@ -78,6 +78,9 @@ func (s *server) showDashboardSettings(w http.ResponseWriter, r *http.Request, a
 	if p.LinkForm, err = linkForm(r, v, p.Groups); err != nil {
 		return err
 	}
+	if p.NewLink == nil {
+		p.LinkForm = refill(r, p.LinkForm...)
+	}
 	return s.render(w, r, p.status(), "dashboard_settings.html", p)
 }
 
@@ -102,7 +105,11 @@ func linkForm(r *http.Request, v *dashboard.View, groups []string) ([]input, err
 		}
 		form = append(form, device)
 	}
-	return append(form, input{Name: "days", Label: "Expires after", Value: "30", Choices: linkLives}), err
+	form = append(form,
+		input{Name: "embed", Label: "Sites that may embed it", Max: dashboard.MaxEmbed, Optional: true,
+			Hint: "Such as https://portal.example.com, with spaces between them."},
+		input{Name: "days", Label: "Expires after", Value: "30", Choices: linkLives})
+	return form, err
 }
 
 // postedVersion returns the version of a dashboard that a form was made from.
@@ -161,6 +168,7 @@ func (s *server) createLink(r *http.Request, actor iam.Actor, org auth.OrgID, id
 		return nil, errs.E(errs.Invalid, "choose when the link expires")
 	}
 	terms := dashboard.LinkTerms{Name: posted(r, "for"), Group: posted(r, "within"), Device: posted(r, "device"), Life: time.Duration(days) * 24 * time.Hour}
+	terms.Embed = posted(r, "embed")
 	_, token, err := s.Dashboards.CreateLink(r.Context(), actor, org, id, terms)
 	if err != nil {
 		return nil, err

@@ -37,6 +37,7 @@ type devicesPage struct {
 	Devices []deviceRow
 	Columns valueColumns
 	Pages   pager
+	CSV     csvForm
 }
 
 // A deviceRow is one device of the list.
@@ -74,6 +75,7 @@ func (s *server) devices(w http.ResponseWriter, r *http.Request, actor iam.Actor
 	} else if err := s.findDevices(r, actor, &p); err != nil {
 		return err
 	}
+	p.CSV = devicesCSVForm(r, p)
 	return s.render(w, r, http.StatusOK, "devices.html", p)
 }
 

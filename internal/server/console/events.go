@@ -305,11 +305,13 @@ func (o *stream) send(event string, v any) error {
 
 func (o *stream) alive() error { return o.write(": alive\n\n") }
 
-func (o *stream) write(s string) error {
+func (o *stream) write(s string) error { return o.writeBytes([]byte(s)) }
+
+func (o *stream) writeBytes(p []byte) error {
 	o.deadline(time.Now().Add(o.writeIn))
 	// HTTP/2 ends a stream whose deadline passes even when nothing is written.
 	defer o.deadline(time.Time{})
-	if _, err := o.w.Write([]byte(s)); err != nil {
+	if _, err := o.w.Write(p); err != nil {
 		return err
 	}
 	return o.rc.Flush()

@@ -2,8 +2,11 @@ package console
 
 import (
 	"cmp"
+	"log/slog"
 	"net/http"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/csvsheet"
 )
 
 // StreamTimes replace the constants of the same names. Zero keeps one.
@@ -25,3 +28,9 @@ const MaxStreams = maxStreams
 
 // OwnHost is ownHost.
 func OwnHost(host string) bool { return ownHost(host) }
+
+// ServeCSV answers every request with downloadCSV.
+func ServeCSV(write func(*csvsheet.Writer) error) http.Handler {
+	s := &server{log: slog.New(slog.DiscardHandler)}
+	return s.page(func(w http.ResponseWriter, r *http.Request) error { return s.downloadCSV(w, r, "file", write) })
+}

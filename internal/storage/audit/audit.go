@@ -61,6 +61,7 @@ func AppendAll(ctx context.Context, tx *store.Tx, events []Event) error {
 			return errs.E(errs.Invalid, "only Redact says that texts were redacted")
 		}
 		tx.Raise(priority(e.Action))
+		tx.Announce(store.Change{Org: string(e.Org), Kind: store.Audited, Name: e.Action})
 	}
 	for rest := events; len(rest) > 0; {
 		n := 1

@@ -35,6 +35,9 @@ type DB interface {
 	// UseKeys gives all later transactions the keys of the sealed columns.
 	UseKeys(Keys)
 
+	// Changes returns the feed of what updates announce.
+	Changes() *ChangeFeed
+
 	// Close waits for what runs and gives the files free.
 	Close() error
 }
@@ -47,6 +50,7 @@ type Tx struct {
 	inDoubt   []func()
 	priority  Priority
 	keys      Keys
+	feed      *ChangeFeed
 }
 
 // ExecContext runs a statement that returns no rows.

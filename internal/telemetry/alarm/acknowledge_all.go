@@ -113,6 +113,7 @@ func (s *Service) acknowledgeBatch(ctx context.Context, a iam.Actor, org auth.Or
 		if total == 0 {
 			return nil
 		}
+		tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
 		tx.OnCommit(s.wake)
 		detail := map[string]any{"rule": x.Rule, "comment": x.Comment, "count": total, "devices": x.Devices.String()}
 		return a.Record(ctx, tx, org, "alarm.acknowledge", x.Rule, detail)

@@ -11,7 +11,8 @@ import (
 var Resources = []resource.Resource{{
 	Name:    "alarm",
 	Subject: "alarms",
-	Routes:  "org/alarms org/alarm-rules",
+	Routes:  "org/alarms org/alarm-rules org/alarm-export",
+	Views:   "org/alarm-export",
 	Actions: "alarm.acknowledge alarm.clear alarm.create alarm.delete alarm.raise alarm.reopen alarm.update",
 	Tables: resource.Tables{Org: "alarm alarm_checkpoint alarm_cleanup alarm_pending alarm_rule alarm_storm",
 		Large: map[string]string{"alarm": "id", "alarm_pending": "rule, source"}},

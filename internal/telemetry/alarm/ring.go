@@ -106,6 +106,7 @@ func (s *Service) raiseBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 		return err
 	}
 	r := batch[0].rule
+	tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
 	tx.OnCommit(func() { s.board(org).standing.note(r.Name, sourcesOf(batch), true) })
 	grouped, err := s.inStorm(ctx, tx, org, batch)
 	if err != nil {
@@ -242,6 +243,7 @@ func (s *Service) stamp() int64 {
 func (s *Service) clear(ctx context.Context, tx *store.Tx, org auth.OrgID, r *Rule, c change) error {
 	const where = `org = $1 AND rule = $2 AND cleared_at = 0 AND source = $6`
 	args := []any{org, r.Name, cmp.Or(c.at, s.stamp()), c.heard * 1000, c.reason, c.source}
+	tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
 	tx.OnCommit(func() { s.board(org).standing.note(r.Name, []string{c.source}, false) })
 	all, err := queryAlarms(ctx, tx, `UPDATE alarm SET state = 'cleared', cleared_at = $3, reading_at = $4, reason = $5 WHERE `+where+` RETURNING `+columns, args...)
 	if err != nil {

@@ -88,6 +88,7 @@ func (s *Service) clearGrouped(ctx context.Context, tx *store.Tx, org auth.OrgID
 		if err != nil {
 			return nil, err
 		}
+		tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
 		tx.OnCommit(func() { s.board(org).standing.note(rule, cleared, false) })
 		for _, c := range some {
 			if !slices.Contains(cleared, c.source) {

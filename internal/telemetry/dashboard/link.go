@@ -25,9 +25,9 @@ const (
 	MaxLinkLife     = 366 * 24 * time.Hour
 	maxLinks        = 200 // of one dashboard
 
-	// One link gets a request in each linkEvery on average, which is enough for about 40 open pages.
+	// One link gets a request in each linkEvery on average. Opening its page takes up to three, and keeping it open none.
 	linkEvery = 50 * time.Millisecond
-	linkBurst = 100
+	linkBurst = 300
 )
 
 // linkScope is all that a link may use of its maker's rights. Topics without a device take CommandReceive.
@@ -39,6 +39,7 @@ type LinkTerms struct {
 	Device string        // the one device that a dashboard for a type is shown for; "": any
 	Group  string        // only the devices in this group; "": all that the maker sees
 	Life   time.Duration // 0: DefaultLinkLife
+	Embed  string        // the sites that may show it in a frame, with spaces or commas between them
 }
 
 // A Link shows one dashboard to whoever has its token.
@@ -46,6 +47,7 @@ type Link struct {
 	ID, Name         string
 	Dashboard        string
 	Device, Group    string // as in LinkTerms
+	Embed            string // checked origins, with spaces between them
 	Maker            auth.Principal
 	Created, Expires time.Time
 
@@ -66,11 +68,11 @@ func hashOf(token secret.String) string {
 
 // readLinks returns the unexpired links that a condition on $3 selects, oldest first.
 func (s *Service) readLinks(ctx context.Context, tx *store.Tx, org auth.OrgID, condition, value string) ([]Link, error) {
-	const query = `SELECT id, name, dashboard, device, group_id, maker_kind, maker, verified, provider, created_at, expires_at
+	const query = `SELECT id, name, dashboard, device, group_id, maker_kind, maker, verified, provider, created_at, expires_at, embed
 		FROM dashboard_link WHERE org = $1 AND expires_at > $2 AND %s ORDER BY created_at, id`
 	all, err := store.List(ctx, tx, func(l *Link, row store.Scanner) error {
 		err := row.Scan(&l.ID, &l.Name, &l.Dashboard, &l.Device, &l.Group, &l.Maker.Kind, &l.Maker.ID, &l.verified, &l.provider,
-			store.Time(&l.Created), store.Time(&l.Expires))
+			store.Time(&l.Created), store.Time(&l.Expires), &l.Embed)
 		if l.Maker.Kind != auth.Person {
 			l.Maker.Org = org
 		}
@@ -118,8 +120,12 @@ func (s *Service) CreateLink(ctx context.Context, a iam.Actor, org auth.OrgID, i
 	if terms, err = c.checkTerms(ctx, d, terms); err != nil {
 		return Link{}, none, err
 	}
+	embed, err := parseEmbed(terms.Embed)
+	if err != nil {
+		return Link{}, none, err
+	}
 	now := s.Now().UTC().Truncate(time.Microsecond)
-	l := Link{ID: newID(), Name: terms.Name, Dashboard: id, Device: terms.Device, Group: terms.Group,
+	l := Link{ID: newID(), Name: terms.Name, Dashboard: id, Device: terms.Device, Group: terms.Group, Embed: embed,
 		Maker: a.Principal, Created: now, Expires: now.Add(terms.Life), verified: a.Verified, provider: a.Provider}
 	token := secret.New(rand.Text())
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
@@ -127,6 +133,9 @@ func (s *Service) CreateLink(ctx context.Context, a iam.Actor, org auth.OrgID, i
 			return err
 		}
 		details := map[string]any{"dashboard": id, "name": l.Name, "device": l.Device, "group": l.Group, "expires": l.Expires.Format(time.RFC3339)}
+		if embed != "" {
+			details["embed"] = embed
+		}
 		return a.Record(ctx, tx, org, "dashboard_link.create", l.ID, details)
 	})
 	if err != nil {
@@ -184,10 +193,11 @@ func (s *Service) insertLink(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 			return err
 		}
 	}
-	const insert = `INSERT INTO dashboard_link (org, id, dashboard, name, hash, device, group_id, maker_kind, maker, verified, provider, created_at, expires_at)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`
+	const insert = `INSERT INTO dashboard_link (org, id, dashboard, name, hash, device, group_id, maker_kind, maker, verified, provider,
+			created_at, expires_at, embed)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
 	_, err = tx.ExecContext(ctx, insert, org, l.ID, l.Dashboard, l.Name, hashOf(token), l.Device, l.Group,
-		int64(l.Maker.Kind), l.Maker.ID, l.verified, l.provider, l.Created.UnixMicro(), l.Expires.UnixMicro())
+		int64(l.Maker.Kind), l.Maker.ID, l.verified, l.provider, l.Created.UnixMicro(), l.Expires.UnixMicro(), l.Embed)
 	return errs.While("write dashboard link", err)
 }
 

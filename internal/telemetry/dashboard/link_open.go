@@ -22,8 +22,21 @@ func (s *Service) OpenLink(ctx context.Context, org auth.OrgID, token secret.Str
 		return nil, withoutReason(err)
 	}
 	if s.linkRequests.Take(s.Now(), ratelimit.Bucket[string]{Key: l.ID, Every: linkEvery, Burst: linkBurst}) > 0 {
-		return nil, errs.E(errs.Exhausted, "this link is open in too many browsers; try again in a moment")
+		return nil, errs.E(errs.Exhausted, "this link is being opened in too many browsers; try again in a moment")
 	}
+	return s.linkView(ctx, org, l, address, device)
+}
+
+// ReopenLink is OpenLink for a page that is open already, and so does not count as a request.
+func (s *Service) ReopenLink(ctx context.Context, org auth.OrgID, token secret.String, address, device string) (*View, error) {
+	l, err := s.findLink(ctx, org, token)
+	if err != nil {
+		return nil, withoutReason(err)
+	}
+	return s.linkView(ctx, org, l, address, device)
+}
+
+func (s *Service) linkView(ctx context.Context, org auth.OrgID, l Link, address, device string) (*View, error) {
 	a := iam.Actor{Principal: l.Maker, Address: address, Verified: l.verified, Scoped: true, Scope: linkScope}
 	if l.provider != "" {
 		a.Provider, a.Within = l.provider, org
@@ -51,6 +64,7 @@ func (s *Service) OpenLink(ctx context.Context, org auth.OrgID, token secret.Str
 		return nil, err
 	}
 	v.Fixed, v.OrgName, v.Editable = l.Device != "", l.orgName, false
+	v.Link = l
 	return v, nil
 }
 

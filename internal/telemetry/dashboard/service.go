@@ -1,6 +1,6 @@
 // Package dashboard keeps dashboards, decides who sees them, and reads what their panels show.
 //
-// A dashboard grants nothing. Its panels are read anew for every request, with the rights of
+// A dashboard grants nothing. Its panels are read with the rights of
 // whoever looks, so a viewer who is limited to groups gets only their devices. A read-only link
 // has the present rights of its maker, and shows its dashboard and nothing else.
 package dashboard
@@ -37,7 +37,12 @@ type Config struct {
 type Service struct {
 	Config
 	linkRequests ratelimit.Limiter[string] // by link
+	watches      watches
 }
 
 // New returns a Service.
-func New(c Config) *Service { return &Service{Config: c} }
+func New(c Config) *Service {
+	s := &Service{Config: c}
+	s.listen()
+	return s
+}

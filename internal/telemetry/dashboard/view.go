@@ -25,6 +25,7 @@ type View struct {
 	Device  string // of a dashboard for a type, as TYPE:ID; "": the viewer has no such device
 	Fixed   bool   // the viewer cannot choose another device
 	OrgName string // if it was opened through a link
+	Link    Link   // likewise
 
 	s        *Service
 	caller   *caller

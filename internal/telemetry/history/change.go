@@ -32,6 +32,7 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, sourc
 	if err := s.deleteUnits(ctx, org, name); err != nil {
 		return err
 	}
+	defer s.DB.Changes().Announce(store.Change{Org: string(org), Kind: store.Audited}) // its record came too early for that
 	return s.watcher.Deleting(ctx, org, name, func() error { return s.Store.Delete(ctx, org, name) })
 }
 

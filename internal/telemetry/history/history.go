@@ -13,6 +13,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/presence"
@@ -56,6 +57,8 @@ type Service struct {
 	behind  chan struct{} // tells Run that a recorder could not be started
 	exports *fairqueue.Queue
 	uploads fairqueue.Queue // files that are being imported
+
+	onReadings atomic.Pointer[func(auth.OrgID, []tsdb.Reading)]
 
 	watcher  Watcher
 	trackers sync.Map // auth.OrgID to the *tracker of its recorder

@@ -290,6 +290,7 @@ func (r *recorder) store(ctx context.Context, b *batch, events *consumer.Batch) 
 	}
 	outcomes, err := r.s.Store.Append(ctx, r.org, b.readings, &b.position)
 	r.s.watcher.Stored(r.org, err)
+	r.s.announce(r.org, b.readings)
 	if err != nil {
 		// A store in another process may have committed them. So the position is read again, and
 		// events with QoS 0, which have none, are given up rather than recorded twice.

@@ -134,6 +134,7 @@ func (r *recorder) writeUnits(ctx context.Context) {
 			if before == r.units.byChannel[name] {
 				continue
 			}
+			tx.Announce(store.Change{Org: string(r.org), Kind: store.DeviceData, Name: name.Source})
 			replaced[name] = before
 			if _, err := tx.ExecContext(limited, upsert, r.org, name.Source, name.Channel, r.units.byChannel[name]); err != nil {
 				return err

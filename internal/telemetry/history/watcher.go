@@ -37,6 +37,16 @@ func (noWatcher) Reconfigured(context.Context, *store.Tx, auth.OrgID) error { re
 // SetWatcher sets the one Watcher. Call it before Start.
 func (s *Service) SetWatcher(w Watcher) { s.watcher = w }
 
+// OnReadings sets the one function that is called after readings were recorded or imported, or may
+// have been. It must be quick, and must not keep the slice.
+func (s *Service) OnReadings(fn func(auth.OrgID, []tsdb.Reading)) { s.onReadings.Store(&fn) }
+
+func (s *Service) announce(org auth.OrgID, readings []tsdb.Reading) {
+	if fn := s.onReadings.Load(); fn != nil {
+		(*fn)(org, readings)
+	}
+}
+
 // Progress says how far an organisation's recorder has come. Its times are Unix milliseconds.
 type Progress struct {
 	Since   int64 // from then on it has missed no event

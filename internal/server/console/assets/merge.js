@@ -2,14 +2,14 @@
 // the focus, selections and scroll positions stay. No text is ever taken for markup here:
 // the browser parses the answer itself.
 
-// request resolves to the status and the parsed answer. Status 0 means that the server was not reached.
+// request resolves to the status, the parsed answer and its header. Status 0 means that the server was not reached.
 export function request(address, form) {
   return new Promise((resolve) => {
     const xhr = new XMLHttpRequest();
     xhr.open(form ? "POST" : "GET", address);
     xhr.responseType = "document";
     xhr.timeout = 60_000;
-    xhr.onloadend = () => resolve({ status: xhr.status, page: xhr.response });
+    xhr.onloadend = () => resolve({ status: xhr.status, page: xhr.response, header: (name) => xhr.getResponseHeader(name) });
     xhr.send(form);
   });
 }

@@ -12,6 +12,17 @@ document.addEventListener("htmx:beforeSwap", (e) => {
 });
 document.addEventListener("htmx:afterSwap", () => { answer = null; });
 
+// parseAnswer makes a document of markup that this server has sent through a stream.
+window.parseAnswer = (markup) => {
+  const before = answer;
+  answer = markup;
+  try {
+    return new DOMParser().parseFromString(markup, "text/html");
+  } finally {
+    answer = before;
+  }
+};
+
 for (const button of document.querySelectorAll("[data-copy]")) {
   if (!navigator.clipboard) break;
   button.hidden = false;

@@ -48,6 +48,7 @@ type Config struct {
 // A DB is a store.DB in a PostgreSQL database.
 type DB struct {
 	store.KeyHolder
+	store.ChangeFeed
 
 	holder *holder
 	turn   chan struct{} // one token: held by the update that runs
@@ -151,7 +152,7 @@ func (db *DB) Update(ctx context.Context, fn func(*store.Tx) error) error {
 			if err := db.holder.confirm(ctx, tx, true); err != nil {
 				return err
 			}
-			return db.WithKeys(fn)(tx)
+			return db.WithKeys(db.WithFeed(fn))(tx)
 		})
 		if !again(err) || n == attempts {
 			return explain(err)

@@ -38,6 +38,7 @@ const (
 // A DB is a store.DB in a SQLite file.
 type DB struct {
 	store.KeyHolder
+	store.ChangeFeed
 
 	path   string
 	turn   chan struct{} // one token: held by the update that runs
@@ -230,7 +231,7 @@ func (db *DB) update(ctx context.Context, fn func(*store.Tx) error) error {
 			abandon(conn)
 		}
 	}()
-	err = store.Transact(ctx, conn, nil, db.WithKeys(fn))
+	err = store.Transact(ctx, conn, nil, db.WithKeys(db.WithFeed(fn)))
 	clean = err == nil
 	return explain(db.path, err)
 }

@@ -22,6 +22,7 @@ func Test(t *testing.T, open func(t *testing.T) store.DB, reopen func(t *testing
 		"Cancel":        testCancel,
 		"CancelWaiting": testCancelWaiting,
 		"OnCommit":      testOnCommit,
+		"Changes":       testChanges,
 		"OnUndo":        testOnUndo,
 		"ViewWrites":    testViewWrites,
 		"ViewEnds":      testViewEnds,
@@ -364,5 +365,22 @@ func testPortable(t *testing.T, db store.DB) {
 	})
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+func testChanges(t *testing.T, db store.DB) {
+	var heard []string
+	db.Changes().Listen(func(c store.Change) { heard = append(heard, c.Name) })
+	for name, result := range map[string]error{"committed": nil, "undone": errors.New("refused")} {
+		err := db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
+			tx.Announce(store.Change{Name: name})
+			return result
+		})
+		if !errors.Is(err, result) {
+			t.Fatal(err)
+		}
+	}
+	if fmt.Sprint(heard) != "[committed]" {
+		t.Errorf("the listener heard of %v", heard)
 	}
 }

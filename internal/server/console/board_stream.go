@@ -1,0 +1,170 @@
+package console
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/inflight"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
+)
+
+// accessFreshFor is for how long after a check a viewer gets updates. A revocation is announced
+// and causes a check, but nothing announces that a session or a membership has run out.
+const accessFreshFor = 30 * time.Second
+
+// A boardStream sends one page the updates of its board, as server-sent events:
+//
+//	hello   a digest of the scripts and styles that fit this server's markup
+//	board   the part "board"; its id is the time of the read
+//	latest  the same without the past
+//	alive   nothing has changed
+//	stale   the board cannot be read now
+//	clear   the viewer's rights have changed; a board follows
+//	bye     why the viewer has lost access
+type boardStream struct {
+	s      *server
+	r      *http.Request
+	open   boardOpener
+	out    *stream
+	access *dashboard.Watch
+
+	key       boardKey
+	checkedAt time.Time
+	expired   <-chan time.Time // of a link
+}
+
+// streamBoard keeps a page's board current until the request ends, or the viewer's access.
+func (s *server) streamBoard(w http.ResponseWriter, r *http.Request, org auth.OrgID, open boardOpener) error {
+	access := s.Dashboards.WatchAccess(org) // before the check, so that no revocation falls in between
+	defer access.Close()
+	o, key, err := open.withKey(r)
+	if err != nil {
+		return err
+	}
+	digest, err := s.assetsDigest()
+	if err != nil {
+		return err
+	}
+	if err := inflight.Stream(r.Context()); err != nil {
+		return err
+	}
+	out := &stream{w: w, rc: http.NewResponseController(w), writeIn: s.writeIn}
+	b := &boardStream{s: s, r: r, open: open, out: out, access: access, key: key, checkedAt: time.Now()}
+	if link := o.view.Link; link.ID != "" {
+		b.expired = time.After(time.Until(link.Expires))
+	}
+	w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
+	w.Header().Set("X-Accel-Buffering", "no") // for nginx
+	err = out.send("hello", digest)
+	for err == nil || errors.Is(err, errViewerChanged) {
+		err = b.follow()
+	}
+	return nil // the answer has begun, and the page connects again unless it got a bye
+}
+
+// follow passes on the updates of the feed for the present key. It always returns an error.
+func (b *boardStream) follow() error {
+	org := b.key.org
+	viewer := b.s.newBoardViewer(b.r, b.open, b.key)
+	feed, leave := b.s.boards.join(b.key, viewer, func() *boardFeed {
+		report := func(err error) { b.s.log.Warn("cannot update a dashboard; will retry", "org", org, "err", err) }
+		return &boardFeed{watch: b.s.Dashboards.Watch(org), report: report}
+	})
+	defer leave()
+	alive := time.NewTimer(aliveEvery)
+	defer alive.Stop()
+	for {
+		var err error
+		select {
+		case <-b.r.Context().Done():
+			return b.r.Context().Err()
+		case <-b.s.stop:
+			return errStopping
+		case <-b.expired:
+			err = b.check()
+		case <-b.access.C:
+			err = b.checkIfDue()
+		case <-alive.C:
+			err = b.out.write("event: alive\ndata:\n\n")
+			alive.Reset(aliveEvery)
+		case <-viewer.wake:
+			err = b.send(feed, viewer)
+			alive.Reset(aliveEvery)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (b *boardStream) send(feed *boardFeed, viewer *boardViewer) error {
+	events, fits := feed.unsent(viewer)
+	if !fits {
+		if err := b.check(); err != nil {
+			return err
+		}
+		return errViewerChanged // and has changed back
+	}
+	// The events are taken first, so that none was read after a revocation that this misses.
+	if err := b.checkIfDue(); err != nil {
+		return err
+	}
+	for _, event := range events {
+		if err := b.out.writeBytes(event); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *boardStream) checkIfDue() error {
+	if b.access.Pending() == 0 && time.Since(b.checkedAt) < accessFreshFor {
+		return nil
+	}
+	return b.check()
+}
+
+// check authenticates the viewer anew, twice a second at most. It returns errViewerChanged if they belong to another feed now.
+func (b *boardStream) check() error {
+	ctx := b.r.Context()
+	if !sleep.For(ctx, b.s.checkEvery-time.Since(b.checkedAt)) {
+		return ctx.Err()
+	}
+	b.access.Take()
+	b.checkedAt = time.Now()
+	_, key, err := b.open.withKey(b.r)
+	if isRefusal(err) {
+		return errors.Join(err, b.out.send("bye", sentence(errs.Message(err))))
+	}
+	if err != nil || key == b.key {
+		return err
+	}
+	if key.rights != b.key.rights {
+		if err := b.out.send("clear", ""); err != nil {
+			return err
+		}
+	}
+	b.key = key
+	return errViewerChanged
+}
+
+// assetsDigest changes with any script or style.
+func (s *server) assetsDigest() (string, error) {
+	var tags []byte
+	for _, name := range slices.Sorted(maps.Keys(s.assets)) {
+		tag, err := s.assets[name].tag()
+		if err != nil {
+			return "", err
+		}
+		tags = append(tags, tag...)
+	}
+	return fmt.Sprintf("%.8x", sha256.Sum256(tags)), nil
+}

@@ -1,0 +1,154 @@
+package sheets
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/csvsheet"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+const day = 24 * 60 * 60 * 1000 // milliseconds
+
+// Readings chooses the readings of a period.
+type Readings struct {
+	Source, Channel string // "": all
+	From, To        time.Time
+}
+
+func (x Readings) channels(ctx context.Context, reader *history.Reader) ([]history.Channel, error) {
+	if x.Channel == "" {
+		return reader.Channels(ctx, x.Source)
+	}
+	c, err := reader.Channel(ctx, x.Source, x.Channel)
+	return []history.Channel{c}, err
+}
+
+// WriteReadings writes a row for each reading, channel by channel.
+func (r *Request) WriteReadings(ctx context.Context, out *csvsheet.Writer, x Readings) error {
+	reader, err := r.reader(ctx)
+	if err != nil {
+		return err
+	}
+	channels, err := x.channels(ctx, reader)
+	if err != nil {
+		return err
+	}
+	release, err := reader.ExportTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if err := out.Header(out.TimeHeading("Time"), "Device", "Channel", "Value", "Unit", "Exact time", "Note"); err != nil {
+		return err
+	}
+	w := readingsWriter{request: r, out: out, from: x.From.UnixMilli(), to: x.To.UnixMilli(), rawDays: reader.Keep.Raw}
+	for some := range slices.Chunk(channels, iam.MaxLimit) {
+		displays, err := reader.Displays(ctx, some...)
+		if err != nil {
+			return err
+		}
+		for _, c := range some {
+			err := c.Read(ctx, func(v tsdb.View) error { return w.write(ctx, v, c.Name, displays[c.Name].Unit) })
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r *Request) reader(ctx context.Context) (*history.Reader, error) {
+	a, err := r.caller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.History.Reader(ctx, a, r.Org)
+}
+
+type readingsWriter struct {
+	request  *Request
+	out      *csvsheet.Writer
+	from, to int64
+	rawDays  int64
+
+	visible   history.Fleet
+	checkedAt time.Time
+}
+
+// check refuses a caller who may not read a source any more.
+func (w *readingsWriter) check(ctx context.Context, source string) error {
+	if time.Since(w.checkedAt) > recheckEvery {
+		reader, err := w.request.reader(ctx)
+		if err != nil {
+			return err
+		}
+		w.visible, err = reader.Fleet(ctx, selector.Selector{})
+		if err != nil {
+			return err
+		}
+		w.checkedAt = time.Now()
+	}
+	if !w.visible.Has(source) {
+		return errs.E(errs.Conflict, "a device has left your groups during the download; start it again")
+	}
+	return nil
+}
+
+func (w *readingsWriter) write(ctx context.Context, v tsdb.View, name tsdb.Name, unit string) error {
+	completeFrom := min(w.to, time.Now().UnixMilli()-w.rawDays*day)
+	err := v.Readings(w.from, w.to, func(points []tsdb.Point) error {
+		if err := w.check(ctx, name.Source); err != nil {
+			return err
+		}
+		for _, p := range points {
+			completeFrom = min(completeFrom, p.Time-p.Time%day) // readings expire in whole days
+			w.out.Time(p.At())
+			w.out.Text(name.Source, name.Channel)
+			addValue(w.out, p)
+			w.out.Text(unit)
+			w.out.ExactTime(p.At())
+			w.out.Text("")
+			if err := w.out.EndRow(); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil || completeFrom <= w.from {
+		return err
+	}
+	// A plot still shows expired readings, so the file must say that it lacks them.
+	expired, err := v.Aggregate(w.from, completeFrom, tsdb.Grid{Step: day}, 1)
+	if err != nil || len(expired) == 0 {
+		return err
+	}
+	note := fmt.Sprintf("Readings older than %d days have expired and are not in this file. Only their aggregates are kept.", w.rawDays)
+	w.out.Text("", name.Source, name.Channel, "", "", "", note)
+	return w.out.EndRow()
+}
+
+// addValue adds a reading's value. A spreadsheet keeps 15 digits, so a longer integer is written as a text.
+func addValue(out *csvsheet.Writer, p tsdb.Point) {
+	switch size := math.Abs(p.Sum); {
+	case p.Text != "":
+		out.Text(p.Text)
+	case p.Count > 1:
+		out.Number(p.Mean())
+	case p.Residue != 0:
+		out.Text(reading.FormatNumber(p.Sum, p.Residue))
+	case size >= 1e15 && size <= math.MaxUint64 && size == math.Trunc(size):
+		out.Text(strconv.FormatFloat(p.Sum, 'f', 0, 64))
+	default:
+		out.Number(p.Sum)
+	}
+}
