@@ -30,7 +30,8 @@ func (v *view) Aggregate(from, to int64, grid Grid, limit int) ([]Point, error) 
 func (a *aggregation) of(from, to int64) ([]Point, error) {
 	from, to = clamp(from, to)
 	if from == to {
-		return nil, nil
+		a.span = period{from, to}
+		return a.withNeighbours(nil)
 	}
 	a.span.start, a.span.end = clamp(a.cal.periodOf(from).start, a.cal.periodOf(to-1).end)
 	a.periods = periodSet{latest: a.cal.Latest, starts: a.periods.starts[:0], ordered: a.periods.ordered[:0]}
@@ -43,7 +44,7 @@ func (a *aggregation) of(from, to int64) ([]Point, error) {
 			points[i].Trace = nil
 		}
 	}
-	return points, nil
+	return a.withNeighbours(points)
 }
 
 // An aggregation is one call of Aggregate.
@@ -54,6 +55,7 @@ type aggregation struct {
 	limit   int
 	periods periodSet
 	finer   []bucket // scratch space for one hour
+	widened []Point  // likewise, for withNeighbours
 }
 
 func (a *aggregation) run() error {
@@ -64,7 +66,7 @@ func (a *aggregation) run() error {
 	}
 	err = x.each(hours, floor(a.span.start, hour), a.span.end, func(points []Point) error {
 		for i := range points {
-			if a.extendsLast(&points[i]) {
+			if a.extendsLast(&points[i]) || a.extendsRising(points, i) {
 				continue
 			}
 			if err := a.addHour(points[i : i+1]); err != nil {

@@ -111,7 +111,7 @@ func (s *Store) Scan(ctx context.Context, id auth.OrgID, r Range, fn func(Name, 
 			}
 			scan.aggregation = aggregation{v: &scan.view, cal: cal, limit: cmp.Or(r.Limit, math.MaxInt)}
 			from, to := clamp(r.From, r.To)
-			if p := cal.periodOf(from); r.Grid.Latest && from < to && to <= p.end {
+			if p := cal.periodOf(from); r.Grid.Latest && r.Grid.Before+r.Grid.After == 0 && from < to && to <= p.end {
 				scan.onlyLast = p
 			}
 		}
@@ -154,6 +154,7 @@ func (s *scanner) page(it *pebble.Iterator, p *page, h *head) error {
 			}
 		}
 		x.recycle(c)
+		s.view.channel = c
 		if c.bytes > 0 && c.bytes <= readAheadBytes {
 			if err := x.readAhead(); err != nil {
 				return err

@@ -24,6 +24,30 @@ type Grid struct {
 	// whole. Points that have to stand in for other numbers are Estimated. A store of an earlier release
 	// ignores Traced.
 	Traced bool
+	// Rising lets a trace assume that the numbers rise within the inner hours of a period, which are then not
+	// read. Its ends stay exact, and it has Resets if an hour goes below the highest number of the one before.
+	Rising bool
+	// Before and After ask for up to so many single numbers on either side of the answer, however far away they
+	// are, and also for a time without length. They are marked Outside. Of expired readings, the first and
+	// last of each stored aggregate are left. A store of an earlier release ignores both.
+	Before, After int
+	// OnlyIfSparse saves reading those for an answer that starts in its first period and has more points than Before.
+	OnlyIfSparse bool
+}
+
+// Edges returns the start of each period from one time to before another, and the end of the last.
+func (g Grid) Edges(from, to int64) ([]int64, error) {
+	cal, err := newCalendar(g)
+	if err != nil {
+		return nil, err
+	}
+	at := cal.periodOf(from).start
+	edges := []int64{at}
+	for at < to {
+		at = cal.periodOf(at).end
+		edges = append(edges, at)
+	}
+	return edges, nil
 }
 
 // firstMonday is 5 January 1970.

@@ -62,6 +62,7 @@ type Point struct {
 	Nanos         int32 // of a reading, as in Reading
 	Residue       int16 // likewise
 	Estimated     bool  `cbor:",omitempty"` // its time or value stands in for expired readings; see Grid.Traced
+	Outside       bool  `cbor:",omitempty"` // see Grid.Before
 	Sum, Min, Max float64
 	Count         int64 // 0 for a text
 	Text          string

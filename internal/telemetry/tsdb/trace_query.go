@@ -55,3 +55,18 @@ func (a *aggregation) groupReadings(buckets []bucket, readings []Point) []bucket
 	}
 	return buckets
 }
+
+// extendsRising is extendsLast for a grid with Rising. It takes an hour that lies between two others of its period.
+func (a *aggregation) extendsRising(stored []Point, i int) bool {
+	if !a.cal.Rising || i == 0 || i+1 == len(stored) || stored[i].Trace != nil {
+		return false
+	}
+	p := stored[i]
+	within := a.cal.periodOf(p.Time)
+	if stored[i-1].Time < within.start || stored[i+1].Time+hour > within.end {
+		return false
+	}
+	p.Trace = &Trace{Count: p.Count, FirstAt: p.Time, LastAt: p.Time + hour - 1, First: p.Min, Last: p.Max}
+	a.periods.add(bucket{within.start, p})
+	return true
+}
