@@ -959,6 +959,44 @@ func (c *Client) ExportOrgWithSecrets(ctx context.Context, org string, q ExportO
 	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/export/with-secrets"+"?"+v.Encode())
 }
 
+// ExportPanelQuery chooses what ExportPanel does; what is empty is left out.
+type ExportPanelQuery struct {
+	Decimal string    // For a spreadsheet: with comma, numbers are 1,5 and semicolons separate cells. Default: point.
+	Zone    string    // For a spreadsheet: the time zone, such as Europe/Berlin. Default: UTC.
+	Panel   string    // Its title, or its number from 1. Default: 1.
+	Device  string    // Of a dashboard for a type. Default: the first.
+	Range   string    // Such as 7d or last-month. Default: the dashboard's.
+	Since   time.Time // The start of a period, in place of a range.
+	Until   time.Time // Its end. Default: now.
+}
+
+// ExportPanel: export what a panel shows as CSV for a spreadsheet.
+func (c *Client) ExportPanel(ctx context.Context, org string, id string, q ExportPanelQuery) (io.ReadCloser, error) {
+	v := url.Values{}
+	if q.Decimal != "" {
+		v.Set("decimal", q.Decimal)
+	}
+	if q.Zone != "" {
+		v.Set("zone", q.Zone)
+	}
+	if q.Panel != "" {
+		v.Set("panel", q.Panel)
+	}
+	if q.Device != "" {
+		v.Set("device", q.Device)
+	}
+	if q.Range != "" {
+		v.Set("range", q.Range)
+	}
+	if !q.Since.IsZero() {
+		v.Set("since", q.Since.Format(time.RFC3339Nano))
+	}
+	if !q.Until.IsZero() {
+		v.Set("until", q.Until.Format(time.RFC3339Nano))
+	}
+	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/dashboards/"+url.PathEscape(id)+"/data"+"?"+v.Encode())
+}
+
 // ExportPerson: download what the server holds about a person, as a ZIP file.
 func (c *Client) ExportPerson(ctx context.Context, person string) (io.ReadCloser, error) {
 	return c.Open(ctx, "GET", "/people/"+url.PathEscape(person)+"/export")

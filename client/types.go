@@ -552,6 +552,7 @@ type ChannelMeaning struct {
 	List        string   `json:"list,omitzero"`         // Where a list of readings has its parts, as in name=id,value=v,time=t.
 	Missing     []string `json:"missing,omitzero"`      // The values that mean no reading, as they are sent.
 	Offset      float64  `json:"offset,omitzero"`
+	Reports     string   `json:"reports,omitzero"`   // How often it is sent, such as 15m or 1d, or on-change. Dashboards guess it otherwise.
 	Scale       *float64 `json:"scale,omitzero"`     // A number is recorded as number × scale + offset.
 	SentUnit    string   `json:"sent_unit,omitzero"` // The unit that follows a number in a text, if it is not the channel's.
 }
@@ -764,8 +765,9 @@ type Dashboard struct {
 type DashboardDefinition struct {
 	Name   string  `json:"name"`
 	Panels []Panel `json:"panels,omitzero"` // In reading order.
-	Range  string  `json:"range,omitzero"`  // The time shown at first: 15m, 1h, 6h, 24h, 7d, 30d or 1y. Default: 24h.
+	Range  string  `json:"range,omitzero"`  // The time shown at first: 15m, 1h, 6h, 24h, 7d, 30d, 1y, or one such as today or last-month. Default: 24h.
 	Type   string  `json:"type,omitzero"`   // Makes it a dashboard for any one device of this type.
+	Zone   string  `json:"zone,omitzero"`   // The time zone of its days and months, such as Europe/Berlin. Default: the viewer's.
 }
 
 // DashboardLink is as the API has it.
@@ -2624,9 +2626,10 @@ type NewCommand struct {
 type NewDashboard struct {
 	Name    string           `json:"name"`
 	Panels  []Panel          `json:"panels,omitzero"`  // In reading order.
-	Range   string           `json:"range,omitzero"`   // The time shown at first: 15m, 1h, 6h, 24h, 7d, 30d or 1y. Default: 24h.
+	Range   string           `json:"range,omitzero"`   // The time shown at first: 15m, 1h, 6h, 24h, 7d, 30d, 1y, or one such as today or last-month. Default: 24h.
 	Sharing DashboardSharing `json:"sharing,omitzero"` // Default: private for a person, and org for an API key.
 	Type    string           `json:"type,omitzero"`    // Makes it a dashboard for any one device of this type.
+	Zone    string           `json:"zone,omitzero"`    // The time zone of its days and months, such as Europe/Berlin. Default: the viewer's.
 }
 
 // NewDevice is as the API has it.
@@ -2937,17 +2940,36 @@ type OwnAuthority struct {
 
 // Panel is as the API has it.
 type Panel struct {
-	Decimals   *int64        `json:"decimals,omitzero"` // Default: the channel's.
-	Height     int64         `json:"height,omitzero"`   // Rows, up to 12.
-	Kind       string        `json:"kind"`              // series, value, gauge, bar, timeline, table, alarms, map, text or commands.
-	Max        *float64      `json:"max,omitzero"`      // The upper end of the scale.
-	Min        *float64      `json:"min,omitzero"`      // The lower end of the scale.
+	AllResets  bool          `json:"all_resets,omitzero"` // In consumption, every fall of a counter is a reset to 0, and no reading is taken for faulty.
+	Compare    bool          `json:"compare,omitzero"`    // Consumption is also shown for the previous period.
+	Control    PanelControl  `json:"control,omitzero"`    // What a switch, a slider or a button does.
+	Decimals   *int64        `json:"decimals,omitzero"`   // Default: the channel's.
+	Height     int64         `json:"height,omitzero"`     // Rows, up to 12.
+	Kind       string        `json:"kind"`                // series, value, gauge, bar, timeline, table, alarms, map, text, commands, consumption, switch, slider or button.
+	Max        *float64      `json:"max,omitzero"`        // The upper end of the scale.
+	Min        *float64      `json:"min,omitzero"`        // The lower end of the scale.
+	PerStep    string        `json:"per_step,omitzero"`   // What a series shows of the readings in a step: min, max or sum. Default: their average.
+	Range      string        `json:"range,omitzero"`      // Of consumption: its own time range, in place of the dashboard's.
+	Sort       string        `json:"sort,omitzero"`       // Orders bars, or a table by its first channel: descending or ascending. Default: by name.
 	Sources    []PanelSource `json:"sources,omitzero"`
+	Step       string        `json:"step,omitzero"` // Of a series or consumption: hour, day, week or month. Default: what suits the period.
 	Text       string        `json:"text,omitzero"` // Of a text panel.
 	Thresholds []Threshold   `json:"thresholds,omitzero"`
 	Title      string        `json:"title,omitzero"` // Default: what it shows.
+	Track      bool          `json:"track,omitzero"` // A map shows where its devices were during the period.
 	Unit       string        `json:"unit,omitzero"`  // Default: the channel's.
 	Width      int64         `json:"width,omitzero"` // Columns, of 12.
+}
+
+// PanelControl is as the API has it.
+type PanelControl struct {
+	Command  string  `json:"command,omitzero"`  // Or the command that it sends.
+	Confirm  bool    `json:"confirm,omitzero"`  // Ask before each use.
+	Interval float64 `json:"interval,omitzero"` // Between the positions of a slider. Default: 1.
+	Key      string  `json:"key,omitzero"`      // The key of desired state that it sets, such as heating.target.
+	Off      string  `json:"off,omitzero"`      // The value of a switch that is off. Default: false.
+	On       string  `json:"on,omitzero"`       // The value of a switch that is on, or what a button sets: JSON, or else a string. Default: true.
+	Payload  string  `json:"payload,omitzero"`  // Of the command. $value stands for that of a switch or a slider, and is the default there.
 }
 
 // PanelSource is as the API has it.

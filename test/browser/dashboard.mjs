@@ -141,7 +141,7 @@ await warm.waitFor();
 report("ann's bars", await ann.locator(".bars dt").allTextContents());
 report("ann's level", await warm.getAttribute("data-level"));
 report("ann got cold-2", /cold-2|77\.7 °C|<b>77\.7|Rival/.test(received));
-report("ann may edit", await ann.locator(".panel-tools").count());
+report("ann may edit", await ann.locator(".panel-tools a, .grip").count());
 
 await link("Organisation").click();
 await page.getByLabel("Logo PNG").setInputFiles({ name: "logo.svg", mimeType: "image/svg+xml", buffer: Buffer.from('<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 2 2"><circle cx="1" cy="1" r="1" fill="#1d4ed8"/></svg>') });
@@ -153,7 +153,7 @@ const visitor = await open(await context({ colorScheme: "light" }));
 await visitor.goto(new URL(new URL(shared).pathname, params.console).href);
 await visitor.locator(".bars .figure", { hasText: "9.1 °C" }).waitFor();
 report("visitor's accent", await visitor.evaluate(() => getComputedStyle(document.documentElement).getPropertyValue("--accent").trim()));
-report("visitor's links", await visitor.locator("#board a").count());
+report("visitor's links", await visitor.locator("#board .body a").count());
 await visitor.locator(".map .marker").waitFor();
 await visitor.emulateMedia({ colorScheme: "dark" });
 await look(visitor, "dashboard-link");

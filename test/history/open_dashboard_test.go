@@ -1,9 +1,11 @@
 package history
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/keepmq/keepmq/test/desk"
 )
@@ -38,4 +40,22 @@ func TestOpenDashboardFollowsChanges(t *testing.T) {
 	} {
 		d.Get(want, "/api/v1/orgs/"+d.Org+"/"+path, "Authorization", "Bearer "+d.API.Token())
 	}
+}
+
+func TestDownloadOfAPanel(t *testing.T) {
+	t.Parallel()
+	d := desk.NewFleet(t)
+	start := time.Date(2025, 10, 24, 0, 0, 0, 0, time.UTC)
+	readings := map[string]any{
+		"device": "sensor-1", "channel": "kwh",
+		"times": []int64{start.UnixMilli(), start.Add(100 * time.Hour).UnixMilli()}, "values": []int{500, 650},
+	}
+	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/readings", readings, nil)
+	const plant = `{"name": "Plant", "zone": "Europe/Berlin", "sharing": {"audience": "org"}, "panels": [
+		{"kind": "consumption", "title": "Energy", "step": "day", "range": "today", "sources": [{"channel": "kwh"}]}]}`
+	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/dashboards", json.RawMessage(plant), nil)
+	d.Keepmq(`(?s)From \(Europe/Berlin\).*\n2025-10-26 00:00:00;2025-10-27 00:00:00;37,5;37,5;yes;`,
+		"dashboard", "download", "Plant", "energy", "--since", "2025-10-26", "--until", "2025-10-27", "--decimal", "comma")
+	d.Keepmq("reports on-change", "type", "channel", "sensor", "kwh", "--reports", "on-change")
+	d.Keepmq(`00:00:00,0,0,,`, "dashboard", "download", "Plant", "1")
 }

@@ -1,7 +1,10 @@
 // Package unit converts numbers between the units of one quantity, such as W and kW.
 package unit
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // A definition says that a number in a unit is (number - zero) * size in its quantity's base unit.
 type definition struct {
@@ -50,6 +53,12 @@ func defineAll() map[string]definition {
 
 // IsKnown reports whether a unit's quantity is known.
 func IsKnown(name string) bool { return definitions[name].quantity != "" }
+
+// IsMomentary reports whether a unit is known to describe a moment, as kW does, so that no counter has it.
+func IsMomentary(name string) bool {
+	counted := []string{"energy", "reactive energy", "charge", "length", "volume", "mass", "time", "data"}
+	return IsKnown(name) && !slices.Contains(counted, definitions[name].quantity)
+}
 
 // A Conversion turns numbers in one unit into another. The zero value changes nothing.
 type Conversion struct{ from, to definition }

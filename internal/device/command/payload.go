@@ -29,6 +29,9 @@ func checkName(field, name string) error {
 	return nil
 }
 
+// CheckName refuses what cannot be the name of a command.
+func CheckName(name string) error { return checkName("command", name) }
+
 // completePayload checks a payload, and returns it with its format. Without a format, an empty
 // payload becomes {}, and one that only looks like JSON is refused as a likely mistake.
 func completePayload(payload []byte, format string) ([]byte, string, error) {

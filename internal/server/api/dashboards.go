@@ -16,6 +16,7 @@ func (s *server) dashboardRoutes(r router) {
 	replace(r, "/orgs/{org}/dashboards/{id}", "put-dashboard", "Replace what a dashboard shows", s.putDashboard)
 	remove(r, "/orgs/{org}/dashboards/{id}", "delete-dashboard", "Delete a dashboard and its links",
 		doByID[InDashboard](s.Dashboards.Delete))
+	get(r, "/orgs/{org}/dashboards/{id}/data", "export-panel", "Export what a panel shows as CSV for a spreadsheet", s.exportPanel)
 	replace(r, "/orgs/{org}/dashboards/{id}/sharing", "share-dashboard", "Set who sees a dashboard", s.shareDashboard)
 	get(r, "/orgs/{org}/dashboards/{id}/links", "list-dashboard-links", "List the read-only links of a dashboard",
 		byID[InDashboard](s.Dashboards.Links, listOf(dashboardLinkOf)))

@@ -4,15 +4,18 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/keepmq/keepmq/internal/base/csvsheet"
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/sheets"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -87,5 +90,44 @@ func (s *server) readingsSheet(in InReadings, format InSheet) (*huma.StreamRespo
 	chosen.From, chosen.To = in.period()
 	return s.sheet(in.org(), format, func(ctx context.Context, r *sheets.Request, out *csvsheet.Writer) error {
 		return r.WriteReadings(ctx, out, chosen)
+	})
+}
+
+func (s *server) exportPanel(ctx context.Context, actor iam.Actor, in *struct {
+	InDashboard
+	InSheet
+	Panel  string    `query:"panel" maxLength:"60" doc:"Its title, or its number from 1. Default: 1."`
+	Device string    `query:"device" maxLength:"200" doc:"Of a dashboard for a type. Default: the first."`
+	Range  string    `query:"range" maxLength:"20" doc:"Such as 7d or last-month. Default: the dashboard's."`
+	Since  time.Time `query:"since" doc:"The start of a period, in place of a range."`
+	Until  time.Time `query:"until" doc:"Its end. Default: now."`
+}) (*huma.StreamResponse, error) {
+	v, err := s.Dashboards.Open(ctx, actor, in.org(), in.ID, in.Device)
+	if err != nil {
+		return nil, err
+	}
+	panel, err := v.Definition.PanelNamed(cmp.Or(in.Panel, "1"))
+	if err != nil {
+		return nil, err
+	}
+	zone, err := v.Definition.Location(in.Zone)
+	if err != nil {
+		return nil, err
+	}
+	named, err := dashboard.RangeNamed(cmp.Or(in.Range, panel.Range, v.Definition.Range))
+	if err != nil {
+		return nil, err
+	}
+	panel.Range = "" // the caller's comes first
+	now := time.Now().In(zone)
+	period := named.At(now)
+	if !in.Since.IsZero() || !in.Until.IsZero() {
+		if in.Since.IsZero() || in.Range != "" {
+			return nil, errs.E(errs.Invalid, "give either a range, or since with an optional until")
+		}
+		period = dashboard.Period{From: in.Since.In(zone), To: cmp.Or(in.Until, now)}
+	}
+	return s.sheet(in.org(), in.InSheet, func(ctx context.Context, _ *sheets.Request, out *csvsheet.Writer) error {
+		return v.WriteSheet(ctx, panel, period, out)
 	})
 }

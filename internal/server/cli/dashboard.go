@@ -18,7 +18,7 @@ import (
 func dashboardCommand(e *env) *cobra.Command {
 	links := group("link", "Read-only links for people without an account", dashboardLinkCreate(e), dashboardLinkList(e), dashboardLinkRevoke(e))
 	return group("dashboard", "Dashboards, and who sees them",
-		dashboardList(e), dashboardImport(e), dashboardExport(e), dashboardShare(e), links, dashboardDelete(e))
+		dashboardList(e), dashboardImport(e), dashboardExport(e), dashboardDownload(e), dashboardShare(e), links, dashboardDelete(e))
 }
 
 // findDashboard returns the dashboard with an ID or a name.

@@ -34,6 +34,7 @@ func meaningFlags(f *history.MeaningForm) []meaningFlag {
 		{"missing", "the values that mean no reading, as they are sent, such as 999,n/a", &f.Missing},
 		{"sent-unit", "the unit that follows a number in a text, if it is not --unit", &f.SentUnit},
 		{"decimal-mark", "of numbers in texts: point or comma", &f.DecimalMark},
+		{"reports", "how often it is sent, such as 15m or 1d, or on-change", &f.Reports},
 		{"list", "the field is a list of readings, with its parts as in name=id,value=v,time=t", &f.List},
 	}
 }
@@ -44,7 +45,7 @@ func meaningForm(m client.ChannelMeaning) history.MeaningForm {
 		stated.Scale = *m.Scale
 	}
 	form := history.FormOf(&stated)
-	form.List = m.List
+	form.List, form.Reports = m.List, m.Reports
 	return form
 }
 
@@ -64,7 +65,7 @@ func changedMeaning(c *cobra.Command, before client.ChannelMeaning) (client.Chan
 	}
 	after := client.ChannelMeaning{
 		Kind: cmp.Or(form.Kind, history.AutoKind), Offset: m.Offset, Missing: m.Missing,
-		SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, List: form.List,
+		SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, Reports: m.Reports, List: form.List,
 	}
 	if m.Scale != 0 {
 		after.Scale = &m.Scale

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -64,5 +65,39 @@ func alarmExport(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		q.Decimal, q.Zone = sheet.decimal, zone.name()
 		return sheet.save(e, r, func(api *client.Client) (io.ReadCloser, error) { return api.ExportAlarms(ctx, r.org, q) })
+	})
+}
+
+func dashboardDownload(e *env) *cobra.Command {
+	var q client.ExportPanelQuery
+	var since, until string
+	c := newCommand("download DASHBOARD PANEL", "Write what a panel shows as CSV; name it by its title or its number", args(2, 2))
+	c.Example = "  keepmq dashboard download Plant Electricity --range last-month --file month.csv"
+	sheet := addSheetFlags(c)
+	zone := addSheetZone(c)
+	c.Flags().Lookup("zone").Usage = "the time zone, for a dashboard without its own (default: this computer's)"
+	c.Flags().StringVar(&q.Range, "range", "", "such as 7d, yesterday or last-month (default: the panel's or the dashboard's)")
+	c.Flags().StringVar(&since, "since", "", "a time, a date, or how long ago, in place of --range")
+	c.Flags().StringVar(&until, "until", "", "the end, in the same forms (default: now)")
+	c.Flags().StringVar(&q.Device, "device", "", "the device, in a dashboard for a type")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		d, err := r.findDashboard(ctx, a[0])
+		if err != nil {
+			return err
+		}
+		if own := d.Definition.Zone; own != "" {
+			if c.Flags().Changed("zone") && zone.name() != own {
+				return usage(c, "this dashboard has its own time zone; leave out --zone")
+			}
+			if err := zone.Set(own); err != nil {
+				return err
+			}
+		}
+		q.Panel, q.Decimal, q.Zone = a[1], sheet.decimal, zone.name()
+		q.Since, q.Until, err = parsePeriod(c, since, until, time.Now().In(zone.location()))
+		if err != nil {
+			return err
+		}
+		return sheet.save(e, r, func(api *client.Client) (io.ReadCloser, error) { return api.ExportPanel(ctx, r.org, d.ID, q) })
 	})
 }

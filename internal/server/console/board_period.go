@@ -17,7 +17,10 @@ type boardPeriod struct {
 	Range    string // "": the period is fixed
 	From, To int64  // Unix milliseconds
 	Step     int64
+	Zone     string
+	OwnZone  bool // the dashboard sets it; otherwise it is the viewer's, or UTC until a script has told that
 	Ranges   []tab
+	Calendar []tab // today, last month and the like
 
 	period dashboard.Period
 	query  url.Values // asks for it again
@@ -25,19 +28,26 @@ type boardPeriod struct {
 
 // newBoardPeriod returns the period that a request asks for.
 func newBoardPeriod(r *http.Request, d dashboard.Definition, now time.Time) (boardPeriod, error) {
-	period, name, err := periodOf(r.URL.Query(), d.Range, now)
+	q := r.URL.Query()
+	zone, err := d.Location(q.Get("zone"))
+	if err != nil { // a browser may know a zone that is newer than this server
+		zone = time.UTC
+	}
+	period, name, err := periodOf(q, d.Range, now.In(zone))
 	if err != nil {
 		return boardPeriod{}, err
 	}
-	query := only(r.URL.Query(), "from", "to")
-	query.Set("range", name)
-	return boardPeriod{
-		Range: name, Ranges: rangeTabs(r, name), period: period, query: query,
+	b := boardPeriod{
+		Range: name, Zone: zone.String(), OwnZone: d.Zone != "", period: period, query: only(q, "from", "to"),
 		From: period.From.UnixMilli(), To: period.To.UnixMilli(), Step: period.Step().Milliseconds(),
-	}, nil
+	}
+	b.query.Set("range", name)
+	b.query.Set("zone", b.Zone)
+	b.addTabs(r)
+	return b, nil
 }
 
-// periodOf returns the period that a query asks for, and the name of its range unless it is fixed.
+// periodOf returns the period that a query asks for, in the zone of now, and the name of its range unless it is fixed.
 func periodOf(q url.Values, fallback string, now time.Time) (dashboard.Period, string, error) {
 	if q.Has("from") || q.Has("to") {
 		from, badFrom := strconv.ParseUint(q.Get("from"), 10, 47)
@@ -45,18 +55,14 @@ func periodOf(q url.Values, fallback string, now time.Time) (dashboard.Period, s
 		if badFrom != nil || badTo != nil {
 			return dashboard.Period{}, "", errs.E(errs.Invalid, "from and to must be times in milliseconds since 1970")
 		}
-		return dashboard.Period{From: time.UnixMilli(int64(from)), To: time.UnixMilli(int64(to))}, "", nil
+		return dashboard.Period{From: time.UnixMilli(int64(from)).In(now.Location()), To: time.UnixMilli(int64(to))}, "", nil
 	}
-	name := cmp.Or(q.Get("range"), fallback, dashboard.DefaultRange)
-	length := dashboard.RangeLength(name)
-	if length == 0 {
-		return dashboard.Period{}, "", errs.E(errs.Invalid, "range must be 15m, 1h, 6h, 24h, 7d, 30d or 1y")
-	}
-	return dashboard.Period{From: now.Add(-length), To: now}, name, nil
+	named, err := dashboard.RangeNamed(cmp.Or(q.Get("range"), fallback))
+	return named.At(now), named.Name, err
 }
 
-// rangeTabs returns links to the request's page for each range.
-func rangeTabs(r *http.Request, current string) (tabs []tab) {
+// addTabs adds links to the request's page for each range.
+func (b *boardPeriod) addTabs(r *http.Request) {
 	q := only(r.URL.Query(), "org", "id", "type", "device", "show", "after")
 	path := r.URL.Path
 	if strings.HasPrefix(path, "/devices/one/") { // a form's answer shows the device's page
@@ -64,7 +70,28 @@ func rangeTabs(r *http.Request, current string) (tabs []tab) {
 	}
 	for _, x := range dashboard.Ranges {
 		q.Set("range", x.Name)
-		tabs = append(tabs, tab{x.Name, path + "?" + q.Encode(), x.Name == current})
+		link := tab{x.Words(), path + "?" + q.Encode(), x.Name == b.Range}
+		if x.Length > 0 {
+			b.Ranges = append(b.Ranges, link)
+		} else {
+			b.Calendar = append(b.Calendar, link)
+		}
 	}
-	return tabs
+}
+
+// CalendarWords names the part of the calendar that is shown, if one is.
+func (b boardPeriod) CalendarWords() string {
+	for _, link := range b.Calendar {
+		if link.Here {
+			return link.Words
+		}
+	}
+	return ""
+}
+
+func rangeChoices() (all []choice) {
+	for _, x := range dashboard.Ranges {
+		all = append(all, choice{x.Name, x.Words()})
+	}
+	return all
 }

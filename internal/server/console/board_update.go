@@ -153,8 +153,11 @@ func (b *board) shape(markup string) string {
 }
 
 // writePanels answers with the part "board" alone. A header field has the time of the read, like the
-// id of an event, so that the page can tell which of the two is newer.
+// id of an event, so that the page can tell which of the two is newer. With the parameter csv, it answers with a file.
 func (s *server) writePanels(w http.ResponseWriter, r *http.Request, o openedBoard) error {
+	if r.URL.Query().Has("csv") {
+		return s.downloadPanel(w, r, o.view)
+	}
 	w.Header().Set("Keepmq-Read-At", strconv.FormatInt(time.Now().UnixMicro(), 10))
 	b, err := s.loadBoard(r, o)
 	if err != nil {

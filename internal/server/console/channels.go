@@ -192,7 +192,7 @@ func postedDisplays(r *http.Request) (rows []displayRow) {
 				Channel: channel, Label: field("label"), Unit: field("unit"), Decimals: field("decimals"), States: field("states"),
 				Meaning: history.MeaningForm{
 					Kind: field("kind"), Scale: field("scale"), Offset: field("offset"), Missing: field("missing"),
-					SentUnit: field("sent_unit"), DecimalMark: field("decimal_mark"), List: field("list"),
+					SentUnit: field("sent_unit"), DecimalMark: field("decimal_mark"), Reports: field("reports"), List: field("list"),
 				},
 			})
 		}

@@ -68,13 +68,10 @@ func (s *server) showDashboardSettings(w http.ResponseWriter, r *http.Request, a
 		return err
 	}
 	p.MayLink = err == nil
-	var ranges []choice
-	for _, x := range dashboard.Ranges {
-		ranges = append(ranges, choice{x.Name, x.Name})
-	}
 	p.Form = refill(r,
 		input{Name: "name", Label: "Name", Value: p.Definition.Name, Max: dashboard.MaxName},
-		input{Name: "range", Label: "Time shown at first", Value: cmp.Or(p.Definition.Range, dashboard.DefaultRange), Choices: ranges})
+		input{Name: "range", Label: "Time shown at first", Value: cmp.Or(p.Definition.Range, dashboard.DefaultRange), Choices: rangeChoices()},
+		input{Name: "own_zone", Label: "Time zone", Value: p.Definition.Zone, Optional: true, Hint: "Such as Europe/Berlin. Without one, each viewer has their own."})
 	if p.LinkForm, err = linkForm(r, v, p.Groups); err != nil {
 		return err
 	}
@@ -146,6 +143,7 @@ func (s *server) changeDashboardSettings(w http.ResponseWriter, r *http.Request,
 	default:
 		_, err = s.updateDashboard(r, actor, org, func(d *dashboard.Dashboard) error {
 			d.Definition.Name, d.Definition.Range = posted(r, "name"), posted(r, "range")
+			d.Definition.Zone = posted(r, "own_zone")
 			d.Sharing = dashboard.Sharing{Audience: r.PostFormValue("audience"), Groups: r.PostForm["group"]}
 			if d.Sharing.Audience == dashboard.Org && len(d.Sharing.Groups) > 0 {
 				return errs.E(errs.Invalid, "you ticked groups, but chose the whole organisation; choose one or the other")

@@ -161,7 +161,7 @@ func (s *server) createDashboard(w http.ResponseWriter, r *http.Request, actor i
 }
 
 func (s *server) postedDashboard(r *http.Request, actor iam.Actor, f frame) (dashboard.Dashboard, error) {
-	definition := dashboard.Definition{Name: posted(r, "name"), Type: posted(r, "type")}
+	definition := dashboard.Definition{Name: posted(r, "name"), Type: posted(r, "type"), Zone: posted(r, "zone")}
 	switch r.PostFormValue("do") {
 	case "import":
 		file, err := uploaded(r, "file")

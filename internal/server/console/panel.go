@@ -35,6 +35,7 @@ type panelKind struct{ Kind, Words, Icon string }
 
 var panelKinds = []panelKind{
 	{dashboard.KindSeries, "Time series", "chart-line"},
+	{dashboard.KindConsumption, "Consumption", "chart-column-stacked"},
 	{dashboard.KindValue, "Value", "hash"},
 	{dashboard.KindGauge, "Gauge", "gauge"},
 	{dashboard.KindBar, "Bars", "chart-bar"},
@@ -44,6 +45,9 @@ var panelKinds = []panelKind{
 	{dashboard.KindMap, "Map", "map"},
 	{dashboard.KindText, "Text", "type"},
 	{dashboard.KindCommands, "Commands", "radio"},
+	{dashboard.KindSwitch, "Switch", "toggle-right"},
+	{dashboard.KindSlider, "Slider", "sliders-horizontal"},
+	{dashboard.KindButton, "Button", "mouse-pointer-click"},
 }
 
 // GridColumns returns the panel's width.
@@ -62,6 +66,12 @@ func (p panel) GridRows() int {
 func (p panel) Heading() string {
 	if p.Title != "" {
 		return p.Title
+	}
+	if p.IsControl() {
+		return cmp.Or(p.Control.Key, p.Control.Command)
+	}
+	if p.Kind == dashboard.KindConsumption && len(p.Columns) > 0 {
+		return p.Columns[0]
 	}
 	var labels []string
 	for _, line := range p.Lines {
@@ -86,8 +96,11 @@ func (p panel) kind() panelKind {
 // Icon returns the name of the icon for the panel's kind.
 func (p panel) Icon() string { return p.kind().Icon }
 
-// Origin returns the one device that all lines are of, unless the whole board is about it.
+// Origin returns the one device that all lines are of, unless the whole board is about it. Of a control, it says what that does.
 func (p panel) Origin() string {
+	if p.IsControl() {
+		return p.Action()
+	}
 	if len(p.Lines) == 0 || p.Lines[0].Source != "" && p.Lines[0].Source == p.Board.Device {
 		return ""
 	}
@@ -164,7 +177,7 @@ func (p panel) Extremes(line dashboard.Line) string {
 		return ""
 	}
 	lowest, highest := extremes(line.Points)
-	if last := line.Last; last != nil && last.Count > 0 && last.Time >= p.Board.From && last.Time <= p.Board.To {
+	if last := line.Last; last != nil && p.PerStep == "" && last.Count > 0 && last.Time >= p.Board.From && last.Time <= p.Board.To {
 		lowest, highest = min(lowest, last.Mean()), max(highest, last.Mean()) // a combined line has averages only
 	}
 	return line.Display.Number(lowest) + " to " + line.Display.Number(highest)

@@ -29,6 +29,8 @@ type plotLine struct {
 	Unit     string     `json:"unit"`
 	Decimals *int       `json:"decimals"`
 	MaxGap   int64      `json:"maxGap"`
+	Stepped  bool       `json:"stepped"`
+	Live     bool       `json:"live"` // the latest reading continues the line
 	Times    []int64    `json:"times"`
 	Values   []*float64 `json:"values"`
 	Lowest   []*float64 `json:"lowest,omitempty"`
@@ -40,6 +42,7 @@ func (p panel) Plot() (string, error) {
 	data := plotData{Lines: []plotLine{}, Min: p.Min, Max: p.Max, Thresholds: p.Thresholds}
 	for _, line := range p.Lines {
 		x := plotLine{Name: line.Name, Unit: line.Display.Unit, Decimals: line.Display.Decimals, MaxGap: line.MaxGap}
+		x.Stepped, x.Live = line.Stepped, p.PerStep != dashboard.Sum && p.Step == ""
 		if !line.OtherUnit {
 			data.Unit = &line.Display.Unit
 		}
@@ -51,7 +54,7 @@ func (p panel) Plot() (string, error) {
 		}
 		for i, point := range line.Points {
 			if i > 0 && point.Time-line.Points[i-1].Time > line.MaxGap {
-				add(line.Points[i-1].Time+line.Step, nil, nil, nil)
+				add(line.Points[i-1].Time+line.Steps.Length.Milliseconds(), nil, nil, nil)
 			}
 			add(point.Time, finite(point.Mean()), finite(point.Min), finite(point.Max))
 		}
@@ -122,4 +125,28 @@ func (p panel) placeNote(row dashboard.Row) string {
 		return "It was here " + p.Ago(row.PlacedAt)
 	}
 	return ""
+}
+
+// A track is the way of one device. Each position is a latitude, a longitude and a time.
+type track struct {
+	Name  string         `json:"name"`
+	Parts [][][3]float64 `json:"parts"`
+}
+
+// Tracks returns the JSON of the tracks on the panel's map.
+func (p panel) Tracks() (string, error) {
+	tracks := []track{}
+	for _, row := range p.Rows {
+		t := track{Name: row.Name, Parts: make([][][3]float64, len(row.Track))}
+		for i, part := range row.Track {
+			for _, fix := range part {
+				t.Parts[i] = append(t.Parts[i], [3]float64{fix.Latitude, fix.Longitude, float64(fix.Time)})
+			}
+		}
+		if len(t.Parts) > 0 {
+			tracks = append(tracks, t)
+		}
+	}
+	text, err := json.Marshal(tracks)
+	return string(text), err
 }

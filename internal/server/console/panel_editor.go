@@ -59,11 +59,13 @@ func (p panelPage) ThresholdRows() []thresholdRow {
 }
 
 // Combinations returns the ways to show several devices.
-func (panelPage) Combinations() []choice {
-	return []choice{
+func (p panelPage) Combinations() []choice {
+	all := []choice{
 		{"", "Each device"}, {dashboard.Mean, "Their average"}, {dashboard.Sum, "Their sum"}, {dashboard.Min, "The lowest"}, {dashboard.Max, "The highest"},
 		{dashboard.Count, "How many report"}, {dashboard.Top, "The top devices"}, {dashboard.Bottom, "The bottom devices"},
 	}
+	offered := dashboard.Panel{Kind: p.Kind}.Combinations()
+	return slices.DeleteFunc(all, func(c choice) bool { return c.Value != "" && !slices.Contains(offered, c.Value) })
 }
 
 // Sizes returns the choices for the width or the height.
@@ -87,7 +89,7 @@ func panelIndex(text string, d dashboard.Definition) (int, error) {
 
 // editPanel shows the editor, and on a POST also previews, saves or removes the panel.
 func (s *server) editPanel(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
-	p := panelPage{frame: f, Kinds: panelKinds, Action: panelPath + "?" + only(r.URL.Query(), "range", "from", "to").Encode()}
+	p := panelPage{frame: f, Kinds: panelKinds, Action: panelPath + "?" + only(r.URL.Query(), "range", "from", "to", "zone").Encode()}
 	p.Index, p.Device = r.FormValue("panel"), r.FormValue("device")
 	if id := r.FormValue("id"); id != "" {
 		if p.Dashboard, err = s.Dashboards.Get(r.Context(), actor, p.Org.ID, id); err != nil {
@@ -171,6 +173,7 @@ func (s *server) savePanel(r *http.Request, actor iam.Actor, p panelPage) (dashb
 // fillEditor adds the preview and all that can be chosen.
 func (s *server) fillEditor(r *http.Request, actor iam.Actor, p *panelPage) error {
 	definition := dashboard.Definition{Name: "Preview", Type: p.Dashboard.Definition.Type, Range: p.Dashboard.Definition.Range}
+	definition.Zone = p.Dashboard.Definition.Zone
 	if draft, err := p.panel(); err != nil {
 		p.Hint = errs.Message(err)
 	} else {
@@ -243,8 +246,15 @@ func singleScopes(r *http.Request, reader *history.Reader) (all []choiceGroup, m
 		return nil, false, err
 	}
 	dashboard.SortSources(devices)
+	uses := map[string]int{}
 	for _, d := range devices {
-		if name, ok := d.Device(); ok {
+		name, _ := d.Device()
+		uses[name.ID]++
+	}
+	for _, d := range devices {
+		if name, ok := d.Device(); ok && uses[name.ID] > 1 {
+			add(name.Type, d.Name, d.Name)
+		} else if ok {
 			add(name.Type, d.Name, name.ID)
 		}
 	}
@@ -260,7 +270,7 @@ func (p *panelPage) sourceRow(r *http.Request, v *dashboard.View, source dashboa
 	row := sourceRow{PanelSource: source, Scope: scopeOf(source)}
 	isOne := source.Device != "" || row.Scope == "" && source.Where == "" && v.Definition.Type != ""
 	row.Many = !isOne
-	row.Combines = !isOne && dashboard.Panel{Kind: p.Kind}.MayCombine()
+	row.Combines = !isOne && dashboard.Panel{Kind: p.Kind}.Combinations() != nil
 	listed := slices.ContainsFunc(p.Scopes, func(g choiceGroup) bool {
 		return slices.ContainsFunc(g.Choices, func(c choice) bool { return c.Value == row.Scope })
 	})

@@ -20,6 +20,7 @@ type panelForm struct {
 	Unit, Decimals, Min, Max string
 	Sources                  []dashboard.PanelSource // with those that are not complete yet
 	Thresholds               []thresholdRow
+	Options                  panelOptions
 }
 
 // A thresholdRow is a threshold as it was typed.
@@ -52,7 +53,7 @@ func numberText[T int | float64](n *T) string {
 // formOfPanel returns the form that shows a panel.
 func formOfPanel(p dashboard.Panel) panelForm {
 	f := panelForm{
-		Kind: p.Kind, Title: p.Title, Text: p.Text, Sources: p.Sources,
+		Kind: p.Kind, Title: p.Title, Text: p.Text, Sources: p.Sources, Options: optionsOfPanel(p),
 		Unit: p.Unit, Decimals: numberText(p.Decimals), Min: numberText(p.Min), Max: numberText(p.Max),
 	}
 	if p.Width > 0 {
@@ -80,7 +81,7 @@ func readPanelForm(values url.Values) panelForm {
 	field := func(name string, row int) string { return rowField(values, name, row) }
 	f := panelForm{
 		Kind: field("kind", 0), Title: field("title", 0), Text: strings.ReplaceAll(field("text", 0), "\r\n", "\n"),
-		Width: field("width", 0), Height: field("height", 0),
+		Width: field("width", 0), Height: field("height", 0), Options: readPanelOptions(values),
 		Unit: field("unit", 0), Decimals: field("decimals", 0), Min: field("min", 0), Max: field("max", 0),
 	}
 	for i := range min(len(values["scope"]), dashboard.MaxSources+1) {
@@ -110,7 +111,7 @@ func readPanelForm(values url.Values) panelForm {
 func (f panelForm) chosenSources() (all []dashboard.PanelSource) {
 	kind := dashboard.Panel{Kind: f.Kind}
 	for _, s := range f.Sources {
-		if !kind.MayCombine() {
+		if s.Channel == "" || !slices.Contains(kind.Combinations(), s.Combine) {
 			s.Combine = ""
 		}
 		if !s.Ranks() {
@@ -131,7 +132,7 @@ func (f panelForm) chosenSources() (all []dashboard.PanelSource) {
 func (f panelForm) rows() []dashboard.PanelSource {
 	rows := f.chosenSources()
 	var spare dashboard.PanelSource
-	if n := len(f.Sources); n > 0 && f.Kind != dashboard.KindAlarms {
+	if n := len(f.Sources); n > 0 && f.Kind != dashboard.KindAlarms && !f.IsControl() {
 		spare = sourceIn(scopeOf(f.Sources[n-1]))
 		spare.Where = f.Sources[n-1].Where
 	}
@@ -163,6 +164,9 @@ func (f panelForm) panel() (p dashboard.Panel, err error) {
 		return p, p.Check()
 	}
 	p.Sources, p.Unit = f.chosenSources(), f.Unit
+	if err := f.Options.apply(&p); err != nil {
+		return p, err
+	}
 	if p.Decimals, err = history.ParseDecimals(f.Decimals); err != nil {
 		return p, err
 	}

@@ -94,6 +94,7 @@ func (s *server) dashboardRoutes(mux *http.ServeMux) {
 	mux.Handle("GET /dashboards/export", s.person(with(s.queryOrg, s.exportDashboard)))
 	mux.Handle("GET /dashboards/panel", s.person(with(s.ofOrg, s.editPanel)))
 	mux.Handle("POST /dashboards/panel", s.person(with(s.ofOrg, s.editPanel)))
+	mux.Handle("POST /dashboards/control", s.person(with(s.queryOrg, s.operateControl)))
 	mux.Handle("POST /dashboards/layout", s.person(with(s.formOrg, s.arrangePanels)))
 	mux.Handle("GET /dashboards/settings", s.person(shows(s.showDashboardSettings)))
 	mux.Handle("POST /dashboards/settings", s.person(with(s.ofOrg, s.changeDashboardSettings)))

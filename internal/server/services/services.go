@@ -187,6 +187,7 @@ func New(c Config) Set {
 		Inventory: s.Inventory,
 		Manage:    c.Manage,
 		Commands:  s.Commands,
+		Desired:   s.Desired,
 		URL:       func() string { return strings.TrimSuffix(c.ConsoleURL(), "/") },
 		Now:       time.Now,
 	})

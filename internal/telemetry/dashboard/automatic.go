@@ -146,7 +146,7 @@ func (v *View) fittingRange(ctx context.Context) (string, error) {
 		needed = min(now.Sub(oldest), 24*time.Hour)
 	}
 	for _, r := range Ranges {
-		if r.Length >= needed {
+		if r.Length > 0 && r.Length >= needed {
 			return r.Name, nil
 		}
 	}

@@ -3,9 +3,6 @@ package dashboard
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -25,14 +22,9 @@ func (p Panel) worst(v, lowest, highest float64) float64 {
 }
 
 // showBreaches replaces each point of a device's line that hides a breach of a threshold by the reading that breached it.
-func (l *loader) showBreaches(ctx context.Context, c *Content, line *Line) error {
-	if len(c.Thresholds) == 0 || line.OtherUnit {
-		return nil
-	}
-	if line.lastOfSteps {
-		if err := l.addExtremes(ctx, line); err != nil {
-			return err
-		}
+func (c *Content) showBreaches(line *Line) {
+	if line.OtherUnit {
+		return
 	}
 	for i := range line.Points {
 		p := &line.Points[i]
@@ -41,83 +33,70 @@ func (l *loader) showBreaches(ctx context.Context, c *Content, line *Line) error
 			line.Peaks = true
 		}
 	}
+}
+
+// bounds returns a sum or an average of devices in a step, and between which values it has stayed. Those may be
+// too far apart: aggregates do not say whether the devices had their extremes at the same time.
+func (t *total) bounds(how string) (value, lowest, highest float64) {
+	share := 1.0
+	if how == Mean {
+		share = float64(t.count)
+	}
+	return tidy(t.sum / share), tidy(t.sumOfLowest / share), tidy(t.sumOfHighest / share)
+}
+
+// showCombinedBreaches is showBreaches for a sum or an average. It reads the time in which that may
+// have breached a threshold again in shorter steps, and notes if even those cannot tell.
+func (l *loader) showCombinedBreaches(ctx context.Context, c *Content, line *Line, past *combinedSeries) error {
+	if c.Kind != KindSeries || line.OtherUnit || line.combine != Sum && line.combine != Mean {
+		return nil
+	}
+	doubtful := map[int]*tsdb.Point{}
+	from, to := never, int64(0)
+	for i := range line.Points {
+		step := past.index(line.Points[i].Time)
+		if value, lowest, highest := past.totals[step].bounds(line.combine); c.worst(value, lowest, highest) != value {
+			doubtful[step] = &line.Points[i]
+			from, to = min(from, past.Edges[step]), past.Edges[step+1]
+		}
+	}
+	if len(doubtful) == 0 {
+		return nil
+	}
+	closer, err := l.closerPast(ctx, c, *line, Period{From: time.UnixMilli(from).In(l.period.zone()), To: time.UnixMilli(to)})
+	if err != nil {
+		return err
+	}
+	closer = cmp.Or(closer, past)
+	each := func(fn func(shown *tsdb.Point, value, lowest, highest float64)) {
+		for i := range closer.totals {
+			if shown := doubtful[past.index(closer.Edges[i])]; shown != nil && closer.reported[i] {
+				value, lowest, highest := closer.totals[i].bounds(line.combine)
+				fn(shown, value, lowest, highest)
+			}
+		}
+	}
+	each(func(shown *tsdb.Point, value, _, _ float64) {
+		shown.Min, shown.Max = min(shown.Min, value), max(shown.Max, value)
+	})
+	c.showBreaches(line)
+	each(func(shown *tsdb.Point, _, lowest, highest float64) {
+		if c.worst(shown.Mean(), lowest, highest) != shown.Mean() {
+			c.notePast("%s may have passed a threshold between its points; zoom in to see", line.Label())
+		}
+	})
 	return nil
 }
 
-// addExtremes gives the last numbers of steps the lowest and highest of those steps.
-func (l *loader) addExtremes(ctx context.Context, line *Line) error {
-	aggregates, err := line.channel.Query(ctx, l.period.From, l.period.To, l.period.Step(), "")
-	for _, a := range aggregates {
-		i, found := slices.BinarySearchFunc(line.Points, a.Time, func(p tsdb.Point, at int64) int { return cmp.Compare(p.Time, at) })
-		if found {
-			convert(&a, line.conversion)
-			line.Points[i].Min, line.Points[i].Max = a.Min, a.Max
-		}
+// closerPast reads a part of a line's period in the shortest steps that are affordable, if those are shorter than its own.
+func (l *loader) closerPast(ctx context.Context, c *Content, line Line, p Period) (_ *combinedSeries, err error) {
+	length := p.shortestStep(line.combined.devices)
+	if length >= line.Steps.Length {
+		return nil, nil
 	}
-	return err
-}
-
-// mayHideBreach reports whether a sum or an average of devices may have breached a threshold within a step that does not show it.
-// Aggregates do not say whether the devices had their extremes at the same time.
-func (s *combinedSeries) mayHideBreach(p Panel, how string) bool {
-	if how != Sum && how != Mean {
-		return false
+	line.Steps, err = p.steps(length)
+	if err != nil {
+		return nil, err
 	}
-	for i, t := range s.totals {
-		share := 1.0
-		if how == Mean {
-			share = float64(t.count)
-		}
-		if s.reported[i] && p.worst(t.sum/share, t.sumOfLowest/share, t.sumOfHighest/share) != t.sum/share {
-			return true
-		}
-	}
-	return false
-}
-
-// Caption says what the points of a plot are, as in "averages of 6 hours".
-func (c Content) Caption() string {
-	var parts []string
-	peaks := ""
-	for _, line := range c.Lines {
-		part := line.pointWords() + " of " + stepWords(time.Duration(line.Step)*time.Millisecond)
-		if len(line.Points) > 0 && !slices.Contains(parts, part) {
-			parts = append(parts, part)
-		}
-		if line.Peaks {
-			peaks = ", or the peak where it passes a threshold"
-		}
-	}
-	return strings.Join(parts, " and ") + peaks
-}
-
-func (l Line) pointWords() string {
-	switch {
-	case l.combine == Count:
-		return "counts in steps"
-	case l.lastOfSteps:
-		return "last values"
-	case l.combine == Min:
-		return "lowest values"
-	case l.combine == Max:
-		return "highest values"
-	}
-	return "averages"
-}
-
-// stepWords names one of the steps.
-func stepWords(step time.Duration) string {
-	n, name := step.Milliseconds(), "millisecond"
-	switch {
-	case step >= time.Hour:
-		n, name = int64(step.Hours()), "hour"
-	case step >= time.Minute:
-		n, name = int64(step.Minutes()), "minute"
-	case step >= time.Second:
-		n, name = int64(step.Seconds()), "second"
-	}
-	if n > 1 {
-		name += "s"
-	}
-	return fmt.Sprint(n, " ", name)
+	return l.combinedPast(ctx, c, &line)
 }

@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 const (
@@ -49,6 +51,7 @@ func Parse(file []byte) (Definition, error) {
 // jsonKinds names the values of a Definition's fields.
 var jsonKinds = map[reflect.Kind]string{
 	reflect.String:  "a text in quotation marks",
+	reflect.Bool:    "true or false, without quotation marks",
 	reflect.Int:     "a whole number without quotation marks",
 	reflect.Float64: "a number without quotation marks",
 	reflect.Slice:   "a list in square brackets",
@@ -92,10 +95,14 @@ func (d Definition) Check() error {
 	switch {
 	case strings.TrimSpace(d.Name) == "" || !safetext.IsLine(d.Name, MaxName):
 		return errs.E(errs.Invalid, "name must be one line of 1 to %d characters", MaxName)
-	case d.Range != "" && RangeLength(d.Range) == 0:
-		return errs.E(errs.Invalid, "range must be 15m, 1h, 6h, 24h, 7d, 30d or 1y")
 	case len(d.Panels) > MaxPanels:
 		return errs.E(errs.Invalid, "a dashboard can have %d panels; put the others on a second one", MaxPanels)
+	}
+	if _, err := RangeNamed(d.Range); err != nil {
+		return err
+	}
+	if _, err := tsdb.LoadZone(d.Zone); err != nil {
+		return err
 	}
 	if d.Type != "" {
 		if err := auth.CheckName("type", d.Type); err != nil {
@@ -118,7 +125,7 @@ func (p Panel) Check() error {
 	_, known := kinds[p.Kind]
 	switch {
 	case !known:
-		return errs.E(errs.Invalid, "kind must be series, value, gauge, bar, timeline, table, alarms, map, text or commands")
+		return errs.E(errs.Invalid, "kind must be series, value, gauge, bar, timeline, table, alarms, map, text, commands, consumption, switch, slider or button")
 	case !safetext.IsLine(p.Title, MaxName):
 		return errs.E(errs.Invalid, "title must be one line of at most %d characters", MaxName)
 	case p.Width < 0 || p.Width > Columns || p.Height < 0 || p.Height > MaxHeight:
@@ -139,10 +146,36 @@ func (p Panel) Check() error {
 			return errs.E(errs.Invalid, "source %d: %s", i+1, errs.Message(err))
 		}
 	}
-	if err := p.checkScale(); err != nil {
+	if err := cmp.Or(p.checkScale(), p.checkOptions(), p.checkControl()); err != nil {
 		return err
 	}
 	return history.Display{Unit: p.Unit, Decimals: p.Decimals}.Check()
+}
+
+// checkOptions checks the fields that only some kinds have.
+func (p Panel) checkOptions() error {
+	switch {
+	case p.Step != "" && !slices.Contains(calendarSteps, p.Step):
+		return errs.E(errs.Invalid, "step must be hour, day, week or month")
+	case p.Step != "" && p.Kind != KindSeries && p.Kind != KindConsumption:
+		return errs.E(errs.Invalid, "only series and consumption panels have a step")
+	case !slices.Contains([]string{"", Min, Max, Sum}, p.PerStep):
+		return errs.E(errs.Invalid, "per_step must be min, max or sum; leave it out for the average")
+	case p.PerStep != "" && p.Kind != KindSeries:
+		return errs.E(errs.Invalid, "only a series panel has per_step")
+	case p.Sort != "" && p.Sort != Descending && p.Sort != Ascending:
+		return errs.E(errs.Invalid, "sort must be descending or ascending")
+	case p.Sort != "" && p.Kind != KindBar && p.Kind != KindTable:
+		return errs.E(errs.Invalid, "only bar and table panels have sort")
+	case p.Sort != "" && p.firstChannel() == "":
+		return errs.E(errs.Invalid, "choose a channel to sort by")
+	case (p.Range != "" || p.Compare || p.AllResets) && p.Kind != KindConsumption:
+		return errs.E(errs.Invalid, "only a consumption panel has range, compare and all_resets")
+	case p.Track && p.Kind != KindMap:
+		return errs.E(errs.Invalid, "only a map has a track")
+	}
+	_, err := RangeNamed(p.Range)
+	return err
 }
 
 func (p Panel) checkScale() error {
@@ -187,16 +220,18 @@ func (s PanelSource) check(p Panel) error {
 		return errs.E(errs.Invalid, "name a device, or else a type or a group")
 	case s.Device != "" && s.Where != "":
 		return errs.E(errs.Invalid, "name a device, or else give a condition in where")
-	case s.Channel == "" && p.NeedsChannel():
+	case s.Channel == "" && (p.NeedsChannel() || s.Ranks()):
 		return errs.E(errs.Invalid, "choose a channel")
 	case !slices.Contains([]string{"", Mean, Sum, Min, Max, Count, Top, Bottom}, s.Combine):
 		return errs.E(errs.Invalid, "combine must be mean, sum, min, max, count, top or bottom")
-	case s.Combine != "" && !p.MayCombine():
-		return errs.E(errs.Invalid, "only series, value, gauge and bar panels can combine devices")
+	case s.Combine != "" && p.Combinations() == nil:
+		return errs.E(errs.Invalid, "only series, value, gauge, bar and consumption panels can combine devices")
+	case s.Combine != "" && !slices.Contains(p.Combinations(), s.Combine):
+		return errs.E(errs.Invalid, "combine must be %s in a %s panel", strings.Join(p.Combinations(), " or "), p.Kind)
 	case s.Limit != 0 && !s.Ranks():
 		return errs.E(errs.Invalid, "limit needs top or bottom in combine")
-	case s.Limit < 0 || s.Limit > kinds[p.Kind].maxLines:
-		return errs.E(errs.Invalid, "limit must be from 1 to %d in a %s panel", kinds[p.Kind].maxLines, p.Kind)
+	case s.Limit < 0 || s.Limit > p.maxRanked():
+		return errs.E(errs.Invalid, "limit must be from 1 to %d in a %s panel", p.maxRanked(), p.Kind)
 	}
 	_, err := selector.Parse(s.Where)
 	return err

@@ -48,7 +48,7 @@ func TestBadFiles(t *testing.T) {
 		{panel(`"kind": "pie"`), "panel 1: kind must be"},
 		{panel(`"kind": "series"`), "at least one channel"},
 		{panel(`"kind": "series", "sources": [{"device": "d"}]`), "source 1: choose a channel"},
-		{panel(`"kind": "table", "sources": [{"channel": "c", "combine": "sum"}]`), "can combine"},
+		{panel(`"kind": "table", "sources": [{"channel": "c", "combine": "sum"}]`), "top or bottom in a table"},
 		{panel(value + `"width": 13`), "width must be"},
 		{panel(value + `"title": "\u001b[2J"`), "title must be"},
 		{panel(value + `"min": 5, "max": 5`), "min must be"},

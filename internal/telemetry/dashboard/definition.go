@@ -2,7 +2,10 @@ package dashboard
 
 import (
 	"cmp"
-	"time"
+	"strconv"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
 // Limits of a Definition.
@@ -20,8 +23,26 @@ const (
 type Definition struct {
 	Name   string  `json:"name"`
 	Type   string  `json:"type,omitempty" doc:"Makes it a dashboard for any one device of this type."`
-	Range  string  `json:"range,omitempty" doc:"The time shown at first: 15m, 1h, 6h, 24h, 7d, 30d or 1y. Default: 24h."`
+	Range  string  `json:"range,omitempty" doc:"The time shown at first: 15m, 1h, 6h, 24h, 7d, 30d, 1y, or one such as today or last-month. Default: 24h."`
 	Panels []Panel `json:"panels,omitempty" doc:"In reading order."`
+	Zone   string  `json:"zone,omitempty" doc:"The time zone of its days and months, such as Europe/Berlin. Default: the viewer's."`
+}
+
+// PanelNamed returns the panel with a number, counted from 1, or the only one with a title.
+func (d Definition) PanelNamed(name string) (Panel, error) {
+	var titled []Panel
+	for i, p := range d.Panels {
+		if name == strconv.Itoa(i+1) {
+			return p, nil
+		}
+		if strings.EqualFold(p.Title, name) {
+			titled = append(titled, p)
+		}
+	}
+	if len(titled) != 1 {
+		return Panel{}, errs.E(errs.Invalid, "panel must be a number up to %d, or a title that only one panel has", len(d.Panels))
+	}
+	return titled[0], nil
 }
 
 // The kinds of panels.
@@ -36,6 +57,11 @@ const (
 	KindMap      = "map"
 	KindText     = "text"
 	KindCommands = "commands"
+
+	KindConsumption = "consumption"
+	KindSwitch      = "switch"
+	KindSlider      = "slider"
+	KindButton      = "button"
 )
 
 // A kindInfo is what all panels of a kind have in common.
@@ -55,11 +81,16 @@ var kinds = map[string]kindInfo{
 	KindMap:      {width: 6, height: 4},
 	KindText:     {width: 3, height: 2},
 	KindCommands: {width: 6, height: 4},
+
+	KindConsumption: {width: 6, height: 5, maxLines: 24},
+	KindSwitch:      {width: 4, height: 2},
+	KindSlider:      {width: 4, height: 2},
+	KindButton:      {width: 4, height: 2},
 }
 
 // A Panel is one box of a dashboard.
 type Panel struct {
-	Kind       string        `json:"kind" doc:"series, value, gauge, bar, timeline, table, alarms, map, text or commands."`
+	Kind       string        `json:"kind" doc:"series, value, gauge, bar, timeline, table, alarms, map, text, commands, consumption, switch, slider or button."`
 	Title      string        `json:"title,omitempty" doc:"Default: what it shows."`
 	Width      int           `json:"width,omitempty" doc:"Columns, of 12."`
 	Height     int           `json:"height,omitempty" doc:"Rows, up to 12."`
@@ -70,6 +101,15 @@ type Panel struct {
 	Max        *float64      `json:"max,omitempty" nullable:"true" doc:"The upper end of the scale."`
 	Thresholds []Threshold   `json:"thresholds,omitempty"`
 	Text       string        `json:"text,omitempty" doc:"Of a text panel."`
+
+	Step      string        `json:"step,omitempty" doc:"Of a series or consumption: hour, day, week or month. Default: what suits the period."`
+	PerStep   string        `json:"per_step,omitempty" doc:"What a series shows of the readings in a step: min, max or sum. Default: their average."`
+	Sort      string        `json:"sort,omitempty" doc:"Orders bars, or a table by its first channel: descending or ascending. Default: by name."`
+	Range     string        `json:"range,omitempty" doc:"Of consumption: its own time range, in place of the dashboard's."`
+	Compare   bool          `json:"compare,omitempty" doc:"Consumption is also shown for the previous period."`
+	AllResets bool          `json:"all_resets,omitempty" doc:"In consumption, every fall of a counter is a reset to 0, and no reading is taken for faulty."`
+	Track     bool          `json:"track,omitempty" doc:"A map shows where its devices were during the period."`
+	Control   *PanelControl `json:"control,omitempty" doc:"What a switch, a slider or a button does."`
 }
 
 // Size returns the panel's columns and rows, which default to those of its kind.
@@ -80,8 +120,29 @@ func (p Panel) Size() (width, height int) {
 // NeedsChannel reports whether each source of the panel must name a channel.
 func (p Panel) NeedsChannel() bool { return kinds[p.Kind].maxLines > 0 }
 
-// MayCombine reports whether the panel can make one value of several devices.
-func (p Panel) MayCombine() bool { return p.NeedsChannel() && p.Kind != KindTimeline }
+// Combinations returns what the panel's sources can have in Combine.
+func (p Panel) Combinations() []string {
+	switch p.Kind {
+	case KindSeries, KindValue, KindGauge, KindBar:
+		return []string{Mean, Sum, Min, Max, Count, Top, Bottom}
+	case KindTable:
+		return []string{Top, Bottom}
+	case KindConsumption:
+		return []string{Sum, Top}
+	}
+	return nil
+}
+
+// IsControl reports whether the panel acts on devices.
+func (p Panel) IsControl() bool {
+	return p.Kind == KindSwitch || p.Kind == KindSlider || p.Kind == KindButton
+}
+
+// The orders of Panel.Sort.
+const (
+	Descending = "descending"
+	Ascending  = "ascending"
+)
 
 // A PanelSource is a channel of one device or of many. Without a device, a type, a group and a condition it
 // means every device or, in a dashboard for a type, the chosen one.
@@ -141,34 +202,4 @@ func (p Panel) Level(v float64) (level string) {
 		}
 	}
 	return level
-}
-
-// A Range is a period up to now that a dashboard offers.
-type Range struct {
-	Name   string
-	Length time.Duration
-}
-
-// DefaultRange is shown where a Definition names none.
-const DefaultRange = "24h"
-
-// Ranges are in order of length.
-var Ranges = []Range{
-	{"15m", 15 * time.Minute},
-	{"1h", time.Hour},
-	{"6h", 6 * time.Hour},
-	{"24h", 24 * time.Hour},
-	{"7d", 7 * 24 * time.Hour},
-	{"30d", 30 * 24 * time.Hour},
-	{"1y", 365 * 24 * time.Hour},
-}
-
-// RangeLength returns the length of the range with a name, or 0.
-func RangeLength(name string) time.Duration {
-	for _, r := range Ranges {
-		if r.Name == name {
-			return r.Length
-		}
-	}
-	return 0
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 const (
@@ -32,8 +31,8 @@ type fleetChannel struct {
 	target    string                   // the unit that its numbers are converted to; "": they are as they were stored
 	converted map[string]*fleetChannel // the same devices, by target
 	isLarge   bool                     // the source has more than MaxDevices
-	past      *combinedSeries          // once it is read
-	guessed   bool                     // some of past is estimated
+	now       int64
+	pasts     map[pastKey]*combinedSeries // those that have been read
 }
 
 // fleetChannelOf reads the latest values of a source, of which found has the first devices. Panels share the result.
@@ -47,6 +46,7 @@ func (l *loader) fleetChannelOf(ctx context.Context, source PanelSource, found [
 		return nil, err
 	}
 	f := &fleetChannel{fleet: fleet, channel: source.Channel, converted: map[string]*fleetChannel{}, isLarge: len(found) > MaxDevices}
+	f.now = l.s.Now().UnixMilli()
 	f.units, err = l.caller.reader.UnitsOf(ctx, source.Channel)
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (f *fleetChannel) inOneUnit(ctx context.Context, c *Content, units *unitCho
 	if known, ok := f.converted[target]; ok {
 		return known, nil
 	}
-	converted := &fleetChannel{fleet: f.fleet, channel: f.channel, units: f.units, target: target, isLarge: f.isLarge}
+	converted := &fleetChannel{fleet: f.fleet, channel: f.channel, units: f.units, target: target, isLarge: f.isLarge, now: f.now}
 	latest, err := converted.summarise(ctx)
 	if err != nil {
 		return nil, err
@@ -103,20 +103,29 @@ func (l *loader) fleetOf(ctx context.Context, source PanelSource, found []histor
 	return l.caller.reader.FleetOf(ctx, found)
 }
 
-// combinedLines returns one line for all devices of a source, or those of the devices that it ranks first.
-func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSource, units *unitChoice) ([]Line, error) {
+// fleetWithReadings returns the channel of a source's devices, and that of the first. If there is none, it notes that and returns nil.
+func (l *loader) fleetWithReadings(ctx context.Context, c *Content, source PanelSource) (f *fleetChannel, first history.Channel, err error) {
 	found, err := l.firstSources(ctx, c, source)
 	if err != nil || len(found) == 0 {
-		return nil, err
+		return nil, first, err
 	}
-	f, err := l.fleetChannelOf(ctx, source, found)
+	f, err = l.fleetChannelOf(ctx, source, found)
 	if err != nil {
-		return nil, err
+		return nil, first, err
 	}
 	first, ok := f.fleet.Channel(f.first)
 	if f.devices == 0 || !ok {
 		c.note("no readings of %s yet", reading.QuoteChannel(source.Channel))
-		return nil, nil
+		return nil, first, nil
+	}
+	return f, first, nil
+}
+
+// combinedLines returns one line for all devices of a source, or those of the devices that it ranks first.
+func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSource, units *unitChoice) ([]Line, error) {
+	f, first, err := l.fleetWithReadings(ctx, c, source)
+	if f == nil {
+		return nil, err
 	}
 	if source.Combine != Count {
 		f, err = f.inOneUnit(ctx, c, units)
@@ -141,76 +150,27 @@ func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSour
 			if f.target == "" {
 				l.latest[r.Name] = &r.Last // the value by which it was ranked
 			}
-			origin := r.Source
-			if l.caller.reader.Table.IsDevice(origin) {
-				origin = deviceName(origin).ID
-			}
+			origin := shortName(channel.Owner())
 			lines = append(lines, Line{Source: r.Source, Origin: origin, label: source.Label, ofMany: true, channel: channel})
 		}
 	}
 	return lines, nil
 }
 
-func (l *loader) fillCombinedPast(ctx context.Context, c *Content, line *Line) error {
-	f := line.combined
-	if f.past == nil {
-		if err := l.readPast(ctx, c, line); err != nil || f.past == nil {
-			return err
-		}
-	}
-	var missing int
-	line.Points, missing = f.past.result(line.combine, f.devices)
-	line.Step = f.past.step
-	line.MaxGap = maxGap(line.Points, line.Step)
-	if c.Kind == KindSeries && !line.OtherUnit && f.past.mayHideBreach(c.Panel, line.combine) {
-		c.notePast("%s may have passed a threshold between its points; zoom in to see", line.Label())
-	}
-	if missing > 0 && line.combine == Sum && c.Kind == KindSeries {
-		c.notePast("at times the sum lacks up to %d of %d devices, which were silent", missing, f.devices)
-	}
-	if f.guessed {
-		c.notePast("%s is estimated where its readings have expired", line.Label())
-	}
-	return nil
-}
-
-// readPast reads the period for all devices of a combined line, or notes why it reads none.
-func (l *loader) readPast(ctx context.Context, c *Content, line *Line) error {
-	f, p := line.combined, *l.period
+// readPast calls read within the limits of one Load. If those are too small, it notes that and returns false.
+func (l *loader) readPast(ctx context.Context, c *Content, f *fleetChannel, read func(context.Context) error) (bool, error) {
 	limited := ctx
 	if f.isLarge {
 		var cancel func()
 		limited, cancel = context.WithDeadline(ctx, l.plotUntil)
 		defer cancel()
 	} else if !l.mayQuery(c, f.devices) {
-		return nil
+		return false, nil
 	}
-	step := p.Step().Milliseconds()
-	if f.devices >= hourlyFrom && p.To.Sub(p.From) >= 24*time.Hour {
-		step = max(step, time.Hour.Milliseconds())
-	}
-	grid := tsdb.Grid{Step: step, Latest: line.lastOfSteps, Traced: line.lastOfSteps}
-	r := tsdb.Range{Channel: line.channel.Channel, From: p.From.UnixMilli(), To: p.To.UnixMilli(), Grid: grid, Limit: history.MaxPoints}
-	past := newCombinedSeries(p, step)
-	var aligned []tsdb.Point
-	err := f.fleet.Scan(limited, r, func(name tsdb.Name, points []tsdb.Point) error {
-		conversion := f.conversion(f.units.Of(name.Source))
-		aligned = append(aligned[:0], points...)
-		for i := range aligned {
-			convert(&aligned[i], conversion)
-			aligned[i].Time -= aligned[i].Time % step
-			f.guessed = f.guessed || aligned[i].Estimated
-		}
-		past.add(aligned)
-		return nil
-	})
+	err := read(limited)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		c.notePast("plotting %d devices takes more than %v; choose a shorter range or fewer panels", f.devices, plotTime)
-		return nil
+		c.notePast("plotting %s takes more than %v; choose a shorter range or fewer panels", counted(f.devices, "device"), plotTime)
+		return false, nil
 	}
-	if err != nil {
-		return err
-	}
-	f.past = past
-	return nil
+	return err == nil, err
 }

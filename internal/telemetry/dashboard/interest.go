@@ -18,7 +18,7 @@ type interest struct {
 }
 
 // readingKinds are the panels that show nothing but readings.
-var readingKinds = []string{KindSeries, KindValue, KindGauge, KindBar, KindTimeline}
+var readingKinds = []string{KindSeries, KindValue, KindGauge, KindBar, KindTimeline, KindConsumption}
 
 func (in *interest) hasChannel(name string) bool { return in.anyChannel || in.channels[name] }
 

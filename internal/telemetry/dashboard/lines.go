@@ -1,6 +1,8 @@
 package dashboard
 
 import (
+	"time"
+
 	"github.com/keepmq/keepmq/internal/base/unit"
 
 	"cmp"
@@ -30,18 +32,22 @@ type Line struct {
 	Source string // TYPE:ID or a topic; "" if it combines devices
 	Origin string // the device's ID, or what was combined, as in "Average of 12"
 
-	Points []tsdb.Point // averages of the period's steps
-	Step   int64        // the milliseconds that a point covers
-	MaxGap int64        // points that are more milliseconds apart have no readings between them
-	States []State      // of a timeline
-	Peaks  bool         // some Points have the extreme of their step as their mean; see showBreaches
+	Points  []tsdb.Point // at the starts of their steps
+	Steps   Steps
+	Stepped bool    // each point's value holds until the next
+	MaxGap  int64   // points that are more milliseconds apart have no readings between them
+	States  []State // of a timeline
+	Peaks   bool    // some Points have the extreme of their step as their mean; see showBreaches
 
-	label       string // of the panel's source
-	ofMany      bool   // the source stands for all devices of a kind, however few they are
-	combine     string
-	channel     history.Channel // or the first of those that it combines
-	combined    *fleetChannel
-	lastOfSteps bool // see loader.points
+	label      string // of the panel's source
+	ofMany     bool   // the source stands for all devices of a kind, however few they are
+	combine    string
+	channel    history.Channel // or the first of those that it combines
+	combined   *fleetChannel
+	perStep    string        // what a point has of its step's readings: Mean, Min, Max, Sum or lastNumber
+	resolution time.Duration // of the shorter steps that its points are made from, if they are
+	guessed    bool          // that it is sent only on change
+	stretches  []stretch     // of a timeline that is downloaded
 }
 
 // Label returns what the line measures, whatever its device.
@@ -50,19 +56,26 @@ func (l Line) Label() string { return cmp.Or(l.label, l.Display.Label) }
 func (l *loader) fillLines(ctx context.Context, c *Content) error {
 	units := newUnitChoice(c.Panel)
 	limit, found := kinds[c.Kind].maxLines, 0
+	if l.download {
+		limit = MaxDevices
+	}
 	for _, source := range c.Sources {
 		lines, err := l.linesOf(ctx, c, source, units)
 		if err != nil {
 			return err
 		}
 		found += len(lines)
-		lines = lines[:min(len(lines), limit-len(c.Lines))]
+		if c.Sort == "" {
+			lines = lines[:min(len(lines), limit-len(c.Lines))]
+		}
 		if err := l.fillValues(ctx, c, lines, units); err != nil {
 			return err
 		}
 		c.Lines = append(c.Lines, lines...)
 	}
+	sortByValue(c.Lines, c.Sort, func(line Line) Value { return line.Value })
 	if found > limit {
+		c.Lines = c.Lines[:limit]
 		c.note("this shows %d of %d channels; choose fewer devices, or a table", limit, found)
 	}
 	tellTypesApart(c.Lines, func(line *Line) (*string, string) { return &line.Origin, line.Source })
@@ -115,6 +128,10 @@ func (c *Content) noteUndrawable() {
 
 // linesOf returns a line for each device of a source that has the channel, or one for all of them.
 func (l *loader) linesOf(ctx context.Context, c *Content, source PanelSource, units *unitChoice) ([]Line, error) {
+	source, err := l.rankedIfLarge(ctx, c, source)
+	if err != nil {
+		return nil, err
+	}
 	if source.Combine != "" {
 		return l.combinedLines(ctx, c, source, units)
 	}
@@ -140,7 +157,6 @@ func (l *loader) linesOf(ctx context.Context, c *Content, source PanelSource, un
 }
 
 func (l *loader) fillLast(ctx context.Context, line *Line, display history.Display, units *unitChoice) error {
-	line.lastOfSteps = display.Kind() == reading.KindCounter || display.Kind() == reading.KindState
 	f := line.combined
 	if f == nil {
 		last, err := l.last(ctx, line.channel)
@@ -160,57 +176,6 @@ func (l *loader) fillLast(ctx context.Context, line *Line, display history.Displ
 	}
 	line.Value = units.value(line.channel.Channel, display, last)
 	return nil
-}
-
-func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) (err error) {
-	switch {
-	case l.period == nil || c.Kind == KindGauge || c.Kind == KindBar:
-		return nil
-	case line.combined != nil:
-		return l.fillCombinedPast(ctx, c, line)
-	case !l.mayQuery(c, 1):
-		return nil
-	case c.Kind == KindTimeline:
-		return l.fillStates(ctx, c, line)
-	}
-	line.Points, err = l.points(ctx, c, line, line.channel)
-	if err != nil {
-		return err
-	}
-	for i := range line.Points {
-		convert(&line.Points[i], line.conversion)
-	}
-	line.Step = l.period.Step().Milliseconds()
-	line.MaxGap = maxGap(line.Points, line.Step)
-	return l.showBreaches(ctx, c, line)
-}
-
-// points returns a channel's average in each step. That of a state, or of a counter at its reset,
-// is a value that the device never had, so those have their last number instead.
-func (l *loader) points(ctx context.Context, c *Content, line *Line, channel history.Channel) ([]tsdb.Point, error) {
-	p := l.period
-	if !line.lastOfSteps {
-		return channel.Query(ctx, p.From, p.To, p.Step(), "")
-	}
-	points, err := channel.LastOfSteps(ctx, p.From, p.To, p.Step())
-	if slices.ContainsFunc(points, func(p tsdb.Point) bool { return p.Estimated }) {
-		c.notePast("%s is estimated where its readings have expired", line.Label())
-	}
-	return points, err
-}
-
-// maxGap returns the longest time between two points that is no outage: four times what
-// nine in ten intervals stay within, so that slow and irregular senders keep their line.
-func maxGap(points []tsdb.Point, step int64) int64 {
-	intervals := append(make([]int64, 0, 128), step)
-	if len(points) > 1 {
-		intervals = intervals[:0]
-	}
-	for i := 1; i < len(points); i++ {
-		intervals = append(intervals, points[i].Time-points[i-1].Time)
-	}
-	slices.Sort(intervals)
-	return 4 * intervals[(len(intervals)-1)*9/10]
 }
 
 // nameLines names each line by what differs between them: the channel, the device or both.

@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
@@ -65,6 +66,7 @@ func (s *Service) linkView(ctx context.Context, org auth.OrgID, l Link, address,
 	}
 	v.Fixed, v.OrgName, v.Editable = l.Device != "", l.orgName, false
 	v.Link = l
+	v.Definition.Panels = slices.DeleteFunc(slices.Clone(v.Definition.Panels), Panel.IsControl)
 	return v, nil
 }
 

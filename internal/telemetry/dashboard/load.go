@@ -15,30 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-const (
-	maxSteps   = 600  // across a plot
-	maxQueries = 2000 // for past readings, in one Load
-	maxPeriod  = 20 * 366 * 24 * time.Hour
-)
-
-// steps are the round lengths that a plot averages over. From an hour up they are read from stored aggregates.
-var steps = []time.Duration{
-	10 * time.Millisecond, 100 * time.Millisecond, time.Second, 2 * time.Second, 10 * time.Second,
-	time.Minute, 5 * time.Minute, time.Hour, 6 * time.Hour, 24 * time.Hour,
-}
-
-// A Period is the time that all panels of a dashboard show.
-type Period struct{ From, To time.Time }
-
-// Step returns the time that one point of a plot covers.
-func (p Period) Step() time.Duration {
-	for _, step := range steps {
-		if p.To.Sub(p.From)/step <= maxSteps {
-			return step
-		}
-	}
-	return steps[len(steps)-1]
-}
+// maxQueries bounds the queries for past readings in one Load.
+const maxQueries = 2000
 
 // Content is what a panel shows. Which fields are set depends on its kind.
 type Content struct {
@@ -49,6 +27,8 @@ type Content struct {
 	Columns   []string // of Rows
 	Rows      []Row
 	Alarms    []alarm.Detail
+
+	Consumption *Consumption // nil after Latest
 }
 
 func (c *Content) note(format string, args ...any) {
@@ -73,12 +53,13 @@ type loader struct {
 	fleets    map[PanelSource]*fleetChannel
 	plotUntil time.Time // see plotTime
 	queries   int
+	download  bool // there is room for MaxDevices lines, and timelines keep their exact times
 }
 
 // Load reads every panel for a period.
 func (v *View) Load(ctx context.Context, p Period) ([]Content, error) {
-	if !p.From.Before(p.To) || p.To.Sub(p.From) > maxPeriod {
-		return nil, errs.E(errs.Invalid, "the time range must start before it ends, and be at most 20 years long")
+	if err := p.check(); err != nil {
+		return nil, err
 	}
 	return v.load(ctx, &p)
 }
@@ -102,9 +83,17 @@ func (s *Service) Warnings(ctx context.Context, a iam.Actor, org auth.OrgID, def
 	return warnings, err
 }
 
-func (v *View) load(ctx context.Context, p *Period) ([]Content, error) {
+func (v *View) newLoader(p *Period) *loader {
 	l := &loader{View: v, period: p, latest: map[tsdb.Name]*tsdb.Point{}, fleets: map[PanelSource]*fleetChannel{}}
 	l.plotUntil = time.Now().Add(plotTime)
+	return l
+}
+
+// until returns the end of the period or, if that is still to come, the present time.
+func (l *loader) until() int64 { return min(l.period.To.UnixMilli(), l.s.Now().UnixMilli()) }
+
+func (v *View) load(ctx context.Context, p *Period) ([]Content, error) {
+	l := v.newLoader(p)
 	all := make([]Content, len(v.Definition.Panels))
 	for i, panel := range v.Definition.Panels {
 		all[i].Panel = panel
@@ -126,6 +115,10 @@ func (l *loader) fill(ctx context.Context, c *Content) error {
 		return l.fillAlarms(ctx, c)
 	case KindCommands:
 		return l.fillCommands(ctx, c)
+	case KindSwitch, KindSlider, KindButton:
+		return l.fillControls(ctx, c)
+	case KindConsumption:
+		return l.fillConsumption(ctx, c)
 	case KindTable, KindMap:
 		return l.fillRows(ctx, c)
 	}
@@ -179,10 +172,20 @@ func (l *loader) last(ctx context.Context, c history.Channel) (*tsdb.Point, erro
 		return p, nil
 	}
 	p, err := c.Last(ctx)
-	if err == nil {
-		l.latest[c.Name] = p
+	if err != nil {
+		return nil, err
 	}
-	return p, err
+	if p == nil { // it has expired, as a setpoint does that nobody changes
+		kept, err := c.Aggregate(ctx, never, never, tsdb.Grid{Step: 1, Before: 1})
+		if err != nil {
+			return nil, err
+		}
+		if len(kept) > 0 {
+			p = &kept[0]
+		}
+	}
+	l.latest[c.Name] = p
+	return p, nil
 }
 
 // mayQuery counts queries for past readings, and notes when there were too many.

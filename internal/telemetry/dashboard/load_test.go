@@ -22,11 +22,12 @@ func lineNames(c Content) (names []string) {
 	return names
 }
 
+// means returns the values of a line, without repeats.
 func means(line Line) (all []float64) {
 	for _, p := range line.Points {
 		all = append(all, p.Mean())
 	}
-	return all
+	return slices.Compact(all)
 }
 
 func TestLabelsUnitsAndNames(t *testing.T) {
@@ -218,6 +219,21 @@ func TestLargeFleetInBulk(t *testing.T) {
 	sum := w.show(panelOf(KindSeries, PanelSource{Type: "fridge", Channel: "celsius", Combine: Sum}))
 	w.equal([]any{sum.Lines[0].Origin, means(sum.Lines[0]), sum.Notes, sum.PastNotes}, "[Sum of 510 [510 129795] [] []]")
 
+	sorted := w.show(Panel{Kind: KindTable, Sort: Descending, Sources: []PanelSource{allFridges}})
+	w.equal([]any{rowNames(sorted)[:2], sorted.Notes}, "[[many-509 many-508] [these are the top 100 of more than 500 devices]]")
+	for i, id := range ids { // every ten minutes, and the first five have stopped
+		values := make([]any, 90)
+		for n := range 9 {
+			if i >= 5 || n < 3 {
+				values[10*n] = 100 + n
+			}
+		}
+		w.record(id, "kwh", i%10, values...)
+	}
+	w.equal(latestTexts(w.show(panelOf(KindValue, PanelSource{Channel: "kwh", Combine: Min}))), "[Lowest of 505, 5 silent=108 kWh]")
+	used := w.show(panelOf(KindConsumption, PanelSource{Channel: "kwh"})).Consumption
+	w.equal([]any{used.Sum.Total, used.Stacks[10].Name}, "[4050 500 others]")
+
 	w.group("most", ids[:505]...)
 	w.check(w.Devices.DeleteDevice(t.Context(), w.owner, w.org, "fridge", "many-509"))
 	id := w.share(everybody, panelOf(KindBar,
@@ -266,6 +282,6 @@ func TestCounterIsNotAveraged(t *testing.T) {
 	w.check(w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "fridge", counter))
 	panel := panelOf(KindSeries, PanelSource{Type: "fridge", Channel: "kwh"})
 	v := must(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{panel}}, ""))
-	got := means(must(v.Load(t.Context(), Period{w.minute(-50_000), w.minute(500)}))[0].Lines[0])
+	got := means(must(v.Load(t.Context(), Period{From: w.minute(-50_000), To: w.minute(500)}))[0].Lines[0])
 	w.equal(got[len(got)-1], "1")
 }

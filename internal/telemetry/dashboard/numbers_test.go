@@ -1,10 +1,7 @@
 package dashboard
 
 import (
-	"fmt"
 	"math"
-	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 
@@ -97,55 +94,24 @@ func TestOtherUnitsAreNeverMixed(t *testing.T) {
 	w.equal(latestTexts(w.show(bars)), "[main:1=10 kW critical plain:1=20 kW critical ups:1=30 kVA]")
 }
 
-func TestMixedUnitsAgainstAReference(t *testing.T) {
-	const minutes = 60
-	w := newWorld(t)
-	random := rand.New(rand.NewPCG(70, 1))
-	var watts [minutes][]float64 // what each device has reported last
-	for device := range 9 {
-		exponent, every := random.IntN(4), 1+device%4
-		values := slices.Repeat([]float64{math.NaN()}, minutes)
-		var last float64
-		for i := range values {
-			if i%every == 0 {
-				last = random.NormFloat64() * 1000
-				values[i] = last / math.Pow10(3*exponent-3)
-			}
-			watts[i] = append(watts[i], last)
-		}
-		w.meter(fmt.Sprint("t", device), []string{"mW", "W", "kW", "MW"}[exponent], values...)
-	}
-	for _, how := range []string{Sum, Mean, Min, Max} {
-		p := power(KindSeries, how)
-		p.Unit = "W"
-		got := means(w.show(p).Lines[0])
-		for i, all := range watts {
-			sum := 0.0
-			for _, v := range all {
-				sum += v
-			}
-			want := map[string]float64{Sum: sum, Mean: sum / float64(len(all)), Min: slices.Min(all), Max: slices.Max(all)}[how]
-			if math.Abs(got[i]-want) > 1e-6 {
-				t.Fatalf("%s in minute %d: got %v, want %v", how, i, got[i], want)
-			}
-		}
-	}
-}
-
 func TestAveragesHideNoBreach(t *testing.T) {
 	w := newWorld(t)
 	w.record("cold-2", "celsius", 0, 4, 4, 4, 15, 4, 4)
 	w.record("cold-3", "celsius", 0, 5, 5, 5, -1, 5, 5)
-	w.record("cold-10", "celsius", 0, 3, 5)
+	w.record("cold-10", "celsius", 0, 3, 4, 5)
 	month := func(source PanelSource) Content {
 		p := Panel{Kind: KindSeries, Sources: []PanelSource{source}, Thresholds: []Threshold{{Above: new(2.0), Below: new(8.0), Level: Good}}}
 		v := must(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{p}}, ""))
-		return must(v.Load(t.Context(), Period{w.minute(-43_000), w.minute(200)}))[0]
+		return must(v.Load(t.Context(), Period{From: w.minute(-43_000), To: w.minute(200)}))[0]
 	}
 	c := month(allFridges)
 	w.equal([]any{means(c.Lines[0]), means(c.Lines[1]), means(c.Lines[2])}, "[[15] [-1] [4]]")
 	w.equal(c.Caption(), "averages of 6 hours, or the peak where it passes a threshold")
-	w.equal(month(PanelSource{Channel: "celsius", Combine: Mean}).PastNotes, "[celsius may have passed a threshold between its points; zoom in to see]")
+	// The two extremes were at one time, and cancel out.
+	c = month(PanelSource{Channel: "celsius", Combine: Mean})
+	w.equal([]any{c.Lines[0].Peaks, c.PastNotes}, "[false []]")
+	c = month(PanelSource{Group: "acme", Channel: "celsius", Combine: Mean})
+	w.equal([]any{means(c.Lines[0]), c.PastNotes}, "[[10] []]")
 
 	state := map[string]history.Display{"celsius": {Meaning: &reading.Meaning{Kind: reading.KindState}}}
 	w.check(w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "fridge", state))

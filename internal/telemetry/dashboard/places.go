@@ -43,7 +43,7 @@ func (l *loader) fillPlaces(ctx context.Context, c *Content) error {
 	if len(c.Rows) < devices {
 		c.note("%d of %d devices have no valid position; send the channels latitude and longitude, or set a location", devices-len(c.Rows), devices)
 	}
-	return nil
+	return l.fillTracks(ctx, c)
 }
 
 // placeAt returns nil for what is no position. Receivers without a fix report 0, 0, or numbers out of range.

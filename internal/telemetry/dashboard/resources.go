@@ -14,6 +14,7 @@ var Resources = []resource.Resource{{
 	Name:       "dashboard",
 	Subject:    "dashboards",
 	Routes:     "org/dashboards",
+	Views:      "org/dashboards/*/data",
 	Actions:    "dashboard.create dashboard.delete dashboard.update",
 	Tables:     resource.Tables{Org: "dashboard dashboard_group"},
 	PersonRows: []resource.PersonRows{{Table: "dashboard", Where: `person = $1`, Export: "org name content created_at"}},

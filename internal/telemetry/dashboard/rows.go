@@ -32,7 +32,9 @@ type Row struct {
 	PlacedAt time.Time      // when the device reported Place; zero for its stored location
 	NoFix    bool           // its latest position is not valid
 
-	Commands []string // that a commands panel offers
+	Commands []string      // that a commands panel offers
+	Control  *ControlState // in a switch, a slider or a button
+	Track    [][]Fix       // on a map; the device was not seen between its parts
 
 	source history.Source
 }
@@ -41,6 +43,13 @@ type Row struct {
 func (r *Row) IsDevice() bool {
 	_, ok := r.source.Device()
 	return ok
+}
+
+func firstValue(r Row) Value {
+	if len(r.Values) == 0 {
+		return Value{}
+	}
+	return r.Values[0]
 }
 
 // orAll returns the panel's sources or, without any, one for all devices.
@@ -110,7 +119,7 @@ func (l *loader) fillRows(ctx context.Context, c *Content) error {
 	var columns []PanelSource
 	listed := map[string]bool{}
 	for _, source := range c.orAll() {
-		found, err := l.sources(ctx, c, source)
+		found, err := l.rowSources(ctx, c, source)
 		if err != nil {
 			return err
 		}
@@ -124,6 +133,10 @@ func (l *loader) fillRows(ctx context.Context, c *Content) error {
 			columns = append(columns, source)
 		}
 	}
+	if c.IsControl() && len(c.Rows) > maxControls {
+		c.Rows = c.Rows[:maxControls]
+		c.note("this has only the first %d devices; choose fewer", maxControls)
+	}
 	tellTypesApart(c.Rows, func(row *Row) (*string, string) { return &row.Name, row.Source })
 	for i, column := range columns {
 		panel := c.Panel
@@ -134,6 +147,7 @@ func (l *loader) fillRows(ctx context.Context, c *Content) error {
 			return err
 		}
 	}
+	sortByValue(c.Rows, c.Sort, firstValue)
 	if err := l.fillDevices(ctx, c); err != nil {
 		return err
 	}

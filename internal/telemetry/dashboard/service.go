@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/device/command"
+	"github.com/keepmq/keepmq/internal/device/desired"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam/access"
@@ -29,6 +30,7 @@ type Config struct {
 	Inventory *inventory.Service
 	Manage    *mgmt.Service
 	Commands  *command.Service
+	Desired   *desired.Service
 	URL       func() string // of the console, without a final slash
 	Now       func() time.Time
 }

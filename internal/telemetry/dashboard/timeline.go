@@ -51,6 +51,8 @@ type timeline struct {
 	panel    Panel
 	line     *Line
 	from, to int64 // Unix milliseconds
+	silence  int64 // see statedSilence
+	exact    bool  // it fills the line's stretches too
 
 	previous  *tsdb.Point
 	state     int     // the index of the previous reading's
@@ -61,6 +63,7 @@ type timeline struct {
 
 func (l *loader) fillStates(ctx context.Context, c *Content, line *Line) error {
 	t := &timeline{panel: c.Panel, line: line, from: l.period.From.UnixMilli(), to: l.period.To.UnixMilli()}
+	t.silence, t.exact = statedSilence(line.Display.Meaning), l.download
 	if line.OtherUnit {
 		t.panel.Thresholds = nil
 	}
@@ -84,7 +87,10 @@ func (l *loader) fillStates(ctx context.Context, c *Content, line *Line) error {
 			return ctx.Err()
 		})
 	})
-	t.closeAt(min(t.to, l.s.Now().UnixMilli()))
+	t.closeAt(l.until())
+	if len(line.stretches) == maxStretches {
+		c.notePast("this has only the first %d states of a device; choose a shorter period", maxStretches)
+	}
 	if t.foldNumbers() {
 		c.notePast("%s has too many different numbers to tell apart; add thresholds, or use a time series", line.Label())
 	}
@@ -136,7 +142,9 @@ func (t *timeline) closeAt(end int64) {
 	if t.previous == nil {
 		return
 	}
-	if periodic := t.repeats >= 3 && t.repeats > t.changes; periodic {
+	if t.silence > 0 {
+		end = min(end, t.previous.Time+t.silence)
+	} else if periodic := t.repeats >= 3 && t.repeats > t.changes; periodic {
 		usual := slices.Max(t.intervals)
 		if end-t.previous.Time > max(5*usual, minOutage.Milliseconds()) {
 			end = t.previous.Time + usual
@@ -144,6 +152,9 @@ func (t *timeline) closeAt(end int64) {
 	}
 	if end <= t.from && t.previous.Time < t.from {
 		return
+	}
+	if t.exact {
+		t.line.addStretch(stretch{max(t.previous.Time, t.from), end, t.line.States[t.state].Name})
 	}
 	span := Span{From: min(t.slot(t.previous.Time), Slots-1), To: t.slot(end)}
 	span.To = max(span.To, span.From+1)

@@ -24,8 +24,7 @@ func (t *timeline) addExpired(v tsdb.View, c *Content) error {
 		return err
 	}
 	// The first state is the last number before the period.
-	lookBack := slices.Max(lookBacks).Milliseconds()
-	before, err := v.Aggregate(t.from-lookBack, t.from, tsdb.Grid{Step: lookBack, Origin: t.from, Latest: true, Traced: true}, 1)
+	before, err := v.Aggregate(t.from, t.from, tsdb.Grid{Step: 1, Before: 1}, 1)
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ func (u *unitChoice) target(channel, own string) string {
 	if _, ok := unit.Between(own, u.panel.Unit); ok || own == "" {
 		return u.panel.Unit
 	}
-	if u.panel.Kind == KindBar || len(u.panel.Thresholds) > 0 || u.panel.Min != nil || u.panel.Max != nil {
+	if u.panel.Kind == KindBar || u.panel.Kind == KindConsumption || len(u.panel.Thresholds) > 0 || u.panel.Min != nil || u.panel.Max != nil {
 		channel = ""
 	}
 	for _, earlier := range u.shown[channel] {

@@ -10,6 +10,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
+	"github.com/keepmq/keepmq/internal/device/command"
+	"github.com/keepmq/keepmq/internal/device/desired"
+	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
@@ -62,7 +65,12 @@ func newWorld(t *testing.T) *world {
 	h := history.New(history.Config{DB: db, Access: r.Access, Devices: r.Devices, Engine: e, Store: readings, Alerts: alerts, Log: log})
 	alarms := alarm.New(alarm.Config{DB: db, Access: r.Access, Devices: r.Devices, Orgs: r.Orgs, History: h, Engine: e, Alerts: alerts, Log: log})
 	present := presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log})
+	down := downlink.New(downlink.Config{Recipients: downlink.Recipients(db), Log: log})
 	w.Service = New(Config{
+		Commands: command.New(command.Config{DB: db, Ring: ring, Access: r.Access, Devices: r.Devices, Downlink: down, Log: log}),
+		Desired: desired.New(desired.Config{
+			DB: db, Ring: ring, Access: r.Access, Messaging: r.Messaging, Devices: r.Devices, Downlink: down, Engine: e, Log: log,
+		}),
 		DB: db, Access: r.Access, Devices: r.Devices, History: h, Alarms: alarms,
 		Inventory: inventory.New(inventory.Config{DB: db, Devices: r.Devices, Presence: present, Refusals: r.RefusalLog, Alarms: alarms.Standing, Log: log}),
 		Manage:    mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Engine: e, Log: log}),
@@ -144,7 +152,7 @@ func (w *world) minute(n int) time.Time { return w.start.Add(time.Duration(n) * 
 // show returns what one panel shows to the owner, for the 500 minutes after the start.
 func (w *world) show(p Panel) Content {
 	v := must(w.Preview(w.t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{p}}, ""))
-	return must(v.Load(w.t.Context(), Period{w.start, w.minute(500)}))[0]
+	return must(v.Load(w.t.Context(), Period{From: w.start, To: w.minute(500)}))[0]
 }
 
 // share stores a dashboard of the owner's.

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -18,13 +19,13 @@ type ChannelUnits struct {
 	r        *Reader
 	channel  string
 	inName   string
-	ofType   map[string]string // has the types that have been looked up
-	ofSource map[string]string // from events; nil if those of the organisation name no units
+	ofType   map[string]Display // has the types that have been looked up
+	ofSource map[string]string  // from events; nil if those of the organisation name no units
 }
 
 // UnitsOf returns the units of a channel, without any device yet.
 func (r *Reader) UnitsOf(ctx context.Context, channel string) (*ChannelUnits, error) {
-	u := &ChannelUnits{r: r, channel: channel, inName: unitInName(channel), ofType: map[string]string{}}
+	u := &ChannelUnits{r: r, channel: channel, inName: unitInName(channel), ofType: map[string]Display{}}
 	const q = `SELECT EXISTS (SELECT 1 FROM channel_unit WHERE org = $1)`
 	named, err := store.Value[bool](store.ForOrg(ctx, string(r.org)), r.s.DB, q, r.org)
 	if named {
@@ -35,10 +36,15 @@ func (r *Reader) UnitsOf(ctx context.Context, channel string) (*ChannelUnits, er
 
 // Of returns the unit of a source that Add has been given.
 func (u *ChannelUnits) Of(source string) string {
-	if unit := u.ofType[u.typeOf(source)]; unit != "" {
+	if unit := u.ofType[u.typeOf(source)].Unit; unit != "" {
 		return unit
 	}
 	return cmp.Or(u.ofSource[source], u.inName)
+}
+
+// MeaningOf returns what the type of such a source states about the channel, or nil.
+func (u *ChannelUnits) MeaningOf(source string) *reading.Meaning {
+	return u.ofType[u.typeOf(source)].Meaning
 }
 
 // typeOf returns "" for a topic.
@@ -81,8 +87,8 @@ func (u *ChannelUnits) Add(ctx context.Context, some []tsdb.Latest) error {
 
 // statedBy returns the unit that a type sets.
 func (u *ChannelUnits) statedBy(ctx context.Context, typ string) (string, error) {
-	if unit, known := u.ofType[typ]; known {
-		return unit, nil
+	if d, known := u.ofType[typ]; known {
+		return d.Unit, nil
 	}
 	displays, err := store.Read(ctx, u.r.s.DB, func(tx *store.Tx) (map[string]Display, error) {
 		return readDisplays(ctx, tx, u.r.org, typ)
@@ -90,6 +96,6 @@ func (u *ChannelUnits) statedBy(ctx context.Context, typ string) (string, error)
 	if err != nil {
 		return "", err
 	}
-	u.ofType[typ] = displayOf(displays, u.channel).Unit
-	return u.ofType[typ], nil
+	u.ofType[typ] = displayOf(displays, u.channel)
+	return u.ofType[typ].Unit, nil
 }

@@ -36,13 +36,19 @@ func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Durati
 	return all, err
 }
 
-// LastOfSteps returns the last number of each step, at the start of the step.
-func (c Channel) LastOfSteps(ctx context.Context, from, to time.Time, step time.Duration) (all []tsdb.Point, err error) {
-	grid := tsdb.Grid{Step: step.Milliseconds(), Latest: true, Traced: true}
+// Aggregate is tsdb.View.Aggregate, for a caller whose grid and period make at most MaxPoints.
+func (c Channel) Aggregate(ctx context.Context, from, to int64, grid tsdb.Grid) (all []tsdb.Point, err error) {
 	err = c.Read(ctx, func(v tsdb.View) (err error) {
-		all, err = v.Aggregate(from.UnixMilli(), to.UnixMilli(), grid, MaxPoints)
+		all, err = v.Aggregate(from, to, grid, MaxPoints)
 		return err
 	})
+	return all, err
+}
+
+// LastOfSteps returns the last number of each step, at the start of the step.
+func (c Channel) LastOfSteps(ctx context.Context, from, to time.Time, step time.Duration) ([]tsdb.Point, error) {
+	grid := tsdb.Grid{Step: step.Milliseconds(), Latest: true, Traced: true}
+	all, err := c.Aggregate(ctx, from.UnixMilli(), to.UnixMilli(), grid)
 	for i := range all {
 		all[i].Time -= all[i].Time % grid.Step
 	}

@@ -34,6 +34,9 @@ type Source struct {
 	r       *Reader
 }
 
+// Owner returns the source that has the channel. It does not tell whether that was deleted.
+func (c Channel) Owner() Source { return Source{Name: c.Source, r: c.r} }
+
 // Device returns the source's name as a device, unless it is a topic.
 func (s Source) Device() (name records.DeviceName, ok bool) {
 	name.Type, name.ID, _ = strings.Cut(s.Name, ":")

@@ -4,7 +4,9 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -30,13 +32,17 @@ const (
 	DecimalComma = "comma"
 )
 
+// OnChange states that a value is sent only when it changes, and so holds until the next one.
+const OnChange = "on-change"
+
 // WholePayload takes the place of a channel's name for a payload that is itself a list.
 const WholePayload = "."
 
 // Limits of a Meaning.
 const (
-	maxMissing = 16
-	maxScale   = 1e18
+	maxMissing  = 16
+	maxScale    = 1e18
+	maxInterval = 366 * 24 * time.Hour
 )
 
 // A Meaning is what a device type states about a channel, so that nothing has to be guessed.
@@ -51,12 +57,14 @@ type Meaning struct {
 	// SentUnit is the only unit that may follow a number in a text.
 	SentUnit    string `json:"sent_unit,omitempty"`
 	DecimalMark string `json:"decimal_mark,omitempty"`
+	// Reports is OnChange, or the longest usual time between two readings, as in 15m or 1d.
+	Reports string `json:"reports,omitempty"`
 	// List is set if the field is not one channel, but a list of readings.
 	List List `json:"list,omitzero"`
 }
 
 // IsZero reports whether m states nothing.
-func (m Meaning) IsZero() bool { return !m.describesValues() && m.List == List{} }
+func (m Meaning) IsZero() bool { return !m.describesValues() && m.Reports == "" && m.List == List{} }
 
 func (m Meaning) describesValues() bool { return m.Kind != "" || m.IsNumeric() || len(m.Missing) > 0 }
 
@@ -66,6 +74,19 @@ func (m Meaning) Scales() bool { return m.Scale != 0 && m.Scale != 1 || m.Offset
 // IsNumeric reports whether the channel has only numbers.
 func (m Meaning) IsNumeric() bool {
 	return m.Kind == KindNumber || m.Kind == KindCounter || m.Scales() || m.SentUnit != "" || m.DecimalMark != ""
+}
+
+// Interval returns the time that Reports states, or 0.
+func (m Meaning) Interval() time.Duration {
+	interval, _ := time.ParseDuration(m.Reports) // 0 for anything else
+	if number, inDays := strings.CutSuffix(m.Reports, "d"); inDays {
+		days, _ := strconv.ParseUint(number, 10, 16) // likewise
+		interval = time.Duration(days) * 24 * time.Hour
+	}
+	if interval < time.Second || interval > maxInterval || len(m.Reports) > MaxUnit {
+		return 0
+	}
+	return interval
 }
 
 // Check reports the first field that is wrong.
@@ -86,6 +107,8 @@ func (m Meaning) Check() error {
 		return errs.E(errs.Invalid, "the sent unit must be one line of at most %d bytes", MaxUnit)
 	case m.DecimalMark != "" && m.DecimalMark != DecimalPoint && m.DecimalMark != DecimalComma:
 		return errs.E(errs.Invalid, "the decimal mark must be point or comma")
+	case m.Reports != "" && m.Reports != OnChange && m.Interval() == 0:
+		return errs.E(errs.Invalid, "reports must be on-change, or the time between two readings, from 1s to 366d, such as 15m")
 	case len(m.Missing) > maxMissing:
 		return errs.E(errs.Invalid, "missing: give at most %d values", maxMissing)
 	}

@@ -1,6 +1,6 @@
 // Previews a panel while it is edited. The server draws it, and offers the channels of the chosen devices.
 import { draw } from "./board.js";
-import { goTo } from "./board-period.js";
+import { goTo, withZone } from "./board-period.js";
 import { merge, request } from "./merge.js";
 
 const form = document.getElementById("panel-form");
@@ -10,11 +10,11 @@ let pause;
 async function preview() {
   const mine = ++edits;
   form.ariaBusy = "true";
-  const { status, page } = await request(form.getAttribute("action"), new URLSearchParams(new FormData(form)));
+  const { status, page } = await request(withZone(form.getAttribute("action")), new URLSearchParams(new FormData(form)));
   if (mine !== edits) return; // the form has changed again
   form.ariaBusy = null;
   if (status !== 200) return; // saving will say what is wrong
-  for (const selector of ["#panel-form", "#preview", ".ranges"]) {
+  for (const selector of ["#panel-form", "#preview", ".ranges", ".calendar", "#period > summary"]) {
     const shown = document.querySelector(selector);
     if (shown) merge(shown, page.querySelector(selector));
   }
@@ -26,7 +26,7 @@ function changed({ type, target }) {
   if (target.matches("[data-on-change]") !== (type === "change")) return;
   clearTimeout(pause);
   form.ariaBusy = "true";
-  pause = setTimeout(preview, target.matches("select, [type=radio]") ? 0 : 300);
+  pause = setTimeout(preview, target.matches("select, [type=radio], [type=checkbox]") ? 0 : 300);
 }
 
 form.addEventListener("input", changed);
@@ -39,7 +39,7 @@ document.addEventListener("period", (event) => {
   form.setAttribute("action", `/dashboards/panel?${new URLSearchParams(period)}`);
   preview();
 });
-document.querySelector(".ranges")?.addEventListener("click", (event) => {
+document.querySelector(".board-tools")?.addEventListener("click", (event) => {
   if (!event.target.matches("a")) return;
   event.preventDefault();
   goTo(new URL(event.target.href));

@@ -1,6 +1,7 @@
 // Draws the maps of a dashboard. Without the operator's tile server they show the outlines of
 // countries, which come from this server. Names reach Leaflet as elements, never as markup.
 /* global L, topojson */
+import { fullTime } from "./board-period.js";
 
 const maps = new Map(); // .map → its map
 const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
@@ -48,7 +49,7 @@ function create(area, board) {
   area.append(box);
   const map = L.map(box, { zoomControl: false, attributionControl: false, scrollWheelZoom: false, zoomSnap: 0.25, minZoom: 1, maxZoom: 18, dragging: !L.Browser.mobile });
   map.setView([30, 10], 1);
-  const view = { map, devices: [], markers: L.layerGroup().addTo(map), closest: board.dataset.tiles ? 15 : 6 };
+  const view = { map, devices: [], tracks: L.featureGroup().addTo(map), markers: L.layerGroup().addTo(map) };
   map.on("zoomend", () => drawMarkers(view));
   const zoom = element("div", { className: "map-zoom" });
   zoom.append(
@@ -108,6 +109,22 @@ function addMarker(view, devices) {
   if (worst.page && !L.Browser.mobile) marker.on("click", () => location.assign(worst.page));
 }
 
+// drawTracks draws the way of each device. It is dashed where the device reported no position.
+function drawTracks(view, tracks) {
+  view.tracks.clearLayers();
+  tracks.forEach(({ name, parts }, i) => {
+    const style = { color: colour(`--c${(i + 1) % 10}`), weight: 3 };
+    const gaps = parts.slice(1).map((part, k) => [parts[k].at(-1), part[0]]);
+    if (gaps.length > 0) L.polyline(gaps, { ...style, weight: 2, dashArray: "2 6", interactive: false }).addTo(view.tracks);
+    L.circleMarker(parts[0][0], { ...style, radius: 3, interactive: false }).addTo(view.tracks);
+    const label = element("div", { textContent: name });
+    L.polyline(parts, { ...style, className: "way" }).on("mousemove click", ({ latlng }) => {
+      const nearest = parts.flat().reduce((a, b) => (latlng.distanceTo(b) < latlng.distanceTo(a) ? b : a));
+      label.textContent = `${name}\n${fullTime(nearest[2])}`;
+    }).bindTooltip(label, { sticky: true }).addTo(view.tracks);
+  });
+}
+
 export function drawMaps(board) {
   for (const [area, view] of maps) {
     if (area.isConnected) continue;
@@ -118,10 +135,15 @@ export function drawMaps(board) {
     const view = maps.get(area) ?? create(area, board);
     if (view.theme !== colour("--land")) view.land?.setStyle(landStyle());
     view.theme = colour("--land");
-    if (view.drawn === area.dataset.markers || area.querySelector(".marker:hover")) continue;
+    const { tracks } = area.nextElementSibling.dataset;
+    const unchanged = view.drawn === area.dataset.markers && view.drawnTracks === tracks;
+    if (unchanged || area.querySelector(".marker:hover")) continue;
+    if (view.drawnTracks !== tracks) drawTracks(view, JSON.parse(tracks));
+    view.drawnTracks = tracks;
     view.drawn = area.dataset.markers;
     view.devices = JSON.parse(view.drawn);
-    view.bounds = L.latLngBounds(view.devices.map((d) => [d.latitude, d.longitude]));
+    view.bounds = L.latLngBounds(view.devices.map((d) => [d.latitude, d.longitude])).extend(view.tracks.getBounds());
+    view.closest = board.dataset.tiles || tracks !== "[]" ? 15 : 6;
     // The picture holds still while all devices stay in it.
     if (!view.fitted || !view.bounds.isValid() || !view.map.getBounds().contains(view.bounds)) fit(view);
     view.fitted = view.bounds.isValid();

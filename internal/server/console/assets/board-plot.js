@@ -1,6 +1,7 @@
 // Draws the time series of a dashboard from the data in their markup.
 /* global uPlot */
-import { hideTip, periodOf, showPeriod, showTip, tickLabel } from "./board-period.js";
+import { fullTime, hideTip, periodOf, showPeriod, showTip } from "./board-period.js";
+import { tickLabel, ticks } from "./board-zone.js";
 
 const palette = 10;
 const expandGaps = 2; // for uPlot.join: a gap also covers the times at which only other lines have points
@@ -14,15 +15,15 @@ const huge = new Intl.NumberFormat("en", { notation: "scientific", maximumSignif
 const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 const withUnit = (text, unit) => `${text} ${unit}`.trim();
 
-function valueText({ decimals, unit }, v) {
+export function valueText({ decimals, unit }, v) {
   const format = decimals == null ? usual : new Intl.NumberFormat("en", { minimumFractionDigits: decimals, maximumFractionDigits: decimals });
   return withUnit(format.format(v), unit);
 }
 
 // valueLabels returns short labels, unless two of them would be the same.
-function valueLabels(ticks, unit) {
-  let labels = ticks.map((v) => (Math.abs(v) < 10_000 ? exact : Math.abs(v) < 1e15 ? short : huge).format(v));
-  if (new Set(labels).size < labels.length) labels = ticks.map((v) => exact.format(v));
+export function valueLabels(values, unit) {
+  let labels = values.map((v) => (Math.abs(v) < 10_000 ? exact : Math.abs(v) < 1e15 ? short : huge).format(v));
+  if (new Set(labels).size < labels.length) labels = values.map((v) => exact.format(v));
   return labels.map((label) => withUnit(label, unit));
 }
 
@@ -31,7 +32,7 @@ function columnsOf(line, key, period) {
   const columns = [line.times, line.values, line.lowest, line.highest].slice(0, line.banded ? 4 : 2).map((column) => [...(column ?? [])]);
   const [time, value] = [Number(key?.dataset.time), key?.dataset.value];
   const last = columns[0].at(-1) ?? period.from - 1;
-  if (!value || time <= last || time > period.to) return columns;
+  if (!line.live || !value || time <= last || time > period.to) return columns;
   const add = (at, v) => columns.forEach((column, i) => column.push(i === 0 ? at : v));
   if (columns[0].length > 1 && time - last > line.maxGap) add(last + 1, null);
   add(time, Number(value));
@@ -86,7 +87,7 @@ function showValues(plot) {
     return [{ colour: i % palette, name: line.name, value: valueText(line, u.data[line.series][at]) }];
   });
   const box = u.over.getBoundingClientRect();
-  showTip(box.left + left, box.top + top, u.data[0][idx], rows);
+  showTip(box.left + left, box.top + top, fullTime(u.data[0][idx]), rows);
 }
 
 // scalesOf gives each unit a scale. The first two have an axis, and the panel's own has its ends and thresholds.
@@ -95,7 +96,12 @@ function scalesOf(plot) {
   const style = { stroke: () => colour("--dim"), ticks: { show: false }, font: "11px Inter, system-ui", gap: 4 };
   const grid = { stroke: () => colour("--line"), width: 1 };
   const scales = { x: { range: () => [plot.period.from, plot.period.to] } };
-  const axes = [{ ...style, grid: { show: false }, size: 24, space: 72, values: (_u, ticks, _axis, _space, step) => ticks.map((t) => tickLabel(t, step)) }];
+  const times = (u) => ticks(plot.period, u.width - 80);
+  const timeLabels = (u, all) => {
+    const { step } = times(u);
+    return all.map((t) => tickLabel(t, step));
+  };
+  const axes = [{ ...style, grid: { show: false }, size: 24, splits: (u) => times(u).all, values: timeLabels }];
   units.forEach((unit, i) => {
     const { min, max, thresholds } = unit === plot.data.unit ? plot.data : {};
     const limits = (thresholds ?? []).flatMap((t) => [t.above, t.below]).filter((v) => v != null);
@@ -118,9 +124,10 @@ function seriesOf({ lines }) {
     const scale = `unit ${line.unit}`;
     const fill = lines.length === 1 ? () => `${stroke()}14` : undefined;
     const fillTo = (u) => u.scales[scale].min;
-    series.push({ scale, stroke, fill, fillTo, width: lines.length > 4 ? 1.25 : 1.75, points: { show: false, size: 5, fill: stroke, filter: lonePoints } });
+    const paths = line.stepped ? uPlot.paths.stepped({ align: 1 }) : uPlot.paths.linear();
+    series.push({ scale, paths, stroke, fill, fillTo, width: lines.length > 4 ? 1.25 : 1.75, points: { show: false, size: 5, fill: stroke, filter: lonePoints } });
     if (!line.banded) return;
-    const edge = { scale, stroke: "transparent", points: { show: false } };
+    const edge = { scale, paths, stroke: "transparent", points: { show: false } };
     series.push({ ...edge }, { ...edge });
     bands.push({ series: [line.series + 2, line.series + 1], fill: () => `${stroke()}33` });
   });
@@ -178,7 +185,7 @@ function update(plot, area) {
   }
   const tables = lines.map((line, i) => columnsOf(line, keys[i], plot.period));
   plot.columns = uPlot.join(tables, tables.map((columns) => columns.map(() => expandGaps)));
-  const shape = JSON.stringify([options, colour("--c0"), lines.map((line) => [line.name, line.unit, line.banded])]);
+  const shape = JSON.stringify([options, colour("--c0"), lines.map((line) => [line.name, line.unit, line.banded, line.stepped])]);
   if (shape === plot.shape) {
     plot.u.setData(plot.columns);
   } else {

@@ -2,9 +2,12 @@
 import { merge } from "./merge.js";
 import { follow } from "./board-live.js";
 import { fitWall, isWall, reloadWhenAllowed } from "./wall.js";
+import { drawConsumption } from "./board-consumption.js";
+import { drawSliders } from "./board-controls.js";
+import { sortTables } from "./board-table.js";
 import { drawPlots } from "./board-plot.js";
 import { drawTimelines } from "./board-timeline.js";
-import { fullTime, hideTip, periodOf, setUpPeriod } from "./board-period.js";
+import { fullTime, hideTip, setUpPeriod } from "./board-period.js";
 
 const board = document.getElementById("board");
 const state = document.getElementById("board-state");
@@ -15,6 +18,9 @@ let arrangedAt = 0; // when this page last saved one
 export function draw() {
   drawPlots(board);
   drawTimelines(board);
+  drawConsumption(board);
+  drawSliders(board);
+  sortTables(board);
   if (board.querySelector(".map")) import("./board-map.js").then((maps) => maps.drawMaps(board));
 }
 
@@ -37,6 +43,7 @@ function show(fresh, withPast) {
   if (!withPast) {
     const count = (root) => root.querySelectorAll("[data-past], .legend button").length;
     if (fresh.dataset.signature !== board.dataset.signature || count(fresh) !== count(board)) return false;
+    if (fresh.dataset.from === board.dataset.to) return false; // a new day, week or month has begun
     fresh.dataset.from = board.dataset.from; // what was drawn of the past still starts there
   }
   if (fresh.childElementCount > 0) document.getElementById("no-panels")?.remove();
@@ -68,7 +75,7 @@ const view = {
 
 if (board) {
   draw();
-  setUpPeriod(periodOf(board));
+  setUpPeriod(board);
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", draw);
   if (board.dataset.version) import("./board-layout.js");
   if (board.dataset.source) follow(board, view);

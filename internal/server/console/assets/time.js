@@ -28,7 +28,9 @@
   note.id = "zone";
   note.className = "dim";
   note.append(document.createElement("small"));
-  note.firstChild.textContent = `Times are in ${zone.replaceAll("_", " ")}, as in your browser.`;
+  const ofBoard = document.querySelector("#board[data-own-zone]")?.dataset.timeZone ?? zone;
+  const words = ofBoard === zone ? `Times are in ${zone}, as in your browser.` : `Times in panels are in ${ofBoard}. Your browser is in ${zone}.`;
+  note.firstChild.textContent = words.replaceAll("_", " ");
 
   const within = (root, selector) => (root.matches(selector) ? [root] : root.querySelectorAll(selector));
 

@@ -1,0 +1,101 @@
+package dashboard
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A combinedSeries has the total of a fleet in each step. A device counts with its last earlier value
+// until it is silent, so that a sum does not dip between its reports.
+type combinedSeries struct {
+	sampler
+	totals   []total
+	reported []bool // some device has a reading in the step
+}
+
+// A pastKey tells apart the series of one fleet.
+type pastKey struct {
+	from, to int64
+	step     time.Duration
+	perStep  string
+}
+
+func (l *loader) fillCombinedPast(ctx context.Context, c *Content, line *Line) error {
+	f := line.combined
+	past, err := l.combinedPast(ctx, c, line)
+	if past == nil {
+		return err
+	}
+	var fewest int
+	line.Points, fewest = past.result(line.combine)
+	line.MaxGap = maxGap(line.Points, line.Steps.Length.Milliseconds())
+	if fewest < f.devices && line.combine == Sum && c.Kind == KindSeries && line.perStep != Sum {
+		c.notePast("at times the sum lacks up to %s of %s devices, which were silent", grouped(f.devices-fewest), grouped(f.devices))
+	}
+	c.noteEstimated(line, past.estimated)
+	return l.showCombinedBreaches(ctx, c, line, past)
+}
+
+// combinedPast reads the period for all devices of a line, or notes why it returns nil. Panels share the result.
+func (l *loader) combinedPast(ctx context.Context, c *Content, line *Line) (*combinedSeries, error) {
+	f, steps := line.combined, line.Steps
+	r := tsdb.Range{Channel: f.channel, From: steps.from(), To: steps.to(), Grid: line.choosePoints(c.Panel, f.onChange)}
+	key := pastKey{r.From, r.To, steps.Length, line.perStep}
+	if known, ok := f.pasts[key]; ok {
+		return known, nil
+	}
+	s := &combinedSeries{
+		sampler:  sampler{Steps: steps, perStep: line.perStep, until: l.until()},
+		totals:   make([]total, steps.count()),
+		reported: make([]bool, steps.count()),
+	}
+	done, err := l.readPast(ctx, c, f, func(ctx context.Context) error {
+		return f.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
+			var silence int64
+			if s.perStep != Sum {
+				silence = f.silenceOf(name, points, steps)
+			}
+			s.each(points, silence, f.conversion(f.units.Of(name.Source)), s.add)
+			return nil
+		})
+	})
+	if !done {
+		return nil, err
+	}
+	if f.pasts == nil {
+		f.pasts = map[pastKey]*combinedSeries{}
+	}
+	f.pasts[key] = s
+	return s, nil
+}
+
+// silenceOf returns after how long a device is silent, by its type or else by its points.
+func (f *fleetChannel) silenceOf(name tsdb.Name, points []tsdb.Point, steps Steps) int64 {
+	if stated := statedSilence(f.units.MeaningOf(name.Source)); stated > 0 {
+		return stated
+	}
+	return silenceOf(points, steps.grid.Step)
+}
+
+func (s *combinedSeries) add(step int, p *tsdb.Point, reported bool) {
+	s.totals[step].add(p)
+	s.reported[step] = s.reported[step] || reported
+}
+
+// result returns the points, and the fewest devices that one of them has. After a device has gone silent, the line
+// goes on only with a new reading: an outage of all is a gap, and not a sum that falls device by device.
+func (s *combinedSeries) result(how string) (points []tsdb.Point, fewest int) {
+	fewest = math.MaxInt
+	previous := s.totals[0].count
+	for i := range s.totals {
+		t := &s.totals[i]
+		if s.reported[i] || t.count > 0 && t.count == previous {
+			points = append(points, t.point(how, s.Edges[i]))
+			previous, fewest = t.count, min(fewest, t.count)
+		}
+	}
+	return points, fewest
+}

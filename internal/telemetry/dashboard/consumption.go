@@ -1,0 +1,198 @@
+package dashboard
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+)
+
+// usualStacks is how many devices of a source have a stack of their own.
+const usualStacks = 10
+
+// Consumption is what counters have counted in each step of a period.
+type Consumption struct {
+	Steps
+	Zone      *time.Location
+	Display   history.Display
+	Stacks    []Stack
+	Sum       Stack  // of the stacks
+	Estimated []bool // by step: more than a hundredth of it is a share of a longer time without readings
+
+	Previous *Comparison // if the panel asks for it, and that period has readings
+
+	meters []float64 // by step: how many its readings cover, with fractions for those that cover a part
+}
+
+// A Stack is the part of each bar that one device or several have counted.
+type Stack struct {
+	Name    string
+	Amounts []float64 // by step; NaN where nothing is known
+	Total   float64
+	Others  bool // it has the devices that are not shown by themselves
+
+	source string // of one device
+}
+
+func newStack(steps int) Stack { return Stack{Amounts: slices.Repeat([]float64{math.NaN()}, steps)} }
+
+func (s *Stack) add(step int, amount float64) {
+	if math.IsNaN(amount) {
+		return
+	}
+	if math.IsNaN(s.Amounts[step]) {
+		s.Amounts[step] = 0
+	}
+	s.Amounts[step] += amount
+	s.Total += amount
+}
+
+func (s *Stack) addAll(other Stack) {
+	for step, amount := range other.Amounts {
+		s.add(step, amount)
+	}
+}
+
+func (s *Stack) isKnown() bool {
+	return slices.ContainsFunc(s.Amounts, func(v float64) bool { return !math.IsNaN(v) })
+}
+
+func (s *Stack) tidy() {
+	s.Total = tidy(s.Total)
+	for i, amount := range s.Amounts {
+		s.Amounts[i] = tidy(amount)
+	}
+}
+
+// A meterSource is a source of a consumption panel, in the panel's unit.
+type meterSource struct {
+	PanelSource
+	*fleetChannel
+	display history.Display
+}
+
+func (l *loader) fillConsumption(ctx context.Context, c *Content) error {
+	sources, err := l.meterSources(ctx, c)
+	if err != nil || len(sources) == 0 {
+		return err
+	}
+	c.Columns = []string{sources[0].display.Label}
+	if l.period == nil {
+		return nil
+	}
+	steps, err := l.barSteps(c)
+	if err != nil {
+		return err
+	}
+	present, err := l.measure(ctx, c, sources, steps)
+	if present == nil {
+		return err
+	}
+	c.Consumption = present.result()
+	present.explain(c, "")
+	if !c.Compare || c.Consumption == nil {
+		return nil
+	}
+	return l.fillComparison(ctx, c, sources)
+}
+
+// meterSources returns the sources whose counters can be added up, and notes the others.
+func (l *loader) meterSources(ctx context.Context, c *Content) (all []meterSource, err error) {
+	units := newUnitChoice(c.Panel)
+	for _, source := range c.Sources {
+		f, first, err := l.fleetWithReadings(ctx, c, source)
+		if f != nil {
+			f, err = f.inOneUnit(ctx, c, units)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if f == nil {
+			continue
+		}
+		line := []Line{{combine: Sum, channel: first, combined: f}}
+		if err := l.fillValues(ctx, c, line, units); err != nil {
+			return nil, err
+		}
+		display := line[0].Display
+		if line[0].OtherUnit {
+			c.note("%s is left out: values %s cannot be added to those %s", display.Label, inUnit(display.Unit), inUnit(*units.first))
+			continue
+		}
+		if unit.IsMomentary(display.Unit) && display.Kind() != reading.KindCounter {
+			c.note("%s is in %s, so it is no counter; choose a meter's total, such as one in kWh", display.Label, display.Unit)
+			continue
+		}
+		all = append(all, meterSource{source, f, display})
+	}
+	return all, nil
+}
+
+// barSteps returns whole steps for the panel's period. A sliding one ends with the present step, so 7 days are 7 bars.
+func (l *loader) barSteps(c *Content) (Steps, error) {
+	p := *l.period
+	if c.Range != "" {
+		own, err := RangeNamed(c.Range)
+		if err != nil {
+			return Steps{}, err
+		}
+		p = own.At(l.s.Now().In(p.zone()))
+	}
+	length := usualLengths[Month]
+	switch span := p.To.Sub(p.From); {
+	case c.Step != "":
+		length = c.chosenLength(p)
+	case span <= usualBars*time.Hour:
+		length = time.Hour
+	case span <= usualBars*oneDay:
+		length = oneDay
+	}
+	steps, err := p.steps(length)
+	if err == nil && p.Sliding && steps.count() > 2 && steps.from() < p.From.UnixMilli() {
+		steps.Edges = steps.Edges[1:]
+	}
+	return steps, err
+}
+
+// StepName returns hour, day, week or month.
+func (c *Consumption) StepName() string { return strings.TrimPrefix(stepWords(c.Length), "1 ") }
+
+func (c *Consumption) time(at int64) time.Time { return time.UnixMilli(at).In(c.Zone) }
+
+// Words names the time that the bars cover.
+func (c *Consumption) Words() string { return periodWords(c.time(c.from()), c.time(c.to())) }
+
+// StepWords names the time of one bar.
+func (c *Consumption) StepWords(step int) string {
+	return periodWords(c.time(c.Edges[step]), c.time(c.Edges[step+1]))
+}
+
+// periodWords names a period as briefly as is exact, as in "March 2026" or "3 Mar 14:00 to 15:00".
+func periodWords(from, to time.Time) string {
+	last := to.Add(-time.Millisecond)
+	switch {
+	case isWhole(Month, from, to) && startOf(Month, last, 0).Equal(from):
+		return from.Format("January 2006")
+	case isWhole(Month, from, to):
+		return from.Format("Jan 2006 to ") + last.Format("Jan 2006")
+	case isWhole(Day, from, to) && startOf(Day, last, 0).Equal(from):
+		return from.Format("Mon 2 Jan 2006")
+	case isWhole(Day, from, to):
+		return from.Format("2 Jan to ") + last.Format("2 Jan 2006")
+	case from.Format("MST") != to.Format("MST"):
+		return from.Format("2 Jan 15:04 MST to ") + to.Format("2 Jan 15:04 MST")
+	case from.YearDay() == last.YearDay():
+		return from.Format("2 Jan 15:04 to ") + to.Format("15:04")
+	}
+	return from.Format("2 Jan 15:04 to ") + to.Format("2 Jan 15:04")
+}
+
+// isWhole reports whether a period has only whole days or months.
+func isWhole(unit string, from, to time.Time) bool {
+	return startOf(unit, from, 0).Equal(from) && startOf(unit, to, 0).Equal(to)
+}

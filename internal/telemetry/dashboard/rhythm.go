@@ -1,0 +1,102 @@
+package dashboard
+
+import (
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// Times are in milliseconds here.
+const (
+	// rhythmReadings is how many readings tell how often a device reports.
+	rhythmReadings = 16
+	// A device is silent after so many of its intervals, and not before minSilence.
+	missedReports = 4
+	minSilence    = int64(5 * time.Minute / time.Millisecond)
+	// unknownSilence is for a device with a single reading.
+	unknownSilence = int64(time.Hour / time.Millisecond)
+	// never is longer than any period, and later than any reading.
+	never = int64(1) << 48
+)
+
+// statedSilence returns after how long a channel is silent by what its type states, or 0.
+func statedSilence(m *reading.Meaning) int64 {
+	switch {
+	case m == nil || m.Reports == "":
+		return 0
+	case m.Reports == reading.OnChange:
+		return never
+	}
+	return max(missedReports*m.Interval().Milliseconds(), minSilence)
+}
+
+// silenceOf returns after how long a device is silent, by its readings and its aggregates of a step.
+func silenceOf(points []tsdb.Point, step int64) int64 {
+	intervals := make([]int64, 0, 64)
+	for i := 1; i < len(points); i++ {
+		earlier, later := &points[i-1], &points[i]
+		interval := later.Time - earlier.Time
+		switch {
+		case earlier.Outside != later.Outside:
+			interval = max(interval, step/max(earlier.Count, later.Count))
+		case interval < 2*step:
+			interval /= earlier.Count
+		}
+		intervals = append(intervals, interval)
+	}
+	if len(intervals) == 0 {
+		return unknownSilence
+	}
+	return max(missedReports*usualInterval(intervals), minSilence)
+}
+
+// usualInterval returns what nine in ten intervals stay within, so that an outage does not count and an irregular sender does. It sorts them.
+func usualInterval(intervals []int64) int64 {
+	slices.Sort(intervals)
+	return intervals[(len(intervals)-1)*9/10]
+}
+
+func intervalsOf(points []tsdb.Point) (intervals []int64) {
+	for i := 1; i < len(points); i++ {
+		intervals = append(intervals, points[i].Time-points[i-1].Time)
+	}
+	return intervals
+}
+
+// maxGap returns the longest time between two points of a line that is no outage.
+func maxGap(points []tsdb.Point, step int64) int64 {
+	if len(points) < 2 {
+		return missedReports * step
+	}
+	return missedReports * usualInterval(intervalsOf(points))
+}
+
+// seemsOnChange guesses whether the last readings before a time were sent only because the value had changed:
+// none repeats the one before, they keep no rhythm, and one has stood for more than an hour.
+func seemsOnChange(readings []tsdb.Point, until int64) bool {
+	if len(readings) == 0 {
+		return false
+	}
+	for i := 1; i < len(readings); i++ {
+		if readings[i].Sum == readings[i-1].Sum {
+			return false
+		}
+	}
+	intervals := intervalsOf(readings)
+	slices.Sort(intervals)
+	if len(intervals) >= 2 {
+		median, regular := intervals[len(intervals)/2], 0
+		for _, interval := range intervals {
+			if interval >= median*3/4 && interval <= median*5/4 {
+				regular++
+			}
+		}
+		busy := len(readings) == rhythmReadings && usualInterval(intervals) < unknownSilence
+		if busy || 4*regular >= 3*len(intervals) {
+			return false
+		}
+	}
+	return slices.Max(append(intervals, until-readings[len(readings)-1].Time)) > unknownSilence
+}

@@ -1,0 +1,81 @@
+package dashboard
+
+import (
+	"math"
+
+	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A sampler finds the value of a device in each step.
+type sampler struct {
+	Steps
+	perStep string
+	until   int64 // no value is carried beyond this
+
+	estimated bool // so is some value
+	own, held tsdb.Point
+}
+
+// each calls fn for the steps in which a device has a value: its own or, unless it is silent by the step's end, the last
+// earlier one. points are an answer to the grid of choosePoints. The value is the Mean of what fn gets.
+func (s *sampler) each(points []tsdb.Point, silence int64, to unit.Conversion, fn func(step int, p *tsdb.Point, reported bool)) {
+	before, points, _ := tsdb.SplitOutside(points, s.from())
+	heldUntil := -never
+	if n := len(before); n > 0 {
+		s.held, heldUntil = number(to.Apply(before[n-1].Sum)), before[n-1].Time+silence
+	}
+	for i := range s.count() {
+		start, end := s.Edges[i], s.Edges[i+1]
+		s.own.Count = 0
+		for ; len(points) > 0 && points[0].Time < end; points = points[1:] {
+			s.own = s.own.Plus(points[0])
+		}
+		if s.own.Count == 0 {
+			if start < s.until && min(end, s.until) <= heldUntil {
+				fn(i, &s.held, false)
+			}
+			continue
+		}
+		trace := s.own.Trace
+		convert(&s.own, to)
+		last := s.own.Mean()
+		if trace != nil {
+			last = to.Apply(trace.Last)
+			beganWithHeld := silence == never && heldUntil > 0 && trace.FirstAt > start
+			if beganWithHeld && (s.perStep == Min || s.perStep == Max) {
+				s.own.Min, s.own.Max = min(s.own.Min, s.held.Sum), max(s.own.Max, s.held.Sum)
+			}
+		}
+		if s.perStep == lastNumber && s.own.Min != s.own.Max && (trace == nil || trace.LastAt >= end) {
+			s.estimated = true
+		}
+		s.reduce(last)
+		fn(i, &s.own, true)
+		s.held, heldUntil = number(last), end+silence
+	}
+}
+
+// reduce makes the mean of a step's own aggregate what the line shows of it.
+func (s *sampler) reduce(last float64) {
+	switch s.perStep {
+	case Min:
+		s.own = number(s.own.Min)
+	case Max:
+		s.own = number(s.own.Max)
+	case Sum:
+		s.own = number(tidy(s.own.Sum))
+	case lastNumber:
+		s.own.Sum, s.own.Count = last, 1
+	}
+}
+
+func number(v float64) tsdb.Point { return tsdb.Point{Sum: v, Min: v, Max: v, Count: 1} }
+
+// tidy removes the noise that sums and differences leave in decimal fractions, as in 0.30000000000000004.
+func tidy(v float64) float64 {
+	if rounded := math.Round(v*1e6) / 1e6; math.Abs(rounded-v) <= math.Abs(v)*1e-8 {
+		return rounded
+	}
+	return v
+}
