@@ -52,6 +52,21 @@ func TestSearch(t *testing.T) {
 	}
 }
 
+func TestSearchIgnoresNotation(t *testing.T) {
+	w := newWorld(t)
+	w.create(
+		described("a", records.DeviceInfo{SerialNumber: "A4:CF:12:0B:33:9E", Description: "Ørsted Næstved"}),
+		described("b", records.DeviceInfo{SerialNumber: "70B3D57ED0001234", Description: "Łódź"}),
+	)
+	for search, want := range map[string]string{
+		"orsted naestved": "a", "ØRSTED": "a", "lodz": "b",
+		"a4cf120b339e": "a", "0B339E": "a", "0b:33": "a", "a4-cf-12-0b-33-9e": "a", "a4cf.120b.339e": "a",
+		"70:b3:d5:7e:d0:00:12:34": "b", "12-34": "",
+	} {
+		w.expect(Query{Filter: Filter{Search: search}}, want)
+	}
+}
+
 func TestBadQueries(t *testing.T) {
 	w := newWorld(t)
 	w.create(named("a b")...)

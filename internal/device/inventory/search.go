@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -28,11 +29,35 @@ func searchText(name records.DeviceName, info records.DeviceInfo) string {
 	var lines []string
 	for _, field := range []string{name.Type + ":" + name.ID, info.SerialNumber, info.Description, info.DescriptiveLocation, info.Model} {
 		if field != "" {
-			lines = append(lines, prefix(fold(field), maxField))
+			line := prefix(fold(field), maxField)
+			lines = append(lines, line)
+			lines = append(lines, bareAddresses(line)...)
 		}
 	}
 	return strings.Join(lines, "\n")
 }
+
+// hardwareAddress matches a folded MAC address or EUI-64 in its usual notations.
+var hardwareAddress = regexp.MustCompile(`[0-9a-f]{2}([:-][0-9a-f]{2}){5,}|[0-9a-f]{4}(\.[0-9a-f]{4}){2,}`)
+
+var addressSeparators = strings.NewReplacer(":", "", "-", "", ".", "")
+
+// bareAddresses returns the hardware addresses in a text without their separators, as labels print them.
+func bareAddresses(text string) []string {
+	if strings.Count(text, ":")+strings.Count(text, "-") < 5 && strings.Count(text, ".") < 2 {
+		return nil // far cheaper than the expression
+	}
+	found := hardwareAddress.FindAllString(text, -1)
+	for i, address := range found {
+		found[i] = addressSeparators.Replace(address)
+	}
+	return found
+}
+
+// plainLetters replaces the lower-case Latin letters that Unicode does not split into a letter and an accent.
+var plainLetters = strings.NewReplacer(
+	"ø", "o", "æ", "ae", "œ", "oe", "ł", "l", "đ", "d", "ð", "d", "þ", "th", "ħ", "h", "ı", "i", "ŧ", "t", "ŋ", "n",
+)
 
 // prefix returns the first n characters of s.
 func prefix(s string, n int) string {
@@ -52,7 +77,7 @@ func fold(s string) string {
 	}
 	if strings.ContainsFunc(s, func(c rune) bool { return c >= utf8.RuneSelf }) {
 		s = cases.Fold().String(norm.NFKD.String(s))
-		s = strings.Map(dropInvisible, s)
+		s = plainLetters.Replace(strings.Map(dropInvisible, s))
 	}
 	return strings.Join(strings.Fields(strings.ToLower(s)), " ")
 }
@@ -84,6 +109,11 @@ func parseSearch(search string) ([]string, error) {
 	}
 	if len(terms) > maxTerms {
 		return nil, errs.E(errs.Invalid, "search must have at most %d words, has %d; put a phrase in quotation marks", maxTerms, len(terms))
+	}
+	for i, term := range terms {
+		if hardwareAddress.FindString(term) == term {
+			terms[i] = addressSeparators.Replace(term)
+		}
 	}
 	// The longest term is likely the rarest, and rules most devices out.
 	slices.SortStableFunc(terms, func(a, b string) int { return len(b) - len(a) })
