@@ -33,6 +33,11 @@ type AlarmNotice struct {
 	// Value or Text is the reading that raised or cleared the alarm, if one did.
 	Value json.Number `json:"value,omitempty"`
 	Text  string      `json:"text,omitempty"`
+	// These are for people, and are set if the device's type describes the channel. StateName names the reading.
+	Label             string `json:"label,omitempty"`
+	Unit              string `json:"unit,omitempty"`
+	StateName         string `json:"state_name,omitempty"`
+	LabelledCondition string `json:"labelled_condition,omitempty"`
 	// Withheld says that there was a reading, which the recipient may not see.
 	Withheld bool `json:"withheld,omitempty"`
 	// Reason says why the alarm cleared, if no reading cleared it.

@@ -1,10 +1,12 @@
 package alert
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -54,6 +56,25 @@ func orgName(ctx context.Context, tx *store.Tx, org auth.OrgID) (name string, er
 	return name, nil
 }
 
+// labelledReading returns the reading with its unit, or the name of its state.
+func (n AlarmNotice) labelledReading() string {
+	if n.StateName == "" && n.Value != "" && n.Unit != "" {
+		return n.reading() + " " + n.Unit
+	}
+	return cmp.Or(n.StateName, n.reading())
+}
+
+// plainName matches the names of devices that cannot be taken for a host, a path or an e-mail address.
+var plainName = regexp.MustCompile(`^[\w:-]+$`)
+
+// deviceInLetter returns a device's name without invisible characters where that is safe, since people copy it.
+func deviceInLetter(name string) string {
+	if plainName.MatchString(name) {
+		return name
+	}
+	return mailqueue.Said(name)
+}
+
 // alarmTitle names the rule, the device and the value, as in "Too warm on fridge:a, celsius 9.5".
 func (p payload) alarmTitle() string {
 	n := p.Data.Alarm
@@ -62,7 +83,7 @@ func (p payload) alarmTitle() string {
 	}
 	title := n.Rule + " on " + safetext.Chars(n.Device, 80)
 	if n.reading() != "" {
-		title += ", " + safetext.Chars(n.Channel, 40) + " " + safetext.Chars(n.reading(), 40)
+		title += ", " + safetext.Chars(cmp.Or(n.Label, n.Channel), 40) + " " + safetext.Chars(n.labelledReading(), 40)
 	}
 	return title
 }
@@ -88,16 +109,18 @@ func (p payload) alarmLetter(orgName string) mailqueue.Content {
 	if n.Count > 0 {
 		c.Text, c.Button = []string{n.stormNews(p.Type) + "."}, "Open the alarms"
 	} else {
-		add("Device", mailqueue.Said(n.Device))
+		add("Device", deviceInLetter(n.Device))
 	}
-	add("Condition", mailqueue.Said(n.Condition))
+	add("Condition", mailqueue.Said(cmp.Or(n.LabelledCondition, n.Condition)))
 	switch {
 	case n.Withheld:
 		add("Reading", "requires the permission event:receive")
+	case n.StateName != "":
+		add("Reading", mailqueue.Said(n.StateName))
 	case n.Text != "":
 		add("Reading", mailqueue.Said(n.Text))
 	case n.Value != "":
-		add("Reading", string(n.Value))
+		add("Reading", strings.TrimSpace(string(n.Value)+" "+mailqueue.Said(n.Unit)))
 	}
 	add("Severity", string(SeverityOf(p.Data.Rule)))
 	add("Organisation", mailqueue.Said(orgName)+" ("+string(p.Data.Org)+")")

@@ -91,6 +91,6 @@ func redact(rule, summary string, withheld rbac.Set) string {
 func (d *data) redact(withheld rbac.Set) {
 	d.Summary = redact(d.Rule, d.Summary, withheld)
 	if n := d.Alarm; n != nil && n.reading() != "" && withheld.Has(rbac.EventReceive) {
-		n.Value, n.Text, n.Withheld = "", "", true
+		n.Value, n.Text, n.StateName, n.Withheld = "", "", "", true
 	}
 }

@@ -13,7 +13,7 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) 
 	e := newEnv(in, out, errw)
 	defer func() { _, _ = e.out.Flush(), e.errw.Flush() }() // nowhere is left to report a failure
 	cmd := root(e)
-	cmd.SetArgs(args)
+	cmd.SetArgs(e.withoutMailJoiners(cmd, args))
 	cmd.SetIn(in)
 	cmd.SetOut(e.out)
 	cmd.SetErr(e.errw)

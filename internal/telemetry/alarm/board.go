@@ -64,6 +64,8 @@ type change struct {
 	byEvent bool   // a new reading caused it
 	reason  string // why it clears, if no reading clears it
 	at      int64  // its stamp, once it is being stored
+
+	display *history.Display // set by apply; nil if the channel has none
 }
 
 // all iterates over the rules.

@@ -28,6 +28,7 @@ func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) e
 	for i := range changes {
 		changes[i].at = s.stamp()
 	}
+	s.addDisplays(ctx, org, changes)
 	batches := batchesOf(changes, s.batch)
 	for len(batches) > 0 {
 		var done int
@@ -214,6 +215,7 @@ func (s *Service) ring(ctx context.Context, tx *store.Tx, org auth.OrgID, c chan
 	r := c.rule
 	a := Alarm{ID: strings.ToLower(rand.Text()[:10]), Rule: r.Name, Source: c.source}
 	n := a.notice(r.Channel, r.PublicCondition(), c.reading)
+	labelNotice(&n, &r.Rule, c.display)
 	notified, err := s.Alerts.AlarmRaised(ctx, tx, org, r.Severity, n) // which puts it on the audit record
 	if err != nil {
 		return err
@@ -252,6 +254,7 @@ func (s *Service) clear(ctx context.Context, tx *store.Tx, org auth.OrgID, r *Ru
 	tx.OnCommit(s.wake)
 	for _, a := range all {
 		n := a.notice(r.Channel, alert.ConditionOf(a.Summary), c.reading)
+		labelNotice(&n, r, c.display)
 		if err := s.Alerts.AlarmCleared(ctx, tx, org, alert.Severity(a.Severity), n, a.notified); err != nil {
 			return err
 		}
