@@ -57,16 +57,15 @@ type deadlines struct {
 
 // inbound is the state of the goroutine that reads a connection. No other may use it.
 type inbound struct {
-	worker    *netpoll.Worker // nil: it has a goroutine of its own
-	in        inbuf
-	at        quota.Moment // see now
-	work      *scratch
-	passed    func(error) // passedOn, made with the first QoS 0 message
-	aliases   map[uint16]string
-	known     *known // nil: it has published nothing yet
-	published uint64 // messages from the client
-	messages  quota.Bucket
-	bytes     quota.Bucket
+	worker   *netpoll.Worker // nil: it has a goroutine of its own
+	in       inbuf
+	at       quota.Moment // see now
+	work     *scratch
+	passed   func(error) // passedOn, made with the first QoS 0 message
+	aliases  map[uint16]string
+	known    *known // nil: it has published nothing yet
+	messages quota.Bucket
+	bytes    quota.Bucket
 }
 
 // meters count the traffic and the refusals of a connection.
@@ -75,9 +74,10 @@ type meters struct {
 	sent   atomic.Uint64 // a load: since Traffic looked
 	before atomic.Uint64 // a load: in the minute before that
 
-	received atomic.Uint64 // bytes from the client
-	written  atomic.Uint64 // bytes to it
-	counted  atomic.Uint64 // of both, those that Carried has told
+	published atomic.Uint64 // messages from the client
+	received  atomic.Uint64 // bytes from the client
+	written   atomic.Uint64 // bytes to it
+	counted   atomic.Uint64 // of both, those that Carried has told
 
 	refusalLogged    atomic.Int64 // when a refused message was logged, in Unix seconds
 	refusalsUnlogged atomic.Int64 // since then

@@ -153,6 +153,7 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 	}
 	if !grant.Receives(m.Topic) {
 		c.b.metrics.dropDenied.Add(1)
+		c.out.withheld++
 		c.showWithheld(grant, m.Topic, "the client may not receive this topic")
 		return false
 	}
@@ -162,6 +163,7 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 		left := m.Expires.Sub(c.b.cfg.Now())
 		if left <= 0 && !dup { // what the client may have is brought to its end [MQTT-4.3.3-7]
 			c.b.metrics.dropExpired.Add(1)
+			c.out.withheld++
 			c.showWithheld(grant, m.Topic, "the message has expired")
 			return false
 		}
@@ -169,6 +171,7 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 	}
 	if mqtt.PublishSize(c.version, &s, &p) > int(c.clientMax) {
 		c.b.metrics.dropLarge.Add(1) // [MQTT-3.1.2-24] [MQTT-3.1.2-25]
+		c.out.withheld++
 		c.showWithheld(grant, m.Topic, "the message is above the client's Maximum Packet Size")
 		return false
 	}
@@ -328,6 +331,7 @@ func (c *conn) withholdStoredLocked(m *engine.Message) bool {
 		return false
 	}
 	c.b.metrics.dropDenied.Add(1)
+	c.out.withheld++
 	c.showWithheld(grant, m.Topic, "the message is about a deleted device that had this id")
 	return true
 }

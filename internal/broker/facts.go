@@ -105,7 +105,7 @@ func (c *conn) tellDisconnected(e ending) {
 	c.turn.Lock() // see Retell
 	defer c.turn.Unlock()
 	c.b.cfg.Disconnected(Disconnect{Connect: c.fact(false), By: e.by(), Code: e.code, Reason: e.msg, Err: e.err,
-		Read: Carried{c.published, c.received.Load()}, Written: Carried{written, c.written.Load()}})
+		Read: Carried{c.published.Load(), c.received.Load()}, Written: Carried{written, c.written.Load()}})
 }
 
 // tellFailed tells of a CONNECT that is refused. Who is told must not wait.
@@ -186,6 +186,7 @@ func (b *Broker) look(t *tenant) map[auth.Principal]int64 {
 		l := load(c.sent.Swap(0))
 		t.past.in.Add(l.messages())
 		c.before.Store(uint64(l))
+		c.sampleTraffic()
 		all = all.plus(l)
 		if c.group != nil {
 			groups[c.group] = groups[c.group].plus(l)

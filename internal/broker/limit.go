@@ -451,6 +451,7 @@ func (c *conn) droppedLocked() {
 	o := &c.out
 	c.b.metrics.dropSlow.Add(1)
 	o.dropped++
+	o.droppedTotal++
 	if now := time.Now().Unix(); now != o.dropNoted {
 		o.dropNoted = now
 		c.noteDropsLocked()

@@ -52,6 +52,11 @@ type outbound struct {
 	passed    bool   // the organisation has them in its past
 	dropped   int64  // QoS 0 messages, since they were noted last
 	dropNoted int64  // when that was, in Unix seconds
+
+	// For InspectClients.
+	droppedTotal int64            // QoS 0 messages
+	withheld     int64            // messages that the client must not or cannot have
+	samples      [2]trafficSample // of the last two calls of Traffic, the older first
 }
 
 // outgoing is a message that the client has not acknowledged.

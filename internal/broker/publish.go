@@ -65,7 +65,7 @@ func (c *conn) publish(h mqtt.Header, body []byte) error {
 	}
 	c.b.metrics.in[p.QoS].Add(1)
 	c.sent.Add(uint64(loadOf(h.Size())))
-	c.published++
+	c.published.Add(1)
 	if p.QoS == 0 {
 		return c.publishAtMostOnce(grant, p, h.Size())
 	}

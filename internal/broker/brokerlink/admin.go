@@ -20,10 +20,11 @@ type served[T any] struct {
 }
 
 const (
-	listClients      rpc.Stream[auth.OrgID, served[*broker.Client]] = "front.list-clients" // the first item has no client
-	disconnectClient rpc.Method[engine.SessionID, served[bool]]     = "front.disconnect-client"
-	getStats         rpc.Method[auth.OrgID, served[[]broker.Stat]]  = "front.stats"
-	allStats         rpc.Method[auth.OrgID, []broker.Stat]          = "control.stats"
+	listClients      rpc.Stream[auth.OrgID, served[*broker.Client]]           = "front.list-clients" // the first item has no client
+	disconnectClient rpc.Method[engine.SessionID, served[bool]]               = "front.disconnect-client"
+	inspectClients   rpc.Method[broker.Inquiry, served[[]broker.ClientState]] = "front.inspect-clients"
+	getStats         rpc.Method[auth.OrgID, served[[]broker.Stat]]            = "front.stats"
+	allStats         rpc.Method[auth.OrgID, []broker.Stat]                    = "control.stats"
 )
 
 var errOldFront = errs.E(errs.Unavailable, "a broker runs an older release that cannot do this; finish the upgrade")
@@ -49,6 +50,10 @@ func (f *Front) handleAdmin(m *rpc.Mux) {
 	disconnectClient.Handle(m, func(ctx context.Context, id engine.SessionID) (served[bool], error) {
 		ended, err := f.broker.DisconnectClient(ctx, id)
 		return served[bool]{f.stores(id.Owner.Org), ended}, err
+	})
+	inspectClients.Handle(m, func(ctx context.Context, q broker.Inquiry) (served[[]broker.ClientState], error) {
+		states, err := f.broker.InspectClients(ctx, q)
+		return served[[]broker.ClientState]{f.stores(q.Org), states}, err
 	})
 	getStats.Handle(m, func(ctx context.Context, org auth.OrgID) (served[[]broker.Stat], error) {
 		here := f.stores(org)
@@ -113,6 +118,17 @@ func (h *Hub) ListClients(ctx context.Context, org auth.OrgID) ([]broker.Client,
 			}
 		}
 		return part, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(parts...), nil
+}
+
+// InspectClients is broker.Broker.InspectClients for all fronts.
+func (h *Hub) InspectClients(ctx context.Context, q broker.Inquiry) ([]broker.ClientState, error) {
+	parts, err := askAll(ctx, h, func(ctx context.Context, conn *rpc.Conn) (served[[]broker.ClientState], error) {
+		return inspectClients.Call(ctx, conn, q)
 	})
 	if err != nil {
 		return nil, err

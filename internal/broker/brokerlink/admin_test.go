@@ -24,7 +24,8 @@ func TestAdminCallsWithOldFront(t *testing.T) {
 		_, listErr := h.ListClients(t.Context(), "abc123")
 		_, statsErr := h.Stats(t.Context(), "abc123")
 		_, disconnectErr := h.DisconnectClient(t.Context(), engine.SessionID{})
-		for _, err := range []error{listErr, statsErr, disconnectErr} {
+		_, inspectErr := h.InspectClients(t.Context(), broker.Inquiry{Org: "abc123"})
+		for _, err := range []error{listErr, statsErr, disconnectErr, inspectErr} {
 			if !errors.Is(err, want) {
 				t.Errorf("got %v, want %v", err, want)
 			}

@@ -2,11 +2,9 @@ package remoteengine
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -66,10 +64,7 @@ func (e *Engine) Retained(ctx context.Context, org auth.OrgID, f topic.Filter) i
 func (e *Engine) ListRetained(ctx context.Context, org auth.OrgID, f topic.Filter, after string) iter.Seq2[*engine.RetainedInfo, error] {
 	return func(yield func(*engine.RetainedInfo, error) bool) {
 		for info, err := range stream(ctx, e, callListRetained, org, listing{f, after}) {
-			if errors.Is(err, rpc.ErrUnknownMethod) {
-				err = errs.E(errs.Unavailable, "the organisation's message store runs an older release that cannot do this; finish the upgrade")
-			}
-			if !yield(info, err) {
+			if !yield(info, explainUnknown(err)) {
 				return
 			}
 		}

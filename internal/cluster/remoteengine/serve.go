@@ -47,6 +47,7 @@ func (l *Links) Serve(ctx context.Context, nc net.Conn, e engine.Managed) error 
 	s.handleNotices()
 	s.handleEngine()
 	s.handleQueues()
+	s.handleInspector()
 	s.handleBackups()
 	s.mu.Lock()
 	s.conn = rpc.Open(nc, &s.mux)

@@ -113,3 +113,24 @@ func (e *Engine) Requeue(ctx context.Context, id engine.SessionID, messages []en
 func (e *Engine) MarkUnsaved(ctx context.Context, id engine.SessionID, since time.Time) error {
 	return e.with(ctx, id.Owner.Org, func(to engine.Managed) error { return to.MarkUnsaved(ctx, id, since) })
 }
+
+// Inspect implements engine.Inspector.
+func (e *Engine) Inspect(ctx context.Context, id engine.SessionID) (engine.SessionInfo, error) {
+	to, err := e.reach(ctx, e.groupOf(id.Owner.Org))
+	if err != nil {
+		return engine.SessionInfo{}, err
+	}
+	return to.Inspect(ctx, id)
+}
+
+// Subscribers implements engine.Inspector.
+func (e *Engine) Subscribers(ctx context.Context, org auth.OrgID, name topic.Name) iter.Seq2[*engine.Subscriber, error] {
+	return func(yield func(*engine.Subscriber, error) bool) {
+		to, err := e.reach(ctx, e.groupOf(org))
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		to.Subscribers(ctx, org, name)(yield)
+	}
+}

@@ -91,16 +91,9 @@ func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) 
 		client = acc.UsualClient()
 	}
 	ref := auth.Ref{Principal: acc.Principal, Client: client}
-	// From where, and with what, it would connect is not asked.
-	locked := acc.Lockable(ref)
-	locked.Anywhere = true
-	err := r.access.Unlocked(ctx, locked)
-	var g *auth.Grant
-	if err == nil {
-		g, err = r.rightsOf(ctx, acc, ref)
-	}
+	g, err := r.grantAnywhere(ctx, acc, ref)
 	if err != nil {
-		if code := errs.CodeOf(err); code != errs.Internal && code != errs.Denied {
+		if !cannotConnect(err) {
 			return Explanation{}, err
 		}
 		return Explanation{Reason: "it cannot connect: " + why(err)}, nil

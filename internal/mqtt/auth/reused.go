@@ -18,7 +18,7 @@ func (g *Grant) Predates(n topic.Name, received int64) bool {
 		return false
 	}
 	if received <= 0 && levels[0] != "iot-2" && levels[0] != "iotdm-1" {
-		return false // the engine records no time for other topics
+		return false // earlier releases recorded no time for other topics
 	}
 	reused, found := g.reused[levels[2]+":"+levels[4]]
 	return found && received < reused

@@ -73,8 +73,8 @@ type Message struct {
 	From       auth.Principal
 	Expires    time.Time // zero: never
 	// Received is when the engine took the message, in Unix milliseconds. It is set only
-	// on retained messages and those for a part of the server, which may be read much later.
-	// Queued messages on the topics of an iot-2 device have it too, since its id may be reused.
+	// on retained and queued messages and those for a part of the server, which may be read much later.
+	// A message that an earlier release has queued may lack it.
 	Received int64
 	// Sequence is set with Received. A delivered message was published before a queued one
 	// if its Sequence is less, and otherwise after it.

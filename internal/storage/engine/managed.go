@@ -13,6 +13,7 @@ type Managed interface {
 	Engine
 	Keeper
 	Queues
+	Inspector
 	RetainedLister
 	Backups
 	Upkeep

@@ -2,6 +2,8 @@ package embedded
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -114,14 +116,31 @@ func (e *Engine) QueueOrgs() (all []auth.OrgID) {
 	return all
 }
 
+// queuesPerStep is how many sessions EachQueue describes before the loop goes on with messages.
+const queuesPerStep = 4096
+
 // EachQueue implements engine.Queues.
 func (e *Engine) EachQueue(ctx context.Context, id auth.OrgID, fn func(engine.Queue)) error {
-	return e.inOrg(ctx, id, func(_ *loop, o *org) error {
-		for _, s := range o.numbered {
-			fn(s.describe())
+	var left []*session
+	step := func(_ *loop, o *org) error {
+		if left == nil {
+			left = slices.AppendSeq(make([]*session, 0, len(o.numbered)), maps.Values(o.numbered))
 		}
+		n := min(len(left), queuesPerStep)
+		for _, s := range left[:n] {
+			if o.numbered[s.number] == s { // otherwise it has ended since the first step
+				fn(s.describe())
+			}
+		}
+		left = left[n:]
 		return nil
-	})
+	}
+	for {
+		err := e.inOrg(ctx, id, step)
+		if err != nil || len(left) == 0 {
+			return err
+		}
+	}
 }
 
 // ClearQueue implements engine.Queues.

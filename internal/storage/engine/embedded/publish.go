@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -333,11 +331,9 @@ func (p *publication) prepare(ctx context.Context, m *engine.Message) error {
 	if _, err := p.o.seal(ctx); err != nil {
 		return err // asked here as well: a key that is long in coming takes up no room
 	}
-	ofDevice := strings.HasPrefix(m.Topic.String(), "iot-2/type/") || strings.HasPrefix(m.Topic.String(), "iotdm-1/type/")
-	if p.retains || ofDevice || slices.ContainsFunc(p.kept, func(t target) bool { return t.s.id.Owner.Kind == auth.System }) {
-		stamped := *m
-		stamped.Received, m = cmp.Or(p.received, millis(e.now())), &stamped
-	}
+	stamped := *m
+	stamped.Received = cmp.Or(p.received, millis(e.now()))
+	m = &stamped
 	p.cost = 256 + int(p.size) + 96*(len(p.kept)+len(p.crowded))
 	if err := e.loop.admit(ctx, p.o, p.cost, p); err != nil {
 		return err

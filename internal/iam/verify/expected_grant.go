@@ -1,0 +1,45 @@
+package verify
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// ExpectedGrant returns the grant that a client would get if it connected now, or nil if it would be
+// refused. It is a prediction: a signed token or a network rule may change that. It lets nobody in,
+// and the caller checks who may know.
+func (r *Service) ExpectedGrant(ctx context.Context, who auth.Principal, client string) (*auth.Grant, error) {
+	ctx = iam.ForOrg(ctx, who.Org)
+	acc, err := r.someone(ctx, who)
+	if err != nil {
+		if errs.CodeOf(err) == errs.NotFound {
+			return nil, nil
+		}
+		return nil, err
+	}
+	grant, err := r.grantAnywhere(ctx, acc, auth.Ref{Principal: acc.Principal, Client: client})
+	if err != nil && !cannotConnect(err) {
+		return nil, err
+	}
+	return grant, nil
+}
+
+// grantAnywhere returns an account's grant without asking from where, and with what, it would connect.
+func (r *Service) grantAnywhere(ctx context.Context, acc *access.Account, ref auth.Ref) (*auth.Grant, error) {
+	locked := acc.Lockable(ref)
+	locked.Anywhere = true
+	if err := r.access.Unlocked(ctx, locked); err != nil {
+		return nil, err
+	}
+	return r.rightsOf(ctx, acc, ref)
+}
+
+// cannotConnect reports whether an error of grantAnywhere is a refusal, rather than a check that could not be made.
+func cannotConnect(err error) bool {
+	code := errs.CodeOf(err)
+	return code == errs.Internal || code == errs.Denied
+}
