@@ -1137,6 +1137,37 @@ func (c *Client) GetBridge(ctx context.Context, org string, name string) (out Br
 	return out, err
 }
 
+// GetClientQuery chooses what GetClient does; what is empty is left out.
+type GetClientQuery struct {
+	Limit     int64  // The maximum number of results.
+	After     string // The next value of the previous page; absent for the first.
+	ClientID  string // Refused if several clients have it, and nothing else tells them apart.
+	ID        string // The id from the list of clients.
+	Principal string // As kind:org:id. Together with client_id, this is the fastest way.
+}
+
+// GetClient: show a client's subscriptions, queue and rates.
+func (c *Client) GetClient(ctx context.Context, org string, q GetClientQuery) (out ClientDetail, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	if q.ClientID != "" {
+		v.Set("client_id", q.ClientID)
+	}
+	if q.ID != "" {
+		v.Set("id", q.ID)
+	}
+	if q.Principal != "" {
+		v.Set("principal", q.Principal)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/clients/detail"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
 // GetClientIDRule: show which client identifiers %c stands for.
 func (c *Client) GetClientIDRule(ctx context.Context, org string) (out ClientIDRule, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/rules/client-ids", nil, &out)
@@ -2549,6 +2580,29 @@ func (c *Client) ListReadings(ctx context.Context, org string, q ListReadingsQue
 		v.Set("zone", q.Zone)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/readings"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListReceiversQuery chooses what ListReceivers does; what is empty is left out.
+type ListReceiversQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+	Topic string // One topic, without wildcards. In an iot-2 organisation, as an application writes it.
+}
+
+// ListReceivers: list the subscriptions that match a topic, and what each would get.
+func (c *Client) ListReceivers(ctx context.Context, org string, q ListReceiversQuery) (out TopicReceivers, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	if q.Topic != "" {
+		v.Set("topic", q.Topic)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/clients/receivers"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 

@@ -562,6 +562,17 @@ type ClearedQueue struct {
 	Dropped int64 `json:"dropped"` // Messages that were dropped.
 }
 
+// ClientDetail is as the API has it.
+type ClientDetail struct {
+	Client        MQTTClient         `json:"client"`
+	ExpirySeconds int64              `json:"expiry_seconds,omitzero"` // How long a persistent session outlives its connection; absent if for ever.
+	Hidden        int64              `json:"hidden,omitzero"`         // Subscriptions that are left out, because they name devices that you may not see.
+	Next          string             `json:"next,omitzero"`           // Pass it as after to get more subscriptions; absent on the last page.
+	Queue         ClientQueue        `json:"queue"`
+	Subscriptions []MQTTSubscription `json:"subscriptions"` // One page, sorted by filter.
+	Traffic       []ClientTraffic    `json:"traffic"`       // One item for each direction, or none if it is offline.
+}
+
 // ClientDisconnection is as the API has it.
 type ClientDisconnection struct {
 	ClientID    string `json:"client_id,omitzero"`    // Refused if several clients have it.
@@ -572,6 +583,30 @@ type ClientDisconnection struct {
 // ClientIDRule is as the API has it.
 type ClientIDRule struct {
 	Any bool `json:"any"` // Any identifier that a client chooses, as in Mosquitto. Otherwise only those assigned to the user.
+}
+
+// ClientQueue is as the API has it.
+type ClientQueue struct {
+	Bytes       int64     `json:"bytes"`                  // Of the messages that the server keeps for it.
+	Dropped     int64     `json:"dropped"`                // Messages lost to a full queue, and those with QoS 0 that this connection was too slow for.
+	ID          string    `json:"id,omitzero"`            // Names the queue of a persistent session below /queues.
+	InFlight    int64     `json:"in_flight"`              // Messages that it was sent and has not acknowledged.
+	MaxInFlight int64     `json:"max_in_flight,omitzero"` // Absent if it is offline.
+	Oldest      time.Time `json:"oldest,omitzero"`        // When the first message in a persistent session's queue was published, if known.
+	Percent     int64     `json:"percent"`                // How full the queue of a persistent session is.
+	UnreadBytes int64     `json:"unread_bytes"`           // Sent, but not taken by the network yet.
+	Waiting     int64     `json:"waiting"`                // Messages that are still to be sent.
+	Withheld    int64     `json:"withheld"`               // Messages not sent on this connection: not allowed, too large for the client, or expired.
+}
+
+// ClientTraffic is as the API has it.
+type ClientTraffic struct {
+	ByteRate    float64 `json:"byte_rate"` // Bytes a second.
+	Bytes       int64   `json:"bytes"`     // Of all packets, since it connected.
+	Direction   string  `json:"direction"`
+	MessageRate float64 `json:"message_rate"` // Messages a second.
+	Messages    int64   `json:"messages"`     // Since it connected.
+	RateSeconds float64 `json:"rate_seconds"` // The period that the rates are averages of: up to two minutes.
 }
 
 // Cluster is as the API has it.
@@ -2373,6 +2408,16 @@ type MQTTClient struct {
 	Websocket     bool      `json:"websocket"`
 }
 
+// MQTTSubscription is as the API has it.
+type MQTTSubscription struct {
+	Filter            string `json:"filter"`              // Without $share. In an iot-2 organisation, a device's filters include its type and id.
+	Group             string `json:"group,omitzero"`      // The group of a shared subscription. Each principal has its own groups.
+	Identifier        int64  `json:"identifier,omitzero"` // The subscription identifier of MQTT 5.
+	NoLocal           bool   `json:"no_local"`            // The client does not get its own messages.
+	QOS               int64  `json:"qos"`
+	RetainAsPublished bool   `json:"retain_as_published"`
+}
+
 // Managed is as the API has it.
 type Managed struct {
 	Active   time.Time `json:"active"`           // When it last reported, accurate to an hour.
@@ -3803,6 +3848,27 @@ type TokenTerms struct {
 type TokenUse struct {
 	Address string    `json:"address,omitzero"`
 	At      time.Time `json:"at"`
+}
+
+// TopicReceiver is as the API has it.
+type TopicReceiver struct {
+	ClientID     string           `json:"client_id"`
+	Connected    bool             `json:"connected"`
+	ID           string           `json:"id"`        // The id from the list of clients.
+	Outcome      string           `json:"outcome"`   // For a message with QoS 1.
+	Predicted    bool             `json:"predicted"` // Judged by its account's present rules. Those that it has when it connects decide.
+	Principal    string           `json:"principal"` // Who it signed in as, as kind:org:id.
+	Reason       string           `json:"reason"`    // The outcome in words.
+	Subscription MQTTSubscription `json:"subscription"`
+}
+
+// TopicReceivers is as the API has it.
+type TopicReceivers struct {
+	Full    int64           `json:"full"`          // Of those, the ones with a full queue.
+	Items   []TopicReceiver `json:"items"`         // Sorted by client id.
+	Next    string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+	Offline int64           `json:"offline"`       // Of those, the ones without a connection.
+	Total   int64           `json:"total"`         // Subscriptions on all pages, whatever their outcome.
 }
 
 // Trace is as the API has it.

@@ -30,6 +30,11 @@ func TestClientsAndRetainedOnEveryNode(t *testing.T) {
 			matches(`\nsite/0 .*\nsite/1 .*\nsite/2 .*\n$`, n.keepmq("retained", "list", "--org", org)),
 			matches(`^value$`, n.keepmq("retained", "show", "site/1", "--org", org))))
 	}
+	for i, n := range s.nodes {
+		elsewhere := fmt.Sprint("c", (i+1)%len(s.nodes))
+		must(t, matches(`(?s)From client:[^\n]*; 1 and .*clients/connected +0 `, n.keepmq("client", "show", elsewhere, "--org", org)))
+		must(t, matches(`(\nc\d .* delivered +it is connected){3}\n$`, n.keepmq("client", "receivers", "$SYS/broker/clients/connected", "--org", org)))
+	}
 	for i, c := range conns {
 		n := s.nodes[(i+1)%len(s.nodes)]
 		must(t, matches("Deleted 1 ", n.keepmq("retained", "delete", fmt.Sprint("site/", i), "--yes", "--org", org)))

@@ -125,6 +125,9 @@ func (s *separate) useBrokerCommands() {
 	p.prints("a/b", "retained", "list")
 	p.prints("Deleted 1 ", "retained", "delete", "a/#", "--yes")
 	p.prints("c-ann", "client", "list")
+	ann.subscribes("a/+")
+	p.prints(`(?s)From client:.*\na/\+ +1 `, "client", "show", "c-ann")
+	p.prints("c-ann .* delivered +it is", "client", "receivers", "a/b")
 	p.prints("Disconnected", "client", "disconnect", "c-ann")
 	ann.isKicked()
 }

@@ -11,6 +11,8 @@ import (
 // clientRoutes never have a client id in the path, since a client id can hold anything.
 func (s *server) clientRoutes(r router) {
 	get(r, "/orgs/{org}/clients", "list-clients", "List MQTT clients by client id", s.listClients)
+	get(r, "/orgs/{org}/clients/detail", "get-client", "Show a client's subscriptions, queue and rates", s.getClient)
+	get(r, "/orgs/{org}/clients/receivers", "list-receivers", "List the subscriptions that match a topic, and what each would get", s.listReceivers)
 	act(r, "/orgs/{org}/clients/disconnect", "disconnect-client", "Disconnect a client; its will is published, and it may reconnect", s.disconnectClient)
 	get(r, "/orgs/{org}/stats", "list-broker-stats", "Show the statistics that MQTT clients get below $SYS",
 		byOrg(s.Broker.Stats, listOf(brokerStatOf)))

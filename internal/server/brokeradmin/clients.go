@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -38,6 +39,11 @@ type Client struct {
 func newClient(id engine.SessionID) Client {
 	clientID, _, _ := strings.Cut(id.Client, "\x00")
 	return Client{ID: digest(id.Owner.String() + "\x00" + id.Client), ClientID: clientID, Who: id.Owner, session: id}
+}
+
+func (c *Client) setConnection(conn broker.Connect) {
+	c.Connected, c.Since, c.Address = true, conn.Since, conn.Address
+	c.Protocol, c.WebSocket = conn.Protocol.String(), conn.WebSocket
 }
 
 // sortText is the part of the client identifier by which lists are sorted.
@@ -79,8 +85,7 @@ func (s *Service) clients(ctx context.Context, a iam.Actor, org auth.OrgID) ([]C
 			continue
 		}
 		c := newClient(conn.Session)
-		c.Connected, c.Since, c.Address = true, conn.Since, conn.Address
-		c.Protocol, c.WebSocket = conn.Protocol.String(), conn.WebSocket
+		c.setConnection(conn.Connect)
 		c.Subscriptions, c.Queued = conn.Subscriptions, conn.Waiting
 		if q, ok := queues[conn.Session]; ok {
 			c.Persistent, c.Queued, c.queue = true, q.Messages, q.ID

@@ -14,7 +14,7 @@ var Resources = []resource.Resource{{
 	Name:     "MQTT client",
 	Subject:  "MQTT clients",
 	Routes:   "org/clients org/stats /cloudmqtt/api/info watson/application",
-	Views:    "org/clients org/stats",
+	Views:    "org/clients org/clients/detail org/clients/receivers org/stats",
 	Actions:  "client.disconnect",
 	NoExport: "connections are not stored",
 }, {

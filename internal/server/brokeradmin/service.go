@@ -20,6 +20,7 @@ import (
 // Brokers is the server's own broker, or the links to those in other processes.
 type Brokers interface {
 	ListClients(ctx context.Context, org auth.OrgID) ([]broker.Client, error)
+	InspectClients(ctx context.Context, q broker.Inquiry) ([]broker.ClientState, error)
 	DisconnectClient(ctx context.Context, id engine.SessionID) (bool, error)
 	Stats(ctx context.Context, org auth.OrgID) ([]broker.Stat, error)
 }
@@ -31,6 +32,8 @@ type Config struct {
 	Engine  engine.Managed
 	Guard   broker.Guard   // the broker's own
 	Brokers func() Brokers // a function, because they are built after the services
+	// ExpectedGrant returns the grant that an offline client would get, or nil if it would be refused.
+	ExpectedGrant func(ctx context.Context, who auth.Principal, client string) (*auth.Grant, error)
 }
 
 // A Service serves all organisations. It is safe for concurrent use.

@@ -10,7 +10,7 @@ import (
 )
 
 func clientCommand(e *env) *cobra.Command {
-	return group("client", "MQTT connections and sessions", clientList(e), clientDisconnect(e))
+	return group("client", "MQTT connections and sessions", clientList(e), clientShow(e), clientReceivers(e), clientDisconnect(e))
 }
 
 func clientList(e *env) *cobra.Command {

@@ -174,7 +174,10 @@ func New(c Config) Set {
 		Latest:   latestValues{c.History}.each,
 		Log:      c.Log,
 	})
-	s.Broker = brokeradmin.New(brokeradmin.Config{DB: c.DB, Access: c.Registry.Messaging, Engine: c.Engine, Guard: c.Guard, Brokers: c.Brokers})
+	s.Broker = brokeradmin.New(brokeradmin.Config{
+		DB: c.DB, Access: c.Registry.Messaging, Engine: c.Engine, Guard: c.Guard, Brokers: c.Brokers,
+		ExpectedGrant: c.Registry.Verifier.ExpectedGrant,
+	})
 	s.Keys = newKeys(c)
 	s.Brands = &branding.Service{DB: c.DB, Access: c.Registry.Access}
 	s.Exports = newExports(c)
