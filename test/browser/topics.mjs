@@ -39,7 +39,7 @@ export async function exploreTopics(page, send, look) {
   report("numbers", await page.locator("#numbers button").allTextContents());
   report("digits", (await page.locator("#payload").textContent()).includes("18446744073709551615"));
 
-  await page.getByRole("button", { name: /t\.env/ }).click();
+  await page.locator("#numbers").getByRole("button", { name: /t\.env/ }).click();
   await send("cold-2", '{"t.env": {"c": 2.5}}');
   const value = page.locator("#plots .value").filter({ hasText: "2.5" });
   await value.waitFor();

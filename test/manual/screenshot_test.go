@@ -54,7 +54,8 @@ func TestFleetPictures(t *testing.T) {
 		"overview":     {Path: "/?org=ORG", Height: 800},
 		"devices":      {Path: "/devices?org=ORG", Height: 720},
 		"device":       {Path: "/devices/one?org=ORG&type=coldroom&id=cold-7", Height: 800},
-		"topics":       {Path: "/topics?org=ORG", Select: "evt/status/fmt/json", Height: 720},
+		"topics":       {Path: "/topics?org=ORG", Select: "evt/status/fmt/json", Height: 1000},
+		"client":       {Path: "/clients?org=ORG&search=cold-7", Click: []string{"cold-7"}, Height: 760},
 		"panel-editor": {Path: "/dashboards/panel?panel=4&" + dashboard[1], Height: 860},
 	}
 	for name := range r.pictures {

@@ -25,7 +25,24 @@ type clientRow struct {
 	brokeradmin.Client
 	Name, Identity         string // safe to show
 	Page                   string // of the device; empty for other clients
+	Details                string // the client's own page
 	MayDisconnect, MayDrop bool
+}
+
+func newClientRow(f frame, actor iam.Actor, c brokeradmin.Client) clientRow {
+	may := access.MayDisconnectKind(f.may, c.Who.Kind)
+	row := clientRow{
+		Client: c, Name: visible(topic.Clip(c.ClientID)), Identity: visible(c.Who.ID), Details: addressOfClient(c),
+		MayDisconnect: may && c.Connected, MayDrop: may && c.Persistent && f.mayForAll.Has(rbac.OrgWrite),
+	}
+	switch {
+	case c.Who.Kind == auth.Device || c.Who.Kind == auth.Gateway:
+		typ, id := c.Who.TypeAndID()
+		row.Page = pageOf("/devices/one", f.Org.ID, "type", typ, "id", id)
+	case c.Who.Kind == auth.Person && c.Who.ID == actor.Principal.ID:
+		row.Identity = f.Person
+	}
+	return row
 }
 
 // principalWords names a principal within its organisation.
@@ -48,19 +65,7 @@ func (s *server) clients(w http.ResponseWriter, r *http.Request, actor iam.Actor
 		Show:   input{Name: "show", Label: "Show", Value: show, Choices: []choice{{"", "Connected clients"}, {"all", "Offline sessions too"}}},
 	}
 	for _, c := range page {
-		may := access.MayDisconnectKind(f.may, c.Who.Kind)
-		row := clientRow{
-			Client: c, Name: visible(topic.Clip(c.ClientID)), Identity: visible(c.Who.ID),
-			MayDisconnect: may && c.Connected, MayDrop: may && c.Persistent && f.mayForAll.Has(rbac.OrgWrite),
-		}
-		switch {
-		case c.Who.Kind == auth.Device || c.Who.Kind == auth.Gateway:
-			typ, id := c.Who.TypeAndID()
-			row.Page = pageOf("/devices/one", f.Org.ID, "type", typ, "id", id)
-		case c.Who.Kind == auth.Person && c.Who.ID == actor.Principal.ID:
-			row.Identity = f.Person
-		}
-		p.Clients = append(p.Clients, row)
+		p.Clients = append(p.Clients, newClientRow(f, actor, c))
 	}
 	p.Pages = pagerOf(after, next, "/clients", f.Org.ID, "search", search, "show", show)
 	return s.render(w, r, p.status(), "clients.html", p)

@@ -111,3 +111,14 @@ func (s *server) setLimit(r *http.Request, actor iam.Actor, org auth.OrgID) (err
 	}
 	return err
 }
+
+// A limitEventTable is what the part "limit events" is given.
+type limitEventTable struct {
+	Events       []quota.Event
+	LinksClients bool
+}
+
+// LimitEvents prepares events for the part "limit events".
+func (f frame) LimitEvents(events []quota.Event) limitEventTable {
+	return limitEventTable{Events: events, LinksClients: f.Offers("/clients")}
+}

@@ -91,6 +91,7 @@ var navigation = []struct {
 	{"Messages", "radio", []navRow{
 		{"Topics", "/topics", rbac.EventReceive, anyGroup},
 		{"Clients", "/clients", rbac.DeviceRead, anyGroup},
+		{"Receivers", "/clients/receivers", rbac.DeviceRead, anyGroup},
 		{"Live", "/live", rbac.EventReceive, anyGroup},
 		{"Retained", "/retained", rbac.EventReceive, anyGroup},
 		{"Trace", "/trace", rbac.Trace, wholeOrg},

@@ -229,5 +229,8 @@ func TestSessionOfADevice(t *testing.T) {
 	kept := make(chan error, 1)
 	f.engine.Publish(t.Context(), &engine.Message{Org: f.first.Org.ID, Topic: name, QoS: 1, From: auth.Principal{Org: f.first.Org.ID, Kind: auth.Application, ID: "x"}}, func(err error) { kept <- err })
 	must(t, <-kept)
-	f.do(t, "GET", path).is(t, 200).says(t, "persists while it is offline; 1 subscribed, 1 waiting for it")
+	page := f.do(t, "GET", path).is(t, 200).says(t, "1 subscribed, 1 waiting for it")
+	_, rest, _ := strings.Cut(page.body, `persists while it is offline; <a href="`)
+	link, _, _ := strings.Cut(rest, `"`)
+	f.do(t, "GET", strings.ReplaceAll(link, "&amp;", "&")).is(t, 200).says(t, commands+"#")
 }

@@ -139,6 +139,8 @@ func (s *server) messageRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /retained", s.person(with(s.ofOrg, s.deleteRetained)))
 	mux.Handle("GET /retained/message", s.person(with(s.ofOrg, s.retainedMessage)))
 	mux.Handle("GET /clients", s.person(shows(s.clients)))
+	mux.Handle("GET /clients/one", s.person(with(s.ofOrg, s.oneClient)))
+	mux.Handle("GET /clients/receivers", s.person(with(s.ofOrg, s.receivers)))
 	mux.Handle("POST /clients", s.person(with(s.ofOrg, s.disconnectClient)))
 	mux.Handle("GET /stats", s.person(with(s.ofOrg, s.brokerStats)))
 	mux.Handle("GET /trace", s.person(s.tracesPage))

@@ -49,6 +49,25 @@ func (f frame) receivableFilters() []string {
 	return filters
 }
 
+// Publishable returns a regular expression for the topics on which the page offers to publish,
+// or "" if there are none. The broker decides about each message.
+func (p topicTreePage) Publishable() string {
+	if p.MayDeleteRetained() { // which is publishing on free topics
+		return `^(?!\$SYS/broker/)`
+	}
+	var kinds []string
+	if p.may.Has(rbac.EventPublish) {
+		kinds = append(kinds, "evt")
+	}
+	if p.may.Has(rbac.CommandPublish) {
+		kinds = append(kinds, "cmd")
+	}
+	if p.Org.Profile != records.ProfileIoT2 || len(kinds) == 0 {
+		return ""
+	}
+	return "^iot-2/type/[^/]+/id/[^/]+/(" + strings.Join(kinds, "|") + ")/"
+}
+
 func (s *server) topicTree(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	p := topicTreePage{frame: f, Filter: strings.TrimSpace(r.FormValue("filter")), Filters: f.receivableFilters()}
 	if len(p.Filters) == 0 {

@@ -22,7 +22,11 @@ func TestTopicsPageSubscribesByRole(t *testing.T) {
 
 	path := "/topics?org=" + string(f.first.Org.ID)
 	f.showsAsText(t, path, "/cmd/")
+	f.showsAsText(t, path, "Publish to this topic")
 	f.becomes(t, f.first.Org.ID, rbac.Viewer)
+	if strings.Contains(f.do(t, "GET", path).body, "Publish to this topic") {
+		t.Error("a viewer is offered to publish")
+	}
 	if page := f.do(t, "GET", path).is(t, http.StatusOK).says(t, "/evt/"); strings.Contains(page.body, "/cmd/") {
 		t.Error("a viewer subscribes to commands")
 	}

@@ -37,6 +37,18 @@ type traceRow struct {
 	By    string
 }
 
+// ClientPage returns the page of the client that is traced, or "" if the trace names none.
+func (t traceRow) ClientPage(org auth.OrgID) string {
+	if t.Choice.Client != "" {
+		return pageOf("/clients/one", org, "client", t.Choice.Client)
+	}
+	who, err := records.ParseWho(t.Choice.Who)
+	if err != nil {
+		return ""
+	}
+	return pageOf("/clients", org, "search", who.ID, "show", "all") // "device" stands for a gateway too
+}
+
 // traceBy are the ways to choose whom to trace, with how each is written.
 var traceBy = []choice{
 	{"device", "a device, as type/id"}, {"client", "a client identifier"}, {"address", "an address or network"},

@@ -53,6 +53,13 @@ export function describe(bytes, limit, size = bytes.length) {
   return `${decoded ?? hexDump(shown)}\n… the first ${whole.format(shown.length)} of ${whole.format(size)} bytes`;
 }
 
+// editable returns a payload as text if a text field would give the same bytes back, and otherwise null.
+export function editable(bytes, size) {
+  const decoded = text(bytes, size);
+  if (decoded === null || decoded.includes("\r")) return null;
+  return new TextEncoder().encode(decoded).length === size ? decoded : null;
+}
+
 const switches = new Map([["on", 1], ["off", 0], ["true", 1], ["false", 0]]);
 
 // toNumber returns what a value is on a plot, or undefined. Many devices quote their numbers.

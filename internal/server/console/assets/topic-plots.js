@@ -81,6 +81,7 @@ export function toggle(level, path) {
   plots.set(key, plot);
   list.append(plot.element);
   build(plot);
+  plot.element.scrollIntoView({ block: "nearest" });
 }
 
 // record adds a topic's latest message to its plots.

@@ -7,12 +7,16 @@ export const limits = {
   names: 16 << 20, // characters of all topic names
   payloads: 64 << 20, // bytes of all latest and retained messages
   history: 16 << 20, // bytes of all earlier messages
+  watched: 8 << 20, // bytes beyond that for the watched topic, so that a full page still has its messages
 };
 
 const previewBytes = 64; // of a payload that is over the limit
 const historyLength = 60; // earlier messages of a topic, so that a new plot does not start empty
+const watchedLength = 499; // earlier messages of the watched topic
 const historyOverhead = 200; // bytes that such a message takes beside its payload
 const rateWindow = 30_000; // milliseconds
+
+const cost = (message) => message.size + historyOverhead;
 
 class Level {
   children = null; // name → Level
@@ -20,7 +24,7 @@ class Level {
   topics = 0; // here and below, as is messages
   messages = 0;
   own = 0; // messages on this level itself
-  last = null; // { bytes, size, time }, as is retained
+  last = null; // { bytes, size, time, number }, as is retained
   retained = null;
   history = null;
 
@@ -45,8 +49,8 @@ export class TopicTree {
   root = new Level("");
   byName = new Map(); // topic → Level
   ignored = 0; // messages on topics for which there was no room
-  watched = null; // the Level whose messages are kept whole in any case
 
+  #watched = null; // the Level whose messages are kept whole in any case
   #started;
   #used = { levels: 0, names: 0, payloads: 0, history: 0 };
 
@@ -83,6 +87,13 @@ export class TopicTree {
     return level;
   }
 
+  // watch keeps more of a level's messages. The level that was watched before gives that room back.
+  watch(level) {
+    const earlier = level === this.#watched ? null : this.#watched?.history;
+    while (earlier?.length > 0 && this.#used.history > limits.history) this.#used.history -= cost(earlier.shift());
+    this.#watched = level;
+  }
+
   // rate returns the messages a second on a level and below it, over the last 30 to 60 seconds.
   rate(level, now) {
     const window = this.#window(now);
@@ -113,9 +124,9 @@ export class TopicTree {
   #keep(level, payload, retain, time) {
     const held = () => (level.last?.bytes.length ?? 0) + (level.retained !== level.last ? level.retained?.bytes.length ?? 0 : 0);
     const before = held();
-    const fits = level === this.watched || this.#used.payloads - before + payload.length <= limits.payloads;
+    const fits = level === this.#watched || this.#used.payloads - before + payload.length <= limits.payloads;
     this.#remember(level);
-    level.last = { bytes: fits ? payload : payload.slice(0, previewBytes), size: payload.length, time };
+    level.last = { bytes: fits ? payload : payload.slice(0, previewBytes), size: payload.length, time, number: level.own };
     if (retain) level.retained = payload.length > 0 ? level.last : null; // an empty one deletes it
     this.#used.payloads += held() - before;
   }
@@ -124,9 +135,9 @@ export class TopicTree {
   #remember(level) {
     const message = level.last;
     if (!message || message.bytes.length < message.size) return;
-    const cost = (m) => m.size + historyOverhead;
-    const full = () => this.#used.history + cost(message) > limits.history;
-    while (level.history?.length >= historyLength || (level.history?.length > 0 && full())) {
+    const watched = level === this.#watched;
+    const full = () => this.#used.history + cost(message) > limits.history + (watched ? limits.watched : 0);
+    while (level.history?.length >= (watched ? watchedLength : historyLength) || (level.history?.length > 0 && full())) {
       this.#used.history -= cost(level.history.shift());
     }
     if (full()) return;

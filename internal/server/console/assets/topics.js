@@ -2,7 +2,9 @@
 // What a client has sent is text here, never markup.
 import { Connection } from "./connection.js";
 import { describe, numbers, preview } from "./payload.js";
+import * as recent from "./topic-history.js";
 import * as plots from "./topic-plots.js";
+import * as publishing from "./topic-publish.js";
 import { TopicTree, first, limits } from "./topic-tree.js";
 
 const rowsPerBranch = 200;
@@ -167,6 +169,13 @@ function drawNumbers({ bytes, size }) {
   at("plottable").hidden = found.length === 0;
 }
 
+function drawReceiversLink({ topic }) {
+  const link = at("receivers");
+  if (!link) return;
+  link.hidden = topic === null;
+  link.search = new URLSearchParams({ org: treeElement.dataset.org, topic: topic ?? "" });
+}
+
 function drawDetails(now) {
   at("unselected").hidden = selected !== null;
   at("details").hidden = selected === null;
@@ -178,7 +187,10 @@ function drawDetails(now) {
   setText(at("rate"), rateText(tree.rate(level, now)) || "none lately");
   at("latest").hidden = !last;
   at("kept").hidden = !retained || retained === last;
+  drawReceiversLink(level);
+  publishing.draw(level);
   if (!last) return;
+  recent.draw(level);
   if (last !== described) {
     described = last;
     const time = document.createElement("time");
@@ -215,7 +227,7 @@ function refresh() {
 function select(row) {
   if (!row?.level || row.depth === 0) return;
   selected = row;
-  tree.watched = row.level;
+  tree.watch(row.level);
   draw();
   elements.get(row.level)?.scrollIntoView({ block: "nearest" });
 }
@@ -229,7 +241,8 @@ treeElement.addEventListener("click", (e) => {
   const row = rows[[...treeElement.children].indexOf(e.target.closest("li"))];
   if (!row?.level) return;
   expand(row, !expanded.get(row.level));
-  if (!isBranch(row) && at("inspector").offsetTop > treeElement.offsetTop + 100) at("inspector").scrollIntoView({ block: "start" }); // it is below, on a phone
+  const { top } = at("details").getBoundingClientRect(); // below the plots, and on a phone below the tree
+  if (!isBranch(row) && (top < 0 || top > 0.7 * innerHeight)) at("details").scrollIntoView({ block: "start" });
 });
 
 // The keys are those of the WAI-ARIA tree view pattern.
@@ -274,5 +287,6 @@ connection.onMessage = (message) => {
   if (level) plots.record(level, { bytes: message.payload, size: message.payload.length, time });
 };
 for (const filter of at("filters").children) connection.subscribe(filter.textContent);
+publishing.start(connection);
 connection.open();
 refresh();
