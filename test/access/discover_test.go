@@ -69,7 +69,7 @@ func (s *site) discover(owner *account) []string {
 // to the owner's webhook.
 const maxAlike = 6
 
-var generatedID = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}|a-[a-z0-9]{6}-[a-z0-9]{10}|/named/[^?]+|\d+`)
+var generatedID = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}|a-[a-z0-9]{6}-[a-z0-9]{10}|/named/[^?]+|/clients/one\?client=.+|\d+`)
 
 // routes reads the GET routes from the OpenAPI document, the tables of the compatible
 // APIs, and the source of the remaining handlers.
