@@ -3,6 +3,7 @@ package iam
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/inflight"
@@ -19,8 +20,9 @@ type Actor struct {
 	Admin     bool // administrator of the installation
 	Address   string
 	RequestID string
-	Session   string // the id of a person's session; empty for others
-	Verified  bool   // the session was proved with a second factor
+	Session   string    // the id of a person's session; empty for others
+	Expires   time.Time // of that session
+	Verified  bool      // the session was proved with a second factor
 	// Provider is the sign-in provider that the session came from, and Within the
 	// organisation that it is for; both are empty for any other.
 	Provider string

@@ -63,7 +63,7 @@ func (r *Guard) holds(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Ho
 		var m Membership
 		m, err = r.Membership(ctx, tx, org, a.Principal.ID)
 		m = ComesFrom(a, org, m)
-		h.Member, h.Rights = m.Holds, RightsIn(m.Parts)
+		h.Member, h.Rights, h.Until = m.Holds, RightsIn(m.Parts), m.Until
 		h.Unverified = m.Factor && !a.Verified
 		if o.Restoring {
 			h.Restoring, h.Rights = true, nil

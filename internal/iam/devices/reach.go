@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -26,6 +27,12 @@ type Reach struct {
 func (r *Service) Reach(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, scope rbac.Scope) (context.Context, Reach, error) {
 	ctx, h, err := r.access.Permit(ctx, a, org, p, scope)
 	return ctx, Reach{org, h.Limited, h.Groups}, err
+}
+
+// ReachEnds returns when a person's membership or support access in org ends, or the zero time.
+func (r *Service) ReachEnds(ctx context.Context, a iam.Actor, org auth.OrgID) (time.Time, error) {
+	h, err := r.access.Holder(ctx, a, org)
+	return h.Until, err
 }
 
 // Fingerprint is access.Guard.Fingerprint for the packages outside iam.

@@ -1,6 +1,9 @@
 package rbac
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Rights are what somebody may do in one organisation, and with which devices.
 // The zero Rights are none.
@@ -99,6 +102,7 @@ type Holder struct {
 	Unverified    bool // has not proved a second factor where the organisation asks for one
 	Restoring     bool // has no rights for now, because the organisation is being restored
 	Rights        Held
+	Until         time.Time // when a person's membership or support access ends; zero: never
 
 	// How far the permission goes that was asked for last, as Reach says.
 	Limited bool

@@ -16,8 +16,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 )
 
-// accessFreshFor is for how long after a check a viewer gets updates. A revocation is announced
-// and causes a check, but nothing announces that a session or a membership has run out.
+// accessFreshFor is for how long after a check a viewer gets updates. A revocation or an expiry
+// causes a check at once, so this is only a safeguard.
 const accessFreshFor = 30 * time.Second
 
 // A boardStream sends one page the updates of its board, as server-sent events:
@@ -38,7 +38,7 @@ type boardStream struct {
 
 	key       boardKey
 	checkedAt time.Time
-	expired   <-chan time.Time // of a link
+	expired   <-chan time.Time
 }
 
 // streamBoard keeps a page's board current until the request ends, or the viewer's access.
@@ -58,8 +58,8 @@ func (s *server) streamBoard(w http.ResponseWriter, r *http.Request, org auth.Or
 	}
 	out := &stream{w: w, rc: http.NewResponseController(w), writeIn: s.writeIn}
 	b := &boardStream{s: s, r: r, open: open, out: out, access: access, key: key, checkedAt: time.Now()}
-	if link := o.view.Link; link.ID != "" {
-		b.expired = time.After(time.Until(link.Expires))
+	if err := b.awaitExpiry(o.view); err != nil {
+		return err
 	}
 	w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
 	w.Header().Set("X-Accel-Buffering", "no") // for nginx
@@ -125,6 +125,15 @@ func (b *boardStream) send(feed *boardFeed, viewer *boardViewer) error {
 	return nil
 }
 
+// awaitExpiry has the viewer checked when their access runs out.
+func (b *boardStream) awaitExpiry(v *dashboard.View) error {
+	at, err := v.Expires(b.r.Context())
+	if !at.IsZero() {
+		b.expired = time.After(time.Until(at))
+	}
+	return err
+}
+
 func (b *boardStream) checkIfDue() error {
 	if b.access.Pending() == 0 && time.Since(b.checkedAt) < accessFreshFor {
 		return nil
@@ -140,7 +149,10 @@ func (b *boardStream) check() error {
 	}
 	b.access.Take()
 	b.checkedAt = time.Now()
-	_, key, err := b.open.withKey(b.r)
+	o, key, err := b.open.withKey(b.r)
+	if err == nil {
+		err = b.awaitExpiry(o.view)
+	}
 	if isRefusal(err) {
 		return errors.Join(err, b.out.send("bye", sentence(errs.Message(err))))
 	}

@@ -109,6 +109,10 @@ func TestBoardIsClearedWhenRightsChange(t *testing.T) {
 	must(t, err)
 	next("clear")
 	next("board").omits(t, "data-version")
+	soon := members.MemberChange{Expires: new(time.Now().Add(4 * time.Second))} // after the read that this change causes
+	_, err = f.registry.Members.SetMember(t.Context(), f.admin, f.first.Org.ID, ann.Person, soon)
+	must(t, err)
+	next("bye")
 }
 
 func TestEmbeddedLink(t *testing.T) {

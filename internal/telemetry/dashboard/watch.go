@@ -3,7 +3,9 @@ package dashboard
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -118,4 +120,14 @@ func (w *Watch) Notify(c Changes) {
 func (v *View) Rights(ctx context.Context) (string, error) {
 	held, err := v.s.Devices.Fingerprint(ctx, v.caller.actor, v.caller.org)
 	return held + " " + v.Link.ID, err
+}
+
+// Expires returns when the viewer's session, membership or link runs out, which no Watch announces. The zero time is never.
+func (v *View) Expires(ctx context.Context) (time.Time, error) {
+	until, err := v.s.Devices.ReachEnds(ctx, v.caller.actor, v.caller.org)
+	ends := slices.DeleteFunc([]time.Time{v.caller.actor.Expires, until, v.Link.Expires}, time.Time.IsZero)
+	if len(ends) == 0 {
+		return time.Time{}, err
+	}
+	return slices.MinFunc(ends, time.Time.Compare), err
 }
