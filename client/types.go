@@ -3010,7 +3010,7 @@ type Panel struct {
 type PanelControl struct {
 	Command  string  `json:"command,omitzero"`  // Or the command that it sends.
 	Confirm  bool    `json:"confirm,omitzero"`  // Ask before each use.
-	Interval float64 `json:"interval,omitzero"` // Between the positions of a slider. Default: 1.
+	Interval float64 `json:"interval,omitzero"` // Between the positions of a slider. 0: one.
 	Key      string  `json:"key,omitzero"`      // The key of desired state that it sets, such as heating.target.
 	Off      string  `json:"off,omitzero"`      // The value of a switch that is off. Default: false.
 	On       string  `json:"on,omitzero"`       // The value of a switch that is on, or what a button sets: JSON, or else a string. Default: true.

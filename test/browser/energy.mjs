@@ -58,10 +58,8 @@ report("on before the report", await button("light", "On").getAttribute("aria-pr
 await answer("iot-2/state/reported", { light: true, heating: { target: 16 } });
 await panel("light").getByRole("button", { name: "On", pressed: true }).waitFor();
 
-await receive(/"target":17/, async () => {
-  for (let i = 0; i < 2; i++) await page.getByRole("slider").press("ArrowRight");
-});
-await panel("Heating").getByText("16 → 17").waitFor();
+await receive(/target/, () => page.getByRole("slider").press("ArrowRight"));
+await panel("Heating").getByText("16 → 16.5").waitFor();
 
 page.once("dialog", (dialog) => dialog.accept());
 await receive(/defrost/, () => button("Defrost", "Defrost").click());

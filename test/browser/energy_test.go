@@ -52,7 +52,7 @@ func TestConsumptionAndControls(t *testing.T) {
 	compare(t, run(t, s, "energy.mjs", map[string]any{"org": s.Org, "token": device.Token, "id": dashboard.ID, "link": link.URL}), map[string]string{
 		"sorted":               `[["hall","store","office"],["hall","office","store"]]`,
 		"on before the report": `"false"`,
-		"device got":           `[{"light":true},{"heating":{"target":17}},"iot-2/cmd/defrost/fmt/json"]`,
+		"device got":           `[{"light":true},{"heating":{"target":16.5}},"iot-2/cmd/defrost/fmt/json"]`,
 		"first hour":           `"01:00"`,
 		"file's heading":       `"From (Europe/Berlin);To (Europe/Berlin);hall (kWh);office (kWh);store (kWh);Total (kWh)"`,
 		"file adds up":         `true`,

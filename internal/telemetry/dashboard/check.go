@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -146,7 +145,13 @@ func (p Panel) Check() error {
 			return errs.E(errs.Invalid, "source %d: %s", i+1, errs.Message(err))
 		}
 	}
-	if err := cmp.Or(p.checkScale(), p.checkOptions(), p.checkControl()); err != nil {
+	if err := p.checkScale(); err != nil {
+		return err
+	}
+	if err := p.checkOptions(); err != nil {
+		return err
+	}
+	if err := p.checkControl(); err != nil {
 		return err
 	}
 	return history.Display{Unit: p.Unit, Decimals: p.Decimals}.Check()

@@ -40,7 +40,7 @@ type PanelControl struct {
 	Payload  string  `json:"payload,omitempty" doc:"Of the command. $value stands for that of a switch or a slider, and is the default there."`
 	On       string  `json:"on,omitempty" doc:"The value of a switch that is on, or what a button sets: JSON, or else a string. Default: true."`
 	Off      string  `json:"off,omitempty" doc:"The value of a switch that is off. Default: false."`
-	Interval float64 `json:"interval,omitempty" doc:"Between the positions of a slider. Default: 1."`
+	Interval float64 `json:"interval,omitempty" doc:"Between the positions of a slider. 0: one."`
 	Confirm  bool    `json:"confirm,omitempty" doc:"Ask before each use."`
 }
 
@@ -71,7 +71,10 @@ func (p Panel) checkControl() error {
 	if p.Kind == KindSlider {
 		return p.checkValue("0")
 	}
-	return cmp.Or(p.checkValue(x.valueOf(On)), p.checkValue(x.valueOf(Off)))
+	if err := p.checkValue(x.valueOf(On)); err != nil {
+		return err
+	}
+	return p.checkValue(x.valueOf(Off))
 }
 
 func (p Panel) checkValue(value string) error {

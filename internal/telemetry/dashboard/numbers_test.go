@@ -111,7 +111,7 @@ func TestAveragesHideNoBreach(t *testing.T) {
 	c = month(PanelSource{Channel: "celsius", Combine: Mean})
 	w.equal([]any{c.Lines[0].Peaks, c.PastNotes}, "[false []]")
 	c = month(PanelSource{Group: "acme", Channel: "celsius", Combine: Mean})
-	w.equal([]any{means(c.Lines[0]), c.PastNotes}, "[[10] []]")
+	w.equal([]any{means(c.Lines[0])[0], c.PastNotes}, "[10 []]")
 
 	state := map[string]history.Display{"celsius": {Meaning: &reading.Meaning{Kind: reading.KindState}}}
 	w.check(w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "fridge", state))

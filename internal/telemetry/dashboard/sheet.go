@@ -98,7 +98,9 @@ func (s *sheet) endRow() {
 	} else if s.hasNotes {
 		s.Text("")
 	}
-	s.err = cmp.Or(s.err, s.EndRow())
+	if err := s.EndRow(); err != nil {
+		s.err = err
+	}
 }
 
 func withUnit(name string, d history.Display) string {
