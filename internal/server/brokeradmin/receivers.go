@@ -24,6 +24,7 @@ const (
 	Missed      Outcome = "missed"      // offline, with QoS 0
 	Withheld    Outcome = "withheld"    // by the client's access rules
 	Full        Outcome = "full"        // its queue has no room
+	Blocked     Outcome = "blocked"     // another subscriber's full queue has the message refused
 	Conditional Outcome = "conditional" // it depends on who sends the message
 )
 
@@ -62,6 +63,7 @@ func (s *Service) Receivers(ctx context.Context, a iam.Actor, org auth.OrgID, te
 		return Receivers{}, err
 	}
 	var out Receivers
+	refused := false
 	for sub, err := range s.cfg.Engine.Subscribers(ctx, org, name) {
 		if err != nil {
 			return Receivers{}, err
@@ -71,11 +73,17 @@ func (s *Service) Receivers(ctx context.Context, a iam.Actor, org auth.OrgID, te
 			continue
 		}
 		out.count(sub)
+		refused = refused || sub.Full && sub.Members <= 1 && !sub.EndWhenFull
 		builder.add(sub, sub.Session.Client, owner.Kind.String(), owner.ID, sub.Subscription.Group, sub.Subscription.Filter.String())
 	}
 	page, next := builder.page()
 	out.Next = next
 	out.Items, err = s.judge(ctx, org, name, page)
+	for i := range out.Items {
+		if r := &out.Items[i]; refused && (r.Outcome == Delivered || r.Outcome == Queued || r.Outcome == Shared) {
+			r.Outcome, r.Reason = Blocked, "another subscriber's queue is full, so a message with QoS 1 or 2 is refused for all"
+		}
+	}
 	return out, err
 }
 
@@ -153,6 +161,8 @@ func outcomeOf(sub *engine.Subscriber, verdict broker.Verdict) (Outcome, string)
 		return Withheld, "it cannot connect while its account is disabled, locked or expired"
 	case verdict == broker.Withheld && shared:
 		return Withheld, "its access rules do not allow this topic, and no other member gets the messages of its turn"
+	case verdict == broker.Withheld && !sub.Connected:
+		return Withheld, "its access rules do not allow this topic, but the message takes room in its queue until it returns"
 	case verdict == broker.Withheld:
 		return Withheld, "its access rules do not allow this topic"
 	case verdict == broker.OwnShadowOnly:

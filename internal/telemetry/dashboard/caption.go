@@ -12,7 +12,7 @@ func (c Content) Caption() string {
 	for _, line := range c.Lines {
 		part := line.pointWords() + " of " + stepWords(line.Steps.Length)
 		if line.resolution > 0 {
-			part += ", from steps of " + stepWords(line.resolution)
+			part += ", from averages of " + stepWords(line.resolution)
 		}
 		if len(line.Points) > 0 && !slices.Contains(parts, part) {
 			parts = append(parts, part)

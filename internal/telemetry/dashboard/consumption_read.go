@@ -119,7 +119,10 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 // too, so that a day is judged the same whether it is shown alone or in its month.
 func (m *measurement) detail(ctx context.Context, channel history.Channel, readings int64) (all []tsdb.Point, step int64, err error) {
 	margin, minute := 2*oneDay.Milliseconds(), time.Minute.Milliseconds()
-	step = finestStep(m.to()-m.from(), readings)
+	step = 1
+	if readings >= history.MaxPoints/2 { // more may have come since they were counted
+		step = Period{From: m.time(m.from()), To: m.time(m.to())}.shortestStep(1).Milliseconds()
+	}
 	for _, r := range []tsdb.Range{
 		{From: m.from() - margin, To: m.from(), Grid: tsdb.Grid{Step: max(step, minute), Before: contextReadings}},
 		{From: m.from(), To: m.to(), Grid: tsdb.Grid{Step: step}},
@@ -133,19 +136,6 @@ func (m *measurement) detail(ctx context.Context, channel history.Channel, readi
 		all = append(all, points...)
 	}
 	return all, step, nil
-}
-
-// finestStep returns the shortest step that reads a period in one query, and divides a day.
-func finestStep(length, readings int64) int64 {
-	if readings < history.MaxPoints/2 { // more may have come since
-		return 1
-	}
-	for _, step := range []time.Duration{time.Second, 10 * time.Second, time.Minute, 15 * time.Minute, time.Hour} {
-		if length/step.Milliseconds() < history.MaxPoints {
-			return step.Milliseconds()
-		}
-	}
-	return oneDay.Milliseconds()
 }
 
 // countDevice fills m.device from m.counter.

@@ -54,7 +54,7 @@ func (s *stacker) add(source string, device Stack) {
 // result returns the named stacks. Unless the panel has one channel, the names tell that too.
 func (s *stacker) result(oneChannel bool) []Stack {
 	all, source := s.largest, s.source
-	if source.Combine != Top { // so that a device keeps its colour
+	if source.Combine != Top && s.inRest == 0 { // so that a device keeps its colour
 		order := collate.New(language.Und, collate.Numeric)
 		slices.SortFunc(all, func(a, b Stack) int { return order.CompareString(a.source, b.source) })
 	}

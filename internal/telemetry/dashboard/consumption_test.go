@@ -27,8 +27,9 @@ func TestWhatACounterHasCounted(t *testing.T) {
 		"higher new meter":     {[]float64{7069, 7070, 48000, 48001}, 2, 40932},
 		"new daily meter":      {[]float64{5200, 5300, 1200, 1300}, 200, 1400},
 		"invalid at last":      {[]float64{100, 101, 65535}, 1, 65435},
-		"kettle after standby": {[]float64{50000, 50001, 52001, 52002}, 2002, 2002},
+		"kettle after standby": {[]float64{5000, 5001, 7001, 7002}, 2002, 2002},
 		"idle between zeros":   {[]float64{0, 5000, 0, 5000, 5001}, 1, 10001},
+		"wrong scale":          {[]float64{6390, 6391, 6392000, 6393000, 6394}, 4, 6393004},
 		"rain of each day":     {[]float64{0, 2, 2, 0, 0, 2, 0, 1}, 5, 5},
 		"short batches":        {[]float64{1, 2, 3, 1, 2, 3, 1}, 6, 6},
 	} {

@@ -55,11 +55,12 @@ func (l *loader) fillControls(ctx context.Context, c *Content) error {
 	for i := range c.Rows {
 		row := &c.Rows[i]
 		row.Control = &ControlState{Allowed: mayRead(row.Source) && mayUse(row.Source)}
-		if !row.Control.Allowed {
-			c.note("using this needs the permissions %s and %s", toUse, rbac.CommandReceive)
-		}
 		if !mayRead(row.Source) {
+			c.note("seeing the position needs the permission %s, and changing it also %s", rbac.CommandReceive, toUse)
 			continue
+		}
+		if !row.Control.Allowed {
+			c.note("using this needs the permission %s", toUse)
 		}
 		if err := fill(ctx, c.Panel, row); err != nil && errs.CodeOf(err) != errs.NotFound { // it was deleted just now
 			return err

@@ -54,7 +54,7 @@ func (c *counter) dropFaulty() {
 	var lastRise sample // by how much, and in how long a time
 	for i := 1; i < len(c.samples); i++ {
 		last, s := kept[len(kept)-1], c.samples[i]
-		if n := c.faultyRun(last.value, lastRise, c.samples[i:]); n > 0 {
+		if n := max(c.faultyRun(last.value, lastRise, c.samples[i:]), c.excursion(last.value, i)); n > 0 {
 			c.faulty = append(c.faulty, s.at)
 			i += n - 1
 			continue
@@ -88,13 +88,26 @@ func (c *counter) faultyRun(level float64, lastRise sample, next []sample) int {
 	return 0
 }
 
+// excursion returns for how many samples a counter has jumped away from a level before it jumps back, as with a wrong scale.
+func (c *counter) excursion(level float64, i int) int {
+	isNear := func(s sample) bool { return s.value >= level && closeShare*s.value < level }
+	if isNear(c.samples[i]) || !c.jumps(i) {
+		return 0
+	}
+	n := slices.IndexFunc(c.samples[i:min(i+contextReadings, len(c.samples))], isNear)
+	if n < 0 || c.samples[i+n].value > c.samples[i+n-1].value && !c.jumps(i+n) {
+		return 0
+	}
+	return n
+}
+
 // jumps reports whether the counter was set to a sample's value, and has not counted up to it.
 func (c *counter) jumps(i int) bool {
 	earlier, later := c.samples[i-1].value, c.samples[i].value
 	switch {
 	case later < earlier && (later < 0 || later >= closeShare*earlier):
 		return true
-	case later <= c.restartsUpTo, later >= earlier && earlier >= closeShare*later:
+	case later <= c.restartsUpTo, later >= earlier && later <= 2*earlier:
 		return false
 	}
 	likely := c.likelyRise(i)

@@ -48,9 +48,9 @@ func (p Period) Step() time.Duration {
 // shortestStep returns the shortest step in which the period can be read for some devices.
 func (p Period) shortestStep(devices int) time.Duration {
 	const maxValues = 2_000_000
-	for _, step := range roundSteps {
+	for _, step := range []time.Duration{time.Second, 10 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour} {
 		steps := int(p.To.Sub(p.From) / step)
-		if step >= time.Second && steps < history.MaxPoints && (step >= time.Hour || steps*devices < maxValues) {
+		if steps < history.MaxPoints && (step >= time.Hour || steps*devices < maxValues) {
 			return step
 		}
 	}
