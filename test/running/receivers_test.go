@@ -193,6 +193,9 @@ func TestClientShow(t *testing.T) {
 	p.prints("withheld.*disabled", "client", "receivers", "b/1")
 	must(t, bob.send("b/1"))
 	p.prints("full.*refused to its publisher", "client", "receivers", "b/1")
+	_, err = bob.SubscribeID(t.Context(), 1, mqtt.Subscription{Filter: "b/1", QoS: 1})
+	must(t, err)
+	p.prints("c-bob.*blocked", "client", "receivers", "b/1")
 	if bob.send("b/1") == nil {
 		t.Error("a full queue refuses nothing")
 	}

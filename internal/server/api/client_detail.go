@@ -62,7 +62,7 @@ type TopicReceiver struct {
 	Principal    string           `json:"principal" doc:"Who it signed in as, as kind:org:id."`
 	Connected    bool             `json:"connected"`
 	Subscription MQTTSubscription `json:"subscription"`
-	Outcome      string           `json:"outcome" enum:"delivered,queued,shared,standby,missed,withheld,full,conditional" doc:"For a message with QoS 1."`
+	Outcome      string           `json:"outcome" enum:"delivered,queued,shared,standby,missed,withheld,full,blocked,conditional" doc:"For a message with QoS 1."`
 	Reason       string           `json:"reason" doc:"The outcome in words."`
 	Predicted    bool             `json:"predicted" doc:"Judged by its account's present rules. Those that it has when it connects decide."`
 }

@@ -30,6 +30,7 @@ var outcomeStates = map[brokeradmin.Outcome]string{
 	brokeradmin.Shared:      "good",
 	brokeradmin.Queued:      "wait",
 	brokeradmin.Conditional: "wait",
+	brokeradmin.Blocked:     "bad",
 	brokeradmin.Standby:     "off",
 	brokeradmin.Missed:      "off",
 	brokeradmin.Withheld:    "bad",
