@@ -43,7 +43,8 @@ func TestValues(t *testing.T) {
 func TestChart(t *testing.T) {
 	t.Parallel()
 	c := startControlPlane(t)
-	for name, test := range map[string]func(*namespace){"install": testInstall, "upgrade": testUpgrade, "options": testOptions} {
+	tests := map[string]func(*namespace){"install": testInstall, "upgrade": testUpgrade, "options": testOptions, "repairs": testRepairs}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(c.namespace(t, name))

@@ -34,6 +34,9 @@ secrets: []
 # Environment variables of the server, as in a pod, such as those of a key service; see docs/guides/keys.md.
 env: []
 
+# An existing service account for the server, such as one with an EKS role for the key service.
+serviceAccountName: ""
+
 service:
   type: LoadBalancer
   annotations: {}
@@ -50,8 +53,8 @@ resources:
 nodeSelector: {}
 tolerations: []
 
-# Runs each role in a process of its own; see docs/guides/separate-roles.md. Above, `secrets`, `env`, `storage` and
-# `resources` are then identity's.
+# Runs each role in a process of its own; see docs/guides/separate-roles.md. Above, `secrets`, `env`,
+# `serviceAccountName`, `storage` and `resources` are then identity's.
 roles:
   separate: false
   # With false, create the Secrets RELEASE-link-ROLE yourself, each with the key `secret`.

@@ -35,16 +35,3 @@ securityContext:
   allowPrivilegeEscalation: false
   capabilities: {drop: [ALL]}
 {{- end }}
-
-{{- define "keepmq.claim" -}}
-- apiVersion: v1
-  kind: PersistentVolumeClaim
-  metadata: {name: data}
-  spec:
-    accessModes: [ReadWriteOnce]
-    {{- with .className }}
-    storageClassName: {{ quote . }}
-    {{- end }}
-    resources:
-      requests: {storage: {{ .size | quote }}}
-{{- end }}

@@ -1,5 +1,5 @@
 {{- if (.Values.roles).separate }}
-{{- $identity := dict "storage" .Values.storage.size "secrets" .Values.secrets "resources" .Values.resources }}
+{{- $identity := dict "storage" .Values.storage.size "secrets" .Values.secrets "env" .Values.env "resources" .Values.resources }}
 {{- $values := set (deepCopy .Values.roles) "identity" $identity }}
 {{- $stateless := list "console" "backup" }}
 {{- range $pod, $roles := include "keepmq.pods" . | fromYaml }}
@@ -13,6 +13,7 @@ metadata:
 spec:
   replicas: 1 # each role runs once
   serviceName: {{ quote $name }}
+  {{- include "keepmq.podManagement" (list $ $name) | nindent 2 }}
   selector:
     matchLabels: {{- include "keepmq.podLabels" (list $ $pod) | nindent 6 }}
   template:
@@ -22,12 +23,18 @@ spec:
         checksum/config: {{ include "keepmq.roleConfig" (list $ (first $roles)) | sha256sum | quote }}
     spec:
       {{- include "keepmq.pod" $ | nindent 6 }}
+      {{- if and (eq $pod "identity") $.Values.serviceAccountName }}
+      serviceAccountName: {{ quote $.Values.serviceAccountName }}
+      {{- end }}
       containers:
         {{- range $role := $roles }}
         {{- $own := get $values $role }}
         - name: {{ $role }}
           {{- include "keepmq.container" $ | nindent 10 }}
           args: [serve, --service, --data, /var/lib/keepmq/data, --config, /etc/keepmq/config/keepmq.yaml, --mqtt, ":8883", --https, ":8443", --ca-listen, ":8884"]
+          {{- with $own.env }}
+          env: {{ toJson . }}
+          {{- end }}
           ports:
             - {name: link-{{ $role }}, containerPort: {{ include "keepmq.linkPort" $role }}}
             {{- if eq $role "broker" }}
@@ -73,7 +80,7 @@ spec:
         {{- end }}
   {{- if not (has (first $roles) $stateless) }}
   volumeClaimTemplates:
-    {{- include "keepmq.claim" (dict "className" $.Values.storage.className "size" (get $values (first $roles)).storage) | nindent 4 }}
+    {{- include "keepmq.claim" (list $ $name (get $values (first $roles)).storage) | nindent 4 }}
   {{- end }}
 {{- end }}
 {{- end }}

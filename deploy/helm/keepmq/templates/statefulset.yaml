@@ -13,6 +13,7 @@ spec:
   minReadySeconds: 10 # for a restarted node to catch up, and its clients to settle
   {{- else }}
   serviceName: {{ .Release.Name | quote }}
+  {{- include "keepmq.podManagement" (list . .Release.Name) | nindent 2 }}
   {{- end }}
   selector:
     matchLabels: {{- include "keepmq.labels" . | nindent 6 }}
@@ -23,6 +24,9 @@ spec:
         checksum/config: {{ include "keepmq.configChecksum" . | quote }}
     spec:
       {{- include "keepmq.pod" . | nindent 6 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- if $cluster }}
       topologySpreadConstraints:
         {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
@@ -93,5 +97,5 @@ spec:
           secret: {secretName: {{ $name | quote }}, defaultMode: 288} # 0440
         {{- end }}
   volumeClaimTemplates:
-    {{- include "keepmq.claim" .Values.storage | nindent 4 }}
+    {{- include "keepmq.claim" (list . .Release.Name .Values.storage.size) | nindent 4 }}
 {{- end }}
