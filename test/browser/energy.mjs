@@ -75,6 +75,10 @@ const post = (form) => page.evaluate(async (f) => (await fetch(`/dashboards/cont
 const valid = { panel: slider, target: "meter:hall", position: 20 };
 report("refused", [await post({ ...valid, position: 25 }), await post({ ...valid, target: "meter:office" }), await post({ ...valid, panel: "changed" })]);
 
+// A dashboard without a zone has the viewer's days.
+await page.goto(new URL(`/dashboards/one?org=${params.org}&type=meter&range=today`, params.console).href);
+await page.locator('#board[data-time-zone="America/New_York"]').waitFor();
+
 const visitor = await open(await context({ colorScheme: "dark", timezoneId: "Asia/Kolkata" }));
 await visitor.goto(new URL(new URL(params.link).pathname, params.console).href);
 report("visitor's panels", await visitor.locator(".panel h2").allTextContents());
