@@ -41,6 +41,8 @@ type standing struct {
 	limits atomic.Pointer[quota.Limits] // what the grant and the installation allow
 	// checked is one more than the changes that had been seen when the grant was confirmed; 0: it is in doubt.
 	checked atomic.Uint64
+	// doubted is pauses.doubted for this connection alone. It is written under pauses.mu, and only grows.
+	doubted atomic.Uint64
 
 	tenant  *tenant // its organisation
 	group   *group  // its device type, or what other clients of its kind share

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A broker with a Lease learns of revocations from another process. While it cannot, its clients are
@@ -32,7 +33,7 @@ type pauses struct {
 
 	mu      sync.Mutex // guards the fields below; nothing else is locked under it
 	waiting map[*conn]*pause
-	sweep   bool // all grants are to be confirmed
+	sweep   bool // all grants in doubt are to be confirmed
 }
 
 // A pause says since when a connection waits, and why its grant was not confirmed last.
@@ -81,13 +82,33 @@ func (b *Broker) Doubt() {
 	p.sweep = true
 }
 
+// DoubtSome is Doubt for the clients that changed picks. It returns their number, and that of all clients.
+func (b *Broker) DoubtSome(changed func(auth.Ref) bool) (doubted, all int) {
+	// Counting comes first, so a login or a renewal that is under way asks again.
+	b.changes.Add(1)
+	conns := b.allConns()
+	for _, c := range conns {
+		if changed(c.grant.Load().Ref()) {
+			c.markDoubted()
+			doubted++
+		}
+	}
+	b.pauses.mu.Lock()
+	defer b.pauses.mu.Unlock()
+	b.pauses.sweep = true
+	return doubted, len(conns)
+}
+
+// Sweeping reports whether a change that concerns many clients is still being applied.
+func (b *Broker) Sweeping() bool { return len(b.sweeps) > 0 }
+
 // Resume says that Config.Lease returns nil again.
 func (b *Broker) Resume() { b.pauses.signal() }
 
 // trusted reports whether the connection's grant may decide now.
 func (c *conn) trusted() bool {
 	lease := c.b.cfg.Lease
-	return lease == nil || lease() == nil && c.checked.Load() > c.b.pauses.doubted.Load()
+	return lease == nil || lease() == nil && c.checked.Load() > max(c.b.pauses.doubted.Load(), c.doubted.Load())
 }
 
 // isOutage reports whether err says nothing about a client, because the Verifier could not answer.
@@ -97,8 +118,16 @@ func isOutage(err error) bool {
 
 // doubt pauses a connection whose grant could not be renewed.
 func (c *conn) doubt(why error) {
+	c.markDoubted()
 	c.checked.Store(0)
 	c.b.pauses.add(c, why)
+}
+
+// markDoubted voids every confirmation of the grant that was asked for before the latest change, even one that is stored later.
+func (c *conn) markDoubted() {
+	c.b.pauses.mu.Lock()
+	defer c.b.pauses.mu.Unlock()
+	c.doubted.Store(c.b.changes.Load())
 }
 
 // pausedLocked reports whether the connection must wait, and if so sees to it that it goes on later. out.mu is held.

@@ -62,6 +62,7 @@ func (r *Core) ChangeMany(ctx context.Context, a Actor, fn func(*store.Tx) ([]Ef
 		return nil
 	}
 	var did []Effect
+	var announced func()
 	complete := false
 	err := r.DB.Update(ctx, func(tx *store.Tx) error {
 		complete = false
@@ -80,6 +81,9 @@ func (r *Core) ChangeMany(ctx context.Context, a Actor, fn func(*store.Tx) ([]Ef
 		if err := r.Changed(ctx, tx, did); err != nil {
 			return err
 		}
+		if announced, err = r.LogEffects(ctx, tx, did...); err != nil {
+			return err
+		}
 		complete = true
 		return nil
 	})
@@ -89,6 +93,7 @@ func (r *Core) ChangeMany(ctx context.Context, a Actor, fn func(*store.Tx) ([]Ef
 		for _, e := range did {
 			r.Announce(e)
 		}
+		announced()
 	}
 	return Outage.Wrap(err)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/rightslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
@@ -47,6 +48,8 @@ type Core struct {
 
 	// Feed tells the broker whose grants may have changed.
 	Feed Feed
+	// RightsLog keeps the same for the next leader of a cluster. It is nil elsewhere.
+	RightsLog *rightslog.Log
 
 	caches []func(Effect)
 }
@@ -63,7 +66,8 @@ func (r *Core) Forget(e Effect) {
 }
 
 // Announce makes a committed change take effect. Caches go first, so that whoever
-// hears of the change reads the new state.
+// hears of the change reads the new state. A leader can die before this call, so the change
+// must have passed LogEffects or LogAhead.
 func (r *Core) Announce(e Effect) {
 	r.Forget(e)
 	r.announceToViewers(e)

@@ -84,6 +84,14 @@ func (c *Feed) TellEveryone() {
 	}
 }
 
+// drained reports whether r has taken every change so far, and has missed none.
+func (c *Feed) drained(r *Reader) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, subscribed := c.readers[r]
+	return subscribed && len(r.C) == 0
+}
+
 // drop ends r. The caller holds mu.
 func (c *Feed) drop(r *Reader) {
 	delete(c.readers, r)

@@ -35,6 +35,9 @@ type FrontConfig struct {
 	// Resumed catches up on wills and deletions after a time without control.
 	// It is retried until it succeeds.
 	Resumed func(context.Context) error
+	// Unlogged reports whether a grant can change without an entry in HubConfig.CatchUp.
+	// Such clients are checked with every new link.
+	Unlogged func(auth.Ref) bool
 }
 
 // A Front is the broker's end of the link.
@@ -50,19 +53,20 @@ type Front struct {
 	resume   chan none
 	failFast atomic.Int64 // until then, Sealer does not wait for a link; in nanoseconds since epoch
 
-	epoch     time.Time
-	until     atomic.Int64 // the end of the lease, in nanoseconds since epoch
-	leasing   sync.Mutex   // orders the starts and ends of leases; guards the fields below
-	serving   bool
-	abandoned bool          // the clients were disconnected since the last lease
-	changedAt time.Duration // when the latest change of a grant came, since epoch
+	epoch      time.Time
+	until      atomic.Int64 // the end of the lease, in nanoseconds since epoch
+	leasing    sync.Mutex   // orders the starts and ends of leases; guards the fields below
+	serving    bool
+	abandoned  bool          // the clients were disconnected since the last lease
+	changedAt  time.Duration // when the latest change of a grant came, since epoch
+	lastLeased *uplink       // the link of the latest lease
 
-	mu        sync.Mutex // guards the fields below
-	link      *uplink    // nil: there is none
-	why       error      // for clients, while there is no lease
-	failures  int        // counts the dials that failed
-	changed   chan none  // closed and replaced when link or lease changes
-	listeners map[chan auth.Change]none
+	mu        sync.Mutex                         // guards the fields below
+	link      *uplink                            // nil: there is none
+	why       error                              // for clients, while there is no lease
+	failures  int                                // counts the dials that failed
+	changed   chan none                          // closed and replaced when link or lease changes
+	listeners map[chan auth.Change]*atomic.Int64 // each with the number of changes that it has yet to deal with
 }
 
 // An uplink is one connection to control.
@@ -71,6 +75,7 @@ type uplink struct {
 	leased  atomic.Bool // control has granted a lease on it
 	commons sync.Map    // number → *auth.Common
 	sets    recentSets
+	cursor  linkCursor
 
 	unbatched atomic.Bool // control is of a release without renewSome
 }
@@ -78,7 +83,7 @@ type uplink struct {
 // NewFront returns a Front. Build its broker with Fill, then call Run.
 func NewFront(c FrontConfig) *Front {
 	f := &Front{cfg: c, epoch: time.Now(), why: errNoLease, changed: make(chan none), resume: make(chan none, 1),
-		listeners: map[chan auth.Change]none{}, facts: factQueue{wake: make(chan none, 1)}}
+		listeners: map[chan auth.Change]*atomic.Int64{}, facts: factQueue{wake: make(chan none, 1)}}
 	f.limitLog = quota.NewRelay(func(e quota.Event) { f.facts.add(fact{Limit: &e}) })
 	f.keys = keyremote.NewBorrower(f.keyLink)
 	return f

@@ -7,6 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
@@ -18,7 +19,8 @@ type verdict struct {
 	Reply    []byte     // for the client
 	Exchange uint64     // continues an authentication exchange
 
-	Sets []setNumber `cbor:",omitempty"` // the large sets of devices, which Grant lacks
+	Sets   []setNumber      `cbor:",omitempty"` // the large sets of devices, which Grant lacks
+	Newest catchup.Position `cbor:",omitzero"`  // the latest change that Grant may depend on
 }
 
 type common struct {
@@ -36,7 +38,7 @@ func (p *peer) verdict(g *auth.Grant, err error) (verdict, error) {
 		return verdict{}, err
 	}
 	s := g.Spec()
-	v := verdict{Grant: &s, Restored: p.hub.cfg.Broker.Restored(s.Principal.Org)}
+	v := verdict{Grant: &s, Restored: p.hub.cfg.Broker.Restored(s.Principal.Org), Newest: p.hub.newest()}
 	p.packDeviceRules(&v)
 	if s.Common != nil {
 		p.mu.Lock()
@@ -70,6 +72,7 @@ func (f *Front) grant(ctx context.Context, u *uplink, v verdict) (_ *auth.Grant,
 	if err := u.unpackDeviceRules(ctx, v); err != nil {
 		return nil, err
 	}
+	u.cursor.raiseNewest(v.Newest)
 	f.restored.Store(v.Grant.Principal.Org, v.Restored)
 	return auth.NewGrant(*v.Grant), nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/keyremote"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
@@ -36,6 +37,8 @@ type HubConfig struct {
 	Nearest      string      // the front that Carry prefers
 	// Replaceable says that clients stay connected when the Hub ends, because another takes over.
 	Replaceable bool
+	// CatchUp is the log of Broker.Verifier's changes. nil: a front checks all its clients with every new link.
+	CatchUp catchup.Log
 }
 
 // A Hub is control's end of the links to all fronts. It has the methods of broker.Broker
@@ -75,6 +78,7 @@ type peer struct {
 
 	mu      sync.Mutex // guards the fields below
 	next    pong
+	told    catchup.Position // every change up to here is in next, or was sent
 	spent   map[sharedRate]broker.Spending
 	granted time.Time
 	commons []*auth.Common
@@ -144,7 +148,7 @@ func (h *Hub) Serve(ctx context.Context, name string, nc net.Conn) error {
 	if old != nil {
 		old.conn.Close()
 	}
-	changes := h.cfg.Broker.Verifier.Changes(ctx)
+	changes := p.changes()
 	h.parts.Go(func() { p.follow(changes) })
 	if err := p.configure(ctx); err != nil {
 		return err

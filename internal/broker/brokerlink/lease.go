@@ -5,6 +5,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -12,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
 )
 
 // maxChanges is how many changes may wait for a receiver. Beyond that it renews everyone.
@@ -26,11 +28,15 @@ type pong struct {
 	Missed  bool
 	Changes []auth.Change
 	Spent   []broker.Spending `cbor:",omitempty"` // by the clients of the other fronts
+
+	Cursor  catchup.Cursor `cbor:",omitzero"`  // the front's, once it has this pong
+	Backlog *backlog       `cbor:",omitempty"` // answers pingOf.Since
 }
 
 // A pingOf has what a front's clients have spent since its previous ping.
 type pingOf struct {
 	Spent []broker.Spending `cbor:",omitempty"`
+	Since catchup.Cursor    `cbor:",omitzero"` // of the previous link, until this one has had a lease
 }
 
 const ping rpc.Method[pingOf, pong] = "control.ping"
@@ -52,7 +58,7 @@ func (f *Front) left() time.Duration { return time.Duration(f.until.Load()) - ti
 func (f *Front) keepLease(ctx context.Context, u *uplink) error {
 	for {
 		sent := time.Since(f.epoch)
-		p, err := ping.Call(ctx, u.conn, pingOf{f.broker.Spent()})
+		p, err := ping.Call(ctx, u.conn, pingOf{Spent: f.broker.Spent(), Since: f.cursorFor(u)})
 		if err != nil {
 			return err
 		}
@@ -82,9 +88,14 @@ func (f *Front) extend(u *uplink, p pong, until time.Duration) {
 	// Clients that outlive a link may have been revoked before the next one came up. And a change
 	// from before or during a pause must be applied before the pause ends.
 	missed := !u.leased.Load() || p.Missed
-	if missed || !f.serving && f.changedAt > 0 && f.changedAt > lapsedAt-applyTime {
+	if !u.leased.Load() {
+		f.doubtMissed(p)
+	} else if p.Missed || !f.serving && f.changedAt > 0 && f.changedAt > lapsedAt-applyTime {
 		f.broker.Doubt()
 	}
+	u.cursor.setTold(p.Cursor.Told)
+	u.cursor.raiseNewest(p.Cursor.Newest)
+	f.lastLeased = u
 	f.until.Store(int64(until))
 	u.leased.Store(true)
 	resumes := !f.serving && until > now
@@ -142,12 +153,13 @@ func (f *Front) catchUp(ctx context.Context) {
 
 // announce passes changes to the listeners, or tells them that control has missed some. mu is held.
 func (f *Front) announce(changes []auth.Change, missed bool) {
-	for l := range f.listeners {
+	for l, unfinished := range f.listeners {
 		if missed || len(l)+len(changes) > cap(l) {
 			delete(f.listeners, l)
 			close(l)
 			continue
 		}
+		unfinished.Add(int64(len(changes)))
 		for _, c := range changes {
 			l <- c
 		}
@@ -157,12 +169,15 @@ func (f *Front) announce(changes []auth.Change, missed bool) {
 // Changes implements auth.Verifier.
 func (f *Front) Changes(ctx context.Context) iter.Seq2[auth.Change, error] {
 	l := make(chan auth.Change, maxChanges)
-	f.update(func() { f.listeners[l] = none{} })
+	unfinished := new(atomic.Int64)
+	unfinished.Add(1) // until its loop starts, the listener may be renewing everyone
+	f.update(func() { f.listeners[l] = unfinished })
 	leave := func() { f.update(func() { delete(f.listeners, l) }) }
 	stop := context.AfterFunc(ctx, leave)
 	return func(yield func(auth.Change, error) bool) {
 		defer stop()
 		defer leave()
+		unfinished.Add(-1)
 		for {
 			select {
 			case <-ctx.Done():
@@ -174,6 +189,7 @@ func (f *Front) Changes(ctx context.Context) iter.Seq2[auth.Change, error] {
 				if !ok || !yield(c, nil) {
 					return
 				}
+				unfinished.Add(-1)
 			}
 		}
 	}
@@ -188,7 +204,7 @@ func (p *peer) follow(seq iter.Seq2[auth.Change, error]) {
 			}
 			p.collect(false, c)
 		}
-		seq = p.hub.cfg.Broker.Verifier.Changes(p.ctx) // before the front renews everyone
+		seq = p.changes() // before the front renews everyone
 		p.collect(true)
 		sleep.For(p.ctx, time.Millisecond)
 	}
@@ -216,12 +232,18 @@ func (p *peer) ping(ctx context.Context, from pingOf) (answer pong, _ error) {
 	case <-ctx.Done():
 	case <-time.After(pingHold):
 	}
-	if leading := p.hub.cfg.Leading; !p.admitted.Load() || leading != nil && !leading() {
+	if !p.admitted.Load() {
+		return answer, nil
+	}
+	missed := p.hub.backlog(ctx, from.Since)
+	if leading := p.hub.cfg.Leading; leading != nil && !leading() {
 		return answer, nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	answer, p.next = p.next, pong{}
+	answer.Backlog = missed
+	answer.Cursor = catchup.Cursor{Told: p.told, Newest: p.hub.newest()}
 	answer.Granted, p.granted = true, time.Now()
 	answer.Spent, p.spent = slices.Collect(maps.Values(p.spent)), nil
 	return answer, nil

@@ -175,18 +175,25 @@ func (r *Service) alone(ctx context.Context, p auth.Principal, at Descent, line 
 		return nil
 	}
 	keys := []string{own}
+	var superseded []string
 	for _, k := range line {
 		switch {
 		case k.generation >= at.Generation && open(k) && !slices.Contains(keys, k.key):
 			keys = append(keys, k.key)
 		case k.generation < at.Generation && k.key != own:
 			// Either party may have it.
-			if err := devices.Revoke(ctx, r.devices, k.serial, devices.ReasonSuperseded); err != nil {
+			superseded = append(superseded, k.serial)
+		}
+	}
+	err = r.core.LogAhead(ctx, iam.Effect{Renew: []auth.Principal{p}}, func() error {
+		for _, serial := range superseded {
+			if err := devices.Revoke(ctx, r.devices, serial, devices.ReasonSuperseded); err != nil {
 				return err
 			}
 		}
-	}
-	if err := r.lockKeys(ctx, p, at.Generation, keys); err != nil {
+		return r.lockKeys(ctx, p, at.Generation, keys)
+	})
+	if err != nil {
 		return err
 	}
 	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: p.Org, Class: refusals.RefusedClone, Who: p.String()})

@@ -185,8 +185,12 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 	if plan.asksIssuer {
 		// The authority comes before our own rows: if we stop between the two, a
 		// certificate is refused that should be, not let in.
-		plan.issued.Certificates, err = r.core.Issuer.RevokeScope(ctx, v.Scope, reason)
-		r.core.Announce(iam.Effect{Renew: affected}) // whatever err is
+		e := iam.Effect{Renew: affected}
+		err = r.core.LogAhead(ctx, e, func() (err error) {
+			plan.issued.Certificates, err = r.core.Issuer.RevokeScope(ctx, v.Scope, reason)
+			r.core.Announce(e) // whatever err is
+			return err
+		})
 		if err != nil {
 			return Hit{}, iam.Outage.Wrap(err)
 		}

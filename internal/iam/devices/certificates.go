@@ -63,13 +63,21 @@ func RevokeLive(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission,
 		if !match(c) {
 			continue
 		}
-		if err := Revoke(ctx, r, c.Serial, reason); err != nil {
+		if err := r.revokeHeld(ctx, c.Serial, reason, d.Affected()); err != nil {
 			return iam.Outage.Wrap(err)
 		}
 		missing = nil
-		r.core.Announce(iam.Effect{Affected: d.Affected()})
 	}
 	return missing
+}
+
+// revokeHeld is Revoke for a certificate that may be in use. It has the affected clients checked again.
+func (r *Service) revokeHeld(ctx context.Context, serial string, reason int, affected []auth.Principal) error {
+	e := iam.Effect{Affected: affected}
+	return r.core.LogAhead(ctx, e, func() error {
+		defer r.core.Announce(e) // a commit that fails may have happened
+		return Revoke(ctx, r, serial, reason)
+	})
 }
 
 // Revoke revokes one certificate. An unknown serial number is not an error.

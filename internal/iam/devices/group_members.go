@@ -104,7 +104,14 @@ func (r *Service) move(ctx context.Context, tx *store.Tx, org auth.OrgID, group 
 	if err := affectHoldersOf(ctx, tx, org, group, &e); err != nil {
 		return err
 	}
-	tx.UnlessUndone(func() { r.core.Announce(e) })
+	announced, err := r.core.LogEffects(ctx, tx, e)
+	if err != nil {
+		return err
+	}
+	tx.UnlessUndone(func() {
+		r.core.Announce(e)
+		announced()
+	})
 	return nil
 }
 

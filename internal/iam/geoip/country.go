@@ -45,5 +45,11 @@ func (d *Database) Of(a netip.Addr) (string, error) {
 	return code, nil
 }
 
+// Edition tells this database from other products and builds.
+func (d *Database) Edition() string {
+	m := d.reader.Metadata
+	return fmt.Sprintf("%s %d %d", m.DatabaseType, m.BuildEpoch, m.NodeCount)
+}
+
 // Close closes the file.
 func (d *Database) Close() error { return d.reader.Close() }

@@ -221,10 +221,16 @@ func (r *Service) DeleteLock(ctx context.Context, a iam.Actor, org auth.OrgID, i
 // their gateway.
 const endLocksEvery = 10 * time.Second
 
+// endLocksOverlap is how far a cluster's new leader looks back, for locks whose end its predecessors did not announce.
+const endLocksOverlap = 5 * time.Minute
+
 // EndLocks has gateways speak again for the devices whose lock ended, until ctx
 // ends. Whoever is locked out themselves comes back when they connect.
 func (r *Service) EndLocks(ctx context.Context) {
 	since := r.core.Now()
+	if r.core.RightsLog != nil {
+		since = since.Add(-endLocksOverlap)
+	}
 	tell := func(ctx context.Context) error {
 		now := r.core.Now()
 		if err := TellEndedLocks(ctx, r, since, now); err != nil {

@@ -2,6 +2,8 @@ package records
 
 import (
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // An OutsideProof is how a certificate of an organisation's own authority stands in
@@ -35,6 +37,20 @@ func ParseOutside(proof string) (OutsideProof, bool) {
 		p.Identity, p.Via = f[6], f[7]
 	}
 	return p, true
+}
+
+// HasOutsideStatus reports whether a client's certificate is subject to a revocation list or an OCSP responder.
+// Only the process that let the client in knows that it must follow those.
+func HasOutsideStatus(ref auth.Ref) bool {
+	for proof := range strings.SplitSeq(ref.Credential, ",") {
+		if !strings.HasPrefix(proof, "outside:") {
+			continue
+		}
+		if p, ok := ParseOutside(proof); !ok || p.List != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // NamesHolder reports whether the certificate says who the client is. If not, a whole fleet may share it.

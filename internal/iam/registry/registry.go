@@ -46,10 +46,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/iam/rightslog"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/iam/users"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -110,6 +112,8 @@ type Config struct {
 	Refused func(refusals.NotedRefusal)
 	// Permitted is told of every permission check that passed. It must not wait, and may be nil.
 	Permitted func(iam.Actor, auth.OrgID, rbac.Permission)
+	// RightsLog records changes of rights for the next leader of a cluster. It may be nil.
+	RightsLog *rightslog.Log
 }
 
 // A Registry is the services of one store, which may be called from any goroutine. A
@@ -160,7 +164,7 @@ func New(c Config) *Registry {
 	r.core = &iam.Core{
 		DB: c.DB, Ring: c.Ring, Issuer: c.Issuer, Log: c.Log, Clock: c.Now, Refusals: c.Refusals, Permitted: c.Permitted,
 		Post: c.Post, Country: c.Country, Fetch: c.Fetch, Ask: c.Ask, CertificatesChanged: c.CertificatesChanged, DeleteOrgRows: c.DeleteOrgRows,
-		FetchKeys: c.FetchKeys, KeysMissing: c.KeysMissing,
+		FetchKeys: c.FetchKeys, KeysMissing: c.KeysMissing, RightsLog: c.RightsLog,
 	}
 	connects, renewals := new(refusals.Connects), new(certificates.Renewals)
 	r.tokens = tokens.New(r.core)
@@ -203,4 +207,13 @@ func (r *Registry) Atomically(ctx context.Context, a iam.Actor, org auth.OrgID, 
 // Restored makes the rows of an organisation take effect after a restore replaced them.
 func (r *Registry) Restored(org auth.OrgID) {
 	r.core.Announce(iam.Effect{Org: org, Everyone: true, Limits: &iam.LimitKey{Org: org}, Locks: true, Gates: true, Authorities: true, Types: true, Names: true, Certificates: true})
+}
+
+// CatchUp returns the log from which brokers catch up on changes of rights, or nil if none is kept.
+func (r *Registry) CatchUp() catchup.Log { return r.core.CatchUp() }
+
+// ChangeOutside runs a change of anybody's rights that bypasses the registry, and that announces itself
+// before it returns. If a cluster's leader dies meanwhile, the next one has every client checked.
+func (r *Registry) ChangeOutside(ctx context.Context, change func() error) error {
+	return r.core.LogAhead(ctx, iam.Effect{Everyone: true}, change)
 }

@@ -104,10 +104,9 @@ func refuseDeleted(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 
 func (r *replacement) atOnce(ctx context.Context) error {
 	return r.Engine.Import(ctx, r.org, r.messages, func() error {
-		if err := r.update(ctx, func(tx *store.Tx) error { return r.replaceSmall(ctx, tx) }); err != nil {
+		if err := r.announced(ctx, r.replaceSmall); err != nil {
 			return err
 		}
-		r.Registry.Restored(r.org)
 		// A backup from an older release has no history of rights.
 		return errors.Join(r.Registry.Ledger.RecordRights(ctx), r.Series.Import(ctx, r.org, r.history))
 	})
@@ -138,8 +137,10 @@ func (r *replacement) inBatches(ctx context.Context) error {
 
 // announced runs a transaction, and then has every client checked again.
 func (r *replacement) announced(ctx context.Context, fn func(context.Context, *store.Tx) error) error {
-	defer r.Registry.Restored(r.org) // a commit that fails may have happened
-	return r.update(ctx, func(tx *store.Tx) error { return fn(ctx, tx) })
+	return r.Registry.ChangeOutside(ctx, func() error {
+		defer r.Registry.Restored(r.org) // a commit that fails may have happened
+		return r.update(ctx, func(tx *store.Tx) error { return fn(ctx, tx) })
+	})
 }
 
 func (r *replacement) closeOrg(ctx context.Context, tx *store.Tx) error {

@@ -35,6 +35,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/orgs"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/iam/rightslog"
 	"github.com/keepmq/keepmq/internal/iam/users"
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
@@ -94,6 +95,7 @@ var Resources = slices.Concat(
 	incident.Resources,
 	accesslog.Resources,
 	ledger.Resources,
+	rightslog.Resources,
 	queueadmin.Resources,
 	brokeradmin.Resources,
 	hub.Resources,

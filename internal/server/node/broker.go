@@ -77,7 +77,7 @@ func (n *Node) openBroker() (err error) {
 	if p := n.placed; p != nil {
 		n.fronts = brokerlink.NewHub(brokerlink.HubConfig{Broker: c, Superseded: n.noteSuperseded, VerifyClient: n.verifyClient,
 			Warn: n.queues.Warnings.Add, Settings: n.frontSettings, Ring: n.ring, Leading: p.leading, Nearest: p.self,
-			Replaceable: p.replicas != nil})
+			Replaceable: p.replicas != nil, CatchUp: n.registry.CatchUp()})
 		n.broker = n.fronts
 		return nil
 	}

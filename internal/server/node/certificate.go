@@ -105,9 +105,13 @@ func (a rollover) Rotate(ctx context.Context, by audit.Event, root bool) error {
 
 // RevokeAuthority ends what was connected with certificates below the authority.
 func (a rollover) RevokeAuthority(ctx context.Context, by audit.Event, serial string, reason int) (ca.Fall, error) {
-	f, err := a.CA.RevokeAuthority(ctx, by, serial, reason)
-	// Whatever err is: the commit may have happened.
-	if err := errors.Join(err, a.n.registry.Certificates.Fallen(ctx, f.Orgs)); err != nil {
+	var f ca.Fall
+	err := a.n.registry.ChangeOutside(ctx, func() (err error) {
+		f, err = a.CA.RevokeAuthority(ctx, by, serial, reason)
+		// Whatever err is: the commit may have happened.
+		return errors.Join(err, a.n.registry.Certificates.Fallen(ctx, f.Orgs))
+	})
+	if err != nil {
 		return f, err
 	}
 	return f, a.n.renewCertificate(ctx)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/broker/brokerlink"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
 	"github.com/keepmq/keepmq/internal/server/config"
@@ -75,7 +76,7 @@ func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontC
 		log.Warn("cannot read the saved server certificates; waiting for new ones", "err", err)
 	}
 	f.link = brokerlink.NewFront(brokerlink.FrontConfig{Dial: fc.dial, Log: log, Local: fc.local, Configure: f.configure,
-		Picker: packettrace.Picker, Accept: f.carried.give, Resumed: f.adopt})
+		Picker: packettrace.Picker, Accept: f.carried.give, Resumed: f.adopt, Unlogged: records.HasOutsideStatus})
 	b := brokerConfig(c, fc.engine, log)
 	b.Budget = newBudget(c)
 	b.TLS, b.Local, b.Now, b.Shared = f.tlsConfig, fc.local, fc.now, fc.member != nil

@@ -128,6 +128,7 @@ type Node struct {
 
 	renewing     sync.Mutex // one renewal of the server's certificate at a time; guards rootsWritten
 	rootsWritten []byte
+	version      string // the program's
 
 	certificates  *servercert.Server
 	mqttTickets   tickets
@@ -150,7 +151,7 @@ func Open(ctx context.Context, c config.Config, version string, log *slog.Logger
 // openControl is Open. With a placement it builds no broker or engine: fronts link
 // through serveFront instead.
 func openControl(ctx context.Context, c config.Config, version string, log *slog.Logger, p *placement) (_ *Node, err error) {
-	n := &Node{placed: p, config: c, log: log, limitLog: quota.NewLog(nil), stopping: make(chan struct{})}
+	n := &Node{placed: p, config: c, version: version, log: log, limitLog: quota.NewLog(nil), stopping: make(chan struct{})}
 	if p == nil {
 		n.room = make([]byte, headroom)
 		growsAt()
@@ -263,6 +264,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 		c.Country = n.countries.Of
 	}
 	c.DeleteOrgRows = incident.DeleteAll
+	c.RightsLog = n.openRightsLog(ctx)
 	n.registry = registry.New(c)
 	n.ca.WhenFallen(n.registry.Verifier.VerifyAgain)
 	if err := n.openAlerts(); err != nil {
