@@ -19,6 +19,15 @@ type leased struct {
 	*stable
 	auth.Verifier
 	lapsed, failing atomic.Bool
+	renewals        atomic.Int64
+	verified        atomic.Pointer[func()] // runs between a login's check and its answer
+}
+
+func (l *leased) Verify(ctx context.Context, c auth.Credentials) (*auth.Grant, error) {
+	if then := l.verified.Load(); then != nil {
+		defer (*then)()
+	}
+	return l.Verifier.Verify(ctx, c)
 }
 
 var errNoAnswer = errs.E(errs.Unavailable, "control does not answer")
@@ -27,6 +36,7 @@ func (l *leased) Renew(ctx context.Context, r auth.Ref) (*auth.Grant, error) {
 	if l.lapsed.Load() || l.failing.Load() {
 		return nil, errNoAnswer
 	}
+	l.renewals.Add(1)
 	return l.Verifier.Renew(ctx, r)
 }
 
@@ -132,5 +142,46 @@ func TestPauseOfOneClient(t *testing.T) {
 			t.Errorf("ended with %v after %v", code, time.Since(began))
 		}
 		other.ping()
+	})
+}
+
+// Only the clients that DoubtSome picks are asked about, and nothing passes for them before that.
+func TestDoubtSome(t *testing.T) {
+	withLease(t, func(t *testing.T, l *leased) {
+		witness := l.connect(mqtt.V5, "witness", func(p *mqtt.Connect) { as(p, testOrg, "v") })
+		idle, active := l.connect(mqtt.V5, "idle", nil), l.connect(mqtt.V5, "active", nil)
+		witness.sub("a", 1)
+		active.sub("a", 1)
+		l.lapsed.Store(true)
+		l.dir.mu.Lock()
+		l.dir.users["abc123/u"].refused = errs.E(errs.Denied, "disabled")
+		l.dir.mu.Unlock()
+		l.post("secret")
+		active.send(pub("a", "forged", 1, 1))
+		time.Sleep(time.Second)
+
+		l.renewals.Store(0)
+		l.b.DoubtSome(func(r auth.Ref) bool { return r.Principal.ID == "u" })
+		l.lapsed.Store(false)
+		l.b.Resume()
+		expect[*mqtt.Disconnect](idle)
+		expect[*mqtt.Disconnect](active)
+		witness.receive("a", "secret")
+		witness.silent()
+		if got := l.renewals.Load(); got != 2 {
+			t.Errorf("%d checks, want 2", got)
+		}
+	})
+}
+
+// DoubtSome cannot see a login that the previous leader has answered, so that one asks again by itself.
+func TestDoubtSomeDuringALogin(t *testing.T) {
+	withLease(t, func(t *testing.T, l *leased) {
+		relink := func() { l.b.DoubtSome(func(auth.Ref) bool { return true }) }
+		l.verified.Store(&relink)
+		l.connect(mqtt.V5, "c", nil)
+		if got := l.renewals.Load(); got != 1 {
+			t.Errorf("%d checks, want 1", got)
+		}
 	})
 }

@@ -94,6 +94,13 @@ func newServer(t *testing.T, o options) *site {
 
 // newCluster starts three nodes under load.
 func newCluster(t *testing.T, o options) *site {
+	s := newIdleCluster(t, o)
+	s.startLoad()
+	return s
+}
+
+// newIdleCluster starts three nodes.
+func newIdleCluster(t *testing.T, o options) *site {
 	o.config = cmp.Or(o.config, "mqtt: {will_grace: 1s}") // the tests wait for wills
 	s := newServer(t, o)
 	first := s.nodes[0]
@@ -105,7 +112,6 @@ func newCluster(t *testing.T, o options) *site {
 	s.join()
 	s.healthy()
 	first.cluster("balance")
-	s.startLoad()
 	return s
 }
 

@@ -1,0 +1,182 @@
+package registry
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/rightslog"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// lead returns the registry of a cluster's new leader.
+func (w *world) lead(t *testing.T, db store.DB) *Registry {
+	authority, err := ca.Open(t.Context(), db, w.ring)
+	check(t, err)
+	log := rightslog.New(db, "test")
+	check(t, log.Start(t.Context()))
+	return New(Config{DB: db, Ring: w.ring, Issuer: authority, Now: w.clock.now, Log: slog.New(slog.DiscardHandler), RightsLog: log})
+}
+
+func cursorOf(r *Registry) catchup.Cursor {
+	return catchup.Cursor{Told: r.core.RightsLog.Announced(), Newest: r.core.RightsLog.Newest()}
+}
+
+// A watchedDB calls committed after each update, before the caller can announce it.
+type watchedDB struct {
+	store.DB
+	committed func()
+	priority  store.Priority // the lowest of those updates
+}
+
+func (db *watchedDB) Update(ctx context.Context, fn func(*store.Tx) error) error {
+	if db.committed == nil {
+		return db.DB.Update(ctx, fn)
+	}
+	defer db.committed()
+	return db.DB.Update(ctx, func(tx *store.Tx) error {
+		err := fn(tx)
+		db.priority = min(db.priority, tx.Priority())
+		return err
+	})
+}
+
+// After whichever commit of a revocation a leader dies, the next one names the client.
+func TestRevocationsReachTheNextLeader(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	var org auth.OrgID
+	var serial string
+	for name, revoke := range map[string]func(*Registry) error{
+		"disabled":     func(r *Registry) error { return r.Devices.SetDeviceDisabled(ctx, w.admin, org, "t", "d", true) },
+		"deleted":      func(r *Registry) error { return r.Devices.DeleteDevice(ctx, w.admin, org, "t", "d") },
+		"organisation": func(r *Registry) error { return r.Orgs.SetOrgDisabled(ctx, w.admin, org, true) },
+		"certificate":  func(r *Registry) error { return r.Certificates.RevokeCertificate(ctx, w.admin, org, "t", "d", serial) },
+		"scope": func(r *Registry) error {
+			v := certificates.Revocation{Scope: ca.Scope{Org: org, Serial: serial}, Reason: "key-compromise"}
+			return second(r.Certificates.Revoke(ctx, w.admin, v))
+		},
+	} {
+		org, _ = w.simple(t)
+		cert := w.enrolled(t, org)
+		serial = certificates.SerialOf(cert)
+		db := &watchedDB{DB: w.file, priority: store.Urgent}
+		leader := w.lead(t, db)
+		g, err := leader.Verifier.Verify(ctx, certLogin(org, "t:d", cert))
+		check(t, err)
+		revoked := false
+		db.committed = func() {
+			next := w.lead(t, w.file)
+			if revoked || second(next.Verifier.Renew(ctx, g.Ref())) == nil {
+				return
+			}
+			revoked = true
+			changed, err := next.CatchUp().Since(ctx, cursorOf(leader))
+			if err != nil || !changed.Covers(g.Principal()) {
+				t.Errorf("%s: the next leader says %v, %v", name, changed, err)
+			}
+		}
+		check(t, revoke(leader))
+		if at := cursorOf(leader); !revoked || at.Told != at.Newest {
+			t.Errorf("%s: revoked %v, and the log ends at %+v", name, revoked, at)
+		}
+		if db.priority != store.Urgent {
+			t.Errorf("%s may fail on a full disk", name)
+		}
+	}
+}
+
+func TestGroupsAndLimitsAreLogged(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	w.Registry = w.lead(t, w.file)
+	org, _ := w.simple(t)
+	check(t, second(w.Devices.CreateGroup(ctx, w.admin, records.Group{Org: org, ID: "hall"})))
+	key, _, err := w.Applications.CreateApplication(ctx, w.admin, records.Application{Org: org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
+	check(t, err)
+	for name, change := range map[string]func() error{
+		"group": func() error {
+			return w.Devices.ChangeGroupDevices(ctx, w.admin, org, "hall", []records.DeviceName{{Type: "t", ID: "d"}}, nil)
+		},
+		"limits": func() error { return second(w.Limits.PresetLimits(ctx, w.admin, org, quota.Installation)) },
+	} {
+		before := cursorOf(w.Registry)
+		check(t, change())
+		changed, err := w.CatchUp().Since(ctx, before)
+		if at := cursorOf(w.Registry); err != nil || !changed.Covers(key.Principal()) || at.Told != at.Newest {
+			t.Errorf("%s: %v, %v, and the log ends at %+v", name, changed, err, at)
+		}
+	}
+}
+
+func TestChangeOutside(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	for code, unknownOutcome := range map[errs.Code]bool{errs.NotFound: false, errs.Unavailable: true, errs.Internal: true} {
+		leader := w.lead(t, w.file)
+		checksAll := func() bool { return second(w.lead(t, w.file).CatchUp().Since(ctx, cursorOf(leader))) != nil }
+		wantCode(t, leader.ChangeOutside(ctx, func() error {
+			if !checksAll() {
+				t.Error("the next leader does not know of a change that is under way")
+			}
+			return errs.E(code, "failed")
+		}), code)
+		if got := checksAll(); got != unknownOutcome {
+			t.Errorf("after %v, all are checked: %v", code, got)
+		}
+	}
+}
+
+// A position never overtakes a change, whether that is delivered or lost.
+func TestPositionFollowsChanges(t *testing.T) {
+	w := newWorld(t)
+	w.Registry = w.lead(t, w.file)
+	org, _ := w.simple(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	dropped := w.CatchUp().Follow(ctx, func(catchup.Position) { t.Error("a reader that missed changes got a position") })
+	w.Verifier.VerifyAgain()
+	heard := false
+	changes := w.CatchUp().Follow(ctx, func(at catchup.Position) {
+		if !heard || at != w.CatchUp().Newest() {
+			t.Errorf("told %v, heard %v", at, heard)
+		}
+		cancel()
+	})
+	check(t, w.Devices.SetDeviceDisabled(ctx, w.admin, org, "t", "d", true))
+	for _, err := range dropped {
+		if err == nil {
+			t.Error("a dropped reader got a change")
+		}
+	}
+	for range changes {
+		heard = true
+	}
+}
+
+func TestSingleServerKeepsNoRightsLog(t *testing.T) {
+	w := newWorld(t)
+	w.simple(t)
+	if w.CatchUp() != nil || w.count(t, "rights_change") > 0 {
+		t.Error("it keeps one")
+	}
+}
+
+func TestHasOutsideStatus(t *testing.T) {
+	for credential, want := range map[string]bool{
+		"token:1,cert:1f":                           false,
+		"outside:unknown":                           true,
+		records.OutsideProof{}.String():             false,
+		records.OutsideProof{List: "ocsp"}.String(): true,
+		"token:1," + records.OutsideProof{List: "1f", Identity: "none"}.String(): true,
+	} {
+		if got := records.HasOutsideStatus(auth.Ref{Credential: credential}); got != want {
+			t.Errorf("%s: got %v", credential, got)
+		}
+	}
+}
