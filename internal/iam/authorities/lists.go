@@ -42,6 +42,10 @@ const (
 // errNoList says that nobody can tell whether a certificate is revoked.
 var errNoList = errors.New("the authority's revocation list is unavailable or has expired")
 
+// errNotFollowed says that another process let the client in, such as a cluster's previous leader. Only the
+// certificate tells where its status is, so this one would never learn of a revocation unless the client connects again.
+var errNotFollowed = errors.New("this server does not follow the certificate's status yet; connect again")
+
 type listKey struct {
 	org           auth.OrgID
 	authority, id string
@@ -224,8 +228,11 @@ func (l *lists) revoked(org auth.OrgID, p records.OutsideProof, now time.Time) (
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	x := l.all[listKey{org, p.By, p.List}]
-	if x == nil {
+	if p.List == unreadable {
 		return false, errNoList
+	}
+	if x == nil {
+		return false, errNotFollowed
 	}
 	if _, is := x.serials[p.Serial]; is {
 		return true, nil // also on a list that has ended

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -157,7 +158,7 @@ func CheckOutside(ctx context.Context, r *Service, org auth.OrgID, p records.Out
 	switch {
 	case revoked:
 		return refusals.ErrCertificateBad
-	case err != nil && all[i].Unchecked:
+	case err != nil && all[i].Unchecked && !errors.Is(err, errNotFollowed):
 		return nil
 	}
 	return err

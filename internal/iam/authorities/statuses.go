@@ -156,7 +156,7 @@ func (s *statuses) revoked(org auth.OrgID, p records.OutsideProof, now time.Time
 	defer s.mu.Unlock()
 	x := s.all[statusKey{org, p.By, p.Serial}]
 	if x == nil {
-		return false, errNoStatus
+		return false, errNotFollowed
 	}
 	x.seen = true
 	if x.revoked {

@@ -2,10 +2,12 @@ package registry
 
 import (
 	"context"
+	"crypto/x509"
 	"log/slog"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -178,5 +180,25 @@ func TestHasOutsideStatus(t *testing.T) {
 		if got := records.HasOutsideStatus(auth.Ref{Credential: credential}); got != want {
 			t.Errorf("%s: got %v", credential, got)
 		}
+	}
+}
+
+// A new leader must not keep a client whose revocation it would never learn of, even if unchecked ones may connect.
+func TestNewLeaderFollowsOutsideCertificates(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	org, _ := w.simple(t)
+	f := newFactory(t, w)
+	w.core.Fetch, w.core.Ask = f.fetch, f.answers
+	f.brings(org, authorities.ClientAuthority{Unchecked: true})
+	next := New(Config{DB: w.db, Ring: w.ring, Issuer: w.ca, Now: w.clock.now, Log: w.core.Log, Fetch: f.fetch, Ask: f.answers})
+	for _, cert := range []*x509.Certificate{f.device("d:t:d"), f.asked("d:t:d")} {
+		grant, err := w.Verifier.Verify(ctx, certLogin(org, "t:d", cert))
+		check(t, err)
+		_, err = next.Verifier.Renew(ctx, grant.Ref())
+		wantCode(t, err, errs.Unavailable)
+		grant, err = next.Verifier.Verify(ctx, certLogin(org, "t:d", cert))
+		check(t, err)
+		_, err = next.Verifier.Renew(ctx, grant.Ref())
+		check(t, err)
 	}
 }
