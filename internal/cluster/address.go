@@ -16,7 +16,7 @@ import (
 
 // Address returns where the other nodes reach this one.
 func (c *Cluster) Address() string {
-	return cmp.Or(c.claimedAddress(), c.roster.get().byID(c.id).Address)
+	return cmp.Or(c.claimedAddress(), c.roster.get().identify(c.self.public()).Address)
 }
 
 // claimedAddress returns the configured address, or else the seed at which this node has

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"net"
 	"slices"
 	"sync"
@@ -33,18 +34,24 @@ const (
 	allowAddress   rpc.Method[string, none]        = "allow"
 )
 
-func (c *Cluster) serveNode(_ context.Context, _ uint64, nc net.Conn) {
+// serveNode answers another storing node, or a command on this node's machine.
+func (c *Cluster) serveNode(_ context.Context, from uint64, nc net.Conn) {
 	var m rpc.Mux
-	getReport.Handle(&m, func(_ context.Context, version uint64) (report, error) {
-		r := c.report()
-		if c.roster.get().Version > version {
-			r.Roster = c.roster.Encoded()
+	getReport.Handle(&m, func(_ context.Context, version uint64) (report, error) { return c.reportFor(version), nil })
+	getStatus.Handle(&m, func(ctx context.Context, _ none) (health.Cluster, error) {
+		if c.isBroker {
+			return c.brokerStatus(ctx), nil
 		}
-		return r, nil
+		return c.Status(), nil
 	})
-	getStatus.Handle(&m, func(context.Context, none) (health.Cluster, error) { return c.Status(), nil })
+	requestChecksums.Handle(&m, c.requestChecksums)
+	readFile.Handle(&m, c.sendFile)
+	stageFile.Handle(&m, func(ctx context.Context, file replica.File) (none, error) {
+		_, err := c.copyFile(ctx, from, file)
+		return none{}, err
+	})
 	moveGroup.Handle(&m, func(_ context.Context, move [2]uint64) (none, error) {
-		if move[0] < uint64(len(c.groups)) {
+		if move[0] < uint64(len(c.replicas)) {
 			c.handOver(int(move[0]), move[1])
 		}
 		return none{}, nil
@@ -53,6 +60,10 @@ func (c *Cluster) serveNode(_ context.Context, _ uint64, nc net.Conn) {
 	removeNode.Handle(&m, toControl(c, removeNode))
 	balance.Handle(&m, toControl(c, balance))
 	allowAddress.Handle(&m, toControl(c, allowAddress))
+	addBrokerInvite.Handle(&m, toControl(c, addBrokerInvite))
+	changeSettings.Handle(&m, toControl(c, changeSettings))
+	verifyGroup.Handle(&m, toControl(c, verifyGroup))
+	recoverWithout.Handle(&m, c.recoverWithout)
 	if c.cfg.NodeCalls != nil {
 		c.cfg.NodeCalls(&m)
 	}
@@ -61,13 +72,20 @@ func (c *Cluster) serveNode(_ context.Context, _ uint64, nc net.Conn) {
 
 func toControl[In, Out any](c *Cluster, m rpc.Method[In, Out]) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
+		if c.isBroker {
+			return out, errNotForBrokers
+		}
 		nc, err := c.Dial(ctx, Control, serviceAdmin)
 		if err != nil {
 			return out, err
 		}
 		link := rpc.Open(nc, nil)
 		defer link.Close()
-		return m.Call(ctx, link, in)
+		out, err = m.Call(ctx, link, in)
+		if errors.Is(err, rpc.ErrUnknownMethod) {
+			return out, errs.E(errs.Unavailable, "the cluster's leader runs an older release; finish the upgrade")
+		}
+		return out, err
 	}
 }
 
@@ -85,8 +103,18 @@ func (l *Leader) serveAdmin(_ context.Context, from uint64, nc net.Conn) {
 	balance.Handle(m, a.balance)
 	admitCandidate.Handle(m, a.admitCandidate)
 	allowAddress.Handle(m, a.allow)
+	addBrokerInvite.Handle(m, a.inviteBroker)
+	admitInvited.Handle(m, a.admitBroker(false))
+	admitTransient.Handle(m, a.admitBroker(true))
+	forgetBroker.Handle(m, a.forgetBroker)
+	changeSettings.Handle(m, a.changeSettings)
+	verifyGroup.Handle(m, a.verify)
+	recoverWithout.Handle(m, a.recoverWithout)
 	rpc.Open(nc, m).Wait()
 }
+
+// errNoChange ends an edit that has nothing to do.
+var errNoChange = errors.New("no change")
 
 // edit replicates what change does to a copy of the roster.
 func (l *Leader) edit(change func(*roster) error) error {
@@ -96,6 +124,9 @@ func (l *Leader) edit(change func(*roster) error) error {
 	if err == nil {
 		err = change(r)
 	}
+	if errors.Is(err, errNoChange) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -103,11 +134,15 @@ func (l *Leader) edit(change func(*roster) error) error {
 	return replica.WriteControl(l.Leader).SetRoster(r.encode())
 }
 
-// remove marks a node as leaving. Each group's leader then drops it, and tendRoster finishes.
+// remove drops a broker, or marks a storing node as leaving. Its replicas then move, and tendRoster finishes.
 func (a admin) remove(ctx context.Context, name string) (id uint64, err error) {
 	err = a.edit(func(r *roster) error {
 		m := r.named(name)
 		if m == nil {
+			if broker := r.removeBroker(name); broker.ID != 0 {
+				id = broker.ID
+				return a.Audit(ctx, a.from, "cluster.remove", "broker "+broker.String())
+			}
 			return errs.E(errs.NotFound, "there is no node %.100q; give a number or an address from keepmq cluster status", name)
 		}
 		id, m.Leaving = m.ID, true
@@ -117,7 +152,7 @@ func (a admin) remove(ctx context.Context, name string) (id uint64, err error) {
 				healthy++
 			}
 		}
-		if s, _ := a.c.groups[Control].Status(); slices.Contains(s.Voters, id) && healthy <= len(left)/2 {
+		if slices.Contains(a.c.controlVoters(), id) && healthy <= len(left)/2 {
 			return errs.E(errs.Conflict, "without %v, only %d of %d nodes would be up, which is no majority; first remove unreachable nodes, or add one", m, healthy, len(left))
 		}
 		return a.Audit(ctx, a.from, "cluster.remove", m.String())
@@ -125,12 +160,12 @@ func (a admin) remove(ctx context.Context, name string) (id uint64, err error) {
 	return id, err
 }
 
-// balance moves the message groups home, one at a time.
+// balance moves the leaders of all groups but control home, one at a time.
 func (a admin) balance(ctx context.Context, _ none) (moved int, err error) {
 	if err := a.Audit(ctx, a.from, "cluster.balance", "cluster"); err != nil {
 		return 0, err
 	}
-	for n := Control + 1; n < len(a.c.groups); n++ {
+	for n := Control + 1; n < a.c.roster.get().allGroups(); n++ {
 		s := a.c.Status()
 		if to := home(s, n); to != 0 && to != s.Groups[n].Leader {
 			if err := a.c.move(ctx, n, to); err != nil {
@@ -146,7 +181,7 @@ func (c *Cluster) move(ctx context.Context, n int, to uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*leaderWait)
 	defer cancel()
 	for ok := true; ok; ok = sleep.For(ctx, retryPause) {
-		if s, _ := c.groups[n].Status(); s.Leader == to && c.serves(to, n) {
+		if leader, _ := c.findLeader(n); leader == to && c.serves(to, n) {
 			return nil
 		}
 		c.askToMove(ctx, n, to)
@@ -165,32 +200,45 @@ func (c *Cluster) askToMove(ctx context.Context, n int, to uint64) {
 	_, _ = moveGroup.Call(ctx, link, [2]uint64{uint64(n), to})
 }
 
-// tendRoster removes the nodes that have left every group, and follows the nodes' names and addresses.
+// tendRoster removes the nodes that have left every group, and follows the nodes' names, zones and addresses.
 func (l *Leader) tendRoster(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { l.recordAddresses(ctx) })
 	tasks.Go(func() { l.spreadAfterJoins(ctx) })
+	tasks.Go(func() { l.placeReplicas(ctx) })
+	tasks.Go(func() { l.verifyDaily(ctx) })
 	for sleep.For(ctx, reportEvery) {
+		l.forgetSilentBrokers(ctx)
 		r := l.c.roster.get()
+		if r.Recovery != "" {
+			_ = l.auditRecovery(ctx) // the next round tries again
+		}
 		seen := l.c.sightings(r)
 		for i, m := range r.Members {
 			is := func(x member) bool { return x.ID == m.ID }
 			// If an edit fails, the next leader makes it.
-			if m.Leaving && hasLeft(m.ID, r.Groups, seen) {
+			if m.Leaving && hasLeft(m.ID, r, seen) {
 				_ = l.edit(func(r *roster) error { r.remove(is); return nil })
-			} else if seen[i].err == nil && !slices.Equal(seen[i].Names, m.Names) {
-				_ = l.edit(func(r *roster) error { r.Members[slices.IndexFunc(r.Members, is)].Names = seen[i].Names; return nil })
+			} else if seen[i].err == nil && (!slices.Equal(seen[i].Names, m.Names) || seen[i].Zone != m.Zone) {
+				_ = l.editVersion(r.Version, func(r *roster) error {
+					r.Members[i].Names, r.Members[i].Zone = seen[i].Names, seen[i].Zone
+					return nil
+				})
 			}
 		}
 	}
 }
 
 // hasLeft reports whether every group has a leader that does without a node.
-func hasLeft(id uint64, groups int, seen []*sighting) bool {
-	for n := range groups + 1 {
+func hasLeft(id uint64, r *roster, seen []*sighting) bool {
+	if r.placed() {
+		return len(r.groupsOn(id)) == 0
+	}
+	for n := range r.allGroups() {
 		if !slices.ContainsFunc(seen, func(s *sighting) bool {
-			return s.err == nil && s.Groups[n].Serving && !slices.Contains(slices.Concat(s.Groups[n].Voters, s.Groups[n].Learners), id)
+			g := s.group(n)
+			return g.Serving && !slices.Contains(slices.Concat(g.Voters, g.Learners), id)
 		}) {
 			return false
 		}

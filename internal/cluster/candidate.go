@@ -239,11 +239,11 @@ func (c *Candidate) join(ctx context.Context, p plan) error {
 	if err != nil {
 		return err
 	}
-	app := application{Newcomer: c.Newcomer, Key: self.public(), Process: c.process}
+	app := application{Newcomer: c.Newcomer, Key: self.public(), Process: c.process, Places: true}
 	app.Address = p.address
 	var refusals error
 	for _, seed := range p.joinThrough {
-		a, err := c.apply(ctx, seed, app)
+		a, err := c.Seeds.apply(ctx, seed, app)
 		if err != nil {
 			refusals = joinReasons(refusals, fmt.Errorf("seed %s does not admit this node: %w", seed, err))
 			continue
@@ -255,14 +255,4 @@ func (c *Candidate) join(ctx context.Context, p plan) error {
 		return nil
 	}
 	return refusals
-}
-
-func (c *Candidate) apply(ctx context.Context, seed string, app application) (admission, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
-	defer cancel()
-	a, err := callSeed[admission](ctx, c.Seeds, seed, seedRequest{Join: &app})
-	if err != nil {
-		return a, err
-	}
-	return a, a.Error.Err()
 }

@@ -80,7 +80,7 @@ func dialLocal(ctx context.Context, dir, service string) (member, net.Conn, erro
 	if err != nil {
 		return member{}, nil, err
 	}
-	node := f.get().byKey(self.public())
+	node := f.get().identify(self.public())
 	if node.ID == 0 {
 		return node, nil, errRemoved
 	}
@@ -102,13 +102,17 @@ func (c *Client) Status(ctx context.Context) (health.Cluster, error) {
 
 // Invite returns what one new node needs for Join within an hour.
 func (c *Client) Invite(ctx context.Context) (address string, code secret.String, err error) {
-	token := make([]byte, tokenSize)
-	_, _ = rand.Read(token) // never fails
-	_, err = addInvite.Call(ctx, c.link, hashToken(token))
-	return c.node.Address, secret.New(strings.ToLower(codeEncoding.EncodeToString(slices.Concat(c.node.Key, token)))), err
+	return c.invite(ctx, addInvite, "")
 }
 
-// Balance spreads the message groups evenly over the nodes, and returns how many moved.
+func (c *Client) invite(ctx context.Context, add rpc.Method[[]byte, none], prefix string) (address string, code secret.String, err error) {
+	token := make([]byte, tokenSize)
+	_, _ = rand.Read(token) // never fails
+	_, err = add.Call(ctx, c.link, hashToken(token))
+	return c.node.Address, secret.New(prefix + strings.ToLower(codeEncoding.EncodeToString(slices.Concat(c.node.Key, token)))), err
+}
+
+// Balance spreads the leaders of groups evenly over the nodes, and returns how many moved.
 func (c *Client) Balance(ctx context.Context) (int, error) { return balance.Call(ctx, c.link, none{}) }
 
 // Allow lets a node with seeds join at the address of one that was removed.
@@ -128,9 +132,9 @@ func (c *Client) Remove(ctx context.Context, node string) error {
 	for sleep.For(ctx, tendEvery) {
 		s, err := c.Status(ctx)
 		exited := id == c.node.ID && errors.Is(err, rpc.ErrBroken)
-		if exited || err == nil && !slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.ID == id }) {
+		if exited || err == nil && !slices.ContainsFunc(s.All(), func(n health.Node) bool { return n.ID == id }) {
 			return nil
 		}
 	}
-	return errs.E(errs.Unavailable, "node %d is still leaving; see keepmq cluster status", id)
+	return errs.E(errs.Unavailable, "node %d is still leaving; keep it running until its groups have moved, and see keepmq cluster status", id)
 }

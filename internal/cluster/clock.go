@@ -24,7 +24,7 @@ func (c *Cluster) Now() time.Time {
 
 // setClock sets Now, and reports false if too few nodes have told their time.
 func (c *Cluster) setClock() bool {
-	if s, _ := c.groups[Control].Status(); len(s.Voters) == 0 || c.minority() != nil {
+	if c.minority() != nil {
 		return false
 	}
 	c.clock.Store(new(majorityClock(c.sightings(c.roster.get()))))

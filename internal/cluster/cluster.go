@@ -4,33 +4,29 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
-	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/cluster/group"
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
 // Control is the number of the control group.
 const Control = 0
 
-// The size of a cluster.
+// The number of groups for messages, and again for history.
 const (
-	MaxNodes      = 7
-	DefaultGroups = 6 // of messages
+	DefaultGroups = 6
 	MaxGroups     = 32
 )
 
-// Config is what a Cluster is made of. All fields are required except Address, Seeds and NodeCalls.
+// Config is what a Cluster is made of. A broker needs only Dir, Version, Log and Clients. A storing
+// node also needs Names, Secret, StoreOptions and Lead.
 type Config struct {
 	Dir     string // made by Found or Join
 	Version string
@@ -40,12 +36,18 @@ type Config struct {
 	Address string
 	// Seeds let nodes join without an invitation.
 	Seeds *Seeds
+	// BrokerSeeds let brokers do so.
+	BrokerSeeds *Seeds
+	// BrokerServices are the services of leaders that brokers may dial.
+	BrokerServices []string
+	// Zone names the machines that may fail together with this one.
+	Zone string
 	// Secret returns what is given to a node that joins. It is called once that node is a member.
 	Secret func() ([]byte, error)
 	// NodeCalls adds calls that every node answers for the others; see Nodes.
 	NodeCalls func(*rpc.Mux)
 	// StoreOptions returns the settings of a group's Pebble store.
-	StoreOptions func(group int) *pebble.Options
+	StoreOptions func(Kind) *pebble.Options
 	// Lead serves a group until ctx ends. It calls Offer when it is ready.
 	Lead func(ctx context.Context, l *Leader) error
 	// Clients counts this node's clients, by group.
@@ -58,25 +60,32 @@ type Cluster struct {
 	id       uint64
 	self     *identity
 	roster   *rosterFile
-	groups   []*group.Group
+	isBroker bool
+	replicas []atomic.Pointer[localReplica] // by group; nil: this node has none
+	offers   broadcast                      // this node has begun or ceased to serve a group
+	cpu      atomic.Int64                   // as in health.Node
 	clock    atomic.Pointer[reading]
 	cutOff   atomic.Bool // missesControl has lasted
 	stopping atomic.Bool // see Retire
+	left     atomic.Bool // this broker has asked to be forgotten
 	controls atomic.Bool // Config.Lead runs for the control group
 	life     context.Context
 	stop     context.CancelCauseFunc
 	tasks    sync.WaitGroup
 
 	seedPort     *seedPort
+	brokerPort   *seedPort
 	ownSeed      atomic.Pointer[string] // see claimedAddress
 	seedProblems atomic.Pointer[[]health.Problem]
 
-	editing sync.Mutex // one change of the roster at a time
+	editing   sync.Mutex // one change of the roster at a time
+	verifying sync.Mutex // one comparison of checksums at a time
 
-	mu      sync.Mutex // guards the fields below
-	local   string     // where this node reaches its own port
-	peers   map[uint64]*peer
-	leading map[int]*Leader // those that have called Offer
+	mu       sync.Mutex // guards the fields below
+	local    string     // where this node reaches its own port
+	peers    map[uint64]*peer
+	leading  map[int]*Leader  // those that have called Offer
+	reported []reportedLeader // by group
 }
 
 // Open opens this node's replicas.
@@ -86,17 +95,26 @@ func Open(cfg Config) (_ *Cluster, err error) {
 		return nil, err
 	}
 	c.seedPort = newSeedPort(cfg.Seeds, cfg.Log, c.seedState, c.admitCandidate)
-	r := c.roster.get()
-	if c.id = r.byKey(c.self.public()).ID; c.id == 0 {
-		return nil, errRemoved
+	c.brokerPort = newSeedPort(cfg.BrokerSeeds, cfg.Log, func() seedState { return seedState{} }, c.admitTransientBroker)
+	c.brokerPort.secretKey = brokerSecretKey
+	if cfg.Seeds != nil && cfg.BrokerSeeds != nil && cfg.Seeds.key.Equal(cfg.BrokerSeeds.key) {
+		return nil, errs.E(errs.Invalid, "%s: must differ from %s, which gives access to all data", brokerSecretKey, seedSecretKey)
 	}
+	r := c.roster.get()
+	if c.id = r.identify(c.self.public()).ID; c.id == 0 {
+		return nil, c.whyNoMember(r)
+	}
+	c.isBroker = r.broker(c.id).ID != 0
 	c.life, c.stop = context.WithCancelCause(context.Background())
-	for n := range r.Groups + 1 {
-		g, err := c.openGroup(n)
-		if err != nil {
-			return nil, errors.Join(unusable(n, err), c.Close())
+	c.replicas = make([]atomic.Pointer[localReplica], r.mostGroups())
+	c.reported = make([]reportedLeader, r.mostGroups())
+	for n := range c.replicas {
+		c.reported[n].view, c.reported[n].end = context.WithCancel(c.life)
+		if assigned := r.replicaOn(n, c.id); assigned != nil && c.hasFolder(n, *assigned) {
+			if err := c.openReplica(n, assigned.Since); err != nil {
+				return nil, errors.Join(unusable(n, err), c.Close())
+			}
 		}
-		c.groups = append(c.groups, g)
 	}
 	return c, nil
 }
@@ -106,28 +124,13 @@ func unusable(group int, err error) error {
 		"replace the node, with an empty data folder; see: keepmq manual guides/cluster", group, err)
 }
 
-func (c *Cluster) openGroup(n int) (*group.Group, error) {
-	log := c.cfg.Log.With("group", n)
-	return group.Open(group.Config{Node: c.id, Dir: groupDir(c.cfg.Dir, n), Log: log,
-		Open: func(dir string) (group.Machine, error) {
-			if n == Control {
-				return replica.OpenControl(dir, c.cfg.StoreOptions(n), c.roster, log)
-			}
-			return replica.OpenKV(dir, c.cfg.StoreOptions(n), log)
-		},
-		Send: func(m *pb.Message) bool { return c.send(n, m) },
-		SendSnapshot: func(ctx context.Context, m *pb.Message, write func(io.Writer) error) error {
-			return c.sendSnapshot(ctx, n, m, write)
-		},
-		Lead: func(ctx context.Context, l *group.Leader) error { return c.lead(ctx, n, l) },
-	})
-}
-
 // Close closes a Cluster that was never run.
 func (c *Cluster) Close() (err error) {
 	c.stop(nil)
-	for _, g := range c.groups {
-		err = errors.Join(err, g.Close())
+	for n := range c.replicas {
+		if local := c.replicas[n].Load(); local != nil {
+			err = errors.Join(err, local.Close())
+		}
 	}
 	return err
 }
@@ -141,31 +144,33 @@ func (c *Cluster) Run(ctx context.Context, ln net.Listener) error {
 	c.publishLocal(ln.Addr())
 	c.followRoster()
 	c.tasks.Go(func() { c.accept(ln) })
-	c.tasks.Go(func() { c.tend(ctx) })
-	c.tasks.Go(func() { c.watchSeeds(ctx) })
-	c.tasks.Go(func() { c.relieveOutdated(ctx) })
-	// Control stops first: it uses the message groups until it has closed.
-	afterControl, controlStopped := context.WithCancel(c.life)
-	defer controlStopped()
-	var groups sync.WaitGroup
-	for n, g := range c.groups {
-		groups.Go(func() {
-			until := afterControl
-			if n == Control {
-				until = ctx
-				defer controlStopped()
-			}
-			if err := g.Run(until); err != nil {
-				c.stop(unusable(n, err))
-			}
-		})
+	c.tasks.Go(func() { c.measureLoad(ctx) })
+	if c.isBroker {
+		c.runBroker(ctx)
+	} else {
+		c.runStore(ctx)
 	}
-	groups.Wait()
 	err := context.Cause(c.life)
 	c.stop(nil)
 	ln.Close()
 	c.tasks.Wait()
 	return err
+}
+
+// runStore runs this node's replicas until ctx ends.
+func (c *Cluster) runStore(ctx context.Context) {
+	c.tasks.Go(func() { c.tend(ctx) })
+	c.tasks.Go(func() { c.watchSeeds(ctx) })
+	c.tasks.Go(func() { c.relieveOutdated(ctx) })
+	// Control stops first: it uses the other groups until it has closed.
+	afterControl, controlStopped := context.WithCancel(c.life)
+	var others sync.WaitGroup
+	for n := Control + 1; n < len(c.replicas); n++ {
+		others.Go(func() { c.host(afterControl, n) })
+	}
+	c.host(ctx, Control)
+	controlStopped()
+	others.Wait()
 }
 
 // ID returns this node's number.
@@ -182,6 +187,9 @@ func (c *Cluster) Names() (all []string) {
 	for _, m := range c.roster.get().Members {
 		host, _, _ := net.SplitHostPort(m.Address)
 		all = append(append(all, host), m.Names...)
+	}
+	for _, m := range c.roster.get().Brokers {
+		all = append(all, m.Names...)
 	}
 	return all
 }

@@ -82,7 +82,7 @@ func TestLinkEndsWithItsLeader(t *testing.T) {
 		if got, err := exchange[int](nc, 7); err != nil || got != 7 {
 			t.Fatalf("got %d, %v", got, err)
 		}
-		c.groups[1].HandOver(0)
+		c.replicas[1].Load().HandOver(0)
 		_, _ = io.Copy(io.Discard, nc)
 	}
 }

@@ -9,10 +9,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/cluster/placement"
 )
 
 // The files in Config.Dir, beside a folder for each group.
@@ -20,6 +21,8 @@ const (
 	keyName    = "node.key"
 	rosterName = "roster.json" // written last: it makes the folder a node's
 	localName  = "listening"   // where commands on this machine reach the node
+	stageName  = "staged"      // see replica.Stage
+	brokerName = "broker"      // marks the folder of a broker
 )
 
 func groupDir(dir string, n int) string { return filepath.Join(dir, strconv.Itoa(n)) }
@@ -82,45 +85,24 @@ type Newcomer struct {
 	Store   string
 }
 
-// Found makes dir the first node of a cluster with that many message groups. fill puts
-// each group's initial state into a folder.
-func Found(dir string, n Newcomer, groups int, fill func(group int, dir string) error) error {
+// Found makes dir the first node of a cluster with that many groups for messages, and as many
+// for history. fill puts each group's initial state into a folder.
+func Found(dir string, n Newcomer, groups int, fill func(kind Kind, partition int, dir string) error) error {
 	self, err := makeKey(dir)
-	for g := 0; g <= groups && err == nil; g++ {
-		err = group.Found(groupDir(dir, g), 1, func(dir string) error { return fill(g, dir) })
-	}
 	if err != nil {
 		return err
 	}
-	r := roster{Version: 1, Groups: groups, Store: n.Store, LastID: 1, Members: []member{{ID: 1, Address: n.Address, Key: self.public(), Names: n.Names}}}
-	return writeFile(filepath.Join(dir, rosterName), r.encode())
-}
-
-// Recover makes the stopped node in dir the only member of its cluster.
-func Recover(dir string) error {
-	self, f, err := load(dir)
-	if err != nil {
-		return err
-	}
-	r := f.get()
-	id := r.byKey(self.public()).ID
-	if id == 0 {
-		return errRemoved
-	}
-	var dirs []string
-	for g := range r.Groups + 1 {
-		dirs = append(dirs, groupDir(dir, g))
-	}
-	return group.Recover(dirs, id, func() error {
-		lost := slices.Clone(r.Members)
-		r.remove(func(m member) bool { return m.ID != id })
-		for _, m := range lost {
-			r.unbar(m.Address) // with seeds, empty nodes take their places
+	r := roster{Version: 1, Groups: groups, Store: n.Store, Settings: Settings{DefaultReplicas, DefaultReplaceAfter}}
+	first := r.add(application{Newcomer: n, Key: self.public()})
+	for g := range r.mostGroups() {
+		kind, partition := r.kind(g)
+		err := group.Found(groupDir(dir, g), []uint64{first.ID}, func(dir string) error { return fill(kind, partition, dir) })
+		if err != nil {
+			return err
 		}
-		r.Members[0].Leaving, r.Invites = false, nil
-		r.Version += 1 << 20 // newer than any roster that is still in the log
-		return writeFile(f.path, r.encode())
-	})
+		r.Placement = append(r.Placement, placedGroup{Replicas: []placement.Replica{{Node: first.ID}}, NextCheck: time.Now().Add(checkAgain)})
+	}
+	return writeFile(filepath.Join(dir, rosterName), r.encode())
 }
 
 func (c *Cluster) publishLocal(listening net.Addr) {

@@ -33,7 +33,8 @@ var codeEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
 func parseCode(code string) (key ed25519.PublicKey, token []byte, err error) {
 	const size = ed25519.PublicKeySize + tokenSize
-	b, err := codeEncoding.DecodeString(strings.ToUpper(strings.Join(strings.Fields(code), "")))
+	code = strings.ToLower(strings.Join(strings.Fields(code), ""))
+	b, err := codeEncoding.DecodeString(strings.ToUpper(strings.TrimPrefix(code, brokerCodePrefix)))
 	if err != nil || len(b) != size {
 		return nil, nil, errs.E(errs.Invalid, "--code: must be the %d letters and digits that keepmq cluster invite printed", codeEncoding.EncodedLen(size))
 	}
@@ -50,6 +51,8 @@ type application struct {
 	Key     ed25519.PublicKey // with an invitation, from the TLS handshake
 	Token   []byte            // of an invitation
 	Process string            // of a candidate, as in seedState
+	Places  bool              // its release follows roster.Placement
+	Broker  bool
 }
 
 type admission struct {
@@ -58,7 +61,7 @@ type admission struct {
 }
 
 // Join makes dir a node of the cluster that made code. keep must durably store the
-// cluster's Config.Secret. If n.Address has no host, it gets this machine's address
+// cluster's Config.Secret, which a broker does not get. If n.Address has no host, it gets this machine's address
 // on the way to the cluster. An interrupted Join can be repeated with the same code.
 func Join(ctx context.Context, dir, address string, code secret.String, n Newcomer, keep func([]byte) error) error {
 	key, token, err := parseCode(code.Reveal())
@@ -81,12 +84,15 @@ func Join(ctx context.Context, dir, address string, code secret.String, n Newcom
 		n.Address = net.JoinHostPort(nc.LocalAddr().(*net.TCPAddr).IP.String(), port)
 	}
 	_ = nc.SetDeadline(time.Now().Add(joinTimeout))
-	a, err := exchange[admission](nc, application{Newcomer: n, Token: token})
+	a, err := exchange[admission](nc, application{Newcomer: n, Token: token, Places: true, Broker: IsBrokerCode(code)})
 	if err != nil {
 		return err
 	}
 	if err := a.Error.Err(); err != nil {
 		return err
+	}
+	if IsBrokerCode(code) {
+		return a.storeBroker(dir)
 	}
 	return a.store(dir, keep)
 }
@@ -97,8 +103,8 @@ func (a admission) store(dir string, keep func([]byte) error) error {
 	if err != nil {
 		return err
 	}
-	for g := range r.Groups + 1 {
-		if err := group.Create(groupDir(dir, g)); err != nil {
+	for g := 0; g <= r.Groups && !r.placed(); g++ {
+		if err := group.Create(groupDir(dir, g), 0); err != nil {
 			return err
 		}
 	}
@@ -116,7 +122,9 @@ func (c *Cluster) serveJoin(nc net.Conn, key ed25519.PublicKey) {
 	}
 	app.Key = key
 	var a admission
-	if a.Roster, err = toControl(c, admitNode)(c.life, app); err == nil {
+	if app.Broker {
+		a.Roster, err = toControl(c, admitInvited)(c.life, app)
+	} else if a.Roster, err = toControl(c, admitNode)(c.life, app); err == nil {
 		a.Secret, err = c.cfg.Secret()
 	}
 	if err != nil {
@@ -128,9 +136,26 @@ func (c *Cluster) serveJoin(nc net.Conn, key ed25519.PublicKey) {
 
 func (a admin) invite(ctx context.Context, hash []byte) (none, error) {
 	return none{}, a.edit(func(r *roster) error {
-		r.Invites = append(r.Invites[max(len(r.Invites)-maxInvites+1, 0):], invite{hash, time.Now().Add(inviteLife)})
+		r.addInvite(hash, false)
 		return a.Audit(ctx, a.from, "cluster.invite", "cluster")
 	})
+}
+
+func (r *roster) addInvite(hash []byte, broker bool) {
+	kept := r.Invites[max(len(r.Invites)-maxInvites+1, 0):]
+	r.Invites = slices.Concat(kept, []invite{{Hash: hash, Expires: time.Now().Add(inviteLife), Broker: broker}})
+}
+
+// useInvite removes the invitation with a token, which must be for that role.
+func (r *roster) useInvite(token []byte, broker bool) error {
+	i := slices.IndexFunc(r.Invites, func(x invite) bool {
+		return subtle.ConstantTimeCompare(x.Hash, hashToken(token)) == 1 && time.Now().Before(x.Expires) && x.Broker == broker
+	})
+	if i < 0 {
+		return errs.E(errs.Unauthenticated, "--code: it is wrong, used or over an hour old; get a new one with keepmq cluster invite")
+	}
+	r.Invites = slices.Delete(r.Invites, i, i+1)
+	return nil
 }
 
 func (a admin) admit(ctx context.Context, app application) ([]byte, error) {
@@ -138,22 +163,15 @@ func (a admin) admit(ctx context.Context, app application) ([]byte, error) {
 		if known, err := a.admittedBefore(r, app); known {
 			return err
 		}
-		i := slices.IndexFunc(r.Invites, func(x invite) bool {
-			return subtle.ConstantTimeCompare(x.Hash, hashToken(app.Token)) == 1 && time.Now().Before(x.Expires)
-		})
-		if i < 0 {
-			return errs.E(errs.Unauthenticated, "--code: it is wrong, used or over an hour old; get a new one with keepmq cluster invite")
-		}
-		if err := r.checkRoom(); err != nil {
+		if err := r.useInvite(app.Token, false); err != nil {
 			return err
 		}
-		if err := r.checkStore(app.Store); err != nil {
+		if err := r.checkApplicant(app); err != nil {
 			return err
 		}
 		if taken := find(r.Members, at(app.Address)); taken.ID != 0 {
 			return errs.E(errs.Conflict, "%v has this address; choose another with --cluster-address, or first run: keepmq cluster remove %d", taken, taken.ID)
 		}
-		r.Invites = slices.Delete(r.Invites, i, i+1)
 		return a.Audit(ctx, a.from, "cluster.join", r.add(app).String())
 	})
 	return a.c.roster.Encoded(), err
@@ -162,17 +180,17 @@ func (a admin) admit(ctx context.Context, app application) ([]byte, error) {
 // admittedBefore reports whether the applicant's key is known. That is fine if it only missed
 // the first answer. Once it has voted, it must not start again without its log.
 func (a admin) admittedBefore(r *roster, app application) (known bool, err error) {
-	if slices.ContainsFunc(r.Removed, func(m member) bool { return m.Key.Equal(app.Key) }) {
+	if r.wasRemoved(app.Key) {
 		return true, errRemoved
 	}
 	m := r.byKey(app.Key)
 	if m.ID == 0 {
 		return false, nil
 	}
-	votes := slices.ContainsFunc(a.c.groups, func(g *group.Group) bool {
-		s, _ := g.Status()
-		return slices.Contains(s.Voters, m.ID)
-	})
+	votes := r.placed() && !m.Joining
+	for n := range r.allGroups() {
+		votes = votes || slices.Contains(a.c.localStatus(n).Voters, m.ID)
+	}
 	if m.Leaving || votes {
 		return true, errs.E(errs.Conflict, "this data folder has the key of %v; remove that node, and join with an empty folder", m)
 	}

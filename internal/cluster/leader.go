@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/group"
+	"github.com/keepmq/keepmq/internal/cluster/placement"
 )
 
 // leaderWait is how long Dial waits for an election.
@@ -22,10 +23,14 @@ type Handler func(ctx context.Context, from uint64, nc net.Conn)
 // A Leader is this node's leadership of one group.
 type Leader struct {
 	*group.Leader
-	Group int
+	Group     int
+	Kind      Kind
+	Partition int // its number among the groups of its kind, from 0
 	// Audit records a change of the cluster. The leader of the control group must
 	// set it before it calls Offer.
 	Audit func(ctx context.Context, from uint64, action, target string) error
+	// Differs, which that leader may set too, tells the operator that replicas differ.
+	Differs func(ctx context.Context, what string)
 
 	c        *Cluster
 	services map[string]Handler
@@ -39,15 +44,16 @@ func (c *Cluster) lead(ctx context.Context, n int, l *group.Leader) error {
 			return nil
 		}
 	}
-	if to := relief(c.Status(), n); to != 0 { // before a wrong clock can expire anything
-		c.groups[n].HandOver(to)
+	if to := c.relief(c.Status(), n); to != 0 { // before a wrong clock can expire anything
+		c.replicas[n].Load().HandOver(to)
 		return nil
 	}
 	if n == Control {
 		c.controls.Store(true)
 		defer c.controls.Store(false)
 	}
-	return c.cfg.Lead(ctx, &Leader{Leader: l, Group: n, c: c})
+	kind, partition := c.roster.get().kind(n)
+	return c.cfg.Lead(ctx, &Leader{Leader: l, Group: n, Kind: kind, Partition: partition, c: c})
 }
 
 // Offer makes the group's services reachable by Dial. withdraw closes their
@@ -63,11 +69,13 @@ func (l *Leader) Offer(services map[string]Handler) (withdraw func()) {
 	c.mu.Lock()
 	c.leading[l.Group] = l
 	c.mu.Unlock()
+	c.offers.notify()
 	c.cfg.Log.Info("leading a group", "group", l.Group)
 	return sync.OnceFunc(func() {
 		c.mu.Lock()
 		delete(c.leading, l.Group)
 		c.mu.Unlock()
+		c.offers.notify()
 		cancel()
 		l.handlers.Wait()
 		c.cfg.Log.Info("stopped leading a group", "group", l.Group)
@@ -109,16 +117,23 @@ func (c *Cluster) handler(group int, service string, from uint64) Handler {
 // minority it fails at once, and says so.
 func (c *Cluster) Await(ctx context.Context, group int) (uint64, error) {
 	for began := time.Now(); ; {
-		if s, _ := c.groups[group].Status(); c.serves(s.Leader, group) {
-			return s.Leader, nil
+		if leader, _ := c.findLeader(group); c.serves(leader, group) {
+			return leader, nil
 		}
 		if err := c.minority(); err != nil {
 			return 0, err
 		}
 		if time.Since(began) > leaderWait || !sleep.For(ctx, retryPause/2) {
-			return 0, errNoLeader
+			return 0, c.whyNoLeader(group)
 		}
 	}
+}
+
+func (c *Cluster) whyNoLeader(group int) error {
+	if nodes := placement.Members(c.roster.get().replicas(group)); c.reachable(nodes) <= len(nodes)/2 {
+		return errs.E(errs.Unavailable, "no majority: this node reaches %d of the %d nodes of group %d", c.reachable(nodes), len(nodes), group)
+	}
+	return errNoLeader
 }
 
 // Minority returns an error if this node cannot reach a majority. Clients may see it.
@@ -133,7 +148,7 @@ func (c *Cluster) serves(id uint64, group int) bool {
 		return false
 	}
 	s := p.seen.Load()
-	return s.err == nil && s.Groups[group].Serving
+	return s.err == nil && s.group(group).Serving
 }
 
 // Dial connects to a service of a group's leader. The connection closes when the
@@ -156,11 +171,11 @@ func (c *Cluster) Dial(ctx context.Context, group int, service string) (net.Conn
 }
 
 func (c *Cluster) dialLeader(ctx context.Context, group int, service string) (net.Conn, error) {
-	s, view := c.groups[group].Status()
+	leader, view := c.findLeader(group)
 	dialing, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(view, cancel)()
-	nc, err := c.dialNode(dialing, s.Leader, service, group)
+	nc, err := c.dialNode(dialing, leader, service, group)
 	if err != nil {
 		return nil, err
 	}

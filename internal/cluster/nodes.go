@@ -14,7 +14,7 @@ type Node struct {
 	Dial rpc.Dial
 }
 
-// Nodes returns all members, including this one.
+// Nodes returns all storing nodes, including this one.
 func (c *Cluster) Nodes() []Node {
 	var all []Node
 	for _, m := range c.roster.get().Members {
@@ -36,4 +36,26 @@ func (l *Leader) HoldMembers() (release func(), err error) {
 		}
 	}
 	return l.c.editing.Unlock, nil
+}
+
+// linkTo opens a link for calls to a storing node. It fails at once if that is out of contact.
+func (c *Cluster) linkTo(ctx context.Context, id uint64) (*rpc.Conn, error) {
+	if !c.Answers(id) {
+		return nil, errs.E(errs.Unavailable, "node %d does not answer", id)
+	}
+	nc, err := c.dialNode(ctx, id, serviceNode, 0)
+	if err != nil {
+		return nil, err
+	}
+	return rpc.Open(nc, nil), nil
+}
+
+// callNode makes one call to a storing node.
+func callNode[In, Out any](ctx context.Context, c *Cluster, id uint64, m rpc.Method[In, Out], in In) (out Out, err error) {
+	link, err := c.linkTo(ctx, id)
+	if err != nil {
+		return out, err
+	}
+	defer link.Close()
+	return m.Call(ctx, link, in)
 }

@@ -50,7 +50,7 @@ func runNode(t *testing.T, dir string, ln net.Listener, options ...func(*Config)
 		Dir:          dir,
 		Log:          slog.New(slog.DiscardHandler),
 		Secret:       func() ([]byte, error) { return []byte("master key"), nil },
-		StoreOptions: func(int) *pebble.Options { return &pebble.Options{} },
+		StoreOptions: func(Kind) *pebble.Options { return &pebble.Options{} },
 		Clients:      func() map[int]int { return nil },
 		Lead:         leadForTests,
 	}
@@ -80,7 +80,7 @@ func runNode(t *testing.T, dir string, ln net.Listener, options ...func(*Config)
 func found(t *testing.T) *testNode {
 	t.Helper()
 	ln, dir := listen(t), t.TempDir()
-	must(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(int, string) error { return nil }))
+	must(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(Kind, int, string) error { return nil }))
 	n := runNode(t, dir, ln)
 	n.leaderOf(t, Control)
 	return n

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -34,7 +35,8 @@ type sighting struct {
 	report
 	contact context.Context // ends when the node stops answering
 	clock   reading
-	err     error // why there is no report
+	err     error     // why there is no report
+	lost    time.Time // since when there is none
 }
 
 var noContact = func() context.Context {
@@ -71,30 +73,35 @@ func (c *Cluster) membership(id uint64) context.Context {
 // followRoster connects to new members, and disconnects removed ones.
 func (c *Cluster) followRoster() {
 	r := c.roster.get()
-	if r.byID(c.id).ID == 0 {
-		c.stop(errRemoved)
+	if r.identify(c.self.public()).ID != c.id {
+		c.dismiss(c.whyNoMember(r))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id, p := range c.peers {
-		if r.byID(id).ID == 0 {
+		if r.byID(id).ID == 0 && r.broker(id).ID == 0 {
 			p.remove()
 			delete(c.peers, id)
 		}
 	}
-	for _, m := range r.Members {
-		if m.ID == c.id || c.peers[m.ID] != nil {
+	for _, m := range r.everybody() {
+		stores := r.byID(m.ID).ID != 0
+		if m.ID == c.id || c.peers[m.ID] != nil || c.isBroker && !stores {
 			continue
 		}
 		p := &peer{id: m.ID}
 		p.membership, p.remove = context.WithCancel(c.life)
-		p.seen.Store(&sighting{contact: noContact, err: errSilent})
+		p.seen.Store(&sighting{contact: noContact, err: errSilent, lost: time.Now()})
 		p.address.Store(&m.Address)
-		for range c.groups {
-			p.outbox = append(p.outbox, make(chan *pb.Message, outboxSize))
+		if stores && !c.isBroker {
+			for range c.replicas {
+				p.outbox = append(p.outbox, make(chan *pb.Message, outboxSize))
+			}
 		}
 		c.peers[m.ID] = p
-		c.tasks.Go(func() { c.watch(p) })
+		if stores {
+			c.tasks.Go(func() { c.watch(p) })
+		}
 	}
 }
 
@@ -111,7 +118,10 @@ func (c *Cluster) watch(p *peer) {
 		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, rpc.ErrBroken) {
 			err = errSilent
 		}
-		if before := p.seen.Swap(&sighting{contact: noContact, err: err}); before.err == nil && p.membership.Err() == nil {
+		before := p.seen.Load()
+		p.seen.Store(&sighting{contact: noContact, err: err, lost: cmp.Or(before.lost, time.Now())})
+		c.noteLeaders()
+		if before.err == nil && p.membership.Err() == nil {
 			c.cfg.Log.Warn("lost contact with a node", "node", p.id, "err", err)
 		}
 	}
@@ -124,16 +134,13 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 	defer link.Close()
 	contact, lose := context.WithCancel(p.membership)
 	defer lose()
-	for n := range c.groups {
+	for n := range p.outbox {
 		pumps.Go(func() { c.pump(contact, p, n) })
 	}
 	for {
-		r, err := getReport.Call(contact, link, c.roster.get().Version)
+		r, err := c.fetchReport(contact, link)
 		if err != nil {
 			return err
-		}
-		if len(r.Groups) != len(c.groups) {
-			return errors.New("it has a different number of groups")
 		}
 		if r.Roster != nil {
 			_ = c.roster.Adopt(r.Roster) // the next report brings it again
@@ -141,6 +148,16 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 		if before := p.seen.Swap(&sighting{report: r, contact: contact, clock: readingOf(r)}); before.err != nil {
 			c.cfg.Log.Info("in contact with a node", "node", p.id)
 		}
-		sleep.For(contact, reportEvery)
+		c.noteLeaders()
+		if !c.isBroker { // its answers wait for news
+			sleep.For(contact, reportEvery)
+		}
 	}
+}
+
+func (c *Cluster) fetchReport(ctx context.Context, link *rpc.Conn) (report, error) {
+	if c.isBroker {
+		return swapReports.Call(ctx, link, c.report())
+	}
+	return getReport.Call(ctx, link, c.roster.get().Version)
 }

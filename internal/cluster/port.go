@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -33,6 +34,7 @@ const (
 	protocol     = 1
 	helloTimeout = 2 * time.Second
 	maxHello     = 256 << 10
+	maxAnswer    = 16 << 20 // it may hold the roster
 )
 
 var errRemoved = errs.E(errs.Denied, "this node was removed from its cluster; to use the machine again, join with an empty data folder")
@@ -42,17 +44,24 @@ type hello struct {
 	Service  string
 	Group    int
 	Address  string // see Cluster.claimedAddress; earlier releases send none
+	Broker   uint64 // the number of a broker that calls
 }
 
 type answer struct {
-	Error   rpc.Error
-	Removed bool
+	Error     rpc.Error
+	Removed   bool
+	Forgotten bool
 }
 
 // TLS returns the configuration of the cluster port.
 func (c *Cluster) TLS() *tls.Config {
 	config := c.self.serverTLS()
-	config.GetConfigForClient = c.seedPort.configFor
+	config.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+		if h.ServerName == brokerSeedName {
+			return c.brokerPort.configFor(h)
+		}
+		return c.seedPort.configFor(h)
+	}
 	return config
 }
 
@@ -72,7 +81,11 @@ func (c *Cluster) serve(nc conn) {
 	defer closeWith(c.life, nc)()
 	_ = nc.SetDeadline(time.Now().Add(helloTimeout))
 	err := nc.HandshakeContext(c.life)
-	if nc.ConnectionState().ServerName == seedName {
+	switch nc.ConnectionState().ServerName {
+	case brokerSeedName:
+		c.brokerPort.serve(nc, err)
+		return
+	case seedName:
 		c.seedPort.serve(nc, err)
 		return
 	}
@@ -84,7 +97,7 @@ func (c *Cluster) serve(nc conn) {
 		return
 	}
 	run, err := c.route(h, pinnedtls.Peer(new(nc.ConnectionState())))
-	if writeValue(nc, answer{rpc.ErrorOf(err), errors.Is(err, errRemoved)}) == nil && err == nil {
+	if writeValue(nc, answer{rpc.ErrorOf(err), errors.Is(err, errRemoved), errors.Is(err, ErrForgotten)}) == nil && err == nil {
 		_ = nc.SetDeadline(time.Time{})
 		run(nc)
 	}
@@ -93,18 +106,23 @@ func (c *Cluster) serve(nc conn) {
 // route decides whether the holder of key may use a service, and returns what serves it.
 func (c *Cluster) route(h hello, key ed25519.PublicKey) (func(net.Conn), error) {
 	r := c.roster.get()
-	from := r.byKey(key).ID
+	from := r.identify(key).ID
+	fromBroker := r.broker(from).ID != 0
 	membership := c.membership(from)
 	switch {
 	case h.Protocol != protocol:
 		return nil, errs.E(errs.Invalid, "the nodes speak cluster protocols %d and %d; upgrade one release at a time", protocol, h.Protocol)
-	case find(r.Removed, func(m member) bool { return m.Key.Equal(key) }).ID != 0:
+	case r.wasRemoved(key):
 		return nil, errRemoved
 	case h.Service == serviceJoin && key != nil:
 		return func(nc net.Conn) { c.serveJoin(nc, key) }, nil
+	case h.Broker != 0 && h.Broker != from && h.Broker <= r.LastID:
+		return nil, ErrForgotten
 	case membership == nil:
 		return nil, errs.E(errs.Denied, "not a member of this cluster")
-	case h.Group < 0 || h.Group > r.Groups:
+	case fromBroker && h.Service != serviceNode && !slices.Contains(c.cfg.BrokerServices, h.Service):
+		return nil, errNotForBrokers
+	case h.Group < 0 || h.Group >= r.mostGroups():
 		return nil, errs.E(errs.Invalid, "there is no group %d", h.Group)
 	}
 	var run Handler
@@ -116,6 +134,9 @@ func (c *Cluster) route(h hello, key ed25519.PublicKey) (func(net.Conn), error) 
 	case serviceNode:
 		c.peer(from).suggest(h.Address)
 		run = c.serveNode
+		if fromBroker && !c.isBroker {
+			run = c.serveBroker
+		}
 	case serviceRelay:
 		if from != c.id {
 			return nil, errs.E(errs.Denied, "a node relays only for its own commands")
@@ -145,9 +166,13 @@ func (c *Cluster) dialNode(ctx context.Context, id uint64, service string, group
 	} else if p := c.peer(id); p != nil {
 		m.Address = *p.address.Load()
 	}
-	nc, err := dial(ctx, c.self, m, hello{Service: service, Group: group, Address: c.claimedAddress()})
-	if errors.Is(err, errRemoved) {
-		c.stop(err)
+	h := hello{Service: service, Group: group, Address: c.claimedAddress()}
+	if c.isBroker {
+		h.Broker = c.id
+	}
+	nc, err := dial(ctx, c.self, m, h)
+	if errors.Is(err, errRemoved) || errors.Is(err, ErrForgotten) {
+		c.dismiss(err)
 	}
 	return nc, err
 }
@@ -170,6 +195,8 @@ func dial(ctx context.Context, self *identity, to member, h hello) (net.Conn, er
 	switch {
 	case a.Removed:
 		err = errRemoved
+	case a.Forgotten:
+		err = ErrForgotten
 	case err == nil:
 		err = a.Error.Err()
 	case ctx.Err() != nil:
@@ -237,5 +264,9 @@ func exchange[Out any](nc net.Conn, in any) (out Out, err error) {
 	if err := writeValue(nc, in); err != nil {
 		return out, err
 	}
-	return readValue[Out](nc)
+	b, err := readFrame(nc, nil, maxAnswer)
+	if err != nil {
+		return out, err
+	}
+	return rpc.Unmarshal[Out](b)
 }

@@ -1,15 +1,17 @@
 package cluster
 
 import (
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/group"
-	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/cluster/placement"
 )
+
+// unknownFree stands for the free bytes of a file system that cannot tell.
+const unknownFree = 1 << 40
 
 // A report is what a node says about itself.
 type report struct {
@@ -26,22 +28,48 @@ type report struct {
 	Address  string // see Cluster.claimedAddress
 	Groups   []groupReport
 	Roster   []byte // if it is newer than the asker's
+	// RosterVersion is 0 from a release that puts every group on every node.
+	RosterVersion uint64
+	Zone          string
+	CPU           int // as in health.Node
 }
 
 type groupReport struct {
 	group.Status
 	Serving bool
 	Clients int
+	Absent  bool   `cbor:",omitempty"` // the node has no replica, and only Clients is set
+	Since   uint64 `cbor:",omitempty"` // as in placement.Replica
+	Load    replicaLoad
+}
+
+// group returns the part of a report about group n, which its node may not have heard of yet.
+func (r *report) group(n int) groupReport {
+	if n >= len(r.Groups) {
+		return groupReport{Absent: true}
+	}
+	return r.Groups[n]
+}
+
+// reportFor returns the report for a node with that version of the roster.
+func (c *Cluster) reportFor(version uint64) report {
+	r := c.report()
+	if r.RosterVersion > version {
+		r.Roster = c.roster.Encoded()
+	}
+	return r
 }
 
 func (c *Cluster) report() report {
-	r := report{Version: c.cfg.Version, Clock: time.Now().UnixMilli(), Names: c.cfg.Names, Free: health.MinFree, CutOff: c.cutOff.Load()}
+	r := report{Version: c.cfg.Version, Clock: time.Now().UnixMilli(), Names: c.cfg.Names, Free: unknownFree, CutOff: c.cutOff.Load()}
 	r.Address = c.claimedAddress()
+	roster := c.roster.get()
+	r.RosterVersion, r.Zone, r.CPU = roster.Version, c.cfg.Zone, int(c.cpu.Load())
 	r.Stopping, r.Sessions = c.stopping.Load(), true
 	if c.clock.Load() != nil {
 		r.Agreed = c.Now().UnixMilli()
 	}
-	for _, m := range c.roster.get().Members {
+	for _, m := range roster.Members {
 		if c.reachable([]uint64{m.ID}) > 0 {
 			r.Reaches = append(r.Reaches, m.ID)
 		}
@@ -50,9 +78,14 @@ func (c *Cluster) report() report {
 		r.Free = u.AvailBytes
 	}
 	clients := c.cfg.Clients()
-	for n, g := range c.groups {
-		s, _ := g.Status()
-		r.Groups = append(r.Groups, groupReport{Status: s, Serving: c.leader(n) != nil, Clients: clients[n]})
+	r.Groups = make([]groupReport, roster.allGroups())
+	for n := range r.Groups {
+		g, local := &r.Groups[n], c.replicas[n].Load()
+		g.Clients, g.Absent = clients[n], local == nil
+		if local != nil {
+			g.Status, _ = local.Status()
+			g.Serving, g.Since, g.Load = c.leader(n) != nil, local.since, *local.load.Load()
+		}
 	}
 	return r
 }
@@ -60,36 +93,58 @@ func (c *Cluster) report() report {
 // sightings returns the latest news of each member of r, in order.
 func (c *Cluster) sightings(r *roster) (all []*sighting) {
 	for _, m := range r.Members {
-		s := &sighting{err: errSilent}
-		if m.ID == c.id {
-			s = &sighting{report: c.report()}
-			s.clock = readingOf(s.report)
-		} else if p := c.peer(m.ID); p != nil {
-			s = p.seen.Load()
-		}
-		all = append(all, s)
+		all = append(all, c.sighting(m.ID))
 	}
 	return all
 }
 
-// minority returns an error if this node cannot reach a majority. Clients may see it.
-func (c *Cluster) minority() error {
-	s, _ := c.groups[Control].Status()
-	reached := c.reachable(s.Voters)
-	if len(s.Voters) == 0 || reached > len(s.Voters)/2 {
-		return nil
+// sighting returns the latest news of a storing node or broker.
+func (c *Cluster) sighting(id uint64) *sighting {
+	if id == c.id {
+		r := c.report()
+		return &sighting{report: r, clock: readingOf(r)}
 	}
-	return errs.E(errs.Unavailable, "no majority: this node reaches %d of %d nodes and needs %d; try another node", reached, len(s.Voters), len(s.Voters)/2+1)
+	if p := c.peer(id); p != nil {
+		return p.seen.Load()
+	}
+	return &sighting{err: errSilent, lost: time.Now()}
 }
 
-// Votes reports whether this node votes in every group. A new node does once it has caught up.
+// controlVoters returns the voters of the control group, as well as this node knows them.
+func (c *Cluster) controlVoters() []uint64 {
+	if local := c.votingReplica(Control); local != nil {
+		s, _ := local.Status()
+		return s.Voters
+	}
+	if voters := c.reportedLeader(Control).voters; len(voters) > 0 {
+		return voters
+	}
+	return placement.Members(c.roster.get().replicas(Control))
+}
+
+// Votes reports whether this node has received its first replicas, and is not leaving. A broker needs none.
 func (c *Cluster) Votes() bool {
-	for _, g := range c.groups {
-		if s, _ := g.Status(); !slices.Contains(s.Voters, c.id) {
+	r := c.roster.get()
+	if r.placed() {
+		m := r.byID(c.id)
+		return !m.Joining && !m.Leaving
+	}
+	for n := range r.allGroups() {
+		if c.votingReplica(n) == nil {
 			return false
 		}
 	}
 	return true
+}
+
+// minority returns an error if this node cannot reach a majority. Clients may see it.
+func (c *Cluster) minority() error {
+	voters := c.controlVoters()
+	reached := c.reachable(voters)
+	if reached > len(voters)/2 {
+		return nil
+	}
+	return errs.E(errs.Unavailable, "no majority: this node reaches %d of %d nodes and needs %d; try another node", reached, len(voters), len(voters)/2+1)
 }
 
 func (c *Cluster) reachable(ids []uint64) (n int) {
@@ -99,69 +154,4 @@ func (c *Cluster) reachable(ids []uint64) (n int) {
 		}
 	}
 	return n
-}
-
-// Status returns this node's view of the cluster.
-func (c *Cluster) Status() health.Cluster {
-	r := c.roster.get()
-	seen := c.sightings(r)
-	var all health.Cluster
-	for n := range c.groups {
-		all.Groups = append(all.Groups, groupStatus(n, r.Members, seen))
-	}
-	clock := majorityClock(seen)
-	for i, m := range r.Members {
-		s := seen[i]
-		n := health.Node{ID: m.ID, Address: m.Address, Self: m.ID == c.id, State: health.Up, Version: s.Version, FreeBytes: int64(s.Free),
-			ClockOffset: s.clock.now().Sub(clock.now()).Milliseconds(), Leads: []int{}, CutOff: s.CutOff}
-		n.Stopping, n.Outdated = s.Stopping, s.err == nil && !s.Sessions
-		for _, g := range s.Groups {
-			n.Clients += g.Clients
-		}
-		for _, g := range all.Groups {
-			if g.Leader == m.ID {
-				n.Leads = append(n.Leads, g.ID)
-			}
-			if copy := g.On(m.ID); copy != nil && !copy.Voter {
-				n.State = health.Joining
-			}
-		}
-		if s.err != nil {
-			n.State, n.Error, n.ClockOffset = health.Unreachable, s.err.Error(), 0
-		} else if m.Leaving {
-			n.State = health.Leaving
-		}
-		all.Nodes = append(all.Nodes, n)
-	}
-	all.Diagnose(c.minority())
-	if problems := c.seedProblems.Load(); problems != nil {
-		all.Problems = append(all.Problems, *problems...)
-	}
-	return all
-}
-
-func groupStatus(n int, members []member, seen []*sighting) health.Group {
-	g := health.Group{ID: n}
-	for _, s := range seen {
-		if s.err == nil {
-			g.Term, g.Commit = max(g.Term, s.Groups[n].Term), max(g.Commit, s.Groups[n].Commit)
-		}
-	}
-	for i, s := range seen {
-		if s.err != nil {
-			continue
-		}
-		id, r := members[i].ID, s.Groups[n]
-		if r.Serving && r.Term == g.Term {
-			g.Leader = id
-		}
-		g.Clients += r.Clients
-		g.Replicas = append(g.Replicas, health.Replica{
-			Node:  id,
-			Voter: slices.Contains(r.Voters, id),
-			Lag:   g.Commit - min(r.Applied, g.Commit),
-			Error: r.Problem,
-		})
-	}
-	return g
 }

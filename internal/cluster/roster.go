@@ -21,23 +21,33 @@ type roster struct {
 	Version uint64   `json:"version"`
 	Groups  int      `json:"groups"` // of messages
 	Store   string   `json:"store"`
-	LastID  uint64   `json:"last_id"` // numbers are never reused
-	Members []member `json:"members"`
+	LastID  uint64   `json:"last_id"`           // numbers are never reused
+	Members []member `json:"members"`           // the storing nodes
 	Removed []member `json:"removed,omitempty"` // see barred for their addresses
 	Invites []invite `json:"invites,omitempty"`
+
+	// The fields below are empty while the cluster has nodes of a release that puts every group on every node.
+	Placement []placedGroup `json:"placement,omitempty"`
+	Settings  Settings      `json:"settings,omitzero"`
+	Brokers   []member      `json:"brokers,omitempty"`
+	Recovery  string        `json:"recovery,omitempty"` // one that is not in the audit log yet
 }
 
 type member struct {
-	ID      uint64            `json:"id"`
-	Address string            `json:"address"`
-	Key     ed25519.PublicKey `json:"key"`
-	Names   []string          `json:"names,omitempty"`
-	Leaving bool              `json:"leaving,omitempty"`
+	ID        uint64            `json:"id"`
+	Address   string            `json:"address"`
+	Key       ed25519.PublicKey `json:"key"`
+	Names     []string          `json:"names,omitempty"`
+	Leaving   bool              `json:"leaving,omitempty"`
+	Zone      string            `json:"zone,omitempty"`
+	Joining   bool              `json:"joining,omitempty"`   // a storing node that does not have its first replicas yet
+	Transient bool              `json:"transient,omitempty"` // a broker that is forgotten when it stops
 }
 
 type invite struct {
 	Hash    []byte    `json:"hash"`
 	Expires time.Time `json:"expires"`
+	Broker  bool      `json:"broker,omitempty"`
 }
 
 func parseRoster(b []byte) (*roster, error) {
@@ -45,7 +55,9 @@ func parseRoster(b []byte) (*roster, error) {
 	if err := json.Unmarshal(b, r); err != nil {
 		return nil, fmt.Errorf("the list of nodes is damaged: %w", err)
 	}
-	if r.Groups < 1 || r.Groups > MaxGroups || find(r.Members, func(m member) bool { return len(m.Key) != ed25519.PublicKeySize }).ID != 0 {
+	badKey := slices.ContainsFunc(r.everybody(), func(m member) bool { return len(m.Key) != ed25519.PublicKeySize })
+	badPlacement := r.placed() && (len(r.Placement) != r.mostGroups() || r.Settings.Replicas < DefaultReplicas)
+	if r.Groups < 1 || r.Groups > MaxGroups || badKey || badPlacement {
 		return nil, errors.New("the list of nodes is damaged")
 	}
 	return r, nil
@@ -62,6 +74,22 @@ func find(all []member, match func(member) bool) member {
 		return all[i]
 	}
 	return member{}
+}
+
+// everybody returns the storing nodes and the brokers.
+func (r *roster) everybody() []member { return slices.Concat(r.Members, r.Brokers) }
+
+// identify returns the storing node or broker with a key, or the zero member.
+func (r *roster) identify(key ed25519.PublicKey) member {
+	return find(r.everybody(), func(m member) bool { return m.Key.Equal(key) })
+}
+
+func (r *roster) wasRemoved(key ed25519.PublicKey) bool {
+	return slices.ContainsFunc(r.Removed, func(m member) bool { return m.Key.Equal(key) })
+}
+
+func (r *roster) broker(id uint64) member {
+	return find(r.Brokers, func(m member) bool { return m.ID == id })
 }
 
 func (r *roster) byID(id uint64) member {
@@ -101,7 +129,7 @@ func (r *roster) named(name string) *member {
 	return nil
 }
 
-// staying returns the nodes that every group should have.
+// staying returns the storing nodes that are not leaving.
 func (r *roster) staying() (ids []uint64) {
 	for _, m := range r.Members {
 		if !m.Leaving {
@@ -142,21 +170,21 @@ func (r *roster) unbar(address string) {
 // add makes an applicant a member.
 func (r *roster) add(app application) member {
 	r.LastID++
-	m := member{ID: r.LastID, Address: app.Address, Key: app.Key, Names: app.Names}
+	m := member{ID: r.LastID, Address: app.Address, Key: app.Key, Names: app.Names, Joining: r.placed()}
 	r.Members = append(r.Members, m)
 	r.unbar(m.Address)
 	return m
 }
 
-func (r *roster) checkRoom() error {
-	if len(r.Members) >= MaxNodes {
-		return errs.E(errs.Exhausted, "a cluster has at most %d nodes; remove one first", MaxNodes)
+// checkApplicant refuses a node that could not store the cluster's data.
+func (r *roster) checkApplicant(app application) error {
+	if r.placed() && !app.Places {
+		return errs.E(errs.Invalid, "this node runs an older release than the cluster; upgrade it first")
 	}
-	return nil
-}
-
-func (r *roster) checkStore(store string) error {
-	if store != r.Store {
+	if r.identify(app.Key).ID != 0 {
+		return errs.E(errs.Conflict, "this data folder is a broker's; join with an empty one")
+	}
+	if app.Store != r.Store {
 		return errs.E(errs.Invalid, "store.driver: the cluster uses %s; give this node the same store settings as the others", r.Store)
 	}
 	return nil
@@ -173,6 +201,7 @@ type rosterFile struct {
 	path    string
 	writing sync.Mutex
 	current atomic.Pointer[roster] // never changed in place
+	changed broadcast
 }
 
 func (f *rosterFile) get() *roster { return f.current.Load() }
@@ -188,6 +217,7 @@ func (f *rosterFile) Adopt(encoded []byte) error {
 	}
 	if err = writeFile(f.path, encoded); err == nil {
 		f.current.Store(r)
+		f.changed.notify()
 	}
 	return err
 }

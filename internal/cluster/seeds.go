@@ -26,6 +26,12 @@ import (
 const (
 	// seedName is the TLS server name of a connection that the shared secret authenticates.
 	seedName = "seed.keepmq.internal"
+	// brokerSeedName is the same for the secret of brokers.
+	brokerSeedName = "broker-seed.keepmq.internal"
+
+	// The keys of the configuration that name those secrets.
+	seedSecretKey   = "cluster.secret_file"
+	brokerSecretKey = "cluster.broker_secret_file"
 
 	minSecret         = 32 // characters
 	minSecretAlphabet = 10 // different characters
@@ -46,6 +52,15 @@ type Seeds struct {
 // hold it. In TLS 1.3 the server does so first, so a caller sends nothing that depends on the
 // secret to a stranger at a seed's address.
 func NewSeeds(addresses []string, shared secret.String) (*Seeds, error) {
+	return deriveSeeds(addresses, shared, seedName)
+}
+
+// NewBrokerSeeds is NewSeeds for a second secret, which admits only brokers.
+func NewBrokerSeeds(addresses []string, shared secret.String) (*Seeds, error) {
+	return deriveSeeds(addresses, shared, brokerSeedName)
+}
+
+func deriveSeeds(addresses []string, shared secret.String, name string) (*Seeds, error) {
 	if err := checkSecret(shared); err != nil {
 		return nil, err
 	}
@@ -56,7 +71,7 @@ func NewSeeds(addresses []string, shared secret.String) (*Seeds, error) {
 		s.addresses = append(s.addresses, strings.ToLower(address))
 	}
 	slices.Sort(s.addresses)
-	cert, err := pinnedtls.Certificate(key, seedName)
+	cert, err := pinnedtls.Certificate(key, name)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +82,7 @@ func NewSeeds(addresses []string, shared secret.String) (*Seeds, error) {
 	s.tls = &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{cert},
-		ServerName:             seedName,
+		ServerName:             name,
 		RootCAs:                trusted,
 		ClientCAs:              trusted,
 		ClientAuth:             tls.RequireAndVerifyClientCert,
@@ -161,7 +176,7 @@ func explainSeedError(ctx context.Context, err error) error {
 	switch {
 	case errors.As(err, &untrusted):
 		names := untrusted.UnverifiedCertificates[0].DNSNames
-		if slices.Contains(names, seedName) {
+		if slices.Contains(names, seedName) || slices.Contains(names, brokerSeedName) {
 			return errOtherSecret
 		}
 		if slices.Contains(names, tlsName) {
@@ -186,23 +201,24 @@ func withoutAddresses(err error) error {
 	return err
 }
 
-// A seedPort answers the connections to the cluster port that ask for seedName.
+// A seedPort answers the connections to the cluster port that ask for seedName or brokerSeedName.
 type seedPort struct {
 	seeds *Seeds // nil: this node has none
 	log   *slog.Logger
 	state func() seedState
 	admit func(application) admission
 
-	refusals rate.Sometimes
+	secretKey string // for the log
+	refusals  rate.Sometimes
 }
 
 func newSeedPort(seeds *Seeds, log *slog.Logger, state func() seedState, admit func(application) admission) *seedPort {
-	return &seedPort{seeds: seeds, log: log, state: state, admit: admit, refusals: rate.Sometimes{Interval: repeatWarning}}
+	return &seedPort{seeds: seeds, log: log, state: state, admit: admit, secretKey: seedSecretKey, refusals: rate.Sometimes{Interval: repeatWarning}}
 }
 
 // configFor implements tls.Config.GetConfigForClient.
 func (p *seedPort) configFor(h *tls.ClientHelloInfo) (*tls.Config, error) {
-	if p.seeds != nil && h.ServerName == seedName {
+	if p.seeds != nil && h.ServerName == p.seeds.tls.ServerName {
 		return p.seeds.tls, nil
 	}
 	return nil, nil //nolint:nilnil // the listener's own configuration applies
@@ -236,9 +252,9 @@ func (p *seedPort) logRefusal(from net.Addr, err error) {
 	if !rejected && !errors.As(err, new(*tls.CertificateVerificationError)) {
 		return
 	}
-	message := "refused a node with another secret; give all nodes the same cluster.secret_file"
+	message := "refused a node with another secret; give all nodes the same " + p.secretKey
 	if p.seeds == nil {
-		message = "refused a node that has this one as a seed; set cluster.seeds and cluster.secret_file here too"
+		message = "refused a node that has this one as a seed; set cluster.seeds and " + p.secretKey + " here too"
 	}
 	p.refusals.Do(func() { p.log.Warn(message, "from", from.String()) })
 }
@@ -253,3 +269,13 @@ func refusal(err error) admission {
 }
 
 func (a seedAnswer) failure() error { return fmt.Errorf("seed %s: %w", a.address, a.err) }
+
+func (s *Seeds) apply(ctx context.Context, seed string, app application) (admission, error) {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	a, err := callSeed[admission](ctx, s, seed, seedRequest{Join: &app})
+	if err != nil {
+		return a, err
+	}
+	return a, a.Error.Err()
+}

@@ -11,7 +11,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
 // seedState is a member's answer to a survey.
@@ -29,8 +28,12 @@ func (c *Cluster) seedState() seedState {
 // admitCandidate passes the application of a node that knows the secret to the control group.
 func (c *Cluster) admitCandidate(app application) admission {
 	if err := c.minority(); err != nil {
-		return refusal(errs.E(errs.Unavailable, "the cluster has no majority. Start its other nodes. If their data is lost for good, run on %v: "+
-			"keepmq cluster recover --others-are-gone --at-next-start, and restart that node", c.roster.get().byID(c.id)))
+		remedy := "keepmq cluster recover --others-are-gone --at-next-start, and restart that node"
+		if r := c.roster.get(); len(r.groupsOn(c.id)) < r.allGroups() {
+			remedy = "keepmq cluster recover --lost NODES"
+		}
+		return refusal(errs.E(errs.Unavailable, "the cluster has no majority. Start its other nodes. If their data is lost for good, run on %v: %s",
+			c.roster.get().byID(c.id), remedy))
 	}
 	// A node with a wrong cluster.address must not replace the member that has that address.
 	state, err := c.cfg.Seeds.ask(c.life, app.Address)
@@ -41,9 +44,6 @@ func (c *Cluster) admitCandidate(app application) admission {
 		return refusal(errs.E(errs.Unavailable, "it cannot reach this node at %s: %v; check cluster.address and the firewall", app.Address, err))
 	}
 	encoded, err := toControl(c, admitCandidate)(c.life, app)
-	if errors.Is(err, rpc.ErrUnknownMethod) {
-		err = errs.E(errs.Unavailable, "the cluster's leader runs an older release; finish the upgrade")
-	}
 	if err != nil {
 		c.seedPort.refusals.Do(func() { c.cfg.Log.Warn("refused a node that tried to join", "address", app.Address, "err", err) })
 		return refusal(err)
@@ -62,16 +62,13 @@ func (a admin) admitCandidate(ctx context.Context, app application) ([]byte, err
 		if known, err := a.admittedBefore(r, app); known {
 			return err
 		}
-		if err := r.checkStore(app.Store); err != nil {
+		if err := r.checkApplicant(app); err != nil {
 			return err
 		}
 		former := r.stayingAt(app.Address)
 		if former == nil {
 			if r.barred(app.Address) {
 				return errs.E(errs.Denied, "the node at %s was removed; to let it join again, run on a member: keepmq cluster allow %[1]s", app.Address)
-			}
-			if err := r.checkRoom(); err != nil {
-				return err
 			}
 			return a.Audit(ctx, a.from, "cluster.join", r.add(app).String())
 		}
@@ -162,14 +159,14 @@ func (l *Leader) spreadAfterJoins(ctx context.Context) {
 	if l.c.cfg.Seeds == nil {
 		return
 	}
-	balancedAt := l.c.roster.get().LastID
+	balancedAt := slices.Max(l.c.roster.get().staying())
 	for sleep.For(ctx, reportEvery) {
-		newest := l.c.roster.get().LastID
+		newest := slices.Max(l.c.roster.get().staying())
 		s := l.c.Status()
 		if slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.State == health.Joining }) {
 			balancedAt = 0 // perhaps an earlier leader admitted it
 		}
-		if balancedAt == newest || len(s.Problems) > 0 {
+		if balancedAt == newest || !settled(s) {
 			continue
 		}
 		balancedAt = newest

@@ -61,7 +61,7 @@ func withAddress(address string) func(*Config) { return func(c *Config) { c.Addr
 func foundWith(t *testing.T, ln net.Listener, options ...func(*Config)) *testNode {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(int, string) error { return nil }))
+	must(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(Kind, int, string) error { return nil }))
 	n := runNode(t, dir, ln, options...)
 	n.leaderOf(t, Control)
 	return n

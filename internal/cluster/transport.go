@@ -37,27 +37,32 @@ func (c *Cluster) send(group int, m *pb.Message) bool {
 	}
 }
 
-// pump writes one group's messages to a peer until contact is lost.
+// pump writes one group's messages to a peer until contact is lost. It connects with the first
+// message, since most pairs of nodes have nothing to say about most groups.
 func (c *Cluster) pump(contact context.Context, p *peer, group int) {
 	for ok := true; ok; ok = sleep.For(contact, retryPause) {
-		if nc, err := c.dialNode(contact, p.id, serviceRaft, group); err == nil {
-			writeMessages(contact, nc, p.outbox[group])
+		select {
+		case <-contact.Done():
+		case first := <-p.outbox[group]:
+			if nc, err := c.dialNode(contact, p.id, serviceRaft, group); err == nil {
+				writeMessages(contact, nc, first, p.outbox[group])
+			}
 		}
 	}
 }
 
-func writeMessages(ctx context.Context, nc net.Conn, outbox chan *pb.Message) {
+func writeMessages(ctx context.Context, nc net.Conn, m *pb.Message, outbox chan *pb.Message) {
 	defer nc.Close()
 	defer closeWith(ctx, nc)()
 	w, buffer := bufio.NewWriterSize(nc, bufferSize), make([]byte, 0, bufferSize)
 	for {
+		if writeMessage(w, buffer, m) != nil || len(outbox) == 0 && w.Flush() != nil {
+			return
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case m := <-outbox:
-			if writeMessage(w, buffer, m) != nil || len(outbox) == 0 && w.Flush() != nil {
-				return
-			}
+		case m = <-outbox:
 		}
 	}
 }
@@ -88,7 +93,9 @@ func (c *Cluster) receive(group int, from uint64, nc net.Conn) {
 		if err != nil {
 			return
 		}
-		c.groups[group].Step(m)
+		if local := c.replicas[group].Load(); local != nil {
+			local.Step(m)
+		}
 	}
 }
 
@@ -108,8 +115,13 @@ func (c *Cluster) sendSnapshot(ctx context.Context, group int, m *pb.Message, wr
 }
 
 func (c *Cluster) receiveSnapshot(group int, from uint64, nc net.Conn) {
+	local := c.replicas[group].Load()
+	if local == nil {
+		return
+	}
+	defer closeWith(local.life, nc)()
 	defer closeWith(c.peer(from).contact(), nc)()
 	if m, err := readMessage(nc, nil, from); err == nil {
-		_ = writeValue(nc, rpc.ErrorOf(c.groups[group].ReceiveSnapshot(m, nc))) // the sender retries
+		_ = writeValue(nc, rpc.ErrorOf(local.ReceiveSnapshot(m, nc))) // the sender retries
 	}
 }

@@ -78,6 +78,9 @@ func (g *Group) apply(t task) bool {
 	if len(t.data) < idSize {
 		return true // Raft's own
 	}
+	if binary.BigEndian.Uint64(t.data)&checksumFlag != 0 {
+		g.beginChecksum(t.index)
+	}
 	write := func(index uint64) error {
 		if len(t.data) == idSize {
 			return nil
@@ -103,6 +106,7 @@ func (g *Group) replaceMachine(from, to string) error {
 	if err != nil {
 		return err
 	}
+	g.endChecksum()
 	g.inUse.Lock()
 	old := g.machine
 	g.machine = next

@@ -45,6 +45,9 @@ type Machine interface {
 	Sync() error
 	// Checkpoint copies the state into the new folder dir. It may run beside Apply.
 	Checkpoint(dir string) error
+	// Sum returns a checksum of the state as it is now, at index. It calls pinned as soon as
+	// Apply may go on. It returns ErrAhead if the state includes later changes.
+	Sum(ctx context.Context, index uint64, pinned func()) ([]byte, error)
 	Close() error
 }
 
@@ -70,8 +73,12 @@ type Status struct {
 	Term             uint64
 	Commit, Applied  uint64
 	Voters, Learners []uint64
-	Current          []uint64 // on the leader: the followers that keep up
-	Problem          string   // why this replica cannot write or lead
+	Current          []uint64  // on the leader: the followers that keep up
+	Problem          string    // why this replica cannot write or lead
+	Empty            bool      `cbor:",omitempty"` // it has not received the group's state yet
+	Damaged          bool      `cbor:",omitempty"` // it knows that it needs a new copy
+	Written          int64     // bytes of changes that it has logged since it was opened
+	Checksum         *Checksum `cbor:",omitempty"` // the latest
 }
 
 // A Group is one node's replica of a group.
@@ -94,13 +101,17 @@ type Group struct {
 	compacted  time.Time
 	compacting bool
 
-	inUse     sync.RWMutex // held for reading by users of machine other than the applier
-	machine   Machine
-	receiving sync.Mutex // one incoming snapshot at a time
-	wake      chan struct{}
-	backlog   atomic.Int64 // bytes that wait for the applier
-	confirmed atomic.Int64 // when the last heartbeat that a majority answered was sent, since began
-	proposals atomic.Uint64
+	inUse       sync.RWMutex // held for reading by users of machine other than the applier
+	machine     Machine
+	receiving   sync.Mutex // one incoming snapshot at a time
+	wake        chan struct{}
+	backlog     atomic.Int64 // bytes that wait for the applier
+	confirmed   atomic.Int64 // when the last heartbeat that a majority answered was sent, since began
+	proposals   atomic.Uint64
+	written     atomic.Int64
+	damaged     atomic.Bool
+	checksum    atomic.Pointer[Checksum]
+	endChecksum func() // stops the checksum under way, and waits for that; owned by the applier
 
 	mu        sync.Mutex // guards the fields below
 	status    Status
@@ -124,6 +135,7 @@ func (g *Group) Run(ctx context.Context) error {
 	err := context.Cause(g.life)
 	g.stop(nil)
 	g.tasks.Wait()
+	g.receiving.Lock() // for good, since the folder may be deleted next
 	return errors.Join(err, g.Close())
 }
 
@@ -139,10 +151,19 @@ func (g *Group) Status() (Status, context.Context) {
 	defer g.mu.Unlock()
 	s := g.status
 	s.Applied = g.applied.index
+	s.Empty = s.Applied == 0
+	s.Written, s.Damaged, s.Checksum = g.written.Load(), g.damaged.Load(), g.checksum.Load()
 	if time.Since(g.problemAt) > 10*election { // a lasting problem is reported again and again
 		s.Problem = ""
 	}
 	return s, g.view
+}
+
+// Read calls fn with the replica's machine, which is not replaced meanwhile.
+func (g *Group) Read(fn func(Machine)) {
+	g.inUse.RLock()
+	defer g.inUse.RUnlock()
+	fn(g.machine)
 }
 
 func (g *Group) report(what string, err error) {
@@ -174,6 +195,9 @@ func (g *Group) insist(what string, write func() error) bool {
 				g.resolve(what)
 			}
 			return true
+		}
+		if errors.Is(err, ErrDiffers) {
+			g.damaged.Store(true)
 		}
 		g.report(what, err)
 		g.depose()

@@ -73,6 +73,10 @@ func (c *counter) Checkpoint(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "count"), b, 0o600)
 }
 
+func (c *counter) Sum(context.Context, uint64, func()) ([]byte, error) {
+	return json.Marshal(c.count())
+}
+
 func (c *counter) Sync() error  { return c.Checkpoint(c.dir) }
 func (c *counter) Close() error { return nil }
 
@@ -101,7 +105,7 @@ func newWorld(t *testing.T) *world {
 	for id := range uint64(3) {
 		w.nodes = append(w.nodes, &testNode{w: w, id: id + 1, dir: t.TempDir()})
 	}
-	must(t, errors.Join(Found(w.nodes[0].dir, 1, func(string) error { return nil }), Create(w.nodes[1].dir), Create(w.nodes[2].dir)))
+	must(t, errors.Join(Found(w.nodes[0].dir, []uint64{1}, func(string) error { return nil }), Create(w.nodes[1].dir, 0), Create(w.nodes[2].dir, 0)))
 	for _, n := range w.nodes {
 		n.start()
 		t.Cleanup(n.kill)

@@ -57,7 +57,11 @@ func (g *Group) unconfirmed() time.Duration {
 //
 // It takes no context: a caller who gave up would not know what the state is.
 func (l *Leader) Propose(apply func(index uint64) error, parts ...[]byte) error {
-	g, id, p := l.g, l.g.proposals.Add(1), &proposal{apply, make(chan error, 1)}
+	return l.propose(l.g.proposals.Add(1), apply, parts)
+}
+
+func (l *Leader) propose(id uint64, apply func(index uint64) error, parts [][]byte) error {
+	g, p := l.g, &proposal{apply, make(chan error, 1)}
 	data := slices.Concat(append([][]byte{binary.BigEndian.AppendUint64(nil, id)}, parts...)...)
 	if len(data) > MaxChange {
 		return errs.E(errs.Invalid, "a cluster replicates at most %d MiB in one change; split it up", MaxChange>>20)

@@ -38,8 +38,7 @@ func (g *Group) Step(m *pb.Message) {
 		}
 	}
 	g.offer(func() {
-		if last, _ := g.memory.LastIndex(); m.GetType() == pb.MsgHeartbeat && m.GetCommit() > last {
-			g.stop(ErrForgot)
+		if !g.accepts(m) {
 			return
 		}
 		switch m.GetType() {
@@ -48,6 +47,28 @@ func (g *Group) Step(m *pb.Message) {
 		}
 		_ = g.raft.Step(m) // refuses only messages from former members
 	})
+}
+
+// accepts reports whether Raft may see a message.
+func (g *Group) accepts(m *pb.Message) bool {
+	last, _ := g.memory.LastIndex()
+	empty := last == 0
+	switch m.GetType() {
+	case pb.MsgPreVote, pb.MsgVote:
+		// The candidate means an earlier replica on this node, whose entries this one cannot defend.
+		return !empty
+	case pb.MsgHeartbeat:
+		if m.GetCommit() <= last || m.GetTerm() < g.raft.BasicStatus().GetTerm() {
+			return true
+		}
+		if empty {
+			g.damaged.Store(true)
+		} else {
+			g.stop(ErrForgot)
+		}
+		return false
+	}
+	return true
 }
 
 func (g *Group) loop() {
@@ -145,6 +166,9 @@ func (g *Group) persist(rd raft.Ready) bool {
 		return g.install(rd)
 	}
 	_ = g.memory.Append(rd.Entries) // never fails
+	for _, e := range rd.Entries {
+		g.written.Add(int64(len(e.Data)))
+	}
 	// A node that forgot a committed change of members could wait for a majority that is gone.
 	changesMembers := slices.ContainsFunc(rd.CommittedEntries, func(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal })
 	return !rd.MustSync && !changesMembers || g.log.Append(g.stored.State, rd.Entries) == nil || g.rewriteLog()

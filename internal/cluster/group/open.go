@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -24,14 +25,14 @@ func stateDir(dir string, generation uint64) string {
 	return filepath.Join(dir, fmt.Sprint("state-", generation))
 }
 
-// Create creates an empty replica in dir, which a leader will fill.
-func Create(dir string) error {
-	return writeLog(dir, raftlog.Contents{Base: point{conf: &pb.ConfState{}}.metadata()})
+// Create creates an empty replica in dir, which a leader of that term or a later one will fill.
+func Create(dir string, term uint64) error {
+	return writeLog(dir, raftlog.Contents{Base: point{conf: &pb.ConfState{}}.metadata(), State: &pb.HardState{Term: &term}})
 }
 
-// Found creates a group in dir with node as its only member. fill puts the
-// initial state into the folder that it is given.
-func Found(dir string, node uint64, fill func(dir string) error) error {
+// Found creates a replica of a new group in dir. fill puts the initial state, which must
+// be the same for all voters, into the folder that it is given.
+func Found(dir string, voters []uint64, fill func(dir string) error) error {
 	if err := os.MkdirAll(stateDir(dir, 1), 0o700); err != nil {
 		return err
 	}
@@ -39,7 +40,7 @@ func Found(dir string, node uint64, fill func(dir string) error) error {
 		return err
 	}
 	// The log starts after index 1, so every new member needs a snapshot.
-	base := point{1, 1, &pb.ConfState{Voters: []uint64{node}}}.metadata()
+	base := point{1, 1, &pb.ConfState{Voters: voters}}.metadata()
 	return writeLog(dir, raftlog.Contents{Base: base, Generation: 1, State: &pb.HardState{Term: base.Term, Commit: base.Index}})
 }
 
@@ -91,7 +92,7 @@ func writeLog(dir string, c raftlog.Contents) error {
 func Open(cfg Config) (_ *Group, err error) {
 	path := filepath.Join(cfg.Dir, logFile)
 	g := &Group{cfg: cfg, began: time.Now(), compacted: time.Now(), calls: make(chan func(), 1024), wake: make(chan struct{}, 1),
-		memory: raft.NewMemoryStorage(), log: raftlog.New(vfs.Default, path)}
+		memory: raft.NewMemoryStorage(), log: raftlog.New(vfs.Default, path), endChecksum: func() {}}
 	if g.stored, err = raftlog.Read(vfs.Default, path); err != nil {
 		return nil, err
 	}
@@ -149,4 +150,21 @@ func syncPath(path string) error {
 		return err
 	}
 	return errors.Join(f.Sync(), f.Close())
+}
+
+// Size returns the bytes in the replica's files, without the links of a snapshot that is being sent.
+func (g *Group) Size() (bytes int64) {
+	_ = filepath.WalkDir(g.cfg.Dir, func(_ string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return nil //nolint:nilerr // files come and go
+		}
+		if d.IsDir() && strings.HasPrefix(d.Name(), outgoingPrefix) {
+			return fs.SkipDir
+		}
+		if info, err := d.Info(); err == nil && !d.IsDir() {
+			bytes += info.Size()
+		}
+		return nil
+	})
+	return bytes
 }

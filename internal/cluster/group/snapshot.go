@@ -18,8 +18,9 @@ import (
 const (
 	// reachFile ends every snapshot. Its text is an index that the copied state is not
 	// ahead of: the state keeps changing while it is copied.
-	reachFile = "reach"
-	syncEvery = 8 << 20 // one sync of gigabytes would stall the logs of other groups
+	reachFile      = "reach"
+	outgoingPrefix = "outgoing-"
+	syncEvery      = 8 << 20 // one sync of gigabytes would stall the logs of other groups
 )
 
 // storage offers Raft the applied state as its snapshot.
@@ -49,7 +50,7 @@ func (g *Group) sendSnapshot(m *pb.Message) {
 
 // pack writes a checkpoint of the state as a tar archive.
 func (g *Group) pack(w io.Writer) error {
-	tmp, err := os.MkdirTemp(g.cfg.Dir, "outgoing-")
+	tmp, err := os.MkdirTemp(g.cfg.Dir, outgoingPrefix)
 	if err != nil {
 		return err
 	}

@@ -2,31 +2,40 @@ package health
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 )
 
 // maxLag is more changes than a healthy group commits between two reports.
 const maxLag = 10_000
 
+const startOrRecover = "start the missing nodes or repair the network; if they are lost for good, see keepmq cluster recover --help"
+
 // Diagnose fills in Problems, outages first. minority says why this node has no
 // majority, and is nil if it has one.
 func (c *Cluster) Diagnose(minority error) {
 	c.Problems = []Problem{}
 	if minority != nil {
-		c.add(true, "start the missing nodes or repair the network; if they are lost for good, see keepmq cluster recover --help", "%v", minority)
+		c.add(true, startOrRecover, "%v", minority)
 	}
 	for _, g := range c.Groups {
-		if g.Leader == 0 && minority == nil {
+		switch {
+		case g.Leader != 0 || minority != nil:
+		case len(g.Nodes) > 0 && len(g.Replicas) <= len(g.Nodes)/2:
+			c.add(true, startOrRecover, "group %d has no majority: its nodes are %s", g.ID, g.Placement())
+		default:
 			c.add(true, "an election takes a few seconds; if this lasts, read the nodes' logs", "no node serves group %d", g.ID)
 		}
 	}
 	versions := map[string]bool{}
-	for _, n := range c.Nodes {
+	for _, n := range c.All() {
 		c.diagnoseNode(n, minority == nil)
 		if n.State != Unreachable {
 			versions[n.Version] = true
 		}
 	}
+	c.diagnosePlacement()
 	if len(versions) > 1 {
 		c.add(false, "finish the upgrade, one node at a time", "the nodes run different versions")
 	}
@@ -37,6 +46,9 @@ func (c *Cluster) Diagnose(minority error) {
 
 func (c *Cluster) diagnoseNode(n Node, majority bool) {
 	name := fmt.Sprintf("node %d (%s)", n.ID, n.Address)
+	if n.Role == RoleBroker {
+		name = fmt.Sprintf("broker %d (%s)", n.ID, n.Address)
+	}
 	switch n.State {
 	case Unreachable:
 		remedy := "start it and check its firewall"
@@ -48,10 +60,10 @@ func (c *Cluster) diagnoseNode(n Node, majority bool) {
 	case Joining, Leaving:
 		c.add(false, "wait for it to finish before you stop a node", "%s is still %s", name, n.State)
 	}
-	if n.Stopping {
+	if n.Stopping && n.Role != RoleBroker {
 		c.add(false, "wait until it is back before you stop another node", "%s is stopping, and sends its clients to the others", name)
 	}
-	if n.FreeBytes < MinFree {
+	if n.FreeBytes < MinFree && n.Role != RoleBroker {
 		c.add(false, fmt.Sprintf("free at least %d MiB there", MinFree>>20), "the disk of %s has only %d MiB left", name, n.FreeBytes>>20)
 	}
 	if n.CutOff {
@@ -63,6 +75,9 @@ func (c *Cluster) diagnoseNode(n Node, majority bool) {
 	for _, g := range c.Groups {
 		switch r := g.On(n.ID); {
 		case r == nil:
+		case r.Damaged:
+			c.add(false, "it is replaced as soon as the other replicas are healthy; check that machine's disk and memory",
+				"%s has a damaged replica of group %d", name, g.ID)
 		case r.Error != "":
 			c.add(false, "read that node's log", "%s, group %d: %s", name, g.ID, r.Error)
 		case r.Voter && r.Lag > maxLag:
@@ -70,6 +85,31 @@ func (c *Cluster) diagnoseNode(n Node, majority bool) {
 		}
 	}
 }
+
+// diagnosePlacement names the groups that are moving, short of replicas, or in dispute.
+func (c *Cluster) diagnosePlacement() {
+	var moving, short []int
+	for _, g := range c.Groups {
+		if g.Disputed {
+			c.add(false, "start any node that is down, and run keepmq cluster verify; if that does not settle it, see: keepmq manual guides/cluster",
+				"the replicas of group %d differ, and no majority agrees", g.ID)
+		}
+		if len(g.Nodes) > 0 && slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Leaving || !r.Voter }) {
+			moving = append(moving, g.ID)
+		} else if g.Lacks > 0 {
+			short = append(short, g.ID)
+		}
+	}
+	if len(moving) > 0 {
+		c.add(false, "wait for that to finish before you stop a node", "groups are being copied or moved: %s", List(moving))
+	}
+	if len(short) > 0 {
+		c.add(false, "if this lasts, add a node or free some disk", "groups have too few replicas: %s", List(short))
+	}
+}
+
+// List writes the numbers of groups for people.
+func List(groups []int) string { return strings.Trim(fmt.Sprint(groups), "[]") }
 
 func (c *Cluster) add(outage bool, remedy, format string, a ...any) {
 	c.Problems = append(c.Problems, Problem{outage, fmt.Sprintf(format, a...), remedy})

@@ -1,13 +1,22 @@
 // Package health describes a cluster for its operator, and names what is wrong with it.
 package health
 
-import "time"
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
 
 // Cluster is one node's view of its cluster.
 type Cluster struct {
-	Nodes    []Node    `json:"nodes"`
-	Groups   []Group   `json:"groups"`
-	Problems []Problem `json:"problems"`
+	Nodes        []Node    `json:"nodes" doc:"The storing nodes."`
+	Brokers      []Node    `json:"brokers,omitempty" doc:"The nodes that only hold connections."`
+	Replicas     int       `json:"replicas,omitempty" doc:"The number of replicas that each group should have. Absent until all nodes are upgraded."`
+	ReplaceAfter int64     `json:"replace_after_seconds,omitempty" doc:"How long a storing node may be away before others take its groups."`
+	Groups       []Group   `json:"groups"`
+	Problems     []Problem `json:"problems"`
 }
 
 // The states of a node.
@@ -18,7 +27,13 @@ const (
 	Unreachable = "unreachable"
 )
 
-// A Node is one server. Of an unreachable node, only ID and Address are known.
+// The roles of a node.
+const (
+	RoleStore  = "store"
+	RoleBroker = "broker"
+)
+
+// A Node is one server. Of an unreachable node, only ID, Address, Role, Zone and Groups are known.
 type Node struct {
 	ID          uint64 `json:"id"`
 	Address     string `json:"address"`
@@ -26,6 +41,11 @@ type Node struct {
 	Self        bool   `json:"self" doc:"This node gave the answer."`
 	Version     string `json:"version"`
 	Leads       []int  `json:"leads" doc:"The groups that it leads."`
+	Role        string `json:"role" doc:"store or broker"`
+	Zone        string `json:"zone,omitempty"`
+	Groups      []int  `json:"groups" doc:"The groups that it has replicas of."`
+	Bytes       int64  `json:"bytes" doc:"The size of its replicas on disk."`
+	CPU         int    `json:"cpu_percent" doc:"Its CPU time over the last seconds. 100 is one core."`
 	Clients     int    `json:"clients"`
 	FreeBytes   int64  `json:"free_bytes"`
 	ClockOffset int64  `json:"clock_offset_ms" doc:"How far its clock is ahead of the majority's."`
@@ -37,7 +57,12 @@ type Node struct {
 
 // A Group is a part of the data with a leader of its own.
 type Group struct {
-	ID       int       `json:"id" doc:"Group 0 holds everything except messages."`
+	ID       int       `json:"id" doc:"Group 0 is the control group."`
+	Kind     string    `json:"holds" doc:"control, messages or history"`
+	Nodes    []uint64  `json:"nodes" doc:"The nodes that have its replicas, reachable or not."`
+	Lacks    int       `json:"lacks,omitempty" doc:"How many more replicas it should have."`
+	Verified time.Time `json:"verified,omitzero" doc:"When all its replicas last had the same checksum."`
+	Disputed bool      `json:"disputed,omitempty" doc:"The checksums of its replicas differ, and no majority agrees."`
 	Leader   uint64    `json:"leader" doc:"0 while no node serves the group."`
 	Term     uint64    `json:"term"`
 	Commit   uint64    `json:"commit" doc:"The number of committed changes."`
@@ -47,10 +72,14 @@ type Group struct {
 
 // A Replica is one node's copy of a group.
 type Replica struct {
-	Node  uint64 `json:"node"`
-	Voter bool   `json:"voter"`
-	Lag   uint64 `json:"lag" doc:"Committed changes that it has not applied."`
-	Error string `json:"error,omitempty"`
+	Node    uint64 `json:"node"`
+	Voter   bool   `json:"voter"`
+	Lag     uint64 `json:"lag" doc:"Committed changes that it has not applied."`
+	Error   string `json:"error,omitempty"`
+	Bytes   int64  `json:"bytes" doc:"Its size on disk."`
+	Written int64  `json:"written_bytes" doc:"The changes that it has logged since its node started."`
+	Leaving bool   `json:"leaving,omitempty" doc:"It is moving to another node."`
+	Damaged bool   `json:"damaged,omitempty" doc:"It differs from the others, and is being replaced."`
 }
 
 // A Problem is something that the operator should fix.
@@ -80,10 +109,51 @@ func (g Group) Holds() string {
 	if g.ID == 0 {
 		return "control"
 	}
-	return "messages"
+	return cmp.Or(g.Kind, "messages") // earlier releases send no kind
 }
 
-// On returns the copy on a node, or nil if the node is unreachable.
+// Bytes returns the size of the group's largest replica.
+func (g Group) Bytes() (most int64) {
+	for _, r := range g.Replicas {
+		most = max(most, r.Bytes)
+	}
+	return most
+}
+
+// Lag returns the lag of the group's slowest voter.
+func (g Group) Lag() (most uint64) {
+	for _, r := range g.Replicas {
+		if r.Voter {
+			most = max(most, r.Lag)
+		}
+	}
+	return most
+}
+
+// Placement lists the nodes with the group's replicas for people, and marks those that are not ordinary voters.
+func (g Group) Placement() string {
+	var all []string
+	for _, id := range g.Nodes {
+		text := strconv.FormatUint(id, 10)
+		switch r := g.On(id); {
+		case r == nil:
+			text += " (unreachable)"
+		case r.Damaged:
+			text += " (damaged)"
+		case r.Leaving:
+			text += " (leaving)"
+		case !r.Voter:
+			text += " (copying)"
+		}
+		all = append(all, text)
+	}
+	return strings.Join(all, ", ")
+}
+
+// All returns the storing nodes, and then the brokers.
+func (c Cluster) All() []Node { return slices.Concat(c.Nodes, c.Brokers) }
+
+// On returns the copy on a node, or nil if the node has none or is unreachable.
 func (g Group) On(node uint64) *Replica {
 	for i, r := range g.Replicas {
 		if r.Node == node {

@@ -39,7 +39,8 @@ type Roster interface {
 	Encoded() []byte
 }
 
-// Control is the state of the control group: everything except messages.
+// Control is the state of the control group: the database, the files of artifacts, and the history
+// of a cluster that has no groups for it yet.
 type Control struct {
 	database *sqlite.DB // stays empty with PostgreSQL
 	history  *KV
@@ -48,7 +49,7 @@ type Control struct {
 }
 
 // OpenControl opens or creates the state in dir.
-func OpenControl(dir string, history *pebble.Options, roster Roster, log *slog.Logger) (*Control, error) {
+func OpenControl(dir string, history *pebble.Options, roster Roster, copier Copier, log *slog.Logger) (*Control, error) {
 	copied, err := os.ReadFile(filepath.Join(dir, rosterFile))
 	if err == nil {
 		err = roster.Adopt(copied)
@@ -57,7 +58,7 @@ func OpenControl(dir string, history *pebble.Options, roster Roster, log *slog.L
 		return nil, err
 	}
 	c := &Control{roster: roster}
-	if c.files, err = openFiles(filepath.Join(dir, FilesFolder)); err != nil {
+	if c.files, err = openFiles(filepath.Join(dir, FilesFolder), copier); err != nil {
 		return nil, err
 	}
 	if c.database, err = sqlite.OpenReplica(context.Background(), filepath.Join(dir, DatabaseFile)); err != nil {
@@ -73,7 +74,11 @@ func OpenControl(dir string, history *pebble.Options, roster Roster, log *slog.L
 func (c *Control) Apply(index uint64, change []byte) error {
 	switch change[0] {
 	case partDatabase:
-		return c.database.Replay(index, change[1:])
+		err := c.database.Replay(index, change[1:])
+		if errors.Is(err, sqlite.ErrDiffers) {
+			return fmt.Errorf("%w (%w)", err, group.ErrDiffers)
+		}
+		return err
 	case partHistory:
 		return c.history.Apply(index, change[1:])
 	case partFiles:
@@ -130,7 +135,7 @@ func (w ControlWriter) History() KVWriter {
 
 // Files removes the uploads that an earlier leader left unfinished, and returns the files.
 func (w ControlWriter) Files() (FileWriter, error) {
-	f := FileWriter{w.state.files.dir, w.leader}
+	f := FileWriter{w.state.files.dir, w.state.files.copier, w.leader}
 	return f, f.Remove(unfinished)
 }
 

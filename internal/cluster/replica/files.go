@@ -22,24 +22,28 @@ const (
 	appliedSuffix = ".applied"
 )
 
-// A fileChange writes Data, renames to To, or with neither removes. Each can be
+// A fileChange adds the file Staged, writes Data, renames to To, or else removes. Each can be
 // repeated, because a crash may come between the change and its index.
 type fileChange struct {
 	Name, To     string
 	Offset, Size int64
 	Data         []byte
+	Staged       *File `cbor:",omitempty"`
 }
 
 // files is a folder of files that do not change once they are complete.
 type files struct {
-	dir string
+	dir    string
+	copier Copier
+	// incompleteUntil is an index up to which a file may be missing that is removed by then. The applier owns it.
+	incompleteUntil uint64
 
-	mu      sync.Mutex // held during a change or a checkpoint; guards applied
+	mu      sync.Mutex // held during a change or a checkpoint; guards applied, which only the applier changes
 	applied uint64
 }
 
-func openFiles(dir string) (*files, error) {
-	f := &files{dir: dir}
+func openFiles(dir string, copier Copier) (*files, error) {
+	f := &files{dir: dir, copier: copier}
 	b, err := os.ReadFile(dir + appliedSuffix)
 	if len(b) == 8 {
 		f.applied = binary.BigEndian.Uint64(b)
@@ -51,8 +55,6 @@ func openFiles(dir string) (*files, error) {
 }
 
 func (f *files) apply(index uint64, change []byte) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	if index <= f.applied {
 		return nil
 	}
@@ -64,9 +66,18 @@ func (f *files) apply(index uint64, change []byte) error {
 	if !filepath.IsLocal(c.Name) || !filepath.IsLocal(changed) {
 		return fmt.Errorf("%q or %q is outside the folder", c.Name, c.To)
 	}
+	if c.Staged != nil {
+		if err := f.obtain(index, *c.Staged); err != nil {
+			return err
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	path, folder := filepath.Join(f.dir, c.Name), filepath.Dir(filepath.Join(f.dir, changed))
 	switch err = os.MkdirAll(folder, 0o700); {
 	case err != nil:
+	case c.Staged != nil:
+		err = unlessMissing(os.Rename(f.copier.Stage().path(*c.Staged), path))
 	case len(c.Data) > 0:
 		err = writeAt(path, c.Data, c.Offset, c.Size)
 	case c.To != "":
@@ -157,6 +168,7 @@ func unlessMissing(err error) error {
 // A FileWriter is the leader's access to the replicated files.
 type FileWriter struct {
 	dir    string
+	copier Copier
 	leader *group.Leader
 }
 
@@ -165,6 +177,22 @@ func (w FileWriter) Dir() string { return w.dir }
 
 // Put stores size bytes, at least one, under name. The file appears whole or not at all.
 func (w FileWriter) Put(name string, size int64, r io.Reader) error {
+	if !w.copier.Enabled() {
+		return w.putThroughLog(name, size, r)
+	}
+	stage := w.copier.Stage()
+	file, err := stage.Write(File{ID: rand.Text(), Name: name, Size: size}, r)
+	if err != nil {
+		return err
+	}
+	if err := w.copier.Distribute(w.leader.Held(), file); err != nil {
+		return errors.Join(err, os.Remove(stage.path(file)))
+	}
+	return w.propose(fileChange{Name: name, Staged: &file})
+}
+
+// putThroughLog is Put for a cluster with nodes of an earlier release.
+func (w FileWriter) putThroughLog(name string, size int64, r io.Reader) error {
 	c, buffer := fileChange{Name: filepath.Join(unfinished, rand.Text()), Size: size}, make([]byte, min(size, chunkSize))
 	for ; c.Offset < size; c.Offset += chunkSize {
 		c.Data = buffer[:min(size-c.Offset, chunkSize)]

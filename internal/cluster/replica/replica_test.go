@@ -46,7 +46,7 @@ func TestCheckpointAndReplay(t *testing.T) {
 		reading,
 	}
 	open := func(dir string) *Control {
-		c, err := OpenControl(dir, &pebble.Options{}, &testRoster{}, slog.New(slog.DiscardHandler))
+		c, err := OpenControl(dir, &pebble.Options{}, &testRoster{}, nil, slog.New(slog.DiscardHandler))
 		must(t, err)
 		t.Cleanup(func() { must(t, c.Close()) })
 		return c
@@ -78,7 +78,7 @@ func FuzzFileChange(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, change []byte) {
 		dir := t.TempDir()
-		files, err := openFiles(filepath.Join(dir, "files"))
+		files, err := openFiles(filepath.Join(dir, "files"), nil)
 		must(t, err)
 		_ = files.apply(1, change)
 		if all, _ := filepath.Glob(dir + "/[^f]*"); all != nil {

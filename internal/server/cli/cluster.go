@@ -7,11 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
 )
@@ -25,7 +27,7 @@ type clusterCommands struct {
 func clusterCommand(e *env) *cobra.Command {
 	x := &clusterCommands{env: e}
 	c := group("cluster", "Run several servers as one, so that a machine can fail",
-		x.init(), x.invite(), x.status(), x.balance(), x.remove(), x.allow(), x.recover())
+		x.init(), x.invite(), x.status(), x.set(), x.balance(), x.verify(), x.remove(), x.allow(), x.recover())
 	c.PersistentFlags().StringVar(&x.data, "data", "", "data folder (default: the one in the configuration, or else "+serviceData+")")
 	c.PersistentFlags().StringVar(&x.config, "config", "", "configuration file of the server")
 	return c
@@ -98,27 +100,39 @@ func (x *clusterCommands) init() *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&r.Address, "address", "", "host:port at which other nodes reach this one (default: an address of this machine, port "+config.ClusterPort+")")
-	c.Flags().IntVar(&r.Groups, "groups", cluster.DefaultGroups, "number of groups that organisations are spread over; it cannot be changed later")
+	c.Flags().IntVar(&r.Groups, "groups", cluster.DefaultGroups, "number of groups for messages, and again for history; it cannot be changed later")
 	return c
 }
 
 func (x *clusterCommands) invite() *cobra.Command {
-	return &cobra.Command{
+	var role string
+	c := &cobra.Command{
 		Use: "invite", Short: "Print the command that adds the next machine", Args: args(0, 0),
 		RunE: x.connected(func(ctx context.Context, c *cluster.Client, _ []string) error {
-			address, code, err := c.Invite(ctx)
+			invite, gives := c.Invite, "all data"
+			switch role {
+			case health.RoleStore:
+			case health.RoleBroker:
+				invite, gives = c.InviteBroker, "the clients' messages"
+			default:
+				return &usageError{message: fmt.Sprintf("--role: must be store or broker, not %.100q", role)}
+			}
+			address, code, err := invite(ctx)
 			if err != nil {
 				return err
 			}
 			return x.answer(map[string]any{"address": address, "code": code.Reveal()},
-				"Run this on the next machine within an hour. The code works once, and gives access to all data:\n\n  keepmq serve --join %s --code %s\n", safetext.ShellWord(address), code.Reveal())
+				"Run this on the next machine within an hour. The code works once, and gives access to %s:\n\n  keepmq serve --join %s --code %s\n",
+				gives, safetext.ShellWord(address), code.Reveal())
 		}),
 	}
+	c.Flags().StringVar(&role, "role", health.RoleStore, "store, which holds data and connections, or broker, which holds only connections")
+	return c
 }
 
 func (x *clusterCommands) balance() *cobra.Command {
 	return &cobra.Command{
-		Use: "balance", Short: "Spread the groups evenly over the nodes; clients stay connected", Args: args(0, 0),
+		Use: "balance", Short: "Spread the groups' leaders evenly over the nodes; clients stay connected", Args: args(0, 0),
 		RunE: x.connected(func(ctx context.Context, c *cluster.Client, _ []string) error {
 			moved, err := c.Balance(ctx)
 			if err != nil {
@@ -133,8 +147,15 @@ func (x *clusterCommands) remove() *cobra.Command {
 	return &cobra.Command{
 		Use: "remove NODE", Aliases: []string{"delete"}, Short: "Remove a node for good, by its number or address", Args: args(1, 1),
 		RunE: x.connected(func(ctx context.Context, c *cluster.Client, a []string) error {
+			before, err := c.Status(ctx)
+			if err != nil {
+				return err
+			}
 			if err := c.Remove(ctx, a[0]); err != nil {
 				return err
+			}
+			if slices.ContainsFunc(before.Brokers, func(n health.Node) bool { return fmt.Sprint(n.ID) == a[0] || n.Address == a[0] }) {
+				return x.answer(map[string]any{"removed": a[0]}, "Broker %s has left the cluster.", a[0])
 			}
 			return x.answer(map[string]any{"removed": a[0]}, "Node %s has left the cluster. Erase its data folder: it holds the master key.", a[0])
 		}),
@@ -159,13 +180,22 @@ func (x *clusterCommands) allow() *cobra.Command {
 
 func (x *clusterCommands) recover() *cobra.Command {
 	var sure, later bool
+	var lost []string
 	c := &cobra.Command{
-		Use: "recover --others-are-gone", Short: "Continue with this node alone after the majority is lost for good", Args: args(0, 0),
-		Long: "Make this stopped node the only member of its cluster. Use it only when a majority of the nodes is lost for good.\n" +
-			"Messages and revocations that had not reached this node are lost. Never start the other nodes again.",
+		Use: "recover", Short: "Continue after a majority is lost for good", Args: args(0, 0),
+		Long: "Continue after a group has lost the majority of its replicas for good. Messages, readings and revocations that had not\n" +
+			"reached the remaining replica are lost. Never start the lost nodes again.\n\n" +
+			"With --lost, all other storing nodes must be running. With --others-are-gone, this node must be stopped and have all groups.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if len(lost) > 0 && (sure || later) {
+				return &usageError{message: "--lost: cannot be combined with --others-are-gone or --at-next-start"}
+			}
+			if len(lost) > 0 {
+				return x.connected(x.recoverWithout)(cmd, lost)
+			}
 			if !sure {
-				return &usageError{message: "this can lose acknowledged messages; confirm with --others-are-gone", hint: "keepmq cluster recover --help"}
+				return &usageError{message: "this can lose acknowledged messages; confirm with --others-are-gone, or name the nodes with --lost",
+					hint: "keepmq cluster recover --help"}
 			}
 			data, err := x.folder()
 			if err != nil {
@@ -183,6 +213,7 @@ func (x *clusterCommands) recover() *cobra.Command {
 			return x.answer(map[string]any{"recovered": true}, "This node is the only member. Start it, check your latest revocations, and invite new nodes.")
 		},
 	}
+	c.Flags().StringSliceVar(&lost, "lost", nil, "the nodes that will never run again, such as 2,3")
 	c.Flags().BoolVar(&sure, "others-are-gone", false, "confirm that the other nodes will never run again")
 	c.Flags().BoolVar(&later, "at-next-start", false, "ask the running node to recover when it next starts, as in a container")
 	return c

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +14,7 @@ import (
 
 func (x *clusterCommands) status() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Aliases: []string{"show"}, Short: "Show the nodes, the groups and their lag, and what is wrong", Args: args(0, 0),
+		Use: "status", Aliases: []string{"show"}, Short: "Show each node's role, zone, groups, bytes and load, and what is wrong", Args: args(0, 0),
 		RunE: x.connected(func(ctx context.Context, c *cluster.Client, _ []string) error {
 			s, err := c.Status(ctx)
 			if err != nil {
@@ -35,42 +35,42 @@ func (x *clusterCommands) status() *cobra.Command {
 
 func (x *clusterCommands) printNodes(s health.Cluster) error {
 	var rows [][]string
-	for _, n := range s.Nodes {
-		leads := cmp.Or(strings.Trim(fmt.Sprint(n.Leads), "[]"), "-")
-		row := []string{fmt.Sprint(n.ID), n.Address, n.State, n.Version, leads, fmt.Sprint(n.Clients), bytesOf(float64(n.FreeBytes))}
+	for _, n := range s.All() {
+		id := fmt.Sprint(n.ID)
 		if n.Self {
-			row[0] += " (this)"
+			id += " (this)"
 		}
+		clients, cpu := fmt.Sprint(n.Clients), fmt.Sprint(n.CPU, "%")
+		stored, free := bytesOf(float64(n.Bytes)), bytesOf(float64(n.FreeBytes))
 		if n.State == health.Unreachable {
-			row = append(row[:3], "-", "-", "-", "-")
+			clients, cpu = "-", "-"
 		}
-		rows = append(rows, row)
+		if n.State == health.Unreachable || n.Role == health.RoleBroker {
+			stored, free = "-", "-"
+		}
+		rows = append(rows, []string{id, n.Address, n.State, cmp.Or(n.Version, "-"), cmp.Or(n.Role, health.RoleStore), cmp.Or(n.Zone, "-"),
+			fmt.Sprint(len(n.Groups)), numberList(n.Leads), clients, cpu, stored, free})
 	}
-	return x.table([]string{"NODE", "ADDRESS", "STATE", "VERSION", "LEADS", "CLIENTS", "FREE DISK"}, rows)
+	return x.table([]string{"NODE", "ADDRESS", "STATE", "VERSION", "ROLE", "ZONE", "GROUPS", "LEADS", "CLIENTS", "CPU", "STORED", "FREE DISK"}, rows)
 }
 
 func (x *clusterCommands) printGroups(s health.Cluster) error {
-	head := []string{"GROUP", "HOLDS", "LEADER", "CHANGES"}
-	for _, n := range s.Nodes {
-		head = append(head, fmt.Sprint("LAG ON ", n.ID))
-	}
 	var rows [][]string
 	for _, g := range s.Groups {
-		row := []string{fmt.Sprint(g.ID), g.Holds(), "none", fmt.Sprint(g.Commit)}
+		leader := "none"
 		if g.Leader != 0 {
-			row[2] = fmt.Sprint("node ", g.Leader)
+			leader = fmt.Sprint("node ", g.Leader)
 		}
-		for _, n := range s.Nodes {
-			lag := "-"
-			if r := g.On(n.ID); r != nil {
-				lag = fmt.Sprint(r.Lag)
-			}
-			row = append(row, lag)
-		}
-		rows = append(rows, row)
+		rows = append(rows, []string{fmt.Sprint(g.ID), g.Holds(), leader, fmt.Sprint(g.Commit), fmt.Sprint(g.Lag()),
+			bytesOf(float64(g.Bytes())), cmp.Or(g.Placement(), "all")})
 	}
 	fmt.Fprintln(x.out)
-	return x.table(head, rows)
+	if err := x.table([]string{"GROUP", "HOLDS", "LEADER", "CHANGES", "LAG", "SIZE", "ON NODES"}, rows); err != nil || s.Replicas == 0 {
+		return err
+	}
+	settings := cluster.Settings{Replicas: s.Replicas, ReplaceAfter: time.Duration(s.ReplaceAfter) * time.Second}
+	_, err := fmt.Fprintln(x.out, "\n"+describeSettings(settings))
+	return err
 }
 
 func (x *clusterCommands) printProblems(s health.Cluster) (err error) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +20,8 @@ const (
 	maxGroups = 32
 )
 
+var zoneName = regexp.MustCompile(`^[A-Za-z0-9._-]{0,63}$`)
+
 // Cluster configures how a node finds and reaches the others.
 type Cluster struct {
 	// Listen is the address:port for other nodes. If empty, it is the port of `cluster.address`, on all
@@ -27,6 +30,9 @@ type Cluster struct {
 	// Address is where other nodes reach this one. It may change at a restart. If empty, it is the seed that
 	// leads to this node or, without seeds, an address that this machine had when it founded or joined the cluster.
 	Address string `yaml:"address"`
+	// Zone names the machines that may fail together with this one, such as a rack or an availability zone.
+	// The replicas of each group are spread over the zones.
+	Zone string `yaml:"zone"`
 	// Seeds are the addresses of 3 to 7 nodes, the same on all. With them, nodes form a cluster, join it and
 	// replace themselves without a command. A single server that gets them becomes the first node.
 	Seeds []string `yaml:"seeds"`
@@ -46,6 +52,9 @@ func (c Cluster) validate(fail func(format string, args ...any)) {
 	}
 	if _, err := NodeAddress(c.Address); c.Address != "" && err != nil {
 		fail("cluster.address: %w", err)
+	}
+	if !zoneName.MatchString(c.Zone) {
+		fail("cluster.zone: %.100q must be up to 63 letters, digits, dots, hyphens and underscores", c.Zone)
 	}
 	if c.Groups < 0 || c.Groups > maxGroups {
 		fail("cluster.groups: %d is not between 1 and %d", c.Groups, maxGroups)

@@ -40,6 +40,9 @@ const (
 // groupCache is the block cache of one message group, in bytes.
 const groupCache = 16 << 20
 
+// maxPeerLinks bounds the connections of other nodes, apart from those for HTTPS. Each needs a few for every group here.
+const maxPeerLinks = 8192
+
 // A Member is a server that is one node of a cluster. It always runs a front. It runs
 // control while it leads the control group, and an engine for each message group it leads.
 type Member struct {
@@ -85,7 +88,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	if m.peers, err = socket(ctx, "cluster.listen", peerListen(c, m.cluster.Address()), 0); err != nil {
 		return nil, err
 	}
-	m.peers = tls.NewListener(bound(m.peers, 2*maxHTTPS()+4*cluster.MaxNodes*cluster.MaxGroups), m.cluster.TLS())
+	m.peers = tls.NewListener(bound(m.peers, 2*maxHTTPS()+maxPeerLinks), m.cluster.TLS())
 	undo = append(undo, m.peers.Close)
 	if m.web, err = httpsSocket(ctx, c, log); err != nil {
 		return nil, err
@@ -129,6 +132,7 @@ func (m *Member) openCluster(ctx context.Context) error {
 	m.cluster, err = cluster.Open(cluster.Config{
 		Address:   m.config.Cluster.OwnAddress(),
 		Seeds:     seeds,
+		Zone:      m.config.Cluster.Zone,
 		Dir:       m.folder.join(clusterFolder),
 		Version:   m.version,
 		Log:       m.log,
@@ -136,8 +140,8 @@ func (m *Member) openCluster(ctx context.Context) error {
 		Secret:    master.Share,
 		Clients:   m.clients,
 		NodeCalls: func(mux *rpc.Mux) { keyremote.HandleMaster(mux, master) },
-		StoreOptions: func(group int) *pebble.Options {
-			if group == cluster.Control {
+		StoreOptions: func(kind cluster.Kind) *pebble.Options {
+			if kind != cluster.KindMessages {
 				return tsdb.StoreOptions()
 			}
 			return embedded.StoreOptions(groupCache)
@@ -145,6 +149,9 @@ func (m *Member) openCluster(ctx context.Context) error {
 		Lead: func(ctx context.Context, l *cluster.Leader) error {
 			if l.Group == cluster.Control {
 				return m.leadControl(ctx, l)
+			}
+			if l.Kind == cluster.KindHistory {
+				return m.leadHistory(ctx, l)
 			}
 			return m.leadMessages(ctx, l)
 		},

@@ -168,9 +168,12 @@ func (n *Node) foundCluster(ctx context.Context) error {
 	if err := os.RemoveAll(f.join(clusterFolder)); err != nil {
 		return err
 	}
-	err = cluster.Found(next, newcomer(n.config, r.Address), r.Groups, func(group int, dir string) error {
-		if group != cluster.Control {
-			return n.engine.(*embedded.Engine).CopyTo(dir, func(org auth.OrgID) bool { return sharded.GroupOf(org, r.Groups)+1 == group })
+	err = cluster.Found(next, newcomer(n.config, r.Address), r.Groups, func(kind cluster.Kind, partition int, dir string) error {
+		if kind == cluster.KindHistory {
+			return nil
+		}
+		if kind == cluster.KindMessages {
+			return n.engine.(*embedded.Engine).CopyTo(dir, func(org auth.OrgID) bool { return sharded.GroupOf(org, r.Groups) == partition })
 		}
 		if db, ok := n.db.(*sqlite.DB); ok {
 			if err := db.CopyTo(filepath.Join(dir, replica.DatabaseFile)); err != nil {

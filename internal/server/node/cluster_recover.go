@@ -61,6 +61,9 @@ func RequestRecovery(ctx context.Context, data string) error {
 	if answering > 1 && s.Groups[cluster.Control].Leader != 0 {
 		return errs.E(errs.Conflict, "the cluster has a majority, so it needs no recovery; to drop a lost node, run: keepmq cluster remove NODE")
 	}
+	if err := cluster.CheckRecover(filepath.Join(data, clusterFolder)); err != nil {
+		return err
+	}
 	return (&folder{path: data}).write(recoverFile, nil, 0o644)
 }
 

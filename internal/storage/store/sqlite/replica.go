@@ -22,6 +22,9 @@ const (
 // returns nil only if commit did.
 type Propose func(change []byte, commit func(index uint64) error) error
 
+// ErrDiffers says that a replayed statement had another effect than on the leader.
+var ErrDiffers = errors.New("this node's database differs from the leader's")
+
 type proposeKey struct{}
 
 // OpenReplica opens one node's copy of a replicated database. It leaves the schema
@@ -89,7 +92,7 @@ func (db *DB) Replay(index uint64, change []byte) error {
 				return err
 			}
 			if n, _ := result.RowsAffected(); s.Rows != uncounted && n != s.Rows {
-				return fmt.Errorf("this node's database differs from the leader's; replace the node: %.60q changed %d rows, not %d", s.Text, n, s.Rows)
+				return fmt.Errorf("%w: %.60q changed %d rows, not %d", ErrDiffers, s.Text, n, s.Rows)
 			}
 		}
 		_, err := tx.ExecContext(ctx, setApplied, int64(index))

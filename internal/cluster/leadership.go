@@ -8,11 +8,12 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/cluster/placement"
 )
 
 const (
 	tendEvery = 100 * time.Millisecond
-	// controlFirst is how long message groups stay for control to stop, which saves messages in them.
+	// controlFirst is how long the other groups stay for control to stop, which saves messages in them.
 	controlFirst = 3 * time.Second
 	// settle is how long a group must be without clients, in a healthy cluster, before it moves home.
 	settle = 10 * time.Second
@@ -22,7 +23,7 @@ const (
 // those that belong elsewhere. A move pauses a group's clients, so a fit node
 // keeps a group in use until the operator asks for Balance.
 func (c *Cluster) tend(ctx context.Context) {
-	idle := make([]time.Duration, len(c.groups))
+	idle := make([]time.Duration, len(c.replicas))
 	var yielding time.Duration // for how long control has been due to leave this node
 	for linked := time.Now(); sleep.For(ctx, tendEvery); {
 		if !c.missesControl() {
@@ -31,21 +32,29 @@ func (c *Cluster) tend(ctx context.Context) {
 		c.cutOff.Store(time.Since(linked) > 3*reportEvery) // by then, the others have noticed a dead leader too
 		c.followRoster()
 		c.setClock()
-		want, now := c.roster.get().staying(), c.Status()
+		v := c.view(c.roster.get())
+		now := c.status(v)
 		yielding += tendEvery
-		if !c.controls.Load() || relief(now, Control) == 0 {
+		if !c.controls.Load() || c.relief(now, Control) == 0 {
 			yielding = 0
 		}
-		for n, g := range c.groups {
-			g.Reconcile(want)
+		for n := range now.Groups {
+			local := c.replicas[n].Load()
+			if local == nil || c.localStatus(n).Leader != c.id {
+				idle[n] = 0
+				continue
+			}
+			if !v.outdated() {
+				local.Reconcile(placement.Members(v.replicas(n)))
+			}
 			if n != Control && yielding > 0 && yielding < controlFirst {
 				continue
 			}
 			idle[n] += tendEvery
-			if n == Control || len(now.Problems) > 0 || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
+			if n == Control || !settled(now) || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
 				idle[n] = 0
 			}
-			if to := relief(now, n); to != 0 {
+			if to := c.relief(now, n); to != 0 {
 				c.handOver(n, to)
 			} else if idle[n] > settle {
 				c.handOver(n, home(now, n))
@@ -62,35 +71,74 @@ func (c *Cluster) missesControl() bool {
 		if s.err != nil {
 			return false
 		}
-		leader := s.Groups[Control].Leader
+		leader := s.group(Control).Leader
 		return slices.Contains(s.Reaches, leader) && c.reachable([]uint64{leader}) == 0
 	})
 }
 
 // handOver gives a group to a node, if this node leads it and that one keeps up.
 func (c *Cluster) handOver(n int, to uint64) {
-	if s, _ := c.groups[n].Status(); slices.Contains(s.Current, to) {
-		c.groups[n].HandOver(to)
+	if local := c.replicas[n].Load(); local != nil && slices.Contains(c.localStatus(n).Current, to) {
+		local.HandOver(to)
 	}
 }
 
-// home returns the node that should lead a group, or 0 if none is fit.
-func home(s health.Cluster, group int) uint64 {
-	fit := slices.DeleteFunc(slices.Clone(s.Nodes), func(n health.Node) bool {
-		return !n.Fit() || n.Outdated && group != Control || s.Groups[group].On(n.ID).Error != ""
-	})
-	if len(fit) == 0 {
-		return 0
+// settled reports whether nothing is wrong with the storing nodes.
+func settled(s health.Cluster) bool {
+	s.Brokers = nil
+	s.Diagnose(nil)
+	return len(s.Problems) == 0
+}
+
+// home returns the node that should lead a group, or 0 if none is fit. The groups choose in
+// order, each the node that leads fewest of its kind so far.
+func home(s health.Cluster, group int) (best uint64) {
+	leads := map[uint64]int{}
+	for _, g := range s.Groups[:group+1] {
+		if g.Kind != s.Groups[group].Kind {
+			continue
+		}
+		fit := fitLeaders(s, g)
+		best = 0
+		for i := range fit {
+			if node := fit[(g.ID+i)%len(fit)]; best == 0 || leads[node] < leads[best] {
+				best = node
+			}
+		}
+		leads[best]++
 	}
-	return fit[group%len(fit)].ID
+	return best
+}
+
+func fitLeaders(s health.Cluster, g health.Group) (nodes []uint64) {
+	for _, n := range s.Nodes {
+		if n.Fit() && (!n.Outdated || g.ID == Control) && canLead(g.On(n.ID)) {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	return nodes
+}
+
+func canLead(r *health.Replica) bool {
+	return r != nil && r.Voter && r.Error == "" && !r.Leaving && !r.Damaged
 }
 
 // relief returns the node that should take a group from this one, or 0 if this one may lead.
-func relief(s health.Cluster, group int) uint64 {
-	if slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.Self && n.Fit() }) {
+func (c *Cluster) relief(s health.Cluster, group int) uint64 {
+	own := c.roster.get().replicaOn(group, c.id)
+	mustGo := own == nil || own.State == placement.Removing || own.Damaged
+	if !mustGo && slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.Self && n.Fit() }) {
 		return 0
 	}
-	return home(s, group)
+	if to := home(s, group); to != 0 || !mustGo {
+		return to
+	}
+	for _, r := range s.Groups[group].Replicas {
+		if canLead(&r) {
+			return r.Node
+		}
+	}
+	return 0
 }
 
 // Retire has this node hand over its groups, and lead none again while another can. It returns when
@@ -102,9 +150,9 @@ func (c *Cluster) Retire(ctx context.Context) bool {
 		if c.life.Err() != nil || c.minority() != nil || home(now, Control) == 0 {
 			return false
 		}
-		for n, g := range c.groups {
-			s, _ := g.Status()
-			unserved := s.Leader == c.id || !c.serves(s.Leader, n)
+		for n := range now.Groups {
+			leader, _ := c.findLeader(n)
+			unserved := leader == c.id || c.votingReplica(n) != nil && !c.serves(leader, n)
 			pending = pending || unserved && home(now, n) != 0
 		}
 		if !pending || !sleep.For(ctx, retryPause) {
@@ -116,11 +164,10 @@ func (c *Cluster) Retire(ctx context.Context) bool {
 // relieveOutdated takes over the message groups that a node of an earlier release leads. That cannot
 // hold the sessions of this node's clients, while this node can serve the clients that it relays.
 func (c *Cluster) relieveOutdated(ctx context.Context) {
-	for sleep.For(ctx, tendEvery) {
+	for !c.roster.get().placed() && sleep.For(ctx, tendEvery) {
 		var moves sync.WaitGroup
-		for n := Control + 1; n < len(c.groups); n++ {
-			s, _ := c.groups[n].Status()
-			if c.isOutdated(s.Leader) && c.isFit() {
+		for n := Control + 1; n <= c.Groups(); n++ {
+			if c.isOutdated(c.localStatus(n).Leader) && c.isFit() {
 				moves.Go(func() { c.askToMove(ctx, n, c.id) })
 			}
 		}

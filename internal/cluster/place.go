@@ -1,0 +1,176 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/cluster/placement"
+)
+
+// placeReplicas moves replicas to where they belong, one committed step after the other, until ctx ends.
+func (l *Leader) placeReplicas(ctx context.Context) {
+	warnings := rate.Sometimes{Interval: repeatWarning}
+	for sleep.For(ctx, tendEvery) {
+		if err := l.placeOnce(ctx); err != nil && ctx.Err() == nil {
+			warnings.Do(func() { l.c.cfg.Log.Warn("cannot move replicas; retrying", "err", err) })
+		}
+	}
+}
+
+func (l *Leader) placeOnce(ctx context.Context) error {
+	v := l.c.view(l.c.roster.get())
+	if !v.placed() {
+		return l.beginPlacement(ctx, v)
+	}
+	for n := range v.Placement {
+		for assigned, g := range v.reports(n) {
+			if g.Damaged && !assigned.Damaged {
+				return l.markDamaged(ctx, n, assigned)
+			}
+		}
+	}
+	plan := v.plan()
+	plan.Advance()
+	changed := !slices.EqualFunc(plan.Groups, v.Placement, func(a placement.Group, b placedGroup) bool { return slices.Equal(a.Replicas, b.Replicas) })
+	if !changed {
+		return l.finishJoins(v, plan)
+	}
+	return l.editVersion(v.Version, func(r *roster) error {
+		for n, g := range plan.Groups {
+			r.Placement[n].Replicas = g.Replicas
+		}
+		return l.auditPlan(ctx, plan)
+	})
+}
+
+func (l *Leader) auditPlan(ctx context.Context, plan placement.Plan) error {
+	if len(plan.Decisions) > 0 {
+		l.c.cfg.Log.Info("placing replicas", "moves", strings.Join(plan.Decisions, ", "))
+	}
+	for some := range slices.Chunk(plan.Decisions, 6) { // a record's target is short
+		if err := l.Audit(ctx, l.c.id, "cluster.place", strings.Join(some, ", ")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// editVersion is edit for a change that was computed from one version of the roster. If there is a newer one, it does nothing.
+func (l *Leader) editVersion(version uint64, change func(*roster) error) error {
+	return l.edit(func(r *roster) error {
+		if r.Version != version {
+			return errNoChange
+		}
+		return change(r)
+	})
+}
+
+// beginPlacement ends an upgrade. Once all nodes can follow a placement, it records where the groups are, and adds those of history.
+func (l *Leader) beginPlacement(ctx context.Context, v view) error {
+	for _, m := range v.Members {
+		if s := v.seen[m.ID]; s.RosterVersion == 0 || s.Stopping || m.Leaving {
+			return nil
+		}
+	}
+	return l.editVersion(v.Version, func(r *roster) error {
+		r.Settings = Settings{DefaultReplicas, DefaultReplaceAfter}
+		if len(r.Members) >= MaxReplicas {
+			r.Settings.Replicas = MaxReplicas // it survived two failures, and an upgrade does not take that away
+		}
+		for n := range r.mostGroups() {
+			r.Placement = append(r.Placement, placedGroup{Replicas: v.replicas(n), NextCheck: time.Now().Add(checkAgain)})
+		}
+		plan := view{r, v.seen}.plan()
+		for n := r.Groups + 1; n < r.mostGroups(); n++ {
+			plan.Fill(n)
+			g := plan.Groups[n]
+			if len(g.Replicas) < g.Want {
+				return errors.New("too few nodes have room for the groups of history")
+			}
+			for i := range g.Replicas {
+				g.Replicas[i].Origin = placement.Founded
+			}
+			r.Placement[n].Replicas, r.Placement[n].Founders = g.Replicas, placement.Members(g.Replicas)
+		}
+		return l.auditPlan(ctx, plan)
+	})
+}
+
+// finishJoins marks the new nodes as ready that have all the replicas that they get for now.
+func (l *Leader) finishJoins(v view, plan placement.Plan) error {
+	for i, m := range v.Members {
+		waits := func(g placement.Group) bool {
+			if placement.On(g.Replicas, m.ID) == nil {
+				return len(placement.Members(g.Replicas)) < g.Want
+			}
+			return !slices.Contains(g.Healthy, m.ID)
+		}
+		if m.Joining && v.seen[m.ID].err == nil && !slices.ContainsFunc(plan.Groups, waits) {
+			return l.editVersion(v.Version, func(r *roster) error {
+				r.Members[i].Joining = false
+				return nil
+			})
+		}
+	}
+	return nil
+}
+
+// plan describes the cluster for package placement.
+func (v view) plan() placement.Plan {
+	plan := placement.Plan{Version: v.Version + 1}
+	for _, m := range v.Members {
+		s := v.seen[m.ID]
+		plan.Nodes = append(plan.Nodes, placement.Node{
+			ID:      m.ID,
+			Zone:    cmp.Or(s.Zone, m.Zone),
+			Up:      s.err == nil && !s.Stopping,
+			Away:    s.err != nil && time.Since(s.lost) > v.Settings.ReplaceAfter && !v.anybodyReaches(m.ID),
+			Leaving: m.Leaving,
+			Room:    int64(s.Free) - health.MinFree,
+		})
+	}
+	for n := range v.Placement {
+		plan.Groups = append(plan.Groups, v.planGroup(n))
+	}
+	return plan
+}
+
+func (v view) planGroup(n int) placement.Group {
+	kind, _ := v.kind(n)
+	g := placement.Group{Replicas: slices.Clone(v.replicas(n)), Want: v.wantedReplicas(n), Kind: string(kind), Load: 1}
+	for assigned, r := range v.reports(n) {
+		g.Load, g.Bytes = max(g.Load, r.Load.weight()), max(g.Bytes, r.Load.Bytes)
+		placement.On(g.Replicas, assigned.Node).Origin = placement.Copied // it must not be founded a second time
+	}
+	leader, led := v.leader(n)
+	if leader == 0 {
+		return g
+	}
+	g.Led, g.Term, g.Voters = true, led.Term, led.Voters
+	if n == Control {
+		g.Pinned = leader
+	}
+	// A replica is deleted only when the others know that it has gone. Otherwise they could wait for its vote.
+	counted := slices.Concat(led.Voters, led.Learners)
+	for assigned, r := range v.reports(n) {
+		votes := slices.Contains(led.Voters, assigned.Node) && slices.Contains(r.Voters, assigned.Node)
+		if votes && !r.Empty && r.Problem == "" && !v.seen[assigned.Node].Stopping {
+			g.Healthy = append(g.Healthy, assigned.Node)
+			counted = append(counted, r.Voters...)
+		}
+	}
+	for _, r := range g.Replicas {
+		if v.seen[leader].RosterVersion >= v.Version && !slices.Contains(counted, r.Node) {
+			g.Dropped = append(g.Dropped, r.Node)
+		}
+	}
+	return g
+}
