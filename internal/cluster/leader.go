@@ -30,7 +30,7 @@ type Leader struct {
 	// set it before it calls Offer.
 	Audit func(ctx context.Context, from uint64, action, target string) error
 	// Differs, which that leader may set too, tells the operator that replicas differ.
-	Differs func(ctx context.Context, what string)
+	Differs func(ctx context.Context, group int)
 
 	c        *Cluster
 	services map[string]Handler

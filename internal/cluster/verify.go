@@ -77,7 +77,7 @@ func (l *Leader) verify(ctx context.Context, n int) (Verification, error) {
 		}
 	}
 	if len(result.Disputed) > 0 && !r.Placement[n].Disputed {
-		l.reportDifference(ctx, fmt.Sprintf("the replicas of group %d differ, and no majority agrees, so none is replaced", n))
+		l.reportDifference(ctx, n, fmt.Sprintf("the replicas of group %d differ, and no majority agrees, so none is replaced", n))
 	}
 	return result, l.edit(func(r *roster) error {
 		g, now := &r.Placement[n], time.Now().UTC().Truncate(time.Second)
@@ -166,14 +166,14 @@ func (l *Leader) markDamaged(ctx context.Context, n int, damaged placement.Repli
 		if err := l.Audit(ctx, l.c.id, "cluster.repair", what); err != nil {
 			return err
 		}
-		l.reportDifference(ctx, "the replica of "+what+" differs from the others, and is replaced by a new copy")
+		l.reportDifference(ctx, n, "the replica of "+what+" differs from the others, and is replaced by a new copy")
 		return nil
 	})
 }
 
-func (l *Leader) reportDifference(ctx context.Context, what string) {
+func (l *Leader) reportDifference(ctx context.Context, n int, what string) {
 	l.c.cfg.Log.Error(what)
 	if l.Differs != nil {
-		l.Differs(ctx, what)
+		l.Differs(ctx, n)
 	}
 }

@@ -9,7 +9,7 @@ await page.getByText("All nodes are up to date").waitFor();
 process.kill(params.third, "SIGKILL");
 await page.getByText("keepmq cluster remove 3").waitFor();
 report("states", await page.locator("[data-label=State]").allTextContents());
-report("lag", await page.locator("[data-label='Lag of node 3']").allTextContents());
+report("replicas", [...new Set(await page.locator("[data-label='On nodes']").allTextContents())]);
 await shot(page, "cluster");
 await page.setViewportSize({ width: 360, height: 800 });
 report("too wide", await page.evaluate(() => document.documentElement.scrollWidth > innerWidth));

@@ -31,7 +31,7 @@ func TestClusterPage(t *testing.T) {
 	defer last.Kill()
 	compare(t, run(t, first, "cluster.mjs", map[string]any{"third": last.PID()}), map[string]string{
 		"states":   `["up","up","unreachable"]`,
-		"lag":      `["–","–","–"]`,
+		"replicas": `["1, 2, 3 (unreachable)"]`,
 		"too wide": `false`,
 	})
 }

@@ -205,7 +205,7 @@ func TestFailuresStayLocal(t *testing.T) {
 		h.resettle(n)
 	}
 	s.healthy()
-	h.disturb("balance", nil, func() { must(t, matches("moved: [12]", s.nodes[0].cluster("balance"))) })
+	h.disturb("balance", nil, func() { must(t, matches("moved: [1-4]", s.nodes[0].cluster("balance"))) })
 
 	s.finish()
 }

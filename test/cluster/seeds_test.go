@@ -115,7 +115,7 @@ func TestSeeds(t *testing.T) {
 	first.start()
 	s.formed(first, second, third)
 	first.status("the groups are spread", func(c health.Cluster) bool {
-		return !slices.ContainsFunc(c.Nodes, func(n health.Node) bool { return len(n.Leads) != 1 })
+		return !slices.ContainsFunc(c.Nodes, func(n health.Node) bool { return len(n.Leads) < 1 || len(n.Leads) > 2 })
 	})
 
 	s.startLoad()

@@ -11,10 +11,10 @@ import (
 
 // Cluster is one node's view of its cluster.
 type Cluster struct {
-	Nodes        []Node    `json:"nodes" doc:"The storing nodes."`
-	Brokers      []Node    `json:"brokers,omitempty" doc:"The nodes that only hold connections."`
-	Replicas     int       `json:"replicas,omitempty" doc:"The number of replicas that each group should have. Absent until all nodes are upgraded."`
-	ReplaceAfter int64     `json:"replace_after_seconds,omitempty" doc:"How long a storing node may be away before others take its groups."`
+	Nodes        []Node    `json:"nodes"` // those that store
+	Brokers      []Node    `json:"brokers,omitempty"`
+	Replicas     int       `json:"replicas,omitempty"`
+	ReplaceAfter int64     `json:"replace_after_seconds,omitempty"`
 	Groups       []Group   `json:"groups"`
 	Problems     []Problem `json:"problems"`
 }
@@ -95,9 +95,9 @@ const (
 	MaxClockOffset = 10 * time.Second
 )
 
-// Fit reports whether n should lead groups.
+// Fit reports whether n should lead groups or, as a broker, take clients.
 func (n Node) Fit() bool {
-	return n.State == Up && n.FreeBytes >= MinFree && !n.clockWrong() && !n.CutOff && !n.Stopping
+	return n.State == Up && (n.FreeBytes >= MinFree || n.Role == RoleBroker) && !n.clockWrong() && !n.CutOff && !n.Stopping
 }
 
 func (n Node) offset() time.Duration { return time.Duration(n.ClockOffset) * time.Millisecond }

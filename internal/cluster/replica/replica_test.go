@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"os"
@@ -25,6 +26,14 @@ type testRoster struct{ text []byte }
 
 func (r *testRoster) Adopt(b []byte) error { r.text = b; return nil }
 func (r *testRoster) Encoded() []byte      { return r.text }
+
+// A noCopier is the Copier of a node that is alone.
+type noCopier Stage
+
+func (noCopier) Enabled() bool                          { return true }
+func (c noCopier) Stage() Stage                         { return Stage(c) }
+func (noCopier) Distribute(context.Context, File) error { return nil }
+func (noCopier) Fetch(uint64, File) (uint64, error)     { return 0, nil }
 
 func encodeFile(t testing.TB, c fileChange) []byte {
 	b, err := rpc.Marshal(c)
@@ -78,7 +87,7 @@ func FuzzFileChange(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, change []byte) {
 		dir := t.TempDir()
-		files, err := openFiles(filepath.Join(dir, "files"), nil)
+		files, err := openFiles(filepath.Join(dir, "files"), noCopier(filepath.Join(dir, "files.staged")))
 		must(t, err)
 		_ = files.apply(1, change)
 		if all, _ := filepath.Glob(dir + "/[^f]*"); all != nil {

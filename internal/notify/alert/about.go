@@ -13,6 +13,8 @@ var rules = []About{
 	{"incident.update", "Security incident", High, "Follow its status page. keepmq explain reach shows what the credential reached here."},
 	{"storage.damaged", "A damaged file lost stored data", High,
 		"Resend any important data from that period. The server's operator sees the details with keepmq doctor."},
+	{"cluster.damaged", "The replicas of a cluster differ", High,
+		"The server's administrator sees the details with keepmq cluster status, and in the audit log. Check that node's disk and memory."},
 	{"backup.overdue", "A backup or a drill is overdue", High, "The server's administrator sees the details with keepmq backup list."},
 	{"encryption.locked", "The master key cannot be unlocked", High, "Do not restart the server. Its administrator sees the cause with keepmq key status."},
 	{"backup.damaged", "Stored backups are damaged", High, "The server's administrator sees the details with keepmq backup verify. Check the disk that holds them."},

@@ -13,9 +13,12 @@ func (s *server) clusterRoutes(r router) {
 
 // Cluster is the state of the cluster. For a single server, the lists are empty.
 type Cluster struct {
-	Nodes    []ClusterNode    `json:"nodes"`
-	Groups   []ClusterGroup   `json:"groups"`
-	Problems []ClusterProblem `json:"problems"`
+	Nodes        []ClusterNode    `json:"nodes" doc:"The storing nodes."`
+	Groups       []ClusterGroup   `json:"groups"`
+	Problems     []ClusterProblem `json:"problems"`
+	Brokers      []ClusterNode    `json:"brokers,omitempty" doc:"The nodes that only hold connections."`
+	Replicas     int              `json:"replicas,omitempty" doc:"The number of replicas that each group should have. Absent until all nodes are upgraded."`
+	ReplaceAfter int64            `json:"replace_after_seconds,omitempty" doc:"How long a storing node may be away before others take its groups."`
 }
 
 // These give the parts of a Cluster their names in the OpenAPI document.
@@ -33,7 +36,11 @@ func (s *server) getCluster(_ context.Context, actor iam.Actor, _ *struct{}) (*b
 	if s.cluster != nil {
 		now = s.cluster()
 	}
-	out := Cluster{[]ClusterNode{}, []ClusterGroup{}, []ClusterProblem{}}
+	out := Cluster{Nodes: []ClusterNode{}, Groups: []ClusterGroup{}, Problems: []ClusterProblem{}}
+	out.Replicas, out.ReplaceAfter = now.Replicas, now.ReplaceAfter
+	for _, n := range now.Brokers {
+		out.Brokers = append(out.Brokers, ClusterNode(n))
+	}
 	for _, n := range now.Nodes {
 		out.Nodes = append(out.Nodes, ClusterNode(n))
 	}

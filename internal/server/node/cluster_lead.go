@@ -61,7 +61,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 	if !m.folder.lacks(clusterEventFile) {
 		n.auditClusterEvent(ctx, m.cluster.ID())
 	}
-	l.Audit = n.auditCluster
+	l.Audit, l.Differs = n.auditCluster, n.alertDifference
 	acceptWeb := m.openControlWeb(n, l, web)
 	m.controlWeb.Store(web)
 	withdraw := l.Offer(map[string]cluster.Handler{

@@ -141,7 +141,8 @@ var numbers = []number{
 			c := m.routes.Counts
 			return []uint64{c.Delivered, c.Filtered, c.Rejected, c.Expired, c.DroppedQoS0, c.DroppedFailed, c.DroppedUnread, c.DroppedRewound}
 		}),
-	gauge("cluster_nodes", "Nodes of the cluster; 0 on a single server.", func(m moment) int64 { return int64(len(m.cluster.Nodes)) }),
+	gauge("cluster_nodes", "Storing nodes of the cluster; 0 on a single server.", func(m moment) int64 { return int64(len(m.cluster.Nodes)) }),
+	gauge("cluster_brokers", "Brokers of the cluster.", func(m moment) int64 { return int64(len(m.cluster.Brokers)) }),
 	gauge("cluster_problems", "Problems that keepmq cluster status names.", func(m moment) int64 { return int64(len(m.cluster.Problems)) }),
 	gauge("storage_ok", "1 while messages can be stored; 0 while durable messages are refused.", func(m moment) int64 {
 		if m.engine.Err != nil {

@@ -32,7 +32,9 @@ func (db *DB) HashRows(ctx context.Context, h hash.Hash, pinned func(applied uin
 	if err := pinned(applied); err != nil {
 		return err
 	}
-	const listTables = `SELECT group_concat(name, ' ' ORDER BY name) FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*'`
+	// Each replica notes the time of a migration by its own clock.
+	const listTables = `SELECT group_concat(name, ' ' ORDER BY name) FROM sqlite_schema
+		WHERE type = 'table' AND name NOT GLOB 'sqlite_*' AND name <> 'goose_db_version'`
 	var tables string
 	if err := tx.QueryRowContext(ctx, listTables).Scan(&tables); err != nil {
 		return err
