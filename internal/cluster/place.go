@@ -18,7 +18,8 @@ import (
 // placeReplicas moves replicas to where they belong, one committed step after the other, until ctx ends.
 func (l *Leader) placeReplicas(ctx context.Context) {
 	warnings := rate.Sometimes{Interval: repeatWarning}
-	for sleep.For(ctx, tendEvery) {
+	// A plan for many nodes takes longer to compute.
+	for sleep.For(ctx, tendEvery*time.Duration(1+len(l.c.roster.get().Members)/10)) {
 		if err := l.placeOnce(ctx); err != nil && ctx.Err() == nil {
 			warnings.Do(func() { l.c.cfg.Log.Warn("cannot move replicas; retrying", "err", err) })
 		}
@@ -32,7 +33,7 @@ func (l *Leader) placeOnce(ctx context.Context) error {
 	}
 	for n := range v.Placement {
 		for assigned, g := range v.reports(n) {
-			if g.Damaged && !assigned.Damaged {
+			if g.Damaged && !assigned.Damaged && v.majorityIsPast(n, g.Applied) {
 				return l.markDamaged(ctx, n, assigned)
 			}
 		}
@@ -49,6 +50,18 @@ func (l *Leader) placeOnce(ctx context.Context) error {
 		}
 		return l.auditPlan(ctx, plan)
 	})
+}
+
+// majorityIsPast reports whether most replicas of group n have applied more than index. Until then,
+// a follower that cannot apply the next change may be right, and the leader wrong.
+func (v view) majorityIsPast(n int, index uint64) bool {
+	past := 0
+	for _, g := range v.reports(n) {
+		if g.Applied > index {
+			past++
+		}
+	}
+	return past > len(placement.Members(v.replicas(n)))/2
 }
 
 func (l *Leader) auditPlan(ctx context.Context, plan placement.Plan) error {

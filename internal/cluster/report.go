@@ -36,11 +36,11 @@ type report struct {
 
 type groupReport struct {
 	group.Status
-	Serving bool
-	Clients int
-	Absent  bool   `cbor:",omitempty"` // the node has no replica, and only Clients is set
-	Since   uint64 `cbor:",omitempty"` // as in placement.Replica
-	Load    replicaLoad
+	Serving bool        `cbor:",omitempty"`
+	Clients int         `cbor:",omitempty"`
+	Absent  bool        `cbor:",omitempty"` // the node has no replica, and only Clients is set
+	Since   uint64      `cbor:",omitempty"` // as in placement.Replica
+	Load    replicaLoad `cbor:",omitzero"`
 }
 
 // group returns the part of a report about group n, which its node may not have heard of yet.

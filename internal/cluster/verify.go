@@ -44,14 +44,18 @@ func (c *Client) Verify(ctx context.Context, group int) (Verification, error) {
 // verifyDaily verifies each group when it is due, until ctx ends.
 func (l *Leader) verifyDaily(ctx context.Context) {
 	for sleep.For(ctx, time.Minute) {
-		for n, g := range l.c.roster.get().Placement {
-			if until := time.Until(g.NextCheck); until > 0 && until <= checkEvery { // more comes from a wrong clock
-				continue
-			}
-			result, err := l.verify(ctx, n)
-			if ctx.Err() == nil && (err != nil || len(result.Unchecked) > 0) {
-				l.c.cfg.Log.Warn("cannot compare all replicas of a group; retrying", "group", n, "nodes", result.Unchecked, "err", err)
-			}
+		l.verifyDue(ctx, time.Now())
+	}
+}
+
+func (l *Leader) verifyDue(ctx context.Context, now time.Time) {
+	for n, g := range l.c.roster.get().Placement {
+		if until := g.NextCheck.Sub(now); until > 0 && until <= checkEvery { // more comes from a wrong clock
+			continue
+		}
+		result, err := l.verify(ctx, n)
+		if ctx.Err() == nil && (err != nil || len(result.Unchecked) > 0) {
+			l.c.cfg.Log.Warn("cannot compare all replicas of a group; retrying", "group", n, "nodes", result.Unchecked, "err", err)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -81,6 +82,19 @@ func TestOnlyAMajorityOfAllReplicasDecides(t *testing.T) {
 		v := compareChecksums(1, nodes, taken)
 		if got := fmt.Sprint(v.Equal, v.Damaged, v.Disputed, v.Unchecked); got != want {
 			t.Errorf("%s: got %s, want %s", sums, got, want)
+		}
+	}
+}
+
+func TestGroupsAreVerifiedWhenDue(t *testing.T) {
+	t.Parallel()
+	n := found(t)
+	for _, later := range []time.Duration{0, checkAgain} {
+		n.leader(Control).verifyDue(t.Context(), time.Now().Add(later))
+		for _, g := range n.Status().Groups {
+			if g.Verified.IsZero() != (later == 0) {
+				t.Errorf("after %v, group %d was verified at %v", later, g.ID, g.Verified)
+			}
 		}
 	}
 }

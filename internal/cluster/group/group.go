@@ -69,15 +69,15 @@ type Config struct {
 
 // Status is one replica's view of its group.
 type Status struct {
-	Leader           uint64 // 0: unknown
-	Term             uint64
-	Commit, Applied  uint64
-	Voters, Learners []uint64
-	Current          []uint64  // on the leader: the followers that keep up
-	Problem          string    // why this replica cannot write or lead
+	Leader           uint64    `cbor:",omitempty"` // 0: unknown
+	Term             uint64    `cbor:",omitempty"`
+	Commit, Applied  uint64    `cbor:",omitempty"`
+	Voters, Learners []uint64  `cbor:",omitempty"`
+	Current          []uint64  `cbor:",omitempty"` // on the leader: the followers that keep up
+	Problem          string    `cbor:",omitempty"` // why this replica cannot write or lead
 	Empty            bool      `cbor:",omitempty"` // it has not received the group's state yet
 	Damaged          bool      `cbor:",omitempty"` // it knows that it needs a new copy
-	Written          int64     // bytes of changes that it has logged since it was opened
+	Written          int64     `cbor:",omitempty"` // bytes of changes that it has logged since it was opened
 	Checksum         *Checksum `cbor:",omitempty"` // the latest
 }
 
