@@ -45,7 +45,7 @@ func main() {
 	defer func() { _ = w.Flush() }()
 	fmt.Fprintln(w, "design\tbusiest node: million connections\tstores/s\tbusiest group: messages/s")
 	for _, d := range []design{
-		{"as built", cluster.MaxGroups, *nodes, false, 0},
+		{"a copy on every node", cluster.MaxGroups, *nodes, false, 0},
 		{"three copies", cluster.MaxGroups, 3, false, 0},
 		{"1,024 groups placed by load", 1024, 3, true, 0},
 		{"organisations split at 100,000", 1024, 3, true, 100_000},
