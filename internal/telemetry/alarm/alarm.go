@@ -49,6 +49,9 @@ type Config struct {
 	Engine  engine.Engine
 	Alerts  *alert.Service
 	Log     *slog.Logger
+
+	// RemoteHistory, which is optional, says that each read of the history is a call to another node.
+	RemoteHistory bool
 }
 
 // A Service is the alarms of all organisations. It is safe for concurrent use.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -165,6 +166,12 @@ func (l *loader) review(ctx context.Context, r *running, sources []string, judge
 	if err != nil {
 		return err
 	}
+	if judge && l.s.RemoteHistory {
+		covered := slices.DeleteFunc(slices.Clone(unwatched), func(source string) bool { return !covers(source) })
+		if err := l.prefetch(ctx, r.Channel, covered); err != nil {
+			return err
+		}
+	}
 	for _, source := range unwatched {
 		stored := states[source]
 		if c, found := l.b.cleanups[r.Name]; found && stored.firingSince != 0 && stored.firingSince <= c.until {
@@ -269,6 +276,41 @@ func (l *loader) readLatest(ctx context.Context, name tsdb.Name) (latest, error)
 	if cached {
 		return x, nil
 	}
+	x, err := l.fetchLatest(ctx, name)
+	l.latest[name] = x
+	return x, err
+}
+
+// parallelReads is how many channels prefetch reads at a time.
+const parallelReads = 32
+
+// prefetch fills the cache of readLatest, without waiting for a round trip for each source.
+func (l *loader) prefetch(ctx context.Context, channel string, sources []string) error {
+	for some := range slices.Chunk(sources, parallelReads) {
+		var found [parallelReads]latest
+		var failed [parallelReads]error
+		var reads sync.WaitGroup
+		for i, source := range some {
+			name := tsdb.Name{Source: source, Channel: channel}
+			if x, cached := l.latest[name]; cached {
+				found[i] = x
+				continue
+			}
+			reads.Go(func() { found[i], failed[i] = l.fetchLatest(ctx, name) })
+		}
+		reads.Wait()
+		for i, source := range some {
+			if failed[i] != nil {
+				return failed[i]
+			}
+			l.latest[tsdb.Name{Source: source, Channel: channel}] = found[i]
+		}
+	}
+	return nil
+}
+
+func (l *loader) fetchLatest(ctx context.Context, name tsdb.Name) (latest, error) {
+	var x latest
 	_, err := l.s.History.Store.Read(ctx, l.b.org, name, func(v tsdb.View) (err error) {
 		var ok bool
 		if x.Reading, ok, err = v.Live(); err != nil || !ok {
@@ -282,7 +324,6 @@ func (l *loader) readLatest(ctx context.Context, name tsdb.Name) (latest, error)
 		}
 		return err
 	})
-	l.latest[name] = x
 	return x, err
 }
 

@@ -136,14 +136,24 @@ func (r *recorder) locate(ctx context.Context) (err error) {
 	if r.located {
 		return nil
 	}
-	if r.stored, err = r.s.Store.Position(ctx, r.org); err == nil && r.fresh && r.stored > 0 {
-		r.stored = 0
-		_, err = r.s.Store.Append(ctx, r.org, nil, &r.stored)
+	if r.fresh {
+		err = r.resetPosition(ctx)
+	} else {
+		r.stored, err = r.s.Store.Position(ctx, r.org)
 	}
 	if err == nil {
 		r.located, r.fresh = true, false
 	}
 	return err
+}
+
+// resetPosition tells the store that the queue's offsets start over.
+func (r *recorder) resetPosition(ctx context.Context) error {
+	if _, err := r.s.Store.Append(ctx, r.org, nil, new(uint64)); err != nil {
+		return err
+	}
+	r.stored = 0
+	return nil
 }
 
 func (r *recorder) claim(ctx context.Context) error {
@@ -154,8 +164,10 @@ func (r *recorder) claim(ctx context.Context) error {
 	// Offsets start over in a new session, so the position is reset before one is made. If
 	// the store is away, events must queue all the same, and record resets it before it reads.
 	r.located, r.fresh = false, r.fresh || has.Sessions == 0
-	if err := r.locate(ctx); err != nil && errs.CodeOf(err) != errs.Unavailable {
-		return err
+	if r.fresh {
+		if err := r.locate(ctx); err != nil && errs.CodeOf(err) != errs.Unavailable {
+			return err
+		}
 	}
 	claim := engine.Claim{
 		ID:     engine.SessionID{Owner: owner(r.org), Client: "history"},
@@ -251,7 +263,14 @@ func (r *recorder) add(ctx context.Context, b *batch, e engine.Entry) error {
 		return nil
 	}
 	b.position = uint64(e.Offset)
-	return r.parse(ctx, b, e.Message)
+	first := len(b.readings)
+	err := r.parse(ctx, b, e.Message)
+	if e.Sent { // some partitions may have it
+		for i := first; i < len(b.readings); i++ {
+			b.readings[i].Resent = b.position
+		}
+	}
+	return err
 }
 
 // afterCommit saves the units of a recorded batch, and notes what was left out.
@@ -285,6 +304,11 @@ func (r *recorder) noteSkipped() {
 }
 
 func (r *recorder) store(ctx context.Context, b *batch, events *consumer.Batch) error {
+	if b.position < r.stored {
+		if err := r.resetPosition(ctx); err != nil {
+			return err
+		}
+	}
 	if err := r.s.Observe(ctx, r.org, b.readings); err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package tsdb
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"maps"
 	"slices"
 
@@ -36,16 +35,8 @@ const (
 func (o Outcome) Kept() bool { return o <= Moved }
 
 // Append durably stores readings, together with the caller's position in its queue, if given.
-// It returns the outcome of each reading.
-func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, at *uint64) (outcomes []Outcome, err error) {
-	if err := s.needRoom(); err != nil && len(readings) > 0 {
-		return nil, err
-	}
-	for i := range readings {
-		if r := &readings[i]; r.Time < 0 || r.Time >= endOfTime || r.Nanos < 0 || r.Nanos >= nanosPerMilli {
-			return nil, errs.E(errs.Invalid, "the time of a reading must be between the years 1970 and 9999")
-		}
-	}
+// It returns the outcome of each reading. Only a call without readings sets the position back.
+func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, at *uint64) ([]Outcome, error) {
 	quota, err := s.options.Quota(ctx, id)
 	if err != nil {
 		return nil, err
@@ -54,20 +45,54 @@ func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, a
 	if err != nil {
 		return nil, err
 	}
-	err = s.with(ctx, id, func(o *org) error {
-		if s.unflushed.Load() > 2*MaxFlushAt && o.unflushed.Load() > 1<<20 {
-			if err := s.Flush(ctx, id); err != nil {
-				return err
-			}
+	b := Batch{Readings: readings, Limit: Usage{Bytes: quota, Channels: maxChannels}}
+	if at != nil {
+		b.Progress, b.Reset = &Progress{Position: *at}, len(readings) == 0
+	}
+	return s.AppendBatch(ctx, id, b)
+}
+
+// A Batch is one commit of readings.
+type Batch struct {
+	Readings PackedReadings
+	Limit    Usage     // of the organisation in this store
+	Progress *Progress // nil: the readings are from no queue
+	Reset    bool      // Progress replaces the stored one, even if that is further
+	// Token, unless it is 0, makes a retry harmless: the organisation's last batch is not stored again.
+	Token uint64
+}
+
+// CheckTimes returns an error unless all readings have times that can be stored.
+func CheckTimes(readings []Reading) error {
+	for i := range readings {
+		if r := &readings[i]; r.Time < 0 || r.Time >= endOfTime || r.Nanos < 0 || r.Nanos >= nanosPerMilli {
+			return errs.E(errs.Invalid, "the time of a reading must be between the years 1970 and 9999")
 		}
-		a := appender{quota: quota, maxChannels: maxChannels}
+	}
+	return nil
+}
+
+// AppendBatch is Append for a caller who divides readings and limits among several stores.
+func (s *Store) AppendBatch(ctx context.Context, id auth.OrgID, b Batch) (outcomes []Outcome, err error) {
+	if err := s.needRoom(); err != nil && len(b.Readings) > 0 {
+		return nil, err
+	}
+	if err := CheckTimes(b.Readings); err != nil {
+		return nil, err
+	}
+	err = s.with(ctx, id, func(o *org) error {
+		if err := o.flushIfOverdue(ctx); err != nil {
+			return err
+		}
+		a := appender{quota: b.Limit.Bytes, maxChannels: b.Limit.Channels}
 		err := o.change(ctx, pebble.Sync, func(e *edit) error {
-			a.edit, e.eager = e, true
-			outcomes = a.addAll(readings)
-			if at != nil {
-				o.position = *at
-				e.set(key(id, keyPosition), binary.AppendUvarint(nil, *at))
+			if o.receipt.isFor(b.Token) {
+				outcomes = o.receipt.outcomes()
+				return nil
 			}
+			a.edit, e.eager = e, true
+			outcomes = a.addAll(b.Readings)
+			e.writePosition(o.progress.after(b), newReceipt(b.Token, outcomes))
 			return a.err
 		})
 		if err != nil {
@@ -109,14 +134,21 @@ func (a *appender) addAll(readings []Reading) []Outcome {
 			return nil
 		}
 	}
-	if record := a.journal.record; len(record) > 0 {
-		a.o.account(int64(len(record)))
-		a.set(key(a.o.id, keyJournal, a.nextID()), record)
-	}
+	a.writeJournal(a.journal.record)
 	return outcomes
 }
 
+func (e *edit) writeJournal(record []byte) {
+	if len(record) > 0 {
+		e.o.account(int64(len(record)))
+		e.set(key(e.o.id, keyJournal, e.nextID()), record)
+	}
+}
+
 func (a *appender) add(r *Reading) Outcome {
+	if r.Resent != 0 && a.o.progress.covers(r) {
+		return Repeated
+	}
 	overQuota := a.bytes >= a.quota
 	id, found := a.find(&r.Name)
 	if !found {
@@ -239,7 +271,7 @@ func (a *appender) lookup(h *head, id int64) *lookup {
 
 // Position returns what Append stored last.
 func (s *Store) Position(ctx context.Context, id auth.OrgID) (at uint64, err error) {
-	err = s.with(ctx, id, func(o *org) error { return o.locked(ctx, func() error { at = o.position; return nil }) })
+	err = s.with(ctx, id, func(o *org) error { return o.locked(ctx, func() error { at = o.progress.Position; return nil }) })
 	return at, err
 }
 

@@ -18,14 +18,18 @@ func (s *Store) Delete(ctx context.Context, id auth.OrgID, name Name) error {
 }
 
 func (e *edit) removeAll(name Name) error {
-	refs, err := e.o.source(name.Source)
+	return e.removeChosen(name.Source, func(r ref) bool { return name.Channel == "" || name.Channel == r.name.Value() })
+}
+
+func (e *edit) removeChosen(source string, chosen func(ref) bool) error {
+	refs, err := e.o.source(source)
 	if err != nil {
 		return err
 	}
 	var kept []ref
 	byPage := map[int64][]int64{}
 	for _, r := range refs {
-		if name.Channel == "" || name.Channel == r.name.Value() {
+		if chosen(r) {
 			byPage[pageOf(r.id)] = append(byPage[pageOf(r.id)], r.id)
 		} else {
 			kept = append(kept, r)
@@ -34,7 +38,7 @@ func (e *edit) removeAll(name Name) error {
 	if len(kept) == len(refs) {
 		return nil
 	}
-	e.setSource(name.Source, kept)
+	e.setSource(source, kept)
 	for number, ids := range byPage {
 		p, err := e.page(number)
 		if err != nil {

@@ -215,7 +215,12 @@ type walker struct {
 
 // walk calls fn with the channels of a name or, with "", with all, page by page and without the lock.
 func (o *org) walk(ctx context.Context, name string, fn pageVisitor) error {
-	w := walker{o: o, name: name}
+	return o.walkFrom(ctx, name, 0, fn)
+}
+
+// walkFrom is walk from the page with a number on.
+func (o *org) walkFrom(ctx context.Context, name string, first int64, fn pageVisitor) error {
+	w := walker{o: o, name: name, next: first}
 	for {
 		if err := o.locked(ctx, w.capture); err != nil {
 			return err

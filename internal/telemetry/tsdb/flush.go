@@ -39,10 +39,20 @@ func (s *Store) FlushAt() int64 {
 		channels += n
 		largest = max(largest, n)
 	}
-	if largest > largeFleet {
-		return largeFlushAt
+	share := s.options.Partition.share
+	if largest > share(largeFleet) {
+		return share(largeFlushAt)
 	}
-	return min(max(channels*flushAtPerChannel, minFlushAt), MaxFlushAt)
+	return min(max(channels*flushAtPerChannel, share(minFlushAt)), share(MaxFlushAt))
+}
+
+// flushIfOverdue slows a writer down whom the regular flushes do not keep up with.
+func (o *org) flushIfOverdue(ctx context.Context) error {
+	share := o.s.options.Partition.share
+	if o.s.unflushed.Load() > share(2*MaxFlushAt) && o.unflushed.Load() > share(1<<20) {
+		return o.s.Flush(ctx, o.id)
+	}
+	return nil
 }
 
 // tend calls fn with each of some different numbers, in short commits. These are not synced:

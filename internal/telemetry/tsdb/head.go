@@ -24,6 +24,12 @@ type slot struct {
 
 func (s *slot) newest() instant { return instant{s.milli, s.nanos} }
 
+// emptySlot returns the slot of a channel that has no entries in the log.
+func (c *channel) emptySlot() slot {
+	arrival := c.live.arrival && c.live.point.instant() == c.newest
+	return slot{milli: c.newest.milli, nanos: c.newest.nanos, arrival: arrival}
+}
+
 // A headLog has entries in the order of their arrival. Each links to the one before of the same channel.
 // An entry's place is its offset plus one. The log only grows, so a copy may be read without the lock.
 type headLog struct {
@@ -148,8 +154,7 @@ func (o *org) head(number int64) (*head, error) {
 	}
 	for i := range p.channels {
 		c := &p.channels[i]
-		arrival := c.live.arrival && c.live.point.instant() == c.newest
-		h.slots[slotOf(c.id)] = slot{milli: c.newest.milli, nanos: c.newest.nanos, arrival: arrival}
+		h.slots[slotOf(c.id)] = c.emptySlot()
 	}
 	if old != nil {
 		old.backlog.each(p, h.add)

@@ -42,15 +42,15 @@ func (d *decoder) summary() (s summary) {
 }
 
 // nextID follows the clock, so that the number of a deleted or lost channel is not reused.
-func (s *summary) nextID() int64 {
-	s.lastID = max(s.lastID+1, time.Now().Unix()<<24)
-	return s.lastID
+func (e *edit) nextID() int64 {
+	e.lastID = e.o.s.options.Partition.ownNumber(max(e.lastID+1, time.Now().Unix()<<24))
+	return e.lastID
 }
 
 // nextPage reserves the numbers of a new page.
-func (s *summary) nextPage() int64 {
-	number := pageOf(s.nextID() + pageSize - 1)
-	s.lastID = number + pageSize - 1
+func (e *edit) nextPage() int64 {
+	number := e.o.s.options.Partition.ownNumber(pageOf(e.nextID() + pageSize - 1))
+	e.lastID = number + pageSize - 1
 	return number
 }
 

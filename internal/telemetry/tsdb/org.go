@@ -82,7 +82,8 @@ type org struct {
 	sources  map[string][]ref // a cache
 	buckets  map[uint16]bool  // those of which sources has all
 	heads    map[int64]*head  // by page; a cache, except for those that are dirty
-	position uint64
+	progress Progress
+	receipt  receipt
 	horizon  int64
 	expired  cutoffs // no flushed point is before these; zero if that is unknown
 
@@ -107,6 +108,9 @@ func (s *Store) with(ctx context.Context, id auth.OrgID, fn func(*org) error) er
 	s.mu.Unlock()
 	defer s.users.Done()
 	if err := context.Cause(s.life); err != nil {
+		return err
+	}
+	if err := s.checkLeading(); err != nil {
 		return err
 	}
 	if err := o.locked(ctx, func() error { return nil }); err != nil {
@@ -159,7 +163,8 @@ func (o *org) load(ctx context.Context) error {
 func (o *org) read(it *pebble.Iterator) error {
 	o.sources, o.heads = map[string][]ref{}, map[int64]*head{}
 	o.buckets = map[uint16]bool{}
-	o.position, o.horizon, o.expired = 0, 0, cutoffs{}
+	o.progress, o.receipt = Progress{}, receipt{}
+	o.horizon, o.expired = 0, cutoffs{}
 	o.account(-o.unflushed.Load())
 	o.accountCache(-o.cached.Load())
 	err := o.each(it, key(o.id, keyHorizon), key(o.id, keyHorizon+1), func(_ []byte, d *decoder) error {
@@ -170,7 +175,7 @@ func (o *org) read(it *pebble.Iterator) error {
 		return err
 	}
 	err = o.each(it, key(o.id, keyPosition), key(o.id, keyPosition+1), func(_ []byte, d *decoder) error {
-		o.position = d.number()
+		o.progress, o.receipt = d.positionRecord()
 		return nil
 	})
 	if err != nil {

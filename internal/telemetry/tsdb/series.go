@@ -45,6 +45,9 @@ type Reading struct {
 	Text    string
 	Arrival bool  // Time is only when it arrived, and may move by nanoseconds so as not to collide
 	Arrived int64 // when its event arrived, in Unix milliseconds; 0 if it is imported
+
+	// Resent is its event's offset in the caller's queue, if that event may have been appended before; else 0.
+	Resent uint64 `cbor:",omitempty"`
 }
 
 // fill writes the reading into a zero Point. Returning one would cost a copy for each reading.

@@ -21,6 +21,9 @@ func (s *Store) Snapshot() (Snapshot, error) {
 	if err := context.Cause(s.life); err != nil {
 		return nil, err
 	}
+	if err := s.checkLeading(); err != nil {
+		return nil, err
+	}
 	if s.options.Replica != nil { // other nodes write to it too
 		return &LocalSnapshot{data: s.db.NewSnapshot()}, nil
 	}

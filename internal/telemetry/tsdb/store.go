@@ -30,7 +30,7 @@ type Sealer interface {
 	Open(dst, sealed, additional []byte) ([]byte, error)
 }
 
-// Options say where a Store keeps its data. All but FS, Quota, MaxChannels and Replica are required.
+// Options say where a Store keeps its data. Dir, Sealer and Log are required, and without a Replica also Aside and Damaged.
 type Options struct {
 	Dir     string
 	FS      vfs.FS // nil: the disk
@@ -43,6 +43,11 @@ type Options struct {
 
 	// MaxChannels returns how many channels an organisation may have. If it is nil, that is MaxPerOrg.
 	MaxChannels func(context.Context, auth.OrgID) (int64, error)
+
+	// Partition, unless it is zero, makes the store one of several, with its share of the memory.
+	Partition Partition
+	// Leading, unless it is nil, reports whether Replica is certain to be current. Calls fail while it is not.
+	Leading func() bool
 }
 
 // A Replica is a store that a cluster replicates and this node leads.
@@ -89,7 +94,7 @@ func Open(o Options) (*Store, error) {
 		o.MaxChannels = func(context.Context, auth.OrgID) (int64, error) { return MaxPerOrg, nil }
 	}
 	s := &Store{options: o, orgs: map[auth.OrgID]*org{}, opened: stamps.Add(1), changed: map[auth.OrgID]dayStamps{}}
-	s.cacheSize, s.stageFrom = defaultCache, defaultStageFrom
+	s.cacheSize, s.stageFrom = o.Partition.share(defaultCache), o.Partition.share(defaultStageFrom)
 	s.life, s.stop = context.WithCancelCause(context.Background())
 	if o.Replica != nil {
 		s.db = o.Replica.DB()
@@ -228,6 +233,9 @@ func (s *Store) CopyTo(dir string) error {
 
 // Orgs returns the organisations that have data.
 func (s *Store) Orgs() (all []auth.OrgID, err error) {
+	if err := s.checkLeading(); err != nil {
+		return nil, err
+	}
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyVersion}})
 	if err != nil {
 		return nil, err

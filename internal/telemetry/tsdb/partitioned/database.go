@@ -1,0 +1,159 @@
+// Package partitioned spreads a cluster's history over several stores, by a hash of each channel's source.
+//
+// The leader of control has the one Database, and the leader of each history group a Server. History from
+// before the partitions is in control's own store, the old store, until it has been moved (move.go).
+// docs/design/history-partitions.md gives the reasons.
+package partitioned
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/keyremote"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+const (
+	defaultPatience = 15 * time.Second
+	defaultShipment = 2 << 20
+)
+
+// A Config is what a Database works with. All fields are required except the last two.
+type Config struct {
+	// Old is control's own store. The Database closes it.
+	Old *tsdb.Store
+	// Partitions returns their number. It may change once, from 0.
+	Partitions func() int
+	// Dial connects to the Server of a partition.
+	Dial func(ctx context.Context, partition int) (net.Conn, error)
+	// Leading reports whether no later Database can exist yet.
+	Leading func() bool
+	// Quota and MaxChannels are as in tsdb.Options, for all partitions together.
+	Quota, MaxChannels func(context.Context, auth.OrgID) (int64, error)
+	// Scratch is a folder that the Database creates and deletes.
+	Scratch string
+	Ring    *keyring.Ring
+	Log     *slog.Logger
+
+	// Patience is how long a call waits for a partition that is away.
+	Patience time.Duration
+	// ShipmentBytes is about how much is copied in one step.
+	ShipmentBytes int
+}
+
+// A Database is a tsdb.Database over all partitions. A change that fails may have been made, in whole or in part.
+type Database struct {
+	cfg   Config
+	old   *tsdb.Store
+	life  context.Context
+	stop  context.CancelFunc
+	mover sync.WaitGroup
+
+	mu     sync.Mutex // guards the fields below
+	linked []*link
+	orgs   map[auth.OrgID]*org
+}
+
+// An org is what the Database holds in memory of an organisation.
+type org struct {
+	id auth.OrgID
+
+	tending sync.Mutex // keeps Expire apart from a copy; taken before writing
+
+	writing  sync.Mutex    // held during each change of readings or the cursor; guards the two fields below
+	statuses []tsdb.Status // by partition; a cache
+	behind   time.Time     // since when the move has waited for a replay
+
+	cached     atomic.Bool  // statuses is current
+	moved      atomic.Bool  // its cursor is tsdb.AllCopied
+	oldReaders atomic.Int64 // queries that may be reading the old store
+	oldDeleted atomic.Bool  // the old store no longer has it all
+	imports    atomic.Int64 // counts their beginnings and ends, so it is odd during one
+}
+
+// Open returns a Database that works until ctx ends. It dials when it is used.
+func Open(ctx context.Context, c Config) (*Database, error) {
+	if err := os.RemoveAll(c.Scratch); err != nil {
+		return nil, errors.Join(err, c.Old.Close())
+	}
+	c.Patience = cmp.Or(c.Patience, defaultPatience)
+	c.ShipmentBytes = cmp.Or(c.ShipmentBytes, defaultShipment)
+	d := &Database{cfg: c, old: c.Old, orgs: map[auth.OrgID]*org{}}
+	d.life, d.stop = context.WithCancel(ctx)
+	return d, nil
+}
+
+// Close implements tsdb.Database.
+func (d *Database) Close() error {
+	d.stop()
+	d.mover.Wait()
+	err := inParallel(d.links(), func(l *link) error { return l.client.Close() })
+	return errors.Join(err, d.old.Close())
+}
+
+// links returns one link for each partition.
+func (d *Database) links() []*link {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.linked == nil {
+		for i := range d.cfg.Partitions() {
+			d.linked = append(d.linked, d.newLink(i))
+		}
+	}
+	return d.linked
+}
+
+func (d *Database) linkOf(source string) *link {
+	links := d.links()
+	return links[tsdb.PartitionOf(source, len(links))]
+}
+
+func (d *Database) org(id auth.OrgID) *org {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	o := d.orgs[id]
+	if o == nil {
+		o = &org{id: id}
+		d.orgs[id] = o
+	}
+	return o
+}
+
+// cursor returns how far an organisation has been moved.
+func (d *Database) cursor(o *org) (tsdb.Cursor, error) {
+	if o.moved.Load() {
+		return tsdb.AllCopied, nil
+	}
+	if d.life.Err() != nil { // the old store may be closed
+		return tsdb.NotBegun, errNotLeading
+	}
+	cursor, err := d.old.Cursor(o.id)
+	if err != nil {
+		return cursor, err
+	}
+	if cursor != tsdb.NotBegun && len(d.links()) == 0 {
+		return cursor, errs.E(errs.Unavailable, "the groups of the history have not started yet; try again")
+	}
+	if cursor == tsdb.AllCopied {
+		o.moved.Store(true)
+	}
+	return cursor, nil
+}
+
+// RefreshKeys returns when all partitions seal with the stored key of an organisation or, for "", with all stored keys.
+func (d *Database) RefreshKeys(ctx context.Context, id auth.OrgID) error {
+	return inParallel(d.links(), func(l *link) error {
+		return l.retry(ctx, func(conn *rpc.Conn) error { return keyremote.Refresh(ctx, conn, id) })
+	})
+}

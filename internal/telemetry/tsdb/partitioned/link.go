@@ -1,0 +1,160 @@
+package partitioned
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/keyremote"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+)
+
+const retryPause = 20 * time.Millisecond
+
+// A link is the connection to whichever node leads a partition.
+type link struct {
+	d      *Database
+	index  int
+	client *rpc.Client
+}
+
+func (d *Database) newLink(index int) *link {
+	l := &link{d: d, index: index}
+	mux := new(rpc.Mux)
+	keyremote.Handle(mux, d.cfg.Ring, keyring.Readings)
+	l.client = rpc.NewClient(l.dial, mux)
+	return l
+}
+
+func (l *link) dial(ctx context.Context) (net.Conn, error) {
+	nc, err := l.d.cfg.Dial(ctx, l.index)
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
+	if err := confirm(nc, l.d.cfg.Leading); err != nil {
+		return nil, errors.Join(err, nc.Close())
+	}
+	return nc, nil
+}
+
+// dialTime bounds one attempt to connect.
+const dialTime = 3 * time.Second
+
+// connect returns the open connection, or makes one attempt at a new one.
+func (l *link) connect(ctx context.Context) (*rpc.Conn, error) {
+	if l.d.life.Err() != nil || !l.d.cfg.Leading() {
+		return nil, errNotLeading
+	}
+	// An rpc.Client pauses for as long as a failed dial took, unless that was cancelled. So there is no deadline.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(l.d.life, cancel)()
+	defer time.AfterFunc(dialTime, cancel).Stop()
+	conn, err := l.client.Conn(ctx)
+	if err != nil && errs.CodeOf(err) != errs.Unavailable {
+		return nil, errs.E(errs.Unavailable, "its leader cannot be reached; try again")
+	}
+	return conn, err
+}
+
+// retry calls try until the partition answers. It gives up when that has been away for Config.Patience.
+func (l *link) retry(ctx context.Context, try func(*rpc.Conn) error) error {
+	var deadline time.Time
+	for pause := retryPause; ; pause = min(2*pause, 10*retryPause) {
+		conn, err := l.connect(ctx)
+		began := time.Now()
+		if err == nil {
+			err = try(conn)
+		}
+		// A handler that its server cancels may answer before the connection closes.
+		interrupted := errors.Is(err, context.Canceled) && ctx.Err() == nil
+		if err == nil || errs.CodeOf(err) != errs.Unavailable && !interrupted {
+			return err
+		}
+		if deadline.IsZero() || time.Since(began) > defaultPatience { // a long stream may meet several elections
+			deadline = time.Now().Add(l.d.cfg.Patience)
+		}
+		if l.d.life.Err() != nil || time.Now().After(deadline) || !sleep.For(ctx, pause) {
+			why := fmt.Sprintf("partition %d of the history is unavailable (see keepmq cluster status): %s", l.index, errs.Message(err))
+			return errs.Wrap(errs.Unavailable, errors.Join(err, ctx.Err()), why)
+		}
+	}
+}
+
+// call makes a call that may be abandoned.
+func call[Out any](ctx context.Context, l *link, m rpc.Method[request, Out], q request) (out Out, err error) {
+	err = l.retry(ctx, func(conn *rpc.Conn) (err error) {
+		out, err = m.Call(ctx, conn, q)
+		return err
+	})
+	return out, err
+}
+
+// change makes a call that ends only with its answer or its connection, so that it cannot overtake a later one.
+func change[Out any](ctx context.Context, l *link, m rpc.Method[request, Out], q request) (out Out, err error) {
+	err = l.retry(ctx, func(conn *rpc.Conn) (err error) {
+		out, err = m.Call(l.d.life, conn, q)
+		return err
+	})
+	return out, err
+}
+
+// stream passes the items of a call to fn. It calls begin before each attempt, and does not retry after an error of fn.
+func stream[Item any](ctx context.Context, l *link, m rpc.Stream[request, Item], begin func() request, fn func(Item) error) error {
+	var stopped error
+	err := l.retry(ctx, func(conn *rpc.Conn) error {
+		for item, err := range m.Call(ctx, conn, begin()) {
+			if err != nil {
+				return err
+			}
+			stopped = fn(item)
+			if stopped != nil {
+				break
+			}
+		}
+		return nil
+	})
+	return cmp.Or(stopped, err)
+}
+
+// inParallel calls fn for all links at once, waits for all, and returns the first error.
+func inParallel(links []*link, fn func(*link) error) error {
+	failed := make([]error, len(links))
+	var calls sync.WaitGroup
+	for i, l := range links {
+		calls.Go(func() { failed[i] = fn(l) })
+	}
+	calls.Wait()
+	return cmp.Or(failed...)
+}
+
+// callAll makes the same call to every partition.
+func callAll[Out any](ctx context.Context, d *Database, m rpc.Method[request, Out], q request) ([]Out, error) {
+	links := d.links()
+	all := make([]Out, len(links))
+	err := inParallel(links, func(l *link) (err error) {
+		all[l.index], err = call(ctx, l, m, q)
+		return err
+	})
+	return all, err
+}
+
+// changeAll makes the same change in every partition.
+func changeAll[Out any](ctx context.Context, d *Database, m rpc.Method[request, Out], q request) error {
+	return inParallel(d.links(), func(l *link) error {
+		_, err := change(ctx, l, m, q)
+		return err
+	})
+}
+
+// newToken returns a number that names one change or snapshot.
+func newToken() uint64 { return rand.Uint64() | 1 }

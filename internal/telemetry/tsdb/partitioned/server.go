@@ -1,0 +1,185 @@
+package partitioned
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+
+	"github.com/keepmq/keepmq/internal/cluster/keyremote"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// What one message of a stream has, roughly.
+const (
+	namesPerMessage = 1000
+	bytesPerMessage = 64 << 10
+)
+
+// A Server is one partition, on the node that leads its group. It borrows the keys of readings from its caller.
+type Server struct {
+	store *tsdb.Store
+	keys  *keyremote.Borrower
+
+	admitting sync.Mutex // one change of caller at a time
+	mu        sync.Mutex // guards conn
+	conn      *rpc.Conn
+}
+
+// OpenServer opens the store of a partition. The options need no Sealer and no limits.
+func OpenServer(o tsdb.Options) (*Server, error) {
+	s := &Server{}
+	s.keys = keyremote.NewBorrower(s.caller)
+	o.Sealer = func(ctx context.Context, id auth.OrgID) (tsdb.Sealer, error) { return s.keys.Sealer(ctx, id) }
+	store, err := tsdb.Open(o)
+	if err != nil {
+		return nil, err
+	}
+	s.store = store
+	return s, nil
+}
+
+// Close closes the store, after all calls of Serve have returned.
+func (s *Server) Close() error { return s.store.Close() }
+
+func (s *Server) caller(context.Context) (*rpc.Conn, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.conn == nil {
+		return nil, errNotLeading
+	}
+	return s.conn, nil
+}
+
+// Serve serves a Database until nc closes, or another one is admitted.
+func (s *Server) Serve(ctx context.Context, nc net.Conn) {
+	var m rpc.Mux
+	held := snapshots{store: s.store, open: map[uint64]*heldSnapshot{}}
+	defer held.releaseAll()
+	held.handle(&m)
+	s.keys.Handle(&m)
+	s.handleChanges(&m)
+	s.handleChannel(&m)
+	s.handleFleet(&m)
+	conn, err := s.admit(ctx, nc, &m)
+	if err != nil {
+		_ = nc.Close() // a caller who still leads dials again
+		return
+	}
+	// A rotation that ends without this partition's answer is reported as unfinished.
+	_ = s.keys.Refresh(ctx, "")
+	conn.Wait()
+}
+
+func (s *Server) admit(ctx context.Context, nc net.Conn, m *rpc.Mux) (*rpc.Conn, error) {
+	s.admitting.Lock()
+	defer s.admitting.Unlock()
+	if err := challenge(nc); err != nil {
+		return nil, err
+	}
+	if previous, err := s.caller(ctx); err == nil {
+		_ = previous.Close() // never fails
+		previous.Wait()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.conn = rpc.Open(nc, m)
+	return s.conn, nil
+}
+
+func (s *Server) handleChanges(m *rpc.Mux) {
+	db := s.store
+	callAppend.Handle(m, func(ctx context.Context, q request) (appended, error) {
+		outcomes, err := db.AppendBatch(ctx, q.Org, q.Batch)
+		if err != nil {
+			return appended{}, err
+		}
+		status, err := db.Status(ctx, q.Org)
+		return appended{outcomes, status}, err
+	})
+	callCopyIn.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.CopyIn(ctx, q.Org, q.Shipment) })
+	callDelete.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Delete(ctx, q.Org, q.Name) })
+	callClear.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Clear(ctx, q.Org) })
+	callDrop.Handle(m, func(_ context.Context, q request) (none, error) { return none{}, db.Drop(q.Org) })
+	callFlush.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Flush(ctx, q.Org) })
+	callExpire.Handle(m, func(ctx context.Context, q request) (none, error) {
+		return none{}, db.Expire(ctx, q.Org, q.Keep, q.Now)
+	})
+}
+
+func (s *Server) handleChannel(m *rpc.Mux) {
+	db := s.store
+	callNames.Handle(m, func(ctx context.Context, q request) ([]tsdb.Name, error) { return db.Names(ctx, q.Org, q.Name.Source) })
+	callState.Handle(m, func(ctx context.Context, q request) (state channelState, err error) {
+		state.Found, err = db.Read(ctx, q.Org, q.Name, func(v tsdb.View) (err error) {
+			state.Last, state.HasLast, err = v.Last()
+			if err != nil {
+				return err
+			}
+			state.Live, state.HasLive, err = v.Live()
+			return err
+		})
+		return state, err
+	})
+	callAggregate.Handle(m, func(ctx context.Context, q request) (points tsdb.PackedPoints, err error) {
+		_, err = db.Read(ctx, q.Org, q.Name, func(v tsdb.View) (err error) {
+			points, err = v.Aggregate(q.From, q.To, q.Grid, q.Limit)
+			return err
+		})
+		return points, err
+	})
+	callReadings.Handle(m, func(ctx context.Context, q request, send func(tsdb.PackedPoints) error) error {
+		_, err := db.Read(ctx, q.Org, q.Name, func(v tsdb.View) error {
+			return v.Readings(q.From, q.To, func(points []tsdb.Point) error { return send(points) })
+		})
+		return err
+	})
+}
+
+func (s *Server) handleFleet(m *rpc.Mux) {
+	db := s.store
+	callOrgs.Handle(m, func(context.Context, request) ([]auth.OrgID, error) { return db.Orgs() })
+	callJournalSize.Handle(m, func(context.Context, request) (journalSize, error) {
+		return journalSize{db.Unflushed(), db.FlushAt()}, nil
+	})
+	callStatus.Handle(m, func(ctx context.Context, q request) (tsdb.Status, error) { return db.Status(ctx, q.Org) })
+	callChannelNames.Handle(m, func(ctx context.Context, q request, send func([]tsdb.ChannelName) error) error {
+		all, err := db.ChannelNames(ctx, q.Org)
+		if err != nil {
+			return err
+		}
+		for some := range slices.Chunk(all, namesPerMessage) {
+			if err := send(some); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	callLatest.Handle(m, func(ctx context.Context, q request, send func(tsdb.PackedLatest) error) error {
+		return db.Latest(ctx, q.Org, q.Name.Channel, func(some []tsdb.Latest) error { return send(some) })
+	})
+	callScan.Handle(m, s.scan)
+}
+
+func (s *Server) scan(ctx context.Context, q request, send func(tsdb.PackedSeries) error) error {
+	r := tsdb.Range{Channel: q.Name.Channel, From: q.From, To: q.To, Grid: q.Grid, Limit: q.Limit}
+	if len(q.Sources) > 0 {
+		r.Wants = func(source string) bool { return q.Sources[source] }
+	}
+	var message tsdb.PackedSeries
+	err := s.store.Scan(ctx, q.Org, r, func(name tsdb.Name, points []tsdb.Point) error {
+		message = message.Append(name, points)
+		if len(message) < bytesPerMessage {
+			return nil
+		}
+		err := send(message)
+		message = message[:0]
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return send(message)
+}

@@ -1,0 +1,91 @@
+package partitioned
+
+import (
+	"context"
+	"errors"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A snapshot has one part in the old store and one in each partition. They need not be of the same
+// moment, because each knows its own place in the queue.
+type snapshot struct {
+	d      *Database
+	old    *tsdb.LocalSnapshot
+	handle uint64
+	conns  []*rpc.Conn // by partition; its part ends with the connection
+}
+
+// Snapshot implements tsdb.Database. It waits for no election, because a backup pauses messages meanwhile.
+func (d *Database) Snapshot() (tsdb.Snapshot, error) {
+	old, err := d.old.Snapshot() // first: what has moved by now is whole in the later parts
+	if err != nil {
+		return nil, err
+	}
+	links := d.links()
+	s := &snapshot{d: d, old: old.(*tsdb.LocalSnapshot), handle: newToken(), conns: make([]*rpc.Conn, len(links))}
+	ctx, cancel := context.WithTimeout(d.life, pollTime)
+	defer cancel()
+	err = inParallel(links, func(l *link) error {
+		return l.retry(ctx, func(conn *rpc.Conn) error {
+			s.conns[l.index] = conn
+			_, err := callSnapshot.Call(d.life, conn, request{Snapshot: s.handle})
+			return err
+		})
+	})
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// Export returns the records that a single store would have.
+func (s *snapshot) Export(id auth.OrgID) tsdb.Records {
+	return func(add func(key, value []byte) error) error {
+		cursor, err := s.old.Cursor(id)
+		if err != nil {
+			return err
+		}
+		if cursor != tsdb.AllCopied {
+			return s.old.Export(id)(add)
+		}
+		sealer, err := s.d.cfg.Ring.Sealer(s.d.life, id)
+		if errs.CodeOf(err) == errs.NotFound {
+			return nil // the organisation was deleted meanwhile
+		}
+		if err != nil {
+			return err
+		}
+		merged := tsdb.MergeExports(id, sealer, len(s.conns), func(partition int, section tsdb.Section) tsdb.Records {
+			return s.records(partition, request{Org: id, Snapshot: s.handle, Section: section})
+		})
+		return merged(add)
+	}
+}
+
+func (s *snapshot) records(partition int, q request) tsdb.Records {
+	return func(add func(key, value []byte) error) error {
+		for r, err := range callExport.Call(s.d.life, s.conns[partition], q) {
+			if err != nil {
+				return err
+			}
+			if err := add(r.Key, r.Value); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// Close frees all parts.
+func (s *snapshot) Close() error {
+	for _, conn := range s.conns {
+		if conn != nil {
+			_, _ = callRelease.Call(s.d.life, conn, request{Snapshot: s.handle}) // a broken connection has freed it
+		}
+	}
+	return s.old.Close()
+}

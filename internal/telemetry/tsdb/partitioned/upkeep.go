@@ -1,0 +1,111 @@
+package partitioned
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// pollTime is how long Unflushed and FlushAt wait for a partition.
+const pollTime = time.Second
+
+// Delete implements tsdb.Database.
+func (d *Database) Delete(ctx context.Context, id auth.OrgID, name tsdb.Name) error {
+	o := d.org(id)
+	o.writing.Lock()
+	defer o.writing.Unlock()
+	o.cached.Store(false)
+	inOld := func() error { return d.old.Delete(ctx, id, name) }
+	return d.changeBoth(o, inOld, func() error {
+		_, err := change(ctx, d.linkOf(name.Source), callDelete, request{Org: id, Name: name})
+		return err
+	})
+}
+
+// Drop implements tsdb.Database.
+func (d *Database) Drop(id auth.OrgID) error {
+	o := d.org(id)
+	o.writing.Lock()
+	defer o.writing.Unlock()
+	o.cached.Store(false)
+	if err := d.old.Drop(id); err != nil {
+		return err
+	}
+	if err := changeAll(d.life, d, callDrop, request{Org: id}); err != nil {
+		return err
+	}
+	if err := d.old.SetCursor(id, tsdb.NotBegun); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.orgs, id)
+	return nil
+}
+
+// Orgs implements tsdb.Database.
+func (d *Database) Orgs() ([]auth.OrgID, error) {
+	all, err := d.old.Orgs()
+	if err != nil {
+		return nil, err
+	}
+	parts, err := callAll(d.life, d, callOrgs, request{})
+	if err != nil {
+		return nil, err
+	}
+	all = append(all, slices.Concat(parts...)...)
+	slices.Sort(all)
+	return slices.Compact(all), nil
+}
+
+// journalSize adds up the partitions that answer.
+func (d *Database) journalSize() (total journalSize) {
+	ctx, cancel := context.WithCancel(d.life) // no deadline, as in link.connect
+	defer cancel()
+	defer time.AfterFunc(pollTime, cancel).Stop()
+	parts, _ := callAll(ctx, d, callJournalSize, request{}) // one that is away gets no readings either
+	for _, part := range parts {
+		total.Unflushed += part.Unflushed
+		total.FlushAt += part.FlushAt
+	}
+	return total
+}
+
+// Unflushed implements tsdb.Database.
+func (d *Database) Unflushed() int64 { return d.old.Unflushed() + d.journalSize().Unflushed }
+
+// FlushAt implements tsdb.Database.
+func (d *Database) FlushAt() int64 { return max(d.old.FlushAt(), d.journalSize().FlushAt) }
+
+// Flush implements tsdb.Database.
+func (d *Database) Flush(ctx context.Context, id auth.OrgID) error {
+	if err := d.old.Flush(ctx, id); err != nil {
+		return err
+	}
+	defer d.org(id).cached.Store(false)
+	_, err := callAll(ctx, d, callFlush, request{Org: id})
+	return err
+}
+
+// Expire implements tsdb.Database. It only flushes an organisation that is being moved, so that its two copies stay equal.
+func (d *Database) Expire(ctx context.Context, id auth.OrgID, keep tsdb.Retention, now time.Time) error {
+	o := d.org(id)
+	o.tending.Lock()
+	defer o.tending.Unlock()
+	cursor, err := d.cursor(o)
+	if err != nil {
+		return err
+	}
+	if cursor == tsdb.NotBegun {
+		return d.old.Expire(ctx, id, keep, now)
+	}
+	if cursor != tsdb.AllCopied {
+		return d.Flush(ctx, id)
+	}
+	defer o.cached.Store(false)
+	_, err = callAll(ctx, d, callExpire, request{Org: id, Keep: keep, Now: now})
+	return err
+}
