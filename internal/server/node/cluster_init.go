@@ -170,7 +170,7 @@ func (n *Node) foundCluster(ctx context.Context) error {
 	}
 	err = cluster.Found(next, newcomer(n.config, r.Address), r.Groups, func(kind cluster.Kind, partition int, dir string) error {
 		if kind == cluster.KindHistory {
-			return nil
+			return nil // control moves the readings there once it runs, as after an upgrade
 		}
 		if kind == cluster.KindMessages {
 			return n.engine.(*embedded.Engine).CopyTo(dir, func(org auth.OrgID) bool { return sharded.GroupOf(org, r.Groups) == partition })

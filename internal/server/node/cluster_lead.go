@@ -26,6 +26,7 @@ import (
 type replicated struct {
 	replica.ControlWriter
 	member    *Member
+	held      context.Context // ends with the leadership
 	status    func() health.Cluster
 	nodes     func() []cluster.Node
 	holdNodes func() (release func(), err error)
@@ -51,7 +52,7 @@ func nodeName(id uint64) string { return fmt.Sprint("node-", id) }
 // leadControl runs control until ctx ends.
 func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 	web, names := newInlet(m.web.Addr()), m.cluster.Names()
-	replicas := &replicated{ControlWriter: replica.WriteControl(l.Leader), member: m,
+	replicas := &replicated{ControlWriter: replica.WriteControl(l.Leader), member: m, held: l.Held(),
 		status: m.cluster.Status, nodes: m.cluster.Nodes, holdNodes: l.HoldMembers}
 	n, err := openControl(ctx, m.config, m.version, m.log, &placement{folder: m.folder, engine: m.engine, https: web, mqttPort: m.front.port,
 		names: m.cluster.Names, leading: l.Valid, self: nodeName(m.cluster.ID()), replicas: replicas})

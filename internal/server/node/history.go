@@ -28,7 +28,8 @@ func (n *Node) openHistory() (err error) {
 		Observe: func(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) error {
 			return n.alarms.Observe(ctx, org, readings)
 		}})
-	n.alarms = alarm.New(alarm.Config{DB: n.db, Access: n.registry.Access, Devices: n.registry.Devices, Orgs: n.registry.Orgs, History: n.history, Engine: n.engine, Alerts: n.alerts, Log: n.log})
+	n.alarms = alarm.New(alarm.Config{DB: n.db, Access: n.registry.Access, Devices: n.registry.Devices, Orgs: n.registry.Orgs, History: n.history, Engine: n.engine, Alerts: n.alerts, Log: n.log,
+		RemoteHistory: n.replicas() != nil})
 	return err
 }
 
@@ -61,7 +62,15 @@ func (n *Node) openSeries() (tsdb.Database, error) {
 	if err != nil {
 		return nil, err
 	}
+	if replica != nil {
+		return n.openPartitions(s)
+	}
 	return s, nil
+}
+
+// A keyBorrower is a history whose stores are in other processes.
+type keyBorrower interface {
+	RefreshKeys(context.Context, auth.OrgID) error
 }
 
 // historyQuota returns the bytes that an organisation's history may take.

@@ -16,7 +16,6 @@ import (
 	"github.com/keepmq/keepmq/internal/server/keys"
 	"github.com/keepmq/keepmq/internal/server/keys/keyservice"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb/remote"
 )
 
 // folderKeys is the master key of a data folder, with the PKCS#11 token that may lock it. It
@@ -99,7 +98,7 @@ func (t topology) Refresh(ctx context.Context, org auth.OrgID) error {
 			return err
 		}
 	}
-	if history, ok := n.series.(*remote.Client); ok {
+	if history, ok := n.series.(keyBorrower); ok {
 		if err := history.RefreshKeys(ctx, org); err != nil {
 			return errs.While("the history role", err)
 		}

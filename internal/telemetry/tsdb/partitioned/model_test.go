@@ -1,6 +1,7 @@
 package partitioned
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -73,6 +74,7 @@ func (m *model) step() {
 		cursor, err := m.old.Cursor(testOrg)
 		check(m.t, err)
 		keep, now := tsdb.Retention{Raw: 1, Minutes: 2, Hours: 4, Days: 8}, time.UnixMilli(m.now)
+		check(m.t, m.plain.Flush(ctx, testOrg)) // which is all that happens during a move
 		if cursor == tsdb.NotBegun || cursor == tsdb.AllCopied {
 			check(m.t, m.plain.Expire(ctx, testOrg, keep, now))
 		}
@@ -236,12 +238,17 @@ func compare(t testing.TB, got, want map[string]any) {
 	t.Helper()
 	for question := range want {
 		if !reflect.DeepEqual(got[question], want[question]) {
-			t.Fatalf("%s:\n got %+v\nwant %+v", question, got[question], want[question])
+			t.Fatalf("%s:\n got %s\nwant %s", question, show(got[question]), show(want[question]))
 		}
 	}
 	if len(got) != len(want) {
 		t.Fatalf("%d answers, want %d", len(got), len(want))
 	}
+}
+
+func show(answer any) []byte {
+	text, _ := json.Marshal(answer) // plain data
+	return text
 }
 
 // answers asks every kind of query.
