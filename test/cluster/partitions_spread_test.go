@@ -16,12 +16,15 @@ func TestHistorySpreads(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, options{})
 	first := s.nodes[0]
-	first.cluster("init")
+	// In the short form, the audit entries and connections of the set-up would outweigh 1%.
+	partitions, events, setUp := groups, eventsPerSecond, int64(32<<10)
+	if *historyTime > 0 {
+		partitions, events, setUp = 6, int(historyTime.Seconds()*eventsPerSecond), 0
+	}
+	first.cluster("init", "--groups", fmt.Sprint(partitions))
 	s.served(first)
 	m := first.newMeters()
-	c := first.client(m.user.as("meters"))
-	defer func() { _ = c.Close() }()
-	s.sendEvents(c, m, *historyDevices) // creates the channels
+	s.sendEvents(m, *historyDevices) // creates the channels
 	var busiest []int64
 	for _, size := range []int{3, 6} {
 		for len(s.nodes) < size {
@@ -29,7 +32,7 @@ func TestHistorySpreads(t *testing.T) {
 		}
 		first.status("the replicas are spread", isSpread)
 		before := s.written()
-		s.sendEvents(c, m, int(historyTime.Seconds()*eventsPerSecond))
+		s.sendEvents(m, events)
 		after := s.written()
 		var each []int64
 		for _, n := range s.nodes {
@@ -38,8 +41,8 @@ func TestHistorySpreads(t *testing.T) {
 		busiest = append(busiest, slices.Max(each))
 		control := after.control - before.control
 		t.Logf("%d nodes wrote %v bytes of history; the control log grew by %d", size, each, control)
-		if control*100 >= busiest[0] {
-			t.Errorf("the control log grew by %d bytes, for %d of history", control, busiest[0])
+		if (control-setUp)*100 >= slices.Min(each) {
+			t.Errorf("the control log grew by %d bytes, for %d of history", control, slices.Min(each))
 		}
 	}
 	ratio := float64(busiest[1]) / float64(busiest[0])
@@ -73,7 +76,9 @@ const (
 )
 
 // sendEvents sends events with ten readings at a fixed rate, and waits until the last is recorded.
-func (s *site) sendEvents(c *conn, m *meters, count int) {
+func (s *site) sendEvents(m *meters, count int) {
+	c := s.nodes[0].client(m.user.as("meters"))
+	defer func() { _ = c.Close() }()
 	pace := time.NewTicker(time.Second * eventsPerBurst / eventsPerSecond)
 	defer pace.Stop()
 	var topic string

@@ -20,7 +20,7 @@ import (
 
 var (
 	historyDevices = flag.Int("history.devices", 120, "how many sources report in the tests of history groups")
-	historyTime    = flag.Duration("history.time", 2*time.Second, "how long TestHistorySpreads measures each size")
+	historyTime    = flag.Duration("history.time", 0, "how long the large form of TestHistorySpreads measures each size")
 	historyFrom    = flag.String("history.from", relayingRelease, "the commit, or the absolute path of a program, that TestHistoryMoves upgrades")
 )
 

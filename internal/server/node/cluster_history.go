@@ -49,6 +49,7 @@ func (n *Node) openPartitions(old *tsdb.Store) (tsdb.Database, error) {
 			return c.Dial(ctx, c.HistoryGroup(partition), serviceHistory)
 		},
 		Leading:     n.placed.leading,
+		Stopping:    n.stopping,
 		Quota:       n.historyQuota,
 		MaxChannels: n.historyChannels,
 		Scratch:     n.folder.join(historyScratch),

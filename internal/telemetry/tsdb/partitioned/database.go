@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/keyremote"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -25,11 +26,12 @@ import (
 )
 
 const (
-	defaultPatience = 15 * time.Second
-	defaultShipment = 2 << 20
+	defaultPatience  = 15 * time.Second
+	stoppingPatience = 3 * time.Second // of all calls together
+	defaultShipment  = 2 << 20
 )
 
-// A Config is what a Database works with. All fields are required except the last two.
+// A Config is what a Database works with. All fields are required except the last three.
 type Config struct {
 	// Old is control's own store. The Database closes it.
 	Old *tsdb.Store
@@ -48,6 +50,8 @@ type Config struct {
 
 	// Patience is how long a call waits for a partition that is away.
 	Patience time.Duration
+	// Stopping is closed when control begins to stop. Its successor must not wait for a partition that is away.
+	Stopping <-chan struct{}
 	// ShipmentBytes is about how much is copied in one step.
 	ShipmentBytes int
 }
@@ -58,7 +62,9 @@ type Database struct {
 	old   *tsdb.Store
 	life  context.Context
 	stop  context.CancelFunc
-	mover sync.WaitGroup
+	tasks sync.WaitGroup
+
+	impatient atomic.Bool // stoppingPatience is over
 
 	mu     sync.Mutex // guards the fields below
 	linked []*link
@@ -91,13 +97,21 @@ func Open(ctx context.Context, c Config) (*Database, error) {
 	c.ShipmentBytes = cmp.Or(c.ShipmentBytes, defaultShipment)
 	d := &Database{cfg: c, old: c.Old, orgs: map[auth.OrgID]*org{}}
 	d.life, d.stop = context.WithCancel(ctx)
+	d.tasks.Go(func() {
+		select {
+		case <-c.Stopping:
+			sleep.For(d.life, stoppingPatience)
+		case <-d.life.Done():
+		}
+		d.impatient.Store(true)
+	})
 	return d, nil
 }
 
 // Close implements tsdb.Database.
 func (d *Database) Close() error {
 	d.stop()
-	d.mover.Wait()
+	d.tasks.Wait()
 	err := inParallel(d.links(), func(l *link) error { return l.client.Close() })
 	return errors.Join(err, d.old.Close())
 }

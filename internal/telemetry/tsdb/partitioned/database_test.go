@@ -58,6 +58,7 @@ func TestDeposedControlCannotWrite(t *testing.T) {
 	}
 }
 
+// Partial answers make misleading charts and false alarms (metrictank issue 670, InfluxDB issue 5580).
 func TestDeposedPartitionGivesNoAnswer(t *testing.T) {
 	t.Parallel()
 	ctx, r := t.Context(), newRig(t, newRing(t), 3, 0)

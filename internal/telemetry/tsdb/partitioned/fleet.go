@@ -154,7 +154,10 @@ func (l *link) latest(ctx context.Context, id auth.OrgID, channel string, fn fun
 		}
 		return fn(some[first:])
 	})
-	return cmp.Or(err, b.end())
+	if err != nil {
+		return err
+	}
+	return b.end()
 }
 
 // wanted returns the sources of a partition that a range asks for, so that no block of the others is read or sent.
@@ -200,5 +203,8 @@ func (l *link) scan(ctx context.Context, id auth.OrgID, r tsdb.Range, fn func(ts
 		return fn(name, points)
 	}
 	err = stream(ctx, l, callScan, b.begin, func(some tsdb.PackedSeries) error { return some.Each(series) })
-	return cmp.Or(err, b.end())
+	if err != nil {
+		return err
+	}
+	return b.end()
 }

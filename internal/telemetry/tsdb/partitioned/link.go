@@ -1,7 +1,6 @@
 package partitioned
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +46,7 @@ func (l *link) dial(ctx context.Context) (net.Conn, error) {
 }
 
 // dialTime bounds one attempt to connect.
-const dialTime = 3 * time.Second
+const dialTime = 2 * time.Second
 
 // connect returns the open connection, or makes one attempt at a new one.
 func (l *link) connect(ctx context.Context) (*rpc.Conn, error) {
@@ -83,7 +82,7 @@ func (l *link) retry(ctx context.Context, try func(*rpc.Conn) error) error {
 		if deadline.IsZero() || time.Since(began) > defaultPatience { // a long stream may meet several elections
 			deadline = time.Now().Add(l.d.cfg.Patience)
 		}
-		if l.d.life.Err() != nil || time.Now().After(deadline) || !sleep.For(ctx, pause) {
+		if l.d.impatient.Load() || time.Now().After(deadline) || !sleep.For(ctx, pause) {
 			why := fmt.Sprintf("partition %d of the history is unavailable (see keepmq cluster status): %s", l.index, errs.Message(err))
 			return errs.Wrap(errs.Unavailable, errors.Join(err, ctx.Err()), why)
 		}
@@ -123,7 +122,10 @@ func stream[Item any](ctx context.Context, l *link, m rpc.Stream[request, Item],
 		}
 		return nil
 	})
-	return cmp.Or(stopped, err)
+	if err != nil {
+		return err
+	}
+	return stopped
 }
 
 // inParallel calls fn for all links at once, waits for all, and returns the first error.
@@ -134,7 +136,12 @@ func inParallel(links []*link, fn func(*link) error) error {
 		calls.Go(func() { failed[i] = fn(l) })
 	}
 	calls.Wait()
-	return cmp.Or(failed...)
+	for _, err := range failed {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // callAll makes the same call to every partition.

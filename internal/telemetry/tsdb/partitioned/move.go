@@ -27,7 +27,7 @@ const (
 
 // StartMoving moves all history out of the old store in the background, as soon as there are partitions.
 func (d *Database) StartMoving() {
-	d.mover.Go(func() {
+	d.tasks.Go(func() {
 		pause := movePoll
 		for sleep.For(d.life, pause) {
 			err := d.moveAll(d.life)
