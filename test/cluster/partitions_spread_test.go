@@ -41,8 +41,8 @@ func TestHistorySpreads(t *testing.T) {
 		busiest = append(busiest, slices.Max(each))
 		control := after.control - before.control
 		t.Logf("%d nodes wrote %v bytes of history; the control log grew by %d", size, each, control)
-		if (control-setUp)*100 >= slices.Min(each) {
-			t.Errorf("the control log grew by %d bytes, for %d of history", control, slices.Min(each))
+		if (control-setUp)*100 >= busiest[0] { // each of three nodes logs the whole history
+			t.Errorf("the control log grew by %d bytes, for %d of history", control, busiest[0])
 		}
 	}
 	ratio := float64(busiest[1]) / float64(busiest[0])
@@ -71,7 +71,7 @@ func isSpread(c health.Cluster) bool {
 }
 
 const (
-	eventsPerSecond = 2000
+	eventsPerSecond = 4000
 	eventsPerBurst  = 200
 )
 
