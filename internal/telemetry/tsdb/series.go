@@ -40,10 +40,10 @@ type Reading struct {
 	Name
 	Time    int64 // Unix milliseconds
 	Nanos   int32 // within that millisecond
-	Value   float64
-	Residue int16 // a 64-bit integer is exactly Value+Residue
-	Text    string
 	Arrival bool  // Time is only when it arrived, and may move by nanoseconds so as not to collide
+	Residue int16 // a 64-bit integer is exactly Value+Residue
+	Value   float64
+	Text    string
 	Arrived int64 // when its event arrived, in Unix milliseconds; 0 if it is imported
 
 	// Resent is its event's offset in the caller's queue, if that event may have been appended before; else 0.
