@@ -35,7 +35,10 @@ func keepsHistoryAndArtifacts(d *desk.Desk, first map[string]string) {
 		"dashboard export Pumps": `"combine": "max"`,
 	}} {
 		for line, want := range commands {
-			d.Await("keepmq "+line, func() bool { return regexp.MustCompile(want).MatchString(asSaved(d, "", strings.Fields(line)...)) })
+			d.Await("keepmq "+line, func() bool {
+				got := asSaved(d, "", strings.Fields(line)...)
+				return regexp.MustCompile(want).MatchString(got)
+			})
 		}
 	}
 	if out := asSaved(d, "", "artifact", "pull", "fw@3.0", "--out", file); d.Read(file) != "replicated" {
