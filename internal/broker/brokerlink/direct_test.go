@@ -12,7 +12,7 @@ import (
 )
 
 func TestDirectIsSentByOneFront(t *testing.T) {
-	h := NewHub(HubConfig{})
+	h := NewHub(HubConfig{Broker: broker.Config{Connected: func(broker.Connect) {}}})
 	defer h.stop()
 	add := func(name string, m *rpc.Mux) {
 		near, far := net.Pipe()
@@ -22,6 +22,8 @@ func TestDirectIsSentByOneFront(t *testing.T) {
 			_ = conn.Close()
 		})
 		h.peers[name] = &peer{name: name, conn: conn}
+		h.clients.join(h.peers[name])
+		h.clients.connected(h.peers[name], broker.Connect{Client: name})
 	}
 	name, err := topic.ParseName("cmd/pump")
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -189,8 +190,13 @@ func (f *Front) fillFacts(c *broker.Config, timed bool) {
 // report passes facts on. It skips those of a newer version.
 func (p *peer) report(_ context.Context, facts []fact) (none, error) {
 	h, c := p.hub, &p.hub.cfg.Broker
+	if len(facts) >= queuedFacts {
+		p.noteLag()
+	}
 	for _, x := range facts {
 		switch {
+		case p.storeless && (x.Gone != nil || x.Warning != nil):
+			return none{}, errs.E(errs.Denied, "only a node that stores messages reports deletions and full queues")
 		case x.Connected != nil:
 			h.clients.connected(p, *x.Connected)
 		case x.Disconnected != nil:

@@ -3,7 +3,8 @@
 //
 // A front serves clients only while it holds a lease. It gets the lease together with all
 // changes of grants, so a revocation either reaches it or the lease runs out within a
-// second, and its clients are paused. It receives the server's TLS keys and the keys of messages, and no other secret.
+// second, and its clients are paused. It receives the server's TLS keys and, unless it is storeless,
+// the keys of messages. It gets no other secret.
 //
 // The package neither opens nor authenticates connections.
 package brokerlink

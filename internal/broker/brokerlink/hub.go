@@ -54,6 +54,7 @@ type Hub struct {
 
 	mu      sync.Mutex // guards the fields below, and adding to parts
 	peers   map[string]*peer
+	lagging map[string]time.Time // see noteLag
 	watches map[*watch]none
 }
 
@@ -61,6 +62,7 @@ type Hub struct {
 type peer struct {
 	hub       *Hub
 	name      string
+	storeless bool            // see ServeStoreless
 	ctx       context.Context // ends with the link
 	conn      *rpc.Conn
 	tunnels   *tunnels
@@ -86,10 +88,10 @@ type peer struct {
 
 // NewHub returns a Hub that grants no lease before Admit.
 func NewHub(c HubConfig) *Hub {
-	h := &Hub{cfg: c, open: make(chan none), peers: map[string]*peer{}, watches: map[*watch]none{}}
+	h := &Hub{cfg: c, open: make(chan none), peers: map[string]*peer{}, lagging: map[string]time.Time{}, watches: map[*watch]none{}}
 	h.life, h.stop = context.WithCancel(context.Background())
-	h.clients = roster{cfg: &h.cfg, of: map[*peer]map[clientKey][]broker.Connect{}}
-	h.ledger = ledger{totals: map[auth.OrgID]broker.Totals{}, carried: map[auth.OrgID]int64{}, counters: map[string]broker.Snapshot{}}
+	h.clients = newRoster(&h.cfg)
+	h.ledger = ledger{totals: map[auth.OrgID]broker.Totals{}, carried: map[auth.OrgID]int64{}, counters: map[string]lastSnapshot{}}
 	return h
 }
 
@@ -120,6 +122,16 @@ func (h *Hub) Shutdown(context.Context) error {
 // Serve serves the front on nc until the link, ctx or the Hub ends, and closes nc.
 // It replaces an earlier link of the same name.
 func (h *Hub) Serve(ctx context.Context, name string, nc net.Conn) error {
+	return h.serve(ctx, name, nc, false)
+}
+
+// ServeStoreless is Serve for a front that never has an engine. It gets no keys of messages, and none of
+// the connections that reach control, which carry the sessions of people.
+func (h *Hub) ServeStoreless(ctx context.Context, name string, nc net.Conn) error {
+	return h.serve(ctx, name, nc, true)
+}
+
+func (h *Hub) serve(ctx context.Context, name string, nc net.Conn, storeless bool) error {
 	h.mu.Lock()
 	if h.life.Err() != nil {
 		h.mu.Unlock()
@@ -130,7 +142,7 @@ func (h *Hub) Serve(ctx context.Context, name string, nc net.Conn) error {
 	defer h.parts.Done()
 	h.mu.Unlock()
 
-	p := &peer{hub: h, name: name, wake: make(chan none, 1)}
+	p := &peer{hub: h, name: name, storeless: storeless, wake: make(chan none, 1)}
 	p.turns.abandon = func(handed func()) { handed() }
 	h.clients.join(p)
 	p.conn = rpc.Open(nc, p.mux())
@@ -159,6 +171,7 @@ func (h *Hub) Serve(ctx context.Context, name string, nc net.Conn) error {
 	}
 	select {
 	case <-h.open:
+		p.noteLag()
 		p.admitted.Store(true)
 		signal(p.wake)
 	case <-ctx.Done():
@@ -175,7 +188,9 @@ func (p *peer) mux() *rpc.Mux {
 	p.handleVerifier(m)
 	p.handleGuard(m)
 	allStats.Handle(m, p.hub.Stats)
-	keyremote.Handle(m, p.hub.cfg.Ring, keyring.Messages)
+	if !p.storeless {
+		keyremote.Handle(m, p.hub.cfg.Ring, keyring.Messages)
+	}
 	p.tunnels = newTunnels(m, nil)
 	return m
 }
@@ -185,6 +200,7 @@ func (p *peer) leave() {
 	h.mu.Lock()
 	if h.peers[p.name] == p {
 		delete(h.peers, p.name)
+		delete(h.lagging, p.name)
 	}
 	h.mu.Unlock()
 	p.conn.Close()
@@ -230,9 +246,14 @@ func (h *Hub) linked() []*peer {
 	return slices.Collect(maps.Values(h.peers))
 }
 
-// serving returns a front that holds a lease, or nil.
+// storing returns the linked fronts that may have an engine.
+func (h *Hub) storing() []*peer {
+	return slices.DeleteFunc(h.linked(), func(p *peer) bool { return p.storeless })
+}
+
+// serving returns a storing front that holds a lease, or nil.
 func (h *Hub) serving() (found *peer) {
-	for _, p := range h.linked() {
+	for _, p := range h.storing() {
 		p.mu.Lock()
 		if time.Since(p.granted) < leaseTime && (found == nil || p.name == h.cfg.Nearest) {
 			found = p

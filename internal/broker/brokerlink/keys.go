@@ -10,10 +10,10 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// RefreshKeys returns when every linked front seals with the stored key of org or, for "", with
+// RefreshKeys returns when every linked, storing front seals with the stored key of org or, for "", with
 // all stored keys. Other fronts serve no clients, and refresh their keys when they link again.
 func (h *Hub) RefreshKeys(ctx context.Context, org auth.OrgID) error {
-	peers := h.linked()
+	peers := h.storing()
 	if len(peers) == 0 {
 		return errNoFront
 	}

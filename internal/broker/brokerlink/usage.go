@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
@@ -92,8 +93,18 @@ type ledger struct {
 	mu       sync.Mutex // guards the fields below
 	totals   map[auth.OrgID]broker.Totals
 	carried  map[auth.OrgID]int64
-	counters map[string]broker.Snapshot // the latest of each front
+	counters map[string]lastSnapshot // by front
+	departed broker.Snapshot         // the sum of the counters of fronts that have gone
 }
+
+// A lastSnapshot is the latest answer of a front.
+type lastSnapshot struct {
+	broker.Snapshot
+	at time.Time
+}
+
+// departedTime is how long a front may be away before its name is forgotten. An autoscaler uses each name once.
+const departedTime = time.Hour
 
 func (l *ledger) add(all []increase) {
 	l.mu.Lock()
@@ -193,10 +204,17 @@ func (h *Hub) Snapshot() (total broker.Snapshot) {
 	now := gather(h.life, h, getSnapshot, none{})
 	h.ledger.mu.Lock()
 	defer h.ledger.mu.Unlock()
-	maps.Copy(h.ledger.counters, now)
+	for name, s := range now {
+		h.ledger.counters[name] = lastSnapshot{s, time.Now()}
+	}
+	total = h.ledger.departed
 	for name, s := range h.ledger.counters {
 		_, live := now[name]
-		addMetrics(reflect.ValueOf(&total).Elem(), reflect.ValueOf(s), live)
+		addMetrics(reflect.ValueOf(&total).Elem(), reflect.ValueOf(s.Snapshot), live)
+		if time.Since(s.at) > departedTime {
+			addMetrics(reflect.ValueOf(&h.ledger.departed).Elem(), reflect.ValueOf(s.Snapshot), false)
+			delete(h.ledger.counters, name)
+		}
 	}
 	return total
 }

@@ -41,14 +41,29 @@ func Serve(ctx context.Context, nc net.Conn, e engine.Managed) error {
 
 // Serve is the function Serve for a link that Retire is to reach.
 func (l *Links) Serve(ctx context.Context, nc net.Conn, e engine.Managed) error {
-	life, cancel := context.WithCancel(ctx)
-	s := &server{engine: e, links: l, ctx: life}
+	return l.serve(ctx, nc, e, (*server).handleAll)
+}
+
+// ServeRetained is Serve for a client that may only read retained messages.
+func ServeRetained(ctx context.Context, nc net.Conn, e engine.Managed) error {
+	return new(Links).serve(ctx, nc, e, (*server).handleRetained)
+}
+
+func (s *server) handleAll() {
 	s.handleSessions()
 	s.handleNotices()
+	s.handleRetained()
 	s.handleEngine()
 	s.handleQueues()
 	s.handleInspector()
 	s.handleBackups()
+}
+
+// serve answers the calls that handle registers.
+func (l *Links) serve(ctx context.Context, nc net.Conn, e engine.Managed, handle func(*server)) error {
+	life, cancel := context.WithCancel(ctx)
+	s := &server{engine: e, links: l, ctx: life}
+	handle(s)
 	s.mu.Lock()
 	s.conn = rpc.Open(nc, &s.mux)
 	s.mu.Unlock()

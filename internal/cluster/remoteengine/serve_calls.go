@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-func (s *server) handleEngine() {
+func (s *server) handleRetained() {
 	items(s, callRetained, func(ctx context.Context, r request[topic.Filter], send func(engine.Message) error) error {
 		for m, err := range s.engine.Retained(ctx, r.Org, r.Arg) {
 			if err == nil {
@@ -21,6 +21,9 @@ func (s *server) handleEngine() {
 		}
 		return nil
 	})
+}
+
+func (s *server) handleEngine() {
 	items(s, callListRetained, func(ctx context.Context, r request[listing], send func(engine.RetainedInfo) error) error {
 		for info, err := range s.engine.ListRetained(ctx, r.Org, r.Arg.Filter, r.Arg.After) {
 			if err != nil {

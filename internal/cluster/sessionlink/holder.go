@@ -30,7 +30,8 @@ type holder struct {
 	expelled atomic.Bool   // its token is removed from the store
 	stopping atomic.Bool   // it sends its clients away
 
-	outbox outbox
+	clientsOnly atomic.Bool // see Host.ServeClients
+	outbox      outbox
 
 	mu        sync.Mutex // guards the fields below
 	sessions  map[uint64]*held
@@ -171,10 +172,16 @@ func (n *holder) dispatch(f frame) error {
 	return nil
 }
 
-var errHandle = errors.New("a session's handle is in use")
+var (
+	errHandle   = errors.New("a session's handle is in use")
+	errNoClient = errors.New("a broker may not claim the server's own sessions")
+)
 
 // add makes the record of a session that is about to be claimed.
 func (n *holder) add(handle uint64, c claim) (*held, error) {
+	if c.ID.Owner.Kind == auth.System && n.clientsOnly.Load() {
+		return nil, errNoClient
+	}
 	s := &held{holder: n, tenant: n.host.tenantOf(c.ID.Owner.Org), handle: handle, claim: c}
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -180,6 +180,16 @@ func (h *Host) tenantOf(org auth.OrgID) *tenant {
 
 // Serve serves the Client of a node on nc until the link, ctx or the Host ends, and closes nc.
 func (h *Host) Serve(ctx context.Context, node uint64, nc net.Conn) {
+	h.serve(ctx, node, nc, false)
+}
+
+// ServeClients is Serve for a node that may hold only the sessions of clients. It is expelled if it claims
+// one of the server's own, such as the queue of history or of a route.
+func (h *Host) ServeClients(ctx context.Context, node uint64, nc net.Conn) {
+	h.serve(ctx, node, nc, true)
+}
+
+func (h *Host) serve(ctx context.Context, node uint64, nc net.Conn, clientsOnly bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(h.ctx, cancel)()
@@ -192,6 +202,7 @@ func (h *Host) Serve(ctx context.Context, node uint64, nc net.Conn) {
 		if err != nil {
 			return attachment{}, err
 		}
+		n.clientsOnly.Store(clientsOnly)
 		attached.Store(n)
 		return attachment{n.token, h.id}, nil
 	})
