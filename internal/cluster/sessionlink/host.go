@@ -20,7 +20,7 @@ import (
 // When a node is expelled. A link that falls silent ends after 1.5 s, and these times add to that.
 const (
 	// awaitedTime is how long a node may be without a link while somebody waits for it.
-	awaitedTime = 750 * time.Millisecond
+	awaitedTime = 650 * time.Millisecond
 	// absentTime is how long it may be without one otherwise.
 	absentTime = 3 * time.Second
 	// attachTime is how long a new Host waits for a node that is running.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -53,6 +54,7 @@ win. The keys, with their defaults:
 	f.StringVar(&code, "code", "", "the one-time code for --join")
 	f.StringVar(&c.Cluster.Listen, "cluster-listen", "", "address:port for the other nodes of a cluster (default: the port of --cluster-address)")
 	f.StringVar(&c.Cluster.Address, "cluster-address", "", "host:port at which other nodes reach this one (default: its seed, or an address of this machine with port "+config.ClusterPort+")")
+	f.StringVar(&c.Cluster.Zone, "cluster-zone", "", "the zone of this node in a cluster, such as a data centre (default: cluster.zone)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		loaded, err := config.Load(file)
 		if err != nil {
@@ -69,12 +71,17 @@ win. The keys, with their defaults:
 			"ca-listen":       func() { loaded.CA.Listen = c.CA.Listen },
 			"cluster-listen":  func() { loaded.Cluster.Listen = c.Cluster.Listen },
 			"cluster-address": func() { loaded.Cluster.Address = c.Cluster.Address },
+			"cluster-zone":    func() { loaded.Cluster.Zone = cmp.Or(c.Cluster.Zone, loaded.Cluster.Zone) },
 		} {
 			if f.Changed(flag) {
 				set()
 			}
 		}
+		loaded.Roles = node.RolesOf(loaded, secret.New(code))
 		if err := loaded.Validate(); err != nil {
+			return mistakes(err)
+		}
+		if err := node.CheckBroker(loaded, secret.New(code)); err != nil {
 			return mistakes(err)
 		}
 		if check {
@@ -85,7 +92,10 @@ win. The keys, with their defaults:
 		}
 		if loaded.Storeless() {
 			if rescue {
-				return &usageError{message: "--rescue needs the store", hint: "use it with the identity role"}
+				return &usageError{message: "--rescue needs the store", hint: "use it with the identity role, or on a storing node of a cluster"}
+			}
+			if loaded.ClusterBroker() {
+				return serveBroker(cmd.Context(), e, loaded)
 			}
 			return serveRole(cmd.Context(), e, loaded)
 		}
@@ -209,6 +219,19 @@ func joinCluster(ctx context.Context, c config.Config, address, code string) err
 		return &usageError{message: "--join: " + err.Error()}
 	}
 	return node.JoinCluster(ctx, c, address, secret.New(code))
+}
+
+// serveBroker runs a broker of a cluster.
+func serveBroker(ctx context.Context, e *env, c config.Config) error {
+	log := logger(e.errw, c.Log)
+	notifyReady("A broker of a cluster; see keepmq cluster status.", log) // systemd must not time out while the nodes are away
+	return node.RunBroker(ctx, c, version(), log, func(r node.Ready) error {
+		if e.json {
+			return json.NewEncoder(e.out).Encode(map[string]any{"role": config.RoleBroker, "node": r.Node, "mqtt_port": r.MQTTPort, "https_port": r.HTTPSPort})
+		}
+		_, err := fmt.Fprintf(e.out, "Broker %d is ready. Clients connect to port %d, and health checks to port %d.\n", r.Node, r.MQTTPort, r.HTTPSPort)
+		return err
+	})
 }
 
 // serveCA runs the certificate authority as a process of its own.

@@ -16,7 +16,6 @@ const ClusterPort = "8447"
 // The limits of package cluster.
 const (
 	minSeeds  = 3
-	maxSeeds  = 7
 	maxGroups = 32
 )
 
@@ -33,12 +32,15 @@ type Cluster struct {
 	// Zone names the machines that may fail together with this one, such as a rack or an availability zone.
 	// The replicas of each group are spread over the zones.
 	Zone string `yaml:"zone"`
-	// Seeds are the addresses of 3 to 7 nodes, the same on all. With them, nodes form a cluster, join it and
-	// replace themselves without a command. A single server that gets them becomes the first node.
+	// Seeds are the addresses of 3 or more storing nodes, the same on all. With them, nodes form a cluster, join it and
+	// replace themselves without a command. A single server that gets them becomes the first node. A broker needs only one.
 	Seeds []string `yaml:"seeds"`
 	// SecretFile is a file with the secret that nodes with seeds share, of at least 32 random characters. It
 	// gives access to all data. Only its owner may read it.
 	SecretFile string `yaml:"secret_file"`
+	// BrokerSecretFile is a file with a second secret, of at least 32 random characters, which admits only brokers.
+	// Give it to all storing nodes, and to each process with `roles: [broker]` and seeds. Only its owner may read it.
+	BrokerSecretFile string `yaml:"broker_secret_file"`
 	// Groups is the number of message groups, from 1 to 32, of a cluster that seeds form. It cannot be changed
 	// later. 0 means 6.
 	Groups int `yaml:"groups"`
@@ -59,7 +61,7 @@ func (c Cluster) validate(fail func(format string, args ...any)) {
 	if c.Groups < 0 || c.Groups > maxGroups {
 		fail("cluster.groups: %d is not between 1 and %d", c.Groups, maxGroups)
 	}
-	c.validateSeeds(fail)
+	c.validateSeedAddresses(fail)
 }
 
 func (c Cluster) validateSeeds(fail func(format string, args ...any)) {
@@ -69,12 +71,15 @@ func (c Cluster) validateSeeds(fail func(format string, args ...any)) {
 		}
 		return
 	}
-	if len(c.Seeds) < minSeeds || len(c.Seeds) > maxSeeds {
-		fail("cluster.seeds: must name %d to %d nodes, each by its own address, not %d", minSeeds, maxSeeds, len(c.Seeds))
+	if len(c.Seeds) < minSeeds {
+		fail("cluster.seeds: must name at least %d nodes, each by its own address, not %d", minSeeds, len(c.Seeds))
 	}
 	if c.SecretFile == "" {
 		fail("cluster.secret_file: must be set with cluster.seeds; make the secret with: openssl rand -hex 32")
 	}
+}
+
+func (c Cluster) validateSeedAddresses(fail func(format string, args ...any)) {
 	seen := map[string]bool{}
 	for i, seed := range c.Seeds {
 		address, err := NodeAddress(strings.ToLower(seed))
@@ -117,7 +122,7 @@ func NodeAddress(s string) (string, error) {
 }
 
 // ErrClusterRoles refuses a cluster whose roles are separate processes.
-var ErrClusterRoles = errors.New("roles: every node of a cluster runs all roles in one process")
+var ErrClusterRoles = errors.New("roles: every node of a cluster runs all roles in one process, or is a broker without link.peers")
 
 // CheckClusterRoles returns ErrClusterRoles unless this process has all roles.
 func (c Config) CheckClusterRoles() error {

@@ -299,9 +299,7 @@ func (c Config) Validate() error {
 		}
 	}
 	c.Cluster.validate(fail)
-	if len(c.Cluster.Seeds) > 0 && c.CheckClusterRoles() != nil {
-		fail("cluster.seeds: %w", ErrClusterRoles)
-	}
+	c.validateMembership(fail)
 	if c.Data == "" {
 		fail("data: must name a folder")
 	}

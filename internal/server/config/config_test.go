@@ -229,7 +229,7 @@ func TestCA(t *testing.T) {
 		"roles: []":                    "roles: must be",
 		"roles: [ca, ca]":              "roles[1]:",
 		"roles: [cook]":                "roles[0]:",
-		"roles: [broker]":              "link.peers.identity.secret_file:",
+		"roles: [console]":             "link.peers.identity.secret_file:",
 		"roles: [identity]":            "link.peers.broker.address:",
 		"roles: [identity, broker]":    "broker runs alone",
 		"roles: [server, console]":     "already includes",

@@ -12,7 +12,7 @@ const (
 	RoleCA       = "ca"       // the certificate authority: signing keys and ledger
 	RoleServer   = "server"   // all of the following
 	RoleIdentity = "identity" // the store, the master key, and the services on them
-	RoleBroker   = "broker"   // the MQTT port and the messages
+	RoleBroker   = "broker"   // the MQTT port and, outside a cluster, the messages
 	RoleConsole  = "console"  // the HTTPS port
 	RoleHistory  = "history"  // the store of readings
 	RoleBackup   = "backup"   // encryption and transfer of backups
@@ -80,7 +80,7 @@ func (c Config) validatePeers(fail func(format string, args ...any)) {
 	var wanted []string
 	if c.Has(RoleIdentity) {
 		wanted = slices.DeleteFunc(slices.Clone(satellites), c.Has)
-	} else if !c.Has(RoleServer) {
+	} else if !c.Has(RoleServer) && !c.ClusterBroker() {
 		wanted = []string{RoleIdentity}
 	}
 	for _, name := range wanted {

@@ -7,8 +7,11 @@ package doctor
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
 )
@@ -40,10 +43,14 @@ func bad(about, said, fix string) Finding {
 
 // Examine looks at the installation that c describes, on the machine where it runs.
 func Examine(ctx context.Context, c config.Config) []Finding {
-	if err := c.Validate(); err != nil {
+	c.Roles = node.RolesOf(c, secret.String{})
+	if err := errors.Join(c.Validate(), node.CheckBroker(c, secret.String{})); err != nil {
 		return []Finding{bad("configuration", err.Error(), "correct it; keepmq serve --help lists every key")}
 	}
 	all := []Finding{good("configuration", "has no mistakes")}
+	if c.ClusterBroker() { // its disk does not matter, and it has no authority to check its ports with
+		return slices.Concat(all, cluster(ctx, c.Data), machine(c), proxies(c.Proxy))
+	}
 	all = append(all, folder(c.Data)...)
 	all = append(all, storedData(c.Data)...)
 	all = append(all, store(ctx, c)...)

@@ -45,10 +45,12 @@ const maxPeerLinks = 8192
 
 // A Member is a server that is one node of a cluster. It always runs a front. It runs
 // control while it leads the control group, and an engine for each message group it leads.
+// A broker is a Member without groups, and so leads nothing.
 type Member struct {
 	config  config.Config
 	version string
 	log     *slog.Logger
+	dials   frontServices
 
 	folder     *folder
 	cluster    *cluster.Cluster
@@ -64,10 +66,13 @@ type Member struct {
 
 // OpenMember opens the cluster node in the data folder that c names, and its three ports.
 func OpenMember(ctx context.Context, c config.Config, version string, log *slog.Logger) (_ *Member, err error) {
-	if err := c.CheckClusterRoles(); err != nil {
+	if err := c.CheckClusterRoles(); err != nil && !c.ClusterBroker() {
 		return nil, err
 	}
-	m := &Member{config: c, version: version, log: log}
+	m := &Member{config: c, version: version, log: log, dials: storingServices}
+	if c.ClusterBroker() {
+		m.dials = brokerServices
+	}
 	var undo []func() error
 	defer func() {
 		for i := len(undo) - 1; i >= 0 && err != nil; i-- {
@@ -82,7 +87,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		return nil, err
 	}
 	undo = append(undo, m.cluster.Close)
-	if want := m.cluster.Store(); c.Store.Driver != want {
+	if want := m.cluster.Store(); c.Store.Driver != want && !c.ClusterBroker() {
 		return nil, errs.E(errs.Invalid, "store.driver: the cluster uses %s; give this node the same store settings as the others", want)
 	}
 	if m.peers, err = socket(ctx, "cluster.listen", peerListen(c, m.cluster.Address()), 0); err != nil {
@@ -94,7 +99,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		return nil, err
 	}
 	undo = append(undo, m.web.Close)
-	m.engine = sharded.New(m.cluster.Groups(), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, serviceEngine) })
+	m.engine = sharded.New(m.cluster.Groups(), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, m.dials.engine) })
 	undo = append(undo, m.engine.Close)
 	m.sessions = sessionlink.NewClient(sessionlink.ClientConfig{
 		Engine:   m.engine,
@@ -112,17 +117,26 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		member:  m,
 		local:   m.engine.Local,
 		now:     m.cluster.Now,
-		dial:    func(ctx context.Context) (net.Conn, error) { return m.cluster.Dial(ctx, cluster.Control, serviceFront) },
+		dial: func(ctx context.Context) (net.Conn, error) {
+			return m.cluster.Dial(ctx, cluster.Control, m.dials.front)
+		},
 	})
 	return m, err
 }
 
 func (m *Member) openCluster(ctx context.Context) error {
+	if m.config.ClusterBroker() {
+		return m.openAsBroker()
+	}
 	master := m.folder.master(m.config)
 	if err := master.Load(ctx); err != nil {
 		return err
 	}
 	if err := m.folder.finishInit(); err != nil {
+		return err
+	}
+	brokerSeeds, err := openBrokerSeeds(m.config)
+	if err != nil {
 		return err
 	}
 	seeds, err := openSeeds(m.config)
@@ -155,6 +169,8 @@ func (m *Member) openCluster(ctx context.Context) error {
 			}
 			return m.leadMessages(ctx, l)
 		},
+		BrokerSeeds:    brokerSeeds,
+		BrokerServices: brokerServices.all(),
 	})
 	return err
 }
@@ -189,7 +205,7 @@ func (m *Member) dialSessions(ctx context.Context, group int) (net.Conn, error) 
 	}
 	host, here := m.hosts.Load(group + 1)
 	if leader != m.cluster.ID() || !here {
-		return m.cluster.Dial(ctx, group+1, serviceSessions)
+		return m.cluster.Dial(ctx, group+1, m.dials.sessions)
 	}
 	near, far := net.Pipe()
 	go host.(*sessionlink.Host).Serve(ctx, leader, far) // it ends with the link

@@ -41,8 +41,11 @@ func ConnectCluster(ctx context.Context, data string) (*cluster.Client, error) {
 // JoinCluster makes an unused data folder a node of the cluster at address. It does
 // nothing if the folder has joined before, so the same command can start it again.
 func JoinCluster(ctx context.Context, c config.Config, address string, code secret.String) error {
-	if err := c.CheckClusterRoles(); err != nil || IsMember(c.Data) {
+	if err := c.CheckClusterRoles(); err != nil && !c.ClusterBroker() {
 		return err
+	}
+	if IsMember(c.Data) {
+		return nil
 	}
 	f, err := openFolder(c.Data)
 	if err != nil {
@@ -51,6 +54,9 @@ func JoinCluster(ctx context.Context, c config.Config, address string, code secr
 	defer f.close()
 	if !f.unused() {
 		return errs.E(errs.Conflict, "data folder %s belongs to another server; a node joins with an empty folder, so name one with --data", f.path)
+	}
+	if c.ClusterBroker() {
+		return cluster.Join(ctx, f.join(clusterFolder), address, code, brokerNewcomer(c), nil)
 	}
 	own, err := ownAddress(ctx, c, "")
 	if err != nil {
@@ -90,6 +96,8 @@ func (n *Node) auditClusterEvent(ctx context.Context, node uint64) {
 func (f *folder) checkUsed() error {
 	_, err := os.Stat(f.join(masterFile))
 	switch {
+	case isBroker(f.path):
+		return errs.E(errs.Invalid, "data folder %s belongs to a broker; run this on a storing node", f.path)
 	case errors.Is(err, fs.ErrNotExist):
 		return errs.E(errs.NotFound, "data folder %s: no server has run there; start one with keepmq serve, or give --data", f.path)
 	case errors.Is(err, fs.ErrPermission):
@@ -101,6 +109,9 @@ func (f *folder) checkUsed() error {
 func (f *folder) checkMember() error {
 	if err := Waiting(f.path); err != nil {
 		return err
+	}
+	if isBroker(f.path) {
+		return nil
 	}
 	switch err := f.checkUsed(); {
 	case err != nil, IsMember(f.path):
@@ -155,6 +166,9 @@ func ownAddress(ctx context.Context, c config.Config, host string) (address stri
 
 // peerListen returns where the node with that address listens for the others.
 func peerListen(c config.Config, address string) string {
+	if c.ClusterBroker() {
+		return "127.0.0.1:0" // only for commands on its machine
+	}
 	host, port, _ := net.SplitHostPort(address)
 	if !net.ParseIP(host).IsLoopback() {
 		host = ""

@@ -69,6 +69,10 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 		serviceFront:   func(ctx context.Context, from uint64, nc net.Conn) { _ = n.serveFront(ctx, nodeName(from), nc) }, // the front redials
 		serviceHTTPS:   acceptWeb,
 		serviceWelcome: n.serveWelcome,
+
+		serviceBrokerFront: func(ctx context.Context, from uint64, nc net.Conn) {
+			_ = n.fronts.ServeStoreless(ctx, brokerName(from), nc)
+		},
 	})
 	following, stop := context.WithCancel(ctx)
 	var follow sync.WaitGroup
@@ -124,6 +128,9 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 		serviceSessions: host.Serve,
 		serviceEngine:   func(ctx context.Context, _ uint64, nc net.Conn) { _ = links.Serve(ctx, nc, host) }, // the caller redials
 		serviceClients:  func(_ context.Context, _ uint64, nc net.Conn) { streammux.New(nc).Run(b.ServeHandover) },
+
+		serviceBrokerSessions: host.ServeClients,
+		serviceBrokerRetained: func(ctx context.Context, _ uint64, nc net.Conn) { _ = remoteengine.ServeRetained(ctx, nc, host) },
 	})
 	ctx, stop := context.WithCancel(ctx)
 	var adopting sync.WaitGroup

@@ -33,8 +33,11 @@ func openSeeds(c config.Config) (*cluster.Seeds, error) {
 	return seeds, nil
 }
 
-// CheckSeeds reports whether the secret of cluster.seeds can be used.
+// CheckSeeds reports whether the secrets of a cluster can be used.
 func CheckSeeds(c config.Config) error {
+	if _, err := openBrokerSeeds(c); err != nil || c.ClusterBroker() {
+		return err
+	}
 	_, err := openSeeds(c)
 	return err
 }

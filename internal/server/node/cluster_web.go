@@ -40,16 +40,21 @@ type webPort struct {
 func (m *Member) startWeb(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	w := &webPort{m: m, own: newInlet(m.web.Addr())}
-	w.configureTLS(httpproxy.Greeting{})
-	proxy := httpproxy.Proxy(w.dialRequests, maxHTTPS(), explainUnreachable, m.log)
-	server := httpsServer(m.answerProbes(limitRequests(newPlaces(maxHTTPS()), proxy)), m.log)
+	var parts sync.WaitGroup
+	var requests http.Handler = http.HandlerFunc(refuseRequest)
+	if m.cluster.IsBroker() {
+		w.configureBrokerTLS()
+	} else {
+		w.configureTLS(httpproxy.Greeting{})
+		requests = limitRequests(newPlaces(maxHTTPS()), httpproxy.Proxy(w.dialRequests, maxHTTPS(), explainUnreachable, m.log))
+		parts.Go(func() { w.followControl(ctx) })
+	}
+	server := httpsServer(m.answerProbes(requests), m.log)
 	current := &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return w.tls.Load(), nil },
 	}
-	var parts sync.WaitGroup
 	parts.Go(func() { _ = server.Serve(tls.NewListener(w.own, current)) }) // ends only when closed
-	parts.Go(func() { w.followControl(ctx) })
 	parts.Go(func() { w.accept(ctx) })
 	return func() {
 		cancel()
@@ -86,6 +91,10 @@ func (w *webPort) route(ctx context.Context, raw net.Conn) {
 	}
 	if hello != nil && m.config.HTTPS.MQTT && forMQTT(hello) {
 		m.front.carried.give(nc)
+		return
+	}
+	if m.cluster.IsBroker() {
+		w.own.give(nc)
 		return
 	}
 	if control := m.controlWeb.Load(); control != nil && control.offer(nc, localControlWait) {

@@ -52,6 +52,9 @@ func (n *Node) serveWelcome(_ context.Context, _ uint64, nc net.Conn) {
 
 // welcome calls ready when this node first serves, and then keeps its CA files current.
 func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) error) error {
+	if m.cluster.IsBroker() {
+		return m.announceBroker(ctx, ready)
+	}
 	for wait, warned := time.Duration(0), time.Now(); sleep.For(ctx, wait); {
 		w, err := m.fetchWelcome(ctx, rescue)
 		switch wait = time.Minute; {

@@ -151,7 +151,7 @@ func (f *front) handOver(ctx context.Context) {
 	retiring, cancel := context.WithTimeout(ctx, retireTime)
 	defer cancel()
 	if f.member.cluster.Retire(retiring) {
-		f.log.Info("stopping: the groups are handed over, and the clients are disconnected one after the other")
+		f.log.Info("stopping: this node leads no groups now, and its clients are disconnected one after the other")
 		f.broker.Drain(ctx, f.member.config.MQTT.DrainTime)
 	}
 }

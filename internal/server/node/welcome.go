@@ -54,6 +54,9 @@ func ReadWelcome(ctx context.Context, c config.Config) ([]byte, error) {
 	if err := Waiting(dir); err != nil {
 		return nil, err
 	}
+	if isBroker(dir) {
+		return nil, errs.E(errs.NotFound, "data folder %s belongs to a broker, which gets no sign-in codes; run this on a storing node", dir)
+	}
 	sealed, err := os.ReadFile(filepath.Join(dir, welcomeFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && IsMember(dir):
