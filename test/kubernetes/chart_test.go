@@ -16,12 +16,18 @@ func TestValues(t *testing.T) {
 		"replica=3":                              "there is no such value; set replicas",
 		"cluster.strictspread=true":              "cluster.strictspread: there is no such value",
 		"config.proxy.trusted=10.0.0.0/8":        "must be a list",
-		"replicas=0":                             "or 3 to 7 for a cluster, not 0",
-		"replicas=8":                             "or 3 to 7 for a cluster, not 8",
-		"replicas=three":                         "or 3 to 7 for a cluster, not three",
+		"replicas=0":                             "or 3 or more for a cluster, not 0",
+		"replicas=8":                             "mq-7.mq-nodes",
+		"replicas=three":                         "or 3 or more for a cluster, not three",
 		"replicas=3,roles.separate=true":         "a cluster cannot have separate roles",
 		"serviceMonitor.enabled=true":            "serviceMonitor.secret: name a Secret",
 		"replicas=3,config.mqtt.drain_time=soon": "must be a duration",
+
+		"brokers.replicas=2":                                  "brokers need a cluster",
+		"replicas=3,brokers.replica=2":                        "brokers.replica: there is no such value",
+		"replicas=3,brokers.replicas=-1":                      "brokers.replicas: must be a whole number",
+		"replicas=3,brokers.replicas=3,brokers.maxReplicas=2": "brokers.maxReplicas: set brokers.replicas between",
+		"replicas=3,brokers.secret=mq-cluster":                "gives access to all data",
 
 		"replicas=3": "drain_time: 30s\n      will_grace: 60s",
 		"replicas=3,config.mqtt.drain_time=1m30s": "terminationGracePeriodSeconds: 120",
@@ -43,7 +49,10 @@ func TestValues(t *testing.T) {
 func TestChart(t *testing.T) {
 	t.Parallel()
 	c := startControlPlane(t)
-	tests := map[string]func(*namespace){"install": testInstall, "upgrade": testUpgrade, "options": testOptions, "repairs": testRepairs}
+	tests := map[string]func(*namespace){
+		"install": testInstall, "upgrade": testUpgrade, "options": testOptions, "repairs": testRepairs,
+		"brokers": testBrokers, "autoscaler": testAutoscaler,
+	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

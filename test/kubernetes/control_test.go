@@ -59,7 +59,7 @@ func startControlPlane(t *testing.T) *controlPlane {
 		"--disable-admission-plugins=ServiceAccount", "--enable-priority-and-fairness=false", "--watch-cache=false")
 	await(t, "the API server is ready", func() error { return c.call("GET", "/readyz", nil, nil) })
 	c.start(t, "kube-controller-manager", "--kubeconfig="+c.kubeconfig, "--secure-port=0", "--leader-elect=false",
-		"--controllers=statefulset,garbagecollector,pvc-protection,disruption")
+		"--controllers=statefulset,deployment,replicaset,garbagecollector,pvc-protection,disruption")
 	return c
 }
 

@@ -24,6 +24,7 @@ type kubelet struct {
 	program  string
 	network  string       // the first three bytes of the pods' addresses
 	withheld atomic.Value // the name of a pod that finds no machine
+	zoned    atomic.Bool  // pods have a zone label, as from Kubernetes 1.35
 
 	mu      sync.Mutex      // guards the fields below
 	running map[string]*pod // by name
@@ -92,6 +93,9 @@ func (k *kubelet) sync(ctx context.Context, tasks *sync.WaitGroup) error {
 // volumeOf returns the folder of a pod's claim, or "" if the claim is missing or being deleted.
 func (k *kubelet) volumeOf(o podObject) string {
 	for _, v := range o.Spec.Volumes {
+		if v.EmptyDir != nil {
+			return filepath.Join(k.dir, "volume-"+o.Metadata.UID)
+		}
 		if name := v.PersistentVolumeClaim.ClaimName; name != "" {
 			var claim struct{ Metadata metadata }
 			err := k.call("GET", k.path("persistentvolumeclaims/"+name), nil, &claim)

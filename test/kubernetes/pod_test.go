@@ -41,6 +41,7 @@ type podObject struct {
 		Volumes                       []struct {
 			Name                  string
 			PersistentVolumeClaim struct{ ClaimName string }
+			EmptyDir              *struct{}
 			ConfigMap             struct{ Name string }
 			Secret                struct {
 				SecretName  string
@@ -132,11 +133,13 @@ func (p *pod) run(ctx context.Context) error {
 // address instead of all interfaces, as the pods share one machine.
 func (p *pod) args() (args []string) {
 	c := p.Spec.Containers[0]
+	fields := map[string]string{"metadata.name": p.Metadata.Name}
+	if p.k.zoned.Load() {
+		fields["metadata.labels['topology.kubernetes.io/zone']"] = "zone-of-" + p.Metadata.Name
+	}
 	for _, arg := range c.Args {
 		for _, e := range c.Env {
-			if e.ValueFrom.FieldRef.FieldPath == "metadata.name" {
-				arg = strings.ReplaceAll(arg, "$("+e.Name+")", p.Metadata.Name)
-			}
+			arg = strings.ReplaceAll(arg, "$("+e.Name+")", fields[e.ValueFrom.FieldRef.FieldPath])
 		}
 		if strings.HasPrefix(arg, ":") {
 			arg = p.ip + arg

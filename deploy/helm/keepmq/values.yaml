@@ -6,7 +6,7 @@ image:
 # The name that devices and browsers use. Required.
 domain: ""
 
-# 1 is a single server, and 3 to 7 a cluster; see docs/guides/kubernetes.md.
+# 1 is a single server, and 3 or more a cluster; see docs/guides/kubernetes.md.
 replicas: 1
 
 cluster:
@@ -16,8 +16,27 @@ cluster:
   # With true, a pod waits rather than make the spread over zones and hosts uneven. Every Kubernetes node then
   # needs the label topology.kubernetes.io/zone.
   strictSpread: false
-  # Opens the cluster port only to the nodes.
+  # Opens the cluster port only to the nodes and the brokers.
   networkPolicy: true
+
+# Pods that hold the MQTT connections of a cluster, and store nothing; see docs/guides/brokers.md.
+# They get none of `secrets`, `env` and `serviceAccountName`.
+brokers:
+  replicas: 0
+  # Above `replicas`, an autoscaler keeps their number between the two. It needs the metrics server.
+  maxReplicas: 0
+  # What the autoscaler aims at, in percent of the requests. 0 ignores that resource.
+  targetCPU: 70
+  targetMemory: 80
+  # An existing Secret with the key `secret`, with which brokers join; like `cluster.secret`, but another one.
+  secret: ""
+  resources:
+    requests: {cpu: 500m, memory: 512Mi}
+  # Where they run. If empty, the values at the top level apply.
+  nodeSelector: {}
+  tolerations: []
+  # Of the Service RELEASE-mqtt. Those of `service` are not copied, as they may name an address.
+  serviceAnnotations: {}
 
 # For the Prometheus Operator.
 serviceMonitor:

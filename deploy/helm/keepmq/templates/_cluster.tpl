@@ -18,9 +18,9 @@ so every value of a cluster has its default in the templates too.
 {{- end -}}
 {{- $replicas := hasKey .Values "replicas" | ternary .Values.replicas 1 | toString -}}
 {{- if eq $replicas "2" -}}
-{{- fail "replicas: two nodes stop when either fails; set 1 for a single server, or 3 to 7 for a cluster" -}}
-{{- else if not (regexMatch "^[1-7]$" $replicas) -}}
-{{- fail (printf "replicas: must be 1 for a single server, or 3 to 7 for a cluster, not %s" $replicas) -}}
+{{- fail "replicas: two nodes stop when either fails; set 1 for a single server, or 3 or more for a cluster" -}}
+{{- else if not (regexMatch "^[1-9][0-9]*$" $replicas) -}}
+{{- fail (printf "replicas: must be 1 for a single server, or 3 or more for a cluster, not %s" $replicas) -}}
 {{- else if and (ne $replicas "1") (.Values.roles).separate -}}
 {{- fail "replicas: a cluster cannot have separate roles; set replicas to 1, or roles.separate to false" -}}
 {{- end -}}
@@ -56,6 +56,9 @@ so every value of a cluster has its default in the templates too.
 {{- end -}}
 {{- $defaults := dict "mqtt" (dict "drain_time" "30s" "will_grace" "60s") -}}
 {{- $fixed := dict "cluster" (dict "seeds" $seeds "secret_file" "/etc/keepmq/cluster/secret") -}}
+{{- if include "keepmq.hasBrokers" . -}}
+{{- $_ := set $fixed.cluster "broker_secret_file" "/etc/keepmq/brokers/secret" -}}
+{{- end -}}
 {{- $config = mergeOverwrite $defaults $config $fixed -}}
 {{- end -}}
 {{- toYaml $config -}}
@@ -76,4 +79,22 @@ so every value of a cluster has its default in the templates too.
 {{- end -}}
 {{- $seconds := toDate "2006-01-02T15:04:05Z07:00" "1970-01-01T00:00:00Z" | mustDateModify $drain | unixEpoch -}}
 {{- max 60 (add $seconds 30) -}}
+{{- end }}
+
+{{/* Spreads pods over zones and hosts. Takes the root and the pods' labels. */}}
+{{- define "keepmq.spread" -}}
+topologySpreadConstraints:
+  {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
+  - topologyKey: {{ . }}
+    maxSkew: 1
+    whenUnsatisfiable: {{ ((first $).Values.cluster).strictSpread | empty | ternary "ScheduleAnyway" "DoNotSchedule" }}
+    labelSelector:
+      matchLabels: {{- last $ | nindent 8 }}
+  {{- end }}
+{{- end }}
+
+{{/* Kubernetes 1.35 copies a node's zone to its pods. Before that, the variable is empty. */}}
+{{- define "keepmq.zoneVariable" -}}
+- name: POD_ZONE
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
 {{- end }}

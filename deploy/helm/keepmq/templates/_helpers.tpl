@@ -8,6 +8,9 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- $defaults := dict "domain" $domain "log" (dict "format" "json") "https" (dict "url" (printf "https://%s:%d" $domain (int .Values.service.httpsPort) | trimSuffix ":443")) -}}
 {{- $config := mergeOverwrite $defaults (deepCopy .Values.config) -}}
 {{- $_ := set $config "names" (append (default list $config.names) (printf "%s.%s.svc" .Release.Name .Release.Namespace)) -}}
+{{- if include "keepmq.hasMQTTService" . -}}
+{{- $_ := set $config "names" (append $config.names (printf "%s-mqtt.%s.svc" .Release.Name .Release.Namespace)) -}}
+{{- end -}}
 {{- toYaml $config -}}
 {{- end }}
 

@@ -17,7 +17,7 @@ metadata:
   name: {{ .Release.Name | quote }}
   labels: {{- include "keepmq.labels" . | nindent 4 }}
 spec:
-  maxUnavailable: 1
+  maxUnavailable: 1 # however many nodes there are, any two may share a group of three replicas
   selector:
     matchLabels: {{- include "keepmq.labels" . | nindent 6 }}
 {{- if default dict .Values.cluster | dig "networkPolicy" true }}
@@ -37,6 +37,10 @@ spec:
       from:
         - podSelector:
             matchLabels: {{- include "keepmq.labels" . | nindent 14 }}
+        {{- if include "keepmq.hasBrokers" . }}
+        - podSelector:
+            matchLabels: {{- include "keepmq.brokerLabels" . | nindent 14 }}
+        {{- end }}
 {{- end }}
 {{- if not (.Values.cluster).secret }}
 {{- $name := include "keepmq.clusterSecret" . }}

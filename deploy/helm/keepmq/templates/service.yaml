@@ -19,3 +19,24 @@ spec:
   ports:
     - {name: mqtt, port: {{ .Values.service.mqttPort }}, targetPort: mqtt}
     - {name: https, port: {{ .Values.service.httpsPort }}, targetPort: https}
+{{- if include "keepmq.hasMQTTService" . }}
+---
+# The brokers have an address of their own, so that the console's traffic never passes them.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "{{ .Release.Name }}-mqtt"
+  labels: {{- include "keepmq.brokerLabels" . | nindent 4 }}
+  annotations: {{ toJson (include "keepmq.brokers" . | fromYaml).serviceAnnotations }}
+spec:
+  type: {{ .Values.service.type }}
+  {{- if ne .Values.service.type "ClusterIP" }}
+  externalTrafficPolicy: Local
+  {{- end }}
+  selector: {{- include (include "keepmq.hasBrokers" . | empty | ternary "keepmq.labels" "keepmq.brokerLabels") . | nindent 4 }}
+  ports:
+    - {name: mqtt, port: {{ .Values.service.mqttPort }}, targetPort: mqtt}
+    {{- if ((.Values.config).https).mqtt }}
+    - {name: mqtt-on-https, port: {{ .Values.service.httpsPort }}, targetPort: mqtt}
+    {{- end }}
+{{- end }}

@@ -28,25 +28,20 @@ spec:
       serviceAccountName: {{ quote . }}
       {{- end }}
       {{- if $cluster }}
-      topologySpreadConstraints:
-        {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
-        - topologyKey: {{ . }}
-          maxSkew: 1
-          whenUnsatisfiable: {{ ($.Values.cluster).strictSpread | empty | ternary "ScheduleAnyway" "DoNotSchedule" }}
-          labelSelector:
-            matchLabels: {{- include "keepmq.labels" $ | nindent 14 }}
-        {{- end }}
+      {{- include "keepmq.spread" (list . (include "keepmq.labels" .)) | nindent 6 }}
       {{- end }}
       containers:
         - name: keepmq
           {{- include "keepmq.container" . | nindent 10 }}
           args: [serve, --service, --data, /var/lib/keepmq/data, --config, /etc/keepmq/config/keepmq.yaml, --mqtt, ":8883", --https, ":8443"
-            {{- if $cluster }}, --cluster-listen, ":8447", --cluster-address, {{ include "keepmq.nodeAddress" (list . "$(POD_NAME)") | quote }}{{ end }}]
+            {{- if $cluster }}, --cluster-listen, ":8447", "--cluster-zone=$(POD_ZONE)",
+            --cluster-address, {{ include "keepmq.nodeAddress" (list . "$(POD_NAME)") | quote }}{{ end }}]
           {{- if or $cluster .Values.env }}
           env:
             {{- if $cluster }}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- include "keepmq.zoneVariable" . | nindent 12 }}
             {{- end }}
             {{- range .Values.env }}
             - {{ toJson . }}
@@ -82,6 +77,9 @@ spec:
             {{- if $cluster }}
             - {name: cluster, mountPath: /etc/keepmq/cluster, readOnly: true}
             {{- end }}
+            {{- if include "keepmq.hasBrokers" . }}
+            - {name: brokers, mountPath: /etc/keepmq/brokers, readOnly: true}
+            {{- end }}
             {{- range $i, $name := .Values.secrets }}
             - {name: secret-{{ $i }}, mountPath: "/etc/keepmq/secrets/{{ $name }}", readOnly: true}
             {{- end }}
@@ -91,6 +89,10 @@ spec:
         {{- if $cluster }}
         - name: cluster
           secret: {secretName: {{ include "keepmq.clusterSecret" . | quote }}, defaultMode: 288} # 0440
+        {{- end }}
+        {{- if include "keepmq.hasBrokers" . }}
+        - name: brokers
+          secret: {secretName: {{ include "keepmq.brokerSecret" . | quote }}, defaultMode: 288}
         {{- end }}
         {{- range $i, $name := .Values.secrets }}
         - name: secret-{{ $i }}
