@@ -187,6 +187,8 @@ soak: ## the long forms of the random tests, and 10,000 clients under attack; SO
 	$(GO) test ./test/soak -v -timeout 0 -soak.clients 10000 -soak.rate 1000 -soak.phase $(SOAK) -soak.seed $(SEED)
 	KEEPMQ_CRASH_KILLS=$(KILLS) KEEPMQ_CRASH_SEED=$(SEED) $(GO) test ./test/crash -v -timeout 0
 	$(GO) test ./test/cluster -v -timeout 0 -run RandomFaults -long $(SOAK) -seed $(SEED)
+	$(GO) test ./test/cluster -v -timeout 0 -run 'RandomFaults|BrokerFailures|ForgottenBroker' -long $(SOAK) -seed $(SEED) -nodes 6 -brokers 12
+	$(GO) test ./test/cluster -v -timeout 0 -run FleetOnBrokers -connections 100000 -brokers 8
 	$(GO) test ./test/cluster -v -timeout 0 -run CatchUp -clients 15000
 	$(GO) test ./test/cluster -v -timeout 0 -run 'HistorySpreads|HistoryMoves' -history.time $(SOAK) -history.devices 10000 -history.from 88ff2e2
 	$(GO) test ./internal/telemetry/tsdb/partitioned -timeout 0 -run '^TestModel$$' -model.seeds 300
@@ -199,6 +201,7 @@ bench: build ## measure beside Mosquitto on this machine, and print ratios
 	@scripts/setup-bench
 	$(GO) run ./bench
 	$(GO) run ./bench -peers cluster,keepmq -rows fan-in-0.,fan-out-0.,pairs-0.,steady-fan-in,hops,durable-200,lone
+	$(GO) test ./test/cluster -v -count 1 -run BrokersShareTheWork -connections 5000 -rate 5000
 
 .PHONY: clean
 clean: ## remove what was built; data folders stay

@@ -45,7 +45,7 @@ func TestPartitions(t *testing.T) {
 
 func TestDisksAndClocks(t *testing.T) {
 	t.Parallel()
-	s := newFragileCluster(t)
+	s := newFragileCluster(t, 3, 0)
 	s.jump(s.leader(0), months)
 	s.jump(s.leader(1), months)
 	s.jump(s.leader(2), -months)
@@ -69,7 +69,7 @@ func TestRandomFaults(t *testing.T) {
 	if *long == 0 {
 		t.Skip("needs -long")
 	}
-	s, random := newFragileCluster(t), rand.New(rand.NewPCG(*seed, 0))
+	s, random := newFragileCluster(t, *storingCount, *brokerCount), rand.New(rand.NewPCG(*seed, 0))
 	verifyAudit := s.watchAudit()
 	offset := func() time.Duration { return months * time.Duration(2*random.IntN(2)-1) }
 	faults := []func(*node){s.crash, s.suspend, s.isolate, s.deafen, s.starve, s.restart,
@@ -78,9 +78,14 @@ func TestRandomFaults(t *testing.T) {
 		func(*node) { s.starveAll() },
 		func(n *node) { s.bootWithClock(n, offset()) },
 		func(n *node) { s.load.rush(); n.cluster("balance") },
-		func(n *node) { s.cutPair(n, s.except(n)[random.IntN(2)]) },
+		func(n *node) { s.cutPair(n, s.except(n)[random.IntN(len(s.nodes)-1)]) },
 		func(n *node) { s.jump(n, offset()) },
 		func(n *node) { s.jumpOneOfTwo(n, offset()) },
+	}
+	if len(s.brokers) > 0 {
+		for _, fault := range slices.Repeat([]func(*node){s.crashBroker, s.restartBroker, s.suspendBroker, s.isolateBroker}, 2) {
+			faults = append(faults, func(*node) { fault(s.brokers[random.IntN(len(s.brokers))]) })
+		}
 	}
 	for began := time.Now(); time.Since(began) < *long && !t.Failed(); {
 		s.proxy.slow(time.Duration(random.IntN(2)) * 5 * time.Millisecond)
@@ -90,11 +95,14 @@ func TestRandomFaults(t *testing.T) {
 	verifyAudit()
 }
 
-func newFragileCluster(t *testing.T) *site {
+func newFragileCluster(t *testing.T, nodes, brokers int) *site {
 	if os.Geteuid() != 0 || runtime.GOARCH != "amd64" {
 		t.Skip("needs root to mount disks, and amd64 to shift clocks")
 	}
-	return newCluster(t, options{firstProgram: nextProgram(t)})
+	s := newIdleCluster(t, options{firstProgram: nextProgram(t), storing: nodes, admitBrokers: brokers > 0})
+	s.addBrokers(brokers)
+	s.startLoad()
+	return s
 }
 
 func (s *site) finish() {
@@ -105,7 +113,7 @@ func (s *site) finish() {
 func (s *site) crash(n *node) {
 	others := s.except(n)
 	checkWills := n.leaveWills()
-	s.outage(fmt.Sprint(n, " killed"), n.kill, others...)
+	s.outage(fmt.Sprint(n, " killed"), n.kill, slices.Concat(others, s.brokers)...)
 	checkWills(others[0])
 	others[0].doctorSays(fmt.Sprint(n, ` \S+ is unreachable`))
 	s.load.flows()
@@ -149,7 +157,7 @@ func (s *site) crashAll() {
 }
 
 func (n *node) checkMinority() {
-	const why = "no majority: this node reaches 1 of 3"
+	const why = `no majority: this node reaches [01] of \d`
 	await(n.t, "a minority says so over MQTT", func() error {
 		_, err := n.connect(n.users[0].as("minority"), patience)
 		must(n.t, expect(err != nil, "%v accepts a client without a majority", n))
@@ -162,7 +170,7 @@ func (n *node) checkMinority() {
 // suspend freezes a node. When it wakes, it must not act on revoked credentials.
 func (s *site) suspend(n *node) {
 	others, v := s.except(n), s.newVictims(n)
-	s.outage(fmt.Sprint(n, " frozen"), n.freeze, others...)
+	s.outage(fmt.Sprint(n, " frozen"), n.freeze, slices.Concat(others, s.brokers)...)
 	v.revoke(others[0])
 	s.load.flows()
 	v.checkLockedOut(func() { n.signal(syscall.SIGCONT) })
@@ -172,7 +180,7 @@ func (s *site) isolate(n *node) {
 	others, v := s.except(n), s.newVictims(n)
 	var revoked time.Time
 	s.outage(fmt.Sprint(n, " isolated"), func() {
-		for _, other := range others {
+		for _, other := range slices.Concat(others, s.brokers) {
 			s.proxy.cut(n, other)
 			s.proxy.cut(other, n)
 		}
@@ -188,7 +196,11 @@ func (s *site) isolate(n *node) {
 // deafen lets a node send, but not receive.
 func (s *site) deafen(n *node) {
 	others := s.except(n)
-	s.outage(fmt.Sprint(n, " deaf"), func() { s.proxy.cut(others[0], n); s.proxy.cut(others[1], n) }, others...)
+	s.outage(fmt.Sprint(n, " deaf"), func() {
+		for _, other := range slices.Concat(others, s.brokers) {
+			s.proxy.cut(other, n)
+		}
+	}, others...)
 	s.load.flows()
 	s.proxy.heal()
 }

@@ -22,6 +22,7 @@ type resident struct {
 	node  *node
 	name  string
 	org   string
+	pace  time.Duration // between its messages
 	acks  chan struct{}
 	ended chan struct{}
 	err   error // why it has ended; set before ended is closed
@@ -44,7 +45,7 @@ type neighbourhood struct {
 func (s *site) populate() *neighbourhood {
 	h := &neighbourhood{site: s}
 	s.t.Cleanup(h.tasks.Wait)
-	for _, n := range s.nodes {
+	for _, n := range slices.Concat(s.nodes, s.brokers) {
 		h.settle(n)
 	}
 	return h
@@ -55,6 +56,7 @@ func (h *neighbourhood) settle(n *node) {
 	h.served(n)
 	for _, user := range h.users {
 		r := &resident{node: n, name: h.name(), org: user.org, acks: make(chan struct{}, 1), ended: make(chan struct{}), heard: map[string]int64{}}
+		r.pace = time.Duration(1+2*len(h.brokers)) * 10 * time.Millisecond // each hears all others
 		p := user.as(r.name)
 		p.Will = &mqtt.Will{Topic: "street/will", Payload: []byte(r.name), QoS: 1}
 		r.conn = n.client(p)
@@ -76,7 +78,7 @@ func (r *resident) talk() {
 		}
 		r.acked.Store(number)
 		r.pause.Store(max(r.pause.Load(), int64(time.Since(began))))
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(r.pace)
 	}
 }
 
@@ -127,7 +129,7 @@ func (r *resident) hasHeard(from string, number int64) error {
 }
 
 // disturb causes a fault of a node, or of none. The residents of the other nodes must only notice a pause.
-func (h *neighbourhood) disturb(what string, victim *node, fault func()) {
+func (h *neighbourhood) disturb(what string, victim *node, fault func()) (longest time.Duration) {
 	h.t.Helper()
 	bystanders := slices.DeleteFunc(slices.Clone(h.residents), func(r *resident) bool { return r.node == victim })
 	for _, r := range h.residents {
@@ -135,7 +137,6 @@ func (h *neighbourhood) disturb(what string, victim *node, fault func()) {
 	}
 	h.load.rush()
 	fault()
-	var longest time.Duration
 	for _, speaker := range bystanders {
 		goal := speaker.acked.Load() + 2 // it is sent after the fault
 		for _, r := range bystanders {
@@ -157,6 +158,7 @@ func (h *neighbourhood) disturb(what string, victim *node, fault func()) {
 		must(h.t, expect(len(r.wrong) == 0, "%s: %s on %v has got %q", what, r.name, r.node, r.wrong))
 		r.mu.Unlock()
 	}
+	return longest
 }
 
 func (r *resident) reason() error {

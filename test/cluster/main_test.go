@@ -7,7 +7,7 @@
 // (load_test.go), and porcupine checks what those saw (history_test.go).
 // For a long run with random faults:
 //
-//	go test ./test/cluster -v -run Random -long 5m -seed 1
+//	go test ./test/cluster -v -run Random -long 5m -seed 1 -nodes 6 -brokers 12
 package cluster
 
 import (
@@ -29,6 +29,9 @@ var (
 	logs = flag.String("logs", "", "a folder that gets the whole log of every node")
 	seed = flag.Uint64("seed", 1, "the seed of TestRandomFaults")
 
+	storingCount = flag.Int("nodes", 3, "how many storing nodes TestRandomFaults and the tests of brokers have")
+	brokerCount  = flag.Int("brokers", 0, "how many brokers they have; TestFleetOnBrokers has at least 4")
+
 	untimed = flag.Bool("untimed", false, "only log how long recovery takes, for a program that the race detector slows down")
 )
 
@@ -40,6 +43,10 @@ const (
 )
 
 func TestMain(m *testing.M) {
+	if os.Getenv(generatorVariable) != "" {
+		runGenerator(os.Stdin, os.Stdout)
+		return
+	}
 	_ = flag.Set("test.parallel", "4") // the clusters mostly wait, but more would delay each other
 	server.Main(m)
 }

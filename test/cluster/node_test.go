@@ -32,6 +32,7 @@ type node struct {
 	program                      string
 	files, data                  string // files has its output and its clock
 	mqtt, https, listen, address string
+	brokerArgs                   []string // nil: it is a storing node
 
 	pid    atomic.Int64
 	cmd    *exec.Cmd
@@ -51,11 +52,14 @@ func (s *site) newNode() *node {
 		https:   port(),
 		listen:  port(),
 	}
-	if os.Geteuid() == 0 { // a disk that can fill up, and that other tests do not stall
+	if os.Geteuid() == 0 && !s.realDisks { // a disk that can fill up, and that other tests do not stall
 		must(s.t, unix.Mount("keepmq-test", filepath.Dir(n.data), "tmpfs", 0, roomy))
 		s.t.Cleanup(func() { _ = unix.Unmount(filepath.Dir(n.data), unix.MNT_DETACH) })
 	}
-	n.address = s.proxy.add(s.t, n)
+	n.address = n.listen
+	if !s.noProxy {
+		n.address = s.proxy.add(s.t, n)
+	}
 	n.setClock(0)
 	s.t.Cleanup(func() {
 		n.kill()
@@ -74,7 +78,12 @@ func (s *site) newNode() *node {
 	return n
 }
 
-func (n *node) String() string { return fmt.Sprint("node ", n.id) }
+func (n *node) String() string {
+	if n.brokerArgs != nil {
+		return fmt.Sprint("broker ", n.id)
+	}
+	return fmt.Sprint("node ", n.id)
+}
 
 func (n *node) open(name string, mode int) *os.File {
 	f, err := os.OpenFile(filepath.Join(n.files, name), os.O_WRONLY|os.O_CREATE|mode, 0o600)
@@ -89,8 +98,11 @@ func (n *node) read(name string) string {
 
 // start starts the process, and does not wait for it.
 func (n *node) start(args ...string) {
-	cmd := exec.Command(n.program, slices.Concat([]string{"serve", "--json", "--data", n.data, "--mqtt", n.mqtt, "--https", n.https,
-		"--cluster-listen", n.listen, "--cluster-address", n.address}, n.args, args)...)
+	role := n.brokerArgs
+	if role == nil {
+		role = append([]string{"--cluster-listen", n.listen, "--cluster-address", n.address}, n.args...)
+	}
+	cmd := exec.Command(n.program, slices.Concat([]string{"serve", "--json", "--data", n.data, "--mqtt", n.mqtt, "--https", n.https}, role, args)...)
 	out, log, exited := n.open("out", os.O_TRUNC), n.open("log", os.O_APPEND), make(chan struct{})
 	defer out.Close()
 	defer log.Close()

@@ -27,10 +27,11 @@ const groups = 2 // of messages; balanced, each node leads one group
 type site struct {
 	t *testing.T
 	options
-	args   []string // of every node
-	proxy  *proxy
-	nodes  []*node // the members
-	lastID uint64
+	args    []string // of every node
+	proxy   *proxy
+	nodes   []*node // the storing members
+	brokers []*node
+	lastID  uint64
 
 	home    string // where commands run
 	tls     *tls.Config
@@ -46,6 +47,10 @@ type options struct {
 	postgres     bool
 	config       string   // YAML
 	env          []string // of the servers
+	storing      int      // how many nodes a cluster has; 0: three
+	admitBrokers bool     // with brokerSecret
+	noProxy      bool     // it costs CPU time, and searches the open files of all nodes
+	realDisks    bool
 }
 
 // newSite returns a site without nodes.
@@ -60,6 +65,9 @@ func newSite(t *testing.T, o options) *site {
 		config += fmt.Sprintf("\nstore: {driver: postgres, dsn_file: %q, owner_dsn_file: %q}",
 			s.file("dsn", db.DSN.Reveal()), s.file("owner", db.OwnerDSN.Reveal()))
 	}
+	if o.admitBrokers {
+		config += fmt.Sprintf("\ncluster: {broker_secret_file: %q}", s.file("broker-secret", brokerSecret))
+	}
 	if config != "" {
 		s.args = []string{"--config", s.file("keepmq.yaml", config)}
 	}
@@ -70,8 +78,13 @@ func newSite(t *testing.T, o options) *site {
 func (s *site) trust(file string) {
 	roots, err := os.ReadFile(file)
 	must(s.t, err)
-	s.tls = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost", MinVersion: tls.VersionTLS13, CurvePreferences: []tls.CurveID{tls.X25519}}
-	s.tls.RootCAs.AppendCertsFromPEM(roots)
+	s.tls = trusting(roots)
+}
+
+func trusting(roots []byte) *tls.Config {
+	config := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost", MinVersion: tls.VersionTLS13, CurvePreferences: []tls.CurveID{tls.X25519}}
+	config.RootCAs.AppendCertsFromPEM(roots)
+	return config
 }
 
 // newServer starts a single server.
@@ -108,8 +121,9 @@ func newIdleCluster(t *testing.T, o options) *site {
 	must(t, matches("when it starts", first.cluster("init", "--groups", fmt.Sprint(groups))))
 	first.start()
 	first.ready()
-	s.join()
-	s.join()
+	for len(s.nodes) < cmp.Or(o.storing, 3) {
+		s.join()
+	}
 	s.healthy()
 	first.cluster("balance")
 	return s
@@ -152,7 +166,8 @@ func (s *site) join() *node {
 func (s *site) setNodes(nodes []*node) {
 	s.nodes = nodes
 	if s.load != nil {
-		s.load.nodes.Store(&nodes)
+		all := slices.Concat(nodes, s.brokers)
+		s.load.nodes.Store(&all)
 	}
 }
 
@@ -176,7 +191,7 @@ func (n *node) status(what string, check func(health.Cluster) bool) (c health.Cl
 // healthy waits until all nodes are fit, in step and serving.
 func (s *site) healthy() health.Cluster {
 	s.t.Helper()
-	s.served(s.nodes...)
+	s.served(slices.Concat(s.nodes, s.brokers)...)
 	return s.nodes[0].status("the cluster is healthy", func(c health.Cluster) bool {
 		ok := len(c.Nodes) == len(s.nodes)
 		for _, n := range c.Nodes {

@@ -1,0 +1,171 @@
+package cluster
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"os/exec"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// generatorSize is the most devices in one generator.
+const generatorSize = 12_500
+
+// A fleet is devices of the first organisation, each with its own token and TLS connection.
+type fleet struct {
+	*site
+	size       int
+	sent       int // events that the devices were told to send
+	generators []generatorProcess
+}
+
+type generatorProcess struct {
+	size int
+	in   *json.Encoder
+	out  *json.Decoder
+	stop func()
+}
+
+func (s *site) registerFleet(size int) (logins []deviceLogin) {
+	for len(logins) < size {
+		var devices []object
+		for range min(size-len(logins), 250) {
+			devices = append(devices, object{"type": "sensor", "id": s.name()})
+		}
+		var made struct {
+			Items []struct{ ID, Token, Problem string }
+		}
+		s.nodes[0].call("POST", "/orgs/"+s.welcome.Org+"/device-imports", object{"devices": devices, "no_scram": true}, &made)
+		must(s.t, expect(len(made.Items) == len(devices), "%d devices were imported", len(made.Items)))
+		for _, d := range made.Items {
+			must(s.t, expect(d.Token != "", "%s: %s", d.ID, d.Problem))
+			logins = append(logins, deviceLogin{"d:" + s.welcome.Org + ":sensor:" + d.ID, d.Token})
+		}
+	}
+	return logins
+}
+
+// connectFleet returns when all devices are connected.
+func (s *site) connectFleet(logins []deviceLogin, brokers ...*node) *fleet {
+	f := &fleet{site: s, size: len(logins)}
+	s.t.Cleanup(f.disconnect)
+	part := fleetPart{CAFile: s.welcome.CAFile}
+	for _, b := range brokers {
+		part.Brokers = append(part.Brokers, b.mqtt)
+	}
+	for some := range slices.Chunk(logins, generatorSize) {
+		part.Logins, part.Source = some, fmt.Sprint("127.0.1.", 1+len(f.generators))
+		f.generators = append(f.generators, s.startGenerator(part))
+	}
+	f.await("all are connected", func(t tally) bool { return t.Connected == f.size })
+	return f
+}
+
+func (s *site) startGenerator(part fleetPart) generatorProcess {
+	program, err := os.Executable()
+	must(s.t, err)
+	cmd := exec.Command(program)
+	cmd.Env, cmd.Stderr = append(os.Environ(), generatorVariable+"=1", "GOMAXPROCS=1"), os.Stderr
+	in, err := cmd.StdinPipe()
+	must(s.t, err)
+	out, err := cmd.StdoutPipe()
+	must(s.t, err)
+	must(s.t, cmd.Start())
+	g := generatorProcess{size: len(part.Logins), in: json.NewEncoder(in), out: json.NewDecoder(out)}
+	g.stop = func() { must(s.t, errors.Join(in.Close(), cmd.Wait())) }
+	must(s.t, g.in.Encode(part))
+	return g
+}
+
+func (f *fleet) disconnect() {
+	for _, g := range f.generators {
+		g.stop()
+	}
+	f.generators = nil
+}
+
+// start starts a round in all generators, and adds up their tallies.
+func (f *fleet) start(r round) tally {
+	f.sent += r.Times * f.size
+	sum := tally{Cuts: map[string]int{}}
+	for _, g := range f.generators {
+		must(f.t, g.in.Encode(round{r.Channel, r.Times, r.Rate * float64(g.size) / float64(f.size), r.Tick}))
+		var t tally
+		must(f.t, g.out.Decode(&t))
+		sum.Connected += t.Connected
+		sum.Acknowledged += t.Acknowledged
+		sum.Refused += t.Refused
+		sum.Problem = cmp.Or(t.Problem, sum.Problem)
+		for broker, count := range t.Cuts {
+			sum.Cuts[broker] += count
+		}
+	}
+	return sum
+}
+
+// poll is await with more patience for a larger fleet.
+func (f *fleet) poll(what string, every time.Duration, try func() error) {
+	f.t.Helper()
+	deadline := time.Now().Add(2*patience + time.Duration(f.size)*4*time.Millisecond)
+	for err := try(); err != nil; err = try() {
+		must(f.t, expect(time.Now().Before(deadline), "waiting until %s: %v", what, err))
+		time.Sleep(every)
+	}
+}
+
+func (f *fleet) await(what string, done func(tally) bool) (t tally) {
+	f.t.Helper()
+	f.poll(what, 50*time.Millisecond, func() error {
+		t = f.start(round{})
+		return expect(done(t), "%+v", t)
+	})
+	return t
+}
+
+func (f *fleet) awaitAcknowledged() tally {
+	f.t.Helper()
+	return f.await("all events are acknowledged", func(t tally) bool { return t.Acknowledged == f.sent })
+}
+
+// awaitRecorded waits until history has a reading of every device in a channel.
+func (f *fleet) awaitRecorded(through *node, channel string) {
+	f.t.Helper()
+	path := "/orgs/" + f.welcome.Org + "/prometheus/api/v1/query?query=" + url.QueryEscape("sum(last_over_time("+channel+"[1h]))")
+	f.poll("history has all of "+channel, max(100*time.Millisecond, time.Duration(f.size)*50*time.Microsecond), func() error {
+		var answer struct {
+			Data struct {
+				Result []struct{ Value [2]json.Number }
+			}
+		}
+		if err := through.do(f.token, "GET", path, nil, &answer); err != nil {
+			return err
+		}
+		return matches(fmt.Sprintf(` %d\]`, f.size), answer)
+	})
+}
+
+// processorTime returns the user and system time of the process.
+func (n *node) processorTime() time.Duration {
+	clock := ^int32(n.pid.Load())<<3 | 2 // as clock_getcpuclockid(3) makes it
+	var used unix.Timespec
+	must(n.t, unix.ClockGettime(clock, &used))
+	return time.Duration(used.Nano())
+}
+
+func residentBytes(nodes []*node) (sum int) {
+	for _, n := range nodes {
+		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.pid.Load()))
+		must(n.t, err)
+		var size, resident int
+		_, err = fmt.Sscan(string(text), &size, &resident)
+		must(n.t, err)
+		sum += resident * os.Getpagesize()
+	}
+	return sum
+}

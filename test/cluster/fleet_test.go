@@ -1,0 +1,125 @@
+package cluster
+
+import (
+	"cmp"
+	"flag"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/sharded"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+var (
+	fleetSize = flag.Int("connections", 0, "how many devices TestFleetOnBrokers and TestBrokersShareTheWork connect; 0: a few, in a short form")
+	fleetRate = flag.Float64("rate", 1000, "how many events these send in a second")
+)
+
+func newFleetCluster(t *testing.T, brokers int) *site {
+	s := newIdleCluster(t, options{storing: *storingCount, admitBrokers: true, noProxy: true, realDisks: *fleetSize > 0})
+	s.addBrokers(brokers)
+	return s
+}
+
+// One organisation's devices report into history while a broker and the leader of their messages
+// are killed, and then while the leader of control is.
+func TestFleetOnBrokers(t *testing.T) {
+	t.Parallel()
+	s := newFleetCluster(t, max(*brokerCount, 4))
+	logins := s.registerFleet(cmp.Or(*fleetSize, 200))
+	if *fleetSize == 0 { // the short form of TestBrokersShareTheWork, in which idle time and noise weigh more
+		s.checkShare(logins, round{Channel: "n", Times: 20, Rate: 4000, Tick: time.Second}, 0.9)
+	}
+	began := time.Now()
+	f := s.connectFleet(logins, s.brokers...)
+	t.Logf("%d devices connected to %d brokers in %v", f.size, len(s.brokers), time.Since(began))
+	f.start(round{Channel: "calm", Times: 1, Rate: *fleetRate})
+	f.awaitAcknowledged()
+	t.Logf("all resident bytes, divided by the connections: %d on the brokers, and %d on the storing nodes",
+		residentBytes(s.brokers)/f.size, residentBytes(s.nodes)/f.size)
+
+	leader, broker := s.leader(1+sharded.GroupOf(auth.OrgID(s.welcome.Org), groups)), s.brokers[0]
+	s.brokers = s.brokers[1:]
+	killed := f.killDuring("first_fault", broker, leader)
+	back := f.await("all are back", func(t tally) bool { return t.Cuts[broker.mqtt] >= f.size/(len(s.brokers)+2) && t.Connected == f.size })
+	t.Logf("%d devices were back %v after the kill", back.Cuts[broker.mqtt], time.Since(killed))
+	f.checkCutOnly(broker)
+	leader.start()
+
+	control := s.leader(0)
+	f.killDuring("second_fault", control)
+	f.checkCutOnly(broker)
+	for _, channel := range []string{"calm", "first_fault", "second_fault"} {
+		f.awaitRecorded(s.except(control)[0], channel)
+	}
+	f.checkCutOnly(broker)
+}
+
+// killDuring kills processes when a fifth of a round is over, and returns when acknowledgements come again.
+func (f *fleet) killDuring(channel string, victims ...*node) (killed time.Time) {
+	before := f.start(round{Channel: channel, Times: 1, Rate: min(*fleetRate, float64(f.size))})
+	at := f.await("the round is under way", func(t tally) bool { return t.Acknowledged > before.Acknowledged+f.size/5 })
+	killed = time.Now()
+	for _, n := range victims {
+		n.kill()
+	}
+	goal := min(at.Acknowledged+int(*fleetRate), f.sent) // more than a lease lets through
+	f.await("events flow again", func(t tally) bool { return t.Acknowledged >= goal })
+	f.t.Logf("%s %v killed: events flowed again after %v", killed.Format(time.TimeOnly), victims, time.Since(killed))
+	return killed
+}
+
+// checkCutOnly waits for the end of a round, and checks that only one broker has lost clients.
+func (f *fleet) checkCutOnly(broker *node) {
+	f.t.Helper()
+	t := f.await("the round ends", func(t tally) bool { return t.Acknowledged == f.sent || len(t.Cuts) > 1 })
+	delete(t.Cuts, broker.mqtt)
+	must(f.t, expect(len(t.Cuts) == 0, "clients of other brokers were cut off: %+v", t))
+	f.t.Logf("%d events are acknowledged, after %d refusals", t.Acknowledged, t.Refused)
+}
+
+// The same devices send at the same rate through one broker, and then through four. If events come one by one,
+// a broker that is mostly idle wakes up for each, which costs more than the event. So it saves less then.
+func TestBrokersShareTheWork(t *testing.T) {
+	if *fleetSize == 0 {
+		t.Skip("needs -connections")
+	}
+	const seconds = 15
+	s := newFleetCluster(t, 4)
+	logins := s.registerFleet(*fleetSize)
+	r := round{Channel: "n", Times: max(seconds*int(*fleetRate)/len(logins), 1), Rate: *fleetRate}
+	t.Log("events are spread evenly")
+	s.checkShare(logins, r, 0.7)
+	t.Log("devices report together, once a second")
+	r.Tick = time.Second
+	s.checkShare(logins, r, 0.35)
+}
+
+// checkShare compares the CPU time of the busiest of four brokers with that of a single one.
+func (s *site) checkShare(logins []deviceLogin, r round, limit float64) {
+	alone := s.busiest(logins, r, s.brokers[:1])
+	share := float64(s.busiest(logins, r, s.brokers[:4])) / float64(alone)
+	s.t.Logf("the busiest of four brokers uses %.2f of the CPU time of a single one", share)
+	if share > limit && !*untimed {
+		s.t.Errorf("the limit is %.2f", limit)
+	}
+}
+
+// busiest returns the most CPU time that one of the brokers uses for a round.
+func (s *site) busiest(logins []deviceLogin, r round, brokers []*node) time.Duration {
+	f := s.connectFleet(logins, brokers...)
+	defer f.disconnect()
+	used := make([]time.Duration, len(brokers))
+	for i, b := range brokers {
+		used[i] = -b.processorTime()
+	}
+	began := time.Now()
+	f.start(r)
+	f.awaitAcknowledged()
+	for i, b := range brokers {
+		used[i] += b.processorTime()
+	}
+	s.t.Logf("%d events in %v took %v of CPU time", f.sent, time.Since(began), used)
+	return slices.Max(used)
+}

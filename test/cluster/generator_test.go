@@ -1,0 +1,184 @@
+package cluster
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt"
+)
+
+// generatorVariable makes the test program a generator: a process with a part of a fleet.
+// One process could not open enough files for all of it.
+const generatorVariable = "KEEPMQ_TEST_GENERATOR"
+
+const (
+	generatorDials = 16                     // at a time
+	generatorPause = 200 * time.Millisecond // before a device tries again
+)
+
+// A fleetPart is the first line of a generator's input.
+type fleetPart struct {
+	CAFile  string
+	Source  string // its loopback address
+	Brokers []string
+	Logins  []deviceLogin
+}
+
+type deviceLogin struct{ ClientID, Token string }
+
+// A round is each further line. Every device sends Times events, which it repeats until they are acknowledged.
+// The generator answers at once with a tally, so the zero round only asks for that.
+type round struct {
+	Channel string
+	Times   int
+	Rate    float64       // events a second
+	Tick    time.Duration // the events of each such period are sent together; 0: they are spread evenly
+}
+
+// A tally is what has happened to devices so far.
+type tally struct {
+	Connected, Acknowledged, Refused int
+	Cuts                             map[string]int // connections that have ended, by broker
+	Problem                          string         // the latest
+}
+
+type generator struct {
+	fleetPart
+	tls     *tls.Config
+	dialing chan struct{}
+	meters  []meter
+
+	mu    sync.Mutex // guards tally
+	tally tally
+}
+
+// A meter is a device with one event in flight at a time.
+type meter struct {
+	mu      sync.Mutex // guards the fields below
+	conn    *conn      // nil: it is not connected
+	waiting []string   // the channels of the events that are not acknowledged
+}
+
+// runGenerator runs until its input ends. The process then exits, which ends the goroutines.
+func runGenerator(input io.Reader, output io.Writer) {
+	g := &generator{dialing: make(chan struct{}, generatorDials), tally: tally{Cuts: map[string]int{}}}
+	in, out := json.NewDecoder(input), json.NewEncoder(output)
+	if err := in.Decode(&g.fleetPart); err != nil {
+		panic(err)
+	}
+	roots, err := os.ReadFile(g.CAFile)
+	if err != nil {
+		panic(err)
+	}
+	g.tls = trusting(roots)
+	g.meters = make([]meter, len(g.Logins))
+	for i := range g.meters {
+		go g.keepConnected(i)
+	}
+	for r := (round{}); in.Decode(&r) == nil; {
+		go g.report(r)
+		g.note(func(t *tally) { _ = out.Encode(t) }) // the test notices
+	}
+}
+
+func (g *generator) note(change func(*tally)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	change(&g.tally)
+}
+
+// keepConnected starts with an even spread over the brokers, and then chooses at random.
+func (g *generator) keepConnected(i int) {
+	m := &g.meters[i]
+	for broker := g.Brokers[i%len(g.Brokers)]; ; broker = g.Brokers[rand.N(len(g.Brokers))] {
+		c, err := g.connect(broker, g.Logins[i])
+		if err == nil {
+			g.note(func(t *tally) { t.Connected++ })
+			err = g.serve(m, c)
+			g.note(func(t *tally) {
+				t.Connected--
+				t.Cuts[broker]++
+			})
+		}
+		g.note(func(t *tally) { t.Problem = err.Error() })
+		time.Sleep(generatorPause)
+	}
+}
+
+func (g *generator) connect(broker string, login deviceLogin) (*conn, error) {
+	g.dialing <- struct{}{}
+	defer func() { <-g.dialing }()
+	from := &net.Dialer{Timeout: patience, KeepAlive: -1, LocalAddr: &net.TCPAddr{IP: net.ParseIP(g.Source)}}
+	nc, err := tls.DialWithDialer(from, "tcp", broker, g.tls)
+	if err != nil {
+		return nil, err
+	}
+	c, err := greet(nc, account{Username: "use-token-auth", Password: login.Token}.as(login.ClientID), patience)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.subscribe("iot-2/cmd/+/fmt/+", 1); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	c.timeout = time.Hour
+	return c, nil
+}
+
+// serve reads acknowledgements until the connection ends.
+func (g *generator) serve(m *meter, c *conn) error {
+	m.advance(c, 0)
+	defer m.advance(nil, 0)
+	for {
+		ack, err := next[*mqtt.Ack](c)
+		switch {
+		case err != nil:
+			_ = c.Close()
+			return err
+		case ack.Code >= 0x80:
+			g.note(func(t *tally) { t.Refused++ })
+			time.Sleep(5 * generatorPause)
+			m.advance(c, 0)
+		default:
+			g.note(func(t *tally) { t.Acknowledged++ })
+			m.advance(c, 1)
+		}
+	}
+}
+
+// advance forgets the acknowledged events, and sends the next one on c, which may be nil.
+func (m *meter) advance(c *conn, acknowledged int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.conn, m.waiting = c, m.waiting[acknowledged:]
+	m.sendFirst()
+}
+
+// sendFirst sends the oldest event, if it can. mu is held.
+func (m *meter) sendFirst() {
+	if m.conn != nil && len(m.waiting) > 0 {
+		m.conn.send(&mqtt.Publish{PacketID: 1, QoS: 1, Topic: []byte("iot-2/evt/status/fmt/json"), Payload: fmt.Appendf(nil, "{%q:1}", m.waiting[0])})
+	}
+}
+
+func (g *generator) report(r round) {
+	began := time.Now()
+	for i := range r.Times * len(g.meters) {
+		due := time.Duration(float64(i) / r.Rate * float64(time.Second))
+		time.Sleep(time.Until(began.Add(due.Truncate(r.Tick))))
+		m := &g.meters[i%len(g.meters)]
+		m.mu.Lock()
+		m.waiting = append(m.waiting, r.Channel)
+		if len(m.waiting) == 1 {
+			m.sendFirst()
+		}
+		m.mu.Unlock()
+	}
+}
