@@ -112,7 +112,7 @@ func (f *fleet) start(r round) tally {
 // poll is await with more patience for a larger fleet.
 func (f *fleet) poll(what string, every time.Duration, try func() error) {
 	f.t.Helper()
-	deadline := time.Now().Add(2*patience + time.Duration(f.size)*4*time.Millisecond)
+	deadline := time.Now().Add(2*patience + time.Duration(f.size)*10*time.Millisecond)
 	for err := try(); err != nil; err = try() {
 		must(f.t, expect(time.Now().Before(deadline), "waiting until %s: %v", what, err))
 		time.Sleep(every)

@@ -20,7 +20,7 @@ import (
 const generatorVariable = "KEEPMQ_TEST_GENERATOR"
 
 const (
-	generatorDials = 16                     // at a time
+	generatorDials = 64                     // at a time
 	generatorPause = 200 * time.Millisecond // before a device tries again
 )
 
@@ -121,7 +121,9 @@ func (g *generator) connect(broker string, login deviceLogin) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := greet(nc, account{Username: "use-token-auth", Password: login.Token}.as(login.ClientID), patience)
+	p := account{Username: "use-token-auth", Password: login.Token}.as(login.ClientID)
+	p.KeepAlive = 3600 // longer than a run
+	c, err := greet(nc, p, patience)
 	if err != nil {
 		return nil, err
 	}

@@ -195,8 +195,12 @@ func (s *site) healthy() health.Cluster {
 	return s.nodes[0].status("the cluster is healthy", func(c health.Cluster) bool {
 		ok := len(c.Nodes) == len(s.nodes)
 		for _, n := range c.Nodes {
-			for _, g := range c.Groups {
-				ok = ok && n.Fit() && g.Leader != 0 && g.On(n.ID).Error == "" && g.On(n.ID).Lag < 100
+			ok = ok && n.Fit()
+		}
+		for _, g := range c.Groups {
+			ok = ok && g.Leader != 0
+			for _, r := range g.Replicas {
+				ok = ok && r.Error == "" && r.Lag < 100 && r.Voter && !r.Leaving
 			}
 		}
 		return ok
