@@ -201,7 +201,7 @@ bench: build ## measure beside Mosquitto on this machine, and print ratios
 	@scripts/setup-bench
 	$(GO) run ./bench
 	$(GO) run ./bench -peers cluster,keepmq -rows fan-in-0.,fan-out-0.,pairs-0.,steady-fan-in,hops,durable-200,lone
-	$(GO) test ./test/cluster -v -count 1 -run BrokersShareTheWork -connections 5000 -rate 5000
+	$(GO) test ./test/cluster -v -count 1 -run BrokersShareTheWork -connections 1000 -rate 10000
 
 .PHONY: clean
 clean: ## remove what was built; data folders stay

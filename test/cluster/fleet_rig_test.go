@@ -95,7 +95,7 @@ func (f *fleet) start(r round) tally {
 	f.sent += r.Times * f.size
 	sum := tally{Cuts: map[string]int{}}
 	for _, g := range f.generators {
-		must(f.t, g.in.Encode(round{r.Channel, r.Times, r.Rate * float64(g.size) / float64(f.size), r.Tick}))
+		must(f.t, g.in.Encode(round{r.Channel, r.Times, r.Rate * float64(g.size) / float64(f.size), r.Batch}))
 		var t tally
 		must(f.t, g.out.Decode(&t))
 		sum.Connected += t.Connected

@@ -29,15 +29,19 @@ func TestFleetOnBrokers(t *testing.T) {
 	s := newFleetCluster(t, max(*brokerCount, 4))
 	logins := s.registerFleet(cmp.Or(*fleetSize, 200))
 	if *fleetSize == 0 { // the short form of TestBrokersShareTheWork, in which idle time and noise weigh more
-		s.checkShare(logins, round{Channel: "n", Times: 20, Rate: 4000, Tick: time.Second}, 0.9)
+		s.checkShare(logins, round{Channel: "n", Times: 20, Rate: 100_000, Batch: 2}, 0.9)
 	}
 	began := time.Now()
 	f := s.connectFleet(logins, s.brokers...)
 	t.Logf("%d devices connected to %d brokers in %v", f.size, len(s.brokers), time.Since(began))
+	controlBefore, historyBefore := s.logBytes()
 	f.start(round{Channel: "calm", Times: 1, Rate: *fleetRate})
 	f.awaitAcknowledged()
 	t.Logf("all resident bytes, divided by the connections: %d on the brokers, and %d on the storing nodes",
 		residentBytes(s.brokers)/f.size, residentBytes(s.nodes)/f.size)
+	f.awaitRecorded(s.nodes[0], "calm")
+	controlAfter, historyAfter := s.logBytes()
+	t.Logf("meanwhile the log of control grew by %d bytes, and those of history by %d", controlAfter-controlBefore, historyAfter-historyBefore)
 
 	leader, broker := s.leader(1+sharded.GroupOf(auth.OrgID(s.welcome.Org), groups)), s.brokers[0]
 	s.brokers = s.brokers[1:]
@@ -54,6 +58,19 @@ func TestFleetOnBrokers(t *testing.T) {
 		f.awaitRecorded(s.except(control)[0], channel)
 	}
 	f.checkCutOnly(broker)
+}
+
+// logBytes returns what the leaders have written to the logs of control and of history.
+func (s *site) logBytes() (control, history int64) {
+	for _, g := range s.healthy().Groups {
+		switch g.Kind {
+		case "control":
+			control += g.On(g.Leader).Written
+		case "history":
+			history += g.On(g.Leader).Written
+		}
+	}
+	return control, history
 }
 
 // killDuring kills processes when a fifth of a round is over, and returns when acknowledgements come again.
@@ -79,28 +96,23 @@ func (f *fleet) checkCutOnly(broker *node) {
 	f.t.Logf("%d events are acknowledged, after %d refusals", t.Acknowledged, t.Refused)
 }
 
-// The same devices send at the same rate through one broker, and then through four. If events come one by one,
-// a broker that is mostly idle wakes up for each, which costs more than the event. So it saves less then.
+// The same devices send at the same rate through one broker, and then through four. The goal for each of the four is
+// 0.35 of the CPU time, which two shared cores do not reach; see docs/design/brokers.md. The limit here catches a regression.
 func TestBrokersShareTheWork(t *testing.T) {
 	if *fleetSize == 0 {
 		t.Skip("needs -connections")
 	}
-	const seconds = 15
+	const seconds = 10
 	s := newFleetCluster(t, 4)
 	logins := s.registerFleet(*fleetSize)
-	r := round{Channel: "n", Times: max(seconds*int(*fleetRate)/len(logins), 1), Rate: *fleetRate}
-	t.Log("events are spread evenly")
-	s.checkShare(logins, r, 0.7)
-	t.Log("devices report together, once a second")
-	r.Tick = time.Second
-	s.checkShare(logins, r, 0.35)
+	s.checkShare(logins, round{Channel: "n", Times: max(seconds*int(*fleetRate)/len(logins), 1), Rate: *fleetRate}, 0.6)
 }
 
 // checkShare compares the CPU time of the busiest of four brokers with that of a single one.
 func (s *site) checkShare(logins []deviceLogin, r round, limit float64) {
 	alone := s.busiest(logins, r, s.brokers[:1])
 	share := float64(s.busiest(logins, r, s.brokers[:4])) / float64(alone)
-	s.t.Logf("the busiest of four brokers uses %.2f of the CPU time of a single one", share)
+	s.t.Logf("the busiest of four brokers uses %.2f of the CPU time of a single one; the goal is 0.35", share)
 	if share > limit && !*untimed {
 		s.t.Errorf("the limit is %.2f", limit)
 	}
@@ -110,16 +122,17 @@ func (s *site) checkShare(logins []deviceLogin, r round, limit float64) {
 func (s *site) busiest(logins []deviceLogin, r round, brokers []*node) time.Duration {
 	f := s.connectFleet(logins, brokers...)
 	defer f.disconnect()
-	used := make([]time.Duration, len(brokers))
-	for i, b := range brokers {
+	all := slices.Concat(brokers, s.nodes)
+	used := make([]time.Duration, len(all))
+	for i, b := range all {
 		used[i] = -b.processorTime()
 	}
 	began := time.Now()
 	f.start(r)
 	f.awaitAcknowledged()
-	for i, b := range brokers {
+	for i, b := range all {
 		used[i] += b.processorTime()
 	}
-	s.t.Logf("%d events in %v took %v of CPU time", f.sent, time.Since(began), used)
-	return slices.Max(used)
+	s.t.Logf("%d events in %v took %v of CPU time, and %v on the storing nodes", f.sent, time.Since(began), used[:len(brokers)], used[len(brokers):])
+	return slices.Max(used[:len(brokers)])
 }

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,8 +40,8 @@ type deviceLogin struct{ ClientID, Token string }
 type round struct {
 	Channel string
 	Times   int
-	Rate    float64       // events a second
-	Tick    time.Duration // the events of each such period are sent together; 0: they are spread evenly
+	Rate    float64 // events a second
+	Batch   int     // how many events a device sends in one write; 0: one
 }
 
 // A tally is what has happened to devices so far.
@@ -60,11 +61,17 @@ type generator struct {
 	tally tally
 }
 
-// A meter is a device with one event in flight at a time.
+// A meter is a device that repeats its unacknowledged events on each new connection.
 type meter struct {
 	mu      sync.Mutex // guards the fields below
 	conn    *conn      // nil: it is not connected
-	waiting []string   // the channels of the events that are not acknowledged
+	lastID  uint16
+	waiting []meterEvent // not acknowledged
+}
+
+type meterEvent struct {
+	id      uint16
+	channel string
 }
 
 // runGenerator runs until its input ends. The process then exits, which ends the goroutines.
@@ -136,8 +143,8 @@ func (g *generator) connect(broker string, login deviceLogin) (*conn, error) {
 
 // serve reads acknowledgements until the connection ends.
 func (g *generator) serve(m *meter, c *conn) error {
-	m.advance(c, 0)
-	defer m.advance(nil, 0)
+	m.use(c)
+	defer m.use(nil)
 	for {
 		ack, err := next[*mqtt.Ack](c)
 		switch {
@@ -147,40 +154,62 @@ func (g *generator) serve(m *meter, c *conn) error {
 		case ack.Code >= 0x80:
 			g.note(func(t *tally) { t.Refused++ })
 			time.Sleep(5 * generatorPause)
-			m.advance(c, 0)
+			m.publish(m.answered(ack.PacketID), 1)
 		default:
 			g.note(func(t *tally) { t.Acknowledged++ })
-			m.advance(c, 1)
+			m.answered(ack.PacketID)
 		}
 	}
 }
 
-// advance forgets the acknowledged events, and sends the next one on c, which may be nil.
-func (m *meter) advance(c *conn, acknowledged int) {
+// use changes the connection. c may be nil.
+func (m *meter) use(c *conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.conn, m.waiting = c, m.waiting[acknowledged:]
-	m.sendFirst()
+	m.conn = c
+	m.write(m.waiting)
 }
 
-// sendFirst sends the oldest event, if it can. mu is held.
-func (m *meter) sendFirst() {
-	if m.conn != nil && len(m.waiting) > 0 {
-		m.conn.send(&mqtt.Publish{PacketID: 1, QoS: 1, Topic: []byte("iot-2/evt/status/fmt/json"), Payload: fmt.Appendf(nil, "{%q:1}", m.waiting[0])})
+// answered forgets an event, and returns its channel.
+func (m *meter) answered(id uint16) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	i := slices.IndexFunc(m.waiting, func(e meterEvent) bool { return e.id == id })
+	channel := m.waiting[i].channel
+	m.waiting = slices.Delete(m.waiting, i, i+1)
+	return channel
+}
+
+func (m *meter) publish(channel string, count int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for range count {
+		m.lastID = max(m.lastID+1, 1)
+		m.waiting = append(m.waiting, meterEvent{m.lastID, channel})
 	}
+	m.write(m.waiting[len(m.waiting)-count:])
+}
+
+// write sends events, if there is a connection. mu is held.
+func (m *meter) write(events []meterEvent) {
+	if m.conn == nil || len(events) == 0 {
+		return
+	}
+	var packets []byte
+	for _, e := range events {
+		p := mqtt.Publish{PacketID: e.id, QoS: 1, Topic: []byte("iot-2/evt/status/fmt/json"), Payload: fmt.Appendf(nil, "{%q:1}", e.channel)}
+		packets = p.Append(packets, mqtt.V5)
+	}
+	_ = m.conn.SetWriteDeadline(time.Now().Add(patience))
+	_, _ = m.conn.Write(packets) // the reader notices
 }
 
 func (g *generator) report(r round) {
 	began := time.Now()
-	for i := range r.Times * len(g.meters) {
-		due := time.Duration(float64(i) / r.Rate * float64(time.Second))
-		time.Sleep(time.Until(began.Add(due.Truncate(r.Tick))))
-		m := &g.meters[i%len(g.meters)]
-		m.mu.Lock()
-		m.waiting = append(m.waiting, r.Channel)
-		if len(m.waiting) == 1 {
-			m.sendFirst()
-		}
-		m.mu.Unlock()
+	batch := max(r.Batch, 1)
+	for i := range r.Times / batch * len(g.meters) {
+		due := time.Duration(float64(i*batch) / r.Rate * float64(time.Second))
+		time.Sleep(time.Until(began.Add(due)))
+		g.meters[i%len(g.meters)].publish(r.Channel, batch)
 	}
 }
