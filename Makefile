@@ -188,7 +188,7 @@ soak: ## the long forms of the random tests, and 10,000 clients under attack; SO
 	KEEPMQ_CRASH_KILLS=$(KILLS) KEEPMQ_CRASH_SEED=$(SEED) $(GO) test ./test/crash -v -timeout 0
 	$(GO) test ./test/cluster -v -timeout 0 -run RandomFaults -long $(SOAK) -seed $(SEED)
 	$(GO) test ./test/cluster -v -timeout 0 -run 'RandomFaults|BrokerFailures|ForgottenBroker' -long $(SOAK) -seed $(SEED) -nodes 6 -brokers 12
-	$(GO) test ./test/cluster -v -timeout 0 -run FleetOnBrokers -connections 100000 -brokers 8
+	$(GO) test ./test/cluster -v -timeout 0 -run FleetOnBrokers -connections 100000 -brokers 8 -rate 2000
 	$(GO) test ./test/cluster -v -timeout 0 -run CatchUp -clients 15000
 	$(GO) test ./test/cluster -v -timeout 0 -run 'HistorySpreads|HistoryMoves' -history.time $(SOAK) -history.devices 10000 -history.from 88ff2e2
 	$(GO) test ./internal/telemetry/tsdb/partitioned -timeout 0 -run '^TestModel$$' -model.seeds 300
