@@ -26,9 +26,6 @@ var errNotForBrokers = errs.E(errs.Denied, "a broker may not do this; use a stor
 // IsBroker reports whether this node is a broker.
 func (c *Cluster) IsBroker() bool { return c.isBroker }
 
-// IsBrokerNode reports whether a node is anything but a storing node.
-func (c *Cluster) IsBrokerNode(id uint64) bool { return c.roster.get().byID(id).ID == 0 }
-
 // runBroker follows the storing nodes until ctx ends.
 func (c *Cluster) runBroker(ctx context.Context) {
 	ticker := time.NewTicker(brokerReportEvery)

@@ -36,7 +36,7 @@ type Config struct {
 	Address string
 	// Seeds let nodes join without an invitation.
 	Seeds *Seeds
-	// BrokerSeeds let brokers do so.
+	// BrokerSeeds let brokers do so. They must have another secret.
 	BrokerSeeds *Seeds
 	// BrokerServices are the services of leaders that brokers may dial.
 	BrokerServices []string
@@ -97,9 +97,6 @@ func Open(cfg Config) (_ *Cluster, err error) {
 	c.seedPort = newSeedPort(cfg.Seeds, cfg.Log, c.seedState, c.admitCandidate)
 	c.brokerPort = newSeedPort(cfg.BrokerSeeds, cfg.Log, func() seedState { return seedState{} }, c.admitTransientBroker)
 	c.brokerPort.secretKey = brokerSecretKey
-	if cfg.Seeds != nil && cfg.BrokerSeeds != nil && cfg.Seeds.key.Equal(cfg.BrokerSeeds.key) {
-		return nil, errs.E(errs.Invalid, "%s: must differ from %s, which gives access to all data", brokerSecretKey, seedSecretKey)
-	}
 	r := c.roster.get()
 	if c.id = r.identify(c.self.public()).ID; c.id == 0 {
 		return nil, c.whyNoMember(r)

@@ -34,14 +34,14 @@ func TestFleetOnBrokers(t *testing.T) {
 	began := time.Now()
 	f := s.connectFleet(logins, s.brokers...)
 	t.Logf("%d devices connected to %d brokers in %v", f.size, len(s.brokers), time.Since(began))
-	controlBefore, historyBefore := s.logBytes()
 	f.start(round{Channel: "calm", Times: 1, Rate: *fleetRate})
 	f.awaitAcknowledged()
 	t.Logf("all resident bytes, divided by the connections: %d on the brokers, and %d on the storing nodes",
 		residentBytes(s.brokers)/f.size, residentBytes(s.nodes)/f.size)
 	f.awaitRecorded(s.nodes[0], "calm")
-	controlAfter, historyAfter := s.logBytes()
-	t.Logf("meanwhile the log of control grew by %d bytes, and those of history by %d", controlAfter-controlBefore, historyAfter-historyBefore)
+	if *fleetSize > 0 {
+		s.logGrowth(f)
+	}
 
 	leader, broker := s.leader(1+sharded.GroupOf(auth.OrgID(s.welcome.Org), groups)), s.brokers[0]
 	s.brokers = s.brokers[1:]
@@ -58,6 +58,15 @@ func TestFleetOnBrokers(t *testing.T) {
 		f.awaitRecorded(s.except(control)[0], channel)
 	}
 	f.checkCutOnly(broker)
+}
+
+// logGrowth reports how the logs grow in a minute of reporting.
+func (s *site) logGrowth(f *fleet) {
+	controlBefore, historyBefore := s.logBytes()
+	f.start(round{Channel: "steady", Times: max(60*int(*fleetRate)/f.size, 1), Rate: *fleetRate})
+	f.awaitAcknowledged()
+	controlAfter, historyAfter := s.logBytes()
+	s.t.Logf("the log of control grew by %d bytes, and those of history by %d", controlAfter-controlBefore, historyAfter-historyBefore)
 }
 
 // logBytes returns what the leaders have written to the logs of control and of history.

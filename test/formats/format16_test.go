@@ -41,7 +41,8 @@ func keepsHistoryAndArtifacts(d *desk.Desk, first map[string]string) {
 			})
 		}
 	}
-	if out := asSaved(d, "", "artifact", "pull", "fw@3.0", "--out", file); d.Read(file) != "replicated" {
+	out := asSaved(d, "", "artifact", "pull", "fw@3.0", "--out", file)
+	if d.Read(file) != "replicated" {
 		d.T.Errorf("the artifact has changed: %s", out)
 	}
 }

@@ -152,31 +152,20 @@ func joinAsBroker(ctx context.Context, c config.Config, seeds *cluster.Seeds, lo
 		return err
 	}
 	defer stopProbes()
-	var logged string
 	return cluster.JoinAsBroker(ctx, f.join(clusterFolder), seeds, brokerNewcomer(c), func(why string) {
-		if why == logged {
-			return
-		}
-		logged = why
 		log.Warn("waiting for the cluster", "reason", why)
 		_ = f.write(waitingFile, []byte(why), 0o644) // the log has it too
 	})
 }
 
 // openAsBroker is openCluster for a broker.
-func (m *Member) openAsBroker() error {
-	seeds, err := openBrokerSeeds(m.config)
-	if err != nil {
-		return err
-	}
+func (m *Member) openAsBroker() (err error) {
 	m.cluster, err = cluster.Open(cluster.Config{
-		Dir:         m.folder.join(clusterFolder),
-		Version:     m.version,
-		Log:         m.log,
-		Names:       machineNames(m.config),
-		Zone:        m.config.Cluster.Zone,
-		BrokerSeeds: seeds,
-		Clients:     m.clients,
+		Dir:     m.folder.join(clusterFolder),
+		Version: m.version,
+		Log:     m.log,
+		Zone:    m.config.Cluster.Zone,
+		Clients: m.clients,
 	})
 	return err
 }
