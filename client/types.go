@@ -611,36 +611,49 @@ type ClientTraffic struct {
 
 // Cluster is as the API has it.
 type Cluster struct {
-	Groups   []ClusterGroup   `json:"groups"`
-	Nodes    []ClusterNode    `json:"nodes"`
-	Problems []ClusterProblem `json:"problems"`
+	Brokers             []ClusterNode    `json:"brokers,omitzero"` // The nodes that only hold connections.
+	Groups              []ClusterGroup   `json:"groups"`
+	Nodes               []ClusterNode    `json:"nodes"` // The storing nodes.
+	Problems            []ClusterProblem `json:"problems"`
+	ReplaceAfterSeconds int64            `json:"replace_after_seconds,omitzero"` // How long a storing node may be away before others take its groups.
+	Replicas            int64            `json:"replicas,omitzero"`              // The number of replicas that each group should have. Absent until all nodes are upgraded.
 }
 
 // ClusterGroup is as the API has it.
 type ClusterGroup struct {
 	Clients  int64     `json:"clients"`
-	Commit   int64     `json:"commit"`   // The number of committed changes.
-	ID       int64     `json:"id"`       // Group 0 holds everything except messages.
-	Leader   int64     `json:"leader"`   // 0 while no node serves the group.
-	Replicas []Replica `json:"replicas"` // The copies on reachable nodes.
+	Commit   int64     `json:"commit"`            // The number of committed changes.
+	Disputed bool      `json:"disputed,omitzero"` // The checksums of its replicas differ, and no majority agrees.
+	Holds    string    `json:"holds"`             // control, messages or history
+	ID       int64     `json:"id"`                // Group 0 is the control group.
+	Lacks    int64     `json:"lacks,omitzero"`    // How many more replicas it should have.
+	Leader   int64     `json:"leader"`            // 0 while no node serves the group.
+	Nodes    []int64   `json:"nodes"`             // The nodes that have its replicas, reachable or not.
+	Replicas []Replica `json:"replicas"`          // The copies on reachable nodes.
 	Term     int64     `json:"term"`
+	Verified time.Time `json:"verified,omitzero"` // When all its replicas last had the same checksum.
 }
 
 // ClusterNode is as the API has it.
 type ClusterNode struct {
 	Address       string  `json:"address"`
+	Bytes         int64   `json:"bytes"` // The size of its replicas on disk.
 	Clients       int64   `json:"clients"`
 	ClockOffsetMs int64   `json:"clock_offset_ms"`  // How far its clock is ahead of the majority's.
+	CpuPercent    int64   `json:"cpu_percent"`      // Its CPU time over the last seconds. 100 is one core.
 	CutOff        bool    `json:"cut_off,omitzero"` // It cannot reach the leader of group 0, although other nodes can.
 	Error         string  `json:"error,omitzero"`   // Why it is unreachable.
 	FreeBytes     int64   `json:"free_bytes"`
+	Groups        []int64 `json:"groups"` // The groups that it has replicas of.
 	ID            int64   `json:"id"`
 	Leads         []int64 `json:"leads"`             // The groups that it leads.
 	Outdated      bool    `json:"outdated,omitzero"` // Its release cannot lead message groups for the newer nodes.
+	Role          string  `json:"role"`              // store or broker
 	Self          bool    `json:"self"`              // This node gave the answer.
 	State         string  `json:"state"`             // up, joining, leaving or unreachable
 	Stopping      bool    `json:"stopping,omitzero"` // It is handing over its groups and clients.
 	Version       string  `json:"version"`
+	Zone          string  `json:"zone,omitzero"`
 }
 
 // ClusterProblem is as the API has it.
@@ -3228,10 +3241,14 @@ type Renewals struct {
 
 // Replica is as the API has it.
 type Replica struct {
-	Error string `json:"error,omitzero"`
-	Lag   int64  `json:"lag"` // Committed changes that it has not applied.
-	Node  int64  `json:"node"`
-	Voter bool   `json:"voter"`
+	Bytes        int64  `json:"bytes"`            // Its size on disk.
+	Damaged      bool   `json:"damaged,omitzero"` // It differs from the others, and is being replaced.
+	Error        string `json:"error,omitzero"`
+	Lag          int64  `json:"lag"`              // Committed changes that it has not applied.
+	Leaving      bool   `json:"leaving,omitzero"` // It is moving to another node.
+	Node         int64  `json:"node"`
+	Voter        bool   `json:"voter"`
+	WrittenBytes int64  `json:"written_bytes"` // The changes that it has logged since its node started.
 }
 
 // Request is as the API has it.
