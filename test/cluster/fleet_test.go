@@ -40,6 +40,7 @@ func TestFleetOnBrokers(t *testing.T) {
 		residentBytes(s.brokers)/f.size, residentBytes(s.nodes)/f.size)
 	f.awaitRecorded(s.nodes[0], "calm")
 	if *fleetSize > 0 {
+		s.logGrowth(f) // control still records the logins
 		s.logGrowth(f)
 	}
 
