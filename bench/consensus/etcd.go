@@ -31,7 +31,8 @@ func openEtcd(dir string, self int, addresses []string) (_ node, err error) {
 	}
 	n := new(etcdNode)
 	n.cluster, err = cluster.Open(cluster.Config{Dir: nodeDir(dir, self), Log: slog.New(slog.DiscardHandler), Lead: n.lead,
-		StoreOptions: func(int) *pebble.Options { return embedded.StoreOptions(8 << 20) },
+		StoreOptions: func(cluster.Kind) *pebble.Options { return embedded.StoreOptions(8 << 20) },
+		Secret:       func() ([]byte, error) { return []byte("none"), nil },
 		Clients:      func() map[int]int { return map[int]int{1: 1} }}) // a group in use stays where it is
 	if err != nil {
 		return nil, err
@@ -45,7 +46,7 @@ func openEtcd(dir string, self int, addresses []string) (_ node, err error) {
 
 func enter(dir string, self int, who cluster.Newcomer) error {
 	if self == 0 {
-		return cluster.Found(nodeDir(dir, 0), who, 1, func(int, string) error { return nil })
+		return cluster.Found(nodeDir(dir, 0), who, 1, func(cluster.Kind, int, string) error { return nil })
 	}
 	ctx := context.Background()
 	first, err := cluster.Connect(ctx, nodeDir(dir, 0))
@@ -63,7 +64,7 @@ func enter(dir string, self int, who cluster.Newcomer) error {
 func (n *etcdNode) lead(ctx context.Context, l *cluster.Leader) error {
 	l.Audit = func(context.Context, uint64, string, string) error { return nil }
 	defer l.Offer(map[string]cluster.Handler{})()
-	if l.Group != cluster.Control {
+	if l.Kind == cluster.KindMessages {
 		n.writer.Store(new(replica.WriteKV(l.Leader)))
 		defer n.writer.Store(nil)
 	}

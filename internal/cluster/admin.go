@@ -147,7 +147,13 @@ func (a admin) remove(ctx context.Context, name string) (id uint64, err error) {
 		}
 		id, m.Leaving = m.ID, true
 		left, healthy := r.staying(), 0
-		for _, n := range a.c.Status().Nodes {
+		now := a.c.Status()
+		for _, g := range now.Groups {
+			if g.LacksMajority() && slices.Contains(g.Nodes, id) {
+				return errs.E(errs.Conflict, "group %d has no majority, so %v cannot leave it; start its nodes, or see keepmq cluster recover --help", g.ID, m)
+			}
+		}
+		for _, n := range now.Nodes {
 			if n.State == health.Up && slices.Contains(left, n.ID) {
 				healthy++
 			}

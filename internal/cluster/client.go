@@ -136,5 +136,5 @@ func (c *Client) Remove(ctx context.Context, node string) error {
 			return nil
 		}
 	}
-	return errs.E(errs.Unavailable, "node %d is still leaving; keep it running until its groups have moved, and see keepmq cluster status", id)
+	return errs.E(errs.Unavailable, "node %d is still leaving; if it runs, leave it until its groups have moved, and see keepmq cluster status", id)
 }

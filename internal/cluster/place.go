@@ -15,6 +15,9 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/placement"
 )
 
+// manyClients is the number above which a group's leader keeps its replica. A change of leader pauses them all.
+const manyClients = 1000
+
 // placeReplicas moves replicas to where they belong, one committed step after the other, until ctx ends.
 func (l *Leader) placeReplicas(ctx context.Context) {
 	warnings := rate.Sometimes{Interval: repeatWarning}
@@ -39,6 +42,11 @@ func (l *Leader) placeOnce(ctx context.Context) error {
 		}
 	}
 	plan := v.plan()
+	for n, g := range l.c.status(v).Groups {
+		if n == Control || g.Clients > manyClients {
+			plan.Groups[n].Pinned = g.Leader
+		}
+	}
 	plan.Advance()
 	changed := !slices.EqualFunc(plan.Groups, v.Placement, func(a placement.Group, b placedGroup) bool { return slices.Equal(a.Replicas, b.Replicas) })
 	if !changed {
@@ -168,9 +176,6 @@ func (v view) planGroup(n int) placement.Group {
 		return g
 	}
 	g.Led, g.Term, g.Voters = true, led.Term, led.Voters
-	if n == Control {
-		g.Pinned = leader
-	}
 	// A replica is deleted only when the others know that it has gone. Otherwise they could wait for its vote.
 	counted := slices.Concat(led.Voters, led.Learners)
 	for assigned, r := range v.reports(n) {

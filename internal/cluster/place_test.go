@@ -194,6 +194,15 @@ func TestRecoveryWithoutLostNodes(t *testing.T) {
 					refused(t, CheckRecover(n.dir), "cannot go on alone")
 				}
 			}
+			for _, n := range nodes {
+				n.awaitStatus(t, "the group has no majority", func(s health.Cluster) bool { return s.Groups[1].LacksMajority() })
+			}
+			await(t, "a removal is refused", func() error {
+				if err := left.client.Remove(t.Context(), lost[0]); !strings.Contains(errs.Message(err), "no majority") {
+					return fmt.Errorf("got %w", err)
+				}
+				return nil
+			})
 			left.awaitRefusedRecovery(t, "is running", fmt.Sprint(left.ID()))
 			left.awaitRefusedRecovery(t, "is unreachable too", lost[0])
 			await(t, "the recovery begins", func() error {

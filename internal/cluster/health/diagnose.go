@@ -22,7 +22,7 @@ func (c *Cluster) Diagnose(minority error) {
 	for _, g := range c.Groups {
 		switch {
 		case g.Leader != 0 || minority != nil:
-		case len(g.Nodes) > 0 && len(g.Replicas) <= len(g.Nodes)/2:
+		case g.LacksMajority():
 			c.add(true, startOrRecover, "group %d has no majority: its nodes are %s", g.ID, g.Placement())
 		default:
 			c.add(true, "an election takes a few seconds; if this lasts, read the nodes' logs", "no node serves group %d", g.ID)
@@ -30,7 +30,7 @@ func (c *Cluster) Diagnose(minority error) {
 	}
 	versions := map[string]bool{}
 	for _, n := range c.All() {
-		c.diagnoseNode(n, minority == nil)
+		c.diagnoseNode(n, minority == nil && !slices.ContainsFunc(c.Groups, Group.LacksMajority))
 		if n.State != Unreachable {
 			versions[n.Version] = true
 		}

@@ -112,6 +112,11 @@ func (g Group) Holds() string {
 	return cmp.Or(g.Kind, "messages") // earlier releases send no kind
 }
 
+// LacksMajority reports whether too few of the group's nodes are reachable to elect a leader.
+func (g Group) LacksMajority() bool {
+	return g.Leader == 0 && len(g.Nodes) > 0 && len(g.Replicas) <= len(g.Nodes)/2
+}
+
 // Bytes returns the size of the group's largest replica.
 func (g Group) Bytes() (most int64) {
 	for _, r := range g.Replicas {

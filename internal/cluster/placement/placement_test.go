@@ -203,3 +203,18 @@ func TestDamagedReplicaStaysWhileTheMajorityNeedsIt(t *testing.T) {
 		t.Errorf("the replica is %+v", r)
 	}
 }
+
+func TestPinnedReplicaStays(t *testing.T) {
+	m := newModel(t, 1, 2, "a")
+	for n := range m.Groups {
+		m.Groups[n].Pinned = 1
+	}
+	m.join("a", "a")
+	m.settle()
+	m.join("b", "b", "c", "c")
+	m.settle()
+	m.checkAtRest(1)
+	if m.count(1, "1") != 2 {
+		t.Errorf("the groups are %+v", m.Groups)
+	}
+}

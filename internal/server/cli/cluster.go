@@ -157,7 +157,8 @@ func (x *clusterCommands) remove() *cobra.Command {
 			if slices.ContainsFunc(before.Brokers, func(n health.Node) bool { return fmt.Sprint(n.ID) == a[0] || n.Address == a[0] }) {
 				return x.answer(map[string]any{"removed": a[0]}, "Broker %s has left the cluster.", a[0])
 			}
-			return x.answer(map[string]any{"removed": a[0]}, "Node %s has left the cluster. Erase its data folder: it holds the master key.", a[0])
+			return x.answer(map[string]any{"removed": a[0]},
+				"Node %s has left the cluster. Erase its data folder: it holds the master key. Then run: keepmq key rotate", a[0])
 		}),
 	}
 }

@@ -45,7 +45,7 @@ func (x *clusterCommands) set() *cobra.Command {
 }
 
 func describeSettings(s cluster.Settings) string {
-	return fmt.Sprintf("Groups get %d replicas. Those of a node that is away for %v move to spare nodes.", s.Replicas, s.ReplaceAfter)
+	return fmt.Sprintf("Groups get %d replicas, if there are as many nodes. Those of a node that is away for %v move to spare nodes.", s.Replicas, s.ReplaceAfter)
 }
 
 func (x *clusterCommands) verify() *cobra.Command {
@@ -70,10 +70,15 @@ func (x *clusterCommands) verify() *cobra.Command {
 			err = x.result(results, func() error {
 				return x.table([]string{"GROUP", "HOLDS", "EQUAL ON", "DAMAGED ON", "DISPUTED ON", "NOT CHECKED ON"}, rows)
 			})
-			if err == nil && slices.ContainsFunc(results, func(v cluster.Verification) bool { return !v.OK() }) {
-				return errs.E(errs.Conflict, "not all replicas were found equal; damaged ones are replaced, so see keepmq cluster status and verify again")
+			switch {
+			case err != nil:
+				return err
+			case slices.ContainsFunc(results, func(v cluster.Verification) bool { return len(v.Damaged)+len(v.Disputed) > 0 }):
+				return errs.E(errs.Conflict, "some replicas differ; damaged ones are replaced, so see keepmq cluster status and verify again")
+			case slices.ContainsFunc(results, func(v cluster.Verification) bool { return !v.OK() }):
+				return errs.E(errs.Conflict, "no difference was found, but some replicas are down, behind or new; verify again later")
 			}
-			return err
+			return nil
 		}),
 	}
 }
@@ -88,7 +93,11 @@ func (x *clusterCommands) recoverWithout(ctx context.Context, c *cluster.Client,
 	if err != nil {
 		return err
 	}
+	next := "Now run"
+	if slices.Contains(groups, cluster.Control) {
+		next = "Check your latest revocations, and run"
+	}
 	return x.answer(map[string]any{"recovered": true, "groups": groups},
-		"These groups go on from one replica, and may lack their last changes: %s. Check your latest revocations, and run: keepmq key rotate",
-		health.List(groups))
+		"The lost nodes are removed. These groups go on from one replica, and may lack their last changes: %s.\n%s: keepmq key rotate",
+		health.List(groups), next)
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -23,6 +24,7 @@ type link struct {
 	d      *Database
 	index  int
 	client *rpc.Client
+	gaveUp atomic.Pointer[time.Time] // when a call last ran out of patience; nil once the partition has answered
 }
 
 func (d *Database) newLink(index int) *link {
@@ -66,8 +68,12 @@ func (l *link) connect(ctx context.Context) (*rpc.Conn, error) {
 }
 
 // retry calls try until the partition answers. It gives up when that has been away for Config.Patience.
+// The calls that follow make one attempt each, so that a client which retries does not wait that long again.
 func (l *link) retry(ctx context.Context, try func(*rpc.Conn) error) error {
 	var deadline time.Time
+	if last := l.gaveUp.Load(); last != nil && time.Since(*last) < l.d.cfg.Patience {
+		deadline = *last
+	}
 	for pause := retryPause; ; pause = min(2*pause, 10*retryPause) {
 		conn, err := l.connect(ctx)
 		began := time.Now()
@@ -77,12 +83,17 @@ func (l *link) retry(ctx context.Context, try func(*rpc.Conn) error) error {
 		// A handler that its server cancels may answer before the connection closes.
 		interrupted := errors.Is(err, context.Canceled) && ctx.Err() == nil
 		if err == nil || errs.CodeOf(err) != errs.Unavailable && !interrupted {
+			l.gaveUp.Store(nil)
 			return err
 		}
 		if deadline.IsZero() || time.Since(began) > defaultPatience { // a long stream may meet several elections
 			deadline = time.Now().Add(l.d.cfg.Patience)
 		}
-		if l.d.impatient.Load() || time.Now().After(deadline) || !sleep.For(ctx, pause) {
+		late := time.Now().After(deadline)
+		if late {
+			l.gaveUp.Store(new(time.Now()))
+		}
+		if late || l.d.impatient.Load() || !sleep.For(ctx, pause) {
 			why := fmt.Sprintf("partition %d of the history is unavailable (see keepmq cluster status): %s", l.index, errs.Message(err))
 			return errs.Wrap(errs.Unavailable, errors.Join(err, ctx.Err()), why)
 		}
