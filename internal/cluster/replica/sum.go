@@ -17,6 +17,8 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/group"
 )
 
+// Nodes of different releases compare these checksums during an upgrade, so their encoding must not change.
+
 // Sum implements group.Machine.
 func (k *KV) Sum(ctx context.Context, index uint64, pinned func()) ([]byte, error) {
 	if k.applied > index {
