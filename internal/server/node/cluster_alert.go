@@ -12,11 +12,8 @@ import (
 // alertDifference tells the server's first organisation that the replicas of a group differ.
 // That may have members who do not administer the server, so the alert names no node.
 func (n *Node) alertDifference(ctx context.Context, group int) {
-	a := alert.Alert{
-		Rule:    "cluster.damaged",
-		Subject: fmt.Sprint("group ", group),
-		Summary: fmt.Sprintf("The replicas of group %d differ. If a majority of them agrees, the others are replaced.", group),
-	}
+	summary := fmt.Sprintf("The replicas of group %d differ. If a majority of them agrees, the others are replaced.", group)
+	a := alert.Alert{Rule: "cluster.damaged", Subject: fmt.Sprint("group ", group), Summary: summary}
 	err := n.db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
 		a.Org, err = records.FirstOrg(ctx, tx)
 		return err
