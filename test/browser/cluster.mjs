@@ -11,6 +11,8 @@ await page.getByText("keepmq cluster remove 3").waitFor();
 report("states", await page.locator("[data-label=State]").allTextContents());
 report("replicas", [...new Set(await page.locator("[data-label='On nodes']").allTextContents())]);
 await shot(page, "cluster");
+await page.setViewportSize({ width: 768, height: 1000 });
+await shot(page, "cluster-tablet");
 await page.setViewportSize({ width: 360, height: 800 });
 report("too wide", await page.evaluate(() => document.documentElement.scrollWidth > innerWidth));
 await browser.close();
