@@ -96,6 +96,8 @@ type admin struct {
 }
 
 func (l *Leader) serveAdmin(_ context.Context, from uint64, nc net.Conn) {
+	l.c.commands.Add(1)
+	defer l.c.commands.Add(-1)
 	a, m := admin{l, from}, new(rpc.Mux)
 	addInvite.Handle(m, a.invite)
 	admitNode.Handle(m, a.admit)

@@ -63,6 +63,7 @@ type Cluster struct {
 	isBroker bool
 	replicas []atomic.Pointer[localReplica] // by group; nil: this node has none
 	offers   broadcast                      // this node has begun or ceased to serve a group
+	commands atomic.Int64                   // open links for changes of the cluster
 	cpu      atomic.Int64                   // as in health.Node
 	clock    atomic.Pointer[reading]
 	cutOff   atomic.Bool // missesControl has lasted

@@ -15,6 +15,8 @@ const (
 	tendEvery = 100 * time.Millisecond
 	// controlFirst is how long the other groups stay for control to stop, which saves messages in them.
 	controlFirst = 3 * time.Second
+	// answerFirst is how long control stays for a command to get its answer. That command may be why it has to go.
+	answerFirst = time.Second
 	// settle is how long a group must be without clients, in a healthy cluster, before it moves home.
 	settle = 10 * time.Second
 )
@@ -48,6 +50,9 @@ func (c *Cluster) tend(ctx context.Context) {
 				local.Reconcile(placement.Members(v.replicas(n)))
 			}
 			if n != Control && yielding > 0 && yielding < controlFirst {
+				continue
+			}
+			if n == Control && c.commands.Load() > 0 && yielding < answerFirst {
 				continue
 			}
 			idle[n] += tendEvery
