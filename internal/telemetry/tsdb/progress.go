@@ -56,7 +56,7 @@ func (p *Progress) addAhead(all ...PartitionPosition) {
 	}
 }
 
-// MergeProgress returns the progress of a whole history from those of its partitions, which need not be of one moment.
+// MergeProgress returns the progress of a whole history from those of its partitions, which may be one batch apart.
 // A batch counts if every partition that it touched has come that far. So idle partitions need no commit.
 func MergeProgress(parts []Progress) Progress {
 	var whole Progress

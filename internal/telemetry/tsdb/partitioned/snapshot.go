@@ -10,8 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A snapshot has one part in the old store and one in each partition. They need not be of the same
-// moment, because each knows its own place in the queue.
+// A snapshot has one part in the old store and one in each partition. They may be one batch apart,
+// because each knows its own place in the queue. The caller must hold the queue, so that no second batch begins.
 type snapshot struct {
 	d      *Database
 	old    *tsdb.LocalSnapshot
