@@ -39,6 +39,7 @@ func (d *Database) Append(ctx context.Context, id auth.OrgID, readings []tsdb.Re
 
 // spread appends readings to their partitions. The caller holds writing.
 func (d *Database) spread(ctx context.Context, o *org, readings []tsdb.Reading, at *uint64, limit tsdb.Usage) ([]tsdb.Outcome, error) {
+	d.awaitSnapshot()
 	if err := d.loadStatuses(ctx, o); err != nil {
 		return nil, err
 	}

@@ -64,7 +64,8 @@ type Database struct {
 	stop  context.CancelFunc
 	tasks sync.WaitGroup
 
-	impatient atomic.Bool // stoppingPatience is over
+	snapshotting sync.Mutex  // held while the parts of a snapshot are taken
+	impatient    atomic.Bool // stoppingPatience is over
 
 	mu     sync.Mutex // guards the fields below
 	linked []*link

@@ -11,7 +11,7 @@ import (
 )
 
 // A snapshot has one part in the old store and one in each partition. They may be one batch apart,
-// because each knows its own place in the queue. The caller must hold the queue, so that no second batch begins.
+// because each knows its own place in the queue. No second batch begins until all are taken.
 type snapshot struct {
 	d      *Database
 	old    *tsdb.LocalSnapshot
@@ -21,6 +21,8 @@ type snapshot struct {
 
 // Snapshot implements tsdb.Database. It waits for no election, because a backup pauses messages meanwhile.
 func (d *Database) Snapshot() (tsdb.Snapshot, error) {
+	d.snapshotting.Lock()
+	defer d.snapshotting.Unlock()
 	old, err := d.old.Snapshot() // first: what has moved by now is whole in the later parts
 	if err != nil {
 		return nil, err
@@ -40,6 +42,12 @@ func (d *Database) Snapshot() (tsdb.Snapshot, error) {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
+}
+
+// awaitSnapshot waits until a snapshot that is being taken has all its parts.
+func (d *Database) awaitSnapshot() {
+	d.snapshotting.Lock()
+	defer d.snapshotting.Unlock()
 }
 
 // Export returns the records that a single store would have.
