@@ -49,11 +49,12 @@ func (b *Broker) adoptWills(ctx context.Context, e engine.Engine) error {
 // A sweep is the key of the chore that looks for an organisation's deleted principals.
 type sweep auth.OrgID
 
-// adoptOrg sets an organisation's limits, and then starts its sweep.
-func (b *Broker) adoptOrg(ctx context.Context, e engine.Queues, org auth.OrgID) error {
-	if !b.owns(org) {
+// adoptOrg sets an organisation's limits. The broker with its first partition then starts the sweep of all.
+func (b *Broker) adoptOrg(ctx context.Context, e engine.Queues, id auth.OrgID) error {
+	if !b.owns(id) {
 		return nil
 	}
+	org, _ := engine.SplitID(id)
 	ctx, cancel := context.WithTimeout(ctx, dropTimeout)
 	defer cancel()
 	seen := b.changes.Load()
@@ -64,6 +65,12 @@ func (b *Broker) adoptOrg(ctx context.Context, e engine.Queues, org auth.OrgID) 
 	t, _ := b.tenantOf(auth.Principal{Org: org})
 	if !b.limitOrg(t, limits.Over(b.cfg.Limits), seen) {
 		return errors.New("the limits may have changed meanwhile")
+	}
+	if id != org {
+		return nil
+	}
+	if all, ok := b.cfg.Engine.(engine.Queues); ok && b.cfg.Shared {
+		e = all
 	}
 	owners := map[auth.Principal]bool{{Org: org}: true}
 	err = e.EachQueue(ctx, org, func(q engine.Queue) {

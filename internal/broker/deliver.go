@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"time"
 
@@ -49,7 +50,7 @@ func (c *conn) Lost(why error) {
 	case errors.Is(why, engine.ErrEnded):
 		e = ending{code: mqtt.QuotaExceeded, msg: errs.Message(why), urgent: true}
 		c.ended.Store(true)
-	case engine.InDoubt(why): // the engine has closed or moved
+	case engine.InDoubt(why), errors.Is(why, engine.ErrLayout): // the engine has closed or moved, or the session is moving
 		e = endAway(why)
 	case errors.Is(why, engine.ErrDropped): // nobody took over: clients would stay away
 		e.code = mqtt.AdministrativeAction
@@ -307,7 +308,7 @@ func (c *conn) pump() {
 // is sent now.
 func (c *conn) sendEntryLocked(e *engine.Entry) (sent, ok bool) {
 	o := &c.out
-	id := packetID(e.Offset)
+	id := cmp.Or(e.PacketID, packetID(e.Offset))
 	if _, used := o.inflight.get(id); used || o.end != nil || c.pausedLocked() {
 		return false, false
 	}

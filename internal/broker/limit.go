@@ -28,10 +28,10 @@ type tenant struct {
 	// Guarded by b.mu.
 	conns     map[*conn]struct{}
 	owners    map[auth.Principal]owner
-	groups    map[string]*group // by auth.Principal.LimitGroup
-	willBytes int64             // of the wills that wait for their time
-	looked    int64             // when Traffic looked last, in Unix nanoseconds; 0: never
-	lately    pace              // of all of them, in the minute before that
+	groups    map[string]*group           // by auth.Principal.LimitGroup
+	willBytes [engine.MaxPartitions]int64 // of the wills that wait for their time, by partition
+	looked    int64                       // when Traffic looked last, in Unix nanoseconds; 0: never
+	lately    pace                        // of all of them, in the minute before that
 
 	telling sync.Mutex   // guards told, and the order in which the engine is told
 	told    quota.Limits // what the engine was told last

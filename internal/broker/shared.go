@@ -17,7 +17,7 @@ func (b *Broker) Release(left func(auth.OrgID) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id := range b.wills {
-		if left(id.Owner.Org) {
+		if left(id.PartitionID()) {
 			b.removeWill(id)
 		}
 	}

@@ -50,7 +50,9 @@ func (b *Broker) Usage(org auth.OrgID) Usage {
 		return u
 	}
 	u.Connections = int64(len(t.conns))
-	u.WillBytes = t.willBytes
+	for _, bytes := range t.willBytes {
+		u.WillBytes += bytes
+	}
 	u.Rate = t.lately.within(time.Minute)
 	for typ, g := range t.groups {
 		if g.conns > 0 {

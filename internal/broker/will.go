@@ -103,7 +103,7 @@ func (c *conn) lastWords(ctx context.Context) {
 // publishWillOnce publishes a will if it is still allowed. It reports false if
 // it should be tried again; one that goes beyond a limit should not.
 func (b *Broker) publishWillOnce(ctx context.Context, w *engine.Will) bool {
-	if !b.owns(w.Message.Org) {
+	if !b.owns(w.Session.PartitionID()) {
 		return false // the new owner finds it in the engine
 	}
 	log := b.log.With("org", w.Message.Org, "session", w.Session.Client, "topic", topic.Clip(w.Message.Topic.String()))
@@ -184,7 +184,7 @@ func willSize(w *engine.Will) int64 {
 func (b *Broker) mayLeave(w *engine.Will, most int64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.tenant(w.Session.Owner.Org).willBytes+willSize(w) > most {
+	if b.tenant(w.Session.Owner.Org).willBytes[w.Session.Partition]+willSize(w) > most {
 		return quota.Exceeded(quota.OrgWillBytes, most)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -67,6 +68,27 @@ func (w Wills) Ended(will *engine.Will) {
 	due := *will
 	due.Delay, due.Closed = 0, w.b.cfg.Now()
 	w.b.scheduleWill(&due)
+}
+
+// Waiting returns the bytes of the wills that wait in a partition.
+func (w Wills) Waiting(org auth.OrgID, partition int) int64 {
+	w.b.mu.Lock()
+	defer w.b.mu.Unlock()
+	return w.b.tenant(org).willBytes[partition]
+}
+
+// Pausing is to be called when the pause of a partition in e has begun or ended. Wills move in between.
+func (w Wills) Pausing(e engine.Engine, id auth.OrgID, paused bool) {
+	w.b.Release(func(other auth.OrgID) bool { return other == id })
+	if !paused && (w.b.cfg.Shared || !isFurtherPartition(id)) {
+		_ = w.b.adoptWills(w.b.life, e) // it retries by itself
+	}
+}
+
+// isFurtherPartition reports whether id names a partition other than 0, whose pause ends last.
+func isFurtherPartition(id auth.OrgID) bool {
+	_, partition := engine.SplitID(id)
+	return partition != 0
 }
 
 // change keeps recoveries away from a session's will until done is called.

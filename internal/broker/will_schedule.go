@@ -46,7 +46,7 @@ func (b *Broker) scheduleLocked(d *delayedWill) {
 	d.due = time.Now().Add(delay)
 	b.removeWill(w.Session)
 	b.wills[w.Session] = d
-	b.tenant(w.Session.Owner.Org).willBytes += willSize(w)
+	b.tenant(w.Session.Owner.Org).willBytes[w.Session.Partition] += willSize(w)
 	d.timer = time.AfterFunc(max(delay, 0), func() { b.spawn(func() { b.willDue(d) }) })
 }
 
@@ -77,7 +77,7 @@ func (b *Broker) willDue(d *delayedWill) {
 	ctx, cancel := context.WithTimeout(b.life, willTimeout)
 	defer cancel()
 	settled = settled || b.publishWillOnce(ctx, d.will)
-	done := !b.owns(id.Owner.Org) || settled && b.dropWill(ctx, id)
+	done := !b.owns(id.PartitionID()) || settled && b.dropWill(ctx, id)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -120,5 +120,5 @@ func (b *Broker) removeWill(id engine.SessionID) {
 	d.timer.Stop()
 	b.touch(id)
 	delete(b.wills, id)
-	b.tenant(id.Owner.Org).willBytes -= willSize(d.will)
+	b.tenant(id.Owner.Org).willBytes[id.Partition] -= willSize(d.will)
 }

@@ -189,7 +189,7 @@ func TestWaitingWillsAreBounded(t *testing.T) {
 			synctest.Wait()
 			w.b.mu.Lock()
 			defer w.b.mu.Unlock()
-			if got := w.b.tenants[testOrg].willBytes; got/2000 != n || n == 0 && got != 0 {
+			if got := w.b.tenants[testOrg].willBytes[0]; got/2000 != n || n == 0 && got != 0 {
 				t.Errorf("%d bytes wait, want those of %d wills", got, n)
 			}
 		}

@@ -34,6 +34,7 @@ report("and then", await ann.getByRole("link", { name: "Invite a member" }).coun
 await owner.getByText("Suspend", { exact: true }).first().click();
 await shot(owner, "suspend");
 await owner.getByRole("button", { name: "Suspend" }).click();
+await owner.getByText("suspended", { exact: true }).waitFor();
 report("suspended", await owner.getByText("suspended", { exact: true }).count());
 await ann.reload();
 report("ann sees", await ann.locator("h1").textContent());

@@ -101,12 +101,14 @@ type (
 		Clean, EndWhenFull, DropOldest bool
 		KeepQoS0                       bool `cbor:",omitempty"`
 		Will                           *engine.Will
+		Part                           engine.Part `cbor:",omitzero"`
 	}
 	claimed struct {
 		Present       bool
 		Subscriptions []engine.Subscription
 		Received      []uint16
 		Unsaved       time.Time
+		Part          *engine.PartState `cbor:",omitempty"`
 	}
 	requeued struct {
 		ID       engine.SessionID

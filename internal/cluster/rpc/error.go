@@ -21,6 +21,7 @@ var sentinels = map[string]error{
 	"disk-full":         engine.ErrDiskFull,
 	"failed":            engine.ErrFailed,
 	"closed":            engine.ErrClosed,
+	"layout":            engine.ErrLayout,
 	"auth-method":       auth.ErrMethod,
 	"no-certificate":    auth.ErrNoCertificate,
 	"certificate":       auth.ErrCertificate,

@@ -2,6 +2,7 @@ package sessionlink
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"log/slog"
 	"net"
@@ -23,7 +24,7 @@ type ClientConfig struct {
 	// Engine serves all that neither publishes nor needs a session.
 	Engine engine.Managed
 	Groups int
-	// GroupOf returns the group of an organisation, from 0.
+	// GroupOf returns the group of an engine.PartitionID, from 0.
 	GroupOf func(auth.OrgID) int
 	// Dial connects to Host.Serve on the leader of a group. It should wait out an election.
 	Dial func(ctx context.Context, group int) (net.Conn, error)
@@ -77,16 +78,46 @@ func (c *Client) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, err
 	if k.Sink == nil {
 		return engine.Claimed{}, errs.E(errs.Invalid, "a claim needs a sink")
 	}
-	return c.groupOf(k.ID.Owner.Org).claim(ctx, k)
+	return c.groupOf(k.ID.PartitionID()).claim(ctx, k)
 }
 
 // Publish implements engine.Engine.
 func (c *Client) Publish(ctx context.Context, m *engine.Message, done func(error)) {
-	c.groupOf(m.Org).post(ctx, m, done)
+	c.groupOf(m.PartitionID()).post(ctx, m, done)
 }
 
 // Limit implements engine.Engine. Each new leader is told again.
-func (c *Client) Limit(org auth.OrgID, l quota.Limits) { c.groupOf(org).limit(org, l) }
+func (c *Client) Limit(org auth.OrgID, l quota.Limits) {
+	for _, g := range c.groups { // any may have a partition
+		g.limit(org, l)
+	}
+}
+
+// Layout implements engine.Partitions. It waits out an election.
+func (c *Client) Layout(ctx context.Context, id auth.OrgID) (layout engine.Layout, err error) {
+	err = c.patiently(ctx, func() (err error) {
+		layout, err = c.Managed.Layout(ctx, id)
+		return err
+	})
+	return layout, err
+}
+
+// ChangePart implements engine.Partitions. It waits out an election.
+func (c *Client) ChangePart(ctx context.Context, change engine.PartChange) error {
+	return c.patiently(ctx, func() error { return c.Managed.ChangePart(ctx, change) })
+}
+
+// patiently repeats a call while its group has no leader.
+func (c *Client) patiently(ctx context.Context, call func() error) error {
+	began := time.Now()
+	for {
+		err := call()
+		answered := !engine.Away(err) || errors.Is(err, engine.ErrLayout) || errors.Is(err, engine.ErrTakenOver)
+		if answered || time.Since(began) > c.cfg.Patience || !sleep.For(ctx, 2*retryPause) {
+			return err
+		}
+	}
+}
 
 // Retained implements engine.Engine. After a change of leader it goes on with the topics that it has not yielded.
 func (c *Client) Retained(ctx context.Context, org auth.OrgID, f topic.Filter) iter.Seq2[*engine.Message, error] {

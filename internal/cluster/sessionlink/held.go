@@ -80,11 +80,22 @@ func (s *held) take() (engine.Claimed, error) {
 	if s.closed {
 		return engine.Claimed{}, engine.ErrLost
 	}
+	// A claim that the engine will refuse must not end another connection first.
+	layout, err := host.Layout(host.ctx, s.claim.ID.PartitionID())
+	if err == nil {
+		err = layout.Check(s.claim.Part.Version)
+	}
+	if err != nil {
+		return engine.Claimed{}, err
+	}
 	tookOver := false
 	for {
 		other, err := s.tenant.enter(s, true)
 		if err != nil {
 			return engine.Claimed{}, err
+		}
+		if other != nil && s.claim.Part.Role == engine.Member && s.claim.Part.Term < other.claim.Part.Term {
+			return engine.Claimed{}, engine.ErrTakenOver
 		}
 		connected := other != nil && !other.lost.Load()
 		if other != nil {
@@ -99,7 +110,9 @@ func (s *held) take() (engine.Claimed, error) {
 		tookOver = tookOver || connected && other.holder != s.holder && !other.holder.expelled.Load()
 		other.abandon()
 	}
-	found, err := host.cfg.Wills.Claim(host.ctx, host.cfg.Store, s.claim.with(s))
+	k := s.claim.with(s)
+	k.Bounds = s.tenant.willBounds(k)
+	found, err := host.cfg.Wills.Claim(host.ctx, host.cfg.Store, k)
 	if err != nil {
 		s.tenant.leave(s)
 		return found, err
@@ -170,7 +183,7 @@ func (s *held) reclaim(r resumption) error {
 func (h *Host) insist(do func() error) error {
 	for {
 		err := do()
-		passes := errs.CodeOf(err) == errs.Unavailable && !errors.Is(err, engine.ErrDiskFull)
+		passes := errs.CodeOf(err) == errs.Unavailable && !errors.Is(err, engine.ErrDiskFull) && !errors.Is(err, engine.ErrLayout)
 		if err == nil || !passes || h.failed(err) || !sleep.For(h.ctx, 4*retryPause) {
 			return err
 		}

@@ -147,8 +147,8 @@ func (n *holder) dispatch(f frame) error {
 		return err
 	case kindPost, kindSync:
 		d := decoder{rest: f.body}
-		org := auth.OrgID(d.bytes())
-		nobody := &held{holder: n, tenant: n.host.tenantOf(org), claim: claim{ID: engine.SessionID{Owner: auth.Principal{Org: org}}}}
+		org, partition := engine.SplitID(auth.OrgID(d.bytes()))
+		nobody := &held{holder: n, tenant: n.host.tenantOf(org), claim: claim{ID: engine.SessionID{Owner: auth.Principal{Org: org}}.In(partition)}}
 		f.body = d.rest
 		nobody.tenant.queue(job{nobody, f})
 		return d.err

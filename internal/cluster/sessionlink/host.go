@@ -37,6 +37,8 @@ const maxTransitions = 2048
 type Store interface {
 	engine.Managed
 	engine.Senders
+	// SetElsewhere tells it what the partitions in other groups use.
+	SetElsewhere(map[auth.OrgID]engine.Usage)
 }
 
 // Wills publishes the wills of a Host's sessions. It sees every new connection and every close.
@@ -47,6 +49,8 @@ type Wills interface {
 	Close(ctx context.Context, s engine.Session, will *engine.Will, c engine.Close) error
 	// Ended publishes the will of a session that the engine has ended.
 	Ended(will *engine.Will)
+	// Waiting returns the bytes of the wills that wait in a partition.
+	Waiting(org auth.OrgID, partition int) int64
 }
 
 // A HostConfig is what a Host is made of. All fields are required.

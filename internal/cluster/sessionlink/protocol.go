@@ -81,12 +81,14 @@ type (
 		Clean, EndWhenFull, DropOldest bool
 		Will                           *engine.Will
 		Bounds                         *engine.Bounds
+		Part                           engine.Part `cbor:",omitzero"`
 	}
 	claimed struct {
 		Present       bool
 		Subscriptions []engine.Subscription
 		Received      []uint16
 		TookOver      bool
+		Part          *engine.PartState `cbor:",omitempty"`
 	}
 	subscribed struct {
 		Results []engine.Subscribed
@@ -109,14 +111,14 @@ type (
 func claimOf(c engine.Claim) claim {
 	return claim{
 		ID: c.ID, UID: c.UID, Expiry: c.Expiry, Queue: c.Queue, QueueBytes: c.QueueBytes,
-		Clean: c.Clean, EndWhenFull: c.EndWhenFull, DropOldest: c.DropOldest, Will: c.Will, Bounds: c.Bounds,
+		Clean: c.Clean, EndWhenFull: c.EndWhenFull, DropOldest: c.DropOldest, Will: c.Will, Bounds: c.Bounds, Part: c.Part,
 	}
 }
 
 func (c claim) with(sink engine.Sink) engine.Claim {
 	return engine.Claim{
 		ID: c.ID, UID: c.UID, Expiry: c.Expiry, Queue: c.Queue, QueueBytes: c.QueueBytes,
-		Clean: c.Clean, EndWhenFull: c.EndWhenFull, DropOldest: c.DropOldest, Will: c.Will, Bounds: c.Bounds, Sink: sink,
+		Clean: c.Clean, EndWhenFull: c.EndWhenFull, DropOldest: c.DropOldest, Will: c.Will, Bounds: c.Bounds, Part: c.Part, Sink: sink,
 	}
 }
 

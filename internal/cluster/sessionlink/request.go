@@ -85,7 +85,7 @@ func (g *group) post(ctx context.Context, m *engine.Message, done func(error)) {
 	g.mu.Lock()
 	err := g.awaitLink(ctx)
 	if err == nil {
-		g.scratch = appendBytes(g.scratch[:0], m.Org)
+		g.scratch = appendBytes(g.scratch[:0], m.PartitionID())
 		g.fill(r, w, m, 0, auth.Principal{Org: m.Org})
 		g.send(r)
 	}
@@ -96,7 +96,8 @@ func (g *group) post(ctx context.Context, m *engine.Message, done func(error)) {
 }
 
 // sync waits until the engine has been given the publications of an organisation that were sent so far.
-func (g *group) sync(ctx context.Context, org auth.OrgID) error {
+func (g *group) sync(ctx context.Context, id auth.OrgID) error {
+	org, _ := engine.SplitID(id)
 	done := make(chan error, 1)
 	g.mu.Lock()
 	if g.stream == nil || g.windowOf(org).isEmpty() {

@@ -68,7 +68,7 @@ func (s *held) publish(f frame, to func(context.Context, *engine.Message, uint16
 		n.answer(f.number, nil, d.err)
 		return
 	}
-	p.qos, m.Origin = m.QoS, &p.origin
+	p.qos, m.Origin, m.Partition = m.QoS, &p.origin, s.claim.ID.Partition
 	to(n.host.ctx, m, packetID, p.published)
 	m.Payload, m.Properties, m.Origin = nil, nil, nil
 }
@@ -112,7 +112,7 @@ func (s *held) call(f frame) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return rpc.Marshal(claimed{found.Present, found.Subscriptions, found.Received, found.TookOver})
+		return rpc.Marshal(claimed{found.Present, found.Subscriptions, found.Received, found.TookOver, found.Part})
 	}
 	session := s.session.Load()
 	if session == nil {

@@ -50,12 +50,16 @@ func (g *group) claim(ctx context.Context, k engine.Claim) (engine.Claimed, erro
 	}
 	got, err := call(ctx, s, kindClaim, s.claim, func(got claimed) {
 		s.established, s.persistent = true, k.Expiry > 0 || got.Present
+		if got.Part != nil {
+			s.claim.Part = got.Part.Part // the next leader must keep its term
+			s.claim.Part.Listed = s.persistent
+		}
 	})
 	if err != nil {
 		s.close(engine.Close{Expiry: k.Expiry}, nil) // the claim may still succeed
 		return engine.Claimed{}, err
 	}
-	return engine.Claimed{Session: s, Present: got.Present, Subscriptions: got.Subscriptions, Received: got.Received, TookOver: got.TookOver}, nil
+	return engine.Claimed{Session: s, Present: got.Present, Subscriptions: got.Subscriptions, Received: got.Received, TookOver: got.TookOver, Part: got.Part}, nil
 }
 
 // resumption describes the session to a new leader. The group's lock is held.

@@ -26,6 +26,7 @@ type tenant struct {
 	total    int64 // sessions that count as connections
 	byType   map[string]int64
 	byOwner  map[auth.Principal]int64
+	others   otherPartitions
 }
 
 // A job is a request of a session.
@@ -111,11 +112,11 @@ func (t *tenant) enter(s *held, limited bool) (other *held, _ error) {
 // checkBounds returns an error unless there is room for another connection. mu is held.
 func (t *tenant) checkBounds(owner auth.Principal, most engine.Bounds) error {
 	switch typ := owner.LimitGroup(); {
-	case t.total >= most.Org:
+	case t.total+t.others.total >= most.Org:
 		return quota.Exceeded(quota.OrgConnections, most.Org)
 	case t.byOwner[owner] >= most.Client:
 		return quota.Exceeded(quota.ClientConnections, most.Client)
-	case typ != "" && t.byType[typ] >= most.Type:
+	case typ != "" && t.byType[typ]+t.others.byType[typ] >= most.Type:
 		return quota.Exceeded(quota.TypeConnections, most.Type)
 	}
 	return nil

@@ -53,17 +53,7 @@ func (e *Engine) Stats(ctx context.Context, who auth.Principal) (sum engine.Stat
 	}
 	all, err := gather(e, of)
 	for _, s := range all {
-		sum.Sessions += s.Sessions
-		sum.Persistent += s.Persistent
-		sum.Held += s.Held
-		sum.Subscriptions += s.Subscriptions
-		sum.Queued += s.Queued
-		sum.QueuedBytes += s.QueuedBytes
-		sum.Retained += s.Retained
-		sum.RetainedBytes += s.RetainedBytes
-		if sum.Err == nil {
-			sum.Err = s.Err
-		}
+		sum.Add(s)
 	}
 	return sum, err
 }

@@ -22,7 +22,7 @@ func (e *Engine) with(ctx context.Context, org auth.OrgID, fn func(engine.Manage
 
 // Claim implements engine.Engine.
 func (e *Engine) Claim(ctx context.Context, c engine.Claim) (engine.Claimed, error) {
-	to, err := e.reach(ctx, e.groupOf(c.ID.Owner.Org))
+	to, err := e.reach(ctx, e.groupOf(c.ID.PartitionID()))
 	if err != nil {
 		return engine.Claimed{}, err
 	}
@@ -31,7 +31,7 @@ func (e *Engine) Claim(ctx context.Context, c engine.Claim) (engine.Claimed, err
 
 // Publish implements engine.Engine.
 func (e *Engine) Publish(ctx context.Context, m *engine.Message, done func(error)) {
-	if to, err := e.reach(ctx, e.groupOf(m.Org)); err == nil {
+	if to, err := e.reach(ctx, e.groupOf(m.PartitionID())); err == nil {
 		to.Publish(ctx, m, done)
 	} else if done != nil {
 		done(err)
@@ -63,7 +63,11 @@ func (e *Engine) ListRetained(ctx context.Context, org auth.OrgID, f topic.Filte
 }
 
 // Limit implements engine.Engine. Limits do not follow a group to its next engine.
-func (e *Engine) Limit(org auth.OrgID, l quota.Limits) { e.routes[e.groupOf(org)].Load().Limit(org, l) }
+func (e *Engine) Limit(org auth.OrgID, l quota.Limits) {
+	for group := range e.routes { // any may have a partition
+		e.routes[group].Load().Limit(org, l)
+	}
+}
 
 // ClearQueue implements engine.Queues.
 func (e *Engine) ClearQueue(ctx context.Context, org auth.OrgID, queue uint64) (int64, error) {
@@ -76,7 +80,7 @@ func (e *Engine) ClearQueue(ctx context.Context, org auth.OrgID, queue uint64) (
 
 // DropWill implements engine.Engine.
 func (e *Engine) DropWill(ctx context.Context, id engine.SessionID) error {
-	return e.with(ctx, id.Owner.Org, func(to engine.Managed) error { return to.DropWill(ctx, id) })
+	return e.with(ctx, id.PartitionID(), func(to engine.Managed) error { return to.DropWill(ctx, id) })
 }
 
 // Drop implements engine.Engine.
@@ -106,17 +110,17 @@ func (e *Engine) Import(ctx context.Context, org auth.OrgID, records engine.Reco
 
 // Requeue implements engine.Keeper.
 func (e *Engine) Requeue(ctx context.Context, id engine.SessionID, messages []engine.Message) error {
-	return e.with(ctx, id.Owner.Org, func(to engine.Managed) error { return to.Requeue(ctx, id, messages) })
+	return e.with(ctx, id.PartitionID(), func(to engine.Managed) error { return to.Requeue(ctx, id, messages) })
 }
 
 // MarkUnsaved implements engine.Keeper.
 func (e *Engine) MarkUnsaved(ctx context.Context, id engine.SessionID, since time.Time) error {
-	return e.with(ctx, id.Owner.Org, func(to engine.Managed) error { return to.MarkUnsaved(ctx, id, since) })
+	return e.with(ctx, id.PartitionID(), func(to engine.Managed) error { return to.MarkUnsaved(ctx, id, since) })
 }
 
 // Inspect implements engine.Inspector.
 func (e *Engine) Inspect(ctx context.Context, id engine.SessionID) (engine.SessionInfo, error) {
-	to, err := e.reach(ctx, e.groupOf(id.Owner.Org))
+	to, err := e.reach(ctx, e.groupOf(id.PartitionID()))
 	if err != nil {
 		return engine.SessionInfo{}, err
 	}

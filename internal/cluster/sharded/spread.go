@@ -1,4 +1,4 @@
-// Package sharded joins several engines into one. Every organisation belongs to one
+// Package sharded joins several engines into one. Every partition of an organisation belongs to one
 // group, and each group's engine is either in this process or reached through package
 // remote.
 //
@@ -20,11 +20,13 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// GroupOf returns the group of an organisation, from 0 to groups-1. Stored data depends
+// GroupOf returns the group of an engine.PartitionID, from 0 to groups-1. Stored data depends
 // on the result, so it must never change.
-func GroupOf(org auth.OrgID, groups int) int {
+func GroupOf(id auth.OrgID, groups int) int {
+	org, partition := engine.SplitID(id)
 	sum := sha256.Sum256([]byte(org))
-	return int(binary.BigEndian.Uint64(sum[:]) % uint64(groups))
+	first := int(binary.BigEndian.Uint64(sum[:]) % uint64(groups))
+	return (first + partition) % groups
 }
 
 // An Engine routes each call to the engine of its organisation.

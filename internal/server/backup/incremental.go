@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -28,6 +29,7 @@ type partStreams struct {
 }
 
 func (p *partStreams) addMessages(ctx context.Context, messages engine.Snapshot, org auth.OrgID) {
+	messages = partition.Unwrap(ctx, messages, org)
 	p.whole[streamMessagesOutline] = messages.Outline(ctx, org)
 	local, ok := messages.(*embedded.Snapshot)
 	if !ok {

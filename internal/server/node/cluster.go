@@ -24,6 +24,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -55,6 +56,7 @@ type Member struct {
 	folder     *folder
 	cluster    *cluster.Cluster
 	engine     *sharded.Engine
+	partitions *partition.Engine // over engine
 	front      *front
 	sessions   *sessionlink.Client
 	peers, web net.Listener
@@ -101,6 +103,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	undo = append(undo, m.web.Close)
 	m.engine = sharded.New(m.cluster.Groups(), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, m.dials.engine) })
 	undo = append(undo, m.engine.Close)
+	m.partitions = partition.New(m.engine)
 	m.sessions = sessionlink.NewClient(sessionlink.ClientConfig{
 		Engine:   m.engine,
 		Groups:   m.cluster.Groups(),
@@ -111,7 +114,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	})
 	undo = append(undo, m.sessions.Close)
 	m.front, err = openFront(ctx, c, log, frontConfig{
-		engine:  m.sessions,
+		engine:  partition.New(m.sessions),
 		engines: m.localEngines,
 		folder:  m.folder,
 		member:  m,
@@ -186,6 +189,7 @@ func (m *Member) Run(ctx context.Context, rescue bool, ready func(Ready) error) 
 	var failed [3]error
 	parts.Go(func() { failed[0] = m.cluster.Run(member, m.peers); stop() })
 	parts.Go(func() { failed[1] = m.welcome(ctx, rescue, ready); stop() })
+	parts.Go(func() { m.shareLimits(ctx) })
 	stopWeb := m.startWeb(ctx)
 	m.log.Info("starting as a cluster node", "node", m.cluster.ID(), "address", m.cluster.Address())
 	failed[2] = m.front.run(ctx)
@@ -238,5 +242,5 @@ func (m *Member) localEngines() (all []engine.Managed) {
 	return all
 }
 
-// groupOf returns the group of an organisation. Message groups are numbered from 1.
+// groupOf returns the group of an engine.PartitionID. Message groups are numbered from 1.
 func (m *Member) groupOf(org auth.OrgID) int { return sharded.GroupOf(org, m.cluster.Groups()) + 1 }

@@ -20,7 +20,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/server/config"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -173,7 +172,7 @@ func (n *Node) foundCluster(ctx context.Context) error {
 			return nil // control moves the readings there once it runs, as after an upgrade
 		}
 		if kind == cluster.KindMessages {
-			return n.engine.(*embedded.Engine).CopyTo(dir, func(org auth.OrgID) bool { return sharded.GroupOf(org, r.Groups) == partition })
+			return n.ownEngine.Store.CopyTo(dir, func(org auth.OrgID) bool { return sharded.GroupOf(org, r.Groups) == partition })
 		}
 		if db, ok := n.db.(*sqlite.DB); ok {
 			if err := db.CopyTo(filepath.Join(dir, replica.DatabaseFile)); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/streammux"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -54,7 +55,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 	web, names := newInlet(m.web.Addr()), m.cluster.Names()
 	replicas := &replicated{ControlWriter: replica.WriteControl(l.Leader), member: m, held: l.Held(),
 		status: m.cluster.Status, nodes: m.cluster.Nodes, holdNodes: l.HoldMembers}
-	n, err := openControl(ctx, m.config, m.version, m.log, &placement{folder: m.folder, engine: m.engine, https: web, mqttPort: m.front.port,
+	n, err := openControl(ctx, m.config, m.version, m.log, &placement{folder: m.folder, engine: m.partitions, https: web, mqttPort: m.front.port,
 		names: m.cluster.Names, leading: l.Valid, self: nodeName(m.cluster.ID()), replicas: replicas})
 	if err != nil {
 		return err
@@ -112,7 +113,12 @@ const flushTime = time.Second
 func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	o, b := m.front.engineOptions(), m.front.broker
 	o.Dir, o.Replica, o.Log = m.folder.path, replica.WriteKV(l.Leader), m.log.With("group", l.Group)
-	o.Now = m.cluster.Now
+	o.Now, o.ChangePart = m.cluster.Now, m.engine.ChangePart
+	o.Pausing = func(id auth.OrgID, paused bool) {
+		if e, adopted := m.engines.Load(l.Group); adopted {
+			b.Wills().Pausing(e.(engine.Engine), id, paused)
+		}
+	}
 	e, err := embedded.Open(ctx, o)
 	if err != nil {
 		return err

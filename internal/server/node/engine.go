@@ -7,6 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/queueadmin"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // openEngine opens the message store, and builds the service for its queues.
@@ -21,6 +22,7 @@ func (n *Node) openEngine(ctx context.Context) (err error) {
 			LimitLog: n.limitLog,
 			Sealer:   n.sealer,
 			Ended:    func(id engine.SessionID) { n.ownBroker.SessionEnded(id) },
+			Pausing:  func(id auth.OrgID, paused bool) { n.ownBroker.Wills().Pausing(n.engine, id, paused) },
 			Warn:     warnings.Add,
 			Damaged:  n.folder.report,
 			Aside:    n.folder.join(n.folder.found.Dir),
@@ -35,9 +37,9 @@ func (n *Node) openEngine(ctx context.Context) (err error) {
 }
 
 func (n *Node) openOwnEngine(ctx context.Context, o embedded.Options) error {
-	e, err := embedded.Open(ctx, o)
+	e, err := partition.OpenLocal(ctx, o)
 	if err == nil {
-		n.engine, n.ownEngine = e, e
+		n.engine, n.ownEngine = e.Engine, e
 	}
 	return err
 }

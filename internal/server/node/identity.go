@@ -20,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 const (
@@ -88,7 +89,7 @@ func (n *Node) placeIdentity(ctx context.Context) (err error) {
 	}
 	s.mqttPort.Store(configuredPort(c.MQTT.Listen)) // until the roles say
 	s.httpsPort.Store(configuredPort(c.HTTPS.Listen))
-	n.placed = &placement{folder: n.folder, engine: s.engine, mqttPort: func() int { return int(s.mqttPort.Load()) }}
+	n.placed = &placement{folder: n.folder, engine: partition.New(s.engine), mqttPort: func() int { return int(s.mqttPort.Load()) }}
 	if s.peers[config.RoleConsole] != nil {
 		n.httpsListener = s.raw
 	}

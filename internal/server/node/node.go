@@ -11,7 +11,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"log/slog"
 	"net"
@@ -63,6 +62,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/usage"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -91,9 +91,9 @@ type Node struct {
 	ca        *ca.CA
 	link      *caremote.Link // to the authority, if that is another process
 	registry  *registry.Registry
-	engine    engine.Managed
-	ownEngine io.Closer // engine, unless it is placed
-	broker    brokers   // ownBroker or fronts; the other one is nil
+	engine    *partition.Engine
+	ownEngine *partition.Local // engine, unless it is placed
+	broker    brokers          // ownBroker or fronts; the other one is nil
 	ownBroker *broker.Broker
 	fronts    *brokerlink.Hub
 	homes     *home.Keeper

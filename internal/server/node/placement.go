@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/broker/brokerlink"
-	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // placedDrainTime is how long a placed node waits for requests when it stops. No client is
@@ -18,7 +18,7 @@ const placedDrainTime = time.Second
 // among separate roles. The Node closes https, and nothing else of it.
 type placement struct {
 	folder   *folder
-	engine   engine.Managed
+	engine   *partition.Engine
 	https    net.Listener // before TLS; Addr is a *net.TCPAddr. nil: listen as configured
 	requests net.Listener // links that carry the HTTPS requests of other nodes; may be nil
 	mqttPort func() int

@@ -15,11 +15,12 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
 	"github.com/keepmq/keepmq/internal/cluster/rolelink"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	backupremote "github.com/keepmq/keepmq/internal/server/backup/remote"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 	seriesremote "github.com/keepmq/keepmq/internal/telemetry/tsdb/remote"
 )
@@ -134,16 +135,17 @@ func (r *Role) openData(dir string, open func() error) (err error) {
 const emptyFolder = "empty-"
 
 func (r *Role) openBroker(ctx context.Context) error {
-	var e struct{ *embedded.Engine } // the front and the engine refer to each other
+	var e struct{ *partition.Local } // the front and the engine refer to each other
 	f, err := openFront(ctx, r.config, r.log, frontConfig{dial: r.identity.Dialer(linkFront), engine: &e, folder: r.folder,
-		engines: func() []engine.Managed { return []engine.Managed{e.Engine} }})
+		engines: func() []engine.Managed { return []engine.Managed{e.Local} }})
 	if err != nil {
 		return err
 	}
 	r.closers = append(r.closers, f.close)
 	o := f.engineOptions()
 	o.Dir, o.Aside, o.Damaged, o.MakeRoom = r.folder.join(messagesFolder), r.folder.join(r.folder.found.Dir), r.folder.report, r.folder.reserve.Release
-	if e.Engine, err = embedded.Open(ctx, o); err != nil {
+	o.Pausing = func(id auth.OrgID, paused bool) { f.broker.Wills().Pausing(&e, id, paused) }
+	if e.Local, err = partition.OpenLocal(ctx, o); err != nil {
 		return err
 	}
 	r.closers, r.status.Port = append(r.closers, e.Close), f.port()
@@ -156,7 +158,7 @@ func (r *Role) openBroker(ctx context.Context) error {
 		return err
 	}
 	r.identity.Offer(linkEngine, func(ctx context.Context, nc net.Conn) {
-		r.log.Debug("the engine's link has ended", "err", links.Serve(ctx, nc, e.Engine))
+		r.log.Debug("the engine's link has ended", "err", links.Serve(ctx, nc, e.Store))
 	})
 	return nil
 }

@@ -60,6 +60,9 @@ var ErrClosed = errors.New("the engine is closed")
 type SessionID struct {
 	Owner  auth.Principal
 	Client string
+
+	// Partition is set by package partition for the engines below it.
+	Partition uint8 `cbor:",omitempty" json:"-"`
 }
 
 // A Message is an application message inside an organisation.
@@ -70,6 +73,7 @@ type Message struct {
 	Properties mqtt.Carried // forwarded unaltered, in their encoded form
 	QoS        byte
 	Retain     bool
+	Partition  uint8 `cbor:",omitempty"` // as in SessionID, for a sender without a session
 	From       auth.Principal
 	Expires    time.Time // zero: never
 	// Received is when the engine took the message, in Unix milliseconds. It is set only
@@ -147,7 +151,8 @@ type Sink interface {
 
 // An Offset is the position of an entry in the queue of a session: 1, 2, 3, …
 // without gaps. It is durable, so that a packet identifier derived from it is
-// the same after a crash.
+// the same after a crash. In a session with several parts, offsets only rise, and
+// hold for one Claim; its entries have a PacketID instead.
 type Offset uint64
 
 // An Entry is one queued message of a persistent session.
@@ -155,8 +160,9 @@ type Entry struct {
 	Offset   Offset
 	Message  *Message // nil when Released: only the PUBREL is still to be sent
 	Delivery Delivery
-	Sent     bool // it may have been sent before: DUP
-	Released bool // a PUBREC was received for it
+	Sent     bool   // it may have been sent before: DUP
+	Released bool   // a PUBREC was received for it
+	PacketID uint16 `cbor:"-"` // 0: it follows from the Offset
 }
 
 // A Will is a message to be published when a connection ends without DISCONNECT.
@@ -194,6 +200,9 @@ type Claim struct {
 	MayWait func()
 	// Bounds, unless nil, are checked by an engine that several brokers share.
 	Bounds *Bounds
+
+	// Part is set by package partition.
+	Part Part
 }
 
 // Forever is the expiry of a session that does not expire.
@@ -207,6 +216,7 @@ type Claimed struct {
 	Received      []uint16       // packet identifiers of QoS 2 messages received and not yet released
 	TookOver      bool           // another broker's connection held the session, and was ended
 	Unsaved       time.Time      // as last given to MarkUnsaved
+	Part          *PartState     // nil: the organisation has no partitions
 }
 
 // An Engine keeps and routes messages.
@@ -274,6 +284,7 @@ type Session interface {
 
 	// Read appends to dst queued entries after the given offset, in order, at
 	// most cap(dst)-len(dst) of them. Expired messages are passed over and gone.
+	// It may leave out entries for which Wake is yet to be called.
 	Read(ctx context.Context, after Offset, dst []Entry) ([]Entry, error)
 
 	// Ack removes an entry: PUBACK or PUBCOMP was received.
@@ -308,6 +319,9 @@ type Stats struct {
 	QueuedBytes   int64
 	Retained      int64
 	RetainedBytes int64
+	// Parts is, of one owner in one partition, how many sessions are here but counted in another.
+	Parts int64 `cbor:",omitempty"`
+
 	// Dropped is, of one owner, how many messages its full queues have dropped.
 	Dropped int64 `cbor:",omitempty"`
 	// Most is, of one owner, what that session has that has most of it: limits hold for
@@ -315,4 +329,23 @@ type Stats struct {
 	Most struct{ Subscriptions, Queued, QueuedBytes int64 }
 	// Err tells why the engine refuses to keep anything now; nil: it does not.
 	Err error
+}
+
+// Add adds the numbers of another engine or partition.
+func (s *Stats) Add(other Stats) {
+	s.Sessions += other.Sessions
+	s.Persistent += other.Persistent
+	s.Held += other.Held
+	s.Subscriptions += other.Subscriptions
+	s.Queued += other.Queued
+	s.QueuedBytes += other.QueuedBytes
+	s.Retained += other.Retained
+	s.RetainedBytes += other.RetainedBytes
+	s.Dropped += other.Dropped
+	s.Most.Subscriptions = max(s.Most.Subscriptions, other.Most.Subscriptions)
+	s.Most.Queued = max(s.Most.Queued, other.Most.Queued)
+	s.Most.QueuedBytes = max(s.Most.QueuedBytes, other.Most.QueuedBytes)
+	if s.Err == nil {
+		s.Err = other.Err
+	}
 }

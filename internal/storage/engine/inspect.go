@@ -26,6 +26,8 @@ type SessionInfo struct {
 	Expiry        time.Duration  // as in Claim
 	Oldest        time.Time      // when the first queued message was published; zero: there is none, or it has no time
 	Subscriptions []Subscription // in no order
+	First         Offset         `cbor:",omitempty"` // of the first queued message
+	Part          *PartState     `cbor:",omitempty"`
 }
 
 // A Subscriber is one subscription with the state of its session.

@@ -17,6 +17,7 @@ type Managed interface {
 	RetainedLister
 	Backups
 	Upkeep
+	Partitions
 }
 
 // A Keeper saves messages with QoS 0 for the parts of the server; see Claim.KeepQoS0.

@@ -20,10 +20,27 @@ type Queue struct {
 
 	DropOldest, EndWhenFull bool  // as in Claim
 	Dropped                 int64 // messages dropped because the queue was full
+
+	// Divided says that the session may have parts in other partitions. The limits hold for each part.
+	Divided bool `cbor:",omitempty"`
+	// Fullest is the Percent of the fullest part, if this Queue is the sum of several.
+	Fullest *int64 `cbor:"-"`
 }
+
+// queueNumberBits are the low bits of a Queue's ID. The others are its partition.
+const queueNumberBits = 58
+
+// QueueID returns the ID of the queue with a number in a partition. Given that ID, it returns the number.
+func QueueID(partition int, number uint64) uint64 { return number ^ uint64(partition)<<queueNumberBits }
+
+// QueuePartition returns the partition of a Queue's ID.
+func QueuePartition(id uint64) int { return int(id >> queueNumberBits) }
 
 // Percent returns how full the queue is, by the nearer of its two limits.
 func (q Queue) Percent() int64 {
+	if q.Fullest != nil {
+		return *q.Fullest
+	}
 	return max(q.Messages*100/max(q.MaxMessages, 1), q.Bytes*100/max(q.MaxBytes, 1))
 }
 

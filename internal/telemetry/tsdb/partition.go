@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/keyhash"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -17,13 +18,7 @@ type Partition struct{ Index, Of int }
 
 // PartitionOf returns which of n partitions has a source. It is part of the stored format.
 func PartitionOf(source string, n int) int {
-	// FNV-1a, then a round of MurmurHash3's finaliser, because names often differ only in their last digits.
-	hash := uint64(14695981039346656037)
-	for i := range len(source) {
-		hash = (hash ^ uint64(source[i])) * 1099511628211
-	}
-	hash = (hash ^ hash>>33) * 0xff51afd7ed558ccd
-	return int((hash ^ hash>>33) % uint64(n))
+	return keyhash.Of(source, n)
 }
 
 // share returns the partition's part of a bound on the whole history.

@@ -18,9 +18,10 @@ var _ engine.Queues = (*Engine)(nil)
 const rearm = 10
 
 func (s *session) describe() engine.Queue {
-	return engine.Queue{ID: s.number, Session: s.id, Connected: s.holder.Load() != nil, Since: s.closed,
+	return engine.Queue{ID: engine.QueueID(s.o.partition, s.number), Session: s.id, Connected: s.holder.Load() != nil, Since: s.closed,
 		Messages: s.cursor.count, Bytes: s.cursor.bytes, MaxMessages: s.most.Load(), MaxBytes: s.mostBytes.Load(),
-		DropOldest: s.dropOldest.Load(), EndWhenFull: s.endWhenFull.Load(), Dropped: s.dropped, Subscriptions: int64(s.subs.len())}
+		DropOldest: s.dropOldest.Load(), EndWhenFull: s.endWhenFull.Load(), Dropped: s.dropped, Subscriptions: s.countedSubs(),
+		Divided: s.part != nil && (s.part.Role != engine.Home || s.part.members != 0)}
 }
 
 // watchLevel warns of a queue that has passed a warning level.
@@ -83,7 +84,10 @@ func (e *Engine) inQueue(ctx context.Context, id auth.OrgID, queue uint64, fn fu
 	e.deleting.Add(1)
 	defer e.deleting.Add(-1)
 	return e.inOrg(ctx, id, func(l *loop, o *org) error {
-		s := o.numbered[queue]
+		if o.layout.Load().Paused {
+			return engine.LayoutError()
+		}
+		s := o.numbered[engine.QueueID(o.partition, queue)]
 		if s == nil {
 			return errs.E(errs.NotFound, "the session of this queue has ended")
 		}
@@ -94,12 +98,12 @@ func (e *Engine) inQueue(ctx context.Context, id auth.OrgID, queue uint64, fn fu
 	})
 }
 
-// Orgs returns the organisations that have sessions or retained messages.
+// Orgs returns the organisations that have sessions or retained messages, and all partitions.
 func (e *Engine) Orgs() (all []auth.OrgID) {
 	for _, v := range e.orgs.Range {
 		var s engine.Stats
 		o := v.(*org)
-		if o.count(&s); s.Sessions+s.Retained > 0 {
+		if o.count(&s); s.Sessions+s.Retained > 0 || o.layout.Load().Count > 1 {
 			all = append(all, o.id)
 		}
 	}

@@ -26,7 +26,7 @@ func (e *Engine) Claim(ctx context.Context, c engine.Claim) (engine.Claimed, err
 	if c.Sink == nil || c.Expiry < 0 || c.Queue < 0 || c.QueueBytes < 0 {
 		return engine.Claimed{}, errs.E(errs.Invalid, "a claim needs a sink, and no negative limits")
 	}
-	o, err := e.org(c.ID.Owner.Org)
+	o, err := e.org(c.ID.PartitionID())
 	if err != nil {
 		return engine.Claimed{}, err
 	}
@@ -71,12 +71,14 @@ func (c *claim) run(l *loop) {
 		c.result <- context.Canceled
 		return
 	}
+	var before *part
 	if s != nil {
-		ended := !s.persistent || c.Clean || s.uid != c.UID || s.over(l.e.now())
+		before = s.part
+		ended := !s.persistent || c.Clean || s.uid != c.UID || s.over(l.e.now()) || c.isOfAnother(s)
 		if h := s.holder.Swap(nil); h != nil {
 			// A session that ends with its connection does not go on in another.
 			ended = ended || s.expiry == 0
-			c.o.held.Add(-1)
+			c.o.held.Add(-s.weight())
 			s.release()
 			h.sink.Lost(engine.ErrTakenOver)
 		}
@@ -88,6 +90,9 @@ func (c *claim) run(l *loop) {
 	c.found.Present = s != nil
 	if s == nil {
 		s = newSession(c.o, c.ID, l.e.number(), c.Expiry > 0)
+	}
+	c.notePart(l, s, before)
+	if !c.found.Present {
 		l.add(s)
 	}
 	s.expiry, s.closed, s.uid = c.Expiry, time.Time{}, c.UID
@@ -111,7 +116,7 @@ func (c *claim) run(l *loop) {
 		h.received[id] = struct{}{}
 	}
 	s.holder.Store(h)
-	c.o.held.Add(1)
+	c.o.held.Add(s.weight())
 	c.keepWill(l)
 	if s.persistent {
 		l.store(s)
@@ -132,6 +137,9 @@ func (c *claim) refusal(l *loop, s *session, keeps bool) error {
 	if c.o.importing.Load() {
 		return errImporting()
 	}
+	if err := c.partRefusal(s); err != nil {
+		return err
+	}
 	if !keeps {
 		return nil
 	}
@@ -141,7 +149,8 @@ func (c *claim) refusal(l *loop, s *session, keeps bool) error {
 	if err := l.e.health.refusal(); err != nil {
 		return err
 	}
-	if most := c.o.limits.Load().Get(quota.OrgSessions); c.o.persistent.Load() >= most {
+	most := c.o.limits.Load().Get(quota.OrgSessions)
+	if c.o.weightOf(c.Part.Role) > 0 && c.o.persistent.Load()+c.o.others((*org).usage).Sessions >= most {
 		return quota.Exceeded(quota.OrgSessions, most)
 	}
 	return nil
@@ -149,7 +158,7 @@ func (c *claim) refusal(l *loop, s *session, keeps bool) error {
 
 // over reports whether a session that nobody holds has expired.
 func (s *session) over(now time.Time) bool {
-	return s.holder.Load() == nil && s.expiry != engine.Forever && !s.closed.IsZero() && !now.Before(s.closed.Add(s.expiry))
+	return s.holder.Load() == nil && s.expires() && !s.closed.IsZero() && !now.Before(s.closed.Add(s.expiry))
 }
 
 // add puts a new session where it is found.
@@ -158,28 +167,32 @@ func (l *loop) add(s *session) {
 	o.sessions[s.id] = s
 	if s.persistent {
 		o.numbered[s.number] = s
-		o.persistent.Add(1)
+		o.persistent.Add(s.weight())
 	}
 	if s.next = o.owners[s.id.Owner]; s.next != nil {
 		s.next.prev = s
 	}
 	o.owners[s.id.Owner] = s
-	o.total.Add(1)
+	o.total.Add(s.weight())
 }
 
 // store writes the record of a session.
 func (l *loop) store(s *session) {
-	s.mu.Lock()
-	sent := s.sent
-	s.mu.Unlock()
-	r := sessionRecord{
-		id: s.id, uid: s.uid, expiry: s.expiry, queue: s.most.Load(), queueBytes: s.mostBytes.Load(),
-		endWhenFull: s.endWhenFull.Load(), held: s.holder.Load() != nil, closed: s.closed, sent: sent,
-		dropOldest: s.dropOldest.Load(), dropped: s.dropped, keepQoS0: s.keepQoS0.Load(),
-	}
+	r := s.record()
 	l.key = numberKey(l.key[:0], keySession, s.o.id, s.number)
 	l.value = r.append(l.value[:0])
 	l.building.set(l.key, l.value)
+}
+
+func (s *session) record() sessionRecord {
+	s.mu.Lock()
+	sent := s.sent
+	s.mu.Unlock()
+	return sessionRecord{
+		id: s.id, uid: s.uid, expiry: s.expiry, queue: s.most.Load(), queueBytes: s.mostBytes.Load(),
+		endWhenFull: s.endWhenFull.Load(), held: s.holder.Load() != nil, closed: s.closed, sent: sent,
+		dropOldest: s.dropOldest.Load(), dropped: s.dropped, keepQoS0: s.keepQoS0.Load(), part: s.part,
+	}
 }
 
 // end removes a session. Its queue goes later; nobody finds it any more.
@@ -189,8 +202,8 @@ func (l *loop) end(s *session) {
 		o.removeSub(sub)
 	}
 	s.noteRefusals()
-	o.subs.Add(-int64(s.subs.len()))
-	o.total.Add(-1)
+	o.subs.Add(-s.countedSubs())
+	o.total.Add(-s.weight())
 	s.totals().add(-s.cursor.count, -s.cursor.bytes)
 	delete(o.sessions, s.id)
 	delete(o.numbered, s.number)
@@ -212,15 +225,21 @@ func (l *loop) end(s *session) {
 	if !s.persistent {
 		return
 	}
-	o.persistent.Add(-1)
+	o.persistent.Add(-s.weight())
+	if s.part != nil && s.part.members != 0 {
+		l.endOthers(s, s.part.members)
+	}
 	l.setUnsaved(s, 0)
 	s.openGate()
 	for _, kind := range [...]byte{keySession, keyCursor} {
 		l.key = numberKey(l.key[:0], kind, o.id, s.number)
 		l.building.delete(l.key)
 	}
-	for _, kind := range [...]byte{keySub, keyReceived} {
-		l.building.deletePrefix(numberKey(nil, kind, o.id, s.number))
+	if s.subs.len() > 0 {
+		l.building.deletePrefix(numberKey(nil, keySub, o.id, s.number))
+	}
+	if len(s.received) > 0 {
+		l.building.deletePrefix(numberKey(nil, keyReceived, o.id, s.number))
 	}
 	if len(s.gaps) > 0 {
 		l.building.deletePrefix(numberKey(nil, keyGaps, o.id, s.number))
@@ -277,7 +296,7 @@ func (l *loop) let(h *handle, c engine.Close) (kept bool) {
 		s.closeGate()
 	}
 	s.holder.Store(nil)
-	s.o.held.Add(-1)
+	s.o.held.Add(-s.weight())
 	s.noteRefusals()
 	kept = l.closeWill(s.id, c, now)
 	s.release()
@@ -301,7 +320,7 @@ func (l *loop) letGo() {
 			if h == nil {
 				continue
 			}
-			s.o.held.Add(-1)
+			s.o.held.Add(-s.weight())
 			s.release()
 			if s.persistent {
 				s.closed = l.e.now()

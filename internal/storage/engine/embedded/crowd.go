@@ -48,13 +48,20 @@ func (p *publication) crowd(l *loop) error {
 // endFull ends a session whose queue is full, with all it holds but its will.
 func (l *loop) endFull(s *session, why fullness) {
 	s.note(why, quota.Ended, 1)
+	if s.role() == engine.Member {
+		l.endOthers(s, engine.Only(s.o.layout.Load().Home(s.id.Owner)))
+	}
+	limit, value := s.limitOf(why)
+	l.endEarly(s, errs.Wrap(errs.Exhausted, fmt.Errorf("%w: %w", engine.ErrEnded, quota.Exceeded(limit, value)), "the queue of the session is full"))
+}
+
+// endEarly ends a session before its time, which makes its will due.
+func (l *loop) endEarly(s *session, why error) {
 	if h := s.holder.Load(); h != nil {
 		// First it hears why: then nothing it calls tells it less.
-		limit, value := s.limitOf(why)
-		h.sink.Lost(errs.Wrap(errs.Exhausted, fmt.Errorf("%w: %w", engine.ErrEnded, quota.Exceeded(limit, value)),
-			"the queue of the session is full"))
+		h.sink.Lost(why)
 		s.holder.Store(nil)
-		s.o.held.Add(-1)
+		s.o.held.Add(-s.weight())
 		l.closeWill(s.id, engine.Close{KeepWill: true}, l.e.now())
 	} else if _, ok := s.o.wills[s.id]; ok && l.e.ended != nil {
 		l.e.ended(s.id)

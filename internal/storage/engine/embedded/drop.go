@@ -22,6 +22,7 @@ func (e *Engine) Drop(ctx context.Context, owner auth.Principal) error {
 	}
 	e.deleting.Add(1)
 	defer e.deleting.Add(-1)
+	owner.Org = o.name
 	op := &drop{waiter: newWaiter(), o: o, owner: owner}
 	return e.loop.do(ctx, op, op.waiter)
 }
@@ -29,6 +30,10 @@ func (e *Engine) Drop(ctx context.Context, owner auth.Principal) error {
 // run ends the sessions at once, whether or not that can be kept: after a
 // failure the caller learns that a restart may bring them back.
 func (d *drop) run(l *loop) {
+	if d.owner.Kind != auth.AnyKind && d.o.layout.Load().Paused {
+		d.result <- engine.LayoutError() // a copy may be on its way here
+		return
+	}
 	if d.owner.Kind == auth.AnyKind {
 		for _, s := range d.o.sessions {
 			l.drop(s)
@@ -47,7 +52,7 @@ func (d *drop) run(l *loop) {
 	l.wait(d)
 }
 
-// all removes what else the organisation has.
+// all removes what else the organisation has, except its layout.
 func (d *drop) all(l *loop) {
 	for id := range d.o.wills {
 		l.dropWill(d.o, id)
@@ -55,6 +60,9 @@ func (d *drop) all(l *loop) {
 	for _, kind := range orgKinds {
 		l.building.deletePrefix(orgKey(nil, kind, d.o.id))
 	}
+	l.storeLayout(d.o, *d.o.layout.Load())
+	clear(d.o.endings)
+	d.o.endingCount.Store(0)
 	l.refs.forget(d.o.id)
 	d.o.sealer.Store(nil) // the key may be gone
 	d.o.drops.Add(1)      // after that, for who sees the new number seals with a new key
@@ -71,7 +79,7 @@ func (d *drop) finish(l *loop, err error) {
 // drop ends a session and tells its holder.
 func (l *loop) drop(s *session) {
 	if h := s.holder.Swap(nil); h != nil {
-		s.o.held.Add(-1)
+		s.o.held.Add(-s.weight())
 		h.sink.Lost(engine.ErrDropped)
 	}
 	l.end(s)

@@ -81,6 +81,12 @@ type Options struct {
 	// delete. It may be nil.
 	MakeRoom func(urgent bool) bool
 
+	// ChangePart reaches the engine of any partition. nil: all are in this one.
+	ChangePart func(context.Context, engine.PartChange) error
+	// Pausing is told when the pause of a partition has begun, and when it has ended. Wills
+	// move in between. It may be nil.
+	Pausing func(id auth.OrgID, paused bool)
+
 	Limits Limits
 }
 
@@ -123,6 +129,7 @@ type Engine struct {
 	now      func() time.Time
 	ended    func(engine.SessionID)
 	warn     func(engine.Queue, engine.Warning)
+	pausing  func(id auth.OrgID, paused bool)
 	limits   Limits
 	defaults quota.Limits // of an organisation that Limit was not called for
 
@@ -132,6 +139,7 @@ type Engine struct {
 	witness *dbrepair.Witness
 	loop    *loop
 	sweeper *sweeper
+	endings *endings
 	health  *health
 
 	orgs     sync.Map // auth.OrgID → *org
@@ -155,7 +163,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		return nil, errors.New("open message store: a folder, a sealer and a log are needed")
 	}
 	e := &Engine{sealer: o.Sealer, dir: o.Dir, fs: o.FS, log: o.Log, limitLog: o.LimitLog, now: o.Now, ended: o.Ended,
-		replica: o.Replica, limits: o.Limits.orDefault(), defaults: quota.Defaults()}
+		pausing: o.Pausing, replica: o.Replica, limits: o.Limits.orDefault(), defaults: quota.Defaults()}
 	if e.fs == nil {
 		e.fs = vfs.Default
 	}
@@ -176,6 +184,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	}
 	e.health = newHealth(e.log)
 	e.sweeper = newSweeper(e)
+	e.endings = newEndings(e, o.ChangePart)
 	if err := e.openStore(ctx, o); err != nil {
 		return nil, fmt.Errorf("open message store in %s: %w", o.Dir, err)
 	}
@@ -185,6 +194,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	}
 	e.loop.start()
 	e.sweeper.start()
+	e.endings.start()
 	return e, nil
 }
 
@@ -192,6 +202,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 // Nothing may be called any more; what still is gets ErrClosed.
 func (e *Engine) Close() error {
 	e.closing.Do(func() {
+		e.endings.stop()
 		e.sweeper.stop()
 		e.loop.stop()
 		e.readers.stop(e.stuck())
@@ -263,7 +274,7 @@ func (r *readers) stop(failing <-chan struct{}) {
 // number returns a number that no session or message had or will have.
 func (e *Engine) number() uint64 { return e.numbers.Add(1) }
 
-// org returns the state of an organisation, which is made when first needed.
+// org returns the state of an organisation or of one of its partitions, which is made when first needed.
 func (e *Engine) org(id auth.OrgID) (*org, error) {
 	if o, ok := e.orgs.Load(id); ok {
 		return o.(*org), nil
@@ -271,6 +282,17 @@ func (e *Engine) org(id auth.OrgID) (*org, error) {
 	if id == "" || len(id) > 255 {
 		return nil, errs.E(errs.Invalid, "organisation id must have 1 to 255 bytes")
 	}
-	o, _ := e.orgs.LoadOrStore(id, newOrg(e, id))
+	made := newOrg(e, id)
+	if made.partition != 0 {
+		first, err := e.org(made.name)
+		if err != nil {
+			return nil, err
+		}
+		made.tenant = first.tenant
+	}
+	o, existed := e.orgs.LoadOrStore(id, made)
+	if !existed {
+		made.enrol(made)
+	}
 	return o.(*org), nil
 }

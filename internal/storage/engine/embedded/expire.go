@@ -3,8 +3,6 @@ package embedded
 import (
 	"container/heap"
 	"time"
-
-	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // deadlines are the sessions that will expire, the next one first. It is a
@@ -46,7 +44,7 @@ func (d *deadlines) remove(s *session) {
 
 // expire has a session that was let go end when its time has come.
 func (l *loop) expire(s *session) {
-	if s.expiry == engine.Forever {
+	if !s.expires() {
 		return
 	}
 	heap.Push(&l.deadlines, s)

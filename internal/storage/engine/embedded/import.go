@@ -46,15 +46,34 @@ func (e *Engine) Import(ctx context.Context, id auth.OrgID, records func(func(ke
 	if err != nil {
 		return err
 	}
-	everything := auth.Principal{Org: id}
-	if err = e.Drop(ctx, everything); err == nil {
+	if err = e.empty(ctx, id); err == nil {
 		err = e.importRecords(ctx, id, records)
 	}
 	if err != nil {
-		return errors.Join(err, e.Drop(ctx, everything))
+		return errors.Join(err, e.empty(ctx, id))
 	}
 	e.sweeper.collect()
 	return nil
+}
+
+// empty removes all that an organisation or partition has, including its layout.
+func (e *Engine) empty(ctx context.Context, id auth.OrgID) error {
+	if err := e.Drop(ctx, auth.Principal{Org: id}); err != nil {
+		return err
+	}
+	return e.inOrg(ctx, id, func(l *loop, o *org) error {
+		l.storeLayout(o, engine.Layout{})
+		return nil
+	})
+}
+
+// skipNumbers keeps the engine from giving out a number that comes from another store.
+func (l *loop) skipNumbers(highest uint64) {
+	if highest >= l.e.numbers.Load() {
+		epoch := highest>>epochBits + 1
+		l.building.set(metaKey("epoch"), binary.BigEndian.AppendUint64(nil, epoch))
+		l.e.numbers.Store(epoch << epochBits)
+	}
 }
 
 func (e *Engine) importRecords(ctx context.Context, id auth.OrgID, records func(func(key, value []byte) error) error) error {
@@ -91,11 +110,7 @@ func (e *Engine) importRecords(ctx context.Context, id auth.OrgID, records func(
 		return err
 	}
 	return e.inOrg(ctx, id, func(l *loop, o *org) error {
-		if highest >= e.numbers.Load() {
-			epoch := highest>>epochBits + 1
-			l.building.set(metaKey("epoch"), binary.BigEndian.AppendUint64(nil, epoch))
-			e.numbers.Store(epoch << epochBits)
-		}
+		l.skipNumbers(highest)
 		l.building.delete(mark)
 		return e.load(ctx, o)
 	})
@@ -116,8 +131,9 @@ func expiryOf(kind byte, value []byte) int64 {
 // undoImports empties the organisations whose Import a crash interrupted, and reports them.
 func (e *Engine) undoImports(ctx context.Context, report func(corruption.Report) error) error {
 	return e.each(ctx, keyImport, func(k parsedKey, _ []byte) error {
+		org, _ := engine.SplitID(k.org)
 		err := report(corruption.Report{File: e.fs.PathBase(e.dir), Problem: "the restore of an organisation was interrupted; run it again", To: e.now(),
-			Losses: []corruption.Loss{{Org: string(k.org), What: "all sessions and messages, until the restore is repeated"}}})
+			Losses: []corruption.Loss{{Org: string(org), What: "all sessions and messages, until the restore is repeated"}}})
 		if err != nil {
 			return err
 		}

@@ -19,12 +19,12 @@ func (e *Engine) Inspect(ctx context.Context, id engine.SessionID) (engine.Sessi
 	var s *session
 	var subs []*sub
 	var first, last engine.Offset
-	err := e.inOrg(ctx, id.Owner.Org, func(_ *loop, o *org) error {
+	err := e.inOrg(ctx, id.PartitionID(), func(_ *loop, o *org) error {
 		s = o.sessions[id]
 		if s == nil {
 			return errs.E(errs.NotFound, "the client has no session")
 		}
-		info = engine.SessionInfo{Queue: s.describe(), Persistent: s.persistent, Expiry: s.expiry}
+		info = engine.SessionInfo{Queue: s.describe(), Persistent: s.persistent, Expiry: s.expiry, Part: s.partState()}
 		subs = slices.Collect(s.subs.all)
 		first, last = s.cursor.low, s.cursor.next-1
 		return nil
@@ -38,22 +38,22 @@ func (e *Engine) Inspect(ctx context.Context, id engine.SessionID) (engine.Sessi
 	if info.Queue.Messages == 0 {
 		return info, nil
 	}
-	info.Oldest, err = s.oldest(ctx, first, last)
+	info.First, info.Oldest, err = s.oldest(ctx, first, last)
 	return info, err
 }
 
-// oldest returns when the first message between two offsets was published. It reads the disk, so it is not for the loop.
-func (s *session) oldest(ctx context.Context, from, upto engine.Offset) (at time.Time, err error) {
+// oldest finds the first message between two offsets, and when it was published. It reads the disk, so it is not for the loop.
+func (s *session) oldest(ctx context.Context, from, upto engine.Offset) (offset engine.Offset, at time.Time, err error) {
 	done, err := s.o.e.read()
 	if err != nil {
-		return at, err
+		return 0, at, err
 	}
 	defer done()
 	snapshot := s.o.e.db.NewSnapshot()
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	w, err := s.walk(ctx, snapshot, from, upto)
 	if err != nil {
-		return at, err
+		return 0, at, err
 	}
 	defer func() { err = errors.Join(err, w.close()) }()
 	for w.next() {
@@ -62,11 +62,11 @@ func (s *session) oldest(ctx context.Context, from, upto engine.Offset) (at time
 		}
 		m, err := s.o.open(ctx, snapshot, &w.entry)
 		if err != nil {
-			return at, err
+			return 0, at, err
 		}
-		return fromMillis(m.Received), nil
+		return w.offset, fromMillis(m.Received), nil
 	}
-	return at, nil
+	return 0, at, nil
 }
 
 // stillQueued reports whether the entry that a walk is at has been neither acknowledged nor dropped.

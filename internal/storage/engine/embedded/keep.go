@@ -18,6 +18,9 @@ func (p *publication) run(l *loop) {
 	case p.o.importing.Load():
 		p.refuse(l, errImporting())
 		return
+	case p.from == nil && p.received == 0 && p.o.refuseTopic(p.topic) != nil:
+		p.refuse(l, engine.LayoutError())
+		return
 	case p.from != nil && !p.from.held():
 		// Whoever sent it was taken over or dropped in the meantime.
 		p.refuse(l, engine.ErrLost)

@@ -18,9 +18,11 @@ const (
 	keyMeta     byte = 'a' // name: what concerns the whole store
 	keyImport   byte = 'b' // org, 0: an Import is under way
 	keyCursor   byte = 'c' // org, session: where its queue begins and ends
+	keyEnding   byte = 'e' // org, session: its other parts are still to be ended
 	keyGarbage  byte = 'g' // org, session: its queue is still to be removed
 	keyGaps     byte = 'h' // org, session, offset of a pack
 	keyReceived byte = 'i' // org, session, packet identifier
+	keyLayout   byte = 'l' // org, 0: how its organisation is partitioned
 	keyMessage  byte = 'm' // org, message: sealed, for several queues
 	keyRefs     byte = 'n' // org, message: how many entries need it
 	keySession  byte = 'p' // org, session
@@ -35,7 +37,8 @@ const (
 
 // orgKinds are the kinds of keys that belong to an organisation.
 var orgKinds = [...]byte{
-	keyImport, keyCursor, keyGaps, keyReceived, keyMessage, keyRefs, keySession,
+	keyLayout, // first: see LayoutOfExport
+	keyImport, keyCursor, keyEnding, keyGaps, keyReceived, keyMessage, keyRefs, keySession,
 	keyQueue, keyRetained, keySub, keyTotals, keyClosed, keyWill,
 	keyGarbage, // last: during an Import, the sweeper must not find it before its queue
 }
@@ -80,7 +83,7 @@ func retainedKey(dst []byte, org auth.OrgID, topic string) []byte {
 
 // willKey is the key of a will, or with keyClosed of its end.
 func willKey(dst []byte, kind byte, id engine.SessionID) []byte {
-	dst = append(orgKey(dst, kind, id.Owner.Org), byte(id.Owner.Kind))
+	dst = append(orgKey(dst, kind, id.PartitionID()), byte(id.Owner.Kind))
 	return append(appendText(dst, id.Owner.ID), id.Client...)
 }
 
@@ -149,7 +152,8 @@ func parseExpiryKey(key []byte) (millis int64, about []byte, err error) {
 // parseWillID returns the session whose will or end stands at a key.
 func parseWillID(k parsedKey) (engine.SessionID, error) {
 	r := reader{b: k.rest}
-	id := engine.SessionID{Owner: auth.Principal{Org: k.org, Kind: auth.Kind(r.byte())}}
+	org, partition := engine.SplitID(k.org)
+	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.Kind(r.byte())}}.In(partition)
 	id.Owner.ID = r.text()
 	id.Client = string(r.b)
 	return id, r.err

@@ -19,6 +19,8 @@ func (e *Engine) load(ctx context.Context, only *org) error {
 		kind byte
 		load func(k parsedKey, v []byte) error
 	}{
+		{keyLayout, l.loadLayout},
+		{keyEnding, l.loadEnding},
 		{keyTotals, l.loadTotals},
 		{keySession, l.loadSession},
 		{keyCursor, l.loadCursor},
@@ -106,7 +108,8 @@ func (l *loop) loadSession(k parsedKey, v []byte) error {
 	if err != nil {
 		return err
 	}
-	if r.id.Owner.Org != k.org || o.sessions[r.id] != nil {
+	r.id = r.id.In(o.partition)
+	if r.id.Owner.Org != o.name || o.sessions[r.id] != nil {
 		return fmt.Errorf("%w: the session is another's", errRecord)
 	}
 	s := newSession(o, r.id, k.number, true)
@@ -115,7 +118,10 @@ func (l *loop) loadSession(k parsedKey, v []byte) error {
 		r.queueBytes = l.e.limits.QueueBytes // written before it was the session's
 	}
 	s.limit(r.queue, r.queueBytes, r.endWhenFull, r.dropOldest)
-	s.dropped = r.dropped
+	s.dropped, s.part = r.dropped, r.part
+	if r.part != nil {
+		l.term = max(l.term, r.part.Term)
+	}
 	if r.held {
 		// It was cut by the crash. Whatever is in its queue may have been sent.
 		s.closed, s.sent = l.e.now(), ^engine.Offset(0)

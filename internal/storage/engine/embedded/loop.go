@@ -46,6 +46,7 @@ type loop struct {
 	completed uint64 // the sequence of the last batch that was written
 	refs      refs
 	senders   map[uint64]*receipts // by token; see senders.go
+	term      uint64               // the latest; see nextTerm
 	deadlines deadlines
 	timer     *time.Timer
 	stopping  bool

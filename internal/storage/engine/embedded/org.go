@@ -7,21 +7,26 @@ import (
 	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// An org is all of one organisation. Nothing in it points to another.
+// An org is all of one organisation, or of one of its partitions. Nothing in it points to another organisation.
 type org struct {
 	e  *Engine
-	id auth.OrgID
+	id auth.OrgID // an engine.PartitionID
+
+	*tenant
+	name        auth.OrgID // of the organisation
+	partition   int
+	layout      atomic.Pointer[engine.Layout]
+	meter       meter
+	endingCount atomic.Int64
 
 	tree      topic.Tree[interest]
 	sealer    atomic.Pointer[Sealer]
 	drops     atomic.Int64 // how often all of it was dropped
 	importing atomic.Bool  // nothing may be claimed or kept
-	limits    atomic.Pointer[quota.Limits]
 	totals
 
 	// Of the loop.
@@ -30,9 +35,10 @@ type org struct {
 	owners   map[auth.Principal]*session // the first of a list
 	groups   map[groupName]*group
 	wills    map[engine.SessionID]will
-	unsaved  map[uint64]int64 // by session; see MarkUnsaved
-	dirty    bool             // what it retains is to be counted with the batch
-	charge   int              // its place in the charges of the batch being built, if it has one
+	endings  map[uint64]ending // by session
+	unsaved  map[uint64]int64  // by session; see MarkUnsaved
+	dirty    bool              // what it retains is to be counted with the batch
+	charge   int               // its place in the charges of the batch being built, if it has one
 
 	line     line // guarded by loop.mu
 	retained overlay
@@ -74,7 +80,8 @@ type member struct {
 
 func newOrg(e *Engine, id auth.OrgID) *org {
 	o := &org{
-		e: e, id: id,
+		e: e, id: id, tenant: new(tenant),
+		endings:  map[uint64]ending{},
 		sessions: map[engine.SessionID]*session{},
 		numbered: map[uint64]*session{},
 		owners:   map[auth.Principal]*session{},
@@ -83,6 +90,8 @@ func newOrg(e *Engine, id auth.OrgID) *org {
 		wills:    map[engine.SessionID]will{},
 		retained: overlay{pending: map[string]*publication{}, slots: map[string]*slot{}},
 	}
+	o.name, o.partition = engine.SplitID(id)
+	o.layout.Store(new(engine.Layout))
 	o.limits.Store(&e.defaults)
 	return o
 }
@@ -92,9 +101,9 @@ func (o *org) seal(ctx context.Context) (Sealer, error) {
 	if s := o.sealer.Load(); s != nil {
 		return *s, nil
 	}
-	s, err := o.e.sealer(ctx, o.id)
+	s, err := o.e.sealer(ctx, o.name)
 	if err != nil {
-		return nil, fmt.Errorf("key of organisation %s: %w", o.id, err)
+		return nil, fmt.Errorf("key of organisation %s: %w", o.name, err)
 	}
 	o.sealer.Store(&s)
 	return s, nil

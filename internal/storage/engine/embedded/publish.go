@@ -50,7 +50,10 @@ type publication struct {
 
 // Publish routes a message of a sender without a session.
 func (e *Engine) Publish(ctx context.Context, m *engine.Message, done func(error)) {
-	o, err := e.org(m.Org)
+	o, err := e.org(m.PartitionID())
+	if err == nil && !isStored(m) {
+		err = o.refuseTopic(m.Topic)
+	}
 	if err != nil {
 		tell(done, err)
 		return
@@ -63,7 +66,7 @@ func (h *handle) Publish(ctx context.Context, m *engine.Message, packetID uint16
 	switch o := h.s.o; {
 	case !h.held():
 		tell(done, engine.ErrLost)
-	case m.Org != o.id:
+	case m.Org != o.name:
 		tell(done, errs.E(errs.Denied, "a message must stay in its organisation"))
 	case packetID != 0 && h.s.persistent && isStored(m):
 		h.s.takeOrigin(packetID) // its node repeats it, so its client need not
@@ -102,6 +105,9 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 		repeat(h, to, m)
 		tell(done, nil)
 		return
+	}
+	if o.layout.Load().Count > 1 {
+		o.meter.count(m)
 	}
 	if !m.Retain && packetID == 0 && (m.QoS == 0 || len(to.kept)+len(to.groups) == 0) {
 		o.pass(ctx, h, to, m)
@@ -290,7 +296,7 @@ const maxSealing = 64 << 10
 func (p *publication) seal(s Sealer, m *engine.Message) {
 	plain := plaintexts.Get().(*plaintext)
 	plain.message = appendMessage(plain.message[:0], m)
-	plain.additional = appendAdditional(plain.additional[:0], sealMessage, p.o.id, p.number)
+	plain.additional = appendAdditional(plain.additional[:0], sealMessage, p.o.name, p.number)
 	x := sealings.Get().(*sealing)
 	x.sealed = s.Seal(x.sealed[:0], plain.message, plain.additional)
 	p.sealed, p.sealing = x.sealed, x

@@ -111,7 +111,7 @@ func (o *org) fetchKey(ctx context.Context) error {
 
 // keeping finds a session that keeps QoS 0, and runs change on it in the loop.
 func (e *Engine) keeping(ctx context.Context, id engine.SessionID, change func(*loop, *session)) (*session, error) {
-	o, err := e.org(id.Owner.Org)
+	o, err := e.org(id.PartitionID())
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +138,7 @@ func (e *Engine) Requeue(ctx context.Context, id engine.SessionID, messages []en
 	}
 	results := make(chan error, len(messages))
 	for _, m := range messages {
-		m.Org = s.o.id
+		m.Org = s.o.name
 		s.queueQoS0(ctx, &m, m.Received, func(err error) { results <- err })
 	}
 	for range messages {

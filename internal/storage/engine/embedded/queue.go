@@ -204,11 +204,11 @@ func (o *org) unseal(ctx context.Context, number uint64, sealed []byte) (*engine
 	if err != nil {
 		return nil, err
 	}
-	plain, err := s.Open(nil, sealed, additional(sealMessage, o.id, number))
+	plain, err := s.Open(nil, sealed, additional(sealMessage, o.name, number))
 	if err != nil {
 		return nil, fmt.Errorf("open sealed message: %w", err)
 	}
-	m, err := parseMessage(o.id, plain)
+	m, err := parseMessage(o.name, plain)
 	if err == nil && m.Received != 0 {
 		m.Sequence = number
 	}

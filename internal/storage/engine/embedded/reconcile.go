@@ -22,7 +22,7 @@ type reconciler struct {
 	missing  map[auth.OrgID]missing
 
 	latest   map[engine.SessionID]uint64
-	queues   map[uint64]*foundQueue // by session number; nil for a session that is gone
+	queues   map[refKey]*foundQueue // by session number; nil for a session that is gone
 	shared   map[refKey]uint64      // entries that need each shared message
 	retained map[auth.OrgID]retainedTotals
 	highest  uint64 // of all session and message numbers
@@ -40,7 +40,7 @@ const reconcileBatch = 1 << 20
 
 func newReconciler(e *Engine) *reconciler {
 	return &reconciler{e: e, affected: map[auth.OrgID]bool{}, missing: map[auth.OrgID]missing{}, latest: map[engine.SessionID]uint64{},
-		queues: map[uint64]*foundQueue{}, shared: map[refKey]uint64{}, retained: map[auth.OrgID]retainedTotals{}}
+		queues: map[refKey]*foundQueue{}, shared: map[refKey]uint64{}, retained: map[auth.OrgID]retainedTotals{}}
 }
 
 func (r *reconciler) run(ctx context.Context) error {
@@ -87,28 +87,30 @@ func (r *reconciler) lose(org auth.OrgID, m missing) {
 
 func (r *reconciler) session(k parsedKey, v []byte) bool {
 	s, err := parseSession(v)
-	if err != nil || s.id.Owner.Org != k.org {
+	_, partition := engine.SplitID(k.org)
+	s.id = s.id.In(partition)
+	if err != nil || s.id.PartitionID() != k.org {
 		return false
 	}
 	if older, ok := r.latest[s.id]; ok { // its end was lost
-		r.queues[older] = nil
+		r.queues[refKey{k.org, older}] = nil
 		r.b.delete(numberKey(nil, keySession, k.org, older))
 	}
 	r.latest[s.id] = k.number
-	r.queues[k.number] = &foundQueue{org: k.org}
+	r.queues[refKey{k.org, k.number}] = &foundQueue{org: k.org}
 	return true
 }
 
 // garbage ends a session for good: the later steps remove what is left of it.
 func (r *reconciler) garbage(k parsedKey, _ []byte) bool {
-	r.queues[k.number] = nil
+	r.queues[refKey{k.org, k.number}] = nil
 	r.b.delete(numberKey(nil, keySession, k.org, k.number))
 	return false
 }
 
 func (r *reconciler) cursor(k parsedKey, v []byte) bool {
 	c, err := parseCursor(v)
-	q, known := r.queues[k.number]
+	q, known := r.queues[refKey{k.org, k.number}]
 	if !known {
 		r.lose(k.org, missing{sessions: 1, queued: c.count})
 	}
@@ -120,7 +122,7 @@ func (r *reconciler) cursor(k parsedKey, v []byte) bool {
 
 func (r *reconciler) gaps(k parsedKey, v []byte) bool {
 	g, err := parseGaps(k.rest, v)
-	q := r.queues[k.number]
+	q := r.queues[refKey{k.org, k.number}]
 	if q == nil || err != nil {
 		return false
 	}
@@ -133,13 +135,13 @@ func (r *reconciler) gaps(k parsedKey, v []byte) bool {
 
 func (r *reconciler) sub(k parsedKey, v []byte) bool {
 	_, err := parseSub(k.rest, v)
-	return err == nil && r.queues[k.number] != nil
+	return err == nil && r.queues[refKey{k.org, k.number}] != nil
 }
 
 // received forgets the QoS 2 identifiers of affected organisations. If the release
 // of one was lost, the next message with it would be dropped as a duplicate.
 func (r *reconciler) received(k parsedKey, _ []byte) bool {
-	return r.queues[k.number] != nil && !r.affected[k.org] && !r.affected[anyOrg]
+	return r.queues[refKey{k.org, k.number}] != nil && !r.affected[k.org] && !r.affected[anyOrg]
 }
 
 func (r *reconciler) message(k parsedKey, _ []byte) bool {
@@ -149,7 +151,7 @@ func (r *reconciler) message(k parsedKey, _ []byte) bool {
 
 // entries counts the live entries of a single entry or a pack.
 func (r *reconciler) entries(k parsedKey, v []byte) bool {
-	q := r.queues[k.number]
+	q := r.queues[refKey{k.org, k.number}]
 	first, err := parseOffset(k.whole)
 	if q == nil || err != nil || first < q.found.next { // a pack that came back has it too
 		return false
@@ -229,7 +231,8 @@ func (r *reconciler) totals(k parsedKey, v []byte) bool {
 }
 
 func (r *reconciler) writeDerived() error {
-	for number, q := range r.queues {
+	for key, q := range r.queues {
+		number := key.message
 		if q == nil {
 			continue
 		}

@@ -44,13 +44,23 @@ func ReconcileExport(ctx context.Context, dir string, id auth.OrgID, records eng
 		return "", err
 	}
 	r := newReconciler(&Engine{db: db, replica: scratchStore{db}})
-	r.affected[id] = true
+	r.affected[anyOrg] = true
 	if err := r.run(ctx); err != nil {
 		return "", err
 	}
 	view := &Snapshot{data: db.NewSnapshot()}
 	defer view.data.Close()
-	return r.missing[id].describe(false), use(view.Export(ctx, id))
+	for partition := 1; partition < engine.MaxPartitions; partition++ {
+		r.lose(id, r.missing[engine.PartitionID(id, partition)])
+	}
+	return r.missing[id].describe(false), use(func(add func(key, value []byte) error) error {
+		for partition := range engine.MaxPartitions {
+			if err := view.Export(ctx, engine.PartitionID(id, partition))(add); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // needScratchRoom fails well before the disk is full, which Pebble would take for fatal.

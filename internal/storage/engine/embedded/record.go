@@ -158,6 +158,7 @@ type sessionRecord struct {
 	dropOldest        bool
 	keepQoS0          bool
 	dropped           int64
+	part              *part // nil: the organisation has no partitions
 }
 
 const (
@@ -165,6 +166,7 @@ const (
 	sessionEndWhenFull = 2
 	sessionDropOldest  = 4
 	sessionKeepQoS0    = 8 // earlier releases ignore it
+	sessionPart        = 16
 )
 
 func (s *sessionRecord) append(dst []byte) []byte {
@@ -175,11 +177,15 @@ func (s *sessionRecord) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(s.expiry))
 	dst = binary.AppendUvarint(dst, uint64(s.queue))
 	dst = append(dst, flag(s.held, sessionHeld)|flag(s.endWhenFull, sessionEndWhenFull)|
-		flag(s.dropOldest, sessionDropOldest)|flag(s.keepQoS0, sessionKeepQoS0))
+		flag(s.dropOldest, sessionDropOldest)|flag(s.keepQoS0, sessionKeepQoS0)|flag(s.part != nil, sessionPart))
 	dst = binary.AppendUvarint(dst, uint64(millis(s.closed)))
 	dst = binary.AppendUvarint(dst, uint64(s.sent))
 	dst = binary.AppendUvarint(dst, uint64(s.queueBytes))
-	return binary.AppendUvarint(dst, uint64(s.dropped))
+	dst = binary.AppendUvarint(dst, uint64(s.dropped))
+	if s.part != nil {
+		dst = s.part.append(dst)
+	}
+	return dst
 }
 
 func parseSession(b []byte) (s sessionRecord, err error) {
@@ -201,6 +207,9 @@ func parseSession(b []byte) (s sessionRecord, err error) {
 	if version >= 3 {
 		s.dropOldest, s.dropped = f&sessionDropOldest != 0, r.int64()
 		s.keepQoS0 = f&sessionKeepQoS0 != 0
+		if f&sessionPart != 0 {
+			s.part = r.part()
+		}
 	}
 	return s, r.end()
 }

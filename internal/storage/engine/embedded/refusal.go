@@ -56,7 +56,7 @@ func (s *session) note(why fullness, o quota.Outcome, n int64) {
 	}
 	l, value := s.limitOf(why)
 	s.o.e.limitLog.Add(quota.Event{
-		Org: string(s.o.id), Principal: s.id.Owner.String(), Client: s.id.Client,
+		Org: string(s.o.name), Principal: s.id.Owner.String(), Client: s.id.Client,
 		Limit: l, Value: value, Outcome: o, Count: n,
 	})
 }

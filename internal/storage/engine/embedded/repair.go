@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/dbrepair"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // anyOrg stands for every organisation where damage cannot be attributed.
@@ -39,7 +40,8 @@ func (e *Engine) finishRepair(ctx context.Context, plan *dbrepair.Plan, report f
 		}
 		slices.Sort(orgs)
 		for _, org := range slices.Compact(orgs) {
-			found.Losses = append(found.Losses, corruption.Loss{Org: string(org), What: r.missing[org].describe(org == anyOrg)})
+			name, _ := engine.SplitID(org)
+			found.Losses = append(found.Losses, corruption.Loss{Org: string(name), What: r.missing[org].describe(org == anyOrg)})
 		}
 		if err := report(found); err != nil {
 			return err

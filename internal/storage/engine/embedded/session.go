@@ -35,6 +35,7 @@ type session struct {
 	expiry      time.Duration
 	closed      time.Time
 	subs        subSet
+	part        *part // nil: the organisation has no partitions
 	received    map[uint16]struct{}
 	cursor      cursor
 	removed     map[engine.Offset]struct{} // of those from cursor.low on

@@ -110,6 +110,9 @@ func (o *org) storedSize(topic string) (int64, error) {
 // reserve makes room for one more message on its way, or tells which limit of
 // the organisation leaves none. There is always room for what is not larger.
 func (o *org) reserveRetained(s *slot, size int64) error {
+	o.counting.Lock()
+	defer o.counting.Unlock()
+	others := o.others((*org).reservedRetained)
 	r := &o.retained
 	r.Lock()
 	defer r.Unlock()
@@ -117,18 +120,23 @@ func (o *org) reserveRetained(s *slot, size int64) error {
 		return nil
 	}
 	limits := o.limits.Load()
-	if most := limits.Get(quota.OrgRetained); s.reserved == 0 && r.count >= most {
+	if most := limits.Get(quota.OrgRetained); s.reserved == 0 && others.Retained+r.count >= most {
 		return quota.Exceeded(quota.OrgRetained, most)
 	}
-	if most := limits.Get(quota.OrgRetainedBytes); r.bytes+size-s.reserved > most {
+	if most := limits.Get(quota.OrgRetainedBytes); others.RetainedBytes+r.bytes+size-s.reserved > most {
 		return quota.Exceeded(quota.OrgRetainedBytes, most)
 	}
+	r.grow(s, size)
+	return nil
+}
+
+// grow raises what is reserved in a slot to size.
+func (r *overlay) grow(s *slot, size int64) {
 	if s.reserved == 0 {
 		r.count++
 	}
 	r.bytes += size - s.reserved
 	s.reserved = size
-	return nil
 }
 
 // leave says that a user of the slot is finished.

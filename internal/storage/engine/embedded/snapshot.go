@@ -81,7 +81,7 @@ func (s *Snapshot) Export(ctx context.Context, id auth.OrgID) engine.Records {
 // Outline implements engine.Snapshot. With its records, ReconcileExport keeps every intact
 // queue and can count the lost messages.
 func (s *Snapshot) Outline(ctx context.Context, id auth.OrgID) engine.Records {
-	return s.export(ctx, id, []byte{keyImport, keyCursor, keyGaps, keySession, keySub, keyTotals, keyClosed, keyWill, keyGarbage})
+	return s.export(ctx, id, []byte{keyLayout, keyImport, keyCursor, keyEnding, keyGaps, keySession, keySub, keyTotals, keyClosed, keyWill, keyGarbage})
 }
 
 func (s *Snapshot) export(ctx context.Context, id auth.OrgID, kinds []byte) engine.Records {

@@ -98,14 +98,14 @@ func (c *subscribe) run(l *loop) {
 func (c *subscribe) room() error {
 	s := c.h.s
 	most := s.o.limits.Load().Get(quota.OrgSubscriptions)
-	left := most - s.o.subs.Load()
+	left := most - s.o.subs.Load() - s.o.others((*org).usage).Subscriptions
 	if left >= int64(len(c.subs)) {
 		return nil
 	}
 	fresh := map[subName]struct{}{}
 	for i := range c.subs {
 		name := subName{c.subs[i].Group, c.subs[i].Filter.String()}
-		if s.subs.get(name) == nil {
+		if s.subs.get(name) == nil && s.o.filterWeight(c.subs[i].Filter) > 0 {
 			fresh[name] = struct{}{}
 		}
 	}
@@ -142,7 +142,7 @@ func (l *loop) enter(s *session, in engine.Subscription, old *sub) {
 	}
 	s.subs.put(n)
 	if old == nil {
-		s.o.subs.Add(1)
+		s.o.subs.Add(s.o.filterWeight(in.Filter))
 	}
 }
 
@@ -175,18 +175,22 @@ func (c *unsubscribe) run(l *loop) {
 	}
 	if old := s.subs.get(c.name); old != nil {
 		c.existed = true
-		s.subs.remove(c.name)
-		s.o.removeSub(old)
-		s.o.subs.Add(-1)
-		if s.persistent {
-			l.key = subKey(l.key[:0], s.o.id, s.number, c.name)
-			l.building.delete(l.key)
-		}
+		l.unsubscribe(s, old)
 	}
 	if s.persistent {
 		l.wait(c)
 	} else {
 		c.result <- nil
+	}
+}
+
+func (l *loop) unsubscribe(s *session, old *sub) {
+	s.subs.remove(old.name())
+	s.o.removeSub(old)
+	s.o.subs.Add(-s.o.filterWeight(old.filter))
+	if s.persistent {
+		l.key = subKey(l.key[:0], s.o.id, s.number, old.name())
+		l.building.delete(l.key)
 	}
 }
 

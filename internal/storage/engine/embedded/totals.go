@@ -72,7 +72,16 @@ func countRoutes(targets []target) (n int64) {
 func (o *org) reserve(n, size int64) error {
 	limits := o.limits.Load()
 	most, mostBytes := limits.Get(quota.OrgQueue), limits.Get(quota.OrgQueueBytes)
-	switch full(&o.queued, &o.queuedBytes, n, n*size, most, mostBytes) {
+	why := full(&o.queued, &o.queuedBytes, n, n*size, most, mostBytes)
+	if why == fullNot && o.layout.Load().Count > 1 {
+		// The others are counted afterwards, so that two partitions cannot both take the last room.
+		others := o.others((*org).usage)
+		why = full(&o.queued, &o.queuedBytes, 0, 0, most-others.Queued, mostBytes-others.QueuedBytes)
+		if why != fullNot {
+			o.add(-n, -n*size)
+		}
+	}
+	switch why {
 	case fullCount:
 		return quota.Exceeded(quota.OrgQueue, most)
 	case fullBytes:
@@ -132,6 +141,7 @@ func (e *Engine) Stats(ctx context.Context, who auth.Principal) (engine.Stats, e
 		case who.Kind == auth.AnyKind:
 			o.(*org).count(&s)
 		default:
+			who.Org = o.(*org).name
 			op := &counting{waiter: newWaiter(), o: o.(*org), owner: who, stats: s}
 			if err := e.loop.do(ctx, op, op.waiter); err != nil {
 				return engine.Stats{}, err
@@ -171,14 +181,15 @@ func (c *counting) run(*loop) {
 	n := &c.stats
 	for s := c.o.owners[c.owner]; s != nil; s = s.next {
 		subs, queued, bytes := int64(s.subs.len()), s.count.Load(), s.bytes.Load()
-		n.Sessions++
+		n.Sessions += s.weight()
+		n.Parts += 1 - s.weight()
 		if s.persistent {
-			n.Persistent++
+			n.Persistent += s.weight()
 		}
 		if s.holder.Load() != nil {
-			n.Held++
+			n.Held += s.weight()
 		}
-		n.Subscriptions += subs
+		n.Subscriptions += s.countedSubs()
 		n.Queued += queued
 		n.QueuedBytes += bytes
 		n.Dropped += s.dropped

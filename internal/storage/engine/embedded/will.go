@@ -27,7 +27,7 @@ func (c *claim) sealWill(ctx context.Context) error {
 	w := *c.Will
 	w.Delay = max(w.Delay, 0)
 	c.will.message = c.o.e.number()
-	c.will.sealed = s.Seal(nil, appendWill(nil, &w), additional(sealWill, c.o.id, c.will.message))
+	c.will.sealed = s.Seal(nil, appendWill(nil, &w), additional(sealWill, c.o.name, c.will.message))
 	return nil
 }
 
@@ -47,7 +47,7 @@ func (c *claim) keepWill(l *loop) {
 // closeWill keeps the will of a session that is let go, or drops it. It reports
 // whether there is one and it is kept.
 func (l *loop) closeWill(id engine.SessionID, c engine.Close, now time.Time) bool {
-	o, err := l.e.org(id.Owner.Org)
+	o, err := l.e.org(id.PartitionID())
 	if err != nil {
 		return false
 	}
@@ -90,7 +90,7 @@ type dropWillOp struct {
 
 // DropWill forgets the will of a session that nobody holds.
 func (e *Engine) DropWill(ctx context.Context, id engine.SessionID) error {
-	o, err := e.org(id.Owner.Org)
+	o, err := e.org(id.PartitionID())
 	if err != nil {
 		return err
 	}
@@ -121,6 +121,9 @@ type foundWill struct {
 func (c *listWills) run(l *loop) {
 	l.e.orgs.Range(func(_, v any) bool {
 		o := v.(*org)
+		if o.layout.Load().Paused {
+			return true // its wills are moving; see Options.Pausing
+		}
 		for id, w := range o.wills {
 			if w.held {
 				continue
@@ -178,7 +181,7 @@ func (f *foundWill) read(ctx context.Context) (*engine.Will, error) {
 	if err != nil {
 		return nil, err
 	}
-	plain, err := s.Open(nil, rec.sealed, additional(sealWill, f.o.id, rec.message))
+	plain, err := s.Open(nil, rec.sealed, additional(sealWill, f.o.name, rec.message))
 	if err != nil {
 		return nil, fmt.Errorf("open sealed will: %w", err)
 	}

@@ -1,0 +1,51 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// shareEvery is how often the leaders of partitions hear what the others use.
+const shareEvery = 500 * time.Millisecond
+
+// shareLimits tells the groups that this node leads what their organisations use in others, until ctx ends.
+func (m *Member) shareLimits(ctx context.Context) {
+	known := map[auth.OrgID]engine.Load{}
+	for sleep.For(ctx, shareEvery) {
+		var loads []engine.Load
+		var err error
+		if m.leadsPartitions(ctx) {
+			asking, cancel := context.WithTimeout(ctx, shareEvery)
+			loads, err = m.engine.Loads(asking)
+			cancel()
+		}
+		if len(loads)+len(known) == 0 {
+			continue
+		}
+		if err == nil { // a group that does not answer still counts as it did
+			clear(known)
+		}
+		for _, load := range loads {
+			known[engine.PartitionID(load.Org, load.Partition)] = load
+		}
+		loads = slices.Collect(maps.Values(known))
+		for group, host := range m.hosts.Range {
+			here := func(load engine.Load) bool { return m.groupOf(engine.PartitionID(load.Org, load.Partition)) == group }
+			host.(*sessionlink.Host).ShareLimits(loads, here)
+		}
+	}
+}
+
+func (m *Member) leadsPartitions(ctx context.Context) bool {
+	return slices.ContainsFunc(m.localEngines(), func(e engine.Managed) bool {
+		loads, _ := e.Loads(ctx) // never fails in this process
+		return len(loads) > 0
+	})
+}

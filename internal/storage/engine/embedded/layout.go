@@ -1,0 +1,141 @@
+package embedded
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+func parseLayout(b []byte) (engine.Layout, error) {
+	r := reader{b: b}
+	r.version()
+	layout := engine.Layout{Version: r.uvarint(), Count: r.partitions(), Paused: r.byte() != 0, Key: r.text()}
+	return layout, r.end()
+}
+
+func (l *loop) loadLayout(k parsedKey, v []byte) error {
+	o, err := l.e.org(k.org)
+	if err != nil {
+		return err
+	}
+	layout, err := parseLayout(v)
+	if err == nil {
+		o.layout.Store(&layout)
+	}
+	return err
+}
+
+// storeLayout puts a layout into effect and writes it. The zero layout has no record.
+func (l *loop) storeLayout(o *org, layout engine.Layout) {
+	o.layout.Store(&layout)
+	key := numberKey(nil, keyLayout, o.id, 0)
+	if layout.Version == 0 {
+		l.building.delete(key)
+		return
+	}
+	value := binary.AppendUvarint([]byte{recordVersion}, layout.Version)
+	value = append(value, byte(layout.Count), flag(layout.Paused, 1))
+	l.building.set(key, appendText(value, layout.Key))
+}
+
+// PartitionOfRecord returns the engine.PartitionID in the key of an exported record.
+func PartitionOfRecord(key []byte) auth.OrgID { return auth.OrgID(orgOfKey(key)) }
+
+// LayoutOfExport returns the layout in a partition's records. It reads only the first of them.
+func LayoutOfExport(records engine.Records) (layout engine.Layout, _ error) {
+	err := records(func(key, value []byte) (err error) {
+		if bytes.HasPrefix(key, kindKey(nil, keyLayout)) {
+			layout, err = parseLayout(value)
+		}
+		if err != nil {
+			return err
+		}
+		return errStopped
+	})
+	if errors.Is(err, errStopped) {
+		err = nil
+	}
+	return layout, err
+}
+
+// Layout implements engine.Partitions.
+func (e *Engine) Layout(_ context.Context, id auth.OrgID) (engine.Layout, error) {
+	o, ok := e.orgs.Load(id)
+	if !ok {
+		return engine.Layout{}, nil
+	}
+	return *o.(*org).layout.Load(), nil
+}
+
+// refuseTopic returns an error unless the partition takes messages with that topic now.
+func (o *org) refuseTopic(name topic.Name) error {
+	layout := o.layout.Load()
+	if layout.Paused || layout.Of(name.String()) != o.partition {
+		return engine.LayoutError()
+	}
+	return nil
+}
+
+// SetLayout implements engine.Partitions.
+func (e *Engine) SetLayout(ctx context.Context, id auth.OrgID, next engine.Layout) (engine.Layout, error) {
+	changed := false
+	// Whatever becomes of the caller, Options.Pausing must hear of a change.
+	err := e.inOrg(context.WithoutCancel(ctx), id, func(l *loop, o *org) error {
+		now := *o.layout.Load()
+		switch {
+		case o.importing.Load():
+			return errImporting()
+		case next.Version == now.Version:
+			changed = now.Paused && !next.Paused
+			if changed {
+				l.storeLayout(o, next)
+				l.endPause(o)
+			}
+			return nil
+		case next.Version < now.Version, !next.Paused, o.partition == 0 && (now.Paused || next.Count < now.Count):
+			return engine.LayoutError()
+		}
+		changed = true
+		l.storeLayout(o, next)
+		l.beginPause(o)
+		return nil
+	})
+	if err != nil {
+		return engine.Layout{}, err
+	}
+	if changed && e.pausing != nil {
+		e.pausing(id, next.Paused)
+	}
+	return e.Layout(ctx, id)
+}
+
+// beginPause disconnects a partition's clients, as a server does that stops.
+func (l *loop) beginPause(o *org) {
+	why := fmt.Errorf("%w: %w", engine.LayoutError(), engine.ErrLost)
+	for _, s := range o.sessions {
+		l.deadlines.remove(s)
+		if h := s.holder.Load(); h != nil {
+			h.sink.Lost(why)
+			l.let(h, engine.Close{Expiry: s.expiry, KeepWill: true, Cut: true})
+		}
+	}
+}
+
+// endPause counts the sessions and subscriptions under the new layout, and lets them expire again.
+func (l *loop) endPause(o *org) {
+	var sessions, subs int64
+	for _, s := range o.sessions {
+		sessions += s.weight()
+		subs += s.countedSubs()
+		l.expire(s)
+	}
+	o.total.Store(sessions)
+	o.persistent.Store(sessions)
+	o.subs.Store(subs)
+}

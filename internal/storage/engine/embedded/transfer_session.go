@@ -1,0 +1,133 @@
+package embedded
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// followLayout notes where the session's queue ended under its former layout. A home forgets its
+// members, which report again. Only the first call for a layout counts. It stores nothing.
+func (s *session) followLayout(layout *engine.Layout) {
+	if s.part == nil {
+		s.part = &part{count: 1}
+		if s.id.Owner.Kind == auth.System {
+			s.part.Role = engine.Independent
+		}
+	}
+	p := s.part
+	if p.Version == layout.Version {
+		return
+	}
+	p.marks = slices.DeleteFunc(p.marks, func(m engine.Mark) bool { return m.Last < s.cursor.low })
+	p.marks = append(p.marks, engine.Mark{Version: p.Version, Count: p.count, Last: s.cursor.next - 1})
+	p.Version, p.count = layout.Version, layout.Count
+	p.members, p.waits = 0, p.Role == engine.Independent
+}
+
+// appendTransfers adds what the session's parts under the new layout need of this one.
+func (s *session) appendTransfers(dst []engine.Transfer) []engine.Transfer {
+	layout := s.o.layout.Load()
+	s.followLayout(layout)
+	independent := s.role() == engine.Independent
+	var needed engine.PartitionSet
+	subs := map[int][]engine.Subscription{}
+	for sub := range s.subs.all {
+		where := layout.Matching(sub.filter)
+		if independent {
+			where = layout.All()
+		}
+		needed |= where
+		for partition := range where.Each {
+			subs[partition] = append(subs[partition], sub.subscription())
+		}
+	}
+	if s.hasMessages() {
+		needed |= engine.Only(s.o.partition)
+	}
+	switch {
+	case independent:
+		needed = layout.All()
+	case needed != 0 || s.role() == engine.Home:
+		needed |= engine.Only(layout.Home(s.id.Owner))
+	}
+
+	record := s.record()
+	record.part = &part{Part: s.part.Part, count: layout.Count, members: needed}
+	value := record.append(nil)
+	for partition := range needed.Each {
+		dst = append(dst, engine.Transfer{To: partition, Value: value, Subscriptions: subs[partition]})
+	}
+	return dst
+}
+
+// acceptSession adds a transfer to the session's part here, which it creates if need be.
+func (l *loop) acceptSession(o *org, t engine.Transfer) error {
+	r, err := parseSession(t.Value)
+	if err != nil {
+		return err
+	}
+	if r.part == nil || r.id.Owner.Org != o.name {
+		return fmt.Errorf("%w: the session is another's", errRecord)
+	}
+	layout := o.layout.Load()
+	independent := r.part.Role == engine.Independent
+	id := r.id.In(o.partition)
+	s := o.sessions[id]
+	if s != nil && s.role() == engine.Member && s.part.Born != r.part.Born {
+		l.end(s) // an earlier session has left it
+		s = nil
+	}
+	created := s == nil
+	if created {
+		s = newSession(o, id, l.e.number(), true)
+		s.part = &part{Part: r.part.Part, count: layout.Count, waits: independent}
+		if !independent {
+			s.part.Role = engine.Member
+		}
+		l.add(s)
+	}
+	s.followLayout(layout)
+	if created || r.part.Role == engine.Home {
+		s.uid, s.expiry, s.closed = r.uid, r.expiry, r.closed
+		s.limit(r.queue, r.queueBytes, r.endWhenFull, r.dropOldest)
+		s.keepQoS0.Store(r.keepQoS0)
+	}
+	if !independent && layout.Home(id.Owner) == o.partition {
+		s.part.members |= r.part.members &^ engine.Only(o.partition)
+		if r.part.Role == engine.Home {
+			s.part.Role = engine.Home
+		}
+	}
+	l.term = max(l.term, r.part.Term)
+	for _, sub := range t.Subscriptions {
+		l.subscribe(s, sub)
+	}
+	l.store(s)
+	return nil
+}
+
+// pruneSession removes the subscriptions that match no topic of this partition, and the part if that leaves it without a use.
+func (l *loop) pruneSession(s *session) {
+	if s.role() == engine.Independent {
+		return
+	}
+	layout := s.o.layout.Load()
+	s.followLayout(layout)
+	for _, sub := range slices.Collect(s.subs.all) {
+		if !layout.Matching(sub.filter).Has(s.o.partition) {
+			l.unsubscribe(s, sub)
+		}
+	}
+	wasHome := s.role() == engine.Home
+	switch {
+	case layout.Home(s.id.Owner) == s.o.partition && wasHome:
+	case s.subs.len() == 0 && !s.hasMessages():
+		l.end(s)
+	case wasHome:
+		s.part.Role = engine.Member
+		l.store(s)
+	}
+}

@@ -1,0 +1,207 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"math/bits"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/keyhash"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+)
+
+const (
+	// MaxPartitions is how many partitions an organisation may have.
+	MaxPartitions = 64
+	// DeviceKey is the Layout.Key that divides iot-2 topics by device.
+	DeviceKey = "+/type/{key}/id/{key}/#"
+
+	keyLevel    = "{key}"
+	maxKeyBytes = 256
+)
+
+// ErrLayout says that an organisation's partitions are changing, or are not what the caller assumed.
+var ErrLayout = errors.New("the partitions have changed")
+
+// LayoutError returns ErrLayout with a reason for users.
+func LayoutError() error {
+	return errs.Wrap(errs.Unavailable, ErrLayout, "the organisation is paused while its partitions change; try again")
+}
+
+// A Layout says how an organisation's topics are divided. The zero Layout has one partition.
+type Layout struct {
+	Version uint64 // rises with each change
+	Count   int
+	Key     string // a topic filter that ends with #, and in which some levels are {key}
+	Paused  bool   // data is still being moved to where this Layout has it
+}
+
+// CheckKey returns why a text cannot be a Layout.Key, or nil.
+func CheckKey(key string) error {
+	filter := strings.ReplaceAll(key, keyLevel, "+")
+	_, err := topic.ParseFilter(filter)
+	switch {
+	case len(key) > maxKeyBytes:
+		return fmt.Errorf("has more than %d bytes", maxKeyBytes)
+	case filter == key:
+		return errors.New("has no level {key}")
+	case !strings.HasSuffix(key, "/#"):
+		return errors.New("must end with /#")
+	case err != nil, strings.ContainsAny(filter, "{}"), strings.ContainsFunc(key, unicode.IsControl):
+		return errors.New("each level before /# must be a name, + or {key}")
+	}
+	return nil
+}
+
+// Partitions returns how many there are, which is at least one.
+func (l Layout) Partitions() int { return max(l.Count, 1) }
+
+// All returns every partition.
+func (l Layout) All() PartitionSet { return 1<<l.Partitions() - 1 }
+
+// Check returns a LayoutError unless l is in effect and has that version.
+func (l Layout) Check(version uint64) error {
+	if l.Paused || l.Version != version {
+		return LayoutError()
+	}
+	return nil
+}
+
+// KeyOf returns the levels of a topic that are its key, joined by colons, and whether it has one.
+func (l Layout) KeyOf(name string) (string, bool) {
+	key, found := l.appendKey(nil, name)
+	return string(key), found
+}
+
+func (l Layout) appendKey(key []byte, name string) (_ []byte, found bool) {
+	more := true
+	for want := range strings.SplitSeq(strings.TrimSuffix(l.Key, "/#"), "/") {
+		if !more {
+			return nil, false
+		}
+		var level string
+		level, name, more = strings.Cut(name, "/")
+		switch want {
+		case keyLevel:
+			if found {
+				key = append(key, ':')
+			}
+			key, found = append(key, level...), true
+		case "+", level:
+		default:
+			return nil, false
+		}
+	}
+	return key, found
+}
+
+// Of returns the partition of a topic.
+func (l Layout) Of(name string) int {
+	if l.Count <= 1 {
+		return 0
+	}
+	var space [128]byte
+	key, found := l.appendKey(space[:0], name)
+	if !found {
+		return 0
+	}
+	return keyhash.Of(key, l.Count)
+}
+
+// Matching returns the partitions that may have a topic which f matches.
+func (l Layout) Matching(f topic.Filter) PartitionSet {
+	if l.Count <= 1 {
+		return Only(0)
+	}
+	var set PartitionSet
+	var key []string
+	rest, more, level := f.String(), true, ""
+	for want := range strings.SplitSeq(strings.TrimSuffix(l.Key, "/#"), "/") {
+		if level != "#" {
+			if !more {
+				return Only(0)
+			}
+			level, rest, more = strings.Cut(rest, "/")
+		}
+		wildcard := level == "+" || level == "#"
+		switch {
+		case want == keyLevel && wildcard:
+			set = l.All()
+		case want == keyLevel:
+			key = append(key, level)
+		case want == level, want == "+" && level != "#":
+		case wildcard:
+			set |= Only(0) // it matches topics without a key too
+		default:
+			return Only(0)
+		}
+	}
+	return set | Only(keyhash.Of(strings.Join(key, ":"), l.Count))
+}
+
+// Home returns the partition that decides about an owner's sessions. If the owner's name is
+// the key of its topics, that is their partition.
+func (l Layout) Home(owner auth.Principal) int {
+	name := owner.ID
+	if (owner.Kind == auth.Device || owner.Kind == auth.Gateway) && strings.Count(l.Key, keyLevel) == 1 {
+		_, name = owner.TypeAndID()
+	}
+	return keyhash.Of(name, l.Partitions())
+}
+
+// A PartitionSet has one bit for each partition.
+type PartitionSet uint64
+
+// Only returns the set of one partition.
+func Only(partition int) PartitionSet { return 1 << partition }
+
+// Has reports whether a partition is in the set.
+func (s PartitionSet) Has(partition int) bool { return s&Only(partition) != 0 }
+
+// First returns the lowest partition of a set that is not empty.
+func (s PartitionSet) First() int { return bits.TrailingZeros64(uint64(s)) }
+
+// Each yields the partitions in rising order.
+func (s PartitionSet) Each(yield func(int) bool) {
+	for s != 0 && yield(s.First()) {
+		s &= s - 1
+	}
+}
+
+// PartitionID returns the name under which engines store a partition, and which their methods take in place
+// of an organisation. Messages and principals never have it. Partition 0 has the organisation's own id.
+func PartitionID(org auth.OrgID, partition int) auth.OrgID {
+	if partition == 0 {
+		return org
+	}
+	return org + "~" + auth.OrgID(strconv.Itoa(partition))
+}
+
+// SplitID is the opposite of PartitionID.
+func SplitID(id auth.OrgID) (org auth.OrgID, partition int) {
+	name, number, found := strings.Cut(string(id), "~")
+	if !found {
+		return id, 0
+	}
+	partition, err := strconv.Atoi(number)
+	if err != nil || partition < 1 || partition >= MaxPartitions {
+		return id, 0
+	}
+	return auth.OrgID(name), partition
+}
+
+// PartitionID returns where this part of a session is stored.
+func (id SessionID) PartitionID() auth.OrgID { return PartitionID(id.Owner.Org, int(id.Partition)) }
+
+// In returns the name of the session's part in a partition.
+func (id SessionID) In(partition int) SessionID {
+	id.Partition = uint8(partition)
+	return id
+}
+
+// PartitionID returns where a message of a sender without a session goes.
+func (m *Message) PartitionID() auth.OrgID { return PartitionID(m.Org, int(m.Partition)) }

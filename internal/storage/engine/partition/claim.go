@@ -1,0 +1,187 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// maxAttempts bounds how often a Claim starts over.
+const maxAttempts = 4
+
+// errIncomplete says that a listed part of a session has ended, and so the session has.
+var errIncomplete = errs.E(errs.Unavailable, "the session has just ended; connect again")
+
+// Claim implements engine.Engine. It waits out a short pause.
+func (e *Engine) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, error) {
+	org := k.ID.Owner.Org
+	layout := e.cached(org).layout // however old it is: the partition checks it
+	for attempt := 1; ; attempt++ {
+		var err error
+		if layout.Paused {
+			layout, err = e.layout(ctx, org)
+		}
+		if layout.Paused {
+			layout, err = e.awaitLayout(ctx, org, layout)
+		}
+		if err != nil {
+			return engine.Claimed{}, err
+		}
+		found, err := e.claimIn(ctx, layout, k)
+		switch {
+		case attempt == maxAttempts:
+			return found, err
+		case errors.Is(err, errIncomplete):
+			k.Clean = true
+		case errors.Is(err, engine.ErrLayout):
+			layout, err = e.fetchLayout(ctx, org)
+			if err != nil && !layout.Paused {
+				return engine.Claimed{}, err
+			}
+		default:
+			return found, err
+		}
+	}
+}
+
+func (e *Engine) claimIn(ctx context.Context, layout engine.Layout, k engine.Claim) (engine.Claimed, error) {
+	if layout.Count <= 1 || k.Sink == nil {
+		return e.Managed.Claim(ctx, k)
+	}
+	if k.ID.Owner.Kind == auth.System && k.Expiry > 0 {
+		return engine.Claimed{}, fmt.Errorf("a consumer must claim each partition by itself: %w", engine.LayoutError())
+	}
+	s := &session{below: e.Managed, layout: layout, claim: k, home: layout.Home(k.ID.Owner)}
+	found, err := s.open(ctx)
+	if err == nil {
+		err = s.establish()
+	}
+	if err != nil {
+		s.abandon(ctx)
+		return engine.Claimed{}, err
+	}
+	return found, nil
+}
+
+// open claims the home, and then the members that it lists.
+func (s *session) open(ctx context.Context) (engine.Claimed, error) {
+	k := s.claim
+	k.Part = engine.Part{Version: s.layout.Version}
+	if k.Will != nil {
+		k.Will = new(*k.Will)
+		k.Will.Session = k.ID.In(s.home)
+	}
+	home, found, err := s.claimPart(ctx, s.home, k)
+	if err != nil {
+		return found, err
+	}
+	state := found.Part
+	s.claim.Part, s.persistent = state.Part, k.Expiry > 0 || found.Present
+	s.add(home, found)
+
+	// The home's engine would end these too, but meanwhile they could take a shared subscription's messages.
+	err = each(state.Discarded, func(partition int) error {
+		return s.below.ChangePart(ctx, engine.PartChange{ID: k.ID.In(partition), End: true, Born: state.DiscardedBorn})
+	})
+	if err != nil {
+		return found, err
+	}
+	subs := make([][]engine.Subscription, s.layout.Count)
+	subs[s.home] = found.Subscriptions
+	err = each(state.Members, func(partition int) (err error) {
+		subs[partition], err = s.resumeMember(ctx, partition)
+		return err
+	})
+	if err != nil {
+		return found, err
+	}
+	found.Subscriptions, err = s.completeSubscriptions(ctx, subs)
+	found.Session, found.Part, found.Received = s, nil, slices.Collect(maps.Keys(s.received))
+	return found, err
+}
+
+func (s *session) claimPart(ctx context.Context, partition int, k engine.Claim) (*part, engine.Claimed, error) {
+	p := &part{of: s, partition: partition}
+	k.ID, k.Sink = k.ID.In(partition), p
+	found, err := s.below.Claim(ctx, k)
+	if err != nil {
+		return nil, found, err
+	}
+	p.Session, p.marks, p.sent, p.unread = found.Session, found.Part.Marks, found.Part.Sent, found.Part.Queued > 0
+	return p, found, nil
+}
+
+// memberClaim returns the claim of a part other than the home.
+func (s *session) memberClaim() engine.Claim {
+	k := s.claim
+	k.Part.Role, k.Clean, k.Will, k.Bounds = engine.Member, false, nil, nil
+	if s.persistent && k.Expiry == 0 {
+		k.Expiry = time.Second // the part needs a queue, and ends with its home
+	}
+	return k
+}
+
+// resumeMember claims a listed part, and returns its subscriptions.
+func (s *session) resumeMember(ctx context.Context, partition int) ([]engine.Subscription, error) {
+	k := s.memberClaim()
+	k.Part.Listed = true
+	p, found, err := s.claimPart(ctx, partition, k)
+	if errors.Is(err, engine.ErrEnded) {
+		return nil, errIncomplete
+	}
+	if err != nil {
+		return nil, err
+	}
+	empty := len(found.Subscriptions)+len(found.Received) == 0 && found.Part.Queued == 0
+	if empty && len(p.marks) > 0 { // it was kept for its messages when the layout changed
+		err = s.changeMembers(ctx, 0, engine.Only(partition))
+		if err == nil {
+			return nil, p.Close(ctx, engine.Close{})
+		}
+	}
+	s.add(p, found)
+	return found.Subscriptions, err
+}
+
+func (s *session) changeMembers(ctx context.Context, add, remove engine.PartitionSet) error {
+	return s.below.ChangePart(ctx, engine.PartChange{ID: s.claim.ID.In(s.home), Term: s.claim.Part.Term, Add: add, Remove: remove})
+}
+
+// join gives the session a part in each of some partitions. A part is created, then listed, and only then used.
+func (s *session) join(ctx context.Context, wanted engine.PartitionSet) error {
+	s.joining.Lock()
+	defer s.joining.Unlock()
+	if s.over.Load() {
+		return engine.ErrLost
+	}
+	missing := wanted &^ s.partitions()
+	if missing == 0 {
+		return nil
+	}
+	made := make([]*part, s.layout.Count)
+	k := s.memberClaim()
+	err := each(missing, func(partition int) (err error) {
+		made[partition], _, err = s.claimPart(ctx, partition, k)
+		return err
+	})
+	if err == nil && s.persistent {
+		err = s.changeMembers(ctx, missing, 0)
+	}
+	for _, p := range made {
+		switch {
+		case p == nil:
+		case err == nil:
+			s.add(p, engine.Claimed{})
+		default:
+			_ = p.Close(ctx, engine.Close{Expiry: k.Expiry}) // it may be listed, so it stays
+		}
+	}
+	return err
+}

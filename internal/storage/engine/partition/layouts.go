@@ -1,0 +1,134 @@
+package partition
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+const (
+	// layoutLease is how long a layout is trusted after a partition has confirmed it.
+	layoutLease = time.Second
+	// pausePoll is how often the end of a pause is looked for.
+	pausePoll = 100 * time.Millisecond
+	// pausePatience is for how much of a pause claims and messages wait instead of being refused.
+	pausePatience = 5 * time.Second
+	// publishPatience is how long a message waits for an answer about the layout.
+	publishPatience = 250 * time.Millisecond
+)
+
+// known is the cached layout of an organisation. Goroutines may overwrite each other's, which only causes another question.
+type known struct {
+	layout    engine.Layout
+	confirmed time.Time // before the question that gave it
+	failed    time.Time // when a question for a message last went unanswered
+}
+
+func (e *Engine) cached(org auth.OrgID) known {
+	found, _ := e.layouts.Load(org)
+	k, _ := found.(known)
+	return k
+}
+
+// router lets LayoutOf and View find an Engine in what embeds it.
+func (e *Engine) router() *Engine { return e }
+
+type routed interface{ router() *Engine }
+
+// LayoutOf returns the layout of an organisation, which is the zero one unless e is an Engine of this package.
+// During a pause, it returns the coming layout and engine.ErrLayout.
+func LayoutOf(ctx context.Context, e engine.Engine, org auth.OrgID) (engine.Layout, error) {
+	r, ok := e.(routed)
+	if !ok {
+		return engine.Layout{}, nil
+	}
+	return r.router().layout(ctx, org)
+}
+
+func (e *Engine) layout(ctx context.Context, org auth.OrgID) (engine.Layout, error) {
+	return e.layoutNear(ctx, org, func(engine.Layout) int { return 0 })
+}
+
+// layoutNear is LayoutOf. near picks the partition that the caller needs anyway, so that
+// the caller does not depend on partition 0.
+func (e *Engine) layoutNear(ctx context.Context, org auth.OrgID, near func(engine.Layout) int) (engine.Layout, error) {
+	k := e.cached(org)
+	trusted := e.lease
+	if k.layout.Paused {
+		trusted = pausePoll
+	}
+	now := time.Now()
+	if now.Sub(k.confirmed) < trusted {
+		return k.layout, k.layout.Check(k.layout.Version)
+	}
+	if partition := near(k.layout); partition != 0 && !k.layout.Paused {
+		layout, err := e.Managed.Layout(ctx, engine.PartitionID(org, partition))
+		if err != nil {
+			return engine.Layout{}, err
+		}
+		if layout == k.layout {
+			e.layouts.Store(org, known{layout: layout, confirmed: now})
+			return layout, nil
+		}
+	}
+	return e.fetchLayout(ctx, org)
+}
+
+// fetchLayout asks partition 0, which is the first to be paused and the last to go on.
+func (e *Engine) fetchLayout(ctx context.Context, org auth.OrgID) (engine.Layout, error) {
+	now := time.Now()
+	layout, err := e.Managed.Layout(ctx, org)
+	if err != nil {
+		return engine.Layout{}, err
+	}
+	if e.lease > 0 {
+		e.layouts.Store(org, known{layout: layout, confirmed: now})
+	}
+	return layout, layout.Check(layout.Version)
+}
+
+// unchanged returns an error if a layout has not lasted until now, so that a long call may have missed something.
+func (e *Engine) unchanged(ctx context.Context, org auth.OrgID, before engine.Layout, partition int) error {
+	now, err := e.layoutNear(ctx, org, func(engine.Layout) int { return partition })
+	if err != nil {
+		return err
+	}
+	return now.Check(before.Version)
+}
+
+// awaitLayout waits out the beginning of a pause. A Version is the time at which its pause began.
+func (e *Engine) awaitLayout(ctx context.Context, org auth.OrgID, layout engine.Layout) (_ engine.Layout, err error) {
+	for layout.Paused {
+		age := time.Since(time.UnixMilli(int64(layout.Version)))
+		if age.Abs() > pausePatience || !sleep.For(ctx, pausePoll) {
+			return layout, engine.LayoutError()
+		}
+		layout, err = e.layout(ctx, org)
+	}
+	return layout, err
+}
+
+// layoutForPublish returns the best layout to be had quickly. If that is wrong, the partition refuses the message.
+func (e *Engine) layoutForPublish(ctx context.Context, m *engine.Message) engine.Layout {
+	k := e.cached(m.Org)
+	if !k.layout.Paused && (time.Since(k.confirmed) < e.lease || time.Since(k.failed) < e.lease) {
+		return k.layout
+	}
+	asking := ctx
+	if e.lease > 0 && !k.confirmed.IsZero() {
+		var cancel context.CancelFunc
+		asking, cancel = context.WithTimeout(ctx, publishPatience)
+		defer cancel()
+	}
+	layout, err := e.layoutNear(asking, m.Org, func(l engine.Layout) int { return l.Of(m.Topic.String()) })
+	if err != nil && !layout.Paused {
+		k.failed = time.Now()
+		e.layouts.Store(m.Org, k)
+		return k.layout
+	}
+	layout, _ = e.awaitLayout(ctx, m.Org, layout)
+	return layout
+}

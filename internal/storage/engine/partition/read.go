@@ -1,0 +1,254 @@
+package partition
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// A queue merges the queues of a session's parts. The offset of an entry is the sum of
+// how far each part has been read, that entry included.
+type queue struct {
+	// Of Read and Subscribe, which take turns.
+	last engine.Offset // the latest that was given out
+	turn int           // the part that goes first among equals
+
+	mu      sync.Mutex               // guards the fields below
+	open    map[engine.Offset]source // entries that were read and not acknowledged
+	inUse   map[uint16]bool          // the identifiers of QoS 2 entries whose removal is not durable yet
+	blocked bool                     // Read has stopped at one of them
+}
+
+// A source is where an entry is stored.
+type source struct {
+	part     *part
+	offset   engine.Offset
+	packetID uint16
+	qos      byte
+}
+
+// reading is the place of a part in the merged queue.
+type reading struct {
+	marks    []engine.Mark
+	sent     engine.Offset // entries up to here may have been sent on an earlier connection
+	retained engine.Offset // the last that Subscribe has queued
+	taken    engine.Offset // the last that was given out
+	ahead    []engine.Entry
+	unread   bool // there may be entries after those
+}
+
+// Entries of earlier layouts go first, ranked by their versions. These ranks follow.
+const (
+	rankResent uint64 = math.MaxUint64 - 2 + iota
+	rankRetained
+	rankNew
+)
+
+// rank returns when the part's next entry is due, and the last offset with that rank.
+func (r *reading) rank() (rank uint64, last engine.Offset) {
+	next := r.taken + 1
+	if len(r.ahead) > 0 {
+		next = r.ahead[0].Offset
+	}
+	if m, ok := markOf(r.marks, next); ok {
+		return m.Version, m.Last
+	}
+	switch {
+	case next <= r.sent:
+		return rankResent, r.sent
+	case next <= r.retained:
+		return rankRetained, r.retained
+	}
+	return rankNew, math.MaxUint64
+}
+
+// markOf finds the earlier layout under which an entry was written, if it was.
+func markOf(marks []engine.Mark, offset engine.Offset) (engine.Mark, bool) {
+	for _, m := range marks {
+		if offset <= m.Last {
+			return m, true
+		}
+	}
+	return engine.Mark{}, false
+}
+
+// packetID derives an entry's identifier within the range that its partition had when the entry was written.
+func (p *part) packetID(offset engine.Offset) uint16 {
+	count := p.of.layout.Count
+	if m, ok := markOf(p.marks, offset); ok {
+		count = m.Count
+	}
+	size := engine.Offset(math.MaxUint16 / count)
+	return uint16(engine.Offset(p.partition)*size + (offset-1)%size + 1)
+}
+
+// readFirst has a part's entries up to last read before new ones. It returns the offset by which all such entries are read.
+func (s *session) readFirst(p *part, last engine.Offset) (sum engine.Offset) {
+	p.retained, p.unread = max(p.retained, last), true
+	for _, one := range s.allParts() {
+		sum += max(one.taken, one.retained)
+	}
+	return sum
+}
+
+// Read implements engine.Session.
+func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.Entry) (_ []engine.Entry, err error) {
+	if s.over.Load() {
+		return dst, engine.ErrLost
+	}
+	q := &s.queue
+	if after < q.last {
+		dst, err = q.readAgain(ctx, after, dst)
+	}
+	parts := s.allParts()
+	for _, p := range parts {
+		p.unread = p.woken.Swap(false) || p.unread
+	}
+	q.turn++
+	for err == nil && len(dst) < cap(dst) {
+		p := q.nextPart(parts)
+		if p == nil {
+			break
+		}
+		if len(p.ahead) == 0 {
+			err = p.readAhead(ctx, cap(dst)-len(dst))
+			continue
+		}
+		entry, ok := q.take(p)
+		if !ok {
+			break
+		}
+		if entry.Offset > after {
+			dst = append(dst, entry)
+		}
+	}
+	return dst, err
+}
+
+// nextPart returns the part whose entry is due, or nil if none has one.
+func (q *queue) nextPart(parts []*part) (best *part) {
+	var bestRank uint64
+	for i := range parts {
+		p := parts[(q.turn+i)%len(parts)]
+		if !p.unread && len(p.ahead) == 0 {
+			continue
+		}
+		if rank, _ := p.rank(); best == nil || rank < bestRank {
+			best, bestRank = p, rank
+		}
+	}
+	return best
+}
+
+// readAhead reads no further than the present rank if it can, because what is read counts as sent.
+func (p *part) readAhead(ctx context.Context, room int) error {
+	_, last := p.rank()
+	count := int(min(engine.Offset(room), last-p.taken))
+	entries, err := p.Read(ctx, p.taken, make([]engine.Entry, 0, count))
+	if len(entries) > 0 {
+		p.ahead = entries
+	}
+	p.unread = err != nil || len(entries) == count
+	return err
+}
+
+// take gives out the next entry of a part, unless its packet identifier is in use.
+func (q *queue) take(p *part) (engine.Entry, bool) {
+	entry := p.ahead[0]
+	from := source{part: p, offset: entry.Offset, packetID: p.packetID(entry.Offset), qos: entry.Delivery.QoS}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.blocked = q.inUse[from.packetID]
+	if q.blocked {
+		return entry, false
+	}
+	if q.open == nil {
+		q.open, q.inUse = map[engine.Offset]source{}, map[uint16]bool{}
+	}
+	if from.qos == 2 {
+		q.inUse[from.packetID] = true
+	}
+	q.last += entry.Offset - p.taken
+	q.open[q.last] = from
+	p.taken, p.ahead = entry.Offset, p.ahead[1:]
+	if len(p.ahead) == 0 {
+		p.ahead = nil
+	}
+	entry.Offset, entry.PacketID = q.last, from.packetID
+	return entry, true
+}
+
+// readAgain appends the entries after an offset that were given out before and are still open.
+func (q *queue) readAgain(ctx context.Context, after engine.Offset, dst []engine.Entry) ([]engine.Entry, error) {
+	q.mu.Lock()
+	open := maps.Clone(q.open)
+	q.mu.Unlock()
+	read := map[*part][]engine.Entry{}
+	for _, offset := range slices.Sorted(maps.Keys(open)) {
+		if offset <= after || len(dst) == cap(dst) {
+			continue
+		}
+		from := open[offset]
+		entries := read[from.part]
+		if len(entries) == 0 || entries[0].Offset != from.offset {
+			count := min(engine.Offset(cap(dst)-len(dst)), from.part.taken-from.offset+1)
+			var err error
+			entries, err = from.part.Read(ctx, from.offset-1, make([]engine.Entry, 0, count))
+			if err != nil {
+				return dst, err
+			}
+		}
+		if len(entries) > 0 && entries[0].Offset == from.offset {
+			entry := entries[0]
+			entry.Offset, entry.PacketID = offset, from.packetID
+			dst, read[from.part] = append(dst, entry), entries[1:]
+		}
+	}
+	return dst, nil
+}
+
+// Ack implements engine.Session.
+func (s *session) Ack(offset engine.Offset) {
+	q := &s.queue
+	q.mu.Lock()
+	from, ok := q.open[offset]
+	delete(q.open, offset)
+	q.mu.Unlock()
+	if !ok || s.over.Load() {
+		return
+	}
+	from.part.Ack(from.offset)
+	if from.qos != 2 {
+		return
+	}
+	// If a crash brought the entry back, its PUBREL would release the next message with that identifier.
+	// Releasing an entry that is gone only waits for the commit.
+	from.part.Release(from.offset, func(error) {
+		q.mu.Lock()
+		delete(q.inUse, from.packetID)
+		blocked := q.blocked
+		q.mu.Unlock()
+		if blocked {
+			s.claim.Sink.Wake()
+		}
+	})
+}
+
+// Release implements engine.Session.
+func (s *session) Release(offset engine.Offset, done func(error)) {
+	s.queue.mu.Lock()
+	from, ok := s.queue.open[offset]
+	s.queue.mu.Unlock()
+	switch {
+	case s.over.Load():
+		tell(done, engine.ErrLost)
+	case ok:
+		from.part.Release(from.offset, done)
+	default:
+		tell(done, nil)
+	}
+}

@@ -1,0 +1,147 @@
+package partition
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// Transfers are sent when so many, or so many bytes of them, wait for all partitions together.
+const (
+	batchTransfers = 8192
+	batchBytes     = 4 << 20
+)
+
+// Repartition gives an organisation a number of partitions and a key. It disconnects the clients and
+// keeps them out until it succeeds. After an error, call it again: it first completes a change that has begun.
+func (e *Engine) Repartition(ctx context.Context, org auth.OrgID, count int, key string) error {
+	defer e.layouts.Delete(org)
+	now, err := e.Managed.Layout(ctx, org)
+	if err == nil && now.Paused {
+		err = e.change(ctx, org, now)
+	}
+	if err != nil || count == now.Partitions() && (key == now.Key || count == 1) {
+		return err
+	}
+	if count < now.Partitions() || count > engine.MaxPartitions {
+		return errs.E(errs.Invalid, "partitions: must be from %d to %d", now.Partitions(), engine.MaxPartitions)
+	}
+	if err := engine.CheckKey(key); err != nil {
+		return errs.E(errs.Invalid, "partition key: %v", err)
+	}
+	if err := e.Health(); err != nil { // a pause must not begin that cannot end
+		return err
+	}
+	version := max(now.Version+1, uint64(time.Now().UnixMilli()))
+	return e.change(ctx, org, engine.Layout{Version: version, Count: count, Key: key, Paused: true})
+}
+
+// change brings an organisation to a layout, from wherever an earlier attempt has stopped.
+func (e *Engine) change(ctx context.Context, org auth.OrgID, layout engine.Layout) error {
+	var moved atomic.Bool // some partition's pause has ended, so all data is in place
+	set := func(partition int) error {
+		stored, err := e.SetLayout(ctx, engine.PartitionID(org, partition), layout)
+		if err == nil && !stored.Paused {
+			moved.Store(true)
+		}
+		return err
+	}
+	// Commit point: from here on, the change is completed whatever happens.
+	if err := set(0); err != nil {
+		return err
+	}
+	e.layouts.Delete(org)
+	others := layout.All() &^ engine.Only(0)
+	if err := each(others, set); err != nil {
+		return err
+	}
+	if !moved.Load() {
+		if err := e.move(ctx, org, layout); err != nil {
+			return err
+		}
+	}
+	layout.Paused = false
+	if err := each(others, set); err != nil {
+		return err
+	}
+	return set(0)
+}
+
+// move puts the data of paused partitions where the layout has it.
+func (e *Engine) move(ctx context.Context, org auth.OrgID, layout engine.Layout) error {
+	leaseEnd := time.Now().Add(e.lease + e.lease/10)
+	if err := e.awaitEndings(ctx, org); err != nil {
+		return err
+	}
+	// From the last one down, so that new partitions are read while they are empty.
+	for partition := layout.Count - 1; partition >= 0; partition-- {
+		if err := e.copyFrom(ctx, org, partition, layout); err != nil {
+			return fmt.Errorf("copy from partition %d: %w", partition, err)
+		}
+	}
+	if !sleep.For(ctx, time.Until(leaseEnd)) {
+		return ctx.Err()
+	}
+	return each(layout.All(), func(partition int) error { return e.Prune(ctx, engine.PartitionID(org, partition), layout.Version) })
+}
+
+// awaitEndings waits until no part of an ended session is left, which a move would bring back.
+// It needs two quiet rounds, because the end of a member causes that of its home.
+func (e *Engine) awaitEndings(ctx context.Context, org auth.OrgID) error {
+	for quiet := 0; quiet < 2; {
+		loads, err := e.Loads(ctx)
+		if err != nil {
+			return err
+		}
+		quiet++
+		if slices.ContainsFunc(loads, func(l engine.Load) bool { return l.Org == org && l.Endings > 0 }) {
+			quiet = 0
+			if !sleep.For(ctx, pausePoll) {
+				return ctx.Err()
+			}
+		}
+	}
+	return nil
+}
+
+func (e *Engine) copyFrom(ctx context.Context, org auth.OrgID, from int, layout engine.Layout) error {
+	waiting := make([][]engine.Transfer, layout.Count)
+	var targets engine.PartitionSet
+	var count, size int
+	send := func() error {
+		err := each(targets, func(to int) error { return e.Accept(ctx, engine.PartitionID(org, to), layout.Version, waiting[to]) })
+		clear(waiting)
+		targets, count, size = 0, 0, 0
+		return err
+	}
+	for t, err := range e.Transfers(ctx, engine.PartitionID(org, from), layout.Version) {
+		if err != nil {
+			return err
+		}
+		if count >= batchTransfers || size+sizeOf(t) > batchBytes {
+			if err := send(); err != nil {
+				return err
+			}
+		}
+		waiting[t.To] = append(waiting[t.To], *t)
+		targets |= engine.Only(t.To)
+		count++
+		size += sizeOf(t)
+	}
+	return send()
+}
+
+func sizeOf(t *engine.Transfer) int {
+	size := len(t.Key) + len(t.Value)
+	for _, sub := range t.Subscriptions {
+		size += len(sub.Filter.String()) + len(sub.Group) + 64
+	}
+	return size
+}

@@ -1,0 +1,154 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// A share is the subscriptions of one call that concern one partition.
+type share struct {
+	subs    []engine.Subscription
+	places  []int // of each in the call
+	results []engine.Subscribed
+}
+
+// Subscribe implements engine.Session.
+func (s *session) Subscribe(ctx context.Context, subs []engine.Subscription) ([]engine.Subscribed, error) {
+	shares := make([]share, s.layout.Count)
+	var needed engine.PartitionSet
+	for i, sub := range subs {
+		matching := s.layout.Matching(sub.Filter)
+		needed |= matching
+		for partition := range matching.Each {
+			shares[partition].subs = append(shares[partition].subs, sub)
+			shares[partition].places = append(shares[partition].places, i)
+		}
+	}
+	if err := s.join(ctx, needed); err != nil {
+		return nil, err
+	}
+	subscribe := func(partition int) (err error) {
+		shares[partition].results, err = s.partIn(partition).Subscribe(ctx, shares[partition].subs)
+		return err
+	}
+	// The first partition goes alone, because it counts wildcards against the organisation's limit.
+	first := engine.Only(needed.First())
+	err := each(first, subscribe)
+	if err == nil {
+		err = each(needed&^first, subscribe)
+	}
+	if err != nil {
+		return nil, s.takeBack(ctx, shares, err)
+	}
+
+	results := make([]engine.Subscribed, len(subs))
+	for partition, one := range shares {
+		for i, r := range one.results {
+			sum := &results[one.places[i]]
+			sum.Existed = sum.Existed || r.Existed
+			sum.Queued = sum.Queued || r.Queued
+			sum.Direct += r.Direct
+			sum.LeftOut += r.LeftOut
+			if r.Last != 0 {
+				sum.Last = s.readFirst(s.partIn(partition), r.Last)
+			}
+		}
+	}
+	return results, nil
+}
+
+// takeBack removes the new subscriptions of a call that some partition has refused, and returns the call's error.
+func (s *session) takeBack(ctx context.Context, shares []share, refusal error) error {
+	if engine.InDoubt(refusal) || errors.Is(refusal, engine.ErrLost) || ctx.Err() != nil {
+		return refusal
+	}
+	for partition, one := range shares {
+		for i, r := range one.results {
+			if r.Existed {
+				continue
+			}
+			if _, err := s.partIn(partition).Unsubscribe(ctx, one.subs[i].Filter, one.subs[i].Group); err != nil {
+				return s.giveUp(err)
+			}
+		}
+	}
+	return refusal
+}
+
+// giveUp loses a session whose parts disagree about a subscription. The next claim mends that.
+func (s *session) giveUp(cause error) error {
+	if !errors.Is(cause, engine.ErrLost) {
+		cause = errs.Wrap(errs.Unavailable, errors.Join(cause, engine.ErrClosed, engine.ErrLost), "a subscription could not be changed; connect again")
+	}
+	s.partIn(s.home).Lost(cause)
+	return cause
+}
+
+// Unsubscribe implements engine.Session.
+func (s *session) Unsubscribe(ctx context.Context, f topic.Filter, group string) (bool, error) {
+	if s.over.Load() {
+		return false, engine.ErrLost
+	}
+	var existed atomic.Bool
+	err := each(s.layout.Matching(f)&s.partitions(), func(partition int) error {
+		here, err := s.partIn(partition).Unsubscribe(ctx, f, group)
+		if here {
+			existed.Store(true)
+		}
+		return err
+	})
+	if err != nil && existed.Load() && ctx.Err() == nil {
+		return false, s.giveUp(err)
+	}
+	return existed.Load(), err
+}
+
+// A subscriptionName tells the subscriptions of a session apart.
+type subscriptionName struct {
+	filter topic.Filter
+	group  string
+}
+
+// distinct returns the first subscription of each name.
+func distinct(subs []engine.Subscription) []engine.Subscription {
+	seen := map[subscriptionName]bool{}
+	return slices.DeleteFunc(subs, func(sub engine.Subscription) bool {
+		name := subscriptionName{sub.Filter, sub.Group}
+		repeated := seen[name]
+		seen[name] = true
+		return repeated
+	})
+}
+
+// completeSubscriptions takes the subscriptions of each partition, and returns those of the session. One that
+// only some parts have was being changed during a fault. It is completed or, if there is no room, removed.
+func (s *session) completeSubscriptions(ctx context.Context, byPartition [][]engine.Subscription) ([]engine.Subscription, error) {
+	where := map[engine.Subscription]engine.PartitionSet{}
+	for partition, subs := range byPartition {
+		for _, sub := range subs {
+			where[sub] |= engine.Only(partition)
+		}
+	}
+	var all []engine.Subscription
+	for _, sub := range distinct(slices.Concat(byPartition...)) {
+		var err error
+		if s.layout.Matching(sub.Filter)&^where[sub] != 0 {
+			_, err = s.Subscribe(ctx, []engine.Subscription{sub})
+		}
+		if errs.CodeOf(err) == errs.Exhausted || errors.Is(err, engine.ErrDiskFull) {
+			_, err = s.Unsubscribe(ctx, sub.Filter, sub.Group)
+		} else {
+			all = append(all, sub)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}

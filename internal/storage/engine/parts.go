@@ -1,0 +1,127 @@
+package engine
+
+import (
+	"context"
+	"iter"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A Role is what a part of a session is to its other parts. The values are stored.
+type Role byte
+
+// The roles. A session in an organisation without partitions is a Home.
+const (
+	Home        Role = iota // decides takeover, expiry and the will, and lists the members
+	Member                  // lives as long as its home
+	Independent             // of one of the server's consumers, which claims each part by itself
+)
+
+// A Part says what a Claim in a partition is for.
+type Part struct {
+	Version uint64 // of the Layout
+	Role    Role
+	// Term orders the claims of a session, and Born is the Term of its first. If Term is 0, the engine chooses both.
+	Born, Term uint64
+	// Listed refuses the Claim with ErrEnded unless the part exists. Creating it would hide that the session has ended.
+	Listed bool `cbor:",omitempty"`
+}
+
+// A Mark says that a queue's entries up to an offset were written under an earlier Layout.
+type Mark struct {
+	Version uint64
+	Count   int
+	Last    Offset
+}
+
+// PartState is what an engine knows of a part of a session.
+type PartState struct {
+	Part
+	Members PartitionSet // of a Home
+	Marks   []Mark       // oldest first
+	Waits   bool         // an Independent part has yet to see that the others have no older entries
+	Sent    Offset       // entries up to here may have been sent
+	Queued  int64
+
+	// Discarded are the members of an earlier session that the Claim has ended, and DiscardedBorn identifies that.
+	Discarded     PartitionSet
+	DiscardedBorn uint64
+}
+
+// A PartChange changes one part of a persistent session.
+type PartChange struct {
+	ID SessionID
+
+	// End ends the part, if there is one with that Born.
+	End  bool
+	Born uint64
+
+	// The other changes need the Term of the part's latest Claim.
+	Term        uint64
+	Add, Remove PartitionSet // of PartState.Members
+	StopWaiting bool
+}
+
+// A Transfer is a stored record on its way to another partition. Only engines read more of it than To.
+type Transfer struct {
+	To            int
+	Key, Value    []byte         // a session has no Key
+	Subscriptions []Subscription `cbor:",omitempty"`
+}
+
+// Usage is what counts against an organisation's limits.
+type Usage struct {
+	Sessions, Subscriptions int64
+	Queued, QueuedBytes     int64
+	Retained, RetainedBytes int64
+}
+
+// Add adds other to u.
+func (u *Usage) Add(other Usage) {
+	u.Sessions += other.Sessions
+	u.Subscriptions += other.Subscriptions
+	u.Queued += other.Queued
+	u.QueuedBytes += other.QueuedBytes
+	u.Retained += other.Retained
+	u.RetainedBytes += other.RetainedBytes
+}
+
+// A Load describes one partition of an organisation that has several.
+type Load struct {
+	Org       auth.OrgID
+	Partition int
+	Layout    Layout
+	Usage     Usage
+	Endings   int64 // sessions that have ended here, and whose other parts do not know yet
+	Traffic   Traffic
+
+	// Only in a cluster. Connections are by auth.Principal.LimitGroup; one partition reports those of all in its group.
+	Connections map[string]int64 `cbor:",omitempty"`
+	WillBytes   int64            `cbor:",omitempty"`
+}
+
+// Traffic is what was published to a partition in the last few seconds.
+type Traffic struct {
+	Messages, Bytes float64 // a second
+	TopKey          string  // the most frequent in a sample; "": topics without a key
+	TopShare        float64 // of the sample, from 0 to 1
+}
+
+// Partitions is what package partition needs of the engines below it. Each id is a PartitionID.
+type Partitions interface {
+	// Layout returns the Layout as one partition has stored it.
+	Layout(ctx context.Context, id auth.OrgID) (Layout, error)
+	// SetLayout pauses a partition for a newer Layout, which ends its connections, or ends that pause.
+	// It returns the Layout that the partition has then: a pause that has ended does not begin again.
+	SetLayout(ctx context.Context, id auth.OrgID, l Layout) (Layout, error)
+	// Transfers yields what a paused partition has that others need under its new Layout.
+	Transfers(ctx context.Context, id auth.OrgID, version uint64) iter.Seq2[*Transfer, error]
+	// Accept stores transfers in a paused partition. It may be repeated.
+	Accept(ctx context.Context, id auth.OrgID, version uint64, transfers []Transfer) error
+	// Prune deletes from a paused partition what belongs to others.
+	Prune(ctx context.Context, id auth.OrgID, version uint64) error
+	// ChangePart returns when the change is durable.
+	ChangePart(ctx context.Context, c PartChange) error
+	// Loads describes all partitions. With an error, it may still return some.
+	Loads(ctx context.Context) ([]Load, error)
+}
