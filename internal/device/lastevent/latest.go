@@ -3,7 +3,7 @@
 //
 // It receives events through a session of the engine, like any subscriber, and writes
 // them some at a time, sealed with the organisation's key. It promises no history, and
-// a crash can lose the last second. Of a device it keeps MaxEvents names.
+// a crash can lose the last second, or two with partitions. Of a device it keeps MaxEvents names.
 package lastevent
 
 import (
@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,12 +20,14 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -54,6 +57,8 @@ type Config struct {
 
 	// AwaitDevices waits until mappings have registered the devices of the events so far. It may be nil.
 	AwaitDevices func(context.Context, auth.OrgID)
+	// Dial, in a cluster, reaches ServeLeader. It may be nil.
+	Dial worklink.Dial
 }
 
 // A Service keeps the latest events of one store. Its methods may be called from any
@@ -96,13 +101,17 @@ type feed struct {
 	consumer *consumer.Consumer
 	topics   atomic.Pointer[mapping.Table]
 
+	// If the leaders of its partitions collect the events, these take the place of the session. They belong to Run.
+	layout engine.Layout
+	links  []*worklink.Link // by partition; nil: there is none now
+
 	mu      sync.Mutex // guards the fields below
 	waiting map[name]arrived
 	size    int
 	skipped int
 }
 
-// deliver keeps an event in place of the one of its name that waits.
+// deliver keeps a message if it is an event.
 func (f *feed) deliver(m *engine.Message) {
 	topics := f.topics.Load()
 	match, ok := topics.Event(m.Topic)
@@ -114,6 +123,11 @@ func (f *feed) deliver(m *engine.Message) {
 	if topics != mapping.Watson {
 		e.format = formatOf(m.Payload)
 	}
+	f.keep(n, e)
+}
+
+// keep copies an event, in place of the one of its name that waits.
+func (f *feed) keep(n name, e arrived) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	size := f.size + e.size(n)
@@ -124,7 +138,7 @@ func (f *feed) deliver(m *engine.Message) {
 		f.skipped++
 		return
 	}
-	e.payload = append([]byte{}, m.Payload...)
+	e.payload = append([]byte{}, e.payload...)
 	f.size, f.waiting[n] = size, e
 }
 
@@ -171,6 +185,9 @@ func (s *Service) Run(ctx context.Context) {
 		s.supervisor.Run(ctx, s.follow, func(err error) {
 			s.Log.Error("could not subscribe to the latest events; retrying", "err", err)
 		})
+		for _, f := range s.allFeeds() {
+			f.unlink()
+		}
 	})
 	background.Run(ctx, s.Log,
 		background.Job{Do: s.Write, Every: writeEvery, Failure: "could not write the latest events; retrying"},
@@ -183,49 +200,77 @@ func (s *Service) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.mu.Lock()
-	var over []*feed
-	for org, f := range s.feeds {
-		lost := f.consumer.Lost()
-		// A feed whose engine went away stays and gets a new session, so that its events are written.
-		if wanted[org] == nil || lost != nil && !engine.InDoubt(lost) {
-			over = append(over, f)
-			delete(s.feeds, org)
-		} else if lost == nil && wanted[org].Equal(f.topics.Load()) {
-			delete(wanted, org)
-		}
-	}
-	s.mu.Unlock()
 	var failed []error
-	for _, f := range over {
-		if err := f.consumer.Discard(ctx); err != nil && !errors.Is(err, engine.ErrLost) {
-			failed = append(failed, err)
+	for org, f := range s.allFeeds() {
+		if wanted[org] != nil && !f.isVoid() {
+			continue
 		}
+		s.mu.Lock()
+		delete(s.feeds, org)
+		s.mu.Unlock()
+		f.unlink()
+		failed = append(failed, f.unsubscribe(ctx))
 	}
 	for org, topics := range wanted {
-		failed = append(failed, s.subscribe(ctx, org, topics))
+		failed = append(failed, s.followOrg(ctx, org, topics))
 	}
 	return errors.Join(failed...)
 }
 
-// subscribe gives the feed of an organisation a session, and makes the feed if there is none.
-func (s *Service) subscribe(ctx context.Context, org auth.OrgID, topics *mapping.Table) error {
+func (s *Service) allFeeds() map[auth.OrgID]*feed {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.feeds)
+}
+
+// isVoid reports whether the waiting events must not be written, as after a restore.
+// A feed whose engine went away, or whose layout changed, stays and gets a new session.
+func (f *feed) isVoid() bool {
+	lost := f.consumer.Lost()
+	return f.links == nil && lost != nil && !engine.InDoubt(lost) && !errors.Is(lost, engine.ErrLayout)
+}
+
+// followOrg has the feed of an organisation receive its events, and makes the feed if there is none.
+func (s *Service) followOrg(ctx context.Context, org auth.OrgID, topics *mapping.Table) error {
 	s.mu.Lock()
 	f := s.feeds[org]
-	s.mu.Unlock()
 	if f == nil {
 		f = &feed{now: s.Now, waiting: map[name]arrived{}}
 		f.consumer = consumer.New(consumer.Config{Engine: s.Engine, Deliver: f.deliver, Supervisor: s.supervisor})
+		s.feeds[org] = f
 	}
+	s.mu.Unlock()
+	if s.Dial != nil {
+		layout, err := partition.LayoutOf(ctx, s.Engine, org)
+		if err != nil {
+			return err
+		}
+		if layout.Partitions() > 1 {
+			return s.link(ctx, f, org, layout, topics)
+		}
+		f.unlink()
+	}
+	if f.consumer.Lost() == nil && topics.Equal(f.topics.Load()) {
+		return nil
+	}
+	return f.subscribe(ctx, org, topics)
+}
+
+// subscribe gives the feed a new session.
+func (f *feed) subscribe(ctx context.Context, org auth.OrgID, topics *mapping.Table) error {
 	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.System, ID: "latest"}, Client: "latest"}
 	before := f.topics.Swap(topics)
-	if err := f.consumer.Open(ctx, engine.Claim{ID: id, Clean: true}, topics.EventFilters("+")); err != nil {
+	err := f.consumer.Open(ctx, engine.Claim{ID: id, Clean: true}, topics.EventFilters("+"))
+	if err != nil {
 		f.topics.Store(before)
+	}
+	return err
+}
+
+func (f *feed) unsubscribe(ctx context.Context) error {
+	if err := f.consumer.Discard(ctx); !errors.Is(err, engine.ErrLost) {
 		return err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.feeds[org] = f
 	return nil
 }
 
@@ -251,14 +296,8 @@ func (s *Service) wanted(ctx context.Context) (map[auth.OrgID]*mapping.Table, er
 
 // Write writes what has arrived.
 func (s *Service) Write(ctx context.Context) error {
-	s.mu.Lock()
-	feeds := make(map[auth.OrgID]*feed, len(s.feeds))
-	for org, f := range s.feeds {
-		feeds[org] = f
-	}
-	s.mu.Unlock()
 	var failed []error
-	for org, f := range feeds {
+	for org, f := range s.allFeeds() {
 		all, skipped := f.take()
 		skipped += f.consumer.TakeSkipped()
 		if skipped > 0 {

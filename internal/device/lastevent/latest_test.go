@@ -20,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -60,7 +61,9 @@ func start(t *testing.T) *world {
 	ctx := context.Background()
 	base := registrytest.New(t)
 	r := base.Registry
-	e := base.OpenEngine(t)
+	e, err := partition.OpenLocal(ctx, base.EngineOptions())
+	must(t, err)
+	t.Cleanup(func() { must(t, e.Close()) })
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
 		must(t, err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -29,10 +30,15 @@ type lot struct {
 	devices map[[2]string]*device // and things; nil: there is none of that name
 	wholes  map[[2]string][]whole // of which they are part
 	states  map[key]State
+	stored  map[key]int64 // the stateRow.Event with which they were read
 	changed map[key]bool
 	told    []notice
 	reused  map[string]int64 // as from records.ReusedAfter
 	size    int              // of what was made, about
+}
+
+func newLot() *lot {
+	return &lot{devices: map[[2]string]*device{}, wholes: map[[2]string][]whole{}, states: map[key]State{}, stored: map[key]int64{}, changed: map[key]bool{}}
 }
 
 // Limits of a lot. An event more is always worked off.
@@ -45,6 +51,9 @@ const (
 // apply makes events into states, and returns how many of them there was room for: at
 // least one.
 func (f *feed) apply(ctx context.Context, events []arrived) (n int, err error) {
+	if f.control != nil {
+		return f.applyOnLeader(ctx, events)
+	}
 	select {
 	case f.turn <- struct{}{}:
 		defer func() { <-f.turn }()
@@ -55,11 +64,12 @@ func (f *feed) apply(ctx context.Context, events []arrived) (n int, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("seal states: %w", err)
 	}
-	l := &lot{devices: map[[2]string]*device{}, wholes: map[[2]string][]whole{}, states: map[key]State{}, changed: map[key]bool{}}
+	l := newLot()
 	var position engine.Offset
-	read := func(tx *store.Tx) error {
-		if err := tx.QueryRowContext(ctx, `SELECT position FROM twin_position WHERE org = $1 AND session = $2`, f.org, f.name).Scan(&position); err != nil {
-			return fmt.Errorf("read position: %w", err)
+	read := func(tx *store.Tx) (err error) {
+		position, err = f.cursor.read(ctx, tx)
+		if err != nil {
+			return err
 		}
 		reused, err := records.ReusedAfter(ctx, tx, f.org, events[0].received)
 		if err != nil {
@@ -78,26 +88,57 @@ func (f *feed) apply(ctx context.Context, events []arrived) (n int, err error) {
 	}
 	// Not in a transaction: others write meanwhile.
 	n = f.compute(l, events, position)
-	if last := events[n-1].offset; last > position || len(l.changed) > 0 {
-		err = f.s.DB.Update(store.ForOrg(ctx, string(f.org)), func(tx *store.Tx) error {
-			for k := range l.changed {
-				if err := writeState(ctx, tx, sealer, f.org, k.view, l.devices[[2]string{k.typ, k.device}], l.states[k]); err != nil {
-					return err
-				}
-			}
-			if last <= position {
-				return nil
-			}
-			// Commit point: from here on these events have counted, and do not again.
-			const q = `UPDATE twin_position SET position = $3 WHERE org = $1 AND session = $2 AND position = $4`
-			res, err := tx.ExecContext(ctx, q, f.org, f.name, int64(last), int64(position))
-			return store.Found(res, err, errors.New("the events have counted already"))
-		})
+	c, err := l.change(position, events[n-1].offset)
+	if err != nil {
+		return 0, err
+	}
+	if !c.isEmpty() {
+		err = f.s.DB.Update(store.ForOrg(ctx, string(f.org)), func(tx *store.Tx) error { return c.write(ctx, tx, sealer, f.cursor) })
 		if err != nil {
 			return 0, err
 		}
 	}
 	return n, f.tell(ctx, l.told)
+}
+
+// A lotChange is what a lot commits.
+type lotChange struct {
+	States   []changedState
+	From, To engine.Offset // the position moves if To is greater
+}
+
+// A changedState is a new state of the device or thing that was created at Made.
+type changedState struct {
+	Row    stateRow
+	Made   int64
+	Before int64 // the Event of the row that it follows from; 0: there was none
+}
+
+func (l *lot) change(from, to engine.Offset) (lotChange, error) {
+	c := lotChange{From: from, To: to}
+	for k := range l.changed {
+		row, err := encodeState(k, l.states[k])
+		if err != nil {
+			return c, err
+		}
+		c.States = append(c.States, changedState{row, l.devices[[2]string{k.typ, k.device}].made, l.stored[k]})
+	}
+	return c, nil
+}
+
+func (c lotChange) isEmpty() bool { return c.To <= c.From && len(c.States) == 0 }
+
+func (c lotChange) write(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, at cursor) error {
+	for _, s := range c.States {
+		if err := writeState(ctx, tx, sealer, at.Org, s.Row, s.Made); err != nil {
+			return err
+		}
+	}
+	if c.To <= c.From {
+		return nil
+	}
+	// Commit point: from here on these events have counted, and do not again.
+	return at.move(ctx, tx, c.From, c.To)
 }
 
 // expectsDevices reports whether l lacks a device that its type may be about to register.
@@ -125,11 +166,7 @@ func (f *feed) load(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, l
 		if _, seen := l.devices[name]; seen || m == nil {
 			continue
 		}
-		var info, metadata, ofType string
-		d := &device{typ: e.typ, id: e.device}
-		const q = `SELECT d.created_at, d.info, d.metadata, t.metadata` + records.FromAllDevices + records.JoinType + `
-			WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
-		err := store.NoRow(tx.QueryRowContext(ctx, q, f.org, e.typ, e.device).Scan(&d.made, &info, &metadata, &ofType), errNone)
+		row, err := readDevice(ctx, tx, sealer, f.org, name)
 		if errors.Is(err, errNone) {
 			l.devices[name] = nil
 			continue
@@ -137,20 +174,46 @@ func (f *feed) load(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, l
 		if err != nil {
 			return err
 		}
-		if d.instance, err = instance(d, info, metadata, ofType); err != nil {
-			return fmt.Errorf("read device: %w", err)
-		}
-		l.devices[name] = d
-		if err := f.loadStates(ctx, tx, sealer, l, d, m); err != nil {
+		if err := l.addDevice(m, row); err != nil {
 			return err
 		}
 		if composed {
-			if err := f.loadWholes(ctx, tx, sealer, l, d); err != nil {
+			if err := f.loadWholes(ctx, tx, sealer, l, l.devices[name]); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// A deviceRow is what is stored of a device.
+type deviceRow struct {
+	Type, ID               string
+	Made                   int64
+	Info, Metadata, OfType string
+	States                 []stateRow
+}
+
+// readDevice returns errNone if no device has that name.
+func readDevice(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org auth.OrgID, name [2]string) (d deviceRow, err error) {
+	d.Type, d.ID = name[0], name[1]
+	const q = `SELECT d.created_at, d.info, d.metadata, t.metadata` + records.FromAllDevices + records.JoinType + `
+		WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
+	if err := tx.QueryRowContext(ctx, q, org, d.Type, d.ID).Scan(&d.Made, &d.Info, &d.Metadata, &d.OfType); err != nil {
+		return d, store.NoRow(err, errNone)
+	}
+	d.States, err = readStates(ctx, tx, sealer, org, d.Type, d.ID)
+	return d, err
+}
+
+func (l *lot) addDevice(m *model, row deviceRow) (err error) {
+	d := &device{typ: row.Type, id: row.ID, made: row.Made}
+	d.instance, err = instance(d, row.Info, row.Metadata, row.OfType)
+	if err != nil {
+		return fmt.Errorf("read device: %w", err)
+	}
+	l.devices[d.name()] = d
+	return l.addStates(m, row.States)
 }
 
 // instance is what expressions see of a device. What its type says holds where it says

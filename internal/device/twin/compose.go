@@ -2,10 +2,10 @@ package twin
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/jsonata"
@@ -145,26 +145,37 @@ func (l *lot) again(models map[string]*model, d *device, v *view, done map[key]b
 
 // loadStates reads what is known of d.
 func (f *feed) loadStates(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, l *lot, d *device, m *model) error {
-	views := map[string]*view{}
-	for _, v := range m.views {
-		views[v.id] = v
+	rows, err := readStates(ctx, tx, sealer, f.org, d.typ, d.id)
+	if err != nil {
+		return err
 	}
-	table, column := statesOf(d.typ)
-	q := `SELECT interface, ` + stateColumns + ` FROM ` + table + ` WHERE org = $1 AND type = $2 AND ` + column + ` = $3`
-	return store.Each(ctx, tx, func(rows *sql.Rows) error {
-		var id string
-		var sealed []byte
-		var times [3]int64
-		if err := rows.Scan(&id, &sealed, &times[0], &times[1], &times[2]); err != nil || views[id] == nil {
+	return l.addStates(m, rows)
+}
+
+func readStates(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org auth.OrgID, typ, id string) ([]stateRow, error) {
+	table, column := statesOf(typ)
+	q := `SELECT ` + stateColumns + ` FROM ` + table + ` WHERE org = $1 AND type = $2 AND ` + column + ` = $3`
+	return store.List(ctx, tx, func(r *stateRow, row store.Scanner) (err error) {
+		*r, err = scanState(sealer, typ, id, row)
+		return err
+	}, q, org, typ, id)
+}
+
+// addStates adds those that m has a view for.
+func (l *lot) addStates(m *model, rows []stateRow) error {
+	for _, r := range rows {
+		i := slices.IndexFunc(m.views, func(v *view) bool { return v.id == r.View })
+		if i < 0 {
+			continue
+		}
+		s, err := r.decode(m.views[i])
+		if err != nil {
 			return err
 		}
-		s, err := readState(sealer, views[id], d.typ, d.id, func(to ...any) error {
-			*to[0].(*[]byte), *to[1].(*int64), *to[2].(*int64), *to[3].(*int64) = sealed, times[0], times[1], times[2]
-			return nil
-		})
-		l.states[key{d.typ, d.id, views[id]}] = s
-		return err
-	}, q, f.org, d.typ, d.id)
+		k := key{r.Type, r.ID, m.views[i]}
+		l.states[k], l.stored[k] = s, r.Event
+	}
+	return nil
 }
 
 // statesOf returns the table of the states of a type, and its column of who has them.

@@ -2,23 +2,22 @@ package twin
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
-	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 const (
-	maxWaiting = 8 << 20 // bytes of events with QoS 0 of one organisation that wait; more do not count
+	maxWaiting = 8 << 20 // bytes of events with QoS 0 of one feed that wait; more do not count
 	overhead   = 256     // bytes that a value takes beside its text, about
-	atOnce     = 100     // events in one transaction
+	atOnce     = 100     // events in one transaction; on a leader, devices
 	retryAfter = time.Second
 	pause      = 20 * time.Millisecond // after a lot that was not full
 )
@@ -31,15 +30,15 @@ type arrived struct {
 	offset             engine.Offset // 0: it came with QoS 0
 }
 
-// A feed is the session of one organisation, and who works its events off.
+// A feed is the session of one partition of an organisation, and who works its events off.
 type feed struct {
 	s        *Service
 	org      auth.OrgID
-	name     string  // of the session
-	version  version // of what is used; of follow only
+	cursor   cursor
+	control  *rpc.Conn // set on the leader of a partition, where s has no database
 	consumer *consumer.Consumer
 
-	turn chan struct{} // has room for one: who has it works on states
+	turn chan struct{} // that of its orgFeeds; nil on a leader
 
 	// These change only while the consumer is stopped.
 	models map[string]*model
@@ -55,66 +54,47 @@ func (f *feed) parse(m *engine.Message) (arrived, bool) {
 	return arrived{typ: match.Type, device: match.Device, event: match.EventName(), payload: m.Payload, received: m.Received}, true
 }
 
-// open takes the session of an organisation's events, with what waits in it.
-func (s *Service) open(ctx context.Context, org auth.OrgID) (*feed, error) {
-	f := &feed{s: s, org: org, turn: make(chan struct{}, 1)}
-	f.consumer = consumer.New(consumer.Config{
-		Engine: s.Engine, ReadSize: atOnce, BufferBytes: maxWaiting, RetryAfter: retryAfter, Supervisor: s.supervisor,
-		Report: func(err error) { s.Log.Error("cannot update device states; retrying", "org", string(org), "err", err) },
-	})
-	name, position, err := s.position(ctx, org)
-	if err != nil {
-		return nil, err
-	}
-	for range 2 {
-		f.name = name
-		claim := engine.Claim{ID: engine.SessionID{Owner: self(org), Client: name}, Expiry: engine.Forever, EndWhenFull: true}
+// open takes the session of a partition's events, with what waits in it. openCursor is as that of a Service.
+func (f *feed) open(ctx context.Context, openCursor func(restart bool) (cursor, error)) (err error) {
+	for _, restart := range []bool{false, true} {
+		f.cursor, err = openCursor(restart)
+		if err != nil {
+			return err
+		}
+		f.org = f.cursor.Org
+		f.consumer = consumer.New(consumer.Config{
+			Engine:   partition.View(f.s.Engine, f.cursor.Layout, f.cursor.Partition),
+			ReadSize: atOnce, BufferBytes: maxWaiting, RetryAfter: retryAfter, Supervisor: f.s.supervisor,
+			Report: func(err error) {
+				f.s.Log.Error("cannot update device states; retrying", "org", string(f.org), "err", err)
+			},
+		})
+		claim := engine.Claim{ID: engine.SessionID{Owner: self(f.org), Client: f.cursor.Session}, Expiry: engine.Forever, EndWhenFull: true}
 		subscribed, err := f.consumer.Claim(ctx, claim)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		// A session without subscriptions may be a new one, left by an interrupted attempt.
-		if subscribed || position == 0 {
-			return f, nil
+		if subscribed || f.cursor.Opened == 0 {
+			return nil
 		}
-		// The session has ended, and a new one counts from the beginning: under another
-		// name, so that no position is taken for one of the old.
+		// The session has ended, and the position is not that of a new one.
 		if err := f.consumer.Discard(ctx); err != nil {
-			return nil, err
-		}
-		if name, position, err = s.rename(ctx, org); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return nil, errors.New("the session does not exist")
+	return errors.New("the session does not exist")
 }
 
-// position returns the name of an organisation's session and how far it is worked off.
-func (s *Service) position(ctx context.Context, org auth.OrgID) (name string, position int64, err error) {
-	none := errors.New("none")
-	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		return store.NoRow(tx.QueryRowContext(ctx, `SELECT session, position FROM twin_position WHERE org = $1`, org).Scan(&name, &position), none)
-	})
-	if errors.Is(err, none) {
-		return s.rename(ctx, org)
-	}
-	return name, position, err
-}
+func (f *feed) lost() bool { return f.consumer.Lost() != nil }
 
-func (s *Service) rename(ctx context.Context, org auth.OrgID) (name string, position int64, err error) {
-	name = "state-" + rand.Text()
-	return name, 0, s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		const q = `INSERT INTO twin_position (org, session, position) VALUES ($1, $2, 0) ON CONFLICT (org) DO UPDATE SET session = excluded.session, position = 0`
-		_, err := tx.ExecContext(ctx, q, org, name)
-		return errs.While("name session", err)
-	})
-}
+func (f *feed) stop() { f.consumer.Stop() }
 
 // use has f work with other models until ctx ends or its consumer is stopped. After an error it
 // goes on with those that it had.
-func (f *feed) use(ctx context.Context, models map[string]*model, topics *mapping.Table) error {
+func (f *feed) use(ctx context.Context, c *configuration) error {
 	f.consumer.Stop()
-	err := f.subscribe(ctx, models, topics)
+	err := f.subscribe(ctx, c.models, c.topics)
 	if f.models != nil {
 		// A step gets ctx rather than the loop's context: neither a change of models nor a lost session
 		// may interrupt it while it publishes committed states.
@@ -149,7 +129,11 @@ func (f *feed) step(ctx context.Context) (more bool, err error) {
 	}
 	more, err = f.consumer.Consume(ctx, f.handle)
 	if err == nil && !more {
-		sleep.For(ctx, pause) // what comes meanwhile is written together
+		wait := pause
+		if f.control != nil {
+			wait = leaderPause
+		}
+		sleep.For(ctx, wait) // what comes meanwhile is written together
 	}
 	return more, err
 }
@@ -157,6 +141,7 @@ func (f *feed) step(ctx context.Context) (more bool, err error) {
 // handle applies one batch of events. They are either all queued or all of QoS 0.
 func (f *feed) handle(ctx context.Context, batch *consumer.Batch) error {
 	var events []arrived
+	devices, size := map[[2]string]bool{}, 0
 	for entry := range batch.All(ctx) {
 		var e arrived
 		if entry.Message != nil {
@@ -164,7 +149,10 @@ func (f *feed) handle(ctx context.Context, batch *consumer.Batch) error {
 		}
 		e.offset = entry.Offset
 		events = append(events, e)
-		if len(events) == atOnce {
+		devices[[2]string{e.typ, e.device}] = true
+		size += overhead + len(e.payload)
+		// Control's work for a lot from a leader depends on its devices, and not on its events.
+		if len(events) >= atOnce && (f.control == nil || len(devices) >= atOnce || size >= maxLeaderLot) {
 			break
 		}
 	}

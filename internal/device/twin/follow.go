@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -28,11 +27,11 @@ func (s *Service) Run(ctx context.Context) {
 	feeds := slices.Collect(maps.Values(s.feeds))
 	s.mu.Unlock()
 	for _, f := range feeds {
-		f.consumer.Stop()
+		f.stop()
 	}
 }
 
-// follow has a feed for each organisation that has something active, and for no other.
+// follow has feeds for each organisation that has something active, and for no other.
 func (s *Service) follow(ctx context.Context) error {
 	active := map[auth.OrgID]version{}
 	const q = `SELECT org, COUNT(*), MAX(activated_at) FROM twin_model WHERE active <> '' GROUP BY org`
@@ -47,20 +46,15 @@ func (s *Service) follow(ctx context.Context) error {
 		return err
 	}
 	s.mu.Lock()
-	all := make(map[auth.OrgID]*feed, len(s.feeds))
-	for org, f := range s.feeds {
-		all[org] = f
-	}
+	all := maps.Clone(s.feeds)
 	s.mu.Unlock()
 	var failed []error
 	for org, f := range all {
-		_, wanted := active[org]
-		if wanted && f.consumer.Lost() == nil {
+		if _, wanted := active[org]; wanted {
 			continue
 		}
-		f.consumer.Stop()
+		f.stop()
 		s.set(org, nil)
-		delete(all, org)
 	}
 	for org := range s.claimed {
 		if _, wanted := active[org]; wanted {
@@ -76,28 +70,13 @@ func (s *Service) follow(ctx context.Context) error {
 	for org, v := range active {
 		s.claimed[org] = true
 		f := all[org]
-		topics, err := s.topics(ctx, org)
-		if err != nil {
+		if f == nil {
+			f = &orgFeeds{org: org, turn: make(chan struct{}, 1)}
+			s.set(org, f)
+		}
+		if err := s.followOrg(ctx, f, v); err != nil {
 			failed = append(failed, fmt.Errorf("organisation %s: %w", org, err))
-			continue
 		}
-		if f != nil && f.version == v && f.topics.Equal(topics) {
-			continue
-		}
-		models, err := s.models(ctx, org)
-		if err == nil && f == nil {
-			if f, err = s.open(ctx, org); err == nil {
-				s.set(org, f)
-			}
-		}
-		if err == nil {
-			err = f.use(ctx, models, topics)
-		}
-		if err != nil {
-			failed = append(failed, fmt.Errorf("organisation %s: %w", org, err))
-			continue
-		}
-		f.version = v
 	}
 	return errors.Join(failed...)
 }
@@ -111,7 +90,7 @@ func (s *Service) topics(ctx context.Context, org auth.OrgID) (*mapping.Table, e
 	})
 }
 
-func (s *Service) set(org auth.OrgID, f *feed) {
+func (s *Service) set(org auth.OrgID, f *orgFeeds) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f == nil {
@@ -120,38 +99,4 @@ func (s *Service) set(org auth.OrgID, f *feed) {
 		return
 	}
 	s.feeds[org] = f
-}
-
-// models compiles all that is active of an organisation. What cannot be compiled, as it
-// could when it was activated, is left out; the others go on.
-func (s *Service) models(ctx context.Context, org auth.OrgID) (map[string]*model, error) {
-	all := map[string]*parts{}
-	var activated map[string]int64
-	err := s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
-		clear(all)
-		activated, err = activeTypes(ctx, tx, org)
-		for typ := range activated {
-			if err != nil {
-				return err
-			}
-			var p parts
-			p, err = readActive(ctx, tx, org, typ)
-			all[typ] = &p
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	models := make(map[string]*model, len(all))
-	for typ, p := range all {
-		m, err := p.compiled(activated[typ], everyView, math.MaxInt)
-		if err != nil {
-			s.Log.Error("an active configuration cannot be used", "org", string(org), "type", typ, "err", err)
-			continue
-		}
-		models[typ] = m
-	}
-	s.noteFootprints(org, models)
-	return models, nil
 }

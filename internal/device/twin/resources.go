@@ -20,7 +20,7 @@ var Resources = []resource.Resource{{
 		thing.delete thing.update thing_type.create thing_type.delete type.interfaces`,
 	Tables: resource.Tables{
 		Device: "thing_part twin_state",
-		Org:    "thing thing_state twin_draft twin_model twin_part twin_position",
+		Org:    "thing thing_state twin_draft twin_model twin_part twin_partition twin_position",
 	},
 	Export: []resource.Part{
 		{Name: "device-interface-states", Parent: "devices", Path: "/devices/{type}/{id}/states", NoStep: true,

@@ -3,7 +3,6 @@ package twin
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 
@@ -28,42 +27,55 @@ func bound(typ, device, view string) []byte {
 	return []byte("keepmq device state 1\x00" + typ + "\x00" + device + "\x00" + view)
 }
 
-// readState returns the state of a device as v has it. Of one that was made by another
-// configuration, and does not fit v, nothing is known any more.
-func readState(sealer *keyring.Sealer, v *view, typ, id string, scan func(...any) error) (State, error) {
-	var sealed []byte
-	var event, changed, activated int64
-	if err := scan(&sealed, &event, &changed, &activated); err != nil {
-		return State{}, err
-	}
-	text, err := sealer.Open(nil, sealed, bound(typ, id, v.id))
-	if err != nil {
-		return State{}, fmt.Errorf("open state: %w", err)
-	}
-	var kept sealedState
-	if err := json.Unmarshal(text, &kept); err != nil {
-		return State{}, fmt.Errorf("read state: %w", err)
-	}
-	if activated != v.activated && v.form.fits(kept.Values) != nil {
-		return v.initial(), nil
-	}
-	return State{Values: kept.Values, Event: store.FromMicros(event), Changed: store.FromMicros(changed), rules: kept.Rules}, nil
+// A stateRow is a State as its table has it, but not sealed.
+type stateRow struct {
+	Type, ID, View            string
+	Text                      []byte // a sealedState
+	Event, Changed, Activated int64
 }
 
-const stateColumns = `state, event_at, changed_at, activated_at`
+const stateColumns = `interface, state, event_at, changed_at, activated_at`
 
-func writeState(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org auth.OrgID, v *view, d *device, s State) error {
-	text, err := json.Marshal(sealedState{s.Values, s.rules})
-	if err != nil {
-		return fmt.Errorf("encode state: %w", err)
+// scanState reads stateColumns.
+func scanState(sealer *keyring.Sealer, typ, id string, row store.Scanner) (r stateRow, err error) {
+	r.Type, r.ID = typ, id
+	var sealed []byte
+	if err := row.Scan(&r.View, &sealed, &r.Event, &r.Changed, &r.Activated); err != nil {
+		return r, err
 	}
+	r.Text, err = sealer.Open(nil, sealed, bound(typ, id, r.View))
+	return r, errs.While("open state", err)
+}
+
+// decode returns the state as v has it. Of one that was made by another
+// configuration, and does not fit v, nothing is known any more.
+func (r stateRow) decode(v *view) (State, error) {
+	var kept sealedState
+	if err := json.Unmarshal(r.Text, &kept); err != nil {
+		return State{}, fmt.Errorf("read state: %w", err)
+	}
+	if r.Activated != v.activated && v.form.fits(kept.Values) != nil {
+		return v.initial(), nil
+	}
+	return State{Values: kept.Values, Event: store.FromMicros(r.Event), Changed: store.FromMicros(r.Changed), rules: kept.Rules}, nil
+}
+
+func encodeState(k key, s State) (r stateRow, err error) {
+	r = stateRow{Type: k.typ, ID: k.device, View: k.view.id, Event: s.Event.UnixMicro(), Changed: s.Changed.UnixMicro(), Activated: k.view.activated}
+	r.Text, err = json.Marshal(sealedState{s.Values, s.rules})
+	return r, errs.While("encode state", err)
+}
+
+// writeState stores the state of the device or thing that was created at made.
+func writeState(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org auth.OrgID, r stateRow, made int64) error {
 	// A device that was deleted meanwhile has none, and none is that of another of its name.
-	table, who := statesOf(d.typ)
+	table, who := statesOf(r.Type)
 	q := `INSERT INTO ` + table + ` (org, type, ` + who + `, interface, state, event_at, changed_at, activated_at)
 		SELECT org, type, id, $4, $5, $6, $7, $8 FROM ` + who + ` WHERE org = $1 AND type = $2 AND id = $3 AND created_at = $9
 		ON CONFLICT (org, type, ` + who + `, interface) DO UPDATE SET state = excluded.state, event_at = excluded.event_at,
 			changed_at = excluded.changed_at, activated_at = excluded.activated_at`
-	_, err = tx.ExecContext(ctx, q, org, d.typ, d.id, v.id, sealer.Seal(nil, text, bound(d.typ, d.id, v.id)), s.Event.UnixMicro(), s.Changed.UnixMicro(), v.activated, d.made)
+	sealed := sealer.Seal(nil, r.Text, bound(r.Type, r.ID, r.View))
+	_, err := tx.ExecContext(ctx, q, org, r.Type, r.ID, r.View, sealed, r.Event, r.Changed, r.Activated, made)
 	return errs.While("write state", err)
 }
 
@@ -123,14 +135,14 @@ func (s *Service) State(ctx context.Context, a iam.Actor, org auth.OrgID, typ, i
 		if err != nil {
 			return err
 		}
-		state, err = readState(sealer, v, typ, id, func(to ...any) error {
-			table, who := statesOf(typ)
-			q := `SELECT ` + stateColumns + ` FROM ` + table + ` WHERE org = $1 AND type = $2 AND ` + who + ` = $3 AND interface = $4`
-			return store.NoRow(tx.QueryRowContext(ctx, q, org, typ, id, v.id).Scan(to...), errNone)
-		})
-		if errors.Is(err, errNone) {
-			state, err = v.initial(), nil
+		table, who := statesOf(typ)
+		q := `SELECT ` + stateColumns + ` FROM ` + table + ` WHERE org = $1 AND type = $2 AND ` + who + ` = $3 AND interface = $4`
+		row, err := scanState(sealer, typ, id, tx.QueryRowContext(ctx, q, org, typ, id, v.id))
+		if err != nil {
+			state = v.initial()
+			return store.NoRow(err, nil)
 		}
+		state, err = row.decode(v)
 		return err
 	})
 	return state, outage.Wrap(err)

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -45,6 +46,8 @@ type Config struct {
 
 	// AwaitDevices waits until mappings have registered the devices of the events so far. It may be nil.
 	AwaitDevices func(context.Context, auth.OrgID)
+	// Dial, in a cluster, reaches ServeLeader. It may be nil.
+	Dial worklink.Dial
 }
 
 // A Service has the states of the devices of one store. Its methods may be called from
@@ -57,7 +60,7 @@ type Service struct {
 	claimed map[auth.OrgID]bool // who may have a session in the engine; used by Run only
 
 	mu         sync.Mutex // guards the fields below
-	feeds      map[auth.OrgID]*feed
+	feeds      map[auth.OrgID]*orgFeeds
 	footprints map[auth.OrgID]map[string]footprint // by type
 }
 
@@ -67,7 +70,7 @@ func New(c Config) *Service {
 		c.Now = time.Now
 	}
 	return &Service{Config: c, supervisor: consumer.NewSupervisor(), claimed: map[auth.OrgID]bool{},
-		busy: make(chan struct{}, runtime.GOMAXPROCS(0)), feeds: map[auth.OrgID]*feed{}, footprints: map[auth.OrgID]map[string]footprint{}}
+		busy: make(chan struct{}, runtime.GOMAXPROCS(0)), feeds: map[auth.OrgID]*orgFeeds{}, footprints: map[auth.OrgID]map[string]footprint{}}
 }
 
 // now returns the time as precisely as it is stored.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
@@ -21,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -48,7 +50,8 @@ type world struct {
 	*Service
 	t      *testing.T
 	db     store.DB
-	engine *embedded.Engine
+	engine *partition.Local
+	dial   worklink.Dial // nil: a single server
 	dir    string
 	ring   *keyring.Ring
 	audit  *audit.Log
@@ -120,11 +123,11 @@ func start(t *testing.T) *world {
 func (w *world) open() {
 	log := slog.New(slog.NewTextHandler(w.t.Output(), nil))
 	ctx, cancel := context.WithCancel(context.Background())
-	e, err := embedded.Open(ctx, embedded.Options{Dir: w.dir, Log: slog.New(slog.DiscardHandler), Ended: func(engine.SessionID) {},
+	e, err := partition.OpenLocal(ctx, embedded.Options{Dir: w.dir, Log: slog.New(slog.DiscardHandler), Ended: func(engine.SessionID) {},
 		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return w.ring.Sealer(ctx, org) }})
 	must(w.t, err)
 	w.engine = e
-	w.Service = New(Config{DB: breakable{w.db, w}, Devices: w.Registry.Devices, Engine: e, Ring: w.ring, Log: log, Now: w.clock})
+	w.Service = New(Config{DB: breakable{w.db, w}, Devices: w.Registry.Devices, Engine: e, Ring: w.ring, Log: log, Now: w.clock, Dial: w.dial})
 	for _, org := range []auth.OrgID{ours, theirs} {
 		c, err := e.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.System, ID: "listener"}, Client: "l"}, Clean: true, Sink: listener{w, org}})
 		must(w.t, err)

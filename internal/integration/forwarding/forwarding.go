@@ -7,14 +7,12 @@ package forwarding
 
 import (
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
-	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -34,19 +32,14 @@ type Config struct {
 }
 
 // A Service has the actions and connectors of one store. Its methods may be called from any goroutine.
-type Service struct {
-	Config
-
-	mu      sync.Mutex // guards senders
-	senders map[delivery.Key]*httpsend.Sender
-}
+type Service struct{ Config }
 
 // New returns the Service of c.DB, whose actions and connectors c.Runner runs.
 func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	s := &Service{Config: c, senders: map[delivery.Key]*httpsend.Sender{}}
+	s := &Service{Config: c}
 	c.Runner.Add(catalog{s})
 	return s
 }

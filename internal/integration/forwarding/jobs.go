@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
-	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -13,10 +12,12 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -71,9 +72,6 @@ func (c catalog) Versions(ctx context.Context) (map[delivery.Key]string, error) 
 			all[delivery.Key{Org: r.key.Org, ID: id}] = strconv.FormatInt(r.updated, 10)
 		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	maps.DeleteFunc(c.senders, func(key delivery.Key, _ *httpsend.Sender) bool { return all[key] == "" })
 	return all, nil
 }
 
@@ -84,42 +82,54 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 		return nil, err
 	}
 	id, _, _ := strings.Cut(key.ID, "-")
-	var action Action
-	var connector Connector
+	var d definition
 	ctx = store.ForOrg(ctx, string(key.Org))
 	err = c.DB.View(ctx, func(tx *store.Tx) error {
 		x := work{Tx: tx, org: key.Org, sealer: sealer}
-		if err := read(ctx, x, id, &action); errs.CodeOf(err) != errs.NotFound {
+		if err := read(ctx, x, id, &d.Action); errs.CodeOf(err) != errs.NotFound {
 			return err
 		}
-		if err := read(ctx, x, id, &connector); err != nil {
+		if err := read(ctx, x, id, &d.Connector); err != nil {
 			return err
 		}
-		connector.org = string(key.Org)
-		return read(ctx, x, connector.Service, &connector.remote)
+		return read(ctx, x, d.Connector.Service, &d.Remote)
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case action.ID != "":
-		address, _ := url.Parse(action.Request.URL) // it was checked
-		return c.httpsJob(key, &action, "action "+action.Name+" to "+hostOf(address)), nil
-	case isTransactional(connector.Kind):
-		return c.transactionalJob(key, &connector)
 	}
-	return c.httpsJob(key, &connector, "connector "+connector.Name+" to "+connector.remote.Host()), nil
+	job, err := Ends{c.Web, c.Guard}.job(key, d)
+	if err != nil {
+		return nil, err
+	}
+	job.Export = d.export
+	return job, nil
 }
 
-func (s *Service) httpsJob(key delivery.Key, p planner, target string) *delivery.Job {
-	sender := &httpsend.Sender{Web: s.Web, Plan: planOf(p)}
-	s.mu.Lock()
-	s.senders[key] = sender
-	s.mu.Unlock()
+// Ends are how the actions and connectors in one process reach their services. The fields are as in Config.
+type Ends struct {
+	Web   *safehttp.Client
+	Guard webhook.Guard
+}
+
+func (e Ends) job(key delivery.Key, d definition) (*delivery.Job, error) {
+	if d.Action.ID != "" {
+		address, _ := url.Parse(d.Action.Request.URL) // it was checked
+		return e.httpsJob(key, &d.Action, "action "+d.Action.Name+" to "+hostOf(address)), nil
+	}
+	connector := &d.Connector
+	connector.org, connector.remote = string(key.Org), d.Remote
+	if isTransactional(connector.Kind) {
+		return e.transactionalJob(key, connector)
+	}
+	return e.httpsJob(key, connector, "connector "+connector.Name+" to "+connector.remote.Host()), nil
+}
+
+func (e Ends) httpsJob(key delivery.Key, p planner, target string) *delivery.Job {
 	unchanged := func(in *delivery.Input) delivery.Outcome { return delivery.Outcome{Message: in.Message()} }
 	return &delivery.Job{
-		Name: key.ID, Target: target, Filters: p.filters(), Managed: true, Connector: true,
+		Name: key.ID, Target: target, Filters: p.filters(), Managed: true, Connector: true, Reopens: true,
 		Kind:    destination.Kind{BatchMessages: atOnce, BatchBytes: maxBatch},
-		Connect: func() destination.Destination { return sender },
+		Connect: func(int) destination.Destination { return &httpsend.Sender{Web: e.Web, Plan: planOf(p)} },
 		Prepare: func(context.Context) (delivery.Stage, error) { return unchanged, nil },
 	}
 }
@@ -179,12 +189,9 @@ func (s *Service) State(ctx context.Context, org auth.OrgID, id string) State {
 
 func (s *Service) addState(ctx context.Context, key delivery.Key, state *State) {
 	status, _ := s.Runner.Status(ctx, key) // it has what does not need a failed store
-	s.mu.Lock()
-	sender := s.senders[key]
-	s.mu.Unlock()
 	tally := httpsend.Tally{Taken: status.Delivered, Refused: status.Rejected, Refusal: status.Rejection}
-	if sender != nil {
-		tally = sender.Tally()
+	if status.Tally != nil {
+		tally = *status.Tally
 	}
 	state.Sent += tally.Taken
 	state.Lost += tally.Refused + uint64(status.DroppedFull) + status.DroppedQoS0

@@ -16,6 +16,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
+	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -28,6 +29,7 @@ import (
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -57,7 +59,8 @@ type world struct {
 	dir      string
 	ring     *keyring.Ring
 	registry *registry.Registry
-	engine   *embedded.Engine
+	engine   *partition.Local
+	leaders  linktest.Leaders
 	receiver *httptest.Server
 	got      chan got
 	stop     func()
@@ -107,13 +110,14 @@ func (w *world) answers(status int) {
 
 func (w *world) open() {
 	ctx, cancel := context.WithCancel(context.Background())
-	e, err := embedded.Open(ctx, embedded.Options{Dir: w.dir, Log: slog.New(slog.DiscardHandler), Ended: func(engine.SessionID) {},
+	e, err := partition.OpenLocal(ctx, embedded.Options{Dir: w.dir, Log: slog.New(slog.DiscardHandler), Ended: func(engine.SessionID) {},
 		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return w.ring.Sealer(ctx, org) }})
 	must(w.t, err)
 	w.engine = e
 	guard := webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
-	runner := delivery.New(delivery.Config{DB: w.db, Engine: e, Ring: w.ring, Log: slog.New(slog.NewTextHandler(w.t.Output(), nil))})
+	runner := delivery.New(delivery.Config{DB: w.db, Dial: w.leaders.Dial, Engine: e, Ring: w.ring, Log: slog.New(slog.NewTextHandler(w.t.Output(), nil))})
 	w.Service = New(Config{DB: w.db, Devices: w.registry.Devices, Runner: runner, Guard: guard, Ring: w.ring, Web: safehttp.New(w.receiver.Client()), CheckURL: guard.CheckURL, Log: slog.New(slog.NewTextHandler(w.t.Output(), nil))})
+	w.leaders.Serve = delivery.Leader{Engine: e, Log: w.Log, Importers: []delivery.Importer{Ends{w.Web, guard}.Import}}.Serve
 	var run sync.WaitGroup
 	run.Go(func() { runner.Run(ctx) })
 	w.settled() // it has begun
@@ -160,8 +164,23 @@ const (
 	trigge = `{"type":"device","typeId":"pump","instanceId":"p 1","logicalInterfaceId":"5846cd7c6522050001db0e24","ruleId":"5846cd7c6522050001db0e25","state":{"state":{"t":7,"said":"a \"b\""}}}`
 )
 
-func TestAction(t *testing.T) {
-	w := start(t)
+// alsoOnLeaders runs a test without partitions, and with workers on their leaders.
+func alsoOnLeaders(t *testing.T, test func(*testing.T, *world)) {
+	t.Run("one partition", func(t *testing.T) { test(t, start(t)) })
+	t.Run("leaders", func(t *testing.T) {
+		w := start(t)
+		must(t, w.engine.Repartition(t.Context(), ours, 3, engine.DeviceKey))
+		test(t, w)
+		w.stop()
+		if n := w.leaders.HandOver(); n < 3 {
+			t.Errorf("%d workers ran on leaders", n)
+		}
+	})
+}
+
+func TestAction(t *testing.T) { alsoOnLeaders(t, testAction) }
+
+func testAction(t *testing.T, w *world) {
 	ctx := t.Context()
 	a, err := w.CreateAction(ctx, root, ours, Action{Item: Item{Name: "call"}, Enabled: true, Request: Request{URL: w.receiver.URL + "/{{id}}?of={{id}}", Method: "PUT", Username: "u", Password: "hidden-1",
 		Headers: []Header{{"X-{{id2}}", "{{said}}"}}, Body: `{"t":{{t}},"said":"{{said}}","none":"{{none}}"}`},
@@ -222,8 +241,9 @@ func (g got) documents(t *testing.T) (all []document) {
 	return b.Messages
 }
 
-func TestConnector(t *testing.T) {
-	w := start(t)
+func TestConnector(t *testing.T) { alsoOnLeaders(t, testConnector) }
+
+func testConnector(t *testing.T, w *world) {
 	c := w.connect()
 	w.publish(ours, "iot-2/type/valve/id/v/evt/e/fmt/json", `1`, 1)
 	w.publish(ours, "iot-2/type/pump/id/p/evt/e/fmt/bin", "\x00\x01", 1)

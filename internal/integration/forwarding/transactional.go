@@ -139,7 +139,7 @@ func (c *Connector) rulesFor(to Destination) []Rule {
 	return slices.DeleteFunc(slices.Clone(c.Rules), func(r Rule) bool { return !r.Enabled || r.Destination != to.Name })
 }
 
-func (s *Service) transactionalJob(key delivery.Key, c *Connector) (*delivery.Job, error) {
+func (e Ends) transactionalJob(key delivery.Key, c *Connector) (*delivery.Job, error) {
 	i := slices.IndexFunc(c.Destinations, func(to Destination) bool { return c.jobID(to) == key.ID })
 	if i < 0 {
 		return nil, missing("destination", key.ID)
@@ -149,7 +149,7 @@ func (s *Service) transactionalJob(key delivery.Key, c *Connector) (*delivery.Jo
 	if err != nil {
 		return nil, err
 	}
-	config.Route, config.Dial = key.ID, route.Dialer(s.Guard)
+	config.Route, config.Dial = key.ID, route.Dialer(e.Guard)
 	job := &delivery.Job{Name: key.ID, Target: "connector " + c.Name + " to " + to.Name + " at " + c.remote.Host(), Managed: true, Kind: kind}
 	selector := selector{rules: c.rulesFor(to), columns: to.Columns}
 	for _, r := range selector.rules {
@@ -160,7 +160,7 @@ func (s *Service) transactionalJob(key delivery.Key, c *Connector) (*delivery.Jo
 		selector.expressions = append(selector.expressions, expressions)
 		job.Filters = append(job.Filters, r.filters()...)
 	}
-	job.Connect = func() destination.Destination { return kind.New(config) }
+	job.Connect = kind.ForPartitions(config)
 	job.Prepare = func(context.Context) (delivery.Stage, error) { return selector.decide, nil }
 	return job, nil
 }

@@ -7,11 +7,14 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 const dialTimeout = 15 * time.Second
@@ -59,7 +62,7 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 	if err != nil {
 		return nil, err
 	}
-	st := &stage{org: key.Org, id: key.ID, name: r.name, plan: p, refusals: c.cfg.Refusals}
+	st := &stage{org: key.Org, id: key.ID, name: r.name, plan: p, refused: c.noteRefusal}
 	job.Prepare = func(ctx context.Context) (delivery.Stage, error) {
 		rights, err := c.ownerRights(ctx, r.Owner, key.Org, p)
 		if err != nil {
@@ -67,9 +70,13 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 		}
 		return st.decide, c.prepare(ctx, st, rights)
 	}
-	c.setEnds(job, r, p)
+	Ends{c.cfg.Engine, c.cfg.Guard, c.cfg.Sockets}.attach(job, key, r.Owner.Principal, p, sourceState{c.Service, key})
+	job.Export = func(mux *rpc.Mux) { c.export(mux, job, r, p) }
+	job.Pinned = func(ctx context.Context) (bool, error) { return c.isPinned(ctx, key.Org, p) }
 	return job, nil
 }
+
+func (s *Service) noteRefusal(r refusal.Refusal) { s.cfg.Refusals.Note(r) }
 
 func (s *Service) planOf(ctx context.Context, r *record) (*plan, error) {
 	sealer, err := s.cfg.Ring.Sealer(ctx, r.key.Org)
@@ -83,37 +90,38 @@ func (s *Service) planOf(ctx context.Context, r *record) (*plan, error) {
 	return newPlan(spec)
 }
 
-// setEnds tells a job where to read and where to write.
-func (s *Service) setEnds(job *delivery.Job, r *record, p *plan) {
+// Ends are what the routes in one process read from and write to. The fields are as in Config.
+type Ends struct {
+	Engine  engine.Engine
+	Guard   webhook.Guard
+	Sockets []string
+}
+
+// attach tells a job where to read and where to write. Only an inbound one needs state.
+func (e Ends) attach(job *delivery.Job, key delivery.Key, owner auth.Principal, p *plan, state destination.StateStore) {
 	var config destination.Config
 	if other := p.remote(); other != nil {
 		config = other.config
-		config.Route, config.Dial = r.key.ID, Dialer(s.cfg.Guard)
-		config.Sockets = s.cfg.Sockets
-		config.State = sourceState{s, r.key}
+		config.Route, config.Dial = key.ID, Dialer(e.Guard)
+		config.Sockets = e.Sockets
+		config.State = state
 	}
 	if p.inbound != nil {
 		job.Source = func() destination.Source { return p.inbound.kind.NewSource(config) }
 	} else {
 		job.Filters = []string{p.filter.String()}
 	}
-	var reused destination.Destination
-	switch {
-	case p.topic != nil:
-		from := r.Owner.Principal
-		from.Org = r.key.Org
-		job.Kind, reused = topicKind, &publisher{engine: s.cfg.Engine, org: r.key.Org, from: from, published: map[string]bool{}}
-	case p.outbound.kind.Name == httpsKind.Name:
-		job.Kind, reused = httpsKind, httpsKind.New(config)
-	default:
-		job.Kind = p.outbound.kind
-	}
-	job.Connect = func() destination.Destination {
-		if reused != nil {
-			return reused
+	if p.topic != nil {
+		owner.Org = key.Org
+		job.Kind, job.Reopens = topicKind, true
+		job.Connect = func(int) destination.Destination {
+			return &publisher{engine: e.Engine, org: key.Org, from: owner, published: map[string]bool{}}
 		}
-		return job.Kind.New(config)
+		return
 	}
+	job.Kind = p.outbound.kind
+	job.Reopens = job.Kind.Name == httpsKind.Name
+	job.Connect = job.Kind.ForPartitions(config)
 }
 
 // Dialer returns what makes the connections of routes. It checks the address that a name has resolved to.

@@ -91,7 +91,7 @@ func (s *Service) Skip(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 	if count < 1 || count > delivery.MaxFailed {
 		return 0, errs.E(errs.Invalid, "count must be from 1 to %d", delivery.MaxFailed)
 	}
-	ids := s.cfg.Runner.Head(e.key, count)
+	ids := s.cfg.Runner.Head(ctx, e.key, count)
 	if len(ids) == 0 {
 		return 0, errs.E(errs.Conflict, "no message holds up route %s; keepmq route show says what it is doing", name)
 	}

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
+	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -31,7 +33,7 @@ import (
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -52,7 +54,9 @@ type fixture struct {
 	*Service
 	t        *testing.T
 	registry *registry.Registry
-	engine   *embedded.Engine
+	engine   *partition.Local
+	leaders  linktest.Leaders
+	dial     worklink.Dial // nil: a single server
 	limits   atomic.Pointer[quota.Limits]
 	owner    iam.Actor
 	stop     func()
@@ -95,7 +99,7 @@ func start(t *testing.T) *fixture {
 	_, err := f.registry.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: ours, ID: "meter", Mapping: meters})
 	f.must(err)
 	f.owner = f.key(records.Application{Org: ours, Role: rbac.Owner})
-	f.engine, err = embedded.Open(ctx, base.EngineOptions())
+	f.engine, err = partition.OpenLocal(ctx, base.EngineOptions())
 	f.must(err)
 	f.limits.Store(new(quota.Defaults()))
 	f.status.Store(http.StatusOK)
@@ -111,6 +115,7 @@ func start(t *testing.T) *fixture {
 	})
 	t.Cleanup(func() {
 		f.stop()
+		f.leaders.HandOver()
 		f.receiver.Close()
 		f.must(f.engine.Close())
 	})
@@ -119,7 +124,7 @@ func start(t *testing.T) *fixture {
 
 // run starts a Service, as a start of the server does.
 func (f *fixture) run(c Config) {
-	c.Runner = delivery.New(delivery.Config{DB: c.DB, Engine: f.engine, Ring: c.Ring, Log: slog.New(slog.NewTextHandler(f, nil)), Raise: f.raise})
+	c.Runner = delivery.New(delivery.Config{DB: c.DB, Engine: f.engine, Ring: c.Ring, Log: slog.New(slog.NewTextHandler(f, nil)), Raise: f.raise, Dial: f.dial})
 	f.Service = New(c)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

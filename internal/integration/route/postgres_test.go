@@ -59,6 +59,8 @@ func TestIntoPostgres(t *testing.T) {
 		"timeout": {trigger(`PERFORM pg_sleep(0.02)`) + `; ALTER DATABASE timeout SET statement_timeout = '2s'`, statementTimeout},
 		"mended":  {trigger(`IF NEW.n < 10 THEN RAISE 'migrating'; END IF`), mendedDuringAWrite},
 		"columns": {"", addedColumn},
+		"parts":   {"", onceThroughFaults},
+		"crowded": {`; ALTER DATABASE crowded CONNECTION LIMIT 3`, fewConnections},
 		"rewind":  {"", rewound},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -20,6 +20,11 @@ func hasPreset(table *mapping.Table) bool {
 	return slices.ContainsFunc(table.Mapped(), func(typ string) bool { return table.Of(typ).Preset != "" })
 }
 
+// needsDecoders reports whether some of the route's readings come from the decoders of presets.
+func (p *plan) needsDecoders(table *mapping.Table) bool {
+	return p.needsReadings() && p.program.transform == nil && hasPreset(table)
+}
+
 // decoded is what the decoder of a preset has made of a message.
 type decoded struct {
 	events []mapper.Event

@@ -23,7 +23,7 @@ type stage struct {
 	id, name string // of the route
 	plan     *plan
 	rights   *rights
-	refusals *refusal.Log // nil in a trial
+	refused  func(refusal.Refusal) // nil in a trial
 
 	schemas  *eventschema.Set      // only on the way to a topic
 	viewer   *mapper.Viewer        // only if the route needs readings, and a type has a preset
@@ -44,50 +44,64 @@ type topicFacts struct {
 
 // prepare readies a stage for a batch, with the owner's present rights. It keeps the compiled schemas,
 // and what decoders have learnt from earlier batches, unless the device types have changed.
-func (s *Service) prepare(ctx context.Context, st *stage, r *rights) (err error) {
-	if st.plan.topic != nil {
-		st.schemas, err = s.currentSchemas(ctx, st.org, st.schemas)
-		if err != nil {
-			return outage.Wrap(err)
-		}
+// After an error the stage is as it was, because the worker of another partition may be about to use it.
+func (s *Service) prepare(ctx context.Context, st *stage, r *rights) error {
+	types, err := s.typeFacts(ctx, st.org, st.plan)
+	if err != nil {
+		return outage.Wrap(err)
 	}
 	if st.plan.inbound != nil {
 		if err := s.prepareKeys(ctx, st); err != nil {
 			return outage.Wrap(err)
 		}
 	}
+	viewer := st.viewer
 	if st.rights == nil || !st.rights.table.Equal(r.table) {
-		st.viewer = nil
+		viewer = nil
 	}
-	if st.viewer == nil && st.plan.needsReadings() && st.plan.program.transform == nil && hasPreset(r.table) {
-		st.viewer, err = s.cfg.Viewer(ctx, st.org, r.table)
+	if viewer == nil && st.plan.needsDecoders(r.table) {
+		viewer, err = s.cfg.Viewer(ctx, st.org, r.table)
 		if err != nil {
 			return outage.Wrap(err)
 		}
 	}
-	if st.plan.needsReadings() {
-		st.meanings, err = s.cfg.Meanings(ctx, st.org)
-		if err != nil {
-			return outage.Wrap(err)
-		}
+	if err := st.use(r, types); err != nil {
+		return err
 	}
-	if st.viewer != nil {
-		st.viewer.SetMeanings(st.meanings)
+	st.viewer = viewer
+	if viewer != nil {
+		viewer.SetMeanings(st.meanings)
 	}
-	st.rights, st.topics = r, map[string]topicFacts{}
 	return nil
 }
 
-// currentSchemas returns known, which may be nil, unless the organisation's schemas have changed.
-func (s *Service) currentSchemas(ctx context.Context, org auth.OrgID, known *eventschema.Set) (*eventschema.Set, error) {
-	spec, err := s.cfg.Schemas(ctx, org)
-	if err != nil {
-		return nil, err
+// typeFacts are what an organisation's device types state, as far as a route needs it.
+type typeFacts struct {
+	Schemas  eventschema.Spec
+	Meanings reading.TypeMeanings
+}
+
+func (s *Service) typeFacts(ctx context.Context, org auth.OrgID, p *plan) (t typeFacts, err error) {
+	switch {
+	case p.topic != nil:
+		t.Schemas, err = s.cfg.Schemas(ctx, org)
+	case p.needsReadings():
+		t.Meanings, err = s.cfg.Meanings(ctx, org)
 	}
-	if known != nil && known.Digest() == spec.Digest {
-		return known, nil
+	return t, err
+}
+
+// use has the stage decide with these rights and types from now on.
+func (s *stage) use(r *rights, types typeFacts) error {
+	if s.plan.topic != nil && (s.schemas == nil || s.schemas.Digest() != types.Schemas.Digest) {
+		schemas, err := eventschema.NewSet(types.Schemas)
+		if err != nil {
+			return outage.Wrap(err)
+		}
+		s.schemas = schemas
 	}
-	return eventschema.NewSet(spec)
+	s.rights, s.meanings, s.topics = r, types.Meanings, map[string]topicFacts{}
+	return nil
 }
 
 func (s *stage) factsOf(text string) topicFacts {
@@ -201,9 +215,12 @@ func (s *stage) checkSchema(name topic.Name, payload []byte) error {
 	if err == nil || schema.Refuse {
 		return err
 	}
+	if s.refused == nil {
+		return nil
+	}
 	owner := s.rights.who
 	owner.Org = s.org
-	s.refusals.Note(refusal.Refusal{
+	s.refused(refusal.Refusal{
 		Org: string(s.org), Principal: owner.String(), Client: "route " + s.name, Action: auth.Publish.String(), Topic: name.String(),
 		Reason: "accepted, but " + errs.Message(err), Schema: schema.Type, Accepted: true,
 	})

@@ -130,6 +130,7 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	m.engine.Set(l.Group-1, host)
 	m.hosts.Store(l.Group, host)
 	var links remoteengine.Links
+	workers := &partitionWorkers{leading: ctx}
 	withdraw := l.Offer(map[string]cluster.Handler{
 		serviceSessions: host.Serve,
 		serviceEngine:   func(ctx context.Context, _ uint64, nc net.Conn) { _ = links.Serve(ctx, nc, host) }, // the caller redials
@@ -137,6 +138,10 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 
 		serviceBrokerSessions: host.ServeClients,
 		serviceBrokerRetained: func(ctx context.Context, _ uint64, nc net.Conn) { _ = remoteengine.ServeRetained(ctx, nc, host) },
+
+		serviceRoutes: workers.handler(m.serveRoute),
+		serviceLatest: workers.handler(m.serveLatest),
+		serviceTwins:  workers.handler(m.twinServer()),
 	})
 	ctx, stop := context.WithCancel(ctx)
 	var adopting sync.WaitGroup
@@ -155,6 +160,7 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	}
 	stop()
 	adopting.Wait()
+	workers.awaitFinish(l.Held())
 	m.hosts.Delete(l.Group)
 	m.engines.Delete(l.Group)
 	// Unless the leadership is lost already, messages with QoS 0 that are on their way arrive first.

@@ -302,14 +302,14 @@ func (n *Node) openFaces(version string) (err error) {
 		return err
 	}
 	n.latest = lastevent.New(lastevent.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Ring: n.ring, Log: n.log,
-		AwaitDevices: n.history.AwaitDevices})
+		AwaitDevices: n.history.AwaitDevices, Dial: n.dialWorkers(serviceLatest)})
 	n.fleet = bulk.New(bulk.Config{
 		DB: n.db, Access: n.registry.Access, Devices: n.registry.Devices, Locks: n.registry.Locks,
 		Presence: n.presence, Manage: n.manage, Latest: n.latest, Inventory: n.services.Inventory, Log: n.log,
 		Erase: n.services.Erasure.EraseMany, Atomically: n.registry.Atomically,
 	})
 	n.twin = twin.New(twin.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Ring: n.ring, Log: n.log,
-		AwaitDevices: n.history.AwaitDevices})
+		AwaitDevices: n.history.AwaitDevices, Dial: n.dialWorkers(serviceTwins)})
 	n.trace = packettrace.New(packettrace.Config{DB: n.db, Devices: n.registry.Devices, RefusalLog: n.registry.RefusalLog, Log: n.log, Observe: n.observe})
 	if err := n.openBroker(); err != nil {
 		return err

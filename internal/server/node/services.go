@@ -42,6 +42,7 @@ func (n *Node) openServices() error {
 		MaxHTTPS:     maxHTTPS(),
 		RouteGuard:   routeGuard,
 		RouteSockets: n.config.Routes.Sockets,
+		RouteWorkers: n.dialWorkers(serviceRoutes),
 		Topology:     topology{n},
 		ConsoleURL:   n.URL,
 		DeviceURL:    func() string { return strings.TrimSuffix(n.reached().URL, "/") },

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/device/command"
 	"github.com/keepmq/keepmq/internal/device/desired"
 	"github.com/keepmq/keepmq/internal/device/downlink"
@@ -106,6 +107,7 @@ type Config struct {
 
 	RouteGuard   webhook.Guard // where routes may connect to
 	RouteSockets []string      // and to which Unix sockets
+	RouteWorkers worklink.Dial // reaches the leaders of partitions; nil: they all run here
 	Topology     keys.Topology // the processes that hold keys; nil: only this one
 
 	ConsoleURL func() string // where people reach the server
@@ -271,7 +273,7 @@ func newDesired(c Config, dispatcher *downlink.Dispatcher) *desired.Service {
 }
 
 func newRoutes(c Config) (*delivery.Runner, *route.Service) {
-	config := delivery.Config{DB: c.DB, Engine: c.Engine, Ring: c.Ring, Log: c.Log, Restored: c.Restored}
+	config := delivery.Config{DB: c.DB, Engine: c.Engine, Ring: c.Ring, Log: c.Log, Restored: c.Restored, Dial: c.RouteWorkers}
 	if c.Alerts != nil {
 		config.Raise = c.Alerts.Raise
 	}

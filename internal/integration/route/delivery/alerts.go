@@ -23,15 +23,37 @@ func (r *Runner) keepTending(ctx context.Context) {
 // Tend stores the counts, raises the alerts that are due at now, and has idle workers check their rights.
 // Run calls it every few seconds.
 func (r *Runner) Tend(ctx context.Context, now time.Time) {
-	for _, w := range r.all() {
-		if err := w.saveCounts(ctx); err != nil && ctx.Err() == nil {
-			r.cfg.Log.Warn("cannot save the counts of a route; retrying", "org", string(w.key.Org), "route", w.key.ID, "err", err)
+	for _, g := range r.all() {
+		job, parts := g.current()
+		for _, p := range parts {
+			if p.tend(ctx, tending{Now: now, TakeTurns: g.crowded.Load()}) && len(parts) > 1 {
+				g.crowded.Store(true)
+			}
 		}
-		w.reportLosses(ctx)
-		w.reportFailure(ctx, now)
-		w.recheck.Store(true)
-		w.consumer.Wake()
+		if len(parts) > 1 {
+			r.warnOfBacklog(ctx, g, job)
+		}
 	}
+}
+
+// tending is what Tend tells a worker.
+type tending struct {
+	Now       time.Time
+	TakeTurns bool
+}
+
+func (w *worker) tend(ctx context.Context, t tending) (crowded bool) {
+	if err := w.saveCounts(ctx); err != nil && ctx.Err() == nil {
+		w.log.Warn("cannot save the counts of a route; retrying", "org", string(w.key.Org), "route", w.key.ID, "err", err)
+	}
+	w.reportLosses(ctx)
+	w.reportFailure(ctx, t.Now)
+	w.takesTurns.Store(t.TakeTurns)
+	w.recheck.Store(true)
+	w.consumer.Wake()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.health.crowded && w.health.state == Retrying
 }
 
 // reportLosses raises alerts if anything was rejected or dropped since the last ones.
@@ -41,6 +63,15 @@ func (w *worker) reportLosses(ctx context.Context) {
 	w.mu.Unlock()
 	if !w.reportRewind(ctx, now.Resent-told.Resent) {
 		return
+	}
+	own := now
+	if w.partitions > 1 && now.losses() != told.losses() { // alerts have the numbers of the whole job
+		others, err := countOthers.call(ctx, w.control, none{})
+		if err != nil {
+			return
+		}
+		now.add(others)
+		told.add(others)
 	}
 	rejected := fmt.Sprintf("Messages that have failed so far, each retry counted again: %d.", now.Rejected)
 	if now.Rejected > told.Rejected && !w.raise(ctx, "route.rejected", rejected) {
@@ -66,7 +97,13 @@ func (w *worker) reportLosses(ctx context.Context) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.told = now
+	w.told = own
+}
+
+// losses returns the counts that lead to alerts.
+func (c Counts) losses() Counts {
+	c.Delivered, c.Filtered = 0, 0
+	return c
 }
 
 // reportFailure raises one alert for each period in which the job cannot deliver.
@@ -98,9 +135,9 @@ func (w *worker) raise(ctx context.Context, rule, summary string) bool {
 	w.mu.Lock()
 	name := w.job.Name
 	w.mu.Unlock()
-	err := w.runner.cfg.Raise(ctx, alert.Alert{Org: w.key.Org, Rule: rule, Subject: "route " + name, Summary: summary})
+	_, err := raiseAlert.call(ctx, w.control, alert.Alert{Rule: rule, Subject: "route " + name, Summary: summary})
 	if err != nil && ctx.Err() == nil {
-		w.runner.cfg.Log.Warn("cannot raise the alert about a route", "org", string(w.key.Org), "route", name, "err", err)
+		w.log.Warn("cannot raise the alert about a route", "org", string(w.key.Org), "route", name, "err", err)
 	}
 	return err == nil
 }

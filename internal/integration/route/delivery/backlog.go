@@ -48,7 +48,7 @@ func markIn(filters []string) (m mark, found bool) {
 
 // claim takes the job's session, and works out the epoch in which its offsets count.
 func (w *worker) claim(ctx context.Context) error {
-	claim := engine.Claim{ID: w.job.session(w.key), Expiry: engine.Forever, Queue: w.job.Queue, QueueBytes: w.job.QueueBytes, DropOldest: true}
+	claim := engine.Claim{ID: w.job.session(w.key), Expiry: engine.Forever, Queue: int(w.limit.Messages), QueueBytes: w.limit.Bytes, DropOldest: true}
 	if _, err := w.consumer.Claim(ctx, claim); err != nil {
 		return err
 	}
@@ -66,7 +66,11 @@ func (w *worker) claim(ctx context.Context) error {
 	}
 	w.mark, w.epoch = m, m.random
 	// A restore sets the offsets back. No session can be claimed while one is under way.
-	if restored := w.runner.cfg.Restored(w.key.Org); !restored.IsZero() {
+	restored, err := askRestored.call(ctx, w.control, none{})
+	if err != nil {
+		return err
+	}
+	if !restored.IsZero() {
 		w.epoch += "-" + strconv.FormatInt(restored.UnixMicro(), 36)
 	}
 	return nil
@@ -85,7 +89,9 @@ func (w *worker) step(ctx context.Context) (more bool, err error) {
 	if w.job.Paused {
 		return false, nil
 	}
-	if w.recheck.Swap(false) || w.dest == nil {
+	if w.takesTurns.Load() && w.listed != nil {
+		defer w.disconnect() // a write connects by itself
+	} else if w.recheck.Swap(false) || w.dest == nil {
 		err := w.persist(ctx, func() error {
 			_, err := w.begin(ctx)
 			return err
@@ -118,10 +124,17 @@ func (w *worker) step(ctx context.Context) (more bool, err error) {
 	return true, w.retryFailed(ctx, false)
 }
 
+// writeInterval is the least time between batches that are not full, if each needs a call to control or
+// a new connection. That cost then does not grow with the rate of messages.
+const writeInterval = 200 * time.Millisecond
+
 // awaitBatch gives a batch time to fill. It also keeps a job whose rights take long to check from using a whole processor.
 func (w *worker) awaitBatch(ctx context.Context) {
 	const look = 250 * time.Millisecond
 	kind := w.job.Kind
+	if w.control.link != nil || w.takesTurns.Load() {
+		sleep.For(ctx, time.Until(w.permitted.Add(writeInterval)))
+	}
 	for left := max(kind.BatchWait, min(4*w.prepared, look)); left > 0 && ctx.Err() == nil; left -= look {
 		if left > look && !w.worthWaiting(ctx) {
 			return
@@ -132,13 +145,14 @@ func (w *worker) awaitBatch(ctx context.Context) {
 
 // worthWaiting reports whether a batch has begun and has room for more.
 func (w *worker) worthWaiting(ctx context.Context) bool {
-	stats, err := w.runner.cfg.Engine.Stats(ctx, w.job.session(w.key).Owner)
+	stats, err := w.view.Stats(ctx, w.job.session(w.key).Owner)
 	if err != nil || w.retry.Load() {
 		return false
 	}
 	buffered, bufferedBytes := w.consumer.Buffered()
 	messages, bytes := int(stats.Queued)+buffered, int(stats.QueuedBytes)+bufferedBytes
-	backlogFilling := w.job.Queue > 0 && (int(stats.Queued) > w.job.Queue/4 || stats.QueuedBytes > w.job.QueueBytes/4)
+	share := 4 * int64(w.partitions)
+	backlogFilling := w.job.Queue > 0 && (stats.Queued > int64(w.job.Queue)/share || stats.QueuedBytes > w.job.QueueBytes/share)
 	return messages > 0 && messages < w.job.Kind.BatchMessages && bytes < w.job.Kind.BatchBytes && bufferedBytes < maxWaiting/2 && !backlogFilling
 }
 
@@ -225,6 +239,9 @@ func (w *worker) inputOf(e engine.Entry) Input {
 	}
 	in.Offset, in.queued, in.seen = uint64(e.Offset), true, e.Sent
 	id := append(make([]byte, 0, 64), w.key.ID...)
+	if w.partition > 0 {
+		id = strconv.AppendInt(append(id, "-p"...), int64(w.partition), 10)
+	}
 	id = strconv.AppendUint(append(id, '-'), in.Offset, 10)
 	if e.Message.Received > w.mark.adopted {
 		id = strconv.AppendInt(append(id, '-'), e.Message.Received, 36)

@@ -40,6 +40,8 @@ func (w *worker) build(stage Stage, inputs []Input) *batch {
 		upto:     destination.Position{Epoch: w.epoch, Offset: w.offset, Retried: 1 + rand.Uint64N(math.MaxInt64-1)},
 	}
 	skipped := w.toSkip()
+	w.job.staging.Lock()
+	defer w.job.staging.Unlock()
 	for i := range inputs {
 		in := &inputs[i]
 		// Skipped messages are committed alone, because the next one may fail too.
@@ -60,7 +62,9 @@ func (w *worker) build(stage Stage, inputs []Input) *batch {
 			b.add(i, Outcome{Verdict: Reject, Reason: "it held up the route, and was skipped"})
 			continue
 		}
-		b.add(i, stage(in))
+		outcome := stage(in)
+		outcome.Message.Partition = w.partition
+		b.add(i, outcome)
 	}
 	return b
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
-	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // This file tells a bad message from a bad destination. A rejected message is at fault if the
@@ -132,16 +131,7 @@ func (w *worker) tryOnceMore(ctx context.Context, ids []string) {
 	if len(ids) == 0 {
 		return
 	}
-	err := w.update(ctx, func(ctx context.Context, tx *store.Tx) error {
-		const q = `UPDATE route_failure SET retry = TRUE WHERE org = $1 AND route = $2 AND id = $3`
-		for _, id := range ids {
-			if err := store.Exec(ctx, tx, q, w.key.Org, w.key.ID, id); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if err != nil {
+	if _, err := markForRetry.call(ctx, w.control, ids); err != nil {
 		return // they stay in the list, for their owner to retry
 	}
 	w.secondTry = map[string]bool{}
@@ -159,8 +149,10 @@ func (w *worker) awaitEvidence(ctx context.Context) {
 		if !w.pause(ctx, firstPause) {
 			return
 		}
-		var s Status
-		if w.refused < few && !w.windowFull && w.measureBacklog(ctx, w.job, &s) == nil && s.Lag > int64(w.refused) {
+		if w.refused >= few || w.windowFull {
+			continue
+		}
+		if lag, err := w.lagIn(ctx, w.view); err == nil && lag.Messages > int64(w.refused) {
 			return
 		}
 	}

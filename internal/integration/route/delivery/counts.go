@@ -2,10 +2,8 @@ package delivery
 
 import (
 	"context"
-	"database/sql"
-	"encoding/json"
-	"errors"
-	"fmt"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -46,6 +44,29 @@ func (c *Counts) add(d Counts) {
 	c.DroppedRewound += d.DroppedRewound
 }
 
+// sharedCounts are Counts that any goroutine may use.
+type sharedCounts struct {
+	mu     sync.Mutex // guards counts
+	counts Counts
+}
+
+// add returns the new sum.
+func (s *sharedCounts) add(d Counts) Counts {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.counts.add(d)
+	return s.counts
+}
+
+// take returns the sum, and starts over.
+func (s *sharedCounts) take() Counts {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sum := s.counts
+	s.counts = Counts{}
+	return sum
+}
+
 // rateWindow is over how many seconds a rate is averaged.
 const rateWindow = 10
 
@@ -78,9 +99,7 @@ func (w *worker) count(d Counts) {
 	w.counts.add(d)
 	w.rate.add(time.Now(), d.Delivered)
 	w.mu.Unlock()
-	w.runner.mu.Lock()
-	w.runner.total.add(d)
-	w.runner.mu.Unlock()
+	w.total.add(d)
 }
 
 func (w *worker) currentCounts() Counts {
@@ -99,8 +118,7 @@ func (w *worker) saveCounts(ctx context.Context) error {
 	if unchanged {
 		return nil
 	}
-	ctx = w.key.context(ctx)
-	if err := w.runner.cfg.DB.Update(ctx, func(tx *store.Tx) error { return w.writeCounts(ctx, tx, counts) }); err != nil {
+	if _, err := saveRecord.call(ctx, w.control, w.record(counts)); err != nil {
 		return err
 	}
 	w.mu.Lock()
@@ -109,32 +127,14 @@ func (w *worker) saveCounts(ctx context.Context) error {
 	return nil
 }
 
-func (w *worker) writeCounts(ctx context.Context, tx *store.Tx, c Counts) error {
+// record returns what is to be stored with these counts.
+func (w *worker) record(c Counts) record {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	log, unsent := w.commits.stored()
 	w.savedUnsent = unsent > 0
-	w.mu.Unlock()
 	c.DroppedRewound += unsent
-	text, err := json.Marshal(record{c, log})
-	if err != nil {
-		return fmt.Errorf("encode counts: %w", err)
-	}
-	const q = `INSERT INTO route_count (org, route, counts) VALUES ($1, $2, $3) ON CONFLICT (org, route) DO UPDATE SET counts = excluded.counts`
-	_, err = tx.ExecContext(ctx, q, w.key.Org, w.key.ID, string(text))
-	return errs.While("store counts", err)
-}
-
-func (r *Runner) loadCounts(ctx context.Context, key Key) (c record, err error) {
-	ctx = key.context(ctx)
-	text, err := store.Value[string](ctx, r.cfg.DB,
-		`SELECT counts FROM route_count WHERE org = $1 AND route = $2`, key.Org, key.ID)
-	if errors.Is(err, sql.ErrNoRows) {
-		return c, nil
-	}
-	if err == nil {
-		err = json.Unmarshal([]byte(text), &c)
-	}
-	return c, errs.While("read counts", err)
+	return record{c, log}
 }
 
 // storedKeys returns the jobs that have counts or failed messages.
@@ -142,6 +142,9 @@ func (r *Runner) storedKeys(ctx context.Context) (all []Key, err error) {
 	ctx = store.ForAll(ctx)
 	const q = `SELECT org, route FROM route_count UNION SELECT org, route FROM route_failure`
 	all, err = store.Collect(ctx, r.cfg.DB, func(k *Key) []any { return []any{&k.Org, &k.ID} }, q)
+	for i := range all {
+		all[i].ID, _, _ = strings.Cut(all[i].ID, "/") // see ledger.row
+	}
 	return all, errs.While("list counts", err)
 }
 
@@ -152,7 +155,7 @@ func (r *Runner) deleteRows(ctx context.Context, key Key) error {
 		if _, err := r.Discard(ctx, tx, key, ""); err != nil {
 			return err
 		}
-		return store.Exec(ctx, tx, `DELETE FROM route_count WHERE org = $1 AND route = $2`, key.Org, key.ID)
+		return store.Exec(ctx, tx, `DELETE FROM route_count WHERE `+rowsOfJob, key.Org, key.ID)
 	})
 	return errs.While("delete counts and failed messages", err)
 }

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -42,54 +40,16 @@ func (k Key) sealedFor(id string) []byte {
 	return []byte("keepmq route failure 1\x00" + k.ID + "\x00" + id)
 }
 
-// update runs a transaction on the worker's list.
-func (w *worker) update(ctx context.Context, fn func(context.Context, *store.Tx) error) error {
-	ctx = w.key.context(ctx)
-	err := w.runner.cfg.DB.Update(ctx, func(tx *store.Tx) error { return fn(ctx, tx) })
-	if err != nil && ctx.Err() == nil {
-		w.runner.cfg.Log.Error("cannot write the failed messages of a route; retrying", "org", string(w.key.Org), "route", w.key.ID, "err", err)
-	}
-	return outage.Wrap(err)
-}
-
 // keepRejected adds messages to the list, or gives those that are in it their new reason.
 func (w *worker) keepRejected(ctx context.Context, all []rejection) error {
 	if len(all) == 0 {
 		return nil
 	}
-	sealer, err := w.runner.cfg.Ring.Sealer(ctx, w.key.Org)
+	full, err := keepFailures.call(ctx, w.control, newFailures{Failed: all})
 	if err != nil {
-		return outage.Wrap(err)
+		return err
 	}
-	return w.update(ctx, func(ctx context.Context, tx *store.Tx) error {
-		if err := insertFailures(ctx, tx, sealer, w.key, all); err != nil {
-			return err
-		}
-		return w.measureList(ctx, tx)
-	})
-}
-
-func insertFailures(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, key Key, all []rejection) error {
-	var seq int64
-	const last = `SELECT COALESCE(MAX(seq), 0) FROM route_failure WHERE org = $1 AND route = $2`
-	if err := tx.QueryRowContext(ctx, last, key.Org, key.ID).Scan(&seq); err != nil {
-		return fmt.Errorf("number failed messages: %w", err)
-	}
-	const insert = `INSERT INTO route_failure (org, route, id, seq, failed_at, retry, batch, size, sealed) VALUES ($1, $2, $3, $4, $5, FALSE, 0, $6, $7)
-		ON CONFLICT (org, route, id) DO UPDATE SET failed_at = excluded.failed_at, retry = FALSE, batch = 0, size = excluded.size, sealed = excluded.sealed`
-	now := time.Now().UnixMicro()
-	for _, r := range all {
-		r.Reason = safetext.Printable(r.Reason, maxReason)
-		plain, err := json.Marshal(r)
-		if err != nil {
-			return fmt.Errorf("encode failed message: %w", err)
-		}
-		seq++
-		sealed := sealer.Seal(nil, plain, key.sealedFor(r.Input.ID))
-		if _, err := tx.ExecContext(ctx, insert, key.Org, key.ID, r.Input.ID, seq, now, len(sealed), sealed); err != nil {
-			return fmt.Errorf("store failed message: %w", err)
-		}
-	}
+	w.listFull = full
 	return nil
 }
 
@@ -98,51 +58,36 @@ func (w *worker) tagListed(ctx context.Context, ids []string, number uint64) err
 	if len(ids) == 0 {
 		return nil
 	}
-	return w.update(ctx, func(ctx context.Context, tx *store.Tx) error {
-		const q = `UPDATE route_failure SET batch = $4 WHERE org = $1 AND route = $2 AND id = $3`
-		for _, id := range ids {
-			if _, err := tx.ExecContext(ctx, q, w.key.Org, w.key.ID, id, int64(number)); err != nil {
-				return fmt.Errorf("tag failed message: %w", err)
-			}
-		}
-		return nil
-	})
+	_, err := tagFailures.call(ctx, w.control, tag{ids, number})
+	return err
 }
 
 // deleteTagged removes the messages that a committed write has delivered.
 func (w *worker) deleteTagged(ctx context.Context, number uint64) error {
-	return w.update(ctx, func(ctx context.Context, tx *store.Tx) error {
-		return store.Exec(ctx, tx, `DELETE FROM route_failure WHERE org = $1 AND route = $2 AND batch = $3`, w.key.Org, w.key.ID, int64(number))
-	})
+	_, err := deleteFailures.call(ctx, w.control, number)
+	return err
 }
 
 // loadListed reads the IDs in the list, and deletes the messages of the destination's last commit from it.
 // It writes only if there are such, so that a job can empty its backlog on a full disk.
 func (w *worker) loadListed(ctx context.Context) error {
-	type row struct {
-		id    string
-		retry bool
-		batch int64
-	}
-	var rows []row
-	ctx = w.key.context(ctx)
-	const q = `SELECT id, retry, batch FROM route_failure WHERE org = $1 AND route = $2`
-	rows, err := store.Collect(ctx, w.runner.cfg.DB,
-		func(r *row) []any { return []any{&r.id, &r.retry, &r.batch} }, q, w.key.Org, w.key.ID)
+	rows, err := listFailures.call(ctx, w.control, none{})
 	if err != nil {
-		return outage.Wrap(err)
+		return err
 	}
-	if err := w.measureList(ctx, w.runner.cfg.DB); err != nil {
-		return outage.Wrap(err)
+	full, err := measureList.call(ctx, w.control, none{})
+	if err != nil {
+		return err
 	}
+	w.listFull = full
 	isFirst := w.listed == nil
 	var failed uint64
 	w.listed = make(map[string]bool, len(rows))
 	delivered := false
 	for _, r := range rows {
-		w.listed[r.id] = true
-		delivered = delivered || r.batch != 0 && uint64(r.batch) == w.committed.Retried
-		if r.retry {
+		w.listed[r.ID] = true
+		delivered = delivered || r.Batch != 0 && uint64(r.Batch) == w.committed.Retried
+		if r.Retry {
 			w.retry.Store(true)
 		} else {
 			failed++
@@ -170,7 +115,7 @@ func (w *worker) retryAll(ctx context.Context) error {
 // retryFailed delivers one batch of the failed messages that wait for another attempt.
 func (w *worker) retryFailed(ctx context.Context, waiting bool) error {
 	w.retry.Store(false)
-	failures, err := w.runner.readFailures(ctx, w.key, `retry AND seq > $3`, 0, w.job.Kind.BatchMessages)
+	failures, err := dueFailures.call(ctx, w.control, w.job.Kind.BatchMessages)
 	if waiting && w.job.Kind.Transactional { // those beyond the position are still in the backlog too, and would be written twice
 		failures = slices.DeleteFunc(failures, func(f Failure) bool { return f.Offset > w.offset })
 	}
@@ -197,7 +142,7 @@ func (r *Runner) Failures(ctx context.Context, key Key, after int64, limit int) 
 	return r.readFailures(ctx, key, `seq > $3`, after, limit)
 }
 
-func (r *Runner) readFailures(ctx context.Context, key Key, where string, after int64, limit int) ([]Failure, error) {
+func (r *Runner) readFailures(ctx context.Context, key Key, where string, arg int64, limit int) ([]Failure, error) {
 	sealer, err := r.cfg.Ring.Sealer(ctx, key.Org)
 	if err != nil {
 		return nil, outage.Wrap(err)
@@ -212,7 +157,7 @@ func (r *Runner) readFailures(ctx context.Context, key Key, where string, after 
 	ctx = key.context(ctx)
 	q := `SELECT id, seq, failed_at, retry, sealed FROM route_failure WHERE org = $1 AND route = $2 AND ` + where + ` ORDER BY seq LIMIT $4`
 	fields := func(x *row) []any { return []any{&x.id, &x.seq, &x.at, &x.retry, &x.sealed} }
-	rows, err = store.Collect(ctx, r.cfg.DB, fields, q, key.Org, key.ID, after, limit)
+	rows, err = store.Collect(ctx, r.cfg.DB, fields, q, key.Org, key.ID, arg, limit)
 	if err != nil {
 		return nil, outage.Wrap(err)
 	}
@@ -235,8 +180,8 @@ func (r *Runner) readFailures(ctx context.Context, key Key, where string, after 
 // The job's worker starts on them when tx has committed, and ends its pause if it is in one.
 func (r *Runner) Retry(ctx context.Context, tx *store.Tx, key Key, id string) (int64, error) {
 	tx.OnCommit(func() {
-		if w := r.worker(key); w != nil {
-			w.wake()
+		for _, p := range r.partsOf(key) {
+			p.wake()
 		}
 	})
 	return changeFailures(ctx, tx, `UPDATE route_failure SET retry = TRUE`, key, id)

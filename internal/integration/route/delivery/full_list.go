@@ -10,12 +10,6 @@ import (
 
 var errListFull = errs.E(errs.Exhausted, "its list of failed messages is full; make room with keepmq route retry or keepmq route discard")
 
-// measureList sets listFull.
-func (w *worker) measureList(ctx context.Context, from store.Viewer) error {
-	const q = `SELECT COUNT(*) > $3 OR COALESCE(SUM(size), 0) > $4 FROM route_failure WHERE org = $1 AND route = $2`
-	return store.Row(w.key.context(ctx), from, q, w.key.Org, w.key.ID, MaxFailed, maxFailedBytes).Scan(&w.listFull)
-}
-
 // awaitRoom returns when the list of failed messages is within its limits. New messages wait in the
 // backlog meanwhile. Only when that is about to drop them, the oldest failed ones go instead.
 func (w *worker) awaitRoom(ctx context.Context) error {
@@ -26,9 +20,11 @@ func (w *worker) awaitRoom(ctx context.Context) error {
 		if err := w.trimIfPressed(ctx); err != nil {
 			return err
 		}
-		if err := w.measureList(ctx, w.runner.cfg.DB); err != nil {
-			return outage.Wrap(err)
+		full, err := measureList.call(ctx, w.control, none{})
+		if err != nil {
+			return err
 		}
+		w.listFull = full
 		if !w.listFull {
 			w.succeeded()
 			break
@@ -44,23 +40,14 @@ func (w *worker) trimIfPressed(ctx context.Context) error {
 	if w.job.Source != nil || w.job.Queue == 0 {
 		return nil
 	}
-	var s Status
-	if err := w.measureBacklog(ctx, w.job, &s); err != nil {
+	lag, err := w.lagIn(ctx, w.engine)
+	if err != nil {
 		return err
 	}
-	if s.Lag < int64(w.job.Queue-w.job.Queue/20) && s.LagBytes < w.job.QueueBytes-w.job.QueueBytes/20 {
+	if lag.Messages < int64(w.job.Queue-w.job.Queue/20) && lag.Bytes < w.job.QueueBytes-w.job.QueueBytes/20 {
 		return nil
 	}
-	var dropped int64
-	err := w.update(ctx, func(ctx context.Context, tx *store.Tx) (err error) {
-		dropped, err = trimFailures(ctx, tx, w.key)
-		if err != nil {
-			return err
-		}
-		counts := w.currentCounts()
-		counts.DroppedFailed += uint64(dropped)
-		return w.writeCounts(ctx, tx, counts)
-	})
+	dropped, err := trimList.call(ctx, w.control, w.record(w.currentCounts()))
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,9 @@
 //
 // Whether a refusal is the fault of a message or of its destination is decided by evidence: see blame.go.
 //
+// In an organisation with partitions, a job has a worker, a session and a position for each. In a cluster those
+// workers run on the partitions' leaders (leader.go), and ask control for what needs its database (ledger.go).
+//
 // A destination that is slow or gone delays nobody else. Whatever is dropped is counted.
 //
 // The package does not decide who may have a route or what it may carry: a Catalog does.
@@ -15,8 +18,10 @@ package delivery
 import (
 	"context"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -55,12 +60,24 @@ type Job struct {
 	Connector bool
 
 	Kind destination.Kind
-	// Connect returns a destination that is not yet open.
-	Connect func() destination.Destination
+	// Connect returns a destination that is not yet open, for the messages of one partition.
+	Connect func(partition int) destination.Destination
+	// Reopens says that a worker opens the same destination again after an error, because that remembers what it has sent.
+	Reopens bool
 	// Prepare is called before every write, so that a change of rights takes effect at once.
 	// While it returns errs.Denied, the messages wait.
 	Prepare func(context.Context) (Stage, error)
+
+	// Export, if set, adds the handlers from which an Importer makes the same job on another node.
+	Export func(*rpc.Mux)
+	// Pinned, if set, reports whether the job must run in control's process all the same.
+	Pinned func(context.Context) (bool, error)
+
+	staging sync.Mutex // lets one worker at a time use Prepare or a Stage
 }
+
+// An Importer returns the job that control exports on a link. It fails with rpc.ErrUnknownMethod for that of another catalog.
+type Importer func(ctx context.Context, control *rpc.Conn, key Key) (*Job, error)
 
 // A Stage decides what becomes of a message. It must not change it.
 type Stage func(*Input) Outcome

@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -35,19 +37,20 @@ type Config struct {
 	Raise func(context.Context, alert.Alert) error
 	// Restored returns when an organisation was last restored from a backup, or the zero time.
 	Restored func(auth.OrgID) time.Time
+	// Dial, in a cluster, reaches Leader.Serve.
+	Dial worklink.Dial
 }
 
-// A Runner has a worker for each job of its catalogs. Its methods may be called from any goroutine.
+// A Runner has the workers for each job of its catalogs. Its methods may be called from any goroutine.
 type Runner struct {
-	cfg        Config
-	supervisor *consumer.Supervisor
-	catalogs   []Catalog
-	stopAfter  <-chan struct{} // may be nil
-	swept      bool            // used by Run only
+	process
+	cfg       Config
+	catalogs  []Catalog
+	stopAfter <-chan struct{} // may be nil
+	swept     bool            // used by Run only
 
-	mu      sync.Mutex // guards the fields below
-	workers map[Key]*worker
-	total   Counts // since the process started
+	mu     sync.Mutex // guards groups
+	groups map[Key]*group
 }
 
 // outage is what callers see when the store fails.
@@ -61,7 +64,7 @@ func New(c Config) *Runner {
 	if c.Restored == nil {
 		c.Restored = func(auth.OrgID) time.Time { return time.Time{} }
 	}
-	return &Runner{cfg: c, supervisor: consumer.NewSupervisor(), workers: map[Key]*worker{}}
+	return &Runner{cfg: c, process: process{engine: c.Engine, log: c.Log, supervisor: consumer.NewSupervisor()}, groups: map[Key]*group{}}
 }
 
 // Add adds a catalog. All of them must be added before Run, which deletes the backlogs that none has a job for.
@@ -69,6 +72,9 @@ func (r *Runner) Add(c Catalog) { r.catalogs = append(r.catalogs, c) }
 
 // Sync waits a few seconds at most until a change of a catalog is in effect.
 func (r *Runner) Sync(ctx context.Context) { r.supervisor.Sync(ctx) }
+
+// Wake is Sync without waiting.
+func (r *Runner) Wake() { r.supervisor.Wake() }
 
 // Await is Sync without a time limit.
 func (r *Runner) Await(ctx context.Context) { r.supervisor.Await(ctx) }
@@ -84,22 +90,31 @@ func (r *Runner) Run(ctx context.Context) {
 	})
 	tending.Wait()
 	var releasing sync.WaitGroup
-	for _, w := range r.all() {
-		releasing.Go(func() { w.release(ctx) })
+	for _, g := range r.all() {
+		releasing.Go(func() { g.halt(ctx, releaseSession) })
 	}
 	releasing.Wait()
 }
 
-func (r *Runner) all() []*worker {
+func (r *Runner) all() []*group {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Collect(maps.Values(r.workers))
+	return slices.Collect(maps.Values(r.groups))
 }
 
-func (r *Runner) worker(key Key) *worker {
+func (r *Runner) group(key Key) *group {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.workers[key]
+	return r.groups[key]
+}
+
+func (r *Runner) partsOf(key Key) []part {
+	g := r.group(key)
+	if g == nil {
+		return nil
+	}
+	_, parts := g.current()
+	return parts
 }
 
 // A listing is a job as its catalog lists it.
@@ -129,20 +144,18 @@ func (r *Runner) reconcile(ctx context.Context) error {
 		return err
 	}
 	// Stopping comes first: it cannot fail, and somebody may be containing an incident.
-	var removed []*worker
-	for _, w := range r.all() {
-		l, ok := wanted[w.key]
+	var removed []*group
+	for _, g := range r.all() {
+		l, ok := wanted[g.key]
 		if !ok {
-			removed = append(removed, w)
+			removed = append(removed, g)
 		}
-		if !ok || l.version != w.version {
-			w.stop()
+		if !ok || l.version != g.version {
+			g.halt(ctx, abortWrite)
 		}
 	}
-	for _, w := range r.all() {
-		if w.lost() {
-			w.finishAndStop()
-		}
+	for _, g := range r.all() {
+		g.halt(ctx, ifLost)
 	}
 	var failed []error
 	for key, l := range wanted {
@@ -150,9 +163,9 @@ func (r *Runner) reconcile(ctx context.Context) error {
 			failed = append(failed, fmt.Errorf("start route %s: %w", key.ID, err))
 		}
 	}
-	for _, w := range removed {
-		if err := r.remove(ctx, w); err != nil {
-			failed = append(failed, fmt.Errorf("remove route %s: %w", w.key.ID, err))
+	for _, g := range removed {
+		if err := r.remove(ctx, g); err != nil {
+			failed = append(failed, fmt.Errorf("remove route %s: %w", g.key.ID, err))
 		}
 	}
 	if !r.swept {
@@ -163,55 +176,63 @@ func (r *Runner) reconcile(ctx context.Context) error {
 	return errors.Join(failed...)
 }
 
-// ensure starts the worker of a job, unless it runs.
+// ensure starts the workers of a job, unless they run.
 func (r *Runner) ensure(ctx context.Context, key Key, l listing) error {
-	w := r.worker(key)
-	if w != nil && w.running {
-		return nil
+	g := r.group(key)
+	if g == nil {
+		g = &group{key: key, released: true}
 	}
-	if w != nil && w.version == l.version {
-		return w.start(ctx)
-	}
-	job, err := l.catalog.Load(ctx, key)
-	if err != nil {
-		return err
-	}
-	if w == nil {
-		counts, err := r.loadCounts(ctx, key)
+	if g.job == nil || g.version != l.version {
+		job, err := l.catalog.Load(ctx, key)
 		if err != nil {
 			return err
 		}
-		w = newWorker(r, key, counts)
+		g.assign(job, l.version)
 	}
-	w.assign(job, l.version)
+	// Without the layout it goes on as it is. The engine refuses claims with a wrong one, and the status then says so.
+	wanted, unknown := r.placementOf(ctx, g)
+	if g.released || wanted != g.placement {
+		if err := r.replaceParts(ctx, g, wanted); err != nil {
+			return err
+		}
+	}
 	r.mu.Lock()
-	r.workers[key] = w
+	r.groups[key] = g
 	r.mu.Unlock()
-	return w.start(ctx)
+	return errors.Join(unknown, r.startParts(ctx, g))
 }
 
-// remove deletes all that a stopped worker has.
-func (r *Runner) remove(ctx context.Context, w *worker) error {
-	if err := r.discard(ctx, w.job.session(w.key)); err != nil {
+// remove deletes all that a halted group has.
+func (r *Runner) remove(ctx context.Context, g *group) error {
+	if err := r.discard(ctx, g.job.session(g.key)); err != nil {
 		return err
 	}
-	if err := r.deleteRows(ctx, w.key); err != nil {
+	if err := r.deleteRows(ctx, g.key); err != nil {
 		return err
 	}
-	w.consumer.Abandon()
+	g.halt(ctx, abandonSession)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.workers, w.key)
+	delete(r.groups, g.key)
 	return nil
 }
 
-// discard ends a session, whether or not it is held.
+// discard ends a session in every partition, whether or not it is held.
 func (r *Runner) discard(ctx context.Context, id engine.SessionID) error {
-	c := consumer.New(consumer.Config{Engine: r.cfg.Engine})
-	if _, err := c.Claim(ctx, engine.Claim{ID: id, Clean: true}); err != nil {
+	layout, err := partition.LayoutOf(ctx, r.cfg.Engine, id.Owner.Org)
+	if err != nil {
 		return err
 	}
-	return c.Discard(ctx)
+	for p := range layout.Partitions() {
+		c := consumer.New(consumer.Config{Engine: partition.View(r.cfg.Engine, layout, p)})
+		if _, err := c.Claim(ctx, engine.Claim{ID: id, Clean: true}); err != nil {
+			return err
+		}
+		if err := c.Discard(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // sweep deletes the sessions and rows of jobs whose removal a crash has interrupted.

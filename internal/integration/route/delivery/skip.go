@@ -2,7 +2,9 @@ package delivery
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -19,26 +21,38 @@ type skip struct {
 	moved int
 }
 
-// Head returns the IDs of at most limit messages at which a job is stuck: the first of its last write, if that has failed.
-func (r *Runner) Head(key Key, limit int) []string {
-	w := r.worker(key)
-	if w == nil {
-		return nil
+// Head returns the IDs of at most limit messages at which a job is stuck: the first of each worker's last write, if that has failed.
+// They are taken from the partitions in turn, because the first of each is the likeliest to be at fault.
+func (r *Runner) Head(ctx context.Context, key Key, limit int) (ids []string) {
+	reports := inParallel(r.partsOf(key), func(p part) report { return p.report(ctx, limit) })
+	for i := range limit {
+		for p := range reports {
+			if head := reports[p].Head; i < len(head) && len(ids) < limit {
+				ids = append(ids, head[i])
+			}
+		}
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.stuck[:min(limit, len(w.stuck))]
+	return ids
 }
 
 // Skip moves the messages that Head has returned to the list of failed messages. It returns their
 // number, without those that were delivered meanwhile.
 func (r *Runner) Skip(ctx context.Context, key Key, ids []string) (int, error) {
-	order := &skip{ids: map[string]bool{}, last: ids[len(ids)-1], done: make(chan int, 1)}
+	var moved atomic.Int64
+	failures := inParallel(r.partsOf(key), func(p part) error {
+		n, err := p.skipHead(ctx, ids)
+		moved.Add(int64(n))
+		return err
+	})
+	return int(moved.Load()), errors.Join(failures...)
+}
+
+func (w *worker) skipHead(ctx context.Context, ids []string) (int, error) {
+	order := &skip{ids: map[string]bool{}, done: make(chan int, 1)}
 	for _, id := range ids {
 		order.ids[id] = true
 	}
-	w := r.worker(key)
-	if w == nil || !w.takeSkip(order) {
+	if !w.takeSkip(order) {
 		return 0, nil
 	}
 	w.wake()
@@ -53,11 +67,16 @@ func (r *Runner) Skip(ctx context.Context, key Key, ids []string) (int, error) {
 	}
 }
 
-// takeSkip reports whether the worker is still stuck at those messages.
+// takeSkip reports whether the worker is still stuck at some of those messages.
 func (w *worker) takeSkip(order *skip) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !slices.Contains(w.stuck, order.last) {
+	for _, id := range w.stuck {
+		if order.ids[id] {
+			order.last = id
+		}
+	}
+	if order.last == "" {
 		return false
 	}
 	w.skip = order

@@ -1,15 +1,17 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
+	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -32,6 +34,7 @@ type health struct {
 	detail   string    // what the destination has said of it
 	failed   time.Time // when that was
 	since    time.Time // of the first failure after the last success
+	crowded  bool      // the destination had no connection left
 	reported bool      // an alert was raised since then
 
 	rejection    string    // the reason for the last one
@@ -91,6 +94,7 @@ func (w *worker) failed(err error) {
 	h := &w.health
 	h.state, h.err, h.failed = state, text, time.Now().UTC()
 	h.detail = ""
+	h.crowded = errors.Is(err, destination.ErrNoConnections)
 	if delay, ok := errors.AsType[*destination.Delay](err); ok {
 		h.detail = safetext.Printable(delay.Detail, maxReason)
 	}
@@ -100,7 +104,7 @@ func (w *worker) failed(err error) {
 	}
 	w.mu.Unlock()
 	if before.since.IsZero() || before.err != text {
-		w.runner.cfg.Log.Info("a route cannot deliver; its messages wait", "org", string(w.key.Org), "route", w.job.Name, "reason", text)
+		w.log.Info("a route cannot deliver; its messages wait", "org", string(w.key.Org), "route", w.job.Name, "reason", text)
 	}
 }
 
@@ -119,7 +123,10 @@ type Status struct {
 	RejectionTime time.Time
 	JustRejected  bool // the last batch had one
 
-	// These are set by Runner.Status only.
+	// Tally is set if the destination is an httpsend.Sender.
+	Tally *httpsend.Tally
+
+	// These are complete only in the result of Runner.Status.
 	Lag, LagBytes       int64 // of the messages that wait
 	MaxLag, MaxLagBytes int64 // what the backlog may hold; 0: the engine's default
 	DroppedFull, Failed int64 // dropped from a full backlog; now in the list of failed messages
@@ -130,36 +137,84 @@ func (s Status) Dropped() uint64 {
 	return uint64(s.DroppedFull) + s.DroppedQoS0 + s.DroppedFailed + s.DroppedUnread + s.DroppedRewound + s.Expired
 }
 
-func (w *worker) status() (Status, *Job) {
+// A report says how one worker is doing. Its lag has only the messages in memory.
+type report struct {
+	Status Status
+	Head   []string // see Runner.Head
+}
+
+func (w *worker) report(_ context.Context, head int) report {
+	buffered, bufferedBytes := w.consumer.Buffered()
 	counts := w.currentCounts()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := Status{State: w.health.state, Error: w.health.err, ErrorTime: w.health.failed, Rate: w.rate.perSecond(time.Now()), Counts: counts}
 	s.Rejection, s.RejectionTime, s.JustRejected = w.health.rejection, w.health.rejected, w.health.justRejected
 	s.Detail = w.health.detail
+	s.Lag, s.LagBytes = int64(buffered), int64(bufferedBytes)
+	if sender, ok := w.reopened.(*httpsend.Sender); ok {
+		s.Tally = new(sender.Tally())
+	}
 	if w.job.Paused {
 		s.State = Paused
 	}
-	return s, w.job
+	return report{s, w.stuck[:min(head, len(w.stuck))]}
+}
+
+// severity orders the states. A job has the most severe of its workers'.
+func severity(state string) int {
+	return slices.Index([]string{Running, Connecting, Retrying, Denied, Paused}, state)
+}
+
+// merge adds the status of another worker.
+func (s *Status) merge(o Status) {
+	worse := severity(o.State) > severity(s.State)
+	if worse || o.State == s.State && o.ErrorTime.After(s.ErrorTime) {
+		s.State, s.Error, s.ErrorTime, s.Detail = o.State, o.Error, o.ErrorTime, o.Detail
+	}
+	if o.Tally != nil {
+		s.Tally = cmp.Or(s.Tally, new(httpsend.Tally))
+		s.Tally.Taken += o.Tally.Taken
+		s.Tally.Refused += o.Tally.Refused
+		s.Tally.Refusal = cmp.Or(o.Tally.Refusal, s.Tally.Refusal)
+	}
+	if o.RejectionTime.After(s.RejectionTime) {
+		s.Rejection, s.RejectionTime, s.JustRejected = o.Rejection, o.RejectionTime, o.JustRejected
+	}
+	s.add(o.Counts)
+	s.Rate += o.Rate
+	s.Lag += o.Lag
+	s.LagBytes += o.LagBytes
+}
+
+// statusOf returns the status of all workers together. After an error it lacks the queued messages.
+func (r *Runner) statusOf(ctx context.Context, g *group) (Status, error) {
+	job, parts := g.current()
+	// The queues come first, so that a message that has left them is in the counts.
+	queued, dropped, err := measureQueue(ctx, r.cfg.Engine, g.key, job)
+	s := Status{Lag: queued.Messages, LagBytes: queued.Bytes, DroppedFull: dropped, MaxLag: int64(job.Queue), MaxLagBytes: job.QueueBytes}
+	for _, one := range inParallel(parts, func(p part) report { return p.report(ctx, 0) }) {
+		s.merge(one.Status)
+	}
+	return s, err
 }
 
 // Status returns how a job is doing. After an error, all is set that does not need the failed store.
 func (r *Runner) Status(ctx context.Context, key Key) (Status, error) {
-	w := r.worker(key)
-	if w == nil {
+	g := r.group(key)
+	if g == nil {
 		s := Status{State: Connecting}
 		err := r.countFailed(ctx, key, &s)
 		return s, err
 	}
-	s, job := w.status()
-	s.MaxLag, s.MaxLagBytes = int64(job.Queue), job.QueueBytes
-	if err := w.measureBacklog(ctx, job, &s); err != nil {
+	s, err := r.statusOf(ctx, g)
+	if err != nil {
 		if s.State == Running { // it would look as if nothing waited
 			s.State = Retrying
 		}
 		return s, backlogUnavailable(err)
 	}
-	err := r.countFailed(ctx, key, &s)
+	err = r.countFailed(ctx, key, &s)
 	return s, err
 }
 
@@ -170,30 +225,12 @@ func (r *Runner) countFailed(ctx context.Context, key Key, s *Status) error {
 	return outage.Wrap(err)
 }
 
-func (w *worker) measureBacklog(ctx context.Context, job *Job, s *Status) error {
-	id := job.session(w.key)
-	buffered, bufferedBytes := w.consumer.Buffered()
-	note := func(messages, bytes, dropped int64) {
-		s.Lag, s.LagBytes, s.DroppedFull = messages+int64(buffered), bytes+int64(bufferedBytes), dropped
-	}
-	if job.Connector { // they share one owner
-		return w.runner.cfg.Engine.EachQueue(ctx, w.key.Org, func(q engine.Queue) {
-			if q.Session == id {
-				note(q.Messages, q.Bytes, q.Dropped)
-			}
-		})
-	}
-	stats, err := w.runner.cfg.Engine.Stats(ctx, id.Owner)
-	note(stats.Queued, stats.QueuedBytes, stats.Dropped)
-	return err
-}
-
 // Jobs returns the jobs of an organisation by their IDs.
 func (r *Runner) Jobs(org auth.OrgID) map[string]*Job {
 	all := map[string]*Job{}
-	for _, w := range r.all() {
-		if w.key.Org == org {
-			_, all[w.key.ID] = w.status()
+	for _, g := range r.all() {
+		if g.key.Org == org {
+			all[g.key.ID], _ = g.current()
 		}
 	}
 	return all
@@ -209,16 +246,14 @@ type Totals struct {
 // Totals returns the numbers for the server's metrics. A backlog that cannot be measured now counts as empty.
 func (r *Runner) Totals(ctx context.Context) Totals {
 	t := Totals{States: map[string]int{}}
-	for _, w := range r.all() {
-		s, job := w.status()
+	for _, g := range r.all() {
+		s, err := r.statusOf(ctx, g)
 		t.States[s.State]++
-		if w.measureBacklog(ctx, job, &s) == nil {
+		if err == nil {
 			t.Lag += s.Lag
 			t.DroppedFull += s.DroppedFull
 		}
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	t.Counts = r.total
+	t.Counts = r.total.add(Counts{})
 	return t
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
-	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // This file keeps messages with QoS 0 when a worker stops.
@@ -55,6 +54,23 @@ func (w *worker) finishAndStop() {
 	w.stop()
 }
 
+func (w *worker) halt(ctx context.Context, how halting) {
+	switch how {
+	case abortWrite:
+		w.stop()
+	case finishWrite:
+		w.finishAndStop()
+	case ifLost:
+		if w.lost() {
+			w.finishAndStop()
+		}
+	case releaseSession:
+		w.release(ctx)
+	case abandonSession:
+		w.consumer.Abandon()
+	}
+}
+
 // release ends a worker for good, and leaves its messages in the backlog.
 func (w *worker) release(ctx context.Context) {
 	w.finishAndStop()
@@ -65,7 +81,7 @@ func (w *worker) release(ctx context.Context) {
 		counts := w.currentCounts()
 		w.reportLosses(ctx)
 		if err := w.saveCounts(ctx); err != nil {
-			w.runner.cfg.Log.Warn("cannot save the counts of a route", "org", string(w.key.Org), "route", w.key.ID, "err", err)
+			w.log.Warn("cannot save the counts of a route", "org", string(w.key.Org), "route", w.key.ID, "err", err)
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -98,31 +114,10 @@ func (w *worker) setAsideDoubtful(ctx context.Context, left []Input) int {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTime)
 	defer cancel()
-	if err := w.keepDoubtful(ctx, doubtful, failed, b.upto.Retried); err != nil {
+	if _, err := keepFailures.call(ctx, w.control, newFailures{Failed: failed, Doubtful: doubtful, Number: b.upto.Retried}); err != nil {
 		w.count(Counts{DroppedQoS0: uint64(len(doubtful))})
 	}
 	return len(b.inputs)
-}
-
-// keepDoubtful lists the messages of the write with this number. One that is among both kinds has failed.
-func (w *worker) keepDoubtful(ctx context.Context, doubtful, failed []rejection, number uint64) error {
-	sealer, err := w.runner.cfg.Ring.Sealer(ctx, w.key.Org)
-	if err != nil {
-		return err
-	}
-	ctx = w.key.context(ctx)
-	return w.runner.cfg.DB.Update(ctx, func(tx *store.Tx) error {
-		if err := insertFailures(ctx, tx, sealer, w.key, doubtful); err != nil {
-			return err
-		}
-		const q = `UPDATE route_failure SET retry = TRUE, batch = $4 WHERE org = $1 AND route = $2 AND id = $3`
-		for _, r := range doubtful {
-			if err := store.Exec(ctx, tx, q, w.key.Org, w.key.ID, r.Input.ID, int64(number)); err != nil {
-				return err
-			}
-		}
-		return insertFailures(ctx, tx, sealer, w.key, failed)
-	})
 }
 
 func (w *worker) reportGap(ctx context.Context, gap consumer.Gap) error {
@@ -130,5 +125,6 @@ func (w *worker) reportGap(ctx context.Context, gap consumer.Gap) error {
 	subject := "route " + w.job.Name + " (" + gap.Name() + ")"
 	w.mu.Unlock()
 	summary := "Messages with QoS 0 " + gap.String() + " may be missing, because a server failed or was cut off."
-	return w.runner.cfg.Raise(ctx, alert.Alert{Org: w.key.Org, Rule: "route.gap", Subject: subject, Summary: summary})
+	_, err := raiseAlert.call(ctx, w.control, alert.Alert{Rule: "route.gap", Subject: subject, Summary: summary})
+	return err
 }

@@ -3,12 +3,14 @@ package delivery
 import (
 	"context"
 	"crypto/rand"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 const (
@@ -16,18 +18,32 @@ const (
 	readSize   = 256     // messages that are read from a queue at a time
 )
 
-// A worker runs one job. It outlives changes of the job and of its session, and so do its buffer and its counts.
+// A process is what the workers in one process share.
+type process struct {
+	engine     Engine
+	log        *slog.Logger
+	supervisor *consumer.Supervisor // is woken when a session is lost; may be nil
+	total      sharedCounts         // of its workers
+}
+
+// A worker runs one job in one partition. It outlives changes of the job and of its session, and so do its buffer and its counts.
 type worker struct {
-	runner    *Runner
-	key       Key
-	consumer  *consumer.Consumer
-	interrupt chan struct{} // has room for one; ends a pause, or the wait for a Source
-	recheck   atomic.Bool   // an idle worker is to check its rights
-	retry     atomic.Bool   // failed messages may be waiting for another attempt
-	reopen    atomic.Bool   // somebody may have mended the destination
+	*process
+	key        Key
+	partition  int
+	partitions int    // of the organisation
+	view       Engine // of its partition
+	control    control
+	takesTurns atomic.Bool // the destination has too few connections for all partitions
+	consumer   *consumer.Consumer
+	interrupt  chan struct{} // has room for one; ends a pause, or the wait for a Source
+	recheck    atomic.Bool   // an idle worker is to check its rights
+	retry      atomic.Bool   // failed messages may be waiting for another attempt
+	reopen     atomic.Bool   // somebody may have mended the destination
 
 	// Of the Runner's goroutine. The worker's own may read them, because they change only while it is stopped.
 	version string
+	limit   size // of its queue
 	running bool
 	cancel  context.CancelFunc // ends receiving
 	writes  context.Context    // ends when a write must not even be finished
@@ -51,6 +67,7 @@ type worker struct {
 	behind    bool                    // the last batch was full
 	replaying bool                    // the last batch had messages that were read before
 	prepared  time.Duration           // how long Job.Prepare took
+	permitted time.Time               // when it last ended
 	life      string                  // is in the IDs of messages with QoS 0
 	volatile  uint64                  // numbers them
 
@@ -62,13 +79,14 @@ type worker struct {
 	believed    []string        // the IDs of those that have failed without evidence since the last delivery
 	secondTry   map[string]bool // failed messages that are retried without being asked for
 
-	mu     sync.Mutex // guards the fields below; job changes only while the worker is stopped
-	job    *Job
-	health health
-	counts Counts
-	saved  Counts // what the database has
-	told   Counts // what alerts have reported
-	rate   rate
+	mu       sync.Mutex // guards the fields below; job changes only while the worker is stopped
+	job      *Job
+	health   health
+	counts   Counts
+	saved    Counts // what the database has
+	told     Counts // what alerts have reported
+	rate     rate
+	reopened destination.Destination // see Job.Reopens; it changes with job
 
 	stuck       []string // the IDs in the last write, if it has failed
 	skip        *skip
@@ -76,16 +94,18 @@ type worker struct {
 	savedUnsent bool // the database counts messages as lost that were still to be sent again
 }
 
-func newWorker(r *Runner, key Key, stored record) *worker {
-	counts := stored.Counts
-	w := &worker{runner: r, key: key, interrupt: make(chan struct{}, 1), life: rand.Text()[:8], counts: counts, saved: counts, told: counts}
+func newWorker(p *process, c control, at place, stored record) *worker {
+	w := &worker{process: p, control: c, key: at.Key, partition: at.Partition, interrupt: make(chan struct{}, 1), life: rand.Text()[:8]}
+	w.partitions = at.Layout.Partitions()
+	w.view = partition.View(p.engine, at.Layout, at.Partition)
+	w.counts, w.saved, w.told = stored.Counts, stored.Counts, stored.Counts
 	w.commits = stored.Log
 	w.writes, w.abort = context.WithCancel(context.Background())
 	w.consumer = consumer.New(consumer.Config{
-		Engine: r.cfg.Engine, ReadSize: readSize, BufferBytes: maxWaiting, Ordered: true, RetryAfter: 5 * time.Second, Supervisor: r.supervisor,
+		Engine: w.view, ReadSize: readSize, BufferBytes: maxWaiting, Ordered: true, RetryAfter: 5 * time.Second, Supervisor: p.supervisor,
 		Missed: w.reportGap,
 		Report: func(err error) {
-			r.cfg.Log.Error("a route cannot read its backlog; retrying", "org", string(key.Org), "route", key.ID, "err", err)
+			p.log.Error("a route cannot read its backlog; retrying", "org", string(w.key.Org), "route", w.key.ID, "err", err)
 		},
 	})
 	return w
@@ -96,13 +116,20 @@ func (w *worker) assign(job *Job, version string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.job, w.version, w.health = job, version, health{state: Connecting}
-	w.stuck, w.skip = nil, nil
+	w.stuck, w.skip, w.reopened = nil, nil, nil
+	if job.Reopens {
+		w.reopened = job.Connect(w.partition)
+	}
 }
 
 // lost reports whether the worker needs a new claim of its session.
 func (w *worker) lost() bool { return w.job.Source == nil && w.consumer.Lost() != nil }
 
-func (w *worker) start(ctx context.Context) error {
+func (w *worker) start(ctx context.Context, limit size) error {
+	if w.running {
+		return nil
+	}
+	w.limit = limit
 	if w.job.Source != nil {
 		ctx, w.cancel = context.WithCancel(ctx)
 		w.running = true

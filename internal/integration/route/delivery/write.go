@@ -167,9 +167,12 @@ func (w *worker) written(ctx context.Context, b *batch) {
 
 // begin checks the job's rights, and opens its destination unless it is open. It first sends again what that has lost.
 func (w *worker) begin(ctx context.Context) (Stage, error) {
+	w.job.staging.Lock()
 	started := time.Now()
 	stage, err := w.job.Prepare(ctx)
-	w.prepared = time.Since(started)
+	w.job.staging.Unlock()
+	w.permitted = time.Now()
+	w.prepared = w.permitted.Sub(started)
 	if errs.CodeOf(err) == errs.Denied {
 		return nil, denial{err}
 	}
@@ -192,7 +195,10 @@ func (w *worker) begin(ctx context.Context) (Stage, error) {
 }
 
 func (w *worker) connect(ctx context.Context) error {
-	w.dest = w.job.Connect()
+	w.dest = w.reopened
+	if w.dest == nil {
+		w.dest = w.job.Connect(w.partition)
+	}
 	err := within(ctx, callTimeout, func(ctx context.Context) (err error) {
 		w.committed, err = w.dest.Open(ctx)
 		return err

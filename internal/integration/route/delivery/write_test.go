@@ -51,10 +51,11 @@ func TestBatchesShrinkForASlowDestination(t *testing.T) {
 	runner := New(Config{DB: dbtest.Open(t, t.TempDir()), Log: slog.New(slog.DiscardHandler)})
 	synctest.Test(t, func(t *testing.T) {
 		slow := &slowDestination{slowUpto: 2000}
-		w := newWorker(runner, Key{Org: "ours00", ID: "slow"}, record{})
+		key := Key{Org: "ours00", ID: "slow"}
+		w := newWorker(&runner.process, control{ledger: &ledger{runner: runner, key: key}}, place{Key: key}, record{})
 		w.job = &Job{
 			Kind:    destination.Kind{Transactional: true, Shrinks: true, BatchMessages: 1000, BatchBytes: 1 << 20},
-			Connect: func() destination.Destination { return slow },
+			Connect: func(int) destination.Destination { return slow },
 			Prepare: func(context.Context) (Stage, error) {
 				return func(in *Input) Outcome { return Outcome{Message: in.Message()} }, nil
 			},

@@ -80,7 +80,10 @@ type Column struct {
 type Config struct {
 	// Route identifies the route among all that may share the destination, also those of other servers.
 	// It never changes, and has only ASCII letters, digits, '-' and '_'.
-	Route   string
+	Route string
+	// OrgPartition is the partition of the organisation whose messages are written.
+	OrgPartition int
+
 	URL     *url.URL // without a user or a password
 	Options Options
 	Secret  secret.String // the password, token or secret key
@@ -101,6 +104,14 @@ type Config struct {
 	Sockets []string
 	// Dial makes every TCP connection, and enforces the allowed addresses. It gets host names unresolved.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// Writer names a position at the destination. Connections with the same name fence each other.
+func (c Config) Writer() string {
+	if c.OrgPartition == 0 {
+		return c.Route
+	}
+	return c.Route + "-p" + strconv.Itoa(c.OrgPartition)
 }
 
 // TLS returns the settings for every connection. The caller sets ServerName, unless its library does.

@@ -4,6 +4,7 @@ package destination
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -33,6 +34,9 @@ type Message struct {
 	Retain  bool
 	Expires time.Time // set only on its way to a topic; zero: never
 	Properties
+
+	// Partition is that of the organisation in which Offset counts.
+	Partition int
 	// Readings are the payload as the history parses it. They are needed only if Kind.NeedsReadings
 	// says so. One without a time of its own has the message's.
 	Readings []reading.Value
@@ -76,6 +80,9 @@ const (
 	Unknown
 )
 
+// ErrNoConnections is within the error of a destination that has as many connections as it allows.
+var ErrNoConnections = errors.New("too many connections")
+
 // A Delay is an error with which a destination says when and how to try again.
 type Delay struct {
 	Err      error
@@ -112,7 +119,7 @@ type Batch struct {
 //
 // The errs.Message of an error is for the route's owner, and holds no secret.
 type Destination interface {
-	// Open connects, creates what is missing, and fences every earlier writer of the route. It returns
+	// Open connects, creates what is missing, and fences every earlier connection of Config.Writer. It returns
 	// the position that the destination has committed, or the zero Position if it keeps none.
 	Open(ctx context.Context) (Position, error)
 
@@ -194,4 +201,13 @@ func (k Kind) With(o Options) Kind {
 		k.Transactional = false
 	}
 	return k
+}
+
+// ForPartitions returns a function that calls New for one partition of the organisation.
+func (k Kind) ForPartitions(c Config) func(partition int) Destination {
+	return func(partition int) Destination {
+		own := c
+		own.OrgPartition = partition
+		return k.New(own)
+	}
 }

@@ -107,8 +107,9 @@ func pointTime(m *destination.Message, v reading.Value) time.Time {
 	if v.Time != 0 {
 		return m.TimeOf(v)
 	}
-	n := m.Offset
-	if n == 0 {
+	const apart = 15_625 // spreads 64 partitions, whose offsets may run in step, over a millisecond
+	n := m.Offset + uint64(m.Partition)*apart
+	if m.Offset == 0 {
 		hash := fnv.New64a()
 		hash.Write([]byte(m.ID))
 		n = hash.Sum64()

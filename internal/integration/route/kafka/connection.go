@@ -46,7 +46,7 @@ type connection struct {
 
 func newConnection(c destination.Config) *connection {
 	life, end := context.WithCancelCause(context.Background())
-	return &connection{config: c, dialer: destination.NewDialer(c), id: "keepmq-" + c.Route, life: life, end: end}
+	return &connection{config: c, dialer: destination.NewDialer(c), id: "keepmq-" + c.Writer(), life: life, end: end}
 }
 
 // connect makes the client.

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
 // searchTime is shared among the hosts of a list, so that one that hangs leaves time for the others.
@@ -24,6 +25,7 @@ func (w *writer) connect(ctx context.Context) (*pgconn.PgConn, error) {
 		return w.connectTo(ctx, hosts[0], nil)
 	}
 	var reasons []string
+	var cause error
 	for _, host := range hosts {
 		limited, cancel := context.WithTimeout(ctx, searchTime/time.Duration(len(hosts)))
 		conn, err := w.connectTo(limited, host, checkWritable)
@@ -31,9 +33,12 @@ func (w *writer) connect(ctx context.Context) (*pgconn.PgConn, error) {
 		if err == nil {
 			return conn, nil
 		}
+		if sqlState(err) == tooManyConnections {
+			cause = destination.ErrNoConnections
+		}
 		reasons = append(reasons, host.String()+": "+errs.Message(w.explain(err)))
 	}
-	return nil, errs.E(errs.Unavailable, "no host takes writes: %s", strings.Join(reasons, "; "))
+	return nil, errs.Wrap(errs.Unavailable, cause, "no host takes writes: "+strings.Join(reasons, "; "))
 }
 
 // checkWritable is like pgx's check, which panics at an answer without a row.

@@ -62,7 +62,7 @@ func texts(arguments ...string) [][]byte {
 // lockKey returns the second key of the route's writeLock. Two routes that share one only interrupt each other.
 func (w *writer) lockKey() uint32 {
 	hash := fnv.New32a()
-	hash.Write([]byte(w.config.Route))
+	hash.Write([]byte(w.config.Writer()))
 	return hash.Sum32() >> 1
 }
 
@@ -153,7 +153,7 @@ func (w *writer) readColumns(ctx context.Context) error {
 func (w *writer) takeOver(ctx context.Context) (destination.Position, error) {
 	w.token = rand.Text()
 	rows, err := w.query(ctx, "INSERT INTO "+w.positions+` (route, writer) VALUES ($1, $2)
-		ON CONFLICT (route) DO UPDATE SET writer = $2 RETURNING epoch, last_offset, retried`, w.config.Route, w.token)
+		ON CONFLICT (route) DO UPDATE SET writer = $2 RETURNING epoch, last_offset, retried`, w.config.Writer(), w.token)
 	if err != nil {
 		return destination.Position{}, err
 	}

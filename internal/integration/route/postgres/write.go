@@ -23,6 +23,7 @@ const (
 	wrongObjectType       = "42809"
 	queryCanceled         = "57014"
 	outOfMemory           = "53200"
+	tooManyConnections    = "53300"
 	configurationLimit    = "53400"
 )
 
@@ -106,7 +107,7 @@ func (w *writer) begin(ctx context.Context, upto destination.Position) error {
 		unmoved = " AND retried = " + strconv.FormatUint(w.lastCommit, 10)
 	}
 	add("UPDATE "+w.positions+" SET epoch = $3, last_offset = $4, retried = $5, updated = now() WHERE route = $1 AND writer = $2"+unmoved,
-		w.config.Route, w.token, upto.Epoch, strconv.FormatUint(upto.Offset, 10), strconv.FormatUint(upto.Retried, 10))
+		w.config.Writer(), w.token, upto.Epoch, strconv.FormatUint(upto.Offset, 10), strconv.FormatUint(upto.Retried, 10))
 	add("SAVEPOINT good")
 	results, err := w.conn.ExecBatch(ctx, &batch).ReadAll()
 	if err != nil {
@@ -292,6 +293,9 @@ func (w *writer) describe(err error) string {
 }
 
 func (w *writer) explain(err error) error {
+	if sqlState(err) == tooManyConnections {
+		return errs.Wrap(errs.Unavailable, destination.ErrNoConnections, w.describe(err))
+	}
 	if text := w.describe(err); text != "" {
 		return errs.E(errs.Unavailable, "%s", text)
 	}

@@ -197,6 +197,15 @@ func (c *Consumer) SetFilters(ctx context.Context, filters []string) error {
 	return s.setFilters(ctx, filters)
 }
 
+// Close lets go of the session, which goes on as it was claimed.
+func (c *Consumer) Close(ctx context.Context) error {
+	s := c.held.Swap(nil)
+	if s == nil {
+		return engine.ErrLost
+	}
+	return s.Session.Close(ctx, engine.Close{Expiry: s.claim.Expiry})
+}
+
 // Discard ends the session, with all that is queued.
 func (c *Consumer) Discard(ctx context.Context) error {
 	s := c.held.Swap(nil)
@@ -216,6 +225,18 @@ func (c *Consumer) Lost() error {
 		return engine.ErrLost
 	}
 	return context.Cause(s.life)
+}
+
+// AwaitLoss returns when the session is lost, or ctx ends. Any goroutine may call it.
+func (c *Consumer) AwaitLoss(ctx context.Context) {
+	s := c.held.Load()
+	if s == nil {
+		return
+	}
+	select {
+	case <-s.life.Done():
+	case <-ctx.Done():
+	}
 }
 
 // TakeSkipped returns how many messages with QoS 0 were dropped for lack of room since the last call.

@@ -1,0 +1,66 @@
+// Package linktest stands in for the leaders of partitions in tests.
+package linktest
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// Leaders runs the workers of all partitions in this process, over real links.
+type Leaders struct {
+	Serve func(context.Context, net.Conn)
+
+	mu      sync.Mutex // guards workers
+	workers []worker
+}
+
+type worker struct {
+	conn   net.Conn
+	retire context.CancelFunc
+	done   chan struct{}
+}
+
+// Dial is a worklink.Dial.
+func (l *Leaders) Dial(context.Context, auth.OrgID, int) (net.Conn, error) {
+	near, far := net.Pipe()
+	ctx, cancel := context.WithCancel(context.Background())
+	w := worker{far, cancel, make(chan struct{})}
+	go func() {
+		defer close(w.done)
+		l.Serve(ctx, patient{far})
+	}()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.workers = append(l.workers, w)
+	return patient{near}, nil
+}
+
+// A patient connection does not break when the test's machine stalls.
+type patient struct{ net.Conn }
+
+func (patient) SetReadDeadline(time.Time) error  { return nil }
+func (patient) SetWriteDeadline(time.Time) error { return nil }
+
+// HandOver ends the workers in good order, and returns how many were started since the last end.
+func (l *Leaders) HandOver() int { return l.end(func(w worker) { w.retire() }) }
+
+// Cut is HandOver by breaking the links.
+func (l *Leaders) Cut() int { return l.end(func(w worker) { _ = w.conn.Close() }) }
+
+func (l *Leaders) end(how func(worker)) int {
+	l.mu.Lock()
+	all := l.workers
+	l.workers = nil
+	l.mu.Unlock()
+	for _, w := range all {
+		how(w)
+	}
+	for _, w := range all {
+		<-w.done
+	}
+	return len(all)
+}

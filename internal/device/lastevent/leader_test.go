@@ -1,0 +1,43 @@
+package lastevent
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
+)
+
+func TestEventsOutlastAChangeOfLayout(t *testing.T) {
+	t.Parallel()
+	for where, collectors := range map[string]int{"server": 0, "cluster": 2 + 3} {
+		t.Run(where, func(t *testing.T) {
+			t.Parallel()
+			w, ctx := start(t), t.Context()
+			w.Now = time.Now
+			leaders := &linktest.Leaders{Serve: func(ctx context.Context, nc net.Conn) { ServeLeader(ctx, nc, w.Engine) }}
+			if collectors > 0 {
+				w.Dial = leaders.Dial
+			}
+			must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
+			for i, event := range []string{"a", "b", "c"} {
+				if i > 0 {
+					must(t, w.Engine.(*partition.Local).Repartition(ctx, ours, i+1, engine.DeviceKey))
+				}
+				must(t, w.follow(ctx))
+				w.send(t, ours, event, "1")
+				w.send(t, ours, event, "2")
+			}
+			if n := leaders.HandOver(); n != collectors {
+				t.Errorf("%d collectors ran on leaders", n)
+			}
+			must(t, w.Write(ctx))
+			if got := w.events(t, ours); got != "a=2 b=2 c=2 " {
+				t.Errorf("events: %s", got)
+			}
+		})
+	}
+}

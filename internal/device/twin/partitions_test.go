@@ -1,0 +1,117 @@
+package twin
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// drained waits until no event is queued.
+func (w *world) drained() {
+	w.t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; w.settle() {
+		s, err := w.engine.Stats(w.t.Context(), self(ours))
+		must(w.t, err)
+		if s.Queued == 0 {
+			return
+		}
+		if time.Now().After(deadline) {
+			w.t.Fatalf("the sessions stay at %+v", s)
+		}
+	}
+}
+
+func TestEventsCountOnceInPartitions(t *testing.T) {
+	t.Parallel()
+	for _, where := range []string{"server", "cluster"} {
+		t.Run(where, func(t *testing.T) {
+			t.Parallel()
+			countInPartitions(t, where == "cluster")
+		})
+	}
+}
+
+func countInPartitions(t *testing.T, inCluster bool) {
+	w, ctx := start(t), t.Context()
+	leaders := &linktest.Leaders{Serve: func(ctx context.Context, nc net.Conn) { New(Config{Engine: w.engine, Log: w.Log}).ServeLeader(ctx, nc) }}
+	if inCluster {
+		w.dial = leaders.Dial
+	}
+	ids := strings.Fields("m0 m1 m2 m3 m4 m5 m6 m7")
+	for _, id := range ids {
+		_, _, err := w.Registry.Devices.CreateDevice(ctx, root, records.Device{Org: ours, Type: "t", ID: id})
+		must(t, err)
+	}
+	x := w.configure(ours, OnEvent, map[string]string{"count": "$state.count * 10 + $event.t * $instance.metadata.add"})
+	w.activate(ours)
+	w.supervisor.Await(ctx)
+	send := func(digit int) {
+		for _, id := range ids {
+			w.send(ours, id, "e", fmt.Sprintf(`{"t":%d}`, digit), 1)
+		}
+	}
+	counted := func(digits string) {
+		t.Helper()
+		w.drained()
+		for _, id := range ids {
+			w.becomes(ours, id, x.logical, `{"count":`+digits+`,"last":[],"temperature":0}`)
+		}
+	}
+	w.stop()
+	send(1)
+	must(t, w.engine.Repartition(ctx, ours, 2, engine.DeviceKey))
+	send(2)
+	w.close()
+	w.open()
+	counted("12")
+	if told := len(w.heard()); told < 4*len(ids) { // under the interface's id and its alias
+		t.Errorf("%d notices", told)
+	}
+	send(3)
+	if n := leaders.Cut(); inCluster && n < 2 {
+		t.Errorf("%d workers ran on leaders", n)
+	}
+	send(4)
+	must(t, w.engine.Repartition(ctx, ours, 3, engine.DeviceKey))
+	send(5)
+	leaders.HandOver()
+	counted("12345")
+
+	// The sessions end, and the offsets of the next ones start over.
+	w.stop()
+	must(t, w.engine.Drop(ctx, self(ours)))
+	w.close()
+	w.open()
+	w.supervisor.Await(ctx)
+	send(6)
+	counted("123456")
+}
+
+func TestLeaderDoesNotUndoAReset(t *testing.T) {
+	w, ctx := start(t), t.Context()
+	x := w.configure(ours, Never, map[string]string{"count": "$state.count + 1"})
+	w.activate(ours)
+	w.supervisor.Await(ctx)
+	w.send(ours, "d", "e", `{}`, 1)
+	w.drained()
+	at, err := w.openCursor(ctx, cursor{Org: ours}, false)
+	must(t, err)
+	p := &proxy{s: w.Service}
+	p.cursor.Store(&at)
+	rows, err := p.load(ctx, lotQuery{Devices: [][2]string{{"t", "d"}}})
+	must(t, err)
+	_, err = w.Reset(ctx, root, ours, "t", "d", x.logical)
+	must(t, err)
+	d := rows.Devices[0]
+	committed, err := p.commit(ctx, lotChange{States: []changedState{{d.States[0], d.Made, d.States[0].Event}}})
+	if committed || err != nil {
+		t.Errorf("committed: %v, %v", committed, err)
+	}
+}

@@ -1,0 +1,244 @@
+package route
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/integration/route/delivery"
+	"github.com/keepmq/keepmq/internal/integration/route/destination"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// inCluster restarts the Service so that partitions have their workers behind links.
+func (f *fixture) inCluster() {
+	f.stop()
+	ends := Ends{Engine: f.engine, Guard: f.cfg.Guard}
+	f.leaders.Serve = delivery.Leader{Engine: f.engine, Log: slog.New(slog.NewTextHandler(f, nil)), Importers: []delivery.Importer{ends.Import}}.Serve
+	f.dial = f.leaders.Dial
+	f.run(f.cfg)
+}
+
+// divide changes the layout, and returns a meter's topic in each partition.
+func (f *fixture) divide(partitions int) []string {
+	f.must(f.engine.Repartition(f.t.Context(), ours, partitions, "site/+/{key}/#"))
+	layout, err := partition.LayoutOf(f.t.Context(), f.engine, ours)
+	f.must(err)
+	topics := make([]string, partitions)
+	for i := range 100 {
+		name := fmt.Sprintf("site/hall/m%d/data", i)
+		topics[layout.Of(name)] = name
+	}
+	f.cfg.Runner.Await(f.t.Context())
+	return topics
+}
+
+func (f *fixture) setPaused(paused bool) {
+	f.must(f.SetPaused(f.t.Context(), f.owner, ours, "out", paused))
+	f.cfg.Runner.Await(f.t.Context())
+}
+
+// inThreePartitions runs a test on a single server and as in a cluster.
+func inThreePartitions(t *testing.T, test func(f *fixture, topics []string)) {
+	t.Parallel()
+	for _, where := range []string{"server", "cluster"} {
+		t.Run(where, func(t *testing.T) {
+			f := start(t)
+			if where == "cluster" {
+				f.inCluster()
+			}
+			test(f, f.divide(3))
+		})
+	}
+}
+
+const meters = 10
+
+// throughFaults sends numbers through the route "out" while layouts and workers change, and returns how many.
+// The number n is from the meter n % meters.
+func (f *fixture) throughFaults() (sent int) {
+	send := func() {
+		for range 2 * meters {
+			f.publish(fmt.Sprintf("site/hall/m%d/data", sent%meters), strconv.Itoa(sent))
+			sent++
+		}
+	}
+	f.inCluster()
+	send()
+	f.divide(2)
+	for _, fault := range []func() int{f.leaders.Cut, f.leaders.HandOver} {
+		f.await("out", idle)
+		send()
+		if n := fault(); n < 2 {
+			f.t.Errorf("%d workers ran on leaders", n)
+		}
+		send()
+	}
+	f.setPaused(true)
+	send()
+	f.divide(3)
+	send()
+	f.setPaused(false)
+	if s := f.await("out", idle); s.Dropped()+s.Resent+s.Rejected > 0 {
+		f.t.Errorf("status %+v", s)
+	}
+	return sent
+}
+
+func (f *fixture) onceAndInOrder(got []string, sent int) {
+	f.t.Helper()
+	var rounds [meters]int
+	for _, text := range got {
+		n, err := strconv.Atoi(text)
+		f.must(err)
+		if len(got) != sent || n/meters != rounds[n%meters] {
+			f.t.Fatalf("want %d numbers, those of each meter in order; got %v", sent, got)
+		}
+		rounds[n%meters]++
+	}
+	if len(got) == 0 {
+		f.t.Fatal("nothing has arrived")
+	}
+}
+
+func onceThroughFaults(db table) {
+	sent := db.throughFaults()
+	var got []string
+	db.must(db.conn.QueryRow(db.t.Context(), `SELECT array_agg(payload::text ORDER BY n) FROM messages`).Scan(&got))
+	db.onceAndInOrder(got, sent)
+}
+
+// Workers must fence their predecessors (databricks/iceberg-kafka-connect#200), and not each other (apache/iceberg#17376).
+func TestPartitionsIntoKafka(t *testing.T) {
+	f := start(t)
+	address, _ := f.kafka()
+	options := destination.Options{CA: f.ca}
+	f.create("in", Spec{From: address, To: "topic:back", Options: options})
+	f.await("in", idle)
+	f.must(f.SetPaused(t.Context(), f.owner, ours, "in", true))
+	f.create("out", Spec{From: "site/#", To: address, Options: options})
+	sent := f.throughFaults()
+	f.create("back", f.toReceiver("back"))
+	f.must(f.SetPaused(t.Context(), f.owner, ours, "in", false))
+	f.await("back", func(s delivery.Status) bool { return s.Delivered >= uint64(sent) })
+	f.onceAndInOrder(f.payloads(), sent)
+}
+
+// Workers that have a connection must not starve the others (risingwavelabs/risingwave#11116).
+func fewConnections(db table) {
+	for _, name := range db.divide(4) {
+		db.publish(name, "1")
+	}
+	db.await("out", func(s delivery.Status) bool {
+		if s.State == delivery.Retrying {
+			db.cfg.Runner.Tend(db.t.Context(), time.Now())
+		}
+		return s.Delivered == 4
+	})
+	db.holds("1", "1", "1", "1")
+}
+
+func TestPartitionsActAsOneRoute(t *testing.T) {
+	inThreePartitions(t, func(f *fixture, topics []string) {
+		ctx := f.t.Context()
+		spec := f.toReceiver("site/#")
+		spec.Password = secret.New("hunter2")
+		f.create("out", spec)
+		f.status.Store(http.StatusPermanentRedirect)
+		for _, name := range topics {
+			f.publish(name, "1")
+		}
+		stored, err := f.records(ctx, ours)
+		f.must(err)
+		f.await("out", func(s delivery.Status) bool {
+			return s.State == delivery.Retrying && s.Lag == 3 && len(f.cfg.Runner.Head(ctx, stored[0].key, 10)) == 3
+		})
+		f.alerted("route.failing")
+		if n, err := f.Skip(ctx, f.owner, ours, "out", 10); n != 3 || err != nil {
+			f.t.Fatalf("skipped %d: %v", n, err)
+		}
+		f.await("out", func(s delivery.Status) bool { return s.Lag == 0 && s.Failed == 3 })
+		f.alerted("route.rejected")
+		f.status.Store(http.StatusOK)
+		f.retry("out")
+		f.await("out", func(s delivery.Status) bool { return s.Failed == 0 && s.Delivered == 3 })
+
+		f.setPaused(true)
+		for _, name := range topics {
+			f.send(engine.Message{Org: ours}, name, "2")
+		}
+		f.stop()
+		f.run(f.cfg)
+		f.await("out", func(s delivery.Status) bool { return s.Lag == 3 && s.Delivered == 3 && s.Rejected == 3 })
+		f.setPaused(false)
+		f.await("out", idle)
+		f.has("1", "1", "1", "2", "2", "2")
+		if got := f.requests[0].Header.Get("Authorization"); got != "Bearer hunter2" {
+			f.t.Errorf("authorization %q", got)
+		}
+
+		f.must(f.Delete(ctx, f.owner, ours, "out"))
+		f.cfg.Runner.Await(ctx)
+		stats, err := f.engine.Stats(ctx, auth.Principal{Org: ours})
+		f.must(err)
+		rows, err := store.Value[int](store.ForAll(ctx), f.cfg.DB, `SELECT COUNT(*) FROM route_count`)
+		if rows != 0 || stats.Subscriptions != 0 || err != nil {
+			f.t.Errorf("%d rows and %+v are left: %v", rows, stats, err)
+		}
+	})
+}
+
+func TestPartitionsFollowRightsAtOnce(t *testing.T) {
+	inThreePartitions(t, func(f *fixture, topics []string) {
+		ctx := f.t.Context()
+		_, err := f.registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "hall"})
+		f.must(err)
+		mine := []records.DeviceName{{Type: "meter", ID: strings.Split(topics[1], "/")[2]}}
+		_, _, err = f.registry.Devices.CreateDevice(ctx, root, records.Device{Org: ours, Type: "meter", ID: mine[0].ID})
+		f.must(err)
+		f.must(f.registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", mine, nil))
+		f.owner = f.key(records.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
+		f.create("out", f.toReceiver("#"))
+		f.publish(topics[1], "1")
+		f.publish(topics[2], "2")
+		f.await("out", idle)
+		f.must(f.registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", nil, mine))
+		f.publish(topics[1], "3")
+		f.await("out", idle)
+		f.must(f.registry.Applications.DeleteApplication(ctx, root, ours, f.owner.Principal.ID))
+		f.publish(topics[1], "4")
+		f.await("out", in(delivery.Denied))
+		f.has("1")
+	})
+}
+
+func TestPartitionsShareTheBacklogsLimit(t *testing.T) {
+	inThreePartitions(t, func(f *fixture, topics []string) {
+		f.limits.Store(new(quota.Defaults().With(quota.OrgQueue, 12*maxRoutes)))
+		f.create("out", Spec{From: "site/#", To: "topic:copy/{device}"})
+		f.setPaused(true)
+		f.publish(topics[0], numbers(0, 9)...)
+		f.publish(topics[1], numbers(0, 2)...)
+		f.cfg.Runner.Await(f.t.Context())
+		f.await("out", func(s delivery.Status) bool { return s.Lag == 11 && s.MaxLag == 12 })
+		f.alerted("route.full")
+		f.publish(topics[2], numbers(0, 9)...)
+		f.cfg.Runner.Await(f.t.Context())
+		f.publish(topics[0], "9")
+		f.publish(topics[2], "9")
+		f.await("out", func(s delivery.Status) bool { return s.Lag == 12 && s.DroppedFull == 10 })
+		f.setPaused(false)
+		f.await("out", func(s delivery.Status) bool { return s.Delivered >= 12 })
+	})
+}
