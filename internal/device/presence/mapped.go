@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -64,8 +63,11 @@ type Sighting struct {
 	OfflineAfter time.Duration
 	// Steady, unless it is nil, is kept true while the device is online through a connection.
 	// More messages on its known topics then change nothing, unless they say that it is offline.
-	Steady *atomic.Bool
+	Steady Flag
 }
+
+// A Flag is set like an atomic.Bool. It must not wait.
+type Flag interface{ Store(bool) }
 
 type mappedDevice struct {
 	who          auth.Principal
@@ -74,8 +76,8 @@ type mappedDevice struct {
 	heard        time.Time
 	offlineAfter time.Duration
 	saidOffline  bool
-	online       bool         // as it was noted last
-	steady       *atomic.Bool // of the last sighting; may be nil
+	online       bool // as it was noted last
+	steady       Flag // of the last sighting; may be nil
 }
 
 // mappedDevices follows the presence of all mapped devices.

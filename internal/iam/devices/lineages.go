@@ -22,6 +22,8 @@ type Lineages struct {
 	mu       sync.RWMutex // guards the fields below
 	bySource map[string]records.Lineage
 	stale    map[string]changes // to be read again
+	version  uint64             // rises with each change of bySource
+	recent   []string           // the sources of the last changes
 }
 
 // changes counts the open transactions that change a lineage.
@@ -62,6 +64,40 @@ func (c *Lineages) Empty() bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return len(c.bySource) == 0
+}
+
+// maxRecentLineages is how many changes a copy may be behind before it gets all lineages again.
+const maxRecentLineages = 10_000
+
+// A LineageUpdate brings a copy of Lineages on another node up to date.
+type LineageUpdate struct {
+	Complete bool                       `cbor:",omitempty"` // it replaces all
+	BySource map[string]records.Lineage `cbor:",omitempty"`
+}
+
+// Since returns what has changed since a version, and the present version. An empty copy has version 0.
+func (c *Lineages) Since(version uint64) (LineageUpdate, uint64) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	first := len(c.recent) - int(c.version-version)
+	if first < 0 {
+		return LineageUpdate{Complete: true, BySource: maps.Clone(c.bySource)}, c.version
+	}
+	changed := map[string]records.Lineage{}
+	for _, source := range c.recent[first:] {
+		changed[source] = c.bySource[source]
+	}
+	return LineageUpdate{BySource: changed}, c.version
+}
+
+// Apply updates a copy, which begins as the zero value.
+func (c *Lineages) Apply(u LineageUpdate) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if u.Complete || c.bySource == nil {
+		c.bySource = map[string]records.Lineage{}
+	}
+	maps.Copy(c.bySource, u.BySource)
 }
 
 // Lineages returns an organisation's deleted devices, with every change that was committed before
@@ -115,7 +151,8 @@ func (c *Lineages) load(ctx context.Context, tx *store.Tx, org auth.OrgID) error
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.bySource = bySource
+	c.bySource, c.recent = bySource, nil
+	c.version++
 	return nil
 }
 
@@ -127,6 +164,8 @@ func (c *Lineages) refresh(ctx context.Context, tx *store.Tx, org auth.OrgID, so
 		}
 		c.mu.Lock()
 		c.bySource[source] = l
+		c.recent = append(c.recent[max(len(c.recent)+1-maxRecentLineages, 0):], source)
+		c.version++
 		c.mu.Unlock()
 	}
 	return nil

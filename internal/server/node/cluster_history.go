@@ -6,6 +6,11 @@ import (
 
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
@@ -13,6 +18,10 @@ import (
 const (
 	// serviceHistory is what the leader of a history group offers to the leader of control.
 	serviceHistory = "history"
+	// serviceHistoryWriters is what it offers to the leaders of message groups.
+	serviceHistoryWriters = "history-writers"
+	// serviceRecorder is how control has the leader of a message group record a partition.
+	serviceRecorder = "recorder"
 	// historyScratch holds an organisation's readings while a restore divides them among the groups.
 	historyScratch = historyFolder + ".new"
 )
@@ -30,7 +39,8 @@ func (m *Member) leadHistory(ctx context.Context, l *cluster.Leader) error {
 		return err
 	}
 	withdraw := l.Offer(map[string]cluster.Handler{
-		serviceHistory: func(ctx context.Context, _ uint64, nc net.Conn) { server.Serve(ctx, nc) },
+		serviceHistory:        func(ctx context.Context, _ uint64, nc net.Conn) { server.Serve(ctx, nc) },
+		serviceHistoryWriters: func(ctx context.Context, _ uint64, nc net.Conn) { server.ServeWriters(ctx, nc) },
 	})
 	<-ctx.Done()
 	withdraw() // control repeats its open calls with the next leader
@@ -61,4 +71,33 @@ func (n *Node) openPartitions(old *tsdb.Store) (tsdb.Database, error) {
 	}
 	db.StartMoving()
 	return db, nil
+}
+
+// recordingLeaders returns nil unless n is the control of a cluster.
+func (n *Node) recordingLeaders() *history.Leaders {
+	db, ok := n.series.(*partitioned.Database)
+	if !ok {
+		return nil
+	}
+	m := n.replicas().member
+	return &history.Leaders{
+		Store: db,
+		Dial: func(ctx context.Context, org auth.OrgID, partition int) (net.Conn, error) {
+			return m.cluster.Dial(ctx, m.groupOf(engine.PartitionID(org, partition)), serviceRecorder)
+		},
+		Lend: func(org auth.OrgID, mux *rpc.Mux) history.Lender { return n.alarms.Lend(org, mux) },
+	}
+}
+
+// openRecorders returns what records the partitions of a message group on its leader.
+func (m *Member) openRecorders(l *cluster.Leader) *history.Workers {
+	c := m.cluster
+	writers := partitioned.OpenWriters(l.Held(), partitioned.Config{
+		Partitions: c.HistoryGroups,
+		Leading:    l.Valid,
+		Dial: func(ctx context.Context, partition int) (net.Conn, error) {
+			return c.Dial(ctx, c.HistoryGroup(partition), serviceHistoryWriters)
+		},
+	})
+	return &history.Workers{Engine: m.partitions, Writers: writers, Borrow: alarm.Borrow, Log: m.log.With("group", l.Group)}
 }

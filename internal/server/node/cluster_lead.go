@@ -131,8 +131,10 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	m.hosts.Store(l.Group, host)
 	var links remoteengine.Links
 	workers := &partitionWorkers{leading: ctx}
+	recorders := m.openRecorders(l)
 	withdraw := l.Offer(map[string]cluster.Handler{
 		serviceSessions: host.Serve,
+		serviceRecorder: recorders.Serve,
 		serviceEngine:   func(ctx context.Context, _ uint64, nc net.Conn) { _ = links.Serve(ctx, nc, host) }, // the caller redials
 		serviceClients:  func(_ context.Context, _ uint64, nc net.Conn) { streammux.New(nc).Run(b.ServeHandover) },
 
@@ -159,6 +161,7 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	case <-host.Done():
 	}
 	stop()
+	recorders.Close()
 	adopting.Wait()
 	workers.awaitFinish(l.Held())
 	m.hosts.Delete(l.Group)

@@ -24,6 +24,7 @@ func (n *Node) openHistory() (err error) {
 	n.history = history.New(history.Config{DB: n.db, Access: n.registry.Access, Devices: n.registry.Devices, Engine: n.engine, Store: n.series, Alerts: n.alerts, Log: n.log,
 		Quota:       n.historyQuota,
 		MaxChannels: n.historyChannels,
+		Leaders:     n.recordingLeaders(),
 		Sighted:     func(all []presence.Sighting) { n.presence.Sighted(all) },
 		Observe: func(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) error {
 			return n.alarms.Observe(ctx, org, readings)

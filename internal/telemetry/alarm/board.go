@@ -19,7 +19,8 @@ type board struct {
 	org   auth.OrgID
 	stale atomic.Bool // everything is to be rebuilt
 
-	setAside   sync.Map // the sources whose watches are to be dropped
+	version    atomic.Uint64 // rises when borrowers have something to learn
+	setAside   sync.Map      // the sources whose watches are to be dropped
 	standing   standingCache
 	upkeep     upkeep
 	catchingUp atomic.Bool // a worker ticks it until it is no longer behind
@@ -36,11 +37,15 @@ type board struct {
 	storming bool               // alarm_storm may have rows
 	behind   bool               // the last tick has left work for the next
 	cleanups map[string]cleanup // by rule
+	lenders  []*lender
+	lastID   uint64 // of a running rule
 }
 
 // A running rule has a watch for each source.
 type running struct {
 	Rule
+	board   *board
+	id      uint64 // by which borrowers know it
 	watches watchTable
 	loading bool     // some sources in the history may have no watch yet
 	due     []string // sources whose silence or delay may have run out
@@ -97,6 +102,7 @@ func (r *running) put(source string, w *watch, since int64) {
 func (r *running) drop(changes []change, source, reason string) []change {
 	w, _ := r.watches.get(source)
 	r.watches.remove(source)
+	r.recall(source)
 	delete(r.started, source)
 	if w.checkpointed {
 		r.ended = append(r.ended, source)
@@ -119,6 +125,7 @@ func (s *Service) board(org auth.OrgID) *board {
 func (s *Service) Reload(org auth.OrgID) {
 	b := s.board(org)
 	b.stale.Store(true)
+	b.version.Add(1)
 	b.standing.reset()
 }
 
@@ -132,6 +139,7 @@ func (s *Service) withBoard(ctx context.Context, org auth.OrgID, fn func(context
 	defer func() {
 		if err != nil {
 			b.rules = nil
+			b.version.Add(1)
 			b.standing.reset() // a commit may have succeeded without an answer
 		}
 	}()
@@ -223,17 +231,12 @@ func (s *Service) Stored(org auth.OrgID, err error) {
 // observe appends the changes that one source's readings cause for a rule.
 func (b *board) observe(changes []change, r *running, w *watch, readings []tsdb.Reading) []change {
 	source := readings[0].Source
-	for len(readings) > 0 {
-		n := 1
-		for n < len(readings) && readings[n].Arrived == readings[0].Arrived {
-			n++
-		}
+	for event := range events(readings) {
 		since := w.pendingSince
-		for _, t := range w.observe(&r.Rule, readings[:n], &b.coverage) {
+		for _, t := range w.observe(&r.Rule, event, &b.coverage) {
 			changes = append(changes, change{rule: r, source: source, transition: t, byEvent: true})
 		}
 		r.put(source, w, since)
-		readings = readings[n:]
 	}
 	return changes
 }

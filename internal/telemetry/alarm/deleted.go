@@ -27,7 +27,11 @@ func (s *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, na
 		return err
 	}
 	// The board's lock is taken before a transaction, never within one.
-	tx.OnCommit(func() { s.board(org).setAside.Store(name, true) })
+	tx.OnCommit(func() {
+		b := s.board(org)
+		b.setAside.Store(name, true)
+		b.version.Add(1)
+	})
 	if t.Erased {
 		return store.Exec(ctx, tx, `DELETE FROM alarm WHERE org = $1 AND source = $2`, org, name)
 	}

@@ -33,12 +33,14 @@ func (s *Service) load(ctx context.Context, b *board) error {
 		}
 		s.followRecorder(b)
 	}
+	b.version.Add(1)
 	old := b.rules
 	b.rules, b.loaded = map[string][]*running{}, true
 	var fresh []*running
 	for _, rule := range rules {
 		i := slices.IndexFunc(old[rule.Channel], func(r *running) bool { return r.Name == rule.Name && r.version().Equal(rule.version()) })
-		r := &running{Rule: rule, loading: true, started: map[string]bool{}, recent: map[string]time.Time{}}
+		b.lastID++
+		r := &running{Rule: rule, board: b, id: b.lastID, loading: true, started: map[string]bool{}, recent: map[string]time.Time{}}
 		if i >= 0 {
 			r = old[rule.Channel][i]
 		} else {
@@ -125,12 +127,7 @@ func (s *Service) observeFirst(ctx context.Context, b *board, r *running, readin
 		sources = append(sources, x.Source)
 	}
 	l := s.newLoader(b)
-	if r.loading {
-		if err := l.review(ctx, r, sources, true); err != nil {
-			return nil, err
-		}
-	}
-	if err := l.review(ctx, r, sources, false); err != nil {
+	if err := l.admit(ctx, r, sources); err != nil {
 		return nil, err
 	}
 	for series := range b.watched(readings) {
@@ -139,6 +136,16 @@ func (s *Service) observeFirst(ctx context.Context, b *board, r *running, readin
 		}
 	}
 	return l.changes, nil
+}
+
+// admit gives watches to sources whose first readings are about to be judged.
+func (l *loader) admit(ctx context.Context, r *running, sources []string) error {
+	if r.loading {
+		if err := l.review(ctx, r, sources, true); err != nil {
+			return err
+		}
+	}
+	return l.review(ctx, r, sources, false)
 }
 
 // review gives a watch to each of the sources that a rule covers, and takes it from the others.
@@ -173,6 +180,9 @@ func (l *loader) review(ctx context.Context, r *running, sources []string, judge
 		}
 	}
 	for _, source := range unwatched {
+		if r.hasMembers() {
+			r.recall(source) // a borrower may take it for an outsider
+		}
 		stored := states[source]
 		if c, found := l.b.cleanups[r.Name]; found && stored.firingSince != 0 && stored.firingSince <= c.until {
 			l.changes = append(l.changes, change{rule: r, source: source, reason: c.reason})

@@ -81,7 +81,7 @@ type lostAnswer struct {
 	lost atomic.Bool
 }
 
-func (s *lostAnswer) Append(ctx context.Context, org auth.OrgID, all []tsdb.Reading, at *uint64) ([]tsdb.Outcome, error) {
+func (s *lostAnswer) Append(ctx context.Context, org auth.OrgID, all []tsdb.Reading, at *tsdb.Position) ([]tsdb.Outcome, error) {
 	refused, err := s.Database.Append(ctx, org, all, at)
 	if !s.lost.Swap(true) {
 		return nil, errs.E(errs.Unavailable, "the link broke")

@@ -26,14 +26,35 @@ var groupings = sync.Pool{New: func() any { return &grouping{last: map[tsdb.Name
 // watched yields the readings of each name whose channel has rules, keeping their order.
 // A slice is valid until the next is yielded.
 func (b *board) watched(readings []tsdb.Reading) iter.Seq[[]tsdb.Reading] {
+	return seriesOf(readings, b.rules)
+}
+
+// events yields the readings of a series that arrived together.
+func events(series []tsdb.Reading) iter.Seq[[]tsdb.Reading] {
 	return func(yield func([]tsdb.Reading) bool) {
-		if len(b.rules) == 0 {
+		for rest := series; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && rest[n].Arrived == rest[0].Arrived {
+				n++
+			}
+			if !yield(rest[:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
+}
+
+// seriesOf is watched for any rules by channel.
+func seriesOf[R any](readings []tsdb.Reading, rules map[string][]R) iter.Seq[[]tsdb.Reading] {
+	return func(yield func([]tsdb.Reading) bool) {
+		if len(rules) == 0 {
 			return
 		}
 		g := groupings.Get().(*grouping)
 		defer g.release()
 		for i := range readings {
-			if b.rules[readings[i].Channel] != nil {
+			if rules[readings[i].Channel] != nil {
 				g.add(readings[i].Name, i)
 			}
 		}

@@ -53,12 +53,16 @@ func (t *watchTable) get(source string) (w watch, found bool) {
 	if p == nil {
 		return w, false
 	}
+	return p.unpack(), true
+}
+
+func (p *packedWatch) unpack() (w watch) {
 	w.timeline = timeline{time: p.time, arrived: p.arrived, untimed: p.untimed, pace: pace{p.paceTime, p.paceArrived, p.steady}}
 	w.firing, w.heard, w.judged = p.firing, p.heard, p.judged
 	w.last.Value, w.last.Arrived = p.value, p.arrived
 	w.pendingSince, w.pendingFor, w.checkpointed = p.pendingSince, p.pendingFor, p.checkpointed
 	w.base, w.hasBase, w.sinceBase = p.value, p.hasBase, int64(p.sinceBase)
-	return w, true
+	return w
 }
 
 func (t *watchTable) put(r *Rule, source string, w *watch) {

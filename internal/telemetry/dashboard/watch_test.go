@@ -13,10 +13,18 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 func TestOnlyWhatIsShownWakesAView(t *testing.T) {
+	checkWatches(t, (*watches).recorded)
+	checkWatches(t, func(ws *watches, org auth.OrgID, all []tsdb.Reading) {
+		ws.recordedElsewhere(org, history.DigestOf(all))
+	})
+}
+
+func checkWatches(t *testing.T, recorded func(*watches, auth.OrgID, []tsdb.Reading)) {
 	w := newWorld(t)
 	ctx := t.Context()
 	watchOf := func(kind string) *Watch {
@@ -32,7 +40,7 @@ func TestOnlyWhatIsShownWakesAView(t *testing.T) {
 		w.equal([]Changes{plot.Take(), table.Take(), access.Take()}, fmt.Sprint(want))
 	}
 	record := func(org auth.OrgID, source, channel string) {
-		w.watches.recorded(org, []tsdb.Reading{{Name: tsdb.Name{Source: source, Channel: channel}}})
+		recorded(&w.watches, org, []tsdb.Reading{{Name: tsdb.Name{Source: source, Channel: channel}}})
 	}
 	connect := func(source string) {
 		w.Inventory.Presence.Note(presence.Event{Who: auth.Principal{Org: w.org, Kind: auth.Device, ID: source}, Connected: true})

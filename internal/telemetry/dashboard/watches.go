@@ -8,11 +8,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 // watches passes changes to the watches that they concern. It hears all of them also in a cluster and
-// with separate roles, because the process that answers requests is the one that records and writes.
+// with separate roles, because the process that answers requests is the one that writes, and records or is told.
 type watches struct {
 	mu    sync.RWMutex // guards byOrg and all that it holds
 	byOrg map[auth.OrgID]*orgWatches
@@ -30,6 +31,7 @@ func (s *Service) listen() {
 	s.Devices.Watch(registryWatcher{&s.watches})
 	if s.History != nil {
 		s.History.OnReadings(s.watches.recorded)
+		s.History.OnDigest(s.watches.recordedElsewhere)
 	}
 	if s.Inventory != nil && s.Inventory.Presence != nil {
 		s.Inventory.Presence.Watch(presenceWatcher{&s.watches})
@@ -95,6 +97,24 @@ func (ws *watches) recorded(org auth.OrgID, readings []tsdb.Reading) {
 			}
 		}
 	}
+}
+
+// recordedElsewhere is recorded for a batch on the leader of a partition.
+func (ws *watches) recordedElsewhere(org auth.OrgID, d *history.Digest) {
+	ws.notify(org, NewReadings, func(w *Watch) bool { return w.Pending()&NewReadings == 0 && w.mayShow(d) })
+}
+
+func (w *Watch) mayShow(d *history.Digest) bool {
+	hasChannel := w.interest.anyChannel
+	for channel := range w.interest.channels {
+		hasChannel = hasChannel || d.MayHave(channel)
+	}
+	for source := range w.interest.sources {
+		if (hasChannel || w.alarmed[source]) && d.MayHave(source) {
+			return true
+		}
+	}
+	return hasChannel && slices.ContainsFunc(w.interest.prefixes, func(prefix string) bool { return prefix == "" || d.MayHave(prefix) })
 }
 
 // stored handles a change in the database. Any audited action counts as a change of rights, apart from

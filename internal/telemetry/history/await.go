@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -10,8 +11,8 @@ import (
 const (
 	// awaitFor bounds the wait for a recorder that is behind.
 	awaitFor = 2 * time.Second
-	// maxWaiters is how many callers a recorder holds. There is one for each service that reads events.
-	maxWaiters = 8
+	// maxWaiters is how many callers an intake holds. There is one for each partition and each service that reads events.
+	maxWaiters = 256
 )
 
 // AwaitDevices returns when the messages that have arrived so far have registered their
@@ -21,16 +22,29 @@ func (s *Service) AwaitDevices(ctx context.Context, org auth.OrgID) {
 	if !running {
 		return
 	}
-	r := found.(*recorder)
 	ctx, cancel := context.WithTimeout(ctx, awaitFor)
 	defer cancel()
+	r := found.(*recorder)
+	var waits sync.WaitGroup
+	defer waits.Wait()
+	for _, in := range r.local {
+		waits.Go(func() { in.await(ctx) })
+	}
+	for _, d := range r.remote {
+		if l := d.link.Load(); l != nil && r.stream.Load() != nil {
+			waits.Go(func() { _, _ = callAwait.Call(ctx, l.conn, none{}) }) // a failure is like a wait that runs out
+		}
+	}
+}
+
+func (in *intake) await(ctx context.Context) {
 	done := make(chan struct{})
 	select {
-	case r.waiters <- done:
+	case in.waiters <- done:
 	default:
 		return // it has been behind for a long time
 	}
-	r.consumer.Wake()
+	in.consumer.Wake()
 	select {
 	case <-done:
 	case <-ctx.Done():
@@ -38,8 +52,8 @@ func (s *Service) AwaitDevices(ctx context.Context, org auth.OrgID) {
 }
 
 // releaseWaiters lets the first n callers of AwaitDevices go on.
-func (r *recorder) releaseWaiters(n int) {
+func (in *intake) releaseWaiters(n int) {
 	for range n {
-		close(<-r.waiters)
+		close(<-in.waiters)
 	}
 }

@@ -60,11 +60,16 @@ func shownName(lineages *devices.Lineages, stored string) (string, bool) {
 }
 
 // Append gives each reading to the device that had the id when it arrived.
-func (s deviceStore) Append(ctx context.Context, org auth.OrgID, readings []tsdb.Reading, at *uint64) ([]tsdb.Outcome, error) {
+func (s deviceStore) Append(ctx context.Context, org auth.OrgID, readings []tsdb.Reading, at *tsdb.Position) ([]tsdb.Outcome, error) {
 	lineages, err := s.devices.Lineages(ctx, org)
 	if err != nil {
 		return nil, err
 	}
+	return s.Database.Append(ctx, org, withStoredNames(lineages, readings), at)
+}
+
+// withStoredNames returns the readings under their stored names. It does not modify them.
+func withStoredNames(lineages *devices.Lineages, readings []tsdb.Reading) []tsdb.Reading {
 	var stored string
 	renamed, cloned := readings, false
 	for i := range readings {
@@ -84,7 +89,7 @@ func (s deviceStore) Append(ctx context.Context, org auth.OrgID, readings []tsdb
 		}
 		renamed[i].Source = stored
 	}
-	return s.Database.Append(ctx, org, renamed, at)
+	return renamed
 }
 
 // Names implements tsdb.Database.

@@ -44,28 +44,33 @@ func (s *Service) Erase(ctx context.Context, org auth.OrgID, all []records.Tombs
 	return s.Store.Flush(ctx, org) // the journal has their latest readings too
 }
 
-// forget waits for the recorder's current batch, which may have begun before the erasure, and
+// forget waits for the recorder's current batches, which may have begun before the erasure, and
 // drops what the recorder has yet to write about the devices. The session and its buffer stay.
 func (s *Service) forget(org auth.OrgID, all []records.Tombstone) {
 	s.following.Lock()
 	defer s.following.Unlock()
 	r := s.recorders[org]
-	if r == nil || r.consumer == nil || s.stopped {
+	if r == nil || s.stopped {
 		return
 	}
 	erased := map[string]bool{}
 	for _, t := range all {
 		erased[t.Name()] = true
 	}
-	r.consumer.Stop()
+	r.configureRemote()
+	for _, in := range r.local {
+		in.consumer.Stop()
+		defer in.start()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	maps.DeleteFunc(r.units.byChannel, func(name tsdb.Name, _ string) bool { return erased[name.Source] })
 	maps.DeleteFunc(r.notices.open, func(key noticeKey, _ *notice) bool { return erased[key.source] })
-	r.consumer.Start(store.ForOrg(context.Background(), string(org)), r.step)
 }
 
 // addEvent adds an event to a batch, for the device that had the id when the event was received.
-func (r *recorder) addEvent(b *batch, source string, e *reading.Event, received int64) {
-	t, deleted := r.lineages.Of(source).At(received)
+func (in *intake) addEvent(b *batch, source string, e *reading.Event, received int64) {
+	t, deleted := in.lineages.Of(source).At(received)
 	switch {
 	case !deleted:
 		b.add(source, e, received)

@@ -3,11 +3,14 @@ package history
 import (
 	"cmp"
 	"context"
+	"iter"
 	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
+	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -22,6 +25,8 @@ type batch struct {
 	problems []problem
 	queued   int    // how many events are from the queue
 	position uint64 // the offset of the last of them that is new
+
+	mappingProblems []mapper.Problem
 
 	values []reading.Value // space for those of one event
 }
@@ -53,59 +58,60 @@ type problem struct {
 // size is the batch's work so far, to be compared with batchReadings.
 func (b *batch) size() int { return len(b.readings) + b.queued + len(b.problems) }
 
+// follows reports whether an event is recorded already. One that was never sent is new, even if damage has set the queue's offsets back.
+func (b *batch) follows(e engine.Entry) bool { return e.Sent && uint64(e.Offset) <= b.position }
+
 // parse adds the readings in a message. The broker has checked that its
 // publisher may use the topic.
-func (r *recorder) parse(ctx context.Context, b *batch, m *engine.Message) error {
+func (in *intake) parse(ctx context.Context, b *batch, m *engine.Message) error {
 	if m == nil {
 		return nil
 	}
-	// A batch takes in events that arrive while it is read, so once for the batch is not enough.
-	lineages, err := r.s.Devices.Lineages(ctx, r.org)
-	if err != nil {
-		return err
-	}
-	r.lineages = lineages
-	r.meanings, err = r.s.Meanings(ctx, r.org)
-	if err != nil {
-		return err
-	}
-	events, mapped, err := r.stream.Read(ctx, m, r.meanings)
-	if err != nil || !r.settings.Enabled || m.From.Kind == auth.System {
+	events, mapped, err := in.readMapped(ctx, m)
+	if err != nil || !in.settings.Enabled || m.From.Kind == auth.System {
 		return err
 	}
 	for i := range events {
 		if events[i].Deleted {
-			r.addEvent(b, events[i].Source, &events[i].Event, m.Received)
+			in.addEvent(b, events[i].Source, &events[i].Event, m.Received)
 		} else {
 			b.add(events[i].Source, &events[i].Event, m.Received)
 		}
 	}
 	if !mapped && len(m.Payload) > 0 {
-		r.parseUnmapped(b, m)
+		in.parseUnmapped(b, m)
 	}
 	return nil
 }
 
+func (in *intake) readMapped(ctx context.Context, m *engine.Message) (events []mapper.Event, mapped bool, err error) {
+	if in.relay == nil {
+		return in.stream.Read(ctx, m, in.meanings)
+	}
+	events, mapped = in.relay.Read(m, in.meanings)
+	return events, mapped, nil
+}
+
 // parseUnmapped adds the readings of a device on Watson's topics, or else of a topic.
-func (r *recorder) parseUnmapped(b *batch, m *engine.Message) {
+func (in *intake) parseUnmapped(b *batch, m *engine.Message) {
 	source := m.Topic.String()
 	message := reading.Message{Name: "value", Payload: m.Payload, Arrived: time.UnixMilli(m.Received), Buffer: b.values}
 	switch {
-	case r.settings.Devices:
-		match, _ := r.settings.Table.Match(m.Topic)
+	case in.settings.Devices:
+		match, _ := in.settings.Table.Match(m.Topic)
 		source, message.Name, message.Format = match.Type+":"+match.Device, match.Name, match.Format
-		message.Type, message.Meanings = match.Type, r.meanings[match.Type]
-	case r.stream != nil && !matchesAny(r.topics, m.Topic):
+		message.Type, message.Meanings = match.Type, in.meanings[match.Type]
+	case (in.stream != nil || in.relay != nil) && !matchesAny(in.topics, m.Topic):
 		return // it is here for a mapping
-	case r.settings.Table.IsDevice(source):
+	case in.settings.Table.IsDevice(source):
 		b.leaveOut("topic name", "A topic that reads like the name of a device, TYPE:ID, is not recorded. Use another one.")
 		return
 	case len(source) > reading.MaxName:
 		b.leaveOut("topic", "Topics of more than 200 bytes are not recorded. Use shorter ones.")
 		return
 	}
-	e := r.clocks.Parse(source, message)
-	r.addEvent(b, source, &e, m.Received)
+	e := in.clocks.Parse(source, message)
+	in.addEvent(b, source, &e, m.Received)
 	b.values = e.Values
 }
 
@@ -155,4 +161,38 @@ func problemOf(r *tsdb.Reading, outcome tsdb.Outcome) (problem, bool) {
 		return problem{}, false
 	}
 	return p, true
+}
+
+// Bounds of readAhead.
+const (
+	aheadEvents = 4000
+	aheadBytes  = 512 << 10
+)
+
+// readAhead returns the next events.
+func readAhead(ctx context.Context, events *consumer.Batch) []engine.Entry {
+	var all []engine.Entry
+	bytes := 0
+	for e := range events.All(ctx) {
+		all = append(all, e)
+		if e.Message != nil {
+			bytes += len(e.Message.Payload)
+		}
+		if len(all) == aheadEvents || bytes >= aheadBytes {
+			break
+		}
+	}
+	return all
+}
+
+// puttingBack yields what was read ahead, and puts back what the loop leaves.
+func puttingBack(all []engine.Entry, events *consumer.Batch) iter.Seq[engine.Entry] {
+	return func(yield func(engine.Entry) bool) {
+		for i, e := range all {
+			if !yield(e) {
+				events.PutBack(len(all) - i - 1)
+				return
+			}
+		}
+	}
 }

@@ -93,6 +93,7 @@ func TestSavedUnitsOfABacklogAreNotComparedAgain(t *testing.T) {
 	h.publish("hall", 1, "1")
 	h.finish()
 	r := h.recorders[recordedOrg]
+	r.lineages = r.local[0].lineages
 	pendingAfter := func(unit string) int {
 		for i := range unitsPerWrite + 1 {
 			r.noteUnit(tsdb.Name{Source: fmt.Sprint(i), Channel: "power"}, unit)

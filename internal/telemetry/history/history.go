@@ -28,7 +28,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A Config is what a Service works with. All fields are required except MaxChannels and Sighted.
+// A Config is what a Service works with. All fields are required except MaxChannels, Sighted and Leaders.
 type Config struct {
 	DB      store.DB
 	Access  access.Checker
@@ -46,6 +46,8 @@ type Config struct {
 	Observe func(context.Context, auth.OrgID, []tsdb.Reading) error
 	// Sighted is as in mapper.Config.
 	Sighted func([]presence.Sighting)
+	// Leaders, in a cluster, record for the organisations that have partitions.
+	Leaders *Leaders
 }
 
 // A Service is the history of all organisations. It is safe for concurrent use.
@@ -59,10 +61,11 @@ type Service struct {
 	uploads fairqueue.Queue // files that are being imported
 
 	onReadings atomic.Pointer[func(auth.OrgID, []tsdb.Reading)]
+	onDigest   atomic.Pointer[func(auth.OrgID, *Digest)]
 
 	watcher  Watcher
-	trackers sync.Map // auth.OrgID to the *tracker of its recorder
-	running  sync.Map // auth.OrgID to its *recorder, while that has a consumer
+	tracked  sync.Map // auth.OrgID to its *recorder, while that stores readings
+	running  sync.Map // auth.OrgID to its *recorder, while that has intakes
 	meanings sync.Map // auth.OrgID to its *cachedMeanings
 
 	following sync.Mutex // guards the fields below
@@ -102,9 +105,11 @@ func (s *Service) Start(ctx context.Context) {
 		within, cancel := context.WithTimeout(ctx, startPatience)
 		r, err := s.startRecorder(within, org, set)
 		cancel()
-		if s.retryIf(err); err == nil {
+		s.retryIf(err)
+		if r != nil {
 			s.recorders[org] = r
-		} else if engine.Away(err) {
+		}
+		if engine.Away(err) {
 			return
 		}
 	}
@@ -250,7 +255,8 @@ func (s *Service) reconcile(ctx context.Context, only auth.OrgID) error {
 	for org, set := range all {
 		if s.recorders[org] == nil && !slices.Contains(s.paused, org) {
 			r, failed := s.startRecorder(ctx, org, set)
-			if err = errors.Join(err, failed); failed == nil {
+			err = errors.Join(err, failed)
+			if r != nil {
 				s.recorders[org] = r
 			}
 		}

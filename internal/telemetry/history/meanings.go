@@ -23,13 +23,22 @@ type cachedMeanings struct {
 // Meanings returns what an organisation's device types state about their channels.
 // Do not modify it. It checks no permission.
 func (s *Service) Meanings(ctx context.Context, org auth.OrgID) (reading.TypeMeanings, error) {
+	all, err := s.currentMeanings(ctx, org)
+	if err != nil {
+		return nil, err
+	}
+	return *all, nil
+}
+
+// currentMeanings returns the same pointer until the meanings may have changed.
+func (s *Service) currentMeanings(ctx context.Context, org auth.OrgID) (*reading.TypeMeanings, error) {
 	entry, ok := s.meanings.Load(org)
 	if !ok {
 		entry, _ = s.meanings.LoadOrStore(org, &cachedMeanings{})
 	}
 	cached := entry.(*cachedMeanings)
 	if all := cached.Load(); all != nil {
-		return *all, nil
+		return all, nil
 	}
 	all, err := store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (reading.TypeMeanings, error) {
 		return readMeanings(ctx, tx, org)
@@ -38,7 +47,7 @@ func (s *Service) Meanings(ctx context.Context, org auth.OrgID) (reading.TypeMea
 		return nil, err
 	}
 	cached.Store(&all)
-	return all, nil
+	return &all, nil
 }
 
 func readMeanings(ctx context.Context, tx *store.Tx, org auth.OrgID) (reading.TypeMeanings, error) {

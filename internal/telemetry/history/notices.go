@@ -82,6 +82,8 @@ func (n *notices) send(raise func(alert.Alert) error, now time.Time, last bool) 
 		}
 		due := ends
 		switch {
+		case last && !x.untold():
+			continue // another partition may yet add to its count
 		case ended && !x.untold():
 			delete(n.open, key)
 			continue
@@ -95,6 +97,15 @@ func (n *notices) send(raise func(alert.Alert) error, now time.Time, last bool) 
 		}
 	}
 	return again
+}
+
+func (n *notices) allTold() bool {
+	for _, x := range n.open {
+		if x.untold() {
+			return false
+		}
+	}
+	return true
 }
 
 func (x *notice) untold() bool { return x.raised.IsZero() || x.lost > x.told }

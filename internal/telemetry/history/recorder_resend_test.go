@@ -16,7 +16,7 @@ type halfStored struct {
 	failed bool
 }
 
-func (s *halfStored) Append(ctx context.Context, org auth.OrgID, readings []tsdb.Reading, at *uint64) ([]tsdb.Outcome, error) {
+func (s *halfStored) Append(ctx context.Context, org auth.OrgID, readings []tsdb.Reading, at *tsdb.Position) ([]tsdb.Outcome, error) {
 	outcomes, err := s.Database.Append(ctx, org, readings, at)
 	if err != nil || s.failed || len(readings) == 0 {
 		return outcomes, err
@@ -25,7 +25,7 @@ func (s *halfStored) Append(ctx context.Context, org auth.OrgID, readings []tsdb
 	return nil, errs.E(errs.Unavailable, "a partition is away")
 }
 
-func (*halfStored) Position(context.Context, auth.OrgID) (uint64, error) { return 0, nil }
+func (*halfStored) Position(context.Context, auth.OrgID, int) (uint64, error) { return 0, nil }
 
 func TestResentEventsAreRecordedOnce(t *testing.T) {
 	t.Parallel()

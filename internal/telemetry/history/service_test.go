@@ -70,7 +70,7 @@ func TestEventsQueueOnlyWhileHistoryIsOn(t *testing.T) {
 	for _, enabled := range []bool{false, true} {
 		_, err := h.Configure(t.Context(), administrator, recordedOrg, Change{Enabled: &enabled})
 		h.check(err)
-		h.recorders[recordedOrg].consumer.Stop()
+		h.recorders[recordedOrg].local[0].consumer.Stop()
 		h.publish("site/m1", 1, "1")
 		h.acks.Wait()
 		stats, err := h.local.Stats(t.Context(), owner(recordedOrg))

@@ -37,6 +37,8 @@ type Settings struct {
 	Keep       tsdb.Retention
 	// Table says which device a topic belongs to.
 	Table *mapping.Table
+
+	types records.TypeMappings // that Table is made of
 }
 
 // A Change changes the settings whose fields are not zero.
@@ -125,6 +127,7 @@ func settingsIn(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.Or
 			Topics:     strings.FieldsFunc(h.Topics, func(r rune) bool { return r == '\n' }),
 			MappedOnly: h.MappedOnly,
 			Table:      table,
+			types:      mappings[h.Org],
 			Keep:       over(keep, tsdb.Retention{Raw: 90, Minutes: 400, Hours: 1830, Days: maxDays}),
 		}
 	}

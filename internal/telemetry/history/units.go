@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -39,27 +40,28 @@ type pendingUnits struct {
 
 	// saved has hashes of the channels and units that were written during a backlog. Without it, a large
 	// fleet would repeat its units faster than they can be compared with the database.
-	saved   map[uint64]uint64
-	deleted atomic.Bool // the database has lost a unit that saved may have
+	saved     map[uint64]uint64
+	savedAt   uint64        // the value of deletions for which saved is true
+	deletions atomic.Uint64 // how often the database has lost units
 }
 
 var unitSeed = maphash.MakeSeed()
 
 // savedKey returns the key of a channel in saved. A later device with the same id has another.
-func (r *recorder) savedKey(name tsdb.Name) uint64 {
-	name.Source, _ = storedName(r.lineages, name.Source)
+func savedKey(lineages *devices.Lineages, name tsdb.Name) uint64 {
+	name.Source, _ = storedName(lineages, name.Source)
 	return maphash.Comparable(unitSeed, name)
 }
 
 // isSaved reports whether the database is known to have a unit. If not, it forgets the channel.
 func (r *recorder) isSaved(name tsdb.Name, unit string) bool {
-	if r.units.deleted.Swap(false) {
-		r.units.saved = nil
+	if n := r.units.deletions.Load(); n != r.units.savedAt {
+		r.units.saved, r.units.savedAt = nil, n
 	}
 	if len(r.units.saved) == 0 {
 		return false
 	}
-	key := r.savedKey(name)
+	key := savedKey(r.lineages, name)
 	if r.units.saved[key] == maphash.String(unitSeed, unit) {
 		return true
 	}
@@ -72,7 +74,7 @@ func (r *recorder) noteSaved(name tsdb.Name, unit string) {
 		r.units.saved = map[uint64]uint64{}
 	}
 	if len(r.units.saved) < maxSavedUnits {
-		r.units.saved[r.savedKey(name)] = maphash.String(unitSeed, unit)
+		r.units.saved[savedKey(r.lineages, name)] = maphash.String(unitSeed, unit)
 	}
 }
 
@@ -83,7 +85,7 @@ func (r *recorder) noteUnit(name tsdb.Name, unit string) {
 	}
 	if len(r.units.byChannel) == 0 {
 		r.units.byChannel = map[tsdb.Name]string{}
-		time.AfterFunc(time.Until(r.units.next), r.consumer.Wake)
+		time.AfterFunc(time.Until(r.units.next), r.wake)
 	}
 	r.reportOtherUnit(name, r.units.byChannel[name], unit)
 	r.units.byChannel[name] = unit
@@ -160,7 +162,7 @@ func (r *recorder) writeUnits(ctx context.Context) {
 	}
 	r.units.next = time.Now().Add(pause)
 	if len(r.units.byChannel) > 0 {
-		time.AfterFunc(pause, r.consumer.Wake)
+		time.AfterFunc(pause, r.wake)
 	}
 }
 
@@ -194,7 +196,7 @@ func readUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, source string)
 // deleteUnits forgets the unit of a channel or, if its name is empty, those of a source.
 func (s *Service) deleteUnits(ctx context.Context, org auth.OrgID, name tsdb.Name) error {
 	if r, running := s.running.Load(org); running {
-		defer r.(*recorder).units.deleted.Store(true)
+		defer r.(*recorder).units.deletions.Add(1)
 	}
 	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		const query = `DELETE FROM channel_unit WHERE org = $1 AND source = $2 AND (channel = $3 OR $3 = '')`

@@ -2,8 +2,8 @@ package history
 
 import (
 	"context"
+	"math"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -53,85 +53,85 @@ type Progress struct {
 	Through int64 // it has recorded all events that arrived earlier
 }
 
-// A tracker publishes a recorder's Progress. It has a lock of its own, because Observe asks
-// for it while the recorder may be being stopped.
+// A tracker publishes the Progress of one partition.
 type tracker struct {
-	polled atomic.Bool
-
-	mu       sync.Mutex // guards the fields below
-	progress Progress
-	wake     func()
+	polled         atomic.Bool
+	since, through atomic.Int64
 }
 
-// listening notes that the recorder gets every event from now on, but may have missed earlier ones.
-func (r *recorder) listening() {
-	if !r.settings.Enabled {
-		return
-	}
-	r.tracker.mu.Lock()
-	defer r.tracker.mu.Unlock()
-	r.tracker.progress.Since, r.tracker.wake = time.Now().UnixMilli(), r.consumer.Wake
-	r.s.trackers.Store(r.org, &r.tracker)
+func (t *tracker) progress() Progress {
+	through := t.through.Load() // first, so that it never passes a gap that Since does not show
+	return Progress{Since: t.since.Load(), Through: through}
 }
+
+// listening notes that the intake gets every event from now on, but may have missed earlier ones.
+func (in *intake) listening() { in.tracker.since.Store(time.Now().UnixMilli()) }
 
 // recorded notes that all events are recorded that arrived before through.
-func (r *recorder) recorded(through int64) {
-	r.tracker.mu.Lock()
-	defer r.tracker.mu.Unlock()
-	r.tracker.progress.Through = through
-}
+func (in *intake) recorded(through int64) { in.tracker.through.Store(through) }
 
 // recordedBatch advances the progress while the queue never runs empty.
-func (r *recorder) recordedBatch(readings []tsdb.Reading) {
+func (in *intake) recordedBatch(readings []tsdb.Reading) {
 	earliest := readings[0].Arrived
 	for i := range readings {
 		earliest = min(earliest, readings[i].Arrived)
 	}
-	r.recorded(earliest)
+	in.recorded(earliest)
 }
 
 // caughtUp advances the progress after a step that began at started and left nothing waiting.
-func (r *recorder) caughtUp(ctx context.Context, started int64, readQueue bool) {
+func (in *intake) caughtUp(ctx context.Context, started int64, readQueue bool) {
 	if readQueue {
-		r.recorded(started)
+		in.recorded(started)
 		return
 	}
-	if !r.tracker.polled.Swap(false) {
+	if !in.tracker.polled.Swap(false) {
 		return
 	}
 	// An empty read is not enough: while the broker's disk stalls, events wait before the queue.
-	lag, err := r.consumer.Lag(ctx)
+	lag, err := in.consumer.Lag(ctx)
 	if err != nil {
 		return
 	}
 	if lag.Refusing != nil {
-		r.listening()
+		in.listening()
 	} else if lag.Queued == 0 {
-		r.recorded(started)
+		in.recorded(started)
 	}
 }
 
-// Progress returns how far the recorder of an organisation has come, unless there is none.
-func (s *Service) Progress(org auth.OrgID) (p Progress, running bool) {
-	found, running := s.trackers.Load(org)
+// Progress returns how far the recorder of an organisation has come in all partitions, unless there is none.
+func (s *Service) Progress(org auth.OrgID) (whole Progress, running bool) {
+	found, running := s.tracked.Load(org)
 	if !running {
 		return Progress{}, false
 	}
-	t := found.(*tracker)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.progress, true
+	whole.Through = math.MaxInt64
+	add := func(p Progress) {
+		whole = Progress{Since: max(whole.Since, p.Since), Through: min(whole.Through, p.Through)}
+	}
+	r := found.(*recorder)
+	for _, in := range r.local {
+		add(in.tracker.progress())
+	}
+	for _, d := range r.remote {
+		add(d.tracker.progress())
+	}
+	return whole, whole.Since != 0
 }
 
-// Poll has an idle recorder look at its queue, so that its Progress advances. It does not wait.
+// Poll has an idle recorder look at its queues, so that its Progress advances. It does not wait.
 func (s *Service) Poll(org auth.OrgID) {
-	if found, running := s.trackers.Load(org); running {
-		t := found.(*tracker)
-		t.polled.Store(true)
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.wake()
+	if found, running := s.tracked.Load(org); running {
+		for _, in := range found.(*recorder).local { // workers poll by themselves
+			in.poll()
+		}
 	}
+}
+
+func (in *intake) poll() {
+	in.tracker.polled.Store(true)
+	in.consumer.Wake()
 }
 
 // SettingsOf is Settings for other services. It checks no permission.

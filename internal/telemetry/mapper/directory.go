@@ -35,6 +35,7 @@ type device struct {
 
 	// What presence knows of it, so that most messages need no sighting.
 	steady      atomic.Bool
+	registrar   atomic.Pointer[Registrar] // is told when it is no longer steady
 	saidOffline bool
 	topics      []string // at most maxSightedTopics
 

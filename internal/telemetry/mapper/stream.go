@@ -167,12 +167,7 @@ func (st *Stream) read(ctx context.Context, m *engine.Message, replayed bool) (s
 	if replayed {
 		return match.Type, nil
 	}
-	for kind, p := range result.Problems {
-		st.report(match.Type, kind, p)
-	}
-	for _, hint := range result.Hints {
-		st.report(hint.Type, hint.Kind, reading.Problem{Text: hint.Text})
-	}
+	st.reportAll(match.Type, result)
 	st.requests = append(st.requests, result.Requests...)
 	return match.Type, nil
 }
@@ -236,8 +231,17 @@ func (st *Stream) sight(d *device, m *engine.Message, offline, replayed bool) {
 	d.saidOffline = offline
 	st.sightings = append(st.sightings, presence.Sighting{
 		Device: d.principal, Created: d.created, From: m.From, Topic: name, At: st.router.message.Arrived,
-		Offline: offline, Replayed: replayed, OfflineAfter: st.table.Of(d.key.typ).OfflineAfter, Steady: &d.steady,
+		Offline: offline, Replayed: replayed, OfflineAfter: st.table.Of(d.key.typ).OfflineAfter, Steady: d,
 	})
+}
+
+func (st *Stream) reportAll(typ string, result *payload.Result) {
+	for kind, p := range result.Problems {
+		st.report(typ, kind, p)
+	}
+	for _, hint := range result.Hints {
+		st.report(hint.Type, hint.Kind, reading.Problem{Text: hint.Text})
+	}
 }
 
 func (st *Stream) report(typ, kind string, p reading.Problem) {

@@ -36,7 +36,7 @@ func (o Outcome) Kept() bool { return o <= Moved }
 
 // Append durably stores readings, together with the caller's position in its queue, if given.
 // It returns the outcome of each reading. Only a call without readings sets the position back.
-func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, at *uint64) ([]Outcome, error) {
+func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, at *Position) ([]Outcome, error) {
 	quota, err := s.options.Quota(ctx, id)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,8 @@ func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, a
 	}
 	b := Batch{Readings: readings, Limit: Usage{Bytes: quota, Channels: maxChannels}}
 	if at != nil {
-		b.Progress, b.Reset = &Progress{Position: *at}, len(readings) == 0
+		b.Queue, b.Progress = at.Queue, &Progress{Position: at.Offset}
+		b.Reset = len(readings) == 0
 	}
 	return s.AppendBatch(ctx, id, b)
 }
@@ -57,8 +58,9 @@ type Batch struct {
 	Readings PackedReadings
 	Limit    Usage     // of the organisation in this store
 	Progress *Progress // nil: the readings are from no queue
+	Queue    int       // that Progress is about
 	Reset    bool      // Progress replaces the stored one, even if that is further
-	// Token, unless it is 0, makes a retry harmless: the organisation's last batch is not stored again.
+	// Token, unless it is 0, makes a retry harmless: the queue's last batch is not stored again.
 	Token uint64
 }
 
@@ -80,19 +82,24 @@ func (s *Store) AppendBatch(ctx context.Context, id auth.OrgID, b Batch) (outcom
 	if err := CheckTimes(b.Readings); err != nil {
 		return nil, err
 	}
+	if b.Progress == nil {
+		b.Queue = noQueue
+	}
 	err = s.with(ctx, id, func(o *org) error {
 		if err := o.flushIfOverdue(ctx); err != nil {
 			return err
 		}
 		a := appender{quota: b.Limit.Bytes, maxChannels: b.Limit.Channels}
 		err := o.change(ctx, pebble.Sync, func(e *edit) error {
-			if o.receipt.isFor(b.Token) {
-				outcomes = o.receipt.outcomes()
+			stored := o.queues[b.Queue]
+			if stored.receipt.isFor(b.Token) {
+				outcomes = stored.receipt.outcomes()
 				return nil
 			}
 			a.edit, e.eager = e, true
+			a.progress = stored.progress
 			outcomes = a.addAll(b.Readings)
-			e.writePosition(o.progress.after(b), newReceipt(b.Token, outcomes))
+			e.writePosition(b.Queue, stored.progress.after(b), newReceipt(b.Token, outcomes))
 			return a.err
 		})
 		if err != nil {
@@ -112,6 +119,7 @@ type appender struct {
 	*edit
 	quota       int64
 	maxChannels int64
+	progress    Progress // of the batch's queue
 	journal     journalWriter
 	lookups     map[int64]*lookup
 	full        map[int64]bool // channels whose heads have reached maxHead
@@ -146,7 +154,7 @@ func (e *edit) writeJournal(record []byte) {
 }
 
 func (a *appender) add(r *Reading) Outcome {
-	if r.Resent != 0 && a.o.progress.covers(r) {
+	if r.Resent != 0 && a.progress.covers(r) {
 		return Repeated
 	}
 	overQuota := a.bytes >= a.quota
@@ -269,10 +277,10 @@ func (a *appender) lookup(h *head, id int64) *lookup {
 	return l
 }
 
-// Position returns what Append stored last.
-func (s *Store) Position(ctx context.Context, id auth.OrgID) (at uint64, err error) {
-	err = s.with(ctx, id, func(o *org) error { return o.locked(ctx, func() error { at = o.progress.Position; return nil }) })
-	return at, err
+// Position returns the offset that Append stored last for a queue.
+func (s *Store) Position(ctx context.Context, id auth.OrgID, queue int) (uint64, error) {
+	status, err := s.Status(ctx, id)
+	return status.Progress[queue].Position, err
 }
 
 // Unflushed returns the bytes in the journals of all organisations. Memory holds no more readings than those.

@@ -26,7 +26,7 @@ func (s *Store) CopyIn(ctx context.Context, id auth.OrgID, shipment Shipment) er
 }
 
 func (o *org) copyIn(shipment Shipment) error {
-	if len(shipment.Pieces) == 0 || o.receipt.isFor(shipment.Token) {
+	if len(shipment.Pieces) == 0 || o.queues[noQueue].receipt.isFor(shipment.Token) {
 		return nil
 	}
 	for i := range shipment.Pieces {
@@ -44,7 +44,7 @@ func (o *org) copyIn(shipment Shipment) error {
 			}
 		}
 		e.writeJournal(journal.record)
-		e.writePosition(o.progress, receipt{token: shipment.Token})
+		e.writePosition(noQueue, Progress{}, receipt{token: shipment.Token})
 		return nil
 	})
 }

@@ -11,8 +11,8 @@ import (
 type Database interface {
 	Upkeep
 	Fleet
-	Append(ctx context.Context, id auth.OrgID, readings []Reading, at *uint64) ([]Outcome, error)
-	Position(ctx context.Context, id auth.OrgID) (uint64, error)
+	Append(ctx context.Context, id auth.OrgID, readings []Reading, at *Position) ([]Outcome, error)
+	Position(ctx context.Context, id auth.OrgID, queue int) (uint64, error)
 	Names(ctx context.Context, id auth.OrgID, source string) ([]Name, error)
 	Read(ctx context.Context, id auth.OrgID, name Name, fn func(View) error) (found bool, err error)
 	Delete(ctx context.Context, id auth.OrgID, name Name) error

@@ -3,6 +3,8 @@ package tsdb
 import (
 	"encoding/binary"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -29,22 +31,18 @@ func (s *LocalSnapshot) ExportSection(id auth.OrgID, section Section) Records {
 }
 
 // MergeExports returns the Export that one store would have in place of n partitions. Their numbers never
-// collide (see ownNumber), so only the horizon and the position have to be combined.
+// collide (see ownNumber), so only the horizon and the positions have to be combined.
 func MergeExports(id auth.OrgID, sealer Sealer, n int, section func(partition int, s Section) Records) Records {
 	return func(add func(key, value []byte) error) error {
 		for _, kind := range [...]byte{keyChannel, keyHorizon, keyJournal, keyPosition, keyBlock} {
-			m := merger{sealer: sealer, add: add, progress: make([]Progress, n)}
+			m := merger{id: id, partitions: n, sealer: sealer, add: add, progress: map[int][]Progress{}}
 			for i := range n {
 				records := section(i, Section(kind))
 				if err := records(func(k, value []byte) error { return m.take(i, k, value) }); err != nil {
 					return err
 				}
 			}
-			if m.combined == nil {
-				continue
-			}
-			k := key(id, kind)
-			if err := add(k, sealer.Seal(nil, m.combined, k)); err != nil {
+			if err := m.finish(); err != nil {
 				return err
 			}
 		}
@@ -54,11 +52,14 @@ func MergeExports(id auth.OrgID, sealer Sealer, n int, section func(partition in
 
 // A merger merges one section.
 type merger struct {
-	sealer   Sealer
-	add      func(key, value []byte) error
-	horizon  int64
-	progress []Progress // by partition
-	combined []byte     // the record that stands for those that were held back
+	id         auth.OrgID
+	partitions int
+	sealer     Sealer
+	add        func(key, value []byte) error
+
+	// These are held back, to be combined.
+	horizons []int64
+	progress map[int][]Progress // by queue and partition
 }
 
 func (m *merger) take(partition int, k, value []byte) error {
@@ -72,11 +73,31 @@ func (m *merger) take(partition int, k, value []byte) error {
 	}
 	d := decoder{b: plain}
 	if kind == keyHorizon {
-		m.horizon = max(m.horizon, d.signed())
-		m.combined = binary.AppendVarint(nil, m.horizon)
+		m.horizons = append(m.horizons, d.signed())
 		return d.err
 	}
-	m.progress[partition], _ = d.positionRecord()
-	m.combined = positionRecord(MergeProgress(m.progress), receipt{})
+	queue := queueOfKey(m.id, k)
+	if queue == noQueue {
+		return nil
+	}
+	if m.progress[queue] == nil {
+		m.progress[queue] = make([]Progress, m.partitions)
+	}
+	m.progress[queue][partition], _ = d.positionRecord()
 	return d.err
+}
+
+// finish adds the records that stand for those that were held back.
+func (m *merger) finish() error {
+	add := func(k, plain []byte) error { return m.add(k, m.sealer.Seal(nil, plain, k)) }
+	if len(m.horizons) > 0 {
+		return add(key(m.id, keyHorizon), binary.AppendVarint(nil, max(slices.Max(m.horizons), 0)))
+	}
+	for _, queue := range slices.Sorted(maps.Keys(m.progress)) {
+		whole := MergeProgress(m.progress[queue])
+		if err := add(positionKey(m.id, queue), positionRecord(whole, receipt{})); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -22,7 +22,7 @@ const (
 	keyHorizon  = 'h' // before this time no minutes are left
 	keyJournal4 = 'j' // sequence number, up to stored format 4
 	keyJournal  = 'k' // sequence number; or 0, page and sequence number of a run; or only 0, the index's marker
-	keyPosition = 'p'
+	keyPosition = 'p' // queue, unless that is 0
 	keyBlock    = 'x' // channel, tier, time of the first point
 	keyEnd      = 0xff
 
@@ -76,16 +76,15 @@ type org struct {
 
 	mu sync.Mutex // guards the fields below; held during each commit
 	summary
-	sealer   Sealer           // set once, at the first use
-	loaded   bool             // memory agrees with the store
-	marked   bool             // the index's marker is stored
-	sources  map[string][]ref // a cache
-	buckets  map[uint16]bool  // those of which sources has all
-	heads    map[int64]*head  // by page; a cache, except for those that are dirty
-	progress Progress
-	receipt  receipt
-	horizon  int64
-	expired  cutoffs // no flushed point is before these; zero if that is unknown
+	sealer  Sealer           // set once, at the first use
+	loaded  bool             // memory agrees with the store
+	marked  bool             // the index's marker is stored
+	sources map[string][]ref // a cache
+	buckets map[uint16]bool  // those of which sources has all
+	heads   map[int64]*head  // by page; a cache, except for those that are dirty
+	queues  map[int]queueRecord
+	horizon int64
+	expired cutoffs // no flushed point is before these; zero if that is unknown
 
 	// Space that is reused.
 	scratch page
@@ -163,7 +162,7 @@ func (o *org) load(ctx context.Context) error {
 func (o *org) read(it *pebble.Iterator) error {
 	o.sources, o.heads = map[string][]ref{}, map[int64]*head{}
 	o.buckets = map[uint16]bool{}
-	o.progress, o.receipt = Progress{}, receipt{}
+	o.queues = map[int]queueRecord{}
 	o.horizon, o.expired = 0, cutoffs{}
 	o.account(-o.unflushed.Load())
 	o.accountCache(-o.cached.Load())
@@ -174,8 +173,9 @@ func (o *org) read(it *pebble.Iterator) error {
 	if err != nil {
 		return err
 	}
-	err = o.each(it, key(o.id, keyPosition), key(o.id, keyPosition+1), func(_ []byte, d *decoder) error {
-		o.progress, o.receipt = d.positionRecord()
+	err = o.each(it, key(o.id, keyPosition), key(o.id, keyPosition+1), func(k []byte, d *decoder) error {
+		p, r := d.positionRecord()
+		o.queues[queueOfKey(o.id, k)] = queueRecord{p, r}
 		return nil
 	})
 	if err != nil {

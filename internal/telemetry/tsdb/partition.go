@@ -57,14 +57,19 @@ func MaxGrowth(readings []Reading) Usage {
 // A Status is what a store knows about an organisation as a whole.
 type Status struct {
 	Usage    Usage
-	Progress Progress
+	Progress map[int]Progress // by queue; those at their beginning are left out
 }
 
 // Status returns the status of an organisation.
 func (s *Store) Status(ctx context.Context, id auth.OrgID) (status Status, err error) {
 	err = s.with(ctx, id, func(o *org) error {
 		return o.locked(ctx, func() error {
-			status = Status{Usage{o.bytes, o.channels}, o.progress}
+			status = Status{Usage{o.bytes, o.channels}, map[int]Progress{}}
+			for queue, stored := range o.queues {
+				if stored.progress.Position != 0 || len(stored.progress.Ahead) > 0 {
+					status.Progress[queue] = stored.progress
+				}
+			}
 			return nil
 		})
 	})

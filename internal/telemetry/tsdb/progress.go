@@ -4,9 +4,42 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// Progress says which events of an organisation's queue a store has.
+// A Position is a place in one of an organisation's queues of events. There is a queue for each partition of its messages.
+type Position struct {
+	Queue  int
+	Offset uint64
+}
+
+// noQueue keeps the receipts of imports and copies apart from those of the queues, which may have other writers.
+const noQueue = -1
+
+// A queueRecord is what is stored for one queue.
+type queueRecord struct {
+	progress Progress
+	receipt  receipt
+}
+
+// positionKey returns the key of a queueRecord. That of queue 0 is the same as up to stored format 16.
+func positionKey(id auth.OrgID, queue int) []byte {
+	if queue == 0 {
+		return key(id, keyPosition)
+	}
+	return key(id, keyPosition, int64(queue))
+}
+
+// queueOfKey reverses positionKey.
+func queueOfKey(id auth.OrgID, k []byte) int {
+	if len(k) != len(positionKey(id, 1)) {
+		return 0
+	}
+	return int(lastNumber(k))
+}
+
+// Progress says which events of a queue a store has.
 type Progress struct {
 	// Position is the offset up to which the store has all readings of its own sources.
 	Position uint64
@@ -76,7 +109,7 @@ func MergeProgress(parts []Progress) Progress {
 	return whole
 }
 
-// A receipt is the answer to an organisation's last batch, for a caller who did not get it.
+// A receipt is the answer to a queue's last batch, for a caller who did not get it.
 type receipt struct {
 	token uint64
 	runs  string // the outcomes, run-length encoded
@@ -113,12 +146,12 @@ func (r receipt) outcomes() (all []Outcome) {
 }
 
 // writePosition stores a progress and a receipt, unless they are stored. The edit must be eager.
-func (e *edit) writePosition(p Progress, r receipt) {
-	o := e.o
+func (e *edit) writePosition(queue int, p Progress, r receipt) {
+	stored := e.o.queues[queue]
 	record := positionRecord(p, r)
-	if !bytes.Equal(record, positionRecord(o.progress, o.receipt)) {
-		o.progress, o.receipt = p, r
-		e.set(key(o.id, keyPosition), record)
+	if !bytes.Equal(record, positionRecord(stored.progress, stored.receipt)) {
+		e.o.queues[queue] = queueRecord{p, r}
+		e.set(positionKey(e.o.id, queue), record)
 	}
 }
 

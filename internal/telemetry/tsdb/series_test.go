@@ -130,7 +130,7 @@ func TestAgainstModel(t *testing.T) {
 			batch = append(batch, x)
 			expected = append(expected, sent.add(x))
 		}
-		outcomes, err := s.Append(t.Context(), "a", batch, &round)
+		outcomes, err := s.Append(t.Context(), "a", batch, &Position{Offset: round})
 		must(t, err)
 		if !slices.Equal(outcomes, expected) {
 			t.Fatalf("round %d: the outcomes differ", round)
@@ -140,7 +140,7 @@ func TestAgainstModel(t *testing.T) {
 			s = open(t, fs)
 		}
 		want := sent.points()
-		if at, _ := s.Position(t.Context(), "a"); at != round || !slices.Equal(read(t, s, "a", 0), want) {
+		if at, _ := s.Position(t.Context(), "a", 0); at != round || !slices.Equal(read(t, s, "a", 0), want) {
 			t.Fatalf("round %d: position %v, or the readings differ", round, at)
 		}
 		for _, step := range []int64{5 * minute, hour, day} {

@@ -9,7 +9,7 @@ import (
 )
 
 // Append implements tsdb.Database.
-func (d *Database) Append(ctx context.Context, id auth.OrgID, readings []tsdb.Reading, at *uint64) ([]tsdb.Outcome, error) {
+func (d *Database) Append(ctx context.Context, id auth.OrgID, readings []tsdb.Reading, at *tsdb.Position) ([]tsdb.Outcome, error) {
 	if err := tsdb.CheckTimes(readings); err != nil {
 		return nil, err
 	}
@@ -26,56 +26,73 @@ func (d *Database) Append(ctx context.Context, id auth.OrgID, readings []tsdb.Re
 	if cursor != tsdb.AllCopied {
 		return d.appendToOld(ctx, o, cursor, readings, at)
 	}
+	limit, err := d.Limit(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return d.spread(ctx, o, readings, at, limit)
+}
+
+// Limit returns what an organisation may use in all partitions together.
+func (d *Database) Limit(ctx context.Context, id auth.OrgID) (tsdb.Usage, error) {
 	quota, err := d.cfg.Quota(ctx, id)
 	if err != nil {
-		return nil, err
+		return tsdb.Usage{}, err
 	}
 	maxChannels, err := d.cfg.MaxChannels(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	return d.spread(ctx, o, readings, at, tsdb.Usage{Bytes: quota, Channels: maxChannels})
+	return tsdb.Usage{Bytes: quota, Channels: maxChannels}, err
 }
 
 // spread appends readings to their partitions. The caller holds writing.
-func (d *Database) spread(ctx context.Context, o *org, readings []tsdb.Reading, at *uint64, limit tsdb.Usage) ([]tsdb.Outcome, error) {
+func (d *Database) spread(ctx context.Context, o *org, readings []tsdb.Reading, at *tsdb.Position, limit tsdb.Usage) ([]tsdb.Outcome, error) {
 	d.awaitSnapshot()
 	if err := d.loadStatuses(ctx, o); err != nil {
 		return nil, err
 	}
-	links := d.links()
+	outcomes, err := d.appendParts(ctx, request{Org: o.id}, o.statuses, readings, at, limit)
+	if err != nil {
+		o.cached.Store(false)
+	}
+	return outcomes, err
+}
+
+// appendParts sends each partition its readings in a copy of base, and updates statuses from the answers.
+func (c *caller) appendParts(
+	ctx context.Context, base request, statuses []tsdb.Status, readings []tsdb.Reading, at *tsdb.Position, limit tsdb.Usage,
+) ([]tsdb.Outcome, error) {
+	links := c.links()
 	parts, homes := split(readings, len(links))
 	touched := slices.DeleteFunc(slices.Clone(links), func(l *link) bool { return len(parts[l.index]) == 0 })
-	var progress *tsdb.Progress
 	if at != nil {
 		if len(touched) == 0 {
 			touched = links[:1] // one of them has to keep the position
 		}
-		progress = &tsdb.Progress{Position: *at, Base: o.progress().Position}
+		base.Batch.Queue = at.Queue
+		base.Batch.Progress = &tsdb.Progress{Position: at.Offset, Base: positionOf(statuses, at.Queue)}
 		for _, l := range touched {
-			progress.Touched |= 1 << l.index
+			base.Batch.Progress.Touched |= 1 << l.index
 		}
 	}
 
 	// Each partition may use all the room that is left. So they take turns if the batch could use it up.
 	atOnce := len(links)
-	if mayReach(limit, totalUsage(o.statuses), tsdb.MaxGrowth(readings)) {
+	if mayReach(limit, totalUsage(statuses), tsdb.MaxGrowth(readings)) {
 		atOnce = 1
 	}
 	answers := make([][]tsdb.Outcome, len(links))
 	for turn := range slices.Chunk(touched, atOnce) {
-		used := totalUsage(o.statuses)
+		used := totalUsage(statuses)
 		err := inParallel(turn, func(l *link) error {
-			own := o.statuses[l.index].Usage
-			batch := tsdb.Batch{Readings: parts[l.index], Progress: progress, Token: newToken()}
-			batch.Limit.Bytes = limit.Bytes - (used.Bytes - own.Bytes)
-			batch.Limit.Channels = limit.Channels - (used.Channels - own.Channels)
-			answer, err := change(ctx, l, callAppend, request{Org: o.id, Batch: batch})
-			answers[l.index], o.statuses[l.index] = answer.Outcomes, answer.Status
+			own := statuses[l.index].Usage
+			q := base
+			q.Batch.Readings, q.Batch.Token = parts[l.index], newToken()
+			q.Batch.Limit.Bytes = limit.Bytes - (used.Bytes - own.Bytes)
+			q.Batch.Limit.Channels = limit.Channels - (used.Channels - own.Channels)
+			answer, err := change(ctx, l, callAppend, q)
+			answers[l.index], statuses[l.index] = answer.Outcomes, answer.Status
 			return err
 		})
 		if err != nil {
-			o.cached.Store(false)
 			return nil, err
 		}
 	}
@@ -120,27 +137,27 @@ func totalUsage(statuses []tsdb.Status) (total tsdb.Usage) {
 
 // loadStatuses fills the cache of statuses. The caller holds writing.
 func (d *Database) loadStatuses(ctx context.Context, o *org) (err error) {
-	if o.cached.Swap(true) { // first, so that a flush which ends meanwhile is noticed
+	if o.cached.Swap(true) && o.writers.Load() == 0 { // first, so that a flush which ends meanwhile is noticed
 		return nil
 	}
-	o.statuses, err = callAll(ctx, d, callStatus, request{Org: o.id})
+	o.statuses, err = callAll(ctx, d.caller, callStatus, request{Org: o.id})
 	if err != nil {
 		o.cached.Store(false)
 	}
 	return err
 }
 
-// progress returns that of all partitions together, after loadStatuses.
-func (o *org) progress() tsdb.Progress {
-	parts := make([]tsdb.Progress, len(o.statuses))
-	for i, s := range o.statuses {
-		parts[i] = s.Progress
+// positionOf returns how far all partitions together have come in a queue.
+func positionOf(statuses []tsdb.Status, queue int) uint64 {
+	parts := make([]tsdb.Progress, len(statuses))
+	for i, s := range statuses {
+		parts[i] = s.Progress[queue]
 	}
-	return tsdb.MergeProgress(parts)
+	return tsdb.MergeProgress(parts).Position
 }
 
 // Position implements tsdb.Database. Some partitions may be further: they skip what is resent.
-func (d *Database) Position(ctx context.Context, id auth.OrgID) (uint64, error) {
+func (d *Database) Position(ctx context.Context, id auth.OrgID, queue int) (uint64, error) {
 	o := d.org(id)
 	o.writing.Lock()
 	defer o.writing.Unlock()
@@ -149,17 +166,17 @@ func (d *Database) Position(ctx context.Context, id auth.OrgID) (uint64, error) 
 		return 0, err
 	}
 	if cursor == tsdb.NotBegun {
-		return d.old.Position(ctx, id)
+		return d.old.Position(ctx, id, queue)
 	}
 	// During a move, the partitions are never ahead of the old store.
 	if err := d.loadStatuses(ctx, o); err != nil {
 		return 0, err
 	}
-	return o.progress().Position, nil
+	return positionOf(o.statuses, queue), nil
 }
 
 // setPosition is Append without readings. The caller holds writing.
-func (d *Database) setPosition(ctx context.Context, o *org, at *uint64) error {
+func (d *Database) setPosition(ctx context.Context, o *org, at *tsdb.Position) error {
 	if at == nil {
 		return nil
 	}
@@ -167,11 +184,11 @@ func (d *Database) setPosition(ctx context.Context, o *org, at *uint64) error {
 		_, err := d.old.Append(ctx, o.id, nil, at)
 		return err
 	}
-	return d.changeBoth(o, inOld, func() error { return d.resetProgress(ctx, o, tsdb.Progress{Position: *at}) })
+	return d.changeBoth(o, inOld, func() error { return d.resetProgress(ctx, o, at.Queue, tsdb.Progress{Position: at.Offset}) })
 }
 
 // resetProgress gives all partitions the same progress. The caller holds writing.
-func (d *Database) resetProgress(ctx context.Context, o *org, p tsdb.Progress) error {
+func (d *Database) resetProgress(ctx context.Context, o *org, queue int, p tsdb.Progress) error {
 	o.cached.Store(false)
-	return changeAll(ctx, d, callAppend, request{Org: o.id, Batch: tsdb.Batch{Progress: &p, Reset: true}})
+	return changeAll(ctx, d.caller, callAppend, request{Org: o.id, Batch: tsdb.Batch{Queue: queue, Progress: &p, Reset: true}})
 }

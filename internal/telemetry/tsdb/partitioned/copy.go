@@ -11,17 +11,22 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// beginCopy empties an organisation's partitions, and gives them a store's place in the queue. The caller holds writing.
+// beginCopy empties an organisation's partitions, and gives them a store's places in the queues. The caller holds writing.
 func (d *Database) beginCopy(ctx context.Context, o *org, from *tsdb.Store) error {
 	status, err := from.Status(ctx, o.id)
 	if err != nil {
 		return err
 	}
 	o.cached.Store(false)
-	if err := changeAll(ctx, d, callClear, request{Org: o.id}); err != nil {
+	if err := changeAll(ctx, d.caller, callClear, request{Org: o.id}); err != nil {
 		return err
 	}
-	return d.resetProgress(ctx, o, status.Progress)
+	for queue, progress := range status.Progress {
+		if err := d.resetProgress(ctx, o, queue, progress); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // copySome copies the next channels of a store to their partitions. The caller holds writing.

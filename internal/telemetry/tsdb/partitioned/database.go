@@ -2,6 +2,7 @@
 //
 // The leader of control has the one Database, and the leader of each history group a Server. History from
 // before the partitions is in control's own store, the old store, until it has been moved (move.go).
+// The leaders of an organisation's messages may append too, each with a Grant from the Database (writer.go).
 // docs/design/history-partitions.md gives the reasons.
 package partitioned
 
@@ -58,18 +59,15 @@ type Config struct {
 
 // A Database is a tsdb.Database over all partitions. A change that fails may have been made, in whole or in part.
 type Database struct {
-	cfg   Config
+	*caller
 	old   *tsdb.Store
-	life  context.Context
-	stop  context.CancelFunc
 	tasks sync.WaitGroup
 
-	snapshotting sync.Mutex  // held while the parts of a snapshot are taken
-	impatient    atomic.Bool // stoppingPatience is over
+	snapshotting sync.Mutex // held while the parts of a snapshot are taken
+	grants       sync.Map   // the set of each Grant that is valid
 
-	mu     sync.Mutex // guards the fields below
-	linked []*link
-	orgs   map[auth.OrgID]*org
+	mu   sync.Mutex // guards the fields below
+	orgs map[auth.OrgID]*org
 }
 
 // An org is what the Database holds in memory of an organisation.
@@ -83,6 +81,7 @@ type org struct {
 	behind   time.Time     // since when the move has waited for a replay
 
 	cached     atomic.Bool  // statuses is current
+	writers    atomic.Int64 // its valid grants, whose holders outdate statuses
 	moved      atomic.Bool  // its cursor is tsdb.AllCopied
 	oldReaders atomic.Int64 // queries that may be reading the old store
 	oldDeleted atomic.Bool  // the old store no longer has it all
@@ -94,10 +93,10 @@ func Open(ctx context.Context, c Config) (*Database, error) {
 	if err := os.RemoveAll(c.Scratch); err != nil {
 		return nil, errors.Join(err, c.Old.Close())
 	}
-	c.Patience = cmp.Or(c.Patience, defaultPatience)
 	c.ShipmentBytes = cmp.Or(c.ShipmentBytes, defaultShipment)
-	d := &Database{cfg: c, old: c.Old, orgs: map[auth.OrgID]*org{}}
-	d.life, d.stop = context.WithCancel(ctx)
+	d := &Database{caller: newCaller(ctx, c), old: c.Old, orgs: map[auth.OrgID]*org{}}
+	keyremote.Handle(&d.mux, c.Ring, keyring.Readings)
+	callCheckGrant.Handle(&d.mux, d.checkGrant)
 	d.tasks.Go(func() {
 		select {
 		case <-c.Stopping:
@@ -106,6 +105,7 @@ func Open(ctx context.Context, c Config) (*Database, error) {
 		}
 		d.impatient.Store(true)
 	})
+	d.tasks.Go(d.stayConnected)
 	return d, nil
 }
 
@@ -113,20 +113,7 @@ func Open(ctx context.Context, c Config) (*Database, error) {
 func (d *Database) Close() error {
 	d.stop()
 	d.tasks.Wait()
-	err := inParallel(d.links(), func(l *link) error { return l.client.Close() })
-	return errors.Join(err, d.old.Close())
-}
-
-// links returns one link for each partition.
-func (d *Database) links() []*link {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.linked == nil {
-		for i := range d.cfg.Partitions() {
-			d.linked = append(d.linked, d.newLink(i))
-		}
-	}
-	return d.linked
+	return errors.Join(d.closeLinks(), d.old.Close())
 }
 
 func (d *Database) linkOf(source string) *link {

@@ -16,7 +16,7 @@ func (d *Database) usage(ctx context.Context, id auth.OrgID) (used tsdb.Usage, e
 		return err
 	}
 	err = d.query(id, inOld, func() error {
-		statuses, err := callAll(ctx, d, callStatus, request{Org: id})
+		statuses, err := callAll(ctx, d.caller, callStatus, request{Org: id})
 		used = totalUsage(statuses)
 		return err
 	})

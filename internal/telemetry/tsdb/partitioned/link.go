@@ -1,6 +1,7 @@
 package partitioned
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,36 +13,63 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
-	"github.com/keepmq/keepmq/internal/cluster/keyremote"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
-	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 
 const retryPause = 20 * time.Millisecond
 
+// A caller holds the links of a Database or of Writers.
+type caller struct {
+	cfg       Config
+	mux       rpc.Mux // what the partitions may call
+	life      context.Context
+	stop      context.CancelFunc
+	impatient atomic.Bool // stoppingPatience is over
+
+	linking sync.Mutex // guards linked
+	linked  []*link
+}
+
+func newCaller(ctx context.Context, cfg Config) *caller {
+	cfg.Patience = cmp.Or(cfg.Patience, defaultPatience)
+	c := &caller{cfg: cfg}
+	c.life, c.stop = context.WithCancel(ctx)
+	return c
+}
+
+// links returns one link for each partition.
+func (c *caller) links() []*link {
+	c.linking.Lock()
+	defer c.linking.Unlock()
+	if c.linked == nil {
+		for i := range c.cfg.Partitions() {
+			l := &link{from: c, index: i}
+			l.client = rpc.NewClient(l.dial, &c.mux)
+			c.linked = append(c.linked, l)
+		}
+	}
+	return c.linked
+}
+
+func (c *caller) closeLinks() error {
+	return inParallel(c.links(), func(l *link) error { return l.client.Close() })
+}
+
 // A link is the connection to whichever node leads a partition.
 type link struct {
-	d      *Database
+	from   *caller
 	index  int
 	client *rpc.Client
 	gaveUp atomic.Pointer[time.Time] // when a call last ran out of patience; nil once the partition has answered
 }
 
-func (d *Database) newLink(index int) *link {
-	l := &link{d: d, index: index}
-	mux := new(rpc.Mux)
-	keyremote.Handle(mux, d.cfg.Ring, keyring.Readings)
-	l.client = rpc.NewClient(l.dial, mux)
-	return l
-}
-
 func (l *link) dial(ctx context.Context) (net.Conn, error) {
-	nc, err := l.d.cfg.Dial(ctx, l.index)
+	nc, err := l.from.cfg.Dial(ctx, l.index)
 	if err != nil {
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
-	if err := confirm(nc, l.d.cfg.Leading); err != nil {
+	if err := confirm(nc, l.from.cfg.Leading); err != nil {
 		return nil, errors.Join(err, nc.Close())
 	}
 	return nc, nil
@@ -52,13 +80,18 @@ const dialTime = 2 * time.Second
 
 // connect returns the open connection, or makes one attempt at a new one.
 func (l *link) connect(ctx context.Context) (*rpc.Conn, error) {
-	if l.d.life.Err() != nil || !l.d.cfg.Leading() {
+	if l.from.life.Err() != nil || !l.from.cfg.Leading() {
 		return nil, errNotLeading
 	}
+	return l.open(ctx)
+}
+
+// open is connect without a check of the lease, unless it dials.
+func (l *link) open(ctx context.Context) (*rpc.Conn, error) {
 	// An rpc.Client pauses for as long as a failed dial took, unless that was cancelled. So there is no deadline.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(l.d.life, cancel)()
+	defer context.AfterFunc(l.from.life, cancel)()
 	defer time.AfterFunc(dialTime, cancel).Stop()
 	conn, err := l.client.Conn(ctx)
 	if err != nil && errs.CodeOf(err) != errs.Unavailable {
@@ -71,7 +104,7 @@ func (l *link) connect(ctx context.Context) (*rpc.Conn, error) {
 // The calls that follow make one attempt each, so that a client which retries does not wait that long again.
 func (l *link) retry(ctx context.Context, try func(*rpc.Conn) error) error {
 	var deadline time.Time
-	if last := l.gaveUp.Load(); last != nil && time.Since(*last) < l.d.cfg.Patience {
+	if last := l.gaveUp.Load(); last != nil && time.Since(*last) < l.from.cfg.Patience {
 		deadline = *last
 	}
 	for pause := retryPause; ; pause = min(2*pause, 10*retryPause) {
@@ -87,13 +120,13 @@ func (l *link) retry(ctx context.Context, try func(*rpc.Conn) error) error {
 			return err
 		}
 		if deadline.IsZero() || time.Since(began) > defaultPatience { // a long stream may meet several elections
-			deadline = time.Now().Add(l.d.cfg.Patience)
+			deadline = time.Now().Add(l.from.cfg.Patience)
 		}
 		late := time.Now().After(deadline)
 		if late {
 			l.gaveUp.Store(new(time.Now()))
 		}
-		if late || l.d.impatient.Load() || !sleep.For(ctx, pause) {
+		if late || l.from.impatient.Load() || !sleep.For(ctx, pause) {
 			why := fmt.Sprintf("partition %d of the history is unavailable (see keepmq cluster status): %s", l.index, errs.Message(err))
 			return errs.Wrap(errs.Unavailable, errors.Join(err, ctx.Err()), why)
 		}
@@ -112,7 +145,7 @@ func call[Out any](ctx context.Context, l *link, m rpc.Method[request, Out], q r
 // change makes a call that ends only with its answer or its connection, so that it cannot overtake a later one.
 func change[Out any](ctx context.Context, l *link, m rpc.Method[request, Out], q request) (out Out, err error) {
 	err = l.retry(ctx, func(conn *rpc.Conn) (err error) {
-		out, err = m.Call(l.d.life, conn, q)
+		out, err = m.Call(l.from.life, conn, q)
 		return err
 	})
 	return out, err
@@ -156,8 +189,8 @@ func inParallel(links []*link, fn func(*link) error) error {
 }
 
 // callAll makes the same call to every partition.
-func callAll[Out any](ctx context.Context, d *Database, m rpc.Method[request, Out], q request) ([]Out, error) {
-	links := d.links()
+func callAll[Out any](ctx context.Context, c *caller, m rpc.Method[request, Out], q request) ([]Out, error) {
+	links := c.links()
 	all := make([]Out, len(links))
 	err := inParallel(links, func(l *link) (err error) {
 		all[l.index], err = call(ctx, l, m, q)
@@ -167,8 +200,8 @@ func callAll[Out any](ctx context.Context, d *Database, m rpc.Method[request, Ou
 }
 
 // changeAll makes the same change in every partition.
-func changeAll[Out any](ctx context.Context, d *Database, m rpc.Method[request, Out], q request) error {
-	return inParallel(d.links(), func(l *link) error {
+func changeAll[Out any](ctx context.Context, c *caller, m rpc.Method[request, Out], q request) error {
+	return inParallel(c.links(), func(l *link) error {
 		_, err := change(ctx, l, m, q)
 		return err
 	})

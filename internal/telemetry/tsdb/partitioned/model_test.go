@@ -28,6 +28,7 @@ type model struct {
 	plain  *tsdb.Store
 	now    int64
 	queue  [][]tsdb.Reading // the event with offset n is at n-1
+	number int              // of that queue
 	sent   uint64           // the last offset that the cluster was given
 }
 
@@ -84,9 +85,10 @@ func (m *model) step() {
 	case 4:
 		m.compare(m.Database)
 	case 5: // a new session
+		m.number = m.random.IntN(3)
 		m.queue, m.sent = nil, 0
 		m.untilDone(func() error {
-			_, err := m.Append(ctx, testOrg, nil, new(uint64))
+			_, err := m.Append(ctx, testOrg, nil, &tsdb.Position{Queue: m.number})
 			return err
 		})
 	default:
@@ -147,7 +149,7 @@ func (m *model) publish() {
 
 // record does what a recorder does after a start, with a batch of any size.
 func (m *model) record(db tsdb.Database) (done bool, err error) {
-	stored, err := db.Position(m.t.Context(), testOrg)
+	stored, err := db.Position(m.t.Context(), testOrg, m.number)
 	if err != nil || stored == uint64(len(m.queue)) {
 		return err == nil, err
 	}
@@ -162,7 +164,7 @@ func (m *model) record(db tsdb.Database) (done bool, err error) {
 		}
 	}
 	m.sent = max(m.sent, end)
-	_, err = db.Append(m.t.Context(), testOrg, readings, &end)
+	_, err = db.Append(m.t.Context(), testOrg, readings, &tsdb.Position{Queue: m.number, Offset: end})
 	return false, err
 }
 

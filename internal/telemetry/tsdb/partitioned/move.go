@@ -78,7 +78,7 @@ func (d *Database) moveStep(ctx context.Context, o *org) (done bool, err error) 
 		return false, err
 	}
 	// Waiting for an election must not hold up the old store's writers.
-	if _, err := callAll(ctx, d, callJournalSize, request{}); err != nil {
+	if _, err := callAll(ctx, d.caller, callJournalSize, request{}); err != nil {
 		return false, err
 	}
 	o.tending.Lock()
@@ -113,18 +113,22 @@ func (d *Database) moveStep(ctx context.Context, o *org) (done bool, err error) 
 	return next == tsdb.AllCopied, nil
 }
 
-// inStep reports whether the partitions have come as far in the queue as the old store. If not, a channel
+// inStep reports whether the partitions have come as far in the queues as the old store. If not, a channel
 // that is copied now would get some readings again in the replay. The caller holds writing.
 func (d *Database) inStep(ctx context.Context, o *org) (bool, error) {
-	position, err := d.old.Position(ctx, o.id)
+	old, err := d.old.Status(ctx, o.id)
 	if err != nil {
 		return false, err
 	}
 	if err := d.loadStatuses(ctx, o); err != nil {
 		return false, err
 	}
+	same := true
+	for queue, progress := range old.Progress {
+		same = same && positionOf(o.statuses, queue) == progress.Position
+	}
 	switch {
-	case o.progress().Position == position:
+	case same:
 		o.behind = time.Time{}
 		return true, nil
 	case o.behind.IsZero():
@@ -165,7 +169,7 @@ func (d *Database) cursorToAppend(o *org) (tsdb.Cursor, error) {
 }
 
 // appendToOld appends to the old store, and then to the copies of its channels. The caller holds writing.
-func (d *Database) appendToOld(ctx context.Context, o *org, cursor tsdb.Cursor, readings []tsdb.Reading, at *uint64) ([]tsdb.Outcome, error) {
+func (d *Database) appendToOld(ctx context.Context, o *org, cursor tsdb.Cursor, readings []tsdb.Reading, at *tsdb.Position) ([]tsdb.Outcome, error) {
 	outcomes, err := d.old.Append(ctx, o.id, readings, at)
 	if err != nil || cursor == tsdb.NotBegun {
 		return outcomes, err

@@ -26,6 +26,8 @@ type request struct {
 	Keep     tsdb.Retention  `cbor:",omitzero"`
 	Now      time.Time       `cbor:",omitzero"`
 	Snapshot uint64          `cbor:",omitempty"` // the caller chooses it
+	Grant    Grant           `cbor:",omitzero"`
+	Sequence uint64          `cbor:",omitempty"` // rises with each operation of a Writer
 	Section  tsdb.Section    `cbor:",omitempty"`
 }
 
@@ -67,6 +69,9 @@ const (
 	callLatest       rpc.Stream[request, tsdb.PackedLatest]  = "history.latest"
 	callScan         rpc.Stream[request, tsdb.PackedSeries]  = "history.scan"
 	callSnapshot     rpc.Method[request, none]               = "history.snapshot"
+	callResume       rpc.Method[request, none]               = "history.resume"
+	callRevoke       rpc.Method[Grant, none]                 = "history.revoke"
+	callCheckGrant   rpc.Method[Grant, none]                 = "history.check_grant" // from a partition to control
 	callRelease      rpc.Method[request, none]               = "history.release"
 	callExport       rpc.Stream[request, record]             = "history.export"
 )

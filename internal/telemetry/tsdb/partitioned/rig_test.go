@@ -90,7 +90,7 @@ type group struct {
 	serving sync.WaitGroup
 }
 
-func (g *group) dial() (_ net.Conn, err error) {
+func (g *group) dial(serve func(*Server, context.Context, net.Conn)) (_ net.Conn, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.server == nil {
@@ -103,7 +103,7 @@ func (g *group) dial() (_ net.Conn, err error) {
 	near, far := net.Pipe()
 	g.conns = append(g.conns, far)
 	server := g.server
-	g.serving.Go(func() { server.Serve(context.Background(), far) })
+	g.serving.Go(func() { serve(server, context.Background(), far) })
 	return near, nil
 }
 
@@ -163,7 +163,7 @@ func (r *rig) electControl() {
 	term := r.term.Add(1)
 	d, err := Open(r.t.Context(), Config{
 		Old: openStore(r.t, r.ring, r.control), Ring: r.ring, Log: discard, Scratch: r.t.TempDir(), ShipmentBytes: r.shipment,
-		Dial:        func(_ context.Context, i int) (net.Conn, error) { return r.groups[i].dial() },
+		Dial:        func(_ context.Context, i int) (net.Conn, error) { return r.groups[i].dial((*Server).Serve) },
 		Leading:     func() bool { return r.term.Load() == term },
 		Quota:       func(context.Context, auth.OrgID) (int64, error) { return r.limit.Bytes, nil },
 		MaxChannels: func(context.Context, auth.OrgID) (int64, error) { return r.limit.Channels, nil },

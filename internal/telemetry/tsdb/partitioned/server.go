@@ -24,8 +24,8 @@ type Server struct {
 	keys  *keyremote.Borrower
 
 	admitting sync.Mutex // one change of caller at a time
-	mu        sync.Mutex // guards conn
-	conn      *rpc.Conn
+	mu        sync.Mutex // guards admitted
+	admitted  *admission
 }
 
 // OpenServer opens the store of a partition. The options need no Sealer and no limits.
@@ -44,61 +44,69 @@ func OpenServer(o tsdb.Options) (*Server, error) {
 // Close closes the store, after all calls of Serve have returned.
 func (s *Server) Close() error { return s.store.Close() }
 
-func (s *Server) caller(context.Context) (*rpc.Conn, error) {
+func (s *Server) current() *admission {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.conn == nil {
+	return s.admitted
+}
+
+func (s *Server) caller(context.Context) (*rpc.Conn, error) {
+	a := s.current()
+	if a == nil {
 		return nil, errNotLeading
 	}
-	return s.conn, nil
+	return a.conn, nil
 }
 
 // Serve serves a Database until nc closes, or another one is admitted.
 func (s *Server) Serve(ctx context.Context, nc net.Conn) {
 	var m rpc.Mux
-	held := snapshots{store: s.store, open: map[uint64]*heldSnapshot{}}
+	a := &admission{}
+	a.handle(&m)
+	held := snapshots{store: s.store, writers: a, open: map[uint64]*heldSnapshot{}}
 	defer held.releaseAll()
 	held.handle(&m)
 	s.keys.Handle(&m)
 	s.handleChanges(&m)
 	s.handleChannel(&m)
 	s.handleFleet(&m)
-	conn, err := s.admit(ctx, nc, &m)
-	if err != nil {
+	if err := s.admit(a, nc, &m); err != nil {
 		_ = nc.Close() // a caller who still leads dials again
 		return
 	}
 	// A rotation that ends without this partition's answer is reported as unfinished.
 	_ = s.keys.Refresh(ctx, "")
-	conn.Wait()
+	a.conn.Wait()
 }
 
-func (s *Server) admit(ctx context.Context, nc net.Conn, m *rpc.Mux) (*rpc.Conn, error) {
+func (s *Server) admit(a *admission, nc net.Conn, m *rpc.Mux) error {
 	s.admitting.Lock()
 	defer s.admitting.Unlock()
 	if err := challenge(nc); err != nil {
-		return nil, err
+		return err
 	}
-	if previous, err := s.caller(ctx); err == nil {
-		_ = previous.Close() // never fails
-		previous.Wait()
+	if previous := s.current(); previous != nil {
+		previous.end()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.conn = rpc.Open(nc, m)
-	return s.conn, nil
+	a.conn = rpc.Open(nc, m)
+	s.admitted = a
+	return nil
+}
+
+func (s *Server) appendBatch(ctx context.Context, q request) (appended, error) {
+	outcomes, err := s.store.AppendBatch(ctx, q.Org, q.Batch)
+	if err != nil {
+		return appended{}, err
+	}
+	status, err := s.store.Status(ctx, q.Org)
+	return appended{outcomes, status}, err
 }
 
 func (s *Server) handleChanges(m *rpc.Mux) {
 	db := s.store
-	callAppend.Handle(m, func(ctx context.Context, q request) (appended, error) {
-		outcomes, err := db.AppendBatch(ctx, q.Org, q.Batch)
-		if err != nil {
-			return appended{}, err
-		}
-		status, err := db.Status(ctx, q.Org)
-		return appended{outcomes, status}, err
-	})
+	callAppend.Handle(m, s.appendBatch)
 	callCopyIn.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.CopyIn(ctx, q.Org, q.Shipment) })
 	callDelete.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Delete(ctx, q.Org, q.Name) })
 	callClear.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Clear(ctx, q.Org) })

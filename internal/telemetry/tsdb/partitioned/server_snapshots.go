@@ -11,7 +11,8 @@ import (
 
 // snapshots are those that one connection holds.
 type snapshots struct {
-	store *tsdb.Store
+	store   *tsdb.Store
+	writers *admission
 
 	mu   sync.Mutex // guards open
 	open map[uint64]*heldSnapshot
@@ -29,6 +30,7 @@ func (s *snapshots) handle(m *rpc.Mux) {
 }
 
 func (s *snapshots) take(handle uint64) error {
+	s.writers.pause()
 	taken, err := s.store.Snapshot()
 	if err != nil {
 		return err

@@ -38,10 +38,19 @@ func (d *Database) Snapshot() (tsdb.Snapshot, error) {
 			return err
 		})
 	})
+	_ = inParallel(links, s.resumeWriters) // the end of a connection resumes them too
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
+}
+
+func (s *snapshot) resumeWriters(l *link) error {
+	if s.conns[l.index] == nil {
+		return nil
+	}
+	_, err := callResume.Call(s.d.life, s.conns[l.index], request{})
+	return err
 }
 
 // awaitSnapshot waits until a snapshot that is being taken has all its parts.

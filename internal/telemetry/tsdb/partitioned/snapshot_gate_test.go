@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 // A later batch would vouch for an earlier one that the first part of the snapshot lacks, and a restore would not replay that.
@@ -24,7 +26,7 @@ func TestNoBatchBeginsBetweenThePartsOfASnapshot(t *testing.T) {
 	var taking sync.WaitGroup
 	taking.Go(func() { _, _ = r.Snapshot() }) // it retries, and then fails
 	<-begun
-	_, err := r.Append(t.Context(), testOrg, fleet(1, 2), new(uint64(1)))
+	_, err := r.Append(t.Context(), testOrg, fleet(1, 2), &tsdb.Position{Offset: 1})
 	whenAppended := attempts.Load()
 	taking.Wait()
 	check(t, err)

@@ -34,7 +34,7 @@ func (d *Database) Drop(id auth.OrgID) error {
 	if err := d.old.Drop(id); err != nil {
 		return err
 	}
-	if err := changeAll(d.life, d, callDrop, request{Org: id}); err != nil {
+	if err := changeAll(d.life, d.caller, callDrop, request{Org: id}); err != nil {
 		return err
 	}
 	if err := d.old.SetCursor(id, tsdb.NotBegun); err != nil {
@@ -52,7 +52,7 @@ func (d *Database) Orgs() ([]auth.OrgID, error) {
 	if err != nil {
 		return nil, err
 	}
-	parts, err := callAll(d.life, d, callOrgs, request{})
+	parts, err := callAll(d.life, d.caller, callOrgs, request{})
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (d *Database) journalSize() (total journalSize) {
 	ctx, cancel := context.WithCancel(d.life) // no deadline, as in link.connect
 	defer cancel()
 	defer time.AfterFunc(pollTime, cancel).Stop()
-	parts, _ := callAll(ctx, d, callJournalSize, request{}) // one that is away gets no readings either
+	parts, _ := callAll(ctx, d.caller, callJournalSize, request{}) // one that is away gets no readings either
 	for _, part := range parts {
 		total.Unflushed += part.Unflushed
 		total.FlushAt += part.FlushAt
@@ -86,7 +86,7 @@ func (d *Database) Flush(ctx context.Context, id auth.OrgID) error {
 		return err
 	}
 	defer d.org(id).cached.Store(false)
-	_, err := callAll(ctx, d, callFlush, request{Org: id})
+	_, err := callAll(ctx, d.caller, callFlush, request{Org: id})
 	return err
 }
 
@@ -106,6 +106,6 @@ func (d *Database) Expire(ctx context.Context, id auth.OrgID, keep tsdb.Retentio
 		return d.Flush(ctx, id)
 	}
 	defer o.cached.Store(false)
-	_, err = callAll(ctx, d, callExpire, request{Org: id, Keep: keep, Now: now})
+	_, err = callAll(ctx, d.caller, callExpire, request{Org: id, Keep: keep, Now: now})
 	return err
 }

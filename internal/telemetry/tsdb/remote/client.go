@@ -61,17 +61,23 @@ func (c *Client) RefreshKeys(ctx context.Context, org auth.OrgID) error {
 func (c *Client) Close() error { return c.link.Close() }
 
 // Append implements tsdb.Database.
-func (c *Client) Append(ctx context.Context, id auth.OrgID, all []tsdb.Reading, at *uint64) ([]tsdb.Outcome, error) {
+func (c *Client) Append(ctx context.Context, id auth.OrgID, all []tsdb.Reading, at *tsdb.Position) ([]tsdb.Outcome, error) {
 	quota, err := c.quota(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	q := request{Org: id, Readings: all, At: at, Quota: quota}
+	q := request{Org: id, Readings: all, Quota: quota}
 	if c.MaxChannels != nil {
 		q.Channels, err = c.MaxChannels(ctx, id)
 		if err != nil {
 			return nil, err
 		}
+	}
+	if at != nil {
+		q.Queue, q.At = at.Queue, &at.Offset
+	}
+	if q.Queue != 0 {
+		return call(ctx, c, appendFromQueue, q)
 	}
 	return call(ctx, c, appendTo, q)
 }
@@ -82,7 +88,10 @@ func (c *Client) Bytes(ctx context.Context, id auth.OrgID) (int64, error) {
 }
 
 // Position implements tsdb.Database.
-func (c *Client) Position(ctx context.Context, id auth.OrgID) (uint64, error) {
+func (c *Client) Position(ctx context.Context, id auth.OrgID, queue int) (uint64, error) {
+	if queue != 0 {
+		return call(ctx, c, positionInQueue, request{Org: id, Queue: queue})
+	}
 	return call(ctx, c, position, request{Org: id})
 }
 

@@ -24,6 +24,7 @@ type request struct {
 	Limit    int
 	Readings []tsdb.Reading
 	At       *uint64
+	Queue    int `cbor:",omitempty"`
 	Quota    int64
 	Channels int64 // the limit on them; 0 from an earlier release
 	Keep     tsdb.Retention
@@ -54,6 +55,12 @@ const (
 	release   rpc.Method[request, none]           = "series.release"
 	replace   rpc.Method[request, none]           = "series.import"
 	records   rpc.Stream[request, record]         = "series.records" // of a snapshot or, from the client, of an import
+)
+
+// These are for queues other than 0, which an earlier release must refuse.
+const (
+	appendFromQueue rpc.Method[request, []tsdb.Outcome] = "series.add_from_queue"
+	positionInQueue rpc.Method[request, uint64]         = "series.position_in_queue"
 )
 
 var errClosed = errs.E(errs.Unavailable, "the link to the history role is closed")

@@ -88,10 +88,16 @@ func (s *Server) Serve(ctx context.Context, nc net.Conn, db tsdb.Database) {
 }
 
 func handleChanges(m *rpc.Mux, db tsdb.Database) {
-	appendTo.Handle(m, func(ctx context.Context, q request) ([]tsdb.Outcome, error) {
+	add := func(ctx context.Context, q request) ([]tsdb.Outcome, error) {
 		ctx = context.WithValue(ctx, channelsKey{}, q.Channels)
-		return db.Append(context.WithValue(ctx, quotaKey{}, q.Quota), q.Org, q.Readings, q.At)
-	})
+		var at *tsdb.Position
+		if q.At != nil {
+			at = &tsdb.Position{Queue: q.Queue, Offset: *q.At}
+		}
+		return db.Append(context.WithValue(ctx, quotaKey{}, q.Quota), q.Org, q.Readings, at)
+	}
+	appendTo.Handle(m, add)
+	appendFromQueue.Handle(m, add)
 	remove.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Delete(ctx, q.Org, q.Name) })
 	flush.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Flush(ctx, q.Org) })
 	expire.Handle(m, func(ctx context.Context, q request) (none, error) {
@@ -104,7 +110,9 @@ func handleQueries(m *rpc.Mux, db tsdb.Database) {
 	orgs.Handle(m, func(context.Context, request) ([]auth.OrgID, error) { return db.Orgs() })
 	unflushed.Handle(m, func(context.Context, request) (int64, error) { return db.Unflushed(), nil })
 	flushAt.Handle(m, func(context.Context, request) (int64, error) { return db.FlushAt(), nil })
-	position.Handle(m, func(ctx context.Context, q request) (uint64, error) { return db.Position(ctx, q.Org) })
+	locate := func(ctx context.Context, q request) (uint64, error) { return db.Position(ctx, q.Org, q.Queue) }
+	position.Handle(m, locate)
+	positionInQueue.Handle(m, locate)
 	usedBytes.Handle(m, func(ctx context.Context, q request) (int64, error) { return db.Bytes(ctx, q.Org) })
 	names.Handle(m, func(ctx context.Context, q request) ([]tsdb.Name, error) {
 		return db.Names(ctx, q.Org, q.Name.Source)

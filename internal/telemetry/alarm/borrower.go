@@ -1,0 +1,187 @@
+package alarm
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+const (
+	referralsAtOnce = 1000
+	// maxUpdates is how often the rules may change while one batch is judged.
+	maxUpdates = 20
+)
+
+// A borrower judges readings on the leader of a partition. One goroutine uses it at a time.
+type borrower struct {
+	conn      *rpc.Conn
+	began     int64 // earlier readings are a backlog
+	through   int64 // as control knows it
+	byID      map[uint64]*borrowedRule
+	byChannel map[string][]*borrowedRule
+}
+
+type borrowedRule struct {
+	Rule
+	id       uint64
+	loans    map[string]loan // by source
+	earliest int64           // no deadline is before it
+}
+
+// Borrow returns the other end of Service.Lend.
+func Borrow(conn *rpc.Conn) history.Borrower {
+	return &borrower{conn: conn, began: time.Now().UnixMilli()}
+}
+
+// Observe implements history.Borrower.
+func (b *borrower) Observe(ctx context.Context, readings []tsdb.Reading, changed bool) error {
+	if changed {
+		if _, err := b.update(ctx); err != nil {
+			return err
+		}
+	}
+	outdated, err := b.judge(ctx, readings, nil)
+	if err != nil {
+		return err
+	}
+	return b.catchUp(ctx, readings, outdated)
+}
+
+// Stored implements history.Borrower. A watch that control built during the batch may not have found it in the history.
+func (b *borrower) Stored(ctx context.Context, readings []tsdb.Reading, changed bool) error {
+	return b.catchUp(ctx, readings, changed)
+}
+
+// catchUp has a batch judged by the watches that have changed since it began.
+func (b *borrower) catchUp(ctx context.Context, readings []tsdb.Reading, outdated bool) error {
+	for updates := 0; outdated; updates++ {
+		if updates == maxUpdates {
+			return errs.E(errs.Unavailable, "the alarm rules keep changing")
+		}
+		changed, err := b.update(ctx)
+		if err != nil {
+			return err
+		}
+		outdated, err = b.judge(ctx, readings, changed)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// update fetches the changes, and returns a test for the watches that they concern.
+func (b *borrower) update(ctx context.Context) (changed func(loanKey) bool, err error) {
+	u, err := callUpdate.Call(ctx, b.conn, struct{}{})
+	if err != nil {
+		return nil, err
+	}
+	known := b.byID
+	b.byID, b.byChannel = map[uint64]*borrowedRule{}, map[string][]*borrowedRule{}
+	for _, id := range u.Running {
+		r := known[id]
+		if r == nil {
+			r = &borrowedRule{Rule: u.Added[id], id: id, loans: map[string]loan{}}
+		}
+		b.byID[id] = r
+		b.byChannel[r.Channel] = append(b.byChannel[r.Channel], r)
+	}
+	recalled := map[loanKey]bool{}
+	for _, key := range u.Recalled {
+		recalled[key] = true
+		if r := b.byID[key.Rule]; r != nil {
+			delete(r.loans, key.Source)
+		}
+	}
+	return func(key loanKey) bool { return known[key.Rule] == nil || recalled[key] }, nil
+}
+
+// judge applies readings to all watches or, when it sees them again, to those that only selects.
+func (b *borrower) judge(ctx context.Context, readings []tsdb.Reading, only func(loanKey) bool) (outdated bool, err error) {
+	var all []referral
+	for series := range seriesOf(readings, b.byChannel) {
+		source := series[0].Source
+		var kept []tsdb.Reading
+		for _, r := range b.byChannel[series[0].Channel] {
+			key := loanKey{r.id, source}
+			if only != nil && !only(key) || !r.selects(source, nil) {
+				continue
+			}
+			held, found := r.loans[source]
+			if found && (held.Watch == nil || held.Watch.absorb(&r.Rule, series)) {
+				continue
+			}
+			if kept == nil {
+				kept = slices.Clone(series)
+			}
+			all = append(all, referral{Key: key, Watch: held.Watch, Readings: kept, Backlog: kept[0].Arrived < b.began, Again: only != nil})
+		}
+	}
+	return b.refer(ctx, all)
+}
+
+// absorb applies readings to a watch, unless control must know of them. It reports whether it has.
+func (p *packedWatch) absorb(r *Rule, series []tsdb.Reading) bool {
+	w := p.unpack()
+	var gapless coverage // gaps can only keep an alarm from being raised
+	for event := range events(series) {
+		if len(w.observe(r, event, &gapless)) > 0 || w.pendingSince != p.pendingSince {
+			return false
+		}
+	}
+	var next packedWatch
+	if !next.pack(&w) {
+		return false
+	}
+	*p = next
+	return true
+}
+
+// refer sends referrals, and replaces their loans by those in the answer.
+func (b *borrower) refer(ctx context.Context, all []referral) (outdated bool, err error) {
+	for some := range slices.Chunk(all, referralsAtOnce) {
+		v, err := callRefer.Call(ctx, b.conn, some)
+		if err != nil {
+			return false, err
+		}
+		outdated = outdated || v.Outdated
+		for i, x := range some {
+			r, granted := b.byID[x.Key.Rule], v.Loans[i]
+			if x.Backlog || granted.Deadline <= b.through {
+				delete(r.loans, x.Key.Source)
+				continue
+			}
+			r.loans[strings.Clone(x.Key.Source)] = granted
+			r.earliest = min(r.earliest, granted.Deadline)
+		}
+	}
+	return outdated, nil
+}
+
+// Advance implements history.Borrower. It returns the watches whose deadlines have come.
+func (b *borrower) Advance(ctx context.Context, through int64) error {
+	b.through = through
+	var due []referral
+	for _, r := range b.byID {
+		if r.earliest > through {
+			continue
+		}
+		r.earliest = math.MaxInt64
+		for source, held := range r.loans {
+			if held.Deadline <= through {
+				due = append(due, referral{Key: loanKey{r.id, source}, Watch: held.Watch})
+			} else {
+				r.earliest = min(r.earliest, held.Deadline)
+			}
+		}
+	}
+	_, err := b.refer(ctx, due) // the successor of an outdated rule has read the history
+	return err
+}

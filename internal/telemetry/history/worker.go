@@ -1,0 +1,271 @@
+package history
+
+import (
+	"context"
+	"hash/maphash"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
+	"github.com/keepmq/keepmq/internal/telemetry/mapper"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
+)
+
+// workerGathersFor is gatherFor in a worker. It bounds the calls that control gets.
+const workerGathersFor = 100 * time.Millisecond
+
+// eventsAtOnce is how many events a worker adds before it checks whether the batch is full.
+const eventsAtOnce = 100
+
+// A worker is the intakeHost on the leader of a partition.
+type worker struct {
+	all    *Workers
+	conn   *rpc.Conn
+	linked context.Context // ends with conn
+	due    atomic.Bool     // control is to get the progress
+
+	mu       sync.Mutex // held while the intake is started or stopped; guards the two fields below
+	running  bool
+	finished bool
+
+	// Set by start, and then used by the intake's goroutine.
+	in       *intake
+	writer   *partitioned.Writer
+	borrower Borrower
+	terms    batchTerms
+	report   stepReport        // of the current step
+	units    map[uint64]uint64 // hashes of the channels and units that control has got
+	untold   bool              // control has missed a report of lost readings
+}
+
+func (w *worker) start(ctx context.Context, a assignment) (none, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.in != nil || w.finished {
+		return none{}, errNoWorker
+	}
+	set, err := a.Settings.settings()
+	if err != nil {
+		return none{}, err
+	}
+	w.writer, w.borrower = w.all.Writers.For(a.Grant), w.all.Borrow(w.conn)
+	w.in = newIntake(w, w.all.Engine, a.Place, set, workerGathersFor, w.all.Log)
+	w.in.relay = mapper.NewRelay(a.Place.Org, set.Table)
+	w.in.lineages, w.units = new(devices.Lineages), map[uint64]uint64{}
+	if err := w.all.replace(engine.PartitionID(a.Place.Org, a.Place.Partition), w); err != nil {
+		return none{}, err
+	}
+	if err := w.in.reclaim(ctx); err != nil {
+		return none{}, err
+	}
+	w.running = true
+	w.due.Store(true)
+	w.in.start()
+	return none{}, nil
+}
+
+func (w *worker) configure(ctx context.Context, sent workerSettings) (none, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.running {
+		return none{}, errNoWorker
+	}
+	set, err := sent.settings()
+	if err != nil {
+		return none{}, err
+	}
+	w.in.consumer.Stop()
+	defer w.in.start()
+	if w.in.settings.sameRecording(set) {
+		return none{}, nil
+	}
+	if err := w.in.configure(ctx, set); err != nil {
+		return none{}, err
+	}
+	w.in.relay = mapper.NewRelay(w.in.org, set.Table)
+	w.due.Store(true)
+	return none{}, nil
+}
+
+func (w *worker) awaitDevices(ctx context.Context, _ none) (none, error) {
+	w.mu.Lock()
+	running := w.running
+	w.mu.Unlock()
+	if running {
+		w.in.await(ctx)
+	}
+	return none{}, nil
+}
+
+func (w *worker) finish() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.running {
+		w.in.finish()
+	}
+	w.running, w.finished = false, true
+}
+
+// poll has the progress advanced and reported, unless the intake is being started or stopped.
+func (w *worker) poll() {
+	if !w.mu.TryLock() {
+		return
+	}
+	defer w.mu.Unlock()
+	if w.running {
+		w.due.Store(true)
+		w.in.poll()
+	}
+}
+
+// disconnect ends the worker soon. Control then starts another.
+func (w *worker) disconnect() { _ = w.conn.Close() }
+
+func (w *worker) wanted(ctx context.Context) (bool, error) {
+	return callWanted.Call(ctx, w.conn, none{})
+}
+
+func (w *worker) layoutChanged() { _ = noticeLayout.Send(w.conn, none{}) } // without a link, the next start fails
+
+func (w *worker) reportGap(ctx context.Context, gap consumer.Gap) error {
+	_, err := callGap.Call(ctx, w.conn, gap)
+	return err
+}
+
+func (w *worker) position(context.Context) (uint64, error) { return w.writer.Position(w.linked) }
+
+func (w *worker) resetPosition(context.Context) error {
+	_, err := w.writer.Append(w.linked, nil, 0, tsdb.Usage{})
+	return err
+}
+
+func (w *worker) fill(ctx context.Context, b *batch, events *consumer.Batch) error {
+	waiting := readAhead(ctx, events)
+	if len(waiting) == 0 {
+		return nil
+	}
+	terms, err := callBegin.Call(w.linked, w.conn, w.in.tracker.progress())
+	if err != nil {
+		return err
+	}
+	w.in.lineages.Apply(terms.Lineages)
+	if terms.Meanings != nil {
+		w.in.meanings = terms.Meanings
+	}
+	if terms.UnitDeletions != w.terms.UnitDeletions {
+		clear(w.units)
+	}
+	w.terms = terms
+	if w.in.relay != nil {
+		w.in.relay.Begin(terms.Recall)
+	}
+	for len(waiting) > 0 && b.size() < batchReadings {
+		n := min(len(waiting), eventsAtOnce)
+		if err := w.add(ctx, b, waiting[:n]); err != nil {
+			return err
+		}
+		waiting = waiting[n:]
+	}
+	events.PutBack(len(waiting))
+	if w.in.relay != nil {
+		b.mappingProblems = w.in.relay.Problems()
+	}
+	return nil
+}
+
+func (w *worker) add(ctx context.Context, b *batch, events []engine.Entry) error {
+	if w.in.relay != nil {
+		var messages []*engine.Message
+		for _, e := range events {
+			if e.Message != nil && !b.follows(e) {
+				messages = append(messages, e.Message)
+			}
+		}
+		ask := func(all []mapper.Mention) ([]mapper.Verdict, error) { return callMention.Call(w.linked, w.conn, all) }
+		if err := w.in.relay.Prepare(messages, ask); err != nil {
+			return err
+		}
+	}
+	for _, e := range events {
+		if err := w.in.add(ctx, b, e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *worker) store(_ context.Context, b *batch) (_ []tsdb.Outcome, attempted bool, _ error) {
+	if err := w.borrower.Observe(w.linked, b.readings, w.terms.Changed); err != nil {
+		w.report.Failed = true
+		return nil, false, err
+	}
+	outcomes, err := w.writer.Append(w.linked, withStoredNames(w.in.lineages, b.readings), b.position, w.terms.Limit)
+	w.report.Failed = err != nil
+	w.report.Digest = DigestOf(b.readings)[:]
+	return outcomes, true, err
+}
+
+func (w *worker) endStep(_ context.Context, stored []tsdb.Reading, last bool) (told bool) {
+	report, found := w.report, w.in.findings
+	w.report, w.in.findings = stepReport{}, findings{}
+	due := w.due.Swap(false)
+	if !due && !last && !report.Failed && report.Digest == nil && len(found.problems) == 0 {
+		return true
+	}
+	report.Problems = mergeProblems(found.problems)
+	report.Units = slices.DeleteFunc(found.units, w.repeatsUnit)
+	report.Last = last
+	reply, err := callEnd.Call(w.linked, w.conn, report)
+	if err != nil {
+		w.disconnect()
+		w.untold = w.untold || slices.ContainsFunc(found.problems, func(p problem) bool { return p.source == wholeHistory })
+		return !w.untold
+	}
+	if err := w.settle(stored, reply.Changed, due); err != nil {
+		w.disconnect() // so that the alarms start again from the history
+	}
+	return reply.Told
+}
+
+// settle completes what the alarms know, and only then lets their time advance.
+func (w *worker) settle(stored []tsdb.Reading, changed, advance bool) error {
+	if err := w.borrower.Stored(w.linked, stored, changed); err != nil || !advance {
+		return err
+	}
+	progress := w.in.tracker.progress()
+	if err := w.borrower.Advance(w.linked, progress.Through); err != nil {
+		return err
+	}
+	return noticeProgress.Send(w.conn, progress)
+}
+
+// repeatsUnit reports whether control has got a unit already, and notes that it has now.
+func (w *worker) repeatsUnit(u namedUnit) bool {
+	key, unit := savedKey(w.in.lineages, u.Name), maphash.String(unitSeed, u.Unit)
+	before, known := w.units[key]
+	if known || len(w.units) < maxSavedUnits/8 {
+		w.units[key] = unit
+	}
+	return before == unit
+}
+
+// mergeProblems adds up those with the same source and kind.
+func mergeProblems(all []problem) (merged []reportedProblem) {
+	index := map[noticeKey]int{}
+	for _, p := range all {
+		key := noticeKey{p.source, p.kind}
+		if i, found := index[key]; found {
+			merged[i].Lost += p.Lost
+			continue
+		}
+		index[key] = len(merged)
+		merged = append(merged, reportedProblem{p.source, p.kind, p.Problem})
+	}
+	return merged
+}

@@ -1,0 +1,109 @@
+package history
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
+	"github.com/keepmq/keepmq/internal/telemetry/mapper"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
+)
+
+// In a cluster, the intake of a partition is in a worker on the partition's leader, which lives as long as its link to a delegate in
+// control. It makes two calls for each batch, however many events that has. docs/design/history-partitions.md gives the reasons.
+const (
+	callStart     rpc.Method[assignment, none]     = "recorder.start"
+	callConfigure rpc.Method[workerSettings, none] = "recorder.configure" // it also waits for the current batch
+	callAwait     rpc.Method[none, none]           = "recorder.await"
+	callFinish    rpc.Method[none, none]           = "recorder.finish"
+
+	// These go to control.
+	callWanted     rpc.Method[none, bool]                         = "recorder.wanted"
+	callBegin      rpc.Method[Progress, batchTerms]               = "recorder.begin"
+	callEnd        rpc.Method[stepReport, stepReply]              = "recorder.end"
+	callMention    rpc.Method[[]mapper.Mention, []mapper.Verdict] = "recorder.mention"
+	callGap        rpc.Method[consumer.Gap, none]                 = "recorder.gap"
+	noticeProgress rpc.Notice[Progress]                           = "recorder.progress"
+	noticeLayout   rpc.Notice[none]                               = "recorder.layout"
+)
+
+type none struct{}
+
+type assignment struct {
+	Place    place
+	Settings workerSettings
+	Grant    partitioned.Grant
+}
+
+// workerSettings are the Settings of an organisation whose history is on.
+type workerSettings struct {
+	Devices, MappedOnly bool
+	Topics              []string
+	Types               records.TypeMappings
+}
+
+func (s Settings) forWorker() *workerSettings {
+	return &workerSettings{Devices: s.Devices, MappedOnly: s.MappedOnly, Topics: s.Topics, Types: s.types}
+}
+
+func (w workerSettings) settings() (set Settings, err error) {
+	set = Settings{Enabled: true, Devices: w.Devices, MappedOnly: w.MappedOnly, Topics: w.Topics, Table: mapping.Watson}
+	if !w.Devices {
+		set.Table, err = mapping.NewTable(w.Types)
+	}
+	return set, err
+}
+
+// batchTerms have every change that was made before a batch's last event was read.
+type batchTerms struct {
+	Limit         tsdb.Usage
+	Lineages      devices.LineageUpdate
+	Meanings      reading.TypeMeanings // nil: they are unchanged
+	Recall        mapper.Recall
+	UnitDeletions uint64
+	Changed       bool // of the Lender
+}
+
+// A stepReport follows a step of a worker.
+type stepReport struct {
+	Problems []reportedProblem `cbor:",omitempty"`
+	Units    []namedUnit       `cbor:",omitempty"`
+	Digest   []byte            `cbor:",omitempty"`
+	Failed   bool              `cbor:",omitempty"` // readings that were judged will come again
+	Last     bool              `cbor:",omitempty"`
+}
+
+type reportedProblem struct {
+	Source, Kind string
+	reading.Problem
+}
+
+type stepReply struct {
+	Told    bool
+	Changed bool // of the Lender
+}
+
+// A Lender is the side of the alarms in control, for one worker. With a Borrower, it takes the place of Config.Observe.
+type Lender interface {
+	// Changed reports whether the Borrower has something to fetch.
+	Changed() bool
+	// Reset says that the Borrower's readings may not have been stored.
+	Reset()
+	// Close says that the worker can store nothing more.
+	Close()
+}
+
+// A Borrower is the side of the alarms in a worker. changed is from Lender.Changed, just before.
+type Borrower interface {
+	// Observe sees readings before they are stored.
+	Observe(ctx context.Context, readings []tsdb.Reading, changed bool) error
+	// Stored sees them afterwards. It is also called without any.
+	Stored(ctx context.Context, readings []tsdb.Reading, changed bool) error
+	// Advance precedes each report of Progress.Through.
+	Advance(ctx context.Context, through int64) error
+}
