@@ -1396,6 +1396,12 @@ func (c *Client) GetOrgKey(ctx context.Context, org string) (out OrgKey, err err
 	return out, err
 }
 
+// GetPartitions: show an organisation's partitions, their load, and the pause of a change.
+func (c *Client) GetPartitions(ctx context.Context, org string) (out OrgPartitions, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/partitions", nil, &out)
+	return out, err
+}
+
 // GetPolicies: what devices must present to connect.
 func (c *Client) GetPolicies(ctx context.Context, org string) (out Policies, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/policies", nil, &out)
@@ -3593,7 +3599,7 @@ func (c *Client) UpdateMember(ctx context.Context, org string, person string, in
 	return out, err
 }
 
-// UpdateOrg: rename, disable or enable an organisation, or change a home's settings.
+// UpdateOrg: rename, disable or enable an organisation, or change its settings.
 func (c *Client) UpdateOrg(ctx context.Context, org string, in OrgChange) (out Org, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org), in, &out)
 	return out, err

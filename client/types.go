@@ -2801,10 +2801,12 @@ type NewLock struct {
 
 // NewOrg is as the API has it.
 type NewOrg struct {
-	Home    Home   `json:"home,omitzero"` // For the profile home only.
-	ID      string `json:"id,omitzero"`   // Made by the server if absent.
-	Name    string `json:"name,omitzero"` // The display name; default: the id.
-	Profile string `json:"profile,omitzero"`
+	Home        Home   `json:"home,omitzero"`         // For the profile home only.
+	ID          string `json:"id,omitzero"`           // Made by the server if absent.
+	Name        string `json:"name,omitzero"`         // The display name; default: the id.
+	PartitionBy string `json:"partition_by,omitzero"` // For the profile plain: the topic levels that decide, as in site/{key}/#.
+	Partitions  int64  `json:"partitions,omitzero"`   // Among how many its messages are divided, up to 64. 0 means 1.
+	Profile     string `json:"profile,omitzero"`
 }
 
 // NewPassword is as the API has it.
@@ -2907,8 +2909,10 @@ type Org struct {
 	Home         Home      `json:"home,omitzero"` // Of an organisation with the profile home.
 	ID           string    `json:"id"`            // Six lower-case letters or digits.
 	Name         string    `json:"name"`
-	Profile      string    `json:"profile"`       // The topics of the organisation: iot-2 for devices and applications, plain for MQTT users with rules, home for MQTT users with a role and the topics of Hemtjänst.
-	SecondFactor bool      `json:"second_factor"` // Its members need a second factor.
+	PartitionBy  string    `json:"partition_by,omitzero"` // The topic levels that decide the partition.
+	Partitions   int64     `json:"partitions,omitzero"`   // Among how many its messages are divided; absent for one.
+	Profile      string    `json:"profile"`               // The topics of the organisation: iot-2 for devices and applications, plain for MQTT users with rules, home for MQTT users with a role and the topics of Hemtjänst.
+	SecondFactor bool      `json:"second_factor"`         // Its members need a second factor.
 }
 
 // OrgAlertChoice is as the API has it.
@@ -2924,6 +2928,8 @@ type OrgChange struct {
 	Disabled     *bool       `json:"disabled,omitzero"` // Disabled: every connection of the organisation is closed at once.
 	Home         *HomeChange `json:"home,omitzero"`     // For the profile home only.
 	Name         *string     `json:"name,omitzero"`
+	PartitionBy  *string     `json:"partition_by,omitzero"`  // For the profile plain: the topic levels that decide, as in site/{key}/#.
+	Partitions   *int64      `json:"partitions,omitzero"`    // More partitions, up to 64. Clients are kept out until get-partitions no longer says changing.
 	SecondFactor *bool       `json:"second_factor,omitzero"` // Members must sign in with a second factor to see the organisation.
 }
 
@@ -2938,6 +2944,16 @@ type OrgFall struct {
 type OrgKey struct {
 	Generations int64     `json:"generations"` // The newest seals; all of them open.
 	Since       time.Time `json:"since"`       // When the newest was made.
+}
+
+// OrgPartitions is as the API has it.
+type OrgPartitions struct {
+	Changing     bool        `json:"changing"`         // A change is not complete.
+	Groups       int64       `json:"groups"`           // The cluster's message groups, and so the most nodes that can lead partitions; 0 on a single server.
+	Loads        []Partition `json:"loads"`            // Empty with one partition.
+	Partitions   int64       `json:"partitions"`       // In effect, or being put into effect.
+	PauseSeconds int64       `json:"pause_seconds"`    // An estimate of how long a change keeps clients out.
+	Problem      string      `json:"problem,omitzero"` // Why the last attempt at the change failed. It is repeated.
 }
 
 // OrgReach is as the API has it.
@@ -3040,6 +3056,21 @@ type PanelSource struct {
 	Limit   int64  `json:"limit,omitzero"` // How many devices top or bottom shows. 0: ten.
 	Type    string `json:"type,omitzero"`
 	Where   string `json:"where,omitzero"` // A condition that the devices meet, as in a list of devices.
+}
+
+// Partition is as the API has it.
+type Partition struct {
+	BytesPerSecond    int64  `json:"bytes_per_second"`     // Of their payloads.
+	Group             int64  `json:"group"`                // The message group that stores it; 0 on a single server.
+	HotKey            string `json:"hot_key,omitzero"`     // With hot_percent: the key, or absent for topics without one.
+	HotPercent        int64  `json:"hot_percent,omitzero"` // If one key makes the partition hot: its share of a sample of the messages.
+	MessagesPerSecond int64  `json:"messages_per_second"`  // Published over the last seconds.
+	Org               string `json:"org"`
+	Partition         int64  `json:"partition"`
+	Queued            int64  `json:"queued"` // Messages in queues, apart from those of routes.
+	Retained          int64  `json:"retained"`
+	Sessions          int64  `json:"sessions"` // The persistent sessions whose home it is.
+	State             string `json:"state"`    // up, paused or unreachable. Nothing else is known of an unreachable one.
 }
 
 // Password is as the API has it.

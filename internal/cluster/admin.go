@@ -42,7 +42,11 @@ func (c *Cluster) serveNode(_ context.Context, from uint64, nc net.Conn) {
 		if c.isBroker {
 			return c.brokerStatus(ctx), nil
 		}
-		return c.Status(), nil
+		s := c.Status()
+		if c.cfg.Partitions != nil {
+			s.Partitions = c.cfg.Partitions(ctx)
+		}
+		return s, nil
 	})
 	requestChecksums.Handle(&m, c.requestChecksums)
 	readFile.Handle(&m, c.sendFile)

@@ -52,6 +52,8 @@ type Config struct {
 	Lead func(ctx context.Context, l *Leader) error
 	// Clients counts this node's clients, by group.
 	Clients func() map[int]int
+	// Partitions describes the partitions of all organisations. It may be nil.
+	Partitions func(context.Context) []health.Partition
 }
 
 // A Cluster is one node's part in a cluster.

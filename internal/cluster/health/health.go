@@ -11,12 +11,13 @@ import (
 
 // Cluster is one node's view of its cluster.
 type Cluster struct {
-	Nodes        []Node    `json:"nodes"` // those that store
-	Brokers      []Node    `json:"brokers,omitempty"`
-	Replicas     int       `json:"replicas,omitempty"`
-	ReplaceAfter int64     `json:"replace_after_seconds,omitempty"`
-	Groups       []Group   `json:"groups"`
-	Problems     []Problem `json:"problems"`
+	Nodes        []Node      `json:"nodes"` // those that store
+	Brokers      []Node      `json:"brokers,omitempty"`
+	Replicas     int         `json:"replicas,omitempty"`
+	ReplaceAfter int64       `json:"replace_after_seconds,omitempty"`
+	Groups       []Group     `json:"groups"`
+	Problems     []Problem   `json:"problems"`
+	Partitions   []Partition `json:"partitions,omitempty"` // only where people are shown them
 }
 
 // The states of a node.

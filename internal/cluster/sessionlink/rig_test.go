@@ -57,6 +57,8 @@ func (l *closeLog) Close(ctx context.Context, s engine.Session, will *engine.Wil
 
 func (*closeLog) Ended(*engine.Will) {}
 
+func (*closeLog) Waiting(auth.OrgID, int) int64 { return 0 }
+
 // A rig is one group with three nodes. Its leader runs a real engine, and a new leader finds what that has synced.
 type rig struct {
 	closeLog

@@ -59,7 +59,9 @@ func (g *group) claim(ctx context.Context, k engine.Claim) (engine.Claimed, erro
 		s.close(engine.Close{Expiry: k.Expiry}, nil) // the claim may still succeed
 		return engine.Claimed{}, err
 	}
-	return engine.Claimed{Session: s, Present: got.Present, Subscriptions: got.Subscriptions, Received: got.Received, TookOver: got.TookOver, Part: got.Part}, nil
+	return engine.Claimed{
+		Session: s, Present: got.Present, Subscriptions: got.Subscriptions, Received: got.Received, TookOver: got.TookOver, Part: got.Part,
+	}, nil
 }
 
 // resumption describes the session to a new leader. The group's lock is held.

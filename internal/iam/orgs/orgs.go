@@ -1,6 +1,7 @@
 package orgs
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -28,8 +29,11 @@ func (r *Service) CreateOrg(ctx context.Context, a iam.Actor, o records.Org) (re
 	if err := o.Check(); err != nil {
 		return records.Org{}, err
 	}
-	o = CompleteOrg(r, o)
-	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+	o, err := completePartitions(CompleteOrg(r, o))
+	if err != nil {
+		return records.Org{}, err
+	}
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: o.ID, Action: "org.create", Target: string(o.ID), Detail: o.Detail()}
 		if err := checkShadows(ctx, tx, o.ID); err != nil {
 			return e, err
@@ -82,6 +86,7 @@ func CompleteOrg(r *Service, o records.Org) records.Org {
 	if o.Profile == "" {
 		o.Profile = records.ProfileIoT2
 	}
+	o.Partitions = cmp.Or(o.Partitions, 1)
 	o.Disabled, o.Created = false, r.core.Now()
 	return o
 }
@@ -95,10 +100,10 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, o records.Org) error 
 	if !errors.Is(err, sql.ErrNoRows) {
 		return fmt.Errorf("look for retired organisation: %w", err)
 	}
-	const q = `INSERT INTO org (id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
+	const q = `INSERT INTO org (id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, partitions, partition_pattern)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
 	if _, err := tx.ExecContext(ctx, q, o.ID, o.Name, o.Profile, o.Disabled, o.Created.UnixMicro(),
-		o.Home.Anonymous, o.Home.Prefix, o.Home.V0); err != nil {
+		o.Home.Anonymous, o.Home.Prefix, o.Home.V0, o.Partitions, o.PartitionBy); err != nil {
 		if store.IsUnique(err) {
 			return errs.E(errs.Conflict, "organisation %q exists; choose another id", string(o.ID))
 		}

@@ -8,10 +8,10 @@ import (
 var Resources = []resource.Resource{{
 	Name:    "organisation",
 	Subject: "organisations",
-	Routes:  "/orgs org/restart org/reset org/export org/import /api/v0002 /api/instances /cloudmqtt/api/instance",
+	Routes:  "/orgs org/partitions org/restart org/reset org/export org/import /api/v0002 /api/instances /cloudmqtt/api/instance",
 	Views:   "org/export org/export/with-secrets",
 	Actions: `installation.create installation.reissue org.create org.delete org.disable org.enable org.home org.reset
-		org.restart org.second_factor org.update`,
+		org.partitions org.restart org.second_factor org.update`,
 	Opens:      []resource.Opening{{Kind: "export", Actions: "org.export", Containment: resource.OwnSteps}},
 	Tables:     resource.Tables{Org: "history_setting kept_answer org", Server: "retired_org", Kept: "installation"},
 	DeviceRows: []resource.DeviceRows{{Table: "installation", Note: "only its id remains"}},

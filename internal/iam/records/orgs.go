@@ -29,15 +29,19 @@ type Org struct {
 	SecondFactor bool // its members need one
 	AnyClient    bool // %c in its rules stands for any client id, as in Mosquitto
 	Restoring    bool // see BeginRestore
+
+	Partitions  int    // of its messages; 1 when 0
+	PartitionBy string // an engine.Layout.Key; "" with one partition
 }
 
 // OrgColumns lists the columns of one organisation, in the order ScanRow reads them.
-const OrgColumns = `id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, second_factor, any_client, restoring <> ''`
+const OrgColumns = `id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, second_factor, any_client, restoring <> '',
+	partitions, partition_pattern`
 
 // ScanRow reads the value from a database row.
 func (o *Org) ScanRow(row store.Scanner) error {
 	return row.Scan(&o.ID, &o.Name, &o.Profile, &o.Disabled, store.UnixTime(&o.Created),
-		&o.Home.Anonymous, &o.Home.Prefix, &o.Home.V0, &o.SecondFactor, &o.AnyClient, &o.Restoring)
+		&o.Home.Anonymous, &o.Home.Prefix, &o.Home.V0, &o.SecondFactor, &o.AnyClient, &o.Restoring, &o.Partitions, &o.PartitionBy)
 }
 
 // Check reports what is wrong with the value.
@@ -60,6 +64,9 @@ func (o Org) Check() error {
 // Detail describes a new organisation for the audit record.
 func (o Org) Detail() map[string]any {
 	d := map[string]any{"name": o.Name, "profile": o.Profile}
+	if o.Partitions > 1 {
+		d["partitions"], d["partition_by"] = o.Partitions, o.PartitionBy
+	}
 	if o.Profile == ProfileHome {
 		d["anonymous"], d["prefix"], d["v0"] = o.Home.Anonymous, o.Home.Prefix, o.Home.V0
 	}

@@ -8,14 +8,16 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/orgs"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/server/partitioning"
 )
 
 func (s *server) orgRoutes(r router) {
 	get(r, "/orgs", "list-orgs", "List organisations", s.listOrgs)
 	create(r, "/orgs", "create-org", "Create an organisation", s.createOrg)
 	single(r, "/orgs/{org}", "get-org", "Show an organisation", s.getOrg)
-	update(r, "/orgs/{org}", "update-org", "Rename, disable or enable an organisation, or change a home's settings", s.updateOrg)
+	update(r, "/orgs/{org}", "update-org", "Rename, disable or enable an organisation, or change its settings", s.updateOrg)
 	remove(r, "/orgs/{org}", "delete-org", "Delete an organisation and shred its data", s.deleteOrg)
+	get(r, "/orgs/{org}/partitions", "get-partitions", "Show an organisation's partitions, their load, and the pause of a change", s.getPartitions)
 	end(r, "/orgs/{org}/restart", "restart-org", "Make every client of an organisation reconnect", s.restartOrg(false))
 	end(r, "/orgs/{org}/reset", "reset-org", "Delete an organisation's sessions and retained messages, and disconnect its clients", s.restartOrg(true))
 }
@@ -30,6 +32,9 @@ type Org struct {
 	Created  time.Time `json:"created"`
 
 	SecondFactor bool `json:"second_factor" doc:"Its members need a second factor."`
+
+	Partitions  int    `json:"partitions,omitempty" doc:"Among how many its messages are divided; absent for one."`
+	PartitionBy string `json:"partition_by,omitempty" doc:"The topic levels that decide the partition."`
 }
 
 // Home is what an organisation with the profile home chooses.
@@ -41,6 +46,9 @@ type Home struct {
 
 func org(o records.Org) Org {
 	x := Org{ID: string(o.ID), Name: o.Name, Profile: o.Profile, Disabled: o.Disabled, Created: utc(o.Created), SecondFactor: o.SecondFactor}
+	if o.Partitions > 1 {
+		x.Partitions, x.PartitionBy = o.Partitions, o.PartitionBy
+	}
 	if o.Profile == records.ProfileHome {
 		h := Home(o.Home)
 		x.Home = &h
@@ -59,11 +67,14 @@ type NewOrg struct {
 	Name    string `json:"name,omitempty" maxLength:"200" doc:"The display name; default: the id."`
 	Profile string `json:"profile,omitempty" enum:"iot-2,plain,home" default:"iot-2"`
 	Home    Home   `json:"home,omitempty" doc:"For the profile home only."`
+
+	Partitions  int    `json:"partitions,omitempty" doc:"Among how many its messages are divided, up to 64. 0 means 1."`
+	PartitionBy string `json:"partition_by,omitempty" maxLength:"256" doc:"For the profile plain: the topic levels that decide, as in site/{key}/#."`
 }
 
 func (s *server) createOrg(ctx context.Context, actor iam.Actor, in *struct{ Body NewOrg }) (*created[Org], error) {
-	o, err := s.registry.Orgs.CreateOrg(ctx, actor, records.Org{ID: auth.OrgID(in.Body.ID), Name: in.Body.Name, Profile: in.Body.Profile,
-		Home: records.HomeOptions(in.Body.Home)})
+	o, err := s.Partitioning.CreateOrg(ctx, actor, records.Org{ID: auth.OrgID(in.Body.ID), Name: in.Body.Name, Profile: in.Body.Profile,
+		Home: records.HomeOptions(in.Body.Home), Partitions: in.Body.Partitions, PartitionBy: in.Body.PartitionBy})
 	if err != nil {
 		return nil, err
 	}
@@ -83,6 +94,9 @@ type OrgChange struct {
 	Home *HomeChange `json:"home,omitempty" doc:"For the profile home only."`
 
 	SecondFactor *bool `json:"second_factor,omitempty" doc:"Members must sign in with a second factor to see the organisation."`
+
+	Partitions  *int    `json:"partitions,omitempty" doc:"More partitions, up to 64. Clients are kept out until get-partitions no longer says changing."`
+	PartitionBy *string `json:"partition_by,omitempty" maxLength:"256" doc:"For the profile plain: the topic levels that decide, as in site/{key}/#."`
 }
 
 // HomeChange is a change of what a home chooses; what is absent stays as it is.
@@ -96,7 +110,13 @@ func (s *server) updateOrg(ctx context.Context, actor iam.Actor, in *inOrgBody[O
 	if err != nil {
 		return nil, err
 	}
+	repartition := in.Body.Partitions != nil || in.Body.PartitionBy != nil
 	err = s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
+		if repartition {
+			if err := s.Partitioning.Set(ctx, actor, o.ID, in.Body.Partitions, in.Body.PartitionBy); err != nil {
+				return err
+			}
+		}
 		if in.Body.Name != nil {
 			o.Name = *in.Body.Name
 			if _, err := s.registry.Orgs.UpdateOrg(ctx, actor, o); err != nil {
@@ -126,7 +146,18 @@ func (s *server) updateOrg(ctx context.Context, actor iam.Actor, in *inOrgBody[O
 	if in.Body.Disabled != nil {
 		s.Edge.WakeFleets() // they rest while an organisation is disabled, as it is during an import
 	}
+	if repartition {
+		s.Partitioning.Apply(ctx)
+	}
 	return s.getOrg(ctx, actor, &in.InOrg)
+}
+
+// OrgPartitions is how an organisation is divided now.
+type OrgPartitions partitioning.State
+
+func (s *server) getPartitions(ctx context.Context, actor iam.Actor, in *InOrg) (*body[OrgPartitions], error) {
+	state, err := s.Partitioning.State(ctx, actor, in.org())
+	return reply(state, err, func(state partitioning.State) OrgPartitions { return OrgPartitions(state) })
 }
 
 func (s *server) deleteOrg(ctx context.Context, actor iam.Actor, in *InOrg) error {

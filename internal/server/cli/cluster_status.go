@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,6 +26,9 @@ func (x *clusterCommands) status() *cobra.Command {
 					return err
 				}
 				if err := x.printGroups(s); err != nil {
+					return err
+				}
+				if err := x.printPartitions(s); err != nil {
 					return err
 				}
 				return x.printProblems(s)
@@ -74,6 +78,29 @@ func (x *clusterCommands) printGroups(s health.Cluster) error {
 	settings := cluster.Settings{Replicas: s.Replicas, ReplaceAfter: time.Duration(s.ReplaceAfter) * time.Second}
 	_, err := fmt.Fprintln(x.out, "\n"+describeSettings(settings))
 	return err
+}
+
+func (x *clusterCommands) printPartitions(s health.Cluster) error {
+	if len(s.Partitions) == 0 {
+		return nil
+	}
+	var rows [][]string
+	for _, p := range s.Partitions {
+		leader, state := "none", p.State
+		if node := s.LeaderOf(p); node != 0 {
+			leader = fmt.Sprint("node ", node)
+		}
+		if hot := p.Hot(); hot != "" {
+			state = "hot: " + hot
+		}
+		load := []string{itoa(p.Rate), bytesOf(float64(p.ByteRate)), itoa(p.Sessions), itoa(p.Queued), itoa(p.Retained)}
+		if p.State == health.Unreachable {
+			load = slices.Repeat([]string{"-"}, len(load))
+		}
+		rows = append(rows, slices.Concat([]string{p.Org, fmt.Sprint(p.Number), fmt.Sprint(p.Group), leader}, load, []string{state}))
+	}
+	fmt.Fprintln(x.out)
+	return x.table([]string{"ORG", "PARTITION", "GROUP", "LEADER", "MESSAGES/S", "BYTES/S", "SESSIONS", "QUEUED", "RETAINED", "STATE"}, rows)
 }
 
 func (x *clusterCommands) printProblems(s health.Cluster) (err error) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -34,8 +35,12 @@ func (e *env) printOrg(o client.Org) error {
 	if o.SecondFactor {
 		factor = "needed by members"
 	}
+	partitions := ""
+	if o.Partitions > 1 {
+		partitions = fmt.Sprintf("%d, by %s", o.Partitions, o.PartitionBy)
+	}
 	return e.facts("Organisation", o.ID, "Name", o.Name, "Profile", o.Profile, "State", state(o.Disabled), "Created", day(o.Created),
-		"Topics", topics, "Anonymous clients", anonymous, "Second factor", factor)
+		"Topics", topics, "Anonymous clients", anonymous, "Second factor", factor, "Partitions", partitions)
 }
 
 func orgShow(e *env) *cobra.Command {
@@ -51,13 +56,22 @@ func orgCreate(e *env) *cobra.Command {
 	c.Example = "  keepmq org create \"North plant\"\n  keepmq org create --profile plain \"MQTT users\"\n  keepmq org create --profile home \"Our house\""
 	c.Flags().StringVar(&in.ID, "id", "", "six lower-case letters or digits (default: generated)")
 	c.Flags().StringVar(&in.Profile, "profile", "iot-2", "its topics: iot-2 for devices and applications, plain for MQTT users with rules, home for those with a role")
+	partitionFlags(c, &in.Partitions, &in.PartitionBy)
 	c.Flags().BoolVar(&in.Home.Anonymous, "anonymous", false, "in a home: anonymous clients may subscribe")
 	c.Flags().BoolVar(&in.Home.Prefix, "prefix", false, "in a home: every topic begins with the organisation's id and a slash")
 	c.Flags().BoolVar(&in.Home.V0, "v0", false, "in a home: the topics of Hemtjänst version 0 too")
 	return e.withServer(c, func(ctx context.Context, r *remote, a []string) error {
 		in.Name = a[0]
+		if c.Flags().Changed("partitions") && in.Partitions < 1 {
+			return usage(c, "--partitions must be from 1 to 64")
+		}
 		e.keepDefaultOrg(ctx, r)
 		return answerOf(r.apiWith(explicit{"profile": ""}).CreateOrg(ctx, in)).print(e, func(o client.Org) error {
+			if o.Partitions > 1 {
+				if err := e.awaitPartitions(ctx, r, o.ID); err != nil {
+					return err
+				}
+			}
 			if err := e.printOrg(o); err != nil || o.Profile != "iot-2" {
 				return err
 			}

@@ -9,19 +9,26 @@ import (
 )
 
 func orgSet(e *env) *cobra.Command {
-	var name string
+	var name, key string
+	var partitions int64
 	var factor bool
-	c := newCommand("set [ORG]", "Rename an organisation, or require a second factor", args(0, 1))
+	c := newCommand("set [ORG]", "Rename an organisation, require a second factor, or add partitions", args(0, 1))
 	c.Flags().StringVar(&name, "name", "", "the new name")
 	c.Flags().BoolVar(&factor, "second-factor", false, "require a second factor of every member; =false makes it optional")
+	partitionFlags(c, &partitions, &key)
+	yes := yesFlag(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
 		change := client.OrgChange{Name: ifGiven(c, "name", name), SecondFactor: ifGiven(c, "second-factor", factor)}
+		change.Partitions, change.PartitionBy = ifGiven(c, "partitions", partitions), ifGiven(c, "partition-by", key)
 		if isZero(change) {
-			return usage(c, "give --name or --second-factor")
+			return usage(c, "give --name, --second-factor, --partitions or --partition-by")
 		}
 		r, err := e.namedOrg(ctx, a)
 		if err != nil {
 			return err
+		}
+		if change.Partitions != nil || change.PartitionBy != nil {
+			return answerOf(e.repartition(ctx, r, change, *yes)).print(e, e.printOrg)
 		}
 		return answerOf(r.api().UpdateOrg(ctx, r.org, change)).print(e, e.printOrg)
 	})

@@ -1,7 +1,9 @@
 package console
 
 import (
+	"cmp"
 	"net/http"
+	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -30,6 +32,8 @@ func (s *server) newOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 			{records.ProfilePlain, "plain: MQTT users with topic rules"},
 			{records.ProfileHome, "home: Hemtjänst"},
 		}},
+		input{Name: "partitions", Label: "Partitions", Max: 2, Optional: true, Hint: "Up to 64, to spread a large fleet over the nodes of a cluster."},
+		input{Name: "partition_by", Label: "Partition by", Max: 256, Optional: true, Hint: "For plain only: the topic level that decides, as in site/{key}/#."},
 	)
 	return s.render(w, r, p.status(), "new_org.html", p)
 }
@@ -39,7 +43,12 @@ func (s *server) createOrg(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if org.Name == "" {
 		return s.newOrg(w, r, actor, said{Wrong: "the name must have 1 to 100 characters"})
 	}
-	org, err := s.registry.Orgs.CreateOrg(r.Context(), actor, org)
+	partitions, err := strconv.Atoi(cmp.Or(posted(r, "partitions"), "1"))
+	if err != nil || partitions < 1 {
+		return s.newOrg(w, r, actor, said{Wrong: "partitions must be a number from 1 to 64"})
+	}
+	org.Partitions, org.PartitionBy = partitions, posted(r, "partition_by")
+	org, err = s.Partitioning.CreateOrg(r.Context(), actor, org)
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.newOrg, said{})
 	}

@@ -16,12 +16,14 @@ import (
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/keyremote"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/partitioning"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
@@ -53,17 +55,18 @@ type Member struct {
 	log     *slog.Logger
 	dials   frontServices
 
-	folder     *folder
-	cluster    *cluster.Cluster
-	engine     *sharded.Engine
-	partitions *partition.Engine // over engine
-	front      *front
-	sessions   *sessionlink.Client
-	peers, web net.Listener
-	engines    sync.Map    // group number to *embedded.Engine
-	hosts      sync.Map    // group number to *sessionlink.Host
-	started    atomic.Bool // it has been ready
-	controlWeb atomic.Pointer[inlet]
+	folder       *folder
+	cluster      *cluster.Cluster
+	engine       *sharded.Engine
+	partitions   *partition.Engine // over engine
+	front        *front
+	sessions     *sessionlink.Client
+	clientEngine *partition.Engine // over sessions
+	peers, web   net.Listener
+	engines      sync.Map    // group number to *embedded.Engine
+	hosts        sync.Map    // group number to *sessionlink.Host
+	started      atomic.Bool // it has been ready
+	controlWeb   atomic.Pointer[inlet]
 }
 
 // OpenMember opens the cluster node in the data folder that c names, and its three ports.
@@ -113,8 +116,9 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		Log:      log,
 	})
 	undo = append(undo, m.sessions.Close)
+	m.clientEngine = partition.New(m.sessions)
 	m.front, err = openFront(ctx, c, log, frontConfig{
-		engine:  partition.New(m.sessions),
+		engine:  m.clientEngine,
 		engines: m.localEngines,
 		folder:  m.folder,
 		member:  m,
@@ -172,6 +176,9 @@ func (m *Member) openCluster(ctx context.Context) error {
 			}
 			return m.leadMessages(ctx, l)
 		},
+		Partitions: func(ctx context.Context) []health.Partition {
+			return partitioning.Describe(ctx, m.engine, m.cluster.Groups())
+		},
 		BrokerSeeds:    brokerSeeds,
 		BrokerServices: brokerServices.all(),
 	})
@@ -226,11 +233,14 @@ func (m *Member) closeSessionsInMinority(ctx context.Context) {
 	_ = m.sessions.Close() // never fails
 }
 
-// clients counts this node's clients, by group.
+// clients counts this node's clients, by group. It takes those of an organisation to be spread evenly over its partitions.
 func (m *Member) clients() map[int]int {
 	counts := map[int]int{}
 	for org, n := range m.front.broker.Clients() {
-		counts[m.groupOf(org)] += n
+		partitions := m.clientEngine.KnownPartitions(org)
+		for p := range partitions {
+			counts[m.groupOf(engine.PartitionID(org, p))] += (n + p) / partitions
+		}
 	}
 	return counts
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/packettrace"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // halves is a front and its control, linked within the test's process.
@@ -63,7 +64,7 @@ func startHalves(t *testing.T) *halves {
 	h.must(err)
 	h.control, err = openControl(ctx, c, "test", log, &placement{
 		folder:   f,
-		engine:   e,
+		engine:   partition.New(e),
 		mqttPort: h.front.port,
 		leading:  func() bool { return !h.deposed.Load() },
 	})

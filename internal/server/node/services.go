@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
+	"github.com/keepmq/keepmq/internal/server/partitioning"
 	"github.com/keepmq/keepmq/internal/server/services"
 )
 
@@ -18,7 +19,12 @@ func (n *Node) openServices() error {
 		return err
 	}
 	n.activity = accesslog.New(accesslog.Config{DB: n.db, Ring: n.ring, Log: n.log, Now: time.Now})
+	var groups partitioning.Cluster
+	if r := n.replicas(); r != nil {
+		groups = r.member.cluster
+	}
 	n.services = services.New(services.Config{
+		Cluster:      groups,
 		DB:           n.db,
 		Ring:         n.ring,
 		Registry:     n.registry,

@@ -39,6 +39,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/catalog"
 	"github.com/keepmq/keepmq/internal/server/erasure"
 	"github.com/keepmq/keepmq/internal/server/keys"
+	"github.com/keepmq/keepmq/internal/server/partitioning"
 	"github.com/keepmq/keepmq/internal/server/personal"
 	"github.com/keepmq/keepmq/internal/server/transfer"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -66,6 +67,8 @@ type Set struct {
 	Inventory  *inventory.Service   // search, order and counts of devices
 	Keys       *keys.Service        // the master key and the data keys
 	Exports    *transfer.Exporter   // whole organisations as zip files
+
+	Partitioning *partitioning.Service // divides organisations among message groups
 
 	Downlink *downlink.Dispatcher // sends devices what waits for them
 	Commands *command.Service     // commands to devices, and what became of them
@@ -98,6 +101,7 @@ type Config struct {
 	Stop     <-chan struct{} // closed when the server is about to stop
 
 	Engine  engine.Managed
+	Cluster partitioning.Cluster // nil: there is none
 	Guard   broker.Guard
 	Brokers func() brokeradmin.Brokers
 	Direct  func() downlink.Brokers
@@ -181,6 +185,7 @@ func New(c Config) Set {
 		ExpectedGrant: c.Registry.Verifier.ExpectedGrant,
 	})
 	s.Keys = newKeys(c)
+	s.Partitioning = partitioning.New(c.Registry.Orgs, c.Engine, c.Cluster, c.Log)
 	s.Brands = &branding.Service{DB: c.DB, Access: c.Registry.Access}
 	s.Exports = newExports(c)
 	s.Dashboards = dashboard.New(dashboard.Config{
@@ -316,5 +321,6 @@ func (s Set) Run(ctx context.Context) {
 	workers.Go(func() { s.Commands.Run(ctx) })
 	workers.Go(func() { s.Desired.Run(ctx) })
 	workers.Go(func() { s.Keys.Run(ctx) })
+	workers.Go(func() { s.Partitioning.Run(ctx) })
 	workers.Wait()
 }

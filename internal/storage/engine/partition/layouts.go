@@ -33,6 +33,9 @@ func (e *Engine) cached(org auth.OrgID) known {
 	return k
 }
 
+// KnownPartitions returns how many partitions an organisation had when it was last used here. It does not wait.
+func (e *Engine) KnownPartitions(org auth.OrgID) int { return e.cached(org).layout.Partitions() }
+
 // router lets LayoutOf and View find an Engine in what embeds it.
 func (e *Engine) router() *Engine { return e }
 

@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+)
+
+func partitionFlags(c *cobra.Command, count *int64, key *string) {
+	c.Flags().Int64Var(count, "partitions", 0, "divide its messages among so many partitions, up to 64; this cannot be lowered later")
+	c.Flags().StringVar(key, "partition-by", "", "with the profile plain: the topic levels that decide the partition, as in 'site/{key}/#'")
+}
+
+// repartition announces the pause, makes a change that includes partitions, and waits for its end.
+func (e *env) repartition(ctx context.Context, r *remote, change client.OrgChange, yes bool) (client.Org, error) {
+	now, err := r.api().GetPartitions(ctx, r.org)
+	if err != nil {
+		return client.Org{}, err
+	}
+	if change.PartitionBy != nil || *change.Partitions > now.Partitions {
+		e.note("A change disconnects the organisation's clients for an estimated %d seconds. Sessions and messages are kept.", now.PauseSeconds)
+		in, isFile := e.in.(*os.File)
+		if !yes && isFile && term.IsTerminal(int(in.Fd())) {
+			if err := e.agreed("Partitions cannot be removed later. Go on?", "nothing was changed"); err != nil {
+				return client.Org{}, err
+			}
+		}
+	}
+	o, err := r.api().UpdateOrg(ctx, r.org, change)
+	if err != nil {
+		return o, err
+	}
+	return o, e.awaitPartitions(ctx, r, r.org)
+}
+
+// awaitPartitions waits until a change is complete, and says if the server cannot use all partitions.
+func (e *env) awaitPartitions(ctx context.Context, r *remote, org string) error {
+	problem := ""
+	for {
+		now, err := r.api().GetPartitions(ctx, org)
+		switch {
+		case err != nil:
+			return fmt.Errorf("the change is stored and goes on, but its end is not known: %w", err)
+		case !now.Changing && now.Partitions > 1 && now.Groups == 0:
+			e.note("A single server holds all partitions. They spread out when it becomes a cluster.")
+		case !now.Changing && now.Partitions > max(now.Groups, 1):
+			e.note("The cluster has %d message groups, so at most as many nodes lead the %d partitions.", now.Groups, now.Partitions)
+		case now.Problem != problem && now.Problem != "":
+			e.note("The server keeps trying: %s", printable(now.Problem))
+		}
+		problem = now.Problem
+		if !now.Changing || !sleep.For(ctx, time.Second) {
+			return ctx.Err()
+		}
+	}
+}
