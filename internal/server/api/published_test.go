@@ -76,7 +76,7 @@ func TestPublished(t *testing.T) {
 		answer             []byte
 	}{
 		{"POST", "/ocsp", "nonsense", 200, []byte{0x30, 3, 0x0a, 1, 1}},
-		{"POST", "/ocsp", strings.Repeat("x", 1<<16), 200, []byte{0x30, 3, 0x0a, 1, 1}},
+		{"POST", "/ocsp", strings.Repeat("x", 8<<10+1), 200, []byte{0x30, 3, 0x0a, 1, 1}}, // with more left unread, the connection may be reset
 		{"GET", "/ocsp", "", 200, []byte{0x30, 3, 0x0a, 1, 1}},
 		{"GET", "/ocsp/%25", "", 200, []byte{0x30, 3, 0x0a, 1, 1}},
 		{"DELETE", "/ocsp", "", 200, []byte{0x30, 3, 0x0a, 1, 1}},
