@@ -7,14 +7,17 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"text/tabwriter"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A design says how organisations are placed on nodes.
@@ -22,7 +25,7 @@ type design struct {
 	name             string
 	groups, replicas int
 	byLoad           bool    // leaders go to the emptiest node instead of in turn
-	shard            float64 // most connections of one organisation in a group; 0: all
+	shard            float64 // connections for which an organisation gets another partition; 0: it has one
 }
 
 // An outcome is the load of the busiest node and group, in connections.
@@ -35,6 +38,9 @@ func main() {
 	connections := flag.Float64("connections", 100e6, "number of connections")
 	orgs := flag.Int("orgs", 100_000, "number of organisations; their sizes follow Zipf's law")
 	period := flag.Float64("period", 60, "seconds between a connection's durable messages")
+	// The defaults are measured; see docs/design/partitions.md and brokers.md.
+	eventCost := flag.Duration("event", 222*time.Microsecond, "CPU time of a recorded event, on all storing nodes together")
+	sessionBytes := flag.Float64("session", 29e3, "bytes of memory that a connection takes on the storing nodes")
 	flag.Parse()
 	if *nodes < 3 || *connections < 1 || *orgs < 1 || *period <= 0 {
 		log.Fatal("-nodes must be at least 3, and the other numbers positive")
@@ -43,15 +49,15 @@ func main() {
 	fmt.Printf("The largest organisation has %.1f million connections.\n", sizes[0]/1e6)
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer func() { _ = w.Flush() }()
-	fmt.Fprintln(w, "design\tbusiest node: million connections\tstores/s\tbusiest group: messages/s")
+	fmt.Fprintln(w, "design\tbusiest node: million sessions\tGB\tcores\tbusiest group: messages/s")
 	for _, d := range []design{
-		{"a copy on every node", cluster.MaxGroups, *nodes, false, 0},
-		{"three copies", cluster.MaxGroups, 3, false, 0},
-		{"1,024 groups placed by load", 1024, 3, true, 0},
-		{"organisations split at 100,000", 1024, 3, true, 100_000},
+		{"32 groups, no partitions", cluster.MaxGroups, 3, false, 0},
+		{"32 groups, with partitions", cluster.MaxGroups, 3, false, 100_000},
+		{"1,024 groups placed by load (not built)", 1024, 3, true, 100_000},
 	} {
 		o := d.simulate(sizes, *nodes)
-		fmt.Fprintf(w, "%s\t%.1f\t%.0f\t%.0f\n", d.name, o.served/1e6, o.stored / *period, o.group / *period)
+		cores := o.stored / *period * eventCost.Seconds() / float64(d.replicas)
+		fmt.Fprintf(w, "%s\t%.1f\t%.0f\t%.0f\t%.0f\n", d.name, o.served/1e6, *sessionBytes*o.served/1e9, cores, o.group / *period)
 	}
 }
 
@@ -69,10 +75,10 @@ func zipf(n int, total float64) []float64 {
 func (d design) simulate(sizes []float64, nodes int) outcome {
 	groups := make([]float64, d.groups)
 	for org, size := range sizes {
-		for g := sharded.GroupOf(auth.OrgID(fmt.Sprintf("%06d", org)), d.groups); size > 0; g++ {
-			part := min(size, cmp.Or(d.shard, size))
-			groups[g%d.groups] += part
-			size -= part
+		partitions := min(int(math.Ceil(size/cmp.Or(d.shard, size))), engine.MaxPartitions)
+		for p := range partitions {
+			id := engine.PartitionID(auth.OrgID(fmt.Sprintf("%06d", org)), p)
+			groups[sharded.GroupOf(id, d.groups)] += size / float64(partitions)
 		}
 	}
 	if d.byLoad {

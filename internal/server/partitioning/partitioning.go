@@ -29,7 +29,7 @@ const (
 
 	// The pause is estimated from these; docs/design/partitions.md has the measurement.
 	basePause      = 2 * time.Second
-	pausePerRecord = 40 * time.Microsecond
+	pausePerRecord = 50 * time.Microsecond
 	pausePerByte   = 50 * time.Nanosecond
 )
 

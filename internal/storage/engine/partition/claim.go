@@ -38,8 +38,7 @@ func (e *Engine) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, err
 		switch {
 		case attempt == maxAttempts:
 			return found, err
-		case errors.Is(err, errIncomplete):
-			k.Clean = true
+		case errors.Is(err, errIncomplete): // the rest has been ended too
 		case errors.Is(err, engine.ErrLayout):
 			layout, err = e.fetchLayout(ctx, org)
 			if err != nil && !layout.Paused {
@@ -63,11 +62,19 @@ func (e *Engine) claimIn(ctx context.Context, layout engine.Layout, k engine.Cla
 	if err == nil {
 		err = s.establish()
 	}
-	if err != nil {
-		s.abandon(ctx)
+	switch {
+	case err == nil:
+		return found, nil
+	case errors.Is(err, errIncomplete):
+		_ = s.closeParts(ctx, engine.Close{}) // if that fails, the next claim finds the same
 		return engine.Claimed{}, err
 	}
-	return found, nil
+	s.abandon(ctx)
+	if errors.Is(err, engine.ErrTakenOver) { // it had the home, and a later claim has that now
+		k.Sink.Lost(err)
+		return engine.Claimed{Session: s, Present: found.Present}, nil
+	}
+	return engine.Claimed{}, err
 }
 
 // open claims the home, and then the members that it lists.

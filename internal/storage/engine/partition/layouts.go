@@ -16,8 +16,9 @@ const (
 	pausePoll = 100 * time.Millisecond
 	// pausePatience is for how much of a pause claims and messages wait instead of being refused.
 	pausePatience = 5 * time.Second
-	// publishPatience is how long a message waits for an answer about the layout.
+	// publishPatience is how long a message waits for an answer about the layout, and firstPatience if none is cached.
 	publishPatience = 250 * time.Millisecond
+	firstPatience   = 2 * time.Second
 )
 
 // known is the cached layout of an organisation. Goroutines may overwrite each other's, which only causes another question.
@@ -120,12 +121,12 @@ func (e *Engine) layoutForPublish(ctx context.Context, m *engine.Message) engine
 	if !k.layout.Paused && (time.Since(k.confirmed) < e.lease || time.Since(k.failed) < e.lease) {
 		return k.layout
 	}
-	asking := ctx
-	if e.lease > 0 && !k.confirmed.IsZero() {
-		var cancel context.CancelFunc
-		asking, cancel = context.WithTimeout(ctx, publishPatience)
-		defer cancel()
+	patience := publishPatience
+	if k.confirmed.IsZero() {
+		patience = firstPatience
 	}
+	asking, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
 	layout, err := e.layoutNear(asking, m.Org, func(l engine.Layout) int { return l.Of(m.Topic.String()) })
 	if err != nil && !layout.Paused {
 		k.failed = time.Now()

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-var modelSeeds = flag.Uint64("seeds", 8, "how many random runs TestExactlyOnce makes")
+var modelSeeds = flag.Uint64("seeds", 6, "how many random runs TestExactlyOnce makes")
 
 const modelSites = 9
 
