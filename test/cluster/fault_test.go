@@ -70,6 +70,7 @@ func TestRandomFaults(t *testing.T) {
 		t.Skip("needs -long")
 	}
 	s, random := newFragileCluster(t, *storingCount, *brokerCount), rand.New(rand.NewPCG(*seed, 0))
+	s.partition(s.users[1].org)
 	verifyAudit := s.watchAudit()
 	offset := func() time.Duration { return months * time.Duration(2*random.IntN(2)-1) }
 	faults := []func(*node){s.crash, s.suspend, s.isolate, s.deafen, s.starve, s.restart,

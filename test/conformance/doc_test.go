@@ -38,6 +38,8 @@
 // test's name, so that all of them are in use over the whole suite. everywhere
 // runs a test in every combination: keep it for one test of each kind of
 // exchange, the suite is to stay below a minute on two slow cores.
+// Every test also runs with partitions, where t.topic("a") and t.topic("a/b") keep
+// their order, and t.topic("a") and t.topic("b") need not.
 //
 // A trial has names of its own: t.id("x") is a client identifier and t.topic("x")
 // a topic that no other test uses, so that tests run side by side. Do not

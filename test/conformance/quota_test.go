@@ -51,7 +51,7 @@ func TestReceiveMaximumOfClient(t *testing.T) {
 				for i := range 6 {
 					pub.publish(message(t.topic("a"), fmt.Sprint(i), byte(1+i%2)))
 				}
-				pub.publish(message(t.topic("zero"), "zero", 0))
+				pub.publish(message(t.topic("a/zero"), "zero", 0))
 				pub.received()
 				var first []*mqtt.Publish
 				for range most {
@@ -61,7 +61,7 @@ func TestReceiveMaximumOfClient(t *testing.T) {
 					}
 					first = append(first, p)
 				}
-				if p := sub.takes(t.topic("zero"), "zero"); p.QoS != 0 { // [MQTT-3.3.4-10] [MQTT-4.9.0-3]
+				if p := sub.takes(t.topic("a/zero"), "zero"); p.QoS != 0 { // [MQTT-3.3.4-10] [MQTT-4.9.0-3]
 					t.Errorf("got %s", describe(p))
 				}
 				sub.nothing() // PINGREQ is answered, no message comes [MQTT-3.3.4-9] [MQTT-4.9.0-1] [MQTT-4.9.0-2]

@@ -80,10 +80,18 @@ func everywhere(t *testing.T, run func(*trial), versions ...mqtt.Version) {
 	}
 }
 
+// try runs a test in one mode. Once for each version, it also runs it in organisations with partitions.
 func try(t *testing.T, m mode, run func(*trial)) {
-	t.Run(m.String(), func(t *testing.T) {
+	tryAt(t, m.String(), theSite, m, run)
+	if m == rotate(t.Name(), m.version) {
+		tryAt(t, fmt.Sprint("partitioned/", m.version), partitionedSite, mode{m.version, overTLS, whole}, run)
+	}
+}
+
+func tryAt(t *testing.T, name string, site func() *site, m mode, run func(*trial)) {
+	t.Run(name, func(t *testing.T) {
 		t.Parallel()
-		tr := &trial{T: t, mode: m, site: theSite(), prefix: fmt.Sprintf("t%dx", trials.Add(1))}
+		tr := &trial{T: t, mode: m, site: site(), prefix: fmt.Sprintf("t%dx", trials.Add(1))}
 		t.Cleanup(tr.explain)
 		run(tr)
 	})
@@ -134,22 +142,33 @@ type user struct{ Username, Password string }
 // A site is the server that all tests share, with a plain organisation and its users.
 type site struct {
 	*server.Server
-	api      *server.API
-	org      string
-	ann, bob user
+	api        *server.API
+	org        string
+	ann, bob   user
+	partitions int // of its organisations
 }
 
 var theSite = sync.OnceValue(func() *site {
-	s := &site{Server: server.Shared()}
-	s.api = s.SignIn()
+	s := server.Shared()
+	return newSite(s, s.SignIn(), 1)
+})
+
+var partitionedSite = sync.OnceValue(func() *site { return newSite(theSite().Server, theSite().api, 5) })
+
+func newSite(shared *server.Server, api *server.API, partitions int) *site {
+	s := &site{Server: shared, api: api, partitions: partitions}
 	s.org = s.newOrg("plain")
 	s.ann, s.bob = s.newUser(s.org, "ann"), s.newUser(s.org, "bob")
 	return s
-})
+}
 
 func (s *site) newOrg(profile string) string {
 	var made struct{ ID string }
-	s.api.Call(http.MethodPost, "/orgs", map[string]string{"name": "Tests", "profile": profile}, &made)
+	in := map[string]any{"name": "Tests", "profile": profile, "partitions": s.partitions}
+	if profile == "plain" && s.partitions > 1 {
+		in["partition_by"] = "+/{key}/#" // the level after the trial's prefix
+	}
+	s.api.Call(http.MethodPost, "/orgs", in, &made)
 	return made.ID
 }
 
