@@ -71,7 +71,7 @@ func TestBridge(t *testing.T) {
 	t.Parallel()
 	config, dir := allowLoopback(t), filepath.Join(t.TempDir(), "data")
 	first := server.Start(t, dir, "--config", config)
-	s := &site{first, first.SignIn()}
+	s := &site{Server: first, api: first.SignIn()}
 	o, b := s.org(t, "plain"), newOther(t, "bridge", "bob")
 	alice := o.user(t, "alice")
 	s.mustPub(t, alice, "-V", "mqttv5", "-q", "1", "-r", "-t", "up/state", "-m", "on")
@@ -114,7 +114,7 @@ func TestBridge(t *testing.T) {
 		b.pub("bob", "-q", strconv.Itoa(1+i%2), "-t", "orders/n", "-m", strconv.Itoa(i))
 	}
 	second := server.Start(t, dir, "--config", config)
-	s = &site{second, s.api.On(second)}
+	s = &site{Server: second, api: s.api.On(second)}
 	o = &org{s, o.id}
 	got, want := map[string]string{}, map[string]string{} // by quality of service, within which the order is kept
 	for i := range 30 {
@@ -204,7 +204,7 @@ func TestBridgeOptions(t *testing.T) {
 func TestBridgeFromMosquitto(t *testing.T) {
 	t.Parallel()
 	first := server.Start(t, filepath.Join(t.TempDir(), "data"))
-	s := &site{first, first.SignIn()}
+	s := &site{Server: first, api: first.SignIn()}
 	alice, b := s.org(t, "plain").user(t, "alice"), newOther(t, "bob")
 	here := s.sub(t, alice, "-V", "mqttv5", "-q", "1", "-t", "shared/up")
 	s.mustPub(t, alice, "-V", "mqttv5", "-q", "1", "-r", "-t", "shared/ready", "-m", "x")

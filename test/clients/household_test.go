@@ -184,7 +184,7 @@ func TestHouseholdAfterCrash(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	first := server.Start(t, dir)
-	s := &site{first, first.SignIn()}
+	s := &site{Server: first, api: first.SignIn()}
 	h := s.household(t, nil)
 	hue, eve, phone := h.member(t, "hue", "bridge"), h.member(t, "eve", "bridge"), h.member(t, "phone", "actor")
 	const version = "mqttv5"
@@ -196,7 +196,7 @@ func TestHouseholdAfterCrash(t *testing.T) {
 	bridge.kill()
 
 	second := server.Start(t, dir)
-	h = household{&org{&site{second, s.api.On(second)}, h.id}}
+	h = household{&org{&site{Server: second, api: s.api.On(second)}, h.id}}
 	watch := h.sub(t, phone, "-V", version, "-q", "2", "-t", "current/hue/1/reachable")
 	for state := ""; state != "0"; {
 		_, _, state = cut3(watch.line("= "))

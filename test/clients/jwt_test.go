@@ -35,7 +35,7 @@ func newJWTFleet(t *testing.T) jwtFleet {
 		}
 	}
 	started := server.Start(t, f.dir, "--config", f.config)
-	s := &site{started, started.SignIn()}
+	s := &site{Server: started, api: started.SignIn()}
 	f.org = s.org(t, "plain")
 	run := s.command(t)
 	f.keepmq = func(args ...string) string { return run(append(args, "--org", f.id)...) }

@@ -40,13 +40,33 @@ func need(t *testing.T, tools ...string) {
 // A site is a running server and the administrator's API.
 type site struct {
 	*server.Server
-	api *server.API
+	api        *server.API
+	partitions int // of the organisations that org makes; 0: one
 }
 
 func start(t *testing.T, args ...string) *site {
 	t.Helper()
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"), args...)
-	return &site{s, s.SignIn()}
+	return &site{Server: s, api: s.SignIn()}
+}
+
+// inBothLayouts runs a test on one server, in organisations without partitions and with them.
+func inBothLayouts(t *testing.T, test func(*testing.T, *site)) {
+	t.Parallel()
+	s := start(t)
+	test(t, s)
+	t.Run("partitioned", func(t *testing.T) {
+		t.Parallel()
+		test(t, &site{Server: s.Server, api: s.api, partitions: 5})
+	})
+}
+
+// variants returns the transports or versions to test. With partitions, the first is enough.
+func (s *site) variants(all ...string) []string {
+	if s.partitions > 1 {
+		return all[:1]
+	}
+	return all
 }
 
 func (s *site) call(t *testing.T, method, path string, in, out any) {
@@ -65,7 +85,11 @@ type org struct {
 func (s *site) org(t *testing.T, profile string) *org {
 	t.Helper()
 	var made struct{ ID string }
-	s.call(t, http.MethodPost, "/orgs", map[string]string{"name": t.Name(), "profile": profile}, &made)
+	in := map[string]any{"name": t.Name(), "profile": profile, "partitions": s.partitions}
+	if profile == "plain" && s.partitions > 1 {
+		in["partition_by"] = "{key}/#"
+	}
+	s.call(t, http.MethodPost, "/orgs", in, &made)
 	return &org{s, made.ID}
 }
 

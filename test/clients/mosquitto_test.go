@@ -43,19 +43,19 @@ func (s *site) sub(t *testing.T, a account, args ...string) *process {
 	return p
 }
 
-func TestMosquitto(t *testing.T) {
-	t.Parallel()
-	s := start(t)
+func TestMosquitto(t *testing.T) { inBothLayouts(t, testMosquitto) }
+
+func testMosquitto(t *testing.T, s *site) {
 	for name, test := range map[string]func(*testing.T, *site, string){
 		"events": mosquittoEvents, "commands": mosquittoCommands, "refusals": mosquittoRefusals,
 		"retained": mosquittoRetained, "wills": mosquittoWills, "sessions": mosquittoSessions,
 		"shared": mosquittoShared, "organisations": mosquittoOrganisations,
 		"patterns": mosquittoPatterns, "registration": mosquittoRegistration, "certificates": mosquittoCertificates,
 	} {
-		for version, flag := range map[string]string{"3.1.1": "mqttv311", "5": "mqttv5"} {
+		for _, version := range s.variants("mqttv5", "mqttv311") {
 			t.Run(name+" "+version, func(t *testing.T) {
 				t.Parallel()
-				test(t, s, flag)
+				test(t, s, version)
 			})
 		}
 	}
@@ -227,7 +227,7 @@ func mosquittoShared(t *testing.T, s *site, version string) {
 	const n = 40
 	var members []*process
 	for range 2 {
-		members = append(members, s.sub(t, a, "-V", version, "-q", "1", "-t", "$share/workers/job/+", "-t", "done"))
+		members = append(members, s.sub(t, a, "-V", version, "-q", "1", "-t", "$share/workers/job/+", "-t", "job"))
 	}
 	all := s.sub(t, a, "-V", version, "-q", "1", "-t", "job/+")
 	lines := exec.Command("seq", strconv.Itoa(n))
@@ -247,11 +247,11 @@ func mosquittoShared(t *testing.T, s *site, version string) {
 	for i := range n {
 		same(t, "received by everybody", all.line("= "), fmt.Sprintf("job/a|1|0|%d", i+1))
 	}
-	s.mustPub(t, a, "-V", version, "-q", "1", "-t", "done", "-m", "done")
+	s.mustPub(t, a, "-V", version, "-q", "1", "-t", "job", "-m", "done")
 	seen := map[string]int{}
 	for i, m := range members {
 		count := 0
-		for line := m.line("= "); !strings.HasPrefix(line, "done|"); line = m.line("= ") {
+		for line := m.line("= "); !strings.HasPrefix(line, "job|"); line = m.line("= ") {
 			seen[line]++
 			count++
 		}

@@ -146,11 +146,11 @@ const tests = {
     const [a, b, c] = [await connected(params.alice), await connected(params.bob), await connected(params.bob)];
     for (const m of [b, c]) {
       await sub(m, "$share/group/shared/+", { qos: 1 });
-      await sub(m, "shared-done", { qos: 1 });
+      await sub(m, "shared", { qos: 1 });
     }
     for (let i = 0; i < 30; i++) await pub(a, "shared/x", String(i));
-    await pub(a, "shared-done", "");
-    const done = (m) => m.topic === "shared-done";
+    await pub(a, "shared", "");
+    const done = (m) => m.topic === "shared";
     const parts = [await b.inbox.until(done), await c.inbox.until(done)];
     const all = parts.flat().map((m) => Number(m.payload)).sort((x, y) => x - y);
     report("shared", [all, parts.every((p) => p.length > 0)]);

@@ -47,11 +47,11 @@ var facts5 = map[string]string{
 	"assigned client id":       `true`,
 }
 
-func TestMQTTJS(t *testing.T) {
-	t.Parallel()
-	s := start(t)
+func TestMQTTJS(t *testing.T) { inBothLayouts(t, testMQTTJS) }
+
+func testMQTTJS(t *testing.T, s *site) {
 	for _, version := range []int{4, 5} {
-		for _, transport := range []string{"tls", "wss"} {
+		for _, transport := range s.variants("tls", "wss") {
 			t.Run(fmt.Sprintf("%d %s", version, transport), func(t *testing.T) {
 				t.Parallel()
 				want := maps.Clone(facts311)

@@ -151,10 +151,10 @@ func brief5(p *paho.Publish) string {
 
 func ptr[T any](v T) *T { return &v }
 
-func TestPaho5(t *testing.T) {
-	t.Parallel()
-	s := start(t)
-	for _, transport := range []string{"tls", "wss"} {
+func TestPaho5(t *testing.T) { inBothLayouts(t, testPaho5) }
+
+func testPaho5(t *testing.T, s *site) {
+	for _, transport := range s.variants("tls", "wss") {
 		for name, test := range map[string]func(*testing.T, *site, string){
 			"messages": paho5Messages, "properties": paho5Properties, "request": paho5Request, "flow": paho5Flow,
 			"session": paho5Session, "will": paho5Will, "shared": paho5Shared, "refusals": paho5Refusals, "takeover": paho5Takeover,
@@ -360,18 +360,18 @@ func paho5Shared(t *testing.T, s *site, transport string) {
 	pub := s.paho5(t, transport, a, nil)
 	members := []*client5{s.paho5(t, transport, a, nil), s.paho5(t, transport, a, nil)}
 	for _, m := range members {
-		m.sub("$share/g/job/#", 1)
-		m.sub("done", 1)
+		m.sub("$share/g/job/+", 1)
+		m.sub("job", 1)
 	}
 	const n = 30
 	for i := range n {
 		same(t, "publish", pub.send("job/x", 1, strconv.Itoa(i)), 0)
 	}
-	pub.send("done", 1, "")
+	pub.send("job", 1, "")
 	seen := map[string]int{}
 	for i, m := range members {
 		own := 0
-		for p := m.next(); p.Topic != "done"; p = m.next() {
+		for p := m.next(); p.Topic != "job"; p = m.next() {
 			seen[string(p.Payload)]++
 			own++
 		}

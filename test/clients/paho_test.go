@@ -64,10 +64,10 @@ func done(t *testing.T, what string, token mqtt.Token) {
 	}
 }
 
-func TestPaho311(t *testing.T) {
-	t.Parallel()
-	s := start(t)
-	for _, scheme := range []string{"ssl", "wss"} {
+func TestPaho311(t *testing.T) { inBothLayouts(t, testPaho311) }
+
+func testPaho311(t *testing.T, s *site) {
+	for _, scheme := range s.variants("ssl", "wss") {
 		for name, test := range map[string]func(*testing.T, *site, string){
 			"messages": pahoMessages, "commands": pahoCommands, "retained": pahoRetained, "will": pahoWill,
 			"session": pahoSession, "shared": pahoShared, "refusals": pahoRefusals,
@@ -183,19 +183,19 @@ func pahoShared(t *testing.T, s *site, scheme string) {
 	for range 3 {
 		c, in := s.paho311(t, s.pahoOptions(scheme, a))
 		done(t, "subscribe", c.Subscribe("$share/g/job", 1, nil))
-		done(t, "subscribe", c.Subscribe("done", 1, nil))
+		done(t, "subscribe", c.Subscribe("job/done", 1, nil))
 		members = append(members, in)
 	}
 	const n = 60
 	for i := range n {
 		done(t, "publish", pub.Publish("job", 1, false, strconv.Itoa(i)))
 	}
-	done(t, "publish", pub.Publish("done", 1, false, ""))
+	done(t, "publish", pub.Publish("job/done", 1, false, ""))
 	seen := map[string]bool{}
 	total := 0
 	for i, in := range members {
 		own := 0
-		for m := in.next(t); m.Topic() != "done"; m = in.next(t) {
+		for m := in.next(t); m.Topic() != "job/done"; m = in.next(t) {
 			seen[string(m.Payload())] = true
 			own++
 		}

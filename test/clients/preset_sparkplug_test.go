@@ -14,7 +14,7 @@ func TestPresetSparkplugAcrossCrash(t *testing.T) {
 	const line, oven = "sparkplug:plant.line", "sparkplug:plant.line.oven"
 	dir := filepath.Join(t.TempDir(), "data")
 	first := server.Start(t, dir)
-	o := (&site{first, first.SignIn()}).org(t, "plain")
+	o := (&site{Server: first, api: first.SignIn()}).org(t, "plain")
 	o.addPreset(t, client.Mapping{Preset: "sparkplug"})
 	user := o.user(t, "edge")
 	user.Client = "line"
@@ -28,7 +28,7 @@ func TestPresetSparkplugAcrossCrash(t *testing.T) {
 	edge.kill()
 
 	second := server.Start(t, dir)
-	o = &org{&site{second, o.api.On(second)}, o.id}
+	o = &org{&site{Server: second, api: o.api.On(second)}, o.id}
 	edge = node(t, o.site, map[string]any{"account": user, "phase": "data"}, "sparkplug.mjs")
 	same(t, "the command", string(edge.next("command")), `[["Node Control/Rebirth","Boolean",true]]`)
 	o.awaitChannels(t, oven, "heat=-5°C")

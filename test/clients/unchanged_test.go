@@ -210,7 +210,7 @@ func TestFleetMovesUnchanged(t *testing.T) {
 
 	dir := filepath.Join(t.TempDir(), "data")
 	first := server.Start(t, dir, "--config", allowLoopback(t))
-	s := &site{first, first.SignIn()}
+	s := &site{Server: first, api: first.SignIn()}
 	keepmq := s.command(t)
 	keepmq("org", "create", "Plant", "--profile", "plain")
 	said := keepmq("import", "mosquitto", old.path("conf"), "--org", "Plant")
@@ -237,7 +237,7 @@ func TestFleetMovesUnchanged(t *testing.T) {
 	// Go refuses a server certificate with only a common name, so the commands need KeepMQ's own.
 	second.Stop()
 	third := server.Start(t, dir)
-	keepmq = (&site{third, s.api.On(third)}).command(t)
+	keepmq = (&site{Server: third, api: s.api.On(third)}).command(t)
 	eventually(t, func() error {
 		list := keepmq("history", "list", "--org", "Plant")
 		if strings.Count(list, "kwh") < 3 {

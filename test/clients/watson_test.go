@@ -95,7 +95,7 @@ func TestWatsonOnePort(t *testing.T) {
 	s := start(t, "--config", file)
 	shared := *s.Server
 	shared.MQTTPort = s.HTTPSPort
-	watsonSDK(t, &site{&shared, s.api})
+	watsonSDK(t, &site{Server: &shared, api: s.api})
 }
 
 func watsonSDK(t *testing.T, s *site) {
