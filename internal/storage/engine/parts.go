@@ -40,7 +40,7 @@ type PartState struct {
 	Members PartitionSet // of a Home
 	Marks   []Mark       // oldest first
 	Waits   bool         // an Independent part has yet to see that the others have no older entries
-	Sent    Offset       // entries up to here may have been sent
+	Resends int64        // at least so many entries, the first ones, may have been sent
 	Queued  int64
 
 	// Discarded are the members of an earlier session that the Claim has ended, and DiscardedBorn identifies that.

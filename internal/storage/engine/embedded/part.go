@@ -66,7 +66,9 @@ func (s *session) partState() *engine.PartState {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &engine.PartState{Part: p.Part, Members: p.members, Marks: slices.Clone(p.marks), Waits: p.waits, Sent: s.sent, Queued: s.cursor.count}
+	unsent := int64(s.cursor.next - 1 - s.sent) // at most
+	resends := max(s.cursor.count-unsent, 0)
+	return &engine.PartState{Part: p.Part, Members: p.members, Marks: slices.Clone(p.marks), Waits: p.waits, Resends: resends, Queued: s.cursor.count}
 }
 
 // hasMessages reports whether deliveries to or from the session's client are unfinished.

@@ -121,7 +121,7 @@ func (s *session) claimPart(ctx context.Context, partition int, k engine.Claim) 
 	if err != nil {
 		return nil, found, err
 	}
-	p.Session, p.marks, p.sent, p.unread = found.Session, found.Part.Marks, found.Part.Sent, found.Part.Queued > 0
+	p.Session, p.marks, p.resends, p.unread = found.Session, found.Part.Marks, found.Part.Resends, found.Part.Queued > 0
 	return p, found, nil
 }
 

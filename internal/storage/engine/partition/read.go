@@ -34,7 +34,7 @@ type source struct {
 // reading is the place of a part in the merged queue.
 type reading struct {
 	marks    []engine.Mark
-	sent     engine.Offset // entries up to here may have been sent on an earlier connection
+	resends  int64         // so many of the next entries may have been sent on an earlier connection
 	retained engine.Offset // the last that Subscribe has queued
 	taken    engine.Offset // the last that was given out
 	ahead    []engine.Entry
@@ -48,7 +48,7 @@ const (
 	rankNew
 )
 
-// rank returns when the part's next entry is due, and the last offset with that rank.
+// rank returns when the part's next entry is due, and an offset up to which entries have that rank.
 func (r *reading) rank() (rank uint64, last engine.Offset) {
 	next := r.taken + 1
 	if len(r.ahead) > 0 {
@@ -58,8 +58,8 @@ func (r *reading) rank() (rank uint64, last engine.Offset) {
 		return m.Version, m.Last
 	}
 	switch {
-	case next <= r.sent:
-		return rankResent, r.sent
+	case r.resends > 0:
+		return rankResent, r.taken + engine.Offset(r.resends)
 	case next <= r.retained:
 		return rankRetained, r.retained
 	}
@@ -174,6 +174,7 @@ func (q *queue) take(p *part) (engine.Entry, bool) {
 	}
 	q.last += entry.Offset - p.taken
 	q.open[q.last] = from
+	p.resends = max(p.resends-1, 0)
 	p.taken, p.ahead = entry.Offset, p.ahead[1:]
 	if len(p.ahead) == 0 {
 		p.ahead = nil
