@@ -9,7 +9,7 @@ var Resources = []resource.Resource{{
 	Name:    "organisation",
 	Subject: "organisations",
 	Routes:  "/orgs org/partitions org/restart org/reset org/export org/import /api/v0002 /api/instances /cloudmqtt/api/instance",
-	Views:   "org/export org/export/with-secrets",
+	Views:   "org/export org/export/with-secrets org/partitions",
 	Actions: `installation.create installation.reissue org.create org.delete org.disable org.enable org.home org.reset
 		org.partitions org.restart org.second_factor org.update`,
 	Opens:      []resource.Opening{{Kind: "export", Actions: "org.export", Containment: resource.OwnSteps}},

@@ -24,7 +24,11 @@ func (e *env) repartition(ctx context.Context, r *remote, change client.OrgChang
 	if err != nil {
 		return client.Org{}, err
 	}
-	if change.PartitionBy != nil || *change.Partitions > now.Partitions {
+	o, err := r.api().GetOrg(ctx, r.org)
+	if err != nil {
+		return o, err
+	}
+	if change.PartitionBy != nil && *change.PartitionBy != o.PartitionBy || change.Partitions != nil && *change.Partitions > now.Partitions {
 		e.note("A change disconnects the organisation's clients for an estimated %d seconds. Sessions and messages are kept.", now.PauseSeconds)
 		in, isFile := e.in.(*os.File)
 		if !yes && isFile && term.IsTerminal(int(in.Fd())) {
@@ -33,7 +37,7 @@ func (e *env) repartition(ctx context.Context, r *remote, change client.OrgChang
 			}
 		}
 	}
-	o, err := r.api().UpdateOrg(ctx, r.org, change)
+	o, err = r.api().UpdateOrg(ctx, r.org, change)
 	if err != nil {
 		return o, err
 	}
@@ -53,7 +57,7 @@ func (e *env) awaitPartitions(ctx context.Context, r *remote, org string) error 
 		case !now.Changing && now.Partitions > max(now.Groups, 1):
 			e.note("The cluster has %d message groups, so at most as many nodes lead the %d partitions.", now.Groups, now.Partitions)
 		case now.Problem != problem && now.Problem != "":
-			e.note("The server keeps trying: %s", printable(now.Problem))
+			e.note("The server keeps trying, even if you stop this command: %s", printable(now.Problem))
 		}
 		problem = now.Problem
 		if !now.Changing || !sleep.For(ctx, time.Second) {

@@ -32,7 +32,7 @@ func (s *server) newOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 			{records.ProfilePlain, "plain: MQTT users with topic rules"},
 			{records.ProfileHome, "home: Hemtjänst"},
 		}},
-		input{Name: "partitions", Label: "Partitions", Max: 2, Optional: true, Hint: "Up to 64, to spread a large fleet over the nodes of a cluster."},
+		input{Name: "partitions", Label: "Partitions", Max: 2, Optional: true, Hint: "Up to 64, to spread a fleet over a cluster. It cannot be lowered."},
 		input{Name: "partition_by", Label: "Partition by", Max: 256, Optional: true, Hint: "For plain only: the topic level that decides, as in site/{key}/#."},
 	)
 	return s.render(w, r, p.status(), "new_org.html", p)

@@ -155,6 +155,9 @@ func (s *Service) change(ctx context.Context, o records.Org) error {
 		return err
 	}
 	began := time.Now()
+	if layout.Paused {
+		began = time.UnixMilli(int64(layout.Version))
+	}
 	if err := s.engine.Repartition(ctx, o.ID, o.Partitions, o.PartitionBy); err != nil {
 		return err
 	}

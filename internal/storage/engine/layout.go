@@ -34,7 +34,7 @@ func LayoutError() error {
 
 // A Layout says how an organisation's topics are divided. The zero Layout has one partition.
 type Layout struct {
-	Version uint64 // rises with each change
+	Version uint64 // rises with each change; it is when that began, in Unix milliseconds
 	Count   int
 	Key     string // a topic filter that ends with #, and in which some levels are {key}
 	Paused  bool   // data is still being moved to where this Layout has it
@@ -49,6 +49,8 @@ func CheckKey(key string) error {
 		return fmt.Errorf("has more than %d bytes", maxKeyBytes)
 	case filter == key:
 		return errors.New("has no level {key}")
+	case strings.HasPrefix(key, "$share/"), strings.HasPrefix(key, "$SYS/"):
+		return errors.New("clients cannot publish below $share or $SYS")
 	case !strings.HasSuffix(key, "/#"):
 		return errors.New("must end with /#")
 	case err != nil, strings.ContainsAny(filter, "{}"), strings.ContainsFunc(key, unicode.IsControl):

@@ -63,7 +63,7 @@ func TestDeviceHasOnePartition(t *testing.T) {
 
 func TestBadKeys(t *testing.T) {
 	long := strings.Repeat("{key}/", 50) + "#"
-	for _, key := range []string{"", "#", "site/+/#", "site/{key}", "site-{key}/#", "{key}/{id}/#", "#/{key}/#", "a\n/{key}/#", long} {
+	for _, key := range []string{"", "#", "site/+/#", "site/{key}", "$share/g/{key}/#", "site-{key}/#", "{key}/{id}/#", "#/{key}/#", "a\n/{key}/#", long} {
 		if engine.CheckKey(key) == nil {
 			t.Errorf("%q is accepted", key)
 		}

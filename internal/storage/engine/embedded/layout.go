@@ -84,6 +84,7 @@ func (o *org) refuseTopic(name topic.Name) error {
 
 // SetLayout implements engine.Partitions.
 func (e *Engine) SetLayout(ctx context.Context, id auth.OrgID, next engine.Layout) (engine.Layout, error) {
+	e.checkSpace()
 	changed := false
 	// Whatever becomes of the caller, Options.Pausing must hear of a change.
 	err := e.inOrg(context.WithoutCancel(ctx), id, func(l *loop, o *org) error {
@@ -100,6 +101,8 @@ func (e *Engine) SetLayout(ctx context.Context, id auth.OrgID, next engine.Layou
 			return nil
 		case next.Version < now.Version, !next.Paused, o.partition == 0 && (now.Paused || next.Count < now.Count):
 			return engine.LayoutError()
+		case o.partition == 0 && e.Health() != nil: // a pause must not begin that cannot end
+			return e.Health()
 		}
 		changed = true
 		l.storeLayout(o, next)
