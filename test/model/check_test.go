@@ -194,6 +194,7 @@ func (c *conn) unalias(p *mqtt.Publish) string {
 // again checks a message that comes under an identifier in use: it must be one
 // that was sent on an earlier connection [MQTT-4.4.0-1].
 func (w *world) again(c *conn, e *entry, p *mqtt.Publish, topic string) {
+	part := w.layout.Of(topic)
 	switch {
 	case string(p.Payload) != e.m.text, topic != e.m.topic, p.QoS != e.qos:
 		w.failf("%v: identifier %d is in use for %v", c, p.PacketID, e)
@@ -203,13 +204,13 @@ func (w *world) again(c *conn, e *entry, p *mqtt.Publish, topic string) {
 		w.failf("%v: sent again after PUBREL: %v", c, e)
 	case !p.Dup:
 		w.failf("%v: sent again without DUP [MQTT-3.3.1-1]: %v", c, e)
-	case e.arrived > 0 && e.arrived < c.resent:
+	case e.arrived > 0 && e.arrived < c.resent[part]:
 		w.failf("%v: sent again out of order [MQTT-4.6.0-1]: %v", c, e)
 	case !w.user(e.s.id).receives(topic):
 		w.failf("%v: sent again and not allowed any more: %v", c, e)
 	}
 	total.again.Add(1)
-	c.resent = max(c.resent, e.arrived)
+	c.resent[part] = max(c.resent[part], e.arrived)
 	e.on, e.phase = c, seen
 	w.acknowledge(c, e)
 }
@@ -289,7 +290,7 @@ func (e *entry) wrong(c *conn, p *mqtt.Publish, at time.Time) string {
 // inOrder checks that e may come now.
 func (w *world) inOrder(c *conn, e *entry) {
 	for _, o := range slices.Clone(c.s.queue) {
-		if o == e || o.m == e.m || o.order > e.order || o.stored && e.stored {
+		if o == e || o.m == e.m || o.order > e.order || o.stored && e.stored || w.layout.Of(o.m.topic) != w.layout.Of(e.m.topic) {
 			continue
 		}
 		if o.phase == seen && o.on != c && o.queued && e.queued {

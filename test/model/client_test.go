@@ -91,7 +91,7 @@ type conn struct {
 	given     map[uint16]string // aliases of the server
 	own       map[uint16]string // aliases of the client
 	expected  []expected
-	resent    int
+	resent    map[int]int // by partition: the latest arrival that was sent again
 }
 
 // expected is an answer that has to come.
@@ -110,7 +110,7 @@ func (w *world) dial(d *device, p *mqtt.Connect) *conn {
 	total.connections.Add(1)
 	c := &conn{
 		w: w, d: d, number: w.dialed, version: p.Version, done: make(chan struct{}),
-		reading: true, given: map[uint16]string{}, own: map[uint16]string{}, spoke: time.Now(),
+		reading: true, given: map[uint16]string{}, own: map[uint16]string{}, resent: map[int]int{}, spoke: time.Now(),
 	}
 	c.raw = w.ln.dial(w.dialed)
 	c.nc = tls.Client(c.raw, w.clientTLS())

@@ -90,14 +90,14 @@ var order = []string{
 }
 
 // check runs a case that rapid generates.
-func check(t *rapid.T) {
+func check(t *rapid.T, partitions int) {
 	mix := everything
 	if rapid.Bool().Draw(t, "exactly") {
 		mix = exactly
 	}
 	// Lists of lists: rapid would make one list too short.
 	chapters := rapid.SliceOfN(rapid.SliceOfN(mix.generator(), 2, 40), 1, 40).Draw(t, "steps")
-	rapid.SyncTest(t, func(t *rapid.T) { run(t, slices.Concat(chapters...)) })
+	rapid.SyncTest(t, func(t *rapid.T) { run(t, partitions, slices.Concat(chapters...)) })
 }
 
 // stepSize is how many bytes of a fuzzer's input a step takes, and maxSteps how
@@ -121,13 +121,13 @@ func checkBytes(t *testing.T, input []byte) {
 		}
 		steps = append(steps, s)
 	}
-	synctest.Test(t, func(t *testing.T) { run(t, steps) })
+	synctest.Test(t, func(t *testing.T) { run(t, 1, steps) })
 }
 
 // run runs one case in the bubble that it is called in.
-func run(t reporter, steps []step) {
+func run(t reporter, partitions int, steps []step) {
 	total.cases.Add(1)
-	w := newWorld(t)
+	w := newWorld(t, partitions)
 	defer w.close()
 	for _, s := range steps {
 		w.step(s)
@@ -284,13 +284,17 @@ func (w *world) finish() {
 // total counts what was done in all cases.
 var total struct{ cases, steps, connections, sent, got, deliveries, again, restarts, crashes atomic.Int64 }
 
-func TestModel(t *testing.T) {
+func TestModel(t *testing.T) { checkCases(t, rapid.Just(1)) }
+
+func TestModelInPartitions(t *testing.T) { checkCases(t, rapid.IntRange(3, 6)) }
+
+func checkCases(t *testing.T, partitions *rapid.Generator[int]) {
 	defer func() {
-		if first := firstFailure.Load(); first != nil {
+		if first := firstFailure.Swap(nil); first != nil {
 			t.Logf("the first failure, before it was made smaller: %s", *first)
 		}
 	}()
-	rapid.Check(t, check)
+	rapid.Check(t, func(t *rapid.T) { check(t, partitions.Draw(t, "partitions")) })
 	t.Logf("%d cases, %d steps, %d connections, %d restarts, %d power cuts, %d packets sent and %d received, %d deliveries, %d of them again",
 		total.cases.Load(), total.steps.Load(), total.connections.Load(), total.restarts.Load(), total.crashes.Load(),
 		total.sent.Load(), total.got.Load(), total.deliveries.Load(), total.again.Load())

@@ -27,7 +27,9 @@ import (
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // The server's limits in these tests.
@@ -48,7 +50,8 @@ type reporter interface {
 type world struct {
 	t       reporter
 	fs      *vfs.MemFS
-	engine  *embedded.Engine
+	engine  *partition.Local
+	layout  engine.Layout // of both organisations
 	broker  *broker.Broker
 	ln      *listener
 	served  chan error
@@ -126,13 +129,14 @@ func (w *world) clientTLS() *tls.Config {
 	return &tls.Config{RootCAs: pki().roots, ServerName: "localhost", CurvePreferences: []tls.CurveID{tls.X25519}, MinVersion: tls.VersionTLS13}
 }
 
-func newWorld(t reporter) *world {
+func newWorld(t reporter, partitions int) *world {
 	w := &world{t: t, fs: vfs.NewCrashableMem(), dir: newDirectory(), sessions: map[identity]*session{}, retained: map[string]versions{}}
 	for _, id := range []identity{
 		{"alpha1", "ann", "c1"}, {"alpha1", "ann", "c2"}, {"alpha1", "bob", "c1"}, {"alpha1", "bob", "c3"}, {"beta22", "ann", "c1"}, {"alpha1", "ann", "c4"},
 	} {
 		w.devices = append(w.devices, &device{id: id})
 	}
+	w.layout = engine.Layout{Count: partitions, Key: "{key}/{key}/#"} // the topics a and b have no key
 	w.open()
 	return w
 }
@@ -149,11 +153,16 @@ func (w *world) user(id identity) *user {
 // open starts the engine and the broker on what is on the disk.
 func (w *world) open() {
 	var err error
-	w.engine, err = embedded.Open(context.Background(), embedded.Options{
+	w.engine, err = partition.OpenLocal(context.Background(), embedded.Options{
 		Dir: "data", FS: w.fs, Sealer: sealer, Log: slog.New(slog.NewTextHandler(historyLog{w}, nil)), Limits: embedded.Limits{Cache: 1 << 20},
 	})
 	if err != nil {
 		w.failf("open the engine: %v", err)
+	}
+	for _, u := range w.dir.users {
+		if err := w.engine.Repartition(context.Background(), u.org, w.layout.Count, w.layout.Key); err != nil {
+			w.failf("partition: %v", err)
+		}
 	}
 	w.broker, err = broker.New(broker.Config{
 		Verifier: w.dir, Engine: w.engine, Log: slog.New(slog.DiscardHandler),
