@@ -174,3 +174,19 @@ func BenchmarkRepartition(b *testing.B) {
 		must(0, r.Repartition(b.Context(), testOrg, 12, siteKey))
 	}
 }
+
+// The broker holds live messages back until Subscribed.Last, which resends from other parts must not reach.
+func TestRetainedMessageComesByItsOffset(t *testing.T) {
+	r := newRig(t, 3, 4)
+	c := connect(r, claimOf("a"), "#")
+	fill(r)
+	c.read(50)
+	c = connect(r, claimOf("a"))
+	sub := engine.Subscription{Filter: must(topic.ParseFilter("site/1/t")), QoS: 1, Retained: engine.RetainedAlways}
+	last := must(c.Session.Subscribe(t.Context(), []engine.Subscription{sub}))[0].Last
+	must(0, r.publish(2, "new"))
+	got := c.read(50)
+	if len(got) != 22 || !got[20].Delivery.Retain || got[20].Offset > last || got[21].Offset <= last {
+		t.Errorf("last is %d, and the entries are %+v", last, got)
+	}
+}

@@ -10,12 +10,12 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A queue merges the queues of a session's parts. The offset of an entry is the sum of
-// how far each part has been read, that entry included.
+// A queue merges the queues of a session's parts. Its offsets advance by as much as those of the part that is read.
 type queue struct {
 	// Of Read and Subscribe, which take turns.
-	last engine.Offset // the latest that was given out
-	turn int           // the part that goes first among equals
+	last     engine.Offset // the latest that was given out
+	firstNew engine.Offset // entries with rankNew get offsets above it
+	turn     int           // the part that goes first among equals
 
 	mu      sync.Mutex               // guards the fields below
 	open    map[engine.Offset]source // entries that were read and not acknowledged
@@ -86,12 +86,21 @@ func (p *part) packetID(offset engine.Offset) uint16 {
 	return uint16(engine.Offset(p.partition)*size + (offset-1)%size + 1)
 }
 
+// unknownOffsets is room for the entries of a part that go before retained messages, and whose last offset is not known.
+const unknownOffsets = 1 << 40
+
 // readFirst has a part's entries up to last read before new ones. It returns the offset by which all such entries are read.
-func (s *session) readFirst(p *part, last engine.Offset) (sum engine.Offset) {
+func (s *session) readFirst(p *part, last engine.Offset) engine.Offset {
 	p.retained, p.unread = max(p.retained, last), true
+	q := &s.queue
+	sum := q.last
 	for _, one := range s.allParts() {
-		sum += max(one.taken, one.retained)
+		sum += max(one.taken, one.retained) - one.taken
+		if rank, _ := one.rank(); rank < rankRetained && one.retained <= one.taken && (one.unread || len(one.ahead) > 0) {
+			sum += unknownOffsets
+		}
 	}
+	q.firstNew = max(q.firstNew, sum)
 	return sum
 }
 
@@ -171,6 +180,9 @@ func (q *queue) take(p *part) (engine.Entry, bool) {
 	}
 	if from.qos == 2 {
 		q.inUse[from.packetID] = true
+	}
+	if rank, _ := p.rank(); rank == rankNew {
+		q.last = max(q.last, q.firstNew)
 	}
 	q.last += entry.Offset - p.taken
 	q.open[q.last] = from
