@@ -22,10 +22,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
 
-const (
-	testOrg auth.OrgID = "o"
-	siteKey            = "site/{key}/#"
-)
+const testOrg auth.OrgID = "o"
+
+const siteKey = "site/{key}/#"
 
 func must[T any](v T, err error) T {
 	if err != nil {
