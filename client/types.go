@@ -3064,6 +3064,7 @@ type Partition struct {
 	Group             int64  `json:"group"`                // The message group that stores it; 0 on a single server.
 	HotKey            string `json:"hot_key,omitzero"`     // With hot_percent: the key, or absent for topics without one.
 	HotPercent        int64  `json:"hot_percent,omitzero"` // If one key makes the partition hot: its share of a sample of the messages.
+	KeyHidden         bool   `json:"key_hidden,omitzero"`  // The key is left out, because the caller may not receive the organisation's events.
 	MessagesPerSecond int64  `json:"messages_per_second"`  // Published over the last seconds.
 	Org               string `json:"org"`
 	Partition         int64  `json:"partition"`

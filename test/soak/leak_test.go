@@ -76,6 +76,26 @@ func (w *world) judge(before usage, after []usage) {
 			w.t.Errorf("memory grew from %d to %d MiB from the first cycle to the last", first>>20, last>>20)
 		}
 	}
+	// A server that answers may still be starting its services, and counting ends it. So a difference is tried again on an older one.
+	used := w.goroutines(w.s)
+	var left []string
+	for _, age := range []time.Duration{0, 2 * time.Second, 15 * time.Second} {
+		fresh := w.freshGoroutines(age)
+		left = nil
+		for where, n := range used {
+			if n > fresh[where]+2 {
+				left = append(left, fmt.Sprintf("%d goroutines are left in %s, a fresh server has %d", n, where, fresh[where]))
+			}
+		}
+		if left == nil {
+			return
+		}
+	}
+	w.t.Error(strings.Join(left, "\n"))
+}
+
+// freshGoroutines counts those of a server of some age that has had no clients.
+func (w *world) freshGoroutines(age time.Duration) map[string]int {
 	idle := start(w.t)
 	idle.SignIn() // both ports are served from here on
 	nc, err := tls.Dial("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(idle.MQTTPort)), idle.TLS())
@@ -83,12 +103,8 @@ func (w *world) judge(before usage, after []usage) {
 		w.t.Fatal(err)
 	}
 	nc.Close()
-	fresh, used := w.goroutines(idle), w.goroutines(w.s)
-	for where, n := range used {
-		if n > fresh[where]+2 {
-			w.t.Errorf("%d goroutines are left in %s, a fresh server has %d", n, where, fresh[where])
-		}
-	}
+	time.Sleep(age)
+	return w.goroutines(idle)
 }
 
 var function = regexp.MustCompile(`(?m)^created by (\S+)`)

@@ -14,6 +14,7 @@ type Partition struct {
 	Queued     int64  `json:"queued" doc:"Messages in queues, apart from those of routes."`
 	Retained   int64  `json:"retained"`
 	HotKey     string `json:"hot_key,omitempty" doc:"With hot_percent: the key, or absent for topics without one."`
+	KeyHidden  bool   `json:"key_hidden,omitempty" doc:"The key is left out, because the caller may not receive the organisation's events."`
 	HotPercent int    `json:"hot_percent,omitempty" doc:"If one key makes the partition hot: its share of a sample of the messages."`
 }
 
@@ -25,6 +26,8 @@ func (p Partition) Hot() string {
 	switch {
 	case p.HotPercent == 0:
 		return ""
+	case p.KeyHidden:
+		return fmt.Sprintf("a key that you may not see, about %d%%", p.HotPercent)
 	case p.HotKey == "":
 		return fmt.Sprintf("topics without a key, about %d%%", p.HotPercent)
 	}

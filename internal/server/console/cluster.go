@@ -21,7 +21,7 @@ func (s *server) clusterPage(w http.ResponseWriter, r *http.Request, actor iam.A
 	if s.cluster != nil {
 		p.Cluster = s.cluster()
 	}
-	p.Cluster.Partitions = s.Partitioning.Loads(r.Context())
+	p.Cluster.Partitions = s.Partitioning.Loads(r.Context(), actor)
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -67,9 +69,19 @@ func describe(loads []engine.Load, groups int) (all []health.Partition) {
 }
 
 // Loads is Describe for this server. Only administrators may see the result.
-func (s *Service) Loads(ctx context.Context) []health.Partition {
+func (s *Service) Loads(ctx context.Context, actor iam.Actor) []health.Partition {
 	if s.engine == nil {
 		return nil
 	}
-	return Describe(ctx, s.engine, s.groups())
+	return s.hideKeys(ctx, actor, Describe(ctx, s.engine, s.groups()))
+}
+
+// hideKeys removes the keys of organisations whose topics are not for the actor's eyes. Running the server gives no right to those.
+func (s *Service) hideKeys(ctx context.Context, actor iam.Actor, all []health.Partition) []health.Partition {
+	for i, p := range all {
+		if p.HotKey != "" && s.access.May(ctx, actor, auth.OrgID(p.Org), rbac.EventReceive, rbac.WholeOrg) != nil {
+			all[i].HotKey, all[i].KeyHidden = "", true
+		}
+	}
+	return all
 }

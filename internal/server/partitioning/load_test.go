@@ -1,10 +1,16 @@
 package partitioning
 
 import (
+	"os"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
 func TestHotKey(t *testing.T) {
@@ -28,6 +34,25 @@ func TestHotKey(t *testing.T) {
 		}, 6)
 		if got[1].Hot() != c.want || got[0].Group == got[1].Group || got[3].State != health.Unreachable {
 			t.Errorf("%s: %+v", c.name, got)
+		}
+	}
+}
+
+func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
+
+func TestOperatorSeesNoKeyOfAStranger(t *testing.T) {
+	f := registrytest.New(t)
+	s := New(f.Registry.Orgs, f.Registry.Access, nil, nil, f.Log)
+	system := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
+	operator := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "operator"}, Admin: true}
+	o, err := s.CreateOrg(t.Context(), system, records.Org{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, actor := range map[string]iam.Actor{"meter:1": system, "": operator} {
+		got := s.hideKeys(t.Context(), actor, []health.Partition{{Org: string(o.ID), HotKey: "meter:1", HotPercent: 90}})[0]
+		if got.HotKey != want || got.KeyHidden != (want == "") {
+			t.Errorf("%s sees %+v", actor.Principal, got)
 		}
 	}
 }

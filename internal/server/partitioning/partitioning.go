@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/orgs"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -43,6 +44,7 @@ type Cluster interface {
 // A Service runs in the process of control.
 type Service struct {
 	orgs       *orgs.Service
+	access     access.Checker
 	engine     *partition.Engine // nil: the engine has no partitions
 	cluster    Cluster           // nil: there is none
 	log        *slog.Logger
@@ -52,8 +54,8 @@ type Service struct {
 }
 
 // New returns a Service that changes nothing until Run is called. cluster may be nil.
-func New(organisations *orgs.Service, e engine.Managed, cluster Cluster, log *slog.Logger) *Service {
-	s := &Service{orgs: organisations, cluster: cluster, log: log, supervisor: consumer.NewSupervisor()}
+func New(organisations *orgs.Service, guard access.Checker, e engine.Managed, cluster Cluster, log *slog.Logger) *Service {
+	s := &Service{orgs: organisations, access: guard, cluster: cluster, log: log, supervisor: consumer.NewSupervisor()}
 	s.engine, _ = e.(*partition.Engine)
 	return s
 }
@@ -222,7 +224,7 @@ func (s *Service) State(ctx context.Context, actor iam.Actor, org auth.OrgID) (S
 	if problem, ok := s.problems.Load(org); ok && state.Changing {
 		state.Problem = problem.(string)
 	}
-	for _, p := range s.Loads(ctx) {
+	for _, p := range s.Loads(ctx, actor) {
 		if p.Org == string(org) {
 			state.Loads = append(state.Loads, p)
 		}

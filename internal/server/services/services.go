@@ -185,7 +185,7 @@ func New(c Config) Set {
 		ExpectedGrant: c.Registry.Verifier.ExpectedGrant,
 	})
 	s.Keys = newKeys(c)
-	s.Partitioning = partitioning.New(c.Registry.Orgs, c.Engine, c.Cluster, c.Log)
+	s.Partitioning = partitioning.New(c.Registry.Orgs, c.Registry.Access, c.Engine, c.Cluster, c.Log)
 	s.Brands = &branding.Service{DB: c.DB, Access: c.Registry.Access}
 	s.Exports = newExports(c)
 	s.Dashboards = dashboard.New(dashboard.Config{
