@@ -49,7 +49,7 @@ func (p *peer) chooseAddress(recorded string, attempt int) {
 // recordAddresses keeps the addresses in the roster in line with those that the nodes report.
 func (l *Leader) recordAddresses(ctx context.Context) {
 	warned := map[uint64]time.Time{}
-	for sleep.For(ctx, reportEvery) {
+	for sleep.For(ctx, sleep.Aligned(reportEvery)) {
 		r := l.c.roster.get()
 		for i, s := range l.c.sightings(r) {
 			m := r.Members[i]

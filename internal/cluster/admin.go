@@ -220,7 +220,7 @@ func (l *Leader) tendRoster(ctx context.Context) {
 	tasks.Go(func() { l.spreadAfterJoins(ctx) })
 	tasks.Go(func() { l.placeReplicas(ctx) })
 	tasks.Go(func() { l.verifyDaily(ctx) })
-	for sleep.For(ctx, reportEvery) {
+	for sleep.For(ctx, sleep.Aligned(reportEvery)) {
 		l.forgetSilentBrokers(ctx)
 		r := l.c.roster.get()
 		if r.Recovery != "" {

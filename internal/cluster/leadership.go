@@ -27,7 +27,7 @@ const (
 func (c *Cluster) tend(ctx context.Context) {
 	idle := make([]time.Duration, len(c.replicas))
 	var yielding time.Duration // for how long control has been due to leave this node
-	for linked := time.Now(); sleep.For(ctx, tendEvery); {
+	for linked := time.Now(); sleep.For(ctx, sleep.Aligned(tendEvery)); {
 		if !c.missesControl() {
 			linked = time.Now()
 		}

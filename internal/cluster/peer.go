@@ -150,7 +150,7 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 		}
 		c.noteLeaders()
 		if !c.isBroker { // its answers wait for news
-			sleep.For(contact, reportEvery)
+			sleep.For(contact, sleep.Aligned(reportEvery))
 		}
 	}
 }

@@ -13,6 +13,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
 // maxBacklog is how many bytes may wait for the applier before a follower stops accepting entries.
@@ -72,13 +74,14 @@ func (g *Group) accepts(m *pb.Message) bool {
 }
 
 func (g *Group) loop() {
-	ticker := time.NewTicker(tick)
+	ticker := time.NewTimer(sleep.Aligned(tick))
 	defer ticker.Stop()
 	g.rewriteLog()
 	for g.drain() {
 		select {
 		case <-g.life.Done():
 		case <-ticker.C:
+			ticker.Reset(sleep.Aligned(tick))
 			g.tick()
 		case fn := <-g.calls:
 			fn()

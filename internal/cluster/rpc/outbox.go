@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
 const (
@@ -94,7 +96,7 @@ func (o *outbox) take(spare []byte) []byte {
 }
 
 func (c *Conn) write() error {
-	ping := time.NewTicker(pingEvery)
+	ping := time.NewTimer(sleep.Aligned(pingEvery))
 	defer ping.Stop()
 	var b []byte
 	for {
@@ -102,6 +104,7 @@ func (c *Conn) write() error {
 		case <-c.out.ready:
 			b = c.out.take(b)
 		case <-ping.C:
+			ping.Reset(sleep.Aligned(pingEvery))
 			b = frame{kind: kindPing}.append(c.out.take(b))
 		case <-c.Done():
 			return c.Err()

@@ -261,7 +261,7 @@ func (h *Host) allHolders() []*holder {
 
 // watch expels the nodes that stay away.
 func (h *Host) watch() {
-	for sleep.For(h.ctx, watchEvery) {
+	for sleep.For(h.ctx, sleep.Aligned(watchEvery)) {
 		for _, n := range h.allHolders() {
 			if n.overdue() {
 				h.spawn(func() { n.expel("it does not answer") })

@@ -18,7 +18,7 @@ const shareEvery = 500 * time.Millisecond
 // shareLimits tells the groups that this node leads what their organisations use in others, until ctx ends.
 func (m *Member) shareLimits(ctx context.Context) {
 	known := map[auth.OrgID]engine.Load{}
-	for sleep.For(ctx, shareEvery) {
+	for sleep.For(ctx, sleep.Aligned(shareEvery)) {
 		var loads []engine.Load
 		var err error
 		if m.leadsPartitions(ctx) {
