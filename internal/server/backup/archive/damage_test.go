@@ -208,6 +208,15 @@ func TestReaderMarksWhatItFinds(t *testing.T) {
 	must(t, f.read(day(2)))
 }
 
+func TestShreddedKeyIsNoFault(t *testing.T) {
+	f := newFixture(t)
+	f.write(day(1), "file")
+	must(t, f.Shred(t.Context(), someOrg))
+	if err := f.read(day(1)); !errors.Is(err, ErrDeleted) || len(f.Faults.Names()) > 0 {
+		t.Errorf("got %v, and the faults %v", err, f.Faults.Names())
+	}
+}
+
 func TestBackupsWithoutCopiesGetThem(t *testing.T) {
 	f := newFixture(t)
 	f.write(day(1), "state")

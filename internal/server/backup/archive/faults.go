@@ -29,6 +29,16 @@ func (f *Faults) add(name string, lost bool) {
 	f.found[name] = lost
 }
 
+// remove takes back an object that is missing on purpose.
+func (f *Faults) remove(name string) {
+	if f == nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.found, name)
+}
+
 // Names returns the objects in order.
 func (f *Faults) Names() []string {
 	f.mu.Lock()

@@ -104,6 +104,7 @@ func (a Archive) key(ctx context.Context, part, name string) (k partKey, err err
 	if err = a.getEither(ctx, path.Join("keys", part, name), &k); errors.Is(err, errMissing) {
 		if _, absent := a.Get(ctx, path.Join("deleted", part)); absent == nil {
 			err = ErrDeleted
+			a.Faults.remove(path.Join("keys", part, name))
 		}
 	}
 	return k, err
