@@ -2953,6 +2953,7 @@ type OrgPartitions struct {
 	Loads        []Partition `json:"loads"`            // Empty with one partition.
 	Partitions   int64       `json:"partitions"`       // In effect, or being put into effect.
 	PauseSeconds int64       `json:"pause_seconds"`    // An estimate of how long a change keeps clients out.
+	Paused       bool        `json:"paused"`           // That change has begun, and keeps clients out.
 	Problem      string      `json:"problem,omitzero"` // Why the last attempt at the change failed. It is repeated.
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // status is the only translation of codes to HTTP.
@@ -54,7 +55,7 @@ func (s *server) problem(ctx context.Context, err error) *problem {
 	}
 	code, detail := errs.CodeOf(err), errs.Message(err)
 	st := status(code)
-	if st >= 500 && !errors.Is(err, inflight.ErrBusy) {
+	if st >= 500 && !errors.Is(err, inflight.ErrBusy) && !errors.Is(err, engine.ErrLayout) {
 		s.log.ErrorContext(ctx, "request failed", "request", requestID(ctx), "err", err)
 	}
 	switch {

@@ -46,7 +46,10 @@ func (e *env) printOrg(o client.Org) error {
 func orgShow(e *env) *cobra.Command {
 	c := newCommand("show [ORG]", "Show an organisation", args(0, 1))
 	return e.withNamedOrg(c, func(ctx context.Context, r *remote, _ []string) error {
-		return answerOf(r.api().GetOrg(ctx, r.org)).print(e, e.printOrg)
+		return answerOf(r.api().GetOrg(ctx, r.org)).print(e, func(o client.Org) error {
+			e.noteRepartition(ctx, r, o)
+			return e.printOrg(o)
+		})
 	})
 }
 

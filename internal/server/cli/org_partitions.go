@@ -65,3 +65,22 @@ func (e *env) awaitPartitions(ctx context.Context, r *remote, org string) error 
 		}
 	}
 }
+
+// noteRepartition tells an administrator of a change that is not complete.
+func (e *env) noteRepartition(ctx context.Context, r *remote, o client.Org) {
+	if o.Partitions <= 1 {
+		return
+	}
+	now, err := r.api().GetPartitions(ctx, o.ID)
+	if err != nil || !now.Changing { // others than administrators are refused
+		return
+	}
+	if now.Paused {
+		e.note("The organisation is paused while its partitions change. Clients cannot connect.")
+	} else {
+		e.note("A change of its partitions has not begun yet.")
+	}
+	if now.Problem != "" {
+		e.note("The server keeps trying: %s", printable(now.Problem))
+	}
+}

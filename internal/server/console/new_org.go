@@ -1,9 +1,7 @@
 package console
 
 import (
-	"cmp"
 	"net/http"
-	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -25,6 +23,7 @@ func (s *server) newOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 	if !actor.Admin {
 		return errs.E(errs.Denied, "Only a server administrator can create organisations.")
 	}
+	count, key := partitionInputs()
 	p.Form = refill(r,
 		input{Name: "name", Label: "Name", Max: 100},
 		input{Name: "profile", Label: "Profile", Hint: "It decides the topics and cannot be changed. With iot-2, a device starts with a limit of 10 messages a second.", Choices: []choice{
@@ -32,8 +31,7 @@ func (s *server) newOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 			{records.ProfilePlain, "plain: MQTT users with topic rules"},
 			{records.ProfileHome, "home: Hemtjänst"},
 		}},
-		input{Name: "partitions", Label: "Partitions", Max: 2, Optional: true, Hint: "Up to 64, to spread a fleet over a cluster. It cannot be lowered."},
-		input{Name: "partition_by", Label: "Partition by", Max: 256, Optional: true, Hint: "For plain only: the topic level that decides, as in site/{key}/#."},
+		count, key,
 	)
 	return s.render(w, r, p.status(), "new_org.html", p)
 }
@@ -43,9 +41,9 @@ func (s *server) createOrg(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if org.Name == "" {
 		return s.newOrg(w, r, actor, said{Wrong: "the name must have 1 to 100 characters"})
 	}
-	partitions, err := strconv.Atoi(cmp.Or(posted(r, "partitions"), "1"))
-	if err != nil || partitions < 1 {
-		return s.newOrg(w, r, actor, said{Wrong: "partitions must be a number from 1 to 64"})
+	partitions, err := postedPartitions(r)
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.newOrg, said{})
 	}
 	org.Partitions, org.PartitionBy = partitions, posted(r, "partition_by")
 	org, err = s.Partitioning.CreateOrg(r.Context(), actor, org)

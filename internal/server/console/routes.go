@@ -117,6 +117,8 @@ func (s *server) messageRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /people", s.person(s.deletePerson))
 	mux.Handle("GET /server/admins", s.person(shows(s.showAdministrators)))
 	mux.Handle("POST /server/admins", s.person(s.changeAdministrators))
+	mux.Handle("GET /settings/partitions", s.person(shows(s.showPartitions)))
+	mux.Handle("POST /settings/partitions", s.person(s.submits(s.showPartitions, s.changePartitions)))
 	mux.Handle("GET /cluster", s.person(s.clusterPage))
 	mux.Handle("GET /server/keys", s.person(shows(s.showServerKeys)))
 	mux.Handle("POST /server/keys", s.person(s.changeServerKeys))

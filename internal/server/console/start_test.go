@@ -42,6 +42,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/usage"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -97,7 +98,9 @@ func startWith(t testing.TB, times console.StreamTimes) *fixture {
 	var err error
 	f.first, err = f.registry.Bootstrap(ctx)
 	must(t, err)
-	e := base.OpenEngine(t)
+	e, err := partition.OpenLocal(ctx, base.EngineOptions())
+	must(t, err)
+	t.Cleanup(func() { must(t, e.Close()) })
 	f.engine = e
 	f.db, f.record = db, base.Audit
 	f.provider = oidctest.New(t)
@@ -122,7 +125,7 @@ func startWith(t testing.TB, times console.StreamTimes) *fixture {
 	must(t, err)
 	idle, err := broker.New(broker.Config{Verifier: f.registry.Verifier, Engine: e, TLS: func() *tls.Config { return new(tls.Config) }})
 	must(t, err)
-	shared := services.New(services.Config{DB: db, Ring: ring, Registry: f.registry, Engine: e, Audit: base.Audit,
+	shared := services.New(services.Config{DB: db, Ring: ring, Registry: f.registry, Engine: e.Engine, Log: log, Audit: base.Audit,
 		History: past, Alarms: f.alarms, Presence: f.presence, Manage: f.fleet.Manage, ConsoleURL: func() string { return f.url },
 		Brokers: func() brokeradmin.Brokers { return idle }})
 	f.fleet.Inventory = shared.Inventory

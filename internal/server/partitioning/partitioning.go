@@ -106,7 +106,7 @@ func (s *Service) CreateOrg(ctx context.Context, actor iam.Actor, o records.Org)
 	return o, err
 }
 
-// Set stores a change of partitions. What is nil stays as it is. Call Apply once that is committed.
+// Set stores a change of partitions. What is nil stays as it is. Call Start or Apply once that is committed.
 func (s *Service) Set(ctx context.Context, actor iam.Actor, org auth.OrgID, count *int, key *string) error {
 	if err := s.permit(actor); err != nil {
 		return err
@@ -114,11 +114,14 @@ func (s *Service) Set(ctx context.Context, actor iam.Actor, org auth.OrgID, coun
 	return s.orgs.SetPartitions(ctx, actor, org, count, key)
 }
 
-// Apply starts the changes that were stored, and waits a few seconds for them.
+// Start starts the changes that were stored.
+func (s *Service) Start() { s.supervisor.Wake() }
+
+// Apply is Start, and waits a few seconds for the changes.
 func (s *Service) Apply(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, applyPatience)
 	defer cancel()
-	s.supervisor.Wake()
+	s.Start()
 	s.supervisor.Await(ctx)
 }
 
@@ -191,6 +194,7 @@ func (s *Service) removeIfDeleted(ctx context.Context, load engine.Load) error {
 type State struct {
 	Partitions   int                `json:"partitions" doc:"In effect, or being put into effect."`
 	Changing     bool               `json:"changing" doc:"A change is not complete."`
+	Paused       bool               `json:"paused" doc:"That change has begun, and keeps clients out."`
 	Problem      string             `json:"problem,omitempty" doc:"Why the last attempt at the change failed. It is repeated."`
 	PauseSeconds int64              `json:"pause_seconds" doc:"An estimate of how long a change keeps clients out."`
 	Groups       int                `json:"groups" doc:"The cluster's message groups, and so the most nodes that can lead partitions; 0 on a single server."`
@@ -220,7 +224,8 @@ func (s *Service) State(ctx context.Context, actor iam.Actor, org auth.OrgID) (S
 	}
 	moved := stats.Sessions + stats.Subscriptions + stats.Retained
 	pause := basePause + time.Duration(moved)*pausePerRecord + time.Duration(stats.RetainedBytes)*pausePerByte
-	state.Partitions, state.Changing, state.PauseSeconds = layout.Partitions(), isDue(o, layout), int64(math.Round(pause.Seconds()))
+	state.Partitions, state.Changing, state.Paused = layout.Partitions(), isDue(o, layout), layout.Paused
+	state.PauseSeconds = int64(math.Round(pause.Seconds()))
 	if problem, ok := s.problems.Load(org); ok && state.Changing {
 		state.Problem = problem.(string)
 	}
