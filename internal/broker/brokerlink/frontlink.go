@@ -19,7 +19,7 @@ import (
 
 const (
 	leaseTime   = 800 * time.Millisecond // from sending a ping that is answered
-	pingHold    = 100 * time.Millisecond // how long control holds a ping while nothing changes
+	pingHold    = 100 * time.Millisecond // the longest that control holds a ping while nothing changes
 	redialPause = 50 * time.Millisecond
 	callTimeout = 10 * time.Second
 	// holdTime is how long a question about a new client waits for a lease.

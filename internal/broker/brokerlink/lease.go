@@ -230,7 +230,7 @@ func (p *peer) ping(ctx context.Context, from pingOf) (answer pong, _ error) {
 	select {
 	case <-p.wake:
 	case <-ctx.Done():
-	case <-time.After(pingHold):
+	case <-time.After(sleep.Aligned(pingHold)):
 	}
 	if !p.admitted.Load() {
 		return answer, nil
