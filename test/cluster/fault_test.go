@@ -50,6 +50,7 @@ func TestDisksAndClocks(t *testing.T) {
 	s.jump(s.leader(1), months)
 	s.jump(s.leader(2), -months)
 	s.jumpOneOfTwo(s.leader(0), -months)
+	s.partition(s.users[1].org)
 	s.starve(s.leader(1))
 	s.starveAll()
 	s.finish()

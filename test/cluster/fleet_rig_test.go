@@ -55,7 +55,7 @@ func (s *site) registerFleet(size int) (logins []deviceLogin) {
 func (s *site) connectFleet(logins []deviceLogin, brokers ...*node) *fleet {
 	f := &fleet{site: s, size: len(logins)}
 	s.t.Cleanup(f.disconnect)
-	part := fleetPart{CAFile: s.welcome.CAFile}
+	part := fleetPart{CAFile: s.welcome.CAFile, Persistent: *fleetPartitions > 1}
 	for _, b := range brokers {
 		part.Brokers = append(part.Brokers, b.mqtt)
 	}
@@ -100,6 +100,7 @@ func (f *fleet) start(r round) tally {
 		must(f.t, g.out.Decode(&t))
 		sum.Connected += t.Connected
 		sum.Acknowledged += t.Acknowledged
+		sum.Forgotten += t.Forgotten
 		sum.Refused += t.Refused
 		sum.Problem = cmp.Or(t.Problem, sum.Problem)
 		for broker, count := range t.Cuts {

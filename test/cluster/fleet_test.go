@@ -3,17 +3,20 @@ package cluster
 import (
 	"cmp"
 	"flag"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 var (
-	fleetSize = flag.Int("connections", 0, "how many devices TestFleetOnBrokers and TestBrokersShareTheWork connect; 0: a few, in a short form")
-	fleetRate = flag.Float64("rate", 1000, "how many events these send in a second")
+	fleetSize       = flag.Int("connections", 0, "how many devices TestFleetOnBrokers and TestBrokersShareTheWork connect; 0: a few, in a short form")
+	fleetRate       = flag.Float64("rate", 1000, "how many events these send in a second")
+	fleetPartitions = flag.Int("partitions", 1, "partitions in TestFleetOnBrokers; with several, sessions persist, and the number is doubled at the end")
 )
 
 func newFleetCluster(t *testing.T, brokers int) *site {
@@ -30,6 +33,9 @@ func TestFleetOnBrokers(t *testing.T) {
 	logins := s.registerFleet(cmp.Or(*fleetSize, 200))
 	if *fleetSize == 0 { // the short form of TestBrokersShareTheWork, in which idle time and noise weigh more
 		s.checkShare(logins, round{Channel: "n", Times: 20, Rate: 100_000, Batch: 2}, 0.9)
+	}
+	if *fleetPartitions > 1 {
+		s.nodes[0].keepmq("org", "set", s.welcome.Org, "--partitions", fmt.Sprint(*fleetPartitions), "--yes")
 	}
 	began := time.Now()
 	f := s.connectFleet(logins, s.brokers...)
@@ -59,6 +65,31 @@ func TestFleetOnBrokers(t *testing.T) {
 		f.awaitRecorded(s.except(control)[0], channel)
 	}
 	f.checkCutOnly(broker)
+	if *fleetPartitions > 1 {
+		control.start()
+		f.doublePartitions()
+	}
+}
+
+// doublePartitions changes the layout in the middle of a round, which must be recorded whole.
+func (f *fleet) doublePartitions() {
+	f.healthy()
+	path := "/orgs/" + f.welcome.Org
+	var before client.OrgPartitions
+	f.nodes[0].call("GET", path+"/partitions", nil, &before)
+	f.start(round{Channel: "repartition", Times: 1, Rate: *fleetRate})
+	began := time.Now()
+	f.nodes[0].call("PATCH", path, object{"partitions": *fleetPartitions * 2}, nil)
+	f.poll("the change is complete", time.Second/4, func() error {
+		var now client.OrgPartitions
+		err := f.nodes[0].do(f.token, "GET", path+"/partitions", nil, &now)
+		return expect(err == nil && !now.Changing, "%+v, %v", now, err)
+	})
+	f.t.Logf("the change took %v; the estimate was %d s", time.Since(began), before.PauseSeconds)
+	back := f.await("all are back", func(t tally) bool { return t.Connected == f.size && t.Acknowledged == f.sent })
+	f.t.Logf("all devices were back after %v", time.Since(began))
+	must(f.t, expect(back.Forgotten == 0, "%d sessions were lost", back.Forgotten))
+	f.awaitRecorded(f.nodes[0], "repartition")
 }
 
 // logGrowth reports how the logs grow in a minute of reporting.

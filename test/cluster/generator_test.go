@@ -27,10 +27,11 @@ const (
 
 // A fleetPart is the first line of a generator's input.
 type fleetPart struct {
-	CAFile  string
-	Source  string // its loopback address
-	Brokers []string
-	Logins  []deviceLogin
+	CAFile     string
+	Source     string // its loopback address
+	Brokers    []string
+	Logins     []deviceLogin
+	Persistent bool // the devices keep their sessions
 }
 
 type deviceLogin struct{ ClientID, Token string }
@@ -47,6 +48,7 @@ type round struct {
 // A tally is what has happened to devices so far.
 type tally struct {
 	Connected, Acknowledged, Refused int
+	Forgotten                        int            // reconnects that found no session
 	Cuts                             map[string]int // connections that have ended, by broker
 	Problem                          string         // the latest
 }
@@ -105,9 +107,14 @@ func (g *generator) note(change func(*tally)) {
 // keepConnected starts with an even spread over the brokers, and then chooses at random.
 func (g *generator) keepConnected(i int) {
 	m := &g.meters[i]
+	known := false
 	for broker := g.Brokers[i%len(g.Brokers)]; ; broker = g.Brokers[rand.N(len(g.Brokers))] {
 		c, err := g.connect(broker, g.Logins[i])
 		if err == nil {
+			if known && !c.resumed {
+				g.note(func(t *tally) { t.Forgotten++ })
+			}
+			known = true
 			g.note(func(t *tally) { t.Connected++ })
 			err = g.serve(m, c)
 			g.note(func(t *tally) {
@@ -130,6 +137,9 @@ func (g *generator) connect(broker string, login deviceLogin) (*conn, error) {
 	}
 	p := account{Username: "use-token-auth", Password: login.Token}.as(login.ClientID)
 	p.KeepAlive = 3600 // longer than a run
+	if g.Persistent {
+		p.CleanStart, p.Properties.SessionExpiry = false, mqtt.Some[uint32](3600)
+	}
 	c, err := greet(nc, p, patience)
 	if err != nil {
 		return nil, err

@@ -134,6 +134,7 @@ func TestSeparateRoles(t *testing.T) {
 	// This reading is only in the broker's queue when every process is killed.
 	s.processes["history"].Kill()
 	s.send(2)
+	s.do("org", "set", s.first.Org, "--partitions", "5", "--yes") // the backup has one
 	for _, name := range []string{"broker", "history", "ca", "backup", "console", "identity"} {
 		s.processes[name].Kill()
 		s.start(name)

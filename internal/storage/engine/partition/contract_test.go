@@ -81,7 +81,7 @@ const apart = "unused/{key}/#"
 
 func TestContractWithHomesApart(t *testing.T) { enginetest.Test(t, stores(apart)) }
 
-func TestTime(t *testing.T) { enginetest.TestTime(t, stores(apart)) }
+func TestTime(t *testing.T) { enginetest.TestTime(t, stores("{key}/#")) }
 
 func TestRandom(t *testing.T) { enginetest.TestRandom(t, stores(apart), []uint64{1, 2, 3, 4}, 300) }
 

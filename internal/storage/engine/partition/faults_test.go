@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -189,4 +191,22 @@ func TestRetainedMessageComesByItsOffset(t *testing.T) {
 	if len(got) != 22 || !got[20].Delivery.Retain || got[20].Offset > last || got[21].Offset <= last {
 		t.Errorf("last is %d, and the entries are %+v", last, got)
 	}
+}
+
+func TestFullDiskBeginsNoPause(t *testing.T) {
+	r := newRig(t, 2, 2)
+	restart := func(free uint64) {
+		r.close()
+		r.fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: free, TotalBytes: 1 << 41})
+		r.open()
+	}
+	restart(1 << 20)
+	if err := r.Repartition(t.Context(), testOrg, 4, siteKey); !errors.Is(err, engine.ErrDiskFull) {
+		t.Fatalf("got %v", err)
+	}
+	if layout, err := r.layout(t.Context(), testOrg); err != nil || layout.Count != 2 {
+		t.Fatalf("the layout is %+v: %v", layout, err)
+	}
+	restart(1 << 40)
+	must(0, r.Repartition(t.Context(), testOrg, 4, siteKey))
 }
