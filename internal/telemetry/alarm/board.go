@@ -100,9 +100,14 @@ func (r *running) put(source string, w *watch, since int64) {
 
 // drop ends the watch of a rule for a source, and appends the clearing of its alarm.
 func (r *running) drop(changes []change, source, reason string) []change {
+	r.recall(source, false)
+	return r.dropUnlent(changes, source, reason)
+}
+
+// dropUnlent is drop for a watch that no borrower can have.
+func (r *running) dropUnlent(changes []change, source, reason string) []change {
 	w, _ := r.watches.get(source)
 	r.watches.remove(source)
-	r.recall(source)
 	delete(r.started, source)
 	if w.checkpointed {
 		r.ended = append(r.ended, source)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -31,6 +32,7 @@ type borrower struct {
 type borrowedRule struct {
 	Rule
 	id       uint64
+	members  *nameset.Set    // nil: it has no group or condition, or control has yet to read them
 	loans    map[string]loan // by source
 	earliest int64           // no deadline is before it
 }
@@ -93,14 +95,24 @@ func (b *borrower) update(ctx context.Context) (changed func(loanKey) bool, err 
 		b.byID[id] = r
 		b.byChannel[r.Channel] = append(b.byChannel[r.Channel], r)
 	}
-	recalled := map[loanKey]bool{}
-	for _, key := range u.Recalled {
-		recalled[key] = true
+	joined := map[loanKey]bool{}
+	for id, c := range u.Members {
+		r := b.byID[id]
+		if r.members == nil { // it has passed over no source
+			r.members = new(nameset.Of(c.Joined...))
+			continue
+		}
+		*r.members = r.members.With(c.Joined, c.Left)
+		for _, source := range c.Joined {
+			joined[loanKey{id, source}] = true
+		}
+	}
+	for key := range u.Recalled {
 		if r := b.byID[key.Rule]; r != nil {
 			delete(r.loans, key.Source)
 		}
 	}
-	return func(key loanKey) bool { return known[key.Rule] == nil || recalled[key] }, nil
+	return func(key loanKey) bool { return known[key.Rule] == nil || u.Recalled[key] || joined[key] }, nil
 }
 
 // judge applies readings to all watches or, when it sees them again, to those that only selects.
@@ -115,7 +127,10 @@ func (b *borrower) judge(ctx context.Context, readings []tsdb.Reading, only func
 				continue
 			}
 			held, found := r.loans[source]
-			if found && (held.Watch == nil || held.Watch.absorb(&r.Rule, series)) {
+			if !found && r.members != nil && !r.members.Has(source) {
+				continue
+			}
+			if found && held.Watch.absorb(&r.Rule, series) {
 				continue
 			}
 			if kept == nil {

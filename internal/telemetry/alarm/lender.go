@@ -2,12 +2,11 @@ package alarm
 
 import (
 	"context"
-	"maps"
-	"math"
 	"slices"
 	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -20,8 +19,9 @@ type lender struct {
 	next atomic.Uint64 // the board's first version that the borrower lacks; 0 before its first update
 
 	// Guarded by the board's lock.
-	lastID   uint64 // of the rules that the borrower knows
-	recalled map[loanKey]bool
+	lastID   uint64                      // of the rules that the borrower knows
+	members  map[uint64]*devices.Matcher // of those rules, as it knows them
+	recalled map[loanKey]bool            // as in loanUpdate
 }
 
 // Lend serves the Borrower at the other end of m.
@@ -54,32 +54,60 @@ func (l *lender) Close() {
 	l.b.lenders = slices.DeleteFunc(l.b.lenders, func(other *lender) bool { return other == l })
 }
 
-// recall voids any loan for a source. The caller holds the board's lock.
-func (r *running) recall(source string) {
+// recall voids any loan for a source. again is as in loanUpdate.Recalled. The caller holds the board's lock.
+func (r *running) recall(source string, again bool) {
 	for _, l := range r.board.lenders {
 		if r.id <= l.lastID {
-			l.recalled[loanKey{r.id, source}] = true
+			l.recalled[loanKey{r.id, source}] = again
 			r.board.version.Add(1)
 		}
 	}
 }
 
 func (l *lender) update(ctx context.Context, _ struct{}) (loanUpdate, error) {
-	u := loanUpdate{Added: map[uint64]Rule{}}
+	u := loanUpdate{Added: map[uint64]Rule{}, Members: map[uint64]memberChange{}}
 	version := l.b.version.Load() // first, because it also rises without the lock
 	err := l.s.withBoard(ctx, l.b.org, func(_ context.Context, b *board) error {
+		members := map[uint64]*devices.Matcher{}
 		for r := range b.all {
 			u.Running = append(u.Running, r.id)
 			if r.id > l.lastID {
 				u.Added[r.id] = r.Rule
 			}
+			members[r.id] = r.members
+			if known := l.members[r.id]; known != r.members {
+				u.Members[r.id] = compareMembers(known, r.members)
+			}
 		}
-		u.Recalled = slices.Collect(maps.Keys(l.recalled))
+		l.members = members
+		u.Recalled = l.recalled
 		l.lastID, l.recalled = b.lastID, map[loanKey]bool{}
 		l.next.Store(version + 1)
 		return nil
 	})
 	return u, err
+}
+
+// compareMembers returns the change between two results of Service.members. before may be nil.
+func compareMembers(before, after *devices.Matcher) (c memberChange) {
+	var candidates []string
+	if before != nil && len(before.Within) == len(after.Within) {
+		candidates = diffMembers(before, after)
+	} else {
+		candidates = slices.Collect(after.Within[0].All())
+		if before != nil {
+			candidates = slices.AppendSeq(candidates, before.Within[0].All())
+		}
+	}
+	for _, source := range candidates {
+		was, is := before != nil && before.Has(source), after.Has(source)
+		if is && !was {
+			c.Joined = append(c.Joined, source)
+		} else if was && !is {
+			c.Left = append(c.Left, source)
+		}
+	}
+	return c
 }
 
 func (l *lender) refer(ctx context.Context, all []referral) (v verdicts, err error) {
@@ -114,7 +142,7 @@ func (l *lender) judge(ctx context.Context, rules map[uint64]*running, all []ref
 		if r == nil {
 			continue
 		}
-		if x.Watch != nil && !l.recalled[x.Key] {
+		if _, void := l.recalled[x.Key]; x.Watch != nil && !void {
 			r.takeBack(source, x.Watch.unpack())
 		}
 		if len(x.Readings) > 0 && r.watches.find(source) == nil && r.selects(source, r.members) {
@@ -143,7 +171,7 @@ func (l *lender) judge(ctx context.Context, rules map[uint64]*running, all []ref
 		firing, since := w.firing, w.pendingSince
 		changes = l.b.observe(changes, r, &w, x.Readings)
 		if x.Backlog && (w.firing != firing || w.pendingSince != since) {
-			r.recall(x.Key.Source)
+			r.recall(x.Key.Source, true)
 		}
 	}
 	return l.s.apply(ctx, l.b.org, changes)
@@ -161,9 +189,6 @@ func (r *running) takeBack(source string, lent watch) {
 
 func (r *running) lend(source string, now int64) loan {
 	p := r.watches.find(source)
-	if p == nil && !r.selects(source, r.members) {
-		return loan{Deadline: math.MaxInt64}
-	}
 	if p == nil || r.watches.large[source] != nil || p.deadline(&r.Rule) <= now {
 		return loan{}
 	}

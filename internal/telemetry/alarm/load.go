@@ -180,9 +180,6 @@ func (l *loader) review(ctx context.Context, r *running, sources []string, judge
 		}
 	}
 	for _, source := range unwatched {
-		if r.hasMembers() {
-			r.recall(source) // a borrower may take it for an outsider
-		}
 		stored := states[source]
 		if c, found := l.b.cleanups[r.Name]; found && stored.firingSince != 0 && stored.firingSince <= c.until {
 			l.changes = append(l.changes, change{rule: r, source: source, reason: c.reason})
@@ -195,7 +192,7 @@ func (l *loader) review(ctx context.Context, r *running, sources []string, judge
 		switch {
 		case !covers(source):
 			r.put(source, &w, 0)
-			l.changes = r.drop(l.changes, source, reasonNotCovered)
+			l.changes = r.dropUnlent(l.changes, source, reasonNotCovered)
 		case !judge:
 			r.put(source, &w, 0)
 		default:

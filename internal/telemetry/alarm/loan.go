@@ -25,10 +25,14 @@ type loanKey struct {
 
 // A loanUpdate is what has changed for a borrower.
 type loanUpdate struct {
-	Running  []uint64        // all rules
-	Added    map[uint64]Rule // those that it does not know yet
-	Recalled []loanKey       // loans that are void
+	Running  []uint64                // all rules
+	Added    map[uint64]Rule         // those that it does not know yet
+	Members  map[uint64]memberChange // by rule
+	Recalled map[loanKey]bool        // loans that are void; true: the watch must see the current batch again
 }
+
+// A memberChange updates the devices of a rule's group and condition, which begin empty.
+type memberChange struct{ Joined, Left []string }
 
 // A referral ends a loan, if there is one, and has control judge readings, if there are any.
 type referral struct {
@@ -47,7 +51,7 @@ type verdicts struct {
 
 // A loan lets a borrower judge the readings of one source. The zero loan does not.
 type loan struct {
-	Watch    *packedWatch `cbor:",omitempty"` // nil: the source is not among the rule's members
+	Watch    *packedWatch `cbor:",omitempty"`
 	Deadline int64
 }
 

@@ -1,6 +1,7 @@
 package alarm
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -25,12 +27,10 @@ type leader struct {
 func (w *world) newLeader() *leader {
 	var m rpc.Mux
 	l := &leader{world: w, lender: w.Lend(w.org, &m)}
-	near, far := net.Pipe()
-	control := rpc.Open(far, &m)
-	l.borrower = &borrower{conn: rpc.Open(near, nil)}
+	link := linktest.Leaders{Serve: func(_ context.Context, nc net.Conn) { rpc.Open(nc, &m).Wait() }}
+	l.borrower = &borrower{conn: rpc.Open(must(link.Dial(w.t.Context(), w.org, 0)), nil)}
 	w.t.Cleanup(func() {
-		_ = control.Close()
-		control.Wait()
+		link.Cut()
 		l.borrower.conn.Wait()
 	})
 	return l
@@ -184,4 +184,78 @@ func TestBacklogInAnotherPartition(t *testing.T) {
 	former.send("fridge:a", 9)
 	present.send("fridge:a", 1)
 	w.want("fridge:a cleared")
+}
+
+// What control does for a rule must not grow with the devices that the rule does not cover.
+func TestUncoveredDevicesNeedNoControl(t *testing.T) {
+	t.Parallel()
+	l := newWorld(t, records.ProfileIoT2).newLeader()
+	l.batch = 1 // rules load in the background, as with a large fleet
+	l.group("cold", "fridge:a", "fridge:b")
+	for _, source := range []string{"fridge:a", "fridge:b", "pump:c"} {
+		l.send(source, 1)
+	}
+	l.create(Rule{Above: new(8.0), Group: "cold"})
+	l.send("fridge:a", 1)
+	l.pass(1)
+	if recalled := l.lender.(*lender).recalled; len(recalled) > 0 {
+		t.Errorf("watches that were never lent are recalled: %v", recalled)
+	}
+	l.send("fridge:b", 1)
+	l.check(l.Devices.ChangeGroupDevices(t.Context(), l.admin, l.org, "cold", nil, names("fridge:b")))
+	l.second += 3600
+	l.pass(1)
+	l.send("fridge:a", 1)
+	l.check(l.borrower.conn.Close())
+	l.send("pump:c", 9)
+	l.send("fridge:b", 9)
+}
+
+func TestHistoryDeletedDuringALeadersBatch(t *testing.T) {
+	t.Parallel()
+	l, ctx := newWorld(t, records.ProfileIoT2).newLeader(), t.Context()
+	l.create(Rule{Silent: 2 * time.Second})
+	readings := named("fridge:a", "celsius", untimed(l.second, 1))
+	l.record(readings, func() {})
+	l.check(l.History.Delete(ctx, l.admin, l.org, "fridge:a", ""))
+	l.check(l.borrower.Stored(ctx, readings, l.lender.Changed()))
+	l.pass(4)
+	l.want()
+}
+
+// When a rule moved to another of Mimir's rulers, its delay began again (#2888), or its alert was resolved and fired again (#9902).
+func TestAlarmOutlastsItsLeaders(t *testing.T) {
+	t.Parallel()
+	l := newWorld(t, records.ProfileIoT2).newLeader()
+	l.create(Rule{Below: new(0.0), For: 6 * time.Second})
+	l.send("fridge:a", 1)
+	for i := range 6 {
+		l.send("fridge:a", -1)
+		l.pass(2)
+		l.crash()
+		if i < 2 {
+			l.want()
+		} else {
+			l.want("fridge:a active")
+		}
+	}
+	l.send("fridge:a", 1)
+	l.want("fridge:a cleared")
+}
+
+// In ThingsBoard, two messages of a device that were worked on side by side created an alarm twice (#5652).
+// Here a batch is judged three times, because its leader fails, and then another.
+func TestBatchThatIsJudgedAgain(t *testing.T) {
+	t.Parallel()
+	w, ctx := newWorld(t, records.ProfileIoT2), t.Context()
+	own, other := w.newLeader(), w.newLeader()
+	w.create(Rule{Above: new(8.0)})
+	own.send("fridge:a", 1)
+	other.send("fridge:b", 1)
+	w.second = 3
+	readings := named("fridge:a", "celsius", untimed(1, 9), untimed(2, 1), untimed(3, 9))
+	w.check(own.borrower.Observe(ctx, readings, own.lender.Changed()))
+	own.crash()
+	own.record(readings, other.crash)
+	w.want("fridge:a cleared", "fridge:a active")
 }

@@ -3,6 +3,7 @@ package alarm
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -85,14 +86,23 @@ func (s *Service) followMembers(ctx context.Context, b *board, r *running) error
 	r.members, r.recheck = members, nil
 	reload := before == nil || len(before.Within) != len(members.Within)
 	r.loading = r.loading || reload
+	same := func(x, y nameset.Union) bool { return x[0].Same(y[0]) }
+	if reload || !slices.EqualFunc(before.Within, members.Within, same) {
+		b.version.Add(1)
+	}
 	b.mu.Unlock()
 	if reload {
 		return nil
 	}
-	for i, union := range members.Within {
+	return s.reviewInBatches(ctx, b, r, append(changed, diffMembers(before, members)...))
+}
+
+// diffMembers returns the sources that may have joined or left. Both must have the same number of sets.
+func diffMembers(before, after *devices.Matcher) (changed []string) {
+	for i, union := range after.Within {
 		changed = append(changed, union[0].Diff(before.Within[i][0])...) // one group or condition is one set
 	}
-	return s.reviewInBatches(ctx, b, r, changed)
+	return changed
 }
 
 // clearOrphans clears a rule's alarms of deleted devices.
