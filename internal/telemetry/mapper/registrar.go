@@ -62,7 +62,12 @@ func (d *device) Store(steady bool) {
 	if !d.steady.Swap(steady) || steady {
 		return
 	}
-	if r := d.registrar.Swap(nil); r != nil {
+	d.settleWith(nil)
+}
+
+// settleWith recalls the device from any other Registrar. Two can mention it after a change of layout.
+func (d *device) settleWith(next *Registrar) {
+	if r := d.registrar.Swap(next); r != nil && r != next {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.unsettled = append(r.unsettled, DeviceRef{d.key.typ, d.key.name})
@@ -97,7 +102,7 @@ func (r *Registrar) Answer(ctx context.Context, st *Stream, all []Mention) ([]Ve
 		if d == nil {
 			continue
 		}
-		d.registrar.Store(r) // before steady is read
+		d.settleWith(r) // before steady is read
 		ownConnection := all[i].From == d.principal && st.table.Of(d.key.typ).OfflineAfter == 0
 		verdicts[i] = Verdict{Source: d.principal.ID, Settled: ownConnection || d.steady.Load()}
 	}

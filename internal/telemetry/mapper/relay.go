@@ -2,6 +2,7 @@ package mapper
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -19,13 +20,27 @@ func Divisible(table *mapping.Table, layout engine.Layout) bool {
 		if m.Preset != "" {
 			return false
 		}
-		for _, template := range slices.Concat(m.Events, m.Presence) {
-			if key, _ := layout.KeyOf(template); key != "{device}" {
-				return false
-			}
+		if !keepsTogether(layout, slices.Concat(m.Events, m.Presence)) {
+			return false
 		}
 	}
 	return true
+}
+
+// keepsTogether reports whether all templates have the same key, in which only the device varies.
+func keepsTogether(layout engine.Layout, templates []string) bool {
+	keys := map[string]bool{}
+	for _, template := range templates {
+		for i := range strings.Count(template, "{device}") { // the levels of one name differ
+			template = strings.Replace(template, "{device}", "\x00"+strconv.Itoa(i), 1)
+		}
+		key, found := layout.KeyOf(template)
+		if !found || strings.ContainsAny(key, "{+#") || strings.Contains(template, "{device...}") {
+			return false
+		}
+		keys[key] = true
+	}
+	return len(keys) <= 1
 }
 
 // A Relay applies mappings on the leader of a partition. It decodes all messages there, and mentions to a Registrar
