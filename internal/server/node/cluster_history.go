@@ -8,7 +8,6 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -20,8 +19,6 @@ const (
 	serviceHistory = "history"
 	// serviceHistoryWriters is what it offers to the leaders of message groups.
 	serviceHistoryWriters = "history-writers"
-	// serviceRecorder is how control has the leader of a message group record a partition.
-	serviceRecorder = "recorder"
 	// historyScratch holds an organisation's readings while a restore divides them among the groups.
 	historyScratch = historyFolder + ".new"
 )
@@ -79,13 +76,10 @@ func (n *Node) recordingLeaders() *history.Leaders {
 	if !ok {
 		return nil
 	}
-	m := n.replicas().member
 	return &history.Leaders{
 		Store: db,
-		Dial: func(ctx context.Context, org auth.OrgID, partition int) (net.Conn, error) {
-			return m.cluster.Dial(ctx, m.groupOf(engine.PartitionID(org, partition)), serviceRecorder)
-		},
-		Lend: func(org auth.OrgID, mux *rpc.Mux) history.Lender { return n.alarms.Lend(org, mux) },
+		Dial:  n.dialWorkers(serviceRecorder),
+		Lend:  func(org auth.OrgID, mux *rpc.Mux) history.Lender { return n.alarms.Lend(org, mux) },
 	}
 }
 

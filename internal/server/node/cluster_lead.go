@@ -134,16 +134,16 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	recorders := m.openRecorders(l)
 	withdraw := l.Offer(map[string]cluster.Handler{
 		serviceSessions: host.Serve,
-		serviceRecorder: recorders.Serve,
 		serviceEngine:   func(ctx context.Context, _ uint64, nc net.Conn) { _ = links.Serve(ctx, nc, host) }, // the caller redials
 		serviceClients:  func(_ context.Context, _ uint64, nc net.Conn) { streammux.New(nc).Run(b.ServeHandover) },
 
 		serviceBrokerSessions: host.ServeClients,
 		serviceBrokerRetained: func(ctx context.Context, _ uint64, nc net.Conn) { _ = remoteengine.ServeRetained(ctx, nc, host) },
 
-		serviceRoutes: workers.handler(m.serveRoute),
-		serviceLatest: workers.handler(m.serveLatest),
-		serviceTwins:  workers.handler(m.twinServer()),
+		serviceRecorder: workers.handler(recorders.Serve),
+		serviceRoutes:   workers.handler(m.serveRoute),
+		serviceLatest:   workers.handler(m.serveLatest),
+		serviceTwins:    workers.handler(m.twinServer()),
 	})
 	ctx, stop := context.WithCancel(ctx)
 	var adopting sync.WaitGroup

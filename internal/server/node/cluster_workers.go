@@ -19,9 +19,10 @@ import (
 
 // What the leader of a message group offers to the leader of control: each link runs one worker for one partition.
 const (
-	serviceRoutes = "routes"
-	serviceLatest = "latest-events"
-	serviceTwins  = "device-states"
+	serviceRecorder = "recorder"
+	serviceRoutes   = "routes"
+	serviceLatest   = "latest-events"
+	serviceTwins    = "device-states"
 )
 
 // dialWorkers returns nil unless n is the control of a cluster.

@@ -31,8 +31,12 @@ func (s *Service) AwaitDevices(ctx context.Context, org auth.OrgID) {
 		waits.Go(func() { in.await(ctx) })
 	}
 	for _, d := range r.remote {
-		if l := d.link.Load(); l != nil && r.stream.Load() != nil {
-			waits.Go(func() { _, _ = callAwait.Call(ctx, l.conn, none{}) }) // a failure is like a wait that runs out
+		l := d.link.Load()
+		if l == nil || r.stream.Load() == nil {
+			continue
+		}
+		if conn := l.conn.Load(); conn != nil {
+			waits.Go(func() { _, _ = callAwait.Call(ctx, conn, none{}) }) // a failure is like a wait that runs out
 		}
 	}
 }

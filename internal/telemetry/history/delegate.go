@@ -3,7 +3,6 @@ package history
 import (
 	"context"
 	"errors"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
@@ -20,7 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
 
-// workerPatience is how long control waits for a worker to finish or to take new settings. Then it ends the link.
+// workerPatience is how long control waits for a worker to take new settings. Then it ends the link.
 const workerPatience = 10 * time.Second
 
 // Leaders is how control has the leaders of partitions record.
@@ -28,7 +28,7 @@ type Leaders struct {
 	// Store is the same as Config.Store.
 	Store *partitioned.Database
 	// Dial connects to the Workers of a partition's leader.
-	Dial func(ctx context.Context, org auth.OrgID, partition int) (net.Conn, error)
+	Dial worklink.Dial
 	// Lend adds the handlers of the alarms for one worker.
 	Lend func(auth.OrgID, *rpc.Mux) Lender
 }
@@ -48,11 +48,14 @@ type delegate struct {
 // A workerLink is control's end of the link to one worker.
 type workerLink struct {
 	*delegate
-	conn      *rpc.Conn
+	conn      atomic.Pointer[rpc.Conn] // nil until the worker runs
+	abort     func()                   // breaks the link
 	lender    Lender
 	registrar *mapper.Registrar
-	started   chan struct{} // closed when callStart has returned
+	started   chan struct{} // closed when conn is set, or the start has failed
 	fenced    chan struct{} // closed when the worker can store nothing more
+
+	since atomic.Int64 // the last Progress.Since, by the worker's clock
 
 	mu       sync.Mutex // guards what the worker was sent last
 	lineages uint64
@@ -103,10 +106,13 @@ func (d *delegate) configure(set *workerSettings) {
 	case <-l.started:
 	case <-ctx.Done():
 	}
-	if _, err := callConfigure.Call(ctx, l.conn, *set); err != nil {
-		_ = l.conn.Close() // never fails
-		<-l.fenced
+	if conn := l.conn.Load(); conn != nil {
+		if _, err := callConfigure.Call(ctx, conn, *set); err == nil {
+			return
+		}
 	}
+	l.abort()
+	<-l.fenced
 }
 
 func (d *delegate) finish() {
@@ -149,29 +155,29 @@ func (d *delegate) runWorker(ctx context.Context) error {
 	l := &workerLink{delegate: d, lender: leaders.Lend(r.org, mux), started: make(chan struct{}), fenced: make(chan struct{})}
 	l.registrar = r.s.Mapper.Registrar()
 	l.handle(mux)
-	l.conn = rpc.Open(nc, mux)
+	l.abort = func() { _ = nc.Close() } // it may be closed already
 	grant, revoke := leaders.Store.Grant(r.org, d.partition)
 	defer func() {
-		_ = l.conn.Close() // never fails
-		l.conn.Wait()
 		revoke()
 		l.lender.Close()
 		close(l.fenced)
 	}()
+	callAssignment.Handle(mux, func(context.Context, none) (assignment, error) {
+		return assignment{place{r.org, r.layout, d.partition}, *d.settings.Load(), grant}, nil
+	})
 	d.link.Store(l) // before the settings are read, so that configureRemote cannot miss both
-	_, err = callStart.Call(ctx, l.conn, assignment{place{r.org, r.layout, d.partition}, *d.settings.Load(), grant})
-	close(l.started)
+	ctx, ended := context.WithCancel(ctx)
+	defer ended()
+	link, err := worklink.Start(ctx, nc, mux, ended)
 	if err != nil {
+		close(l.started)
 		return err
 	}
+	l.conn.Store(link.Conn)
+	close(l.started)
 	d.attempted(nil)
-	select {
-	case <-l.conn.Done():
-	case <-ctx.Done():
-		finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), workerPatience)
-		defer cancel()
-		_, _ = callFinish.Call(finishing, l.conn, none{}) // the next worker reports what this one could not save
-	}
+	<-ctx.Done()
+	link.Stop(false)
 	return nil
 }
 
@@ -183,15 +189,24 @@ func (l *workerLink) handle(m *rpc.Mux) {
 	callWanted.Handle(m, func(ctx context.Context, _ none) (bool, error) { return r.wanted(ctx) })
 	callGap.Handle(m, func(ctx context.Context, gap consumer.Gap) (none, error) { return none{}, r.reportGap(ctx, gap) })
 	noticeLayout.Handle(m, func(none) { r.layoutChanged() })
-	noticeProgress.Handle(m, func(p Progress) {
-		l.tracker.since.Store(p.Since)
-		l.tracker.through.Store(p.Through)
-	})
+	noticeProgress.Handle(m, l.noteProgress)
+}
+
+func (l *workerLink) noteProgress(p Progress) {
+	l.noteSince(p.Since)
+	l.tracker.through.Store(min(p.Through, time.Now().UnixMilli()))
+}
+
+// noteSince dates the end of a gap by control's clock. By another, the alarms could count the gap as silence.
+func (l *workerLink) noteSince(since int64) {
+	if l.since.Swap(since) != since {
+		l.tracker.since.Store(time.Now().UnixMilli())
+	}
 }
 
 func (l *workerLink) begin(ctx context.Context, p Progress) (terms batchTerms, err error) {
 	s, org := l.r.s, l.r.org
-	l.tracker.since.Store(p.Since) // the alarms must know of a gap before they judge what follows it
+	l.noteSince(p.Since) // the alarms must know of a gap before they judge what follows it
 	terms.Limit, err = s.Leaders.Store.Limit(ctx, org)
 	if err != nil {
 		return terms, err

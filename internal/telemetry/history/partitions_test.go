@@ -17,10 +17,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
-// Mapped devices and topics are recorded once and in order while the partitions grow, and a type's limit holds for all together.
-func TestRecordingInPartitions(t *testing.T) {
-	t.Parallel()
-	h, ctx := newRecording(t, false), t.Context()
+// inPartitions gives the recording an engine that can have partitions. It returns how to change their number.
+func (h *recording) inPartitions() (divide func(count int)) {
+	t, ctx := h.t, h.t.Context()
 	e, err := partition.OpenLocal(ctx, embedded.Options{Dir: "messages", FS: vfs.NewMem(), Log: h.Log,
 		Sealer: func(ctx context.Context, id auth.OrgID) (embedded.Sealer, error) {
 			return h.base.Ring.Sealer(ctx, recordedOrg)
@@ -32,9 +31,17 @@ func TestRecordingInPartitions(t *testing.T) {
 		return nil
 	}))
 	remotetest.Run(t, h.Run)
+	return func(count int) { h.check(e.Repartition(ctx, recordedOrg, count, "site/{key}/#")) }
+}
+
+// Mapped devices and topics are recorded once and in order while the partitions grow, and a type's limit holds for all together.
+func TestRecordingInPartitions(t *testing.T) {
+	t.Parallel()
+	h, ctx := newRecording(t, false), t.Context()
+	divide := h.inPartitions()
 	const sites, registered = 12, 9
 	meter := records.DeviceType{Org: recordedOrg, ID: "meter", Mapping: &mapping.Mapping{Events: []string{"site/{device}/meter"}, Register: registered}}
-	_, err = h.Devices.CreateDeviceType(ctx, administrator, meter)
+	_, err := h.Devices.CreateDeviceType(ctx, administrator, meter)
 	h.check(err)
 	h.TypeChanged(ctx, devices.TypeChange{Org: recordedOrg})
 
@@ -50,7 +57,7 @@ func TestRecordingInPartitions(t *testing.T) {
 		return nil
 	}
 	for _, count := range []int{3, 5} {
-		h.check(e.Repartition(ctx, recordedOrg, count, "site/{key}/#"))
+		divide(count)
 		h.check(send())
 		h.check(send())
 	}

@@ -78,7 +78,7 @@ func (s *Service) startRecorder(ctx context.Context, org auth.OrgID, set Setting
 // delegates reports whether the partitions' leaders are to record.
 func (r *recorder) delegates(set Settings) bool {
 	leaders := r.s.Leaders
-	divisible := leaders != nil && r.layout.Partitions() > 1 && set.Enabled && mapper.Divisible(set.Table, r.layout)
+	divisible := leaders != nil && r.layout.Partitions() > 1 && mapper.Divisible(set.Table, r.layout)
 	moving := divisible && !leaders.Store.TakesWriters(r.org)
 	r.moving.Store(moving)
 	return divisible && !moving

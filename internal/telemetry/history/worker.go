@@ -25,16 +25,16 @@ const eventsAtOnce = 100
 
 // A worker is the intakeHost on the leader of a partition.
 type worker struct {
-	all    *Workers
-	conn   *rpc.Conn
-	linked context.Context // ends with conn
-	due    atomic.Bool     // control is to get the progress
+	all     *Workers
+	conn    *rpc.Conn
+	linked  context.Context // ends with conn
+	polling sync.WaitGroup
+	due     atomic.Bool // control is to get the progress
 
-	mu       sync.Mutex // held while the intake is started or stopped; guards the two fields below
-	running  bool
-	finished bool
+	mu      sync.Mutex // held while the intake is started or stopped; guards running
+	running bool
 
-	// Set by start, and then used by the intake's goroutine.
+	// Set by Start, and then used by the intake's goroutine.
 	in       *intake
 	writer   *partitioned.Writer
 	borrower Borrower
@@ -44,30 +44,39 @@ type worker struct {
 	untold   bool              // control has missed a report of lost readings
 }
 
-func (w *worker) start(ctx context.Context, a assignment) (none, error) {
+// Start implements worklink.Worker.
+func (w *worker) Start(ctx context.Context, control *rpc.Conn, _ func()) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.in != nil || w.finished {
-		return none{}, errNoWorker
+	linked, unlink := context.WithCancel(context.WithoutCancel(ctx))
+	w.conn, w.linked = control, linked
+	w.polling.Go(func() {
+		defer unlink()
+		w.keepPolling()
+	})
+	defer context.AfterFunc(ctx, w.disconnect)() // so that a stop does not wait for a history that is away
+	a, err := callAssignment.Call(ctx, control, none{})
+	if err != nil {
+		return err
 	}
 	set, err := a.Settings.settings()
 	if err != nil {
-		return none{}, err
+		return err
 	}
 	w.writer, w.borrower = w.all.Writers.For(a.Grant), w.all.Borrow(w.conn)
 	w.in = newIntake(w, w.all.Engine, a.Place, set, workerGathersFor, w.all.Log)
 	w.in.relay = mapper.NewRelay(a.Place.Org, set.Table)
 	w.in.lineages, w.units = new(devices.Lineages), map[uint64]uint64{}
 	if err := w.all.replace(engine.PartitionID(a.Place.Org, a.Place.Partition), w); err != nil {
-		return none{}, err
+		return err
 	}
 	if err := w.in.reclaim(ctx); err != nil {
-		return none{}, err
+		return err
 	}
 	w.running = true
 	w.due.Store(true)
 	w.in.start()
-	return none{}, nil
+	return nil
 }
 
 func (w *worker) configure(ctx context.Context, sent workerSettings) (none, error) {
@@ -103,13 +112,28 @@ func (w *worker) awaitDevices(ctx context.Context, _ none) (none, error) {
 	return none{}, nil
 }
 
+// Finish implements worklink.Worker.
+func (w *worker) Finish(context.Context, bool) { w.finish() }
+
 func (w *worker) finish() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.running {
 		w.in.finish()
 	}
-	w.running, w.finished = false, true
+	w.running = false
+}
+
+// keepPolling returns when the link has ended.
+func (w *worker) keepPolling() {
+	for {
+		select {
+		case <-time.After(time.Second):
+			w.poll()
+		case <-w.conn.Done():
+			return
+		}
+	}
 }
 
 // poll has the progress advanced and reported, unless the intake is being started or stopped.

@@ -17,12 +17,11 @@ import (
 // In a cluster, the intake of a partition is in a worker on the partition's leader, which lives as long as its link to a delegate in
 // control. It makes two calls for each batch, however many events that has. docs/design/history-partitions.md gives the reasons.
 const (
-	callStart     rpc.Method[assignment, none]     = "recorder.start"
 	callConfigure rpc.Method[workerSettings, none] = "recorder.configure" // it also waits for the current batch
 	callAwait     rpc.Method[none, none]           = "recorder.await"
-	callFinish    rpc.Method[none, none]           = "recorder.finish"
 
 	// These go to control.
+	callAssignment rpc.Method[none, assignment]                   = "recorder.assignment"
 	callWanted     rpc.Method[none, bool]                         = "recorder.wanted"
 	callBegin      rpc.Method[Progress, batchTerms]               = "recorder.begin"
 	callEnd        rpc.Method[stepReport, stepReply]              = "recorder.end"
@@ -40,19 +39,19 @@ type assignment struct {
 	Grant    partitioned.Grant
 }
 
-// workerSettings are the Settings of an organisation whose history is on.
+// workerSettings are the Settings that a worker needs.
 type workerSettings struct {
-	Devices, MappedOnly bool
-	Topics              []string
-	Types               records.TypeMappings
+	Enabled, Devices, MappedOnly bool
+	Topics                       []string
+	Types                        records.TypeMappings
 }
 
 func (s Settings) forWorker() *workerSettings {
-	return &workerSettings{Devices: s.Devices, MappedOnly: s.MappedOnly, Topics: s.Topics, Types: s.types}
+	return &workerSettings{Enabled: s.Enabled, Devices: s.Devices, MappedOnly: s.MappedOnly, Topics: s.Topics, Types: s.types}
 }
 
 func (w workerSettings) settings() (set Settings, err error) {
-	set = Settings{Enabled: true, Devices: w.Devices, MappedOnly: w.MappedOnly, Topics: w.Topics, Table: mapping.Watson}
+	set = Settings{Enabled: w.Enabled, Devices: w.Devices, MappedOnly: w.MappedOnly, Topics: w.Topics, Table: mapping.Watson}
 	if !w.Devices {
 		set.Table, err = mapping.NewTable(w.Types)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
@@ -33,33 +34,14 @@ type Workers struct {
 	closed  bool
 }
 
-// Serve runs one worker for control, until nc closes.
-func (ws *Workers) Serve(ctx context.Context, _ uint64, nc net.Conn) {
-	linked, unlink := context.WithCancel(ctx)
-	w := &worker{all: ws, linked: linked}
+// Serve runs one worker for control, until ctx or the link ends.
+func (ws *Workers) Serve(ctx context.Context, nc net.Conn) {
+	w := &worker{all: ws}
 	var m rpc.Mux
-	callStart.Handle(&m, w.start)
 	callConfigure.Handle(&m, w.configure)
 	callAwait.Handle(&m, w.awaitDevices)
-	callFinish.Handle(&m, func(context.Context, none) (none, error) {
-		w.finish()
-		return none{}, nil
-	})
-	w.mu.Lock()
-	w.conn = rpc.Open(nc, &m)
-	w.mu.Unlock()
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for w.conn.Err() == nil {
-		select {
-		case <-tick.C:
-			w.poll()
-		case <-w.conn.Done():
-		}
-	}
-	unlink()
-	w.conn.Wait()
-	w.finish()
+	worklink.Serve(ctx, nc, &m, w)
+	w.polling.Wait()
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	maps.DeleteFunc(ws.running, func(_ auth.OrgID, other *worker) bool { return other == w })
