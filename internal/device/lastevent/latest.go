@@ -334,6 +334,10 @@ func (s *Service) writeOrg(ctx context.Context, org auth.OrgID, all map[name]arr
 			}
 		}
 		err := s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+			choice, err := readChoice(ctx, tx, org)
+			if err != nil || !choice.Kept { // the feed may not have heard of that yet
+				return err
+			}
 			reused, err := records.ReusedAfter(ctx, tx, org, oldest)
 			if err != nil {
 				return err

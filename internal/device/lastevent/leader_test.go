@@ -41,3 +41,17 @@ func TestEventsOutlastAChangeOfLayout(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitingEventsAreNotWrittenOnceTheCacheIsOff(t *testing.T) {
+	t.Parallel()
+	w, ctx := start(t), t.Context()
+	must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
+	must(t, w.follow(ctx))
+	w.send(t, ours, "a", "1")
+	must(t, w.Choose(ctx, root, ours, Choice{Days: 1}))
+	must(t, w.Write(ctx))
+	must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
+	if got := w.events(t, ours); got != "" {
+		t.Errorf("events: %s", got)
+	}
+}
