@@ -93,7 +93,7 @@ func (f *feed) apply(ctx context.Context, events []arrived) (n int, err error) {
 		return 0, err
 	}
 	if !c.isEmpty() {
-		err = f.s.DB.Update(store.ForOrg(ctx, string(f.org)), func(tx *store.Tx) error { return c.write(ctx, tx, sealer, f.cursor) })
+		err = f.s.DB.Update(store.ForOrg(ctx, string(f.org)), func(tx *store.Tx) error { return f.s.writeLot(ctx, tx, sealer, f.cursor, c) })
 		if err != nil {
 			return 0, err
 		}
@@ -128,9 +128,14 @@ func (l *lot) change(from, to engine.Offset) (lotChange, error) {
 
 func (c lotChange) isEmpty() bool { return c.To <= c.From && len(c.States) == 0 }
 
-func (c lotChange) write(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, at cursor) error {
-	for _, s := range c.States {
-		if err := writeState(ctx, tx, sealer, at.Org, s.Row, s.Made); err != nil {
+// writeLot refuses events that were read before a restore: their offsets would move the restored position past new events.
+func (s *Service) writeLot(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, at cursor, c lotChange) error {
+	if !s.Restored(at.Org).Equal(at.Restored) {
+		s.supervisor.Wake()
+		return engine.ErrLost
+	}
+	for _, state := range c.States {
+		if err := writeState(ctx, tx, sealer, at.Org, state.Row, state.Made); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -17,6 +18,7 @@ type cursor struct {
 	Org       auth.OrgID
 	Layout    engine.Layout
 	Partition int
+	Restored  time.Time     // as of Config.Restored, before the session was claimed
 	Session   string        // the same in all partitions
 	Opened    engine.Offset // the position when openCursor returned
 }

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // A worker has the events of one partition: a feed in this process, or a proxy for one on the partition's leader.
@@ -26,6 +29,7 @@ type orgFeeds struct {
 
 	config    *configuration
 	layout    engine.Layout
+	restored  time.Time
 	onLeaders bool
 	slots     []slot // by partition
 }
@@ -49,6 +53,20 @@ func (o *orgFeeds) stop() {
 
 // followOrg gives each partition a worker with the present configuration. One that fails holds up no other.
 func (s *Service) followOrg(ctx context.Context, o *orgFeeds, v version) error {
+	if restored := s.Restored(o.org); !restored.Equal(o.restored) {
+		o.stop()
+		o.restored, o.config = restored, nil
+	}
+	restoring, err := store.Read(store.ForOrg(ctx, string(o.org)), s.DB, func(tx *store.Tx) (bool, error) {
+		return records.OrgRestoring(ctx, tx, o.org)
+	})
+	if err != nil {
+		return err
+	}
+	if restoring { // its positions and its queues do not belong together yet
+		s.supervisor.WakeSoon()
+		return nil
+	}
 	config, err := s.configurationOf(ctx, o.org, v, o.config)
 	if err != nil {
 		return err
@@ -80,7 +98,7 @@ func (s *Service) followPartition(ctx context.Context, o *orgFeeds, p int) error
 		*x = slot{}
 	}
 	if x.worker == nil {
-		w, err := s.startWorker(ctx, o, cursor{Org: o.org, Layout: o.layout, Partition: p})
+		w, err := s.startWorker(ctx, o, cursor{Org: o.org, Layout: o.layout, Partition: p, Restored: o.restored})
 		if err != nil {
 			return err
 		}

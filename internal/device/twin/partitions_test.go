@@ -2,6 +2,7 @@ package twin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -101,7 +102,7 @@ func TestLeaderDoesNotUndoAReset(t *testing.T) {
 	w.supervisor.Await(ctx)
 	w.send(ours, "d", "e", `{}`, 1)
 	w.drained()
-	at, err := w.openCursor(ctx, cursor{Org: ours}, false)
+	at, err := w.openCursor(ctx, cursor{Org: ours, Restored: w.Restored(ours)}, false)
 	must(t, err)
 	p := &proxy{s: w.Service}
 	p.cursor.Store(&at)
@@ -114,4 +115,24 @@ func TestLeaderDoesNotUndoAReset(t *testing.T) {
 	if committed || err != nil {
 		t.Errorf("committed: %v, %v", committed, err)
 	}
+}
+
+// A position ahead of its queue would have new events pass uncounted (nats-io/nats-server#5412).
+func TestLotFromBeforeARestoreIsRefused(t *testing.T) {
+	t.Parallel()
+	w, ctx := start(t), t.Context()
+	x := w.configure(ours, Never, map[string]string{"count": "$state.count + 1"})
+	w.activate(ours)
+	w.supervisor.Await(ctx)
+	at, err := w.openCursor(ctx, cursor{Org: ours, Restored: w.Restored(ours)}, false)
+	must(t, err)
+	late := &proxy{s: w.Service}
+	late.cursor.Store(&at)
+	w.restores.Add(1)
+	if _, err := late.commit(ctx, lotChange{To: 100}); !errors.Is(err, engine.ErrLost) {
+		t.Fatalf("the commit returned %v", err)
+	}
+	w.send(ours, "d", "e", `{}`, 1)
+	w.drained()
+	w.becomes(ours, "d", x.logical, `{"count":1,"last":[],"temperature":0}`)
 }

@@ -91,7 +91,7 @@ func (p *proxy) commit(ctx context.Context, c lotChange) (committed bool, err er
 			}
 		}
 		committed = true
-		return c.write(ctx, tx, sealer, *at)
+		return p.s.writeLot(ctx, tx, sealer, *at, c)
 	})
 	return committed, err
 }

@@ -48,6 +48,8 @@ type Config struct {
 	AwaitDevices func(context.Context, auth.OrgID)
 	// Dial, in a cluster, reaches ServeLeader. It may be nil.
 	Dial worklink.Dial
+	// Restored returns when an organisation was last restored from a backup, or the zero time. nil: never.
+	Restored func(auth.OrgID) time.Time
 }
 
 // A Service has the states of the devices of one store. Its methods may be called from
@@ -68,6 +70,9 @@ type Service struct {
 func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.Restored == nil {
+		c.Restored = func(auth.OrgID) time.Time { return time.Time{} }
 	}
 	return &Service{Config: c, supervisor: consumer.NewSupervisor(), claimed: map[auth.OrgID]bool{},
 		busy: make(chan struct{}, runtime.GOMAXPROCS(0)), feeds: map[auth.OrgID]*orgFeeds{}, footprints: map[auth.OrgID]map[string]footprint{}}

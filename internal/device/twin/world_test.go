@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -56,6 +57,8 @@ type world struct {
 	ring   *keyring.Ring
 	audit  *audit.Log
 	stop   func()
+
+	restores atomic.Int64
 
 	mu       sync.Mutex // guards the fields below
 	now      time.Time
@@ -127,7 +130,8 @@ func (w *world) open() {
 		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return w.ring.Sealer(ctx, org) }})
 	must(w.t, err)
 	w.engine = e
-	w.Service = New(Config{DB: breakable{w.db, w}, Devices: w.Registry.Devices, Engine: e, Ring: w.ring, Log: log, Now: w.clock, Dial: w.dial})
+	w.Service = New(Config{DB: breakable{w.db, w}, Devices: w.Registry.Devices, Engine: e, Ring: w.ring, Log: log, Now: w.clock, Dial: w.dial,
+		Restored: func(auth.OrgID) time.Time { return store.FromMicros(w.restores.Load()) }})
 	for _, org := range []auth.OrgID{ours, theirs} {
 		c, err := e.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.System, ID: "listener"}, Client: "l"}, Clean: true, Sink: listener{w, org}})
 		must(w.t, err)

@@ -309,7 +309,7 @@ func (n *Node) openFaces(version string) (err error) {
 		Erase: n.services.Erasure.EraseMany, Atomically: n.registry.Atomically,
 	})
 	n.twin = twin.New(twin.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Ring: n.ring, Log: n.log,
-		AwaitDevices: n.history.AwaitDevices, Dial: n.dialWorkers(serviceTwins)})
+		AwaitDevices: n.history.AwaitDevices, Dial: n.dialWorkers(serviceTwins), Restored: n.restoredAt})
 	n.trace = packettrace.New(packettrace.Config{DB: n.db, Devices: n.registry.Devices, RefusalLog: n.registry.RefusalLog, Log: n.log, Observe: n.observe})
 	if err := n.openBroker(); err != nil {
 		return err

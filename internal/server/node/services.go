@@ -52,12 +52,15 @@ func (n *Node) openServices() error {
 		Topology:     topology{n},
 		ConsoleURL:   n.URL,
 		DeviceURL:    func() string { return strings.TrimSuffix(n.reached().URL, "/") },
-		Restored: func(org auth.OrgID) time.Time {
-			gap, _ := n.backups.Gap(org)
-			return gap.To
-		},
+		Restored:     n.restoredAt,
 	})
 	n.manage.Grant = n.services.Rollouts.Grant
 	n.manage.FirmwareChanged = n.services.Rollouts.FirmwareChanged
 	return nil
+}
+
+// restoredAt returns when an organisation was last restored from a backup, or the zero time.
+func (n *Node) restoredAt(org auth.OrgID) time.Time {
+	gap, _ := n.backups.Gap(org)
+	return gap.To
 }

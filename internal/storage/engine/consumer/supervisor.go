@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -9,6 +10,7 @@ import (
 
 const (
 	reconcileEvery = 10 * time.Second // in case a change was missed
+	soonAfter      = 500 * time.Millisecond
 	maxSyncWait    = 5 * time.Second
 )
 
@@ -17,6 +19,7 @@ const (
 type Supervisor struct {
 	wake chan struct{}
 	sync chan chan struct{} // the channel is closed after the next pass
+	soon atomic.Bool        // this pass has called WakeSoon
 }
 
 // NewSupervisor returns a Supervisor that does nothing until Run is called.
@@ -40,9 +43,14 @@ func (s *Supervisor) Run(ctx context.Context, reconcile func(context.Context) er
 			close(done)
 			done = nil
 		}
+		var soon <-chan time.Time
+		if s.soon.Swap(false) {
+			soon = time.After(soonAfter)
+		}
 		select {
 		case <-ctx.Done():
 			return
+		case <-soon:
 		case <-tick.C:
 		case <-outage.Retry():
 		case <-s.wake:
@@ -58,6 +66,9 @@ func (s *Supervisor) Wake() {
 	default:
 	}
 }
+
+// WakeSoon lets a pass ask for another after a moment, because it waits for something that is no fault.
+func (s *Supervisor) WakeSoon() { s.soon.Store(true) }
 
 // Sync is Await for no more than a few seconds: a stored change is found later anyway.
 func (s *Supervisor) Sync(ctx context.Context) {
