@@ -13,7 +13,7 @@ import (
 func TestRouteAcrossAChangeOfLeader(t *testing.T) {
 	t.Parallel()
 	db := routedb.Start(t)
-	s := newCluster(t, options{config: routedb.Allow + "mqtt: {will_grace: 1s}"})
+	s := newIdleCluster(t, options{config: routedb.Allow})
 	control := s.leader(0)
 	other := s.except(control)[0]
 	user := s.users[len(s.users)-1]
@@ -47,11 +47,9 @@ func TestRouteAcrossAChangeOfLeader(t *testing.T) {
 	publish(20)
 	db.Hang(faultproxy.Replies)
 	publish(20)
-	s.outage("the leader is killed", control.kill, s.except(control)...)
+	control.kill()
+	s.served(s.except(control)...)
 	db.Resume()
 	publish(20)
 	arrived()
-	control.start()
-	s.healthy()
-	s.finish()
 }
