@@ -20,7 +20,9 @@ type plant struct {
 	*site
 	db     *routedb.Database
 	key    struct{ Key, Token string }
-	rounds []string // each device has sent these
+	rounds []string // the table is to have these of each device
+
+	uncounted int // how many of them are not in the states
 }
 
 const (
@@ -101,7 +103,7 @@ func (p *plant) arrived(n *node) {
 		got := p.db.Column("payload", fmt.Sprintf("messages WHERE topic LIKE '%%/id/%d/evt/e/%%'", d))
 		must(p.t, expect(slices.Equal(got, p.rounds), "the table has %v of device %d, want %v", got, d, p.rounds))
 		await(p.t, "the events have counted", func() error {
-			return p.watson(n, "GET", fmt.Sprintf("/device/types/t/devices/%d/state/counter", d), "", fmt.Sprintf(`"count":%d\b`, len(p.rounds)))
+			return p.watson(n, "GET", fmt.Sprintf("/device/types/t/devices/%d/state/counter", d), "", fmt.Sprintf(`"count":%d\b`, len(p.rounds)-p.uncounted))
 		})
 	}
 }
@@ -155,16 +157,49 @@ func TestRoutesAndStatesInPartitions(t *testing.T) {
 	ids := slices.Sorted(slices.Values(db.Column("id", "messages")))
 	must(t, expect(len(slices.Compact(slices.Clone(ids))) == len(ids), "ids repeat: %v", ids))
 	must(t, expect(len(db.Column("route", "keepmq_routes")) == 4, "each partition needs a position"))
-	p.keepsLatest(other)
+	p.keepsLatest(other, "last")
+	p.restores(other)
+	p.erases(other)
 	p.bridges(other)
 }
 
-func (p *plant) keepsLatest(n *node) {
+// restores goes back to a backup with fewer partitions, in which a round waits for the route.
+func (p *plant) restores(n *node) {
+	place := p.t.TempDir()
+	n.keepmq("route", "pause", "archive", "--org", "plant0")
+	p.sendRound(n)
+	n.backUpTo(place)
+	waiting := p.rounds[len(p.rounds)-1]
+	n.keepmq("route", "resume", "archive", "--org", "plant0")
+	n.keepmq("org", "set", "plant0", "--partitions", "5", "--yes")
+	p.sendRound(n)
+	p.arrived(n)
+
+	n.keepmq("restore", "--from", place, "--org", "plant0", "--yes")
+	p.rounds = append(p.rounds, waiting)
+	p.uncounted = 2 // the round after the backup, and the repeated one
+	n.keepmq("route", "resume", "archive", "--org", "plant0")
+	p.sendRound(n)
+	p.arrived(n)
+	p.keepsLatest(n, "restored")
+}
+
+// erases checks that a device with the id of an erased one has neither its state nor its latest events.
+func (p *plant) erases(n *node) {
+	p.sendRound(n)
+	n.keepmq("device", "delete", "t:7", "--erase", "--org", "plant0", "--yes")
+	n.call("POST", plantPath+"/devices", object{"type": "t", "id": "7"}, nil)
+	p.keepsLatest(n, "erased")
+	must(p.t, p.watson(n, "GET", "/device/types/t/devices/7/events/restored", "", "has not sent"))
+	must(p.t, p.watson(n, "GET", "/device/types/t/devices/7/state/counter", "", `"count":0\b`))
+}
+
+func (p *plant) keepsLatest(n *node, event string) {
 	c := p.client(n)
 	await(p.t, "the latest events are kept", func() (err error) {
 		for d := range plantDevices {
-			must(p.t, c.publish(fmt.Sprintf("iot-2/type/t/id/%d/evt/last/fmt/text", d), "x", false))
-			err = errors.Join(err, p.watson(n, "GET", fmt.Sprintf("/device/types/t/devices/%d/events/last", d), "", `"eA=="`))
+			must(p.t, c.publish(fmt.Sprintf("iot-2/type/t/id/%d/evt/%s/fmt/text", d, event), "x", false))
+			err = errors.Join(err, p.watson(n, "GET", fmt.Sprintf("/device/types/t/devices/%d/events/%s", d, event), "", `"eA=="`))
 		}
 		return err
 	})

@@ -34,6 +34,7 @@ import (
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
+	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -58,6 +59,7 @@ type fixture struct {
 	leaders  linktest.Leaders
 	dial     worklink.Dial // nil: a single server
 	limits   atomic.Pointer[quota.Limits]
+	restores atomic.Int64
 	owner    iam.Actor
 	stop     func()
 
@@ -124,7 +126,8 @@ func start(t *testing.T) *fixture {
 
 // run starts a Service, as a start of the server does.
 func (f *fixture) run(c Config) {
-	c.Runner = delivery.New(delivery.Config{DB: c.DB, Engine: f.engine, Ring: c.Ring, Log: slog.New(slog.NewTextHandler(f, nil)), Raise: f.raise, Dial: f.dial})
+	c.Runner = delivery.New(delivery.Config{DB: c.DB, Engine: f.engine, Ring: c.Ring, Log: slog.New(slog.NewTextHandler(f, nil)), Raise: f.raise, Dial: f.dial,
+		Restored: func(auth.OrgID) time.Time { return store.FromMicros(f.restores.Load()) }})
 	f.Service = New(c)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

@@ -1,11 +1,16 @@
 package route
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -240,5 +245,119 @@ func TestPartitionsShareTheBacklogsLimit(t *testing.T) {
 		f.await("out", func(s delivery.Status) bool { return s.Lag == 12 && s.DroppedFull == 10 })
 		f.setPaused(false)
 		f.await("out", func(s delivery.Status) bool { return s.Delivered >= 12 })
+	})
+}
+
+// inEach publishes in each partition, and waits until the route "out" has delivered that.
+func (f *fixture) inEach(topics []string, payload string) delivery.Status {
+	for _, name := range topics {
+		f.publish(name, payload)
+	}
+	return f.await("out", idle)
+}
+
+// epochs returns those of the first partitions.
+func (db table) epochs(partitions int) []string {
+	var all []string
+	db.must(db.conn.QueryRow(db.t.Context(), `SELECT array_agg(epoch ORDER BY route COLLATE "C") FROM keepmq_routes`).Scan(&all))
+	return all[:partitions]
+}
+
+// In another epoch, a batch that was committed and not yet acknowledged would be written again (apache/iceberg#17340).
+func epochsOutlastALayout(db table) {
+	topics := db.divide(4)
+	db.stop()
+	stored, err := db.records(db.t.Context(), ours)
+	db.must(err)
+	// New sessions, as those of a route that is created now.
+	db.must(db.engine.Drop(db.t.Context(), auth.Principal{Org: ours, Kind: auth.System, ID: engine.RouteOwner + stored[0].key.ID}))
+	db.inCluster()
+	db.inEach(topics, "1")
+	before := db.epochs(4)
+	db.inEach(db.divide(5), "2")
+	if after := db.epochs(4); !slices.Equal(after, before) {
+		db.t.Errorf("the epochs %v have become %v", before, after)
+	}
+}
+
+// pastARefusedTail has two partitions end their backlogs with bad messages, behind which "1" waits in a new one.
+func (f *fixture) pastARefusedTail(bad string) {
+	f.inCluster()
+	f.setPaused(true)
+	for _, name := range f.divide(2) {
+		f.publish(name, bad, bad, bad, bad)
+	}
+	f.publish(f.divide(3)[2], "1")
+	f.setPaused(false)
+	stored, err := f.records(f.t.Context(), ours)
+	f.must(err)
+	s := f.await("out", func(s delivery.Status) bool {
+		f.transact(func(ctx context.Context, tx *store.Tx) error { // ends the workers' pauses
+			_, err := f.cfg.Runner.Retry(ctx, tx, stored[0].key, "none")
+			return err
+		})
+		return idle(s)
+	})
+	if s.Failed != 8 || s.Delivered != 1 || s.Dropped() != 0 {
+		f.t.Errorf("status %+v", s)
+	}
+}
+
+func refusedTail(db table) {
+	db.pastARefusedTail("-1")
+	db.holds("1")
+}
+
+func TestRefusedTailOfAnEarlierLayout(t *testing.T) {
+	f := start(t)
+	f.create("out", f.behind(crashes))
+	f.pastARefusedTail(`"crash"`)
+	f.has("1")
+}
+
+// Routes must not wait for an unreachable node one after the other, while none can be paused (emqx/emqx#17113).
+func TestRoutesWaitForALeaderTogether(t *testing.T) {
+	f := start(t)
+	f.divide(2)
+	f.create("out", f.toReceiver("site/#"))
+	f.create("other", f.toReceiver("other"))
+	f.inCluster()
+	f.stop()
+	together, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var waiting atomic.Int64
+	f.dial = func(ctx context.Context, org auth.OrgID, partition int) (net.Conn, error) {
+		if waiting.Add(1) == 4 {
+			cancel()
+		}
+		<-together.Done()
+		return f.leaders.Dial(ctx, org, partition)
+	}
+	f.run(f.cfg)
+	if !errors.Is(together.Err(), context.Canceled) {
+		t.Error("one route has waited for the other")
+	}
+}
+
+func TestErasedDeviceStaysOutOfItsSuccessorsGroup(t *testing.T) {
+	inThreePartitions(t, func(f *fixture, topics []string) {
+		ctx, service := f.t.Context(), f.registry.Devices
+		_, err := service.CreateGroup(ctx, root, records.Group{Org: ours, ID: "hall"})
+		f.must(err)
+		meter := records.Device{Org: ours, Type: "meter", ID: strings.Split(topics[2], "/")[2]}
+		_, _, err = service.CreateDevice(ctx, root, meter)
+		f.must(err)
+		f.owner = f.key(records.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
+		f.create("out", f.toReceiver("#"))
+		f.setPaused(true)
+		f.publish(topics[2], "1")
+		_, err = service.BeginErasure(ctx, root, ours, "meter", meter.ID)
+		f.must(err)
+		_, _, err = service.CreateDevice(ctx, root, meter)
+		f.must(err)
+		f.must(service.ChangeGroupDevices(ctx, root, ours, "hall", []records.DeviceName{{Type: "meter", ID: meter.ID}}, nil))
+		f.setPaused(false)
+		f.inEach(topics[2:], "2")
+		f.has("2")
 	})
 }

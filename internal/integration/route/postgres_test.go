@@ -61,6 +61,9 @@ func TestIntoPostgres(t *testing.T) {
 		"columns": {"", addedColumn},
 		"parts":   {"", onceThroughFaults},
 		"crowded": {`; ALTER DATABASE crowded CONNECTION LIMIT 3`, fewConnections},
+		"epochs":  {"", epochsOutlastALayout},
+		"restore": {"", restoredPartitions},
+		"tail":    {trigger(`IF NEW.payload = '-1' THEN RAISE 'unknown meter'; END IF`), refusedTail},
 		"rewind":  {"", rewound},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -22,25 +22,34 @@ const markPrefix = "$keepmq/route/"
 // The session keeps it as a subscription, so the two cannot be separated by a crash or a restore.
 type mark struct {
 	random string
+	// partition is whose mark it is. A change of layout copies the subscriptions of each partition to all others.
+	partition int
 	// adopted is when a connector's session from before stored format 10 got its mark, in Unix
 	// milliseconds. Its earlier messages keep the IDs that their receiver may have seen.
 	adopted int64
 }
 
-func (m mark) filter() string { return markPrefix + m.random + "/" + strconv.FormatInt(m.adopted, 10) }
+func (m mark) filter() string {
+	filter := markPrefix + m.random + "/" + strconv.FormatInt(m.adopted, 10)
+	if m.partition > 0 {
+		filter += "/" + strconv.Itoa(m.partition)
+	}
+	return filter
+}
 
-// markIn returns the mark of a session with these filters, or a new one.
-func markIn(filters []string) (m mark, found bool) {
+// markIn returns the mark of a partition's session with these filters, or a new one.
+func markIn(filters []string, partition int) (m mark, found bool) {
 	for _, f := range filters {
-		if rest, ok := strings.CutPrefix(f, markPrefix); ok {
-			random, adopted, _ := strings.Cut(rest, "/")
-			m.random = random
-			m.adopted, _ = strconv.ParseInt(adopted, 10, 64) // filter wrote it
+		random, rest, _ := strings.Cut(strings.TrimPrefix(f, markPrefix), "/")
+		adopted, _, _ := strings.Cut(rest, "/")
+		m = mark{random: random, partition: partition}
+		m.adopted, _ = strconv.ParseInt(adopted, 10, 64) // anything else fails the comparison
+		if m.filter() == f {
 			return m, true
 		}
 	}
-	m.random = rand.Text()[:16]
-	if len(filters) > 0 {
+	m = mark{random: rand.Text()[:16], partition: partition}
+	if len(filters) > 0 && partition == 0 {
 		m.adopted = time.Now().UnixMilli()
 	}
 	return m, false
@@ -52,7 +61,7 @@ func (w *worker) claim(ctx context.Context) error {
 	if _, err := w.consumer.Claim(ctx, claim); err != nil {
 		return err
 	}
-	m, found := markIn(w.consumer.Filters())
+	m, found := markIn(w.consumer.Filters(), w.partition)
 	// The new filters are added before the old ones go, so that a change misses no message.
 	filters := append(slices.Clone(w.job.Filters), m.filter())
 	if err := w.consumer.SetFilters(ctx, slices.Concat(w.consumer.Filters(), filters)); err != nil {
@@ -65,7 +74,7 @@ func (w *worker) claim(ctx context.Context) error {
 		w.raise(ctx, "route.dropped", "Its backlog was deleted, with the messages that were waiting. It goes on with new messages.")
 	}
 	w.mark, w.epoch = m, m.random
-	// A restore sets the offsets back. No session can be claimed while one is under way.
+	// A restore sets the offsets back. No worker starts while one is under way.
 	restored, err := askRestored.call(ctx, w.control, none{})
 	if err != nil {
 		return err

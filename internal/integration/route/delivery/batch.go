@@ -22,6 +22,7 @@ type batch struct {
 	upto      destination.Position
 
 	confirming bool      // it repeats a write, to confirm the rejections
+	holdsBack  bool      // see worker.holdsBack
 	judgement  judgement // of what the destination has rejected
 }
 

@@ -7,6 +7,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // This file tells a bad message from a bad destination. A rejected message is at fault if the
@@ -23,6 +25,8 @@ const (
 	// attempt in fullEvery then has more than probeSize messages.
 	fullEvery = 10
 	probeSize = 16
+	// holdBackFor is for how many refusals the end of an earlier layout's backlog may keep newer messages waiting.
+	holdBackFor = 3
 	// freshFor is how long what a connection has read at its start, such as a table's columns, may cost a message.
 	freshFor = 10 * time.Second
 )
@@ -50,7 +54,7 @@ func (w *worker) judge(b *batch, all []destination.Rejection) judgement {
 	unproven := unprovenOf(all, len(b.messages))
 	switch {
 	case len(unproven) == 0:
-	case w.believes(unproven, len(all) < len(b.messages)):
+	case b.holdsBack || w.believes(unproven, len(all) < len(b.messages)):
 		for _, r := range unproven {
 			j.believed = append(j.believed, b.inputOf(r.Index).ID)
 		}
@@ -97,6 +101,20 @@ func (w *worker) believes(unproven []destination.Rejection, tookOthers bool) boo
 		return len(unproven) <= maxBelieved
 	}
 	return w.refusals == 0 && len(w.believed)+len(unproven) <= maxBelieved
+}
+
+// holdsBack reports whether a batch is the refused end of a backlog from before a change of layout, and later messages
+// wait for it. They cannot be tried first, so no evidence will come. After an error, the next attempt asks again.
+func (w *worker) holdsBack(ctx context.Context, b *batch) bool {
+	if w.refusals < holdBackFor || len(b.messages) == 0 || w.windowFull || w.isFull(b) {
+		return false
+	}
+	last := b.inputOf(len(b.messages) - 1)
+	if !last.queued {
+		return false
+	}
+	holds, err := partition.HoldsBack(ctx, w.view, w.job.session(w.key), engine.Offset(last.Offset))
+	return holds && err == nil
 }
 
 // learn ends a series of refusals after a committed batch. It gives one more try to the failed

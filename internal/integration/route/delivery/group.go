@@ -11,7 +11,7 @@ import (
 )
 
 // A part runs a job in one partition: a worker in this process, or a proxy for one on another node.
-// Only the Runner's goroutine calls assign, start and halt.
+// Only the Runner calls assign, start and halt, one at a time.
 type part interface {
 	// assign gives a halted part a new definition of its job.
 	assign(job *Job, version string)
@@ -136,7 +136,7 @@ func (r *Runner) replaceParts(ctx context.Context, g *group, to placement) error
 	g.released = true
 	parts := make([]part, to.layout.Partitions())
 	for p := range parts {
-		l := &ledger{r, g.key, p}
+		l := &ledger{r, g.key, to.layout, p}
 		stored, err := l.load(ctx)
 		if err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -19,6 +20,7 @@ import (
 type ledger struct {
 	runner    *Runner
 	key       Key
+	layout    engine.Layout
 	partition int
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -12,6 +13,10 @@ import (
 )
 
 // A job has one list of failed messages, with one limit. Each message is retried by the worker of its partition.
+
+// ownRows is the condition for the messages that the partition $3 retries. Those include the ones
+// that a worker has listed while a restore took its partition away.
+func (l *ledger) ownRows() string { return `part % ` + strconv.Itoa(l.layout.Partitions()) + ` = $3` }
 
 // update runs a transaction on the list.
 func (l *ledger) update(ctx context.Context, fn func(*store.Tx) error) error {
@@ -118,7 +123,7 @@ type listedFailure struct {
 }
 
 func (l *ledger) list(ctx context.Context, _ none) ([]listedFailure, error) {
-	const q = `SELECT id, retry, batch FROM route_failure WHERE org = $1 AND route = $2 AND part = $3`
+	q := `SELECT id, retry, batch FROM route_failure WHERE org = $1 AND route = $2 AND ` + l.ownRows()
 	fields := func(f *listedFailure) []any { return []any{&f.ID, &f.Retry, &f.Batch} }
 	all, err := store.Collect(ctx, l.runner.cfg.DB, fields, q, l.key.Org, l.key.ID, l.partition)
 	return all, outage.Wrap(err)
@@ -126,7 +131,7 @@ func (l *ledger) list(ctx context.Context, _ none) ([]listedFailure, error) {
 
 // due returns the oldest messages that wait for another attempt.
 func (l *ledger) due(ctx context.Context, limit int) ([]Failure, error) {
-	return l.runner.readFailures(ctx, l.key, `retry AND part = $3`, int64(l.partition), limit)
+	return l.runner.readFailures(ctx, l.key, `retry AND `+l.ownRows(), int64(l.partition), limit)
 }
 
 func (l *ledger) isFull(ctx context.Context, _ none) (bool, error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -157,12 +158,7 @@ func (r *Runner) reconcile(ctx context.Context) error {
 	for _, g := range r.all() {
 		g.halt(ctx, ifLost)
 	}
-	var failed []error
-	for key, l := range wanted {
-		if err := r.ensure(ctx, key, l); err != nil {
-			failed = append(failed, fmt.Errorf("start route %s: %w", key.ID, err))
-		}
-	}
+	failed := []error{r.ensureAll(ctx, wanted)}
 	for _, g := range removed {
 		if err := r.remove(ctx, g); err != nil {
 			failed = append(failed, fmt.Errorf("remove route %s: %w", g.key.ID, err))
@@ -174,6 +170,22 @@ func (r *Runner) reconcile(ctx context.Context) error {
 		failed = append(failed, err)
 	}
 	return errors.Join(failed...)
+}
+
+// ensureAll starts the jobs side by side: each may wait seconds for a partition without a leader,
+// and no job can be stopped meanwhile.
+func (r *Runner) ensureAll(ctx context.Context, wanted map[Key]listing) error {
+	restoring, err := store.Column[auth.OrgID](store.ForAll(ctx), r.cfg.DB, records.RestoringOrgs)
+	if err != nil {
+		return fmt.Errorf("list restores: %w", err)
+	}
+	return errors.Join(inParallel(slices.Collect(maps.Keys(wanted)), func(key Key) error {
+		if slices.Contains(restoring, key.Org) { // its epoch is known only at the end
+			r.supervisor.WakeSoon()
+			return nil
+		}
+		return errs.While("start route "+key.ID, r.ensure(ctx, key, wanted[key]))
+	})...)
 }
 
 // ensure starts the workers of a job, unless they run.

@@ -110,6 +110,7 @@ func (w *worker) attempt(ctx context.Context, inputs []Input) (int, error) {
 		}
 		b = w.build(stage, inputs)
 		b.confirming = confirming
+		b.holdsBack = w.holdsBack(ctx, b)
 		err = w.write(ctx, b)
 		j := b.judgement
 		switch {
