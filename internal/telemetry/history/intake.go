@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -133,11 +134,22 @@ func (in *intake) finish() {
 
 // configure gives a stopped intake other topics.
 func (in *intake) configure(ctx context.Context, set Settings) error {
-	if err := in.consumer.SetFilters(ctx, set.filters()); err != nil {
+	if err := in.consumer.SetFilters(ctx, in.filters(set)); err != nil {
 		return err
 	}
 	in.settings, in.topics = set, parseFilters(set.topicFilters())
 	return nil
+}
+
+// freshMark is a subscription that keeps intake.fresh in the session, for whoever claims it after a crash.
+const freshMark = "$history/fresh"
+
+// filters returns what the session must be subscribed to.
+func (in *intake) filters(set Settings) []string {
+	if in.fresh {
+		return append([]string{freshMark}, set.filters()...)
+	}
+	return set.filters()
 }
 
 // locate reads the stored position, unless it is known.
@@ -147,6 +159,9 @@ func (in *intake) locate(ctx context.Context) (err error) {
 	}
 	if in.fresh {
 		err = in.startOver(ctx)
+		if err == nil {
+			err = in.consumer.SetFilters(ctx, in.settings.filters()) // without the mark, before anything is recorded
+		}
 	} else {
 		in.stored, err = in.host.position(ctx)
 	}
@@ -170,19 +185,25 @@ func (in *intake) claim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Offsets start over in a new session, so the position is reset before one is made. If
-	// the store is away, events must queue all the same, and record resets it before it reads.
-	in.located, in.fresh = false, in.fresh || has.Sessions == 0
-	if in.fresh {
-		if err := in.locate(ctx); err != nil && errs.CodeOf(err) != errs.Unavailable {
-			return err
-		}
-	}
 	claim := engine.Claim{
 		ID:     engine.SessionID{Owner: owner(in.org), Client: "history"},
 		Expiry: engine.Forever, Queue: queueMessages, QueueBytes: queueBytes, DropOldest: true,
 	}
-	if err := in.consumer.Open(ctx, claim, in.settings.filters()); err != nil {
+	err = in.consumer.OpenWith(ctx, claim, func(present []string) ([]string, error) {
+		in.located = false
+		in.fresh = len(present) == 0 && has.Queued == 0 || slices.Contains(present, freshMark)
+		// Offsets start over in a new session, so the position is reset before it gets events. If
+		// the store is away, events must queue all the same, and record resets it before it reads.
+		if in.fresh {
+			err := in.startOver(ctx)
+			if err != nil && errs.CodeOf(err) != errs.Unavailable {
+				return nil, err
+			}
+			in.located, in.fresh = err == nil, err != nil
+		}
+		return in.filters(in.settings), nil
+	})
+	if err != nil {
 		return err
 	}
 	in.listening()

@@ -7,6 +7,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -43,5 +45,46 @@ func TestResentEventsAreRecordedOnce(t *testing.T) {
 		if got := h.values("hall"); !slices.Equal(got, want) {
 			t.Errorf("recorded %v, want %v", got, want)
 		}
+	}
+}
+
+// An awayStore is a history whose group has no leader.
+type awayStore struct{ tsdb.Database }
+
+func (awayStore) Append(context.Context, auth.OrgID, []tsdb.Reading, *tsdb.Position) ([]tsdb.Outcome, error) {
+	return nil, errs.E(errs.Unavailable, "a partition is away")
+}
+
+// A session begins while the history is away, and its recorder ends before the old position is reset.
+func TestNewSessionIgnoresTheOldPosition(t *testing.T) {
+	t.Parallel()
+	h, ctx := newRecording(t, false), t.Context()
+	readings := h.Store
+	h.check(h.Paused(ctx, recordedOrg, func() error {
+		_, err := readings.Append(ctx, recordedOrg, nil, &tsdb.Position{Offset: 100})
+		h.check(err)
+		h.Store = awayStore{readings}
+		return h.local.Drop(ctx, owner(recordedOrg))
+	}))
+	h.publish("hall", 1, "7")
+	h.acks.Wait()
+	h.check(h.Paused(ctx, recordedOrg, func() error {
+		h.Store = readings
+		// Reading the event makes it count as sent, as a crash does.
+		c := consumer.New(consumer.Config{Engine: h.local, ReadSize: 1})
+		_, err := c.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: owner(recordedOrg), Client: "history"}, Expiry: engine.Forever})
+		h.check(err)
+		_, err = c.Consume(ctx, func(ctx context.Context, events *consumer.Batch) error {
+			for range events.All(ctx) {
+				return errs.E(errs.Unavailable, "crashed")
+			}
+			return nil
+		})
+		h.refused("the crash", errs.Unavailable, err)
+		return c.Close(ctx)
+	}))
+	h.finish()
+	if got := h.values("hall"); !slices.Equal(got, []string{"7"}) {
+		t.Errorf("recorded %v", got)
 	}
 }

@@ -147,11 +147,20 @@ func (c *Consumer) claim(ctx context.Context, claim engine.Claim) (*session, err
 // Open claims a session and subscribes it to filters, and to no others. The claim needs no Sink.
 // After an error the Consumer is as it was.
 func (c *Consumer) Open(ctx context.Context, claim engine.Claim, filters []string) error {
+	return c.OpenWith(ctx, claim, func([]string) ([]string, error) { return filters, nil })
+}
+
+// OpenWith is Open with filters that depend on those that the session has.
+func (c *Consumer) OpenWith(ctx context.Context, claim engine.Claim, choose func(present []string) ([]string, error)) error {
 	s, err := c.claim(ctx, claim)
 	if err != nil {
 		return err
 	}
-	if err := s.setFilters(ctx, filters); err != nil {
+	filters, err := choose(s.filters())
+	if err == nil {
+		err = s.setFilters(ctx, filters)
+	}
+	if err != nil {
 		return errors.Join(err, s.Session.Close(ctx, engine.Close{Expiry: claim.Expiry}))
 	}
 	c.hold(s)
@@ -174,6 +183,10 @@ func (c *Consumer) Filters() []string {
 	if s == nil {
 		return nil
 	}
+	return s.filters()
+}
+
+func (s *session) filters() []string {
 	filters := make([]string, len(s.Subscriptions))
 	for i, sub := range s.Subscriptions {
 		filters[i] = sub.Filter.String()

@@ -102,8 +102,10 @@ func (l *loop) acceptSession(o *org, t engine.Transfer) error {
 		}
 	}
 	l.term = max(l.term, r.part.Term)
-	for _, sub := range t.Subscriptions {
-		l.subscribe(s, sub)
+	if !independent || len(slices.Collect(s.subs.all)) == 0 { // an independent session keeps its own
+		for _, sub := range t.Subscriptions {
+			l.subscribe(s, sub)
+		}
 	}
 	l.store(s)
 	return nil
