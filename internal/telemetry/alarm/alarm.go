@@ -63,15 +63,16 @@ type Service struct {
 	stamped atomic.Int64      // the last result of stamp
 
 	// Tests replace these.
-	batch    int // how many sources one transaction, or one hold of a board's lock, deals with
-	now      func() time.Time
-	progress func(auth.OrgID) (history.Progress, bool)
+	batch     int // how many sources one transaction, or one hold of a board's lock, deals with
+	maxListed int // the most members of a rule that a borrower is sent
+	now       func() time.Time
+	progress  func(auth.OrgID) (history.Progress, bool)
 }
 
 // New returns a Service, which needs Run. It attaches itself to c.History and c.Alerts; the
 // caller passes the history's readings to Observe.
 func New(c Config) *Service {
-	s := &Service{Config: c, batch: 500, changed: background.NewSignal(), now: time.Now, progress: c.History.Progress}
+	s := &Service{Config: c, batch: 500, maxListed: 10_000, changed: background.NewSignal(), now: time.Now, progress: c.History.Progress}
 	c.History.SetWatcher(s)
 	c.Devices.OnSetAside(s.setAside)
 	c.Alerts.AlarmFollows = s.followAlert

@@ -51,8 +51,9 @@ type running struct {
 	due     []string // sources whose silence or delay may have run out
 
 	// These serve rules with a group or a condition on devices.
-	members *devices.Matcher // nil until it is loaded
-	recheck []string         // sources that left before members knew
+	members  *devices.Matcher // nil until it is loaded
+	recheck  []string         // sources that left before members knew
+	unlisted bool             // members has been too large to send, so borrowers ask about each source once
 
 	// These are what the checkpoint lacks.
 	started map[string]bool // sources with a new pending violation

@@ -32,7 +32,7 @@ type borrower struct {
 type borrowedRule struct {
 	Rule
 	id       uint64
-	members  *nameset.Set    // nil: it has no group or condition, or control has yet to read them
+	members  *nameset.Set    // nil: it has no group or condition, or control has not listed them
 	loans    map[string]loan // by source
 	earliest int64           // no deadline is before it
 }
@@ -107,12 +107,20 @@ func (b *borrower) update(ctx context.Context) (changed func(loanKey) bool, err 
 			joined[loanKey{id, source}] = true
 		}
 	}
+	outgrown := map[uint64]*nameset.Set{}
+	for _, id := range u.Unlisted {
+		outgrown[id] = b.byID[id].members
+		b.byID[id].members = nil
+	}
 	for key := range u.Recalled {
 		if r := b.byID[key.Rule]; r != nil {
 			delete(r.loans, key.Source)
 		}
 	}
-	return func(key loanKey) bool { return known[key.Rule] == nil || u.Recalled[key] || joined[key] }, nil
+	return func(key loanKey) bool {
+		passedOver := outgrown[key.Rule] != nil && !outgrown[key.Rule].Has(key.Source)
+		return known[key.Rule] == nil || u.Recalled[key] || joined[key] || passedOver
+	}, nil
 }
 
 // judge applies readings to all watches or, when it sees them again, to those that only selects.
@@ -130,7 +138,7 @@ func (b *borrower) judge(ctx context.Context, readings []tsdb.Reading, only func
 			if !found && r.members != nil && !r.members.Has(source) {
 				continue
 			}
-			if found && held.Watch.absorb(&r.Rule, series) {
+			if found && (held.Watch == nil || held.Watch.absorb(&r.Rule, series)) {
 				continue
 			}
 			if kept == nil {

@@ -2,6 +2,7 @@ package alarm
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -73,6 +74,11 @@ func (l *lender) update(ctx context.Context, _ struct{}) (loanUpdate, error) {
 			u.Running = append(u.Running, r.id)
 			if r.id > l.lastID {
 				u.Added[r.id] = r.Rule
+			}
+			r.unlisted = r.unlisted || r.members != nil && r.members.Within[0].MaxLen() > l.s.maxListed
+			if r.unlisted {
+				u.Unlisted = append(u.Unlisted, r.id)
+				continue
 			}
 			members[r.id] = r.members
 			if known := l.members[r.id]; known != r.members {
@@ -189,6 +195,9 @@ func (r *running) takeBack(source string, lent watch) {
 
 func (r *running) lend(source string, now int64) loan {
 	p := r.watches.find(source)
+	if p == nil && r.unlisted && !r.selects(source, r.members) {
+		return loan{Deadline: math.MaxInt64}
+	}
 	if p == nil || r.watches.large[source] != nil || p.deadline(&r.Rule) <= now {
 		return loan{}
 	}

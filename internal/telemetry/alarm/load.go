@@ -180,6 +180,9 @@ func (l *loader) review(ctx context.Context, r *running, sources []string, judge
 		}
 	}
 	for _, source := range unwatched {
+		if r.unlisted && r.selects(source, members) {
+			r.recall(source, true) // a borrower may take it for an outsider
+		}
 		stored := states[source]
 		if c, found := l.b.cleanups[r.Name]; found && stored.firingSince != 0 && stored.firingSince <= c.until {
 			l.changes = append(l.changes, change{rule: r, source: source, reason: c.reason})

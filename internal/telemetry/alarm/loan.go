@@ -28,6 +28,7 @@ type loanUpdate struct {
 	Running  []uint64                // all rules
 	Added    map[uint64]Rule         // those that it does not know yet
 	Members  map[uint64]memberChange // by rule
+	Unlisted []uint64                // rules with too many members for that
 	Recalled map[loanKey]bool        // loans that are void; true: the watch must see the current batch again
 }
 
@@ -51,7 +52,7 @@ type verdicts struct {
 
 // A loan lets a borrower judge the readings of one source. The zero loan does not.
 type loan struct {
-	Watch    *packedWatch `cbor:",omitempty"`
+	Watch    *packedWatch `cbor:",omitempty"` // nil: the source is not among the rule's members
 	Deadline int64
 }
 

@@ -211,6 +211,28 @@ func TestUncoveredDevicesNeedNoControl(t *testing.T) {
 	l.send("fridge:b", 9)
 }
 
+func TestGroupTooLargeToSend(t *testing.T) {
+	t.Parallel()
+	l := newWorld(t, records.ProfileIoT2).newLeader()
+	l.maxListed = 1
+	l.group("cold", "fridge:a")
+	l.create(Rule{Above: new(8.0), Group: "cold"})
+	for _, source := range []string{"fridge:b", "pump:c"} { // the first makes the group too large
+		l.send(source, 1)
+		l.check(l.Devices.ChangeGroupDevices(t.Context(), l.admin, l.org, "cold", names(source), nil))
+		l.second += 3600
+		l.pass(1)
+		l.send(source, 9)
+	}
+	l.want("fridge:b active", "pump:c active")
+	if l.borrower.byChannel["celsius"][0].members != nil {
+		t.Error("the borrower has the members")
+	}
+	l.send("pump:d", 9)
+	l.check(l.borrower.conn.Close())
+	l.send("pump:d", 9) // this needs no control
+}
+
 func TestHistoryDeletedDuringALeadersBatch(t *testing.T) {
 	t.Parallel()
 	l, ctx := newWorld(t, records.ProfileIoT2).newLeader(), t.Context()
