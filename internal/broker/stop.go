@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -15,7 +16,8 @@ const maxDrainGap = 10 * time.Millisecond
 // endAway ends a connection for a reason that should make the client reconnect.
 // DISCONNECT cannot carry Server unavailable.
 func endAway(why error) ending {
-	return ending{code: mqtt.ServerBusy, msg: errs.Message(why), err: why, urgent: true, cut: true}
+	reason := cmp.Or(errs.Message(why), "the server cannot check credentials at the moment; connect again")
+	return ending{code: mqtt.ServerBusy, msg: reason, err: why, urgent: true, cut: true}
 }
 
 // DisconnectAll ends every connection because a part of the server has been away for too long.

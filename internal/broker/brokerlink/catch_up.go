@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"sync"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
@@ -115,12 +116,15 @@ func (p *peer) changes() iter.Seq2[auth.Change, error] {
 	})
 }
 
+// backlogPatience outlasts a lease. A store that is too busy to list the changes would take far longer to check every client.
+const backlogPatience = 3 * time.Second
+
 // backlog answers a cursor. The peer must be listening already, so that no change falls in between.
 func (h *Hub) backlog(ctx context.Context, c catchup.Cursor) *backlog {
 	if h.cfg.CatchUp == nil || c.Told == (catchup.Position{}) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaseTime/2)
+	ctx, cancel := context.WithTimeout(ctx, backlogPatience)
 	defer cancel()
 	changed, err := h.cfg.CatchUp.Since(ctx, c)
 	if err != nil {

@@ -58,6 +58,7 @@ type Front struct {
 	leasing    sync.Mutex   // orders the starts and ends of leases; guards the fields below
 	serving    bool
 	abandoned  bool          // the clients were disconnected since the last lease
+	behind     bool          // the next lease starts catchUp
 	changedAt  time.Duration // when the latest change of a grant came, since epoch
 	lastLeased *uplink       // the link of the latest lease
 

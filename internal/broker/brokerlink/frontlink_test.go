@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 func TestRosterFollowsAClientBetweenFronts(t *testing.T) {
@@ -50,6 +51,34 @@ func TestLateAnswerGrantsNoLease(t *testing.T) {
 		f.extend(u, pong{}, pingHold+leaseTime)
 		if f.Lease() == nil {
 			t.Error("clients are still served")
+		}
+	})
+}
+
+func TestOnlyAGapStartsCatchingUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, u := NewFront(FrontConfig{Log: slog.New(slog.DiscardHandler)}), new(uplink)
+		f.broker = new(broker.Broker)
+		for _, step := range []struct {
+			name  string
+			after time.Duration
+			link  *uplink
+			pong  pong
+			want  bool
+		}{
+			{"the first lease", 0, u, pong{}, true},
+			{"a late pong", time.Second, u, pong{}, false},
+			{"missed changes", pingHold, u, pong{Missed: true}, true},
+			{"a long outage", 2 * broker.MaxPause, u, pong{}, true},
+			{"a change during a pause", time.Second, u, pong{Changes: []auth.Change{{}}}, true},
+			{"a new link", pingHold, new(uplink), pong{}, true},
+		} {
+			time.Sleep(step.after)
+			f.resume = make(chan none, 1)
+			f.extend(step.link, step.pong, time.Since(f.epoch)+leaseTime)
+			if got := len(f.resume) > 0; got != step.want {
+				t.Errorf("after %s, it catches up: %v", step.name, got)
+			}
 		}
 	})
 }

@@ -91,6 +91,7 @@ func (f *Front) extend(u *uplink, p pong, until time.Duration) {
 	if !u.leased.Load() {
 		f.doubtMissed(p)
 	} else if p.Missed || !f.serving && f.changedAt > 0 && f.changedAt > lapsedAt-applyTime {
+		missed = true
 		f.broker.Doubt()
 	}
 	u.cursor.setTold(p.Cursor.Told)
@@ -102,8 +103,14 @@ func (f *Front) extend(u *uplink, p pong, until time.Duration) {
 	if resumes && lapsedAt > 0 {
 		f.cfg.Log.Info("the broker learns of revocations again, and its clients go on", "paused", (now - lapsedAt).Round(time.Millisecond))
 	}
-	if missed || resumes {
+	// Catching up takes work for every client. After a pong that was merely late it is not
+	// needed, and would make the next one of an overloaded control later still.
+	f.behind = f.behind || missed || f.abandoned
+	if f.behind && until > now {
+		f.behind = false
 		signal(f.resume)
+	}
+	if missed || resumes {
 		f.broker.Resume()
 	}
 	if until > now {
@@ -144,9 +151,13 @@ func (f *Front) catchUp(ctx context.Context) {
 		case <-f.resume:
 		}
 		f.retell()
-		if err := f.cfg.Resumed(ctx); err != nil && sleep.For(ctx, time.Second) && f.Lease() == nil {
-			f.cfg.Log.Warn("cannot recover wills and apply deletions; retrying", "err", err)
-			signal(f.resume)
+		if err := f.cfg.Resumed(ctx); err != nil && sleep.For(ctx, time.Second) {
+			if f.Lease() == nil {
+				f.cfg.Log.Warn("cannot recover wills and apply deletions; retrying", "err", err)
+			}
+			f.leasing.Lock()
+			f.behind = true
+			f.leasing.Unlock()
 		}
 	}
 }

@@ -22,7 +22,7 @@ const markPrefix = "$keepmq/route/"
 // The session keeps it as a subscription, so the two cannot be separated by a crash or a restore.
 type mark struct {
 	random string
-	// partition is whose mark it is. A change of layout copies the subscriptions of each partition to all others.
+	// partition is whose mark it is. A change of layout copies subscriptions to the new partitions.
 	partition int
 	// adopted is when a connector's session from before stored format 10 got its mark, in Unix
 	// milliseconds. Its earlier messages keep the IDs that their receiver may have seen.
