@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -26,6 +27,9 @@ func (e *Engine) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, err
 	for attempt := 1; ; attempt++ {
 		var err error
 		if layout.Paused {
+			layout, err = e.layout(ctx, org)
+		}
+		if isLongPause(layout) && k.ID.Owner.Kind != auth.System && sleep.For(ctx, refusalDelay) {
 			layout, err = e.layout(ctx, org)
 		}
 		if layout.Paused {

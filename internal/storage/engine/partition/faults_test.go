@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -209,4 +210,19 @@ func TestFullDiskBeginsNoPause(t *testing.T) {
 	}
 	restart(1 << 40)
 	must(0, r.Repartition(t.Context(), testOrg, 4, siteKey))
+}
+
+func TestClaimInALongPauseIsRefusedLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 2, 2)
+		r.below.steps.Store(4) // enough to pause all partitions
+		if err := r.Repartition(t.Context(), testOrg, 4, siteKey); !errors.Is(err, errCrash) {
+			t.Fatalf("got %v", err)
+		}
+		time.Sleep(2 * pausePatience)
+		began := time.Now()
+		if _, err := tryConnect(r, claimOf("a")); !errors.Is(err, engine.ErrLayout) || time.Since(began) < refusalDelay {
+			t.Errorf("got %v after %v", err, time.Since(began))
+		}
+	})
 }

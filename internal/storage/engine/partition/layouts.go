@@ -16,6 +16,8 @@ const (
 	pausePoll = 100 * time.Millisecond
 	// pausePatience is for how much of a pause claims and messages wait instead of being refused.
 	pausePatience = 5 * time.Second
+	// refusalDelay is how long later claims wait. Clients that try again at once would take the CPU time that the change needs.
+	refusalDelay = 4 * time.Second
 	// publishPatience is how long a message waits for an answer about the layout, and firstPatience if none is cached.
 	publishPatience = 250 * time.Millisecond
 	firstPatience   = 2 * time.Second
@@ -103,11 +105,15 @@ func (e *Engine) unchanged(ctx context.Context, org auth.OrgID, before engine.La
 	return now.Check(before.Version)
 }
 
-// awaitLayout waits out the beginning of a pause. A Version is the time at which its pause began.
+// isLongPause reports whether a pause has outlasted pausePatience. A Version is the time at which its pause began.
+func isLongPause(layout engine.Layout) bool {
+	return layout.Paused && time.Since(time.UnixMilli(int64(layout.Version))).Abs() > pausePatience
+}
+
+// awaitLayout waits out the beginning of a pause.
 func (e *Engine) awaitLayout(ctx context.Context, org auth.OrgID, layout engine.Layout) (_ engine.Layout, err error) {
 	for layout.Paused {
-		age := time.Since(time.UnixMilli(int64(layout.Version)))
-		if age.Abs() > pausePatience || !sleep.For(ctx, pausePoll) {
+		if isLongPause(layout) || !sleep.For(ctx, pausePoll) {
 			return layout, engine.LayoutError()
 		}
 		layout, err = e.layout(ctx, org)
