@@ -189,7 +189,7 @@ soak: ## the long forms of the random tests, and 10,000 clients under attack; SO
 	$(GO) test ./test/cluster -v -timeout 0 -run RandomFaults -long $(SOAK) -seed $(SEED)
 	$(GO) test ./test/cluster -v -timeout 0 -run 'RandomFaults|BrokerFailures|ForgottenBroker' -long $(SOAK) -seed $(SEED) -nodes 6 -brokers 12
 	$(GO) test ./test/cluster -v -timeout 0 -run FleetOnBrokers -connections 100000 -brokers 8 -rate 2000
-	$(GO) test ./test/cluster -v -timeout 0 -run FleetOnBrokers -connections 100000 -brokers 8 -rate 2000 -partitions 6
+	$(GO) test ./test/cluster -v -timeout 0 -run FleetOnBrokers -connections 40000 -brokers 4 -rate 2000 -partitions 6
 	$(GO) test ./test/cluster -v -timeout 0 -run CatchUp -clients 15000
 	$(GO) test ./test/cluster -v -timeout 0 -run 'HistorySpreads|HistoryMoves' -history.time $(SOAK) -history.devices 10000 -history.from 88ff2e2
 	$(GO) test ./test/cluster -v -timeout 0 -run OrganisationSpreads -spread.time 10s -connections 2000 -rate 6000

@@ -39,7 +39,7 @@ func main() {
 	orgs := flag.Int("orgs", 100_000, "number of organisations; their sizes follow Zipf's law")
 	period := flag.Float64("period", 60, "seconds between a connection's durable messages")
 	// The defaults are measured; see docs/design/partitions.md and brokers.md.
-	eventCost := flag.Duration("event", 229*time.Microsecond, "CPU time of a recorded event, on all storing nodes together")
+	eventCost := flag.Duration("event", 219*time.Microsecond, "CPU time of a recorded event, on all storing nodes together")
 	sessionBytes := flag.Float64("session", 29e3, "bytes of memory that a connection takes on the storing nodes")
 	flag.Parse()
 	if *nodes < 3 || *connections < 1 || *orgs < 1 || *period <= 0 {

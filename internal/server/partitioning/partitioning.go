@@ -30,6 +30,7 @@ const (
 
 	// The pause is estimated from these; docs/design/partitions.md has the measurement.
 	basePause      = 2 * time.Second
+	pausePerClient = 400 * time.Microsecond
 	pausePerRecord = 50 * time.Microsecond
 	pausePerByte   = 50 * time.Nanosecond
 )
@@ -224,6 +225,7 @@ func (s *Service) State(ctx context.Context, actor iam.Actor, org auth.OrgID) (S
 	}
 	moved := stats.Sessions + stats.Subscriptions + stats.Retained
 	pause := basePause + time.Duration(moved)*pausePerRecord + time.Duration(stats.RetainedBytes)*pausePerByte
+	pause += time.Duration(stats.Held) * pausePerClient
 	state.Partitions, state.Changing, state.Paused = layout.Partitions(), isDue(o, layout), layout.Paused
 	state.PauseSeconds = int64(math.Round(pause.Seconds()))
 	if problem, ok := s.problems.Load(org); ok && state.Changing {
