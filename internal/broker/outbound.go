@@ -209,7 +209,7 @@ func (c *conn) flushSome(n int) {
 	}
 	// running stays true: nobody starts another flusher.
 	switch {
-	case broken || o.end.lost:
+	case broken || o.end.lost && !o.end.cut: // libmosquitto reconnects only after a goodbye in TLS
 		c.peer.abort() // whoever read nothing reads no goodbye either
 	case o.end.urgent || o.end.err != nil:
 		c.nc.SetWriteDeadline(o.deadline)

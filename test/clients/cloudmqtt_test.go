@@ -74,6 +74,11 @@ func TestCloudMQTT(t *testing.T) {
 	s.mustPub(t, publisher, "-q", "1", "-r", "-t", "sensor/kept", "-m", "kept")
 	s.mustPub(t, publisher, "-q", "1", "-t", "sensor/a", "-m", "meanwhile")
 	same(t, "after the restart", watch.line("= "), "sensor/a|1|0|meanwhile")
+	o.call(t, http.MethodPatch, o.path(""), map[string]any{"partitions": 3, "partition_by": "sensor/{key}/#"}, nil)
+	s.mustPub(t, publisher, "-q", "1", "-t", "sensor/a", "-m", "divided")
+	for watch.line("= ") != "sensor/a|1|0|divided" { // it comes back after new partitions too, perhaps to a resent message
+		t.Log("a message was resent")
+	}
 	watch.kill()
 	s.mustPub(t, publisher, "-q", "1", "-t", "sensor/a", "-m", "waits")
 

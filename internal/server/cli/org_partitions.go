@@ -28,7 +28,8 @@ func (e *env) repartition(ctx context.Context, r *remote, change client.OrgChang
 	if err != nil {
 		return o, err
 	}
-	if change.PartitionBy != nil && *change.PartitionBy != o.PartitionBy || change.Partitions != nil && *change.Partitions > now.Partitions {
+	differs := change.PartitionBy != nil && *change.PartitionBy != o.PartitionBy || change.Partitions != nil && *change.Partitions > now.Partitions
+	if differs && o.Profile != "home" { // the server refuses a home
 		e.note("A change disconnects the organisation's clients for an estimated %d seconds. Sessions and messages are kept.", now.PauseSeconds)
 		in, isFile := e.in.(*os.File)
 		if !yes && isFile && term.IsTerminal(int(in.Fd())) {

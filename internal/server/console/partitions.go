@@ -2,8 +2,10 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -26,6 +28,7 @@ func (s *server) showPartitions(w http.ResponseWriter, r *http.Request, actor ia
 	if err != nil {
 		return err
 	}
+	what.Wrong = strings.Replace(what.Wrong, "partition_by", "partition by", 1) // as the form names it
 	p := partitionsPage{frame: f, said: what}
 	p.State, err = s.Partitioning.State(r.Context(), actor, f.Org.ID)
 	if err != nil {
@@ -34,6 +37,9 @@ func (s *server) showPartitions(w http.ResponseWriter, r *http.Request, actor ia
 	count, key := partitionInputs()
 	count.Value, count.Optional = strconv.Itoa(f.Org.Partitions), false
 	key.Value, key.Optional = f.Org.PartitionBy, false
+	if p.State.Groups > 0 {
+		count.Hint += fmt.Sprintf(" Choose a multiple of %d.", p.State.Groups)
+	}
 	switch f.Org.Profile {
 	case records.ProfileIoT2:
 		p.Form = refill(r, count)
@@ -57,7 +63,7 @@ func (s *server) changePartitions(r *http.Request, actor iam.Actor, org auth.Org
 }
 
 func partitionInputs() (count, key input) {
-	count = input{Name: "partitions", Label: "Partitions", Max: 2, Optional: true, Hint: "Up to 64, to spread a fleet over a cluster. It cannot be lowered."}
+	count = input{Name: "partitions", Label: "Partitions", Max: 9, Optional: true, Hint: "Up to 64, to spread a fleet over a cluster. It cannot be lowered."}
 	key = input{Name: "partition_by", Label: "Partition by", Max: 256, Optional: true, Hint: "For plain only: the topic level that decides, as in site/{key}/#."}
 	return count, key
 }
