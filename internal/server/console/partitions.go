@@ -63,8 +63,10 @@ func (s *server) changePartitions(r *http.Request, actor iam.Actor, org auth.Org
 }
 
 func partitionInputs() (count, key input) {
-	count = input{Name: "partitions", Label: "Partitions", Max: 9, Optional: true, Hint: "Up to 64, to spread a fleet over a cluster. It cannot be lowered."}
-	key = input{Name: "partition_by", Label: "Partition by", Max: 256, Optional: true, Hint: "For plain only: the topic level that decides, as in site/{key}/#."}
+	count = input{Name: "partitions", Label: "Partitions", Max: 9, Optional: true}
+	count.Hint = "Up to 64, to spread a fleet over a cluster. It cannot be lowered."
+	key = input{Name: "partition_by", Label: "Partition by", Max: 256, Optional: true}
+	key.Hint = "For plain only: the topic level that decides, as in site/{key}/#."
 	return count, key
 }
 
