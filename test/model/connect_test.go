@@ -46,6 +46,24 @@ func (w *world) newWill(v mqtt.Version, pick *picker) *mqtt.Will {
 	return will
 }
 
+// discard ends a session for a new one. The server publishes the will first, so that no crash loses it.
+// A group of which the session is a member may therefore give the will to that session.
+func (w *world) discard(s *session) {
+	ownGroups := map[string]bool{}
+	for k := range s.subs {
+		ownGroups[s.id.user+" "+k.group+" "+k.filter] = true
+	}
+	before := w.order
+	w.endSession(s)
+	for _, other := range w.sessionsOf(s.id.org) {
+		for _, e := range other.queue {
+			if e.m.order > before && e.choice != nil && ownGroups[e.choice.group] {
+				e.choice.void = true
+			}
+		}
+	}
+}
+
 // hello sends CONNECT and notes what has to become of it.
 func (w *world) hello(d *device, p *mqtt.Connect) {
 	u := w.user(d.id)
@@ -69,7 +87,7 @@ func (w *world) hello(d *device, p *mqtt.Connect) {
 	}
 	if s != nil && (p.CleanStart || s.uid != u.uid) {
 		w.logf("  session %v is discarded", d.id)
-		w.endSession(s)
+		w.discard(s)
 		s = nil
 	}
 	c := w.dial(d, p)
