@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -16,7 +15,10 @@ const maxDrainGap = 10 * time.Millisecond
 // endAway ends a connection for a reason that should make the client reconnect.
 // DISCONNECT cannot carry Server unavailable.
 func endAway(why error) ending {
-	reason := cmp.Or(errs.Message(why), "the server cannot check credentials at the moment; connect again")
+	reason := errs.Message(why)
+	if reason == "" {
+		reason = "a part of the server does not answer; connect again"
+	}
 	return ending{code: mqtt.ServerBusy, msg: reason, err: why, urgent: true, cut: true}
 }
 
