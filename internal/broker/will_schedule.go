@@ -20,7 +20,7 @@ type delayedWill struct {
 }
 
 // scheduleWill has a will published when its delay is over. If the connection
-// was cut by a crash or a stop, the delay begins now, and so does the grace period.
+// was cut by a crash or a stop, w.Delay is what is left of it, and the grace period begins now.
 func (b *Broker) scheduleWill(w *engine.Will) { b.schedule(&delayedWill{will: w}) }
 
 func (b *Broker) schedule(d *delayedWill) {

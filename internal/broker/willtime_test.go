@@ -180,6 +180,44 @@ func TestWillDelayAcrossRestart(t *testing.T) {
 	}
 }
 
+// A further start does not begin the delay of a will again. It does begin the grace period again.
+func TestWillDelayAcrossTwoRestarts(t *testing.T) {
+	const (
+		downtime = 5 * time.Second
+		uptime   = 10 * time.Second // between the two interruptions
+	)
+	crash, stop := (*stable).crash, (*stable).restart
+	for _, tt := range []struct {
+		name          string
+		delay         uint32
+		config        func(*Config)
+		first, second func(*stable, time.Duration)
+		want          time.Duration // after the first start
+	}{
+		{"crash and stop", 30, nil, crash, stop, 30 * time.Second},
+		{"two crashes", 30, nil, crash, crash, 30 * time.Second},
+		{"due while away", 12, nil, crash, stop, uptime + downtime},
+		{"session ends first", 300, nil, crash, stop, 100 * time.Second},
+		{"grace ends first", 60, graceful, stop, stop, time.Minute - downtime},
+		{"grace ends last", 30, graceful, crash, stop, uptime + downtime + testGrace},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			durably(t, tt.config, func(_ *testing.T, s *stable) {
+				asV := func(p *mqtt.Connect) { lasting(p); as(p, testOrg, "v"); p.KeepAlive = 0 }
+				s.resume(mqtt.V5, "sub", false, asV).sub("will", 1)
+				s.connect(mqtt.V5, "c", willed(tt.delay, alive(0)))
+				tt.first(s, downtime)
+				started := time.Now()
+				time.Sleep(uptime)
+				tt.second(s, downtime)
+				sub := s.resume(mqtt.V5, "sub", true, asV)
+				sub.receive("will", "gone")
+				sub.came(started.Add(tt.want))
+			})
+		})
+	}
+}
+
 // A will that an earlier run kept is not published if its session goes on.
 func TestWillWithdrawnAfterRestart(t *testing.T) {
 	durably(t, nil, func(t *testing.T, s *stable) {

@@ -235,6 +235,9 @@ type Engine interface {
 
 	// Wills yields the wills of sessions that nobody holds. One that cannot be read
 	// comes as an error and nothing but its Session; others may follow.
+	//
+	// If Closed is zero, Delay is what is left of the delay. Like the session's expiry, it has run
+	// since the server cut the connection or, after a crash, since the first start that followed.
 	Wills(ctx context.Context) iter.Seq2[*Will, error]
 
 	// DropWill forgets the will of a session: it was published, or must not be.

@@ -115,10 +115,12 @@ type foundWill struct {
 	o  *org
 	id engine.SessionID
 	will
-	most time.Duration // that the delay may be
+	most    time.Duration // that the delay may be
+	elapsed time.Duration // since the connection was cut; 0 if it was closed
 }
 
 func (c *listWills) run(l *loop) {
+	now := l.e.now()
 	l.e.orgs.Range(func(_, v any) bool {
 		o := v.(*org)
 		if o.layout.Load().Paused {
@@ -131,6 +133,10 @@ func (c *listWills) run(l *loop) {
 			f := foundWill{o: o, id: id, will: w}
 			if s := o.sessions[id]; s != nil {
 				f.most = s.expiry
+				// The session stores when it was cut, so a further start does not begin the delay again.
+				if w.closed.IsZero() && !s.closed.IsZero() {
+					f.elapsed = max(now.Sub(s.closed), 0)
+				}
 			}
 			c.found = append(c.found, f)
 		}
@@ -190,5 +196,6 @@ func (f *foundWill) read(ctx context.Context) (*engine.Will, error) {
 		return nil, err
 	}
 	w.Closed, w.Delay = f.closed, min(w.Delay, f.most)
+	w.Delay = max(w.Delay-f.elapsed, 0)
 	return w, nil
 }

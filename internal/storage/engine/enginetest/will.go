@@ -105,6 +105,7 @@ func testWills(t *testing.T, s Store) {
 }
 
 func testWillsAfterCrash(t *testing.T, s Store) {
+	begun := time.Now().Truncate(time.Millisecond) // as times are stored
 	e := s.Open(t)
 	claim(t, e, sid("a", "1"), time.Hour, withWill("a", "1"))
 	claim(t, e, sid("a", "2"), 0, withWill("a", "2"))
@@ -123,7 +124,12 @@ func testWillsAfterCrash(t *testing.T, s Store) {
 	delays := map[string]time.Duration{"1": time.Minute, "2": 0, "3": time.Minute, "4": 10 * time.Second}
 	for _, w := range allWills(t, e) {
 		p := string(w.Message.Payload)
-		if cut := p == "1" || p == "2"; w.Closed.IsZero() != cut || w.Delay != delays[p] {
+		cut := p == "1" || p == "2"
+		least := delays[p]
+		if cut {
+			least = max(least-time.Since(begun), 0) // its delay is running
+		}
+		if w.Closed.IsZero() != cut || w.Delay < least || w.Delay > delays[p] {
 			t.Errorf("will %s: closed %v, delay %v", p, w.Closed, w.Delay)
 		}
 	}
