@@ -218,6 +218,7 @@ func (w *world) again(c *conn, e *entry, p *mqtt.Publish, topic string) {
 // find returns the entry that a message is.
 func (w *world) find(c *conn, p *mqtt.Publish, topic string, at time.Time) *entry {
 	var best *entry
+	var candidates []*entry
 	var groups []*choice
 	why := ""
 	for _, e := range c.s.queue {
@@ -228,11 +229,17 @@ func (w *world) find(c *conn, p *mqtt.Publish, topic string, at time.Time) *entr
 			why += fmt.Sprintf("\n  not %v: %s", e, wrong)
 			continue
 		}
+		candidates = append(candidates, e)
 		if best == nil || e.due() > best.due() {
 			best = e
 		}
 		if e.choice != nil {
 			groups = append(groups, e.choice)
+		}
+	}
+	for _, e := range candidates {
+		if c.version < mqtt.V5 && e != best {
+			e.otherIDs = slices.Concat(e.otherIDs, best.otherIDs, [][]uint32{best.ids})
 		}
 	}
 	if best != nil && best.choice != nil && len(groups) > 1 {
@@ -262,6 +269,7 @@ func (e *entry) due() int {
 // wrong says what is wrong with a message as an entry, or nothing.
 func (e *entry) wrong(c *conn, p *mqtt.Publish, at time.Time) string {
 	ids := slices.Sorted(slices.Values(p.SubscriptionIDs))
+	sameIDs := func(want []uint32) bool { return slices.Equal(ids, slices.Sorted(slices.Values(want))) }
 	left, has := p.Expiry.Or(0), p.Expiry.Present()
 	switch {
 	case e.qos != p.QoS:
@@ -272,7 +280,7 @@ func (e *entry) wrong(c *conn, p *mqtt.Publish, at time.Time) string {
 		return "DUP is set"
 	case !c.w.user(e.s.id).receives(e.m.topic):
 		return "not allowed"
-	case c.version >= mqtt.V5 && !slices.Equal(ids, slices.Sorted(slices.Values(e.ids))):
+	case c.version >= mqtt.V5 && !sameIDs(e.ids) && !slices.ContainsFunc(e.otherIDs, sameIDs):
 		return fmt.Sprintf("subscription identifiers, want %v", e.ids)
 	case e.m.bare:
 	case e.m.expired(at) && !p.Dup:

@@ -83,6 +83,10 @@ type entry struct {
 	choice *choice
 	filter []string // of the subscriptions behind it
 
+	// otherIDs may come instead of ids. They are those of copies that the model may have
+	// confused with this one, because a client before MQTT 5 sees no subscription identifiers.
+	otherIDs [][]uint32
+
 	order   int   // in which the session got it
 	born    *conn // which held the session then
 	offered bool  // it may have been sent: DUP may be set
