@@ -11,6 +11,10 @@ export CGO_ENABLED ?= 0
 # drops debug information from programs and tests, so the compiler need not write it.
 export GOFLAGS := -trimpath -gcflags=all=-dwarf=false $(GOFLAGS)
 
+# Property tests draw the same cases in every run. make soak draws new ones.
+check cover test: export RAPID_SEED ?= 1
+PROPERTIES_IN = $(shell grep -rl 'rapid\.Check' --include='*_test.go' ./internal | xargs -n 1 dirname | sort -u)
+
 .PHONY: help
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -195,7 +199,9 @@ soak: ## the long forms of the random tests, and 10,000 clients under attack; SO
 	$(GO) test ./test/cluster -v -timeout 0 -run OrganisationSpreads -spread.time 10s -connections 2000 -rate 6000
 	$(GO) test ./internal/storage/engine/partition -timeout 0 -run ExactlyOnce -seeds 300
 	$(GO) test ./internal/telemetry/tsdb/partitioned -timeout 0 -run '^TestModel$$' -model.seeds 300
-	$(GO) test ./test/model -timeout 0 -run '^TestModel$$' -rapid.checks 2000 -rapid.seed $(SEED)
+	$(GO) test ./test/model -timeout 0 -run '^TestModel' -rapid.checks 2000 -rapid.seed $(SEED)
+	KEEPMQ_TEST_STORE=SQLite $(GO) test $(PROPERTIES_IN) -timeout 0 -rapid.checks 2000 -rapid.seed $(SEED)
+	$(GO) test ./internal/cluster/group -timeout 0 -run RandomFaults -seed $(SEED)
 	KEEPMQ_TEST_STORE=SQLite $(GO) test ./internal/ota/rollout -timeout 0 -run ModelInBulk -model.seeds 100
 	KEEPMQ_TEST_STORE=SQLite $(GO) test ./internal/incident -timeout 0 -run BruteForce -reach.seeds 20
 

@@ -9,7 +9,9 @@
 // by then, and waiting for hours costs nothing. Connections and the disk are in
 // memory; TLS, codec, broker and engine are the real ones.
 //
-// A failure prints its seed. To look further than 100 cases, or at one again:
+// make test runs the same 100 cases each time, though goroutines are scheduled
+// differently. make soak and a plain go test draw new ones. A failure prints its
+// reason, its seed and its steps. To look further, or at one case again:
 //
 //	go test ./test/model -rapid.checks=10000
 //	go test ./test/model -rapid.seed=1

@@ -2,6 +2,7 @@ package model
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -22,6 +23,12 @@ type step struct {
 	On    int // which device
 	Picks []int
 }
+
+// A stepList is the steps of a case.
+type stepList []step
+
+// GoString keeps the raw numbers out of rapid's report. A failure lists the steps in words.
+func (l stepList) GoString() string { return fmt.Sprintf("%d steps", len(l)) }
 
 // A picker makes choices out of the numbers of a step.
 type picker struct {
@@ -96,8 +103,9 @@ func check(t *rapid.T, partitions int) {
 		mix = exactly
 	}
 	// Lists of lists: rapid would make one list too short.
-	chapters := rapid.SliceOfN(rapid.SliceOfN(mix.generator(), 2, 40), 1, 40).Draw(t, "steps")
-	rapid.SyncTest(t, func(t *rapid.T) { run(t, partitions, slices.Concat(chapters...)) })
+	chapters := rapid.SliceOfN(rapid.SliceOfN(mix.generator(), 2, 40), 1, 40)
+	steps := rapid.Map(chapters, func(c [][]step) stepList { return slices.Concat(c...) }).Draw(t, "steps")
+	rapid.SyncTest(t, func(t *rapid.T) { run(t, partitions, steps) })
 }
 
 // stepSize is how many bytes of a fuzzer's input a step takes, and maxSteps how
@@ -291,10 +299,21 @@ func TestModelInPartitions(t *testing.T) { checkCases(t, rapid.IntRange(3, 6)) }
 func checkCases(t *testing.T, partitions *rapid.Generator[int]) {
 	defer func() {
 		if first := firstFailure.Swap(nil); first != nil {
-			t.Logf("the first failure, before it was made smaller: %s", *first)
+			t.Logf("the first failure, before it was made smaller: %s", first)
 		}
 	}()
-	rapid.Check(t, func(t *rapid.T) { check(t, partitions.Draw(t, "partitions")) })
+	// The reason goes ahead of rapid's report, because a long output may be cut short.
+	logged := false
+	logReason := func() {
+		if first := firstFailure.Load(); first != nil && !logged {
+			logged = true
+			t.Log(first.reason)
+		}
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		defer logReason()
+		check(t, partitions.Draw(t, "partitions"))
+	})
 	t.Logf("%d cases, %d steps, %d connections, %d restarts, %d power cuts, %d packets sent and %d received, %d deliveries, %d of them again",
 		total.cases.Load(), total.steps.Load(), total.connections.Load(), total.restarts.Load(), total.crashes.Load(),
 		total.sent.Load(), total.got.Load(), total.deliveries.Load(), total.again.Load())

@@ -237,14 +237,19 @@ func (w *world) logf(format string, args ...any) {
 // same words in each run, as rapid needs it to make the case smaller.
 func (w *world) failf(format string, args ...any) {
 	w.t.Helper()
-	all := fmt.Sprintf("the steps:\n%s\n%s", strings.Join(w.history, "\n"), fmt.Sprintf(format, args...))
-	firstFailure.CompareAndSwap(nil, &all)
-	w.t.Log(all)
+	f := &failure{reason: fmt.Sprintf(format, args...), steps: strings.Join(w.history, "\n")}
+	firstFailure.CompareAndSwap(nil, f)
+	w.t.Log(f)
 	w.t.Fatal(strings.NewReplacer("%v", "…", "%s", "…", "%q", "…", "%d", "…", "%+v", "…").Replace(format))
 }
 
+// A failure is what went wrong in a case, and what led to it.
+type failure struct{ reason, steps string }
+
+func (f *failure) String() string { return f.reason + "\nthe steps:\n" + f.steps }
+
 // firstFailure is what rapid does not show if it finds a smaller case, or
 // cannot repeat it.
-var firstFailure atomic.Pointer[string]
+var firstFailure atomic.Pointer[failure]
 
 var _ net.Conn = (*wire)(nil)

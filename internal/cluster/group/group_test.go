@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -203,11 +204,14 @@ func (n *testNode) lead(ctx context.Context, l *Leader) error {
 	return nil
 }
 
+var seed = flag.Uint64("seed", 1, "the seed of TestRandomFaults")
+
 func TestRandomFaults(t *testing.T) {
+	random := rand.New(rand.NewPCG(*seed, 0))
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		for range 120 {
-			switch n := w.nodes[rand.N(3)]; rand.N(6) {
+			switch n := w.nodes[random.IntN(3)]; random.IntN(6) {
 			case 0:
 				n.kill()
 				n.start()
@@ -224,7 +228,7 @@ func TestRandomFaults(t *testing.T) {
 				}
 				w.progress(w.nodes...)
 			}
-			time.Sleep(rand.N(3 * time.Second))
+			time.Sleep(time.Duration(random.Int64N(int64(3 * time.Second))))
 		}
 	})
 }
