@@ -67,7 +67,7 @@ func (l *Leader) recordAddresses(ctx context.Context) {
 }
 
 func (l *Leader) recordAddress(ctx context.Context, m member, address string) error {
-	nc, err := dial(ctx, l.c.self, member{Address: address, Key: m.Key}, hello{Service: serviceNode})
+	nc, err := dial(ctx, l.c.self, member{Address: address, Key: m.Key}, hello{Service: serviceNode, Epoch: l.c.Promotion().Epoch})
 	if err != nil {
 		return err
 	}

@@ -68,6 +68,11 @@ func (c *Cluster) serveNode(_ context.Context, from uint64, nc net.Conn) {
 	changeSettings.Handle(&m, toControl(c, changeSettings))
 	verifyGroup.Handle(&m, toControl(c, verifyGroup))
 	recoverWithout.Handle(&m, c.recoverWithout)
+	addStandbyInvite.Handle(&m, toControl(c, addStandbyInvite))
+	switchRegion.Handle(&m, toControl(c, switchRegion))
+	checkTakeover.Handle(&m, c.checkTakeover)
+	promoteRegion.Handle(&m, c.promote)
+	skipEpochCheck.Handle(&m, c.skipEpochCheck)
 	if c.cfg.NodeCalls != nil {
 		c.cfg.NodeCalls(&m)
 	}
@@ -116,6 +121,9 @@ func (l *Leader) serveAdmin(_ context.Context, from uint64, nc net.Conn) {
 	changeSettings.Handle(m, a.changeSettings)
 	verifyGroup.Handle(m, a.verify)
 	recoverWithout.Handle(m, a.recoverWithout)
+	addStandbyInvite.Handle(m, a.inviteStandby)
+	switchRegion.Handle(m, a.switchRegion)
+	auditSkippedCheck.Handle(m, a.auditSkippedCheck)
 	rpc.Open(nc, m).Wait()
 }
 
@@ -150,6 +158,9 @@ func (a admin) remove(ctx context.Context, name string) (id uint64, err error) {
 				return a.Audit(ctx, a.from, "cluster.remove", "broker "+broker.String())
 			}
 			return errs.E(errs.NotFound, "there is no node %.100q; give a number or an address from keepmq cluster status", name)
+		}
+		if r.Switching {
+			return errSwitching
 		}
 		id, m.Leaving = m.ID, true
 		left, healthy := r.staying(), 0
@@ -232,14 +243,20 @@ func (l *Leader) tendRoster(ctx context.Context) {
 			// If an edit fails, the next leader makes it.
 			if m.Leaving && hasLeft(m.ID, r, seen) {
 				_ = l.edit(func(r *roster) error { r.remove(is); return nil })
-			} else if seen[i].err == nil && (!slices.Equal(seen[i].Names, m.Names) || seen[i].Zone != m.Zone) {
+			} else if seen[i].err == nil && r.describesWrongly(m, seen[i]) {
 				_ = l.editVersion(r.Version, func(r *roster) error {
 					r.Members[i].Names, r.Members[i].Zone = seen[i].Names, seen[i].Zone
+					r.Members[i].ClientAddress = seen[i].ClientAddress
 					return nil
 				})
 			}
 		}
 	}
+}
+
+// describesWrongly reports whether a node says something else about itself than the roster does.
+func (r *roster) describesWrongly(m member, s *sighting) bool {
+	return !slices.Equal(s.Names, m.Names) || s.Zone != m.Zone || r.hasRegions() && s.ClientAddress != m.ClientAddress
 }
 
 // hasLeft reports whether every group has a leader that does without a node.

@@ -117,7 +117,7 @@ func (a admin) inviteBroker(ctx context.Context, hash []byte) (none, error) {
 		if !r.placed() {
 			return errNotUpgraded
 		}
-		r.addInvite(hash, true)
+		r.addInvite(invite{Hash: hash, Broker: true})
 		return a.Audit(ctx, a.from, "cluster.invite", "broker")
 	})
 }
@@ -141,7 +141,7 @@ func (a admin) admitBroker(transient bool) func(context.Context, application) ([
 			r.LastID++
 			m := member{ID: r.LastID, Address: app.Address, Key: app.Key, Transient: transient}
 			if !transient {
-				if err := r.useInvite(app.Token, true); err != nil {
+				if _, err := r.useInvite(app.Token, true); err != nil {
 					return err
 				}
 				m.Names = app.Names

@@ -22,6 +22,7 @@ import (
 // A Client manages the cluster through the node on this machine. It uses that node's
 // key, so it needs no sign-in and also works in a minority.
 type Client struct {
+	dir  string
 	node member
 	link *rpc.Conn
 }
@@ -32,7 +33,7 @@ func Connect(ctx context.Context, dir string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{node, rpc.Open(nc, nil)}, nil
+	return &Client{dir, node, rpc.Open(nc, nil)}, nil
 }
 
 // DialControl connects to a service of the control group's leader, through the node that runs in dir.
@@ -106,10 +107,16 @@ func (c *Client) Invite(ctx context.Context) (address string, code secret.String
 }
 
 func (c *Client) invite(ctx context.Context, add rpc.Method[[]byte, none], prefix string) (address string, code secret.String, err error) {
+	code, hash := c.newCode(prefix)
+	_, err = add.Call(ctx, c.link, hash)
+	return c.node.Address, code, err
+}
+
+// newCode returns the code of an invitation, and the hash that the roster keeps of it.
+func (c *Client) newCode(prefix string) (code secret.String, hash []byte) {
 	token := make([]byte, tokenSize)
 	_, _ = rand.Read(token) // never fails
-	_, err = add.Call(ctx, c.link, hashToken(token))
-	return c.node.Address, secret.New(prefix + strings.ToLower(codeEncoding.EncodeToString(slices.Concat(c.node.Key, token)))), err
+	return secret.New(prefix + strings.ToLower(codeEncoding.EncodeToString(slices.Concat(c.node.Key, token)))), hashToken(token)
 }
 
 // Balance spreads the leaders of groups evenly over the nodes, and returns how many moved.

@@ -27,7 +27,7 @@ func (c *Cluster) setClock() bool {
 	if c.minority() != nil {
 		return false
 	}
-	c.clock.Store(new(majorityClock(c.sightings(c.roster.get()))))
+	c.clock.Store(new(majorityClock(c.view(c.roster.get()).primarySightings())))
 	return true
 }
 

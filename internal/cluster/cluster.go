@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -54,6 +55,11 @@ type Config struct {
 	Clients func() map[int]int
 	// Partitions describes the partitions of all organisations. It may be nil.
 	Partitions func(context.Context) []health.Partition
+	// ClientAddress returns where a standby sends clients while this node's region is the primary. It may be nil.
+	ClientAddress func() string
+	// CheckTakeover may refuse that this node's region takes over. If the state is in a database outside
+	// the cluster, it returns up to when that is complete. It may be nil.
+	CheckTakeover func(ctx context.Context, planned bool) (state time.Time, err error)
 }
 
 // A Cluster is one node's part in a cluster.
@@ -81,6 +87,10 @@ type Cluster struct {
 	ownSeed      atomic.Pointer[string] // see claimedAddress
 	seedProblems atomic.Pointer[[]health.Problem]
 
+	complete  *completeness
+	check     epochCheck
+	hasFormer atomic.Bool // see hasFormerData
+
 	editing   sync.Mutex // one change of the roster at a time
 	verifying sync.Mutex // one comparison of checksums at a time
 
@@ -105,7 +115,12 @@ func Open(cfg Config) (_ *Cluster, err error) {
 		return nil, c.whyNoMember(r)
 	}
 	c.isBroker = r.broker(c.id).ID != 0
+	if err := enterEpoch(cfg.Dir, r, c.id); err != nil {
+		return nil, err
+	}
+	c.complete = loadCompleteness(cfg.Dir, r.mostGroups())
 	c.life, c.stop = context.WithCancelCause(context.Background())
+	c.roster.superseded = func() { c.stop(ErrNewEpoch) }
 	c.replicas = make([]atomic.Pointer[localReplica], r.mostGroups())
 	c.reported = make([]reportedLeader, r.mostGroups())
 	for n := range c.replicas {

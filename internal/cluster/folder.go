@@ -23,6 +23,10 @@ const (
 	localName  = "listening"   // where commands on this machine reach the node
 	stageName  = "staged"      // see replica.Stage
 	brokerName = "broker"      // marks the folder of a broker
+
+	epochName    = "epoch"         // the Promotion.Epoch of the groups' folders; without it, 0
+	formerName   = "former"        // the groups' folders from before each promotion that this node had no part in
+	completeName = "complete.json" // see completeness
 )
 
 func groupDir(dir string, n int) string { return filepath.Join(dir, strconv.Itoa(n)) }
@@ -93,7 +97,7 @@ func Found(dir string, n Newcomer, groups int, fill func(kind Kind, partition in
 		return err
 	}
 	r := roster{Version: 1, Groups: groups, Store: n.Store, Settings: Settings{DefaultReplicas, DefaultReplaceAfter}}
-	first := r.add(application{Newcomer: n, Key: self.public()})
+	first := r.add(application{Newcomer: n, Key: self.public()}, "")
 	for g := range r.mostGroups() {
 		kind, partition := r.kind(g)
 		err := group.Found(groupDir(dir, g), []uint64{first.ID}, func(dir string) error { return fill(kind, partition, dir) })

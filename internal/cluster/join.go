@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/sha256"
@@ -52,6 +53,7 @@ type application struct {
 	Token   []byte            // of an invitation
 	Process string            // of a candidate, as in seedState
 	Places  bool              // its release follows roster.Placement
+	Regions bool              // its release knows regions
 	Broker  bool
 }
 
@@ -84,7 +86,7 @@ func Join(ctx context.Context, dir, address string, code secret.String, n Newcom
 		n.Address = net.JoinHostPort(nc.LocalAddr().(*net.TCPAddr).IP.String(), port)
 	}
 	_ = nc.SetDeadline(time.Now().Add(joinTimeout))
-	a, err := exchange[admission](nc, application{Newcomer: n, Token: token, Places: true, Broker: IsBrokerCode(code)})
+	a, err := exchange[admission](nc, application{Newcomer: n, Token: token, Places: true, Regions: true, Broker: IsBrokerCode(code)})
 	if err != nil {
 		return err
 	}
@@ -136,26 +138,28 @@ func (c *Cluster) serveJoin(nc net.Conn, key ed25519.PublicKey) {
 
 func (a admin) invite(ctx context.Context, hash []byte) (none, error) {
 	return none{}, a.edit(func(r *roster) error {
-		r.addInvite(hash, false)
+		r.addInvite(invite{Hash: hash, Region: r.Primary})
 		return a.Audit(ctx, a.from, "cluster.invite", "cluster")
 	})
 }
 
-func (r *roster) addInvite(hash []byte, broker bool) {
+func (r *roster) addInvite(x invite) {
+	x.Expires = time.Now().Add(inviteLife)
 	kept := r.Invites[max(len(r.Invites)-maxInvites+1, 0):]
-	r.Invites = slices.Concat(kept, []invite{{Hash: hash, Expires: time.Now().Add(inviteLife), Broker: broker}})
+	r.Invites = slices.Concat(kept, []invite{x})
 }
 
 // useInvite removes the invitation with a token, which must be for that role.
-func (r *roster) useInvite(token []byte, broker bool) error {
+func (r *roster) useInvite(token []byte, broker bool) (invite, error) {
 	i := slices.IndexFunc(r.Invites, func(x invite) bool {
 		return subtle.ConstantTimeCompare(x.Hash, hashToken(token)) == 1 && time.Now().Before(x.Expires) && x.Broker == broker
 	})
 	if i < 0 {
-		return errs.E(errs.Unauthenticated, "--code: it is wrong, used or over an hour old; get a new one with keepmq cluster invite")
+		return invite{}, errs.E(errs.Unauthenticated, "--code: it is wrong, used or over an hour old; get a new one with keepmq cluster invite")
 	}
+	used := r.Invites[i]
 	r.Invites = slices.Delete(r.Invites, i, i+1)
-	return nil
+	return used, nil
 }
 
 func (a admin) admit(ctx context.Context, app application) ([]byte, error) {
@@ -163,16 +167,15 @@ func (a admin) admit(ctx context.Context, app application) ([]byte, error) {
 		if known, err := a.admittedBefore(r, app); known {
 			return err
 		}
-		if err := r.useInvite(app.Token, false); err != nil {
-			return err
-		}
-		if err := r.checkApplicant(app); err != nil {
+		unfit := r.checkApplicant(app)
+		invited, err := r.useInvite(app.Token, false)
+		if err := cmp.Or(err, unfit, r.checkRegion(invited.Region)); err != nil {
 			return err
 		}
 		if taken := find(r.Members, at(app.Address)); taken.ID != 0 {
 			return errs.E(errs.Conflict, "%v has this address; choose another with --cluster-address, or first run: keepmq cluster remove %d", taken, taken.ID)
 		}
-		return a.Audit(ctx, a.from, "cluster.join", r.add(app).String())
+		return a.Audit(ctx, a.from, "cluster.join", r.add(app, invited.Region).String())
 	})
 	return a.c.roster.Encoded(), err
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -9,7 +10,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/group"
-	"github.com/keepmq/keepmq/internal/cluster/placement"
 )
 
 // leaderWait is how long Dial waits for an election.
@@ -39,7 +39,7 @@ type Leader struct {
 }
 
 func (c *Cluster) lead(ctx context.Context, n int, l *group.Leader) error {
-	for !c.setClock() {
+	for !c.setClock() || c.unchecked() != nil {
 		if !sleep.For(ctx, retryPause) {
 			return nil
 		}
@@ -120,7 +120,7 @@ func (c *Cluster) Await(ctx context.Context, group int) (uint64, error) {
 		if leader, _ := c.findLeader(group); c.serves(leader, group) {
 			return leader, nil
 		}
-		if err := c.minority(); err != nil {
+		if err := c.Minority(); err != nil {
 			return 0, err
 		}
 		if time.Since(began) > leaderWait || !sleep.For(ctx, retryPause/2) {
@@ -130,14 +130,19 @@ func (c *Cluster) Await(ctx context.Context, group int) (uint64, error) {
 }
 
 func (c *Cluster) whyNoLeader(group int) error {
-	if nodes := placement.Members(c.roster.get().replicas(group)); c.reachable(nodes) <= len(nodes)/2 {
+	if nodes := c.roster.get().voters(group); c.reachable(nodes) <= len(nodes)/2 {
 		return errs.E(errs.Unavailable, "no majority: this node reaches %d of the %d nodes of group %d", c.reachable(nodes), len(nodes), group)
 	}
 	return errNoLeader
 }
 
-// Minority returns an error if this node cannot reach a majority. Clients may see it.
-func (c *Cluster) Minority() error { return c.minority() }
+// Minority returns an error if this node cannot reach a majority, or must first hear from the standby. Clients may see it.
+func (c *Cluster) Minority() error {
+	if c.roster.next.Load() != nil {
+		return ErrNewEpoch
+	}
+	return cmp.Or(c.minority(), c.unchecked())
+}
 
 func (c *Cluster) serves(id uint64, group int) bool {
 	if id == c.id {

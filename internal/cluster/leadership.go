@@ -35,6 +35,8 @@ func (c *Cluster) tend(ctx context.Context) {
 		c.followRoster()
 		c.setClock()
 		v := c.view(c.roster.get())
+		c.checkEpoch(v)
+		c.complete.advance(v, c.id)
 		now := c.status(v)
 		yielding += tendEvery
 		if !c.controls.Load() || c.relief(now, Control) == 0 {
@@ -47,7 +49,7 @@ func (c *Cluster) tend(ctx context.Context) {
 				continue
 			}
 			if !v.outdated() {
-				local.Reconcile(placement.Members(v.replicas(n)))
+				local.Reconcile(v.voters(n), v.standbys(n)...)
 			}
 			if n != Control && yielding > 0 && yielding < controlFirst {
 				continue
@@ -72,7 +74,7 @@ func (c *Cluster) tend(ctx context.Context) {
 // while this one does not. Raft would let this node keep its groups, but without
 // control it must refuse all their clients.
 func (c *Cluster) missesControl() bool {
-	return slices.ContainsFunc(c.sightings(c.roster.get()), func(s *sighting) bool {
+	return slices.ContainsFunc(c.view(c.roster.get()).primarySightings(), func(s *sighting) bool {
 		if s.err != nil {
 			return false
 		}
@@ -83,14 +85,19 @@ func (c *Cluster) missesControl() bool {
 
 // handOver gives a group to a node, if this node leads it and that one keeps up.
 func (c *Cluster) handOver(n int, to uint64) {
-	if local := c.replicas[n].Load(); local != nil && slices.Contains(c.localStatus(n).Current, to) {
+	s := c.localStatus(n)
+	able := s.Current
+	if c.roster.get().isStandby(c.id) {
+		able = s.Following
+	}
+	if local := c.replicas[n].Load(); local != nil && slices.Contains(able, to) {
 		local.HandOver(to)
 	}
 }
 
 // settled reports whether nothing is wrong with the storing nodes.
 func settled(s health.Cluster) bool {
-	s.Brokers = nil
+	s.Brokers, s.Standby = nil, nil
 	s.Diagnose(nil)
 	return len(s.Problems) == 0
 }
@@ -130,6 +137,9 @@ func canLead(r *health.Replica) bool {
 
 // relief returns the node that should take a group from this one, or 0 if this one may lead.
 func (c *Cluster) relief(s health.Cluster, group int) uint64 {
+	if c.roster.get().isStandby(c.id) {
+		return c.successor(s, group)
+	}
 	own := c.roster.get().replicaOn(group, c.id)
 	mustGo := own == nil || own.State == placement.Removing || own.Damaged
 	if !mustGo && slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.Self && n.Fit() }) {

@@ -34,6 +34,8 @@ func (c *Cluster) measureLoad(ctx context.Context) {
 			c.measureReplica(n, round%sizeEvery == 0)
 		}
 		c.stage().Sweep()
+		c.saveCompleteness()
+		c.hasFormer.Store(hasFormerData(c.cfg.Dir))
 		began, used := time.Now(), cpuTime()
 		if !sleep.For(ctx, measureEvery) {
 			return

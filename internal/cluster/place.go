@@ -34,6 +34,12 @@ func (l *Leader) placeOnce(ctx context.Context) error {
 	if !v.placed() {
 		return l.beginPlacement(ctx, v)
 	}
+	if v.Switching {
+		return l.finishSwitch(v)
+	}
+	if v.Promotion.Pending && v.allLed() {
+		return l.finishPromotion(ctx, v)
+	}
 	for n := range v.Placement {
 		for assigned, g := range v.reports(n) {
 			if g.Damaged && !assigned.Damaged && v.majorityIsPast(n, g.Applied) {
@@ -41,20 +47,31 @@ func (l *Leader) placeOnce(ctx context.Context) error {
 			}
 		}
 	}
-	plan := v.plan()
+	if err := l.placeIn(ctx, v, v.primary()); err != nil || v.standby() == "" {
+		return err
+	}
+	return l.placeIn(ctx, v, v.standby())
+}
+
+// placeIn takes the next step in one region. Each has its own replicas of every group.
+func (l *Leader) placeIn(ctx context.Context, v view, region string) error {
+	plan := v.plan(region)
 	for n, g := range l.c.status(v).Groups {
 		if n == Control || g.Clients > manyClients {
 			plan.Groups[n].Pinned = g.Leader
 		}
 	}
 	plan.Advance()
-	changed := !slices.EqualFunc(plan.Groups, v.Placement, func(a placement.Group, b placedGroup) bool { return slices.Equal(a.Replicas, b.Replicas) })
+	changed := false
+	for n, g := range plan.Groups {
+		changed = changed || !slices.Equal(g.Replicas, v.replicasIn(n, region))
+	}
 	if !changed {
-		return l.finishJoins(v, plan)
+		return l.finishJoins(v, region, plan)
 	}
 	return l.editVersion(v.Version, func(r *roster) error {
 		for n, g := range plan.Groups {
-			r.Placement[n].Replicas = g.Replicas
+			r.Placement[n].Replicas = slices.Concat(r.replicasIn(n, r.otherRegion(region)), g.Replicas)
 		}
 		return l.auditPlan(ctx, plan)
 	})
@@ -64,12 +81,12 @@ func (l *Leader) placeOnce(ctx context.Context) error {
 // a follower that cannot apply the next change may be right, and the leader wrong.
 func (v view) majorityIsPast(n int, index uint64) bool {
 	past := 0
-	for _, g := range v.reports(n) {
-		if g.Applied > index {
+	for assigned, g := range v.reports(n) {
+		if g.Applied > index && !v.isStandby(assigned.Node) {
 			past++
 		}
 	}
-	return past > len(placement.Members(v.replicas(n)))/2
+	return past > len(v.voters(n))/2
 }
 
 func (l *Leader) auditPlan(ctx context.Context, plan placement.Plan) error {
@@ -109,7 +126,7 @@ func (l *Leader) beginPlacement(ctx context.Context, v view) error {
 		for n := range r.mostGroups() {
 			r.Placement = append(r.Placement, placedGroup{Replicas: v.replicas(n), NextCheck: time.Now().Add(checkAgain)})
 		}
-		plan := view{r, v.seen}.plan()
+		plan := view{r, v.seen}.plan(r.primary())
 		for n := r.Groups + 1; n < r.mostGroups(); n++ {
 			plan.Fill(n)
 			g := plan.Groups[n]
@@ -126,7 +143,7 @@ func (l *Leader) beginPlacement(ctx context.Context, v view) error {
 }
 
 // finishJoins marks the new nodes as ready that have all the replicas that they get for now.
-func (l *Leader) finishJoins(v view, plan placement.Plan) error {
+func (l *Leader) finishJoins(v view, region string, plan placement.Plan) error {
 	for i, m := range v.Members {
 		waits := func(g placement.Group) bool {
 			if placement.On(g.Replicas, m.ID) == nil {
@@ -134,7 +151,7 @@ func (l *Leader) finishJoins(v view, plan placement.Plan) error {
 			}
 			return !slices.Contains(g.Healthy, m.ID)
 		}
-		if m.Joining && v.seen[m.ID].err == nil && !slices.ContainsFunc(plan.Groups, waits) {
+		if m.Joining && m.region() == region && v.seen[m.ID].err == nil && !slices.ContainsFunc(plan.Groups, waits) {
 			return l.editVersion(v.Version, func(r *roster) error {
 				r.Members[i].Joining = false
 				return nil
@@ -144,10 +161,10 @@ func (l *Leader) finishJoins(v view, plan placement.Plan) error {
 	return nil
 }
 
-// plan describes the cluster for package placement.
-func (v view) plan() placement.Plan {
+// plan describes a region for package placement.
+func (v view) plan(region string) placement.Plan {
 	plan := placement.Plan{Version: v.Version + 1}
-	for _, m := range v.Members {
+	for _, m := range v.membersIn(region) {
 		s := v.seen[m.ID]
 		plan.Nodes = append(plan.Nodes, placement.Node{
 			ID:      m.ID,
@@ -159,17 +176,19 @@ func (v view) plan() placement.Plan {
 		})
 	}
 	for n := range v.Placement {
-		plan.Groups = append(plan.Groups, v.planGroup(n))
+		plan.Groups = append(plan.Groups, v.planGroup(n, region))
 	}
 	return plan
 }
 
-func (v view) planGroup(n int) placement.Group {
+func (v view) planGroup(n int, region string) placement.Group {
 	kind, _ := v.kind(n)
-	g := placement.Group{Replicas: slices.Clone(v.replicas(n)), Want: v.wantedReplicas(n), Kind: string(kind), Load: 1}
+	g := placement.Group{Replicas: v.replicasIn(n, region), Want: v.wantedReplicas(n, region), Kind: string(kind), Load: 1}
 	for assigned, r := range v.reports(n) {
 		g.Load, g.Bytes = max(g.Load, r.Load.weight()), max(g.Bytes, r.Load.Bytes)
-		placement.On(g.Replicas, assigned.Node).Origin = placement.Copied // it must not be founded a second time
+		if own := placement.On(g.Replicas, assigned.Node); own != nil {
+			own.Origin = placement.Copied // it must not be founded a second time
+		}
 	}
 	leader, led := v.leader(n)
 	if leader == 0 {
@@ -185,10 +204,33 @@ func (v view) planGroup(n int) placement.Group {
 			counted = append(counted, r.Voters...)
 		}
 	}
+	if region != v.primary() {
+		g.Standby = true
+		g.Voters, g.Healthy = v.standbyCopies(n, led)
+	}
 	for _, r := range g.Replicas {
 		if v.seen[leader].RosterVersion >= v.Version && !slices.Contains(counted, r.Node) {
 			g.Dropped = append(g.Dropped, r.Node)
 		}
 	}
 	return g
+}
+
+// standbyCopies returns the learners of group n that have their copy, and those of them that follow its leader.
+func (v view) standbyCopies(n int, led groupReport) (copied, healthy []uint64) {
+	for _, id := range led.Learners {
+		if s := v.seen[id]; s != nil && s.err != nil {
+			copied = append(copied, id) // for all that is known
+		}
+	}
+	for assigned, g := range v.reports(n) {
+		if g.Empty || !slices.Contains(led.Learners, assigned.Node) {
+			continue
+		}
+		copied = append(copied, assigned.Node)
+		if g.Problem == "" && g.Complete != 0 && slices.Contains(led.Following, assigned.Node) {
+			healthy = append(healthy, assigned.Node)
+		}
+	}
+	return copied, healthy
 }

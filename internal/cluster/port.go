@@ -45,12 +45,14 @@ type hello struct {
 	Group    int
 	Address  string // see Cluster.claimedAddress; earlier releases send none
 	Broker   uint64 // the number of a broker that calls
+	Epoch    uint64 // as in Promotion
 }
 
 type answer struct {
 	Error     rpc.Error
 	Removed   bool
 	Forgotten bool
+	Roster    []byte // for a member of an earlier epoch
 }
 
 // TLS returns the configuration of the cluster port.
@@ -97,7 +99,11 @@ func (c *Cluster) serve(nc conn) {
 		return
 	}
 	run, err := c.route(h, pinnedtls.Peer(new(nc.ConnectionState())))
-	if writeValue(nc, answer{rpc.ErrorOf(err), errors.Is(err, errRemoved), errors.Is(err, ErrForgotten)}) == nil && err == nil {
+	a := answer{Error: rpc.ErrorOf(err), Removed: errors.Is(err, errRemoved), Forgotten: errors.Is(err, ErrForgotten)}
+	if later := (laterEpochError{}); errors.As(err, &later) {
+		a.Roster = later.roster
+	}
+	if writeValue(nc, a) == nil && err == nil {
 		_ = nc.SetDeadline(time.Time{})
 		run(nc)
 	}
@@ -112,12 +118,16 @@ func (c *Cluster) route(h hello, key ed25519.PublicKey) (func(net.Conn), error) 
 	switch {
 	case h.Protocol != protocol:
 		return nil, errs.E(errs.Invalid, "the nodes speak cluster protocols %d and %d; upgrade one release at a time", protocol, h.Protocol)
+	case h.Epoch > r.Promotion.Epoch:
+		return nil, errs.E(errs.Unavailable, "it has not learnt of the promotion yet")
 	case r.wasRemoved(key):
 		return nil, errRemoved
 	case h.Service == serviceJoin && key != nil:
 		return func(nc net.Conn) { c.serveJoin(nc, key) }, nil
 	case h.Broker != 0 && h.Broker != from && h.Broker <= r.LastID:
 		return nil, ErrForgotten
+	case h.Epoch < r.Promotion.Epoch && from != c.id:
+		return nil, r.refuseEarlierEpoch(h, from)
 	case membership == nil:
 		return nil, errs.E(errs.Denied, "not a member of this cluster")
 	case fromBroker && h.Service != serviceNode && !slices.Contains(c.cfg.BrokerServices, h.Service):
@@ -166,13 +176,16 @@ func (c *Cluster) dialNode(ctx context.Context, id uint64, service string, group
 	} else if p := c.peer(id); p != nil {
 		m.Address = *p.address.Load()
 	}
-	h := hello{Service: service, Group: group, Address: c.claimedAddress()}
+	h := hello{Service: service, Group: group, Address: c.claimedAddress(), Epoch: c.Promotion().Epoch}
 	if c.isBroker {
 		h.Broker = c.id
 	}
 	nc, err := dial(ctx, c.self, m, h)
 	if errors.Is(err, errRemoved) || errors.Is(err, ErrForgotten) {
 		c.dismiss(err)
+	}
+	if later := (laterEpochError{}); errors.As(err, &later) {
+		err = errors.Join(err, c.roster.Adopt(later.roster))
 	}
 	return nc, err
 }
@@ -195,6 +208,8 @@ func dial(ctx context.Context, self *identity, to member, h hello) (net.Conn, er
 	switch {
 	case a.Removed:
 		err = errRemoved
+	case a.Roster != nil:
+		err = laterEpochError{a.Roster}
 	case a.Forgotten:
 		err = ErrForgotten
 	case err == nil:

@@ -28,6 +28,9 @@ func CheckRecover(dir string) error {
 	if id == 0 {
 		return errRemoved
 	}
+	if err := r.checkRecoveryOn(id); err != nil {
+		return err
+	}
 	for n := range r.allGroups() {
 		if assigned := r.replicaOn(n, id); assigned == nil || !isFolderOf(groupDir(dir, n), *assigned) {
 			return errs.E(errs.Conflict, "this node has no replica of group %d, so it cannot go on alone; "+
@@ -60,6 +63,14 @@ func Recover(dir string) error {
 		r.Members[0].Leaving, r.Members[0].Joining = false, false
 		return writeFile(f.path, r.encode())
 	})
+}
+
+// checkRecoveryOn refuses a recovery that would take over from another region, which would not learn of it.
+func (r *roster) checkRecoveryOn(id uint64) error {
+	if r.isStandby(id) || r.Switching {
+		return errs.E(errs.Conflict, "another region has voters; to go on without it, start this node and run: keepmq cluster promote %s", r.byID(id).region())
+	}
+	return nil
 }
 
 // giveUp removes lost nodes and their replicas at once.
@@ -114,6 +125,9 @@ func (c *Cluster) planRecovery(r *roster, names []string) (groups []int, err err
 	if !r.placed() {
 		return nil, errs.E(errs.Conflict, "--lost: the cluster is not fully upgraded, so every node has all data; use --others-are-gone")
 	}
+	if err := r.checkRecoveryOn(c.id); err != nil {
+		return nil, err
+	}
 	v := c.view(r)
 	lost, err := v.checkLost(names)
 	if err != nil {
@@ -121,7 +135,7 @@ func (c *Cluster) planRecovery(r *roster, names []string) (groups []int, err err
 	}
 	r.giveUp(func(m member) bool { return slices.Contains(lost, m.ID) })
 	for n, g := range r.Placement {
-		node, best := v.bestReplica(n)
+		node, best := v.bestReplica(n, r.primary())
 		if node == 0 {
 			return nil, errs.E(errs.Conflict, "no remaining node has the data of group %d; bring one of its nodes back, or restore a backup", n)
 		}
@@ -153,7 +167,7 @@ func (v view) checkLost(names []string) (lost []uint64, err error) {
 		}
 		lost = append(lost, m.ID)
 	}
-	for _, m := range v.Members {
+	for _, m := range v.membersIn(v.primary()) {
 		if v.seen[m.ID].err != nil && !slices.Contains(lost, m.ID) {
 			return nil, errs.E(errs.Conflict, "%v is unreachable too; start it, or add it to --lost", m)
 		}
@@ -161,10 +175,11 @@ func (v view) checkLost(names []string) (lost []uint64, err error) {
 	return lost, nil
 }
 
-// bestReplica returns the reachable replica of group n that knows of most commits. node is 0 if none has data.
-func (v view) bestReplica(n int) (node uint64, best groupReport) {
+// bestReplica returns a region's reachable replica of group n that knows of most commits. node is 0 if none has data.
+func (v view) bestReplica(n int, region string) (node uint64, best groupReport) {
 	for assigned, g := range v.reports(n) {
-		if !g.Empty && !assigned.Damaged && (node == 0 || g.Commit > best.Commit) {
+		usable := !g.Empty && !assigned.Damaged && v.byID(assigned.Node).region() == region
+		if usable && (node == 0 || g.Commit > best.Commit) {
 			node, best = assigned.Node, g
 		}
 	}

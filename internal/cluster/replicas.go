@@ -93,6 +93,8 @@ func (c *Cluster) followPlacement(n int) error {
 	switch {
 	case !r.placed() || r.byID(c.id).ID == 0:
 		return nil // the folder of a removed node is left to its operator
+	case assigned == nil && r.Promotion.Pending:
+		return nil // until the chosen replica has proved usable
 	case assigned == nil:
 		return os.RemoveAll(groupDir(c.cfg.Dir, n))
 	case !c.hasFolder(n, *assigned):

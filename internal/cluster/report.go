@@ -7,7 +7,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/group"
-	"github.com/keepmq/keepmq/internal/cluster/placement"
 )
 
 // unknownFree stands for the free bytes of a file system that cannot tell.
@@ -32,15 +31,22 @@ type report struct {
 	RosterVersion uint64
 	Zone          string
 	CPU           int // as in health.Node
+
+	Regions       bool   // its release knows regions
+	Checked       bool   // see epochCheck
+	HasFormer     bool   // see hasFormerData
+	ClientAddress string // as in Config
 }
 
 type groupReport struct {
 	group.Status
-	Serving bool        `cbor:",omitempty"`
-	Clients int         `cbor:",omitempty"`
-	Absent  bool        `cbor:",omitempty"` // the node has no replica, and only Clients is set
-	Since   uint64      `cbor:",omitempty"` // as in placement.Replica
-	Load    replicaLoad `cbor:",omitzero"`
+	Serving  bool        `cbor:",omitempty"`
+	Clients  int         `cbor:",omitempty"`
+	Absent   bool        `cbor:",omitempty"` // the node has no replica, and only Clients is set
+	Since    uint64      `cbor:",omitempty"` // as in placement.Replica
+	Load     replicaLoad `cbor:",omitzero"`
+	End      uint64      `cbor:",omitempty"` // see group.Leader.End; it is read after the clocks
+	Complete int64       `cbor:",omitempty"` // see completeness
 }
 
 // group returns the part of a report about group n, which its node may not have heard of yet.
@@ -66,6 +72,10 @@ func (c *Cluster) report() report {
 	roster := c.roster.get()
 	r.RosterVersion, r.Zone, r.CPU = roster.Version, c.cfg.Zone, int(c.cpu.Load())
 	r.Stopping, r.Sessions = c.stopping.Load(), true
+	r.Regions, r.Checked, r.HasFormer = true, c.check.holds(), c.hasFormer.Load()
+	if c.cfg.ClientAddress != nil {
+		r.ClientAddress = c.cfg.ClientAddress()
+	}
 	if c.clock.Load() != nil {
 		r.Agreed = c.Now().UnixMilli()
 	}
@@ -85,6 +95,12 @@ func (c *Cluster) report() report {
 		if local != nil {
 			g.Status, _ = local.Status()
 			g.Serving, g.Since, g.Load = c.leader(n) != nil, local.since, *local.load.Load()
+		}
+		if local != nil && !g.Empty {
+			g.Complete = c.complete.own[n].Load()
+		}
+		if l := c.leader(n); l != nil {
+			g.End = l.End()
 		}
 	}
 	return r
@@ -119,7 +135,7 @@ func (c *Cluster) controlVoters() []uint64 {
 	if voters := c.reportedLeader(Control).voters; len(voters) > 0 {
 		return voters
 	}
-	return placement.Members(c.roster.get().replicas(Control))
+	return c.roster.get().voters(Control)
 }
 
 // Votes reports whether this node has received its first replicas, and is not leaving. A broker needs none.

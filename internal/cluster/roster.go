@@ -31,23 +31,30 @@ type roster struct {
 	Settings  Settings      `json:"settings,omitzero"`
 	Brokers   []member      `json:"brokers,omitempty"`
 	Recovery  string        `json:"recovery,omitempty"` // one that is not in the audit log yet
+
+	Primary   string    `json:"primary,omitempty"`   // the region that serves; "": FirstRegion
+	Switching bool      `json:"switching,omitempty"` // nodes of the other region may still vote
+	Promotion Promotion `json:"promotion,omitzero"`  // the latest
 }
 
 type member struct {
-	ID        uint64            `json:"id"`
-	Address   string            `json:"address"`
-	Key       ed25519.PublicKey `json:"key"`
-	Names     []string          `json:"names,omitempty"`
-	Leaving   bool              `json:"leaving,omitempty"`
-	Zone      string            `json:"zone,omitempty"`
-	Joining   bool              `json:"joining,omitempty"`   // a storing node that does not have its first replicas yet
-	Transient bool              `json:"transient,omitempty"` // a broker that is forgotten when it stops
+	ID            uint64            `json:"id"`
+	Address       string            `json:"address"`
+	Key           ed25519.PublicKey `json:"key"`
+	Names         []string          `json:"names,omitempty"`
+	Leaving       bool              `json:"leaving,omitempty"`
+	Zone          string            `json:"zone,omitempty"`
+	Joining       bool              `json:"joining,omitempty"`        // a storing node that does not have its first replicas yet
+	Transient     bool              `json:"transient,omitempty"`      // a broker that is forgotten when it stops
+	Region        string            `json:"region,omitempty"`         // of a storing node; "": FirstRegion
+	ClientAddress string            `json:"client_address,omitempty"` // as in Config
 }
 
 type invite struct {
 	Hash    []byte    `json:"hash"`
 	Expires time.Time `json:"expires"`
 	Broker  bool      `json:"broker,omitempty"`
+	Region  string    `json:"region,omitempty"` // as in member
 }
 
 func parseRoster(b []byte) (*roster, error) {
@@ -129,9 +136,11 @@ func (r *roster) named(name string) *member {
 	return nil
 }
 
-// staying returns the storing nodes that are not leaving.
-func (r *roster) staying() (ids []uint64) {
-	for _, m := range r.Members {
+// staying returns the primary region's nodes that are not leaving.
+func (r *roster) staying() []uint64 { return r.stayingIn(r.primary()) }
+
+func (r *roster) stayingIn(region string) (ids []uint64) {
+	for _, m := range r.membersIn(region) {
 		if !m.Leaving {
 			ids = append(ids, m.ID)
 		}
@@ -168,9 +177,9 @@ func (r *roster) unbar(address string) {
 }
 
 // add makes an applicant a member.
-func (r *roster) add(app application) member {
+func (r *roster) add(app application, region string) member {
 	r.LastID++
-	m := member{ID: r.LastID, Address: app.Address, Key: app.Key, Names: app.Names, Joining: r.placed()}
+	m := member{ID: r.LastID, Address: app.Address, Key: app.Key, Names: app.Names, Joining: r.placed(), Region: region}
 	r.Members = append(r.Members, m)
 	r.unbar(m.Address)
 	return m
@@ -178,7 +187,7 @@ func (r *roster) add(app application) member {
 
 // checkApplicant refuses a node that could not store the cluster's data.
 func (r *roster) checkApplicant(app application) error {
-	if r.placed() && !app.Places {
+	if r.placed() && !app.Places || r.hasRegions() && !app.Regions {
 		return errs.E(errs.Invalid, "this node runs an older release than the cluster; upgrade it first")
 	}
 	if r.identify(app.Key).ID != 0 {
@@ -202,6 +211,9 @@ type rosterFile struct {
 	writing sync.Mutex
 	current atomic.Pointer[roster] // never changed in place
 	changed broadcast
+	// next is a roster of a later epoch. It takes effect only when the node is opened again.
+	next       atomic.Pointer[roster]
+	superseded func() // is called once next is set; it may be nil
 }
 
 func (f *rosterFile) get() *roster { return f.current.Load() }
@@ -212,8 +224,15 @@ func (f *rosterFile) Adopt(encoded []byte) error {
 	r, err := parseRoster(encoded)
 	f.writing.Lock()
 	defer f.writing.Unlock()
-	if err != nil || r.Version <= f.get().Version {
+	switch current := f.get(); {
+	case err != nil:
 		return err
+	case f.next.Load() != nil || r.Promotion.Epoch < current.Promotion.Epoch:
+		return nil
+	case r.Promotion.Epoch > current.Promotion.Epoch:
+		return f.supersede(r)
+	case r.Version <= current.Version:
+		return nil
 	}
 	if err = writeFile(f.path, encoded); err == nil {
 		f.current.Store(r)

@@ -81,10 +81,13 @@ func (r *roster) groupsOn(node uint64) []int {
 	return groups
 }
 
-// wantedReplicas returns how many replicas group n should have. Control has five where
+// wantedReplicas returns how many replicas group n should have in a region. Control has five where
 // there are five nodes, because all other groups depend on it.
-func (r *roster) wantedReplicas(n int) int {
-	nodes := len(r.staying())
+func (r *roster) wantedReplicas(n int, region string) int {
+	nodes := len(r.stayingIn(region))
+	if nodes == 0 && region != r.primary() {
+		return 0
+	}
 	if n == Control && nodes >= MaxReplicas {
 		return MaxReplicas
 	}

@@ -70,14 +70,14 @@ func (a admin) admitCandidate(ctx context.Context, app application) ([]byte, err
 			if r.barred(app.Address) {
 				return errs.E(errs.Denied, "the node at %s was removed; to let it join again, run on a member: keepmq cluster allow %[1]s", app.Address)
 			}
-			return a.Audit(ctx, a.from, "cluster.join", r.add(app).String())
+			return a.Audit(ctx, a.from, "cluster.join", r.add(app, r.byID(a.from).Region).String())
 		}
 		if a.c.reachable([]uint64{former.ID}) > 0 {
 			return errs.E(errs.Conflict, "%v has this address and still answers", former)
 		}
 		former.Leaving = true
 		formerID := former.ID
-		return a.Audit(ctx, a.from, "cluster.replace", fmt.Sprintf("%v in place of node %d", r.add(app), formerID))
+		return a.Audit(ctx, a.from, "cluster.replace", fmt.Sprintf("%v in place of node %d", r.add(app, former.Region), formerID))
 	})
 	return a.c.roster.Encoded(), err
 }

@@ -16,11 +16,11 @@ func (c *Cluster) status(v view) health.Cluster {
 	for n := range v.allGroups() {
 		all.Groups = append(all.Groups, v.groupStatus(n))
 	}
-	var seen []*sighting
-	for _, m := range v.Members {
-		seen = append(seen, v.seen[m.ID])
+	clock := majorityClock(v.primarySightings())
+	all.Standby = c.standbyStatus(v)
+	if v.hasRegions() {
+		all.Region = v.primary()
 	}
-	clock := majorityClock(seen)
 	for _, m := range v.Members {
 		n := c.nodeStatus(m, v.seen[m.ID], clock, all.Groups)
 		n.Role, n.Groups = health.RoleStore, v.groupsOn(m.ID)
@@ -32,7 +32,12 @@ func (c *Cluster) status(v view) health.Cluster {
 				n.State = health.Joining
 			}
 		}
-		all.Nodes = append(all.Nodes, n)
+		if v.isStandby(m.ID) {
+			n.Role = health.RoleStandby
+			all.Standby.Nodes = append(all.Standby.Nodes, n)
+		} else {
+			all.Nodes = append(all.Nodes, n)
+		}
 	}
 	for _, m := range v.Brokers {
 		if !c.isBroker || m.ID == c.id {
@@ -62,6 +67,7 @@ func (c *Cluster) nodeStatus(m member, s *sighting, clock reading, groups []heal
 	}
 	n.Version, n.Zone, n.FreeBytes, n.CPU = s.Version, s.Zone, int64(s.Free), s.CPU
 	n.CutOff, n.Stopping, n.Outdated = s.CutOff, s.Stopping, !s.Sessions
+	n.FormerData = s.HasFormer
 	n.ClockOffset = s.clock.now().Sub(clock.now()).Milliseconds()
 	for i := range groups {
 		g := s.group(i)
@@ -81,7 +87,7 @@ func (v view) groupStatus(n int) health.Group {
 		reports[assigned.Node] = r
 		g.Commit = max(g.Commit, r.Commit)
 	}
-	for _, m := range v.Members {
+	for _, m := range v.membersIn(v.primary()) {
 		assigned := v.replicaOn(n, m.ID)
 		if assigned == nil {
 			continue
@@ -104,7 +110,7 @@ func (v view) groupStatus(n int) health.Group {
 	}
 	if v.placed() {
 		g.Verified, g.Disputed = v.Placement[n].Verified, v.Placement[n].Disputed
-		g.Lacks = max(v.wantedReplicas(n)-len(g.Nodes), 0)
+		g.Lacks = max(v.wantedReplicas(n, v.primary())-len(g.Nodes), 0)
 	}
 	return g
 }

@@ -20,6 +20,8 @@ const (
 	bufferSize = 64 << 10
 	maxMessage = group.MaxChange + 2<<20
 	retryPause = 50 * time.Millisecond
+	// standbyBatch is how long messages for another region wait for more. No commit waits for them.
+	standbyBatch = 20 * time.Millisecond
 )
 
 // send queues a Raft message. Each group has its own connection to each peer, so that
@@ -45,19 +47,27 @@ func (c *Cluster) pump(contact context.Context, p *peer, group int) {
 		case <-contact.Done():
 		case first := <-p.outbox[group]:
 			if nc, err := c.dialNode(contact, p.id, serviceRaft, group); err == nil {
-				writeMessages(contact, nc, first, p.outbox[group])
+				c.writeMessages(contact, nc, first, p.outbox[group])
 			}
 		}
 	}
 }
 
-func writeMessages(ctx context.Context, nc net.Conn, m *pb.Message, outbox chan *pb.Message) {
+func (c *Cluster) writeMessages(ctx context.Context, nc net.Conn, m *pb.Message, outbox chan *pb.Message) {
 	defer nc.Close()
 	defer closeWith(ctx, nc)()
 	w, buffer := bufio.NewWriterSize(nc, bufferSize), make([]byte, 0, bufferSize)
 	for {
-		if writeMessage(w, buffer, m) != nil || len(outbox) == 0 && w.Flush() != nil {
+		if writeMessage(w, buffer, m) != nil {
 			return
+		}
+		if len(outbox) == 0 {
+			if w.Flush() != nil {
+				return
+			}
+			if r := c.roster.get(); !r.Switching && r.isStandby(c.id) != r.isStandby(m.GetTo()) {
+				sleep.For(ctx, standbyBatch)
+			}
 		}
 		select {
 		case <-ctx.Done():

@@ -74,7 +74,18 @@ func (l *Leader) verify(ctx context.Context, n int) (Verification, error) {
 	if err != nil {
 		return Verification{}, err
 	}
-	result := compareChecksums(n, placement.Members(r.replicas(n)), sums)
+	// A standby that is away must not take the majority from the primary region.
+	deciding := r.voters(n)
+	var absent []uint64
+	for _, id := range r.standbys(n) {
+		if _, taken := sums[id]; taken {
+			deciding = append(deciding, id)
+		} else {
+			absent = append(absent, id)
+		}
+	}
+	result := compareChecksums(n, deciding, sums)
+	result.Unchecked = append(result.Unchecked, absent...)
 	for _, node := range result.Damaged {
 		if err := l.markDamaged(ctx, n, *r.replicaOn(n, node)); err != nil {
 			return result, err

@@ -54,6 +54,24 @@ func (v view) leader(n int) (node uint64, latest groupReport) {
 	return node, latest
 }
 
+// allLed reports whether every group is served.
+func (v view) allLed() bool {
+	for n := range v.allGroups() {
+		if leader, _ := v.leader(n); leader == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// primarySightings returns the news of the primary region's nodes, in order.
+func (v view) primarySightings() (all []*sighting) {
+	for _, m := range v.membersIn(v.primary()) {
+		all = append(all, v.seen[m.ID])
+	}
+	return all
+}
+
 // anybodyReaches reports whether this node, or one that it hears from, is in contact with a storing node.
 func (v view) anybodyReaches(id uint64) bool {
 	for _, s := range v.seen {

@@ -30,6 +30,7 @@ type site struct {
 	args    []string // of every node
 	proxy   *proxy
 	nodes   []*node // the storing members
+	standby []*node // the members in the other region
 	brokers []*node
 	lastID  uint64
 
@@ -154,12 +155,18 @@ func (n *node) newUser(org string) account {
 
 // join adds a node, which the newest one invites.
 func (s *site) join() *node {
-	var invite struct{ Address, Code string }
-	must(s.t, json.Unmarshal([]byte(s.nodes[len(s.nodes)-1].cluster("invite", "--json")), &invite))
-	n := s.newNode()
-	n.start("--join", invite.Address, "--code", invite.Code)
+	n := s.invite()
 	n.ready()
 	s.setNodes(append(s.except(), n))
+	return n
+}
+
+// invite starts a node with an invitation that has these flags.
+func (s *site) invite(flags ...string) *node {
+	var invite struct{ Address, Code string }
+	must(s.t, json.Unmarshal([]byte(s.nodes[len(s.nodes)-1].cluster(append([]string{"invite", "--json"}, flags...)...)), &invite))
+	n := s.newNode()
+	n.start("--join", invite.Address, "--code", invite.Code)
 	return n
 }
 

@@ -79,6 +79,9 @@ type Status struct {
 	Damaged          bool      `cbor:",omitempty"` // it knows that it needs a new copy
 	Written          int64     `cbor:",omitempty"` // bytes of changes that it has logged since it was opened
 	Checksum         *Checksum `cbor:",omitempty"` // the latest
+
+	Following []uint64         `cbor:",omitempty"` // on the leader: the members that keep up, if at a distance
+	Behind    map[uint64]int64 `cbor:",omitempty"` // on the leader: the bytes that each learner lacks, or NeedsCopy
 }
 
 // A Group is one node's replica of a group.
@@ -100,6 +103,7 @@ type Group struct {
 	heard      uint64 // the tick at which it last heard from a leader or a candidate, or was one
 	compacted  time.Time
 	compacting bool
+	offsets    []offset
 
 	inUse       sync.RWMutex // held for reading by users of machine other than the applier
 	machine     Machine

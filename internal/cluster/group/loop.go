@@ -11,7 +11,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
@@ -122,6 +121,7 @@ func (g *Group) tick() {
 	case !leads && g.ticks == 1 && slices.Equal(g.conf.GetVoters(), []uint64{g.cfg.Node}):
 		_ = g.raft.Campaign() // there is nobody to wait for
 	}
+	g.noteOffset()
 	g.publish()
 	g.compactIfDue()
 }
@@ -236,49 +236,11 @@ func (g *Group) publish() {
 		Problem:  g.status.Problem,
 	}
 	if s.RaftState == raft.StateLeader {
-		g.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
-			// It keeps up if it has what was committed a tick ago.
-			if id != g.cfg.Node && p.State == tracker.StateReplicate && p.Match >= g.status.Commit {
-				next.Current = append(next.Current, id)
-			}
-		})
+		g.describeFollowers(&next, g.status.Commit)
 	}
 	if next.Leader != g.status.Leader || next.Term != g.status.Term {
 		g.endView()
 		g.view, g.endView = context.WithCancel(g.life)
 	}
 	g.status = next
-}
-
-// Reconcile moves the group's members one step towards want, if this node leads. A new
-// member votes only after it has caught up, so adding one never delays a commit.
-func (g *Group) Reconcile(want []uint64) {
-	s, _ := g.Status()
-	if s.Leader != g.cfg.Node {
-		return
-	}
-	propose := func(t pb.ConfChangeType, id uint64) {
-		g.offer(func() {
-			if slices.Equal(s.Voters, g.conf.GetVoters()) { // otherwise s is out of date
-				_ = g.raft.ProposeConfChange(&pb.ConfChange{Type: &t, NodeId: &id}) // the next call retries
-			}
-		})
-	}
-	have := slices.Concat(s.Voters, s.Learners)
-	for _, id := range have {
-		if !slices.Contains(want, id) && id != g.cfg.Node {
-			propose(pb.ConfChangeRemoveNode, id)
-			return
-		}
-	}
-	for _, id := range want {
-		switch {
-		case !slices.Contains(have, id):
-			propose(pb.ConfChangeAddLearnerNode, id)
-			return
-		case slices.Contains(s.Learners, id) && slices.Contains(s.Current, id):
-			propose(pb.ConfChangeAddNode, id)
-			return
-		}
-	}
 }

@@ -63,9 +63,10 @@ func Recover(dirs []string, node uint64, isolate func() error) error {
 				e.Type, e.Data = nil, nil
 			}
 		}
-		// A state from a snapshot can be ahead of the log, and would skip new changes.
-		if ahead := snapshotReach(stateDir(dir, c.Generation)); ahead > c.Base.GetIndex()+uint64(len(c.Entries)) {
-			return fmt.Errorf("%s: this node was still catching up; recover from another node", dir)
+		// A state from a snapshot can be ahead of the log, and would skip new changes. Empty entries close the gap.
+		reach := snapshotReach(stateDir(dir, c.Generation))
+		for index := c.Base.GetIndex() + uint64(len(c.Entries)) + 1; index <= reach; index++ {
+			c.Entries = append(c.Entries, &pb.Entry{Index: new(index), Term: new(c.State.GetTerm())})
 		}
 		all[i] = c
 	}

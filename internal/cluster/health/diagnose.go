@@ -16,12 +16,13 @@ const startOrRecover = "start the missing nodes or repair the network; if they a
 // majority, and is nil if it has one.
 func (c *Cluster) Diagnose(minority error) {
 	c.Problems = []Problem{}
-	if minority != nil {
+	explained := c.diagnoseRegions(minority)
+	if minority != nil && !explained {
 		c.add(true, startOrRecover, "%v", minority)
 	}
 	for _, g := range c.Groups {
 		switch {
-		case g.Leader != 0 || minority != nil:
+		case g.Leader != 0 || minority != nil || explained:
 		case g.LacksMajority():
 			c.add(true, startOrRecover, "group %d has no majority: its nodes are %s", g.ID, g.Placement())
 		default:
@@ -30,16 +31,23 @@ func (c *Cluster) Diagnose(minority error) {
 	}
 	versions := map[string]bool{}
 	for _, n := range c.All() {
-		c.diagnoseNode(n, minority == nil && !slices.ContainsFunc(c.Groups, Group.LacksMajority))
+		c.diagnoseNode(n, minority == nil && !explained && !slices.ContainsFunc(c.Groups, Group.LacksMajority))
+		if n.FormerData {
+			c.add(false, "run there: keepmq cluster former export FOLDER, and then: keepmq cluster former discard",
+				"node %d (%s) keeps its data from before a promotion, which may hold revocations that the cluster lacks", n.ID, n.Address)
+		}
 		if n.State != Unreachable {
 			versions[n.Version] = true
 		}
 	}
 	c.diagnosePlacement()
+	if minority == nil && !explained {
+		c.diagnoseLag()
+	}
 	if len(versions) > 1 {
 		c.add(false, "finish the upgrade, one node at a time", "the nodes run different versions")
 	}
-	if len(c.Nodes) < 3 {
+	if singleServer := len(c.Nodes) == 1 && c.Standby != nil; len(c.Nodes) < 3 && !singleServer {
 		c.add(false, "add a node: keepmq cluster invite", "a cluster needs 3 nodes to survive a failure, and this one has %d", len(c.Nodes))
 	}
 }
@@ -48,6 +56,9 @@ func (c *Cluster) diagnoseNode(n Node, majority bool) {
 	name := fmt.Sprintf("node %d (%s)", n.ID, n.Address)
 	if n.Role == RoleBroker {
 		name = fmt.Sprintf("broker %d (%s)", n.ID, n.Address)
+	}
+	if n.Role == RoleStandby {
+		name = "standby " + name
 	}
 	switch n.State {
 	case Unreachable:

@@ -11,13 +11,15 @@ import (
 
 // Cluster is one node's view of its cluster.
 type Cluster struct {
-	Nodes        []Node      `json:"nodes"` // those that store
+	Nodes        []Node      `json:"nodes"` // those that store, without the standby's
 	Brokers      []Node      `json:"brokers,omitempty"`
 	Replicas     int         `json:"replicas,omitempty"`
 	ReplaceAfter int64       `json:"replace_after_seconds,omitempty"`
 	Groups       []Group     `json:"groups"`
 	Problems     []Problem   `json:"problems"`
 	Partitions   []Partition `json:"partitions,omitempty"` // only where people are shown them
+	Region       string      `json:"region,omitempty"`     // the primary one, once there have been two
+	Standby      *Standby    `json:"standby,omitempty"`
 }
 
 // The states of a node.
@@ -30,8 +32,9 @@ const (
 
 // The roles of a node.
 const (
-	RoleStore  = "store"
-	RoleBroker = "broker"
+	RoleStore   = "store"
+	RoleBroker  = "broker"
+	RoleStandby = "standby"
 )
 
 // A Node is one server. Of an unreachable node, only ID, Address, Role, Zone and Groups are known.
@@ -42,7 +45,7 @@ type Node struct {
 	Self        bool   `json:"self" doc:"This node gave the answer."`
 	Version     string `json:"version"`
 	Leads       []int  `json:"leads" doc:"The groups that it leads."`
-	Role        string `json:"role" doc:"store or broker"`
+	Role        string `json:"role" doc:"store, broker or standby"`
 	Zone        string `json:"zone,omitempty"`
 	Groups      []int  `json:"groups" doc:"The groups that it has replicas of."`
 	Bytes       int64  `json:"bytes" doc:"The size of its replicas on disk."`
@@ -53,6 +56,7 @@ type Node struct {
 	CutOff      bool   `json:"cut_off,omitempty" doc:"It cannot reach the leader of group 0, although other nodes can."`
 	Stopping    bool   `json:"stopping,omitempty" doc:"It is handing over its groups and clients."`
 	Outdated    bool   `json:"outdated,omitempty" doc:"Its release cannot lead message groups for the newer nodes."`
+	FormerData  bool   `json:"former_data,omitempty" doc:"It keeps its data from before a promotion."`
 	Error       string `json:"error,omitempty" doc:"Why it is unreachable."`
 }
 
@@ -156,8 +160,14 @@ func (g Group) Placement() string {
 	return strings.Join(all, ", ")
 }
 
-// All returns the storing nodes, and then the brokers.
-func (c Cluster) All() []Node { return slices.Concat(c.Nodes, c.Brokers) }
+// All returns the storing nodes, the brokers, and then the standby's nodes.
+func (c Cluster) All() []Node {
+	all := slices.Concat(c.Nodes, c.Brokers)
+	if c.Standby != nil {
+		all = append(all, c.Standby.Nodes...)
+	}
+	return all
+}
 
 // On returns the copy on a node, or nil if the node has none or is unreachable.
 func (g Group) On(node uint64) *Replica {

@@ -60,6 +60,8 @@ type Group struct {
 	Load     float64 // at least 1
 	Bytes    int64
 	Pinned   uint64 // a node whose replica does not move for the sake of balance
+	// Standby says that the replicas do not vote. Voters then lists those that have their copy.
+	Standby bool
 
 	// Led says that the group has a leader. Without one, nothing changes and the fields below are empty.
 	Led     bool
@@ -241,7 +243,7 @@ func (g *Group) canSpare(node uint64) bool {
 			healthy++
 		}
 	}
-	return healthy > voters/2
+	return g.Standby || healthy > voters/2
 }
 
 // settled reports whether all replicas are healthy voters that stay.

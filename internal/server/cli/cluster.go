@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/server/config"
@@ -27,7 +28,8 @@ type clusterCommands struct {
 func clusterCommand(e *env) *cobra.Command {
 	x := &clusterCommands{env: e}
 	c := group("cluster", "Run several servers as one, so that a machine can fail",
-		x.init(), x.invite(), x.status(), x.set(), x.balance(), x.verify(), x.remove(), x.allow(), x.recover())
+		x.init(), x.invite(), x.status(), x.set(), x.balance(), x.verify(), x.remove(), x.allow(), x.recover(),
+		x.switchRegion(), x.promote(), x.resume())
 	c.PersistentFlags().StringVar(&x.data, "data", "", "data folder (default: the one in the configuration, or else "+serviceData+")")
 	c.PersistentFlags().StringVar(&x.config, "config", "", "configuration file of the server")
 	return c
@@ -105,13 +107,25 @@ func (x *clusterCommands) init() *cobra.Command {
 }
 
 func (x *clusterCommands) invite() *cobra.Command {
-	var role string
+	var role, standby string
 	c := &cobra.Command{
 		Use: "invite", Short: "Print the command that adds the next machine", Args: args(0, 0),
+		PreRunE: func(c *cobra.Command, _ []string) error {
+			if !c.Flags().Changed("standby") {
+				return nil
+			}
+			if role != health.RoleStore {
+				return &usageError{message: "--standby: cannot be combined with --role; brokers belong to no region"}
+			}
+			return x.prepareStandby(c.Context(), standby)
+		},
 		RunE: x.connected(func(ctx context.Context, c *cluster.Client, _ []string) error {
 			invite, gives := c.Invite, "all data"
 			switch role {
 			case health.RoleStore:
+				if standby != "" {
+					invite = func(ctx context.Context) (string, secret.String, error) { return c.InviteStandby(ctx, standby) }
+				}
 			case health.RoleBroker:
 				invite, gives = c.InviteBroker, "the clients' messages"
 			default:
@@ -127,6 +141,7 @@ func (x *clusterCommands) invite() *cobra.Command {
 		}),
 	}
 	c.Flags().StringVar(&role, "role", health.RoleStore, "store, which holds data and connections, or broker, which holds only connections")
+	c.Flags().StringVar(&standby, "standby", "", "put it in the standby region of this name, such as west; a single server first restarts as a cluster of one")
 	return c
 }
 

@@ -31,6 +31,7 @@ func (x *clusterCommands) status() *cobra.Command {
 				if err := x.printPartitions(s); err != nil {
 					return err
 				}
+				x.printStandby(s)
 				return x.printProblems(s)
 			})
 		}),

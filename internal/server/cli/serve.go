@@ -9,11 +9,14 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
 )
@@ -184,7 +187,14 @@ func serveUnlocked(ctx context.Context, e *env, c config.Config, rescue, service
 		if service { // at once: systemd must not time out while the other nodes are away
 			notifyReady("A node of a cluster; see keepmq cluster status.", log)
 		}
-		return m.Run(ctx, rescue, announce)
+		if err := m.Run(ctx, rescue, announce); !errors.Is(err, cluster.ErrNewEpoch) {
+			return err
+		}
+		log.Warn("a region was promoted; restarting this node")
+		if !sleep.For(ctx, 200*time.Millisecond) { // with a full disk, this repeats
+			return nil
+		}
+		return serve(ctx, e, c, false, service)
 	}
 	n, err := node.Open(ctx, c, version(), log)
 	if err != nil {

@@ -3,17 +3,42 @@ package node
 import (
 	"context"
 	"fmt"
+	"time"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// alertDifference tells the server's first organisation that the replicas of a group differ.
-// That may have members who do not administer the server, so the alert names no node.
+// alertDifference says that the replicas of a group differ.
 func (n *Node) alertDifference(ctx context.Context, group int) {
 	summary := fmt.Sprintf("The replicas of group %d differ. If a majority of them agrees, the others are replaced.", group)
-	a := alert.Alert{Rule: "cluster.damaged", Subject: fmt.Sprint("group ", group), Summary: summary}
+	n.alertOperator(ctx, alert.Alert{Rule: "cluster.damaged", Subject: fmt.Sprint("group ", group), Summary: summary})
+}
+
+// watchStandby raises an alert when the standby falls behind, and every hour while it stays so, until ctx ends.
+func watchStandby(ctx context.Context, status func() health.Cluster, raise func(context.Context, alert.Alert)) {
+	var raised time.Time
+	for known := time.Now(); sleep.For(ctx, 5*time.Second); {
+		s := status().Standby
+		if s == nil || s.Copying() || !s.Behind() {
+			known, raised = time.Now(), time.Time{}
+			continue
+		}
+		if s.LagSeconds == nil && time.Since(known) < health.MaxStandbyLag || time.Since(raised) < time.Hour {
+			continue
+		}
+		raised = time.Now()
+		summary := fmt.Sprintf("The lag of the standby region is %s. A disaster now would lose what it lacks.", s.Lag())
+		raise(ctx, alert.Alert{Rule: "cluster.standby", Subject: "standby " + s.Region, Summary: summary})
+	}
+}
+
+// alertOperator raises an alert in the server's first organisation. That may have
+// members who do not administer the server, so the alert should name no node.
+func (n *Node) alertOperator(ctx context.Context, a alert.Alert) {
 	err := n.db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
 		a.Org, err = records.FirstOrg(ctx, tx)
 		return err

@@ -130,6 +130,10 @@ func RunBroker(ctx context.Context, c config.Config, version string, log *slog.L
 			return err
 		}
 		err = m.Run(ctx, false, ready)
+		if errors.Is(err, cluster.ErrNewEpoch) {
+			log.Warn("a region was promoted; restarting this broker")
+			continue
+		}
 		if seeds == nil || !errors.Is(err, cluster.ErrForgotten) {
 			return err
 		}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"log/slog"
+	"math"
 	"net/http"
 	"time"
 
@@ -144,6 +145,18 @@ var numbers = []number{
 	gauge("cluster_nodes", "Storing nodes of the cluster; 0 on a single server.", func(m moment) int64 { return int64(len(m.cluster.Nodes)) }),
 	gauge("cluster_brokers", "Brokers of the cluster.", func(m moment) int64 { return int64(len(m.cluster.Brokers)) }),
 	gauge("cluster_problems", "Problems that keepmq cluster status names.", func(m moment) int64 { return int64(len(m.cluster.Problems)) }),
+	describe("standby_lag_seconds", "How far the standby region is behind, if known.", "", prometheus.GaugeValue, nil, func(m moment) []uint64 {
+		if s := m.cluster.Standby; s != nil && s.LagSeconds != nil {
+			return []uint64{uint64(math.Ceil(*s.LagSeconds))}
+		}
+		return nil
+	}),
+	describe("standby_lag_bytes", "What the standby region has yet to receive.", "", prometheus.GaugeValue, nil, func(m moment) []uint64 {
+		if s := m.cluster.Standby; s != nil && s.LagBytes != nil {
+			return []uint64{uint64(*s.LagBytes)}
+		}
+		return nil
+	}),
 	gauge("storage_ok", "1 while messages can be stored; 0 while durable messages are refused.", func(m moment) int64 {
 		if m.engine.Err != nil {
 			return 0

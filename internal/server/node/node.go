@@ -465,6 +465,9 @@ func (n *Node) Run(ctx context.Context) error {
 	part("cluster", func() error { return n.awaitInit(ctx) })
 	part("sealing", func() error { n.keepSealing(ctx); <-ctx.Done(); return nil })
 	part("audit", func() error { n.keepAudit(ctx); return nil })
+	if n.replicas() != nil {
+		part("standby", func() error { watchStandby(ctx, n.clusterStatus, n.alertOperator); return nil })
+	}
 	if n.link != nil {
 		part("certificate authority", func() error { n.link.Run(ctx); return nil })
 	}

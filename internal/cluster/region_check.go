@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+)
+
+const (
+	skipEpochCheck    rpc.Method[none, none] = "resume"
+	auditSkippedCheck rpc.Method[none, none] = "audit-resume"
+
+	// checkAfter is how long a node may be frozen or in a minority before it needs another epochCheck.
+	checkAfter = 15 * time.Second
+	// freshNews is the age up to which a report counts for that check.
+	freshNews = 2 * time.Second
+)
+
+// An epochCheck keeps a region that was down from serving until it knows that the other one was not promoted
+// meanwhile. Any report proves that its sender is in this node's epoch, since other nodes refuse the connection.
+type epochCheck struct {
+	passed     atomic.Bool
+	inMajority atomic.Pointer[time.Time] // when this node last reached a majority
+}
+
+func (e *epochCheck) expired() bool {
+	last := e.inMajority.Load()
+	return last == nil || time.Since(*last) > checkAfter
+}
+
+func (e *epochCheck) holds() bool { return !e.expired() && e.passed.Load() }
+
+// checkEpoch updates the epochCheck.
+func (c *Cluster) checkEpoch(v view) {
+	lapsed := c.check.expired() && c.check.passed.Swap(false)
+	if c.minority() == nil {
+		c.check.inMajority.Store(new(time.Now()))
+		if !v.outdated() && v.confirmsEpoch(c.id) {
+			c.check.passed.Store(true)
+		}
+	}
+	if !lapsed || c.unchecked() == nil {
+		return
+	}
+	for n := range c.replicas {
+		if local := c.replicas[n].Load(); local != nil {
+			local.HandOver(0)
+		}
+	}
+}
+
+// confirmsEpoch reports whether a node hears from most of the other region, or from a node of the primary that has passed the check.
+func (v view) confirmsEpoch(self uint64) bool {
+	others, heard := v.establishedIn(v.otherRegion(v.byID(self).region())), 0
+	for id, s := range v.seen {
+		if id == self || s.err != nil || time.Since(s.clock.at) > freshNews {
+			continue
+		}
+		if s.Checked && !v.isStandby(id) {
+			return true
+		}
+		if slices.Contains(others, id) {
+			heard++
+		}
+	}
+	return len(others) == 0 || heard > len(others)/2
+}
+
+// unchecked returns an error while the epochCheck keeps this node from leading. Clients may see it.
+func (c *Cluster) unchecked() error {
+	if c.isBroker || c.check.holds() {
+		return nil
+	}
+	r := c.roster.get()
+	if r.isStandby(c.id) && !r.Switching || len(r.establishedIn(r.otherRegion(r.byID(c.id).region()))) == 0 {
+		return nil
+	}
+	return errs.E(errs.Unavailable, "this region serves again once it knows that its standby has not taken over")
+}
+
+// Resume lets the primary region serve although it cannot ask the standby whether that was promoted.
+func (c *Client) Resume(ctx context.Context) error {
+	_, err := skipEpochCheck.Call(ctx, c.link, none{})
+	return err
+}
+
+func (c *Cluster) skipEpochCheck(ctx context.Context, _ none) (none, error) {
+	if c.unchecked() == nil {
+		return none{}, errs.E(errs.Conflict, "this node is not waiting for a standby; see keepmq cluster status")
+	}
+	if err := c.minority(); err != nil {
+		return none{}, err
+	}
+	c.cfg.Log.Warn("serving without an answer from the standby, as the operator has asked")
+	audited := make(chan struct{})
+	c.tasks.Go(func() { // also if the command is interrupted
+		for c.minority() == nil && sleep.For(c.life, tendEvery) {
+			c.check.passed.Store(true)
+			if _, err := toControl(c, auditSkippedCheck)(c.life, none{}); err == nil {
+				close(audited)
+				return
+			}
+		}
+	})
+	select {
+	case <-audited:
+		return none{}, nil
+	case <-ctx.Done():
+	case <-time.After(takeoverWait):
+	}
+	return none{}, errs.E(errs.Unavailable, "the region does not serve yet; see keepmq cluster status")
+}
+
+func (a admin) auditSkippedCheck(ctx context.Context, _ none) (none, error) {
+	return none{}, a.Audit(ctx, a.from, "cluster.resume", "without standby "+a.c.roster.get().standby())
+}

@@ -1,0 +1,188 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"testing"
+	"time"
+)
+
+// addStandby adds nodes to the region west, and waits until they have their copies.
+func addStandby(t *testing.T, primary *testNode, count int) (nodes []*testNode) {
+	t.Helper()
+	for range count {
+		address, code, err := primary.client.InviteStandby(t.Context(), "west")
+		must(t, err)
+		ln, dir := listen(t), t.TempDir()
+		must(t, Join(t.Context(), dir, address, code, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, func([]byte) error { return nil }))
+		nodes = append(nodes, runNode(t, dir, ln))
+	}
+	for _, n := range append([]*testNode{primary}, nodes...) {
+		n.awaitStandby(t, count)
+	}
+	return nodes
+}
+
+func (n *testNode) awaitStandby(t *testing.T, count int) {
+	t.Helper()
+	await(t, "the standby has its copy", func() error {
+		if s := n.Status(); s.Standby == nil || len(s.Standby.Nodes) != count || len(s.StandbyProblems()) > 0 {
+			return fmt.Errorf("node %d sees %+v", n.ID(), s.Problems)
+		}
+		return n.AwaitStandby(t.Context())
+	})
+}
+
+// reopen runs a stopped node again at its address.
+func (n *testNode) reopen(t *testing.T) *testNode {
+	t.Helper()
+	var ln net.Listener
+	await(t, "the port is free", func() (err error) {
+		ln, err = net.Listen("tcp", n.Address())
+		return err
+	})
+	return runNode(t, n.dir, ln)
+}
+
+// followPromotion waits until a node has learnt of a promotion, and runs it again.
+func (n *testNode) followPromotion(t *testing.T) *testNode {
+	t.Helper()
+	await(t, "the node learns of the promotion", func() error {
+		if n.life.Err() == nil {
+			return fmt.Errorf("node %d runs on", n.ID())
+		}
+		return nil
+	})
+	if err := n.stop(); !errors.Is(err, ErrNewEpoch) {
+		t.Fatalf("node %d stopped with %v", n.ID(), err)
+	}
+	return n.reopen(t)
+}
+
+func (n *testNode) switchTo(t *testing.T, region string) {
+	t.Helper()
+	await(t, "the regions are switched", func() error { return n.client.Switch(t.Context(), region) })
+}
+
+func TestSwitchLeavesNoVoteBehind(t *testing.T) {
+	t.Parallel()
+	east := found(t)
+	refused(t, east.client.Switch(t.Context(), "west"), "has no standby")
+	west := addStandby(t, east, 3)
+	for name, why := range map[string]string{"north": "one standby region", "main": "is the primary", "West ": "lower-case"} {
+		_, _, err := east.client.InviteStandby(t.Context(), name)
+		refused(t, err, why)
+	}
+	refused(t, east.client.Switch(t.Context(), "north"), "the standby is west")
+	_, err := east.client.PlanPromotion(t.Context(), "west")
+	refused(t, err, "on a storing node of region west")
+	_, err = west[0].client.Promote(t.Context(), "west")
+	refused(t, err, "still answers")
+	refused(t, CheckRecover(west[0].dir), "keepmq cluster promote west")
+
+	for _, region := range []string{"west", "main", "west"} {
+		east.switchTo(t, region)
+		for group := range 3 {
+			if leader := east.leaderOf(t, group); (leader == east.ID()) != (region == "main") {
+				t.Errorf("after the switch to %s, node %d leads group %d", region, leader, group)
+			}
+		}
+	}
+	// A rolling restart needs no standby, and one that is away can be removed.
+	must(t, errors.Join(east.stop(), west[0].stop()))
+	west[0] = west[0].reopen(t)
+	await(t, "the restarted node may lead", west[0].Minority)
+	west[0].leaderOf(t, Control)
+	refused(t, west[0].AwaitStandby(t.Context()), "unreachable or behind")
+	await(t, "the standby is removed", func() error { return west[0].client.Remove(t.Context(), "1") })
+	must(t, west[0].AwaitStandby(t.Context()))
+}
+
+func TestPrimaryWaitsForItsStandby(t *testing.T) {
+	t.Parallel()
+	east := found(t)
+	west := addStandby(t, east, 1)[0]
+	refused(t, east.client.Resume(t.Context()), "not waiting")
+	must(t, errors.Join(west.stop(), east.stop()))
+	east = east.reopen(t)
+	_, err := east.Dial(t.Context(), 1, "name")
+	refused(t, err, "standby has not taken over")
+	must(t, east.client.Resume(t.Context()))
+	east.leaderOf(t, 1)
+
+	// A long freeze counts as having been down.
+	await(t, "the node stops leading", func() error {
+		east.check.inMajority.Store(new(time.Now().Add(-2 * checkAfter)))
+		if east.leader(1) != nil || east.check.passed.Load() {
+			return errors.New("it leads")
+		}
+		return nil
+	})
+	west.reopen(t)
+	east.leaderOf(t, 1)
+}
+
+func TestPromotionOfSeveralNodes(t *testing.T) {
+	t.Parallel()
+	east := found(t)
+	west := addStandby(t, east, 3)
+	before := time.Now()
+	await(t, "the standby is in step", func() error { return east.AwaitStandby(t.Context()) })
+	must(t, east.stop())
+	after := time.Now()
+
+	// The times outlast a restart, and a minority of the standby cannot take over.
+	for _, n := range west {
+		must(t, n.stop())
+		n.saveCompleteness()
+	}
+	west[0] = west[0].reopen(t)
+	_, err := west[0].client.PlanPromotion(t.Context(), "west")
+	refused(t, err, "only 1 of the 3")
+	west[1] = west[1].reopen(t)
+	var plan Promotion
+	await(t, "a promotion is possible", func() (err error) {
+		plan, err = west[0].client.PlanPromotion(t.Context(), "west")
+		return err
+	})
+	if complete := plan.Complete(); complete.Before(before) || complete.After(after) {
+		t.Errorf("complete up to %v, want %v to %v", complete, before, after)
+	}
+	_, err = west[0].promote(t.Context(), promotionRequest{Region: "west"})
+	must(t, err)
+	west[0] = west[0].followPromotion(t)
+	west[1] = west[1].followPromotion(t)
+	must(t, west[0].client.AwaitPrimary(t.Context(), "west"))
+
+	// Neither does the node that missed the promotion let the old primary serve.
+	must(t, errors.Join(west[0].stop(), west[1].stop()))
+	east, west[2] = east.reopen(t), west[2].reopen(t)
+	await(t, "the two meet", west[2].minority)
+	refused(t, east.Minority(), "standby has not taken over")
+	west[0], west[1] = west[0].reopen(t), west[1].reopen(t)
+	east, west[2] = east.followPromotion(t), west[2].followPromotion(t)
+	east.awaitStandby(t, 1)
+	if !hasFormerData(east.dir) || hasFormerData(west[0].dir) {
+		t.Error("only the nodes that had no part in the promotion should set their data aside")
+	}
+	east.switchTo(t, "main")
+}
+
+func TestCompletenessNeverRunsAhead(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	tracked := loadCompleteness(t.TempDir(), 1)
+	ends, applied := []uint64{0}, uint64(0) // the log's end at each time
+	for at := int64(1); at < 20*maxEnds; at++ {
+		ends = append(ends, ends[at-1]+random.Uint64N(3))
+		tracked.expect(0, logEnd{ends[at], at})
+		if random.IntN(maxEnds) == 0 {
+			applied = min(applied+random.Uint64N(4*maxEnds), ends[at])
+		}
+		tracked.reach(0, applied)
+		if complete := tracked.own[0].Load(); ends[complete] > applied || applied == ends[at] && complete != at {
+			t.Fatalf("at %d, with %d of %d applied: complete up to %d", at, applied, ends[at], complete)
+		}
+	}
+}
