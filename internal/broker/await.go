@@ -207,6 +207,9 @@ func (b *Broker) deliverAwaited(w http.ResponseWriter, r *http.Request, a awaite
 	defer look.Stop()
 	last := false
 	for {
+		if to := b.redirect.Load(); to != nil {
+			return to.err()
+		}
 		entries, err := a.sess.Read(r.Context(), 0, make([]engine.Entry, 0, 1))
 		if errors.Is(err, engine.ErrLost) {
 			select {

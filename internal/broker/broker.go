@@ -123,6 +123,7 @@ type Broker struct {
 	round   atomic.Uint32          // counts calls of Retell
 	schemas sync.Map               // auth.OrgID to *cachedSchemas
 
+	redirect atomic.Pointer[Redirect] // nil: clients are served
 	pauses   pauses
 	spenders spenders
 	sysID    string // the ID of the System principal that publishes $SYS here

@@ -297,6 +297,9 @@ func (c *conn) endLocked(e ending) {
 		if e.msg != "" {
 			p.Properties.ReasonString = reason(e.msg)
 		}
+		if e.server != "" {
+			p.Properties.ServerReference = mqtt.Some(e.server)
+		}
 		from := len(o.buf)
 		o.buf, _ = mqtt.AppendWithin(o.take(), p, c.version, c.clientMax)
 		c.showSentLocked(from)

@@ -47,6 +47,9 @@ func (c *conn) connect() error {
 	}
 	c.version, c.bridge = p.Version, p.Bridge
 	c.clientMax = p.Properties.MaximumPacketSize.Or(mqtt.MaxPacketSize) // holds for a refusal too [MQTT-3.2.2-19]
+	if to := c.b.redirect.Load(); to != nil {
+		return c.sendElsewhere(to)
+	}
 	began := time.Now()
 	if err := c.admitClient(p); err != nil {
 		if errors.Is(err, errEnded) || c.ctx.Err() != nil {

@@ -211,6 +211,10 @@ func (b *Broker) postMessage(w http.ResponseWriter, r *http.Request, kind string
 // were seen before. One connection is for one of them: who comes through another's
 // could take over what that one has proved.
 func (b *Broker) authenticatePost(w http.ResponseWriter, r *http.Request, creds auth.Credentials) (*auth.Grant, uint64, error) {
+	if to := b.redirect.Load(); to != nil {
+		peerOf(r).judge("", to.err())
+		return nil, 0, to.err()
+	}
 	p, who := peerOf(r), creds.ClientID+"\x00"+creds.Username
 	said := sha256.Sum256([]byte(r.Header.Get("Authorization")))
 	if p.authorized && said != p.authorization {

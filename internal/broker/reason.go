@@ -90,6 +90,7 @@ func reason(msg string) mqtt.Opt[string] {
 type ending struct {
 	code    mqtt.ReasonCode
 	msg     string // may be shown to the client
+	server  string // where the client should go instead
 	err     error  // for the log
 	quiet   bool   // the client is not told: it said goodbye itself, or is gone
 	urgent  bool   // what waits to be sent is thrown away

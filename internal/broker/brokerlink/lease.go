@@ -3,6 +3,7 @@ package brokerlink
 import (
 	"context"
 	"iter"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -122,14 +123,18 @@ func (f *Front) extend(u *uplink, p pong, until time.Duration) {
 // expire notes that the lease has run out, and ends all connections if that lasts. leasing is held.
 func (f *Front) expire() {
 	since, why := f.Unleased()
+	level := slog.LevelWarn
+	if f.broker.Redirecting() {
+		level = slog.LevelDebug // it has no clients, and needs no lease
+	}
 	if why != nil && f.serving {
 		f.serving = false
-		f.cfg.Log.Warn("the broker cannot learn of revocations, and pauses its clients", "err", why)
+		f.cfg.Log.Log(context.Background(), level, "the broker cannot learn of revocations, and pauses its clients", "err", why)
 		f.update(func() {})
 	}
 	if since > broker.MaxPause && f.Served() && !f.abandoned {
 		f.abandoned = true
-		f.cfg.Log.Warn("the broker still cannot learn of revocations, and disconnects its clients", "err", why)
+		f.cfg.Log.Log(context.Background(), level, "the broker still cannot learn of revocations, and disconnects its clients", "err", why)
 		f.broker.DisconnectAll(why)
 	}
 }

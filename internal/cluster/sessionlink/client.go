@@ -155,9 +155,9 @@ func (c *Client) Retained(ctx context.Context, org auth.OrgID, f topic.Filter) i
 	}
 }
 
-// Stopping tells the Hosts that this node is about to send its clients away, so that their wills have a grace period.
-func (c *Client) Stopping() {
+// SetStopping tells the Hosts whether this node sends its clients away, so that their wills have a grace period.
+func (c *Client) SetStopping(stopping bool) {
 	for _, g := range c.groups {
-		g.stopping.Store(true)
+		g.stopping.Store(stopping)
 	}
 }

@@ -19,7 +19,7 @@ var errNoLink = errs.E(errs.Unavailable, "the message store cannot be reached; t
 
 // A group is a Client's part in one group: its sessions there, and their link to the leader.
 type group struct {
-	stopping atomic.Bool // see Client.Stopping
+	stopping atomic.Bool // see Client.SetStopping
 
 	cfg     *ClientConfig
 	number  int

@@ -57,7 +57,7 @@ type Wills interface {
 type HostConfig struct {
 	Store Store
 	Wills Wills
-	// Running reports whether a node answers this one.
+	// Running reports whether a node answers this one, and may have sessions to resume.
 	Running func(node uint64) bool
 	// Leading reports whether no other node can have become the leader yet.
 	Leading func() bool

@@ -80,7 +80,7 @@ func TestTakeoverAcrossNodes(t *testing.T) {
 func TestTakeoverFromAStoppingNode(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.connect(0, "c", lasting)
-		r.nodes[0].Stopping()
+		r.nodes[0].SetStopping(true)
 		r.failOver()
 		r.connect(1, "c", lasting)
 		if how, _ := r.closes.Load("c"); how != (engine.Close{Expiry: time.Hour, KeepWill: true, Cut: true}) {

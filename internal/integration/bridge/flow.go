@@ -69,7 +69,8 @@ func (f *flow) take(ctx context.Context, m client.Message) error {
 			return f.to.Post(ctx, id, m.Dup, m, func(a client.Ack) { f.answered(qos, a) })
 		})
 	}
-	if no := new(client.Refusal); errors.As(err, &no) {
+	// A DISCONNECT says nothing about this message, so the sender keeps it.
+	if no := new(client.Refusal); errors.As(err, &no) && no.Packet != mqtt.DISCONNECT {
 		f.lose(no)
 		f.done(qos, id)
 		return nil

@@ -215,6 +215,7 @@ var closeCodes = map[mqtt.ReasonCode]int{
 	mqtt.Success:                    completed,
 	mqtt.DisconnectWithWill:         completed,
 	mqtt.ServerShuttingDown:         shutdown,
+	mqtt.UseAnotherServer:           shutdown,
 	mqtt.AdministrativeAction:       administrator,
 	mqtt.QuotaExceeded:              capacity,
 	mqtt.ServerBusy:                 capacity,

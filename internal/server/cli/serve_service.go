@@ -62,6 +62,9 @@ func announceService(n node.Ready, log *slog.Logger) {
 	if w.SignInURL != "" {
 		status += " For the first sign-in, run: keepmq welcome"
 	}
+	if w.Standby != "" {
+		status = "A node of the standby region " + w.Standby + "; see keepmq cluster status."
+	}
 	log.Info(status)
 	notifyReady(status, log)
 }

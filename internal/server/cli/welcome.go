@@ -27,6 +27,7 @@ type welcome struct {
 	Device      *welcomeDevice      `json:"device,omitempty"`
 	Application *welcomeApplication `json:"application,omitempty"`
 	Node        uint64              `json:"node,omitempty"`
+	Standby     string              `json:"standby,omitempty"`
 
 	listening  string
 	deviceHost string
@@ -57,6 +58,7 @@ func newWelcome(n node.Ready) welcome {
 		Org:        string(first.Org.ID),
 		edge:       n.Edge,
 		Node:       n.Node,
+		Standby:    n.Standby,
 	}
 	w.listening, w.deviceHost = bound(n.MQTT)+" and "+bound(n.HTTPS), n.DeviceHost
 	if code := first.ConsoleCode.Reveal(); code != "" {
@@ -100,6 +102,15 @@ func (w welcome) text() string {
 	line("")
 	line("%s", running)
 	line("")
+	if w.Standby != "" {
+		line("  Standby    node %d of region %s; it serves no clients until that region takes over", w.Node, w.Standby)
+		line("  Listening  %s; change with --mqtt and --https", w.listening)
+		line("  CA file    %s", file)
+		line("")
+		line("To see how far it has followed the primary:  %s cluster status", program)
+		line("")
+		return b.String()
+	}
 	line("  Console    %s", w.ConsoleURL)
 	line("  MQTT       %s:%d  (TLS; WebSocket and HTTPS on the same port)", host, w.MQTTPort)
 	line("  Listening  %s; change with --mqtt and --https", w.listening)

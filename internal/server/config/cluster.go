@@ -29,6 +29,9 @@ type Cluster struct {
 	// Address is where other nodes reach this one. It may change at a restart. If empty, it is the seed that
 	// leads to this node or, without seeds, an address that this machine had when it founded or joined the cluster.
 	Address string `yaml:"address"`
+	// ClientAddress is the host:port to which a standby region sends MQTT 5 clients while this node's region is the
+	// primary. The server certificate carries its host. If empty, it is `domain` with the port of `mqtt.listen`.
+	ClientAddress string `yaml:"client_address"`
 	// Zone names the machines that may fail together with this one, such as a rack or an availability zone.
 	// The replicas of each group are spread over the zones.
 	Zone string `yaml:"zone"`
@@ -54,6 +57,9 @@ func (c Cluster) validate(fail func(format string, args ...any)) {
 	}
 	if _, err := NodeAddress(c.Address); c.Address != "" && err != nil {
 		fail("cluster.address: %w", err)
+	}
+	if full, _ := NodeAddress(c.ClientAddress); full != c.ClientAddress {
+		fail("cluster.client_address: %.100q is not a host and port that clients can reach, such as west.example.org:8883", c.ClientAddress)
 	}
 	if !zoneName.MatchString(c.Zone) {
 		fail("cluster.zone: %.100q must be up to 63 letters, digits, dots, hyphens and underscores", c.Zone)

@@ -46,6 +46,8 @@ const groupCache = 16 << 20
 // maxPeerLinks bounds the connections of other nodes, apart from those for HTTPS. Each needs a few for every group here.
 const maxPeerLinks = 8192
 
+var errStarting = errs.E(errs.Unavailable, "this node is starting; try again")
+
 // A Member is a server that is one node of a cluster. It always runs a front. It runs
 // control while it leads the control group, and an engine for each message group it leads.
 // A broker is a Member without groups, and so leads nothing.
@@ -62,6 +64,7 @@ type Member struct {
 	front        *front
 	sessions     *sessionlink.Client
 	clientEngine *partition.Engine // over sessions
+	links        frontLinks        // of front and sessions
 	peers, web   net.Listener
 	engines      sync.Map    // group number to *embedded.Engine
 	hosts        sync.Map    // group number to *sessionlink.Host
@@ -107,11 +110,14 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	m.engine = sharded.New(m.cluster.Groups(), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, m.dials.engine) })
 	undo = append(undo, m.engine.Close)
 	m.partitions = partition.New(m.engine)
+	m.links.forbid(errStarting) // until Run knows whether this is a standby
 	m.sessions = sessionlink.NewClient(sessionlink.ClientConfig{
-		Engine:   m.engine,
-		Groups:   m.cluster.Groups(),
-		GroupOf:  func(org auth.OrgID) int { return m.groupOf(org) - 1 },
-		Dial:     m.dialSessions,
+		Engine:  m.engine,
+		Groups:  m.cluster.Groups(),
+		GroupOf: func(org auth.OrgID) int { return m.groupOf(org) - 1 },
+		Dial: func(ctx context.Context, group int) (net.Conn, error) {
+			return m.links.dial(group+1, func() (net.Conn, error) { return m.dialSessions(ctx, group) })
+		},
 		Patience: broker.MaxPause,
 		Log:      log,
 	})
@@ -125,7 +131,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		local:   m.engine.Local,
 		now:     m.cluster.Now,
 		dial: func(ctx context.Context) (net.Conn, error) {
-			return m.cluster.Dial(ctx, cluster.Control, m.dials.front)
+			return m.links.dial(cluster.Control, func() (net.Conn, error) { return m.cluster.Dial(ctx, cluster.Control, m.dials.front) })
 		},
 	})
 	return m, err
@@ -179,6 +185,7 @@ func (m *Member) openCluster(ctx context.Context) error {
 		Partitions: func(ctx context.Context) []health.Partition {
 			return partitioning.Describe(ctx, m.engine, m.cluster.Groups())
 		},
+		ClientAddress:  m.clientAddress,
 		BrokerSeeds:    brokerSeeds,
 		BrokerServices: brokerServices.all(),
 	})
@@ -186,7 +193,7 @@ func (m *Member) openCluster(ctx context.Context) error {
 }
 
 // Run serves until ctx ends. It then hands its groups to other nodes, disconnects its
-// clients, and closes. It calls ready once, when it first serves clients. With rescue, it
+// clients, and closes. It calls ready once, when it first serves clients or stands by. With rescue, it
 // first does what Node.Rescue does.
 func (m *Member) Run(ctx context.Context, rescue bool, ready func(Ready) error) error {
 	ctx, stop := context.WithCancel(ctx)
@@ -194,7 +201,15 @@ func (m *Member) Run(ctx context.Context, rescue bool, ready func(Ready) error) 
 	member, leave := context.WithCancel(context.WithoutCancel(ctx))
 	var parts sync.WaitGroup
 	var failed [3]error
-	parts.Go(func() { failed[0] = m.cluster.Run(member, m.peers); stop() })
+	region, _ := m.cluster.Region()
+	m.applyRegion(ctx, region) // before the first client
+	parts.Go(func() { m.followRegion(ctx) })
+	parts.Go(func() {
+		failed[0] = m.cluster.Run(member, m.peers)
+		stop()
+		m.links.forbid(errStopping) // no leader can be reached any more, so nothing may wait for one
+		_ = m.sessions.Close()      // never fails
+	})
 	parts.Go(func() { failed[1] = m.welcome(ctx, rescue, ready); stop() })
 	parts.Go(func() { m.shareLimits(ctx) })
 	stopWeb := m.startWeb(ctx)

@@ -136,11 +136,14 @@ func newcomer(c config.Config, address string) cluster.Newcomer {
 	return cluster.Newcomer{Address: address, Names: machineNames(c), Store: c.Store.Driver}
 }
 
-// machineNames returns what the server certificate would carry if this machine ran alone.
+// machineNames returns what the server certificate would carry if this machine ran alone, and the host of cluster.client_address.
 func machineNames(c config.Config) []string {
 	names, ips := (&Node{config: c}).names()
 	for _, ip := range ips {
 		names = append(names, ip.String())
+	}
+	if host, _, err := net.SplitHostPort(c.Cluster.ClientAddress); err == nil {
+		names = append(names, host)
 	}
 	return names
 }

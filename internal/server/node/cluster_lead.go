@@ -123,7 +123,7 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	if err != nil {
 		return err
 	}
-	host, err := sessionlink.NewHost(ctx, sessionlink.HostConfig{Store: e, Wills: b.Wills(), Running: m.cluster.Answers, Leading: l.Valid, Log: o.Log})
+	host, err := sessionlink.NewHost(ctx, sessionlink.HostConfig{Store: e, Wills: b.Wills(), Running: m.cluster.MayHaveClients, Leading: l.Valid, Log: o.Log})
 	if err != nil {
 		return errors.Join(err, e.Close())
 	}

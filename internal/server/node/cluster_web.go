@@ -49,7 +49,7 @@ func (m *Member) startWeb(ctx context.Context) (stop func()) {
 		requests = limitRequests(newPlaces(maxHTTPS()), httpproxy.Proxy(w.dialRequests, maxHTTPS(), explainUnreachable, m.log))
 		parts.Go(func() { w.followControl(ctx) })
 	}
-	server := httpsServer(m.answerProbes(requests), m.log)
+	server := httpsServer(m.answerProbes(m.refuseOnStandby(requests)), m.log)
 	current := &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return w.tls.Load(), nil },
@@ -97,7 +97,7 @@ func (w *webPort) route(ctx context.Context, raw net.Conn) {
 		w.own.give(nc)
 		return
 	}
-	if control := m.controlWeb.Load(); control != nil && control.offer(nc, localControlWait) {
+	if control := m.controlWeb.Load(); control != nil && m.checkPrimary() == nil && control.offer(nc, localControlWait) {
 		return
 	}
 	// Only control has the certificate for an ACME challenge.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/broker/brokerlink"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -19,6 +20,9 @@ import (
 
 // getWelcome takes whether to rescue the first administrator.
 const getWelcome rpc.Method[bool, clusterWelcome] = "welcome"
+
+// getCertificates returns the server certificates to a standby, whose front has no link to get them on.
+const getCertificates rpc.Method[struct{}, []byte] = "certificates"
 
 // A clusterWelcome is what only control knows of a node's start.
 type clusterWelcome struct {
@@ -46,16 +50,26 @@ func (n *Node) serveWelcome(_ context.Context, _ uint64, nc net.Conn) {
 		w.ConsoleCode, w.CLICode = first.ConsoleCode.Reveal(), first.CLICode.Reveal()
 		return w, err
 	})
+	getCertificates.Handle(&mux, func(ctx context.Context, _ struct{}) ([]byte, error) {
+		if err := n.renewCertificate(ctx); err != nil { // the caller may have just joined, with new names
+			return nil, err
+		}
+		return n.certificates.Export()
+	})
 	getFirstCodes.Handle(&mux, func(ctx context.Context, _ struct{}) (FirstCodes, error) { return n.firstCodes.get(ctx, n.registry) })
 	rpc.Open(nc, &mux).Wait()
 }
 
-// welcome calls ready when this node first serves, and then keeps its CA files current.
+// welcome calls ready when this node first serves or stands by. It then keeps its CA files current, and a standby's certificates.
 func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) error) error {
 	if m.cluster.IsBroker() {
 		return m.announceBroker(ctx, ready)
 	}
 	for wait, warned := time.Duration(0), time.Now(); sleep.For(ctx, wait); {
+		if rescue && m.checkPrimary() != nil {
+			m.log.Error("--rescue is ignored on a standby; use it on a node of the primary region")
+			rescue = false
+		}
 		w, err := m.fetchWelcome(ctx, rescue)
 		switch wait = time.Minute; {
 		case ready == nil:
@@ -65,7 +79,7 @@ func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) err
 				warned = time.Now()
 				m.log.Warn("waiting for the cluster; see keepmq cluster status", "err", err)
 			}
-		case m.front.linked(ctx) == nil:
+		case m.awaitFront(ctx):
 			if !rescue {
 				m.addFirstCodes(ctx, &w)
 			}
@@ -76,6 +90,19 @@ func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) err
 		}
 	}
 	return nil
+}
+
+// awaitFront waits until the front may serve clients, or sends them away. It reports false if ctx ends first.
+func (m *Member) awaitFront(ctx context.Context) bool {
+	for ctx.Err() == nil && !m.front.broker.Redirecting() {
+		waiting, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		err := m.front.link.Linked(waiting)
+		cancel()
+		if err == nil {
+			return true
+		}
+	}
+	return ctx.Err() == nil
 }
 
 func (m *Member) fetchWelcome(ctx context.Context, rescue bool) (clusterWelcome, error) {
@@ -91,7 +118,14 @@ func (m *Member) fetchWelcome(ctx context.Context, rescue bool) (clusterWelcome,
 			err = m.folder.write(name, w.Files[name], 0o644)
 		}
 	}
-	return w, err
+	if err != nil || !m.front.broker.Redirecting() {
+		return w, err
+	}
+	certificates, err := getCertificates.Call(ctx, link, struct{}{})
+	if err != nil {
+		return w, err
+	}
+	return w, m.front.configure(brokerlink.Settings{Certificates: certificates})
 }
 
 // addFirstCodes gets the first administrator's codes for a node with seeds. Other clusters
@@ -115,6 +149,9 @@ func (m *Member) ready(w clusterWelcome) Ready {
 		MQTTPort: m.front.port(), HTTPSPort: m.web.Addr().(*net.TCPAddr).Port, CAFile: m.folder.join(trustFiles[0]), Public: w.Trust == "",
 		First: registry.BootstrapResult{Org: records.Org{ID: w.Org}, ConsoleCode: secret.New(w.ConsoleCode), CLICode: secret.New(w.CLICode)},
 		Node:  m.cluster.ID(), folder: m.folder}
+	if region, _ := m.cluster.Region(); region.Standby() {
+		r.Standby = region.Name
+	}
 	if w.Trust == serverCAFile {
 		r.CAFile = m.folder.join(serverCAFile)
 	}

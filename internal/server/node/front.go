@@ -58,6 +58,7 @@ type front struct {
 	certificates servercert.Copy
 	tickets      tickets
 	master       *keyring.Master // seals certificatesFile
+	configuring  sync.Mutex      // one configure at a time; guards saved
 	saved        []byte          // what certificatesFile holds
 }
 
@@ -97,9 +98,6 @@ func (f *front) port() int { return f.listener.Addr().(*net.TCPAddr).Port }
 
 // close closes a front that has not run.
 func (f *front) close() error { return f.listener.Close() }
-
-// linked waits until the front may serve clients.
-func (f *front) linked(ctx context.Context) error { return f.link.Linked(ctx) }
 
 // tlsConfig presents the last known server certificates.
 func (f *front) tlsConfig() *tls.Config {
@@ -147,7 +145,7 @@ func (f *front) run(ctx context.Context) error {
 func (f *front) handOver(ctx context.Context) {
 	f.carried.Close()
 	f.listener.Close()
-	f.member.sessions.Stopping()
+	f.member.sessions.SetStopping(true)
 	retiring, cancel := context.WithTimeout(ctx, retireTime)
 	defer cancel()
 	if f.member.cluster.Retire(retiring) {
@@ -170,6 +168,8 @@ func (f *front) adopt(ctx context.Context) (err error) {
 }
 
 func (f *front) configure(s brokerlink.Settings) error {
+	f.configuring.Lock()
+	defer f.configuring.Unlock()
 	if len(s.Tickets) > 0 {
 		f.tickets.kept.SetSessionTicketKeys(s.Tickets)
 	}

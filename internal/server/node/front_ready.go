@@ -21,6 +21,9 @@ func (f *front) ready() error {
 	default:
 	}
 	m := f.member
+	if err := m.checkPrimary(); err != nil {
+		return err
+	}
 	unleased, why := f.link.Unleased()
 	if why != nil && (!m.started.Load() || unleased > electionTime) {
 		return why

@@ -77,7 +77,7 @@ func startHalves(t *testing.T) *halves {
 		t.Errorf("before Run, a front must get keys and no lease: %v", err)
 	}
 	parts.Go(func() { _ = h.control.Run(ctx) })
-	h.must(h.front.linked(ctx))
+	h.must(h.front.link.Linked(ctx))
 	return h
 }
 
@@ -178,7 +178,7 @@ func TestFrontNeedsItsLease(t *testing.T) {
 	h.deposed.Store(true)
 	h.until("the lease lapses", ended)
 	h.deposed.Store(false)
-	h.must(h.front.linked(h.ctx))
+	h.must(h.front.link.Linked(h.ctx))
 
 	// A revocation between two links takes effect with the second.
 	device = h.dial(c)

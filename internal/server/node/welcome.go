@@ -26,6 +26,7 @@ type Ready struct {
 	Public              bool   // the system's authorities vouch for the server
 	Edge                bool   // this machine is an edge device
 	Node                uint64 // its number in a cluster; 0: it runs alone
+	Standby             string // its region, if that is the standby
 
 	folder *folder
 }
