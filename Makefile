@@ -195,6 +195,8 @@ soak: ## the long forms of the random tests, and 10,000 clients under attack; SO
 	$(GO) test ./test/cluster -v -timeout 0 -run FleetOnBrokers -connections 100000 -brokers 8 -rate 2000
 	$(GO) test ./test/cluster -v -timeout 0 -run FleetOnBrokers -connections 40000 -brokers 4 -rate 2000 -partitions 6
 	$(GO) test ./test/cluster -v -timeout 0 -run CatchUp -clients 15000
+	$(GO) test ./test/cluster -v -timeout 0 -run '^TestRegions' -wan -switches 20
+	$(GO) test ./test/cluster -v -timeout 0 -run '^TestRegions' -wan -switches 20 -region.nodes 3
 	$(GO) test ./test/cluster -v -timeout 0 -run 'HistorySpreads|HistoryMoves' -history.time $(SOAK) -history.devices 10000 -history.from 88ff2e2
 	$(GO) test ./test/cluster -v -timeout 0 -run OrganisationSpreads -spread.time 10s -connections 2000 -rate 6000
 	$(GO) test ./internal/storage/engine/partition -timeout 0 -run ExactlyOnce -seeds 300
@@ -211,6 +213,7 @@ bench: build ## measure beside Mosquitto on this machine, and print ratios
 	$(GO) run ./bench
 	$(GO) run ./bench -peers cluster,keepmq -rows fan-in-0.,fan-out-0.,pairs-0.,steady-fan-in,hops,durable-200,lone
 	$(GO) test ./test/cluster -v -count 1 -run BrokersShareTheWork -connections 1000 -rate 10000
+	$(GO) test ./test/cluster -v -count 1 -run StandbyRate -wan
 
 .PHONY: clean
 clean: ## remove what was built; data folders stay

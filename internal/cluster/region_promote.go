@@ -120,7 +120,8 @@ func (c *Cluster) checkPromotion(v view, region string) error {
 			majorities++
 		}
 	}
-	if majorities == v.allGroups() {
+	stuck := v.Switching && c.reachable(v.stayingIn(v.otherRegion(region))) == 0
+	if majorities == v.allGroups() && !stuck {
 		return errs.E(errs.Conflict, "region %s still answers; to lose nothing, run: keepmq cluster switch %s. If it cannot serve, stop its nodes first",
 			v.primary(), region)
 	}

@@ -59,7 +59,11 @@ type conn struct {
 }
 
 func (n *node) connect(p *mqtt.Connect, timeout time.Duration) (*conn, error) {
-	nc, err := tls.DialWithDialer(dialer(timeout), "tcp", n.mqtt, n.tls)
+	var nc net.Conn
+	err := n.network.inside(func() (err error) {
+		nc, err = tls.DialWithDialer(dialer(timeout), "tcp", n.mqtt, n.tls)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

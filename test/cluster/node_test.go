@@ -33,6 +33,7 @@ type node struct {
 	files, data                  string // files has its output and its clock
 	mqtt, https, listen, address string
 	brokerArgs                   []string // nil: it is a storing node
+	network                      *namespace
 
 	pid    atomic.Int64
 	cmd    *exec.Cmd
@@ -56,8 +57,15 @@ func (s *site) newNode() *node {
 		must(s.t, unix.Mount("keepmq-test", filepath.Dir(n.data), "tmpfs", 0, roomy))
 		s.t.Cleanup(func() { _ = unix.Unmount(filepath.Dir(n.data), unix.MNT_DETACH) })
 	}
+	if s.wan != nil {
+		n.network = s.wan.east
+		if s.inWest {
+			n.network = s.wan.west
+		}
+		n.listen = strings.Replace(n.listen, "127.0.0.1", n.network.host, 1)
+	}
 	n.address = n.listen
-	if !s.noProxy {
+	if !s.noProxy && s.wan == nil {
 		n.address = s.proxy.add(s.t, n)
 	}
 	n.setClock(0)
@@ -110,7 +118,7 @@ func (n *node) start(args ...string) {
 	cmd.Env = append(cmd.Env, n.env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	n.proxy.change(func() { // the proxy must know the process before its first connection
-		must(n.t, cmd.Start())
+		must(n.t, n.network.inside(cmd.Start))
 		n.pid.Store(int64(cmd.Process.Pid))
 	})
 	n.cmd, n.exited = cmd, exited
@@ -203,8 +211,10 @@ func (n *node) run(args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, n.program, args...)
 	cmd.Dir, cmd.Env = n.home, []string{"KEEPMQ_CONFIG_DIR=" + n.home, "KEEPMQ_CA=" + filepath.Join(n.data, "ca.pem")}
 	cmd.Env = append(cmd.Env, "CLOCK_FILE="+filepath.Join(n.files, "clock"))
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+	var out strings.Builder
+	cmd.Stdout, cmd.Stderr = &out, &out
+	err := n.network.inside(cmd.Run)
+	return out.String(), err
 }
 
 // keepmq is run for a command that must succeed.
@@ -250,7 +260,9 @@ func (n *node) do(token, method, path string, in, out any) error {
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
-	res, err := web(n.tls).Do(req)
+	client := web(n.tls)
+	client.Transport.(*http.Transport).DialContext = n.network.dial
+	res, err := client.Do(req)
 	if err != nil {
 		return err
 	}

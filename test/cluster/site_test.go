@@ -31,6 +31,7 @@ type site struct {
 	proxy   *proxy
 	nodes   []*node // the storing members
 	standby []*node // the members in the other region
+	inWest  bool    // where on the wan new nodes go
 	brokers []*node
 	lastID  uint64
 
@@ -52,6 +53,7 @@ type options struct {
 	admitBrokers bool     // with brokerSecret
 	noProxy      bool     // it costs CPU time, and searches the open files of all nodes
 	realDisks    bool
+	wan          *wan // between the regions, in place of the proxy
 }
 
 // newSite returns a site without nodes.

@@ -12,6 +12,7 @@ import (
 // newRegions starts an idle cluster in the region main, and a standby west with that many nodes.
 func newRegions(t *testing.T, o options, standbys int) (s *site, west []*node) {
 	s = newIdleCluster(t, o)
+	s.inWest, s.realDisks = true, false // the regions share no disk
 	for range standbys {
 		s.standby = append(s.standby, s.invite("--standby", "west"))
 	}
@@ -73,12 +74,22 @@ func (s *site) promote(region string) string {
 	return out
 }
 
-// cutRegions silently stops all traffic between the regions, until the proxy heals.
+// cutRegions silently stops all traffic between the regions, until healRegions.
 func (s *site) cutRegions() {
+	if s.wan != nil {
+		s.wan.down.Store(true)
+	}
 	for _, a := range s.nodes {
 		for _, b := range s.standby {
 			s.proxy.cut(a, b)
 			s.proxy.cut(b, a)
 		}
 	}
+}
+
+func (s *site) healRegions() {
+	if s.wan != nil {
+		s.wan.down.Store(false)
+	}
+	s.proxy.heal()
 }
