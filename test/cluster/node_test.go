@@ -73,7 +73,7 @@ func (s *site) newNode() *node {
 		n.kill()
 		log := n.read("log")
 		if *logs != "" {
-			must(s.t, os.WriteFile(filepath.Join(*logs, fmt.Sprint(s.t.Name(), n.id, ".log")), []byte(log), 0o600))
+			must(s.t, os.WriteFile(filepath.Join(*logs, fmt.Sprint(filepath.Base(s.t.Name()), n.id, ".log")), []byte(log), 0o600))
 		}
 		if i := max(strings.Index(log, "panic"), strings.Index(log, "fatal error"), strings.Index(log, "damage")); i >= 0 {
 			s.t.Errorf("%v: %.3000s", n, log[i:])

@@ -47,10 +47,14 @@ func (g *Group) compactIfDue() {
 // trimMemory frees the entries up to base that no follower is likely to need.
 func (g *Group) trimMemory(base uint64) {
 	slowest, most := base, keepForLagging
+	before := g.matched
+	g.matched = map[uint64]uint64{}
 	if g.raft.BasicStatus().RaftState == raft.StateLeader {
-		g.raft.WithProgress(func(_ uint64, _ raft.ProgressType, p tracker.Progress) {
+		g.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 			slowest = min(slowest, max(p.Match, p.PendingSnapshot))
-			if p.Match < base && p.State != tracker.StateProbe {
+			g.matched[id] = p.Match
+			catchesUp := p.State == tracker.StateReplicate && p.Match != before[id] // not so with a full disk
+			if p.Match < base && (catchesUp || p.State == tracker.StateSnapshot) {
 				most = keepForCopying
 			}
 		})

@@ -27,6 +27,9 @@ func (g *Group) noteOffset() {
 	for len(g.offsets) > 1 && g.offsets[1].index < first {
 		g.offsets = g.offsets[1:]
 	}
+	for len(g.offsets) > 0 && g.offsets[len(g.offsets)-1].index > last { // a new leader has cut the log
+		g.offsets = g.offsets[:len(g.offsets)-1]
+	}
 	if len(g.offsets) == 0 || g.offsets[len(g.offsets)-1].index < last {
 		g.offsets = append(g.offsets, offset{last, g.written.Load()})
 	}
