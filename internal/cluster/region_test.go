@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/replica"
 )
 
 // addStandby adds nodes to the region west, and waits until they have their copies.
@@ -185,4 +188,39 @@ func TestCompletenessNeverRunsAhead(t *testing.T) {
 			t.Fatalf("at %d, with %d of %d applied: complete up to %d", at, applied, ends[at], complete)
 		}
 	}
+}
+
+func TestAbsentStandbyCostsNoDisk(t *testing.T) {
+	t.Parallel()
+	east := found(t)
+	west := addStandby(t, east, 1)[0]
+	must(t, west.stop())
+	for i := range 100 { // MiB, which is more than a leader keeps in memory
+		await(t, "a change is committed", func() error {
+			l := east.leader(1)
+			if l == nil {
+				return errNoLeader
+			}
+			store := replica.WriteKV(l.Leader)
+			batch := store.DB().NewBatch()
+			defer batch.Close()
+			must(t, batch.Set([]byte("key"), bytes.Repeat([]byte{byte(i)}, 1<<20), nil))
+			return store.Commit(batch)
+		})
+	}
+	await(t, "the log is trimmed", func() error {
+		if size := east.replicas[1].Load().Size(); size > 32<<20 {
+			return fmt.Errorf("the group has %d bytes", size)
+		}
+		return nil
+	})
+	west.reopen(t)
+	east.awaitStandby(t, 1)
+	await(t, "the copies are equal", func() error {
+		result, err := east.client.Verify(t.Context(), 1)
+		if err == nil && len(result.Equal) != 2 {
+			return fmt.Errorf("%+v", result)
+		}
+		return err
+	})
 }

@@ -23,7 +23,10 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/raftlog"
 )
 
 func must(t testing.TB, err error) {
@@ -314,6 +317,18 @@ func TestRecover(t *testing.T) {
 		n.start()
 		w.progress(n)
 	})
+}
+
+// A copy of the state may include changes whose entries never arrived.
+func TestRecoverContinuesAfterTheCopiedState(t *testing.T) {
+	dir := t.TempDir()
+	must(t, Found(dir, []uint64{1, 2}, func(state string) error { return os.WriteFile(filepath.Join(state, reachFile), []byte("9"), 0o600) }))
+	must(t, Recover([]string{dir}, 2, func() error { return nil }))
+	c, err := raftlog.Read(vfs.Default, filepath.Join(dir, logFile))
+	must(t, err)
+	if end := c.Base.GetIndex() + uint64(len(c.Entries)); end != 9 {
+		t.Errorf("the log ends at %d, want 9", end)
+	}
 }
 
 func FuzzUnpack(f *testing.F) {
