@@ -47,7 +47,7 @@ func TestBorrowerFollowsRotations(t *testing.T) {
 	cut.Close()
 	before := current.Seal(nil, []byte("text"), additional)
 
-	noError(db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return ring.RotateOrg(ctx, tx, org) }))
+	noError(db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return ring.RotateOrg(ctx, tx, org, nil) }))
 	noError(Refresh(ctx, link, org))
 
 	after := current.Seal(nil, []byte("text"), additional)

@@ -61,7 +61,8 @@ const (
 	reasonTooLarge    = "it is larger than the device's Maximum Packet Size"
 	reasonExpired     = "it was never sent: the device was unreachable, had no matching subscription, or had not acknowledged an earlier command"
 	reasonUnconfirmed = "it was sent but not acknowledged, so it may have arrived"
-	reasonRestored    = "it was restored from a backup, and may have arrived before that; send it again if it is still wanted"
+	reasonRestored    = restoredPrefix + " or a standby region, and may have arrived before that; send it again if it is still wanted"
+	restoredPrefix    = "it was restored from a backup" // also of the reason that earlier releases stored
 )
 
 // A Command is one command to one device.
@@ -250,7 +251,7 @@ func (r row) explain(c *Command) {
 		c.Doubt, c.Reason = Unknown, joinReasons(r.Reason, "the device had started the job")
 	case r.sends > 0 && ended:
 		c.Doubt, c.Reason = Unknown, joinReasons(r.Reason, reasonUnconfirmed)
-	case r.Reason == reasonRestored:
+	case strings.HasPrefix(r.Reason, restoredPrefix):
 		c.Doubt = Unknown
 	case r.Status == Expired:
 		c.Reason = reasonExpired

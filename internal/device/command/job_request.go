@@ -216,7 +216,7 @@ func (c *jobCall) report(r *row) error {
 		return err
 	}
 	report, status := c.request.jobReport, reportedStatuses[c.request.Status]
-	mayHaveArrived := r.sends > 0 || r.Reason == reasonRestored
+	mayHaveArrived := r.sends > 0 || strings.HasPrefix(r.Reason, restoredPrefix)
 	switch {
 	case r.Replied, !r.Pending() && (status == Delivered || !mayHaveArrived):
 		return &jobError{"InvalidStateTransition", "the job has ended as " + x.Status, x.state()}

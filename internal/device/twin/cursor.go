@@ -83,3 +83,23 @@ func (s *Service) openCursor(ctx context.Context, c cursor, restart bool) (curso
 	})
 	return c, errs.While("name session", err)
 }
+
+// Rewind sets back the positions that are beyond the ends of their queues, where new events would pass for counted ones. Call it before Run.
+func (s *Service) Rewind(ctx context.Context, org auth.OrgID, ends map[engine.SessionID]engine.Offset) error {
+	ctx = store.ForOrg(ctx, string(org))
+	c := cursor{Org: org}
+	if err := c.find(ctx, s.DB); err != nil {
+		return store.NoRow(err, nil)
+	}
+	session := engine.SessionID{Owner: self(org), Client: c.Session}
+	return s.DB.Update(ctx, func(tx *store.Tx) error {
+		for c.Partition = range engine.MaxPartitions {
+			table, where, value := c.row()
+			end := int64(ends[session.In(c.Partition)])
+			if err := store.Exec(ctx, tx, `UPDATE `+table+` SET position = $3`+where+` AND position > $3`, org, value, end); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

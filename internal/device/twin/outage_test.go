@@ -6,6 +6,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 func TestEngineOutage(t *testing.T) {
@@ -38,4 +40,29 @@ func TestNoticesOutlastAnOutage(t *testing.T) {
 	if got := w.heard(); len(got) != 1 {
 		t.Errorf("heard %q", got)
 	}
+}
+
+// After a promotion, the position may be that of events which the queue has never received.
+func TestRewindCountsNewEvents(t *testing.T) {
+	w := start(t)
+	ctx := store.ForOrg(t.Context(), string(ours))
+	must(t, w.Rewind(ctx, ours, nil)) // it has no position yet
+	x := w.configure(ours, Never, map[string]string{"count": "$state.count + 1"})
+	w.activate(ours)
+	w.send(ours, "d", "e", `{"t":1}`, 1)
+	w.becomes(ours, "d", x.logical, `{"count":1,"last":[],"temperature":0}`)
+	w.stop()
+	must(t, w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, `UPDATE twin_position SET position = 100`) }))
+	ends, err := partition.New(w.engine).ConsumerEnds(ctx, ours)
+	must(t, err)
+	w.Service = New(w.Config)
+	must(t, w.Rewind(ctx, ours, ends))
+	c := cursor{Org: ours}
+	must(t, c.find(ctx, w.DB))
+	if c.Opened != 1 {
+		t.Errorf("the position is %d", c.Opened)
+	}
+	remotetest.Run(t, w.Run)
+	w.send(ours, "d", "e", `{"t":1}`, 1)
+	w.becomes(ours, "d", x.logical, `{"count":2,"last":[],"temperature":0}`)
 }

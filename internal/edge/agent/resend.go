@@ -96,7 +96,7 @@ func (u *uplink) rewind(ctx context.Context, c *client.Client) (rewound bool, er
 	if err := u.spool.savePosition(p); err != nil {
 		return true, err
 	}
-	u.log.Warn("uplink: the server was restored from a backup; sending readings again", "readings", u.position.floor()-p.Completed)
+	u.log.Warn("uplink: the server was restored from a backup or a standby region; sending readings again", "readings", u.position.floor()-p.Completed)
 	u.position, u.sent, v.Restore = p, p.Completed, restore
 	return true, u.spool.saveDeliveries(v)
 }

@@ -25,7 +25,7 @@ const (
 	reasonSilent      = "it took the configuration, and has not reported since"
 	reasonGone        = "it went offline before the end of the soak, and has not returned"
 	reasonUndelivered = "it went offline before it got the configuration"
-	reasonRestored    = "it was restored from a backup; resume it if this revision is still wanted"
+	reasonRestored    = "it was restored from a backup or a standby region; resume it if this revision is still wanted"
 )
 
 // A round is one step of one fleet, for a batch of its devices. decide reads them and changes

@@ -2,6 +2,7 @@ package devices
 
 import (
 	"context"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -59,4 +60,12 @@ func (r *Service) BeginErasure(ctx context.Context, a iam.Actor, org auth.OrgID,
 		return r.core.Change(ctx, a, erase)
 	})
 	return t, err
+}
+
+// RepeatErasures marks the tombstones as pending again whose messages and readings may have been removed after a
+// time. The stores of those may have lost that.
+func RepeatErasures(ctx context.Context, tx *store.Tx, org auth.OrgID, since time.Time) error {
+	const longestErasure = 24 * time.Hour // a tombstone tells only when it began
+	const q = `UPDATE device_tombstone SET pending = pending + 1 WHERE org = $1 AND (erased_at >= $2 OR reused_at >= $2)`
+	return store.Exec(ctx, tx, q, org, since.Add(-longestErasure).UnixMilli())
 }

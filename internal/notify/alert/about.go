@@ -17,6 +17,8 @@ var rules = []About{
 		"The server's administrator sees the details with keepmq cluster status, and in the audit log. Check that node's disk and memory."},
 	{"cluster.standby", "The standby region is behind", High,
 		"The server's administrator sees the details with keepmq cluster status. Check the standby's nodes, and the link to them."},
+	{"cluster.promoted", "A standby region has taken over, and recent changes may be missing", High,
+		"Repeat your latest revocations, locks and erasures. Then resume halted rollouts and fleets, and check cancelled commands and quarantined artifacts."},
 	{"backup.overdue", "A backup or a drill is overdue", High, "The server's administrator sees the details with keepmq backup list."},
 	{"encryption.locked", "The master key cannot be unlocked", High, "Do not restart the server. Its administrator sees the cause with keepmq key status."},
 	{"backup.damaged", "Stored backups are damaged", High, "The server's administrator sees the details with keepmq backup verify. Check the disk that holds them."},

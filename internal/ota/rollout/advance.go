@@ -169,7 +169,7 @@ func (s *Service) stop(ctx context.Context, tx *store.Tx, r Rollout, state, reas
 	return s.Alerts.Follow(ctx, tx, stopped, alert.Open)
 }
 
-const restoredReason = "it was restored from a backup; resume it if it is still wanted"
+const restoredReason = "it was restored from a backup or a standby region; resume it if it is still wanted"
 
 // restored reports whether r comes from a backup, and may have been stopped since that was taken.
 func (s *Service) restored(r Rollout) bool {

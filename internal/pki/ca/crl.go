@@ -264,3 +264,10 @@ func revokedBy(ctx context.Context, tx *store.Tx, issuer string, since time.Time
 	}, q, issuer, since.UnixMicro())
 	return all, errs.While("list revoked certificates", err)
 }
+
+// SkipListNumbers skips more numbers of revocation lists than can have been used in a time that the database has lost.
+// Those who have such a list would otherwise take later ones for older.
+func SkipListNumbers(ctx context.Context, tx *store.Tx, lost time.Duration) error {
+	const atLeast = 1000
+	return store.Exec(ctx, tx, `UPDATE ca_crl SET number = number + $1`, atLeast+max(lost.Milliseconds(), 0))
+}

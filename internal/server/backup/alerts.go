@@ -52,3 +52,14 @@ func (s *Service) remind(ctx context.Context, address string, a alert.Alert) {
 		s.warn(ctx, address, a)
 	}
 }
+
+// promoted tells an organisation of a promotion, as in RecordPromotion.
+func promoted(org auth.OrgID, complete, at time.Time) alert.Alert {
+	const layout = "2006-01-02 15:04:05 UTC"
+	missing := "Recent changes, messages and readings"
+	if !complete.IsZero() {
+		missing = "Changes, messages and readings after " + complete.UTC().Format(layout)
+	}
+	return alert.Alert{Org: org, Rule: "cluster.promoted", Subject: "takeover at " + at.UTC().Format(layout),
+		Summary: "A standby region has taken over. " + missing + " may be missing, including revocations and erasures."}
+}

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Gap is the time between a backup and its restore, which the server has forgotten.
+// A Gap is the time that the server has forgotten: from a backup to its restore, or from a standby's last news to its promotion.
 type Gap struct{ From, To time.Time }
 
 func newGap(backup time.Time) Gap { return Gap{backup, time.Now()} }
@@ -22,11 +22,16 @@ func (g Gap) save(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 	return store.Exec(ctx, tx, q, org, g.From.UnixMicro(), g.To.UnixMicro())
 }
 
-func (g Gap) record(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, lost []string) error {
+// apply stores the gap, and skips the versions that may have been given out in it.
+func (g Gap) apply(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 	if err := g.save(ctx, tx, org); err != nil {
 		return err
 	}
-	if err := desired.SkipVersions(ctx, tx, org, g.To.Sub(g.From)); err != nil {
+	return desired.SkipVersions(ctx, tx, org, g.To.Sub(g.From))
+}
+
+func (g Gap) record(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, lost []string) error {
+	if err := g.apply(ctx, tx, org); err != nil {
 		return err
 	}
 	detail := map[string]any{"backup": g.From}
@@ -49,7 +54,7 @@ func (s *Service) loadGaps(ctx context.Context) error {
 	}, q)
 }
 
-// Gap returns the gap of an organisation's last restore, if it had one.
+// Gap returns the gap of an organisation's last restore or promotion, if it had one.
 func (s *Service) Gap(org auth.OrgID) (Gap, bool) {
 	v, _ := s.gaps.Load(org)
 	g, ok := v.(Gap)

@@ -19,6 +19,12 @@ import (
 
 const maxPlaces = 8
 
+// Values of target.Tokens that no place shows.
+const (
+	tokenRestored = "restored" // matches none
+	tokenPromoted = "promoted" // matches any, once: the former primary may have written after the standby's last news
+)
+
 var (
 	errNoPlace = errs.E(errs.Invalid, "there is no place for backups yet; run: keepmq backup create --to PLACE")
 	errNoKey   = errs.E(errs.Invalid, "there is no backup key yet; run: keepmq backup key")
@@ -149,6 +155,8 @@ func (s *Service) claim(ctx context.Context, t *target, in archive.Archive, take
 	case takeOver:
 		t.Backups = nil // it may be another disk, so none of them counts as missing
 	case slices.Contains(t.Tokens, found), found == "" && t.Tokens == nil:
+	case found != "" && slices.Contains(t.Tokens, tokenPromoted):
+		t.Backups = nil // it may have deleted old ones too
 	case found == "":
 		return errors.New("the earlier backups are missing, or their file \"owner\" is; mount the disk, or go on with what is there: keepmq backup create --take-over")
 	case t.Tokens == nil:

@@ -114,7 +114,7 @@ func (src *Source) Finish(ctx context.Context, dir string, into Stores) error {
 	gap := newGap(src.Time)
 	return into.change(ctx, func(tx *store.Tx, set *settings) (err error) {
 		for _, t := range set.Targets {
-			t.Tokens = []string{"restored"} // the original may still run
+			t.Tokens = []string{tokenRestored} // the original may still run
 		}
 		if src.partial { // its backups must not push out the complete ones
 			set.Targets = nil

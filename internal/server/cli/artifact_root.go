@@ -68,7 +68,7 @@ func (e *env) createRoot(c *cobra.Command, r *remote, keyFile string, years int)
 			"the server was restored from a backup without the root that devices trust")
 	}
 	if status.Restored {
-		e.note("This server was restored from a backup without a root. Devices that trust one made after that backup need the new root.json.")
+		e.note("This server was restored from a backup or a standby without a root. Devices that trust one made later need the new root.json.")
 	}
 	return e.addRoot(c, r, rootChange{version: 1, years: years, newKeyFile: first(keyFile, base+time.Now().Format("-20060102-150405")+".root.key")})
 }
@@ -196,7 +196,7 @@ func artifactRootStatus(e *env) *cobra.Command {
 		return answerOf(r.api().GetArtifactRootStatus(ctx, r.org)).print(e, func(r client.RootStatus) error {
 			warning := artifact.RootStatus{Version: r.Version, Expires: r.Expires, DeviceVersion: r.DeviceVersion}.Warning(time.Now())
 			if warning == "" && r.Restored {
-				warning = "A backup was restored. If a root was made or renewed after it, run keepmq artifact root renew."
+				warning = "A backup was restored, or a standby promoted. If that lost a new or renewed root, run keepmq artifact root renew."
 			}
 			if r.Version == 0 {
 				return e.facts("Root", "none", "Warning", warning)

@@ -2,7 +2,8 @@
 //
 // A rotation has two steps. First every node durably adds a new master key to its file. Then one
 // transaction wraps all data keys with it, each with a new generation. A crash before that commit
-// leaves an unused key in some files, and nothing else.
+// leaves an unused key in some files, and nothing else. With a standby region, the new generations
+// are staged in between, so that they arrive there before any data that they seal.
 package keys
 
 import (
@@ -39,6 +40,10 @@ type Topology interface {
 	HoldNodes() (release func(), err error)
 	// Refresh returns when all processes use the stored key of org or, for "", all stored keys.
 	Refresh(ctx context.Context, org auth.OrgID) error
+	// HasStandby reports whether there are replicas that may lag, each store by itself.
+	HasStandby() bool
+	// AwaitStandby returns when those have all that is committed, and at once if there are none.
+	AwaitStandby(ctx context.Context) error
 }
 
 // Config is what a Service works with.
@@ -79,3 +84,9 @@ func (Alone) HoldNodes() (func(), error) { return func() {}, nil }
 
 // Refresh implements Topology.
 func (Alone) Refresh(context.Context, auth.OrgID) error { return nil }
+
+// HasStandby implements Topology.
+func (Alone) HasStandby() bool { return false }
+
+// AwaitStandby implements Topology.
+func (Alone) AwaitStandby(context.Context) error { return nil }

@@ -46,6 +46,7 @@ type pair struct {
 	second   *keyring.Master
 	fault    string
 	steps    []string
+	standby  func() error // AwaitStandby; nil: there is none
 }
 
 var credential = keyring.Protection{Kind: keyring.Systemd, Name: "key"}
@@ -99,6 +100,15 @@ func (p *pair) Nodes() []Node {
 func (p *pair) HoldNodes() (func(), error) { return func() {}, p.step("hold") }
 
 func (p *pair) Refresh(context.Context, auth.OrgID) error { return p.step("refresh") }
+
+func (p *pair) HasStandby() bool { return p.standby != nil }
+
+func (p *pair) AwaitStandby(context.Context) error {
+	if p.standby == nil {
+		return nil
+	}
+	return p.standby()
+}
 
 type faulty struct {
 	*keyring.Master
@@ -255,4 +265,60 @@ func TestLostKeyServiceRaisesAnAlert(t *testing.T) {
 			t.Errorf("alerts while it works, after one failure and after two: %v", got)
 		}
 	})
+}
+
+// A standby whose database stops at any wait opens all messages, also later ones. See openbao/openbao#3379.
+func TestStandbyGetsKeysBeforeTheirData(t *testing.T) {
+	p := newPair(t)
+	ctx, org := t.Context(), p.first.Org.ID
+	sealerOf := func(ring *keyring.Ring) *keyring.Sealer {
+		s, err := ring.Sealer(ctx, org)
+		noError(t, err)
+		return s
+	}
+	replicate := func() *keyring.Sealer {
+		ring, err := keyring.OpenWith(ctx, keyring.NewMaster(p.dirs[1], keyservice.Services{}), p.DB)
+		noError(t, err)
+		return sealerOf(ring)
+	}
+	opensNew := func(s *keyring.Sealer) bool {
+		_, err := s.Open(nil, sealerOf(p.Ring).Seal(nil, []byte("text"), nil), nil)
+		return err == nil
+	}
+	rotateAll := func() error {
+		_, err := p.Rotate(ctx, p.admin)
+		return err
+	}
+	rotateOrg := func() error {
+		_, err := p.RotateOrg(ctx, p.admin, org)
+		return err
+	}
+	var sealed [][]byte
+	for i, c := range []struct {
+		rotate         func() error
+		waits          int // that succeed
+		rotated, fails bool
+	}{
+		{rotateOrg, 2, true, false}, {rotateOrg, 1, false, true}, {rotateOrg, 0, false, true},
+		{rotateAll, 3, true, false}, {rotateAll, 2, true, true}, {rotateAll, 1, false, true}, {rotateAll, 0, false, true},
+	} {
+		before := replicate()
+		standby, waits := before, 0
+		p.standby = func() error {
+			waits++
+			if waits > 1 && !opensNew(standby) { // in case 0, the primary's Sealer is made here, from a staged key
+				t.Errorf("case %d: a key is in use before the standby has it", i)
+			}
+			if waits > c.waits {
+				return errors.New("the standby is away")
+			}
+			standby = replicate()
+			return nil
+		}
+		err := c.rotate()
+		if (err != nil) != c.fails || !opensNew(standby) || opensNew(before) == c.rotated {
+			t.Errorf("case %d: %v; the standby opens new messages: %v; the old key does: %v", i, err, opensNew(standby), opensNew(before))
+		}
+		p.checkRestart(&sealed)
+	}
 }

@@ -56,10 +56,15 @@ func (s *Service) rotateAll(ctx context.Context, a iam.Actor, p *keyring.Protect
 	if err != nil {
 		return Status{}, failed("the keys were not rotated, and nothing is lost; fix this and repeat the command", err)
 	}
+	staged, err := s.stage(ctx, func(tx *store.Tx) (keyring.Staged, error) { return s.Ring.StageAll(ctx, tx, id) })
+	defer staged.Clear()
+	if err != nil {
+		return Status{}, failed("the keys were not rotated, and nothing is lost; fix this and repeat the command", err)
+	}
 	var damaged []auth.OrgID
 	// Commit point.
 	err = s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		damaged, err = s.Ring.RotateAll(ctx, tx, id)
+		damaged, err = s.Ring.RotateAll(ctx, tx, id, staged)
 		if err != nil {
 			return err
 		}
@@ -70,6 +75,9 @@ func (s *Service) rotateAll(ctx context.Context, a iam.Actor, p *keyring.Protect
 	}
 	if err := s.refresh(ctx, ""); err != nil {
 		return Status{}, err
+	}
+	if err := s.Topology.AwaitStandby(ctx); err != nil {
+		return Status{}, failed("the keys are rotated, but the standby may not know yet; if it is promoted before it has caught up, rotate again", err)
 	}
 	if len(damaged) > 0 {
 		return Status{}, errs.E(errs.Conflict, "all keys were rotated except the damaged ones of the organisations %v; see: keepmq manual storage", damaged)
@@ -82,7 +90,33 @@ func (s *Service) prepare(ctx context.Context, p *keyring.Protection) error {
 	if err := s.eachNode(func(n Node) error { return n.Try(ctx, p) }); err != nil {
 		return err
 	}
-	return s.Topology.Refresh(ctx, "")
+	return s.checkReachable(ctx, "")
+}
+
+// checkReachable returns an error unless all that must learn of a new key of org, or for "" of any, can do so now.
+func (s *Service) checkReachable(ctx context.Context, org auth.OrgID) error {
+	if err := s.Topology.AwaitStandby(ctx); err != nil {
+		return err
+	}
+	return s.Topology.Refresh(ctx, org)
+}
+
+// stage commits the generations that add makes, and waits until the standby has them. Without a standby it does nothing.
+func (s *Service) stage(ctx context.Context, add func(*store.Tx) (keyring.Staged, error)) (staged keyring.Staged, err error) {
+	if !s.Topology.HasStandby() {
+		return staged, nil
+	}
+	err = s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+		staged, err = add(tx)
+		return err
+	})
+	if err != nil {
+		return staged, err
+	}
+	if err := s.Topology.AwaitStandby(ctx); err != nil {
+		return staged, errs.Wrap(errs.Unavailable, err, "the standby region has not received the new key, so the old one stays in use")
+	}
+	return staged, nil
 }
 
 // addMasterKey returns once every node has a new key on its disk.
@@ -115,18 +149,24 @@ func (s *Service) RotateOrg(ctx context.Context, a iam.Actor, org auth.OrgID) (k
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rotateTime)
 	defer cancel()
-	if err := s.Topology.Refresh(ctx, org); err != nil {
+	if err := s.checkReachable(ctx, org); err != nil {
 		// The cause names the server's processes, which are not the organisation's business.
 		return keyring.KeyInfo{}, errs.Wrap(errs.Unavailable, err, "nothing was changed, because a part of the server is away or being upgraded; try again later")
 	}
-	err := s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
-		if err := s.Ring.RotateOrg(ctx, tx, org); err != nil {
+	const outage = errs.Outage("the key cannot be rotated now; try again later")
+	staged, err := s.stage(ctx, func(tx *store.Tx) (keyring.Staged, error) { return s.Ring.StageOrg(ctx, tx, org) })
+	defer staged.Clear()
+	if err != nil {
+		return keyring.KeyInfo{}, outage.Wrap(err)
+	}
+	err = s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		if err := s.Ring.RotateOrg(ctx, tx, org, staged); err != nil {
 			return err
 		}
 		return a.Record(ctx, tx, org, "encryption.rotate-org", string(org), nil)
 	})
 	if err != nil {
-		return keyring.KeyInfo{}, errs.Outage("the key cannot be rotated now; try again later").Wrap(err)
+		return keyring.KeyInfo{}, outage.Wrap(err)
 	}
 	if err := s.refresh(ctx, org); err != nil {
 		return keyring.KeyInfo{}, err

@@ -110,6 +110,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	m.engine = sharded.New(m.cluster.Groups(), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, m.dials.engine) })
 	undo = append(undo, m.engine.Close)
 	m.partitions = partition.New(m.engine)
+	m.partitions.Copied = m.awaitMovedRecords
 	m.links.forbid(errStarting) // until Run knows whether this is a standby
 	m.sessions = sessionlink.NewClient(sessionlink.ClientConfig{
 		Engine:  m.engine,

@@ -52,6 +52,10 @@ func nodeName(id uint64) string { return fmt.Sprint("node-", id) }
 
 // leadControl runs control until ctx ends.
 func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
+	promotion := m.cluster.Promotion()
+	if err := m.folder.enterEpoch(promotion.Epoch); err != nil {
+		return err
+	}
 	web, names := newInlet(m.web.Addr()), m.cluster.Names()
 	replicas := &replicated{ControlWriter: replica.WriteControl(l.Leader), member: m, held: l.Held(),
 		status: m.cluster.Status, nodes: m.cluster.Nodes, holdNodes: l.HoldMembers}
@@ -59,6 +63,9 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 		names: m.cluster.Names, leading: l.Valid, self: nodeName(m.cluster.ID()), replicas: replicas})
 	if err != nil {
 		return err
+	}
+	if err := n.recoverFromPromotion(ctx, promotion); err != nil {
+		return errors.Join(err, n.Close())
 	}
 	if !m.folder.lacks(clusterEventFile) {
 		n.auditClusterEvent(ctx, m.cluster.ID())

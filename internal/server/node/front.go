@@ -134,7 +134,7 @@ func (f *front) run(ctx context.Context) error {
 	drain, cancel := context.WithTimeout(linked, drainTime)
 	defer cancel()
 	err = errors.Join(err, f.broker.Shutdown(drain))
-	if err := f.link.Flush(drain); err != nil {
+	if err := f.link.Flush(drain); err != nil && !f.broker.Redirecting() {
 		f.log.Info("the last disconnects and usage were not reported", "err", err)
 	}
 	return err
@@ -148,7 +148,7 @@ func (f *front) handOver(ctx context.Context) {
 	f.member.sessions.SetStopping(true)
 	retiring, cancel := context.WithTimeout(ctx, retireTime)
 	defer cancel()
-	if f.member.cluster.Retire(retiring) {
+	if f.member.cluster.Retire(retiring) && !f.broker.Redirecting() {
 		f.log.Info("stopping: this node leads no groups now, and its clients are disconnected one after the other")
 		f.broker.Drain(ctx, f.member.config.MQTT.DrainTime)
 	}

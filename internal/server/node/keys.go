@@ -91,6 +91,18 @@ func (t topology) HoldNodes() (func(), error) {
 	return func() {}, nil
 }
 
+func (t topology) HasStandby() bool {
+	r := t.n.replicas()
+	return r != nil && r.member.cluster.HasStandby()
+}
+
+func (t topology) AwaitStandby(ctx context.Context) error {
+	if r := t.n.replicas(); r != nil {
+		return r.member.cluster.AwaitStandby(ctx)
+	}
+	return nil
+}
+
 func (t topology) Refresh(ctx context.Context, org auth.OrgID) error {
 	n := t.n
 	if org == "" {

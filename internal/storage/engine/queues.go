@@ -21,6 +21,8 @@ type Queue struct {
 	DropOldest, EndWhenFull bool  // as in Claim
 	Dropped                 int64 // messages dropped because the queue was full
 
+	// Last is the highest offset that this part of the queue has given out.
+	Last Offset `cbor:",omitempty"`
 	// Divided says that the session may have parts in other partitions. The limits hold for each part.
 	Divided bool `cbor:",omitempty"`
 	// Fullest is the Percent of the fullest part, if this Queue is the sum of several.

@@ -20,10 +20,10 @@ const maxOrgGenerations = 500
 
 // RotateAll wraps every data key with the master key id, and gives each a new generation. The keys
 // of session tickets and access tokens are replaced instead, because whoever knows an old one could
-// forge them. tx must be store.ForAll, and every node must have stored id.
+// forge them. tx must be store.ForAll, and every node must have stored id. staged may be nil.
 //
 // It returns the organisations whose keys do not open. Their rows stay as they are.
-func (r *Ring) RotateAll(ctx context.Context, tx *store.Tx, id KeyID) (damaged []auth.OrgID, err error) {
+func (r *Ring) RotateAll(ctx context.Context, tx *store.Tx, id KeyID, staged Staged) (damaged []auth.OrgID, err error) {
 	for _, s := range []series{tickets, signers} {
 		if _, err := tx.ExecContext(ctx, `DELETE FROM data_key WHERE name LIKE $1`, s.prefix+"%"); err != nil {
 			return nil, err
@@ -46,7 +46,7 @@ func (r *Ring) RotateAll(ctx context.Context, tx *store.Tx, id KeyID) (damaged [
 		if err != nil {
 			return nil, err
 		}
-		if err := r.put(ctx, tx, id, name, key.withNew()); err != nil {
+		if err := r.put(ctx, tx, id, name, staged.rotated(name, key)); err != nil {
 			return nil, err
 		}
 		clear(key)
@@ -54,25 +54,35 @@ func (r *Ring) RotateAll(ctx context.Context, tx *store.Tx, id KeyID) (damaged [
 	return damaged, nil
 }
 
-// RotateOrg gives the data key of org a new generation. tx must be store.ForAll.
-func (r *Ring) RotateOrg(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
-	id, err := currentMaster(ctx, tx)
-	if err != nil {
-		return err
-	}
-	key, err := r.unwrap(ctx, tx, orgKey(org))
-	if errors.Is(err, sql.ErrNoRows) {
-		return errs.E(errs.NotFound, "organisation %q has no data key", org)
-	}
+// RotateOrg gives the data key of org a new generation. tx must be store.ForAll, and staged may be nil.
+func (r *Ring) RotateOrg(ctx context.Context, tx *store.Tx, org auth.OrgID, staged Staged) error {
+	id, key, err := r.keyToRotate(ctx, tx, org, staged)
 	if err != nil {
 		return err
 	}
 	defer clear(key)
-	if key.count() >= maxOrgGenerations {
-		return errs.E(errs.Exhausted, "the organisation's key has %d generations, and the limit is %d; the server's administrator can still rotate all keys",
-			key.count(), maxOrgGenerations)
+	return r.put(ctx, tx, id, orgKey(org), staged.rotated(orgKey(org), key))
+}
+
+// keyToRotate returns the current master key and the data key of org, if that may get another generation or has one staged.
+func (r *Ring) keyToRotate(ctx context.Context, tx *store.Tx, org auth.OrgID, staged Staged) (KeyID, generations, error) {
+	id, err := currentMaster(ctx, tx)
+	if err != nil {
+		return 0, nil, err
 	}
-	return r.put(ctx, tx, id, orgKey(org), key.withNew())
+	key, err := r.unwrap(ctx, tx, orgKey(org))
+	if errors.Is(err, sql.ErrNoRows) {
+		return 0, nil, errs.E(errs.NotFound, "organisation %q has no data key", org)
+	}
+	if err != nil {
+		return 0, nil, err
+	}
+	if key.count() >= maxOrgGenerations && staged == nil {
+		clear(key)
+		return 0, nil, errs.E(errs.Exhausted,
+			"the organisation's key has %d generations, and the limit is %d; the server's administrator can still rotate all keys", key.count(), maxOrgGenerations)
+	}
+	return id, key, nil
 }
 
 // Import lets r open what the Ring of a backup has sealed for org, with the organisation's key
@@ -149,7 +159,7 @@ func (r *Ring) use(name string, key generations) {
 		return
 	}
 	r.changes++
-	if s := r.sealers[org]; s != nil && key.count() > s.generations() {
+	if s := r.sealers[org]; s != nil && key.count() >= s.generations() { // equal if s was made while a generation was staged
 		_ = s.setKey(key) // it fails only for a malformed key
 	}
 }

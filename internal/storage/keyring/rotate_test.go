@@ -44,7 +44,7 @@ func rotateAll(t testing.TB, r *Ring) KeyID {
 	t.Helper()
 	id := addMasterKey(t, r.master)
 	noError(t, change(t, r, func(tx *store.Tx) error {
-		_, err := r.RotateAll(t.Context(), tx, id)
+		_, err := r.RotateAll(t.Context(), tx, id, nil)
 		return err
 	}))
 	return id
@@ -113,7 +113,7 @@ func TestUncommittedKeysAreNotUsed(t *testing.T) {
 	id := addMasterKey(t, r.master)
 	undo := errors.New("undo")
 	err := change(t, r, func(tx *store.Tx) error {
-		_, err := r.RotateAll(t.Context(), tx, id)
+		_, err := r.RotateAll(t.Context(), tx, id, nil)
 		return errors.Join(err, undo)
 	})
 	if !errors.Is(err, undo) {
@@ -164,7 +164,7 @@ func TestRotateOrg(t *testing.T) {
 	stale := openRing(t, dir, db)
 	staleOwn, staleNeighbour := sealer(t, stale, "abc123"), sealer(t, stale, "xyz789")
 	old := sealText(s)
-	rotate := func(tx *store.Tx) error { return r.RotateOrg(t.Context(), tx, "abc123") }
+	rotate := func(tx *store.Tx) error { return r.RotateOrg(t.Context(), tx, "abc123", nil) }
 	noError(t, change(t, r, rotate))
 	if opens(staleOwn, sealText(s)) || !opens(staleNeighbour, sealText(neighbour)) {
 		t.Error("exactly one organisation's key must change")
@@ -192,7 +192,7 @@ func TestDamagedKeyDoesNotPreventRotation(t *testing.T) {
 	noError(t, change(t, r, func(tx *store.Tx) error {
 		_, err := tx.ExecContext(t.Context(), `UPDATE data_key SET wrapped = `+dbtest.Blob("00")+` WHERE name = 'org:abc123'`)
 		if err == nil {
-			damaged, err = r.RotateAll(t.Context(), tx, id)
+			damaged, err = r.RotateAll(t.Context(), tx, id, nil)
 		}
 		return err
 	}))

@@ -194,6 +194,24 @@ func (s *Service) Created(ctx context.Context, org auth.OrgID) {
 	s.try(ctx, "start recording", s.follow(store.ForOrg(ctx, string(org)), org))
 }
 
+// Rewind sets back the positions that are beyond the ends of their queues, where new events could pass for recorded ones. Call it before Start.
+func (s *Service) Rewind(ctx context.Context, org auth.OrgID, ends map[engine.SessionID]engine.Offset) error {
+	for queue := range engine.MaxPartitions {
+		position, err := s.Store.Position(ctx, org, queue)
+		if err != nil {
+			return err
+		}
+		end := uint64(ends[sessionOf(org).In(queue)])
+		if position <= end {
+			continue
+		}
+		if _, err := s.Store.Append(ctx, org, nil, &tsdb.Position{Queue: queue, Offset: end}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Paused runs fn while nothing is recorded for org. However long that takes, it holds up no other organisation.
 func (s *Service) Paused(ctx context.Context, org auth.OrgID, fn func() error) error {
 	s.pause(org)

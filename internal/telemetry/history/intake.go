@@ -95,6 +95,10 @@ func owner(org auth.OrgID) auth.Principal {
 	return auth.Principal{Org: org, Kind: auth.System, ID: "history"}
 }
 
+func sessionOf(org auth.OrgID) engine.SessionID {
+	return engine.SessionID{Owner: owner(org), Client: "history"}
+}
+
 func newIntake(host intakeHost, e engine.Engine, at place, set Settings, linger time.Duration, log *slog.Logger) *intake {
 	in := &intake{
 		host: host, org: at.Org, engine: partition.View(e, at.Layout, at.Partition), partitioned: at.Layout.Partitions() > 1,
@@ -186,7 +190,7 @@ func (in *intake) claim(ctx context.Context) error {
 		return err
 	}
 	claim := engine.Claim{
-		ID:     engine.SessionID{Owner: owner(in.org), Client: "history"},
+		ID:     sessionOf(in.org),
 		Expiry: engine.Forever, Queue: queueMessages, QueueBytes: queueBytes, DropOldest: true,
 	}
 	err = in.consumer.OpenWith(ctx, claim, func(present []string) ([]string, error) {

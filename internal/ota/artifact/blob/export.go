@@ -108,6 +108,18 @@ func (f *importedFile) abandon() {
 	}
 }
 
+// Has reports whether a file is there with its full size. It does not read it.
+func (s *Store) Has(ctx context.Context, f Ref) (bool, error) {
+	stored, size, err := s.open(ctx, s.name(f), 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return size == sealedSize(f.Size), stored.Close()
+}
+
 // Intact reads a whole file with its organisation's key, and reports whether it is there
 // and has its digest.
 func (s *Store) Intact(ctx context.Context, sealer *keyring.Sealer, f Ref) (bool, error) {

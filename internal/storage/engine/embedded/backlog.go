@@ -21,7 +21,7 @@ func (s *session) describe() engine.Queue {
 	return engine.Queue{ID: engine.QueueID(s.o.partition, s.number), Session: s.id, Connected: s.holder.Load() != nil, Since: s.closed,
 		Messages: s.cursor.count, Bytes: s.cursor.bytes, MaxMessages: s.most.Load(), MaxBytes: s.mostBytes.Load(),
 		DropOldest: s.dropOldest.Load(), EndWhenFull: s.endWhenFull.Load(), Dropped: s.dropped, Subscriptions: s.countedSubs(),
-		Divided: s.part != nil && (s.part.Role != engine.Home || s.part.members != 0)}
+		Last: s.cursor.next - 1, Divided: s.part != nil && (s.part.Role != engine.Home || s.part.members != 0)}
 }
 
 // watchLevel warns of a queue that has passed a warning level.

@@ -86,6 +86,9 @@ func (e *Engine) move(ctx context.Context, org auth.OrgID, layout engine.Layout)
 			return fmt.Errorf("copy from partition %d: %w", partition, err)
 		}
 	}
+	if e.Copied != nil {
+		e.Copied(ctx)
+	}
 	if !sleep.For(ctx, time.Until(leaseEnd)) {
 		return ctx.Err()
 	}

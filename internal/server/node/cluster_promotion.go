@@ -1,0 +1,136 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// epochFile names the promotion after which this node last led control.
+const epochFile = clusterFolder + ".epoch"
+
+const (
+	// alignPatience is how long control retries alignGroups, before it serves without.
+	alignPatience = time.Minute
+	// movePatience is how long a change of partitions waits for the standby.
+	movePatience = 10 * time.Second
+)
+
+// enterEpoch empties an audit checkpoint from before a promotion. It may be of entries that never reached the promoted region.
+func (f *folder) enterEpoch(epoch uint64) error {
+	name := strconv.FormatUint(epoch, 10)
+	if last, _ := os.ReadFile(f.join(epochFile)); epoch == 0 || string(last) == name { // at first there is none
+		return nil
+	}
+	if !f.lacks(auditTailFile) {
+		if err := f.write(auditTailFile, nil, 0o600); err != nil {
+			return err
+		}
+	}
+	return f.write(epochFile, []byte(name), 0o600)
+}
+
+// recoverFromPromotion does what a restore does, and makes the groups fit each other. It runs before control
+// serves anybody, and can be repeated.
+func (n *Node) recoverFromPromotion(ctx context.Context, p cluster.Promotion) error {
+	if !p.Pending {
+		return nil
+	}
+	if err := n.backups.RecordPromotion(ctx, p.Complete(), p.At); err != nil {
+		return errs.While("record the promotion", err)
+	}
+	began := time.Now()
+	for err := n.alignGroups(ctx); err != nil; err = n.alignGroups(ctx) {
+		if !sleep.For(ctx, 250*time.Millisecond) {
+			return ctx.Err()
+		}
+		if time.Since(began) > alignPatience { // one organisation or group must not keep all others out
+			n.log.Error("cannot align all groups after the promotion; check the partitions, history and device states concerned", "err", err)
+			break
+		}
+	}
+	return nil
+}
+
+// alignGroups repairs what one group says about another. Each has followed the lost region up to a moment of its own.
+func (n *Node) alignGroups(ctx context.Context) error {
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), n.db, records.AllOrgs)
+	if err != nil {
+		return err
+	}
+	loads, err := n.engine.Loads(ctx)
+	if err != nil {
+		return err
+	}
+	if err := n.dropUnknownOrgs(ctx, orgs, loads); err != nil {
+		return err
+	}
+	var failures []error
+	for _, org := range orgs {
+		err := n.alignOrg(store.ForOrg(ctx, string(org)), org, loads)
+		if engine.InDoubt(err) {
+			return err
+		}
+		failures = append(failures, errs.While("organisation "+string(org), err))
+	}
+	return errors.Join(failures...)
+}
+
+// dropUnknownOrgs removes what is left of organisations that were created or deleted in the gap. Their keys
+// are gone, and a new organisation with the same id must not find their sessions or channels.
+func (n *Node) dropUnknownOrgs(ctx context.Context, known []auth.OrgID, loads []engine.Load) error {
+	recorded, err := n.series.Orgs()
+	if err != nil {
+		return err
+	}
+	for _, org := range recorded {
+		if !slices.Contains(known, org) {
+			err = errors.Join(err, n.series.Drop(org))
+		}
+	}
+	stored := slices.Clone(loads)
+	for _, org := range n.engine.QueueOrgs() { // those with only retained messages go when a broker adopts their engine
+		stored = append(stored, engine.Load{Org: org})
+	}
+	for _, part := range stored {
+		if !slices.Contains(known, part.Org) {
+			err = errors.Join(err, n.engine.Remove(ctx, part.Org, part.Partition, ctx.Err))
+		}
+	}
+	return err
+}
+
+// alignOrg gives an organisation's partitions one layout, and sets back the positions that are beyond the end of their queue.
+func (n *Node) alignOrg(ctx context.Context, org auth.OrgID, loads []engine.Load) error {
+	if err := n.engine.AlignLayouts(ctx, org, loads); err != nil {
+		return err
+	}
+	ends, err := n.engine.ConsumerEnds(ctx, org)
+	if err != nil {
+		return err
+	}
+	return errors.Join(n.history.Rewind(ctx, org, ends), n.twin.Rewind(ctx, org, ends))
+}
+
+// awaitMovedRecords gives the standby time to get the copies that a change of partitions has made, before the originals go.
+func (m *Member) awaitMovedRecords(ctx context.Context) {
+	if m.cluster.Promotion().Pending { // the standby is the region that was lost
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, movePatience)
+	defer cancel()
+	if err := m.cluster.AwaitStandby(ctx); err != nil {
+		m.log.Warn("partitions change without the standby; until it has caught up, a promotion may lose sessions and retained messages that moved", "err", err)
+	}
+}

@@ -1,0 +1,64 @@
+package partition
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// AlignLayouts completes a change of layout that the partitions have followed to different points, as the replicas of a
+// standby do. It then changes once more to the newest layout. loads is the result of Loads. Nobody may use the organisation meanwhile.
+func (e *Engine) AlignLayouts(ctx context.Context, org auth.OrgID, loads []engine.Load) error {
+	var first, newest engine.Layout
+	partitions := map[engine.Layout]int{}
+	for _, load := range loads {
+		if load.Org != org {
+			continue
+		}
+		partitions[load.Layout]++
+		if load.Partition == 0 {
+			first = load.Layout
+		}
+		if load.Layout.Version > newest.Version {
+			newest = load.Layout
+		}
+	}
+	if !newest.Paused && partitions[newest] == newest.Count {
+		return nil
+	}
+	defer e.layouts.Delete(org)
+	next := engine.Layout{Version: max(newest.Version+1, uint64(time.Now().UnixMilli())), Count: max(newest.Count, first.Count), Key: newest.Key, Paused: true}
+	if first.Paused {
+		// Partition 0 takes no new layout during a pause. Another one gets it first, so that they still differ after a crash.
+		if _, err := e.SetLayout(ctx, engine.PartitionID(org, 1), next); err != nil {
+			return err
+		}
+		first.Paused = false
+		if _, err := e.SetLayout(ctx, org, first); err != nil {
+			return err
+		}
+	}
+	return e.change(ctx, org, next)
+}
+
+// ConsumerEnds returns engine.Queue.Last of the server's own sessions. The keys name their partitions.
+func (e *Engine) ConsumerEnds(ctx context.Context, org auth.OrgID) (map[engine.SessionID]engine.Offset, error) {
+	layout, err := e.fetchLayout(ctx, org)
+	if err != nil {
+		return nil, err
+	}
+	ends := map[engine.SessionID]engine.Offset{}
+	for partition := range layout.Partitions() {
+		err := e.Managed.EachQueue(ctx, engine.PartitionID(org, partition), func(q engine.Queue) {
+			if q.Session.Owner.Kind == auth.System {
+				ends[q.Session] = q.Last
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return ends, nil
+}
