@@ -83,7 +83,7 @@ func TestPromotionActsAsARestore(t *testing.T) {
 	inherited, err := west.client(west.newUser("late00").as("reader")).retained("secret")
 	must(t, errors.Join(err, matches("^$", inherited)))
 
-	s.proxy.heal()
+	s.healRegions()
 	must(t, matches("DISCONNECT", stranded.receives("")))
 	s.inStep()
 	main.sendsClientsTo(west)
