@@ -613,10 +613,12 @@ type ClientTraffic struct {
 type Cluster struct {
 	Brokers             []ClusterNode    `json:"brokers,omitzero"` // The nodes that only hold connections.
 	Groups              []ClusterGroup   `json:"groups"`
-	Nodes               []ClusterNode    `json:"nodes"` // The storing nodes.
+	Nodes               []ClusterNode    `json:"nodes"` // The storing nodes of the primary region.
 	Problems            []ClusterProblem `json:"problems"`
+	Region              string           `json:"region,omitzero"`                // The primary region. Absent if there has never been another.
 	ReplaceAfterSeconds int64            `json:"replace_after_seconds,omitzero"` // How long a storing node may be away before others take its groups.
 	Replicas            int64            `json:"replicas,omitzero"`              // The number of replicas that each group should have. Absent until all nodes are upgraded.
+	Standby             ClusterStandby   `json:"standby,omitzero"`
 }
 
 // ClusterGroup is as the API has it.
@@ -639,16 +641,17 @@ type ClusterNode struct {
 	Address       string  `json:"address"`
 	Bytes         int64   `json:"bytes"` // The size of its replicas on disk.
 	Clients       int64   `json:"clients"`
-	ClockOffsetMs int64   `json:"clock_offset_ms"`  // How far its clock is ahead of the majority's.
-	CpuPercent    int64   `json:"cpu_percent"`      // Its CPU time over the last seconds. 100 is one core.
-	CutOff        bool    `json:"cut_off,omitzero"` // It cannot reach the leader of group 0, although other nodes can.
-	Error         string  `json:"error,omitzero"`   // Why it is unreachable.
+	ClockOffsetMs int64   `json:"clock_offset_ms"`      // How far its clock is ahead of the majority's.
+	CpuPercent    int64   `json:"cpu_percent"`          // Its CPU time over the last seconds. 100 is one core.
+	CutOff        bool    `json:"cut_off,omitzero"`     // It cannot reach the leader of group 0, although other nodes can.
+	Error         string  `json:"error,omitzero"`       // Why it is unreachable.
+	FormerData    bool    `json:"former_data,omitzero"` // It keeps its data from before a promotion.
 	FreeBytes     int64   `json:"free_bytes"`
 	Groups        []int64 `json:"groups"` // The groups that it has replicas of.
 	ID            int64   `json:"id"`
 	Leads         []int64 `json:"leads"`             // The groups that it leads.
 	Outdated      bool    `json:"outdated,omitzero"` // Its release cannot lead message groups for the newer nodes.
-	Role          string  `json:"role"`              // store or broker
+	Role          string  `json:"role"`              // store, broker or standby
 	Self          bool    `json:"self"`              // This node gave the answer.
 	State         string  `json:"state"`             // up, joining, leaving or unreachable
 	Stopping      bool    `json:"stopping,omitzero"` // It is handing over its groups and clients.
@@ -661,6 +664,16 @@ type ClusterProblem struct {
 	Outage bool   `json:"outage"` // Clients are being refused.
 	Remedy string `json:"remedy"`
 	What   string `json:"what"`
+}
+
+// ClusterStandby is as the API has it.
+type ClusterStandby struct {
+	Complete   time.Time     `json:"complete,omitzero"`    // It has all that was acknowledged before this time. Absent if unknown.
+	LagBytes   int64         `json:"lag_bytes,omitzero"`   // What it has yet to receive, without new artifacts. Absent if unknown.
+	LagSeconds float64       `json:"lag_seconds,omitzero"` // The time since then.
+	Nodes      []ClusterNode `json:"nodes"`
+	Region     string        `json:"region"`
+	Switching  bool          `json:"switching,omitzero"` // It was the primary, and is still handing over.
 }
 
 // Code is as the API has it.

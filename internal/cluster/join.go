@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/sha256"
@@ -167,9 +166,17 @@ func (a admin) admit(ctx context.Context, app application) ([]byte, error) {
 		if known, err := a.admittedBefore(r, app); known {
 			return err
 		}
-		unfit := r.checkApplicant(app)
 		invited, err := r.useInvite(app.Token, false)
-		if err := cmp.Or(err, unfit, r.checkRegion(invited.Region)); err != nil {
+		if err != nil {
+			return err
+		}
+		if invited.Region != "" && !app.Regions {
+			return errOlderApplicant
+		}
+		if err := r.checkApplicant(app); err != nil {
+			return err
+		}
+		if err := r.checkRegion(invited.Region); err != nil {
 			return err
 		}
 		if taken := find(r.Members, at(app.Address)); taken.ID != 0 {

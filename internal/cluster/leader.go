@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -141,7 +140,10 @@ func (c *Cluster) Minority() error {
 	if c.roster.next.Load() != nil {
 		return ErrNewEpoch
 	}
-	return cmp.Or(c.minority(), c.unchecked())
+	if err := c.minority(); err != nil {
+		return err
+	}
+	return c.unchecked()
 }
 
 func (c *Cluster) serves(id uint64, group int) bool {

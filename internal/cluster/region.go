@@ -131,7 +131,10 @@ func (c *Client) InviteStandby(ctx context.Context, region string) (address stri
 
 func (a admin) inviteStandby(ctx context.Context, x invite) (none, error) {
 	return none{}, a.edit(func(r *roster) error {
-		if err := cmp.Or(CheckRegionName(x.Region), r.checkRegion(x.Region)); err != nil {
+		if err := CheckRegionName(x.Region); err != nil {
+			return err
+		}
+		if err := r.checkRegion(x.Region); err != nil {
 			return err
 		}
 		if x.Region == r.primary() {

@@ -129,6 +129,19 @@ func (c *Cluster) AwaitStandby(ctx context.Context) error {
 	}
 }
 
+// NoteMove records that records have been copied between message groups, and are about to be deleted where they
+// were. Until the standby has the copies, a promotion promises nothing about messages. Only control may call it.
+func (c *Cluster) NoteMove() error {
+	l := c.leader(Control)
+	if l == nil {
+		return errNoLeader
+	}
+	return l.edit(func(r *roster) error {
+		r.Moved = c.Now().Add(reportEvery)
+		return nil
+	})
+}
+
 // standbyBehind returns a node of the standby that may lack changes from before a time, or 0.
 func (v view) standbyBehind(since time.Time) uint64 {
 	for n := range v.allGroups() {
@@ -160,7 +173,8 @@ func (c *Cluster) standbyStatus(v view) *health.Standby {
 			}
 		}
 	}
-	if s.Complete = timeOf(complete); complete != 0 {
+	if complete != 0 {
+		s.Complete = timeOf(complete)
 		s.LagSeconds = new(max(c.Now().Sub(s.Complete), 0).Round(time.Millisecond).Seconds())
 	}
 	if v.allLed() {

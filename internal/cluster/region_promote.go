@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -69,7 +68,7 @@ func (c *Client) Promote(ctx context.Context, region string) (Promotion, error) 
 	}
 	p := after.get().Promotion
 	if p.Epoch == before.get().Promotion.Epoch || p.Region != region {
-		return Promotion{}, errs.E(errs.Conflict, "nothing was promoted: %v", cmp.Or(refusal, ErrNewEpoch))
+		return Promotion{}, errs.E(errs.Conflict, "nothing was promoted: %v", refusal)
 	}
 	p.Pending = false
 	return p, c.AwaitPrimary(ctx, region)
@@ -95,6 +94,13 @@ func (c *Cluster) promote(ctx context.Context, request promotionRequest) ([]byte
 	}
 	if !state.IsZero() && state.Before(p.Control) {
 		p.Control = state
+	}
+	// The messages and readings of an organisation that control lacks cannot be read.
+	if p.Messages.After(p.Control) {
+		p.Messages = p.Control
+	}
+	if p.History.After(p.Control) {
+		p.History = p.Control
 	}
 	if !request.DryRun {
 		r.promote(p, chosen)
@@ -164,6 +170,9 @@ func (v view) describePromotion(region string, chosen []uint64) Promotion {
 	p.Control = timeOf(slices.Min(complete[KindControl]))
 	p.Messages = timeOf(slices.Min(complete[KindMessages]))
 	p.History = timeOf(slices.Min(complete[KindHistory]))
+	if p.Messages.Before(v.Moved) { // one group may have deleted older records that another has not received
+		p.Messages = time.Time{}
+	}
 	return p
 }
 

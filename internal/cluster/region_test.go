@@ -214,6 +214,11 @@ func TestAbsentStandbyCostsNoDisk(t *testing.T) {
 		}
 		return nil
 	})
+	await(t, "a move is noted", east.NoteMove)
+	v := east.view(east.roster.get())
+	if p := v.describePromotion("main", []uint64{1, 1, 1}); p.Control.IsZero() || !p.Messages.IsZero() && p.Messages.Before(v.Moved) {
+		t.Errorf("a promotion from before a move promises %+v", p)
+	}
 	west.reopen(t)
 	east.awaitStandby(t, 1)
 	await(t, "the copies are equal", func() error {

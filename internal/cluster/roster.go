@@ -35,6 +35,7 @@ type roster struct {
 	Primary   string    `json:"primary,omitempty"`   // the region that serves; "": FirstRegion
 	Switching bool      `json:"switching,omitempty"` // nodes of the other region may still vote
 	Promotion Promotion `json:"promotion,omitzero"`  // the latest
+	Moved     time.Time `json:"moved,omitzero"`      // see NoteMove
 }
 
 type member struct {
@@ -185,10 +186,12 @@ func (r *roster) add(app application, region string) member {
 	return m
 }
 
+var errOlderApplicant = errs.E(errs.Invalid, "this node runs an older release than the cluster; upgrade it first")
+
 // checkApplicant refuses a node that could not store the cluster's data.
 func (r *roster) checkApplicant(app application) error {
 	if r.placed() && !app.Places || r.hasRegions() && !app.Regions {
-		return errs.E(errs.Invalid, "this node runs an older release than the cluster; upgrade it first")
+		return errOlderApplicant
 	}
 	if r.identify(app.Key).ID != 0 {
 		return errs.E(errs.Conflict, "this data folder is a broker's; join with an empty one")

@@ -112,7 +112,7 @@ func describePromotion(p cluster.Promotion) string {
 
   Registry, keys, audit log and artifacts  %s
   Sessions, queues and retained messages   %s
-  History                                  %s
+  History, as far as it was recorded       %s
 
 Later changes may be missing, revocations too: a credential that was revoked since then may work again.
 If the other region still runs, it goes on serving until it reaches this one. Stop it first if you can.

@@ -124,13 +124,15 @@ func (n *Node) alignOrg(ctx context.Context, org auth.OrgID, loads []engine.Load
 }
 
 // awaitMovedRecords gives the standby time to get the copies that a change of partitions has made, before the originals go.
-func (m *Member) awaitMovedRecords(ctx context.Context) {
+func (m *Member) awaitMovedRecords(ctx context.Context) error {
 	if m.cluster.Promotion().Pending { // the standby is the region that was lost
-		return
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, movePatience)
 	defer cancel()
 	if err := m.cluster.AwaitStandby(ctx); err != nil {
 		m.log.Warn("partitions change without the standby; until it has caught up, a promotion may lose sessions and retained messages that moved", "err", err)
+		return m.cluster.NoteMove()
 	}
+	return nil
 }

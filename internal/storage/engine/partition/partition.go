@@ -23,7 +23,7 @@ type Engine struct {
 	engine.Managed // below; it serves what concerns no single organisation
 
 	// Copied, if it is set before any use, is called when a change of layout has copied its records, and not yet deleted any.
-	Copied func(context.Context)
+	Copied func(context.Context) error
 
 	lease   time.Duration // for which a cached layout is trusted; 0: there is no cache
 	layouts sync.Map      // auth.OrgID → known

@@ -87,7 +87,9 @@ func (e *Engine) move(ctx context.Context, org auth.OrgID, layout engine.Layout)
 		}
 	}
 	if e.Copied != nil {
-		e.Copied(ctx)
+		if err := e.Copied(ctx); err != nil {
+			return err
+		}
 	}
 	if !sleep.For(ctx, time.Until(leaseEnd)) {
 		return ctx.Err()
