@@ -129,9 +129,12 @@ func (c *Cluster) AwaitStandby(ctx context.Context) error {
 	}
 }
 
-// NoteMove records that records have been copied between message groups, and are about to be deleted where they
-// were. Until the standby has the copies, a promotion promises nothing about messages. Only control may call it.
+// NoteMove records that data has been copied between groups, and is about to be deleted where it was.
+// Until the standby has the copies, a promotion promises nothing about messages and history. Only control may call it.
 func (c *Cluster) NoteMove() error {
+	if !c.HasStandby() {
+		return nil
+	}
 	l := c.leader(Control)
 	if l == nil {
 		return errNoLeader

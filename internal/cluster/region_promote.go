@@ -173,6 +173,9 @@ func (v view) describePromotion(region string, chosen []uint64) Promotion {
 	if p.Messages.Before(v.Moved) { // one group may have deleted older records that another has not received
 		p.Messages = time.Time{}
 	}
+	if p.History.Before(v.Moved) {
+		p.History = time.Time{}
+	}
 	return p
 }
 

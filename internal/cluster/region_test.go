@@ -194,6 +194,7 @@ func TestAbsentStandbyCostsNoDisk(t *testing.T) {
 	t.Parallel()
 	east := found(t)
 	west := addStandby(t, east, 1)[0]
+	before := west.view(west.roster.get())
 	must(t, west.stop())
 	for i := range 100 { // MiB, which is more than a leader keeps in memory
 		await(t, "a change is committed", func() error {
@@ -215,8 +216,8 @@ func TestAbsentStandbyCostsNoDisk(t *testing.T) {
 		return nil
 	})
 	await(t, "a move is noted", east.NoteMove)
-	v := east.view(east.roster.get())
-	if p := v.describePromotion("main", []uint64{1, 1, 1}); p.Control.IsZero() || !p.Messages.IsZero() && p.Messages.Before(v.Moved) {
+	before.roster = east.roster.get()
+	if p := before.describePromotion("west", []uint64{2, 2, 2}); p.Control.IsZero() || !p.Messages.IsZero() || !p.History.IsZero() {
 		t.Errorf("a promotion from before a move promises %+v", p)
 	}
 	west.reopen(t)

@@ -62,6 +62,7 @@ func (n *Node) openPartitions(old *tsdb.Store) (tsdb.Database, error) {
 		Scratch:     n.folder.join(historyScratch),
 		Ring:        n.ring,
 		Log:         n.log,
+		Copied:      c.NoteMove,
 	})
 	if err != nil {
 		return nil, err

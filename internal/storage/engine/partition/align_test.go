@@ -24,7 +24,10 @@ func TestAlignLayouts(t *testing.T) {
 	}
 	save()
 	r.crash()
-	r.Copied = func(context.Context) { save() }
+	r.Copied = func(context.Context) error {
+		save()
+		return nil
+	}
 	must(0, r.Repartition(t.Context(), testOrg, 4, siteKey))
 	save()
 

@@ -55,6 +55,8 @@ type Config struct {
 	Stopping <-chan struct{}
 	// ShipmentBytes is about how much is copied in one step.
 	ShipmentBytes int
+	// Copied is called when a move has copied an organisation, before the partitions take over. It may be nil.
+	Copied func() error
 }
 
 // A Database is a tsdb.Database over all partitions. A change that fails may have been made, in whole or in part.

@@ -106,6 +106,11 @@ func (d *Database) moveStep(ctx context.Context, o *org) (done bool, err error) 
 	if err != nil {
 		return false, err
 	}
+	if next == tsdb.AllCopied && d.cfg.Copied != nil {
+		if err := d.cfg.Copied(); err != nil {
+			return false, err
+		}
+	}
 	// Commit point: these channels are copied. With tsdb.AllCopied, the partitions take over.
 	if err := d.old.SetCursor(o.id, next); err != nil {
 		return false, err
