@@ -73,6 +73,10 @@ func (c *Cluster) serveNode(_ context.Context, from uint64, nc net.Conn) {
 	checkTakeover.Handle(&m, c.checkTakeover)
 	promoteRegion.Handle(&m, c.promote)
 	skipEpochCheck.Handle(&m, c.skipEpochCheck)
+	drillRegion.Handle(&m, c.drill)
+	readCheckpoint.Handle(&m, c.sendCheckpoint)
+	auditFormerExport.Handle(&m, toControl(c, auditFormerExport))
+	auditFormerDiscard.Handle(&m, toControl(c, auditFormerDiscard))
 	if c.cfg.NodeCalls != nil {
 		c.cfg.NodeCalls(&m)
 	}
@@ -124,6 +128,8 @@ func (l *Leader) serveAdmin(_ context.Context, from uint64, nc net.Conn) {
 	addStandbyInvite.Handle(m, a.inviteStandby)
 	switchRegion.Handle(m, a.switchRegion)
 	auditSkippedCheck.Handle(m, a.auditSkippedCheck)
+	auditFormerExport.Handle(m, a.auditFormer("cluster.former.export"))
+	auditFormerDiscard.Handle(m, a.auditFormer("cluster.former.discard"))
 	rpc.Open(nc, m).Wait()
 }
 

@@ -51,6 +51,8 @@ type Config struct {
 	StoreOptions func(Kind) *pebble.Options
 	// Lead serves a group until ctx ends. It calls Offer when it is ready.
 	Lead func(ctx context.Context, l *Leader) error
+	// Drill checks copies of a standby's groups, and completes the report. A node of a standby needs it.
+	Drill func(context.Context, Copies, *DrillReport) error
 	// Clients counts this node's clients, by group.
 	Clients func() map[int]int
 	// Partitions describes the partitions of all organisations. It may be nil.
@@ -92,6 +94,7 @@ type Cluster struct {
 	hasFormer atomic.Bool // see hasFormerData
 
 	editing   sync.Mutex // one change of the roster at a time
+	drilling  sync.Mutex // one drill at a time
 	verifying sync.Mutex // one comparison of checksums at a time
 
 	mu       sync.Mutex // guards the fields below
@@ -106,6 +109,9 @@ func Open(cfg Config) (_ *Cluster, err error) {
 	c := &Cluster{cfg: cfg, peers: map[uint64]*peer{}, leading: map[int]*Leader{}}
 	if c.self, c.roster, err = load(cfg.Dir); err != nil {
 		return nil, err
+	}
+	if err := removeDrill(cfg.Dir); err != nil {
+		cfg.Log.Warn("cannot remove the copies of an interrupted drill", "err", err)
 	}
 	c.seedPort = newSeedPort(cfg.Seeds, cfg.Log, c.seedState, c.admitCandidate)
 	c.brokerPort = newSeedPort(cfg.BrokerSeeds, cfg.Log, func() seedState { return seedState{} }, c.admitTransientBroker)

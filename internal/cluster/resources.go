@@ -9,7 +9,7 @@ var Resources = []resource.Resource{{
 	Name:    "cluster node",
 	Subject: "cluster",
 	Routes:  "/cluster",
-	Actions: "cluster.address cluster.allow cluster.balance cluster.init cluster.leave cluster.place " +
+	Actions: "cluster.address cluster.allow cluster.balance cluster.former.discard cluster.former.export cluster.init cluster.leave cluster.place " +
 		"cluster.recover cluster.remove cluster.repair cluster.set",
 	Opens: []resource.Opening{
 		{Kind: "node", Actions: "cluster.invite cluster.join cluster.replace", Containment: resource.Review},

@@ -147,6 +147,8 @@ func (g *Group) Run(ctx context.Context) error {
 // Close closes a group that was never run.
 func (g *Group) Close() error {
 	g.stop(nil)
+	g.inUse.Lock() // waits for a Checkpoint
+	defer g.inUse.Unlock()
 	return errors.Join(g.log.Close(), g.machine.Close())
 }
 

@@ -56,10 +56,7 @@ func (g *Group) pack(w io.Writer) error {
 	}
 	defer os.RemoveAll(tmp)
 	dir := filepath.Join(tmp, "state")
-	g.inUse.RLock()
-	err = g.machine.Checkpoint(dir)
-	g.inUse.RUnlock()
-	if err != nil {
+	if err := g.Checkpoint(dir); err != nil {
 		return err
 	}
 	last, _ := g.memory.LastIndex()

@@ -51,6 +51,11 @@ func OpenKV(dir string, o *pebble.Options, log *slog.Logger) (*KV, error) {
 		return nil, fmt.Errorf("open %s: %w", dir, err)
 	}
 	guard.Arm()
+	return newKV(db)
+}
+
+// newKV takes over db, and closes it if it fails.
+func newKV(db *pebble.DB) (*KV, error) {
 	v, closer, err := db.Get(appliedKey)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return &KV{db: db}, nil

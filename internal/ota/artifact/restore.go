@@ -13,7 +13,13 @@ import (
 // Files returns the files that a restore of an organisation has to bring back, with the
 // versions that use each as NAME@VERSION. It leaves out what the server knew to be damaged.
 func Files(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[blob.Ref][]string, error) {
-	const q = `SELECT name, version, sha256, size FROM artifact WHERE org = $1 AND state <> 'deleted' AND reason <> $2 ORDER BY name, version`
+	return FilesSince(ctx, tx, org, time.Time{})
+}
+
+// FilesSince is Files for the versions that were pushed at a time or later.
+func FilesSince(ctx context.Context, tx *store.Tx, org auth.OrgID, since time.Time) (map[blob.Ref][]string, error) {
+	const q = `SELECT name, version, sha256, size FROM artifact
+		WHERE org = $1 AND state <> 'deleted' AND reason <> $2 AND created_at >= $3 ORDER BY name, version`
 	files := map[blob.Ref][]string{}
 	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		x := Artifact{Org: org}
@@ -22,7 +28,7 @@ func Files(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[blob.Ref][]st
 		}
 		files[x.ref()] = append(files[x.ref()], x.String())
 		return nil
-	}, q, org, damaged)
+	}, q, org, damaged, since.UnixMicro())
 	return files, err
 }
 

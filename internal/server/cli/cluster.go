@@ -29,7 +29,7 @@ func clusterCommand(e *env) *cobra.Command {
 	x := &clusterCommands{env: e}
 	c := group("cluster", "Run several servers as one, so that a machine can fail",
 		x.init(), x.invite(), x.status(), x.set(), x.balance(), x.verify(), x.remove(), x.allow(), x.recover(),
-		x.switchRegion(), x.promote(), x.resume())
+		x.switchRegion(), x.promote(), x.resume(), x.drillStandby(), x.former())
 	c.PersistentFlags().StringVar(&x.data, "data", "", "data folder (default: the one in the configuration, or else "+serviceData+")")
 	c.PersistentFlags().StringVar(&x.config, "config", "", "configuration file of the server")
 	return c

@@ -187,6 +187,8 @@ func (m *Member) openCluster(ctx context.Context) error {
 			return partitioning.Describe(ctx, m.engine, m.cluster.Groups())
 		},
 		ClientAddress:  m.clientAddress,
+		Drill:          m.drill,
+		CheckTakeover:  m.checkTakeover,
 		BrokerSeeds:    brokerSeeds,
 		BrokerServices: brokerServices.all(),
 	})

@@ -85,6 +85,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 	following, stop := context.WithCancel(ctx)
 	var follow sync.WaitGroup
 	follow.Go(func() { n.followNames(following, names) })
+	follow.Go(func() { n.sendHeartbeats(following) })
 	n.placed.drained = func() {
 		m.controlWeb.Store(nil)
 		stop()

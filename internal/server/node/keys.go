@@ -97,6 +97,9 @@ func (t topology) HasStandby() bool {
 }
 
 func (t topology) AwaitStandby(ctx context.Context) error {
+	if err := t.awaitDatabaseReplica(ctx); err != nil {
+		return err
+	}
 	if r := t.n.replicas(); r != nil {
 		return r.member.cluster.AwaitStandby(ctx)
 	}

@@ -235,6 +235,29 @@ func (n *Node) openState(ctx context.Context) (err error) {
 		return err
 	}
 	n.sealOldData(ctx)
+	if err := n.openRegistry(ctx); err != nil {
+		return err
+	}
+	if err := n.openEngine(ctx); err != nil {
+		return err
+	}
+	if err := n.openHistory(); err != nil {
+		return err
+	}
+	if err := n.openBlobs(ctx); err != nil {
+		return err
+	}
+	if err := n.openBackups(ctx); err != nil {
+		return err
+	}
+	n.recordRights(ctx)
+	n.folder.reserve.Fill()
+	_ = n.saveAuditTail(ctx) // tendFolder tries again, and logs why not
+	return n.announceDamage(ctx)
+}
+
+// openRegistry opens the certificate authority, the registry and the alerts. It starts nothing.
+func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if err := n.openAuthority(ctx); err != nil {
 		return err
 	}
@@ -267,25 +290,7 @@ func (n *Node) openState(ctx context.Context) (err error) {
 	c.RightsLog = n.openRightsLog(ctx)
 	n.registry = registry.New(c)
 	n.ca.WhenFallen(n.registry.Verifier.VerifyAgain)
-	if err := n.openAlerts(); err != nil {
-		return err
-	}
-	if err := n.openEngine(ctx); err != nil {
-		return err
-	}
-	if err := n.openHistory(); err != nil {
-		return err
-	}
-	if err := n.openBlobs(ctx); err != nil {
-		return err
-	}
-	if err := n.openBackups(ctx); err != nil {
-		return err
-	}
-	n.recordRights(ctx)
-	n.folder.reserve.Fill()
-	_ = n.saveAuditTail(ctx) // tendFolder tries again, and logs why not
-	return n.announceDamage(ctx)
+	return n.openAlerts()
 }
 
 // openFaces builds what clients and people talk to.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 
 	"golang.org/x/mod/sumdb/note"
 	"golang.org/x/mod/sumdb/tlog"
@@ -72,4 +73,17 @@ func checkNewest(ctx context.Context, tx *store.Tx, size int64) error {
 		}
 	}
 	return redacted.waiting.end()
+}
+
+// Newest returns the number of records, and the time of the last one.
+func (l *Log) Newest(ctx context.Context) (size int64, at time.Time, err error) {
+	size, err = store.Value[int64](store.ForAll(ctx), l.db, `SELECT size FROM audit_head WHERE id = 1`)
+	if err != nil {
+		return 0, at, err
+	}
+	last, err := l.After(ctx, size-2, 1)
+	if len(last) > 0 {
+		at = last[0].Time
+	}
+	return size, at, err
 }

@@ -73,18 +73,21 @@ func (x Export) each(ctx context.Context, fn func(tsdb.Name, tsdb.Point) error) 
 func (x Export) WriteCSV(ctx context.Context, w io.Writer) error {
 	out := csv.NewWriter(w)
 	_ = out.Write([]string{"time", "device", "channel", "value"}) // Error reports it
-	err := x.each(ctx, func(name tsdb.Name, p tsdb.Point) error {
-		value := reading.FormatNumber(p.Sum, p.Residue)
-		if p.Text != "" {
-			value = reading.Escape(p.Text)
-		}
-		return out.Write([]string{exportTime(p), reading.Escape(name.Source), reading.Escape(name.Channel), value})
-	})
+	err := x.each(ctx, func(name tsdb.Name, p tsdb.Point) error { return out.Write(CSVRow(name, p)) })
 	if err != nil {
 		return err
 	}
 	out.Flush()
 	return out.Error()
+}
+
+// CSVRow returns the cells of a reading in WriteCSV.
+func CSVRow(name tsdb.Name, p tsdb.Point) []string {
+	value := reading.FormatNumber(p.Sum, p.Residue)
+	if p.Text != "" {
+		value = reading.Escape(p.Text)
+	}
+	return []string{exportTime(p), reading.Escape(name.Source), reading.Escape(name.Channel), value}
 }
 
 // exportTime writes a reading's time with milliseconds, microseconds or nanoseconds, as it needs.

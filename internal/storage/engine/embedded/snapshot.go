@@ -146,6 +146,13 @@ func (s *Snapshot) page(ctx context.Context, from, to []byte) (records [][2][]by
 // Check decrypts every queued and retained message of an organisation, and compares
 // their numbers with the stored counts.
 func (s *Snapshot) Check(ctx context.Context, id auth.OrgID) (queued, retained int64, err error) {
+	return s.check(ctx, id, func(*session, *engine.Message) error { return nil })
+}
+
+// A messageVisitor gets a stored message. of is nil if it is retained.
+type messageVisitor func(of *session, m *engine.Message) error
+
+func (s *Snapshot) check(ctx context.Context, id auth.OrgID, visit messageVisitor) (queued, retained int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.data == nil {
@@ -163,10 +170,14 @@ func (s *Snapshot) Check(ctx context.Context, id auth.OrgID) (queued, retained i
 	each(keyRetained, func(_ parsedKey, v []byte) error {
 		r, err := parseSealed(v)
 		retained++
-		if err == nil {
-			_, err = o.unseal(ctx, r.message, r.sealed)
+		if err != nil {
+			return err
 		}
-		return err
+		m, err := o.unseal(ctx, r.message, r.sealed)
+		if err != nil {
+			return err
+		}
+		return visit(nil, m)
 	})
 	each(keyCursor, func(k parsedKey, v []byte) error {
 		c, err := parseCursor(v)
@@ -174,7 +185,7 @@ func (s *Snapshot) Check(ctx context.Context, id auth.OrgID) (queued, retained i
 		if err != nil {
 			return err
 		}
-		return s.checkQueue(ctx, &session{o: o, number: k.number}, c)
+		return s.checkQueue(ctx, &session{o: o, number: k.number}, c, visit)
 	})
 	if err == nil && retained != want.count {
 		err = fmt.Errorf("there are %d retained messages instead of %d", retained, want.count)
@@ -182,7 +193,7 @@ func (s *Snapshot) Check(ctx context.Context, id auth.OrgID) (queued, retained i
 	return queued, retained, err
 }
 
-func (s *Snapshot) checkQueue(ctx context.Context, of *session, c cursor) error {
+func (s *Snapshot) checkQueue(ctx context.Context, of *session, c cursor, visit messageVisitor) error {
 	err := eachIn(ctx, s.data, numberKey(nil, keyGaps, of.o.id, of.number), func(k parsedKey, v []byte) error {
 		g, err := parseGaps(k.rest, v)
 		if err == nil {
@@ -201,7 +212,11 @@ func (s *Snapshot) checkQueue(ctx context.Context, of *session, c cursor) error 
 	for err == nil && w.next() {
 		if g := of.gaps[w.pack.first]; g == nil || !g.has(w.offset) {
 			found++
-			_, err = of.entryAt(ctx, s.data, w, 0, 0)
+			var entry stored
+			entry, err = of.entryAt(ctx, s.data, w, 0, 0)
+			if entry.message != nil {
+				err = visit(of, entry.message)
+			}
 		}
 	}
 	if err = errors.Join(err, w.close()); err == nil && found != c.count {

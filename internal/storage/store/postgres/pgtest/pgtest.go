@@ -253,6 +253,11 @@ rm -rf "$2"
 // start makes a server that others reach by its socket. prepare, if not nil, puts
 // into its folder what settings, lines of its configuration, need.
 func start(prepare func(dir string, who *syscall.Credential) error, settings ...string) (*Server, error) {
+	return startFrom(nil, prepare, settings...)
+}
+
+// startFrom is start for a replica of primary, unless that is nil.
+func startFrom(primary *Server, prepare func(dir string, who *syscall.Credential) error, settings ...string) (*Server, error) {
 	who, err := unprivileged()
 	if err != nil {
 		return nil, err
@@ -273,7 +278,12 @@ func start(prepare func(dir string, who *syscall.Credential) error, settings ...
 	attr := &syscall.SysProcAttr{Credential: who, Setsid: true}
 	make := exec.Command(programs.initdb, "-D", dir+"/data", "-U", Super, "--no-sync", "-E", "UTF8", "--locale=C", "--auth-local=trust", "--auth-host=scram-sha-256")
 	make.SysProcAttr, make.Dir = attr, dir
-	copied := prepare == nil && unpackImage(dir)
+	if primary != nil {
+		if err := primary.baseBackup(dir); err != nil {
+			return nil, err
+		}
+	}
+	copied := primary != nil || prepare == nil && unpackImage(dir)
 	if !copied {
 		if out, err := make.CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("%w: %s", err, out)

@@ -1,0 +1,168 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/node"
+	"github.com/keepmq/keepmq/internal/server/standby"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+)
+
+const (
+	noFormerData = "This node has no former data."
+	// shownRevocations is how many revocations an export prints. Its file has all.
+	shownRevocations = 100
+)
+
+func (x *clusterCommands) former() *cobra.Command {
+	return group("former", "Export or discard what only this node has, after another region was promoted",
+		x.formerList(), x.formerExport(), x.formerDiscard())
+}
+
+// withFormer passes the data folder and its former data to run. The node need not be running.
+func (x *clusterCommands) withFormer(c *cobra.Command, run func(ctx context.Context, data string, all []cluster.FormerData) error) *cobra.Command {
+	return withRun(c, func(ctx context.Context, _ []string) error {
+		data, err := x.folder()
+		if err != nil {
+			return err
+		}
+		all, err := node.ListFormer(data)
+		if err != nil {
+			return err
+		}
+		return run(ctx, data, all)
+	})
+}
+
+func (x *clusterCommands) formerList() *cobra.Command {
+	c := newCommand("list", "List what this node has set aside", args(0, 0))
+	return x.withFormer(c, func(_ context.Context, _ string, all []cluster.FormerData) error {
+		return x.result(map[string]any{"items": all}, func() error {
+			if len(all) == 0 {
+				return x.done(noFormerData)
+			}
+			var rows [][]string
+			for _, f := range all {
+				groups := "all"
+				if len(f.Lacks) > 0 {
+					groups = fmt.Sprint("only ", f.Groups)
+				}
+				p := f.Promotion
+				rows = append(rows, []string{fmt.Sprint(p.Epoch), p.Region, toTheSecond(p.At), toTheSecond(p.Complete()), groups, bytesOf(float64(f.Bytes))})
+			}
+			return x.table([]string{"EPOCH", "PROMOTED", "AT", "GAP FROM", "GROUPS", "SIZE"}, rows)
+		})
+	})
+}
+
+func (x *clusterCommands) formerExport() *cobra.Command {
+	c := newCommand("export FOLDER", "Write what the promoted region may lack to plain files, revocations first", args(1, 1))
+	c.Long = "Write the revocations, other audited changes, queued and retained messages, readings and artifacts of the gap to plain files.\n" +
+		"They are not encrypted. The command needs what the server needs to unlock its master key."
+	since := c.Flags().String("since", "", "export from this time on (default: a minute before the gap)")
+	return x.withFormer(c, func(ctx context.Context, data string, all []cluster.FormerData) error {
+		if len(all) == 0 {
+			return hint("a node of the former primary sets its data aside when it reaches the promoted region", "this node has no former data")
+		}
+		settings, err := config.Load(x.config)
+		if err != nil {
+			return mistakes(err)
+		}
+		settings.Data = data
+		var exports []standby.Summary
+		var failed error
+		for _, f := range all {
+			what := standby.Export{Former: f, Folder: filepath.Join(c.Flags().Arg(0), fmt.Sprint("epoch-", f.Promotion.Epoch))}
+			if *since != "" {
+				if what.Since, err = parseTime(*since, time.Now()); err != nil {
+					return &usageError{message: "--since: " + err.Error()}
+				}
+			} else if gap := f.Promotion.Complete(); !gap.IsZero() {
+				what.Since = gap.Add(-standby.Margin)
+			}
+			x.auditFormer(ctx, data, f, (*cluster.Client).AuditExport)
+			found, err := x.exportEpoch(ctx, settings, what)
+			if err != nil {
+				return err
+			}
+			if len(found.Failures) > 0 {
+				failed = errors.New("parts of the export have failed; do not discard the data yet")
+			}
+			exports = append(exports, found)
+		}
+		return errors.Join(x.result(map[string]any{"items": exports}, func() error { return nil }), failed)
+	})
+}
+
+func (x *clusterCommands) exportEpoch(ctx context.Context, settings config.Config, what standby.Export) (standby.Summary, error) {
+	count := 0
+	what.Revoked = func(r audit.Record) {
+		count++
+		if count == 1 {
+			_ = x.done("These changes may have taken rights away or erased data. Repeat those that the new primary lacks:")
+		}
+		if count <= shownRevocations {
+			_ = x.done("  %s  %s  %s  %s", toTheSecond(r.Time), cmp.Or(string(r.Org), "(server)"), r.Action, r.Target)
+		} else if count == shownRevocations+1 {
+			_ = x.done("  The rest is in %s.", filepath.Join(what.Folder, standby.RevocationsFile))
+		}
+	}
+	found, err := node.ExportFormer(ctx, settings, what)
+	if err != nil || x.json {
+		return found, err
+	}
+	err = x.facts(
+		"Exported to", found.Folder,
+		"Since", toTheSecond(found.Since),
+		"Revocations", fmt.Sprint(found.Revocations),
+		"Other changes", fmt.Sprint(found.Changes),
+		"Queued messages", fmt.Sprint(found.Queued),
+		"Retained messages", fmt.Sprint(found.Retained),
+		"Readings", fmt.Sprint(found.Readings),
+		"Artifact files", fmt.Sprint(found.Files),
+	)
+	x.printLines("The export is partial:", slices.Concat(found.Notes, found.Failures))
+	return found, err
+}
+
+func (x *clusterCommands) formerDiscard() *cobra.Command {
+	c := newCommand("discard", "Delete what this node has set aside", args(0, 0))
+	yes := yesFlag(c)
+	return x.withFormer(c, func(ctx context.Context, data string, all []cluster.FormerData) error {
+		if len(all) == 0 {
+			return x.answer(map[string]any{"discarded": 0}, noFormerData)
+		}
+		if err := x.sure(*yes, "this node's former data, with the revocations and messages that the promoted region never got"); err != nil {
+			return err
+		}
+		for _, f := range all {
+			x.auditFormer(ctx, data, f, (*cluster.Client).AuditDiscard)
+			if err := f.Discard(); err != nil {
+				return err
+			}
+		}
+		return x.answer(map[string]any{"discarded": len(all)}, "This node's former data is deleted.")
+	})
+}
+
+// auditFormer only warns if no leader can be reached: revocations must not wait for one.
+func (x *clusterCommands) auditFormer(ctx context.Context, data string, f cluster.FormerData, record func(*cluster.Client, context.Context, uint64) error) {
+	c, err := node.ConnectCluster(ctx, data)
+	if err == nil {
+		defer c.Close()
+		err = record(c, ctx, f.Promotion.Epoch)
+	}
+	if err != nil {
+		x.note("This is not recorded in the audit log: %v", err)
+	}
+}

@@ -1,0 +1,106 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/cluster/replica"
+	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/standby"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// ListFormer returns what the node of a data folder has set aside when another region was promoted.
+func ListFormer(data string) ([]cluster.FormerData, error) {
+	f := &folder{path: data}
+	if err := f.checkUsed(); err != nil {
+		return nil, err
+	}
+	if !IsMember(data) {
+		return nil, f.checkMember()
+	}
+	return cluster.ListFormer(f.join(clusterFolder))
+}
+
+// ExportFormer makes x.Folder, and exports into it. It only reads the data folder that c names, whose
+// node may be running. A rotation never removes a master key, so the present file opens former data too.
+func ExportFormer(ctx context.Context, c config.Config, x standby.Export) (found standby.Summary, err error) {
+	if c.Store.Driver != x.Former.Store {
+		return found, errs.E(errs.Invalid, "the cluster's store is %s; name the server's configuration with --config", x.Former.Store)
+	}
+	if slices.Contains(x.Former.Lacks, cluster.Control) {
+		return found, errs.E(errs.Conflict, "this node lacks group 0, which has the keys and the revocations; "+
+			"copy the folder 0 from another node of its region into %s", x.Former.Folder)
+	}
+	master, err := readMasterKey(ctx, c)
+	if err != nil {
+		return found, err
+	}
+	if err := os.MkdirAll(filepath.Dir(x.Folder), 0o700); err != nil {
+		return found, err
+	}
+	err = os.Mkdir(x.Folder, 0o700)
+	if errors.Is(err, fs.ErrExist) {
+		return found, errs.E(errs.Conflict, "%s exists, and an export overwrites nothing; name another folder", x.Folder)
+	}
+	if err != nil {
+		return found, err
+	}
+	scratch := filepath.Join(x.Folder, "unfinished")
+	defer func() {
+		err = errors.Join(err, os.RemoveAll(scratch))
+		_ = os.Remove(x.Folder) // only if it is empty, so that the command can be repeated
+	}()
+	groups := x.Former.Copies(scratch)
+	err = groups.With(ctx, cluster.Control, func(control *replica.Copy) error {
+		db, err := formerDatabase(ctx, c, control)
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		_, state, err := openCopy(ctx, c, &folderKeys{master: master}, db, control.Dir)
+		if err != nil {
+			return err
+		}
+		found, err = state.Export(ctx, control, groups, x)
+		return err
+	})
+	return found, err
+}
+
+// readMasterKey returns the master key without its file, which a running node may be replacing.
+func readMasterKey(ctx context.Context, c config.Config) (*keyring.Master, error) {
+	keys := newFolderKeys(c.Data, c.CA)
+	defer keys.close()
+	if err := keys.master.Load(ctx); err != nil {
+		return nil, err
+	}
+	text, err := keys.master.Export()
+	if err != nil {
+		return nil, err
+	}
+	defer clear(text)
+	return keyring.ImportMaster(text)
+}
+
+func formerDatabase(ctx context.Context, c config.Config, control *replica.Copy) (store.DB, error) {
+	if c.Store.Driver != config.Postgres {
+		return control.Database(ctx)
+	}
+	servers, err := findServers(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if servers.Writable != nil && servers.Replica != nil {
+		_ = servers.Replica.Close() // it has only read
+	}
+	return cmp.Or(servers.Writable, servers.Replica), nil
+}
