@@ -35,6 +35,7 @@ type sighting struct {
 	report
 	contact context.Context // ends when the node stops answering
 	clock   reading
+	asked   time.Time // when a storing node was asked for the report, which may have arrived much later
 	err     error     // why there is no report
 	lost    time.Time // since when there is none
 }
@@ -138,6 +139,7 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 		pumps.Go(func() { c.pump(contact, p, n) })
 	}
 	for {
+		asked := time.Now()
 		r, err := c.fetchReport(contact, link)
 		if err != nil {
 			return err
@@ -145,7 +147,7 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 		if r.Roster != nil {
 			_ = c.roster.Adopt(r.Roster) // the next report brings it again
 		}
-		if before := p.seen.Swap(&sighting{report: r, contact: contact, clock: readingOf(r)}); before.err != nil {
+		if before := p.seen.Swap(&sighting{report: r, contact: contact, clock: readingOf(r), asked: asked}); before.err != nil {
 			c.cfg.Log.Info("in contact with a node", "node", p.id)
 		}
 		c.noteLeaders()

@@ -58,7 +58,7 @@ func (c *Cluster) checkEpoch(v view) {
 func (v view) confirmsEpoch(self uint64) bool {
 	others, heard := v.establishedIn(v.otherRegion(v.byID(self).region())), 0
 	for id, s := range v.seen {
-		if id == self || s.err != nil || time.Since(s.clock.at) > freshNews {
+		if id == self || s.err != nil || time.Since(s.asked) > freshNews {
 			continue
 		}
 		if s.Checked && !v.isStandby(id) {
