@@ -98,6 +98,10 @@ func (c *Cluster) handOver(n int, to uint64) {
 // settled reports whether nothing is wrong with the storing nodes.
 func settled(s health.Cluster) bool {
 	s.Brokers, s.Standby = nil, nil
+	s.Nodes = slices.Clone(s.Nodes)
+	for i := range s.Nodes {
+		s.Nodes[i].FormerData = false
+	}
 	s.Diagnose(nil)
 	return len(s.Problems) == 0
 }

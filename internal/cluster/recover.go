@@ -31,6 +31,10 @@ func CheckRecover(dir string) error {
 	if err := r.checkRecoveryOn(id); err != nil {
 		return err
 	}
+	if standby := r.standby(); standby != "" {
+		return errs.E(errs.Conflict, "this would drop standby %s too, which may have taken over; "+
+			"start this node and run: keepmq cluster recover --lost NODES", standby)
+	}
 	for n := range r.allGroups() {
 		if assigned := r.replicaOn(n, id); assigned == nil || !isFolderOf(groupDir(dir, n), *assigned) {
 			return errs.E(errs.Conflict, "this node has no replica of group %d, so it cannot go on alone; "+
@@ -137,7 +141,8 @@ func (c *Cluster) planRecovery(r *roster, names []string) (groups []int, err err
 	for n, g := range r.Placement {
 		node, best := v.bestReplica(n, r.primary())
 		if node == 0 {
-			return nil, errs.E(errs.Conflict, "no remaining node has the data of group %d; bring one of its nodes back, or restore a backup", n)
+			return nil, errs.E(errs.Conflict,
+				"no remaining node has the data of group %d; bring one of its nodes back, promote a standby, or restore a backup", n)
 		}
 		if c.reachable(best.Voters) > len(best.Voters)/2 {
 			continue

@@ -30,7 +30,8 @@ type epochCheck struct {
 
 func (e *epochCheck) expired() bool {
 	last := e.inMajority.Load()
-	return last == nil || time.Since(*last) > checkAfter
+	// Only the wall clock counts the time for which a machine was suspended.
+	return last == nil || max(time.Since(*last), time.Since(last.Round(0))) > checkAfter
 }
 
 func (e *epochCheck) holds() bool { return !e.expired() && e.passed.Load() }

@@ -84,6 +84,7 @@ func TestSwitchLeavesNoVoteBehind(t *testing.T) {
 	_, err = west[0].client.Promote(t.Context(), "west")
 	refused(t, err, "still answers")
 	refused(t, CheckRecover(west[0].dir), "keepmq cluster promote west")
+	refused(t, CheckRecover(east.dir), "would drop standby west")
 
 	for _, region := range []string{"west", "main", "west"} {
 		east.switchTo(t, region)
@@ -238,4 +239,33 @@ func TestAbsentStandbyCostsNoDisk(t *testing.T) {
 		}
 		return err
 	})
+}
+
+func TestChecksumsWithStandbys(t *testing.T) {
+	for _, c := range []struct {
+		voters []uint64
+		sums   map[uint64]string
+		want   string // equal, damaged, disputed and unchecked
+	}{
+		{[]uint64{1, 2, 3}, map[uint64]string{1: "bad", 2: "a", 3: "a", 4: "bad", 5: "bad"}, "[2 3] [1 4 5] [] []"},
+		{[]uint64{1}, map[uint64]string{1: "a", 4: "b"}, "[] [] [1 4] [5]"},
+		{[]uint64{1}, map[uint64]string{1: "a"}, "[1] [] [] [4 5]"},
+	} {
+		v := compareChecksums(1, c.voters, c.sums, 4, 5)
+		if got := fmt.Sprint(v.Equal, v.Damaged, v.Disputed, v.Unchecked); got != c.want {
+			t.Errorf("%v: got %s, want %s", c.sums, got, c.want)
+		}
+	}
+}
+
+func TestStandbyFollowsARecovery(t *testing.T) {
+	t.Parallel()
+	east := threeNodes(t)
+	addStandby(t, east[0], 1)
+	must(t, errors.Join(east[1].stop(), east[2].stop()))
+	await(t, "the survivor recovers", func() error {
+		_, err := east[0].client.RecoverWithout(t.Context(), []string{"2", "3"})
+		return err
+	})
+	east[0].switchTo(t, "west")
 }

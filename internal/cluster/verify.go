@@ -74,18 +74,7 @@ func (l *Leader) verify(ctx context.Context, n int) (Verification, error) {
 	if err != nil {
 		return Verification{}, err
 	}
-	// A standby that is away must not take the majority from the primary region.
-	deciding := r.voters(n)
-	var absent []uint64
-	for _, id := range r.standbys(n) {
-		if _, taken := sums[id]; taken {
-			deciding = append(deciding, id)
-		} else {
-			absent = append(absent, id)
-		}
-	}
-	result := compareChecksums(n, deciding, sums)
-	result.Unchecked = append(result.Unchecked, absent...)
+	result := compareChecksums(n, r.voters(n), sums, r.standbys(n)...)
 	for _, node := range result.Damaged {
 		if err := l.markDamaged(ctx, n, *r.replicaOn(n, node)); err != nil {
 			return result, err
@@ -144,19 +133,29 @@ func (c *Cluster) requestChecksums(_ context.Context, n int) (uint64, error) {
 	return l.RequestChecksums()
 }
 
-// compareChecksums lets the majority of all replicas decide, whoever leads.
-func compareChecksums(n int, nodes []uint64, sums map[uint64]string) Verification {
+// compareChecksums lets the majority of the voters decide, whoever leads. Standbys are often copies
+// of one leader, so they count only where the voters are too few to outvote each other.
+func compareChecksums(n int, voters []uint64, sums map[uint64]string, standbys ...uint64) Verification {
+	deciding := slices.Clone(voters)
+	for _, node := range standbys {
+		if _, taken := sums[node]; taken && len(voters) < DefaultReplicas {
+			deciding = append(deciding, node)
+		}
+	}
 	counts, majority := map[string]int{}, ""
-	for _, sum := range sums {
-		counts[sum]++
-		if counts[sum] > len(nodes)/2 {
+	for node, sum := range sums {
+		if slices.Contains(deciding, node) {
+			counts[sum]++
+		}
+		if counts[sum] > len(deciding)/2 {
 			majority = sum
 		}
 	}
+	nodes := slices.Concat(voters, standbys)
 	result := Verification{Group: n, Equal: []uint64{}, Damaged: []uint64{}, Disputed: []uint64{}, Unchecked: []uint64{}}
 	for _, node := range slices.Sorted(slices.Values(nodes)) {
 		switch sum, taken := sums[node]; {
-		case !taken || majority == "" && len(counts) == 1:
+		case !taken || majority == "" && len(counts) <= 1:
 			result.Unchecked = append(result.Unchecked, node)
 		case majority == "":
 			result.Disputed = append(result.Disputed, node)

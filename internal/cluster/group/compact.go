@@ -18,7 +18,15 @@ const (
 	keepForLagging = 64 << 20
 	keepForCopying = 512 << 20 // a snapshot is useless without the entries that follow it
 	entryOverhead  = 128
+	// maxStall is how long a follower that takes no entries, as with a full disk, counts as catching up.
+	maxStall = time.Minute
 )
+
+// A match is how far a follower has the log, and since when.
+type match struct {
+	index uint64
+	since time.Time
+}
 
 // compactIfDue syncs the state in the background, and then drops the log up to there.
 func (g *Group) compactIfDue() {
@@ -48,12 +56,15 @@ func (g *Group) compactIfDue() {
 func (g *Group) trimMemory(base uint64) {
 	slowest, most := base, keepForLagging
 	before := g.matched
-	g.matched = map[uint64]uint64{}
+	g.matched = map[uint64]match{}
 	if g.raft.BasicStatus().RaftState == raft.StateLeader {
 		g.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 			slowest = min(slowest, max(p.Match, p.PendingSnapshot))
-			g.matched[id] = p.Match
-			catchesUp := p.State == tracker.StateReplicate && p.Match != before[id] // not so with a full disk
+			g.matched[id] = before[id]
+			if p.Match != before[id].index {
+				g.matched[id] = match{p.Match, time.Now()}
+			}
+			catchesUp := p.State == tracker.StateReplicate && time.Since(g.matched[id].since) < maxStall
 			if p.Match < base && (catchesUp || p.State == tracker.StateSnapshot) {
 				most = keepForCopying
 			}

@@ -104,7 +104,7 @@ type Group struct {
 	compacted  time.Time
 	compacting bool
 	offsets    []offset
-	matched    map[uint64]uint64 // how far each follower was at the last trimMemory
+	matched    map[uint64]match // by follower, as of the last trimMemory
 
 	inUse       sync.RWMutex // held for reading by users of machine other than the applier
 	machine     Machine
