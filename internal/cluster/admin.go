@@ -69,7 +69,7 @@ func (c *Cluster) serveNode(_ context.Context, from uint64, nc net.Conn) {
 	verifyGroup.Handle(&m, toControl(c, verifyGroup))
 	recoverWithout.Handle(&m, c.recoverWithout)
 	addStandbyInvite.Handle(&m, toControl(c, addStandbyInvite))
-	switchRegion.Handle(&m, toControl(c, switchRegion))
+	switchRegion.Handle(&m, c.switchRegion)
 	checkTakeover.Handle(&m, c.checkTakeover)
 	promoteRegion.Handle(&m, c.promote)
 	skipEpochCheck.Handle(&m, c.skipEpochCheck)

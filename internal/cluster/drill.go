@@ -112,7 +112,11 @@ func (c *Cluster) drill(ctx context.Context, region string) (DrillReport, error)
 		return DrillReport{}, err
 	}
 	if own, _ := c.Region(); own.Name != region {
-		return callNode(ctx, c, nodes[Control], drillRegion, region)
+		report, err := callNode(ctx, c, nodes[Control], drillRegion, region)
+		if errors.Is(err, rpc.ErrBroken) {
+			return report, errs.E(errs.Unavailable, "%v stopped answering during the drill; read its log, and try again", v.byID(nodes[Control]))
+		}
+		return report, err
 	}
 	if !c.drilling.TryLock() {
 		return DrillReport{}, errs.E(errs.Conflict, "node %d is running a drill already; try again when that has ended", c.id)

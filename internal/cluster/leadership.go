@@ -49,7 +49,7 @@ func (c *Cluster) tend(ctx context.Context) {
 				continue
 			}
 			if !v.outdated() {
-				local.Reconcile(v.voters(n), v.standbys(n)...)
+				c.reconcile(v, n, local)
 			}
 			if n != Control && yielding > 0 && yielding < controlFirst {
 				continue
@@ -68,6 +68,18 @@ func (c *Cluster) tend(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// reconcile moves the members of a group that this node leads towards the roster. It adds a node only once
+// that runs the assigned replica: an earlier one there would confirm entries that its successor lacks.
+func (c *Cluster) reconcile(v view, n int, local *localReplica) {
+	s := c.localStatus(n)
+	ready := slices.Concat(s.Voters, s.Learners)
+	for assigned := range v.reports(n) {
+		ready = append(ready, assigned.Node)
+	}
+	unready := func(id uint64) bool { return !slices.Contains(ready, id) }
+	local.Reconcile(slices.DeleteFunc(v.voters(n), unready), slices.DeleteFunc(v.standbys(n), unready)...)
 }
 
 // missesControl reports whether another node reaches the leader of the control group

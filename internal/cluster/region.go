@@ -113,7 +113,7 @@ func (r *roster) checkRegion(name string) error {
 func (r *roster) checkStandby(name string) error {
 	switch standby := r.standby(); {
 	case name == r.primary():
-		return errs.E(errs.Conflict, "region %s is the primary already", name)
+		return errs.E(errs.Conflict, "region %s is the primary; name the standby", name)
 	case standby == "":
 		return errs.E(errs.NotFound, "this cluster has no standby; add one with: keepmq cluster invite --standby NAME")
 	case name != standby:

@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/group"
 	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/cluster/placement"
 )
 
 const (
@@ -76,7 +77,7 @@ func (t *completeness) advance(v view, self uint64) {
 			t.expect(n, logEnd{led.End, v.seen[leader].Agreed})
 		}
 		for assigned, g := range v.reports(n) {
-			if assigned.Node == self {
+			if assigned.Node == self && assigned.State != placement.Removing { // after a recovery, its log is another
 				t.reach(n, g.Applied)
 			}
 		}
@@ -149,7 +150,7 @@ func (c *Cluster) NoteMove() error {
 func (v view) standbyBehind(since time.Time) uint64 {
 	for n := range v.allGroups() {
 		for _, id := range v.standbys(n) {
-			if v.seen[id].group(n).Complete < since.UnixMilli() {
+			if g := v.seen[id].group(n); g.Since != v.replicaOn(n, id).Since || g.Complete < since.UnixMilli() {
 				return id
 			}
 		}
@@ -180,7 +181,7 @@ func (c *Cluster) standbyStatus(v view) *health.Standby {
 		s.Complete = timeOf(complete)
 		s.LagSeconds = new(max(c.Now().Sub(s.Complete), 0).Round(time.Millisecond).Seconds())
 	}
-	if v.allLed() {
+	if v.allLed() && (complete != 0 || bytes > 0) {
 		s.LagBytes = &bytes
 	}
 	return s

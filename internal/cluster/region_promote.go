@@ -144,6 +144,9 @@ func (c *Cluster) checkPromotion(v view, region string) error {
 
 // takeoverReplicas returns, by group, the node from whose replica a region would go on.
 func (v view) takeoverReplicas(region string) (nodes []uint64, _ error) {
+	if !slices.ContainsFunc(v.membersIn(region), func(m member) bool { return v.seen[m.ID].err == nil }) {
+		return nil, errs.E(errs.Unavailable, "no node of region %s answers; start them, or repair the link", region)
+	}
 	for n := range v.allGroups() {
 		node, _ := v.bestReplica(n, region)
 		if node == 0 {

@@ -59,6 +59,14 @@ func (c *Client) reconnect(ctx context.Context) {
 	}
 }
 
+func (c *Cluster) switchRegion(ctx context.Context, region string) (none, error) {
+	if r := c.roster.get(); r.isStandby(c.id) && c.minority() != nil {
+		return none{}, errs.E(errs.Unavailable, "a switch needs both regions, and %s does not answer; if it is lost, run: keepmq cluster promote %s",
+			r.primary(), r.standby())
+	}
+	return toControl(c, switchRegion)(ctx, region)
+}
+
 func (a admin) switchRegion(ctx context.Context, region string) (none, error) {
 	before := a.c.roster.get()
 	if region == before.primary() {
@@ -76,13 +84,17 @@ func (a admin) switchRegion(ctx context.Context, region string) (none, error) {
 		if err := r.checkStandby(region); err != nil {
 			return err
 		}
-		if len(r.establishedIn(region)) == 0 {
-			return errs.E(errs.Conflict, "no node of region %s has its copy; see keepmq cluster status", region)
+		if !r.Switching && !sameReplicas(before, r) {
+			return errs.E(errs.Conflict, "nothing was switched: replicas are moving; try again when keepmq cluster status is healthy")
 		}
 		target := fmt.Sprintf("from region %s to %s", r.primary(), region)
 		r.Primary, r.Switching = region, true
 		return a.Audit(ctx, a.from, "cluster.switch", target)
 	})
+}
+
+func sameReplicas(a, b *roster) bool {
+	return slices.EqualFunc(a.Placement, b.Placement, func(x, y placedGroup) bool { return slices.Equal(x.Replicas, y.Replicas) })
 }
 
 // checkSwitch returns an error unless the standby can take over now.

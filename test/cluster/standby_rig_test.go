@@ -56,7 +56,10 @@ func (s *site) swapRegions() {
 func (s *site) switchTo(region string) {
 	s.t.Helper()
 	s.inStep()
-	s.nodes[0].cluster("switch", region)
+	await(s.t, "the regions are switched", func() error { // it is refused while replicas move
+		out, err := s.nodes[0].run("cluster", "--data", s.nodes[0].data, "switch", region)
+		return expect(err == nil, "%s", out)
+	})
 	s.swapRegions()
 	s.served(s.nodes...)
 }

@@ -60,6 +60,6 @@ func promoted(org auth.OrgID, complete, at time.Time) alert.Alert {
 	if !complete.IsZero() {
 		missing = "Changes, messages and readings after " + complete.UTC().Format(layout)
 	}
-	return alert.Alert{Org: org, Rule: "cluster.promoted", Subject: "takeover at " + at.UTC().Format(layout),
+	return alert.Alert{Org: org, Rule: "cluster.promoted", Subject: "takeover at " + at.UTC().Format("2006-01-02 15.04.05 UTC"),
 		Summary: "A standby region has taken over. " + missing + " may be missing, including revocations and erasures."}
 }

@@ -69,8 +69,12 @@ func (x *clusterCommands) printGroups(s health.Cluster) error {
 		if g.Leader != 0 {
 			leader = fmt.Sprint("node ", g.Leader)
 		}
+		size := "-"
+		if len(g.Replicas) > 0 {
+			size = bytesOf(float64(g.Bytes()))
+		}
 		rows = append(rows, []string{fmt.Sprint(g.ID), g.Holds(), leader, fmt.Sprint(g.Commit), fmt.Sprint(g.Lag()),
-			bytesOf(float64(g.Bytes())), cmp.Or(g.Placement(), "all")})
+			size, cmp.Or(g.Placement(), "all")})
 	}
 	fmt.Fprintln(x.out)
 	if err := x.table([]string{"GROUP", "HOLDS", "LEADER", "CHANGES", "LAG", "SIZE", "ON NODES"}, rows); err != nil || s.Replicas == 0 {

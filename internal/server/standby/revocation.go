@@ -18,7 +18,7 @@ func mayRevoke(action string) bool {
 	}
 	switch action {
 	case "cluster.init", "cluster.invite", "cluster.join", "cluster.place", "cluster.balance", "cluster.address",
-		"alarm.clear", "history.import", "certificate.sign":
+		"cluster.switch", "cluster.resume", "cluster.promote", "alarm.clear", "history.import", "certificate.sign":
 		return false
 	}
 	return true
