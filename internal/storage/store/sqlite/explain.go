@@ -35,7 +35,10 @@ func code(err error) int {
 }
 
 // IsFull reports whether err says that the disk has no room for the database.
-func IsFull(err error) bool { return code(err) == codeFull }
+func IsFull(err error) bool {
+	var e *sqlite.Error
+	return errors.As(err, &e) && (e.Code() == codeFull || e.Code() == codeIndexSize)
+}
 
 // explain says what the person who runs KeepMQ can do about an error that is not
 // a matter of the statement. Everything else is returned as it is. The message

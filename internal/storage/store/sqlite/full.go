@@ -2,9 +2,6 @@ package sqlite
 
 import (
 	"context"
-	"errors"
-
-	"modernc.org/sqlite"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/storage/ballast"
@@ -32,8 +29,7 @@ func (db *DB) updateWithReserve(ctx context.Context, fn func(*store.Tx) error) e
 			}
 			return err
 		})
-		var e *sqlite.Error
-		if !errors.As(err, &e) || e.Code() != codeFull && e.Code() != codeIndexSize {
+		if !IsFull(err) {
 			return err
 		}
 		for i := range slices {
