@@ -56,10 +56,13 @@ DEADLINES_IN = $(shell grep -lE 'func '$(DEADLINES) $(PROGRAM:%=%/*.go) | xargs 
 CONCURRENT = '"sync|^\s*go |\bchan\b|\.Go\(|AfterFunc|t\.Parallel|httptest|dbtest|pgtest'
 SEQUENTIAL = $(filter-out $(PLAIN),$(shell for d in $$(find ./internal -name '*_test.go' | xargs -n 1 dirname | sort -u); do grep -qE $(CONCURRENT) $$d/*.go || echo $$d; done))
 
+# These run up to nine nodes in one process. Beside other tests it gets a sixth of a core, and their leases run out.
+LEASES = ./internal/cluster
+
 # Slow packages start first, so that none is left to run alone at the end. Several run at a
 # time on two cores, because most of them also wait for clocks and disks.
 SLOW  = ./internal/iam/registry ./internal/server/api ./internal/broker ./internal/server/console ./internal/storage/engine/embedded ./internal/storage/store/postgres ./test/model
-RACED = $(filter-out $(shell $(GO) list $(PLAIN) $(SEQUENTIAL)),$(shell $(GO) list $(SLOW) ./...))
+RACED = $(filter-out $(shell $(GO) list $(PLAIN) $(SEQUENTIAL) $(LEASES)),$(shell $(GO) list $(SLOW) ./...))
 TEST  = -vet=off -timeout 60m -p 3
 
 # These run without it too, though their packages run with it. They count memory, which it
@@ -130,6 +133,7 @@ test-deadlines:
 	@echo "The tests of promised times, alone:"
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) ./test/cluster
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 -run $(DEADLINES) $(DEADLINES_IN)
+	@CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -skip $(UNRACED) $(LEASES)
 
 test-program:
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 -skip $(DEADLINES) $(PROGRAM)

@@ -81,6 +81,9 @@ func (r *roster) isStandby(id uint64) bool {
 }
 
 func (r *roster) membersIn(region string) []member {
+	if r.otherRegion(region) == "" {
+		return r.Members
+	}
 	return slices.DeleteFunc(slices.Clone(r.Members), func(m member) bool { return m.region() != region })
 }
 
