@@ -118,6 +118,9 @@ func (c *Cluster) drill(ctx context.Context, region string) (DrillReport, error)
 		}
 		return report, err
 	}
+	if err := c.checkEnoughNodes(v, region); err != nil {
+		return DrillReport{}, err
+	}
 	if !c.drilling.TryLock() {
 		return DrillReport{}, errs.E(errs.Conflict, "node %d is running a drill already; try again when that has ended", c.id)
 	}

@@ -131,10 +131,15 @@ func (c *Cluster) checkPromotion(v view, region string) error {
 		return errs.E(errs.Conflict, "region %s still answers; to lose nothing, run: keepmq cluster switch %s. If it cannot serve, stop its nodes first",
 			v.primary(), region)
 	}
-	// Half of them are enough: the other region needs more than half for its epochCheck.
+	return c.checkEnoughNodes(v, region)
+}
+
+// checkEnoughNodes returns an error unless enough of a region's nodes run for a promotion.
+// Half of them are enough: the other region needs more than half for its epochCheck.
+func (c *Cluster) checkEnoughNodes(v view, region string) error {
 	nodes := v.establishedIn(region)
 	if len(nodes) == 0 {
-		return errs.E(errs.Conflict, "region %s never finished its first copy; bring the other region back, or restore a backup", region)
+		return errs.E(errs.Conflict, "region %s has not finished its first copy; if the other region is lost for good, restore a backup", region)
 	}
 	if reached := c.reachable(nodes); 2*reached < len(nodes) {
 		return errs.E(errs.Unavailable, "only %d of the %d nodes of region %s answer; start at least half of them", reached, len(nodes), region)

@@ -154,6 +154,8 @@ func TestPromotionOfSeveralNodes(t *testing.T) {
 	west[0] = west[0].reopen(t)
 	_, err := west[0].client.PlanPromotion(t.Context(), "west")
 	refused(t, err, "only 1 of the 3")
+	_, err = west[0].client.Drill(t.Context(), "west")
+	refused(t, err, "only 1 of the 3")
 	west[1] = west[1].reopen(t)
 	var plan Promotion
 	await(t, "a promotion is possible", func() (err error) {
