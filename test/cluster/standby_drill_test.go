@@ -161,6 +161,7 @@ func TestExportOfAFormerPrimary(t *testing.T) {
 	old.refuses(`(?s)user.delete.*Readings: +[1-9].*group 1: .*damaged.*do not discard`, "former", "export", "broken")
 	must(t, os.RemoveAll(filepath.Join(former, "0")))
 	old.refuses("lacks group 0", "former", "export", "keyless")
+	old.refuses("cannot be audited", "former", "discard", "--yes")
 
 	old.returnAsStandby()
 	old.refuses("nothing was deleted", "former", "discard")

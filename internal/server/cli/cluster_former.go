@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
@@ -90,7 +91,9 @@ func (x *clusterCommands) formerExport() *cobra.Command {
 			} else if gap := f.Promotion.Complete(); !gap.IsZero() {
 				what.Since = gap.Add(-standby.Margin)
 			}
-			x.auditFormer(ctx, data, f, (*cluster.Client).AuditExport)
+			if err := auditFormer(ctx, data, f, (*cluster.Client).AuditExport); err != nil { // revocations must not wait for a leader
+				x.note("This is not recorded in the audit log: %v", err)
+			}
 			found, err := x.exportEpoch(ctx, settings, what)
 			if err != nil {
 				return err
@@ -146,7 +149,9 @@ func (x *clusterCommands) formerDiscard() *cobra.Command {
 			return err
 		}
 		for _, f := range all {
-			x.auditFormer(ctx, data, f, (*cluster.Client).AuditDiscard)
+			if err := auditFormer(ctx, data, f, (*cluster.Client).AuditDiscard); err != nil {
+				return errs.E(errs.Unavailable, "the data stays, because its deletion cannot be audited: %v", err)
+			}
 			if err := f.Discard(); err != nil {
 				return err
 			}
@@ -155,14 +160,12 @@ func (x *clusterCommands) formerDiscard() *cobra.Command {
 	})
 }
 
-// auditFormer only warns if no leader can be reached: revocations must not wait for one.
-func (x *clusterCommands) auditFormer(ctx context.Context, data string, f cluster.FormerData, record func(*cluster.Client, context.Context, uint64) error) {
+// auditFormer has the node of a data folder ask the primary for an audit record.
+func auditFormer(ctx context.Context, data string, f cluster.FormerData, record func(*cluster.Client, context.Context, uint64) error) error {
 	c, err := node.ConnectCluster(ctx, data)
-	if err == nil {
-		defer c.Close()
-		err = record(c, ctx, f.Promotion.Epoch)
-	}
 	if err != nil {
-		x.note("This is not recorded in the audit log: %v", err)
+		return err
 	}
+	defer c.Close()
+	return record(c, ctx, f.Promotion.Epoch)
 }
