@@ -4,9 +4,8 @@ import (
 	"context"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/base/system"
 )
 
 const (
@@ -61,7 +60,6 @@ func (c *Cluster) measureReplica(n int, withSize bool) {
 }
 
 func cpuTime() time.Duration {
-	var usage unix.Rusage
-	_ = unix.Getrusage(unix.RUSAGE_SELF, &usage) // fails only with other arguments
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+	used, _ := system.CPUTime() // it cannot fail on Linux
+	return used
 }

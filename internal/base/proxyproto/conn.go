@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"os"
 	"syscall"
+
+	"github.com/keepmq/keepmq/internal/base/system"
 )
 
 // A Conn is a TCP connection whose header has been read. Only its remote address differs from the socket's.
@@ -33,7 +35,7 @@ func (s socketStream) Peek(b []byte) (int, error) {
 	var peekErr error
 	err = raw.Read(func(fd uintptr) (done bool) {
 		for {
-			n, _, peekErr = syscall.Recvfrom(int(fd), b, syscall.MSG_PEEK)
+			n, peekErr = system.Peek(fd, b)
 			if !errors.Is(peekErr, syscall.EINTR) {
 				return !errors.Is(peekErr, syscall.EAGAIN)
 			}

@@ -30,7 +30,7 @@ func (w *Writer) Progress(label string) *Progress {
 
 // Set draws the bar for a share from 0 to 1, unless it has just been drawn.
 func (p *Progress) Set(done float64) {
-	if !p.w.isTerminal || time.Since(p.drawn) < barInterval {
+	if !p.w.isTerminal || p.w.noCodes || time.Since(p.drawn) < barInterval {
 		return
 	}
 	p.drawn = time.Now()

@@ -23,6 +23,7 @@ import (
 type Writer struct {
 	w          io.Writer
 	isTerminal bool
+	noCodes    bool // a legacy Windows console, which would print escape codes as text
 
 	mu      sync.Mutex // guards pending, and keeps writes to a terminal in order
 	pending []byte     // the end of the last write, which the next one may complete
@@ -31,7 +32,10 @@ type Writer struct {
 // NewWriter returns a Writer for w. Call Flush after the last write.
 func NewWriter(w io.Writer) *Writer {
 	f, ok := w.(*os.File)
-	return &Writer{w: w, isTerminal: ok && term.IsTerminal(int(f.Fd()))}
+	if !ok || !term.IsTerminal(int(f.Fd())) {
+		return &Writer{w: w}
+	}
+	return &Writer{w: w, isTerminal: true, noCodes: !enableCodes(f)}
 }
 
 // IsTerminal reports whether the destination is a terminal.
@@ -69,7 +73,7 @@ func (w *Writer) Flush() error {
 // ClearScreen empties a terminal and moves the cursor to the top. It writes nothing to a
 // pipe or a file.
 func (w *Writer) ClearScreen() error {
-	if !w.isTerminal {
+	if !w.isTerminal || w.noCodes {
 		return nil
 	}
 	_, err := io.WriteString(w.w, "\x1b[H\x1b[2J")

@@ -92,7 +92,7 @@ func labelOf(der []byte) string {
 // Path replaces a leading "~" by the home folder. A shell does not do that in
 // configuration files, nor in --flag=~/file.
 func Path(name string) (string, error) {
-	if name != "~" && !strings.HasPrefix(name, "~/") {
+	if name != "~" && !strings.HasPrefix(filepath.ToSlash(name), "~/") {
 		return name, nil
 	}
 	if _, err := os.Lstat(name); err == nil {

@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 )
@@ -26,7 +26,7 @@ func RecoverCluster(data string) error {
 		return err
 	}
 	info, err := os.Stat(filepath.Join(data, masterFile))
-	if err == nil && int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() {
+	if err == nil && !isOwnFile(info) {
 		return errs.E(errs.Denied, "data folder %s: run this as the server's user, who must own the new files", data)
 	}
 	f, err := openFolder(data)
@@ -89,4 +89,10 @@ func recoverIfRequested(data string, log *slog.Logger) error {
 		return err
 	}
 	return syncFolder(f.path) // a second recovery would drop the nodes that join now
+}
+
+// isOwnFile reports whether a file belongs to the user of this process.
+func isOwnFile(info os.FileInfo) bool {
+	uid, _, err := system.Owner(info)
+	return err == nil && uid == os.Geteuid()
 }

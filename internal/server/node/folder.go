@@ -12,9 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/storage/ballast"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 )
@@ -56,13 +55,12 @@ func openFolder(path string) (*folder, error) {
 		return nil, folderError(path, err)
 	}
 	f := &folder{path: path, lock: lock, found: corruption.NewRecord(time.Now())}
-	take := func() error { return unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
-	if take() != nil {
+	if system.TryLock(lock) != nil {
 		time.Sleep(100 * time.Millisecond) // inUse holds the lock for a moment
 	}
-	if err := take(); err != nil {
+	if err := system.TryLock(lock); err != nil {
 		lock.Close()
-		if errors.Is(err, unix.EWOULDBLOCK) {
+		if errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, errs.E(errs.Conflict, "data folder %s: another keepmq is using it; stop that one, or name another folder with --data", path)
 		}
 		return nil, folderError(path, err)

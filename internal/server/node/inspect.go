@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sys/unix"
 
+	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/storage/dbrepair"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
@@ -28,7 +28,7 @@ func InspectFiles(data string) (repairable []string, err error) {
 		return nil, err
 	}
 	defer lock.Close()
-	if running := unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil; running {
+	if running := system.TryLockShared(lock) != nil; running {
 		return nil, nil
 	}
 	for _, dir := range []string{messagesFolder, historyFolder} {

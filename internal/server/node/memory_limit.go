@@ -10,17 +10,17 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/sys/unix"
+	"github.com/keepmq/keepmq/internal/base/system"
 )
 
 // memoryLimit returns how many bytes the process may use: the least of the machine's memory, the
 // limits of its control groups, its resource limits and GOMEMLIMIT.
 var memoryLimit = sync.OnceValue(func() int64 {
 	limit := min(debug.SetMemoryLimit(-1), systemMemory(os.DirFS("/")))
-	for _, resource := range []int{unix.RLIMIT_DATA, unix.RLIMIT_AS} {
-		var r unix.Rlimit
-		if unix.Getrlimit(resource, &r) == nil && uint64(r.Cur) < uint64(limit) {
-			limit = int64(r.Cur)
+	for _, resource := range []system.Resource{system.DataBytes, system.AddressBytes} {
+		allowed, err := system.Limit(resource)
+		if err == nil && allowed < uint64(limit) {
+			limit = int64(allowed)
 		}
 	}
 	return limit

@@ -9,9 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/keepmq/keepmq/internal/base/inflight"
+	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
@@ -110,11 +109,11 @@ func maxHTTPS() int {
 
 // files returns how many files the process may open.
 func files() int {
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
+	limit, err := system.Limit(system.OpenFiles)
+	if err != nil {
 		return 1024
 	}
-	return int(min(limit.Cur, 1<<30))
+	return int(min(limit, 1<<30))
 }
 
 func httpsServer(h http.Handler, log *slog.Logger) *http.Server {

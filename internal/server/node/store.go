@@ -8,10 +8,10 @@ import (
 	"io/fs"
 	"os"
 	"strings"
-	"syscall"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres"
@@ -135,7 +135,7 @@ func readSecret(key, file string) (secret.String, error) {
 	}
 	closed := fs.FileMode(0o077)
 	// Kubernetes mounts secrets as root's, readable by the pod's group.
-	if s, ok := info.Sys().(*syscall.Stat_t); ok && s.Uid == 0 && s.Gid != 0 && int(s.Gid) == os.Getegid() {
+	if uid, gid, err := system.Owner(info); err == nil && uid == 0 && gid != 0 && gid == os.Getegid() {
 		closed = 0o037
 	}
 	if info.Mode().Perm()&closed != 0 {

@@ -9,7 +9,7 @@ import (
 	"os"
 	"sync"
 
-	"golang.org/x/sys/unix"
+	"github.com/keepmq/keepmq/internal/base/system"
 )
 
 // Size is how much a full reserve holds.
@@ -47,11 +47,11 @@ func Open(path string) (*Reserve, error) {
 }
 
 func (r *Reserve) free() int64 {
-	var s unix.Statfs_t
-	if unix.Fstatfs(int(r.file.Fd()), &s) != nil {
+	free, err := system.FreeBytesBeside(r.file)
+	if err != nil {
 		return Size + margin // unknown: the allocation will tell
 	}
-	return int64(s.Bavail) * int64(s.Bsize)
+	return free
 }
 
 // Fill takes as much of the missing space as the disk can spare.

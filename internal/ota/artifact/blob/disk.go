@@ -9,10 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -35,12 +35,12 @@ func openDisk(dir string) (*disk, error) {
 func (d *disk) path(name string) string { return filepath.Join(d.dir, name) }
 
 func (d *disk) room(size int64) error {
-	var s unix.Statfs_t
-	if err := unix.Statfs(filepath.Dir(d.dir), &s); err != nil {
+	free, err := system.FreeBytes(filepath.Dir(d.dir))
+	if err != nil {
 		return err
 	}
-	if float64(s.Bavail)*float64(s.Bsize) < float64(size+headroom) {
-		return errs.Wrap(errs.Unavailable, unix.ENOSPC, "the server's disk has no room for this file; delete old versions, or ask the operator for more space")
+	if free < float64(size+headroom) {
+		return errs.Wrap(errs.Unavailable, syscall.ENOSPC, "the server's disk has no room for this file; delete old versions, or ask the operator for more space")
 	}
 	return nil
 }

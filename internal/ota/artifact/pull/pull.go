@@ -68,7 +68,8 @@ func File(c *http.Client, req *http.Request, name string, size int64, digest str
 	if err != nil {
 		return err
 	}
-	if err := f.Sync(); err != nil {
+	// Windows neither renames nor removes an open file.
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	if got != digest {

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 )
 
@@ -72,7 +72,7 @@ func parseSum(file []byte, page uint32) (uint32, bool) {
 func (db *DB) lock(ctx context.Context) error {
 	const pause = 2 * time.Millisecond
 	for waited := time.Duration(0); waited < turnWait && ctx.Err() == nil; waited += pause {
-		if err := unix.Flock(int(db.sums.Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
+		if err := system.TryLock(db.sums); !errors.Is(err, syscall.EWOULDBLOCK) {
 			return err
 		}
 		time.Sleep(pause)
@@ -80,7 +80,7 @@ func (db *DB) lock(ctx context.Context) error {
 	return errs.Wrap(errs.Unavailable, ctx.Err(), advice[codeBusy])
 }
 
-func (db *DB) unlock() { _ = unix.Flock(int(db.sums.Fd()), unix.LOCK_UN) }
+func (db *DB) unlock() { _ = system.Unlock(db.sums) }
 
 // follow records the checksums of what was committed since its last call, and
 // returns the length of the log in frames.

@@ -1,0 +1,80 @@
+package arch
+
+import (
+	"bytes"
+	"encoding/json"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestOtherSystems keeps keepmq compiling for macOS and Windows. Compiling takes minutes
+// for each, so it only checks types: of our packages in full, and of libraries' declarations.
+func TestOtherSystems(t *testing.T) {
+	sourceFiles(t) // so that a new file invalidates the cached result
+	for system, arch := range map[string]string{"windows": "amd64", "darwin": "arm64"} {
+		t.Run(system, func(t *testing.T) {
+			list := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap", modulePath+"cmd/keepmq")
+			list.Env = append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0")
+			var stderr bytes.Buffer
+			list.Stderr = &stderr
+			out, err := list.Output()
+			if err != nil {
+				t.Fatalf("go list: %v\n%s", err, &stderr)
+			}
+			files := token.NewFileSet()
+			checked := map[string]*types.Package{"unsafe": types.Unsafe}
+			for listed := json.NewDecoder(bytes.NewReader(out)); listed.More(); { // each comes after its imports
+				p := listedPackage{checked: checked}
+				if err := listed.Decode(&p); err != nil {
+					t.Fatal(err)
+				}
+				if checked[p.ImportPath] == nil {
+					checked[p.ImportPath] = p.check(t, files, arch)
+				}
+			}
+		})
+	}
+}
+
+// A listedPackage is a package as go list describes it for one system.
+type listedPackage struct {
+	ImportPath, Dir string
+	GoFiles         []string
+	ImportMap       map[string]string // the standard library's vendored packages
+
+	checked map[string]*types.Package
+}
+
+// Import implements types.Importer.
+func (p listedPackage) Import(path string) (*types.Package, error) {
+	if vendored, ok := p.ImportMap[path]; ok {
+		path = vendored
+	}
+	return p.checked[path], nil
+}
+
+func (p listedPackage) check(t *testing.T, files *token.FileSet, arch string) *types.Package {
+	var parsed []*ast.File
+	for _, name := range p.GoFiles {
+		file, err := parser.ParseFile(files, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		parsed = append(parsed, file)
+	}
+	config := types.Config{
+		Importer:         p,
+		Sizes:            types.SizesFor("gc", arch),
+		IgnoreFuncBodies: !strings.HasPrefix(p.ImportPath, modulePath),
+		Error:            func(err error) { t.Error(err) },
+	}
+	result, _ := config.Check(p.ImportPath, files, parsed, nil) // config.Error has reported it
+	return result
+}
