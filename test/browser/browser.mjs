@@ -23,9 +23,32 @@ export async function context(options) {
   return c;
 }
 
+// extended holds the prototypes that awaitLoadAfter has changed.
+const extended = new Set();
+
+// awaitLoadAfter makes methods of an object's class return only once their page has loaded.
+// By itself, Playwright returns from a click when the next document begins, and from a wait when one element
+// of it is there. A count would then see half a page, and a click could come before the page's scripts.
+// What those scripts fetch or receive later still needs a wait of its own.
+function awaitLoadAfter(object, methods, pageOf) {
+  const prototype = Object.getPrototypeOf(object);
+  if (extended.has(prototype)) return;
+  extended.add(prototype);
+  for (const name of methods) {
+    const original = prototype[name];
+    prototype[name] = async function (...args) {
+      const result = await original.apply(this, args);
+      await pageOf(this).waitForLoadState("load");
+      return result;
+    };
+  }
+}
+
 // open opens a page and collects what it and the browser complain about.
 export async function open(c) {
   const page = await c.newPage();
+  awaitLoadAfter(page, ["click", "waitForSelector"], (p) => p);
+  awaitLoadAfter(page.locator("html"), ["click", "press", "waitFor"], (locator) => locator.page());
   page.complaints = [];
   page.on("console", (m) => ["error", "warning"].includes(m.type()) && page.complaints.push(m.text()));
   page.on("pageerror", (e) => page.complaints.push(String(e)));

@@ -87,7 +87,9 @@ await addPanel("Gauge", "cold-2", () => page.getByLabel("Title").fill("Rival's f
 await addPanel("Map", "All of type fridge");
 report("panels", await titles(page));
 
-// Resize the bars, and move the map to the front.
+// Resize the bars, and move the map to the front. The page imports the script for that on demand, which its load does not wait for.
+const layoutScript = await page.waitForFunction(() => performance.getEntriesByType("resource").find((r) => r.name.includes("/board-layout.js"))?.name);
+await layoutScript.evaluate(async (address) => { await import(address); });
 const corner = await panel("Temperature").locator(".corner").boundingBox();
 await drag({ x: corner.x + 10, y: corner.y + 10 }, { x: corner.x + 200, y: corner.y + 86 });
 const [map, first] = [await panel("Map").locator("h2").boundingBox(), await page.locator(".panel").first().boundingBox()];
@@ -98,6 +100,7 @@ await page.locator(".map .marker").first().waitFor();
 report("markers", await page.locator(".map .marker").count());
 await look(page, "dashboard");
 
+await page.locator(".u-over").hover(); // waits until the plot has its width again
 const plot = await page.locator(".u-over").boundingBox();
 await page.mouse.move(plot.x + 40, plot.y + 40);
 await page.mouse.down();
