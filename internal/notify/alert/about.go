@@ -19,6 +19,8 @@ var rules = []About{
 		"The server's administrator sees the details with keepmq cluster status. Check the standby's nodes, and the link to them."},
 	{"cluster.promoted", "A standby region has taken over, and recent changes may be missing", High,
 		"Repeat your latest revocations, locks and erasures. Then resume halted rollouts and fleets, and check cancelled commands and quarantined artifacts."},
+	{"cluster.unaligned", "Events may be skipped after a standby region took over", High,
+		"Check your partitions, history and device states, and send missing events again. The server's log has the cause."},
 	{"backup.overdue", "A backup or a drill is overdue", High, "The server's administrator sees the details with keepmq backup list."},
 	{"encryption.locked", "The master key cannot be unlocked", High, "Do not restart the server. Its administrator sees the cause with keepmq key status."},
 	{"backup.damaged", "Stored backups are damaged", High, "The server's administrator sees the details with keepmq backup verify. Check the disk that holds them."},

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -16,6 +17,15 @@ import (
 func (n *Node) alertDifference(ctx context.Context, group int) {
 	summary := fmt.Sprintf("The replicas of group %d differ. If a majority of them agrees, the others are replaced.", group)
 	n.alertOperator(ctx, alert.Alert{Rule: "cluster.damaged", Subject: fmt.Sprint("group ", group), Summary: summary})
+}
+
+// alertUnaligned tells an organisation that it is served although alignOrg has not succeeded.
+func (n *Node) alertUnaligned(ctx context.Context, org auth.OrgID) {
+	const summary = "History and device states may skip the first events after the takeover, and a change of partitions may be unfinished."
+	err := n.alerts.Raise(ctx, alert.Alert{Org: org, Rule: "cluster.unaligned", Subject: "history and device states", Summary: summary})
+	if err != nil {
+		n.log.Error("cannot tell an organisation that its history and device states may skip events", "org", org, "err", err)
+	}
 }
 
 // watchStandby raises an alert when the standby falls behind, and every hour while it stays so, until ctx ends.

@@ -50,39 +50,53 @@ func (n *Node) recoverFromPromotion(ctx context.Context, p cluster.Promotion) er
 	if err := n.backups.RecordPromotion(ctx, p.Complete(), p.At); err != nil {
 		return errs.While("record the promotion", err)
 	}
+	return n.alignOrAlert(ctx, alignPatience)
+}
+
+// alignOrAlert retries alignGroups for a while. Then it alerts the organisations that are left, because one organisation or
+// group must not keep all others out. It cannot go on in the background: once clients publish, the ends of the queues move.
+func (n *Node) alignOrAlert(ctx context.Context, patience time.Duration) error {
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), n.db, records.AllOrgs)
+	if err != nil {
+		return err
+	}
+	aligned := map[auth.OrgID]bool{}
 	began := time.Now()
-	for err := n.alignGroups(ctx); err != nil; err = n.alignGroups(ctx) {
+	for err := n.alignGroups(ctx, orgs, aligned); err != nil; err = n.alignGroups(ctx, orgs, aligned) {
 		if !sleep.For(ctx, 250*time.Millisecond) {
 			return ctx.Err()
 		}
-		if time.Since(began) > alignPatience { // one organisation or group must not keep all others out
+		if time.Since(began) > patience {
 			n.log.Error("cannot align all groups after the promotion; check the partitions, history and device states concerned", "err", err)
 			break
+		}
+	}
+	for _, org := range orgs {
+		if !aligned[org] {
+			n.alertUnaligned(ctx, org)
 		}
 	}
 	return nil
 }
 
 // alignGroups repairs what one group says about another. Each has followed the lost region up to a moment of its own.
-func (n *Node) alignGroups(ctx context.Context) error {
-	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), n.db, records.AllOrgs)
-	if err != nil {
-		return err
-	}
+// It adds the organisations that it has finished to aligned, and skips those that are in it.
+func (n *Node) alignGroups(ctx context.Context, orgs []auth.OrgID, aligned map[auth.OrgID]bool) error {
 	loads, err := n.engine.Loads(ctx)
 	if err != nil {
 		return err
 	}
-	if err := n.dropUnknownOrgs(ctx, orgs, loads); err != nil {
-		return err
-	}
-	var failures []error
+	failures := []error{n.dropUnknownOrgs(ctx, orgs, loads)}
 	for _, org := range orgs {
-		err := n.alignOrg(store.ForOrg(ctx, string(org)), org, loads)
-		if engine.InDoubt(err) {
-			return err
+		if aligned[org] {
+			continue
 		}
+		err := n.alignOrg(store.ForOrg(ctx, string(org)), org, loads)
+		aligned[org] = err == nil
 		failures = append(failures, errs.While("organisation "+string(org), err))
+		if engine.InDoubt(err) {
+			break
+		}
 	}
 	return errors.Join(failures...)
 }

@@ -1,0 +1,39 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
+)
+
+// unreadableQueues is an engine that fails to list queues.
+type unreadableQueues struct{ engine.Managed }
+
+func (unreadableQueues) EachQueue(context.Context, auth.OrgID, func(engine.Queue)) error {
+	return engine.ErrFailed
+}
+
+func TestFailedAlignmentAlertsTheOwner(t *testing.T) {
+	h := startHalves(t)
+	n := h.control
+	alerted := func() bool {
+		alerts, err := n.alerts.Alerts(h.ctx, h.admin, n.first.Org.ID, "", "", 100)
+		h.must(err)
+		return slices.ContainsFunc(alerts, func(a alert.Alert) bool { return a.Rule == "cluster.unaligned" })
+	}
+	h.must(n.alignOrAlert(h.ctx, alignPatience))
+	if alerted() {
+		t.Fatal("an aligned organisation got the alert")
+	}
+
+	failing := &Node{log: n.log, db: n.db, series: n.series, alerts: n.alerts, engine: partition.New(unreadableQueues{n.engine.Managed})}
+	h.must(failing.alignOrAlert(h.ctx, 0))
+	if !alerted() {
+		t.Error("an unaligned organisation got no alert")
+	}
+}
