@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/privatefile"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
@@ -84,7 +85,7 @@ func replaceFile(name string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(name), ".export-*")
+	f, err := privatefile.CreateTemp(filepath.Dir(name), ".export-")
 	if err != nil {
 		return err
 	}

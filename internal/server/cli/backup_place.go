@@ -8,7 +8,9 @@ import (
 	"net/url"
 	"os"
 	"os/user"
+	"path"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
@@ -173,6 +175,13 @@ func (e *env) markFaults(ctx context.Context, in archive.Archive) {
 
 // forServer returns the place and its credentials as the API takes them.
 func (p *placeFlags) forServer() (client.BackupAccess, error) {
+	if runtime.GOOS != "linux" && !strings.Contains(p.address, "://") {
+		// The server is another machine, where this one's drives and working folder mean nothing.
+		if !path.IsAbs(p.address) {
+			return client.BackupAccess{}, hint("give its full path there, such as /mnt/backup", "the folder must be on the server, which writes the backups")
+		}
+		return client.BackupAccess{Address: path.Clean(p.address)}, nil
+	}
 	a, err := p.access()
 	return client.BackupAccess{
 		Address: a.Address, Endpoint: a.Endpoint, Region: a.Region, CA: a.CA,

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/privatefile"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -145,7 +145,7 @@ func writeRoot(name string, root []byte, pass secret.String) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := privatefile.Create(name)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
-	"github.com/keepmq/keepmq/internal/base/safetext"
 	edgelink "github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
 )
@@ -132,12 +131,12 @@ func (v *visit) announce() {
 	_ = v.done("The port speaks TLS with the certificate %s", v.caFile)
 	host, port, _ := net.SplitHostPort(t.Target)
 	if port == "22" {
-		proxy := fmt.Sprintf("openssl s_client -quiet -verify_quiet -verify_return_error -CAfile %s -connect %s", safetext.ShellWord(v.caFile), at)
-		_ = v.done("  ssh -o ProxyCommand=%s %s", safetext.ShellWord(proxy), safetext.ShellWord("USER@"+host))
+		proxy := fmt.Sprintf("openssl s_client -quiet -verify_quiet -verify_return_error -CAfile %s -connect %s", proxyCommandPath(v.caFile), at)
+		_ = v.done("  ssh -o ProxyCommand=%s %s", shellWord(proxy), shellWord("USER@"+host))
 		return
 	}
 	_ = v.done("  An HTTP page:       https://%s", at)
-	_ = v.done("  VNC, HTTPS, others: socat TCP-LISTEN:5901,bind=127.0.0.1,fork,reuseaddr OPENSSL:%s,cafile=%s", at, safetext.ShellWord(v.caFile))
+	_ = v.done("  VNC, HTTPS, others: socat TCP-LISTEN:5901,bind=127.0.0.1,fork,reuseaddr OPENSSL:%s,cafile=%s", at, shellWord(v.caFile))
 }
 
 func (v *visit) pipe(entrance *tunnel.Entrance) error {

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"syscall"
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -135,7 +134,7 @@ func (e *env) explain(err error) (message, advice string) {
 			"use a name that the certificate has, or let the server have one for this name"
 	case errors.As(err, &invalid):
 		return "the server's certificate is not valid: " + invalid.Error(), "check the clocks of this computer and of the server"
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case connectionRefused(err):
 		return "nothing answers at the server's address", "is the server running, and is the address right? " + after(message)
 	case errors.As(err, &dns):
 		return fmt.Sprintf("the name %q cannot be found", dns.Name), "check --server"

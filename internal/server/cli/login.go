@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
 func loginCommand(e *env) *cobra.Command {
@@ -123,7 +124,7 @@ func (e *env) passwordAndCode() (code, password secret.String, err error) {
 	if p, asked, err := e.ask("Password"); asked {
 		return code, p, err
 	}
-	lines := bufio.NewScanner(io.LimitReader(e.in, 4096))
+	lines := bufio.NewScanner(io.LimitReader(textfile.Reader(e.in), 4096))
 	var read [2]string
 	for i := range read {
 		if lines.Scan() {

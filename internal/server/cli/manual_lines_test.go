@@ -17,7 +17,7 @@ var (
 	codeSpan = regexp.MustCompile("`([^`]+)`")
 	// keepmq where a shell expects a command, and its arguments.
 	invocation  = regexp.MustCompile(`(?:^\s*|\$ |\$\(|[|;&] |sudo |-- |Command=')(?:\w+=\S+ )*(?:\./)?(?:bin/)?keepmq ((?:"[^"]*"|'[^']*'|[^|;&#>)"'])*)`)
-	shellWord   = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|[^\s"'])+`)
+	wordInLine  = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|[^\s"'])+`)
 	commandWord = regexp.MustCompile(`^[a-z][a-z-]*$`)
 	flagWord    = regexp.MustCompile(`^\[?(?:--([a-z][a-z0-9-]*)|-([a-zA-Z])$)`)
 )
@@ -79,7 +79,7 @@ func codeIn(page string) (code []string) {
 }
 
 func checkInvocation(cmd *cobra.Command, arguments string) error {
-	words := shellWord.FindAllString(arguments, -1)
+	words := wordInLine.FindAllString(arguments, -1)
 	for len(words) > 0 && cmd.HasSubCommands() && commandWord.MatchString(words[0]) {
 		i := slices.IndexFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == words[0] || c.HasAlias(words[0]) })
 		if i < 0 && cmd.Use != cmd.Name() {

@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/csvcell"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/privatefile"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/transfer"
@@ -205,7 +206,7 @@ func (f *credentialFile) open() error {
 	if err := makePrivate(path); err != nil {
 		return hint("choose another with --credentials", "cannot keep new secrets in %s: %w", printable(f.name), err)
 	}
-	f.file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	f.file, err = privatefile.Append(path)
 	if err != nil {
 		return hint("choose another with --credentials", "cannot write the file for new secrets: %w", err)
 	}
@@ -226,7 +227,7 @@ func makePrivate(path string) error {
 	if !info.Mode().IsRegular() {
 		return errors.New("it is not a regular file")
 	}
-	return os.Chmod(path, 0o600)
+	return privatefile.Restrict(path)
 }
 
 func (f *credentialFile) add(c transfer.Credential) error {

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 
 	"github.com/keepmq/keepmq/client"
-	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
 // printPublishLine prints a mosquitto_pub command that publishes as a new device.
@@ -25,7 +24,7 @@ func (e *env) printPublishLine(r *remote, d client.DeviceWithToken) error {
 		e.note("It may use any client id. Its rights are the organisation's rules (keepmq org rules), or its own topics if its type has --confine.")
 	}
 	line := fmt.Sprintf(`mosquitto_pub %s -h %s -p %s -i %s -u %s -P %s -q 1 -t %s -m '{"celsius": 21.5}'`,
-		e.trustOption(r), safetext.ShellWord(host), safetext.ShellWord(port), safetext.ShellWord(client), safetext.ShellWord(userOf(d)), safetext.ShellWord(d.Token), safetext.ShellWord(topic))
+		e.trustOption(r), shellWord(host), shellWord(port), shellWord(client), shellWord(userOf(d)), shellWord(d.Token), shellWord(topic))
 	_, err := fmt.Fprintf(e.out, "\nPublish as this device:\n  %s\n", printable(line))
 	return err
 }
@@ -44,7 +43,7 @@ func (e *env) printUserLine(ctx context.Context, r *remote, u client.UserWithPas
 		options += " --cert CERTIFICATE --key KEY"
 	}
 	line := fmt.Sprintf(`mosquitto_pub %s -h %s -p %s -u %s -P %s -q 1 -t %s -m hello`,
-		options, safetext.ShellWord(host), safetext.ShellWord(port), safetext.ShellWord(u.Username), safetext.ShellWord(first(u.Password, "PASSWORD")), topic)
+		options, shellWord(host), shellWord(port), shellWord(u.Username), shellWord(first(u.Password, "PASSWORD")), topic)
 	_, err = fmt.Fprintf(e.out, "\nPublish as this user:\n  %s\n", printable(line))
 	return err
 }
@@ -69,7 +68,7 @@ func (e *env) trustOption(r *remote) string {
 		e.note("Replace ca.pem below with the server's CA file: %v", err)
 		return "--cafile ca.pem"
 	}
-	return "--cafile " + safetext.ShellWord(file)
+	return "--cafile " + shellWord(file)
 }
 
 // saveCA names the file after its content, so lines printed for other servers stay valid.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"runtime"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,12 @@ func root(e *env) *cobra.Command {
 	cmd.SetCompletionCommandGroupID("Other")
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usage(c, "%v", err) })
-	cmd.PersistentPreRunE = expandFolders
+	cmd.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
+		if err := checkSystem(c, runtime.GOOS); err != nil {
+			return err
+		}
+		return expandFolders(c)
+	}
 	f := cmd.PersistentFlags()
 	f.BoolVar(&e.json, "json", false, "print JSON in a stable format for scripts")
 	f.StringVar(&e.org, "org", "", "organisation, by id or name (default: $KEEPMQ_ORG, else the default one)")
@@ -54,7 +60,7 @@ func subject(root *cobra.Command, title string, commands ...*cobra.Command) {
 
 // expandFolders replaces "~" in the flags that name a folder. Files are expanded where
 // they are opened.
-func expandFolders(c *cobra.Command, _ []string) error {
+func expandFolders(c *cobra.Command) error {
 	for _, name := range []string{"data", "dir"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Changed {
 			path, err := textfile.Path(f.Value.String())

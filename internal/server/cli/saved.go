@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 
+	"github.com/keepmq/keepmq/internal/base/privatefile"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
@@ -44,12 +46,16 @@ func (e *env) load() (saved, error) {
 		return saved{}, err
 	}
 	name := filepath.Join(dir, "login.json")
-	info, err := os.Stat(name)
+	private, err := privatefile.IsPrivate(name)
 	if err != nil {
 		return saved{}, err
 	}
-	if info.Mode().Perm()&0o077 != 0 {
-		return saved{}, hint("run: chmod 600 "+name, "%s may be read by others, who could act as you", name)
+	if !private {
+		advice := "run: chmod 600 " + shellWord(name)
+		if runtime.GOOS == "windows" {
+			advice = "delete it, and sign in again; its drive must have access lists, as NTFS does"
+		}
+		return saved{}, hint(advice, "%s may be read by others, who could act as you", name)
 	}
 	b, err := os.ReadFile(name)
 	if err != nil {
@@ -76,7 +82,7 @@ func (e *env) save(s saved) error {
 	if err != nil {
 		return fmt.Errorf("encode sign-in: %w", err)
 	}
-	f, err := os.CreateTemp(dir, ".login-*") // made with mode 0600
+	f, err := privatefile.CreateTemp(dir, ".login-")
 	if err != nil {
 		return fmt.Errorf("save sign-in: %w", err)
 	}

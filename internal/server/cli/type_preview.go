@@ -47,11 +47,11 @@ func countOfDevices(n int64) string {
 
 // createLine returns the command that creates a suggested type.
 func (e *env) createLine(s client.MappingSuggestion) string {
-	words := []string{"keepmq type create", safetext.ShellWord(s.Type)}
+	words := []string{"keepmq type create", shellWord(s.Type)}
 	add := func(flag string, values ...string) {
 		for _, v := range values {
 			if v != "" {
-				words = append(words, flag, safetext.ShellWord(v))
+				words = append(words, flag, shellWord(v))
 			}
 		}
 	}

@@ -52,6 +52,7 @@ func (z *zoneFlag) name() string {
 	if !set {
 		name, _ = filepath.EvalSymlinks("/etc/localtime")
 	}
+	name = strings.Replace(name, "zoneinfo.default/", "zoneinfo/", 1) // macOS, until it has updated its zones
 	if _, below, found := strings.Cut(name, "zoneinfo/"); found {
 		name = below
 	}
