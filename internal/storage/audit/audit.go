@@ -53,6 +53,9 @@ func Append(ctx context.Context, tx *store.Tx, e Event) error {
 
 // AppendAll is Append for several events, in their order. It needs fewer statements.
 func AppendAll(ctx context.Context, tx *store.Tx, events []Event) error {
+	if tx.IsDryRun() { // a change that comes to its record has passed its checks
+		return store.ErrDryRun
+	}
 	for _, e := range events {
 		if e.Action == pruned {
 			return errs.E(errs.Invalid, "only Prune says that texts were removed")
@@ -106,7 +109,7 @@ func appendEvents(ctx context.Context, tx *store.Tx, events []Event, now time.Ti
 	if err != nil {
 		return err
 	}
-	if err := unchanged(ctx, tx, events[0].Org, number); err != nil {
+	if err := unchanged(ctx, tx, events[0], number); err != nil {
 		return err
 	}
 	nodes := cachedNodes{stored: hashReader(ctx, tx), known: map[int64]tlog.Hash{}}

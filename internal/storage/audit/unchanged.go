@@ -18,6 +18,8 @@ type Unchanged struct {
 	seen   *store.Tx // the transaction that has passed
 	passed bool      // the first change is made: what follows belongs to it
 	missed bool
+
+	sameTarget bool // only changes of the same thing count; size is then that of the whole log
 }
 
 // Missed reports whether a change was refused because another was made before.
@@ -39,14 +41,33 @@ func (l *Log) Unchanged(ctx context.Context, org auth.OrgID) (context.Context, *
 	return context.WithValue(ctx, unchangedKey{}, u), u, nil
 }
 
-// unchanged checks that org's record had size records before what tx appends, if ctx
-// asks for it.
-func unchanged(ctx context.Context, tx *store.Tx, org auth.OrgID, size int64) error {
+// TargetUnchanged is Unchanged, but refuses a change only if its own target was changed.
+// So a slow change succeeds in a busy organisation too.
+func (l *Log) TargetUnchanged(ctx context.Context, org auth.OrgID) (context.Context, *Unchanged, error) {
+	size, err := store.Value[int64](store.ForAll(ctx), l.db, `SELECT size FROM audit_head WHERE id = 1`)
+	if err != nil {
+		return ctx, nil, errs.Wrap(errs.Unavailable, err, "the audit log cannot be read now; try again")
+	}
+	u := &Unchanged{org: org, size: size, sameTarget: true}
+	return context.WithValue(ctx, unchangedKey{}, u), u, nil
+}
+
+// unchanged makes the check that ctx asks for, if any. The organisation has size records before e.
+func unchanged(ctx context.Context, tx *store.Tx, e Event, size int64) error {
 	u, _ := ctx.Value(unchangedKey{}).(*Unchanged)
-	if u == nil || u.passed || u.org != org || u.seen == tx {
+	if u == nil || u.passed || u.org != e.Org || u.seen == tx {
 		return nil
 	}
-	if u.missed = size != u.size; u.missed {
+	missed := size != u.size
+	if u.sameTarget {
+		const q = `SELECT EXISTS (SELECT 1 FROM audit_search WHERE org = $1 AND target = $2 AND seq >= $3 AND action LIKE $4)`
+		err := tx.QueryRowContext(ctx, q, string(e.Org), targetTerm(tx, e.Target), u.size, noun(e.Action)+".%").Scan(&missed)
+		if err != nil {
+			return fmt.Errorf("look for other changes: %w", err)
+		}
+	}
+	u.missed = missed
+	if missed {
 		return errs.E(errs.Conflict, "something else was changed at the same time; try again")
 	}
 	u.seen = tx

@@ -51,10 +51,14 @@ type Tx struct {
 	priority  Priority
 	keys      Keys
 	feed      *ChangeFeed
+	dryRun    *DryRun
 }
 
 // ExecContext runs a statement that returns no rows.
 func (t *Tx) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	if t.dryRun != nil {
+		t.dryRun.Writes = append(t.dryRun.Writes, Statement{query, args})
+	}
 	return t.tx.ExecContext(ctx, query, args...)
 }
 

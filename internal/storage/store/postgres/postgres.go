@@ -152,7 +152,7 @@ func (db *DB) Update(ctx context.Context, fn func(*store.Tx) error) error {
 			if err := db.holder.confirm(ctx, tx, true); err != nil {
 				return err
 			}
-			return db.WithKeys(db.WithFeed(fn))(tx)
+			return db.WithKeys(db.WithFeed(store.WithDryRun(ctx, fn)))(tx)
 		})
 		if !again(err) || n == attempts {
 			return explain(err)

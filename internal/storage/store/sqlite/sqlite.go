@@ -212,7 +212,7 @@ func (db *DB) Update(ctx context.Context, fn func(*store.Tx) error) error {
 		return err
 	}
 	defer db.unlock()
-	if err := db.updateWithReserve(ctx, fn); err != nil {
+	if err := db.updateWithReserve(ctx, store.WithDryRun(ctx, fn)); err != nil {
 		return err
 	}
 	_ = db.checkpoint(checkpointFrames) // the commit stands, and the next one catches up
