@@ -65,6 +65,12 @@ func (c *Client) AdoptEdgeDevice(ctx context.Context, org string, device string)
 	return out, err
 }
 
+// ApplyConfiguration: make the next changes of a plan.
+func (c *Client) ApplyConfiguration(ctx context.Context, org string, in ConfigurationOrder) (out ConfigurationResult, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/configuration/apply", in, &out)
+	return out, err
+}
+
 // ApplyEdgeFleet: create or change a fleet, and roll its template out in phases.
 func (c *Client) ApplyEdgeFleet(ctx context.Context, org string, name string, in EdgeFleetChange) (out EdgeFleetResult, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/edge-fleets/"+url.PathEscape(name), in, &out)
@@ -706,6 +712,12 @@ func (c *Client) DropBackup(ctx context.Context, in BackupDrop) (out BackupJob, 
 	return out, err
 }
 
+// DumpConfiguration: show the configuration of an organisation as a YAML file.
+func (c *Client) DumpConfiguration(ctx context.Context, org string) (out ConfigurationDump, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/configuration", nil, &out)
+	return out, err
+}
+
 // EndBatch: revoke a batch token; enrolled devices stay.
 func (c *Client) EndBatch(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/enrolments/"+url.PathEscape(id), nil, nil)
@@ -1189,6 +1201,12 @@ func (c *Client) GetCommand(ctx context.Context, org string, id string) (out Com
 // GetCommandBroadcast: show how many of a broadcast's commands have each status.
 func (c *Client) GetCommandBroadcast(ctx context.Context, org string, id string) (out CommandBroadcast, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/command-broadcasts/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetConfigurationSchema: show the JSON Schema of configuration files.
+func (c *Client) GetConfigurationSchema(ctx context.Context, org string) (out ConfigurationSchema, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/configuration/schema", nil, &out)
 	return out, err
 }
 
@@ -1938,6 +1956,12 @@ func (c *Client) ListCommands(ctx context.Context, org string, q ListCommandsQue
 		v.Set("broadcast", q.Broadcast)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/commands"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListConfiguredItems: list what comes from configuration files.
+func (c *Client) ListConfiguredItems(ctx context.Context, org string) (out ListConfiguredItem, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/configuration/items", nil, &out)
 	return out, err
 }
 
@@ -2967,6 +2991,12 @@ func (c *Client) PauseRoute(ctx context.Context, org string, name string) (out R
 	return out, err
 }
 
+// PlanConfiguration: check configuration files, and show what applying them would change.
+func (c *Client) PlanConfiguration(ctx context.Context, org string, in ConfigurationFiles) (out ConfigurationPlan, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/configuration/plan", in, &out)
+	return out, err
+}
+
 // PresetLimits: apply a preset of limits to an organisation and its clients.
 func (c *Client) PresetLimits(ctx context.Context, org string, in LimitPreset) (out ListLimit, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/limits/preset", in, &out)
@@ -3024,6 +3054,12 @@ func (c *Client) ProveAuthority(ctx context.Context, org string, id string, in P
 // PutActionBundle: create or change a bundle of custom actions.
 func (c *Client) PutActionBundle(ctx context.Context, org string, id string, in ActionBundle) (out NamedBundle, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/action-bundles/"+url.PathEscape(id), in, &out)
+	return out, err
+}
+
+// PutAlarmRule: replace all settings of an alarm rule, except its name.
+func (c *Client) PutAlarmRule(ctx context.Context, org string, name string, in AlarmRule) (out AlarmRule, err error) {
+	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/alarm-rules/"+url.PathEscape(name), in, &out)
 	return out, err
 }
 
@@ -3542,6 +3578,12 @@ func (c *Client) UpdateDeviceToken(ctx context.Context, org string, typ string, 
 	return out, err
 }
 
+// UpdateGroup: change the description of a resource group.
+func (c *Client) UpdateGroup(ctx context.Context, org string, group string, in GroupDescription) (out Group, err error) {
+	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/groups/"+url.PathEscape(group), in, &out)
+	return out, err
+}
+
 // UpdateGroupDefaults: change the desired values of a resource group.
 func (c *Client) UpdateGroupDefaults(ctx context.Context, org string, group string, in StateChange) (out StateDefaults, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/groups/"+url.PathEscape(group)+"/desired-state", in, &out)
@@ -3647,7 +3689,7 @@ func (c *Client) UpdateTeamMembers(ctx context.Context, org string, team string,
 	return out, err
 }
 
-// UpdateType: change the certificate lifetime of a device type.
+// UpdateType: change the certificate lifetime or the description of a device type.
 func (c *Client) UpdateType(ctx context.Context, org string, typ string, in TypeChange) (out DeviceType, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/types/"+url.PathEscape(typ), in, &out)
 	return out, err

@@ -76,22 +76,23 @@ type AlarmComment struct {
 
 // AlarmRule is as the API has it.
 type AlarmRule struct {
-	Above         float64 `json:"above,omitzero"`
-	Below         float64 `json:"below,omitzero"`
-	Channel       string  `json:"channel"`
-	Condition     string  `json:"condition,omitzero"`   // The condition in words.
-	Device        string  `json:"device,omitzero"`      // Default: every device with the channel.
-	Equals        string  `json:"equals,omitzero"`      // A text in any letter case, a number, true or false.
-	ForSeconds    int64   `json:"for_seconds,omitzero"` // How long the condition must hold.
-	Group         string  `json:"group,omitzero"`       // Only the devices that are in this group at the time.
-	Hysteresis    float64 `json:"hysteresis,omitzero"`  // How far the value must come back for the alarm to clear.
-	Name          string  `json:"name"`
-	Rate          float64 `json:"rate,omitzero"`           // Change per minute, up or down.
-	Severity      string  `json:"severity,omitzero"`       // Default: medium.
-	SilentSeconds int64   `json:"silent_seconds,omitzero"` // Time without a reading.
-	Type          string  `json:"type,omitzero"`           // Only the devices of this type.
-	Warning       string  `json:"warning,omitzero"`        // Why the rule cannot raise an alarm as things are.
-	Where         string  `json:"where,omitzero"`          // Only the devices that meet this condition at the time.
+	Above         float64   `json:"above,omitzero"`
+	Below         float64   `json:"below,omitzero"`
+	Channel       string    `json:"channel"`
+	Condition     string    `json:"condition,omitzero"` // The condition in words.
+	Created       time.Time `json:"created,omitzero"`
+	Device        string    `json:"device,omitzero"`      // Default: every device with the channel.
+	Equals        string    `json:"equals,omitzero"`      // A text in any letter case, a number, true or false.
+	ForSeconds    int64     `json:"for_seconds,omitzero"` // How long the condition must hold.
+	Group         string    `json:"group,omitzero"`       // Only the devices that are in this group at the time.
+	Hysteresis    float64   `json:"hysteresis,omitzero"`  // How far the value must come back for the alarm to clear.
+	Name          string    `json:"name"`
+	Rate          float64   `json:"rate,omitzero"`           // Change per minute, up or down.
+	Severity      string    `json:"severity,omitzero"`       // Default: medium.
+	SilentSeconds int64     `json:"silent_seconds,omitzero"` // Time without a reading.
+	Type          string    `json:"type,omitzero"`           // Only the devices of this type.
+	Warning       string    `json:"warning,omitzero"`        // Why the rule cannot raise an alarm as things are.
+	Where         string    `json:"where,omitzero"`          // Only the devices that meet this condition at the time.
 }
 
 // AlarmRuleChange is as the API has it.
@@ -744,6 +745,78 @@ type ComplianceReport struct {
 	Until   time.Time         `json:"until"`
 }
 
+// ConfigurationChange is as the API has it.
+type ConfigurationChange struct {
+	Action  string   `json:"action"`
+	Denied  string   `json:"denied,omitzero"` // Why the caller may not make it.
+	Diff    []string `json:"diff,omitzero"`   // Lines of YAML that begin with +, - or a blank.
+	File    string   `json:"file,omitzero"`
+	ID      string   `json:"id"`              // It changes with the item, and with what the files say about it.
+	Impact  []string `json:"impact,omitzero"` // What it does to the devices that are connected now.
+	Line    int64    `json:"line,omitzero"`
+	Name    string   `json:"name,omitzero"`
+	Section string   `json:"section"` // Such as types, or types.mapping.
+	Title   string   `json:"title"`   // Section and name, for people.
+}
+
+// ConfigurationDump is as the API has it.
+type ConfigurationDump struct {
+	LeftOut []string `json:"left_out,omitzero"` // What it lacks, and why.
+	Text    string   `json:"text"`              // YAML, without defaults. Secrets are references to environment variables.
+}
+
+// ConfigurationFiles is as the API has it.
+type ConfigurationFiles struct {
+	Files  map[string]string `json:"files"`           // The text of each YAML file, by its name.
+	Prune  bool              `json:"prune,omitzero"`  // Delete what an earlier apply created, and the files no longer have.
+	Values map[string]string `json:"values,omitzero"` // What the files refer to, by env:NAME or file:PATH. A path is joined to the folder in its file's name.
+}
+
+// ConfigurationMistake is as the API has it.
+type ConfigurationMistake struct {
+	File    string `json:"file,omitzero"`
+	Line    int64  `json:"line,omitzero"`
+	Message string `json:"message"`
+}
+
+// ConfigurationOrder is as the API has it.
+type ConfigurationOrder struct {
+	Changes string            `json:"changes"`         // The ids of the plan's changes, separated by blanks. If any other change is needed now, none is made.
+	Files   map[string]string `json:"files"`           // The text of each YAML file, by its name.
+	Prune   bool              `json:"prune,omitzero"`  // Delete what an earlier apply created, and the files no longer have.
+	Values  map[string]string `json:"values,omitzero"` // What the files refer to, by env:NAME or file:PATH. A path is joined to the folder in its file's name.
+}
+
+// ConfigurationPlan is as the API has it.
+type ConfigurationPlan struct {
+	Changes  []ConfigurationChange  `json:"changes"`           // In the order in which they are made.
+	Mistakes []ConfigurationMistake `json:"mistakes,omitzero"` // If there are any, no changes are listed.
+	Notes    []string               `json:"notes,omitzero"`
+}
+
+// ConfigurationResult is as the API has it.
+type ConfigurationResult struct {
+	Done      []ConfigurationChange `json:"done"`
+	Failed    string                `json:"failed,omitzero"` // Why it has stopped.
+	Notes     []string              `json:"notes,omitzero"`
+	Remaining int64                 `json:"remaining"`          // How many changes are left. Repeat the request until none is, or one has failed.
+	WaitsFor  string                `json:"waits_for,omitzero"` // An item that is not ready for the next change. Pause before the next request.
+}
+
+// ConfigurationSchema is as the API has it.
+type ConfigurationSchema struct {
+	Text string `json:"text"` // A JSON Schema.
+}
+
+// ConfiguredItem is as the API has it.
+type ConfiguredItem struct {
+	Configuration string `json:"configuration,omitzero"` // The name that its files give themselves.
+	File          string `json:"file"`
+	Name          string `json:"name,omitzero"` // Absent for a section that is one setting.
+	Prunable      bool   `json:"prunable"`      // An apply created it, so one with prune may delete it.
+	Section       string `json:"section"`
+}
+
 // Connection is as the API has it.
 type Connection struct {
 	Address      string           `json:"address,omitzero"`
@@ -1198,6 +1271,7 @@ type EdgeDevice struct {
 // EdgeFleet is as the API has it.
 type EdgeFleet struct {
 	Changed      time.Time         `json:"changed"`
+	Created      time.Time         `json:"created"`
 	Devices      map[string]int64  `json:"devices"` // How many devices are in each state.
 	Name         string            `json:"name"`
 	Phase        int64             `json:"phase"`           // From 1.
@@ -1571,6 +1645,11 @@ type Group struct {
 type GroupChange struct {
 	Add    []DeviceName `json:"add,omitzero"` // A device can be added to 10 groups. The answer is the first page of list-group-members.
 	Remove []DeviceName `json:"remove,omitzero"`
+}
+
+// GroupDescription is as the API has it.
+type GroupDescription struct {
+	Description string `json:"description"`
 }
 
 // GroupRole is as the API has it.
@@ -1978,6 +2057,12 @@ type ListCommandBroadcast struct {
 type ListCompliance struct {
 	Items []Compliance `json:"items"`         // Sorted by name or by time.
 	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListConfiguredItem is as the API has it.
+type ListConfiguredItem struct {
+	Items []ConfiguredItem `json:"items"`         // Sorted by name or by time.
+	Next  string           `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListCredential is as the API has it.
@@ -3427,10 +3512,11 @@ type Right struct {
 
 // Role is as the API has it.
 type Role struct {
-	Builtin     bool     `json:"builtin"` // Built in, and cannot be changed.
-	Description string   `json:"description,omitzero"`
-	Name        string   `json:"name"`
-	Permissions []string `json:"permissions"`
+	Builtin     bool      `json:"builtin"`          // Built in, and cannot be changed.
+	Created     time.Time `json:"created,omitzero"` // Absent if it is built in.
+	Description string    `json:"description,omitzero"`
+	Name        string    `json:"name"`
+	Permissions []string  `json:"permissions"`
 }
 
 // Rollout is as the API has it.
@@ -4024,7 +4110,8 @@ type TunnelRequest struct {
 
 // TypeChange is as the API has it.
 type TypeChange struct {
-	CertificateHours int64 `json:"certificate_hours"` // The lifetime of new device certificates; 0: 24 hours.
+	CertificateHours int64   `json:"certificate_hours"` // The lifetime of new device certificates; 0: 24 hours.
+	Description      *string `json:"description,omitzero"`
 }
 
 // TypeCommands is as the API has it.

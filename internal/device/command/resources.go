@@ -26,4 +26,7 @@ var Resources = []resource.Resource{{
 		{Part: "type-commands", Phase: resource.Types, Name: "{id}", Anonymous: true, Restricts: true,
 			Apply: resource.Send(http.MethodPut, "/types/{id}/commands", resource.Fields("declaration"))},
 	},
+	Config: []resource.Section{
+		{Name: "commands", Parent: "types", Path: "/commands", Permission: "type:write", Value: "declaration", JSON: "declaration"},
+	},
 }}

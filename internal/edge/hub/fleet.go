@@ -73,6 +73,7 @@ type EdgeFleet struct {
 	Total    int               `json:"total"`
 	Devices  map[string]int    `json:"devices" doc:"How many devices are in each state."`
 	Changed  time.Time         `json:"changed"`
+	Created  time.Time         `json:"created"`
 }
 
 // A fleet is a row of edge_fleet.
@@ -242,7 +243,7 @@ func (f fleet) selection() devices.Selection {
 func (s *Service) describe(ctx context.Context, tx *store.Tx, f fleet) (EdgeFleet, error) {
 	t, err := f.count(ctx, tx)
 	x := EdgeFleet{Name: f.name, Settings: f.settings, Revision: f.revision, State: f.state, Reason: f.reason,
-		Phase: f.phase, Phases: f.schedule.Sizes(t.due()), Devices: t.all, Changed: f.changed}
+		Phase: f.phase, Phases: f.schedule.Sizes(t.due()), Devices: t.all, Changed: f.changed, Created: f.created}
 	for _, n := range t.all {
 		x.Total += n
 	}

@@ -188,7 +188,7 @@ func (s *Service) ApplyFleet(ctx context.Context, a iam.Actor, org auth.OrgID, n
 	}
 	ctx = store.ForOrg(ctx, string(org))
 	var seen draft
-	err = s.DB.View(ctx, func(tx *store.Tx) (err error) {
+	err = store.Assuming(s.DB).View(ctx, func(tx *store.Tx) (err error) {
 		if seen, err = s.draft(ctx, tx, org, reach, name, c); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // A forecaster works out what a draft means for its devices.
@@ -30,7 +31,7 @@ func (s *Service) forecast(ctx context.Context, d draft, force bool, deadline ti
 	f := forecaster{checker: s.newChecker(), renderer: r}
 	var batch devices.Batch
 	for !batch.Done && !f.result.Partial {
-		batch, err = d.selection().Next(ctx, s.DB, batch.Cursor, s.batch)
+		batch, err = d.selection().Next(ctx, store.Assuming(s.DB), batch.Cursor, s.batch)
 		if err != nil {
 			return f.result, err
 		}

@@ -20,10 +20,12 @@ type TunnelPolicy struct {
 	MaxSeconds int64 `json:"max_seconds" minimum:"1" maximum:"43200" doc:"The longest life of a tunnel."`
 }
 
+var defaultPolicy = TunnelPolicy{MaxSeconds: 8 * 3600}
+
 func readPolicy(ctx context.Context, tx *store.Tx, org auth.OrgID) (p TunnelPolicy, err error) {
 	err = tx.QueryRowContext(ctx, `SELECT consent, max_seconds FROM edge_policy WHERE org = $1`, org).Scan(&p.Consent, &p.MaxSeconds)
 	if errors.Is(err, sql.ErrNoRows) {
-		return TunnelPolicy{MaxSeconds: 8 * 3600}, nil
+		return defaultPolicy, nil
 	}
 	return p, err
 }

@@ -43,6 +43,7 @@ var Resources = []resource.Resource{{
 		{Part: "edge-fleets", When: func(fleet resource.Object) bool { return fleetOrigin(fleet).Text("state") != "running" },
 			Text: "Look at the edge fleets that are paused or halted (%d): keepmq edge fleet list"},
 	},
+	Config: fleetSections,
 }, {
 	Name:    "edge device",
 	Subject: "edge",
@@ -80,6 +81,10 @@ var Resources = []resource.Resource{{
 		{Part: "tunnel-policy", Phase: resource.Settings, Label: resource.Uncounted, Anonymous: true, Restricts: true,
 			Apply: resource.Send(http.MethodPut, "/tunnel-policy", resource.As[client.TunnelPolicy])},
 	},
+	Config: []resource.Section{{
+		Name: "tunnel_policy", Path: "/tunnel-policy", Phase: resource.Restrictions, Permission: "org:write",
+		Defaults: func(string) resource.Object { return resource.ObjectOf(defaultPolicy) },
+	}},
 }}
 
 // Ways returns how containment stops fleets and tunnels.

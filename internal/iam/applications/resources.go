@@ -37,6 +37,7 @@ var Resources = []resource.Resource{{
 	ToDo: []resource.Reminder{
 		{Part: "bridges", Text: "Create the bridges of bridges.jsonl (%d) with their passwords: keepmq bridge create"},
 	},
+	Config: bridgeSections,
 }, {
 	Name:     "monitor",
 	Subject:  "monitoring",

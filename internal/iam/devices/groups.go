@@ -105,7 +105,7 @@ func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group)
 		if store.IsUnique(err) {
 			return e, errs.E(errs.Conflict, "resource group %q exists", g.ID)
 		}
-		if err != nil || g.Where == "" {
+		if err != nil || g.Where == "" || tx.IsDryRun() {
 			return e, errs.While("insert group", err)
 		}
 		e.Detail = map[string]any{"where": g.Where}

@@ -33,6 +33,7 @@ var Resources = []resource.Resource{{
 	ToDo: []resource.Reminder{
 		{Part: "watson-types", Text: "Set the types' metadata and device information of watson-types.jsonl (%d) with Watson's API."},
 	},
+	Config: typeSections,
 }, {
 	Name:    "device",
 	Subject: "devices",
@@ -89,6 +90,7 @@ var Resources = []resource.Resource{{
 	ToDo: []resource.Reminder{
 		{Part: "watson-groups", Text: "Set the groups' names and tags of watson-groups.jsonl (%d) with Watson's API."},
 	},
+	Config: groupSections,
 }}
 
 // importType changes a type that exists already, as one does in every new home.

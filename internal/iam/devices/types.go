@@ -149,6 +149,29 @@ func (r *Service) SetCertificateHours(ctx context.Context, a iam.Actor, org auth
 	return t, nil
 }
 
+// ChangeDeviceType sets the lifetime of certificates and, unless it is nil, the description, in one transaction.
+func (r *Service) ChangeDeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, id string, hours int, description *string) (records.DeviceType, error) {
+	if description == nil {
+		return r.SetCertificateHours(ctx, a, org, id, hours)
+	}
+	before, err := r.DeviceType(ctx, a, org, id)
+	if err != nil {
+		return records.DeviceType{}, err
+	}
+	err = r.core.Atomically(ctx, a, org, func(ctx context.Context) error {
+		_, err := r.DescribeDeviceType(ctx, a, org, id, records.DetailsChange{Description: description})
+		if err != nil || hours == before.CertificateHours {
+			return err
+		}
+		_, err = r.SetCertificateHours(ctx, a, org, id, hours)
+		return err
+	})
+	if err != nil {
+		return records.DeviceType{}, err
+	}
+	return r.DeviceType(ctx, a, org, id)
+}
+
 // DeleteDeviceType deletes a device type that has no devices.
 func (r *Service) DeleteDeviceType(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	ctx, _, err := r.access.Permit(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg)

@@ -32,6 +32,7 @@ var Resources = []resource.Resource{{
 				return resource.Object{limit.Text("name"): limit["set"]}
 			})},
 	},
+	Config: sections,
 }}
 
 func limitsStep(part, path string) resource.Step {

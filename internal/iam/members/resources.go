@@ -36,6 +36,10 @@ var Resources = []resource.Resource{{
 			When:  func(role resource.Object) bool { return !role.Is("builtin") },
 			Apply: resource.Send(http.MethodPut, "/roles/{name}", resource.As[client.NewRole])},
 	},
+	Config: []resource.Section{{
+		Name: "roles", Path: "/roles", Key: "name", Noun: "role", Phase: resource.Accounts, Permission: "role:write", Unordered: "permissions",
+		When: func(role resource.Object) bool { return !role.Is("builtin") },
+	}},
 }, {
 	Name:       "team",
 	Subject:    "teams",

@@ -24,4 +24,5 @@ var Resources = []resource.Resource{{
 		{Part: "network", Phase: resource.Restrictions, Restricts: true, Label: resource.Uncounted,
 			Apply: resource.Send(http.MethodPut, "/network", resource.As[client.Network])},
 	},
+	Config: sections,
 }}

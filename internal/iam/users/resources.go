@@ -47,6 +47,10 @@ var Resources = []resource.Resource{{
 			When:  resource.Being("any"),
 			Apply: resource.Send(http.MethodPut, "/rules/client-ids", resource.As[client.ClientIDRule])},
 	},
+	Config: []resource.Section{
+		{Name: "topic_rules", Path: "/rules", Value: "rules", Profile: "plain", Phase: resource.Rules, Permission: "rule:write"},
+		{Name: "any_client_id", Path: "/rules/client-ids", Value: "any", Profile: "plain", Phase: resource.Rules, Permission: "rule:write"},
+	},
 }}
 
 func importUser(ctx context.Context, im resource.Importer, user resource.Object) error {

@@ -18,6 +18,7 @@ var Resources = []resource.Resource{{
 		{Part: "routes", When: func(route resource.Object) bool { return !route.Is("managed") }, // those are Watson's
 			Text: "Create the routes of routes.jsonl (%d) with their passwords: keepmq route create"},
 	},
+	Config: sections,
 }}
 
 // Ways returns how containment stops routes.

@@ -60,6 +60,7 @@ var Resources = []resource.Resource{{
 		{Part: "webhooks", When: resource.Having("withheld"),
 			Text: "Check the webhooks from which details were withheld (%d): one that you make or enable gets them all."},
 	},
+	Config: webhookSections,
 }}
 
 // hasWholeURL reports whether an export has a webhook's address. Only earlier releases showed one, and never that of a chat service.

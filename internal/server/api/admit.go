@@ -20,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/branding"
+	"github.com/keepmq/keepmq/internal/server/orgconfig"
 	"github.com/keepmq/keepmq/internal/server/transfer"
 )
 
@@ -47,6 +48,8 @@ var largeBodies = []largeBody{
 	{importBatches, maxImportBatch, []rbac.Permission{rbac.EventPublish}},
 	{interfaceDefinitions, maxDefinition, []rbac.Permission{rbac.TypeWrite, rbac.DeviceWrite}},
 	{retainedMessage, maxRetainedMessage, []rbac.Permission{rbac.EventPublish, rbac.CommandPublish}},
+	{configurationPlan, 2 * orgconfig.MaxSize, []rbac.Permission{rbac.OrgRead}},
+	{configurationApply, 2 * orgconfig.MaxSize, []rbac.Permission{rbac.OrgRead}},
 	{brandRoute, 2 * branding.MaxLogo, []rbac.Permission{rbac.OrgWrite}},
 }
 

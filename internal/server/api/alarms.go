@@ -15,6 +15,7 @@ func (s *server) alarmRoutes(r router) {
 	get(r, "/orgs/{org}/alarm-rules", "list-alarm-rules", "List alarm rules", byOrg(s.alarms.Rules, listOf(alarmRuleOf)))
 	create(r, "/orgs/{org}/alarm-rules", "create-alarm-rule", "Create an alarm rule", s.createAlarmRule)
 	update(r, "/orgs/{org}/alarm-rules/{name}", "update-alarm-rule", "Change an alarm rule", s.updateAlarmRule)
+	replace(r, "/orgs/{org}/alarm-rules/{name}", "put-alarm-rule", "Replace all settings of an alarm rule, except its name", s.putAlarmRule)
 	remove(r, "/orgs/{org}/alarm-rules/{name}", "delete-alarm-rule", "Delete an alarm rule, and clear its alarms",
 		doByID[InAlarmRule](s.alarms.Delete))
 	get(r, "/orgs/{org}/alarms", "list-alarms", "List alarms, active ones first", s.listAlarms)
@@ -42,19 +43,32 @@ type AlarmRule struct {
 	Severity   string   `json:"severity,omitempty" enum:"low,medium,high" doc:"Default: medium."`
 	Condition  string   `json:"condition,omitempty" readOnly:"true" doc:"The condition in words."`
 	Warning    string   `json:"warning,omitempty" readOnly:"true" doc:"Why the rule cannot raise an alarm as things are."`
+
+	Created *time.Time `json:"created,omitempty" readOnly:"true"`
 }
 
 func alarmRuleOf(r alarm.Rule) AlarmRule {
 	return AlarmRule{Name: r.Name, Channel: r.Channel, Device: r.Source, Type: r.Type, Group: r.Group, Where: r.Where,
 		Above: r.Above, Below: r.Below, Rate: r.Rate, Equals: r.Equals, Silent: int64(r.Silent.Seconds()), For: int64(r.For.Seconds()),
-		Hysteresis: r.Hysteresis, Severity: string(r.Severity), Condition: r.Condition(), Warning: r.Warning}
+		Hysteresis: r.Hysteresis, Severity: string(r.Severity), Condition: r.Condition(), Warning: r.Warning, Created: optional(r.Created)}
+}
+
+func (b AlarmRule) value() alarm.Rule {
+	return alarm.Rule{Name: b.Name, Channel: b.Channel, Source: b.Device, Type: b.Type, Group: b.Group,
+		Where: b.Where, Above: b.Above, Below: b.Below, Rate: b.Rate, Equals: b.Equals, Silent: time.Duration(b.Silent) * time.Second,
+		For: time.Duration(b.For) * time.Second, Hysteresis: b.Hysteresis, Severity: alert.Severity(b.Severity)}
 }
 
 func (s *server) createAlarmRule(ctx context.Context, actor iam.Actor, in *inOrgBody[AlarmRule]) (*body[AlarmRule], error) {
-	b := in.Body
-	r, err := s.alarms.Create(ctx, actor, in.org(), alarm.Rule{Name: b.Name, Channel: b.Channel, Source: b.Device, Type: b.Type, Group: b.Group,
-		Where: b.Where, Above: b.Above, Below: b.Below, Rate: b.Rate, Equals: b.Equals, Silent: time.Duration(b.Silent) * time.Second,
-		For: time.Duration(b.For) * time.Second, Hysteresis: b.Hysteresis, Severity: alert.Severity(b.Severity)})
+	r, err := s.alarms.Create(ctx, actor, in.org(), in.Body.value())
+	return reply(r, err, alarmRuleOf)
+}
+
+func (s *server) putAlarmRule(ctx context.Context, actor iam.Actor, in *struct {
+	InAlarmRule
+	Body AlarmRule
+}) (*body[AlarmRule], error) {
+	r, err := s.alarms.Update(ctx, actor, in.org(), in.Name, func(r *alarm.Rule) { *r = in.Body.value() })
 	return reply(r, err, alarmRuleOf)
 }
 

@@ -25,11 +25,13 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/device/twin"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/bridge"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -40,6 +42,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/packettrace"
 	"github.com/keepmq/keepmq/internal/server/queueadmin"
 	"github.com/keepmq/keepmq/internal/server/services"
+	"github.com/keepmq/keepmq/internal/server/transfer"
 	"github.com/keepmq/keepmq/internal/server/usage"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -179,6 +182,13 @@ func New(c Config) http.Handler {
 	if s.Exports != nil {
 		s.Exports.API = handler
 		s.Exports.ShowChannels = showChannels
+	}
+	if s.Configuration != nil {
+		s.Configuration.Connect = func(a iam.Actor) *client.Client { return transfer.Local(handler, a) }
+		s.Configuration.OpenAPI = func() []byte {
+			programs, _ := s.documents()
+			return programs
+		}
 	}
 	return handler
 }

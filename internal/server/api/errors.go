@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // status is the only translation of codes to HTTP.
@@ -55,7 +56,7 @@ func (s *server) problem(ctx context.Context, err error) *problem {
 	}
 	code, detail := errs.CodeOf(err), errs.Message(err)
 	st := status(code)
-	if st >= 500 && !errors.Is(err, inflight.ErrBusy) && !errors.Is(err, engine.ErrLayout) {
+	if st >= 500 && !errors.Is(err, inflight.ErrBusy) && !errors.Is(err, engine.ErrLayout) && !errors.Is(err, store.ErrDryRun) {
 		s.log.ErrorContext(ctx, "request failed", "request", requestID(ctx), "err", err)
 	}
 	switch {

@@ -13,6 +13,7 @@ func (s *server) groupRoutes(r router) {
 	get(r, "/orgs/{org}/groups", "list-groups", "List resource groups", byPage(s.registry.Devices.Groups, group))
 	create(r, "/orgs/{org}/groups", "create-group", "Create a resource group", s.createGroup)
 	single(r, "/orgs/{org}/groups/{group}", "get-group", "Show a resource group", byID[InGroup](s.registry.Devices.Group, group))
+	update(r, "/orgs/{org}/groups/{group}", "update-group", "Change the description of a resource group", s.updateGroup)
 	remove(r, "/orgs/{org}/groups/{group}", "delete-group", "Delete a resource group; its devices stay",
 		doByID[InGroup](s.registry.Devices.DeleteGroup))
 	get(r, "/orgs/{org}/groups/{group}/devices", "list-group-devices", "List the devices in a resource group", s.listGroupDevices)
@@ -57,6 +58,24 @@ func (s *server) createGroup(ctx context.Context, actor iam.Actor, in *inOrgBody
 		return nil, err
 	}
 	return &created[Group]{Location: base + "/orgs/" + in.Org + "/groups/" + url.PathEscape(g.ID), Body: group(g)}, nil
+}
+
+// GroupDescription is what a resource group is for.
+type GroupDescription struct {
+	Description string `json:"description" maxLength:"200"`
+}
+
+func (s *server) updateGroup(ctx context.Context, actor iam.Actor, in *struct {
+	InGroup
+	Body GroupDescription
+}) (*body[Group], error) {
+	g, err := s.registry.Devices.Group(ctx, actor, in.org(), in.Group)
+	if err != nil {
+		return nil, err
+	}
+	g.Description = in.Body.Description
+	g, err = s.registry.Devices.DescribeGroup(ctx, actor, g)
+	return reply(g, err, group)
 }
 
 // DeviceName names a device.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -20,10 +21,12 @@ type Role struct {
 	Description string   `json:"description,omitempty"`
 	Builtin     bool     `json:"builtin" doc:"Built in, and cannot be changed."`
 	Permissions []string `json:"permissions"`
+
+	Created *time.Time `json:"created,omitempty" doc:"Absent if it is built in."`
 }
 
 func role(r records.Role) Role {
-	return Role{Name: r.Name, Description: r.Description, Builtin: r.Builtin, Permissions: r.Set.Names()}
+	return Role{Name: r.Name, Description: r.Description, Builtin: r.Builtin, Permissions: r.Set.Names(), Created: optional(r.Created)}
 }
 
 type InRole struct {

@@ -28,6 +28,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.clusterRoutes(r)
 	s.commandRoutes(r)
 	s.complianceRoutes(r)
+	s.configurationRoutes(r)
 	s.credentialRoutes(r)
 	s.dashboardRoutes(r)
 	s.dataRoutes(r)

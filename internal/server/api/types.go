@@ -14,7 +14,7 @@ func (s *server) typeRoutes(r router) {
 	get(r, "/orgs/{org}/types", "list-types", "List device types", s.listTypes)
 	create(r, "/orgs/{org}/types", "create-type", "Create a device type", s.createType)
 	single(r, "/orgs/{org}/types/{type}", "get-type", "Show a device type", byID[InType](s.registry.Devices.DeviceType, deviceType))
-	update(r, "/orgs/{org}/types/{type}", "update-type", "Change the certificate lifetime of a device type", s.updateType)
+	update(r, "/orgs/{org}/types/{type}", "update-type", "Change the certificate lifetime or the description of a device type", s.updateType)
 	remove(r, "/orgs/{org}/types/{type}", "delete-type", "Delete a device type that has no devices",
 		doByID[InType](s.registry.Devices.DeleteDeviceType))
 }
@@ -73,12 +73,14 @@ func (s *server) createType(ctx context.Context, actor iam.Actor, in *inOrgBody[
 // TypeChange is a change of a device type.
 type TypeChange struct {
 	CertificateHours int `json:"certificate_hours" minimum:"0" maximum:"2160" doc:"The lifetime of new device certificates; 0: 24 hours."`
+
+	Description *string `json:"description,omitempty" maxLength:"1000"`
 }
 
 func (s *server) updateType(ctx context.Context, actor iam.Actor, in *struct {
 	InType
 	Body TypeChange
 }) (*body[DeviceType], error) {
-	t, err := s.registry.Devices.SetCertificateHours(ctx, actor, in.org(), in.Type, in.Body.CertificateHours)
+	t, err := s.registry.Devices.ChangeDeviceType(ctx, actor, in.org(), in.Type, in.Body.CertificateHours, in.Body.Description)
 	return reply(t, err, deviceType)
 }

@@ -51,6 +51,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/branding"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
+	"github.com/keepmq/keepmq/internal/server/orgconfig"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
 	"github.com/keepmq/keepmq/internal/server/queueadmin"
 	"github.com/keepmq/keepmq/internal/server/usage"
@@ -69,6 +70,7 @@ import (
 var Resources = slices.Concat(
 	orgs.Resources,
 	branding.Resources,
+	orgconfig.Resources,
 	devices.Resources,
 	members.Resources,
 	people.Resources,
@@ -125,6 +127,7 @@ var Resources = slices.Concat(
 var (
 	Parts      = collect(func(r resource.Resource) []resource.Part { return r.Export })
 	Reminders  = collect(func(r resource.Resource) []resource.Reminder { return r.ToDo })
+	Sections   = collect(func(r resource.Resource) []resource.Section { return r.Config })
 	DeviceRows = collect(func(r resource.Resource) []resource.DeviceRows { return r.DeviceRows })
 	PersonRows = collect(func(r resource.Resource) []resource.PersonRows { return r.PersonRows })
 )

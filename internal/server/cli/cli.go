@@ -3,7 +3,8 @@
 // It promises that what --json prints is the stable form, that a message to a
 // person says what to do next, that no secret has to be an argument, and that
 // the exit code is 0 for done, 1 for not done and 2 for a command that was not
-// understood. It talks to a server through the REST API and MQTT only, with TLS
+// understood; keepmq diff has 3 for differences.
+// It talks to a server through the REST API and MQTT only, with TLS
 // that it never relaxes.
 //
 // Requests go through the generated package client. builder.go makes the plain commands from

@@ -20,7 +20,7 @@ func root(e *env) *cobra.Command {
 	subject(cmd, "Messages", pubCommand(e), subCommand(e), retainedCommand(e), clientCommand(e), historyCommand(e), queueCommand(e), routeCommand(e), bridgeCommand(e))
 	subject(cmd, "Client access", appCommand(e), userCommand(e), serviceCommand(e), credentialCommand(e), issuerCommand(e), policyCommand(e), networkCommand(e), lockCommand(e))
 	subject(cmd, "Certificates", certCommand(e), enrolmentCommand(e), authorityCommand(e), caCommand(e), serverCertificateCommand(e))
-	subject(cmd, "Organisations and people", orgCommand(e), memberCommand(e), personCommand(e), teamCommand(e), roleCommand(e),
+	subject(cmd, "Organisations and people", orgCommand(e), diffCommand(e), applyCommand(e), memberCommand(e), personCommand(e), teamCommand(e), roleCommand(e),
 		limitCommand(e), providerCommand(e), signInAppCommand(e), supportCommand(e))
 	subject(cmd, "Monitoring", dashboardCommand(e), alarmCommand(e), alertCommand(e), webhookCommand(e),
 		auditCommand(e), explainCommand(e), incidentCommand(e), traceCommand(e), topCommand(e), monitorCommand(e))

@@ -21,6 +21,9 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) 
 	if err == nil {
 		return 0
 	}
+	if errors.Is(err, errDifferent) {
+		return exitDifferent
+	}
 	message, hint := e.explain(err)
 	fmt.Fprintln(e.errw, "keepmq: "+message)
 	if hint != "" {

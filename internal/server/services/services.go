@@ -39,6 +39,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/catalog"
 	"github.com/keepmq/keepmq/internal/server/erasure"
 	"github.com/keepmq/keepmq/internal/server/keys"
+	"github.com/keepmq/keepmq/internal/server/orgconfig"
 	"github.com/keepmq/keepmq/internal/server/partitioning"
 	"github.com/keepmq/keepmq/internal/server/personal"
 	"github.com/keepmq/keepmq/internal/server/transfer"
@@ -68,7 +69,8 @@ type Set struct {
 	Keys       *keys.Service        // the master key and the data keys
 	Exports    *transfer.Exporter   // whole organisations as zip files
 
-	Partitioning *partitioning.Service // divides organisations among message groups
+	Configuration *orgconfig.Service    // organisations' settings as YAML files
+	Partitioning  *partitioning.Service // divides organisations among message groups
 
 	Downlink *downlink.Dispatcher // sends devices what waits for them
 	Commands *command.Service     // commands to devices, and what became of them
@@ -202,6 +204,7 @@ func New(c Config) Set {
 		Now:       time.Now,
 	})
 	s.Deliveries, s.Routes = newRoutes(c)
+	s.Configuration = newConfiguration(c, s.Routes)
 	s.Incidents = newIncidents(c, s)
 	return s
 }
@@ -235,6 +238,21 @@ func newIncidents(c Config, s Set) *incident.Service {
 	incidents.AddWays(s.Routes.Ways())
 	incidents.AddWays(c.Manage.Ways())
 	return incidents
+}
+
+func newConfiguration(c Config, routes *route.Service) *orgconfig.Service {
+	return &orgconfig.Service{
+		DB:       c.DB,
+		Ring:     c.Ring,
+		Audit:    c.Audit,
+		Access:   c.Registry.Access,
+		Sections: catalog.Sections,
+		Secrets: map[string]orgconfig.SecretReader{
+			"bridges":  c.Registry.Applications.StoredBridgeSecrets,
+			"routes":   routes.StoredSecrets,
+			"webhooks": c.Alerts.StoredSecrets,
+		},
+	}
 }
 
 func newKeys(c Config) *keys.Service {

@@ -17,6 +17,23 @@ const ParentField = "of"
 // An Object is a JSON object whose values keep their digits.
 type Object map[string]json.RawMessage
 
+// ObjectOf returns the fields of a plain struct or map.
+func ObjectOf(value any) Object { return Object{}.With("value", value).Child("value") }
+
+// Decode reads the fields into a struct.
+func (o Object) Decode(into any) error {
+	text, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, into)
+}
+
+// Set changes a field to a plain value.
+func (o Object) Set(field string, value any) {
+	o[field], _ = json.Marshal(value) // callers pass plain values
+}
+
 // Text returns a field's string, or its JSON if it is something else.
 func (o Object) Text(field string) string {
 	var text string
@@ -71,7 +88,7 @@ func (o Object) List(field string) (all []Object, err error) {
 func (o Object) With(field string, value any) Object {
 	out := Object{}
 	maps.Copy(out, o)
-	out[field], _ = json.Marshal(value) // callers pass plain values
+	out.Set(field, value)
 	return out
 }
 

@@ -1,5 +1,5 @@
 // Package resource is the vocabulary in which a package declares the life cycle of what it keeps:
-// export and import, erasure, containment and audit actions.
+// export and import, configuration files, erasure, containment and audit actions.
 //
 // Each package has its declarations in resources.go. Package server/catalog collects them, and
 // its tests compare them with the schema and the routes. "Nothing" is a valid answer to each
@@ -44,6 +44,9 @@ type Resource struct {
 	LeftOut string
 	// NoExport says why a resource has neither Export nor LeftOut.
 	NoExport string
+
+	// Config is its sections in a configuration file.
+	Config []Section
 }
 
 // OfServer is the NoExport of what belongs to no organisation.

@@ -26,6 +26,10 @@ var Resources = []resource.Resource{{
 		{Part: "alarm-rules", Phase: resource.Rules, Name: "{name}", Creates: true, Anonymous: true,
 			Apply: resource.Send(http.MethodPost, "/alarm-rules", ruleRequest)},
 	},
+	Config: []resource.Section{{
+		Name: "alarm_rules", Path: "/alarm-rules", Key: "name", Noun: "alarm rule", Phase: resource.Rules, Permission: "alert:write",
+		Defaults: resource.Always(map[string]any{"severity": "medium"}),
+	}},
 }}
 
 func ruleRequest(rule resource.Object) resource.Object {

@@ -85,6 +85,10 @@ func (s *Service) mayDefine(ctx context.Context, a iam.Actor, org auth.OrgID) (*
 	if err != nil {
 		return nil, err
 	}
+	reader.Settings, err = s.History.AssumedSettings(ctx, org)
+	if err != nil {
+		return nil, err
+	}
 	return reader, reader.All()
 }
 
@@ -141,7 +145,8 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, r Rul
 		return r, err
 	}
 	if !reader.Enabled {
-		return r, errs.E(errs.Conflict, "alarms watch the history, which is off in this organisation; run keepmq history enable first")
+		return r, errs.E(errs.Conflict, "alarms watch the history, which is off in this organisation; "+
+			`run keepmq history enable first, or add "history: true" to a configuration file`)
 	}
 	text, err := json.Marshal(r)
 	if err != nil {

@@ -186,7 +186,7 @@ func (s *Service) missingScope(ctx context.Context, org auth.OrgID, r Rule) (str
 	if name == "" {
 		return "", nil
 	}
-	found, err := store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (bool, error) {
+	found, err := store.Read(store.ForOrg(ctx, string(org)), store.Assuming(s.DB), func(tx *store.Tx) (bool, error) {
 		return exists(ctx, tx, org, name)
 	})
 	if err != nil || found {

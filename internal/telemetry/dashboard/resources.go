@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/containment"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -25,6 +26,16 @@ var Resources = []resource.Resource{{
 				return line.Child("definition").With("sharing", line.Child("sharing"))
 			})},
 	},
+	Config: []resource.Section{
+		{Name: "dashboards", Path: "/dashboards", Key: "name", Noun: "dashboard", Phase: resource.Rules, Permission: "type:write",
+			When: func(d resource.Object) bool { return d.Child("sharing").Text("audience") != Private },
+			Read: func(_ context.Context, _ resource.API, d resource.Object) (resource.Object, error) {
+				return d.Child("definition"), nil
+			},
+			Defaults: resource.Always(map[string]any{"range": "24h"})},
+		{Name: "sharing", Parent: "dashboards", Path: "/sharing", Permission: "type:write", Unordered: "groups", Check: refusePrivate,
+			Defaults: resource.Always(map[string]any{"audience": Org})},
+	},
 }, {
 	Name:       "dashboard link",
 	Routes:     "org/dashboards/*/links",
@@ -41,6 +52,13 @@ var Resources = []resource.Resource{{
 		{Part: "dashboard-links", Text: "Make the links of dashboards (%d) again: keepmq dashboard link"},
 	},
 }}
+
+func refusePrivate(sharing resource.Object) error {
+	if sharing.Text("audience") == Private {
+		return errs.E(errs.Invalid, "audience must be org or groups; a private dashboard belongs to a person, not to a file")
+	}
+	return nil
+}
 
 func eraseLinks(ctx context.Context, tx *store.Tx, d resource.ErasedDevice) error {
 	const q = `DELETE FROM dashboard_link WHERE org = $1 AND device = $2 AND created_at < $3`

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -170,4 +171,11 @@ func parseFilters(texts []string) []topic.Filter {
 
 func matchesAny(filters []topic.Filter, name topic.Name) bool {
 	return slices.ContainsFunc(filters, func(f topic.Filter) bool { return f.Match(name) })
+}
+
+// AssumedSettings is SettingsOf with what a dry run assumes. See store.Assuming.
+func (s *Service) AssumedSettings(ctx context.Context, org auth.OrgID) (Settings, error) {
+	ctx = store.ForOrg(ctx, string(org))
+	all, err := store.Read(ctx, store.Assuming(s.DB), func(tx *store.Tx) (map[auth.OrgID]Settings, error) { return settingsIn(ctx, tx, org) })
+	return all[org], iam.Outage.Wrap(err)
 }

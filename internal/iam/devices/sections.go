@@ -1,0 +1,50 @@
+package devices
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+var typeSections = []resource.Section{
+	{Name: "types", Path: "/types", Key: "id", Noun: "type", Phase: resource.Types, Permission: "type:write"},
+	{Name: "mapping", Parent: "types", Path: "/mapping", Permission: "type:write",
+		Defaults:  resource.Always(map[string]any{"register": mapping.DefaultRegister}),
+		Normalise: normaliseMapping},
+	{Name: "event_schema", Parent: "types", Path: "/schema", Permission: "type:write", JSON: "schema", Unordered: "events",
+		Defaults: resource.Always(map[string]any{"on_invalid": "report"})},
+}
+
+var groupSections = []resource.Section{{
+	Name: "groups", Path: "/groups", Key: "id", Noun: "group", Phase: resource.Groups, Permission: "group:write",
+	Busy: func(group resource.Object) bool { return group.Text("state") == records.GroupFilling },
+	When: func(group resource.Object) bool {
+		return group.Text("state") != records.GroupDeleting && !strings.HasPrefix(group.Text("id"), records.GatewayGroups)
+	},
+}}
+
+// normaliseMapping leaves out what the mapping's preset supplies.
+func normaliseMapping(m resource.Object) {
+	if m.Text("register") == "0" || m.Is("known_only") {
+		delete(m, "register")
+		m.Set("known_only", true)
+	}
+	supplied, err := mapping.Mapping{Preset: m.Text("preset"), Prefix: m.Text("prefix"), Confine: m.Is("confine")}.WithPreset()
+	preset, found := mapping.PresetNamed(supplied.Preset)
+	if err != nil || !found {
+		return
+	}
+	m.Set("preset", supplied.Preset)
+	m.Set("prefix", supplied.Prefix)
+	defaults := resource.ObjectOf(map[string]any{
+		"prefix": preset.Mapping.Prefix, "events": supplied.Events, "presence": supplied.Presence, "commands": supplied.Commands,
+		"metadata": supplied.Metadata, "ignore": supplied.Ignore, "convert_ids": supplied.ConvertIDs,
+		"offline_after_seconds": int64(supplied.OfflineAfter.Seconds()),
+	})
+	maps.DeleteFunc(m, func(field string, value json.RawMessage) bool { return bytes.Equal(value, defaults[field]) })
+}

@@ -1,0 +1,151 @@
+package orgconfig
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+const ambiguousName = "the organisation has several of this name; rename all but one"
+
+// A comparison holds the differences between files and an organisation.
+type comparison struct {
+	*session
+	doc     *document
+	in      Input
+	marks   map[itemKey]mark
+	live    map[*kind]map[string]*live // the sections that were read
+	changes []*change                  // in the order in which they must be made
+	unmark  []itemKey                  // what no longer comes from a file
+	notes   []string
+}
+
+// compare leaves the mistakes that it finds in the comparison's document.
+func (s *Service) compare(ctx context.Context, a iam.Actor, org auth.OrgID, in Input) (*comparison, error) {
+	x, err := s.open(ctx, a, org)
+	if err != nil {
+		return nil, err
+	}
+	if err := in.check(); err != nil {
+		return nil, err
+	}
+	c := &comparison{session: x, in: in, doc: readDocument(s.kinds, x.profile, in), live: map[*kind]map[string]*live{}}
+	c.marks, err = x.readMarks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range s.kinds {
+		for _, e := range c.doc.entries[k] {
+			err := c.compareEntry(ctx, e)
+			if errs.CodeOf(err) == errs.Denied {
+				c.doc.failAt(e, "", "%s", errs.Message(err))
+				break // the same goes for the rest of the section
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	if c.doc.count() > 0 { // what seems to be missing may be in a part that could not be read
+		return c, nil
+	}
+	return c, c.findRemoved(ctx)
+}
+
+// section returns the live items of a section, which it reads once.
+func (c *comparison) section(ctx context.Context, k *kind) (map[string]*live, error) {
+	if c.live[k] == nil {
+		all, err := c.readAll(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		c.live[k] = all
+	}
+	return c.live[k], nil
+}
+
+func (c *comparison) note(key itemKey, format string, a ...any) {
+	c.notes = append(c.notes, key.String()+": "+c.doc.redact(fmt.Sprintf(format, a...)))
+}
+
+func (c *comparison) compareEntry(ctx context.Context, e *entry) error {
+	all, err := c.section(ctx, e.kind)
+	if err != nil {
+		return err
+	}
+	now := all[e.name]
+	if now != nil && now.ambiguous {
+		c.doc.failAt(e, "", ambiguousName)
+		return nil
+	}
+	if m, ok := c.markOf(now); ok && m.configuration != c.doc.name {
+		c.note(e.itemKey, "it comes from %s, which has another name; apply takes it over", m.file)
+	}
+	parent := c.newChange(e, now)
+	c.addIfDifferent(parent)
+	for _, child := range e.children {
+		if now == nil && child.kind.inline {
+			parent.inline = append(parent.inline, c.newChange(child, nil))
+			e.invalid = e.invalid || child.invalid
+			continue
+		}
+		before := &live{itemKey: child.itemKey, id: e.name, fields: resource.Object{}}
+		if now != nil {
+			before, err = c.readChild(ctx, child.kind, now)
+			if err != nil {
+				return err
+			}
+		}
+		c.addIfDifferent(c.newChange(child, before))
+	}
+	return nil
+}
+
+// newChange decides which stored secrets stay.
+func (c *comparison) newChange(e *entry, before *live) *change {
+	x := &change{itemKey: e.itemKey, entry: e, before: before}
+	for _, field := range e.unset {
+		if !before.content().Has(field) {
+			c.doc.failAt(e, field, "%s: set the environment variable %.100s", field, e.refs[field].name)
+			continue
+		}
+		c.note(e.itemKey, "%.100s is not set, so the stored %s stays", e.refs[field].name, field)
+		x.kept = append(x.kept, field)
+	}
+	if before != nil && !c.mayChange(e.kind) { // or a reader could try out guesses
+		for _, field := range before.secrets {
+			if e.fields.Has(field) {
+				c.note(e.itemKey, "%s is neither compared nor changed without the permission %s", field, e.kind.Permission)
+				x.kept = append(x.kept, field)
+			}
+		}
+	}
+	fields := maps.Clone(e.fields)
+	for _, field := range x.kept {
+		fields[field] = before.fields[field]
+	}
+	x.after = e.kind.canonical(c.profile, fields)
+	return x
+}
+
+func (c *comparison) addIfDifferent(x *change) {
+	if x.before != nil {
+		if equal(x.before.fields, x.after) || c.marks[x.itemKey].equivalent == c.digest(x.after, x.before.fields) {
+			return
+		}
+		for _, field := range slices.Sorted(maps.Keys(x.kind.schema.Properties)) {
+			fixed := x.kind.update.body.Properties[field] == nil
+			if fixed && !x.entry.invalid && !bytes.Equal(x.after[field], x.before.fields[field]) {
+				c.doc.failAt(x.entry, field, "%s cannot be changed; leave it as keepmq org dump shows it, or use a new %s", field, x.kind.Key)
+			}
+		}
+	}
+	c.changes = append(c.changes, x)
+}

@@ -1,0 +1,234 @@
+package orgconfig
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// nameKey is the key of a configuration's name.
+const nameKey = "name"
+
+// An itemKey identifies an item. A child has its parent's name, and a single setting none.
+type itemKey struct {
+	kind *kind
+	name string
+}
+
+func (k itemKey) String() string { return k.kind.title(k.name) }
+
+// An entry is an item as a file wants it.
+type entry struct {
+	itemKey
+	file     string
+	node     *yaml.Node
+	fields   resource.Object
+	children []*entry             // one for each child of its kind, also if the file omits it
+	refs     map[string]reference // by field
+	unset    []string             // the secret fields whose variables are not set
+	invalid  bool
+}
+
+// A document is what all files say together.
+type document struct {
+	kinds   []*kind
+	profile string
+	values  map[string]string
+
+	name     string
+	sections int // how many there are, even empty ones
+	entries  map[*kind][]*entry
+	byKey    map[itemKey]*entry
+	secrets  []string // values that no message may repeat
+	mistakes []ConfigurationMistake
+	omitted  int // mistakes beyond maxMistakes
+
+	expander expander
+	file     string // the one that is being read
+}
+
+// readDocument reads all files, and collects their mistakes.
+func readDocument(kinds []*kind, profile string, in Input) *document {
+	d := &document{kinds: kinds, profile: profile, values: in.Values, entries: map[*kind][]*entry{}, byKey: map[itemKey]*entry{}}
+	for _, file := range slices.Sorted(maps.Keys(in.Files)) {
+		d.file = safetext.Mask(file)
+		if err := d.readFile(in.Files[file]); err != nil {
+			line := 0
+			if located, ok := errors.AsType[*lineError](err); ok {
+				line = located.line
+			}
+			d.report(d.file, line, err.Error())
+		}
+		for _, duplicate := range d.expander.duplicates {
+			d.report(d.file, duplicate.line, duplicate.message)
+		}
+		d.expander.duplicates = nil
+	}
+	if d.sections == 0 && len(d.mistakes) == 0 { // as after a failed dump, and --prune would delete everything
+		d.report(d.file, 0, `the configuration is empty; if that is meant, write a section such as "types: []" into a .yaml file`)
+	}
+	return d
+}
+
+func (d *document) readFile(text string) error {
+	documents, err := parse(text)
+	if err != nil {
+		return err
+	}
+	for _, n := range documents {
+		n, err := d.expander.expand(n, 0)
+		if err != nil {
+			return err
+		}
+		if n.Kind != yaml.MappingNode && !isNull(n) {
+			d.fail(n, `a file must consist of sections, such as "types:"; keepmq org dump shows the form`)
+		}
+		for key, value := range pairs(n) {
+			d.readSection(key, value)
+		}
+	}
+	return nil
+}
+
+func (d *document) readSection(key, n *yaml.Node) {
+	k := kindNamed(d.kinds, key.Value)
+	switch {
+	case strings.HasPrefix(key.Value, "x-") || key.Value == "$schema": // for anchors, and for editors
+		return
+	case key.Value == nameKey:
+		d.readName(n)
+		return
+	case k == nil:
+		d.fail(key, "there is no section %.60q; there are: %s", key.Value, strings.Join(namesOf(d.kinds), ", "))
+	case !k.existsIn(d.profile):
+		d.fail(key, "%s is for organisations with the profile %s, and this one has %s; move it to a file of its own", k.Name, k.Profile, d.profile)
+	case k.Key == "":
+		d.add(d.readEntry(k, "", n))
+	case n.Kind != yaml.SequenceNode && !isNull(n):
+		d.fail(n, `%s must be a list; begin each %s with "- %s: "`, k.Name, k.Noun, k.Key)
+	default:
+		for _, item := range n.Content {
+			name := lookup(item, k.Key)
+			if isNull(name) || strings.Trim(name.Value, "./") == "" {
+				d.fail(item, `each %s needs its %s, as in "- %[2]s: example"`, k.Noun, k.Key)
+				continue
+			}
+			d.add(d.readEntry(k, name.Value, item))
+		}
+	}
+	d.sections++
+}
+
+func namesOf(kinds []*kind) (names []string) {
+	for _, k := range kinds {
+		names = append(names, k.Name)
+	}
+	return names
+}
+
+func (d *document) readName(n *yaml.Node) {
+	if err := auth.CheckName(nameKey, n.Value); err != nil {
+		d.fail(n, "%s", errs.Message(err))
+		return
+	}
+	if d.name != "" && d.name != n.Value {
+		d.fail(n, "another file has the name %q; apply each configuration by itself", d.name)
+	}
+	d.name = n.Value
+}
+
+func (d *document) add(e *entry) {
+	if first := d.byKey[e.itemKey]; first != nil {
+		d.fail(e.node, "%s is also at %s:%d; write it once", e.itemKey, first.file, first.node.Line)
+		return
+	}
+	d.byKey[e.itemKey] = e
+	d.entries[e.kind] = append(d.entries[e.kind], e)
+}
+
+func (d *document) readEntry(k *kind, name string, n *yaml.Node) *entry {
+	e := &entry{itemKey: itemKey{k, name}, file: d.file, node: n, fields: resource.Object{}, refs: map[string]reference{}}
+	before := d.count()
+	switch {
+	case isNull(n):
+	case k.Value != "":
+		d.readField(e, k.Value, k.Name, n)
+	case n.Kind != yaml.MappingNode:
+		d.fail(n, `%s must have fields, each as "field: value"`, k.Name)
+	default:
+		d.checkFields(n, k.schema, k.required(d.profile), namesOf(k.children))
+		for key, value := range pairs(n) {
+			if k.schema.Properties[key.Value] != nil && !isNull(value) {
+				d.readField(e, key.Value, key.Value, value)
+			}
+		}
+	}
+	if k.Check != nil {
+		if err := k.Check(e.fields); err != nil {
+			d.fail(n, "%s", errs.Message(err))
+		}
+	}
+	e.invalid = d.count() > before
+	for _, child := range k.children {
+		omitted := &yaml.Node{Kind: yaml.ScalarNode, Line: n.Line}
+		e.children = append(e.children, d.readEntry(child, name, cmp.Or(lookup(n, child.Name), omitted)))
+	}
+	return e
+}
+
+// readField reads one field of an entry. label is what the file calls it.
+func (d *document) readField(e *entry, field, label string, n *yaml.Node) {
+	k := e.kind
+	s := k.schema.Properties[field]
+	r, isReference := referenceOf(d.file, n)
+	switch {
+	case isReference && s.Type == aString:
+		d.readReference(e, field, r, n)
+	case listed(k.Secrets, field):
+		d.fail(n, "%s is a secret, and must not be in this file; write {env: NAME} or {file: PATH}", label)
+	case listed(k.JSON, field) && n.Kind != yaml.ScalarNode:
+		e.fields.Set(field, string(appendJSON(nil, n)))
+	default:
+		e.fields[field] = d.readValue(label, s, n)
+	}
+}
+
+func (d *document) readReference(e *entry, field string, r reference, n *yaml.Node) {
+	e.refs[field] = r
+	value := d.values[r.key()]
+	d.expander.size += len(value)
+	switch {
+	case d.expander.size > maxExpanded:
+		d.fail(n, "with its references written out, a configuration may have %d MiB; apply it in parts", maxExpanded>>20)
+	case value != "":
+		e.fields.Set(field, value)
+		if e.hides(field) && !slices.Contains(d.secrets, value) {
+			d.secrets = append(d.secrets, value)
+		}
+	case r.source == fromFile:
+		d.fail(n, "%s: the file %.200q is missing or empty; a path is relative to the file that names it", field, r.name)
+	case e.kind.mayBeSecret(field):
+		e.unset = append(e.unset, field)
+	default:
+		d.fail(n, "%s: set the environment variable %.100s", field, r.name)
+	}
+}
+
+func (k *kind) mayBeSecret(field string) bool {
+	return listed(k.Secrets, field) || listed(k.Addresses, field)
+}
+
+// hides reports whether the value of a field must not be printed.
+func (e *entry) hides(field string) bool {
+	r, ok := e.refs[field]
+	return ok && (r.source == fromEnv || e.kind.mayBeSecret(field))
+}

@@ -1,0 +1,123 @@
+package orgconfig
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// A ConfigurationDump is an organisation's configuration as a file.
+type ConfigurationDump struct {
+	Text    string   `json:"text" doc:"YAML, without defaults. Secrets are references to environment variables."`
+	LeftOut []string `json:"left_out,omitempty" doc:"What it lacks, and why."`
+}
+
+// A dumper writes one dump.
+type dumper struct {
+	*session
+	leftOut   []string
+	variables map[string]bool
+}
+
+// Dump returns the configuration of an organisation. The same configuration gives the same text.
+func (s *Service) Dump(ctx context.Context, a iam.Actor, org auth.OrgID) (ConfigurationDump, error) {
+	x, err := s.open(ctx, a, org)
+	if err != nil {
+		return ConfigurationDump{}, err
+	}
+	d := dumper{session: x, variables: map[string]bool{}}
+	var sections []string
+	for _, k := range s.kinds {
+		if !k.existsIn(x.profile) {
+			continue
+		}
+		text, err := d.section(ctx, k)
+		switch {
+		case errs.CodeOf(err) == errs.Denied: // all of it, because applying a part of an item would remove the rest
+			d.leftOut = append(d.leftOut, k.Name+": "+errs.Message(err))
+		case err != nil:
+			return ConfigurationDump{}, err
+		case text != "":
+			sections = append(sections, text)
+		}
+	}
+	var text strings.Builder
+	for _, what := range d.leftOut {
+		text.WriteString("# Left out: " + safetext.Mask(what) + "\n")
+	}
+	text.WriteString(cmp.Or(strings.Join(sections, "\n"), "types: []\n"))
+	return ConfigurationDump{Text: text.String(), LeftOut: d.leftOut}, nil
+}
+
+// section returns "" if there is nothing but defaults.
+func (d *dumper) section(ctx context.Context, k *kind) (string, error) {
+	all, err := d.readAll(ctx, k)
+	if err != nil {
+		return "", err
+	}
+	content := &yaml.Node{Kind: yaml.SequenceNode}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if all[name].ambiguous {
+			d.leftOut = append(d.leftOut, k.title(name)+": "+ambiguousName)
+			continue
+		}
+		fields, err := d.item(ctx, all[name])
+		if err != nil {
+			return "", err
+		}
+		if len(fields) > 0 {
+			content.Content = append(content.Content, k.node(fields))
+		}
+	}
+	if len(content.Content) == 0 {
+		return "", nil
+	}
+	if k.Key == "" {
+		content = content.Content[0]
+	}
+	text, err := render(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{stringNode(k.Name), content}})
+	return string(text), err
+}
+
+// item returns the fields of an item with its children, and with references in place of its secrets.
+func (d *dumper) item(ctx context.Context, l *live) (resource.Object, error) {
+	fields := maps.Clone(l.fields)
+	for _, field := range l.secrets {
+		fields.Set(field, map[string]string{fromEnv: d.variable(l.kind.Noun, l.name, field)})
+	}
+	for _, k := range l.kind.children {
+		child, err := d.readChild(ctx, k, l)
+		if err != nil {
+			return nil, err
+		}
+		if len(child.fields) > 0 {
+			fields.Set(k.Name, child.fields)
+		}
+	}
+	return fields, nil
+}
+
+var notInVariable = regexp.MustCompile(`[^A-Z0-9]+`)
+
+// variable returns a name that no other secret of the dump has.
+func (d *dumper) variable(words ...string) string {
+	base := notInVariable.ReplaceAllString(strings.ToUpper(strings.Join(words, "_")), "_")
+	name := base
+	for n := 2; d.variables[name]; n++ {
+		name = base + "_" + strconv.Itoa(n)
+	}
+	d.variables[name] = true
+	return name
+}

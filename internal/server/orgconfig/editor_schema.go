@@ -1,0 +1,66 @@
+package orgconfig
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// EditorSchema returns the JSON Schema of a configuration file.
+func (s *Service) EditorSchema(ctx context.Context, a iam.Actor, org auth.OrgID) (json.RawMessage, error) {
+	x, err := s.open(ctx, a, org)
+	if err != nil {
+		return nil, err
+	}
+	file := closedObject(map[string]*schema{
+		nameKey: {Type: aString, Description: "Tells these files from those of other teams. --prune deletes only what was applied under the same name."},
+	})
+	for _, k := range s.kinds {
+		file.Properties[k.Name] = k.editorSchema(x.profile)
+	}
+	return encode(resource.ObjectOf(file).With("$schema", "http://json-schema.org/draft-07/schema#").With("title", "KeepMQ configuration")), nil
+}
+
+func closedObject(fields map[string]*schema, required ...string) *schema {
+	return &schema{Type: anObject, Properties: fields, Required: required, Additional: encode(false)}
+}
+
+var referenceSchemas = []*schema{
+	closedObject(map[string]*schema{fromEnv: {Type: aString, Description: "An environment variable with the value."}}, fromEnv),
+	closedObject(map[string]*schema{fromFile: {Type: aString, Description: "A file with the value, relative to this one."}}, fromFile),
+}
+
+func (k *kind) editorSchema(profile string) *schema {
+	item := closedObject(map[string]*schema{}, k.required(profile)...)
+	defaults := k.defaults(profile)
+	for name, field := range k.schema.Properties {
+		plain := *field
+		plain.Default = defaults[name]
+		item.Properties[name] = &plain
+		if field.Type != aString || name == k.Key {
+			continue
+		}
+		forms := slices.Clone(referenceSchemas)
+		if !listed(k.Secrets, name) {
+			forms = append(forms, &plain)
+		}
+		if listed(k.JSON, name) {
+			forms = append(forms, &schema{Type: anObject})
+		}
+		item.Properties[name] = &schema{Description: field.Description, AnyOf: forms}
+	}
+	for _, child := range k.children {
+		item.Properties[child.Name] = child.editorSchema(profile)
+	}
+	switch {
+	case k.Key != "":
+		return &schema{Type: anArray, Items: item}
+	case k.Value != "":
+		return item.Properties[k.Value]
+	}
+	return item
+}

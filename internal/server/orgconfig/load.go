@@ -1,0 +1,189 @@
+package orgconfig
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+)
+
+// Where a reference takes its value from.
+const (
+	fromEnv  = "env"
+	fromFile = "file"
+)
+
+// Input is a configuration.
+type Input struct {
+	Files  map[string]string `json:"files" doc:"The text of each YAML file, by its name."`
+	Values map[string]string `json:"values,omitempty" doc:"What the files refer to, by env:NAME or file:PATH. A path is joined to the folder in its file's name."`
+	Prune  bool              `json:"prune,omitempty" doc:"Delete what an earlier apply created, and the files no longer have."`
+}
+
+// check refuses an input that is too large.
+func (in Input) check() error {
+	size := 0
+	for _, texts := range []map[string]string{in.Files, in.Values} {
+		for name, text := range texts {
+			size += len(name) + len(text)
+		}
+	}
+	if size > MaxSize || len(in.Files)+len(in.Values) > MaxFiles {
+		return errs.E(errs.Invalid, "a configuration may have %d MiB in %d files and references; apply it in parts, each with its own name", MaxSize>>20, MaxFiles)
+	}
+	return nil
+}
+
+// A reference is {env: NAME} or {file: PATH}.
+type reference struct{ source, name string }
+
+// key returns its key in Input.Values.
+func (r reference) key() string { return r.source + ":" + r.name }
+
+// referenceOf reads a node of a file as a reference.
+func referenceOf(file string, n *yaml.Node) (reference, bool) {
+	if n.Kind != yaml.MappingNode || len(n.Content) != 2 || n.Content[1].Kind != yaml.ScalarNode {
+		return reference{}, false
+	}
+	r := reference{n.Content[0].Value, n.Content[1].Value}
+	if r.source == fromFile {
+		r.name = strings.ReplaceAll(r.name, `\`, "/")
+		if !absolutePath.MatchString(r.name) {
+			r.name = path.Join(path.Dir(file), r.name)
+		}
+	}
+	return r, r.source == fromEnv || r.source == fromFile
+}
+
+// absolutePath is the same on every system, because the server may run on another one than the command line.
+var absolutePath = regexp.MustCompile(`^(~|[A-Za-z]:)?/`)
+
+// Load reads files and folders, and what they refer to. The name - is stdin. It runs in the command line:
+// the server reads neither files nor variables for a configuration.
+func Load(names []string, stdin io.Reader, getenv func(string) string) (Input, error) {
+	in := Input{Files: map[string]string{}, Values: map[string]string{}}
+	for _, name := range names {
+		if err := in.add(name, stdin); err != nil {
+			return in, err
+		}
+	}
+	for file, text := range in.Files {
+		documents, _ := parse(text) // the server reports the mistake
+		for _, document := range documents {
+			if err := in.resolve(file, document, getenv); err != nil {
+				return in, err
+			}
+		}
+	}
+	// A folder may also have the templates that its files refer to.
+	maps.DeleteFunc(in.Files, func(file, _ string) bool { return in.Values[reference{fromFile, file}.key()] != "" })
+	return in, in.check()
+}
+
+func (in Input) add(name string, stdin io.Reader) (err error) {
+	if name == "-" {
+		in.Files["stdin"], err = readText("stdin", stdin)
+		return err
+	}
+	name, err = textfile.Path(name)
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(name)
+	if err != nil {
+		return err
+	}
+	if !info.IsDir() {
+		return in.addFile(name)
+	}
+	return fs.WalkDir(os.DirFS(name), ".", func(below string, entry fs.DirEntry, err error) error {
+		if err != nil || below == "." {
+			return err
+		}
+		hidden := strings.HasPrefix(entry.Name(), ".")
+		switch {
+		case hidden && entry.IsDir():
+			return fs.SkipDir
+		case hidden || entry.IsDir():
+			return nil
+		case listed(".yaml .yml", strings.ToLower(path.Ext(below))):
+			return in.addFile(filepath.Join(name, below))
+		}
+		// Skipping it in silence could make --prune delete what it has.
+		if target, err := os.Stat(filepath.Join(name, below)); err == nil && target.IsDir() {
+			return fmt.Errorf("%s is a link to a folder; remove the link, and give that folder with another -f", filepath.Join(name, below))
+		}
+		return nil
+	})
+}
+
+func (in Input) addFile(name string) error {
+	text, err := readFile(name)
+	if err != nil {
+		return err
+	}
+	in.Files[filepath.ToSlash(filepath.Clean(name))] = text
+	return in.check()
+}
+
+// resolve adds the values of the references in a node. The server reports those that are missing.
+func (in Input) resolve(file string, n *yaml.Node, getenv func(string) string) error {
+	r, ok := referenceOf(file, n)
+	if !ok {
+		for _, child := range n.Content {
+			if err := in.resolve(file, child, getenv); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if r.source == fromEnv {
+		in.Values[r.key()] = getenv(r.name)
+		return in.check()
+	}
+	text, err := readFile(filepath.FromSlash(r.name))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s:%d: %w", file, n.Line, err)
+	}
+	if line := strings.TrimRight(text, "\n"); !strings.Contains(line, "\n") {
+		text = line // editors end a password with a line break
+	}
+	in.Values[r.key()] = text
+	return in.check()
+}
+
+func readFile(name string) (string, error) {
+	f, err := textfile.Open(name)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	return readText(name, f)
+}
+
+// readText returns UTF-8 with Unix line endings.
+func readText(name string, r io.Reader) (string, error) {
+	content, err := io.ReadAll(io.LimitReader(textfile.Reader(r), MaxSize+1))
+	if err != nil {
+		return "", err
+	}
+	if len(content) > MaxSize {
+		return "", fmt.Errorf("%s is larger than %d MiB; apply the configuration in parts, each with its own name", name, MaxSize>>20)
+	}
+	text, err := textfile.Sheet(content)
+	if err != nil {
+		return "", fmt.Errorf("%s is not a text file; save it as UTF-8", name)
+	}
+	return text, nil
+}

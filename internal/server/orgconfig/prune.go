@@ -1,0 +1,103 @@
+package orgconfig
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// findRemoved deals with the items that earlier applies took from these files, and that they no longer have.
+// Deletions come last, and each before what it may refer to.
+func (c *comparison) findRemoved(ctx context.Context) error {
+	for _, k := range slices.Backward(c.kinds) {
+		for _, key := range markedIn(c.marks, k) {
+			if c.doc.byKey[key] != nil || c.marks[key].configuration != c.doc.name {
+				continue
+			}
+			if !c.in.Prune && !c.hasFile(c.marks[key].file) { // one file of a folder may be applied alone
+				continue
+			}
+			all, err := c.section(ctx, k)
+			if err != nil {
+				return err
+			}
+			c.removed(key, all[key.name])
+		}
+	}
+	return c.checkUnused(ctx)
+}
+
+func (c *comparison) hasFile(name string) bool {
+	for file := range c.in.Files {
+		if shortName(file) == name {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *comparison) removed(key itemKey, now *live) {
+	m, marked := c.markOf(now)
+	switch {
+	case now != nil && now.ambiguous:
+		c.note(key, "it stays, because "+ambiguousName)
+	case !marked:
+		c.unmark = append(c.unmark, key)
+	case !m.created:
+		c.note(key, "it is no longer in the files, and stays as it is, because no apply created it")
+		c.unmark = append(c.unmark, key)
+	case c.in.Prune:
+		c.changes = append(c.changes, &change{itemKey: key, before: now})
+	default:
+		c.note(key, "it is no longer in the files; --prune deletes it")
+	}
+}
+
+// checkUnused refuses to delete what a remaining item refers to. That item would stop working, or be deleted with it.
+func (c *comparison) checkUnused(ctx context.Context) error {
+	deleted := map[itemKey]bool{}
+	for _, x := range c.changes {
+		if x.action() == Delete {
+			deleted[x.itemKey] = true
+		}
+	}
+	if len(deleted) == 0 {
+		return nil
+	}
+	check := func(user itemKey, fields resource.Object) {
+		for _, key := range refersTo(c.kinds, fields) {
+			if deleted[key] {
+				c.doc.report("", 0, fmt.Sprintf("%s cannot be deleted, because %s refers to it; change or delete that first", key, user))
+			}
+		}
+	}
+	for _, k := range c.kinds {
+		if !k.existsIn(c.profile) {
+			continue
+		}
+		for _, e := range c.doc.entries[k] {
+			check(e.itemKey, e.fields)
+			for _, child := range e.children {
+				check(child.itemKey, child.fields)
+			}
+		}
+		all, err := c.section(ctx, k)
+		if errs.CodeOf(err) == errs.Denied {
+			c.notes = append(c.notes, k.Name+": you may not read them, so they may still refer to what is deleted")
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			if l := all[name]; !deleted[l.itemKey] && c.doc.byKey[l.itemKey] == nil {
+				check(l.itemKey, l.answer)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+package orgconfig
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+// readValue returns the JSON of a node, or null after a mistake. The schema decides the type, not
+// YAML's guess: so the country NO, the id 007 and the version 1.10 stay as they are written.
+func (d *document) readValue(label string, s *schema, n *yaml.Node) json.RawMessage {
+	switch {
+	case s.Type == "":
+		if err := quota.Ambiguous(n.Value); err != nil {
+			d.fail(n, "%s: %s", label, err)
+			break
+		}
+		return appendJSON(nil, n)
+	case s.Type == anArray && n.Kind == yaml.SequenceNode:
+		list := []json.RawMessage{}
+		for _, item := range n.Content {
+			list = append(list, d.readValue("an item of "+label, s.Items, item))
+		}
+		return encode(list)
+	case s.Type == anArray:
+		d.fail(n, `%s must be a list; write it in [brackets], or begin each item with "- "`, label)
+	case s.Type == anObject && n.Kind == yaml.MappingNode:
+		return d.readObject(s, n)
+	case s.Type == anObject:
+		d.fail(n, `%s must have fields, each as "field: value"`, label)
+	case n.Kind != yaml.ScalarNode || isNull(n):
+		d.fail(n, `%s must be a single value; put a text in quotes if it begins with {, [ or #, or contains ": "`, label)
+	default:
+		value, err := scalar(s, n.Value)
+		if err != nil {
+			d.fail(n, "%s %s", label, err)
+		}
+		return encode(value)
+	}
+	return encode(nil)
+}
+
+func (d *document) readObject(s *schema, n *yaml.Node) json.RawMessage {
+	if len(s.Properties) == 0 { // a map with any keys
+		return appendJSON(nil, n)
+	}
+	d.checkFields(n, s, s.Required, nil)
+	fields := resource.Object{}
+	for key, value := range pairs(n) {
+		if field := s.Properties[key.Value]; field != nil && !isNull(value) {
+			fields[key.Value] = d.readValue(key.Value, field, value)
+		}
+	}
+	return encode(fields)
+}
+
+// checkFields reports the unknown and the missing fields of a mapping.
+func (d *document) checkFields(n *yaml.Node, s *schema, required, children []string) {
+	for key := range pairs(n) {
+		if s.Properties[key.Value] == nil && !slices.Contains(children, key.Value) {
+			known := append(slices.Sorted(maps.Keys(s.Properties)), children...)
+			d.fail(key, "there is no field %.60q here; there are: %s", key.Value, strings.Join(known, ", "))
+		}
+	}
+	for _, name := range required {
+		switch value := lookup(n, name); {
+		case value == nil:
+			d.fail(n, "%s is missing", name)
+		case isNull(value):
+			d.fail(value, "%s has no value; put a text that begins with # in quotes", name)
+		}
+	}
+}
+
+var booleans = map[string]bool{"true": true, "yes": true, "on": true, "false": false, "no": false, "off": false}
+
+// scalar converts a text to the type of a schema. Its error continues a sentence that begins with the field.
+func scalar(s *schema, text string) (any, error) {
+	switch s.Type {
+	case aBoolean:
+		value, ok := booleans[strings.ToLower(text)]
+		if !ok {
+			return nil, fmt.Errorf("must be true or false, not %.40q", text)
+		}
+		return value, nil
+	case anInteger:
+		value, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			return nil, fmt.Errorf("must be a whole number without a unit or separators, not %.40q", text)
+		}
+		return value, nil
+	case aNumber:
+		value, err := strconv.ParseFloat(text, 64)
+		if err != nil || math.IsInf(value, 0) || math.IsNaN(value) {
+			return nil, fmt.Errorf("must be a number such as 7.5, not %.40q", text)
+		}
+		return value, nil
+	default:
+		if len(s.Enum) > 0 && !slices.Contains(s.Enum, any(text)) {
+			return nil, fmt.Errorf("must be one of %v, not %.40q", s.Enum, text)
+		}
+		return text, nil
+	}
+}

@@ -1,0 +1,71 @@
+package resource
+
+import "context"
+
+// A Section makes a resource part of configuration files. Its fields, their schema, and the requests that
+// create, change and delete it all come from the API's routes at Path. So a resource with
+// the usual routes needs only the first group of fields.
+type Section struct {
+	Name       string // its key in the file
+	Path       string // below the organisation: the list or, without Key, the one setting
+	Key        string // the field that names an item
+	Noun       string // what one item is called; other items refer to it in fields of this name
+	Phase      Phase
+	Permission string // to change it
+
+	// Parent is the section in whose items this one is a field. Path then follows that item's path.
+	Parent string
+	// Value makes one field the whole content of the section.
+	Value string
+	// Profile is that of the organisations that have it; "": all.
+	Profile string
+
+	// Lists of fields, separated by white space.
+	Omit      string // these are no configuration
+	Unordered string // lists whose order means nothing
+	JSON      string // texts in JSON, which a file may write as YAML
+	Secrets   string // never printed, and never written in a file
+	Addresses string // URLs, which may contain a secret
+
+	// Fields describes the fields of a request whose schema names none.
+	Fields map[string]string
+	// Defaults returns the values of omitted fields, where they are neither zero nor in the API's schema.
+	Defaults func(profile string) Object
+
+	// When chooses the items that are configuration; nil: all.
+	When func(answer Object) bool
+	// Busy reports that nothing can refer to an item yet. Apply then waits.
+	Busy func(answer Object) bool
+	// Check refuses what the API allows, but a file cannot manage.
+	Check func(fields Object) error
+	// Read turns an answer into the fields of a request, if their shapes differ.
+	Read func(ctx context.Context, api API, answer Object) (Object, error)
+	// Normalise rewrites fields in place, so that what means the same is written in the same, shortest way.
+	Normalise func(fields Object)
+	// Request adjusts the body of a request in place.
+	Request func(body Object, c Change)
+	// Impact says in sentences what a change would do to the devices that are connected. It changes nothing.
+	Impact func(ctx context.Context, api API, c Change) ([]string, error)
+}
+
+// A Change is one item before and after, without the fields that have their default.
+// Before is nil if the item is new, and After if it is deleted.
+type Change struct {
+	Name          string // of the item, or of its parent
+	Before, After Object
+}
+
+// API is one organisation's part of the REST API, with the rights of whoever uses a configuration file.
+type API interface {
+	// Call makes a request. The path is below the organisation.
+	Call(ctx context.Context, method, path string, in, out any) error
+	// List calls fn with each item of a list, on all pages.
+	List(ctx context.Context, path string, fn func(Object) error) error
+	// Profile returns the organisation's.
+	Profile() string
+}
+
+// Always returns Section.Defaults that are the same for all profiles.
+func Always(values map[string]any) func(string) Object {
+	return func(string) Object { return ObjectOf(values) }
+}
