@@ -22,7 +22,11 @@ func (s *Service) EditorSchema(ctx context.Context, a iam.Actor, org auth.OrgID)
 	for _, k := range s.kinds {
 		file.Properties[k.Name] = k.editorSchema(x.profile)
 	}
-	return encode(resource.ObjectOf(file).With("$schema", "http://json-schema.org/draft-07/schema#").With("title", "KeepMQ configuration")), nil
+	root := resource.ObjectOf(file)
+	root.Set("$schema", "http://json-schema.org/draft-07/schema#")
+	root.Set("title", "KeepMQ configuration")
+	root.Set("patternProperties", map[string]bool{`^x-|^\$schema$`: true})
+	return encode(root), nil
 }
 
 func closedObject(fields map[string]*schema, required ...string) *schema {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 
@@ -41,13 +42,17 @@ type openAPI struct {
 }
 
 // route returns the operations at a path below an organisation, in which * is any parameter.
-func (d *openAPI) route(path string) map[string]resource.Object {
+func (d *openAPI) route(below string) (found map[string]resource.Object) {
 	for full, operations := range d.Paths {
-		if resource.RoutePath(full) == "org"+path {
+		pattern := resource.RoutePath(full)
+		if pattern == "org"+below {
 			return operations
 		}
+		if matches, _ := path.Match(pattern, "org"+below); matches { // the section gives a parameter a value
+			found = operations
+		}
 	}
-	return nil
+	return found
 }
 
 func (d *openAPI) operation(method, path string) operation {

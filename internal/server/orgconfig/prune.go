@@ -87,7 +87,7 @@ func (c *comparison) checkUnused(ctx context.Context) error {
 		}
 		all, err := c.section(ctx, k)
 		if errs.CodeOf(err) == errs.Denied {
-			c.notes = append(c.notes, k.Name+": you may not read them, so they may still refer to what is deleted")
+			c.refuseUnknownUse(k)
 			continue
 		}
 		if err != nil {
@@ -100,4 +100,13 @@ func (c *comparison) checkUnused(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// refuseUnknownUse refuses the deletions that may affect a section that the caller cannot read.
+func (c *comparison) refuseUnknownUse(k *kind) {
+	for _, x := range c.changes {
+		if x.action() == Delete && k.schema.Properties[x.kind.Noun] != nil {
+			c.doc.report("", 0, fmt.Sprintf("%s cannot be deleted without the right to read %s, which may refer to it", x.itemKey, k.Name))
+		}
+	}
 }
