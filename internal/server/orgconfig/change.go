@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -73,14 +74,11 @@ func (s *session) send(ctx context.Context, c *change) (answer resource.Object, 
 	if c.before != nil {
 		op, id = k.update, c.before.id
 	}
-	path := k.path(url.PathEscape(id))
+	id = url.PathEscape(id)
 	if len(c.after) == 0 && k.hasDelete {
-		return nil, s.Call(ctx, http.MethodDelete, path, nil, nil)
+		return nil, s.Call(ctx, http.MethodDelete, k.path(id), nil, nil)
 	}
-	if op.method == http.MethodPost {
-		path = k.Path
-	}
-	err = s.Call(ctx, op.method, path, c.body(op, s.profile), &answer)
+	err = s.Call(ctx, op.method, strings.Replace(op.path, "*", id, 1), c.body(op, s.profile), &answer)
 	return answer, err
 }
 
@@ -88,7 +86,7 @@ func (s *session) send(ctx context.Context, c *change) (answer resource.Object, 
 func (c *change) body(op operation, profile string) resource.Object {
 	k := c.kind
 	before, defaults := c.before.content(), k.defaults(profile)
-	patch := op.method == http.MethodPatch
+	patch := c.before != nil && op.method != http.MethodPut
 	body := resource.Object{}
 	for name, field := range op.body.Properties {
 		value := c.after[name]

@@ -30,6 +30,7 @@ type kind struct {
 // An operation is a request with a body.
 type operation struct {
 	method string // "": there is none
+	path   string // with * for the item
 	body   *schema
 }
 
@@ -60,7 +61,7 @@ func (d *openAPI) operation(method, path string) operation {
 	if found == nil {
 		return operation{}
 	}
-	return operation{method, d.schemaOf(found.Child("requestBody"))}
+	return operation{method, path, d.schemaOf(found.Child("requestBody"))}
 }
 
 // schemaOf returns the schema of a request's or an answer's body.
@@ -96,7 +97,7 @@ func newKinds(sections []resource.Section, document []byte) ([]*kind, error) {
 
 func (k *kind) describe(api *openAPI) error {
 	item := k.path("*")
-	k.update = cmp.Or(api.operation(http.MethodPut, item), api.operation(http.MethodPatch, item))
+	k.update = cmp.Or(api.operation(http.MethodPut, item), api.operation(http.MethodPatch, item), api.operation(http.MethodPost, item+"/change"))
 	k.create = cmp.Or(api.operation(http.MethodPost, k.Path), k.update)
 	if k.Key == "" {
 		k.create = k.update
@@ -106,7 +107,7 @@ func (k *kind) describe(api *openAPI) error {
 	k.getByName = get != nil && (k.Key == "id" || answer.Properties["id"] == nil)
 	k.hasDelete = api.route(item)["delete"] != nil
 	if k.update.method == "" {
-		return fmt.Errorf("section %s: the API has no PUT or PATCH at %s", k.Name, item)
+		return fmt.Errorf("section %s: the API cannot change %s", k.Name, item)
 	}
 	for name, about := range k.Fields {
 		k.update.body.Properties[name] = &schema{Description: about}
