@@ -173,8 +173,14 @@ screenshots: build setup-test ## renew the pictures in docs/images with a real b
 	KEEPMQ_TEST_PROGRAM=$(CURDIR)/bin/keepmq $(GO) test ./test/manual -count 1 -parallel 2 -timeout 10m -screenshots
 
 .PHONY: packages
-packages: ## build deb, rpm, OCI image, Helm chart, SBOMs and checksums into dist/; SIGNING_KEY signs them
+packages: ## build deb, rpm, OCI image, Helm chart, macOS and Windows archives, SBOMs and checksums into dist/; SIGNING_KEY signs them
 	@scripts/packages
+
+.PHONY: wine
+wine: build ## run the Windows command line under Wine, against a server on this machine
+	GOOS=windows GOARCH=amd64 GOFLAGS=-trimpath $(GO) build -ldflags '-s -w' -o bin/keepmq.exe ./cmd/keepmq
+	@scripts/wine bin/keepmq.exe version
+	KEEPMQ_TEST_PROGRAM=$(CURDIR)/bin/keepmq $(GO) test ./test/packages -vet=off -count 1 -run '^TestWindows$$' -wine $(CURDIR)/bin/keepmq.exe
 
 .PHONY: lint
 lint: ## staticcheck, golangci-lint and govulncheck

@@ -1,6 +1,6 @@
 // Packager turns compiled programs into a release: deb and rpm packages, an OCI image, the
-// Helm chart, SBOMs and checksums. The same input gives the same bytes. Run it from the
-// repository's root; scripts/packages does.
+// Helm chart, archives for macOS and Windows, SBOMs and checksums. The same input gives the
+// same bytes. Run it from the repository's root; scripts/packages does.
 //
 // It is a module of its own, so that the server does not depend on packaging libraries.
 package main
@@ -28,11 +28,11 @@ type release struct {
 	sums    []string
 }
 
-// A program is keepmq compiled for one architecture.
+// A program is keepmq compiled for one operating system and architecture.
 type program struct {
-	path, arch string
-	build      *buildinfo.BuildInfo
-	content    []byte
+	path, os, arch string
+	build          *buildinfo.BuildInfo
+	content        []byte
 }
 
 func main() {
@@ -55,19 +55,26 @@ func (r *release) build(paths []string) error {
 	if err := os.MkdirAll(r.out, 0o755); err != nil {
 		return err
 	}
-	var all []program
+	var servers []program
 	for _, path := range paths {
 		p, err := load(path)
-		if err == nil {
-			err = errors.Join(r.linux("deb", p), r.linux("rpm", p), r.sbom(p))
-		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		all = append(all, p)
+		if p.os == "linux" {
+			servers = append(servers, p)
+			err = errors.Join(r.linux("deb", p), r.linux("rpm", p))
+		} else {
+			err = r.commandLine(p)
+		}
+		if err := errors.Join(err, r.sbom(p)); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
 	}
-	if err := errors.Join(r.image(all), r.chart()); err != nil {
-		return err
+	if len(servers) > 0 {
+		if err := errors.Join(r.image(servers), r.chart()); err != nil {
+			return err
+		}
 	}
 	return os.WriteFile(filepath.Join(r.out, "SHA256SUMS"), []byte(strings.Join(r.sums, "")), 0o644)
 }
@@ -78,12 +85,23 @@ func load(path string) (p program, err error) {
 		return p, err
 	}
 	for _, s := range p.build.Settings {
-		if s.Key == "GOARCH" {
+		switch s.Key {
+		case "GOOS":
+			p.os = s.Value
+		case "GOARCH":
 			p.arch = s.Value
 		}
 	}
 	p.content, err = os.ReadFile(path)
 	return p, err
+}
+
+// baseName returns the name of a program's files in the release, without their extensions.
+func (r *release) baseName(p program) string {
+	if p.os == "linux" {
+		return fmt.Sprintf("keepmq-%s-%s", r.version, p.arch)
+	}
+	return fmt.Sprintf("keepmq-%s-%s-%s", r.version, p.os, p.arch)
 }
 
 // write adds a file to the release and to its checksums.

@@ -25,7 +25,7 @@ func (r *release) sbom(p program) error {
 	}
 	bom := cdx.NewBOM()
 	bom.Metadata, bom.Components = &cdx.Metadata{Timestamp: r.time.Format(time.RFC3339), Component: &self}, &all
-	return r.write(fmt.Sprintf("keepmq-%s-%s.cdx.json", r.version, p.arch), func(w io.Writer) error {
+	return r.write(r.baseName(p)+".cdx.json", func(w io.Writer) error {
 		return cdx.NewBOMEncoder(w, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_5)
 	})
 }

@@ -2,8 +2,10 @@
 package packages_test
 
 import (
+	"archive/zip"
 	"bytes"
 	"flag"
+	"io/fs"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -58,6 +60,30 @@ func TestRelease(t *testing.T) {
 	tests := map[string]func(*testing.T, string){"signature": testSignature, "deb": testDeb, "rpm": testRPM, "image": testImage, "chart": testChart}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) { test(t, dist) })
+	}
+	t.Run("archives", func(t *testing.T) { testArchives(t, work) })
+}
+
+// testArchives packs an empty program for macOS and Windows, since keepmq takes minutes to compile for each.
+func testArchives(t *testing.T, work string) {
+	sums := sh(t, work, `echo 'package main; func main() {}' > empty.go
+		for system in darwin windows; do CGO_ENABLED=0 GOOS=$system GOARCH=arm64 go build -o $system empty.go; done
+		./packager -version 1.2.3 -time 1800000000 -out archives darwin windows
+		TZ=Asia/Tokyo ./packager -version 1.2.3 -time 1800000000 -out again darwin windows
+		diff -r archives again
+		cd archives
+		tar -xzf keepmq-1.2.3-darwin-arm64.tar.gz
+		test -x keepmq
+		cmp keepmq ../darwin
+		sha256sum -c SHA256SUMS`)
+	has(t, sums, "darwin-arm64.tar.gz", "darwin-arm64.cdx.json", "windows-arm64.zip", "windows-arm64.cdx.json")
+	archive, err := zip.OpenReader(filepath.Join(work, "archives/keepmq-1.2.3-windows-arm64.zip"))
+	must(t, err)
+	defer archive.Close()
+	packed, err := fs.ReadFile(archive, "keepmq.exe")
+	must(t, err)
+	if string(packed) != sh(t, work, "cat windows") {
+		t.Error("keepmq.exe is not the program")
 	}
 }
 

@@ -46,12 +46,14 @@ func Restrict(name string) error {
 	if err != nil {
 		return err
 	}
-	list, _, err := descriptor.DACL()
+	f, err := open(name, windows.READ_CONTROL|windows.WRITE_DAC, windows.OPEN_EXISTING)
 	if err != nil {
 		return err
 	}
+	defer f.Close()
+	// This sets exactly that list. Under Wine, SetNamedSecurityInfo would add the folder's entries.
 	const parts = windows.DACL_SECURITY_INFORMATION | windows.PROTECTED_DACL_SECURITY_INFORMATION
-	if err := windows.SetNamedSecurityInfo(name, windows.SE_FILE_OBJECT, parts, nil, nil, list, nil); err != nil {
+	if err := windows.SetKernelObjectSecurity(windows.Handle(f.Fd()), parts, descriptor); err != nil {
 		return &fs.PathError{Op: "restrict access to", Path: name, Err: err}
 	}
 	return nil
