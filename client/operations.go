@@ -3033,9 +3033,21 @@ func (c *Client) PreviewNetwork(ctx context.Context, org string, in Network) (ou
 	return out, err
 }
 
+// PreviewPolicies: count the devices that changed policies would disconnect.
+func (c *Client) PreviewPolicies(ctx context.Context, org string, in Policies) (out PolicyPreview, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/policies/preview", in, &out)
+	return out, err
+}
+
 // PreviewRollout: show what a rollout would do, without starting it.
 func (c *Client) PreviewRollout(ctx context.Context, org string, in Plan) (out RolloutPreview, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/rollout-preview", in, &out)
+	return out, err
+}
+
+// PreviewRules: count the connected clients that other rules would affect.
+func (c *Client) PreviewRules(ctx context.Context, org string, in ProposedRules) (out RulePreview, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/rules/preview", in, &out)
 	return out, err
 }
 
@@ -3072,6 +3084,12 @@ func (c *Client) PutAlertChoice(ctx context.Context, org string, in AlertChoice)
 // PutAlertEmails: replace the e-mail recipients of alerts.
 func (c *Client) PutAlertEmails(ctx context.Context, org string, in AlertEmails) (out AlertEmails, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/alert-emails", in, &out)
+	return out, err
+}
+
+// PutBridge: change a bridge, which then has at most the caller's permissions.
+func (c *Client) PutBridge(ctx context.Context, org string, name string, in BridgeChange) (out Bridge, err error) {
+	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/bridges/"+url.PathEscape(name), in, &out)
 	return out, err
 }
 

@@ -455,6 +455,20 @@ type Bridge struct {
 	Username    string        `json:"username,omitzero"` // The user name at the other broker.
 }
 
+// BridgeChange is as the API has it.
+type BridgeChange struct {
+	Address     string        `json:"address"`              // host:port of the other broker's TLS listener.
+	Authority   string        `json:"authority,omitzero"`   // CA certificates (PEM) for verifying the other broker; default: the system's.
+	Certificate string        `json:"certificate,omitzero"` // A client certificate (PEM) for the other broker.
+	Client      string        `json:"client,omitzero"`      // The client identifier at the other broker; generated if absent.
+	KeepAlive   int64         `json:"keep_alive,omitzero"`  // The keep-alive interval in seconds; default: 60.
+	Name        string        `json:"name"`
+	Password    *string       `json:"password,omitzero"`    // Absent: the stored one, if address and authority stay. Empty: none.
+	PrivateKey  *string       `json:"private_key,omitzero"` // Absent: the stored one, if address and authority stay. Empty: none.
+	Routes      []BridgeRoute `json:"routes"`               // The first that matches a message decides.
+	Username    string        `json:"username,omitzero"`    // The user name at the other broker.
+}
+
 // BridgeRoute is as the API has it.
 type BridgeRoute struct {
 	Direction string `json:"direction"`       // in: from the other broker to this organisation.
@@ -2714,7 +2728,7 @@ type Network struct {
 
 // NetworkCut is as the API has it.
 type NetworkCut struct {
-	Connected int64 `json:"connected"` // Devices, gateways and applications that are connected now; some seconds old.
+	Connected int64 `json:"connected"` // Clients that are connected now, without bridges.
 	Refused   int64 `json:"refused"`   // Those of them that the rules would refuse.
 }
 
@@ -3238,6 +3252,11 @@ type Policies struct {
 	Types   map[string]string `json:"types,omitzero"`   // By device type. An empty value resets a type to the organisation's default.
 }
 
+// PolicyPreview is as the API has it.
+type PolicyPreview struct {
+	Refused int64 `json:"refused"` // Connected devices and gateways that have not presented what the policies ask for.
+}
+
 // Progress is as the API has it.
 type Progress struct {
 	ID      string    `json:"id"`
@@ -3245,6 +3264,12 @@ type Progress struct {
 	Status  string    `json:"status"`
 	Type    string    `json:"type"`
 	Updated time.Time `json:"updated"`
+}
+
+// ProposedRules is as the API has it.
+type ProposedRules struct {
+	Any   bool   `json:"any,omitzero"` // %c stands for any client identifier.
+	Rules []Rule `json:"rules,omitzero"`
 }
 
 // ProveAuthorityRequest is as the API has it.
@@ -3723,6 +3748,14 @@ type Rule struct {
 	Action string `json:"action"` // Reading needs two: subscribe for the filter, receive for each message.
 	Deny   bool   `json:"deny,omitzero"`
 	Filter string `json:"filter"` // A topic filter. %u stands for the user's name and %c for the client identifier, if it belongs to the user.
+}
+
+// RulePreview is as the API has it.
+type RulePreview struct {
+	Changed      int64 `json:"changed"`      // Other clients whose rules would change.
+	Refused      int64 `json:"refused"`      // Clients that would be disconnected.
+	Unchecked    int64 `json:"unchecked"`    // Clients beyond the first 1,000, and those without an account.
+	Unsubscribed int64 `json:"unsubscribed"` // Clients that would lose a subscription.
 }
 
 // Rules is as the API has it.

@@ -17,7 +17,8 @@ import (
 // and what other programs and letters send somebody to.
 var noPages = []string{"/dashboards/panels", "/dashboards/export", "/brand.css", "/live/mqtt", "/events", "/trace/{id}/events",
 	"/numbers", "/numbers/live", "/assets/{name}", "/sign-in/with/{org}/{name}", "/reset/{code}", "/disown/{code}",
-	"/incidents/{id}/report", "/manual/images/{name}", "/unsubscribe/{org}/{person}/{proof}", "/devices.csv", "/devices/history.csv", "/alarms.csv"}
+	"/incidents/{id}/report", "/manual/images/{name}", "/unsubscribe/{org}/{person}/{proof}", "/devices.csv", "/devices/history.csv", "/alarms.csv",
+	"/configuration/dump", "/configuration/schema"}
 
 // pageTime limits the checks of one page, which take under two seconds on an idle machine.
 const pageTime = 2 * time.Minute
@@ -71,6 +72,10 @@ func TestEveryPage(t *testing.T) {
 	}
 	a.Call("POST", org+"/dashboards", map[string]any{"name": "Cellar", "panels": panels, "sharing": map[string]string{"audience": "org"}}, &dashboard)
 	a.Call("POST", org+"/dashboards/"+dashboard.ID+"/links", map[string]string{}, &link)
+
+	// The file describes what is there, so applying it only marks these items.
+	const file = "groups: [{id: cellar}]\npolicies: {default: either}\nalarm_rules: [{name: Warm, channel: celsius, above: 8}]"
+	a.Call("POST", org+"/configuration/apply", map[string]any{"files": map[string]string{"fleet.yaml": file}, "changes": ""}, nil)
 
 	all := consolePages(t)
 	pages := []string{"/?org=" + plain.ID, "/devices/many?do=lock&all=yes&org=" + s.Org, "/alarm-rule?name=Warm&org=" + s.Org}

@@ -69,7 +69,7 @@ func newWorld(t testing.TB, devices int) *world {
 	}
 	return &world{New(Config{DB: db, Access: r.Access, Devices: r.Devices, Locks: r.Locks, Log: log, Atomically: r.Atomically,
 		Manage:   mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Engine: e, Log: log}),
-		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})}), base.Audit, r}
+		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})}), base.Audit, r}
 }
 
 // disabled returns how many devices of an organisation are.

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/keepmq/keepmq/internal/storage/resource"
@@ -27,6 +28,14 @@ var Resources = []resource.Resource{{
 			Apply: resource.Send(http.MethodPut, "/types/{id}/commands", resource.Fields("declaration"))},
 	},
 	Config: []resource.Section{
-		{Name: "commands", Parent: "types", Path: "/commands", Permission: "type:write", Value: "declaration", JSON: "declaration"},
+		{Name: "commands", Parent: "types", Path: "/commands", Permission: "type:write", Value: "declaration", JSON: "declaration", Impact: declarationImpact},
 	},
 }}
+
+func declarationImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
+	sentence := "New commands for %s would be checked against this declaration."
+	if len(c.After) == 0 {
+		sentence = "Commands for %s would no longer be checked."
+	}
+	return resource.OnlineDevices(ctx, api, "type", c.Name, sentence)
+}

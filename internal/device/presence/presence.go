@@ -21,7 +21,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/devices"
-	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -64,7 +63,6 @@ type Event struct {
 type Config struct {
 	DB             store.DB
 	DeviceRegistry *devices.Service // decides who may see what
-	Networks       *networks.Service
 	Log            *slog.Logger
 	Now            func() time.Time // nil: time.Now
 	// Carried returns how many bytes organisations have sent and received since it was

@@ -68,7 +68,7 @@ func start(t *testing.T) *world {
 		must(t, err)
 	}
 	w := &world{Registry: r, now: time.Date(2026, 5, 6, 7, 8, 9, 0, time.UTC), carried: map[auth.OrgID]int64{}}
-	w.Service = New(Config{DB: breakable{base.DB, w}, DeviceRegistry: r.Devices, Networks: r.Networks, Log: base.Log, Now: func() time.Time { return w.now },
+	w.Service = New(Config{DB: breakable{base.DB, w}, DeviceRegistry: r.Devices, Log: base.Log, Now: func() time.Time { return w.now },
 		Carried: func() iter.Seq2[auth.OrgID, int64] { return maps.All(w.carried) }})
 	return w
 }

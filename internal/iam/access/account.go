@@ -231,6 +231,13 @@ func (a *Account) Identity(ref auth.Ref) profile.Identity {
 		AnyClient: a.AnyClient, OfDevices: a.ofDevices}
 }
 
+// WithSharedRules returns a copy of a whose organisation has other topic rules.
+func (a *Account) WithSharedRules(rules []auth.Rule, anyClient bool) *Account {
+	changed := *a
+	changed.patterns, changed.AnyClient = rules, anyClient
+	return &changed
+}
+
 // Behind returns the token of a that an access token stands on, if a still has it.
 func (a *Account) Behind(s string) (Accepted, bool) {
 	uid, version, _ := strings.Cut(s, ":")

@@ -249,17 +249,22 @@ func (r *Service) SetApplicationRights(ctx context.Context, a iam.Actor, to reco
 			}
 			e.Detail = to.Detail()
 			e.Detail["before"] = p.Detail()
-			if err := r.mayMake(ctx, tx, h, to); err != nil {
-				return err
-			}
-			const q = `UPDATE application SET role = $3, permissions = $4, limited = $5, maker_kind = $6, maker = $7 WHERE org = $1 AND key = $2`
-			_, err := tx.ExecContext(ctx, q, to.Org, to.Key, to.Role, strings.Join(to.Permissions, " "), to.Limited,
-				int64(to.Maker.Kind), to.Maker.ID)
-			if err != nil {
-				return fmt.Errorf("update rights: %w", err)
-			}
-			return records.ReplaceGroupsOf(ctx, tx, to.Principal(), to.Groups)
+			return r.updateRights(ctx, tx, h, to)
 		})
+}
+
+// updateRights stores the rights and the owner of an API key, if h may give them.
+func (r *Service) updateRights(ctx context.Context, tx *store.Tx, h rbac.Holder, to records.Application) error {
+	if err := r.mayMake(ctx, tx, h, to); err != nil {
+		return err
+	}
+	const q = `UPDATE application SET role = $3, permissions = $4, limited = $5, maker_kind = $6, maker = $7 WHERE org = $1 AND key = $2`
+	_, err := tx.ExecContext(ctx, q, to.Org, to.Key, to.Role, strings.Join(to.Permissions, " "), to.Limited,
+		int64(to.Maker.Kind), to.Maker.ID)
+	if err != nil {
+		return fmt.Errorf("update rights: %w", err)
+	}
+	return records.ReplaceGroupsOf(ctx, tx, to.Principal(), to.Groups)
 }
 
 // SetApplicationDisabled locks an API key out, and those that were made with it,

@@ -46,6 +46,10 @@ type BridgeSettings struct {
 	Certificate string        `json:"certificate,omitempty"` // PEM, what the bridge presents there; empty: none
 	KeepAlive   int           `json:"keep_alive,omitempty"`  // seconds without a message, after which it asks whether the other broker is there; 0: a minute
 	Routes      []BridgeRoute `json:"routes"`                // the first that matches a message decides
+
+	// ReplaceBridge sets these two.
+	Revision int           `json:"revision,omitempty"` // counts the changes
+	Removed  []BridgeRoute `json:"removed,omitempty"`  // earlier routes, whose subscriptions the two sessions may still have
 }
 
 // The directions of a BridgeRoute.
@@ -127,7 +131,7 @@ func (r *Service) CreateBridge(ctx context.Context, a iam.Actor, b Bridge) (Brid
 	}
 	b.Key, b.Disabled, b.Created = NewKey(b.Org), false, r.core.Now()
 	if b.Client == "" {
-		b.Client = "keepmq" + tokens.Random(tokens.LowLetters, 16) // one that every broker takes [MQTT-3.1.3-5]
+		b.Client = newBridgeClient()
 	}
 	key := records.Application{Org: b.Org, Key: b.Key, Name: "bridge " + b.Name, Created: b.Created, Permissions: b.needs().Names()}
 	if err := key.Complete(a); err != nil {
@@ -156,6 +160,9 @@ func (r *Service) CreateBridge(ctx context.Context, a iam.Actor, b Bridge) (Brid
 	}
 	return b.public(), nil
 }
+
+// newBridgeClient returns a client identifier that every broker takes [MQTT-3.1.3-5].
+func newBridgeClient() string { return "keepmq" + tokens.Random(tokens.LowLetters, 16) }
 
 // needs returns what a bridge has to be allowed.
 func (b Bridge) needs() rbac.Set {

@@ -31,7 +31,7 @@ var Resources = []resource.Resource{{
 	Subject: "bridges",
 	Routes:  "org/bridges",
 	Actions: "bridge.delete bridge.disable bridge.sync",
-	Opens:   []resource.Opening{{Kind: "bridge", Actions: "bridge.create bridge.enable", Containment: resource.Stop}},
+	Opens:   []resource.Opening{{Kind: "bridge", Actions: "bridge.create bridge.enable bridge.update", Containment: resource.Stop}},
 	Tables:  resource.Tables{Org: "bridge"},
 	Export:  []resource.Part{{Name: "bridges", Path: "/bridges"}},
 	ToDo: []resource.Reminder{

@@ -2,11 +2,13 @@ package devices
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"maps"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/eventschema"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
@@ -15,14 +17,15 @@ var typeSections = []resource.Section{
 	{Name: "types", Path: "/types", Key: "id", Noun: "type", Phase: resource.Types, Permission: "type:write"},
 	{Name: "mapping", Parent: "types", Path: "/mapping", Permission: "type:write",
 		Defaults:  resource.Always(map[string]any{"register": mapping.DefaultRegister}),
-		Normalise: normaliseMapping},
+		Normalise: normaliseMapping, Impact: mappingImpact},
 	{Name: "event_schema", Parent: "types", Path: "/schema", Permission: "type:write", JSON: "schema", Unordered: "events",
-		Defaults: resource.Always(map[string]any{"on_invalid": "report"})},
+		Defaults: resource.Always(map[string]any{"on_invalid": "report"}), Impact: schemaImpact},
 }
 
 var groupSections = []resource.Section{{
 	Name: "groups", Path: "/groups", Key: "id", Noun: "group", Phase: resource.Groups, Permission: "group:write",
-	Busy: func(group resource.Object) bool { return group.Text("state") == records.GroupFilling },
+	Impact: groupImpact,
+	Busy:   func(group resource.Object) bool { return group.Text("state") == records.GroupFilling },
 	When: func(group resource.Object) bool {
 		return group.Text("state") != records.GroupDeleting && !strings.HasPrefix(group.Text("id"), records.GatewayGroups)
 	},
@@ -47,4 +50,33 @@ func normaliseMapping(m resource.Object) {
 		"offline_after_seconds": int64(supplied.OfflineAfter.Seconds()),
 	})
 	maps.DeleteFunc(m, func(field string, value json.RawMessage) bool { return bytes.Equal(value, defaults[field]) })
+}
+
+func mappingImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
+	sentence := "%s would come under the new mapping."
+	switch {
+	case len(c.After) == 0:
+		sentence = "%s would no longer have mapped topics."
+	case c.After.Is("confine") && !c.Before.Is("confine"):
+		sentence = "%s would come under the new mapping, which limits a device's credential to its own topics."
+	}
+	return resource.OnlineDevices(ctx, api, "type", c.Name, sentence)
+}
+
+func schemaImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
+	sentence := "Events of %s would be reported if they do not fit the schema."
+	switch {
+	case len(c.After) == 0:
+		sentence = "Events of %s would no longer be checked."
+	case c.After.Text("on_invalid") == eventschema.Refuse:
+		sentence = "Events of %s would be refused if they do not fit the schema."
+	}
+	return resource.OnlineDevices(ctx, api, "type", c.Name, sentence)
+}
+
+func groupImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
+	if c.After != nil {
+		return nil, nil
+	}
+	return resource.OnlineDevices(ctx, api, "group", c.Name, "%s would stay connected, but nobody would have access through this group.")
 }

@@ -41,6 +41,9 @@ func limitSection(s resource.Section, kind string) resource.Section {
 		}
 		return defaults
 	}
+	s.Impact = func(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
+		return limitImpact(ctx, api, kind, s.Defaults(api.Profile()), c)
+	}
 	return s
 }
 

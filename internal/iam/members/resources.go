@@ -38,7 +38,8 @@ var Resources = []resource.Resource{{
 	},
 	Config: []resource.Section{{
 		Name: "roles", Path: "/roles", Key: "name", Noun: "role", Phase: resource.Accounts, Permission: "role:write", Unordered: "permissions",
-		When: func(role resource.Object) bool { return !role.Is("builtin") },
+		Impact: roleImpact,
+		When:   func(role resource.Object) bool { return !role.Is("builtin") },
 	}},
 }, {
 	Name:       "team",

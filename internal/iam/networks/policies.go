@@ -170,3 +170,19 @@ func (p Policies) text() string {
 	}
 	return strings.Join(all, ", ")
 }
+
+// PolicyCheck returns the check that connections would have to pass after SetPolicies with p. It changes nothing.
+func (r *Service) PolicyCheck(ctx context.Context, a iam.Actor, org auth.OrgID, p Policies) (func(auth.Ref) error, error) {
+	if err := r.access.May(ctx, a, org, rbac.NetworkRead, rbac.WholeOrg); err != nil {
+		return nil, err
+	}
+	now, err := r.Policies(ctx, a, org)
+	if err != nil {
+		return nil, err
+	}
+	return func(ref auth.Ref) error {
+		typ, _ := ref.Principal.TypeAndID()
+		g := gate{policy: now.after(p, typ)}
+		return g.suffices(ref)
+	}, p.check()
+}

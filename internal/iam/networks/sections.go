@@ -1,13 +1,20 @@
 package networks
 
-import "github.com/keepmq/keepmq/internal/storage/resource"
+import (
+	"cmp"
+	"context"
+	"net/http"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
 
 var sections = []resource.Section{
 	{Name: "policies", Path: "/policies", Phase: resource.Restrictions, Permission: "network:write",
 		Defaults: resource.Always(map[string]any{"default": "either"}),
-		Request:  resetOmittedTypes},
+		Request:  resetOmittedTypes, Impact: policyImpact},
 	{Name: "network", Path: "/network", Phase: resource.Restrictions, Permission: "network:write", Unordered: "ranges countries",
-		Defaults: resource.Always(map[string]any{"mode": "off"})},
+		Defaults: resource.Always(map[string]any{"mode": "off"}), Impact: networkImpact},
 }
 
 // resetOmittedTypes gives the default policy to the types that a file no longer lists.
@@ -19,4 +26,25 @@ func resetOmittedTypes(body resource.Object, c resource.Change) {
 		}
 	}
 	body.Set("types", types)
+}
+
+func policyImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
+	body := c.After.With("default", cmp.Or(c.After.Text("default"), PolicyEither))
+	resetOmittedTypes(body, c)
+	var preview client.PolicyPreview
+	err := api.Call(ctx, http.MethodPost, "/policies/preview", body, &preview)
+	var all resource.Sentences
+	all.Add(preview.Refused, "connected device", "%s would be disconnected.")
+	return all, err
+}
+
+func networkImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
+	if !c.After.Has("mode") {
+		return nil, nil
+	}
+	var cut client.NetworkCut
+	err := api.Call(ctx, http.MethodPost, "/network/preview", c.After, &cut)
+	var all resource.Sentences
+	all.Add(cut.Refused, "connected client", "%s would be disconnected.")
+	return all, err
 }

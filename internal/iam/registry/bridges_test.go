@@ -165,3 +165,48 @@ func TestBridgeRefusals(t *testing.T) {
 		t.Error("a bridge that was not made has left its key")
 	}
 }
+
+func TestReplaceBridge(t *testing.T) {
+	h := newHeld(t)
+	ctx := t.Context()
+	h.newPerson(t, "eve")
+	eve := h.join(t, h.org, "eve", "manager")
+	b, err := h.Applications.CreateBridge(ctx, h.admin, aBridge(h.org, "site"))
+	check(t, err)
+	change := applications.BridgeChange{BridgeSettings: aBridge(h.org, "site").BridgeSettings}
+	replace := func() error { return second(h.Applications.ReplaceBridge(ctx, eve, h.org, "site", change)) }
+	hasPassword := func(want string) {
+		t.Helper()
+		stored, err := h.Applications.StoredBridgeSecrets(ctx, h.org, "site")
+		check(t, err)
+		if got := stored["password"].Reveal(); got != want {
+			t.Errorf("the password is %q, want %q", got, want)
+		}
+	}
+	check(t, replace())
+	change.Address = "other.example.com:8883"
+	wantCode(t, replace(), errs.Invalid)
+	hasPassword("at the other broker")
+	change.Routes[0].Direction = applications.BridgeIn
+	for _, password := range []string{"another", ""} {
+		change.Password = &password
+		check(t, replace())
+		hasPassword(password)
+	}
+	if !strings.Contains(strings.Join(h.records(t), " "), "bridge.update") {
+		t.Error("the change is not on the record")
+	}
+
+	// Its rights follow its routes, and whoever changed it.
+	g, err := h.Verifier.Verify(ctx, bridgeLogin(b, h.Verifier.BridgePass(b)))
+	check(t, err)
+	event := nameOf(t, "iot-2/type/t/id/d/evt/e/fmt/json")
+	if g.Allow(auth.Publish, event) != nil || g.Receives(event) {
+		t.Error("it has the rights for its old routes")
+	}
+	check(t, second(h.Members.SetMember(ctx, h.admin, h.org, "eve", members.MemberChange{Role: new("PD_READER_USER")})))
+	if _, err := h.Verifier.Renew(ctx, g.Ref()); err == nil {
+		t.Error("it has more rights than who changed it")
+	}
+	wantCode(t, replace(), errs.Denied)
+}

@@ -48,8 +48,10 @@ var Resources = []resource.Resource{{
 			Apply: resource.Send(http.MethodPut, "/rules/client-ids", resource.As[client.ClientIDRule])},
 	},
 	Config: []resource.Section{
-		{Name: "topic_rules", Path: "/rules", Value: "rules", Profile: "plain", Phase: resource.Rules, Permission: "rule:write"},
-		{Name: "any_client_id", Path: "/rules/client-ids", Value: "any", Profile: "plain", Phase: resource.Rules, Permission: "rule:write"},
+		{Name: "topic_rules", Path: "/rules", Value: "rules", Profile: "plain", Phase: resource.Rules, Permission: "rule:write",
+			Impact: ruleImpact("/rules/client-ids", "any")},
+		{Name: "any_client_id", Path: "/rules/client-ids", Value: "any", Profile: "plain", Phase: resource.Rules, Permission: "rule:write",
+			Impact: ruleImpact("/rules", "rules")},
 	},
 }}
 

@@ -6,6 +6,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -42,4 +44,43 @@ func (r *Service) grantAnywhere(ctx context.Context, acc *access.Account, ref au
 func cannotConnect(err error) bool {
 	code := errs.CodeOf(err)
 	return code == errs.Internal || code == errs.Denied
+}
+
+// A RuleForecast predicts grants under shared topic rules that are not in force.
+type RuleForecast struct {
+	service   *Service
+	rules     []auth.Rule
+	anyClient bool
+}
+
+// ForecastRules checks the rules, and that a may read those that they are combined with.
+func (r *Service) ForecastRules(ctx context.Context, a iam.Actor, org auth.OrgID, rules []records.Rule, anyClient bool) (RuleForecast, error) {
+	for _, needed := range []rbac.Permission{rbac.RuleRead, rbac.UserRead} {
+		if err := r.access.May(ctx, a, org, needed, rbac.WholeOrg); err != nil {
+			return RuleForecast{}, err
+		}
+	}
+	parsed, err := records.ParseRules(rules)
+	return RuleForecast{r, parsed, anyClient}, err
+}
+
+// Grants returns a client's ExpectedGrant under the present rules, and under those of the forecast.
+func (f RuleForecast) Grants(ctx context.Context, who auth.Principal, client string) (before, after *auth.Grant, err error) {
+	if who.Kind == auth.External { // only its token says what it may do
+		return before, after, nil
+	}
+	before, err = f.service.ExpectedGrant(ctx, who, client)
+	if err != nil || before == nil {
+		return nil, nil, err
+	}
+	ctx = iam.ForOrg(ctx, who.Org)
+	acc, err := f.service.someone(ctx, who)
+	if err != nil {
+		return nil, nil, err
+	}
+	after, err = f.service.grantAnywhere(ctx, acc.WithSharedRules(f.rules, f.anyClient), before.Ref())
+	if err != nil && !cannotConnect(err) {
+		return nil, nil, err
+	}
+	return before, after, nil
 }

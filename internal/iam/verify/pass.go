@@ -133,6 +133,6 @@ func (r *Service) bridgeRuns(ctx context.Context, p auth.Principal, name string)
 	return err
 }
 
-// ofBridge reports whether ref is KeepMQ's own connection to itself. Where that comes
+// OfBridge reports whether ref is KeepMQ's own connection to itself. Where that comes
 // from is no network that anybody has rules for.
-func ofBridge(ref auth.Ref) bool { return strings.HasPrefix(ref.Credential, bridgeProof) }
+func OfBridge(ref auth.Ref) bool { return strings.HasPrefix(ref.Credential, bridgeProof) }

@@ -270,7 +270,7 @@ func (r *Service) grant(ctx context.Context, a *access.Account, ref auth.Ref) (*
 	if a.RequireCertificate && access.LockedRef(ref).Key == "" {
 		return nil, errs.Wrap(errs.Denied, auth.ErrNoCertificate, "this user must show a client certificate of its organisation's authority")
 	}
-	if !ofBridge(ref) {
+	if !OfBridge(ref) {
 		if err := networks.Passes(ctx, r.networks, ref); err != nil {
 			return nil, err
 		}

@@ -69,12 +69,28 @@ func New(c Config) *Service {
 
 // Create makes a bridge, which runs at once.
 func (s *Service) Create(ctx context.Context, a iam.Actor, b applications.Bridge) (applications.Bridge, error) {
-	if host, _, err := net.SplitHostPort(b.Address); err == nil {
-		if addr, err := netip.ParseAddr(host); err == nil && s.cfg.Check(addr) != nil {
-			return applications.Bridge{}, errs.E(errs.Invalid, "address must name a host on the public internet, or one that the server's operator allows (bridges.allow)")
-		}
+	if err := s.checkAddress(b.Address); err != nil {
+		return applications.Bridge{}, err
 	}
 	return s.cfg.Applications.CreateBridge(ctx, a, b)
+}
+
+// Replace changes a bridge. If it runs, it connects again with the new settings.
+func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name string, c applications.BridgeChange) (applications.Bridge, error) {
+	if err := s.checkAddress(c.Address); err != nil {
+		return applications.Bridge{}, err
+	}
+	return s.cfg.Applications.ReplaceBridge(ctx, a, org, name, c)
+}
+
+// checkAddress refuses an IP address that Dial would refuse. A name is checked when it is dialled.
+func (s *Service) checkAddress(address string) error {
+	if host, _, err := net.SplitHostPort(address); err == nil {
+		if addr, err := netip.ParseAddr(host); err == nil && s.cfg.Check(addr) != nil {
+			return errs.E(errs.Invalid, "address must name a host on the public internet, or one that the server's operator allows (bridges.allow)")
+		}
+	}
+	return nil
 }
 
 // State returns how a bridge is doing.
@@ -85,7 +101,11 @@ func (s *Service) State(b applications.Bridge) State {
 	if r == nil {
 		return State{Status: Stopped}
 	}
-	return r.state.get()
+	state := r.state.get()
+	if r.b.Revision < b.Revision { // it is about to be restarted
+		state.Status = Connecting
+	}
+	return state
 }
 
 // look has the bridges of org looked at.
@@ -146,7 +166,7 @@ func (s *Service) watch(ctx context.Context) {
 	}
 }
 
-// settle starts and stops bridges of org as the registry has them, and has those try
+// settle starts, restarts and stops bridges of org as the registry has them, and has those try
 // again at once that wait.
 func (s *Service) settle(ctx context.Context, parts *sync.WaitGroup, org auth.OrgID) error {
 	all, err := s.cfg.Applications.RunningBridges(ctx, org)
@@ -159,15 +179,22 @@ func (s *Service) settle(ctx context.Context, parts *sync.WaitGroup, org auth.Or
 	for _, b := range all {
 		p := b.Principal()
 		there[p] = true
-		if r := s.running[p]; r != nil {
-			r.poke()
+		old := s.running[p]
+		if old != nil && old.b.Revision == b.Revision {
+			old.poke()
 			continue
 		}
 		r := newRun(s.cfg, b)
 		s.running[p] = r
 		own, stop := context.WithCancel(ctx)
 		r.stop = stop
-		parts.Go(func() { r.run(own) })
+		parts.Go(func() {
+			defer close(r.done)
+			if old != nil {
+				r.takeOver(old)
+			}
+			r.run(own)
+		})
 		parts.Go(func() { r.serveSyncs(own, s.syncs) })
 	}
 	for p, r := range s.running {

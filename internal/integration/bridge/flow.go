@@ -45,7 +45,14 @@ func (f *flow) take(ctx context.Context, m client.Message) error {
 		})
 	}
 	isEcho := m.Retain && f.leaves && f.tracker.takeEcho(m)
-	if isEcho || f.pass(&m) != passes {
+	outcome := looped
+	if !isEcho {
+		outcome = f.pass(&m)
+	}
+	if outcome == foreign {
+		f.state.change(func(s *State) { s.Lost, s.Refusal = s.Lost+1, "no route of the bridge covers its topic" })
+	}
+	if outcome != passes {
 		f.done(qos, id)
 		return nil
 	}

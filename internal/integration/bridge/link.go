@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -70,14 +71,23 @@ func (l *link) wait(ctx context.Context) {
 	l.parts.Wait()
 }
 
+// subscribe gives a session the subscriptions of p. Those of removed routes go last, so that
+// a topic that both an old and a new filter match is never without one.
 func subscribe(ctx context.Context, c *client.Client, p plan) error {
-	subs := p.subscriptions()
-	if len(subs) == 0 {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, subscribeTime)
 	defer cancel()
-	_, err := c.Subscribe(ctx, subs...)
+	if subs := p.subscriptions(); len(subs) > 0 {
+		if _, err := c.Subscribe(ctx, subs...); err != nil {
+			return err
+		}
+	}
+	if len(p.stale) == 0 || !c.Server().SessionPresent {
+		return nil
+	}
+	_, err := c.Unsubscribe(ctx, p.stale...)
+	if no, refused := errors.AsType[*client.Refusal](err); refused && no.Packet == mqtt.UNSUBACK {
+		return nil // the other routes work, and what still comes for this one is counted
+	}
 	return err
 }
 

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/applications"
@@ -27,8 +28,9 @@ type route struct {
 // A plan is what passes in one direction.
 type plan struct {
 	routes []route
-	mark   string // of the organisation
-	leaves bool   // messages leave it; else they come
+	stale  []string // the filters of removed routes
+	mark   string   // of the organisation
+	leaves bool     // messages leave it; else they come
 }
 
 // plans returns what leaves the organisation of b, and what comes.
@@ -50,7 +52,23 @@ func plans(b applications.Bridge, mark string) (out, in plan, err error) {
 			in.routes = append(in.routes, route{x.Remote, x.Local, there, x.QoS})
 		}
 	}
+	for _, x := range b.Removed {
+		if x.Direction != applications.BridgeIn {
+			out.addStale(x.Local + x.Filter)
+		}
+		if x.Direction != applications.BridgeOut {
+			in.addStale(x.Remote + x.Filter)
+		}
+	}
 	return out, in, nil
+}
+
+// addStale notes a filter to unsubscribe from, unless a route still uses it.
+func (p *plan) addStale(filter string) {
+	used := slices.ContainsFunc(p.routes, func(r route) bool { return r.filter.String() == filter })
+	if !used && !slices.Contains(p.stale, filter) {
+		p.stale = append(p.stale, filter)
+	}
 }
 
 // exact reports whether anything passes with QoS 2.
@@ -86,7 +104,7 @@ type verdict byte
 
 const (
 	passes  verdict = iota
-	foreign         // no route is for it: the other side sends what was not asked for
+	foreign         // no route is for it: its route was removed, or it was never asked for
 	looped          // it has been here
 )
 

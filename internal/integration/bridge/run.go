@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,7 +43,8 @@ type run struct {
 	state status
 	retry background.Signal // has room for one: try again now
 	stop  context.CancelFunc
-	most  uint16 // how many messages the other broker takes at a time, as far as is known
+	done  chan struct{} // closed when it has stopped
+	most  uint16        // how many messages the other broker takes at a time, as far as is known
 
 	tracker    *tracker
 	syncWanted background.Signal
@@ -50,9 +52,23 @@ type run struct {
 }
 
 func newRun(c Config, b applications.Bridge) *run {
-	r := &run{cfg: c, b: b, retry: background.NewSignal(), most: window, tracker: newTracker(), syncWanted: background.NewSignal()}
+	r := &run{cfg: c, b: b, done: make(chan struct{}), retry: background.NewSignal(), most: window, tracker: newTracker(), syncWanted: background.NewSignal()}
 	r.state.now(Connecting)
 	return r
+}
+
+// takeOver stops the run with the bridge's earlier settings, and continues its counts.
+// It waits for it, since the two would take the sessions from each other.
+func (r *run) takeOver(old *run) {
+	old.stop()
+	<-old.done
+	was := old.state.get()
+	r.state.change(func(s *State) { s.In, s.Out, s.Lost, s.Refusal = was.In, was.Out, was.Lost, was.Refusal })
+	interrupted := was.Retained != nil && was.Retained.Status == Comparing
+	bringsMore := slices.ContainsFunc(r.b.Routes, func(x applications.BridgeRoute) bool {
+		return x.Direction != applications.BridgeOut && !slices.Contains(old.b.Routes, x)
+	})
+	r.newSession = old.newSession || interrupted || bringsMore
 }
 
 // poke has the bridge try again soon if it waits.

@@ -2,9 +2,11 @@ package route
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
@@ -15,7 +17,8 @@ import (
 var sections = []resource.Section{{
 	Name: "routes", Path: "/routes", Key: "name", Noun: "route", Phase: resource.Rules, Permission: "bridge:write",
 	Secrets: "password key", Addresses: "from to",
-	When: func(route resource.Object) bool { return !route.Is("managed") },
+	Impact: deletionImpact,
+	When:   func(route resource.Object) bool { return !route.Is("managed") },
 }}
 
 // StoredSecrets returns what the API hides of a route, by field, for comparison with a configuration file.
@@ -39,4 +42,20 @@ func (s *Service) StoredSecrets(ctx context.Context, org auth.OrgID, name string
 		secrets["to"] = secret.New(p.spec.To)
 	}
 	return secrets, nil
+}
+
+func deletionImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
+	if c.After != nil {
+		return nil, nil
+	}
+	var route client.Route
+	err := api.Call(ctx, http.MethodGet, c.Before.Path("/routes/{name}"), nil, &route)
+	var all resource.Sentences
+	if strings.Contains(route.From, "://") {
+		all.Add(route.Status.Lag, "record", "%s would stay unread in Kafka.")
+	} else {
+		all.Add(route.Status.Lag, "waiting message", "%s would be discarded.")
+	}
+	all.Add(route.Status.Failed, "failed message", "%s would be discarded.")
+	return all, err
 }

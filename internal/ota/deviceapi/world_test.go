@@ -65,7 +65,7 @@ func newWorld(t *testing.T) *world {
 		DB: db, Ring: ring, Devices: r.Devices, Alerts: alerts, Log: log, Now: time.Now,
 		URL:      func() string { return "https://localhost" },
 		Manage:   mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Log: log, Now: time.Now}),
-		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Now: time.Now}),
+		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Log: log, Now: time.Now}),
 	})
 	w.handler = New(w.Config)
 	return w

@@ -87,7 +87,7 @@ func newWorld(t testing.TB) *world {
 		Now:      now,
 		URL:      func() string { return "https://localhost" },
 		Manage:   mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Log: log, Now: now}),
-		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Networks: r.Networks, Log: log, Now: now}),
+		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Log: log, Now: now}),
 	})
 	w.exec(`INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
 	return w

@@ -4,10 +4,12 @@ import (
 	"context"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/integration/bridge"
 )
 
@@ -17,6 +19,7 @@ func (s *server) bridgeRoutes(r router) {
 	create(r, "/orgs/{org}/bridges", "create-bridge", "Create a bridge with at most the caller's permissions", s.createBridge)
 	single(r, "/orgs/{org}/bridges/{name}", "get-bridge", "Show a bridge", s.getBridge)
 	update(r, "/orgs/{org}/bridges/{name}", "update-bridge", "Pause or resume a bridge; its queue is kept", s.updateBridge)
+	replace(r, "/orgs/{org}/bridges/{name}", "put-bridge", "Change a bridge, which then has at most the caller's permissions", s.putBridge)
 	act(r, "/orgs/{org}/bridges/{name}/sync", "sync-bridge", "Start to copy a bridge's missing retained messages, and to compare both sides", s.syncBridge)
 	remove(r, "/orgs/{org}/bridges/{name}", "delete-bridge", "Delete a bridge and its queue",
 		doByID[InBridge](s.registry.Applications.DeleteBridge))
@@ -48,6 +51,13 @@ type NewBridge struct {
 	BridgeSettings
 	Password   string `json:"password,omitempty" maxLength:"1000" doc:"The password at the other broker. It is stored encrypted and never shown."`
 	PrivateKey string `json:"private_key,omitempty" maxLength:"16000" doc:"The key (PEM) of certificate. It is sealed, and never shown."`
+}
+
+// BridgeChange replaces the settings of a bridge.
+type BridgeChange struct {
+	BridgeSettings
+	Password   *string `json:"password,omitempty" maxLength:"1000" nullable:"true" doc:"Absent: the stored one, if address and authority stay. Empty: none."`
+	PrivateKey *string `json:"private_key,omitempty" maxLength:"16000" nullable:"true" doc:"Absent: the stored one, if address and authority stay. Empty: none."`
 }
 
 // Bridge passes messages on between the organisation and another broker.
@@ -96,14 +106,8 @@ func (in InBridge) id() string { return in.Name }
 
 func (s *server) createBridge(ctx context.Context, actor iam.Actor, in *inOrgBody[NewBridge]) (*created[Bridge], error) {
 	x := in.Body
-	for _, text := range []*string{&x.Authority, &x.Certificate, &x.PrivateKey} {
-		*text = string(textfile.PEM([]byte(*text)))
-	}
-	b := applications.Bridge{Org: in.org(), Name: x.Name, Password: secret.New(x.Password), PrivateKey: secret.New(x.PrivateKey),
-		BridgeSettings: applications.BridgeSettings{Address: x.Address, Client: x.Client, Username: x.Username, Authority: x.Authority, Certificate: x.Certificate, KeepAlive: x.KeepAlive}}
-	for _, r := range x.Routes {
-		b.Routes = append(b.Routes, applications.BridgeRoute{Direction: r.Direction, Filter: r.Filter, QoS: byte(r.QoS), Local: r.Local, Remote: r.Remote})
-	}
+	b := applications.Bridge{Org: in.org(), Name: x.Name, BridgeSettings: x.stored(),
+		Password: secret.New(x.Password), PrivateKey: secret.New(cleanPEM(x.PrivateKey))}
 	b, err := s.bridges.Create(ctx, actor, b)
 	if err != nil {
 		return nil, err
@@ -125,3 +129,33 @@ func (s *server) updateBridge(ctx context.Context, actor iam.Actor, in *struct {
 	}
 	return s.getBridge(ctx, actor, &in.InBridge)
 }
+
+func (s *server) putBridge(ctx context.Context, actor iam.Actor, in *struct {
+	InBridge
+	Body BridgeChange
+}) (*body[Bridge], error) {
+	if err := s.registry.Access.May(ctx, actor, in.org(), rbac.BridgeWrite, rbac.WholeOrg); err != nil {
+		return nil, err
+	}
+	x := in.Body
+	if x.Name != in.Name {
+		return nil, errs.E(errs.Invalid, "name must be that in the path; a bridge cannot be renamed")
+	}
+	change := applications.BridgeChange{BridgeSettings: x.stored(), Password: x.Password}
+	if x.PrivateKey != nil {
+		change.PrivateKey = new(cleanPEM(*x.PrivateKey))
+	}
+	b, err := s.bridges.Replace(ctx, actor, in.org(), in.Name, change)
+	return reply(b, err, s.bridge)
+}
+
+func (x BridgeSettings) stored() applications.BridgeSettings {
+	b := applications.BridgeSettings{Address: x.Address, Client: x.Client, Username: x.Username, KeepAlive: x.KeepAlive,
+		Authority: cleanPEM(x.Authority), Certificate: cleanPEM(x.Certificate)}
+	for _, r := range x.Routes {
+		b.Routes = append(b.Routes, applications.BridgeRoute{Direction: r.Direction, Filter: r.Filter, QoS: byte(r.QoS), Local: r.Local, Remote: r.Remote})
+	}
+	return b
+}
+
+func cleanPEM(text string) string { return string(textfile.PEM([]byte(text))) }

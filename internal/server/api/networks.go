@@ -15,6 +15,7 @@ func (s *server) networkRoutes(r router) {
 	single(r, "/orgs/{org}/policies", "get-policies", "What devices must present to connect",
 		byOrg(s.registry.Networks.Policies, policiesOf))
 	update(r, "/orgs/{org}/policies", "update-policies", "Change the connection policies, and disconnect devices that break them", s.updatePolicies)
+	act(r, "/orgs/{org}/policies/preview", "preview-policies", "Count the devices that changed policies would disconnect", s.previewPolicies)
 	act(r, "/orgs/{org}/compliance", "preview-compliance", "Show how devices comply with current or proposed policies", s.compliance)
 	get(r, "/orgs/{org}/compliance/devices", "list-non-compliant", "List the devices that do not comply with their policy",
 		byPage(s.registry.Networks.NonCompliant, deviceNameOf))
@@ -37,12 +38,12 @@ func (s *server) putNetwork(ctx context.Context, actor iam.Actor, in *inOrgBody[
 
 // NetworkCut is whom network rules would disconnect.
 type NetworkCut struct {
-	Connected int64 `json:"connected" doc:"Devices, gateways and applications that are connected now; some seconds old."`
+	Connected int64 `json:"connected" doc:"Clients that are connected now, without bridges."`
 	Refused   int64 `json:"refused" doc:"Those of them that the rules would refuse."`
 }
 
 func (s *server) previewNetwork(ctx context.Context, actor iam.Actor, in *inOrgBody[Network]) (*body[NetworkCut], error) {
-	c, err := s.presence.CutOff(ctx, actor, in.org(), networks.Network(in.Body))
+	c, err := s.Broker.PreviewNetwork(ctx, actor, in.org(), networks.Network(in.Body))
 	if err != nil {
 		return nil, err
 	}

@@ -83,7 +83,7 @@ func start(t testing.TB) *fixture {
 		f.watched <- w
 		return func() {}
 	}})
-	present, managed := presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Networks: f.registry.Networks, Log: logger}), mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Log: logger})
+	present, managed := presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Log: logger}), mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Log: logger})
 	f.engine = base.OpenEngine(t)
 	readings, err := tsdb.Open(tsdb.Options{Dir: base.Dir + "/history", Log: logger,
 		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }})

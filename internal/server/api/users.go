@@ -20,6 +20,7 @@ func (s *server) userRoutes(r router) {
 	act(r, "/orgs/{org}/users/{name}/password", "rotate-user-password", "Replace an MQTT user's password", s.rotateUserPassword)
 	single(r, "/orgs/{org}/rules", "get-rules", "Show the rules for every plain MQTT user", s.getRules)
 	update(r, "/orgs/{org}/rules", "update-rules", "Replace the rules for every plain MQTT user", s.updateRules)
+	act(r, "/orgs/{org}/rules/preview", "preview-rules", "Count the connected clients that other rules would affect", s.previewRules)
 }
 
 // User is an MQTT user as the API shows it.

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -27,11 +28,12 @@ type Brokers interface {
 
 // Config names what a Service is built on. Every field is required.
 type Config struct {
-	DB      store.DB
-	Access  access.Messaging
-	Engine  engine.Managed
-	Guard   broker.Guard   // the broker's own
-	Brokers func() Brokers // a function, because they are built after the services
+	DB       store.DB
+	Access   access.Messaging
+	Engine   engine.Managed
+	Networks *networks.Service
+	Guard    broker.Guard   // the broker's own
+	Brokers  func() Brokers // a function, because they are built after the services
 	// ExpectedGrant returns the grant that an offline client would get, or nil if it would be refused.
 	ExpectedGrant func(ctx context.Context, who auth.Principal, client string) (*auth.Grant, error)
 }

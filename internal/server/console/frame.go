@@ -33,6 +33,7 @@ type frame struct {
 	may       rbac.Set       // in Org, with some devices at least
 	mayForAll rbac.Set       // in Org, without a limit to resource groups
 	topics    *mapping.Table // of Org
+	files     fileLookup     // of Org
 }
 
 // framed is implemented by the data of every page with a frame.
@@ -76,6 +77,7 @@ func (s *server) frame(r *http.Request, actor iam.Actor) (frame, error) {
 		return frame{}, err
 	}
 	if f.Org.ID != "" {
+		f.files = s.newFileLookup(ctx, actor, f.Org.ID)
 		if f.may, err = s.registry.Access.Allowed(ctx, actor, f.Org.ID); err != nil {
 			return frame{}, err
 		}

@@ -84,6 +84,7 @@ var manualSections = map[string]string{
 	"/server/admins":       "guides/server.md#administrators",
 	"/server/keys":         "guides/keys.md",
 	"/settings/partitions": "guides/partitions.md",
+	"/configuration":       "guides/configuration.md",
 	"/settings/encryption": "guides/keys.md#rotate-keys",
 }
 

@@ -123,6 +123,7 @@ var navigation = []struct {
 	}},
 	{"Organisation", "building-2", []navRow{
 		{"Settings", "/settings", rbac.OrgRead, anyGroup},
+		{"Configuration", "/configuration", rbac.OrgRead, wholeOrg},
 		{"Usage", "/usage", rbac.LimitRead, wholeOrg},
 		{"Statistics", "/stats", rbac.LimitRead, wholeOrg},
 		{"Limits", "/limits", rbac.LimitRead, anyGroup},

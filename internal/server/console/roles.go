@@ -62,6 +62,7 @@ type rolesPage struct {
 type roleRow struct {
 	records.Role
 	Holders string // as "3 members, 1 team"
+	File    string // the configuration file that it comes from
 }
 
 // Words is what the role is called, About what it is for.
@@ -80,7 +81,7 @@ func (s *server) roles(w http.ResponseWriter, r *http.Request, actor iam.Actor, 
 		return err
 	}
 	for _, x := range all {
-		row := roleRow{Role: x, Holders: holdersOf(counts, x.Name)}
+		row := roleRow{Role: x, Holders: holdersOf(counts, x.Name), File: p.FileOf("roles", x.Name)}
 		switch {
 		case !x.Builtin:
 			p.Own = append(p.Own, row)

@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/server/brokeradmin"
 )
 
 // A settingsPage shows how an organisation works.
@@ -100,8 +100,8 @@ func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor ia
 type networksPage struct {
 	frame
 	said
-	Network   networks.Network // as it is or, with Cut, as somebody wants it
-	Cut       *presence.Cut    // whom the change would disconnect
+	Network   networks.Network            // as it is or, with Cut, as somebody wants it
+	Cut       *brokeradmin.NetworkPreview // whom the change would disconnect
 	Mode      input
 	Ranges    input
 	Countries input
@@ -136,8 +136,8 @@ func (s *server) changeNetworks(w http.ResponseWriter, r *http.Request, actor ia
 			return leadTo(w, r, "/settings/networks", f.Org.ID, "saved")
 		}
 	} else if err == nil {
-		var cut presence.Cut
-		if cut, err = s.fleet.Presence.CutOff(r.Context(), actor, f.Org.ID, p.Network); err == nil {
+		var cut brokeradmin.NetworkPreview
+		if cut, err = s.Broker.PreviewNetwork(r.Context(), actor, f.Org.ID, p.Network); err == nil {
 			p.Cut = &cut
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/iam/networks"
 )
 
@@ -39,8 +39,7 @@ func TestNetworksAreLookedAtFirst(t *testing.T) {
 	checkPage(t, path, f.do(t, "GET", path).is(t, 200).says(t, "from everywhere").body)
 	d, err := f.registry.Devices.Device(ctx, f.admin, org, "sensor", "sensor-1")
 	must(t, err)
-	f.presence.Note(presence.Event{Who: d.Principal(), Client: presence.ClientOf(d), Connected: true, Address: "192.0.2.7"})
-	must(t, f.presence.Write(ctx))
+	f.brokers.client.Store(&broker.Client{Connect: broker.Connect{Who: d.Principal(), Address: "192.0.2.7"}})
 	post := func(do, mode, ranges string) answer {
 		return f.post(t, "/settings/networks", url.Values{"org": {string(org)}, "do": {do}, "mode": {mode}, "ranges": {ranges}})
 	}

@@ -15,8 +15,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/bulk"
@@ -34,9 +37,11 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/server/api"
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
 	"github.com/keepmq/keepmq/internal/server/console"
+	"github.com/keepmq/keepmq/internal/server/orgconfig"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
 	"github.com/keepmq/keepmq/internal/server/services"
 	"github.com/keepmq/keepmq/internal/server/usage"
@@ -53,6 +58,7 @@ import (
 // A fixture is a real console over TLS, on a registry in a SQLite file and the
 // embedded engine on disk.
 type fixture struct {
+	brokers  idleBrokers
 	watched  chan packettrace.Watch // what traces want to see
 	url      string
 	handler  http.Handler
@@ -105,7 +111,7 @@ func startWith(t testing.TB, times console.StreamTimes) *fixture {
 	f.db, f.record = db, base.Audit
 	f.provider = oidctest.New(t)
 	f.alerts = alert.New(alert.Config{DB: db, Ring: ring, Access: f.registry.Access, Certificates: f.registry.Certificates, Members: f.registry.Members, People: f.registry.People, Webhooks: webhook.New(webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}, nil), Log: log})
-	f.presence = presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Networks: f.registry.Networks, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})
+	f.presence = presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})
 	f.fleet = bulk.New(bulk.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Locks: f.registry.Locks, Presence: f.presence, Log: log,
 		Manage: mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Engine: e, Log: log}), Latest: lastevent.New(lastevent.Config{DB: db, Devices: f.registry.Devices, Engine: e, Ring: ring, Log: log})})
 	f.latest = f.fleet.Latest
@@ -125,11 +131,24 @@ func startWith(t testing.TB, times console.StreamTimes) *fixture {
 	must(t, err)
 	idle, err := broker.New(broker.Config{Verifier: f.registry.Verifier, Engine: e, TLS: func() *tls.Config { return new(tls.Config) }})
 	must(t, err)
+	f.brokers.Brokers = idle
 	shared := services.New(services.Config{DB: db, Ring: ring, Registry: f.registry, Engine: e.Engine, Log: log, Audit: base.Audit,
-		History: past, Alarms: f.alarms, Presence: f.presence, Manage: f.fleet.Manage, ConsoleURL: func() string { return f.url },
-		Brokers: func() brokeradmin.Brokers { return idle }})
+		Alerts: f.alerts, History: past, Alarms: f.alarms, Presence: f.presence, Manage: f.fleet.Manage, ConsoleURL: func() string { return f.url },
+		Brokers: func() brokeradmin.Brokers { return &f.brokers }})
 	f.fleet.Inventory = shared.Inventory
 	f.services = shared
+	// The API gives the configuration service its client. Few tests need that, and it takes long to build.
+	inner := shared
+	inner.Configuration, inner.Exports = new(orgconfig.Service), nil
+	buildAPI := sync.OnceFunc(func() {
+		api.New(api.Config{Services: inner, Registry: f.registry, Alerts: f.alerts, History: past, Alarms: f.alarms, Presence: f.presence,
+			Audit: base.Audit, CA: base.CA, Log: log})
+	})
+	shared.Configuration.Connect = func(a iam.Actor) *client.Client { return inner.Configuration.Connect(a) }
+	shared.Configuration.OpenAPI = func() []byte {
+		buildAPI()
+		return inner.Configuration.OpenAPI()
+	}
 	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: f.alarms, Standings: base.CA.Standings, Trace: traces, Fleet: f.fleet,
 		Services: shared,
 		Bridges:  bridge.New(bridge.Config{Applications: f.registry.Applications, Verifier: f.registry.Verifier, Log: log}), // never run, so nothing is dialled
@@ -238,4 +257,17 @@ func (f *fixture) publish(t testing.TB, org auth.OrgID, name, payload string) {
 	f.engine.Publish(context.Background(), &engine.Message{Org: org, Topic: n, Payload: []byte(payload),
 		From: auth.Principal{Org: org, Kind: auth.Device, ID: "sensor:sensor-1"}}, func(err error) { done <- err })
 	must(t, <-done)
+}
+
+// idleBrokers is a broker without a listener. A test may have it list one connection.
+type idleBrokers struct {
+	brokeradmin.Brokers
+	client atomic.Pointer[broker.Client]
+}
+
+func (b *idleBrokers) ListClients(ctx context.Context, org auth.OrgID) ([]broker.Client, error) {
+	if c := b.client.Load(); c != nil {
+		return []broker.Client{*c}, nil
+	}
+	return b.Brokers.ListClients(ctx, org)
 }

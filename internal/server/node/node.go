@@ -298,7 +298,7 @@ func (n *Node) openFaces(version string) (err error) {
 	n.budget = newBudget(n.config)
 	n.homes = home.New(home.Config{Engine: n.engine, Log: n.log, Orgs: n.registry.Orgs.Homes})
 	n.manage = mgmt.New(mgmt.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Log: n.log})
-	n.presence = presence.New(presence.Config{DB: n.db, DeviceRegistry: n.registry.Devices, Networks: n.registry.Networks, Log: n.log,
+	n.presence = presence.New(presence.Config{DB: n.db, DeviceRegistry: n.registry.Devices, Log: n.log,
 		Settle:  n.settle(),
 		Carried: func() iter.Seq2[auth.OrgID, int64] { return n.broker.Carried() }})
 	n.usageLog = usage.New(usage.Config{DB: n.db, Devices: n.registry.Devices, Log: n.log, All: n.counted, One: n.countedOf, Synced: func() engine.Tally { return n.engine.Synced() }})

@@ -184,6 +184,7 @@ func New(c Config) Set {
 	})
 	s.Broker = brokeradmin.New(brokeradmin.Config{
 		DB: c.DB, Access: c.Registry.Messaging, Engine: c.Engine, Guard: c.Guard, Brokers: c.Brokers,
+		Networks:      c.Registry.Networks,
 		ExpectedGrant: c.Registry.Verifier.ExpectedGrant,
 	})
 	s.Keys = newKeys(c)

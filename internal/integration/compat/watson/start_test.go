@@ -82,7 +82,7 @@ func start(t testing.TB) *fixture {
 		_, err := f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: id, Name: "Organisation " + string(id)})
 		must(t, err)
 	}
-	f.presence = presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Networks: f.registry.Networks, Log: logger})
+	f.presence = presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Log: logger})
 	e := base.OpenEngine(t)
 	f.manage = mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Engine: e, Log: logger})
 	f.twin = twin.New(twin.Config{DB: db, Devices: f.registry.Devices, Engine: e, Ring: ring, Log: logger})
