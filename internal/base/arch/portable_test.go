@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"testing"
 )
@@ -18,7 +19,10 @@ import (
 // for each, so it only checks types: of our packages in full, and of libraries' declarations.
 func TestOtherSystems(t *testing.T) {
 	sourceFiles(t) // so that a new file invalidates the cached result
-	for system, arch := range map[string]string{"windows": "amd64", "darwin": "arm64"} {
+
+	// Most of what the checker allocates stays in use, so collecting often only costs time.
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	for system, arch := range map[string]string{"windows": "arm64", "darwin": "arm64"} {
 		t.Run(system, func(t *testing.T) {
 			list := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap", modulePath+"cmd/keepmq")
 			list.Env = append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0")
