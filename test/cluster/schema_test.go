@@ -24,5 +24,11 @@ func TestEventSchemaAcrossNodes(t *testing.T) {
 		}
 	}
 	must(t, device.publish("site/m1/data", `{"kwh":1}`, false))
+
+	// So is its removal by a configuration file, whose dry runs must reach no replica.
+	file := s.file("fleet.yaml", `types: [{id: meter, mapping: {events: ["site/{device}/data"]}}, {id: pump, limits: {client.queue: 5}}]`)
+	must(t, matches("Changes made: 3", others[1].keepmq("apply", "-f", file, "--org", "strict")))
+	others[0].keepmq("diff", "-f", file, "--org", "strict")
+	await(t, "any event is accepted again", func() error { return device.publish("site/m1/data", `{}`, false) })
 	s.finish()
 }

@@ -83,7 +83,7 @@ var Resources = []resource.Resource{{
 	},
 	Config: []resource.Section{{
 		Name: "tunnel_policy", Path: "/tunnel-policy", Phase: resource.Restrictions, Permission: "org:write",
-		Defaults: func(string) resource.Object { return resource.ObjectOf(defaultPolicy) },
+		Defaults: resource.ObjectOf(defaultPolicy),
 	}},
 }}
 

@@ -7,16 +7,21 @@ import (
 	"net/url"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 var fleetSections = []resource.Section{{
 	Name: "edge_fleets", Path: "/edge-fleets", Key: "name", Noun: "edge fleet", Phase: resource.Rules, Permission: "device:manage",
-	Omit:   "comment dry_run force origin skip_invalid",
-	Impact: fleetImpact,
-	Defaults: func(string) resource.Object {
-		return resource.ObjectOf(DefaultFleetSettings()).With("window", "")
+	Impact:   fleetImpact,
+	Omit:     "comment dry_run force origin skip_invalid",
+	Defaults: resource.ObjectOf(DefaultFleetSettings()).With("window", ""),
+	Check: func(fleet resource.Object) error { // the API would keep the old values
+		if !fleet.Has("text") || !fleet.Has("type") && !fleet.Has("group") {
+			return errs.E(errs.Invalid, "an edge fleet needs its template in text, and a type or a group")
+		}
+		return nil
 	},
 	Read: func(ctx context.Context, api resource.API, fleet resource.Object) (resource.Object, error) {
 		var revision resource.Object

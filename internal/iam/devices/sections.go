@@ -16,10 +16,10 @@ import (
 var typeSections = []resource.Section{
 	{Name: "types", Path: "/types", Key: "id", Noun: "type", Phase: resource.Types, Permission: "type:write"},
 	{Name: "mapping", Parent: "types", Path: "/mapping", Permission: "type:write",
-		Defaults:  resource.Always(map[string]any{"register": mapping.DefaultRegister}),
+		Defaults:  resource.ObjectOf(map[string]any{"register": mapping.DefaultRegister}),
 		Normalise: normaliseMapping, Impact: mappingImpact},
 	{Name: "event_schema", Parent: "types", Path: "/schema", Permission: "type:write", JSON: "schema", Unordered: "events",
-		Defaults: resource.Always(map[string]any{"on_invalid": "report"}), Impact: schemaImpact},
+		Defaults: resource.ObjectOf(map[string]any{"on_invalid": "report"}), Impact: schemaImpact},
 }
 
 var groupSections = []resource.Section{{

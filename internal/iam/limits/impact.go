@@ -1,7 +1,6 @@
 package limits
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -14,7 +13,7 @@ import (
 )
 
 // limitImpact says how many connections a change of limits concerns, and which new values are exceeded already.
-func limitImpact(ctx context.Context, api resource.API, kind string, defaults resource.Object, c resource.Change) ([]string, error) {
+func limitImpact(ctx context.Context, api resource.API, kind string, c resource.Change) ([]string, error) {
 	paths, err := usagePaths(ctx, api, kind, c.Name)
 	if err != nil {
 		return nil, err
@@ -43,7 +42,7 @@ func limitImpact(ctx context.Context, api resource.API, kind string, defaults re
 	all.Add(connected, "connected client", "%s would come under the new limits.")
 	for _, limit := range quota.All() {
 		name := limit.String()
-		value, err := strconv.ParseInt(cmp.Or(c.After.Text(name), defaults.Text(name)), 10, 64)
+		value, err := strconv.ParseInt(c.After.Text(name), 10, 64)
 		if err == nil && c.After.Text(name) != c.Before.Text(name) && highest[name] > value {
 			all = append(all, fmt.Sprintf("%s would be %d, but its usage is %d now. At the limit: %s.", name, value, highest[name], limit.AtLimit()))
 		}

@@ -11,10 +11,10 @@ import (
 
 var sections = []resource.Section{
 	{Name: "policies", Path: "/policies", Phase: resource.Restrictions, Permission: "network:write",
-		Defaults: resource.Always(map[string]any{"default": "either"}),
+		Defaults: resource.ObjectOf(map[string]any{"default": "either"}),
 		Request:  resetOmittedTypes, Impact: policyImpact},
 	{Name: "network", Path: "/network", Phase: resource.Restrictions, Permission: "network:write", Unordered: "ranges countries",
-		Defaults: resource.Always(map[string]any{"mode": "off"}), Impact: networkImpact},
+		Defaults: resource.ObjectOf(map[string]any{"mode": "off"}), Impact: networkImpact},
 }
 
 // resetOmittedTypes gives the default policy to the types that a file no longer lists.

@@ -3,11 +3,14 @@ package route
 import (
 	"context"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/integration/route/postgres"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/resource"
@@ -19,7 +22,23 @@ var sections = []resource.Section{{
 	Secrets: "password key", Addresses: "from to",
 	Impact: deletionImpact,
 	When:   func(route resource.Object) bool { return !route.Is("managed") },
+	Check:  refuseUserInfo,
+	Normalise: func(route resource.Object) {
+		if kindOf(route.Text("to")).Name == postgres.Kind.Name && route.Text("username") == defaultRole {
+			delete(route, "username")
+		}
+	},
 }}
+
+var withUserInfo = regexp.MustCompile(`^[\w+.-]+://[^/?#]*@`)
+
+// refuseUserInfo keeps credentials in their own fields. The server would move them there, so a file would never match.
+func refuseUserInfo(route resource.Object) error {
+	if withUserInfo.MatchString(route.Text("from")) || withUserInfo.MatchString(route.Text("to")) {
+		return errs.E(errs.Invalid, "the URL must not have a user or a password; give them as username and password")
+	}
+	return nil
+}
 
 // StoredSecrets returns what the API hides of a route, by field, for comparison with a configuration file.
 // It checks no permission.

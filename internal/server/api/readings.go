@@ -39,7 +39,7 @@ type Recording struct {
 	HourDays   int64    `json:"hour_days,omitempty" minimum:"1"`
 	DayDays    int64    `json:"day_days,omitempty" minimum:"1"`
 
-	MappedOnly bool `json:"mapped_only,omitempty" readOnly:"true" doc:"Only devices are recorded. Setting topics ends that."`
+	MappedOnly bool `json:"mapped_only,omitempty" doc:"Only devices are recorded. Setting topics ends that."`
 }
 
 func recordingOf(s history.Settings) Recording {
@@ -48,7 +48,11 @@ func recordingOf(s history.Settings) Recording {
 
 func (s *server) updateRecording(ctx context.Context, actor iam.Actor, in *inOrgBody[Recording]) (*body[Recording], error) {
 	b := in.Body
-	settings, err := s.history.Configure(ctx, actor, in.org(), history.Change{Enabled: b.Enabled, Topics: b.Topics,
+	mappedOnly := b.MappedOnly && b.Topics == nil
+	if mappedOnly {
+		b.Topics = []string{}
+	}
+	settings, err := s.history.Configure(ctx, actor, in.org(), history.Change{Enabled: b.Enabled, Topics: b.Topics, MappedOnly: mappedOnly,
 		Keep: tsdb.Retention{Raw: b.RawDays, Minutes: b.MinuteDays, Hours: b.HourDays, Days: b.DayDays}})
 	return reply(settings, err, recordingOf)
 }

@@ -56,7 +56,7 @@ func (s *Service) Apply(ctx context.Context, caller func() (iam.Actor, error), o
 
 	c.notes = nil // the plan had these
 	result := ConfigurationResult{Done: []ConfigurationChange{}}
-	err = c.applySome(ctx, caller, &result)
+	err = c.applySome(resource.Applying(ctx), caller, &result)
 	if err != nil && len(result.Done) == 0 {
 		return result, err
 	}
@@ -91,7 +91,7 @@ func (c *comparison) applySome(ctx context.Context, caller func() (iam.Actor, er
 		}
 		result.Done = append(result.Done, c.show(x))
 		for _, made := range append([]*change{x}, x.inline...) {
-			if err := c.readBack(ctx, made); err != nil {
+			if err := c.readBack(context.WithoutCancel(ctx), made, x.guard); err != nil {
 				return err
 			}
 		}
@@ -121,8 +121,11 @@ func (c *comparison) commit(ctx context.Context, x *change) error {
 		if err != nil {
 			return err
 		}
-		if now != nil && x.name == "" && equal(now.fields, x.after) {
-			return nil // an earlier change has brought this setting about
+		if now != nil && x.action() == Delete {
+			now, err = c.withChildren(ctx, now)
+			if err != nil {
+				return err
+			}
 		}
 		if !sameItem(now, x.before) {
 			return errChanged(x.String())
@@ -130,6 +133,7 @@ func (c *comparison) commit(ctx context.Context, x *change) error {
 		// Commit point: the mark is stored with the change, so no crash leaves an item that --prune does not know.
 		answer, err := c.send(audit.Along(guarded, c.actor.Principal, func(tx *store.Tx) error { return c.markChange(ctx, tx, x) }), x)
 		if err == nil {
+			x.guard = guard
 			c.noteWarnings(x, answer)
 			return nil
 		}
@@ -159,7 +163,7 @@ func (c *comparison) noteWarnings(x *change, answer resource.Object) {
 }
 
 // readBack completes the mark of an item with what the server has made of it.
-func (c *comparison) readBack(ctx context.Context, x *change) error {
+func (c *comparison) readBack(ctx context.Context, x *change, guard *audit.Unchanged) error {
 	if x.entry == nil {
 		return nil
 	}
@@ -178,6 +182,10 @@ func (c *comparison) readBack(ctx context.Context, x *change) error {
 	}
 	m.equivalent = ""
 	if !equal(now.fields, x.after) {
+		overtaken, err := c.Audit.ChangedByOthers(ctx, guard)
+		if err != nil || overtaken { // then it is a difference, which the next comparison shows
+			return err
+		}
 		m.equivalent = c.digest(x.after, now.fields)
 		c.note(x.itemKey, "the server has stored it in another form, which keepmq org dump shows")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -31,10 +32,13 @@ type change struct {
 	inline []*change       // the children that are created with it
 
 	// From its dry run.
+	index  int
 	needs  []*change
 	writes []store.Statement
 	failed bool
 	denied string
+
+	guard *audit.Unchanged // under which it was made
 }
 
 func (c *change) action() string {
@@ -78,14 +82,14 @@ func (s *session) send(ctx context.Context, c *change) (answer resource.Object, 
 	if len(c.after) == 0 && k.hasDelete {
 		return nil, s.Call(ctx, http.MethodDelete, k.path(id), nil, nil)
 	}
-	err = s.Call(ctx, op.method, strings.Replace(op.path, "*", id, 1), c.body(op, s.profile), &answer)
+	err = s.Call(ctx, op.method, strings.Replace(op.path, "*", id, 1), c.body(op), &answer)
 	return answer, err
 }
 
 // body returns the request that leaves exactly c.after: what the file omits goes back to its default.
-func (c *change) body(op operation, profile string) resource.Object {
+func (c *change) body(op operation) resource.Object {
 	k := c.kind
-	before, defaults := c.before.content(), k.defaults(profile)
+	before, defaults := c.before.content(), k.defaults()
 	patch := c.before != nil && op.method != http.MethodPut
 	body := resource.Object{}
 	for name, field := range op.body.Properties {
@@ -108,7 +112,7 @@ func (c *change) body(op operation, profile string) resource.Object {
 	}
 	for _, child := range c.inline {
 		if len(child.after) > 0 || !child.kind.hasDelete {
-			body.Set(child.kind.Name, child.body(child.kind.update, profile))
+			body.Set(child.kind.Name, child.body(child.kind.update))
 		}
 	}
 	if k.Request != nil {

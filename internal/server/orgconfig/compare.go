@@ -81,7 +81,7 @@ func (c *comparison) compareEntry(ctx context.Context, e *entry) error {
 		return err
 	}
 	now := all[e.name]
-	if now != nil && now.ambiguous {
+	if now != nil && now.namesake != nil {
 		c.doc.failAt(e, "", ambiguousName)
 		return nil
 	}
@@ -131,7 +131,7 @@ func (c *comparison) newChange(e *entry, before *live) *change {
 	for _, field := range x.kept {
 		fields[field] = before.fields[field]
 	}
-	x.after = e.kind.canonical(c.profile, fields)
+	x.after = e.kind.canonical(fields)
 	return x
 }
 

@@ -165,14 +165,14 @@ func (d *document) readEntry(k *kind, name string, n *yaml.Node) *entry {
 	case n.Kind != yaml.MappingNode:
 		d.fail(n, `%s must have fields, each as "field: value"`, k.Name)
 	default:
-		d.checkFields(n, k.schema, k.required(d.profile), namesOf(k.children))
+		d.checkFields(n, k.schema, k.required(), namesOf(k.children))
 		for key, value := range pairs(n) {
 			if k.schema.Properties[key.Value] != nil && !isNull(value) {
 				d.readField(e, key.Value, key.Value, value)
 			}
 		}
 	}
-	if k.Check != nil {
+	if k.Check != nil && d.count() == before {
 		if err := k.Check(e.fields); err != nil {
 			d.fail(n, "%s", errs.Message(err))
 		}

@@ -33,7 +33,7 @@ func gadgets(t testing.TB) []*kind {
 // roundTrip checks that an item reads back from its dump.
 func roundTrip(kinds []*kind, fields resource.Object) error {
 	k := kinds[0]
-	want := k.canonical("", fields)
+	want := k.canonical(fields)
 	list := &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{k.node(want)}}
 	text, err := render(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{stringNode(k.Name), list}})
 	if err != nil {
@@ -43,7 +43,7 @@ func roundTrip(kinds []*kind, fields resource.Object) error {
 	if len(d.mistakes) > 0 {
 		return fmt.Errorf("%v in\n%s", d.mistakes, text)
 	}
-	if got := k.canonical("", d.entries[k][0].fields); !equal(got, want) {
+	if got := k.canonical(d.entries[k][0].fields); !equal(got, want) {
 		return fmt.Errorf("got %s, want %s, from\n%s", encode(got), encode(want), text)
 	}
 	return nil

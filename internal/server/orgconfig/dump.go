@@ -69,7 +69,7 @@ func (d *dumper) section(ctx context.Context, k *kind) (string, error) {
 	}
 	content := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if all[name].ambiguous {
+		if all[name].namesake != nil {
 			d.leftOut = append(d.leftOut, k.title(name)+": "+ambiguousName)
 			continue
 		}
@@ -77,7 +77,8 @@ func (d *dumper) section(ctx context.Context, k *kind) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if len(fields) > 0 {
+		initial := k.Initial != nil && equal(fields, k.Initial(d.profile))
+		if len(fields) > 0 && !initial {
 			content.Content = append(content.Content, k.node(fields))
 		}
 	}
@@ -93,18 +94,13 @@ func (d *dumper) section(ctx context.Context, k *kind) (string, error) {
 
 // item returns the fields of an item with its children, and with references in place of its secrets.
 func (d *dumper) item(ctx context.Context, l *live) (resource.Object, error) {
-	fields := maps.Clone(l.fields)
+	whole, err := d.withChildren(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	fields := whole.fields
 	for _, field := range l.secrets {
 		fields.Set(field, map[string]string{fromEnv: d.variable(l.kind.Noun, l.name, field)})
-	}
-	for _, k := range l.kind.children {
-		child, err := d.readChild(ctx, k, l)
-		if err != nil {
-			return nil, err
-		}
-		if len(child.fields) > 0 {
-			fields.Set(k.Name, child.fields)
-		}
 	}
 	return fields, nil
 }

@@ -12,15 +12,14 @@ import (
 
 // EditorSchema returns the JSON Schema of a configuration file.
 func (s *Service) EditorSchema(ctx context.Context, a iam.Actor, org auth.OrgID) (json.RawMessage, error) {
-	x, err := s.open(ctx, a, org)
-	if err != nil {
+	if _, err := s.open(ctx, a, org); err != nil {
 		return nil, err
 	}
 	file := closedObject(map[string]*schema{
 		nameKey: {Type: aString, Description: "Tells these files from those of other teams. --prune deletes only what was applied under the same name."},
 	})
 	for _, k := range s.kinds {
-		file.Properties[k.Name] = k.editorSchema(x.profile)
+		file.Properties[k.Name] = k.editorSchema()
 	}
 	root := resource.ObjectOf(file)
 	root.Set("$schema", "http://json-schema.org/draft-07/schema#")
@@ -38,9 +37,9 @@ var referenceSchemas = []*schema{
 	closedObject(map[string]*schema{fromFile: {Type: aString, Description: "A file with the value, relative to this one."}}, fromFile),
 }
 
-func (k *kind) editorSchema(profile string) *schema {
-	item := closedObject(map[string]*schema{}, k.required(profile)...)
-	defaults := k.defaults(profile)
+func (k *kind) editorSchema() *schema {
+	item := closedObject(map[string]*schema{}, k.required()...)
+	defaults := k.defaults()
 	for name, field := range k.schema.Properties {
 		plain := *field
 		plain.Default = defaults[name]
@@ -58,7 +57,7 @@ func (k *kind) editorSchema(profile string) *schema {
 		item.Properties[name] = &schema{Description: field.Description, AnyOf: forms}
 	}
 	for _, child := range k.children {
-		item.Properties[child.Name] = child.editorSchema(profile)
+		item.Properties[child.Name] = child.editorSchema()
 	}
 	switch {
 	case k.Key != "":

@@ -95,8 +95,12 @@ func compactJSON(text string) string {
 // indentJSON makes a text readable in the console, unless that would bring it near its size limit.
 func indentJSON(text string) string {
 	const most = 16 << 10
+	const mostLevels = 300 // indentation grows with the square of the depth
+	if len(text) > most || strings.Count(text, "{")+strings.Count(text, "[") > mostLevels {
+		return text
+	}
 	var indented bytes.Buffer
-	if len(text) > most || json.Indent(&indented, []byte(text), "", "  ") != nil || indented.Len() > most {
+	if json.Indent(&indented, []byte(text), "", "  ") != nil || indented.Len() > most {
 		return text
 	}
 	return indented.String()

@@ -163,27 +163,25 @@ func (k *kind) title(name string) string {
 
 func (k *kind) existsIn(profile string) bool { return k.Profile == "" || k.Profile == profile }
 
-func (k *kind) defaults(profile string) resource.Object {
+func (k *kind) defaults() resource.Object {
 	defaults := resource.Object{}
 	for name, field := range k.schema.Properties {
 		if field.Default != nil {
 			defaults[name] = field.Default
 		}
 	}
-	if k.Defaults != nil {
-		maps.Copy(defaults, k.Defaults(profile))
-	}
+	maps.Copy(defaults, k.Defaults)
 	return defaults
 }
 
 // required returns the fields that a file must have.
-func (k *kind) required(profile string) []string {
-	defaults := k.defaults(profile)
+func (k *kind) required() []string {
+	defaults := k.defaults()
 	return slices.DeleteFunc(slices.Clone(k.schema.Required), func(name string) bool { return defaults[name] != nil })
 }
 
 // canonical returns the fields of an item in the form in which they are compared and dumped.
-func (k *kind) canonical(profile string, given resource.Object) resource.Object {
+func (k *kind) canonical(given resource.Object) resource.Object {
 	fields := resource.Object{}
 	for name, value := range given {
 		field := k.schema.Properties[name]
@@ -200,7 +198,7 @@ func (k *kind) canonical(profile string, given resource.Object) resource.Object 
 	if k.Normalise != nil {
 		k.Normalise(fields)
 	}
-	defaults := k.defaults(profile)
+	defaults := k.defaults()
 	maps.DeleteFunc(fields, func(name string, value json.RawMessage) bool {
 		if defaults[name] != nil && fields.Has(name) {
 			return bytes.Equal(value, defaults[name])

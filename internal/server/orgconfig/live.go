@@ -15,12 +15,12 @@ import (
 // A live is an item as the organisation has it.
 type live struct {
 	itemKey
-	id        string          // in its route
-	instance  string          // tells it from an earlier item of the same name
-	answer    resource.Object // of the API
-	fields    resource.Object // canonical, and with its secrets
-	secrets   []string        // the fields that the API hides
-	ambiguous bool            // another item has the same name
+	id       string          // in its route
+	instance string          // tells it from an earlier item of the same name
+	answer   resource.Object // of the API
+	fields   resource.Object // canonical, and with its secrets
+	secrets  []string        // the fields that the API hides
+	namesake *live           // another item with the same name
 }
 
 // content returns the fields, or nil if there is no such item.
@@ -42,7 +42,7 @@ func (s *session) readAll(ctx context.Context, k *kind) (map[string]*live, error
 	err := s.List(ctx, k.Path, func(answer resource.Object) error {
 		l, err := s.liveOf(ctx, k, answer)
 		if l != nil {
-			l.ambiguous = all[l.name] != nil
+			l.namesake = all[l.name]
 			all[l.name] = l
 		}
 		return err
@@ -74,6 +74,22 @@ func (s *session) readChild(ctx context.Context, k *kind, parent *live) (child *
 	}
 	child.name, child.id = parent.name, parent.id
 	return child, nil
+}
+
+// withChildren returns a copy of an item that has its children among its fields.
+func (s *session) withChildren(ctx context.Context, l *live) (*live, error) {
+	whole := *l
+	whole.fields = maps.Clone(l.fields)
+	for _, k := range l.kind.children {
+		child, err := s.readChild(ctx, k, l)
+		if err != nil {
+			return nil, err
+		}
+		if len(child.fields) > 0 {
+			whole.fields.Set(k.Name, child.fields)
+		}
+	}
+	return &whole, nil
 }
 
 // readAgain returns one item as it is now, or nil.
@@ -111,7 +127,7 @@ func (s *session) liveOf(ctx context.Context, k *kind, answer resource.Object) (
 	if k.Secrets+k.Addresses != "" {
 		fields, err = s.withSecrets(ctx, l, fields)
 	}
-	l.fields = k.canonical(s.profile, fields)
+	l.fields = k.canonical(fields)
 	return l, err
 }
 

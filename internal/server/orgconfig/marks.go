@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -22,11 +23,13 @@ type mark struct {
 	configuration string // the name in the files
 	file          string
 	created       bool   // by an apply, so --prune may delete it
-	instance      string // see live; "" between an item's creation and its first reading
+	instance      string // see live; until a new item is first read, createdBefore and a time
 	// equivalent is the digest of what the file said and what the server made of it, if they differ.
 	// That pair is no difference. A child has a mark only for this.
 	equivalent string
 }
+
+const createdBefore = "before "
 
 // A ConfiguredItem is an item that comes from a file.
 type ConfiguredItem struct {
@@ -78,7 +81,15 @@ func (s *Service) Items(ctx context.Context, a iam.Actor, org auth.OrgID, sectio
 }
 
 // isFor reports whether l is the item that was marked, and not one that somebody made later under its name.
-func (m mark) isFor(l *live) bool { return l != nil && (m.instance == "" || m.instance == l.instance) }
+func (m mark) isFor(l *live) bool {
+	if l == nil {
+		return false
+	}
+	if limit, err := time.Parse(createdBefore+time.RFC3339Nano, m.instance); err == nil {
+		return !l.answer.Time("created").After(limit)
+	}
+	return m.instance == l.instance
+}
 
 func (c *comparison) markOf(l *live) (mark, bool) {
 	if l == nil {
@@ -111,9 +122,11 @@ func shortName(file string) string {
 // newMark returns the mark for an entry whose item is l, or is yet to be created.
 func (c *comparison) newMark(e *entry, l *live) mark {
 	m := mark{configuration: c.doc.name, file: shortName(e.file), created: l == nil}
-	if l != nil {
-		m.instance = l.instance
+	if l == nil {
+		m.instance = createdBefore + time.Now().UTC().Format(time.RFC3339Nano)
+		return m
 	}
+	m.instance = l.instance
 	if old, ok := c.markOf(l); ok {
 		m.created, m.equivalent = old.created, old.equivalent
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -103,18 +104,23 @@ func (c *comparison) tryAll(ctx context.Context) error {
 	earlier := map[itemKey]*change{}
 	var settings []*change // any later change may depend on them
 	for i, x := range c.changes {
+		if ctx.Err() != nil {
+			return errTooLong
+		}
+		x.index = i
 		for _, key := range append(refersTo(c.kinds, x.withInline()), itemKey{x.kind.parent, x.name}) {
-			if other := earlier[key]; other != nil {
+			if other := earlier[key]; other != nil && !slices.Contains(x.needs, other) {
 				x.needs = append(x.needs, other)
 			}
 		}
 		assumed := map[*change]bool{}
 		include(assumed, slices.Concat(x.needs, settings, c.changes[max(0, i-recentChanges):i]))
+		if x.kind.inline { // it is stored with its parent, whose change would look like somebody else's
+			delete(assumed, earlier[itemKey{x.kind.parent, x.name}])
+		}
 		var run store.DryRun
-		for _, other := range c.changes[:i] {
-			if assumed[other] {
-				run.Assume = append(run.Assume, other.writes...)
-			}
+		for _, other := range slices.SortedFunc(maps.Keys(assumed), func(a, b *change) int { return a.index - b.index }) {
+			run.Assume = append(run.Assume, other.writes...)
 		}
 		if err := c.try(ctx, x, &run); err != nil {
 			return err

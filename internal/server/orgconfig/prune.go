@@ -22,10 +22,15 @@ func (c *comparison) findRemoved(ctx context.Context) error {
 				continue
 			}
 			all, err := c.section(ctx, k)
+			if errs.CodeOf(err) == errs.Denied && !c.in.Prune {
+				break
+			}
 			if err != nil {
 				return err
 			}
-			c.removed(key, all[key.name])
+			if err := c.removed(ctx, key, all[key.name]); err != nil {
+				return err
+			}
 		}
 	}
 	return c.checkUnused(ctx)
@@ -40,10 +45,10 @@ func (c *comparison) hasFile(name string) bool {
 	return false
 }
 
-func (c *comparison) removed(key itemKey, now *live) {
+func (c *comparison) removed(ctx context.Context, key itemKey, now *live) error {
 	m, marked := c.markOf(now)
 	switch {
-	case now != nil && now.ambiguous:
+	case now != nil && now.namesake != nil:
 		c.note(key, "it stays, because "+ambiguousName)
 	case !marked:
 		c.unmark = append(c.unmark, key)
@@ -51,10 +56,15 @@ func (c *comparison) removed(key itemKey, now *live) {
 		c.note(key, "it is no longer in the files, and stays as it is, because no apply created it")
 		c.unmark = append(c.unmark, key)
 	case c.in.Prune:
-		c.changes = append(c.changes, &change{itemKey: key, before: now})
+		whole, err := c.withChildren(ctx, now)
+		if err != nil {
+			return err
+		}
+		c.changes = append(c.changes, &change{itemKey: key, before: whole})
 	default:
 		c.note(key, "it is no longer in the files; --prune deletes it")
 	}
+	return nil
 }
 
 // checkUnused refuses to delete what a remaining item refers to. That item would stop working, or be deleted with it.
@@ -94,7 +104,7 @@ func (c *comparison) checkUnused(ctx context.Context) error {
 			return err
 		}
 		for _, name := range slices.Sorted(maps.Keys(all)) {
-			if l := all[name]; !deleted[l.itemKey] && c.doc.byKey[l.itemKey] == nil {
+			for l := all[name]; l != nil && !deleted[l.itemKey] && c.doc.byKey[l.itemKey] == nil; l = l.namesake {
 				check(l.itemKey, l.answer)
 			}
 		}

@@ -52,6 +52,8 @@ type Service struct {
 // A SecretReader returns the stored secrets of an item, by field. They are compared, and never sent anywhere.
 type SecretReader func(ctx context.Context, org auth.OrgID, id string) (map[string]secret.String, error)
 
+var errTooLong = errs.E(errs.Conflict, "this takes too long for one request; try again, or with fewer files at a time")
+
 // A session is the work of one request. It implements resource.API.
 type session struct {
 	*Service
@@ -87,7 +89,7 @@ func (s *session) Profile() string { return s.profile }
 func (s *session) Call(ctx context.Context, method, path string, in, out any) error {
 	err := s.Connect(s.actor).Do(ctx, method, "/orgs/"+string(s.org)+path, in, out)
 	if err != nil && ctx.Err() != nil {
-		return errs.Wrap(errs.Unavailable, ctx.Err(), "this takes too long for one request; try again, or with fewer files at a time")
+		return errTooLong
 	}
 	refusal, ok := errors.AsType[*client.Error](err)
 	if !ok {

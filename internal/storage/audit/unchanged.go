@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -19,7 +20,8 @@ type Unchanged struct {
 	passed bool      // the first change is made: what follows belongs to it
 	missed bool
 
-	sameTarget bool // only changes of the same thing count; size is then that of the whole log
+	sameTarget bool  // only changes of the same thing count; size is then that of the whole log
+	first      Event // the record that has passed
 }
 
 // Missed reports whether a change was refused because another was made before.
@@ -52,6 +54,24 @@ func (l *Log) TargetUnchanged(ctx context.Context, org auth.OrgID) (context.Cont
 	return context.WithValue(ctx, unchangedKey{}, u), u, nil
 }
 
+// ChangedByOthers reports whether another request has changed the target of a change that was made under TargetUnchanged.
+func (l *Log) ChangedByOthers(ctx context.Context, u *Unchanged) (bool, error) {
+	changed, err := store.Read(store.ForAll(ctx), l.db, func(tx *store.Tx) (bool, error) {
+		requests, err := u.requestsFor(ctx, tx, u.first)
+		return slices.ContainsFunc(requests, func(id string) bool { return id != u.first.RequestID }), err
+	})
+	if err != nil {
+		return false, errs.Wrap(errs.Unavailable, err, "the audit log cannot be read now; try again")
+	}
+	return changed, nil
+}
+
+// requestsFor returns the requests that have changed the target of e since u began.
+func (u *Unchanged) requestsFor(ctx context.Context, tx *store.Tx, e Event) ([]string, error) {
+	const q = `SELECT request FROM audit_search WHERE org = $1 AND target = $2 AND seq >= $3 AND action LIKE $4`
+	return store.Column[string](ctx, tx, q, string(e.Org), targetTerm(tx, e.Target), u.size, noun(e.Action)+".%")
+}
+
 // unchanged makes the check that ctx asks for, if any. The organisation has size records before e.
 func unchanged(ctx context.Context, tx *store.Tx, e Event, size int64) error {
 	u, _ := ctx.Value(unchangedKey{}).(*Unchanged)
@@ -60,17 +80,17 @@ func unchanged(ctx context.Context, tx *store.Tx, e Event, size int64) error {
 	}
 	missed := size != u.size
 	if u.sameTarget {
-		const q = `SELECT EXISTS (SELECT 1 FROM audit_search WHERE org = $1 AND target = $2 AND seq >= $3 AND action LIKE $4)`
-		err := tx.QueryRowContext(ctx, q, string(e.Org), targetTerm(tx, e.Target), u.size, noun(e.Action)+".%").Scan(&missed)
+		requests, err := u.requestsFor(ctx, tx, e)
 		if err != nil {
 			return fmt.Errorf("look for other changes: %w", err)
 		}
+		missed = len(requests) > 0
 	}
 	u.missed = missed
 	if missed {
 		return errs.E(errs.Conflict, "something else was changed at the same time; try again")
 	}
-	u.seen = tx
+	u.seen, u.first = tx, e
 	tx.OnCommit(func() { u.passed = true })
 	return nil
 }

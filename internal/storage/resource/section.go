@@ -29,8 +29,10 @@ type Section struct {
 
 	// Fields describes the fields of a request whose schema names none.
 	Fields map[string]string
-	// Defaults returns the values of omitted fields, where they are neither zero nor in the API's schema.
-	Defaults func(profile string) Object
+	// Defaults has the values of omitted fields, where they are neither zero nor in the API's schema.
+	Defaults Object
+	// Initial returns the setting of a new organisation, if that has more than defaults. A dump leaves it out.
+	Initial func(profile string) Object
 
 	// When chooses the items that are configuration; nil: all.
 	When func(answer Object) bool
@@ -65,7 +67,12 @@ type API interface {
 	Profile() string
 }
 
-// Always returns Section.Defaults that are the same for all profiles.
-func Always(values map[string]any) func(string) Object {
-	return func(string) Object { return ObjectOf(values) }
+type applyingKey struct{}
+
+// Applying marks the requests that apply a configuration file.
+func Applying(ctx context.Context) context.Context {
+	return context.WithValue(ctx, applyingKey{}, true)
 }
+
+// IsApplying reports whether a request must change no other setting than its own, since no comparison has shown that.
+func IsApplying(ctx context.Context) bool { return ctx.Value(applyingKey{}) != nil }

@@ -1,9 +1,12 @@
 package alarm
 
 import (
+	"context"
 	"net/http"
+	"slices"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
@@ -28,7 +31,8 @@ var Resources = []resource.Resource{{
 	},
 	Config: []resource.Section{{
 		Name: "alarm_rules", Path: "/alarm-rules", Key: "name", Noun: "alarm rule", Phase: resource.Rules, Permission: "alert:write",
-		Defaults: resource.Always(map[string]any{"severity": "medium"}),
+		Defaults: resource.ObjectOf(map[string]any{"severity": "medium"}),
+		Read:     refuseWithheld,
 	}},
 }}
 
@@ -37,4 +41,12 @@ func ruleRequest(rule resource.Object) resource.Object {
 	delete(request, "condition") // the server derives these two
 	delete(request, "warning")
 	return request
+}
+
+// refuseWithheld keeps the placeholder out of a configuration file, from where it would replace the real condition.
+func refuseWithheld(_ context.Context, _ resource.API, rule resource.Object) (resource.Object, error) {
+	if slices.Contains([]string{rule.Text("equals"), rule.Text("where"), rule.Text("group")}, withheld) {
+		return nil, errs.E(errs.Denied, "some conditions are shown only to those who may read all devices and their readings")
+	}
+	return rule, nil
 }

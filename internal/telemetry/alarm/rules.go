@@ -146,7 +146,7 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, r Rul
 	}
 	if !reader.Enabled {
 		return r, errs.E(errs.Conflict, "alarms watch the history, which is off in this organisation; "+
-			`run keepmq history enable first, or add "history: true" to a configuration file`)
+			`run keepmq history enable first, or add "history: {enabled: true}" to a configuration file`)
 	}
 	text, err := json.Marshal(r)
 	if err != nil {

@@ -32,9 +32,9 @@ var Resources = []resource.Resource{{
 			Read: func(_ context.Context, _ resource.API, d resource.Object) (resource.Object, error) {
 				return d.Child("definition"), nil
 			},
-			Defaults: resource.Always(map[string]any{"range": "24h"})},
+			Defaults: resource.ObjectOf(map[string]any{"range": "24h"})},
 		{Name: "sharing", Parent: "dashboards", Path: "/sharing", Permission: "type:write", Unordered: "groups", Check: refusePrivate,
-			Defaults: resource.Always(map[string]any{"audience": Org})},
+			Defaults: resource.ObjectOf(map[string]any{"audience": Org})},
 	},
 }, {
 	Name:       "dashboard link",

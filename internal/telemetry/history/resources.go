@@ -40,11 +40,7 @@ var Resources = []resource.Resource{{
 		{Part: "recording", Phase: resource.Rules, Label: resource.Uncounted, Anonymous: true,
 			Apply: resource.Send(http.MethodPatch, "/recording", resource.As[client.Recording])},
 	},
-	Config: []resource.Section{
-		// Alarm rules need it. Retention is left out, because omitting it from a file would delete readings.
-		{Name: "history", Path: "/recording", Value: "enabled", Phase: resource.Data, Permission: "org:write",
-			Defaults: resource.Always(map[string]any{"enabled": false})},
-	},
+	Config: sections,
 }}
 
 // displaysPerRequest keeps an import's requests within the size of a body.

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -47,7 +48,7 @@ type Change struct {
 	Topics  []string
 	Keep    tsdb.Retention
 
-	mappedOnly bool
+	MappedOnly bool
 }
 
 func over(r, base tsdb.Retention) tsdb.Retention {
@@ -161,7 +162,7 @@ func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, c 
 		if c.Topics != nil {
 			set.Topics, set.MappedOnly = c.Topics, false
 		}
-		if c.mappedOnly {
+		if c.MappedOnly {
 			set.MappedOnly = true
 		}
 		if err := set.check(); err != nil {
@@ -211,9 +212,9 @@ func (s *Service) TypeChanged(ctx context.Context, c devices.TypeChange) {
 	if err == nil && set.Devices {
 		return // its topics are fixed
 	}
-	if err == nil && c.First && !set.Enabled && s.mayManage(ctx, c.By, c.Org) == nil {
+	if err == nil && c.First && !set.Enabled && !resource.IsApplying(ctx) && s.mayManage(ctx, c.By, c.Org) == nil {
 		on := true
-		_, err = s.Configure(ctx, c.By, c.Org, Change{Enabled: &on, Topics: []string{}, mappedOnly: true})
+		_, err = s.Configure(ctx, c.By, c.Org, Change{Enabled: &on, Topics: []string{}, MappedOnly: true})
 	}
 	s.try(ctx, "follow a device type", errors.Join(err, s.follow(ctx, c.Org)))
 }

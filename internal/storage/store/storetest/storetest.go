@@ -29,6 +29,7 @@ func Test(t *testing.T, open func(t *testing.T) store.DB, reopen func(t *testing
 		"Snapshot":      testSnapshot,
 		"Serial":        testSerial,
 		"Unique":        testUnique,
+		"DryRun":        testDryRun,
 		"Portable":      testPortable,
 	}
 	for name, test := range tests {

@@ -1,0 +1,24 @@
+package history
+
+import (
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+)
+
+var sections = []resource.Section{{
+	Name: "history", Path: "/recording", Phase: resource.Data, Permission: "org:write",
+	Omit:     "raw_days minute_days hour_days day_days", // leaving one out of a file would delete readings
+	Defaults: resource.ObjectOf(map[string]any{"enabled": false}),
+	Check: func(fields resource.Object) error {
+		if fields.Is("mapped_only") && fields.Has("topics") {
+			return errs.E(errs.Invalid, "give topics or mapped_only, not both")
+		}
+		return nil
+	},
+	Request: func(body resource.Object, c resource.Change) {
+		delete(body, "topics")
+		if !c.After.Is("mapped_only") { // only a list of topics ends that, even an empty one
+			body.Set("topics", append([]string{}, c.After.Texts("topics")...))
+		}
+	},
+}}
