@@ -167,9 +167,10 @@ func TestPrune(t *testing.T) {
 
 	x.write(emptyDump)
 	x.run("apply -f fleet.yaml", success, `(?s)"ours".*--prune deletes it.*Nothing to change`)
+	shared := map[string]any{"audience": "org"}
 	var dashboard client.Dashboard
-	x.API.Call(http.MethodPost, "/orgs/plain1/dashboards", map[string]any{"name": "D", "type": "ours", "sharing": map[string]any{"audience": "org"}}, &dashboard)
-	x.API.Call(http.MethodPost, "/orgs/plain1/dashboards", map[string]any{"name": "D", "sharing": map[string]any{"audience": "org"}}, nil)
+	x.API.Call(http.MethodPost, "/orgs/plain1/dashboards", map[string]any{"name": "D", "type": "ours", "sharing": shared}, &dashboard)
+	x.API.Call(http.MethodPost, "/orgs/plain1/dashboards", map[string]any{"name": "D", "sharing": shared}, nil)
 	x.run("org dump", success, `Left out: dashboard "D"`)
 	x.run("device create ours:one", success, "")
 	x.run("apply --prune -f fleet.yaml", failure, `(?s)dashboard "D" refers to it.*has devices`)

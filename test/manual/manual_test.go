@@ -28,6 +28,12 @@ func TestREADME(t *testing.T) {
 	}
 }
 
+func TestConfiguration(t *testing.T) {
+	r := newReader(t)
+	r.withServer()
+	r.follow("docs/guides/configuration.md")
+}
+
 func TestValidation(t *testing.T) {
 	r := newReader(t)
 	r.withServer()

@@ -52,7 +52,9 @@ func roundTrip(kinds []*kind, fields resource.Object) error {
 func TestDumpReadsBack(t *testing.T) {
 	t.Parallel()
 	kinds := gadgets(t)
-	special := rapid.SampledFrom([]string{"\n", "\n", " ", "\t", "\r", "#", ": ", "- ", "<<", "null", "~", "NO", "true", "007", "1e999", "2026-01-01", "env", "---"})
+	special := rapid.SampledFrom([]string{
+		"\n", "\n", " ", "\t", "\r", "#", ": ", "- ", "<<", "null", "~", "NO", "true", "007", "1e999", "2026-01-01", "env", "---",
+	})
 	text := rapid.Map(rapid.SliceOfN(rapid.OneOf(special, rapid.String()), 0, 4), func(parts []string) string { return strings.Join(parts, "") })
 	rapid.Check(t, func(t *rapid.T) {
 		err := roundTrip(kinds, resource.ObjectOf(map[string]any{

@@ -33,6 +33,9 @@ func (d *document) report(file string, line int, message string) {
 
 // fail reports a mistake in the file that is being read.
 func (d *document) fail(n *yaml.Node, format string, a ...any) {
+	if strings.Contains(n.Value, ":\u00a0") {
+		format += "; there is a no-break space after the colon"
+	}
 	d.report(d.file, n.Line, fmt.Sprintf(format, a...))
 }
 

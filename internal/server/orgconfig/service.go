@@ -82,9 +82,6 @@ func (s *Service) open(ctx context.Context, a iam.Actor, org auth.OrgID) (*sessi
 
 func (s *session) mayChange(k *kind) bool { return slices.Contains(s.allowed, k.Permission) }
 
-// Profile implements resource.API.
-func (s *session) Profile() string { return s.profile }
-
 // Call implements resource.API. A refusal keeps its status and its message if it is passed on to the caller.
 func (s *session) Call(ctx context.Context, method, path string, in, out any) error {
 	err := s.Connect(s.actor).Do(ctx, method, "/orgs/"+string(s.org)+path, in, out)

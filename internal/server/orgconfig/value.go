@@ -24,6 +24,9 @@ func (d *document) readValue(label string, s *schema, n *yaml.Node) json.RawMess
 			d.fail(n, "%s: %s", label, err)
 			break
 		}
+		if jsonNumber.MatchString(n.Value) { // also in quotes
+			return json.RawMessage(n.Value)
+		}
 		return appendJSON(nil, n)
 	case s.Type == anArray && n.Kind == yaml.SequenceNode:
 		list := []json.RawMessage{}

@@ -64,6 +64,9 @@ func explainSyntax(text string, err error) error {
 	if at := wrongIndent.FindStringIndex(text); at != nil {
 		message += fmt.Sprintf("; line %d is indented with a tab or a no-break space, where YAML needs spaces", strings.Count(text[:at[0]], "\n")+1)
 	}
+	if strings.HasPrefix(strings.TrimSpace(text), "```") {
+		message += "; remove the lines with ``` around it"
+	}
 	return &lineError{line, message}
 }
 

@@ -63,8 +63,6 @@ type API interface {
 	Call(ctx context.Context, method, path string, in, out any) error
 	// List calls fn with each item of a list, on all pages.
 	List(ctx context.Context, path string, fn func(Object) error) error
-	// Profile returns the organisation's.
-	Profile() string
 }
 
 type applyingKey struct{}

@@ -48,7 +48,7 @@ type Change struct {
 	Topics  []string
 	Keep    tsdb.Retention
 
-	MappedOnly bool
+	MappedOnly bool // record only devices
 }
 
 func over(r, base tsdb.Retention) tsdb.Retention {
