@@ -806,6 +806,7 @@ type ConfigurationPlan struct {
 	Changes  []ConfigurationChange  `json:"changes"`           // In the order in which they are made.
 	Mistakes []ConfigurationMistake `json:"mistakes,omitzero"` // If there are any, no changes are listed.
 	Notes    []string               `json:"notes,omitzero"`
+	Versions map[string]string      `json:"versions,omitzero"` // A digest of each compared item as the organisation has it, by title.
 }
 
 // ConfigurationResult is as the API has it.

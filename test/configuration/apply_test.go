@@ -60,10 +60,15 @@ func TestDumpOfEachProfileApplies(t *testing.T) {
 		x.run("org create "+profile+" --profile "+profile, success, "")
 		x.run("org dump --out fleet.yaml "+profile, success, "^$")
 		x.run("apply --prune -f fleet.yaml --org "+profile, success, "^Nothing to change")
+		x.run("org create second-"+profile+" --profile "+profile, success, "")
+		x.run("diff -f fleet.yaml --org second-"+profile, success, "")
 		if dump := x.Read("fleet.yaml"); strings.Contains(dump, "limits") {
 			t.Errorf("the dump has the defaults of %s:\n%s", profile, dump)
 		}
 	}
+	x.write(`types: [{id: lamp, mapping: {events: ["{org}/lamp/{device}"]}}]`)
+	x.run("apply -f fleet.yaml --org home", success, "")
+	x.run("type list --json --org home", success, `"[a-z0-9]{6}/lamp/`)
 }
 
 func TestEveryMistakeHasItsLine(t *testing.T) {
@@ -84,12 +89,13 @@ func TestEveryMistakeHasItsLine(t *testing.T) {
 	x.write("types: [{id: a}]")
 	x.run("apply -f fleet.yaml", success, "")
 	for text, want := range map[string]string{
-		"# a dump has failed\n":            "is empty",
-		"types:\n\t- id: a":                `fleet.yaml:2: .*a tab`,
-		"types: [{id: a, class: Gateway}]": "class cannot be changed",
-		"x-loop: &a [*a]":                  "aliases",
-		"types: [{id: !env A}]":            "tags",
-		"roles: [{name: ..}]":              "needs its name",
+		"# a dump has failed\n":              "is empty",
+		"types:\n\t- id: a":                  `fleet.yaml:2: .*a tab`,
+		"types: [{id: a, class: Gateway}]":   "class cannot be changed",
+		"types:\n- id: a\n  x: [a/{device}]": `fleet.yaml:3: .*in quotes`,
+		"x-loop: &a [*a]":                    "aliases",
+		"types: [{id: !env A}]":              "tags",
+		"roles: [{name: ..}]":                "needs its name",
 	} {
 		x.write(text)
 		x.run("apply --prune -f fleet.yaml", failure, want)
@@ -113,7 +119,7 @@ network: {mode: deny, ranges: [192.0.2.7]}
 	x.run("apply -f fleet.yaml", success, `(?s)type "1.10".*type "NO"`)
 	x.run("diff -f fleet.yaml", success, "")
 	x.API.Call(http.MethodPut, "/orgs/plain1/network", map[string]any{"mode": "off"}, nil)
-	x.run("diff -f fleet.yaml", different, `\+ mode: deny`)
+	x.run("diff -f fleet.yaml", different, `- mode: "off"\n +\+ mode: deny`)
 }
 
 func TestSecrets(t *testing.T) {
@@ -176,11 +182,18 @@ func TestPrune(t *testing.T) {
 	x.run("apply --prune -f fleet.yaml", failure, `(?s)dashboard "D" refers to it.*has devices`)
 	x.API.Call(http.MethodDelete, "/orgs/plain1/dashboards/"+dashboard.ID, nil, nil)
 	x.run("device delete ours:one --yes", success, "")
+	x.run("diff -f fleet.yaml", success, "")
+	x.run("apply --prune -f fleet.yaml", failure, "did not show")
 	x.run("diff --prune -f fleet.yaml", different, "1 to delete")
 	x.API.Call(http.MethodPatch, "/orgs/plain1/types/ours/limits", map[string]int{"client.queue": 5}, nil)
-	x.run("apply --prune -f fleet.yaml", failure, "since the comparison")
+	x.run("apply --prune -f fleet.yaml", failure, "did not show")
 	x.run("diff --prune -f fleet.yaml", different, "- +client.queue: 5")
 	x.run("apply --prune -f fleet.yaml", success, `^Deleted type "ours".\nChanges made: 1`)
+
+	x.write("types: [{id: theirs}]")
+	x.run("apply -f fleet.yaml", success, `"other-team"; apply takes it over`)
+	x.write(emptyDump)
+	x.run("apply --prune -f fleet.yaml", success, "Nothing to change")
 }
 
 func TestChangeSinceTheComparison(t *testing.T) {
@@ -192,6 +205,7 @@ func TestChangeSinceTheComparison(t *testing.T) {
 	x.run("role set r device:read", success, "")
 	const refusal = `role "r" has changed since the comparison`
 	x.run("apply -f fleet.yaml", failure, refusal)
+	x.write(text + " # edited")
 	x.run("apply -f ./fleet.yaml", failure, refusal)
 
 	pipeline := team{Desk: x.OnAnotherMachine()}

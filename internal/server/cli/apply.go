@@ -31,17 +31,15 @@ func applyCommand(e *env) *cobra.Command {
 		if err := e.checkRights(plan); err != nil {
 			return err
 		}
-		last, compared := e.lastDiff(r, files)
+		last := e.lastDiff(r)
 		if reviewed != "" {
 			last, err = readDiff(reviewed)
 			if err != nil {
 				return err
 			}
 		}
-		if compared || reviewed != "" {
-			if err := last.allows(plan); err != nil {
-				return err
-			}
+		if err := last.allows(plan, reviewed != "" || last.Files == digestOfFiles(files)); err != nil {
+			return err
 		}
 		e.printNotes(plan.Notes)
 		total, err := e.applyPlan(ctx, r, files, plan)

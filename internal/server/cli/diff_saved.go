@@ -12,14 +12,13 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
-	"github.com/keepmq/keepmq/internal/server/orgconfig"
 )
 
-// A savedDiff is the last comparison with an organisation. An apply of the same files makes no other changes.
+// A savedDiff is the last comparison with an organisation.
 type savedDiff struct {
-	Files   string   `json:"files"` // their digest
-	Prune   bool     `json:"prune"`
-	Changes []string `json:"changes"`
+	Files    string            `json:"files"` // their digest
+	Versions map[string]string `json:"versions"`
+	Changes  []string          `json:"changes"`
 }
 
 func (e *env) diffFile(r *remote) (string, error) {
@@ -41,7 +40,7 @@ func (e *env) rememberDiff(r *remote, files client.ConfigurationFiles, plan clie
 	if err != nil {
 		return err
 	}
-	text, err := json.Marshal(savedDiff{Files: digestOfFiles(files), Prune: files.Prune, Changes: changeIDs(plan)})
+	text, err := json.Marshal(savedDiff{Files: digestOfFiles(files), Versions: plan.Versions, Changes: changeIDs(plan)})
 	if err != nil {
 		return err
 	}
@@ -51,17 +50,17 @@ func (e *env) rememberDiff(r *remote, files client.ConfigurationFiles, plan clie
 	return os.WriteFile(name, text, 0o600)
 }
 
-// lastDiff returns the last comparison, if it was of these files.
-func (e *env) lastDiff(r *remote, files client.ConfigurationFiles) (last savedDiff, found bool) {
+// lastDiff returns the last comparison, or the zero value. If it could not be saved, diff has said so.
+func (e *env) lastDiff(r *remote) (last savedDiff) {
 	name, err := e.diffFile(r)
 	if err != nil {
-		return last, false
+		return savedDiff{}
 	}
 	text, err := os.ReadFile(name)
-	if err != nil || json.Unmarshal(text, &last) != nil { // diff has said that it could not save it
-		return last, false
+	if err != nil || json.Unmarshal(text, &last) != nil {
+		return savedDiff{}
 	}
-	return last, last.Files == digestOfFiles(files)
+	return last
 }
 
 func (e *env) forgetDiff(r *remote) {
@@ -80,15 +79,19 @@ func readDiff(name string) (savedDiff, error) {
 	if json.Unmarshal(text, &plan) != nil || plan.Changes == nil {
 		return savedDiff{}, hint("make one with: keepmq diff -f FILE --json > plan.json", "%s is not a comparison", name)
 	}
-	return savedDiff{Prune: true, Changes: changeIDs(plan)}, nil
+	return savedDiff{Versions: plan.Versions, Changes: changeIDs(plan)}, nil
 }
 
-// allows refuses a plan with a change that the comparison did not show. One without --prune says nothing about deletions.
-func (d savedDiff) allows(plan client.ConfigurationPlan) error {
+// allows refuses to overwrite an item that has changed since the comparison. If exact, it also refuses any change that was not shown.
+func (d savedDiff) allows(plan client.ConfigurationPlan, exact bool) error {
+	const advice = "nothing was changed; run keepmq diff with the same flags, then apply again"
 	for _, change := range plan.Changes {
-		if !slices.Contains(d.Changes, change.ID) && (d.Prune || change.Action != orgconfig.Delete) {
-			return hint("nothing was changed; look at it with keepmq diff, then apply again",
-				"%s has changed since the comparison, in the organisation or in your files and variables", change.Title)
+		then, now := d.Versions[change.Title], plan.Versions[change.Title]
+		if then != "" && now != "" && then != now {
+			return hint(advice, "%s has changed since the comparison", change.Title)
+		}
+		if exact && !slices.Contains(d.Changes, change.ID) {
+			return hint(advice, "the comparison did not show this change as it is now: %s %s", change.Action, change.Title)
 		}
 	}
 	return nil

@@ -82,7 +82,7 @@ func (s *session) send(ctx context.Context, c *change) (answer resource.Object, 
 	if len(c.after) == 0 && k.hasDelete {
 		return nil, s.Call(ctx, http.MethodDelete, k.path(id), nil, nil)
 	}
-	err = s.Call(ctx, op.method, strings.Replace(op.path, "*", id, 1), c.body(op), &answer)
+	err = s.Call(ctx, op.method, strings.Replace(op.path, "*", id, 1), s.concrete(k, c.body(op)), &answer)
 	return answer, err
 }
 

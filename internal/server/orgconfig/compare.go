@@ -18,13 +18,14 @@ const ambiguousName = "the organisation has several of this name; rename all but
 // A comparison holds the differences between files and an organisation.
 type comparison struct {
 	*session
-	doc     *document
-	in      Input
-	marks   map[itemKey]mark
-	live    map[*kind]map[string]*live // the sections that were read
-	changes []*change                  // in the order in which they must be made
-	unmark  []itemKey                  // what no longer comes from a file
-	notes   []string
+	doc      *document
+	in       Input
+	marks    map[itemKey]mark
+	live     map[*kind]map[string]*live // the sections that were read
+	changes  []*change                  // in the order in which they must be made
+	unmark   []itemKey                  // what no longer comes from a file
+	notes    []string
+	versions map[string]string // see ConfigurationPlan
 }
 
 // compare leaves the mistakes that it finds in the comparison's document.
@@ -37,6 +38,7 @@ func (s *Service) compare(ctx context.Context, a iam.Actor, org auth.OrgID, in I
 		return nil, err
 	}
 	c := &comparison{session: x, in: in, doc: readDocument(s.kinds, x.profile, in), live: map[*kind]map[string]*live{}}
+	c.versions = map[string]string{}
 	c.marks, err = x.readMarks(ctx)
 	if err != nil {
 		return nil, err
@@ -86,7 +88,7 @@ func (c *comparison) compareEntry(ctx context.Context, e *entry) error {
 		return nil
 	}
 	if m, ok := c.markOf(now); ok && m.configuration != c.doc.name {
-		c.note(e.itemKey, "it comes from %s, which has another name; apply takes it over", m.file)
+		c.note(e.itemKey, "it comes from %s of the configuration %q; apply takes it over, and will never prune it", m.file, m.configuration)
 	}
 	parent := c.newChange(e, now)
 	c.addIfDifferent(parent)
@@ -131,11 +133,12 @@ func (c *comparison) newChange(e *entry, before *live) *change {
 	for _, field := range x.kept {
 		fields[field] = before.fields[field]
 	}
-	x.after = e.kind.canonical(fields)
+	x.after = e.kind.canonical(c.portable(e.kind, fields))
 	return x
 }
 
 func (c *comparison) addIfDifferent(x *change) {
+	c.versions[x.String()] = c.digest(x.String(), x.before.content())
 	if x.before != nil {
 		if equal(x.before.fields, x.after) || c.marks[x.itemKey].equivalent == c.digest(x.after, x.before.fields) {
 			return

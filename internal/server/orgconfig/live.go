@@ -127,7 +127,7 @@ func (s *session) liveOf(ctx context.Context, k *kind, answer resource.Object) (
 	if k.Secrets+k.Addresses != "" {
 		fields, err = s.withSecrets(ctx, l, fields)
 	}
-	l.fields = k.canonical(fields)
+	l.fields = k.canonical(s.portable(k, fields))
 	return l, err
 }
 

@@ -128,7 +128,8 @@ func (c *comparison) newMark(e *entry, l *live) mark {
 	}
 	m.instance = l.instance
 	if old, ok := c.markOf(l); ok {
-		m.created, m.equivalent = old.created, old.equivalent
+		m.created = old.created && old.configuration == m.configuration
+		m.equivalent = old.equivalent
 	}
 	return m
 }

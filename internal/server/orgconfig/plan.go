@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -23,6 +24,7 @@ type ConfigurationPlan struct {
 	Mistakes []ConfigurationMistake `json:"mistakes,omitempty" doc:"If there are any, no changes are listed."`
 	Changes  []ConfigurationChange  `json:"changes" doc:"In the order in which they are made."`
 	Notes    []string               `json:"notes,omitempty"`
+	Versions map[string]string      `json:"versions,omitempty" doc:"A digest of each compared item as the organisation has it, by title."`
 }
 
 // A ConfigurationChange is the change of one item.
@@ -61,7 +63,8 @@ func (s *Service) Plan(ctx context.Context, a iam.Actor, org auth.OrgID, in Inpu
 	if len(plan.Mistakes) > 0 {
 		return plan, nil
 	}
-	plan.Notes = c.notes
+	c.noteUnknownNames()
+	plan.Notes, plan.Versions = c.notes, c.versions
 	ctx, cancel := context.WithTimeout(ctx, impactTime)
 	defer cancel()
 	for _, x := range c.changes {
@@ -74,6 +77,17 @@ func (s *Service) Plan(ctx context.Context, a iam.Actor, org auth.OrgID, in Inpu
 		plan.Changes = append(plan.Changes, shown)
 	}
 	return plan, nil
+}
+
+// noteUnknownNames points out references that the API accepts, but that are probably misspelt.
+func (c *comparison) noteUnknownNames() {
+	for _, x := range c.changes {
+		for _, key := range slices.Compact(refersTo(c.kinds, x.after)) {
+			if known := c.live[key.kind]; known != nil && known[key.name] == nil && c.doc.byKey[key] == nil {
+				c.note(x.itemKey, "there is no %s", key)
+			}
+		}
+	}
 }
 
 func (c *comparison) show(x *change) ConfigurationChange {
@@ -90,7 +104,10 @@ func (c *comparison) impact(ctx context.Context, x *change) []string {
 		return nil
 	}
 	sentences, err := k.Impact(ctx, c.session, x.declared())
-	if err != nil {
+	switch {
+	case resource.StatusOf(err) == http.StatusNotFound && len(x.needs) > 0:
+		sentences = append(sentences, "The effect on connected devices is not known, because it depends on an item that is yet to be created.")
+	case err != nil:
 		sentences = append(sentences, "The effect on connected devices is not known: "+errs.Message(err))
 	}
 	for i := range sentences {

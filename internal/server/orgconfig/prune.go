@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/storage/resource"
@@ -13,12 +14,17 @@ import (
 // findRemoved deals with the items that earlier applies took from these files, and that they no longer have.
 // Deletions come last, and each before what it may refer to.
 func (c *comparison) findRemoved(ctx context.Context) error {
+	given, absent := map[string]bool{}, map[string]bool{}
+	for file := range c.in.Files {
+		given[shortName(file)] = true
+	}
 	for _, k := range slices.Backward(c.kinds) {
 		for _, key := range markedIn(c.marks, k) {
 			if c.doc.byKey[key] != nil || c.marks[key].configuration != c.doc.name {
 				continue
 			}
-			if !c.in.Prune && !c.hasFile(c.marks[key].file) { // one file of a folder may be applied alone
+			if file := c.marks[key].file; !c.in.Prune && !given[file] { // one file of a folder may be applied alone
+				absent[file] = true
 				continue
 			}
 			all, err := c.section(ctx, k)
@@ -33,16 +39,11 @@ func (c *comparison) findRemoved(ctx context.Context) error {
 			}
 		}
 	}
-	return c.checkUnused(ctx)
-}
-
-func (c *comparison) hasFile(name string) bool {
-	for file := range c.in.Files {
-		if shortName(file) == name {
-			return true
-		}
+	if len(absent) > 0 {
+		files := strings.Join(slices.Sorted(maps.Keys(absent)), ", ")
+		c.notes = append(c.notes, "other items came from "+files+"; --prune would delete those that an apply created")
 	}
-	return false
+	return c.checkUnused(ctx)
 }
 
 func (c *comparison) removed(ctx context.Context, key itemKey, now *live) error {

@@ -100,7 +100,11 @@ func render(n *yaml.Node) ([]byte, error) {
 // lines returns a change as the lines of a unified diff, without its headers.
 func (c *change) lines() ([]string, error) {
 	var texts [2][]byte
-	for i, fields := range []resource.Object{c.before.content(), c.withInline()} {
+	before, after := c.before.content(), c.withInline()
+	if c.action() == Update && (len(before) > 0 && len(after) > 0 || !c.kind.hasDelete) {
+		before, after = c.kind.withDefaults(before, after), c.kind.withDefaults(after, before)
+	}
+	for i, fields := range []resource.Object{before, after} {
 		if len(fields) == 0 {
 			continue
 		}
@@ -121,6 +125,16 @@ func (c *change) lines() ([]string, error) {
 		}
 	}
 	return lines, nil
+}
+
+// withDefaults writes out the defaults that the other side of a change departs from.
+func (k *kind) withDefaults(fields, other resource.Object) resource.Object {
+	for name, value := range k.defaults() {
+		if fields[name] == nil && other[name] != nil {
+			fields = fields.With(name, value)
+		}
+	}
+	return fields
 }
 
 // secretAddress matches a URL that may have a password or a token.

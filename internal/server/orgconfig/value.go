@@ -1,6 +1,7 @@
 package orgconfig
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -39,7 +40,9 @@ func (d *document) readValue(label string, s *schema, n *yaml.Node) json.RawMess
 	case s.Type == anObject && n.Kind == yaml.MappingNode:
 		return d.readObject(s, n)
 	case s.Type == anObject:
-		d.fail(n, `%s must have fields, each as "field: value"`, label)
+		d.fail(n, `%s must have fields, each as "field: value": %s`, label, cmp.Or(strings.Join(slices.Sorted(maps.Keys(s.Properties)), ", "), "any names"))
+	case hasReference(n):
+		d.fail(n, "%s cannot be a reference; only a text field of an item can, outside lists", label)
 	case n.Kind != yaml.ScalarNode || isNull(n):
 		d.fail(n, `%s must be a single value; put a text in quotes if it begins with {, [ or #, or contains ": "`, label)
 	default:

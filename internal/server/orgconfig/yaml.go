@@ -61,6 +61,10 @@ func explainSyntax(text string, err error) error {
 	parts := syntaxError.FindStringSubmatch(err.Error())
 	line, _ := strconv.Atoi(parts[1]) // some errors have none
 	message := "this is not valid YAML: " + parts[2]
+	if strings.HasPrefix(parts[2], "did not find expected ','") {
+		line++ // the library counts these from 0
+		message += "; inside brackets, put a text with {, [ or a comma in quotes"
+	}
 	if at := wrongIndent.FindStringIndex(text); at != nil {
 		message += fmt.Sprintf("; line %d is indented with a tab or a no-break space, where YAML needs spaces", strings.Count(text[:at[0]], "\n")+1)
 	}
