@@ -84,9 +84,18 @@ func TestQoS0IsCountedWhenDropped(t *testing.T) {
 	}
 	f.await("out", func(s delivery.Status) bool { return s.DroppedQoS0 > 0 && int64(s.DroppedQoS0)+s.Lag == n })
 	f.alerted("route.dropped")
+	began := time.Now()
 	f.stop()
+	// A stop gives the buffer three seconds. It counts the rest as dropped, with the message whose write is under way.
+	cutShort := time.Since(began) >= 3*time.Second
 	f.run(f.cfg)
-	f.await("out", func(s delivery.Status) bool { return s.Lag > 0 && int64(s.DroppedQoS0)+s.Lag == n })
+	f.await("out", func(s delivery.Status) bool {
+		total := int64(s.DroppedQoS0) + s.Lag
+		if cutShort {
+			return total == n || total == n+1
+		}
+		return s.Lag > 0 && total == n
+	})
 }
 
 func TestQoS0OutlastsAStop(t *testing.T) {
