@@ -184,7 +184,7 @@ func TestPrune(t *testing.T) {
 	x.run("device delete ours:one --yes", success, "")
 	x.run("diff -f fleet.yaml", success, "")
 	x.run("apply --prune -f fleet.yaml", failure, "did not show")
-	x.run("diff --prune -f fleet.yaml", different, "1 to delete")
+	x.run("diff --prune -f fleet.yaml", different, "(?s)private dashboards.*1 to delete")
 	x.API.Call(http.MethodPatch, "/orgs/plain1/types/ours/limits", map[string]int{"client.queue": 5}, nil)
 	x.run("apply --prune -f fleet.yaml", failure, "did not show")
 	x.run("diff --prune -f fleet.yaml", different, "- +client.queue: 5")

@@ -14,7 +14,7 @@ import (
 )
 
 var typeSections = []resource.Section{
-	{Name: "types", Path: "/types", Key: "id", Noun: "type", Phase: resource.Types, Permission: "type:write"},
+	{Name: "types", Path: "/types", Key: "id", Noun: "type", Phase: resource.Types, Permission: "type:write", Impact: typeDeletionImpact},
 	{Name: "mapping", Parent: "types", Path: "/mapping", Permission: "type:write",
 		Defaults:  resource.ObjectOf(map[string]any{"register": mapping.DefaultRegister}),
 		Normalise: normaliseMapping, Impact: mappingImpact},
@@ -79,4 +79,12 @@ func groupImpact(ctx context.Context, api resource.API, c resource.Change) ([]st
 		return nil, nil
 	}
 	return resource.OnlineDevices(ctx, api, "group", c.Name, "%s would stay connected, but nobody would have access through this group.")
+}
+
+// typeDeletionImpact warns of what goes with a type, and the caller cannot see.
+func typeDeletionImpact(_ context.Context, _ resource.API, c resource.Change) ([]string, error) {
+	if c.After != nil {
+		return nil, nil
+	}
+	return []string{"If people have private dashboards for this type, those are deleted with it."}, nil
 }
