@@ -159,6 +159,16 @@ func (n *node) processorTime() time.Duration {
 	return time.Duration(used.Nano())
 }
 
+// transferredBytes returns what the process has read and written, on sockets and files.
+func (n *node) transferredBytes() int64 {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", n.pid.Load()))
+	must(n.t, err)
+	var read, written int64
+	_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
+	must(n.t, err)
+	return read + written
+}
+
 func residentBytes(nodes []*node) (sum int) {
 	for _, n := range nodes {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.pid.Load()))

@@ -31,8 +31,8 @@ func TestFleetOnBrokers(t *testing.T) {
 	t.Parallel()
 	s := newFleetCluster(t, max(*brokerCount, 4))
 	logins := s.registerFleet(cmp.Or(*fleetSize, 200))
-	if *fleetSize == 0 { // the short form of TestBrokersShareTheWork, in which idle time and noise weigh more
-		s.checkShare(logins, round{Channel: "n", Times: 20, Rate: 100_000, Batch: 2}, 0.9)
+	if *fleetSize == 0 { // the short form of TestBrokersShareTheWork counts bytes: so little CPU time is mostly noise
+		s.checkShare(logins, round{Channel: "n", Times: 20, Rate: 100_000, Batch: 2}, bytesMoved)
 	}
 	if *fleetPartitions > 1 {
 		s.nodes[0].keepmq("org", "set", s.welcome.Org, "--partitions", fmt.Sprint(*fleetPartitions), "--yes")
@@ -146,34 +146,46 @@ func TestBrokersShareTheWork(t *testing.T) {
 	const seconds = 10
 	s := newFleetCluster(t, 4)
 	logins := s.registerFleet(*fleetSize)
-	s.checkShare(logins, round{Channel: "n", Times: max(seconds*int(*fleetRate)/len(logins), 1), Rate: *fleetRate}, 0.6)
+	s.checkShare(logins, round{Channel: "n", Times: max(seconds*int(*fleetRate)/len(logins), 1), Rate: *fleetRate}, processorMilliseconds)
 }
 
-// checkShare compares the CPU time of the busiest of four brokers with that of a single one.
-func (s *site) checkShare(logins []deviceLogin, r round, limit float64) {
-	alone := s.busiest(logins, r, s.brokers[:1])
-	share := float64(s.busiest(logins, r, s.brokers[:4])) / float64(alone)
-	s.t.Logf("the busiest of four brokers uses %.2f of the CPU time of a single one; the goal is 0.35", share)
-	if share > limit && !*untimed {
+// A workCounter tells how much work a process has done so far.
+type workCounter struct {
+	unit string
+	read func(*node) int64
+}
+
+var (
+	processorMilliseconds = workCounter{"milliseconds of CPU time", func(n *node) int64 { return n.processorTime().Milliseconds() }}
+	bytesMoved            = workCounter{"bytes read and written", (*node).transferredBytes}
+)
+
+// checkShare compares the work of the busiest of four brokers with that of a single one.
+func (s *site) checkShare(logins []deviceLogin, r round, work workCounter) {
+	const limit = 0.6
+	alone := s.busiest(logins, r, s.brokers[:1], work)
+	share := float64(s.busiest(logins, r, s.brokers[:4], work)) / float64(alone)
+	s.t.Logf("the busiest of four brokers has %.2f of a single one's %s", share, work.unit)
+	if share > limit {
 		s.t.Errorf("the limit is %.2f", limit)
 	}
 }
 
-// busiest returns the most CPU time that one of the brokers uses for a round.
-func (s *site) busiest(logins []deviceLogin, r round, brokers []*node) time.Duration {
+// busiest returns the most work that one of the brokers does for a round.
+func (s *site) busiest(logins []deviceLogin, r round, brokers []*node, work workCounter) int64 {
 	f := s.connectFleet(logins, brokers...)
 	defer f.disconnect()
 	all := slices.Concat(brokers, s.nodes)
-	used := make([]time.Duration, len(all))
-	for i, b := range all {
-		used[i] = -b.processorTime()
+	used := make([]int64, len(all))
+	for i, n := range all {
+		used[i] = -work.read(n)
 	}
 	began := time.Now()
 	f.start(r)
 	f.awaitAcknowledged()
-	for i, b := range all {
-		used[i] += b.processorTime()
+	for i, n := range all {
+		used[i] += work.read(n)
 	}
-	s.t.Logf("%d events in %v took %v of CPU time, and %v on the storing nodes", f.sent, time.Since(began), used[:len(brokers)], used[len(brokers):])
+	s.t.Logf("%d events in %v took %v %s, and %v on the storing nodes", f.sent, time.Since(began), used[:len(brokers)], work.unit, used[len(brokers):])
 	return slices.Max(used[:len(brokers)])
 }
