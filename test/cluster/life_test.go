@@ -12,6 +12,7 @@ import (
 
 // TestLifeCycle follows one installation from a single server to a lost majority.
 func TestLifeCycle(t *testing.T) {
+	nextProgram(t) // before the parallel tests, whose times a compiler would spoil
 	t.Parallel()
 	s := newServer(t, options{})
 	first, verifyAudit := s.nodes[0], s.watchAudit()
