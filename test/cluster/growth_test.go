@@ -40,6 +40,7 @@ func TestReplicasMoveUnderClients(t *testing.T) {
 	})
 	must(t, matches(`(?s)cluster.set.*cluster.place.*from node 2 to node`, first.keepmq("audit", "export")))
 	s.finish()
+	s.balanceLeaders()
 	must(t, matches(`0 +control +\d \d \d +- +- +-`, first.cluster("verify")))
 }
 

@@ -61,7 +61,7 @@ func TestRecordingOnLeaders(t *testing.T) {
 		other.awaitAlarms(org, rule, "active", 3)
 		victim.start()
 	}
-	s.healthy()
+	s.balanceLeaders()
 	n.call("POST", "/orgs/"+org+"/alarm-rules", object{"name": "Silent", "channel": "value", "device": "meter/7", "silent_seconds": 1}, nil)
 	n.awaitAlarms(org, "Silent", "active", 1)
 	m.report(n)

@@ -158,7 +158,7 @@ func TestHistoryAcrossFaultsAndRestores(t *testing.T) {
 		m.recorded(other, org)
 		victim.start()
 	}
-	s.healthy()
+	s.balanceLeaders()
 
 	n, place, file := s.nodes[0], t.TempDir(), s.file("export.zip", "")
 	n.backUpTo(place)
@@ -209,9 +209,9 @@ func TestHistoryMoves(t *testing.T) {
 		m.recorded(n, org)
 	}
 	m.during(first, 0, func() { s.moved(org, s.nodes...) })
+	s.balanceLeaders()
 	m.report(first)
 	m.recorded(first, org)
-	s.healthy()
 	first.keepmq("restore", "--from", place, "--org", org, "--yes")
 	backedUp.recorded(first, org)
 	first.cluster("verify")

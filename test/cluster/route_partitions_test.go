@@ -157,6 +157,7 @@ func TestRoutesAndStatesInPartitions(t *testing.T) {
 	ids := slices.Sorted(slices.Values(db.Column("id", "messages")))
 	must(t, expect(len(slices.Compact(slices.Clone(ids))) == len(ids), "ids repeat: %v", ids))
 	must(t, expect(len(db.Column("route", "keepmq_routes")) == 4, "each partition needs a position"))
+	s.balanceLeaders()
 	p.keepsLatest(other, "last")
 	p.restores(other)
 	p.erases(other)

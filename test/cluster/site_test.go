@@ -216,6 +216,14 @@ func (s *site) healthy() health.Cluster {
 	})
 }
 
+// balanceLeaders moves all groups to the nodes that should lead them. Otherwise those without clients go there
+// ten seconds after the cluster has become healthy, which can fail an export or a verification.
+func (s *site) balanceLeaders() {
+	s.t.Helper()
+	s.leader(0).cluster("balance")
+	s.healthy()
+}
+
 // leader returns the leader of a group; 0 is control.
 func (s *site) leader(group int) *node {
 	s.t.Helper()
