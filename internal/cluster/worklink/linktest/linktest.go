@@ -26,20 +26,26 @@ type worker struct {
 
 // Dial is a worklink.Dial.
 func (l *Leaders) Dial(context.Context, auth.OrgID, int) (net.Conn, error) {
-	near, far := net.Pipe()
+	near, far := Pipe()
 	ctx, cancel := context.WithCancel(context.Background())
 	w := worker{far, cancel, make(chan struct{})}
 	go func() {
 		defer close(w.done)
-		l.Serve(ctx, patient{far})
+		l.Serve(ctx, far)
 	}()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.workers = append(l.workers, w)
-	return patient{near}, nil
+	return near, nil
 }
 
-// A patient connection does not break when the test's machine stalls.
+// Pipe is net.Pipe for a link that does not break when the test's machine stalls.
+func Pipe() (net.Conn, net.Conn) {
+	near, far := net.Pipe()
+	return patient{near}, patient{far}
+}
+
+// A patient connection ignores the deadlines with which package rpc detects a silent peer.
 type patient struct{ net.Conn }
 
 func (patient) SetReadDeadline(time.Time) error  { return nil }

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -100,7 +101,7 @@ func (g *group) dial(serve func(*Server, context.Context, net.Conn)) (_ net.Conn
 			return nil, err
 		}
 	}
-	near, far := net.Pipe()
+	near, far := linktest.Pipe()
 	g.conns = append(g.conns, far)
 	server := g.server
 	g.serving.Go(func() { serve(server, context.Background(), far) })
@@ -202,6 +203,8 @@ func add(t testing.TB, db tsdb.Database, readings []tsdb.Reading) []tsdb.Outcome
 // restore replaces one history by a backup of another.
 func restore(t testing.TB, from, into tsdb.Database) {
 	t.Helper()
+	_, err := from.Orgs() // connects to new leaders, for which Snapshot waits only a second
+	check(t, err)
 	s, err := from.Snapshot()
 	check(t, err)
 	check(t, into.Import(t.Context(), testOrg, s.Export(testOrg)))
