@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -49,6 +50,15 @@ func TestFilesAreCopiedBesideTheLog(t *testing.T) {
 	if logged := leader.localStatus(Control).Written - before; logged > int64(len(large))/100 {
 		t.Errorf("the log took %d bytes", logged)
 	}
+
+	// A follower applies changes after their commit, and needs its staged files until then.
+	committed := leader.localStatus(Control).Commit
+	await(t, "the follower has applied the changes", func() error {
+		if applied := followers[1].localStatus(Control).Applied; applied < committed {
+			return fmt.Errorf("it has %d of %d", applied, committed)
+		}
+		return nil
+	})
 
 	// With one node down and one that cannot write, there is no majority for a file.
 	stage := string(followers[1].stage())

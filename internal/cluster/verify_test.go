@@ -89,6 +89,9 @@ func TestOnlyAMajorityOfAllReplicasDecides(t *testing.T) {
 func TestGroupsAreVerifiedWhenDue(t *testing.T) {
 	t.Parallel()
 	n := found(t)
+	for _, g := range n.Status().Groups {
+		n.leaderOf(t, g.ID)
+	}
 	for _, later := range []time.Duration{0, checkAgain} {
 		n.leader(Control).verifyDue(t.Context(), time.Now().Add(later))
 		for _, g := range n.Status().Groups {
