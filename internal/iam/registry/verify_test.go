@@ -274,20 +274,11 @@ func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *s
 	// Somebody of the same name in the other organisation stays.
 	other, err := s.Verifier.Verify(ctx, deviceLogin(s.twin, "t:d", s.twinDevice))
 	check(t, err)
-	heard, stop := context.WithTimeout(ctx, time.Second)
+	heard, stop := context.WithCancel(ctx)
 	defer stop()
 	changes := s.Verifier.Changes(heard)
 	check(t, revoke(ctx, s))
-	_, err = s.Verifier.Verify(ctx, c)
-	wantCode(t, err, errs.Unauthenticated)
-	code := errs.Unauthenticated
-	if strings.HasPrefix(t.Name(), "TestRevokedIsGone/delete_") {
-		code = errs.NotFound
-	}
-	_, err = s.Verifier.Renew(ctx, g.Ref())
-	wantCode(t, err, code)
-	_, err = s.Verifier.Renew(ctx, other.Ref())
-	check(t, err)
+	defer time.AfterFunc(time.Second, stop).Stop() // the promised time, from the confirmation
 	found := false
 	for p, err := range changes {
 		check(t, err)
@@ -301,6 +292,16 @@ func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *s
 	if !found {
 		t.Error("the change was not heard in time")
 	}
+	_, err = s.Verifier.Verify(ctx, c)
+	wantCode(t, err, errs.Unauthenticated)
+	code := errs.Unauthenticated
+	if strings.HasPrefix(t.Name(), "TestRevokedIsGone/delete_") {
+		code = errs.NotFound
+	}
+	_, err = s.Verifier.Renew(ctx, g.Ref())
+	wantCode(t, err, code)
+	_, err = s.Verifier.Renew(ctx, other.Ref())
+	check(t, err)
 	if undo == nil {
 		return
 	}
