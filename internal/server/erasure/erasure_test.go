@@ -46,11 +46,12 @@ type world struct {
 
 type faultyStore struct {
 	tsdb.Database
-	deleteFails bool
+	onFailedDelete func() // if set, Delete calls it and fails
 }
 
 func (s *faultyStore) Delete(ctx context.Context, id auth.OrgID, name tsdb.Name) error {
-	if s.deleteFails {
+	if s.onFailedDelete != nil {
+		s.onFailedDelete()
 		return errors.New("the disk is full")
 	}
 	return s.Database.Delete(ctx, id, name)
@@ -229,16 +230,16 @@ func TestQueuedEventsDoNotUndoAnErasure(t *testing.T) {
 func TestFailedErasureIsReportedAndFinishedLater(t *testing.T) {
 	w := newWorld(t, records.ProfileIoT2)
 	w.record(10)
-	w.series.deleteFails = true
-	ctx, cancel := context.WithTimeout(w.ctx, 3*time.Second)
+	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
+	w.series.onFailedDelete = cancel
 	if _, err := w.Erase(ctx, admin, org, pump); !strings.Contains(errs.Message(err), "not all erased") {
 		t.Fatal(err)
 	}
 	w.has("")
 	w.create()
 	w.record(1)
-	w.series.deleteFails = false
+	w.series.onFailedDelete = nil
 	w.check(New(w.Config).finishAll(w.ctx))
 	w.has("b=1")
 	w.stores(1, 1, 0)
