@@ -38,7 +38,7 @@ func short(all []string, x setup) (out []string) {
 func (w *world) until(x setup, want ...string) {
 	w.t.Helper()
 	var got []string
-	for range 500 {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		if got = append(got, short(w.heard(), x)...); len(got) >= len(want) {
 			break
 		}
@@ -222,7 +222,7 @@ func TestSessions(t *testing.T) {
 		w.becomes(ours, "d", x.logical, fmt.Sprintf(`{"count":%d,"last":[],"temperature":0}`, n+1))
 	}
 	must(t, w.engine.Drop(t.Context(), self(ours)))
-	w.supervisor.Sync(t.Context())
+	w.supervisor.Await(t.Context())
 	w.send(ours, "d", "e", `{}`, 1)
 	w.becomes(ours, "d", x.logical, `{"count":4,"last":[],"temperature":0}`)
 	must(t, w.Deactivate(t.Context(), root, ours, Target{Logical: x.logical}))

@@ -142,7 +142,7 @@ func (w *world) open() {
 	}
 	var run sync.WaitGroup
 	run.Go(func() { w.Run(ctx) })
-	w.supervisor.Sync(ctx) // it has begun
+	w.supervisor.Await(ctx) // it has begun
 	w.stop = func() {
 		cancel()
 		run.Wait()
@@ -203,7 +203,7 @@ func (w *world) values(org auth.OrgID, device, logical string) string {
 func (w *world) becomes(org auth.OrgID, device, logical, want string) {
 	w.t.Helper()
 	got := ""
-	for range 500 {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		if got = w.values(org, device, logical); got == want {
 			return
 		}
