@@ -18,7 +18,7 @@ import (
 //go:embed snapshot.sql
 var snapshot string
 
-const snapshotStep = 390
+const snapshotStep = 550
 
 // loadSnapshot fills an empty database in one transaction. It does nothing if the
 // database has any table, or if steps end before the snapshot.

@@ -77,7 +77,7 @@ CREATE TABLE org (
     name       TEXT    NOT NULL,
     profile    TEXT    NOT NULL,
     disabled   BOOLEAN NOT NULL DEFAULT FALSE,
-    created_at BIGINT  NOT NULL, limits TEXT NOT NULL DEFAULT '', rules TEXT NOT NULL DEFAULT '', home_anonymous BOOLEAN NOT NULL DEFAULT FALSE, home_prefix BOOLEAN NOT NULL DEFAULT FALSE, home_v0 BOOLEAN NOT NULL DEFAULT FALSE, network TEXT NOT NULL DEFAULT '', connection_policy TEXT NOT NULL DEFAULT 'either', second_factor BOOLEAN NOT NULL DEFAULT FALSE, kind_limits TEXT NOT NULL DEFAULT '', any_client BOOLEAN NOT NULL DEFAULT FALSE,
+    created_at BIGINT  NOT NULL, limits TEXT NOT NULL DEFAULT '', rules TEXT NOT NULL DEFAULT '', home_anonymous BOOLEAN NOT NULL DEFAULT FALSE, home_prefix BOOLEAN NOT NULL DEFAULT FALSE, home_v0 BOOLEAN NOT NULL DEFAULT FALSE, network TEXT NOT NULL DEFAULT '', connection_policy TEXT NOT NULL DEFAULT 'either', second_factor BOOLEAN NOT NULL DEFAULT FALSE, kind_limits TEXT NOT NULL DEFAULT '', any_client BOOLEAN NOT NULL DEFAULT FALSE, deleting BOOLEAN NOT NULL DEFAULT FALSE, restoring TEXT NOT NULL DEFAULT '', partitions BIGINT NOT NULL DEFAULT 1, partition_pattern TEXT NOT NULL DEFAULT '',
     CONSTRAINT org_pk PRIMARY KEY (id)
 );
 CREATE TABLE retired_org (
@@ -105,7 +105,7 @@ CREATE TABLE device (
     disabled      BOOLEAN NOT NULL DEFAULT FALSE,
     token_hash    BYTEA   NOT NULL,
     token_version BIGINT  NOT NULL,
-    created_at    BIGINT  NOT NULL, scram BYTEA, registers BOOLEAN NOT NULL DEFAULT FALSE, old_hash BYTEA, old_scram BYTEA, old_until BIGINT NOT NULL DEFAULT 0, token_at BIGINT NOT NULL DEFAULT 0, token_until BIGINT NOT NULL DEFAULT 0, info TEXT NOT NULL DEFAULT '', metadata TEXT NOT NULL DEFAULT '', extensions TEXT NOT NULL DEFAULT '', alert BOOLEAN NOT NULL DEFAULT FALSE, alert_at BIGINT NOT NULL DEFAULT 0, updated_at BIGINT NOT NULL DEFAULT 0, maker_kind BIGINT NOT NULL DEFAULT 0, maker TEXT NOT NULL DEFAULT '',
+    created_at    BIGINT  NOT NULL, scram BYTEA, registers BOOLEAN NOT NULL DEFAULT FALSE, old_hash BYTEA, old_scram BYTEA, old_until BIGINT NOT NULL DEFAULT 0, token_at BIGINT NOT NULL DEFAULT 0, token_until BIGINT NOT NULL DEFAULT 0, info TEXT NOT NULL DEFAULT '', metadata TEXT NOT NULL DEFAULT '', extensions TEXT NOT NULL DEFAULT '', alert BOOLEAN NOT NULL DEFAULT FALSE, alert_at BIGINT NOT NULL DEFAULT 0, updated_at BIGINT NOT NULL DEFAULT 0, maker_kind BIGINT NOT NULL DEFAULT 0, maker TEXT NOT NULL DEFAULT '', stated_metadata TEXT NOT NULL DEFAULT '',
     CONSTRAINT device_pk PRIMARY KEY (org, type, id),
     CONSTRAINT device_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE,
     CONSTRAINT device_type_fk FOREIGN KEY (org, type) REFERENCES device_type (org, id)
@@ -277,7 +277,7 @@ CREATE TABLE resource_group (
     org         TEXT   NOT NULL,
     id          TEXT   NOT NULL,
     description TEXT   NOT NULL,
-    created_at  BIGINT NOT NULL, name TEXT NOT NULL DEFAULT '', tags TEXT NOT NULL DEFAULT '',
+    created_at  BIGINT NOT NULL, name TEXT NOT NULL DEFAULT '', tags TEXT NOT NULL DEFAULT '', condition TEXT NOT NULL DEFAULT '', reported BOOLEAN NOT NULL DEFAULT FALSE, state TEXT NOT NULL DEFAULT '', filled_to TEXT NOT NULL DEFAULT '', members BIGINT NOT NULL DEFAULT 0,
     CONSTRAINT resource_group_pk PRIMARY KEY (org, id),
     CONSTRAINT resource_group_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
 );
@@ -1164,13 +1164,11 @@ CREATE TABLE alarm (
     reading_at BIGINT NOT NULL, -- of the last reading behind its state
     acked_at   BIGINT NOT NULL DEFAULT 0,
     acked_by   TEXT   NOT NULL DEFAULT '',
-    comment    TEXT   NOT NULL DEFAULT '', notified BOOLEAN NOT NULL DEFAULT TRUE, reason TEXT NOT NULL DEFAULT '',
+    comment    TEXT   NOT NULL DEFAULT '', notified BOOLEAN NOT NULL DEFAULT TRUE, reason TEXT NOT NULL DEFAULT '', grouped BOOLEAN NOT NULL DEFAULT FALSE,
     CONSTRAINT alarm_pk PRIMARY KEY (org, id),
     CONSTRAINT alarm_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
 );
 CREATE UNIQUE INDEX alarm_standing ON alarm (org, rule, source) WHERE cleared_at = 0;
-CREATE INDEX alarm_by_end ON alarm (org, cleared_at);
-CREATE INDEX alarm_unpublished ON alarm (raised_at) WHERE published <> state;
 CREATE TABLE backup_setting (
     id    BIGINT NOT NULL,
     state BYTEA  NOT NULL,
@@ -1321,7 +1319,7 @@ CREATE TABLE rollout (
     slots      BIGINT NOT NULL DEFAULT 0,
     maker      TEXT   NOT NULL,
     created_at BIGINT NOT NULL,
-    changed_at BIGINT NOT NULL, was_done BOOLEAN NOT NULL DEFAULT FALSE,
+    changed_at BIGINT NOT NULL, was_done BOOLEAN NOT NULL DEFAULT FALSE, backlog TEXT NOT NULL DEFAULT '',
     CONSTRAINT rollout_pk PRIMARY KEY (org, id),
     CONSTRAINT rollout_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
 );
@@ -1492,7 +1490,7 @@ CREATE TABLE edge_fleet (
     skip_invalid     BOOLEAN NOT NULL DEFAULT FALSE,
     ignore_window    BOOLEAN NOT NULL DEFAULT FALSE,
     created_at       BIGINT  NOT NULL,
-    changed_at       BIGINT  NOT NULL,
+    changed_at       BIGINT  NOT NULL, orders TEXT NOT NULL DEFAULT '', last_order BIGINT NOT NULL DEFAULT 0, adopt_before BIGINT NOT NULL DEFAULT 0,
     CONSTRAINT edge_fleet_pk PRIMARY KEY (org, name),
     CONSTRAINT edge_fleet_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
 );
@@ -1521,7 +1519,7 @@ CREATE TABLE edge_fleet_device (
     phased     BOOLEAN NOT NULL DEFAULT FALSE,
     sent       BOOLEAN NOT NULL DEFAULT FALSE,
     problems   TEXT    NOT NULL,
-    changed_at BIGINT  NOT NULL,
+    changed_at BIGINT  NOT NULL, last_order BIGINT NOT NULL DEFAULT 0,
     CONSTRAINT edge_fleet_device_pk PRIMARY KEY (org, fleet, type, device),
     CONSTRAINT edge_fleet_device_fleet_fk FOREIGN KEY (org, fleet) REFERENCES edge_fleet (org, name) ON DELETE CASCADE,
     CONSTRAINT edge_fleet_device_device_fk FOREIGN KEY (org, type, device) REFERENCES device (org, type, id) ON DELETE CASCADE
@@ -1604,7 +1602,7 @@ CREATE TABLE dashboard_link (
     verified   BOOLEAN NOT NULL,
     provider   TEXT    NOT NULL,
     created_at BIGINT  NOT NULL,
-    expires_at BIGINT  NOT NULL,
+    expires_at BIGINT  NOT NULL, embed TEXT NOT NULL DEFAULT '',
     CONSTRAINT dashboard_link_pk PRIMARY KEY (org, id),
     CONSTRAINT dashboard_link_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
 );
@@ -1638,7 +1636,7 @@ CREATE TABLE route_failure (
     retry     BOOLEAN NOT NULL,
     batch     BIGINT  NOT NULL,
     size      BIGINT  NOT NULL,
-    sealed    BYTEA   NOT NULL,
+    sealed    BYTEA   NOT NULL, part BIGINT NOT NULL DEFAULT 0,
     CONSTRAINT route_failure_pk PRIMARY KEY (org, route, id),
     CONSTRAINT route_failure_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
 );
@@ -1670,13 +1668,12 @@ CREATE TABLE device_command (
     delivered_at BIGINT  NOT NULL,
     updated_at   BIGINT  NOT NULL,
     payload      BYTEA   NOT NULL,
-    reply        BYTEA,
+    reply        BYTEA, doubt TEXT, interim BYTEA, job_version BIGINT NOT NULL DEFAULT 0, reply_due BIGINT NOT NULL DEFAULT 0, broadcast TEXT NOT NULL DEFAULT '', id_field TEXT NOT NULL DEFAULT '',
     CONSTRAINT device_command_pk PRIMARY KEY (org, id),
     CONSTRAINT device_command_device_fk FOREIGN KEY (org, type, device) REFERENCES device (org, type, id) ON DELETE CASCADE
 );
 CREATE UNIQUE INDEX device_command_in_order ON device_command (org, type, device, seq);
 CREATE INDEX device_command_of_device ON device_command (org, type, device, id);
-CREATE INDEX device_command_queued ON device_command (org, type, device, seq, expires_at, created_at, size) WHERE status = 'queued';
 CREATE TABLE command_declaration (
     org      TEXT NOT NULL,
     type     TEXT NOT NULL,
@@ -1715,7 +1712,7 @@ CREATE TABLE state_group_default (
     org     TEXT   NOT NULL,
     id      TEXT   NOT NULL,
     version BIGINT NOT NULL,
-    body    BYTEA,
+    body    BYTEA, member_version BIGINT NOT NULL DEFAULT 0,
     CONSTRAINT state_group_default_pk PRIMARY KEY (org, id),
     CONSTRAINT state_group_default_group_fk FOREIGN KEY (org, id) REFERENCES resource_group (org, id) ON DELETE CASCADE
 );
@@ -1734,6 +1731,200 @@ CREATE TABLE erasure (
     id          TEXT NOT NULL,
     identifiers TEXT NOT NULL,
     CONSTRAINT erasure_pk PRIMARY KEY (id)
+);
+CREATE TABLE device_tombstone (
+    org        TEXT   NOT NULL,
+    source     TEXT   NOT NULL, -- TYPE:ID
+    deleted_at BIGINT NOT NULL,
+    reused_at  BIGINT NOT NULL DEFAULT 0,
+    erased_at  BIGINT NOT NULL DEFAULT 0,
+    pending    BIGINT NOT NULL DEFAULT 0,
+    CONSTRAINT device_tombstone_pk PRIMARY KEY (org, source, deleted_at),
+    CONSTRAINT device_tombstone_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
+);
+CREATE INDEX device_tombstone_by_reuse ON device_tombstone (org, reused_at);
+CREATE INDEX device_tombstone_pending ON device_tombstone (org, pending) WHERE pending > 0;
+CREATE TABLE tombstone_backfill (
+    org TEXT NOT NULL,
+    CONSTRAINT tombstone_backfill_pk PRIMARY KEY (org),
+    CONSTRAINT tombstone_backfill_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
+);
+CREATE TABLE outside_certificate (
+    org       TEXT   NOT NULL,
+    serial    TEXT   NOT NULL,
+    key_hash  TEXT   NOT NULL,
+    authority TEXT   NOT NULL,
+    type      TEXT,
+    device    TEXT,
+    username  TEXT,
+    seen_at   BIGINT NOT NULL,
+    ends_at   BIGINT NOT NULL,
+    CONSTRAINT outside_certificate_pk PRIMARY KEY (org, serial, key_hash),
+    CONSTRAINT outside_certificate_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE,
+    CONSTRAINT outside_certificate_device_fk FOREIGN KEY (org, type, device) REFERENCES device (org, type, id) ON DELETE CASCADE,
+    CONSTRAINT outside_certificate_user_fk FOREIGN KEY (org, username) REFERENCES mqtt_user (org, name) ON DELETE CASCADE
+);
+CREATE INDEX outside_certificate_by_device ON outside_certificate (org, type, device);
+CREATE INDEX outside_certificate_by_user ON outside_certificate (org, username);
+CREATE INDEX outside_certificate_by_end ON outside_certificate (org, ends_at);
+CREATE TABLE outside_revocation (
+    org        TEXT   NOT NULL,
+    serial     TEXT   NOT NULL,
+    key_hash   TEXT   NOT NULL,
+    reason     TEXT   NOT NULL,
+    revoked_at BIGINT NOT NULL,
+    CONSTRAINT outside_revocation_pk PRIMARY KEY (org, serial, key_hash),
+    CONSTRAINT outside_revocation_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
+);
+CREATE TABLE state_shadow (
+    org     TEXT   NOT NULL,
+    type    TEXT   NOT NULL,
+    device  TEXT   NOT NULL,
+    name    TEXT   NOT NULL,
+    version BIGINT NOT NULL,
+    body    BYTEA,
+    CONSTRAINT state_shadow_pk PRIMARY KEY (org, type, device, name),
+    CONSTRAINT state_shadow_device_fk FOREIGN KEY (org, type, device) REFERENCES device (org, type, id) ON DELETE CASCADE
+);
+CREATE TABLE registered_certificate (
+    org         TEXT   NOT NULL,
+    fingerprint TEXT   NOT NULL,
+    type        TEXT   NOT NULL,
+    device      TEXT   NOT NULL,
+    serial      TEXT   NOT NULL,
+    key_hash    TEXT   NOT NULL,
+    ends_at     BIGINT NOT NULL,
+    created_at  BIGINT NOT NULL,
+    CONSTRAINT registered_certificate_pk PRIMARY KEY (org, fingerprint),
+    CONSTRAINT registered_certificate_device_fk FOREIGN KEY (org, type, device) REFERENCES device (org, type, id) ON DELETE CASCADE
+);
+CREATE INDEX registered_certificate_by_device ON registered_certificate (org, type, device, fingerprint);
+CREATE INDEX registered_certificate_by_fingerprint ON registered_certificate (fingerprint);
+CREATE INDEX resource_group_with_condition ON resource_group (org, id) WHERE condition <> '';
+CREATE INDEX resource_group_unfinished ON resource_group (org, id) WHERE state <> '';
+CREATE TABLE last_report (
+    org         TEXT   NOT NULL,
+    type        TEXT   NOT NULL,
+    device      TEXT   NOT NULL,
+    reported_at BIGINT NOT NULL,
+    CONSTRAINT last_report_pk PRIMARY KEY (org, type, device),
+    CONSTRAINT last_report_device_fk FOREIGN KEY (org, type, device) REFERENCES device (org, type, id) ON DELETE CASCADE
+);
+CREATE INDEX device_registrars ON device (org, type, id) WHERE registers;
+CREATE TABLE rollout_count (
+    org     TEXT   NOT NULL,
+    rollout TEXT   NOT NULL,
+    state   TEXT   NOT NULL,
+    total   BIGINT NOT NULL,
+    CONSTRAINT rollout_count_pk PRIMARY KEY (org, rollout, state),
+    CONSTRAINT rollout_count_rollout_fk FOREIGN KEY (org, rollout) REFERENCES rollout (org, id) ON DELETE CASCADE
+);
+CREATE UNIQUE INDEX rollout_device_problems ON rollout_device (org, rollout, type, device) WHERE reason <> '';
+CREATE TABLE command_broadcast (
+    org          TEXT   NOT NULL,
+    id           TEXT   NOT NULL,
+    request      TEXT   NOT NULL,
+    sender       TEXT   NOT NULL,
+    rights       TEXT   NOT NULL,
+    state        TEXT   NOT NULL,
+    reason       TEXT   NOT NULL,
+    position     TEXT   NOT NULL,
+    first_id     TEXT   NOT NULL,
+    last_id      TEXT   NOT NULL,
+    created_at   BIGINT NOT NULL,
+    expires_at   BIGINT NOT NULL,
+    cancelled_at BIGINT NOT NULL,
+    payload      BYTEA  NOT NULL,
+    CONSTRAINT command_broadcast_pk PRIMARY KEY (org, id),
+    CONSTRAINT command_broadcast_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
+);
+CREATE INDEX command_broadcast_queueing ON command_broadcast (org, id) WHERE state = 'queueing';
+CREATE TABLE command_count (
+    org       TEXT    NOT NULL,
+    broadcast TEXT    NOT NULL,
+    status    TEXT    NOT NULL,
+    can_reply BOOLEAN NOT NULL,
+    total     BIGINT  NOT NULL,
+    CONSTRAINT command_count_pk PRIMARY KEY (org, broadcast, status, can_reply),
+    CONSTRAINT command_count_broadcast_fk FOREIGN KEY (org, broadcast) REFERENCES command_broadcast (org, id) ON DELETE CASCADE
+);
+CREATE UNIQUE INDEX device_command_queued ON device_command (org, type, device, status, seq) WHERE status = 'queued';
+CREATE UNIQUE INDEX device_command_by_status ON device_command (org, status, id);
+CREATE INDEX device_command_large ON device_command (org, status, expires_at) WHERE status = 'queued' AND size > 1024;
+CREATE INDEX alarm_unpublished ON alarm (org, raised_at) WHERE published <> state;
+CREATE INDEX alarm_standing_by_time ON alarm (org, raised_at, id) WHERE cleared_at = 0;
+CREATE INDEX alarm_cleared_by_time ON alarm (org, raised_at, id) WHERE cleared_at > 0;
+CREATE TABLE alarm_storm (
+    org       TEXT   NOT NULL,
+    rule      TEXT   NOT NULL,
+    severity  TEXT   NOT NULL,
+    wording   TEXT   NOT NULL, -- the rule's condition
+    alert     TEXT   NOT NULL DEFAULT '',
+    raised    BIGINT NOT NULL,
+    notified  BIGINT NOT NULL DEFAULT 0,
+    raised_at BIGINT NOT NULL, -- of the latest alarm
+    due_at    BIGINT NOT NULL, -- of the next notification
+    CONSTRAINT alarm_storm_pk PRIMARY KEY (org, rule),
+    CONSTRAINT alarm_storm_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
+);
+CREATE TABLE alarm_cleanup (
+    org      TEXT   NOT NULL,
+    rule     TEXT   NOT NULL,
+    channel  TEXT   NOT NULL,
+    reason   TEXT   NOT NULL,
+    until_at BIGINT NOT NULL,
+    CONSTRAINT alarm_cleanup_pk PRIMARY KEY (org, rule),
+    CONSTRAINT alarm_cleanup_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
+);
+CREATE TABLE alarm_pending (
+    org      TEXT   NOT NULL,
+    rule     TEXT   NOT NULL,
+    source   TEXT   NOT NULL,
+    version  BIGINT NOT NULL,
+    epoch_ms BIGINT NOT NULL,
+    since_ms BIGINT NOT NULL,
+    CONSTRAINT alarm_pending_pk PRIMARY KEY (org, rule, source),
+    CONSTRAINT alarm_pending_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
+);
+CREATE TABLE edge_fleet_count (
+    org    TEXT    NOT NULL,
+    fleet  TEXT    NOT NULL,
+    state  TEXT    NOT NULL,
+    stale  BOOLEAN NOT NULL DEFAULT FALSE,
+    phased BOOLEAN NOT NULL DEFAULT FALSE,
+    total  BIGINT  NOT NULL,
+    CONSTRAINT edge_fleet_count_pk PRIMARY KEY (org, fleet, state, stale, phased),
+    CONSTRAINT edge_fleet_count_fleet_fk FOREIGN KEY (org, fleet) REFERENCES edge_fleet (org, name) ON DELETE CASCADE
+);
+CREATE UNIQUE INDEX edge_fleet_device_by_state ON edge_fleet_device (org, fleet, state, type, device);
+CREATE UNIQUE INDEX edge_fleet_device_problems ON edge_fleet_device (org, fleet, type, device) WHERE reason <> '';
+CREATE UNIQUE INDEX edge_device_manual ON edge_device (org, type, device) WHERE manual;
+CREATE TABLE rights_change (
+    seq      BIGINT  NOT NULL,
+    tag      BIGINT  NOT NULL,
+    setup    TEXT    NOT NULL,
+    everyone BOOLEAN NOT NULL DEFAULT FALSE,
+    buckets  TEXT    NOT NULL,
+    CONSTRAINT rights_change_pk PRIMARY KEY (seq)
+);
+CREATE TABLE twin_partition (
+    org      TEXT   NOT NULL,
+    part     BIGINT NOT NULL,
+    position BIGINT NOT NULL,
+    CONSTRAINT twin_partition_pk PRIMARY KEY (org, part),
+    CONSTRAINT twin_partition_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
+);
+CREATE TABLE configured_item (
+    org           TEXT    NOT NULL,
+    section       TEXT    NOT NULL,
+    name          TEXT    NOT NULL,
+    configuration TEXT    NOT NULL,
+    file          TEXT    NOT NULL,
+    created       BOOLEAN NOT NULL DEFAULT FALSE,
+    instance      TEXT    NOT NULL,
+    equivalent    TEXT    NOT NULL,
+    CONSTRAINT configured_item_pk PRIMARY KEY (org, section, name),
+    CONSTRAINT configured_item_org_fk FOREIGN KEY (org) REFERENCES org (id) ON DELETE CASCADE
 );
 INSERT INTO goose_db_version (id, version_id, is_applied) VALUES
 (1, 0, 1),
@@ -1823,6 +2014,24 @@ INSERT INTO goose_db_version (id, version_id, is_applied) VALUES
 (85, 360, 1),
 (86, 370, 1),
 (87, 380, 1),
-(88, 390, 1);
+(88, 390, 1),
+(89, 410, 1),
+(90, 420, 1),
+(91, 430, 1),
+(92, 440, 1),
+(93, 450, 1),
+(94, 455, 1),
+(95, 456, 1),
+(96, 457, 1),
+(97, 470, 1),
+(98, 471, 1),
+(99, 480, 1),
+(100, 485, 1),
+(101, 490, 1),
+(102, 500, 1),
+(103, 510, 1),
+(104, 520, 1),
+(105, 540, 1),
+(106, 550, 1);
 INSERT INTO audit_head (id, size, indexed) VALUES
 (1, 0, 0);
