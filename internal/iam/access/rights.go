@@ -87,7 +87,7 @@ type Membership struct {
 
 // Membership returns what a person holds in org now.
 func (r *Guard) Membership(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (Membership, error) {
-	m, err := records.ReadMember(ctx, tx, org, person)
+	m, err := records.ReadMemberRights(ctx, tx, org, person)
 	switch {
 	case errs.CodeOf(err) == errs.NotFound && err != nil:
 		return r.supported(ctx, tx, org, person)
@@ -95,10 +95,6 @@ func (r *Guard) Membership(ctx context.Context, tx *store.Tx, org auth.OrgID, pe
 		return Membership{}, err
 	case m.Disabled, !m.Expires.IsZero() && !r.core.Now().Before(m.Expires):
 		return Membership{}, nil
-	}
-	p, err := records.ReadPerson(ctx, tx, person)
-	if err != nil || p.Disabled {
-		return Membership{}, err
 	}
 	held := Membership{Holds: true, provider: m.Provider, Until: m.Expires}
 	if held.Parts, err = records.MemberParts(ctx, tx, m); err != nil {

@@ -61,12 +61,33 @@ func noMember(person string) error {
 func ReadMember(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (Member, error) {
 	const q = `SELECT ` + MemberColumns + ` FROM member m JOIN person p ON p.id = m.person WHERE m.org = $1 AND m.person = $2`
 	m, err := iam.One[Member](sealed.QueryRow(ctx, tx, q, org, person), noMember(person))
-	if err == nil && m.Limited {
+	if err != nil {
+		return m, err
+	}
+	return m.withGroupsAndTeams(ctx, tx)
+}
+
+// ReadMemberRights reads only what decides a member's rights, so it decrypts nothing.
+// The member of a disabled person counts as disabled.
+func ReadMemberRights(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (Member, error) {
+	const q = `SELECT m.role, m.limited, m.disabled OR p.disabled, m.expires_at, m.provider
+		FROM member m JOIN person p ON p.id = m.person WHERE m.org = $1 AND m.person = $2`
+	m := Member{Org: org, Person: person}
+	err := tx.QueryRowContext(ctx, q, org, person).Scan(&m.Role, &m.Limited, &m.Disabled, store.Time(&m.Expires), &m.Provider)
+	if err != nil {
+		return m, store.NoRow(err, noMember(person))
+	}
+	return m.withGroupsAndTeams(ctx, tx)
+}
+
+func (m Member) withGroupsAndTeams(ctx context.Context, tx *store.Tx) (_ Member, err error) {
+	if m.Limited {
 		m.Groups, err = readGroupsOf(ctx, tx, m.Principal())
+		if err != nil {
+			return m, err
+		}
 	}
-	if err == nil {
-		m.Teams, err = teamsOf(ctx, tx, org, person)
-	}
+	m.Teams, err = teamsOf(ctx, tx, m.Org, m.Person)
 	return m, err
 }
 
