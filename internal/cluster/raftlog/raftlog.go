@@ -8,6 +8,7 @@
 package raftlog
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -85,8 +86,8 @@ func parse(b []byte) (c Contents, err error) {
 			c.Entries = append(c.Entries[:at], e) // a new leader may overwrite the tail
 		}
 	}
-	// A crash can only tear the last record.
-	for i := range b {
+	// A crash can only tear the last record. None starts in the zeros at the end of the file.
+	for i := range bytes.TrimRight(b, "\x00") {
 		if record(b[i:]) != nil {
 			return c, ErrDamaged
 		}
