@@ -58,3 +58,32 @@ func TestInterruptedApplyIsFinishedByTheNext(t *testing.T) {
 		t.Errorf("--prune would miss some:\n%s", listed)
 	}
 }
+
+// After the revocation of its key, an apply completes at most the change that is under way.
+func TestRevocationStopsAnApply(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t)
+	countTypes := func() int {
+		var list struct{ Items []struct{} }
+		x.API.Call(http.MethodGet, "/orgs/plain1/types?limit=250", nil, &list)
+		return len(list.Items)
+	}
+	x.write(manyTypes())
+	key := strings.Fields(x.key(map[string]any{"role": "owner"}))[1]
+	var out bytes.Buffer
+	apply := x.Command("apply", "-f", "fleet.yaml", "--key", key)
+	apply.Stdout, apply.Stderr = &out, &out
+	x.Must(apply.Start())
+	x.Await("it has begun", func() bool { return countTypes() > 0 })
+	x.API.Call(http.MethodDelete, "/orgs/plain1/apps/"+key, nil, nil)
+	atRevocation := countTypes()
+	err := apply.Wait()
+	made := countTypes()
+	t.Logf("%d types at the revocation, and %d at the end", atRevocation, made)
+	if made > atRevocation+1 {
+		t.Error("the apply went on")
+	}
+	if err == nil && made < strings.Count(manyTypes(), "- id") { // on a busy machine, it may have ended first
+		t.Errorf("it reports success:\n%s", &out)
+	}
+}

@@ -61,6 +61,7 @@ func (s *Service) Apply(ctx context.Context, caller func() (iam.Actor, error), o
 		return result, err
 	}
 	if err != nil {
+		s.Log.WarnContext(ctx, "an apply has stopped midway", "org", org, "err", c.doc.redact(err.Error()))
 		result.Failed = cmp.Or(errs.Message(err), "the server could not go on")
 	}
 	result.Remaining, result.Notes = len(c.changes)-len(result.Done), c.notes

@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"slices"
@@ -34,6 +35,7 @@ type Service struct {
 	DB       store.DB
 	Ring     *keyring.Ring
 	Audit    *audit.Log
+	Log      *slog.Logger
 	Access   access.Checker
 	Sections []resource.Section
 	Secrets  map[string]SecretReader // by section

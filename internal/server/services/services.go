@@ -246,6 +246,7 @@ func newConfiguration(c Config, routes *route.Service) *orgconfig.Service {
 		DB:       c.DB,
 		Ring:     c.Ring,
 		Audit:    c.Audit,
+		Log:      c.Log,
 		Access:   c.Registry.Access,
 		Sections: catalog.Sections,
 		Secrets: map[string]orgconfig.SecretReader{
