@@ -40,16 +40,25 @@ func TestPermissionsCoverTheirData(t *testing.T) {
 			for _, a := range accounts {
 				a.collect()
 			}
+			owner.check(requests)
+			// No more readings come, and the server checks the reader of each stream twice a second.
 			for _, a := range accounts {
-				a.sweep(requests)
-				a.checkWrites()
-				a.checkMarkers()
-				a.checkAlarms()
-				a.closeStream() // the server checks its reader twice a second
+				a.closeStream()
+			}
+			for _, a := range accounts[1:] {
+				a.check(requests)
 			}
 			s.checkOperator(owner, requests)
 		})
 	}
+}
+
+// check makes all requests, and compares what the account has seen with its rights.
+func (a *account) check(requests []string) {
+	a.sweep(requests)
+	a.checkWrites()
+	a.checkMarkers()
+	a.checkAlarms()
 }
 
 // checkOperator makes the requests as the server's administrator, first as a stranger to
@@ -85,8 +94,12 @@ func (s *site) checkOperator(owner *account, requests []string) {
 func (a *account) checkMarkers() {
 	t := a.site.t
 	for _, m := range a.site.markers {
+		allowed := m.allows(a.rights)
+		if allowed && a.name != rbac.Owner {
+			continue
+		}
 		places := a.placesOf(m)
-		if len(places) > 0 && !m.allows(a.rights) {
+		if len(places) > 0 && !allowed {
 			t.Errorf("%s sees %s in:\n\t%s", a.name, m.kind, strings.Join(places[:min(len(places), 5)], "\n\t"))
 		}
 		if a.name != rbac.Owner {
@@ -145,6 +158,7 @@ func (a *account) checkWrites() {
 // sweep makes every request. For the usual roles of people, it also checks that no page
 // links to one that is refused.
 func (a *account) sweep(addresses []string) {
+	usual := !a.custom && a.rights.Set().Has(rbac.DeviceRead)
 	statuses := map[string]int{}
 	offeredBy := map[string]string{}
 	for _, address := range addresses {
@@ -153,12 +167,12 @@ func (a *account) sweep(addresses []string) {
 		if answer.status >= http.StatusInternalServerError || answer.status == http.StatusTooManyRequests {
 			a.site.t.Errorf("%s: %s answers %d %.300s", a.name, address, answer.status, answer.body)
 		}
+		if !usual {
+			continue
+		}
 		for _, link := range answer.links() {
 			offeredBy[link] = address
 		}
-	}
-	if a.custom || !a.rights.Set().Has(rbac.DeviceRead) {
-		return
 	}
 	var refused []string
 	for _, link := range slices.Sorted(maps.Keys(offeredBy)) {
