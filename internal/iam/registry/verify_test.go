@@ -279,6 +279,8 @@ func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *s
 	changes := s.Verifier.Changes(heard)
 	check(t, revoke(ctx, s))
 	defer time.AfterFunc(time.Second, stop).Stop() // the promised time, from the confirmation
+	_, err = s.Verifier.Verify(ctx, c)
+	wantCode(t, err, errs.Unauthenticated)
 	found := false
 	for p, err := range changes {
 		check(t, err)
@@ -292,8 +294,6 @@ func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *s
 	if !found {
 		t.Error("the change was not heard in time")
 	}
-	_, err = s.Verifier.Verify(ctx, c)
-	wantCode(t, err, errs.Unauthenticated)
 	code := errs.Unauthenticated
 	if strings.HasPrefix(t.Name(), "TestRevokedIsGone/delete_") {
 		code = errs.NotFound
