@@ -52,6 +52,10 @@ PROGRAM = $(filter-out ./test/cluster ./test/tools,$(PLAIN))
 DEADLINES    = 'Test(Revocation|RevocationEndsEverything|RevocationInAPlainOrganisation|RevokedAuthorityEndsEverything|RulesEndWhatTheyForbid|EndedCertificates|OwnCertificateExpiresInAPlainOrganisation)\b'
 DEADLINES_IN = $(shell grep -lE 'func '$(DEADLINES) $(PROGRAM:%=%/*.go) | xargs -n 1 dirname | sort -u)
 
+# The same among the tests of packages.
+PACKAGE_DEADLINES    = 'Test(LocksEndConnections|SCRAM|OverlapEnds|Bearer|RightsOfAConnectedKey|RevokedStreamEndsWithinASecond|StreamEndsWhenTheServerStops)\b'
+PACKAGE_DEADLINES_IN = $(shell grep -rlE 'func '$(PACKAGE_DEADLINES) --include='*_test.go' ./internal | xargs -n 1 dirname | sort -u)
+
 # Nor has it anything to watch in packages that, like their tests, use no goroutines or locks.
 CONCURRENT = '"sync|^\s*go |\bchan\b|\.Go\(|AfterFunc|t\.Parallel|httptest|dbtest|pgtest'
 SEQUENTIAL = $(filter-out $(PLAIN),$(shell for d in $$(find ./internal -name '*_test.go' | xargs -n 1 dirname | sort -u); do grep -qE $(CONCURRENT) $$d/*.go || echo $$d; done))
@@ -63,7 +67,10 @@ LEASES = ./internal/cluster
 # time on two cores, because most of them also wait for clocks and disks.
 SLOW  = ./internal/iam/registry ./internal/server/api ./internal/broker ./internal/server/console ./internal/storage/engine/embedded ./internal/storage/store/postgres ./test/model
 RACED = $(filter-out $(shell $(GO) list $(PLAIN) $(SEQUENTIAL) $(LEASES)),$(shell $(GO) list $(SLOW) ./...))
-TEST  = -vet=off -timeout 60m -p 3
+
+# The compiler and the linker give way to running tests. So the next package starts when there
+# is CPU time for it, and does not make the others miss their timeouts. scripts/times sets TOOLEXEC.
+TEST = -vet=off -timeout 60m -p 3 '-toolexec=nice -n 10 $(TOOLEXEC)'
 
 # These run without it too, though their packages run with it. They count memory, which it
 # distorts, or work through thousands of files or rows on one goroutine, which takes ten times as long with it.
@@ -133,7 +140,9 @@ test-deadlines:
 	@echo "The tests of promised times, alone:"
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) ./test/cluster
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 -run $(DEADLINES) $(DEADLINES_IN)
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 -run $(PACKAGE_DEADLINES) $(filter $(ON_STORES),$(PACKAGE_DEADLINES_IN))
 	@CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -skip $(UNRACED) $(LEASES)
+	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -p 2 -run $(PACKAGE_DEADLINES) $(PACKAGE_DEADLINES_IN)
 
 test-program:
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 -skip $(DEADLINES) $(PROGRAM)
@@ -150,13 +159,13 @@ test-source:
 
 test-packages:
 	@echo "The packages, with the race detector, on PostgreSQL:"
-	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -p 2 -skip $(UNRACED) $(RACED)
+	@KEEPMQ_TEST_STORE=PostgreSQL CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -p 2 -skip $(UNRACED)'|'$(PACKAGE_DEADLINES) $(RACED)
 	@echo "The whole program, with the race detector:"
 	@KEEPMQ_TEST_STORE=SQLite GO="$(GO)" scripts/test-race-program $(RACE)
 
 # The packages that keep state, on SQLite, and what the race detector skips.
 test-rest:
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 -skip $(PACKAGE_DEADLINES) $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
 	@KEEPMQ_TEST_STORE=PostgreSQL $(GO) test $(TEST) -p 1 -run $(UNRACED) $(filter-out $(SEQUENTIAL),$(UNRACED_IN))
 
 .PHONY: times

@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 		runGenerator(os.Stdin, os.Stdout)
 		return
 	}
-	_ = flag.Set("test.parallel", "4") // the clusters mostly wait, but more would delay each other
+	_ = flag.Set("test.parallel", "3") // four clusters keep two cores busy, and delay each other
 	server.Main(m)
 }
 
