@@ -34,9 +34,9 @@ func TestRoundTripWithPostgreSQL(t *testing.T) {
 func (x *team) roundTrip() {
 	t := x.T
 	full, bare := x.sample("full.yaml"), x.sample("bare.yaml")
-	const reset = "limits:\ndevice_limits: {}\ntopic_rules: []\nany_client_id: no\npolicies:\nnetwork:\ntunnel_policy:\n"
+	const reset = "limits: {}\ndevice_limits: {}\ntopic_rules: []\nany_client_id: no\npolicies: {}\nnetwork: {}\ntunnel_policy: {}\n"
 	before := emptyDump
-	for _, step := range []struct{ file, dump string }{{full, full}, {bare + reset, bare}, {full, full}, {reset + "history:", emptyDump}} {
+	for _, step := range []struct{ file, dump string }{{full, full}, {bare + reset, bare}, {full, full}, {reset + "history: {}", emptyDump}} {
 		x.write(step.file)
 		x.run("diff --prune -f fleet.yaml", different, "to create")
 		x.wantDump(before)
@@ -90,6 +90,9 @@ func TestEveryMistakeHasItsLine(t *testing.T) {
 	x.run("apply -f fleet.yaml", success, "")
 	for text, want := range map[string]string{
 		"# a dump has failed\n":              "is empty",
+		"types:":                             `fleet.yaml:1: types has no content.*"types: \[\]"`,
+		"network:\n#  mode: allow":           `"network: {}"`,
+		"any_client_id:":                     `"any_client_id: false"`,
 		"types:\n\t- id: a":                  `fleet.yaml:2: .*a tab`,
 		"types: [{id: a, class: Gateway}]":   "class cannot be changed",
 		"types:\n- id: a\n  x: [a/{device}]": `fleet.yaml:3: .*in quotes`,
@@ -120,6 +123,26 @@ network: {mode: deny, ranges: [192.0.2.7]}
 	x.run("diff -f fleet.yaml", success, "")
 	x.API.Call(http.MethodPut, "/orgs/plain1/network", map[string]any{"mode": "off"}, nil)
 	x.run("diff -f fleet.yaml", different, `- mode: "off"\n +\+ mode: deny`)
+}
+
+// decK reports changes without showing them (Kong/deck#1638).
+func TestResetsAreShown(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t)
+	x.write("any_client_id: true\nhistory: {enabled: true}\nalarm_rules: [{name: hot, channel: celsius, above: 90}]")
+	x.run("apply -f fleet.yaml", success, "")
+	x.write("any_client_id: false\nhistory: {}")
+	x.run("diff -f fleet.yaml", different, `(?s)\+ enabled: false\n +! 1 alarm rule would get no more readings.*- true\n +\+ false\n`)
+}
+
+// The manual names these permissions for a pipeline that only detects drift.
+func TestRoleThatDetectsDrift(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t)
+	x.write(x.sample("full.yaml"))
+	x.run("apply -f fleet.yaml", success, "")
+	x.run("role set drift org:read type:read group:read role:read rule:read limit:read network:read device:read alert:read bridge:read event:receive", success, "")
+	x.run("diff -f fleet.yaml"+x.key(map[string]any{"role": "drift"}), success, "No differences")
 }
 
 func TestSecrets(t *testing.T) {
@@ -164,7 +187,7 @@ func TestPrune(t *testing.T) {
 	for _, line := range []string{"type delete remade --yes", "type create remade", "role delete remade --yes", "role set remade org:read"} {
 		x.run(line, success, "")
 	}
-	x.run("org configured", success, `^SECTION.*\ntypes +adopted +fleet.yaml .*\ntypes +ours .*by apply\ntypes +theirs .*other-team.*\n$`)
+	x.run("org configured", success, `^SECTION.*\ntypes +adopted +fleet.yaml .*it stays\ntypes +ours .*deletes it\ntypes +theirs .*other-team.*\n$`)
 
 	usb := t.TempDir()
 	x.run("backup key", success, "")

@@ -54,7 +54,7 @@ func TestInterruptedApplyIsFinishedByTheNext(t *testing.T) {
 	}
 	x.run("apply -f fleet.yaml", success, "")
 	x.wantDump(manyTypes())
-	if listed := x.run("org configured", success, ""); strings.Count(listed, "by apply") != 220 {
+	if listed := x.run("org configured", success, ""); strings.Count(listed, "deletes it") != 220 {
 		t.Errorf("--prune would miss some:\n%s", listed)
 	}
 }

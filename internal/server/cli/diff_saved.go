@@ -84,7 +84,7 @@ func readDiff(name string) (savedDiff, error) {
 
 // allows refuses to overwrite an item that has changed since the comparison. If exact, it also refuses any change that was not shown.
 func (d savedDiff) allows(plan client.ConfigurationPlan, exact bool) error {
-	const advice = "nothing was changed; run keepmq diff with the same flags, then apply again"
+	const advice = "nothing was changed; run keepmq diff with the same flags and organisation, then apply again"
 	for _, change := range plan.Changes {
 		then, now := d.Versions[change.Title], plan.Versions[change.Title]
 		if then != "" && now != "" && then != now {

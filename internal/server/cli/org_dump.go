@@ -46,12 +46,12 @@ func orgSchema(e *env) *cobra.Command {
 }
 
 func orgConfigured(e *env) *cobra.Command {
-	head := []string{"SECTION", "NAME", "FILE", "CONFIGURATION", "CREATED"}
+	head := []string{"SECTION", "NAME", "FILE", "CONFIGURATION", "IF DROPPED"}
 	return listCommand(e, "configured", "List what comes from configuration files", op.ListConfiguredItems, head, func(x client.ConfiguredItem) []string {
-		created := "otherwise"
+		dropped := "it stays"
 		if x.Prunable {
-			created = "by apply"
+			dropped = "--prune deletes it"
 		}
-		return []string{x.Section, x.Name, x.File, x.Configuration, created}
+		return []string{x.Section, x.Name, x.File, x.Configuration, dropped}
 	})
 }

@@ -111,9 +111,11 @@ func (d *document) readSection(key, n *yaml.Node) {
 		d.fail(key, "there is no section %.60q; there are: %s", key.Value, strings.Join(namesOf(d.kinds), ", "))
 	case !k.existsIn(d.profile):
 		d.fail(key, "%s is for organisations with the profile %s, and this one has %s; move it to a file of its own", k.Name, k.Profile, d.profile)
+	case isNull(n): // as in a file that was cut off; it would reset a setting, or let --prune delete
+		d.fail(key, `%s has no content; remove the line, or write "%[1]s: %s" if it is meant to be empty`, k.Name, k.empty())
 	case k.Key == "":
 		d.add(d.readEntry(k, "", n))
-	case n.Kind != yaml.SequenceNode && !isNull(n):
+	case n.Kind != yaml.SequenceNode:
 		d.fail(n, `%s must be a list; begin each %s with "- %s: "`, k.Name, k.Noun, k.Key)
 	default:
 		for _, item := range n.Content {
@@ -126,6 +128,17 @@ func (d *document) readSection(key, n *yaml.Node) {
 		}
 	}
 	d.sections++
+}
+
+// empty returns the content of a section that has only defaults.
+func (k *kind) empty() string {
+	switch {
+	case k.Key != "":
+		return "[]"
+	case k.Value != "":
+		return string(k.schema.Properties[k.Value].zero())
+	}
+	return "{}"
 }
 
 func namesOf(kinds []*kind) (names []string) {

@@ -1,7 +1,9 @@
 package orgconfig
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"reflect"
 	"strings"
@@ -110,5 +112,31 @@ func TestLoadFolder(t *testing.T) {
 	}
 	if d := readDocument(gadgets(t), "", got); len(d.mistakes) > 0 {
 		t.Error(d.mistakes)
+	}
+}
+
+// Grafana's provisioning missed a linked folder (grafana/grafana#11958) and the links of a ConfigMap (grafana/grafana#28468).
+func TestLoadFollowsLinks(t *testing.T) {
+	t.Chdir(t.TempDir())
+	err := os.CopyFS(".", fstest.MapFS{
+		"mount/..2026/a.yaml":     {Data: []byte("name: a")},
+		"mount/..2026/sub/b.yaml": {Data: []byte("name: b")},
+		"mount/..2026/sub/loop":   {Data: []byte("../.."), Mode: fs.ModeSymlink},
+		"mount/..data":            {Data: []byte("..2026"), Mode: fs.ModeSymlink},
+		"mount/a.yaml":            {Data: []byte("..data/a.yaml"), Mode: fs.ModeSymlink},
+		"mount/sub":               {Data: []byte("..data/sub"), Mode: fs.ModeSymlink},
+		"current":                 {Data: []byte("mount"), Mode: fs.ModeSymlink},
+		"broken/sub":              {Data: []byte("missing"), Mode: fs.ModeSymlink},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := Load([]string{"current"}, nil, os.Getenv)
+	want := map[string]string{"current/a.yaml": "name: a", "current/sub/b.yaml": "name: b"}
+	if err != nil || !reflect.DeepEqual(got.Files, want) {
+		t.Errorf("got %v, %v", got.Files, err)
+	}
+	if _, err := Load([]string{"broken"}, nil, os.Getenv); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a broken link gives %v", err)
 	}
 }

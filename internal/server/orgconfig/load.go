@@ -107,25 +107,43 @@ func (in Input) add(name string, stdin io.Reader) (err error) {
 	if !info.IsDir() {
 		return in.addFile(name)
 	}
-	return fs.WalkDir(os.DirFS(name), ".", func(below string, entry fs.DirEntry, err error) error {
-		if err != nil || below == "." {
+	return in.addFolder(name, map[string]bool{})
+}
+
+// addFolder follows links, which a Kubernetes ConfigMap consists of. seen has the real paths of the folders so far.
+func (in Input) addFolder(folder string, seen map[string]bool) error {
+	target, err := filepath.EvalSymlinks(folder)
+	if err != nil {
+		return err
+	}
+	target, err = filepath.Abs(target)
+	if err != nil || seen[target] {
+		return err
+	}
+	seen[target] = true
+	entries, err := os.ReadDir(folder)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), ".") {
+			continue
+		}
+		name := filepath.Join(folder, entry.Name())
+		info, err := os.Stat(name)
+		switch {
+		case err != nil: // skipping a broken link could make --prune delete what it led to
+			return err
+		case info.IsDir():
+			err = in.addFolder(name, seen)
+		case listed(".yaml .yml", strings.ToLower(filepath.Ext(name))):
+			err = in.addFile(name)
+		}
+		if err != nil {
 			return err
 		}
-		hidden := strings.HasPrefix(entry.Name(), ".")
-		switch {
-		case hidden && entry.IsDir():
-			return fs.SkipDir
-		case hidden || entry.IsDir():
-			return nil
-		case listed(".yaml .yml", strings.ToLower(path.Ext(below))):
-			return in.addFile(filepath.Join(name, below))
-		}
-		// Skipping it in silence could make --prune delete what it has.
-		if target, err := os.Stat(filepath.Join(name, below)); err == nil && target.IsDir() {
-			return fmt.Errorf("%s is a link to a folder; remove the link, and give that folder with another -f", filepath.Join(name, below))
-		}
-		return nil
-	})
+	}
+	return nil
 }
 
 func (in Input) addFile(name string) error {

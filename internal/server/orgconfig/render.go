@@ -105,7 +105,7 @@ func (c *change) lines() ([]string, error) {
 		before, after = c.kind.withDefaults(before, after), c.kind.withDefaults(after, before)
 	}
 	for i, fields := range []resource.Object{before, after} {
-		if len(fields) == 0 {
+		if len(fields) == 0 && c.kind.Value == "" { // a single value is shown even if it is zero
 			continue
 		}
 		text, err := render(c.kind.node(c.masked(fields)))

@@ -1,6 +1,8 @@
 package history
 
 import (
+	"context"
+
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
@@ -21,4 +23,20 @@ var sections = []resource.Section{{
 			body.Set("topics", append([]string{}, c.After.Texts("topics")...))
 		}
 	},
+	Impact: recordingImpact,
 }}
+
+// recordingImpact says how many alarm rules get no more readings if recording ends.
+func recordingImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
+	if !c.Before.Is("enabled") || c.After.Is("enabled") {
+		return nil, nil
+	}
+	var rules int64
+	err := api.List(ctx, "/alarm-rules", func(resource.Object) error {
+		rules++
+		return nil
+	})
+	var all resource.Sentences
+	all.Add(rules, "alarm rule", "%s would get no more readings.")
+	return all, err
+}
