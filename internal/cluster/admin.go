@@ -181,6 +181,9 @@ func (a admin) remove(ctx context.Context, name string) (id uint64, err error) {
 				healthy++
 			}
 		}
+		if len(left) == 0 && r.standby() != "" {
+			return errs.E(errs.Conflict, "%v is the last node of the primary region; add one, or first run: keepmq cluster switch %s", m, r.standby())
+		}
 		if slices.Contains(a.c.controlVoters(), id) && healthy <= len(left)/2 {
 			return errs.E(errs.Conflict, "without %v, only %d of %d nodes would be up, which is no majority; first remove unreachable nodes, or add one", m, healthy, len(left))
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -119,6 +121,9 @@ func Open(cfg Config) (_ *Cluster, err error) {
 	r := c.roster.get()
 	if c.id = r.identify(c.self.public()).ID; c.id == 0 {
 		return nil, c.whyNoMember(r)
+	}
+	if _, err := os.Stat(filepath.Join(cfg.Dir, removedName)); err == nil {
+		return nil, errRemovedPrimary
 	}
 	c.isBroker = r.broker(c.id).ID != 0
 	if err := enterEpoch(cfg.Dir, r, c.id); err != nil {

@@ -27,6 +27,7 @@ const (
 	epochName    = "epoch"         // the Promotion.Epoch of the groups' folders; without it, 0
 	formerName   = "former"        // the groups' folders from before each promotion that this node had no part in
 	completeName = "complete.json" // see completeness
+	removedName  = "removed"       // see rememberRemoval
 )
 
 func groupDir(dir string, n int) string { return filepath.Join(dir, strconv.Itoa(n)) }

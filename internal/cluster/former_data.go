@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/group"
@@ -54,15 +55,32 @@ func ListFormer(dir string) ([]FormerData, error) {
 		if err != nil {
 			continue
 		}
-		f := FormerData{Promotion: Promotion{Epoch: epoch}, Folder: filepath.Join(dir, formerName, e.Name()), Groups: []int{}, Lacks: []int{},
-			Store: r.Store, kinds: r.kinds(), stage: replica.Stage(filepath.Join(dir, stageName))}
-		if err := f.read(); err != nil {
-			return nil, errs.While(f.Folder, err)
+		f, err := readFormer(dir, filepath.Join(dir, formerName, e.Name()), r, Promotion{Epoch: epoch})
+		if err != nil {
+			return nil, err
 		}
 		all = append(all, f)
 	}
 	slices.SortFunc(all, func(a, b FormerData) int { return cmp.Compare(a.Promotion.Epoch, b.Promotion.Epoch) })
 	return all, nil
+}
+
+// StoppedAsFormer returns the replicas of the stopped node in dir, which has not learnt of a
+// promotion. gap is the time up to which the promoted region is complete. Do not discard them.
+func StoppedAsFormer(dir string, gap time.Time) (FormerData, error) {
+	_, file, err := load(dir)
+	if err != nil {
+		return FormerData{}, err
+	}
+	return readFormer(dir, dir, file.get(), Promotion{Control: gap, Messages: gap, History: gap})
+}
+
+// readFormer describes the groups in a folder of the node in dir. p counts unless the folder names its promotion.
+func readFormer(dir, folder string, r *roster, p Promotion) (FormerData, error) {
+	f := FormerData{Promotion: p, Folder: folder, Groups: []int{}, Lacks: []int{},
+		Store: r.Store, kinds: r.kinds(), stage: replica.Stage(filepath.Join(dir, stageName))}
+	err := f.read()
+	return f, errs.While(folder, err)
 }
 
 func (f *FormerData) read() error {

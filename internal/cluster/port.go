@@ -181,7 +181,10 @@ func (c *Cluster) dialNode(ctx context.Context, id uint64, service string, group
 		h.Broker = c.id
 	}
 	nc, err := dial(ctx, c.self, m, h)
-	if errors.Is(err, errRemoved) || errors.Is(err, ErrForgotten) {
+	if errors.Is(err, errRemoved) {
+		c.dismiss(c.rememberRemoval())
+	}
+	if errors.Is(err, ErrForgotten) {
 		c.dismiss(err)
 	}
 	if later := (laterEpochError{}); errors.As(err, &later) {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -19,13 +20,19 @@ const (
 	checkAfter = 15 * time.Second
 	// freshNews is the age up to which a report counts for that check.
 	freshNews = 2 * time.Second
+	// warnAfter is how long a node waits for that check before it logs why it does not serve.
+	warnAfter = 3 * time.Second
 )
+
+var errRemovedPrimary = errs.E(errs.Denied, "this node was removed from its cluster; to use the machine again, join with an empty data folder. "+
+	"If the standby was promoted, first export what only this node has; see: keepmq manual guides/standby")
 
 // An epochCheck keeps a region that was down from serving until it knows that the other one was not promoted
 // meanwhile. Any report proves that its sender is in this node's epoch, since other nodes refuse the connection.
 type epochCheck struct {
 	passed     atomic.Bool
 	inMajority atomic.Pointer[time.Time] // when this node last reached a majority
+	waited     time.Duration             // in a majority, without having passed; only checkEpoch uses it
 }
 
 func (e *epochCheck) expired() bool {
@@ -45,6 +52,7 @@ func (c *Cluster) checkEpoch(v view) {
 			c.check.passed.Store(true)
 		}
 	}
+	c.warnOfWait()
 	if !lapsed || c.unchecked() == nil {
 		return
 	}
@@ -53,6 +61,32 @@ func (c *Cluster) checkEpoch(v view) {
 			local.HandOver(0)
 		}
 	}
+}
+
+// warnOfWait logs once that only the epochCheck keeps this node from serving.
+func (c *Cluster) warnOfWait() {
+	if c.unchecked() == nil || c.minority() != nil {
+		c.check.waited = 0
+		return
+	}
+	warned := c.check.waited >= warnAfter
+	c.check.waited += tendEvery
+	if !warned && c.check.waited >= warnAfter {
+		c.cfg.Log.Warn("this region serves nobody until it knows that its standby has not taken over; see keepmq cluster status")
+	}
+}
+
+// rememberRemoval returns the error for a node that another one says was removed. A removed primary region
+// is still a majority by its own roster, so it notes the removal on disk. Otherwise Resume could let it serve again.
+func (c *Cluster) rememberRemoval() error {
+	r := c.roster.get()
+	if c.isBroker || r.standby() == "" || r.isStandby(c.id) {
+		return errRemoved
+	}
+	if err := writeFile(filepath.Join(c.cfg.Dir, removedName), nil); err != nil {
+		c.cfg.Log.Error("cannot note this node's removal; do not start it again", "err", err)
+	}
+	return errRemovedPrimary
 }
 
 // confirmsEpoch reports whether a node hears from most of the other region, or from a node of the primary that has passed the check.

@@ -170,6 +170,41 @@ func TestExportOfAFormerPrimary(t *testing.T) {
 	must(t, matches(`(?s)cluster.former.export.*cluster.former.discard`, west[0].keepmq("audit", "export")))
 }
 
+// The old primary's disk has the gap even if the node never becomes a standby.
+func TestRemovedPrimaryExportsAndServesNoMore(t *testing.T) {
+	t.Parallel()
+	s, west := newRegions(t, options{storing: 1}, 1)
+	old, org := s.nodes[0], s.users[0].org
+	revoked := old.newUser(org)
+	s.inStep()
+	old.refuses("last node of the primary", "remove", "1")
+	s.cutRegions()
+	since := time.Now().Format(time.RFC3339Nano)
+	old.storeEachKind("late")
+	old.call("DELETE", "/orgs/"+org+"/users/"+revoked.name, nil, nil)
+	old.refuses("is running", "former", "export", "running", "--stopped", "--since", since)
+	old.kill()
+
+	old.start()
+	await(t, "the log says why the node waits", func() error { return matches("WARN.*standby has not taken over", old.read("log")) })
+	old.kill()
+	s.promote("west")
+
+	gap := `(?s)user.delete +\S*` + revoked.name + `.*Queued messages: +[1-9].*Readings: +[1-9].*Artifact files: +1`
+	must(t, matches("--stopped", old.cluster("former", "list")))
+	old.refuses("needs --since", "former", "export", "all", "--stopped")
+	must(t, matches(gap, old.cluster("former", "export", "cut-off", "--stopped", "--since", since)))
+
+	must(t, matches("--stopped", west[0].cluster("remove", "1")))
+	s.healRegions()
+	old.start()
+	old.checkRemoved()
+	west[0].stop()
+	old.start()
+	must(t, expect(old.exitCode() != 0, "the removed node has started again"))
+	must(t, matches(gap, old.cluster("former", "export", "removed", "--stopped", "--since", since)))
+}
+
 func TestStandbyWithPostgres(t *testing.T) {
 	database, replica := pgtest.StartPair(t)
 	t.Parallel()

@@ -169,8 +169,13 @@ func (x *clusterCommands) remove() *cobra.Command {
 			if err := c.Remove(ctx, a[0]); err != nil {
 				return err
 			}
-			if slices.ContainsFunc(before.Brokers, func(n health.Node) bool { return fmt.Sprint(n.ID) == a[0] || n.Address == a[0] }) {
+			named := func(n health.Node) bool { return fmt.Sprint(n.ID) == a[0] || n.Address == a[0] }
+			if slices.ContainsFunc(before.Brokers, named) {
 				return x.answer(map[string]any{"removed": a[0]}, "Broker %s has left the cluster.", a[0])
+			}
+			absent := func(n health.Node) bool { return named(n) && n.State != health.Up }
+			if before.Standby != nil && slices.ContainsFunc(before.Standby.Nodes, absent) {
+				x.note("That node may have changes that no other has; %s", exportStopped)
 			}
 			return x.answer(map[string]any{"removed": a[0]},
 				"Node %s has left the cluster. Erase its data folder: it holds the master key. Then run: keepmq key rotate", a[0])

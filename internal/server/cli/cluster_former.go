@@ -20,7 +20,9 @@ import (
 )
 
 const (
-	noFormerData = "This node has no former data."
+	noFormerData  = "This node has no former data."
+	exportStopped = "if its region was the primary and it has not reached the promoted one, stop it and run: " +
+		"keepmq cluster former export FOLDER --stopped --since TIME"
 	// shownRevocations is how many revocations an export prints. Its file has all.
 	shownRevocations = 100
 )
@@ -50,7 +52,7 @@ func (x *clusterCommands) formerList() *cobra.Command {
 	return x.withFormer(c, func(_ context.Context, _ string, all []cluster.FormerData) error {
 		return x.result(map[string]any{"items": all}, func() error {
 			if len(all) == 0 {
-				return x.done(noFormerData)
+				return x.done("This node has set nothing aside; %s", exportStopped)
 			}
 			var rows [][]string
 			for _, f := range all {
@@ -71,40 +73,60 @@ func (x *clusterCommands) formerExport() *cobra.Command {
 	c.Long = "Write the revocations, other audited changes, queued and retained messages, readings and artifacts of the gap to plain files.\n" +
 		"They are not encrypted. The command needs what the server needs to unlock its master key."
 	since := c.Flags().String("since", "", "export from this time on (default: a minute before the gap)")
+	stopped := c.Flags().Bool("stopped", false, "export from a stopped node that has not reached the promoted region, or was removed; needs --since")
 	return x.withFormer(c, func(ctx context.Context, data string, all []cluster.FormerData) error {
-		if len(all) == 0 {
-			return hint("a node of the former primary sets its data aside when it reaches the promoted region", "this node has no former data")
-		}
 		settings, err := config.Load(x.config)
 		if err != nil {
 			return mistakes(err)
 		}
 		settings.Data = data
-		var exports []standby.Summary
-		var failed error
+		var from time.Time
+		if *since != "" {
+			from, err = parseTime(*since, time.Now())
+			if err != nil {
+				return &usageError{message: "--since: " + err.Error()}
+			}
+		}
+		folder := c.Flags().Arg(0)
+		switch {
+		case *stopped && from.IsZero():
+			return &usageError{message: "--stopped: needs --since, with a time before the earliest that keepmq cluster promote has reported"}
+		case *stopped:
+			return node.WithStopped(data, from, func(f cluster.FormerData) error {
+				return x.exportAll(ctx, settings, standby.Export{Former: f, Folder: filepath.Join(folder, "stopped"), Since: from})
+			})
+		case len(all) == 0:
+			return hint(exportStopped, "this node has no former data")
+		}
+		var exports []standby.Export
 		for _, f := range all {
-			what := standby.Export{Former: f, Folder: filepath.Join(c.Flags().Arg(0), fmt.Sprint("epoch-", f.Promotion.Epoch))}
-			if *since != "" {
-				if what.Since, err = parseTime(*since, time.Now()); err != nil {
-					return &usageError{message: "--since: " + err.Error()}
-				}
-			} else if gap := f.Promotion.Complete(); !gap.IsZero() {
+			what := standby.Export{Former: f, Folder: filepath.Join(folder, fmt.Sprint("epoch-", f.Promotion.Epoch)), Since: from}
+			if gap := f.Promotion.Complete(); from.IsZero() && !gap.IsZero() {
 				what.Since = gap.Add(-standby.Margin)
 			}
-			if err := auditFormer(ctx, data, f, (*cluster.Client).AuditExport); err != nil { // revocations must not wait for a leader
-				x.note("This is not recorded in the audit log: %v", err)
-			}
-			found, err := x.exportEpoch(ctx, settings, what)
-			if err != nil {
-				return err
-			}
-			if len(found.Failures) > 0 {
-				failed = errors.New("parts of the export have failed; do not discard the data yet")
-			}
-			exports = append(exports, found)
+			exports = append(exports, what)
 		}
-		return errors.Join(x.result(map[string]any{"items": exports}, func() error { return nil }), failed)
+		return x.exportAll(ctx, settings, exports...)
 	})
+}
+
+func (x *clusterCommands) exportAll(ctx context.Context, settings config.Config, exports ...standby.Export) error {
+	var summaries []standby.Summary
+	var failed error
+	for _, what := range exports {
+		if err := auditFormer(ctx, settings.Data, what.Former, (*cluster.Client).AuditExport); err != nil { // revocations must not wait for a leader
+			x.note("This is not recorded in the audit log, because the node does not run or does not reach the primary.")
+		}
+		found, err := x.exportEpoch(ctx, settings, what)
+		if err != nil {
+			return err
+		}
+		if len(found.Failures) > 0 {
+			failed = errors.New("parts of the export have failed; do not discard the data yet")
+		}
+		summaries = append(summaries, found)
+	}
+	return errors.Join(x.result(map[string]any{"items": summaries}, func() error { return nil }), failed)
 }
 
 func (x *clusterCommands) exportEpoch(ctx context.Context, settings config.Config, what standby.Export) (standby.Summary, error) {

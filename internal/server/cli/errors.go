@@ -164,6 +164,9 @@ func remoteAdvice(e *client.Error) string {
 		if strings.Contains(e.Error(), "raise the limit") {
 			return "keepmq limit list shows the limits"
 		}
+		if strings.Contains(e.Error(), "is a standby") {
+			return "point the server's name at that region, or sign in at its address"
+		}
 		return "try again in a moment"
 	case 500:
 		return "the server's log says more under request " + strings.TrimPrefix(printable(e.Instance), "urn:uuid:")

@@ -102,7 +102,7 @@ func ready(ctx context.Context, listen string, t *tls.Config) Finding {
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
-		return bad(about, "is not ready", "its log says why: it needs its database and its data folder")
+		return bad(about, "is not ready", "its log says why: it needs its database, its data folder and, in a cluster, the other nodes")
 	}
 	return good(about, "is ready")
 }

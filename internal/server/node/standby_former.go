@@ -8,8 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/server/config"
@@ -28,6 +30,25 @@ func ListFormer(data string) ([]cluster.FormerData, error) {
 		return nil, f.checkMember()
 	}
 	return cluster.ListFormer(f.join(clusterFolder))
+}
+
+// WithStopped calls use with the present replicas of a stopped node, as cluster.StoppedAsFormer
+// returns them. The node cannot start meanwhile.
+func WithStopped(data string, gap time.Time, use func(cluster.FormerData) error) error {
+	f := &folder{path: data}
+	lock, err := os.OpenFile(f.join("lock"), os.O_RDONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return folderError(data, err)
+	}
+	defer lock.Close()
+	if system.TryLockShared(lock) != nil {
+		return errs.E(errs.Conflict, "--stopped: the node of data folder %s is running; stop it first", data)
+	}
+	replicas, err := cluster.StoppedAsFormer(f.join(clusterFolder), gap)
+	if err != nil {
+		return err
+	}
+	return use(replicas)
 }
 
 // ExportFormer makes x.Folder, and exports into it. It only reads the data folder that c names, whose

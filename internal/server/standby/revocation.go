@@ -18,7 +18,8 @@ func mayRevoke(action string) bool {
 	}
 	switch action {
 	case "cluster.init", "cluster.invite", "cluster.join", "cluster.place", "cluster.balance", "cluster.address",
-		"cluster.switch", "cluster.resume", "cluster.promote", "alarm.clear", "history.import", "certificate.sign":
+		"cluster.switch", "cluster.resume", "cluster.promote", "cluster.former.export", "cluster.former.discard", "org.failover",
+		"device.register", "alarm.clear", "history.import", "certificate.sign":
 		return false
 	}
 	return true
