@@ -210,7 +210,7 @@ func (n *node) run(args ...string) (string, error) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, n.program, args...)
 	cmd.Dir, cmd.Env = n.home, []string{"KEEPMQ_CONFIG_DIR=" + n.home, "KEEPMQ_CA=" + filepath.Join(n.data, "ca.pem")}
-	cmd.Env = append(cmd.Env, "CLOCK_FILE="+filepath.Join(n.files, "clock"))
+	cmd.Env = append(cmd.Env, "CLOCK_FILE="+filepath.Join(n.files, "clock"), server.CommandGC)
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
 	err := n.network.inside(cmd.Run)

@@ -39,7 +39,7 @@ func (d *Desk) Command(args ...string) *exec.Cmd {
 		d.T.Fatal(err)
 	}
 	c.Dir = d.Home
-	c.Env = append([]string{"XDG_CONFIG_HOME=" + d.Home, "KEEPMQ_CA=" + d.Server.CAFile, "KEEPMQ_ORG=" + d.Org}, d.Env...)
+	c.Env = append([]string{"XDG_CONFIG_HOME=" + d.Home, "KEEPMQ_CA=" + d.Server.CAFile, "KEEPMQ_ORG=" + d.Org, server.CommandGC}, d.Env...)
 	return c
 }
 

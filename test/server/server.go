@@ -33,6 +33,9 @@ import (
 // StartTime is how long a start may take on a busy machine.
 const StartTime = time.Minute
 
+// CommandGC in the environment of a short command spares it the garbage collections of its start, a third of its CPU time.
+const CommandGC = "GOGC=400"
+
 // A Server is a keepmq that runs. Welcome is what it printed when it was ready;
 // the secrets in it are there after the first start in a folder only.
 type Server struct {

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/keepmq/keepmq/test/routedb"
@@ -28,6 +29,9 @@ func TestCreateOnThePage(t *testing.T) {
 	} {
 		t.Run(tt.path[1:], func(t *testing.T) {
 			f := start(t)
+			var running sync.WaitGroup
+			running.Go(func() { f.services.Deliveries.Run(t.Context()) }) // a change of a route waits for it
+			t.Cleanup(running.Wait)
 			f.signIn(t)
 			form := func(query string) url.Values {
 				v, err := url.ParseQuery(query + "&org=" + string(f.first.Org.ID))

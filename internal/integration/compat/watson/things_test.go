@@ -3,6 +3,7 @@ package watson
 import (
 	"encoding/json"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/device/twin"
@@ -13,6 +14,9 @@ import (
 // that programs for the platform check.
 func TestThings(t *testing.T) {
 	f := start(t)
+	var running sync.WaitGroup
+	running.Go(func() { f.twin.Run(t.Context()) }) // an activation waits for it
+	t.Cleanup(running.Wait)
 	who := f.key(t, f.ours, rbac.All)
 	f.devices(t, "", "pump", "p1")
 	schema := func(name, content string) string {
