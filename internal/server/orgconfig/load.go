@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -107,20 +108,11 @@ func (in Input) add(name string, stdin io.Reader) (err error) {
 	if !info.IsDir() {
 		return in.addFile(name)
 	}
-	return in.addFolder(name, map[string]bool{})
+	return in.addFolder(name, []fs.FileInfo{info})
 }
 
-// addFolder follows links, which a Kubernetes ConfigMap consists of. seen has the real paths of the folders so far.
-func (in Input) addFolder(folder string, seen map[string]bool) error {
-	target, err := filepath.EvalSymlinks(folder)
-	if err != nil {
-		return err
-	}
-	target, err = filepath.Abs(target)
-	if err != nil || seen[target] {
-		return err
-	}
-	seen[target] = true
+// addFolder follows links, which a Kubernetes ConfigMap consists of. open has the folder and those that lead to it.
+func (in Input) addFolder(folder string, open []fs.FileInfo) error {
 	entries, err := os.ReadDir(folder)
 	if err != nil {
 		return err
@@ -134,8 +126,9 @@ func (in Input) addFolder(folder string, seen map[string]bool) error {
 		switch {
 		case err != nil: // skipping a broken link could make --prune delete what it led to
 			return err
+		case slices.ContainsFunc(open, func(other fs.FileInfo) bool { return os.SameFile(other, info) }): // a loop
 		case info.IsDir():
-			err = in.addFolder(name, seen)
+			err = in.addFolder(name, append(open, info))
 		case listed(".yaml .yml", strings.ToLower(filepath.Ext(name))):
 			err = in.addFile(name)
 		}
