@@ -83,6 +83,8 @@ func (c *Cluster) rememberRemoval() error {
 	if c.isBroker || r.standby() == "" || r.isStandby(c.id) {
 		return errRemoved
 	}
+	c.roster.writing.Lock() // several nodes may say so at once
+	defer c.roster.writing.Unlock()
 	if err := writeFile(filepath.Join(c.cfg.Dir, removedName), nil); err != nil {
 		c.cfg.Log.Error("cannot note this node's removal; do not start it again", "err", err)
 	}

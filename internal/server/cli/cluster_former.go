@@ -93,6 +93,7 @@ func (x *clusterCommands) formerExport() *cobra.Command {
 			return &usageError{message: "--stopped: needs --since, with a time before the earliest that keepmq cluster promote has reported"}
 		case *stopped:
 			return node.WithStopped(data, from, func(f cluster.FormerData) error {
+				x.note("This is not recorded in the audit log, because the node is stopped.")
 				return x.exportAll(ctx, settings, standby.Export{Former: f, Folder: filepath.Join(folder, "stopped"), Since: from})
 			})
 		case len(all) == 0:
@@ -104,6 +105,9 @@ func (x *clusterCommands) formerExport() *cobra.Command {
 			if gap := f.Promotion.Complete(); from.IsZero() && !gap.IsZero() {
 				what.Since = gap.Add(-standby.Margin)
 			}
+			if err := auditFormer(ctx, data, f, (*cluster.Client).AuditExport); err != nil { // revocations must not wait for a leader
+				x.note("This is not recorded in the audit log: %v", err)
+			}
 			exports = append(exports, what)
 		}
 		return x.exportAll(ctx, settings, exports...)
@@ -114,9 +118,6 @@ func (x *clusterCommands) exportAll(ctx context.Context, settings config.Config,
 	var summaries []standby.Summary
 	var failed error
 	for _, what := range exports {
-		if err := auditFormer(ctx, settings.Data, what.Former, (*cluster.Client).AuditExport); err != nil { // revocations must not wait for a leader
-			x.note("This is not recorded in the audit log, because the node does not run or does not reach the primary.")
-		}
 		found, err := x.exportEpoch(ctx, settings, what)
 		if err != nil {
 			return err
