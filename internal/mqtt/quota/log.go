@@ -31,12 +31,18 @@ type Event struct {
 	Count     int64 // how often
 	First     time.Time
 	Last      time.Time
+
+	// FullOwner and FullClient name the session whose full queue refused this client's messages, in the
+	// form of Principal and Client. They are empty if the client reached a limit of its own.
+	FullOwner  string `cbor:",omitempty"`
+	FullClient string `cbor:",omitempty"`
 }
 
 type eventKey struct {
 	principal, client string
 	limit             Limit
 	outcome           Outcome
+	byOther           bool // another session's queue was full
 }
 
 // maxEvents is how many events a Log keeps of one organisation: the latest.
@@ -97,10 +103,8 @@ func (g *Log) Watch(fn func(Event)) {
 // add is Add. It returns whom to tell, if anybody.
 func (g *Log) add(e Event) (tell func(Event)) {
 	now := g.now()
-	if len(e.Client) > maxClient {
-		e.Client = strings.ToValidUTF8(e.Client[:maxClient], "") + "…"
-	}
-	key := eventKey{e.Principal, e.Client, e.Limit, e.Outcome}
+	e.Client, e.FullClient = clipClient(e.Client), clipClient(e.FullClient)
+	key := eventKey{e.Principal, e.Client, e.Limit, e.Outcome, e.FullOwner != ""}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	of := g.orgs[e.Org]
@@ -125,7 +129,16 @@ func (g *Log) add(e Event) (tell func(Event)) {
 	}
 	old.Count += max(e.Count, 1)
 	old.Last, old.Value = now, e.Value
+	old.FullOwner, old.FullClient = e.FullOwner, e.FullClient
 	return tell
+}
+
+// clipClient shortens a client's name to maxClient bytes.
+func clipClient(name string) string {
+	if len(name) <= maxClient {
+		return name
+	}
+	return strings.ToValidUTF8(name[:maxClient], "") + "…"
 }
 
 // forgetOther forgets an organisation other than this one. mu is held.

@@ -20,6 +20,8 @@ type Queue struct {
 
 	DropOldest, EndWhenFull bool  // as in Claim
 	Dropped                 int64 // messages dropped because the queue was full
+	// FirstDropped and LastDropped are when the first and the last of them were published. They are zero if that is not known.
+	FirstDropped, LastDropped time.Time `cbor:",omitzero"`
 
 	// Last is the highest offset that this part of the queue has given out.
 	Last Offset `cbor:",omitempty"`
