@@ -61,6 +61,7 @@ type Config struct {
 	Reported         func(Report)      // told of the devices that others send events for; nil: nobody
 	Used             func(Use)         // told when a client first uses a topic or filter; nil: nobody
 	Budget           *inflight.Budget  // for the bodies of messages over HTTP; nil: no bound
+	OutboundBytes    int64             // of the messages that wait in memory for all clients together; 128 MiB
 	MaxConnections   int               // open at one time; a million
 	ConnectTimeout   time.Duration     // how long a client may take, in all, until CONNECT has come; 10 s
 	QueueTimeout     time.Duration     // how long a connection may wait for a turn to be served; 30 s
@@ -124,6 +125,7 @@ type Broker struct {
 	schemas sync.Map               // auth.OrgID to *cachedSchemas
 
 	redirect atomic.Pointer[Redirect] // nil: clients are served
+	outbound *outboundBudget
 	pauses   pauses
 	spenders spenders
 	sysID    string // the ID of the System principal that publishes $SYS here
@@ -171,7 +173,7 @@ func New(cfg Config) (*Broker, error) {
 	cfg.setDefaults()
 	b := &Broker{
 		cfg: cfg, log: cfg.Log, tls: harden(base), verify: verifierOf(base),
-		web: newHandoff(),
+		web: newHandoff(), outbound: newOutboundBudget(cfg.OutboundBytes),
 		door: admission.New(admission.Config{
 			MaxConnections: cfg.MaxConnections, MaxHandshakes: cfg.MaxHandshakes,
 			ConnectTimeout: cfg.ConnectTimeout, QueueTimeout: cfg.QueueTimeout,
@@ -213,6 +215,9 @@ func (c *Config) setDefaults() {
 	c.Limits = c.Limits.Over(quota.Defaults())
 	def(&c.TopicAliases, 32)
 	c.TopicAliases = min(c.TopicAliases, 65535)
+	if c.OutboundBytes <= 0 {
+		c.OutboundBytes = defaultOutboundBytes
+	}
 	if c.Now == nil {
 		c.Now = time.Now
 	}

@@ -170,7 +170,7 @@ func (c *conn) now() quota.Moment {
 func (c *conn) breathe() error {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	for c.out.end == nil && c.out.backlog() > c.maxOutbound()+slack {
+	for c.out.end == nil && c.overfullLocked() {
 		c.heard.Store(0) // what it sent meanwhile is not read
 		c.block()
 		c.out.room.Wait()
@@ -289,8 +289,9 @@ func (c *conn) endLocked(e ending) {
 	if o.end != nil {
 		return
 	}
+	c.discardWaitingLocked(&e) // jobs belong to sendRetained, which ends now
 	if e.urgent || e.lost {
-		o.buf = o.buf[:0]
+		o.buf, o.attached = o.buf[:0], nil
 	}
 	if !e.quiet && c.accepted && c.version >= mqtt.V5 {
 		p := &mqtt.Disconnect{Code: e.code}
@@ -306,7 +307,6 @@ func (c *conn) endLocked(e ending) {
 	}
 	o.end = &e
 	c.ending.Store(true)
-	o.pending, o.held = nil, nil // jobs belong to sendRetained, which ends now
 	c.abandonDirectLocked()
 	o.room.Broadcast()
 	c.cancel()

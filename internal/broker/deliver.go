@@ -1,29 +1,25 @@
 package broker
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // Deliver is part of engine.Sink: a message that is in no queue.
 func (c *conn) Deliver(m *engine.Message, d engine.Delivery) {
 	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
-	switch {
-	case c.out.end != nil, c.b.isForeignSys(m):
-	case c.out.hold > 0 || c.out.retained > 0:
-		c.keepLocked(&c.out.held, m, d)
-	default:
+	if c.out.end == nil && !c.b.isForeignSys(m) {
 		c.deliverLocked(m, d)
 	}
+	c.out.mu.Unlock()
+	c.b.outbound.reclaim()
 }
 
 // Skipped is part of engine.Skipper: messages with QoS 0 were dropped between the nodes of a cluster.
@@ -57,65 +53,6 @@ func (c *conn) Lost(why error) {
 	}
 	e.lost, e.err = true, why
 	c.end(e)
-}
-
-// deliverLocked sends a volatile message now, or keeps it until the window opens.
-func (c *conn) deliverLocked(m *engine.Message, d engine.Delivery) {
-	o := &c.out
-	if c.pausedLocked() {
-		c.keepLocked(&o.held, m, d)
-		return
-	}
-	full := o.backlog() >= c.maxOutbound()
-	if d.QoS == 0 {
-		if full {
-			c.droppedLocked()
-			return
-		}
-		c.writeLocked(m, &d, 0, false)
-		return
-	}
-	if full || len(o.pending) > 0 || o.inflight.len() >= c.window {
-		c.keepLocked(&o.pending, m, d)
-		return
-	}
-	c.sendVolatileLocked(m, &d)
-}
-
-// keepLocked keeps a copy for later. If there is no room, QoS 0 is dropped and
-// anything else ends the connection, for a gap must not go unnoticed.
-func (c *conn) keepLocked(list *[]copied, m *engine.Message, d engine.Delivery) {
-	k := copied{*m, d}
-	if c.out.waiting+k.size() > c.maxOutbound() {
-		if d.QoS == 0 {
-			c.droppedLocked()
-			return
-		}
-		c.b.metrics.dropSlow.Add(1)
-		c.noteLimit(quota.ClientOutbound, int64(c.maxOutbound()), quota.Ended, 1)
-		c.endLocked(ending{code: mqtt.QuotaExceeded, msg: "messages were not acknowledged in time", urgent: true})
-		return
-	}
-	k.m.Payload, k.m.Properties = bytes.Clone(m.Payload), m.Properties.Clone()
-	c.out.waiting += k.size()
-	*list = append(*list, k)
-}
-
-// drainLocked sends what the window and the buffer have room for now.
-func (c *conn) drainLocked() {
-	o := &c.out
-	n := 0
-	for n < len(o.pending) && o.inflight.len() < c.window && o.backlog() < c.maxOutbound() && o.end == nil && !c.pausedLocked() {
-		k := &o.pending[n]
-		o.waiting -= k.size()
-		c.sendVolatileLocked(&k.m, &k.d)
-		*k = copied{}
-		n++
-	}
-	if o.pending = o.pending[min(n, len(o.pending)):]; len(o.pending) == 0 { // an end empties it
-		o.pending = nil
-	}
-	c.kickLocked()
 }
 
 // sendVolatileLocked sends a QoS 1 or 2 message that is in no queue.
@@ -170,7 +107,8 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 		}
 		p.Expiry = mqtt.Some(uint32((max(left, 0) + time.Second - 1) / time.Second)) // [MQTT-3.3.2-6]
 	}
-	if mqtt.PublishSize(c.version, &s, &p) > int(c.clientMax) {
+	size := mqtt.PublishSize(c.version, &s, &p)
+	if size > int(c.clientMax) {
 		c.b.metrics.dropLarge.Add(1) // [MQTT-3.1.2-24] [MQTT-3.1.2-25]
 		c.out.withheld++
 		c.showWithheld(grant, m.Topic, "the message is above the client's Maximum Packet Size")
@@ -179,9 +117,7 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 	if c.aliasMax > 0 && len(s.Topic) <= maxName {
 		c.aliasLocked(&s, &p)
 	}
-	from := len(c.out.buf)
-	c.out.buf = mqtt.AppendPublish(c.out.take(), c.version, &s, &p)
-	c.showSentLocked(from)
+	c.appendPublishLocked(m, &s, &p, size)
 	c.b.metrics.out[d.QoS].Add(1)
 	if m.From.Kind == auth.System && m.From.ID == c.b.sysID {
 		c.tenant.stats.sysSent.Add(1)
@@ -219,38 +155,30 @@ func (c *conn) kickLocked() {
 	o := &c.out
 	// wake and hold come first: a flusher may run while CONNECT is served, which sets persistent.
 	if !o.wake || o.hold > 0 || !c.persistent || o.pumping || o.end != nil ||
-		o.inflight.len() >= c.window || o.backlog() >= c.maxOutbound() {
+		o.inflight.len() >= c.window || !c.mayReadQueueLocked() {
 		return
 	}
 	o.pumping = true
 	c.wg.Go(c.pump)
 }
 
-// A queue is read in steps of minRead entries. In a cluster each step is a round trip, so steps of
-// small messages grow up to maxRead.
-const (
-	minRead = 32
-	maxRead = 512
-)
-
-func payloadBytes(entries []engine.Entry) (n int) {
-	for i := range entries {
-		if m := entries[i].Message; m != nil {
-			n += len(m.Payload)
-		}
+// mayReadQueueLocked reports whether the buffer has room for the queue. Queued retained messages
+// do not take turns with pending ones, which may be older values of the same topics.
+func (c *conn) mayReadQueueLocked() bool {
+	if c.out.retained > 0 && len(c.out.pendingQoS0) > 0 {
+		return false
 	}
-	return n
+	return c.mayPullLocked()
 }
 
 // pump sends what the queue holds, as far as the window and the buffer go.
 func (c *conn) pump() {
-	var few [minRead]engine.Entry
-	space := few[:]
+	var space []engine.Entry
 	o := &c.out
 	for {
 		o.mu.Lock()
-		room := min(c.window-o.inflight.len(), len(space))
-		if !o.wake || o.hold > 0 || o.end != nil || room <= 0 || o.backlog() >= c.maxOutbound() {
+		room := min(c.window-o.inflight.len(), max(o.readSize, minRead))
+		if !o.wake || o.hold > 0 || o.end != nil || room <= 0 || !c.mayReadQueueLocked() {
 			o.pumping = false
 			o.mu.Unlock()
 			return
@@ -259,8 +187,13 @@ func (c *conn) pump() {
 		after, retained := o.cursor, o.retained
 		o.mu.Unlock()
 
+		var entries []engine.Entry
 		c.turn.Lock()
-		entries, err := c.sess.Read(c.ctx, after, space[:0:room])
+		room, err := c.takeReadSlots(room)
+		if err == nil {
+			space = slices.Grow(space, room)
+			entries, err = c.sess.Read(c.ctx, after, space[:0:room])
+		}
 		c.turn.Unlock()
 		var done []engine.Offset
 		stuck := false
@@ -285,11 +218,11 @@ func (c *conn) pump() {
 			o.retained = 0
 			c.releaseHeldLocked()
 		}
+		o.readSize = c.nextReadSize(entries)
 		o.mu.Unlock()
-		if c.b.cfg.Shared && len(entries) == len(space) && len(space) < maxRead && payloadBytes(entries) < smallBuffer {
-			space = make([]engine.Entry, 4*len(space))
-		}
 		clear(entries)
+		c.b.outbound.reclaim()
+		c.tenant.readSlots.Release(int64(room))
 		for _, off := range done {
 			c.sess.Ack(off)
 		}

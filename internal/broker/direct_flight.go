@@ -127,7 +127,7 @@ func (c *conn) writeDirect(ctx context.Context, m *Direct, d engine.Delivery) (*
 			return nil, NotSent
 		}
 		windowFull := d.QoS > 0 && o.inflight.len() >= c.window
-		if !c.pausedLocked() && o.hold == 0 && !windowFull && o.backlog() < c.maxOutbound() {
+		if !c.pausedLocked() && o.hold == 0 && !windowFull && c.mayPullLocked() {
 			break
 		}
 		o.room.Wait()

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -24,6 +26,9 @@ type tenant struct {
 	past    past
 	stats   tenantStats
 	sys     sysFeed
+
+	readSlots     *semaphore.Weighted // see newReadSlots
+	outboundBytes int64               // its part of the outbound budget; guarded by that one's mu
 
 	// Guarded by b.mu.
 	conns     map[*conn]struct{}
@@ -69,6 +74,7 @@ func (b *Broker) tenant(org auth.OrgID) *tenant {
 	t := b.tenants[org]
 	if t == nil {
 		t = &tenant{org: org, conns: map[*conn]struct{}{}, owners: map[auth.Principal]owner{}, groups: map[string]*group{}}
+		t.readSlots = newReadSlots(b.cfg.OutboundBytes)
 		b.tenants[org] = t
 	}
 	return t

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"errors"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,22 +27,37 @@ type outbound struct {
 	end      *ending     // set once: nothing more is to be sent
 	deadline time.Time   // of the last write, after end
 
-	inflight flights  // QoS 1 and 2 messages that were sent, by packet identifier
-	nextID   uint16   // where to look for the next free identifier
-	pending  []copied // volatile QoS 1 and 2 messages that found the window closed
-	waiting  int      // bytes in pending and held
+	// See buffer.go.
+	attached      []attachment // payloads that belong into buf
+	sending       []attachment // those that the flusher is writing
+	attachedBytes int          // of both
+	large         bool         // it may fill a large buffer
+	othersTurn    bool         // pending messages were the last to get into the buffer
+
+	inflight flights // QoS 1 and 2 messages that were sent, by packet identifier
+	nextID   uint16  // where to look for the next free identifier
+
+	// See waiting.go.
+	pending     []waiting    // volatile QoS 1 and 2 messages that found no room in the window or the buffer
+	pendingQoS0 []waiting    // QoS 0 messages that found no room in the buffer
+	waiting     int          // bytes in pending, pendingQoS0 and held
+	waitingQoS0 int          // those of them with QoS 0
+	arrivals    uint64       // deliveries that had to wait
+	holder      bool         // it is one of the outbound budget's holders
+	progress    atomic.Int64 // when the client last took something, as a quota.Moment
 
 	direct *directFlights // nil: it was never sent a direct message with QoS 1
 
-	hold   int      // holders: live messages wait until all are gone
-	held   []copied // live messages that wait
-	paused bool     // it is one of the holders, because the grant cannot be trusted; see pause.go
+	hold   int       // holders: live messages wait until all are gone
+	held   []waiting // live messages that wait
+	paused bool      // it is one of the holders, because the grant cannot be trusted; see pause.go
 
 	retained engine.Offset // of the last retained message in the queue: live ones wait until it is out; 0: none
 
-	wake    bool // the engine's queue has more than cursor
-	pumping bool // there is a pump
-	cursor  engine.Offset
+	wake     bool // the engine's queue has more than cursor
+	pumping  bool // there is a pump
+	cursor   engine.Offset
+	readSize int // entries to ask for next
 
 	jobs      []retainedJob // subscriptions whose retained messages are to be sent
 	opened    int           // how many of them look at the store
@@ -66,18 +83,11 @@ type outgoing struct {
 	released bool // PUBREC was received
 }
 
-// copied is a message kept for later, with memory of its own.
-type copied struct {
-	m engine.Message
-	d engine.Delivery
-}
+// encoded is the number of bytes in the connection's own buffers.
+func (o *outbound) encoded() int { return len(o.buf) + o.writing }
 
-func (k *copied) size() int {
-	return len(k.m.Payload) + len(k.m.Properties) + len(k.m.Topic.String()) + 128
-}
-
-// backlog is the number of bytes that the client has not read.
-func (o *outbound) backlog() int { return len(o.buf) + o.writing }
+// backlog is the number of bytes that the client was sent and has not read.
+func (o *outbound) backlog() int { return o.encoded() + o.attachedBytes }
 
 // due reports whether there is work for a flusher.
 func (o *outbound) due() bool { return len(o.buf) > 0 || o.pongs }
@@ -151,7 +161,7 @@ const maxWrite = 32 << 10
 // flusher.
 func (c *conn) flushFirst() {
 	c.out.mu.Lock()
-	little := len(c.out.buf) <= 4<<10
+	little := len(c.out.buf)+c.out.attachedBytes <= 4<<10
 	c.out.mu.Unlock()
 	if little {
 		c.flushSome(1)
@@ -178,27 +188,34 @@ func (c *conn) flushSome(n int) {
 		left := o.stuck.Load()
 		if !left {
 			b, o.buf, o.pongs = o.buf, nil, false
+			o.sending, o.attached = o.attached, nil
 			c.sizeRecords(b)
 		}
 		o.left, o.failed = nil, nil
 		o.writing = len(b)
 		if err == nil {
+			attached := o.sending
 			o.mu.Unlock()
-			err = c.write(b, deadline)
+			err = c.writeAttached(b, attached, deadline)
 			o.mu.Lock()
 			if !left {
 				o.giveBack(b, box)
 			}
 		}
-		o.writing = 0
+		if o.end == nil { // the end has released them
+			c.releaseAttachedLocked(o.sending)
+		}
+		o.writing, o.sending = 0, nil
 		o.stuck.Store(false)
 		if err != nil {
-			o.buf, o.pongs, broken = nil, false, true
+			if len(o.pending) > 0 && errors.Is(err, os.ErrDeadlineExceeded) { // its owner must see that they are lost
+				c.noteEndedBehind(o.kept())
+			}
 			c.endLocked(ending{quiet: true, urgent: true, err: err})
+			o.buf, o.attached, o.pongs, broken = nil, nil, false, true
 			break
 		}
-		c.drainLocked()
-		o.room.Broadcast()
+		c.flushedLocked()
 	}
 	if o.end == nil {
 		o.running = false
@@ -262,8 +279,8 @@ func (c *conn) write(b []byte, deadline time.Time) error {
 		if _, err := c.nc.Write(b[:n]); err != nil {
 			return err
 		}
-		c.b.metrics.bytesOut.Add(uint64(n))
-		c.written.Add(uint64(n))
+		c.countWritten(n)
+		c.out.noteProgress()
 		b = b[n:]
 	}
 	return nil

@@ -155,7 +155,7 @@ func (c *conn) block() {
 }
 
 // Flush is part of netpoll.Task: it writes what is there to be written, as far as the
-// client takes it. What is left, or has to say goodbye, is left to a goroutine.
+// client takes it. What is left, has attachments or has to say goodbye is left to a goroutine.
 func (c *conn) Flush() {
 	if c.flushNow() {
 		c.wg.Done()
@@ -177,6 +177,9 @@ func (c *conn) flushNow() bool {
 			o.running = false
 			return true
 		}
+		if len(o.attached) > 0 {
+			return false
+		}
 		b, box := o.buf, o.box
 		o.buf, o.pongs, o.writing = nil, false, len(b)
 		o.mu.Unlock()
@@ -190,12 +193,7 @@ func (c *conn) flushNow() bool {
 		}
 		o.giveBack(b, box)
 		o.writing = 0
-		if len(o.pending) > 0 {
-			c.drainLocked()
-		} else {
-			c.kickLocked()
-		}
-		o.room.Broadcast()
+		c.flushedLocked()
 	}
 	return false
 }
@@ -210,7 +208,6 @@ func (c *conn) writeNow(b []byte) (done int, err error) {
 		n, err = c.nc.Write(b[done:min(len(b), done+maxWrite)])
 		done += n
 	}
-	c.b.metrics.bytesOut.Add(uint64(done))
-	c.written.Add(uint64(done))
+	c.countWritten(done)
 	return done, err
 }

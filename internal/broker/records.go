@@ -21,9 +21,16 @@ const gentleStart = 128 << 10
 // needs room for that packet anyway, and splitting large messages costs a fifth of the
 // throughput.
 func (c *conn) sizeRecords(burst []byte) {
-	if len(burst) > maxRecord && c.written.Load() >= gentleStart {
+	if len(burst) > maxRecord {
 		h, _, _, _ := mqtt.Frame(burst, mqtt.MaxPacketSize) // we encoded it
-		c.peer.record.Store(int32(h.Size()))
+		c.sizeRecordsFor(h.Size())
+	}
+}
+
+// sizeRecordsFor lets records be as large as a packet of that size.
+func (c *conn) sizeRecordsFor(packet int) {
+	if c.written.Load() >= gentleStart {
+		c.peer.record.Store(int32(packet))
 	}
 }
 

@@ -473,14 +473,18 @@ func (c *conn) sendOneRetained(m *engine.Message, job *retainedJob) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	blocked := func() bool {
-		return o.backlog() >= c.maxOutbound() || d.QoS > 0 && (o.inflight.len() >= c.window || len(o.pending) > 0)
+		return !c.hasRoomLocked() || len(o.pendingQoS0) > 0 || d.QoS > 0 && (o.inflight.len() >= c.window || len(o.pending) > 0)
 	}
 	if o.end == nil && blocked() && !c.pausedLocked() {
 		t := time.AfterFunc(c.b.cfg.WriteTimeout, func() {
 			c.end(ending{code: mqtt.QuotaExceeded, msg: "retained messages were not acknowledged in time", urgent: true})
 		})
 		for o.end == nil && blocked() {
+			progress := o.messages
 			o.room.Wait()
+			if o.messages != progress { // it is working through a burst that came earlier
+				t.Reset(c.b.cfg.WriteTimeout)
+			}
 		}
 		t.Stop()
 	}
@@ -510,18 +514,4 @@ func (c *conn) releaseLocked() {
 	c.releaseHeldLocked()
 	c.kickLocked()
 	o.room.Broadcast() // direct messages wait for this
-}
-
-// releaseHeldLocked sends what waited, if nothing is in its way any more.
-func (c *conn) releaseHeldLocked() {
-	o := &c.out
-	if o.hold > 0 || o.retained > 0 {
-		return
-	}
-	held := o.held
-	o.held = nil
-	for i := range held {
-		o.waiting -= held[i].size()
-		c.deliverLocked(&held[i].m, held[i].d)
-	}
 }

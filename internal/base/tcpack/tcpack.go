@@ -67,6 +67,15 @@ func DiscardOnClose(c net.Conn) {
 	}
 }
 
+// LimitUnsent has writes to c wait while the kernel holds that many bytes that it has not sent yet.
+// Bytes on their way do not count, so it does not slow a fast link with a long round trip.
+// It does nothing if the system or the connection cannot do that.
+func LimitUnsent(c net.Conn, bytes int) {
+	if raw := socketOf(c); raw != nil {
+		limitUnsent(raw, bytes)
+	}
+}
+
 // A socket gives access to its descriptor.
 type socket interface {
 	Control(func(fd uintptr)) error

@@ -29,3 +29,10 @@ func disableLinger(raw socket) {
 		_ = unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 	})
 }
+
+func limitUnsent(raw socket, bytes int) {
+	// Both calls fail only if the socket is closed already, or is not TCP.
+	_ = raw.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes)
+	})
+}

@@ -7,3 +7,5 @@ import "errors"
 func progress(socket) (acked, queued uint64, err error) { return 0, 0, errors.ErrUnsupported }
 
 func disableLinger(socket) {}
+
+func limitUnsent(socket, int) {}

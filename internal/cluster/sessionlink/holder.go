@@ -242,8 +242,9 @@ func errorBody(err error) []byte {
 const (
 	// congested is the backlog of a stream from which each organisation's share is counted.
 	congested = 4 << 20
-	// maxShare is how many bytes an organisation may add to a congested stream.
-	maxShare = 8 << 20
+	// maxShare is how many bytes an organisation may add to a congested stream. It has room for a burst,
+	// such as a picture from each of 24 cameras, while another organisation congests the stream.
+	maxShare = 16 << 20
 )
 
 // An outbox writes deliveries, so that a message crosses to a node once for all of its sessions.

@@ -156,23 +156,26 @@ func TestMessageCrossesOnce(t *testing.T) {
 	})
 }
 
-// What a slow node cannot take with QoS 0 is counted, and costs only the organisation that floods.
+// What a slow node cannot take with QoS 0 is counted, and costs only the organisation that floods: another's burst passes.
 func TestFloodIsBoundedAndCounted(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		elsewhere := func(k *engine.Claim) { k.ID.Owner.Org, k.Will = "other1", nil }
 		flooded, flooder := r.connect(1, "s", nil, "a"), r.connect(0, "p", nil)
 		quiet, neighbour := r.connect(1, "s", elsewhere, "a"), r.connect(0, "p", elsewhere)
 		r.cut(1, true)
-		const count = 200
+		const count = 300
 		for range count {
 			<-flooder.publish("a", 0, strings.Repeat("x", 100<<10))
 		}
-		<-neighbour.publish("a", 0, "calm")
+		const pictures = 24
+		for range pictures {
+			<-neighbour.publish("a", 0, strings.Repeat("j", 400_000))
+		}
 		r.cut(1, false)
 		time.Sleep(time.Second)
 		got := len(flooded.received())
-		if flooded.skipped == 0 || got+flooded.skipped != count || len(quiet.received()) != 1 {
-			t.Errorf("%d delivered and %d skipped; the neighbour has %q", got, flooded.skipped, quiet.received())
+		if flooded.skipped == 0 || got+flooded.skipped != count || len(quiet.received()) != pictures {
+			t.Errorf("%d delivered and %d skipped; the neighbour has %d", got, flooded.skipped, len(quiet.received()))
 		}
 	})
 }

@@ -40,6 +40,12 @@ type brokerUsage interface {
 	Snapshot() broker.Snapshot
 }
 
+// Messages that wait for connected clients may take an eighth of the process's memory, up to 1 GiB.
+const (
+	outboundShare     = 8
+	mostOutboundBytes = 1 << 30
+)
+
 // brokerConfig returns the part of a broker's configuration that needs no store.
 func brokerConfig(c config.Config, e engine.Engine, log *slog.Logger) broker.Config {
 	m := c.MQTT
@@ -53,6 +59,7 @@ func brokerConfig(c config.Config, e engine.Engine, log *slog.Logger) broker.Con
 		Log:              log,
 		Limits:           c.Limits,
 		Notice:           connevents.Notice,
+		OutboundBytes:    min(memoryLimit()/outboundShare, mostOutboundBytes),
 		MaxConnections:   maxConnections(c),
 		ConnectTimeout:   m.ConnectTimeout,
 		QueueTimeout:     m.QueueTimeout,
