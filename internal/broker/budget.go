@@ -23,7 +23,7 @@ const defaultOutboundBytes = 128 << 20
 type outboundBudget struct {
 	limit        int64
 	used         atomic.Int64 // changed only under mu
-	largeBuffers atomic.Int64 // connections that may fill a large buffer; see fitsLocked
+	largeBuffers atomic.Int64 // connections that may fill a large buffer; see mayBeLarge
 	seed         maphash.Seed
 
 	reclaiming sync.Mutex // one reclaim runs at a time

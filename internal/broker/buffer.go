@@ -33,14 +33,18 @@ type attachment struct {
 
 // fitsLocked reports whether the buffer may hold n bytes. It asks for a large buffer if that helps.
 func (c *conn) fitsLocked(n int) bool {
-	o := &c.out
 	if n >= min(c.maxOutbound(), largeBufferLimit) {
 		return false
 	}
-	if n >= bufferLimit && !o.large && o.end == nil {
-		o.large = c.b.outbound.takeLargeBuffer()
+	return n < bufferLimit || c.out.mayBeLarge()
+}
+
+// mayBeLarge reports whether the connection may use a large buffer, and asks the budget for one if it has none.
+func (o *outbound) mayBeLarge() bool {
+	if !o.large && o.end == nil {
+		o.large = o.budget.takeLargeBuffer()
 	}
-	return n < bufferLimit || o.large
+	return o.large
 }
 
 func (c *conn) returnLargeBufferLocked() {
@@ -66,6 +70,7 @@ func (c *conn) appendPublishLocked(m *engine.Message, s *mqtt.Shared, p *mqtt.De
 	o.othersTurn = false
 	from := len(o.buf)
 	if size < minAttached || c.fitsLocked(o.encoded()+size-overshoot) {
+		o.most = max(o.most, size) // so that take finds a pooled buffer that is large enough
 		o.buf = mqtt.AppendPublish(o.take(), c.version, s, p)
 		c.showSentLocked(from)
 		return
@@ -115,7 +120,7 @@ func (c *conn) flushedLocked() {
 	if o.holder {
 		o.noteProgress()
 	}
-	if o.encoded() < bufferLimit {
+	if o.encoded() < bufferLimit && cap(o.buf) <= smallBuffer {
 		c.returnLargeBufferLocked()
 	}
 	c.drainLocked()

@@ -91,6 +91,7 @@ func newConn(b *Broker, p *peer, nc net.Conn) *conn {
 	c.in.r = nc
 	c.in.waits = true
 	c.out.room.L = &c.out.mu
+	c.out.budget = b.outbound
 	return c
 }
 

@@ -28,6 +28,7 @@ type outbound struct {
 	deadline time.Time   // of the last write, after end
 
 	// See buffer.go.
+	budget        *outboundBudget
 	attached      []attachment // payloads that belong into buf
 	sending       []attachment // those that the flusher is writing
 	attachedBytes int          // of both
@@ -95,7 +96,7 @@ func (o *outbound) due() bool { return len(o.buf) > 0 || o.pongs }
 // take returns the buffer to append to.
 func (o *outbound) take() []byte {
 	if o.buf == nil {
-		if o.most > smallBuffer {
+		if o.most > smallBuffer && o.mayBeLarge() {
 			o.box = largeBuffers.Get().(*[]byte)
 		} else {
 			o.box = outBuffers.Get().(*[]byte)
@@ -187,7 +188,7 @@ func (c *conn) flushSome(n int) {
 		b, box, deadline, err := o.left, o.box, o.deadline, o.failed
 		left := o.stuck.Load()
 		if !left {
-			b, o.buf, o.pongs = o.buf, nil, false
+			b, o.buf, o.box, o.pongs = o.buf, nil, nil, false
 			o.sending, o.attached = o.attached, nil
 			c.sizeRecords(b)
 		}

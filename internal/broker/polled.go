@@ -181,7 +181,7 @@ func (c *conn) flushNow() bool {
 			return false
 		}
 		b, box := o.buf, o.box
-		o.buf, o.pongs, o.writing = nil, false, len(b)
+		o.buf, o.box, o.pongs, o.writing = nil, nil, false, len(b)
 		o.mu.Unlock()
 		c.sizeRecords(b)
 		n, err := c.writeNow(b)

@@ -181,5 +181,6 @@ func (c *conn) discardWaitingLocked(e *ending) {
 	c.releaseAttachedLocked(o.sending)
 	c.releaseAttachedLocked(o.attached) // the flusher may still write them, for closeTimeout at most
 	c.returnLargeBufferLocked()
+	o.most = 0 // DISCONNECT must not ask for another
 	c.leaveBudgetLocked()
 }
