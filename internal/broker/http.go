@@ -76,11 +76,14 @@ func (b *Broker) newHTTP() *http.Server {
 	mux.HandleFunc("POST "+at+"application/types/{type}/devices/{device}/events/{name}", b.post("evt", true))
 	mux.HandleFunc("POST "+at+"application/types/{type}/devices/{device}/commands/{name}", b.post("cmd", true))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		if strings.EqualFold(r.Header.Get("Upgrade"), "websocket") && slices.Contains(webSocketPaths, r.URL.Path) {
+		switch {
+		case !strings.EqualFold(r.Header.Get("Upgrade"), "websocket"):
+			problem(w, http.StatusNotFound, "there is nothing here: this port serves MQTT, MQTT over WebSocket and messages over HTTP")
+		case !slices.Contains(webSocketPaths, r.URL.Path):
+			problem(w, http.StatusNotFound, "there is nothing here: MQTT over WebSocket is at /mqtt, /ws and /")
+		default:
 			b.upgrade(w, r)
-			return
 		}
-		problem(w, http.StatusNotFound, "there is nothing here: this port serves MQTT, MQTT over WebSocket and messages over HTTP")
 	})
 	return &http.Server{
 		Handler:           b.received(mux),

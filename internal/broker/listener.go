@@ -23,10 +23,32 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
-// harden returns base with what the broker insists on: TLS 1.2 or better, and
-// client certificates that base's VerifyConnection has seen, or none. Which
-// authorities there are is not told.
+// harden returns base with what the broker insists on, for each client that base has a configuration for.
+// Every client but Chromium's WebSockets is asked for a certificate.
 func harden(base *tls.Config) *tls.Config {
+	c := hardenOne(base)
+	c.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+		chosen := c
+		if base.GetConfigForClient != nil {
+			other, err := base.GetConfigForClient(h)
+			if err != nil {
+				return nil, err
+			}
+			if other != nil {
+				chosen = hardenOne(other)
+			}
+		}
+		if isChromiumWebSocket(h) {
+			return withoutClientCertificate(chosen), nil
+		}
+		return chosen, nil
+	}
+	return c
+}
+
+// hardenOne returns base with TLS 1.2 or better, and with client certificates that base's
+// VerifyConnection has seen, or none. Which authorities there are is not told.
+func hardenOne(base *tls.Config) *tls.Config {
 	c := base.Clone()
 	c.MinVersion = max(c.MinVersion, tls.VersionTLS12)
 	c.ClientAuth, c.ClientCAs = tls.RequestClientCert, nil
@@ -39,17 +61,6 @@ func harden(base *tls.Config) *tls.Config {
 	}
 	c.DynamicRecordSizingDisabled = true                          // see maxRecord
 	c.NextProtos = []string{"mqtt", "x-amzn-mqtt-ca", "http/1.1"} // no h2: its first bytes are not told apart
-	if get := base.GetConfigForClient; get != nil {
-		c.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
-			other, err := get(h)
-			if err != nil || other == nil {
-				return nil, err
-			}
-			other = other.Clone()
-			other.GetConfigForClient = nil
-			return harden(other), nil
-		}
-	}
 	return c
 }
 

@@ -39,6 +39,7 @@ var tools = []tool{
 	{"mosquitto_sub", []string{"--help"}, "mosquitto_sub version"},
 	{"nginx", []string{"-v"}, "nginx version"},
 	{"node", []string{"-e", `require("../clients/node_modules/playwright-core"); require("../clients/node_modules/mqtt"); console.log(6*7)`}, "^42"},
+	{"node", []string{"-e", `console.log(require("../clients/node_modules/paho-mqtt/package.json").name)`}, "^paho-mqtt"},
 	{"node", []string{"-e", `require("../edge/opcua/node_modules/node-opcua-server"); console.log(6*7); process.exit()`}, "(?m)^42"},
 	{"openssl", []string{"version"}, "^OpenSSL"},
 	{"prometheus", []string{"--version"}, "prometheus, version"},
