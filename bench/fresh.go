@@ -40,7 +40,7 @@ func (b *bench) roomy() string {
 
 // deep allows the stored messages of the run in one session.
 func (b *bench) deep() string {
-	return fmt.Sprintf("limits: {client.queue: %d, client.queue_bytes: %d}\n", max(100_000, 2*b.stored), int64(max(100_000, 2*b.stored))*1024)
+	return fmt.Sprintf("limits: {client.queue_full: refuse, client.queue: %d, client.queue_bytes: %d}\n", max(100_000, 2*b.stored), int64(max(100_000, 2*b.stored))*1024)
 }
 
 // upTo returns the sizes that are below most, and most.

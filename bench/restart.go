@@ -14,7 +14,7 @@ const storedEach = 50
 // with many sessions that are away and hold messages, after it was stopped and
 // after it was killed. Others keep nothing over a restart in these rows.
 func restart(ctx context.Context, b *bench, r *Result) error {
-	config := fmt.Sprintf("limits: {org.queue: %d}\n", max(20_000_000, 2*storedEach*b.sessions))
+	config := fmt.Sprintf("limits: {client.queue_full: refuse, org.queue: %d}\n", max(20_000_000, 2*storedEach*b.sessions))
 	return b.each(ctx, r, onlyOurs, func(p Peer) error {
 		return b.fresh(ctx, p, config, func(broker *Broker) error { return b.restartOne(ctx, broker, r) })
 	})

@@ -558,6 +558,12 @@ func (c *Client) DeleteMonitor(ctx context.Context, name string) error {
 	return c.Do(ctx, "DELETE", "/monitors/"+url.PathEscape(name), nil, nil)
 }
 
+// DeleteOfflineQueues: end the offline sessions of a user, or those that have been offline for some time.
+func (c *Client) DeleteOfflineQueues(ctx context.Context, org string, in OfflineQueueFilter) (out DeletedQueues, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/queues/delete", in, &out)
+	return out, err
+}
+
 // DeleteOrg: delete an organisation and shred its data.
 func (c *Client) DeleteOrg(ctx context.Context, org string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org), nil, nil)
@@ -1829,6 +1835,12 @@ func (c *Client) ListBatches(ctx context.Context, org string) (out ListBatch, er
 	return out, err
 }
 
+// ListBridgeLimits: show a bridge's limits and usage.
+func (c *Client) ListBridgeLimits(ctx context.Context, org string, name string) (out ListLimit, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/bridges/"+url.PathEscape(name)+"/limits", nil, &out)
+	return out, err
+}
+
 // ListBridges: list bridges and their status.
 func (c *Client) ListBridges(ctx context.Context, org string) (out ListBridge, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/bridges", nil, &out)
@@ -1879,6 +1891,25 @@ func (c *Client) ListChannels(ctx context.Context, org string, q ListChannelsQue
 		v.Set("after", strconv.FormatInt(q.After, 10))
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/channels"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListClientLimitsQuery chooses what ListClientLimits does; what is empty is left out.
+type ListClientLimitsQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+}
+
+// ListClientLimits: list the API keys, MQTT users and bridges that have limits of their own.
+func (c *Client) ListClientLimits(ctx context.Context, org string, q ListClientLimitsQuery) (out ListClientLimits, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/client-limits"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 
@@ -3548,6 +3579,12 @@ func (c *Client) UpdateApp(ctx context.Context, org string, key string, in AppCh
 	return out, err
 }
 
+// UpdateAppLimits: set or unset client.queue_full for one API key.
+func (c *Client) UpdateAppLimits(ctx context.Context, org string, key string, in map[string]any) (out ListLimit, err error) {
+	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/apps/"+url.PathEscape(key)+"/limits", in, &out)
+	return out, err
+}
+
 // UpdateAppToken: set when an API key's token expires.
 func (c *Client) UpdateAppToken(ctx context.Context, org string, key string, in TokenEnd) (out TokenEnd, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/apps/"+url.PathEscape(key)+"/token", in, &out)
@@ -3575,6 +3612,12 @@ func (c *Client) UpdateBrand(ctx context.Context, org string, in BrandChange) (o
 // UpdateBridge: pause or resume a bridge; its queue is kept.
 func (c *Client) UpdateBridge(ctx context.Context, org string, name string, in Disable) (out Bridge, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/bridges/"+url.PathEscape(name), in, &out)
+	return out, err
+}
+
+// UpdateBridgeLimits: set or unset client.queue_full for one bridge.
+func (c *Client) UpdateBridgeLimits(ctx context.Context, org string, name string, in map[string]any) (out ListLimit, err error) {
+	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/bridges/"+url.PathEscape(name)+"/limits", in, &out)
 	return out, err
 }
 
@@ -3728,6 +3771,12 @@ func (c *Client) UpdateTypeLimits(ctx context.Context, org string, typ string, i
 // UpdateUser: change the rules, client identifiers or role of an MQTT user, disable or enable it.
 func (c *Client) UpdateUser(ctx context.Context, org string, name string, in UserChange) (out User, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/users/"+url.PathEscape(name), in, &out)
+	return out, err
+}
+
+// UpdateUserLimits: set or unset client.queue_full for one MQTT user.
+func (c *Client) UpdateUserLimits(ctx context.Context, org string, name string, in map[string]any) (out ListLimit, err error) {
+	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/users/"+url.PathEscape(name)+"/limits", in, &out)
 	return out, err
 }
 

@@ -600,18 +600,28 @@ type ClientIDRule struct {
 	Any bool `json:"any"` // Any identifier that a client chooses, as in Mosquitto. Otherwise only those assigned to the user.
 }
 
+// ClientLimits is as the API has it.
+type ClientLimits struct {
+	Kind   string         `json:"kind"`
+	Limits map[string]any `json:"limits"` // Values by limit name.
+	Name   string         `json:"name"`   // The API key, or the name of the MQTT user or the bridge.
+}
+
 // ClientQueue is as the API has it.
 type ClientQueue struct {
-	Bytes       int64     `json:"bytes"`                  // Of the messages that the server keeps for it.
-	Dropped     int64     `json:"dropped"`                // Messages lost to a full queue, and those with QoS 0 that this connection was too slow for.
-	ID          string    `json:"id,omitzero"`            // Names the queue of a persistent session below /queues.
-	InFlight    int64     `json:"in_flight"`              // Messages that it was sent and has not acknowledged.
-	MaxInFlight int64     `json:"max_in_flight,omitzero"` // Absent if it is offline.
-	Oldest      time.Time `json:"oldest,omitzero"`        // When the first message in a persistent session's queue was published, if known.
-	Percent     int64     `json:"percent"`                // How full the queue of a persistent session is.
-	UnreadBytes int64     `json:"unread_bytes"`           // Sent, but not taken by the network yet.
-	Waiting     int64     `json:"waiting"`                // Messages that are still to be sent.
-	Withheld    int64     `json:"withheld"`               // Messages not sent on this connection: not allowed, too large for the client, or expired.
+	Bytes        int64     `json:"bytes"`                  // Of the messages that the server keeps for it.
+	Dropped      int64     `json:"dropped"`                // Messages lost to a full queue, and those with QoS 0 that this connection was too slow for.
+	FirstDropped time.Time `json:"first_dropped,omitzero"` // When the first message that a persistent session's queue dropped was published, if known.
+	ID           string    `json:"id,omitzero"`            // Names the queue of a persistent session below /queues.
+	InFlight     int64     `json:"in_flight"`              // Messages that it was sent and has not acknowledged.
+	LastDropped  time.Time `json:"last_dropped,omitzero"`  // When the last one was published, if known.
+	MaxInFlight  int64     `json:"max_in_flight,omitzero"` // Absent if it is offline.
+	Oldest       time.Time `json:"oldest,omitzero"`        // When the first message in a persistent session's queue was published, if known.
+	Percent      int64     `json:"percent"`                // How full the queue of a persistent session is.
+	Policy       string    `json:"policy,omitzero"`        // What happens when the queue of a persistent session is full.
+	UnreadBytes  int64     `json:"unread_bytes"`           // Sent, but not taken by the network yet.
+	Waiting      int64     `json:"waiting"`                // Messages that are still to be sent.
+	Withheld     int64     `json:"withheld"`               // Messages not sent on this connection: not allowed, too large for the client, or expired.
 }
 
 // ClientTraffic is as the API has it.
@@ -973,6 +983,13 @@ type DeletedAccount struct {
 	Erased    bool   `json:"erased"`    // Their traces in texts and in the audit log are gone too. If false, the server is still removing them.
 	Person    string `json:"person"`    // The id, which stays in the audit log.
 	Pseudonym string `json:"pseudonym"` // How the person is shown from now on.
+}
+
+// DeletedQueues is as the API has it.
+type DeletedQueues struct {
+	Fullest  []Queue `json:"fullest"`  // Up to 20 of them.
+	Messages int64   `json:"messages"` // That waited in them.
+	Sessions int64   `json:"sessions"`
 }
 
 // DeletedRetained is as the API has it.
@@ -1640,6 +1657,12 @@ type Forgotten struct {
 	Email string `json:"email"`
 }
 
+// FullQueue is as the API has it.
+type FullQueue struct {
+	Client    string `json:"client"`    // Its client identifier.
+	Principal string `json:"principal"` // Who owns the session, as kind:org:id.
+}
+
 // GrantSupport is as the API has it.
 type GrantSupport struct {
 	Messages bool `json:"messages,omitzero"` // Also grant access to device messages, if that was requested.
@@ -1930,7 +1953,7 @@ type Letter struct {
 type Limit struct {
 	About     string `json:"about"`     // What is bounded, and in what unit.
 	AtLimit   string `json:"at_limit"`  // What happens at the limit.
-	Default   any    `json:"default"`   // The installation's limit.
+	Default   any    `json:"default"`   // What holds in the organisation if nothing is set.
 	Effective any    `json:"effective"` // The effective limit. A device type's limit cannot exceed its organisation's.
 	Name      string `json:"name"`
 	Set       any    `json:"set"`           // What is set here; null: nothing.
@@ -1942,6 +1965,7 @@ type LimitEvent struct {
 	Client    string    `json:"client,omitzero"` // Its MQTT client identifier; absent if it has no session.
 	Count     int64     `json:"count"`           // How often.
 	First     time.Time `json:"first"`
+	FullQueue FullQueue `json:"full_queue,omitzero"` // The session that refused this publisher last. Absent if the caller is limited to groups.
 	Last      time.Time `json:"last"`
 	Limit     string    `json:"limit"`
 	Outcome   string    `json:"outcome"`
@@ -2054,6 +2078,12 @@ type ListChannel struct {
 type ListChannelDisplay struct {
 	Items []ChannelDisplay `json:"items"`         // Sorted by name or by time.
 	Next  string           `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListClientLimits is as the API has it.
+type ListClientLimits struct {
+	Items []ClientLimits `json:"items"`         // Sorted by name or by time.
+	Next  string         `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListCommand is as the API has it.
@@ -3015,6 +3045,13 @@ type NodeKey struct {
 	Unlocks    bool          `json:"unlocks"`             // Whether it could unlock its master key just now.
 }
 
+// OfflineQueueFilter is as the API has it.
+type OfflineQueueFilter struct {
+	DryRun         bool   `json:"dry_run,omitzero"`         // Describe them, and delete nothing.
+	OfflineSeconds int64  `json:"offline_seconds,omitzero"` // Only those that have been offline for at least so long.
+	User           string `json:"user,omitzero"`            // Only those of this MQTT user.
+}
+
 // Org is as the API has it.
 type Org struct {
 	Created      time.Time `json:"created"`
@@ -3288,9 +3325,11 @@ type Queue struct {
 	Bytes        int64     `json:"bytes"`
 	Client       string    `json:"client"` // The client identifier.
 	Connected    bool      `json:"connected"`
-	Disconnected time.Time `json:"disconnected,omitzero"` // Since when the client is away.
-	Dropped      int64     `json:"dropped"`               // Messages dropped because it was full.
+	Disconnected time.Time `json:"disconnected,omitzero"`  // Since when the client is away.
+	Dropped      int64     `json:"dropped"`                // Messages dropped for lack of room in it, or in the organisation's queues.
+	FirstDropped time.Time `json:"first_dropped,omitzero"` // When the first of the dropped messages was published, if known.
 	ID           string    `json:"id"`
+	LastDropped  time.Time `json:"last_dropped,omitzero"` // When the last of them was published, if known.
 	Messages     int64     `json:"messages"`
 	Percent      int64     `json:"percent"`   // How full it is, by the nearer of client.queue and client.queue_bytes.
 	Policy       string    `json:"policy"`    // What happens when it is full.
@@ -3357,15 +3396,16 @@ type RecoveryCodes struct {
 
 // Refusal is as the API has it.
 type Refusal struct {
-	Action string    `json:"action"`
-	Client string    `json:"client,omitzero"`
-	Count  int64     `json:"count"` // How often.
-	First  time.Time `json:"first"`
-	ID     string    `json:"id"` // The reference number sent to the client.
-	Last   time.Time `json:"last"`
-	Reason string    `json:"reason"` // Of the latest.
-	Topic  string    `json:"topic,omitzero"`
-	Who    string    `json:"who"` // As kind:org:id. For connect, the identity that the client claimed.
+	Action    string    `json:"action"`
+	Client    string    `json:"client,omitzero"`
+	Count     int64     `json:"count"` // How often.
+	First     time.Time `json:"first"`
+	FullQueue FullQueue `json:"full_queue,omitzero"` // The session that caused the latest. Absent if the caller is limited to groups.
+	ID        string    `json:"id"`                  // The reference number sent to the client.
+	Last      time.Time `json:"last"`
+	Reason    string    `json:"reason"` // Of the latest.
+	Topic     string    `json:"topic,omitzero"`
+	Who       string    `json:"who"` // As kind:org:id. For connect, the identity that the client claimed.
 }
 
 // RefusedConnects is as the API has it.

@@ -131,11 +131,16 @@ func (b *Broker) await(w http.ResponseWriter, r *http.Request) error {
 	defer func() { // what is left waits for the next request
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), 10*time.Second)
 		defer cancel()
-		if err := sess.Close(ctx, engine.Close{Expiry: betweenAwaits}); err != nil && !errors.Is(err, engine.ErrLost) {
+		if err := sess.Close(ctx, engine.Close{Expiry: b.awaitExpiry(limits)}); err != nil && !errors.Is(err, engine.ErrLost) {
 			b.log.Error("cannot release the session of a polling device", "err", err)
 		}
 	}()
 	return b.deliverAwaited(w, r, awaited{grant, seen, sess, s, gateway}, patience)
+}
+
+// awaitExpiry returns how long the session of a polling device lasts between its requests.
+func (b *Broker) awaitExpiry(limits *quota.Limits) time.Duration {
+	return min(betweenAwaits, limits.SessionExpiry())
 }
 
 // patienceOf reads for how long a device waits.
@@ -160,7 +165,7 @@ func patienceOf(w http.ResponseWriter, r *http.Request) (time.Duration, error) {
 func (b *Broker) claimAwait(ctx context.Context, grant *auth.Grant, limits *quota.Limits, f topic.Filter, s *sink) (engine.Session, error) {
 	k := engine.Claim{
 		ID:  engine.SessionID{Owner: grant.Principal(), Client: grant.Ref().Client + "\x00http"}, // no client can name it
-		UID: grant.Ref().UID, Expiry: betweenAwaits, Sink: s,
+		UID: grant.Ref().UID, Expiry: b.awaitExpiry(limits), Sink: s,
 		Queue: int(limits.Get(quota.ClientQueue)), QueueBytes: limits.Get(quota.ClientQueueBytes),
 		EndWhenFull: limits.Get(quota.ClientQueueFull) == quota.EndSession,
 		DropOldest:  limits.Get(quota.ClientQueueFull) == quota.DropOldest,

@@ -212,7 +212,6 @@ func (c *Config) setDefaults() {
 			*n = v
 		}
 	}
-	c.Limits = c.Limits.Over(quota.Defaults())
 	def(&c.TopicAliases, 32)
 	c.TopicAliases = min(c.TopicAliases, 65535)
 	if c.OutboundBytes <= 0 {
@@ -227,6 +226,7 @@ func (c *Config) setDefaults() {
 	if c.MaxSessionExpiry <= 0 {
 		c.MaxSessionExpiry = 30 * 24 * time.Hour
 	}
+	c.Limits = c.Limits.CapSessionExpiry(c.MaxSessionExpiry).Over(quota.Defaults())
 	if c.WriteTimeout <= 0 {
 		c.WriteTimeout = 30 * time.Second
 	}

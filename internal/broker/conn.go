@@ -258,7 +258,7 @@ func (c *conn) disconnected(body []byte) error {
 		if c.expiry == 0 && v != 0 {
 			return protocolError(mqtt.ProtocolError, "disconnect: session expiry must stay 0 if it was 0 in CONNECT [MQTT-3.14.2-2]")
 		}
-		c.expiry = c.b.sessionExpiry(v)
+		c.expiry = c.sessionExpiry(v)
 	}
 	c.end(ending{quiet: true, clean: p.Code != mqtt.DisconnectWithWill && !p.Code.IsError()})
 	return errEnded

@@ -187,9 +187,9 @@ func (c *conn) take(grant *auth.Grant, p *mqtt.Connect, seen uint64) error {
 		// Such connections share a name and no session. Nobody could resume it.
 		c.id.Client += "\x00" + uuid.NewString()
 	case p.Version >= mqtt.V5:
-		c.expiry = c.b.sessionExpiry(p.Properties.SessionExpiry.Or(0))
+		c.expiry = c.sessionExpiry(p.Properties.SessionExpiry.Or(0))
 	case !p.CleanStart:
-		c.expiry = c.b.cfg.MaxSessionExpiry
+		c.expiry = c.maxSessionExpiry()
 	}
 	c.persistent = c.expiry > 0
 	c.keepAlive = time.Duration(p.KeepAlive) * time.Second
@@ -261,16 +261,24 @@ func (c *conn) takeWill(grant *auth.Grant, limits *quota.Limits, p *mqtt.Connect
 }
 
 // sessionExpiry returns how long a session lasts for which seconds are asked.
-func (b *Broker) sessionExpiry(seconds uint32) time.Duration {
-	if seconds == mqtt.SessionNeverExpires {
-		return b.cfg.MaxSessionExpiry
-	}
-	return min(time.Duration(seconds)*time.Second, b.cfg.MaxSessionExpiry)
+func (c *conn) sessionExpiry(seconds uint32) time.Duration {
+	return min(time.Duration(seconds)*time.Second, c.maxSessionExpiry()) // mqtt.SessionNeverExpires is above any maximum
+}
+
+// maxSessionExpiry returns how long the client's session may last without a connection, by the present limits.
+func (c *conn) maxSessionExpiry() time.Duration {
+	limits := c.grant.Load().SessionLimits(*c.limits.Load())
+	return c.b.maxSessionExpiry(&limits)
+}
+
+// maxSessionExpiry returns the session expiry of limits, as far as the installation allows it.
+func (b *Broker) maxSessionExpiry(limits *quota.Limits) time.Duration {
+	return min(limits.SessionExpiry(), b.cfg.Limits.SessionExpiry(), b.cfg.MaxSessionExpiry)
 }
 
 // begin claims the session and tells the client.
 func (c *conn) begin(p *mqtt.Connect, assigned bool) error {
-	limits := c.limits.Load()
+	limits := c.grant.Load().SessionLimits(*c.limits.Load())
 	c.out.hold = 1 // CONNACK comes first [MQTT-3.2.0-1]
 	claimed, err := c.claim(engine.Claim{
 		ID: c.id, UID: c.grant.Load().Ref().UID, Clean: p.CleanStart, Expiry: c.expiry, Will: c.will, Sink: c, MayWait: c.block,

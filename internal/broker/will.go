@@ -30,6 +30,8 @@ func willLifetime(expiry mqtt.Opt[uint32]) time.Time {
 func (c *conn) letGo(e ending) {
 	ctx, cancel := context.WithTimeout(c.b.life, willTimeout)
 	defer cancel()
+	c.expiry = min(c.expiry, c.maxSessionExpiry()) // the limit may have been lowered since CONNECT
+
 	keep := c.will != nil && !e.clean && c.wasAccepted() // [MQTT-3.14.4-3]; and whoever is not let in has none
 	if c.b.cfg.Shared {
 		c.leaveWill(ctx, e, keep)

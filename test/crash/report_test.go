@@ -117,26 +117,27 @@ func TestDamagedDataKey(t *testing.T) {
 func TestIdleSubscriber(t *testing.T) {
 	t.Parallel()
 	d := desk.New(t, filepath.Join(t.TempDir(), "data"))
-	d.Keepmq("client.queue", "limit", "set", "client.queue=20")
+	d.Keepmq("client.queue", "limit", "set", "client.queue=20", "client.queue_full=refuse")
 	d.LeaveIdle()
 	if n := d.Publish(25); n != 20 {
 		t.Fatalf("%d messages fit into a queue of 20", n)
 	}
-	d.Keepmq("drop_oldest", "limit", "set", "client.queue_full=drop_oldest")
+	d.Await("there is an alert", func() bool { return d.Alert("plain1", "queue.full") != "" })
+	commands := regexp.MustCompile(`keepmq (queue clear .*) ; or .*: keepmq (limit set .*)`).FindStringSubmatch(d.Alert("plain1", "queue.full"))
+	d.Typed(commands[2], "drop_oldest")
 	d.Await("the offline session drops", func() bool { return d.Queue().Policy == "drop_oldest" })
 	if n := d.Publish(7); n != 7 {
 		t.Fatalf("%d of 7 messages were accepted", n)
 	}
 	d.Keepmq(`100% +20 +7 +drop_oldest .* idle`, "queue", "list")
-	for rule, want := range map[string]string{"queue.half": "50% full", "queue.full": "90% full", "queue.dropped": "drops its oldest"} {
+	for rule, want := range map[string]string{"queue.half": "50% full", "queue.full": "90% full", "queue.dropped": "dropped its oldest"} {
 		d.Await("there is an alert "+rule, func() bool {
 			return regexp.MustCompile("someone as idle: .*" + want).MatchString(d.Alert("plain1", rule))
 		})
 	}
 	id := d.Queue().ID
 	d.Keepmq("not found", "queue", "clear", id, "--yes", "--org", d.Server.Org)
-	_, command, _ := strings.Cut(d.Alert("plain1", "queue.full"), "keepmq ")
-	d.Keepmq("Dropped 20 messages", strings.Fields(command+" --yes")...)
+	d.Typed(commands[1]+" --yes", "Dropped 20 messages")
 	d.Keepmq("Deleted", "queue", "delete", id, "--yes")
 	d.Keepmq(`(?s)queue\.clear.*queue\.delete|queue\.delete.*queue\.clear`, "audit", "list", "--org", "plain1")
 	if q := d.Queue(); q.ID != "" {

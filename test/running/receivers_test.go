@@ -169,7 +169,7 @@ func checkDeliveries(t *testing.T, topic string, receivers []keepmq.TopicReceive
 func TestClientShow(t *testing.T) {
 	t.Parallel()
 	p := startPlant(t)
-	p.call(http.MethodPatch, "/limits", object{"client.queue": 2}, nil)
+	p.call(http.MethodPatch, "/limits", object{"client.queue": 2, "client.queue_full": "refuse"}, nil)
 	const odd = "a/b|mode=3,+#?% é"
 	bobLogin := p.user(object{"name": "bob"})
 	bob := p.dial(bobLogin)

@@ -119,6 +119,7 @@ func TestSeparateRoles(t *testing.T) {
 	signInByName := s.useNames()
 	s.useBrokerCommands()
 	s.useEventSchemas()
+	s.useQueues()
 	s.useCommands()
 	s.useState()
 	s.useTransfer()

@@ -65,6 +65,7 @@ func (s *server) handleEngine() {
 }
 
 func (s *server) handleQueues() {
+	s.handleAdministration()
 	method(s, callQueueOrgs, func(context.Context, request[none]) ([]auth.OrgID, error) { return s.engine.QueueOrgs(), nil })
 	items(s, callQueues, func(ctx context.Context, r request[none], send func(engine.Queue) error) error {
 		var all []engine.Queue // collected first, because the engine must not wait for the link

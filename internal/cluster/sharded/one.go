@@ -98,6 +98,22 @@ func (e *Engine) DeleteQueue(ctx context.Context, org auth.OrgID, queue uint64) 
 	return e.with(ctx, org, func(to engine.Managed) error { return to.DeleteQueue(ctx, org, queue) })
 }
 
+// ApplyRules implements engine.Queues.
+func (e *Engine) ApplyRules(ctx context.Context, org auth.OrgID, rules engine.SessionRules) error {
+	return e.with(ctx, org, func(to engine.Managed) error { return to.ApplyRules(ctx, org, rules) })
+}
+
+// DeleteOffline implements engine.Queues.
+func (e *Engine) DeleteOffline(ctx context.Context, org auth.OrgID, queues []uint64, since time.Time) ([]uint64, error) {
+	var deleted []uint64
+	err := e.with(ctx, org, func(to engine.Managed) error {
+		ended, err := to.DeleteOffline(ctx, org, queues, since)
+		deleted = append(deleted, ended...)
+		return err
+	})
+	return deleted, err
+}
+
 // SetDropOldest implements engine.Queues.
 func (e *Engine) SetDropOldest(ctx context.Context, org auth.OrgID, drops func(engine.Queue) bool) error {
 	return e.with(ctx, org, func(to engine.Managed) error { return to.SetDropOldest(ctx, org, drops) })

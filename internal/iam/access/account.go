@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -46,6 +47,8 @@ type Account struct {
 
 	AnyClient          bool // of its organisation: %c stands for any client identifier
 	RequireCertificate bool // of a user
+
+	queueFull int64 // of a user or an API key: its own quota.ClientQueueFull; 0: none
 
 	Presented *atomic.Pointer[HeldCertificate] // of a device: a certificate that it has presented before
 }
@@ -134,13 +137,13 @@ func (r *Guard) readHolder(ctx context.Context, tx *store.Tx, a *Account) error 
 
 const (
 	deviceAccount = `SELECT d.uid, d.class, d.disabled OR o.disabled, o.profile, d.token_hash, d.scram, d.token_version, d.token_until, d.old_hash, d.old_scram, d.old_until, '', o.rules, '', FALSE, FALSE, FALSE, d.registers,
-		o.any_client, FALSE
+		o.any_client, FALSE, 0
 		FROM device d JOIN org o ON o.id = d.org WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
 	applicationAccount = `SELECT a.uid, '', a.disabled OR o.disabled, o.profile, a.token_hash, a.scram, a.token_version, a.token_until, a.old_hash, a.old_scram, a.old_until, '', '', '', FALSE, FALSE, FALSE, FALSE,
-		FALSE, FALSE
+		FALSE, FALSE, a.queue_full
 		FROM application a JOIN org o ON o.id = a.org WHERE a.org = $1 AND a.key = $2`
 	userAccount = `SELECT u.uid, '', u.disabled OR o.disabled, o.profile, u.token_hash, u.scram, u.token_version, u.token_until, u.old_hash, u.old_scram, u.old_until, u.rules, o.rules,
-		u.role, o.home_anonymous, o.home_prefix, o.home_v0, FALSE, o.any_client, u.require_certificate
+		u.role, o.home_anonymous, o.home_prefix, o.home_v0, FALSE, o.any_client, u.require_certificate, u.queue_full
 		FROM mqtt_user u JOIN org o ON o.id = u.org WHERE u.org = $1 AND u.name = $2`
 )
 
@@ -165,7 +168,7 @@ func readAccount(ctx context.Context, tx *store.Tx, p auth.Principal) (*Account,
 	var until, oldUntil int64
 	err := row.Scan(&a.UID, &class, &a.Disabled, &a.Profile, &a.token.Hash, &a.token.Scram, &a.token.version, &until,
 		&a.before.Hash, &a.before.Scram, &oldUntil, &rules, &patterns,
-		&a.role, &a.Home.Anonymous, &a.Home.Prefix, &a.Home.V0, &a.registers, &a.AnyClient, &a.RequireCertificate)
+		&a.role, &a.Home.Anonymous, &a.Home.Prefix, &a.Home.V0, &a.registers, &a.AnyClient, &a.RequireCertificate, &a.queueFull)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return nil, refusals.ErrNobody
@@ -228,7 +231,7 @@ func (a *Account) Lockable(ref auth.Ref) Lockable {
 func (a *Account) Identity(ref auth.Ref) profile.Identity {
 	return profile.Identity{Ref: ref, Attached: a.Attached, Register: a.registers, Patterns: a.patterns, Rules: a.rules, Clients: a.Clients,
 		Role: a.role, Home: a.Home, Parts: a.Parts, Renews: LockedRef(ref).Certified, Topics: a.topics, OwnDevices: a.ownDevices,
-		AnyClient: a.AnyClient, OfDevices: a.ofDevices}
+		AnyClient: a.AnyClient, OfDevices: a.ofDevices, OwnLimits: quota.Limits{}.With(quota.ClientQueueFull, a.queueFull)}
 }
 
 // WithSharedRules returns a copy of a whose organisation has other topic rules.

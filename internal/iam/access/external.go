@@ -11,7 +11,7 @@ import (
 // externalAccount reads the account of an unregistered client. It has no row of its own,
 // and exists for as long as its issuer accepts such clients.
 const externalAccount = `SELECT i.uid, '', i.disabled OR o.disabled, o.profile, NULL, NULL, 0, 0, NULL, NULL, 0, i.rules, '',
-	'', FALSE, FALSE, FALSE, FALSE, o.any_client, FALSE
+	'', FALSE, FALSE, FALSE, FALSE, o.any_client, FALSE, 0
 	FROM issuer i JOIN org o ON o.id = i.org WHERE i.org = $1 AND i.name = $2 AND i.unregistered`
 
 // disableWithDevice disables the account of an unregistered client if a mapped device with

@@ -53,7 +53,7 @@ func (r *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, na
 	tx.OnCommit(func() {
 		r.core.Refusals.Forget(string(org), func(x *refusal.Refusal) bool {
 			typ, id, _ := profile.DeviceIn(x.Topic)
-			return strings.HasSuffix(x.Principal, suffix) || typ+":"+id == t.Source
+			return strings.HasSuffix(x.Principal, suffix) || strings.HasSuffix(x.FullOwner, suffix) || typ+":"+id == t.Source
 		})
 	})
 	return nil

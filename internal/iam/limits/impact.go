@@ -47,6 +47,9 @@ func limitImpact(ctx context.Context, api resource.API, kind string, c resource.
 			all = append(all, fmt.Sprintf("%s would be %d, but its usage is %d now. At the limit: %s.", name, value, highest[name], limit.AtLimit()))
 		}
 	}
+	if expiry := quota.ClientSessionExpiry.String(); c.After.Has(expiry) && c.After.Text(expiry) != c.Before.Text(expiry) {
+		all = append(all, fmt.Sprintf("Sessions that have been offline for more than %s seconds would end, with their messages.", c.After.Text(expiry)))
+	}
 	return all, nil
 }
 

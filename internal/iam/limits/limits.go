@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -20,11 +21,14 @@ import (
 )
 
 // Limits are what is set for an organisation and, if it was asked for, for a kind of
-// its clients or for a device type and its kind.
+// its clients or for a device type and its kind, and for one client.
 type Limits struct {
 	Org  quota.Limits
 	Kind quota.Limits
 	Type quota.Limits
+	Own  quota.Limits
+	// Initial has the defaults that the organisation was created with, unless the installation sets those limits.
+	Initial quota.Limits
 	// Grown has the defaults that have grown with the organisation's devices.
 	Grown quota.Limits
 	// HideUsage says that the caller is limited to groups, and so may not see how much the
@@ -34,8 +38,12 @@ type Limits struct {
 
 // Effective returns what holds where base holds for everybody.
 func (l Limits) Effective(base quota.Limits) quota.Limits {
-	return l.Type.Over(l.Kind).Under(l.Org.Over(l.Grown.Over(base)))
+	holds := l.Type.Over(l.Kind).Under(l.Org.Over(l.Defaults(base)))
+	return l.Own.Under(holds).CapSessionExpiry(base.SessionExpiry())
 }
+
+// Defaults returns what holds in the organisation if nothing is set in it.
+func (l Limits) Defaults(base quota.Limits) quota.Limits { return l.Grown.Over(l.Initial.Over(base)) }
 
 // The kinds of clients that limits can be set for. No device type has such a name.
 const (
@@ -69,18 +77,13 @@ func (r *Service) TypeLimits(ctx context.Context, a iam.Actor, org auth.OrgID, t
 	return r.shownLimits(ctx, a, iam.LimitKey{Org: org, Type: typ})
 }
 
-// ClientLimits returns what is set for the organisation and the group of one client.
-func (r *Service) ClientLimits(ctx context.Context, a iam.Actor, p auth.Principal) (Limits, error) {
-	return r.shownLimits(ctx, a, iam.LimitKey{Org: p.Org, Type: p.LimitGroup()})
-}
-
 func (r *Service) shownLimits(ctx context.Context, a iam.Actor, k iam.LimitKey) (Limits, error) {
 	ctx, h, err := r.access.Permit(ctx, a, k.Org, rbac.LimitRead, rbac.Shared)
 	if err != nil {
 		return Limits{}, err
 	}
 	l, err := store.Read(ctx, r.core, func(tx *store.Tx) (Limits, error) {
-		return readBoth(ctx, tx, k)
+		return r.readBoth(ctx, tx, k)
 	})
 	if err != nil {
 		return Limits{}, err
@@ -119,21 +122,37 @@ func (r *Service) LimitEvents(ctx context.Context, a iam.Actor, org auth.OrgID, 
 			of = append(of, e)
 		}
 	}
+	namesOthers := slices.ContainsFunc(of, func(e quota.Event) bool { return e.FullOwner != "" })
+	if namesOthers && r.access.May(ctx, a, org, rbac.DeviceRead, rbac.WholeOrg) != nil {
+		for i := range of {
+			of[i].FullOwner, of[i].FullClient = "", "" // the session may be another customer's
+		}
+	}
 	return of, nil
 }
 
 // SetOrgLimits changes what is set for an organisation: each limit that change
 // names, to a value or, with nil, back to what holds for everybody. That is for
-// the operator, except that an organisation chooses what its full queues do.
+// the operator, except that an organisation chooses what its full queues do, and when its sessions expire.
 func (r *Service) SetOrgLimits(ctx context.Context, a iam.Actor, org auth.OrgID, change map[string]any) (Limits, error) {
 	err := a.MayAdminister()
-	if _, policy := change[quota.ClientQueueFull.String()]; err != nil && policy && len(change) == 1 {
+	if err != nil && onlyChosen(change) {
 		err = r.access.May(ctx, a, org, rbac.LimitWrite, rbac.WholeOrg)
 	}
 	if err != nil {
 		return Limits{}, err
 	}
 	return r.setLimits(ctx, a, iam.LimitKey{Org: org}, change)
+}
+
+// onlyChosen reports whether change names some limits, and only such that an organisation chooses itself.
+func onlyChosen(change map[string]any) bool {
+	for name := range change {
+		if l, ok := quota.Named(name); !ok || !l.Chosen() {
+			return false
+		}
+	}
+	return len(change) > 0
 }
 
 // SetTypeLimits changes what is set for the devices of a type, or for a kind of
@@ -168,7 +187,7 @@ func (r *Service) PresetLimits(ctx context.Context, a iam.Actor, org auth.OrgID,
 		e := iam.Effect{Org: org, Action: "org.limits", Target: string(org), Limits: &iam.LimitKey{Org: org}, Detail: map[string]any{}}
 		err := PresetLimits(ctx, tx, org, name, e.Detail)
 		if err == nil {
-			now, err = readBoth(ctx, tx, iam.LimitKey{Org: org})
+			now, err = r.readBoth(ctx, tx, iam.LimitKey{Org: org})
 		}
 		return e, err
 	})
@@ -213,7 +232,7 @@ func (r *Service) setLimits(ctx context.Context, a iam.Actor, k iam.LimitKey, ch
 			return e, err
 		}
 		e.Detail = map[string]any{"limits": after.Map(), "before": before.Map()}
-		now, err = readBoth(ctx, tx, k)
+		now, err = r.readBoth(ctx, tx, k)
 		return e, err
 	})
 	if err != nil {
@@ -267,7 +286,10 @@ func readKinds(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[string]qu
 }
 
 // readBoth reads what is set for the organisation and for the type that k names.
-func readBoth(ctx context.Context, tx *store.Tx, k iam.LimitKey) (l Limits, err error) {
+func (r *Service) readBoth(ctx context.Context, tx *store.Tx, k iam.LimitKey) (l Limits, err error) {
+	if l.Initial, err = r.readInitial(ctx, tx, k.Org); err != nil {
+		return l, err
+	}
 	if l.Org, err = readLimits(ctx, tx, iam.LimitKey{Org: k.Org}); err != nil || k.Type == "" {
 		return l, err
 	}
@@ -275,6 +297,19 @@ func readBoth(ctx context.Context, tx *store.Tx, k iam.LimitKey) (l Limits, err 
 		l.Kind, err = kindLimits(ctx, tx, k)
 	}
 	return l, err
+}
+
+// readInitial reads the defaults that an organisation was created with. They are not stored among
+// what is set, so that a reset returns to them, and so that the installation's configuration comes first.
+func (r *Service) readInitial(ctx context.Context, tx *store.Tx, org auth.OrgID) (quota.Limits, error) {
+	drops, err := store.Value[bool](ctx, tx, `SELECT drops_by_default FROM org WHERE id = $1`, org)
+	if err != nil {
+		return quota.Limits{}, store.NoRow(err, iam.NoOrg(org))
+	}
+	if !drops || r.configured.Get(quota.ClientQueueFull) != 0 {
+		return quota.Limits{}, nil
+	}
+	return quota.Limits{}.With(quota.ClientQueueFull, quota.DropOldest), nil
 }
 
 // kindLimits reads what is set for the kind that the devices of a type are.
@@ -337,7 +372,12 @@ func (r *Service) Limits(ctx context.Context, org auth.OrgID, typ string) (quota
 		return l, nil
 	}
 	err := r.core.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
-		if l, err = readLimits(ctx, tx, k); err != nil || typ == "" || isKind(typ) {
+		if l, err = readLimits(ctx, tx, k); err != nil || isKind(typ) {
+			return err
+		}
+		if typ == "" {
+			initial, err := r.readInitial(ctx, tx, org)
+			l = l.Over(initial)
 			return err
 		}
 		kind, err := kindLimits(ctx, tx, k)

@@ -3,7 +3,9 @@ package limits
 import (
 	"context"
 	"net/http"
+	"net/url"
 
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
@@ -12,15 +14,16 @@ var Resources = []resource.Resource{{
 	Name:    "limit",
 	Subject: "limits",
 	Routes: `org/limits org/limit-events org/kinds org/types/*/limits org/devices/*/*/limits org/apps/*/limits
-		org/users/*/limits`,
-	Views:   "org/limit-events org/kinds/*/limits org/devices/*/*/limits org/apps/*/limits org/users/*/limits",
-	Actions: "kind.limits org.limits type.limits",
+		org/users/*/limits org/bridges/*/limits org/client-limits`,
+	Views:   "org/limit-events org/kinds/*/limits org/devices/*/*/limits org/apps/*/limits org/users/*/limits org/bridges/*/limits",
+	Actions: "application.limits bridge.limits kind.limits org.limits type.limits user.limits",
 	Export: []resource.Part{
 		{Name: "limits", Path: "/limits"},
 		{Name: "limits-of-devices", Path: "/kinds/devices/limits"},
 		{Name: "limits-of-gateways", Path: "/kinds/gateways/limits"},
 		{Name: "limits-of-applications", Path: "/kinds/applications/limits"},
 		{Name: "type-limits", Parent: "types", Path: "/types/{id}/limits", Needs: []string{"set"}},
+		{Name: "client-limits", Path: "/client-limits"},
 	},
 	Import: []resource.Step{
 		limitsStep("limits", "/limits"),
@@ -31,6 +34,9 @@ var Resources = []resource.Resource{{
 			Apply: resource.Send(http.MethodPatch, "/types/{id}/limits", func(limit resource.Object) resource.Object {
 				return resource.Object{limit.Text("name"): limit["set"]}
 			})},
+		{Part: "client-limits", Phase: resource.Rules, Name: "{name}", Anonymous: true,
+			When:  func(c resource.Object) bool { return c.Text("kind") != "bridge" }, // bridges are not imported
+			Apply: importClientLimits},
 	},
 	Config: sections,
 }}
@@ -46,9 +52,13 @@ func limitsStep(part, path string) resource.Step {
 
 // importLimits makes the limits of a part what they were. That also clears those that a new organisation starts with.
 func importLimits(ctx context.Context, im resource.Importer, part, path string) error {
-	wanted := resource.Object{}
+	queueFull := quota.ClientQueueFull.String()
+	wanted, refusedByDefault := resource.Object{}, false
 	err := im.Each(part, func(limit resource.Object) error {
 		wanted[limit.Text("name")] = limit["set"]
+		if part == "limits" && limit.Text("name") == queueFull && !limit.Has("set") {
+			refusedByDefault = limit.Text("effective") == "refuse"
+		}
 		return nil
 	})
 	if err != nil {
@@ -60,10 +70,22 @@ func importLimits(ctx context.Context, im resource.Importer, part, path string) 
 		if value := wanted[name]; value != nil && string(value) != string(limit["set"]) {
 			changes[name] = value
 		}
+		if name == queueFull && refusedByDefault && limit.Text("default") != "refuse" {
+			changes.Set(name, "refuse") // a move must not make an organisation start to drop messages
+		}
 		return nil
 	})
 	if err != nil || len(changes) == 0 {
 		return err
 	}
 	return im.Call(ctx, http.MethodPatch, path, changes, nil)
+}
+
+// importClientLimits gives an API key or an MQTT user its own limits again.
+func importClientLimits(ctx context.Context, im resource.Importer, c resource.Object) error {
+	path := c.Path("/users/{name}/limits")
+	if c.Text("kind") == "application" {
+		path = "/apps/" + url.PathEscape(im.Target().KeyID(c.Text("name"))) + "/limits"
+	}
+	return im.Call(ctx, http.MethodPatch, path, c.Child("limits"), nil)
 }

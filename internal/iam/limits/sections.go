@@ -2,6 +2,7 @@ package limits
 
 import (
 	"context"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -14,12 +15,17 @@ var sections = []resource.Section{
 	limitSection(resource.Section{Name: "gateway_limits", Path: "/kinds/gateways/limits"}, "gateways"),
 	limitSection(resource.Section{Name: "application_limits", Path: "/kinds/applications/limits"}, "applications"),
 	limitSection(resource.Section{Name: "limits", Parent: "types", Path: "/limits"}, "type"),
+	{
+		Name: "limits", Parent: "bridges", Path: "/limits", Phase: resource.Settings, Permission: "limit:write", Read: limitValues,
+		Fields: map[string]string{quota.ClientQueueFull.String(): quota.ClientQueueFull.About()},
+	},
 }
 
 // limitSection completes s for the limits of a kind of client or, without a kind, of the organisation.
 func limitSection(s resource.Section, kind string) resource.Section {
 	s.Phase, s.Permission = resource.Settings, "limit:write"
 	s.Read = limitValues
+	s.Normalise = expiryInSeconds
 	s.Fields = map[string]string{}
 	for _, limit := range quota.All() {
 		if kind == "" || !limit.OfOrg() {
@@ -48,4 +54,12 @@ func limitValues(_ context.Context, _ resource.API, answer resource.Object) (res
 		}
 	}
 	return values, err
+}
+
+// expiryInSeconds writes a session expiry such as 7d as the API shows it. A mistake is left for the API to report.
+func expiryInSeconds(fields resource.Object) {
+	name := quota.ClientSessionExpiry.String()
+	if period, err := quota.ParsePeriod(fields.Text(name)); err == nil {
+		fields.Set(name, int64(period/time.Second))
+	}
 }

@@ -100,8 +100,8 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, o records.Org) error 
 	if !errors.Is(err, sql.ErrNoRows) {
 		return fmt.Errorf("look for retired organisation: %w", err)
 	}
-	const q = `INSERT INTO org (id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, partitions, partition_pattern)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
+	const q = `INSERT INTO org (id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, partitions, partition_pattern,
+		drops_by_default) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, TRUE)`
 	if _, err := tx.ExecContext(ctx, q, o.ID, o.Name, o.Profile, o.Disabled, o.Created.UnixMicro(),
 		o.Home.Anonymous, o.Home.Prefix, o.Home.V0, o.Partitions, o.PartitionBy); err != nil {
 		if store.IsUnique(err) {

@@ -47,6 +47,7 @@ type Identity struct {
 	Parts []Part // the rights of an application or a person; any of them allows
 
 	OrgLimits, TypeLimits quota.Limits // what is set for the organisation and the device type
+	OwnLimits             quota.Limits // see auth.Spec
 
 	Schemas string // see auth.Spec
 
@@ -56,7 +57,7 @@ type Identity struct {
 // Grant returns what the client may do in its organisation, which has the given
 // profile. An identity that has no place in it is refused.
 func Grant(profile string, id Identity) (*auth.Grant, error) {
-	spec := auth.Spec{Ref: id.Ref, OrgLimits: id.OrgLimits, TypeLimits: id.TypeLimits, Schemas: id.Schemas}
+	spec := auth.Spec{Ref: id.Ref, OrgLimits: id.OrgLimits, TypeLimits: id.TypeLimits, OwnLimits: id.OwnLimits, Schemas: id.Schemas}
 	var err error
 	switch profile {
 	case IoT2:

@@ -60,6 +60,7 @@ func verifierContract(t *testing.T, through func(*testing.T, auth.Verifier) auth
 			if _, err := w.Limits.PresetLimits(t.Context(), w.admin, org, quota.Installation); err != nil { // the contract sets its own
 				t.Fatal(err)
 			}
+			check(t, w.exec(t, `UPDATE org SET drops_by_default = FALSE`))
 			w.newType(t, org, "type", records.ClassDevice)
 			w.newType(t, org, "gateways", records.ClassGateway)
 		}

@@ -302,7 +302,7 @@ func (r *Service) Refused(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 	if !ok {
 		return refusal.Refusal{}, errs.E(errs.NotFound, "refusal %q not found; refusals are kept only briefly, and not across a restart", iam.Clip(id))
 	}
-	return found, nil
+	return r.nameFullQueues(ctx, a, org, []refusal.Refusal{found})[0], nil
 }
 
 // RefusedLately lists what was refused to somebody or, with the zero who, to anybody
@@ -315,5 +315,5 @@ func (r *Service) RefusedLately(ctx context.Context, a iam.Actor, org auth.OrgID
 	if who != (auth.Principal{}) {
 		all = slices.DeleteFunc(all, func(x refusal.Refusal) bool { return !access.IsAbout(x.Principal, who) })
 	}
-	return all, nil
+	return r.nameFullQueues(ctx, a, org, all), nil
 }

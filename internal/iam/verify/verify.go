@@ -312,6 +312,9 @@ func (r *Service) rightsOf(ctx context.Context, a *access.Account, ref auth.Ref)
 	if id.OrgLimits, id.TypeLimits, err = limits.LimitsOf(ctx, r.limits, a.Principal); err != nil {
 		return nil, err
 	}
+	if OfBridge(ref) {
+		id.OwnLimits = limits.OfBridge(id.OwnLimits)
+	}
 	schemas, err := r.access.EventSchemas(ctx, a.Principal.Org)
 	if err != nil {
 		return nil, err

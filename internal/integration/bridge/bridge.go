@@ -47,6 +47,9 @@ type Config struct {
 	// Retained reads an organisation's retained messages, and Warn tells it that a bridge has not brought them all.
 	Retained func(context.Context, auth.OrgID, topic.Filter) iter.Seq2[*engine.Message, error]
 	Warn     func(ctx context.Context, b applications.Bridge, summary string) error
+	// Down tells an organisation that a bridge has not been connected for DownAfter, and Up that this is over.
+	Down func(ctx context.Context, b applications.Bridge, summary string) error
+	Up   func(ctx context.Context, b applications.Bridge) error
 }
 
 // A Service runs the bridges of this server. Its methods may be called from any
@@ -98,7 +101,7 @@ func (s *Service) State(b applications.Bridge) State {
 	s.mu.Lock()
 	r := s.running[b.Principal()]
 	s.mu.Unlock()
-	if r == nil {
+	if r == nil || b.Disabled { // its run may not have heard of that yet
 		return State{Status: Stopped}
 	}
 	state := r.state.get()
@@ -196,9 +199,11 @@ func (s *Service) settle(ctx context.Context, parts *sync.WaitGroup, org auth.Or
 			r.run(own)
 		})
 		parts.Go(func() { r.serveSyncs(own, s.syncs) })
+		parts.Go(func() { r.watchOutages(ctx, own.Done()) })
 	}
 	for p, r := range s.running {
 		if (org == "" || p.Org == org) && !there[p] {
+			r.retired.Store(true)
 			r.stop()
 			delete(s.running, p)
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
@@ -45,6 +46,8 @@ type run struct {
 	stop  context.CancelFunc
 	done  chan struct{} // closed when it has stopped
 	most  uint16        // how many messages the other broker takes at a time, as far as is known
+
+	retired atomic.Bool // it was stopped because the bridge is paused or deleted
 
 	tracker    *tracker
 	syncWanted background.Signal

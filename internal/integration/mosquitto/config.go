@@ -141,6 +141,11 @@ func (c *config) option(at place, key, value string) {
 		c.use(&source{aclFile, value, at}, c.perListener)
 	case "mount_point":
 		c.current().mount = value
+	case "queue_qos0_messages":
+		if word == "true" || word == "1" {
+			c.out.Warnings = append(c.out.Warnings, fmt.Sprintf(
+				"queue_qos0_messages is not imported; offline clients miss messages with QoS 0, so publish and subscribe with QoS 1 (%s)", at))
+		}
 	default:
 		if counterpart := limits[key]; counterpart != "" {
 			c.out.Warnings = append(c.out.Warnings, fmt.Sprintf("%s %s is not imported; its counterpart is %s (%s)",

@@ -106,7 +106,7 @@ func TestLimitsAreNamedWithTheirCounterparts(t *testing.T) {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	warnings := strings.Join(got.Warnings, "\n")
-	for _, want := range []string{"message_size_limit 4096 is not imported; its counterpart is the limit client.payload (etc/m.conf, line 2)", "client.queue ("} {
+	for _, want := range []string{"message_size_limit 4096 is not imported; its counterpart is the limit client.payload (etc/m.conf, line 2)", "drops its oldest"} {
 		if !strings.Contains(warnings, want) {
 			t.Errorf("%q is missing from %q", want, warnings)
 		}

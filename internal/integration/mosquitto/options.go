@@ -20,13 +20,13 @@ var limits = map[string]string{
 	"message_size_limit":           "the limit client.payload",
 	"max_packet_size":              "the limit client.packet",
 	"max_inflight_messages":        "the limit client.inflight",
-	"max_queued_messages":          "the limit client.queue",
+	"max_queued_messages":          "the limit client.queue, which you need not lower from its 100,000; under drop_oldest, a full queue drops its oldest messages",
 	"max_queued_bytes":             "the limit client.queue_bytes",
 	"max_connections":              "the limit org.connections",
 	"global_max_connections":       "the limit org.connections",
 	"global_max_clients":           "the limit org.sessions",
 	"max_keepalive":                "the configuration key mqtt.max_keep_alive",
-	"persistent_client_expiration": "the configuration key mqtt.max_session_expiry",
+	"persistent_client_expiration": "the limit client.session_expiry",
 }
 
 // irrelevant are the options, up to Mosquitto 2.1, that say nothing about users or
@@ -38,7 +38,7 @@ var irrelevant = strings.Fields(`
 	enable_proxy_protocol http_dir listener_auto_id_prefix log_dest log_facility log_timestamp log_timestamp_format
 	log_type max_inflight_bytes max_qos max_topic_alias max_topic_alias_broker maximum_qos memory_limit
 	packet_buffer_size persistence persistence_file persistence_location pid_file protocol proxy_protocol_v2_require_tls
-	psk_hint queue_qos0_messages retain_available retain_expiry_interval retained_persistence retry_interval
+	psk_hint retain_available retain_expiry_interval retained_persistence retry_interval
 	set_tcp_nodelay socket_domain store_clean_interval sys_interval tls_engine tls_engine_kpass_sha1 tls_keyform
 	tls_version upgrade_outgoing_qos user websockets_headers_size websockets_log_level websockets_origin`)
 

@@ -91,6 +91,8 @@ type Spec struct {
 	// what is set for the client's device type lies under both.
 	OrgLimits  quota.Limits
 	TypeLimits quota.Limits
+	// OwnLimits are set for this client alone. They concern only its sessions.
+	OwnLimits quota.Limits `cbor:",omitzero"`
 
 	// Schemas is the digest of the schemas that the organisation's events must fit, or "" if it has none.
 	Schemas string `cbor:",omitempty"`
@@ -118,7 +120,7 @@ type Grant struct {
 	reused       map[string]int64
 	schemas      unique.Handle[string] // zero: none
 	// One copy for all who have the same.
-	orgLimits, typeLimits unique.Handle[quota.Limits]
+	orgLimits, typeLimits, ownLimits unique.Handle[quota.Limits]
 }
 
 // NewGrant returns a Grant for s, which it takes over. Without a rule nothing is allowed.
@@ -126,7 +128,7 @@ func NewGrant(s Spec) *Grant {
 	g := &Grant{
 		ref: s.Ref, rewrites: s.Rewrites, guarded: s.Guarded, register: s.Registrable, asks: s.Questions, retain: s.Retain, shared: s.Shared, separate: s.Separate, named: s.Named,
 		orgLimits: one(&s.OrgLimits), typeLimits: one(&s.TypeLimits), alarmDetails: s.AlarmDetails, reused: s.Reused, aws: s.AWS,
-		perDevice: s.PerDevice,
+		perDevice: s.PerDevice, ownLimits: one(&s.OwnLimits),
 	}
 	if s.Schemas != "" {
 		g.schemas = unique.Make(s.Schemas)
@@ -226,6 +228,11 @@ func (g *Grant) Separate() bool { return g.separate }
 // Limits returns what holds for the client where base holds for everybody.
 func (g *Grant) Limits(base quota.Limits) quota.Limits {
 	return g.typeLimits.Value().Under(g.orgLimits.Value().Over(base))
+}
+
+// SessionLimits returns what holds for the client's sessions, given the result of Limits.
+func (g *Grant) SessionLimits(shared quota.Limits) quota.Limits {
+	return g.ownLimits.Value().Under(shared)
 }
 
 // OrgLimits returns what holds for the client's organisation where base holds

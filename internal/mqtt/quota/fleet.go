@@ -20,9 +20,10 @@ func (l Limit) Growth() string {
 	}
 }
 
-// FixedDefaults returns Defaults without those that grow, so that one can tell whether they were set.
+// FixedDefaults returns Defaults without those that grow or that depend on the organisation or on other
+// settings, so that one can tell whether they were set.
 func FixedDefaults() Limits {
-	fixed := Defaults().With(OrgHistoryBytes, 0)
+	fixed := Defaults().With(OrgHistoryBytes, 0).With(ClientQueueFull, 0).With(ClientSessionExpiry, 0)
 	for l := range perDevice {
 		fixed = fixed.With(l, 0)
 	}

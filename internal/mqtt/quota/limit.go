@@ -59,6 +59,9 @@ const (
 	OrgGatewayDevices
 	OrgGroups
 
+	// Nodes tell each other of events by these numbers, so a new limit goes last.
+	ClientSessionExpiry
+
 	count
 )
 
@@ -74,6 +77,8 @@ const (
 	kib = 1 << 10
 	mib = 1 << 20
 	gib = 1 << 30
+
+	day = 24 * 60 * 60 // seconds
 )
 
 // table says everything about each limit. Change a default here and nowhere else.
@@ -149,7 +154,7 @@ var table = [count]struct {
 		"the subscription is refused: 0x97 Quota exceeded"},
 	OrgQueue: {"org.queue", 20_000_000, 1, 1_000_000_000,
 		"messages waiting in all persistent sessions",
-		"messages for persistent sessions are refused: 0x97 Quota exceeded"},
+		"the longest queue with drop_oldest drops its oldest messages; without one, messages for persistent sessions are refused: 0x97 Quota exceeded"},
 	OrgQueueBytes: {"org.queue_bytes", 16 * gib, mib, 100_000 * gib,
 		"bytes of messages waiting in all persistent sessions",
 		"as org.queue"},
@@ -189,6 +194,10 @@ var table = [count]struct {
 	OrgGroups: {"org.groups", 10_000, 1, 100_000_000,
 		"groups of devices",
 		"a new one is refused"},
+
+	ClientSessionExpiry: {"client.session_expiry", 30 * day, 1, 10 * 365 * day,
+		"seconds that a persistent session is kept without a connection",
+		"the session ends with its subscriptions and messages"},
 }
 
 // All returns all limits, in the order of the table.
@@ -209,7 +218,8 @@ func Named(name string) (Limit, bool) {
 // String returns the limit's name, for example "client.packet".
 func (l Limit) String() string { return table[l].name }
 
-// Default returns the value that holds if nobody sets another.
+// Default returns the value that holds if nobody sets another. The default of
+// ClientQueueFull is that of an older organisation: a new one has DropOldest.
 func (l Limit) Default() int64 { return table[l].def }
 
 // Range returns the least and the largest value that may be set.

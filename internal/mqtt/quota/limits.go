@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
@@ -44,11 +45,11 @@ func (s Limits) Over(base Limits) Limits {
 	return base
 }
 
-// Under returns base with what s sets instead, as far as it is lower. With
-// ClientQueueFull, where there is no lower, s decides.
+// Under returns base with what s sets instead, as far as it is lower. For a limit
+// that the organisation chooses itself, s decides.
 func (s Limits) Under(base Limits) Limits {
 	for l, v := range s.n {
-		if v != 0 && (v < base.n[l] || base.n[l] == 0 || Limit(l) == ClientQueueFull) {
+		if v != 0 && (v < base.n[l] || base.n[l] == 0 || Limit(l).Chosen()) {
 			base.n[l] = v
 		}
 	}
@@ -158,6 +159,13 @@ func value(l Limit, v any) (int64, error) {
 	case string:
 		if err := Ambiguous(v); err != nil {
 			return 0, fmt.Errorf("%s: %w", l, err)
+		}
+		if l == ClientSessionExpiry {
+			period, err := ParsePeriod(v)
+			if err != nil {
+				return 0, fmt.Errorf("%s: %w", l, err)
+			}
+			return int64(period / time.Second), nil
 		}
 	case json.Number:
 		if n, err := v.Int64(); err == nil {

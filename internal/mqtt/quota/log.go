@@ -66,6 +66,8 @@ type Log struct {
 	orgs  map[string]map[eventKey]*Event
 	total int // events in orgs
 	watch func(Event)
+
+	blocked func(Event) // see WatchBlocked
 }
 
 // NewLog returns an empty Log. now is time.Now if nil.
@@ -87,8 +89,13 @@ func (g *Log) Add(e Event) {
 	}
 	if g.relay != nil {
 		g.relay(e)
-	} else if watch := g.add(e); watch != nil {
+		return
+	}
+	if watch := g.add(e); watch != nil {
 		watch(e)
+	}
+	if e.FullOwner != "" {
+		g.tellBlocked(e)
 	}
 }
 

@@ -9,9 +9,8 @@ import (
 const (
 	// WatsonStandard is what an organisation had in the Standard plan of the Watson IoT
 	// Platform. Organisations with its topics begin with it. What it said of the queue of
-	// a device, 50 messages, is left out: a full queue refuses its publishers here, and
-	// before MQTT 5 that ends the connection of an application whenever it sends a
-	// command to a device that has been away.
+	// a device, 50 messages, is left out: under Refuse it would end the connection of an
+	// application before MQTT 5 whenever that sends a command to a device that has been away.
 	WatsonStandard = "watson-standard"
 	// Installation is what holds in the installation where nothing is set.
 	Installation = "installation"

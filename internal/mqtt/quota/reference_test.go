@@ -15,7 +15,7 @@ func TestReference(t *testing.T) {
 	page.Add("# Limits reference",
 		"These are the limits that you can change, with `keepmq limit set` or under `limits:` in the configuration file. "+
 			"The guide to [limits](../guides/limits.md) shows how, and [fixed limits](fixed-limits.md) lists the others.",
-		"Write values as plain numbers, without units. Codes such as 0x97 are the reason codes of MQTT 5.")
+		"Write values as plain numbers, without units; `client.session_expiry` also takes `7d` or `12h`. Codes such as 0x97 are the reason codes of MQTT 5.")
 	listed := 0
 	for _, section := range []struct{ prefix, title string }{
 		{"client.", "Each client"},
@@ -36,8 +36,11 @@ func TestReference(t *testing.T) {
 			}
 			allowed := fmt.Sprintf("%d to %d", least, most)
 			if limit == quota.ClientQueueFull {
-				value = reftest.Code(fmt.Sprint(quota.Defaults().Value(limit)))
+				value = "`drop_oldest`, or `refuse` in an organisation from before [format 18](../guides/storage.md#stored-formats)"
 				allowed = reftest.Code("refuse", "drop_oldest", "end_session")
+			}
+			if limit == quota.ClientSessionExpiry {
+				value = "`mqtt.max_session_expiry`, which also caps it: " + value + " (30 days)"
 			}
 			page.Row(reftest.Code(limit.String()), value, allowed, reftest.Text(limit.About()), reftest.Text(limit.AtLimit()))
 		}

@@ -33,6 +33,11 @@ type Refusal struct {
 	Count     int64
 	First     time.Time
 	Last      time.Time
+
+	// FullOwner and FullClient name the session whose full queue caused the latest, in the form of Principal
+	// and Client. Reason does not name it, since not everybody who may read that may know of the session.
+	FullOwner  string `cbor:",omitempty"`
+	FullClient string `cbor:",omitempty"`
 }
 
 type key struct{ principal, client, action, topic, merged string }
@@ -70,19 +75,23 @@ func NewLog(now func() time.Time) *Log {
 
 // Note remembers r and returns its number, or "" if the Log is nil. ID, Count,
 // First and Last are not used.
-func (g *Log) Note(r Refusal) string { return g.add(r, "") }
+func (g *Log) Note(r Refusal) string { return g.add(r, "", 1) }
+
+// NoteTimes is Note for something that was refused several times.
+func (g *Log) NoteTimes(r Refusal, times int64) string { return g.add(r, "", times) }
 
 // Merge is Note for a refusal from the Log of another process. It keeps the ID, which the
 // client has already been told.
-func (g *Log) Merge(r Refusal) { g.add(r, r.ID) }
+func (g *Log) Merge(r Refusal) { g.add(r, r.ID, 1) }
 
-func (g *Log) add(r Refusal, merged string) string {
+func (g *Log) add(r Refusal, merged string, times int64) string {
 	if g == nil {
 		return ""
 	}
 	r.Client, r.Topic, r.Principal = safetext.Ellipsis(r.Client, maxText), safetext.Ellipsis(r.Topic, maxText), safetext.Ellipsis(r.Principal, maxText)
+	r.FullOwner, r.FullClient = safetext.Ellipsis(r.FullOwner, maxText), safetext.Ellipsis(r.FullClient, maxText)
 	k := key{r.Principal, r.Client, r.Action, r.Topic, merged}
-	id, watch := g.note(k, r)
+	id, watch := g.note(k, r, times)
 	r.ID = id
 	if watch != nil {
 		watch(r)
@@ -97,7 +106,7 @@ func (g *Log) Watch(fn func(Refusal)) {
 	g.watch = fn
 }
 
-func (g *Log) note(k key, r Refusal) (id string, watch func(Refusal)) {
+func (g *Log) note(k key, r Refusal, times int64) (id string, watch func(Refusal)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.now()
@@ -121,7 +130,8 @@ func (g *Log) note(k key, r Refusal) (id string, watch func(Refusal)) {
 	}
 	old.Reason, old.Class, old.Last = r.Reason, r.Class, now
 	old.Schema, old.Accepted = r.Schema, r.Accepted
-	old.Count++
+	old.FullOwner, old.FullClient = r.FullOwner, r.FullClient
+	old.Count += times
 	return old.ID, g.watch
 }
 

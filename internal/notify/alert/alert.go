@@ -144,8 +144,8 @@ func (s *Service) Raise(ctx context.Context, a Alert) error {
 // raiseIn is Raise within a transaction.
 func (s *Service) raiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
 	most := maxText
-	// Alerts about input end in a command, which must stay whole.
-	if a.Rule == incidentUpdate || a.Rule == "history.input" || a.Rule == "device.unmapped" {
+	// Alerts about input and about queues end in a command, which must stay whole.
+	if a.Rule == incidentUpdate || a.Rule == "history.input" || a.Rule == "device.unmapped" || strings.HasPrefix(a.Rule, "queue.") {
 		most = maxUpdate
 	}
 	a.Subject, a.Summary = safetext.Printable(a.Subject, maxText), safetext.Printable(a.Summary, most)

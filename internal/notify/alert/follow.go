@@ -19,3 +19,8 @@ func (s *Service) Follow(ctx context.Context, tx *store.Tx, a Alert, state strin
 	return store.Exec(ctx, tx, `UPDATE alert SET state = $4, changed_at = $5 WHERE org = $1 AND rule = $2 AND subject IN ($3, $6) AND state <> 'resolved'`,
 		a.Org, a.Rule, subject, state, s.Now().UnixMicro(), sealed.AlertSubject.Hash(tx, subject))
 }
+
+// Resolve resolves the alerts with the Org, Rule and Subject of a, because their cause has ended.
+func (s *Service) Resolve(ctx context.Context, a Alert) error {
+	return s.DB.Update(store.ForOrg(ctx, string(a.Org)), func(tx *store.Tx) error { return s.Follow(ctx, tx, a, Resolved) })
+}

@@ -33,16 +33,19 @@ type ClientDetail struct {
 
 // ClientQueue is the messages on their way to a client.
 type ClientQueue struct {
-	ID          string     `json:"id,omitempty" doc:"Names the queue of a persistent session below /queues."`
-	Waiting     int64      `json:"waiting" doc:"Messages that are still to be sent."`
-	InFlight    int64      `json:"in_flight" doc:"Messages that it was sent and has not acknowledged."`
-	MaxInFlight int64      `json:"max_in_flight,omitempty" doc:"Absent if it is offline."`
-	Bytes       int64      `json:"bytes" doc:"Of the messages that the server keeps for it."`
-	UnreadBytes int64      `json:"unread_bytes" doc:"Sent, but not taken by the network yet."`
-	Percent     int64      `json:"percent" doc:"How full the queue of a persistent session is."`
-	Oldest      *time.Time `json:"oldest,omitempty" doc:"When the first message in a persistent session's queue was published, if known."`
-	Dropped     int64      `json:"dropped" doc:"Messages lost to a full queue, and those with QoS 0 that this connection was too slow for."`
-	Withheld    int64      `json:"withheld" doc:"Messages not sent on this connection: not allowed, too large for the client, or expired."`
+	ID           string     `json:"id,omitempty" doc:"Names the queue of a persistent session below /queues."`
+	Waiting      int64      `json:"waiting" doc:"Messages that are still to be sent."`
+	InFlight     int64      `json:"in_flight" doc:"Messages that it was sent and has not acknowledged."`
+	MaxInFlight  int64      `json:"max_in_flight,omitempty" doc:"Absent if it is offline."`
+	Bytes        int64      `json:"bytes" doc:"Of the messages that the server keeps for it."`
+	UnreadBytes  int64      `json:"unread_bytes" doc:"Sent, but not taken by the network yet."`
+	Percent      int64      `json:"percent" doc:"How full the queue of a persistent session is."`
+	Oldest       *time.Time `json:"oldest,omitempty" doc:"When the first message in a persistent session's queue was published, if known."`
+	Dropped      int64      `json:"dropped" doc:"Messages lost to a full queue, and those with QoS 0 that this connection was too slow for."`
+	Policy       string     `json:"policy,omitempty" enum:"refuse,drop_oldest,end_session" doc:"What happens when the queue of a persistent session is full."`
+	FirstDropped *time.Time `json:"first_dropped,omitempty" doc:"When the first message that a persistent session's queue dropped was published, if known."`
+	LastDropped  *time.Time `json:"last_dropped,omitempty" doc:"When the last one was published, if known."`
+	Withheld     int64      `json:"withheld" doc:"Messages not sent on this connection: not allowed, too large for the client, or expired."`
 }
 
 // ClientTraffic is what a connection has carried in one direction.
@@ -105,6 +108,8 @@ func newClientDetail(d brokeradmin.ClientDetail) ClientDetail {
 	}
 	if q.Stored != nil {
 		out.Queue.ID, out.Queue.Percent = queueadmin.ID(*q.Stored), q.Stored.Percent()
+		out.Queue.Policy = queueadmin.Policy(*q.Stored)
+		out.Queue.FirstDropped, out.Queue.LastDropped = knownTime(q.Stored.FirstDropped), knownTime(q.Stored.LastDropped)
 	}
 	if c := d.Connection; c != nil {
 		out.Queue.MaxInFlight, out.Queue.UnreadBytes, out.Queue.Withheld = c.MaxInFlight, c.UnreadBytes, c.Withheld

@@ -80,11 +80,13 @@ type Refusal struct {
 	Count  int64     `json:"count" doc:"How often."`
 	First  time.Time `json:"first"`
 	Last   time.Time `json:"last"`
+
+	FullQueue *FullQueue `json:"full_queue,omitempty" doc:"The session that caused the latest. Absent if the caller is limited to groups."`
 }
 
 func refused(r refusal.Refusal) Refusal {
 	return Refusal{ID: r.ID, Who: r.Principal, Client: r.Client, Action: r.Action, Topic: r.Topic, Reason: r.Reason, Count: r.Count,
-		First: utc(r.First), Last: utc(r.Last)}
+		First: utc(r.First), Last: utc(r.Last), FullQueue: fullQueueOf(r.FullOwner, r.FullClient)}
 }
 
 // InWho is whom a list is about.

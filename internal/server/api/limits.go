@@ -20,6 +20,7 @@ func (s *server) limitRoutes(r router) {
 	get(r, "/orgs/{org}/devices/{type}/{id}/limits", "list-device-limits", "Show a device's limits and usage", s.listDeviceLimits)
 	get(r, "/orgs/{org}/apps/{key}/limits", "list-app-limits", "Show an API key's limits and usage", s.listAppLimits)
 	get(r, "/orgs/{org}/users/{name}/limits", "list-user-limits", "Show an MQTT user's limits and usage", s.listUserLimits)
+	s.clientLimitRoutes(r)
 	get(r, "/orgs/{org}/limit-events", "list-limit-events", "List who reached which limit, latest first", s.listLimitEvents)
 	get(r, "/orgs/{org}/types/{type}/limits", "list-type-limits", "Show the limits of a device type", s.listTypeLimits)
 	update(r, "/orgs/{org}/types/{type}/limits", "update-type-limits", "Set or unset lower limits for a device type", s.updateTypeLimits)
@@ -31,7 +32,7 @@ type Limit struct {
 	Name      string `json:"name"`
 	About     string `json:"about" doc:"What is bounded, and in what unit."`
 	AtLimit   string `json:"at_limit" doc:"What happens at the limit."`
-	Default   any    `json:"default" doc:"The installation's limit."`
+	Default   any    `json:"default" doc:"What holds in the organisation if nothing is set."`
 	Set       any    `json:"set" doc:"What is set here; null: nothing."`
 	Effective any    `json:"effective" doc:"The effective limit. A device type's limit cannot exceed its organisation's."`
 	Used      *int64 `json:"used,omitempty" doc:"Current usage: the highest for per-connection and per-session limits, and the last minute's average for rates. Absent if it is not measured, or covers devices outside the caller's groups."`
@@ -60,7 +61,7 @@ func (s *server) showLimits(ctx context.Context, org auth.OrgID, typ string, l l
 			delete(used, k) // that is counted by type
 		}
 		limit := Limit{Name: k.String(), About: k.About(), AtLimit: k.AtLimit(),
-			Default: l.Grown.Over(s.limits).Value(k), Set: set.Value(k), Effective: holds.Value(k)}
+			Default: l.Defaults(s.limits).Value(k), Set: set.Value(k), Effective: holds.Value(k)}
 		if n, ok := used[k]; ok {
 			limit.Used = &n
 		}
@@ -174,7 +175,10 @@ func (s *server) clientLimits(ctx context.Context, actor iam.Actor, p auth.Princ
 		if !k.OfClient() {
 			continue
 		}
-		limit := Limit{Name: k.String(), About: k.About(), AtLimit: k.AtLimit(), Default: s.limits.Value(k), Effective: holds.Value(k)}
+		limit := Limit{Name: k.String(), About: k.About(), AtLimit: k.AtLimit(), Default: l.Defaults(s.limits).Value(k), Effective: holds.Value(k)}
+		if k == quota.ClientQueueFull {
+			limit.Set = l.Own.Value(k)
+		}
 		if n, ok := used[k]; ok {
 			limit.Used = &n
 		}
@@ -217,6 +221,22 @@ type LimitEvent struct {
 	Count     int64     `json:"count" doc:"How often."`
 	First     time.Time `json:"first"`
 	Last      time.Time `json:"last"`
+
+	FullQueue *FullQueue `json:"full_queue,omitempty" doc:"The session that refused this publisher last. Absent if the caller is limited to groups."`
+}
+
+// FullQueue names a session whose full queue has refused another client's messages.
+type FullQueue struct {
+	Principal string `json:"principal" doc:"Who owns the session, as kind:org:id."`
+	Client    string `json:"client" doc:"Its client identifier."`
+}
+
+// fullQueueOf returns nil if no session is named.
+func fullQueueOf(owner, client string) *FullQueue {
+	if owner == "" {
+		return nil
+	}
+	return &FullQueue{Principal: owner, Client: client}
 }
 
 func (s *server) listLimitEvents(ctx context.Context, actor iam.Actor, in *struct {
@@ -236,7 +256,7 @@ func (s *server) listLimitEvents(ctx context.Context, actor iam.Actor, in *struc
 	for _, e := range events[:min(len(events), in.Limit)] {
 		out.Body.Items = append(out.Body.Items, LimitEvent{
 			Principal: e.Principal, Client: e.Client, Limit: e.Limit.String(), Value: e.Value, Outcome: e.Outcome.String(),
-			Count: e.Count, First: utc(e.First), Last: utc(e.Last),
+			Count: e.Count, First: utc(e.First), Last: utc(e.Last), FullQueue: fullQueueOf(e.FullOwner, e.FullClient),
 		})
 	}
 	return out, nil

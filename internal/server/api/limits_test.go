@@ -52,7 +52,7 @@ func TestLimits(t *testing.T) {
 	if l := all["client.queue"]; l.Set != 500.0 || l.Effective != 500.0 || l.Default != 100_000.0 {
 		t.Errorf("set: %+v", l)
 	}
-	if l := all["client.queue_full"]; l.Set != "end_session" || l.Effective != "end_session" || l.Default != "refuse" {
+	if l := all["client.queue_full"]; l.Set != "end_session" || l.Effective != "end_session" || l.Default != "drop_oldest" {
 		t.Errorf("set: %+v", l)
 	}
 
@@ -200,8 +200,8 @@ func TestClientLimits(t *testing.T) {
 
 func TestOrganisationChoosesQueuePolicy(t *testing.T) {
 	f := start(t)
-	own, choice := f.manager(t), map[string]any{"client.queue_full": "drop_oldest"}
-	if l := f.limits(t, own, "/api/v1/orgs/"+string(f.first.Org.ID)+"/limits", choice); l["client.queue_full"].Effective != "drop_oldest" {
+	own, choice := f.manager(t), map[string]any{"client.queue_full": "refuse"}
+	if l := f.limits(t, own, "/api/v1/orgs/"+string(f.first.Org.ID)+"/limits", choice); l["client.queue_full"].Effective != "refuse" {
 		t.Errorf("%+v", l["client.queue_full"])
 	}
 	f.ask(t, own, "PATCH", "/api/v1/orgs/other1/limits", choice).is(t, 404)

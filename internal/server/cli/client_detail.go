@@ -88,11 +88,17 @@ func clientQueueFacts(q client.ClientQueue) []string {
 	if q.ID != "" {
 		facts = append(facts, "Queue", fmt.Sprintf("%s, %d%% full", q.ID, q.Percent))
 	}
+	if q.Policy != "" {
+		facts = append(facts, "When full", q.Policy)
+	}
 	facts = append(facts, "Waiting", fmt.Sprint(q.Waiting), "In flight", fmt.Sprint(q.InFlight), "Bytes", fmt.Sprint(q.Bytes))
 	if q.Waiting+q.InFlight > 0 {
 		facts = append(facts, "Oldest", dayIfKnown(q.Oldest))
 	}
 	facts = append(facts, "Dropped", fmt.Sprint(q.Dropped))
+	if !q.FirstDropped.IsZero() {
+		facts = append(facts, "First dropped", dropTime(q.FirstDropped), "Last dropped", dropTime(q.LastDropped))
+	}
 	if q.MaxInFlight > 0 {
 		facts = append(facts, "Withheld", fmt.Sprint(q.Withheld), "Unread bytes", fmt.Sprint(q.UnreadBytes))
 	}

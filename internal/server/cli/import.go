@@ -28,7 +28,7 @@ const (
 
 // An imported is one thing that was taken over.
 type imported struct {
-	Kind     string `json:"kind"` // "rules", "user", "authority" or "bridge"
+	Kind     string `json:"kind"` // "rules", "user", "authority", "bridge" or "limit"
 	Name     string `json:"name"`
 	Became   string `json:"became"`
 	Username string `json:"username,omitempty"` // at MQTT

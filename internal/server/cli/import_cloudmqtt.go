@@ -52,7 +52,10 @@ func importCloudMQTT(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return m.report(m.take(ctx, mosquitto.FromCloud(names, rules)))
+		if err := m.take(ctx, mosquitto.FromCloud(names, rules)); err != nil {
+			return m.report(err)
+		}
+		return m.report(m.queuePolicy(ctx))
 	})
 }
 

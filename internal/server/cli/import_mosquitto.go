@@ -18,7 +18,8 @@ func importMosquitto(e *env) *cobra.Command {
 	c := newCommand("mosquitto [mosquitto.conf]", "Import Mosquitto's users, passwords, ACLs, client CAs and bridges", args(0, 1))
 	c.Long = "Reads the configuration and the files that it names, or only those that flags name. Users keep their passwords\n" +
 		"and certificates and, after keepmq server default-org, their names. What has no counterpart is listed and left\n" +
-		"out, as is a user who could do more without it. Existing users stay unchanged, so you can run it again."
+		"out, as is a user who could do more without it. Existing users stay unchanged, so you can run it again.\n" +
+		"It sets client.queue_full to drop_oldest, so that one absent subscriber does not stop the publishers."
 	c.Example = "  keepmq import mosquitto /etc/mosquitto/mosquitto.conf --dry-run\n  keepmq import mosquitto --password-file passwd --acl-file acl --org plants"
 	c.Flags().BoolVar(&dry, "dry-run", false, "list what would be created and the rights of each user, and change nothing")
 	c.Flags().StringVar(&paths.Passwords, "password-file", "", "the password file (default: what the configuration names)")
@@ -42,10 +43,13 @@ func importMosquitto(e *env) *cobra.Command {
 				err = m.bridge(ctx, b)
 			}
 		}
-		if err == nil && len(m.done) > 0 {
+		if err != nil {
+			return m.report(err)
+		}
+		if len(m.done) > 0 {
 			m.nextSteps(ctx, found.Listeners)
 		}
-		return m.report(err)
+		return m.report(m.queuePolicy(ctx))
 	})
 }
 

@@ -27,7 +27,7 @@ type limit struct {
 }
 
 // A limited is whose limits a command is about: with nothing set, the organisation's.
-type limited struct{ typ, kind, device, app, user string }
+type limited struct{ typ, kind, device, app, user, bridge string }
 
 func (w limited) list(ctx context.Context, r *remote) (client.ListLimit, error) {
 	switch {
@@ -38,6 +38,8 @@ func (w limited) list(ctx context.Context, r *remote) (client.ListLimit, error) 
 		return r.api().ListAppLimits(ctx, r.org, w.app)
 	case w.user != "":
 		return r.api().ListUserLimits(ctx, r.org, w.user)
+	case w.bridge != "":
+		return r.api().ListBridgeLimits(ctx, r.org, w.bridge)
 	case w.kind != "":
 		return r.api().ListKindLimits(ctx, r.org, w.kind)
 	case w.typ != "":
@@ -58,6 +60,25 @@ func (w *limited) client(c *cobra.Command, what string) {
 	c.Flags().StringVar(&w.app, "app", "", what+" this API key")
 	c.Flags().StringVar(&w.user, "user", "", what+" this MQTT user")
 	c.MarkFlagsMutuallyExclusive("device", "app", "user")
+}
+
+// own adds the flags that name a client with limits of its own, beside those of flags.
+func (w *limited) own(c *cobra.Command) {
+	c.Flags().StringVar(&w.app, "app", "", "for this API key alone; only client.queue_full")
+	c.Flags().StringVar(&w.user, "user", "", "for this MQTT user alone; only client.queue_full")
+	c.Flags().StringVar(&w.bridge, "bridge", "", "for this bridge alone; only client.queue_full")
+	c.MarkFlagsMutuallyExclusive("type", "all", "app", "user", "bridge")
+}
+
+// refuseEmpty refuses a flag that was given without a value, as by an unset shell variable.
+// Taken as absent, it would make the command change more than was meant.
+func refuseEmpty(c *cobra.Command, flags ...string) error {
+	for _, name := range flags {
+		if flag := c.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
+			return usage(c, "--%s is empty; give it a value, or leave it out", name)
+		}
+	}
+	return nil
 }
 
 // who returns the client that the flags name, as the API has it; "" is nobody.
@@ -106,7 +127,8 @@ func limitList(e *env) *cobra.Command {
 	c.Example = "  keepmq limit list\n  keepmq limit list --type sensor --json\n  keepmq limit list --device sensor:s1"
 	of.flags(c)
 	of.client(c, "show the limits and usage of")
-	c.MarkFlagsMutuallyExclusive("type", "all", "device", "app", "user")
+	c.Flags().StringVar(&of.bridge, "bridge", "", "show the limits and usage of this bridge")
+	c.MarkFlagsMutuallyExclusive("type", "all", "device", "app", "user", "bridge")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		_, err := of.list(ctx, r)
 		return e.printLimits(err, func(limit) bool { return true })
@@ -133,9 +155,13 @@ func limitEvents(e *env) *cobra.Command {
 	of.client(c, "only of")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		q.Who = of.who()
-		head := []string{"LAST", "LIMIT", "VALUE", "OUTCOME", "TIMES", "WHO", "CLIENT"}
+		head := []string{"LAST", "LIMIT", "VALUE", "OUTCOME", "TIMES", "WHO", "CLIENT", "FULL QUEUE"}
 		return listOf(r.pagedAPI().ListLimitEvents(ctx, r.org, q)).printPage(e, head, func(v client.LimitEvent) []string {
-			return []string{day(v.Last), v.Limit, itoa(v.Value), v.Outcome, itoa(v.Count), v.Principal, v.Client}
+			full := ""
+			if v.FullQueue.Principal != "" {
+				full = v.FullQueue.Principal + " as " + v.FullQueue.Client
+			}
+			return []string{day(v.Last), v.Limit, itoa(v.Value), v.Outcome, itoa(v.Count), v.Principal, v.Client, full}
 		})
 	})
 }
@@ -146,10 +172,14 @@ func limitSet(e *env) *cobra.Command {
 	var of limited
 	c := newCommand("set NAME=VALUE…", "Set limits, effective at once", args(1, maxLimits))
 	c.Long = "Set limits of an organisation (as a server administrator) or of a device type. A type can\n" +
-		"only lower its organisation's limits."
+		"only lower its organisation's limits.\n\n" +
+		"An organisation chooses client.queue_full and client.session_expiry itself. Both also reach\n" +
+		"offline sessions, so a shorter expiry ends those that have been offline for longer."
 	c.Example = "  keepmq limit set org.connections=5000 client.queue=1000\n  keepmq limit set --type sensor client.message_rate=10 client.queue_full=end_session\n" +
-		"  keepmq limit set --all applications client.message_rate=20"
+		"  keepmq limit set --all applications client.message_rate=20\n" +
+		"  keepmq limit set --user archive client.queue_full=refuse\n  keepmq limit set client.session_expiry=7d"
 	of.flags(c)
+	of.own(c)
 	return withRun(c, func(_ context.Context, a []string) error {
 		change := map[string]any{}
 		for _, arg := range a {
@@ -174,6 +204,7 @@ func limitUnset(e *env) *cobra.Command {
 	c := newCommand("unset NAME…", "Reset limits to their inherited values", args(1, maxLimits))
 	c.Example = "  keepmq limit unset client.queue\n  keepmq limit unset --type sensor client.queue"
 	of.flags(c)
+	of.own(c)
 	return withRun(c, func(_ context.Context, a []string) error {
 		change := map[string]any{}
 		for _, name := range a {
@@ -185,11 +216,20 @@ func limitUnset(e *env) *cobra.Command {
 
 // changeLimits changes limits and shows what holds for those then.
 func (e *env) changeLimits(c *cobra.Command, of limited, change map[string]any) error {
+	if err := refuseEmpty(c, "type", "all", "app", "user", "bridge"); err != nil {
+		return err
+	}
 	r, err := e.inOrg(c.Context())
 	if err != nil {
 		return err
 	}
 	switch {
+	case of.app != "":
+		_, err = r.api().UpdateAppLimits(c.Context(), r.org, of.app, change)
+	case of.user != "":
+		_, err = r.api().UpdateUserLimits(c.Context(), r.org, of.user, change)
+	case of.bridge != "":
+		_, err = r.api().UpdateBridgeLimits(c.Context(), r.org, of.bridge, change)
 	case of.kind != "":
 		_, err = r.api().UpdateKindLimits(c.Context(), r.org, of.kind, change)
 	case of.typ != "":

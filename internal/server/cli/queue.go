@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -11,8 +12,7 @@ import (
 
 func queueCommand(e *env) *cobra.Command {
 	return group("queue", "Messages that wait in persistent sessions",
-		queueList(e), queueClear(e),
-		deleteCommand(e, "delete ID", "End a persistent session, with its subscriptions and messages", op.DeleteQueue, "queue"))
+		queueList(e), queueClear(e), queueDelete(e))
 }
 
 func queueList(e *env) *cobra.Command {
@@ -20,15 +20,27 @@ func queueList(e *env) *cobra.Command {
 	c := newCommand("list", "List the queues, fullest first", args(0, 0))
 	c.Flags().Int64Var(&q.Limit, "limit", 100, "show at most this many, 1 to 500")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
-		head := []string{"ID", "FULL", "MESSAGES", "DROPPED", "WHEN FULL", "LAST SEEN", "WHO", "CLIENT"}
-		return listOf(r.pagedAPI().ListQueues(ctx, r.org, q)).printPage(e, head, func(q client.Queue) []string {
-			seen := "connected"
-			if !q.Connected {
-				seen = day(q.Disconnected)
-			}
-			return []string{q.ID, fmt.Sprint(q.Percent, "%"), fmt.Sprint(q.Messages), fmt.Sprint(q.Dropped), q.Policy, seen, q.Principal, q.Client}
-		})
+		return listOf(r.pagedAPI().ListQueues(ctx, r.org, q)).printPage(e, queueHead, queueRow)
 	})
+}
+
+var queueHead = []string{"ID", "FULL", "MESSAGES", "DROPPED", "WHEN FULL", "LAST SEEN", "WHO", "CLIENT", "FIRST DROPPED", "LAST DROPPED"}
+
+func queueRow(q client.Queue) []string {
+	seen := "connected"
+	if !q.Connected {
+		seen = day(q.Disconnected)
+	}
+	return []string{q.ID, fmt.Sprint(q.Percent, "%"), fmt.Sprint(q.Messages), fmt.Sprint(q.Dropped), q.Policy, seen, q.Principal, q.Client,
+		dropTime(q.FirstDropped), dropTime(q.LastDropped)}
+}
+
+// dropTime shows when a dropped message was published. It has seconds, by which to look for the gap.
+func dropTime(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.Local().Format(time.DateTime)
 }
 
 func queueClear(e *env) *cobra.Command {

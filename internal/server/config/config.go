@@ -111,7 +111,8 @@ type MQTT struct {
 	// MaxKeepAlive is the longest keep-alive of an MQTT 5 client; the server shortens longer ones. 0 means no
 	// limit.
 	MaxKeepAlive time.Duration `yaml:"max_keep_alive"`
-	// MaxSessionExpiry is the longest time that a session is kept without a connection.
+	// MaxSessionExpiry is the longest time that a session is kept without a connection. An organisation can choose
+	// a shorter one with the limit client.session_expiry.
 	MaxSessionExpiry time.Duration `yaml:"max_session_expiry"`
 	// WillGrace is how long the will of a client waits when the server ends its connection by stopping or
 	// failing. If the client is back by then, the will is dropped, although MQTT says to publish it. If unset,
@@ -339,7 +340,7 @@ func (c Config) Validate() error {
 	}
 	between("mqtt.max_connections", int64(c.MQTT.MaxConnections), 0, 10_000_000)
 	for _, l := range quota.All() {
-		if c.Limits.Get(l) == 0 && l.Growth() != "" {
+		if c.Limits.Get(l) == 0 && (l.Growth() != "" || l.Chosen()) {
 			continue // its default holds
 		}
 		least, most := l.Range()

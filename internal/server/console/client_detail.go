@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
+	"github.com/keepmq/keepmq/internal/server/queueadmin"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -108,3 +109,6 @@ func (s *server) oneClient(w http.ResponseWriter, r *http.Request, actor iam.Act
 	p.Pages = pagerOf(after, d.Next, "/clients/one", f.Org.ID, "id", name.ID, "principal", name.Principal, "client", name.ClientID)
 	return s.render(w, r, http.StatusOK, "client.html", p)
 }
+
+// Policy returns what the queue of a persistent session does when it is full.
+func (p clientPage) Policy() string { return queueadmin.Policy(*p.Detail.Queue.Stored) }

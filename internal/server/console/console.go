@@ -33,6 +33,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/manual"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/server/queueadmin"
 	"github.com/keepmq/keepmq/internal/server/services"
 	"github.com/keepmq/keepmq/internal/server/usage"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -77,6 +78,8 @@ type Config struct {
 	Trace *packettrace.Service
 	// Standings returns the server's certificate authorities. nil: they are not shown.
 	Standings func(context.Context) ([]ca.Standing, error)
+	// Queues deletes offline sessions. nil: that is not offered.
+	Queues *queueadmin.Service
 	// Fleet finds devices.
 	Fleet *bulk.Service
 	Stop  <-chan struct{} // closed when the server is about to stop; nil: never
@@ -102,6 +105,7 @@ type server struct {
 	engine   engine.Engine
 	alerts   *alert.Service
 	bridges  *bridge.Service
+	queues   *queueadmin.Service
 	fleet    *bulk.Service
 	record   *audit.Log
 	traces   *packettrace.Service
@@ -161,5 +165,6 @@ func newServer(c Config) (*server, error) {
 		tiles: c.Tiles, pages: pages, assets: assets, manual: manual.New(docs.Files), streams: streams{person: map[string]int{}},
 		writeIn: writeIn, checkEvery: checkEvery, boardReads: &fairqueue.Queue{Total: 16, PerOrg: 4},
 		base: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, standings: c.Standings,
+		queues: c.Queues,
 	}, nil
 }

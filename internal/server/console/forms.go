@@ -36,6 +36,7 @@ var done = map[string]string{
 
 	"client-disconnected": "It is disconnected, and may connect again",
 	"session-dropped":     "Its session is deleted. It may connect again, and start a new one",
+	"sessions-deleted":    "The sessions that were still offline are deleted",
 
 	"command-queued":    "The command is queued; its status appears below",
 	"command-cancelled": "The command is cancelled",

@@ -21,6 +21,10 @@ type limitsPage struct {
 	Limits []limitRow
 	Events []quota.Event
 	Hidden bool // the events are not for this person
+
+	Own     []ownPolicyRow
+	OwnForm []input
+	Pages   pager // of Own
 }
 
 // A limitRow is one limit.
@@ -60,6 +64,9 @@ func (s *server) limits(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 		return err
 	}
 	p.Events = p.Events[:min(len(p.Events), maxEvents)]
+	if err := s.listOwnPolicies(r, actor, &p); err != nil {
+		return err
+	}
 	p.Form = limitForm(r)
 	return s.render(w, r, p.status(), "limits.html", p)
 }

@@ -42,6 +42,7 @@ var manualSections = map[string]string{
 
 	"/topics":            "guides/messages.md#explore-topics",
 	"/clients":           "guides/messages.md#find-and-disconnect-clients",
+	"/clients/offline":   "guides/limits.md#remove-abandoned-sessions",
 	"/clients/receivers": "guides/messages.md#see-who-receives-a-topic",
 	"/live":              "guides/messages.md#watch-and-publish-messages",
 	"/retained":          "guides/messages.md#find-and-delete-retained-messages",

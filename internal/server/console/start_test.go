@@ -43,6 +43,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/console"
 	"github.com/keepmq/keepmq/internal/server/orgconfig"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/server/queueadmin"
 	"github.com/keepmq/keepmq/internal/server/services"
 	"github.com/keepmq/keepmq/internal/server/usage"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -151,6 +152,7 @@ func startWith(t testing.TB, times console.StreamTimes) *fixture {
 	}
 	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: f.alarms, Standings: base.CA.Standings, Trace: traces, Fleet: f.fleet,
 		Services: shared,
+		Queues:   &queueadmin.Service{DB: db, Access: f.registry.Access, OrgLimits: f.registry.Limits, Engine: e},
 		Bridges:  bridge.New(bridge.Config{Applications: f.registry.Applications, Verifier: f.registry.Verifier, Log: log}), // never run, so nothing is dialled
 		Registry: f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: base.Audit, Log: log, Stop: f.stop,
 		UsageLog: usage.New(usage.Config{DB: db, Devices: f.registry.Devices, Log: log, Synced: func() engine.Tally { return engine.Tally{} },

@@ -36,6 +36,8 @@ func (n *Node) openAlerts() error {
 	n.limitLog.Watch(func(e quota.Event) {
 		n.alerts.Note(alert.Fact{Kind: alert.LimitReached, Org: auth.OrgID(e.Org), Who: "limit:" + e.Limit.String(), Client: e.Client})
 	})
+	n.limitLog.WatchBlocked(n.registry.Verifier.NoteFullQueue)
+	n.registry.Devices.OnSetAside(n.forgetLimitEvents)
 	return nil
 }
 

@@ -27,8 +27,18 @@ func (n *Node) openBridges() error {
 	n.bridges = bridge.New(bridge.Config{
 		Applications: n.registry.Applications, Verifier: n.registry.Verifier, Log: n.log, Local: n.ownClient,
 		Dial: guard.Dialer(bridgeDial).DialContext, Check: guard.Check, Retained: n.engine.Retained, Warn: n.warnOfBridge,
+		Down: func(ctx context.Context, b applications.Bridge, summary string) error {
+			return n.alerts.Raise(ctx, bridgeDown(b, summary))
+		},
+		Up: func(ctx context.Context, b applications.Bridge) error {
+			return n.alerts.Resolve(ctx, bridgeDown(b, ""))
+		},
 	})
 	return nil
+}
+
+func bridgeDown(b applications.Bridge, summary string) alert.Alert {
+	return alert.Alert{Org: b.Org, Rule: "bridge.down", Subject: "bridge:" + b.Name, Summary: summary}
 }
 
 func (n *Node) warnOfBridge(ctx context.Context, b applications.Bridge, summary string) error {

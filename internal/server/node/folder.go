@@ -20,7 +20,7 @@ import (
 
 // formatVersion is the version of the data folder's layout. Never change what a
 // version means: add the next. docs/guides/storage.md lists them.
-const formatVersion = 17
+const formatVersion = 18
 
 // A folder is the data folder, held by this process alone.
 type folder struct {

@@ -262,6 +262,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 		return err
 	}
 	n.followDisk()
+	n.config.Limits = n.config.Limits.CapSessionExpiry(n.config.MQTT.MaxSessionExpiry)
 	n.ca.PublishAt(n.statusURL())
 	c := registry.Config{DB: n.db, Ring: n.ring, Issuer: n.ca, Log: n.log, Limits: n.config.Limits, Domain: n.config.Domain, Names: slices.Concat(n.config.Names, n.config.TLS.ACME.Names),
 		CertificatesChanged: func(ctx context.Context) error { return n.certificates.Changed(ctx) },
@@ -331,7 +332,7 @@ func (n *Node) openFaces(version string) (err error) {
 	}
 	pages, err := console.New(console.Config{Cluster: n.clusterStatus, Services: n.services, Backups: n.backups, History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.browserMQTT, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
 		Tiles:  console.Tiles{URL: n.config.Map.Tiles, Attribution: n.config.Map.Attribution},
-		Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents})
+		Queues: n.queues, Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents})
 	if err != nil {
 		return err
 	}

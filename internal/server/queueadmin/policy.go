@@ -3,23 +3,31 @@ package queueadmin
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// FollowPolicy applies changes of client.queue_full to existing sessions until ctx
-// ends. The session that blocks an organisation is the one that never reconnects,
-// so the choice to drop cannot wait for its next CONNECT.
+// recheckAfter is when a change is applied once more, for the clients that were connecting with the limits of before.
+const recheckAfter = 5 * time.Second
+
+// FollowPolicy applies changes of client.queue_full and client.session_expiry to existing sessions until
+// ctx ends. The session that blocks an organisation is the one that never reconnects,
+// so a change cannot wait for its next CONNECT.
 func (s *Service) FollowPolicy(ctx context.Context) {
 	changed := make(chan auth.OrgID)
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	watch.Go(func() { s.watchLimits(ctx, changed) })
 	due := map[auth.OrgID]bool{}
+	recent := map[auth.OrgID]bool{}
+	var recheck <-chan time.Time
 	var away engine.Outage
 	for {
 		select {
@@ -28,10 +36,16 @@ func (s *Service) FollowPolicy(ctx context.Context) {
 				return
 			}
 			due[org] = true
+			if org != everyOrg {
+				recent[org], recheck = true, time.After(recheckAfter)
+			}
+		case <-recheck:
+			maps.Copy(due, recent)
+			clear(recent)
 		case <-away.Retry():
 		}
 		if err := s.applyDue(ctx, due); away.Note(err) && ctx.Err() == nil {
-			s.Log.Warn("cannot apply client.queue_full to existing sessions", "err", err)
+			s.Log.Warn("cannot apply changed limits to existing sessions", "err", err)
 		}
 	}
 }
@@ -77,27 +91,53 @@ func (s *Service) applyDue(ctx context.Context, due map[auth.OrgID]bool) (failed
 	return failed
 }
 
+// applyPolicy brings an organisation's sessions under its present limits.
 func (s *Service) applyPolicy(ctx context.Context, org auth.OrgID) error {
-	drops := map[string]bool{} // by group of limits
-	if err := s.Engine.EachQueue(ctx, org, func(q engine.Queue) { drops[q.Session.Owner.LimitGroup()] = false }); err != nil {
+	rules := engine.SessionRules{Groups: map[string]engine.SessionRule{}, Owners: map[string]engine.SessionRule{}}
+	err := s.Engine.EachQueue(ctx, org, func(q engine.Queue) { rules.Groups[q.Session.Owner.LimitGroup()] = engine.SessionRule{} })
+	if err != nil || len(rules.Groups) == 0 {
 		return err
 	}
-	ofOrg, err := s.OrgLimits.Limits(ctx, org, "")
-	if err != nil {
-		return err
-	}
-	for group := range drops {
-		limits, err := s.OrgLimits.Limits(ctx, org, group)
+	for group := range rules.Groups {
+		set, err := s.groupLimits(ctx, org, group)
 		if err != nil {
 			return err
 		}
-		limits = limits.Under(ofOrg.Over(s.Limits))
-		drops[group] = limits.Get(quota.ClientQueueFull) == quota.DropOldest
+		rules.Groups[group] = s.ruleOf(set)
 	}
-	return s.Engine.SetDropOldest(ctx, org, func(q engine.Queue) bool {
-		if drop, known := drops[q.Session.Owner.LimitGroup()]; known && q.Session.Owner.Kind != auth.System {
-			return drop
+	exceptions, err := s.OrgLimits.Exceptions(ctx, org)
+	if err != nil {
+		return err
+	}
+	for _, client := range exceptions {
+		set, err := s.groupLimits(ctx, org, client.Principal.LimitGroup())
+		if err != nil {
+			return err
 		}
-		return q.DropOldest
-	})
+		set.Own = client.Own()
+		rules.Owners[client.Principal.String()] = s.ruleOf(set)
+	}
+	return s.Engine.ApplyRules(ctx, org, rules)
+}
+
+// groupLimits returns what is set for an organisation and for one of its groups of limits, which may be "".
+func (s *Service) groupLimits(ctx context.Context, org auth.OrgID, group string) (set limits.Limits, err error) {
+	set.Org, err = s.OrgLimits.Limits(ctx, org, "")
+	if err != nil || group == "" {
+		return set, err
+	}
+	set.Type, err = s.OrgLimits.Limits(ctx, org, group)
+	return set, err
+}
+
+func (s *Service) ruleOf(set limits.Limits) engine.SessionRule {
+	holds := set.Effective(s.Limits.Over(quota.Defaults()))
+	policy := holds.Get(quota.ClientQueueFull)
+	rule := engine.SessionRule{DropOldest: policy == quota.DropOldest, EndWhenFull: policy == quota.EndSession}
+	// Only the organisation's own choice shortens a session. A start with the wrong configuration file must end none.
+	chosen := set.Org.SessionExpiry() != 0 || set.Type.SessionExpiry() != 0
+	if chosen && set.Own.SessionExpiry() == 0 {
+		rule.MaxExpiry = holds.SessionExpiry()
+	}
+	return rule
 }

@@ -46,6 +46,17 @@ func ID(q engine.Queue) string { return strconv.FormatUint(q.ID, 36) }
 // Client returns the client identifier of a queue's session, for display.
 func Client(q engine.Queue) string { return strings.ReplaceAll(q.Session.Client, "\x00", " over ") }
 
+// Policy returns what a queue does when it is full, as client.queue_full calls it.
+func Policy(q engine.Queue) string {
+	switch {
+	case q.DropOldest:
+		return "drop_oldest"
+	case q.EndWhenFull:
+		return "end_session"
+	}
+	return "refuse"
+}
+
 // may requires access to all devices besides p, because queues name any of them.
 func (s *Service) may(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
 	if err := s.Access.May(ctx, a, org, p, rbac.WholeOrg); err != nil {
@@ -59,22 +70,31 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, limit i
 	if err := s.may(ctx, a, org, rbac.LimitRead); err != nil {
 		return nil, err
 	}
-	fuller := func(x, y engine.Queue) int {
-		return cmp.Or(cmp.Compare(y.Percent(), x.Percent()), cmp.Compare(y.Messages, x.Messages), cmp.Compare(x.ID, y.ID))
-	}
 	var top []engine.Queue
 	err := s.Engine.EachQueue(ctx, org, func(q engine.Queue) {
-		if q.Session.Owner.Kind == auth.System && q.Percent() == 0 || len(top) == limit && fuller(q, top[limit-1]) > 0 {
+		if q.Session.Owner.Kind == auth.System && q.Percent() == 0 {
 			return // the server's own sessions are of interest only when they fall behind
 		}
-		i, _ := slices.BinarySearchFunc(top, q, fuller)
-		top = slices.Insert(top, i, q)
-		top = top[:min(len(top), limit)]
+		top = keepFullest(top, q, limit)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return top, nil
+}
+
+// keepFullest adds q to top, which has at most limit queues, the fullest first.
+func keepFullest(top []engine.Queue, q engine.Queue, limit int) []engine.Queue {
+	if len(top) == limit && fuller(q, top[limit-1]) > 0 {
+		return top
+	}
+	i, _ := slices.BinarySearchFunc(top, q, fuller)
+	top = slices.Insert(top, i, q)
+	return top[:min(len(top), limit)]
+}
+
+func fuller(x, y engine.Queue) int {
+	return cmp.Or(cmp.Compare(y.Percent(), x.Percent()), cmp.Compare(y.Messages, x.Messages), cmp.Compare(x.ID, y.ID))
 }
 
 // Clear drops the waiting messages of a queue, and returns how many.

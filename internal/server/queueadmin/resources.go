@@ -10,6 +10,6 @@ var Resources = []resource.Resource{{
 	Subject: "limits",
 	Routes:  "org/queues",
 	Views:   "org/queues",
-	Actions: "queue.clear queue.delete",
+	Actions: "queue.clear queue.delete queue.delete-offline",
 	LeftOut: "sessions and queued messages",
 }}

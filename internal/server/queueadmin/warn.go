@@ -3,7 +3,11 @@ package queueadmin
 import (
 	"context"
 	"fmt"
+	"slices"
 
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -35,7 +39,7 @@ func (s *Service) Warn(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case w := <-s.Warnings:
-			a := w.alert()
+			a := s.alertOf(ctx, w)
 			s.Log.Warn(a.Summary, "org", a.Org, "session", a.Subject)
 			if err := s.Alerts.Raise(ctx, a); err != nil && ctx.Err() == nil {
 				s.Log.Warn("cannot raise the alert about a queue", "org", a.Org, "err", err)
@@ -53,32 +57,109 @@ func (w warning) routeAlert() alert.Alert {
 		a.Rule = "route.full"
 	case engine.Dropping:
 		a.Rule = "route.dropped"
-		a.Summary = "Its backlog is full and drops its oldest messages. keepmq route show counts them."
+		a.Summary = "Its backlog is full and drops its oldest messages. keepmq route show counts them." + droppedWhen(w.Queue)
 	}
 	return a
 }
 
-func (w warning) alert() alert.Alert {
+// alertOf returns the alert for a warning.
+func (s *Service) alertOf(ctx context.Context, w warning) alert.Alert {
 	if w.Session.IsRoute() {
 		return w.routeAlert()
 	}
+	if w.Divided {
+		w.Queue = s.wholeQueue(ctx, w.Queue)
+	}
+	a := w.alert()
+	a.Summary += fmt.Sprintf(" To empty it: keepmq queue clear %s --org %s", ID(w.Queue), a.Org)
+	if Policy(w.Queue) == "refuse" && w.Session.Owner.Kind != auth.System {
+		a.Summary += " ; or to drop its oldest messages instead of refusing publishers: " + s.dropCommand(ctx, w.Session.Owner)
+	}
+	return a
+}
+
+// wholeQueue returns the sum of all parts of a session, whose ID is the one that commands take. If the session
+// has ended or cannot be reached, the part will do.
+func (s *Service) wholeQueue(ctx context.Context, part engine.Queue) engine.Queue {
+	info, err := s.Engine.Inspect(ctx, part.Session.In(0))
+	if err != nil || info.Queue.Dropped < part.Dropped {
+		return part
+	}
+	info.Queue.Fullest = new(max(info.Queue.Percent(), part.Percent())) // it may have been read since the warning
+	return info.Queue
+}
+
+// dropCommand returns the command that gives an owner's queues the policy drop_oldest. It names the
+// layer of limits that decides, since a change of a wider one would have no effect.
+func (s *Service) dropCommand(ctx context.Context, owner auth.Principal) string {
+	layer, err := s.decidingLayer(ctx, owner)
+	if err != nil {
+		s.Log.Warn("cannot read the limits of a queue", "org", owner.Org, "err", err)
+	}
+	words := slices.Concat([]string{"keepmq", "limit", "set"}, layer, []string{"client.queue_full=drop_oldest", "--org", string(owner.Org)})
+	return safetext.ShellWords(words...)
+}
+
+// decidingLayer returns the flags of keepmq limit set for the narrowest layer that sets an owner's
+// client.queue_full. There are none for the organisation.
+func (s *Service) decidingLayer(ctx context.Context, owner auth.Principal) ([]string, error) {
+	client, err := s.OrgLimits.Client(ctx, owner)
+	if err != nil {
+		return nil, err
+	}
+	set, err := s.groupLimits(ctx, owner.Org, owner.LimitGroup())
+	if err != nil {
+		return nil, err
+	}
+	ofClient, ofGroup := client.Limits.Get(quota.ClientQueueFull) != 0, set.Type.Get(quota.ClientQueueFull) != 0
+	switch {
+	case ofClient && client.Bridge != "":
+		return []string{"--bridge", client.Bridge}, nil
+	case ofClient && owner.Kind == auth.User:
+		return []string{"--user", owner.ID}, nil
+	case ofClient:
+		return []string{"--app", owner.ID}, nil
+	case ofGroup && owner.Kind == auth.Application:
+		return []string{"--all", "applications"}, nil
+	case ofGroup:
+		return []string{"--type", owner.LimitGroup()}, nil
+	}
+	return nil, nil
+}
+
+// alert describes the state of a client's queue, without the commands.
+func (w warning) alert() alert.Alert {
 	then := "publishers to its topics are refused"
 	if w.DropOldest {
 		then = "its oldest messages are dropped"
 	} else if w.EndWhenFull {
 		then = "the session ends"
 	}
-	a := alert.Alert{Rule: "queue.half"}
-	text := fmt.Sprintf("Its queue is %d%% full (%d messages). At 100%% %s.", min(w.Percent(), 100), w.Messages, then)
+	a := alert.Alert{Org: w.Session.Owner.Org, Rule: "queue.half", Subject: fmt.Sprintf("%s as %.100s", w.Session.Owner, Client(w.Queue))}
+	a.Summary = fmt.Sprintf("Its queue is %d%% full (%d messages). At 100%% %s.", min(w.Percent(), 100), w.Messages, then)
 	switch w.kind {
 	case engine.AlmostFull:
-		a = alert.Alert{Rule: "queue.full"}
+		a.Rule = "queue.full"
 	case engine.Dropping:
-		a = alert.Alert{Rule: "queue.dropped"}
-		text = fmt.Sprintf("Its queue is full and drops its oldest messages, %d so far.", w.Dropped)
+		a.Rule, a.Summary = "queue.dropped", w.dropSummary()
 	}
-	a.Org = w.Session.Owner.Org
-	a.Subject = fmt.Sprintf("%s as %.100s", w.Session.Owner, Client(w.Queue))
-	a.Summary = fmt.Sprintf("%s To empty it: keepmq queue clear %s --org %s", text, ID(w.Queue), a.Org)
 	return a
+}
+
+// dropSummary says how many messages a queue has dropped, from when, and why.
+func (w warning) dropSummary() string {
+	what := "Its queue has dropped its oldest messages, %d so far, because it or the organisation's queues were full."
+	if !w.DropOldest {
+		what = "Its queue has dropped messages for lack of room, %d so far. A will, an alarm message or a desired state is dropped beyond twice its limit."
+	}
+	return fmt.Sprintf(what, w.Dropped) + droppedWhen(w.Queue)
+}
+
+// droppedWhen returns a sentence with the times of the dropped messages, or "" if they are not known.
+func droppedWhen(q engine.Queue) string {
+	if q.FirstDropped.IsZero() || q.LastDropped.IsZero() {
+		return ""
+	}
+	const layout = "2006-01-02 15:04:05 UTC"
+	return fmt.Sprintf(" The first was published at %s, and the last at %s.", q.FirstDropped.UTC().Format(layout), q.LastDropped.UTC().Format(layout))
 }

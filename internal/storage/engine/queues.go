@@ -76,4 +76,11 @@ type Queues interface {
 
 	// SetDropOldest changes Claim.DropOldest of existing sessions.
 	SetDropOldest(ctx context.Context, org auth.OrgID, drops func(Queue) bool) error
+
+	// ApplyRules brings the existing sessions of clients under the rules, whether they are connected or not.
+	ApplyRules(ctx context.Context, org auth.OrgID, rules SessionRules) error
+
+	// DeleteOffline is DeleteQueue for those of the queues whose clients have been offline since a time or
+	// longer. It returns the ones that it has deleted. After an error, others may be deleted too.
+	DeleteOffline(ctx context.Context, org auth.OrgID, queues []uint64, since time.Time) ([]uint64, error)
 }

@@ -169,12 +169,7 @@ func (e *Engine) ClearQueue(ctx context.Context, id auth.OrgID, queue uint64) (i
 // DeleteQueue implements engine.Queues.
 func (e *Engine) DeleteQueue(ctx context.Context, id auth.OrgID, queue uint64) error {
 	return e.inQueue(ctx, id, queue, func(l *loop, s *session) error {
-		if s.holder.Load() != nil {
-			l.dropWill(s.o, s.id)
-		} else if _, ok := s.o.wills[s.id]; ok && e.ended != nil {
-			e.ended(s.id)
-		}
-		l.drop(s)
+		l.deleteQueue(s)
 		return nil
 	})
 }

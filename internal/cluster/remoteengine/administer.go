@@ -1,0 +1,62 @@
+package remoteengine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+const (
+	callApplyRules    rpc.Method[request[engine.SessionRules], none] = "apply-rules"
+	callDeleteOffline rpc.Method[request[offline], []uint64]         = "delete-offline"
+)
+
+// offline is the argument of DeleteOffline.
+type offline struct {
+	Queues []uint64
+	Since  time.Time
+}
+
+// queuesPerCall keeps a call of DeleteOffline short and its frame small.
+const queuesPerCall = 4096
+
+// ApplyRules implements engine.Queues. An engine of an earlier release follows only DropOldest.
+func (e *Engine) ApplyRules(ctx context.Context, org auth.OrgID, rules engine.SessionRules) error {
+	_, err := call(ctx, e, callApplyRules, org, rules)
+	if !errors.Is(err, rpc.ErrUnknownMethod) {
+		return err
+	}
+	return e.SetDropOldest(ctx, org, func(q engine.Queue) bool {
+		if rule, ok := rules.For(q.Session.Owner); ok {
+			return rule.DropOldest
+		}
+		return q.DropOldest
+	})
+}
+
+// DeleteOffline implements engine.Queues.
+func (e *Engine) DeleteOffline(ctx context.Context, org auth.OrgID, queues []uint64, since time.Time) ([]uint64, error) {
+	var deleted []uint64
+	for chunk := range slices.Chunk(queues, queuesPerCall) {
+		ended, err := call(ctx, e, callDeleteOffline, org, offline{Queues: chunk, Since: since})
+		if err != nil {
+			return deleted, explainUnknown(err)
+		}
+		deleted = append(deleted, ended...)
+	}
+	return deleted, nil
+}
+
+func (s *server) handleAdministration() {
+	method(s, callApplyRules, func(ctx context.Context, r request[engine.SessionRules]) (none, error) {
+		return none{}, s.engine.ApplyRules(ctx, r.Org, r.Arg)
+	})
+	method(s, callDeleteOffline, func(ctx context.Context, r request[offline]) ([]uint64, error) {
+		return s.engine.DeleteOffline(ctx, r.Org, r.Arg.Queues, r.Arg.Since)
+	})
+}

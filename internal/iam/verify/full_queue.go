@@ -1,0 +1,41 @@
+package verify
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+)
+
+// NoteFullQueue lists a publisher among the refusals, whose messages another session's full queue has refused.
+func (r *Service) NoteFullQueue(e quota.Event) {
+	r.core.Refusals.NoteTimes(refusal.Refusal{
+		Org: e.Org, Principal: e.Principal, Client: e.Client, Action: auth.Publish.String(),
+		Reason:    fmt.Sprintf("the queue of a receiver is full (%s is %d), and its client.queue_full is refuse", e.Limit, e.Value),
+		FullOwner: e.FullOwner, FullClient: e.FullClient,
+	}, max(e.Count, 1))
+}
+
+// nameFullQueues adds the session with the full queue to each reason, if a may see all clients of the
+// organisation. Otherwise it removes that name, which may be another customer's. It changes all in place.
+func (r *Service) nameFullQueues(ctx context.Context, a iam.Actor, org auth.OrgID, all []refusal.Refusal) []refusal.Refusal {
+	if !slices.ContainsFunc(all, func(x refusal.Refusal) bool { return x.FullOwner != "" }) {
+		return all
+	}
+	seesAll := r.access.May(ctx, a, org, rbac.DeviceRead, rbac.WholeOrg) == nil
+	for i := range all {
+		x := &all[i]
+		if !seesAll {
+			x.FullOwner, x.FullClient = "", ""
+		}
+		if x.FullOwner != "" {
+			x.Reason += fmt.Sprintf(": %s as %q; see keepmq queue list", x.FullOwner, x.FullClient)
+		}
+	}
+	return all
+}
