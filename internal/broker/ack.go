@@ -341,7 +341,7 @@ func (c *conn) pubrec(a *mqtt.Ack) error {
 		}
 	}
 	r := c.expect(mqtt.PUBREL, a.PacketID, 0)
-	if m.offset == 0 {
+	if m.offset == 0 || !c.persistent { // a ticket needs no record
 		r.done(nil)
 	} else {
 		c.sess.Release(m.offset, r.done)

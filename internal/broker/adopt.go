@@ -18,6 +18,7 @@ func (b *Broker) Adopt(ctx context.Context, e engine.Managed) error {
 	for _, t := range b.allTenants() {
 		t.forgetTold()
 	}
+	b.followRights(e)
 	list := e.QueueOrgs
 	if all, ok := e.(interface{ Orgs() []auth.OrgID }); ok {
 		list = all.Orgs // includes those that have only retained messages

@@ -39,6 +39,9 @@ type Config struct {
 	// RenewSome is Verifier.Renew for many clients in one round trip. It answers the first
 	// of them at least, in order. An error refuses them all. nil: each is asked about alone.
 	RenewSome func(context.Context, []auth.Ref) ([]Renewal, error)
+	// AbsentRights tells the engine what the owner of a session that nobody holds may receive.
+	// nil: such a session queues whatever it has room for.
+	AbsentRights engine.RightsSource
 	// Now is the clock by which messages expire. It must be the engine's. nil: time.Now.
 	Now func() time.Time
 	// Guard looks at messages on topics that a grant says are guarded. nil: such
@@ -123,6 +126,7 @@ type Broker struct {
 	changes atomic.Uint64          // changes of grants seen so far
 	round   atomic.Uint32          // counts calls of Retell
 	schemas sync.Map               // auth.OrgID to *cachedSchemas
+	engines sync.Map               // the engine.RightsFollower values in this process
 
 	redirect atomic.Pointer[Redirect] // nil: clients are served
 	outbound *outboundBudget
@@ -271,6 +275,9 @@ func (b *Broker) start(ln net.Listener) error {
 		}
 	}
 	seq := b.cfg.Verifier.Changes(b.watch) // before anybody is let in
+	if b.cfg.Local == nil {
+		b.followRights(b.cfg.Engine)
+	}
 	b.watching.Store(true)
 	b.spawn(func() { b.watchChanges(seq) })
 	if b.cfg.Lease != nil {

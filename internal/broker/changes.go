@@ -47,6 +47,7 @@ func (b *Broker) watchChanges(seq iter.Seq2[auth.Change, error]) {
 		// Listen first, then ask: what happens in between is heard.
 		seq = b.cfg.Verifier.Changes(b.watch)
 		b.countChange()
+		b.rightsChanged(auth.Principal{})
 		b.renew(b.allConns())
 		if !sleep.For(b.watch, pause) {
 			return
@@ -61,6 +62,7 @@ func (b *Broker) changed(ch auth.Change) {
 		b.limitsChanged(ch)
 		return
 	}
+	b.rightsChanged(ch.Principal)
 	if isIssuer(ch.Principal) {
 		b.insist(ch.Principal, "drop the sessions of "+ch.String(), func(ctx context.Context) error { return b.dropExternals(ctx, ch.Principal) })
 		return
@@ -148,5 +150,5 @@ func (c *conn) adopt() error {
 		c.log().Info("subscription withdrawn", "topic", topic.Clip(s.Filter.String()))
 		c.show(Decided{On: OnSubscribe, Refused: true, Topic: s.Filter.String(), Inside: s.Filter.String(), Reason: "the client's permissions have changed: the subscription is withdrawn"})
 	}
-	return nil
+	return c.renewRecipient(grant)
 }

@@ -59,7 +59,13 @@ func (c *conn) Lost(why error) {
 func (c *conn) sendVolatileLocked(m *engine.Message, d *engine.Delivery) {
 	id := c.freeIDLocked()
 	if c.writeLocked(m, d, id, false) {
-		c.out.inflight.put(id, outgoing{qos: d.QoS})
+		c.out.inflight.put(id, outgoing{offset: d.Ticket, qos: d.QoS})
+		return
+	}
+	// The engine gives a message to another member if the session ends or has lost the right to it.
+	recalled := c.out.end != nil || d.QoS == 1 && !c.grant.Load().Takes(m.From, m.Topic)
+	if d.Ticket != 0 && !recalled {
+		c.sess.Ack(d.Ticket)
 	}
 }
 

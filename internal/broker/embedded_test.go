@@ -298,9 +298,8 @@ func TestRetainedExpiresInQueue(t *testing.T) {
 	})
 }
 
-// A queue that has no room for all retained messages takes what it can, and the
-// subscription stands.
-func TestRetainedLeftOut(t *testing.T) {
+// A subscriber gets all retained messages, though its queue has room for two.
+func TestRetainedBeyondQueue(t *testing.T) {
 	w := start(t, func(c *Config) { c.Limits = c.Limits.With(quota.ClientQueue, 2) })
 	p := w.connect(mqtt.V5, "p", nil)
 	for i := range 5 {
@@ -309,14 +308,11 @@ func TestRetainedLeftOut(t *testing.T) {
 	}
 	c := w.resume(mqtt.V5, "c", false, lasting)
 	c.sub("r/#", 1)
-	for i := range 2 {
+	for i := range 5 {
 		m := c.receive(fmt.Sprint("r/", i), "m")
 		c.send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: m.PacketID})
 	}
 	c.ping()
-	if n := w.b.Snapshot().RetainedLeftOut; n != 3 {
-		t.Errorf("%d left out, want 3", n)
-	}
 	p.publish("r/4", "live")
 	c.receive("r/4", "live")
 }

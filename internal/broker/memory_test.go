@@ -323,14 +323,14 @@ func (s *memSession) queueRetained(sub *engine.Subscription, r *engine.Subscribe
 		case !sub.Filter.Match(m.Topic) || !m.Expires.IsZero() && !time.Now().Before(m.Expires):
 		case d.QoS == 0:
 			r.Direct++
-		case s.limit > 0 && len(s.queue) >= s.limit:
-			r.LeftOut++
 		default:
 			s.deliver(m, d)
 			r.Last = s.last
 		}
 	}
 }
+
+func (h *memHandle) SetRecipient(context.Context, engine.Recipient) error { return nil }
 
 func (h *memHandle) Unsubscribe(_ context.Context, f topic.Filter, group string) (bool, error) {
 	unlock, err := h.lock()

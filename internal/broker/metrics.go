@@ -20,7 +20,6 @@ type metrics struct {
 	dropSlow, dropLarge, dropDenied    atomic.Uint64
 	dropExpired, takeovers, wills      atomic.Uint64
 	invalidReported, invalidRefused    atomic.Uint64
-	retainedLeftOut                    atomic.Uint64
 }
 
 // A Snapshot is the broker's counters at one moment. All but Open and Connected
@@ -39,7 +38,6 @@ type Snapshot struct {
 	DroppedLarge                       uint64           // larger than the client's Maximum Packet Size
 	DroppedDenied                      uint64           // not allowed at delivery
 	DroppedExpired                     uint64           // expired at delivery
-	RetainedLeftOut                    uint64           // not sent on SUBSCRIBE: the queue was full
 	InvalidEvents                      [2]uint64        // that do not fit their schema: reported, refused
 	Wills                              uint64           // published
 }
@@ -55,7 +53,7 @@ func (b *Broker) Snapshot() Snapshot {
 		BytesIn:          m.bytesIn.Load(), BytesOut: m.bytesOut.Load(),
 		DroppedSlow: m.dropSlow.Load(), DroppedLarge: m.dropLarge.Load(),
 		DroppedDenied: m.dropDenied.Load(), DroppedExpired: m.dropExpired.Load(),
-		RetainedLeftOut: m.retainedLeftOut.Load(), Wills: m.wills.Load(),
+		Wills:         m.wills.Load(),
 		InvalidEvents: [2]uint64{m.invalidReported.Load(), m.invalidRefused.Load()},
 	}
 	s.Open = s.Door.Open

@@ -64,6 +64,11 @@ type outbound struct {
 	opened    int           // how many of them look at the store
 	retaining bool          // there is a goroutine sending them
 
+	// See recipient.go.
+	shares       bool // it has a shared subscription
+	stalled      bool // as the engine was told last
+	tellingStall bool // a goroutine is telling it
+
 	topics map[string]uint16 // topic aliases given to the client
 
 	messages  uint64 // sent to the client
@@ -79,7 +84,7 @@ type outbound struct {
 
 // outgoing is a message that the client has not acknowledged.
 type outgoing struct {
-	offset   engine.Offset // in the engine's queue; 0: it is in no queue
+	offset   engine.Offset // in the engine's queue, or its Delivery.Ticket; 0: the engine awaits no Ack
 	qos      byte
 	released bool // PUBREC was received
 }

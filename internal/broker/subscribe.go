@@ -2,6 +2,7 @@ package broker
 
 import (
 	"iter"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,8 @@ type subscriptions struct {
 	of    map[subKey]engine.Subscription
 	bytes int // of their names
 	told  int // see tellSubscribed
+
+	recipient *engine.Recipient // what the engine was told last; nil: nothing
 
 	// For those who cannot wait for the turn: how many there are, and how many below $SYS.
 	count, sys atomic.Int32
@@ -78,8 +81,8 @@ const (
 	// maxOpened bounds the retained messages that are looked at before SUBACK:
 	// each subscription keeps a view of the store open until its messages are out.
 	maxOpened = 16
-	// maxJobs is how many subscriptions may wait above client.subscriptions: who
-	// subscribes again to the same waits twice.
+	// maxJobs is how many subscriptions may wait above client.subscriptions: those
+	// that the client has given up again wait too.
 	maxJobs = 1000
 )
 
@@ -106,6 +109,7 @@ func (c *conn) subscribe(body []byte) error {
 	if err != nil {
 		return err // the connection ends: nobody waits for the hold
 	}
+	c.dropRepeated(jobs)
 	if err := c.mayWait(len(jobs)); err != nil {
 		return err
 	}
@@ -143,6 +147,33 @@ func (c *conn) answerSubscribe(ack *mqtt.Suback, jobs []retainedJob) bool {
 		}
 	}
 	return true
+}
+
+// dropRepeated removes the waiting jobs that new ones repeat, so that a client that subscribes again
+// before it has read does not pile up copies.
+func (c *conn) dropRepeated(jobs []retainedJob) {
+	if len(jobs) == 0 {
+		return
+	}
+	repeated := map[subKey]bool{}
+	for i := range jobs {
+		repeated[keyOf(&jobs[i].sub)] = true
+	}
+	var dropped []retainedJob
+	o := &c.out
+	o.mu.Lock()
+	o.jobs = slices.DeleteFunc(o.jobs, func(old retainedJob) bool {
+		if !repeated[keyOf(&old.sub)] {
+			return false
+		}
+		if old.stop != nil {
+			o.opened--
+		}
+		dropped = append(dropped, old)
+		return true
+	})
+	o.mu.Unlock()
+	stopAll(dropped)
 }
 
 // mayWait checks that n more subscriptions may wait for their retained messages.
@@ -196,6 +227,9 @@ func (c *conn) subscribeAll(p *mqtt.Subscribe, ack *mqtt.Suback) ([]retainedJob,
 	if len(subs) == 0 {
 		return nil, nil
 	}
+	if err := c.widenRecipient(grant, slices.Values(subs)); err != nil {
+		return nil, err
+	}
 	became, err := c.sess.Subscribe(c.ctx, subs)
 	if _, _, full := quota.ExceededBy(err); full {
 		if subs, at = c.refuseNew(p, ack, subs, at, err); len(subs) == 0 {
@@ -229,10 +263,6 @@ func (c *conn) subscribeAll(p *mqtt.Subscribe, ack *mqtt.Suback) ([]retainedJob,
 		c.tellSubscribed(s.Filter.String())
 		c.noticeSilence(grant, &s)
 		c.showSubscribe(p.Subscriptions[i].Filter, nil)
-		if r.LeftOut > 0 {
-			c.b.metrics.retainedLeftOut.Add(uint64(r.LeftOut))
-			c.log().Info("the queue has no room for retained messages", "topic", topic.Clip(s.Filter.String()), "count", r.LeftOut)
-		}
 		wanted := when == engine.RetainedAlways || when == engine.RetainedIfNew && !r.Existed
 		if s.Group == "" && wanted && (!r.Queued || r.Direct > 0 || auth.IsSys(s.Filter.String())) {
 			jobs = append(jobs, retainedJob{sub: s, queued: r.Queued})

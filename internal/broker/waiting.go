@@ -69,6 +69,7 @@ func (c *conn) keepLocked(list *[]waiting, m *engine.Message, d engine.Delivery)
 		o.waitingQoS0 += w.size()
 	}
 	*list = append(*list, w)
+	c.watchStallLocked()
 }
 
 // shareLocked has the budget keep a message for the connection.
@@ -135,6 +136,7 @@ func (c *conn) drainLocked() {
 		o.othersTurn = true
 	}
 	c.leaveBudgetLocked()
+	c.watchStallLocked()
 	c.kickLocked()
 }
 

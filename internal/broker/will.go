@@ -53,7 +53,7 @@ func (c *conn) letGo(e ending) {
 		will.Closed = c.b.cfg.Now()
 		keep = will.Delay > 0 || !c.b.publishWillOnce(ctx, will)
 	}
-	err := c.sess.Close(ctx, engine.Close{Expiry: c.expiry, KeepWill: keep, Cut: cut})
+	err := c.sess.Close(ctx, c.closing(keep, cut))
 	switch {
 	case c.ended.Load(): // the engine keeps the will of a session that it has ended
 		if c.will != nil && (keep || !c.b.dropWill(ctx, c.id)) {
@@ -70,11 +70,28 @@ func (c *conn) letGo(e ending) {
 	}
 }
 
+// closing says how the session of a connection that has ended is let go.
+func (c *conn) closing(keepWill, cut bool) engine.Close {
+	how := engine.Close{Expiry: c.expiry, KeepWill: keepWill, Cut: cut}
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	if !c.out.shares || c.persistent {
+		return how
+	}
+	how.ListsSent = true
+	for _, f := range c.out.inflight.places {
+		if f.id != 0 && f.qos == 2 && f.offset != 0 {
+			how.Sent = append(how.Sent, f.offset)
+		}
+	}
+	return how
+}
+
 // leaveWill closes a session whose will is left to the broker that has the engine.
 func (c *conn) leaveWill(ctx context.Context, e ending, keep bool) {
 	// A node of an earlier release that relays a client does not say whether it is stopping.
 	cut := e.cut || c.peer.relayed && e.quiet && e.err != nil
-	err := c.sess.Close(ctx, engine.Close{Expiry: c.expiry, KeepWill: keep, Cut: cut})
+	err := c.sess.Close(ctx, c.closing(keep, cut))
 	if err != nil && !engine.Away(err) && ctx.Err() == nil {
 		c.log().Error("cannot release the session", "err", err)
 	}
@@ -110,6 +127,7 @@ func (b *Broker) publishWillOnce(ctx context.Context, w *engine.Will) bool {
 	}
 	log := b.log.With("org", w.Message.Org, "session", w.Session.Client, "topic", topic.Clip(w.Message.Topic.String()))
 	m, handed := w.Message, nothing
+	m.NeverRefused = true
 	seen := b.changes.Load()
 	grant, err := b.cfg.Verifier.Renew(ctx, w.Ref)
 	if err == nil {
@@ -141,14 +159,12 @@ func (b *Broker) publishWillOnce(ctx context.Context, w *engine.Will) bool {
 		err = ctx.Err()
 	}
 	if l, value, ok := quota.ExceededBy(err); ok {
-		// It was refused as any message would be, and nobody tries it again.
+		// No queue refuses it, but the limits on retained messages can. Nobody tries it again.
 		log.Info("will is not published", "code", publishCode(err).String(), "err", err)
-		if !errors.Is(err, engine.ErrQueueFull) {
-			b.cfg.LimitLog.Add(quota.Event{
-				Org: string(m.Org), Principal: w.Ref.Principal.String(), Client: w.Ref.Client,
-				Limit: l, Value: value, Outcome: quota.Refused,
-			})
-		}
+		b.cfg.LimitLog.Add(quota.Event{
+			Org: string(m.Org), Principal: w.Ref.Principal.String(), Client: w.Ref.Client,
+			Limit: l, Value: value, Outcome: quota.Refused,
+		})
 		return true
 	}
 	if err != nil {

@@ -247,6 +247,14 @@ func (w *world) find(c *conn, p *mqtt.Publish, topic string, at time.Time) *entr
 			g.loose, g.void = true, true
 		}
 	}
+	if moved := w.handedOver(c, p, topic, at); moved != nil && best != nil {
+		best.handed = true
+		moved.choice.loose, moved.choice.void = true, true // nobody can tell which of them it is
+	} else if moved != nil {
+		w.seq++
+		best, moved.order = moved, w.seq
+		c.s.queue, moved.m.entries = append(c.s.queue, moved), append(moved.m.entries, moved)
+	}
 	if best == nil && !c.over {
 		w.failf("%v got what it must not: %q on %s qos%d retain=%v dup=%v ids=%v%s", c, short(p.Payload), topic, p.QoS, p.Retain, p.Dup, p.SubscriptionIDs, why)
 	}
@@ -297,6 +305,9 @@ func (e *entry) wrong(c *conn, p *mqtt.Publish, at time.Time) string {
 
 // inOrder checks that e may come now.
 func (w *world) inOrder(c *conn, e *entry) {
+	if e.handed {
+		return
+	}
 	for _, o := range slices.Clone(c.s.queue) {
 		if o == e || o.m == e.m || o.order > e.order || o.stored && e.stored || w.layout.Of(o.m.topic) != w.layout.Of(e.m.topic) {
 			continue

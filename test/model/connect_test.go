@@ -93,7 +93,7 @@ func (w *world) hello(d *device, p *mqtt.Connect) {
 	c := w.dial(d, p)
 	present := s != nil
 	if s == nil {
-		s = &session{id: d.id, subs: map[subKey]*subscription{}}
+		s = &session{id: d.id, subs: map[subKey]*subscription{}, joined: map[string]bool{}}
 		w.sessions[d.id] = s
 	}
 	c.take5(p)

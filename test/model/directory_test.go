@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A user is somebody the directory knows.
@@ -89,6 +90,18 @@ func newDirectory() *directory {
 		},
 		readers: map[chan auth.Principal]struct{}{},
 	}
+}
+
+// absentRights is broker.Config.AbsentRights.
+func (d *directory) absentRights(_ context.Context, id engine.SessionID) (*engine.Recipient, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, u := range d.users {
+		if u.principal() == id.Owner {
+			return &engine.Recipient{Rights: u.grant(id.Client).Reception()}, nil
+		}
+	}
+	return nil, nil
 }
 
 // set changes a user and tells the broker.

@@ -65,6 +65,9 @@ type choice struct {
 	void  bool // it may have gone to a member that will never show it
 	loose bool // a member got one that may have been for another group
 	left  int  // members that may still show it
+
+	m       *message
+	movable bool // see loosen
 }
 
 // An entry is a message that is owed to a session.
@@ -96,6 +99,9 @@ type entry struct {
 	pid     uint16
 	on      *conn // where it was seen last
 	arrived int   // order in which the client first saw it; 0: that is not the order in which it was sent
+
+	handed    bool // it may have come from another member, and so out of order
+	confirmed bool // the server has certainly read the acknowledgement
 }
 
 // phase is how far a delivery has come, as the client sees it.
@@ -133,9 +139,10 @@ type session struct {
 	closed     time.Time
 	conn       *conn // who holds it; nil: nobody
 	subs       map[subKey]*subscription
-	queue      []*entry // not done
-	finished   []*entry // done; a power cut may bring them back
-	will       *will    // waits for its time
+	joined     map[string]bool // the groups that it is or was in, as in choice
+	queue      []*entry        // not done
+	finished   []*entry        // done; a power cut may bring them back
+	will       *will           // waits for its time
 }
 
 // A will that waits to be published.
@@ -265,6 +272,9 @@ func (w *world) owe(e *entry, must bool) {
 		must = must && e.queued
 		e.offered = true
 	}
+	if !w.user(e.s.id).receives(e.m.topic) { // it takes no room in a queue, so a later right does not bring it
+		must, e.doubt = false, true
+	}
 	w.seq++
 	e.order, e.must, e.born = w.seq, must, e.s.conn
 	e.s.queue = append(e.s.queue, e)
@@ -297,7 +307,7 @@ func (w *world) choose(name string, m *message, members []*entry, must bool) {
 	if len(held) == 0 {
 		return
 	}
-	c := &choice{group: name, must: must, void: w.shaky, left: len(held)}
+	c := &choice{group: name, must: must, void: w.shaky || !w.user(held[0].s.id).receives(m.topic), left: len(held), m: m}
 	for _, old := range m.choices {
 		if old.group == name {
 			c.void, old.void = true, true // sent before: both or either
@@ -307,6 +317,7 @@ func (w *world) choose(name string, m *message, members []*entry, must bool) {
 		}
 	}
 	m.choices = append(m.choices, c)
+	w.choices = append(w.choices, c)
 	for _, e := range held {
 		e.choice = c
 		w.owe(e, false)
@@ -393,7 +404,7 @@ func (s *session) giveUp(e *entry) {
 // finish notes that the client has done its part. back is where the delivery
 // stands again if a power cut undoes that.
 func (s *session) finish(e *entry, back phase) {
-	e.phase, e.back = done, back
+	e.phase, e.back, e.confirmed = done, back, !s.conn.w.racing && !s.conn.may
 	s.drop(e)
 	if e.queued {
 		s.finished = append(s.finished, e)
@@ -405,6 +416,7 @@ func (w *world) endSession(s *session) {
 	if w.sessions[s.id] != s {
 		return
 	}
+	defer w.loosen(s.id)
 	for _, e := range s.queue {
 		if e.choice != nil && e.phase == waiting {
 			e.choice.void = true

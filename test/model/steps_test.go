@@ -247,6 +247,9 @@ func (w *world) subscribe(d *device, pick *picker) {
 		if slices.ContainsFunc(p.Subscriptions, func(o mqtt.Subscription) bool { return o.Filter == f.Filter }) {
 			continue
 		}
+		if s.awaitsRetained(f.Filter) {
+			continue
+		}
 		p.Subscriptions = append(p.Subscriptions, f)
 		w.logf("subscribe %v to %s qos%d no local=%v rap=%v handling=%d id=%d", d.id, f.Filter, f.QoS, f.NoLocal, f.RetainAsPublished, f.RetainHandling, p.SubscriptionID)
 		if !u.mayHold(filter(key.filter)) {
@@ -256,9 +259,13 @@ func (w *world) subscribe(d *device, pick *picker) {
 		codes = append(codes, mqtt.ReasonCode(f.QoS))
 		existed := s.subs[key] != nil
 		s.subs[key] = &subscription{key, f.QoS, f.NoLocal, f.RetainAsPublished, p.SubscriptionID}
+		s.joined[s.id.user+" "+key.group+" "+key.filter] = true
 		if key.group == "" && (f.RetainHandling == mqtt.RetainSend || f.RetainHandling == mqtt.RetainSendIfNew && !existed) {
 			w.bringRetained(s, s.subs[key])
 		}
+	}
+	if len(p.Subscriptions) == 0 {
+		return
 	}
 	if c.version < mqtt.V5 {
 		for i := range codes {

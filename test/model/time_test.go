@@ -147,6 +147,7 @@ func (w *world) change(u *user, pick *picker) {
 		w.logf("%s has rights %d", u.login(), n)
 		w.dir.set(u, func() { u.rights = n })
 	}
+	w.loosen(identity{org: u.org, user: u.name})
 	for _, s := range w.sessionsOf(u.org) {
 		if s.id.user != u.name {
 			continue

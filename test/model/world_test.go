@@ -63,6 +63,7 @@ type world struct {
 	history []string
 
 	// The model.
+	choices  []*choice // all so far
 	sessions map[identity]*session
 	retained map[string]versions
 	ghosts   []*will // taken back; a power cut may bring them back
@@ -167,8 +168,8 @@ func (w *world) open() {
 	w.broker, err = broker.New(broker.Config{
 		Verifier: w.dir, Engine: w.engine, Log: slog.New(slog.DiscardHandler),
 		TLS:          func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{pki().server}} },
-		TopicAliases: maxAliases,
-		Limits:       quota.Limits{}.With(quota.ClientInflight, maxInflight).With(quota.ClientPacket, maxPacket),
+		TopicAliases: maxAliases, AbsentRights: w.dir.absentRights,
+		Limits: quota.Limits{}.With(quota.ClientInflight, maxInflight).With(quota.ClientPacket, maxPacket),
 		// Nobody is cut off for acknowledging late: that is the point.
 		WriteTimeout: 1000 * time.Hour, MaxSessionExpiry: 1000 * time.Hour,
 	})

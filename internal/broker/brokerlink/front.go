@@ -95,6 +95,7 @@ func (f *Front) Fill(c *broker.Config, timed bool) {
 	c.Verifier, c.Guard, c.Registrar, c.Answerer, c.Lease = f, f, f, f, f.Lease
 	c.Schemas = f
 	c.RenewSome = f.renewSome
+	c.AbsentRights = f.absentRights
 	f.cluster = c.Shared
 	if c.Shared {
 		c.AllStats = f.allStats

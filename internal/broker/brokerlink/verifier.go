@@ -139,6 +139,7 @@ func (p *peer) handleVerifier(m *rpc.Mux) {
 	getDeviceSet.Handle(m, p.deviceSet)
 	nextStep.Handle(m, p.step)
 	renewSome.Handle(m, p.renewSome)
+	absentRights.Handle(m, p.absentRights)
 	verifyChain.Handle(m, func(_ context.Context, chain [][]byte) (none, error) {
 		_, err := p.hub.checkChain(chain...)
 		return none{}, err

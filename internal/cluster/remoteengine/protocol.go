@@ -26,6 +26,7 @@ const (
 	callClaim        rpc.Method[request[claim], claimed]                       = "claim"
 	callSubscribe    rpc.Method[request[[]engine.Subscription], subscribed]    = "subscribe"
 	callUnsubscribe  rpc.Method[request[engine.Subscription], bool]            = "unsubscribe"
+	callRecipient    rpc.Method[request[engine.Recipient], none]               = "recipient"
 	callRead         rpc.Stream[request[span], engine.Entry]                   = "read"
 	callClose        rpc.Method[request[engine.Close], none]                   = "close"
 	callRetained     rpc.Stream[request[topic.Filter], engine.Message]         = "retained"

@@ -153,6 +153,9 @@ func (s *server) handleSessions() {
 		})
 		return existed, err
 	})
+	method(s, callRecipient, func(ctx context.Context, r request[engine.Recipient]) (none, error) {
+		return none{}, s.with(r.Handle, func(x engine.Session) error { return x.SetRecipient(ctx, r.Arg) })
+	})
 	items(s, callRead, func(ctx context.Context, r request[span], send func(engine.Entry) error) error {
 		entries := make([]engine.Entry, 0, r.Arg.Count)
 		err := s.with(r.Handle, func(x engine.Session) (err error) {

@@ -61,6 +61,11 @@ func (s *session) Unsubscribe(ctx context.Context, f topic.Filter, group string)
 	return existed, translate(err)
 }
 
+func (s *session) SetRecipient(ctx context.Context, r engine.Recipient) error {
+	_, err := callRecipient.Call(ctx, s.link.conn, about(s, 0, r))
+	return translate(err)
+}
+
 func (s *session) Publish(ctx context.Context, m *engine.Message, packetID uint16, done func(error)) {
 	if s.mayWait != nil {
 		s.mayWait()

@@ -92,6 +92,8 @@ const (
 	flagSent     = 32
 	flagReleased = 64
 	flagReceived = 128 // the entry has its message's time; in a read request, the node understands that
+
+	flagNeverRefused = 32 // of a message; earlier releases ignore it
 )
 
 func flag(set bool, bit byte) byte {
@@ -104,7 +106,8 @@ func flag(set bool, bit byte) byte {
 // appendMessage leaves out the sender if the reader knows it.
 func appendMessage(dst []byte, m *engine.Message, known auth.Principal) []byte {
 	named := m.From != known || m.Org != known.Org
-	dst = append(dst, m.QoS&flagsQoS|flag(m.Retain, flagRetain)|flag(!m.Expires.IsZero(), flagExpires)|flag(named, flagSender))
+	dst = append(dst, m.QoS&flagsQoS|flag(m.Retain, flagRetain)|flag(!m.Expires.IsZero(), flagExpires)|flag(named, flagSender)|
+		flag(m.NeverRefused, flagNeverRefused))
 	if !m.Expires.IsZero() {
 		dst = binary.AppendUvarint(dst, uint64(m.Expires.Unix()))
 		dst = binary.AppendUvarint(dst, uint64(m.Expires.Nanosecond()))
@@ -124,6 +127,7 @@ func appendMessage(dst []byte, m *engine.Message, known auth.Principal) []byte {
 func (d *decoder) message(m *engine.Message, known auth.Principal) {
 	flags := d.byte()
 	m.QoS, m.Retain, m.Expires = flags&flagsQoS, flags&flagRetain != 0, time.Time{}
+	m.NeverRefused = flags&flagNeverRefused != 0
 	if flags&flagExpires != 0 {
 		m.Expires = time.Unix(int64(d.number()), int64(d.number()))
 	}
@@ -186,6 +190,21 @@ func (d *decoder) delivery() (how engine.Delivery, flags byte) {
 		how.IDs = append(how.IDs, uint32(min(d.number(), math.MaxUint32)))
 	}
 	return how, flags
+}
+
+// appendTicket ends a kindDeliver with its ticket, if it has one. Earlier releases get none.
+func appendTicket(dst []byte, ticket engine.Offset) []byte {
+	if ticket == 0 {
+		return dst
+	}
+	return binary.AppendUvarint(dst, uint64(ticket))
+}
+
+func (d *decoder) ticket() engine.Offset {
+	if len(d.rest) == 0 {
+		return 0
+	}
+	return engine.Offset(d.number())
 }
 
 // appendEntry includes Message.Received only if withTime is set, because earlier releases cannot read it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -224,7 +225,7 @@ func TestAbsentNodeIsExpelled(t *testing.T) {
 					t.Errorf("after %v: %v", time.Since(began), err)
 				}
 				synctest.Wait()
-				if how, _ := r.closes.Load("absent"); how != (engine.Close{KeepWill: true, Cut: true}) {
+				if how, _ := r.closes.Load("absent"); !reflect.DeepEqual(how, engine.Close{KeepWill: true, Cut: true}) {
 					t.Errorf("closed with %+v", how)
 				}
 				if changeLeader {

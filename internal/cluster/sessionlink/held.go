@@ -168,6 +168,11 @@ func (s *held) reclaim(r resumption) error {
 		return err
 	}
 	s.session.Store(&found.Session)
+	if r.Recipient != nil {
+		if err := found.Session.SetRecipient(host.ctx, *r.Recipient); err != nil {
+			return err
+		}
+	}
 	switch {
 	case r.Persistent && !found.Present:
 		return errDeleted

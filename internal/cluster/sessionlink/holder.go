@@ -275,7 +275,7 @@ func (n *holder) deliver(handle uint64, m *engine.Message, how engine.Delivery) 
 			o.scratch = nil
 		}
 	}
-	o.scratch = appendDelivery(o.scratch[:0], how, 0)
+	o.scratch = appendTicket(appendDelivery(o.scratch[:0], how, 0), how.Ticket)
 	return n.stream.write(frame{kind: kindDeliver, handle: handle, body: o.scratch}, how.QoS > 0), true
 }
 

@@ -102,8 +102,13 @@ func (g *group) receive(f frame) error {
 	case kindDeliver:
 		d := decoder{rest: f.body}
 		how, _ := d.delivery()
-		if d.err == nil && g.inbox.isNew(f.handle) {
+		how.Ticket = d.ticket()
+		switch {
+		case d.err != nil:
+		case g.inbox.isNew(f.handle):
 			s.sink.Deliver(&g.inbox.message, how)
+		case how.Ticket != 0: // the sink has the message under an earlier leader's ticket
+			s.Ack(how.Ticket)
 		}
 		return d.err
 	case kindWake:

@@ -57,6 +57,7 @@ const (
 	kindResumed                     // follows the last kindResume; the number of the latest request
 	kindPost                        // an organisation, and then as kindPublish; has no session
 	kindSync                        // an organisation; answered when the engine has its earlier publications
+	kindRecipient                   // engine.Recipient
 )
 
 // Frames from a Host.
@@ -105,6 +106,7 @@ type (
 		Subscriptions []engine.Subscription // unless it is persistent
 		Read          engine.Offset         // the last entry that the node has read
 		Open          []engine.Offset       // those up to Read that it has not acknowledged
+		Recipient     *engine.Recipient     `cbor:",omitempty"`
 	}
 )
 

@@ -18,7 +18,7 @@ func (s *held) serve(f frame) {
 		return // it is expelled, and nobody would get the answer
 	}
 	switch f.kind {
-	case kindClaim, kindSubscribe, kindUnsubscribe, kindRead, kindClose:
+	case kindClaim, kindSubscribe, kindUnsubscribe, kindRecipient, kindRead, kindClose:
 		s.serveLater(f)
 		return
 	case kindSync:
@@ -123,6 +123,12 @@ func (s *held) call(f frame) ([]byte, error) {
 		return s.subscribe(*session, f)
 	case kindUnsubscribe:
 		return s.unsubscribe(*session, f)
+	case kindRecipient:
+		r, err := rpc.Unmarshal[engine.Recipient](f.body)
+		if err != nil {
+			return nil, err
+		}
+		return nil, (*session).SetRecipient(s.holder.host.ctx, r)
 	}
 	return s.read(*session, f)
 }

@@ -3,6 +3,7 @@ package sessionlink
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"maps"
 	"slices"
 
@@ -26,6 +27,7 @@ type session struct {
 	subscriptions map[subscriptionName]engine.Subscription // unless it is persistent
 	read          engine.Offset                            // the last entry that Read has returned
 	open          map[engine.Offset]struct{}               // entries that were read and not acknowledged
+	recipient     *engine.Recipient                        // the latest; nil: there is none
 }
 
 type subscriptionName struct {
@@ -72,6 +74,7 @@ func (s *session) resumption() resumption {
 		Subscriptions: slices.Collect(maps.Values(s.subscriptions)),
 		Read:          s.read,
 		Open:          slices.Collect(maps.Keys(s.open)),
+		Recipient:     s.recipient,
 	}
 }
 
@@ -156,6 +159,22 @@ func (s *session) Unsubscribe(ctx context.Context, f topic.Filter, group string)
 	return call(ctx, s, kindUnsubscribe, engine.Subscription{Filter: f, Group: group}, func(bool) {
 		delete(s.subscriptions, subscriptionName{f, group})
 	})
+}
+
+// SetRecipient implements engine.Session. A leader of an earlier release goes on without, and the next one is told.
+func (s *session) SetRecipient(ctx context.Context, r engine.Recipient) error {
+	body, err := rpc.Marshal(r)
+	if err != nil {
+		return err
+	}
+	s.group.mu.Lock()
+	s.recipient = &r
+	s.group.mu.Unlock()
+	err = s.exchange(ctx, kindRecipient, body, nil)
+	if errors.Is(err, rpc.ErrUnknownMethod) {
+		return nil
+	}
+	return err
 }
 
 // Publish implements engine.Session.

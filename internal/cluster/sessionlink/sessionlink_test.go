@@ -57,7 +57,7 @@ func TestTakeoverAcrossNodes(t *testing.T) {
 		if !errors.Is(first.Reason(), engine.ErrTakenOver) || !second.Present || !second.TookOver || len(second.Subscriptions) != 1 {
 			t.Errorf("first: %v; second: %+v", first.Reason(), second.Claimed)
 		}
-		if how, _ := r.closes.Load("c"); how != (engine.Close{Expiry: time.Hour, KeepWill: true}) {
+		if how, _ := r.closes.Load("c"); !reflect.DeepEqual(how, engine.Close{Expiry: time.Hour, KeepWill: true}) {
 			t.Errorf("the first was closed with %+v", how)
 		}
 
@@ -83,7 +83,7 @@ func TestTakeoverFromAStoppingNode(t *testing.T) {
 		r.nodes[0].SetStopping(true)
 		r.failOver()
 		r.connect(1, "c", lasting)
-		if how, _ := r.closes.Load("c"); how != (engine.Close{Expiry: time.Hour, KeepWill: true, Cut: true}) {
+		if how, _ := r.closes.Load("c"); !reflect.DeepEqual(how, engine.Close{Expiry: time.Hour, KeepWill: true, Cut: true}) {
 			t.Errorf("the session was closed with %+v", how)
 		}
 	})

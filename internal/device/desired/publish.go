@@ -25,7 +25,8 @@ func (s *Service) tellBackends(ctx context.Context, org auth.OrgID, messages []*
 		}
 		// The change is stored, so its messages outlive the request.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
-		s.cfg.Engine.Publish(ctx, &engine.Message{Org: org, Topic: m.Topic, Payload: m.Payload, QoS: 1, From: from}, func(err error) {
+		message := &engine.Message{Org: org, Topic: m.Topic, Payload: m.Payload, QoS: 1, From: from, NeverRefused: true}
+		s.cfg.Engine.Publish(ctx, message, func(err error) {
 			cancel()
 			if err != nil {
 				s.noteRefusal(from, auth.Publish, m.Topic, "backends may have missed this message: "+errs.Message(err))
@@ -42,7 +43,7 @@ func (c shadowCall) publishReport(ctx context.Context, table *mapping.Table) err
 		return nil
 	}
 	done := make(chan error, 1)
-	m := &engine.Message{Org: c.shadow.Org, Topic: name, Payload: values.JSON(), QoS: 1, From: c.who}
+	m := &engine.Message{Org: c.shadow.Org, Topic: name, Payload: values.JSON(), QoS: 1, From: c.who, NeverRefused: true}
 	c.cfg.Engine.Publish(ctx, m, func(err error) { done <- err })
 	select {
 	case err := <-done:

@@ -320,7 +320,7 @@ func (f *feed) publish(ctx context.Context, some []notice) ([]error, error) {
 		if err != nil {
 			return nil, fmt.Errorf("encode notice: %w", err)
 		}
-		f.s.Engine.Publish(ctx, &engine.Message{Org: f.org, Topic: name, Payload: text, QoS: 1, From: self(f.org)}, func(err error) {
+		f.s.Engine.Publish(ctx, &engine.Message{Org: f.org, Topic: name, Payload: text, QoS: 1, From: self(f.org), NeverRefused: true}, func(err error) {
 			results[i] = err
 			done <- struct{}{}
 		})

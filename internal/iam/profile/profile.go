@@ -82,6 +82,7 @@ func Grant(profile string, id Identity) (*auth.Grant, error) {
 	}
 	id.serveAWS(&spec)
 	spec.Reused = id.Reused
+	spec.OrgGroups = profile != IoT2
 	return auth.NewGrant(spec), nil
 }
 

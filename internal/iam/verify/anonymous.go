@@ -14,7 +14,15 @@ import (
 // anonymous returns the grant of a client without a name. Where its
 // organisation does not let in such clients, it is refused like anybody.
 func (r *Service) anonymous(ctx context.Context, ref auth.Ref) (*auth.Grant, error) {
-	p := ref.Principal
+	a, err := r.anonymousAccount(ctx, ref.Principal)
+	if err != nil {
+		return nil, err
+	}
+	return r.grant(ctx, a, auth.Ref{Principal: ref.Principal, Client: ref.Client, Credential: "anonymous", Address: ref.Address})
+}
+
+// anonymousAccount returns the account that an organisation's clients without a name have, if it lets them in.
+func (r *Service) anonymousAccount(ctx context.Context, p auth.Principal) (*access.Account, error) {
 	a := &access.Account{Principal: p}
 	err := r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
 		o, err := records.ReadOrg(ctx, tx, p.Org)
@@ -30,5 +38,5 @@ func (r *Service) anonymous(ctx context.Context, ref auth.Ref) (*auth.Grant, err
 	if a.Profile != records.ProfileHome || !a.Home.Anonymous {
 		return nil, refusals.ErrNotAnonymous
 	}
-	return r.grant(ctx, a, auth.Ref{Principal: p, Client: ref.Client, Credential: "anonymous", Address: ref.Address})
+	return a, nil
 }

@@ -292,6 +292,7 @@ func (s *Service) hasTopics(ctx context.Context, org auth.OrgID) (bool, error) {
 // publish has the engine pass m on. An organisation that may have no more retained
 // messages hears of its clients nevertheless.
 func (s *Service) publish(ctx context.Context, m *engine.Message) error {
+	m.NeverRefused = true
 	for {
 		done := make(chan error, 1)
 		s.cfg.Engine.Publish(ctx, m, func(err error) { done <- err })

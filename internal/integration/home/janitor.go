@@ -215,7 +215,7 @@ func (k *Keeper) publish(ctx context.Context, org auth.OrgID, d device, state to
 	}
 	done := make(chan error, 1)
 	k.cfg.Engine.Publish(ctx, &engine.Message{
-		Org: org, Topic: state, Payload: []byte("0"), QoS: 2, Retain: true,
+		Org: org, Topic: state, Payload: []byte("0"), QoS: 2, Retain: true, NeverRefused: true,
 		From: auth.Principal{Org: org, Kind: auth.System, ID: "janitor"},
 	}, func(err error) { done <- err })
 	return done, nil

@@ -83,6 +83,8 @@ type Spec struct {
 
 	Retain bool   // the client may set retained messages
 	Shared string // every subscription is shared in this group
+	// OrgGroups says that a shared subscription spans the organisation. Otherwise each principal has its own groups.
+	OrgGroups bool `cbor:",omitempty"`
 	// Named is a level, from 0, at which a filter that the client subscribes to must
 	// have a name: who does not know it sees nothing. 0: wildcards may stand anywhere.
 	Named    int
@@ -114,6 +116,7 @@ type Grant struct {
 	rules    *ruleSets
 	own      *own // nil: it has no Common
 
+	orgGroups    bool
 	perDevice    []DeviceRules
 	aws          *AWS
 	alarmDetails []topic.Filter
@@ -128,7 +131,7 @@ func NewGrant(s Spec) *Grant {
 	g := &Grant{
 		ref: s.Ref, rewrites: s.Rewrites, guarded: s.Guarded, register: s.Registrable, asks: s.Questions, retain: s.Retain, shared: s.Shared, separate: s.Separate, named: s.Named,
 		orgLimits: one(&s.OrgLimits), typeLimits: one(&s.TypeLimits), alarmDetails: s.AlarmDetails, reused: s.Reused, aws: s.AWS,
-		perDevice: s.PerDevice, ownLimits: one(&s.OwnLimits),
+		perDevice: s.PerDevice, ownLimits: one(&s.OwnLimits), orgGroups: s.OrgGroups,
 	}
 	if s.Schemas != "" {
 		g.schemas = unique.Make(s.Schemas)
@@ -220,6 +223,9 @@ func (g *Grant) Asks(n topic.Name) (answer topic.Name) {
 // Shared returns the group in which every subscription of the client is shared,
 // or "".
 func (g *Grant) Shared() string { return g.shared }
+
+// OrgGroups reports whether the client's shared subscriptions span its organisation.
+func (g *Grant) OrgGroups() bool { return g.orgGroups }
 
 // Separate reports whether every connection of the client has a session of its
 // own, which ends with it, although they use the same client identifier.

@@ -10,7 +10,7 @@ import (
 func (g *Grant) Spec() Spec {
 	s := Spec{Ref: g.ref, Rewrites: g.rewrites, Registrable: g.register, Questions: g.asks, Retain: g.retain, Shared: g.shared,
 		Named: g.named, Separate: g.separate, OrgLimits: g.orgLimits.Value(), TypeLimits: g.typeLimits.Value(), AlarmDetails: g.alarmDetails,
-		Schemas: g.Schemas(), Reused: g.reused, AWS: g.aws, PerDevice: g.perDevice, OwnLimits: g.ownLimits.Value()}
+		Schemas: g.Schemas(), Reused: g.reused, AWS: g.aws, PerDevice: g.perDevice, OwnLimits: g.ownLimits.Value(), OrgGroups: g.orgGroups}
 	if g.own != nil {
 		s.Common, s.Own = g.own.common, g.own.part
 	} else {

@@ -142,11 +142,16 @@ func (s *Service) predict(ctx context.Context, c Client, name topic.Name) (broke
 	return broker.VerdictOf(grant, name), nil
 }
 
-// outcomeOf follows the order of a delivery: the engine picks sessions and queues the message,
-// and access rules apply only when it is sent.
+// outcomeOf follows the order of a delivery: access rules come first, and then the room in the queue.
 func outcomeOf(sub *engine.Subscriber, verdict broker.Verdict) (Outcome, string) {
 	shared := sub.Members > 1
 	switch {
+	case verdict == lockedOut:
+		return Withheld, "it cannot connect while its account is disabled, locked or expired"
+	case verdict == broker.Withheld && shared:
+		return Withheld, "its access rules do not allow this topic, so its group passes it over"
+	case verdict == broker.Withheld:
+		return Withheld, "its access rules do not allow this topic"
 	case sub.Full && shared:
 		return Full, "its queue is full, so its group passes it over while another member has room"
 	case sub.Full && sub.EndWhenFull:
@@ -157,14 +162,6 @@ func outcomeOf(sub *engine.Subscriber, verdict broker.Verdict) (Outcome, string)
 		return Missed, "it is offline, and nothing is kept for a subscription with QoS 0"
 	case !sub.Connected && sub.Ready > 0:
 		return Standby, "it is offline, and connected members of its group come first"
-	case verdict == lockedOut:
-		return Withheld, "it cannot connect while its account is disabled, locked or expired"
-	case verdict == broker.Withheld && shared:
-		return Withheld, "its access rules do not allow this topic, and no other member gets the messages of its turn"
-	case verdict == broker.Withheld && !sub.Connected:
-		return Withheld, "its access rules do not allow this topic, but the message takes room in its queue until it returns"
-	case verdict == broker.Withheld:
-		return Withheld, "its access rules do not allow this topic"
 	case verdict == broker.OwnShadowOnly:
 		return Conditional, "it is no back end, so it gets the server's messages only if this shadow is its own"
 	case sub.Ready > 1:

@@ -39,7 +39,7 @@ func (s *Service) removeRetained(ctx context.Context, org auth.OrgID, all []reco
 	// Metadata goes last: after a crash, it is needed again to find the rest.
 	for _, name := range slices.Backward(names) {
 		// It has expired, and so reaches no subscriber, who could take it for an empty command.
-		m := &engine.Message{Org: org, Topic: name, QoS: 1, Retain: true, Expires: time.Unix(1, 0)}
+		m := &engine.Message{Org: org, Topic: name, QoS: 1, Retain: true, Expires: time.Unix(1, 0), NeverRefused: true}
 		m.From = auth.Principal{Org: org, Kind: auth.System, ID: "erasure"}
 		s.Engine.Publish(ctx, m, func(err error) { results <- err })
 	}

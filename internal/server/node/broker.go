@@ -76,6 +76,7 @@ func (n *Node) openBroker() (err error) {
 	c.Verifier, c.Registrar, c.Answerer = n.verifier(), n.registry.Verifier, n.registry.Verifier
 	c.Guard = n.services.Commands.Guard(n.services.Desired.Guard(guards{n.homes, n.manage}))
 	c.Budget = n.budget
+	c.AbsentRights = n.registry.Verifier.AbsentRights
 	c.Schemas = n.registry.Verifier
 	c.LimitLog, c.Refusals, c.Restored = n.limitLog, n.registry.RefusalLog, n.lastRestore
 	c.Connected, c.Disconnected, c.Used, c.Gone = n.noteConnect, n.noteDisconnect, n.noteUse, n.monitor.Forget

@@ -7,7 +7,8 @@
 // subscriptions, its queue in order and its QoS 2 state as they were
 // acknowledged.
 //
-// It does not know who may do what: its callers ask that first.
+// It does not decide who may do what: its callers ask that first. It only spares
+// sessions the messages that they could not be sent; see Recipient.
 package engine
 
 import (
@@ -76,6 +77,9 @@ type Message struct {
 	Partition  uint8 `cbor:",omitempty"` // as in SessionID, for a sender without a session
 	From       auth.Principal
 	Expires    time.Time // zero: never
+	// NeverRefused is for a message that its sender cannot repeat, such as a will. A full queue that would
+	// refuse it takes it up to twice its limit. Beyond that it is dropped for that session, and counted.
+	NeverRefused bool `cbor:",omitempty"`
 	// Received is when the engine took the message, in Unix milliseconds. It is set only
 	// on retained and queued messages and those for a part of the server, which may be read much later.
 	// A message that an earlier release has queued may lack it.
@@ -91,7 +95,7 @@ type Message struct {
 // name it: subscribing again replaces it.
 type Subscription struct {
 	Filter            topic.Filter
-	Group             string // shared subscription; "" if not shared. Groups of different owners are different groups
+	Group             string // shared subscription; "" if not shared. See Recipient.OrgGroups
 	QoS               byte
 	NoLocal           bool
 	RetainAsPublished bool
@@ -115,13 +119,12 @@ const (
 type Subscribed struct {
 	Existed bool // it was there, and was replaced
 
-	// Queued says that its retained messages with a QoS above 0 were queued:
-	// the session is persistent. Those with QoS 0, and those of other sessions,
-	// come from Engine.Retained.
-	Queued  bool
-	Direct  int    // with Queued: how many had QoS 0
-	LeftOut int    // with Queued: how many found no room in the queue
-	Last    Offset // with Queued: of the last one; 0: there is none
+	// Queued says that its retained messages with a QoS above 0 go through the queue: the session is
+	// persistent. They fill at most a third of it, and the rest follows as the holder acknowledges.
+	// Those with QoS 0, and those of other sessions, come from Engine.Retained.
+	Queued bool
+	Direct int    // with Queued: above 0 if some have QoS 0, or may have
+	Last   Offset // with Queued: of the last one that is queued so far; 0: there is none
 }
 
 // Delivery says how a message goes to one session. When several of its
@@ -130,6 +133,9 @@ type Delivery struct {
 	QoS    byte
 	Retain bool     // the RETAIN flag to send
 	IDs    []uint32 // subscription identifiers; shared, do not change
+	// Ticket is set on a shared message with QoS 1 or 2 for a session without a queue; see Recipient.Window.
+	// Unless it is given to Ack, another member gets the message when the session ends.
+	Ticket Offset `cbor:",omitempty"`
 }
 
 // A Sink receives for a session that is held. Its methods must return at once
@@ -189,6 +195,7 @@ type Claim struct {
 	// Otherwise the message is refused to its publisher.
 	EndWhenFull bool
 	// DropOldest has a full queue drop its oldest messages to make room. They are counted.
+	// A client's queue then also gives way at the limits of its organisation, the longest first.
 	DropOldest bool
 	// KeepQoS0 has messages with QoS 0 queued while nobody holds the session. It is for parts of the server.
 	KeepQoS0 bool
@@ -253,7 +260,7 @@ type Engine interface {
 	// Until it is called the defaults hold. What is over a limit already stays. What
 	// would go beyond one is refused with quota.Exceeded before anything changes: a
 	// Claim, a Subscribe, or a message, which then goes to nobody who would queue it
-	// and, if it is to be retained, to nobody at all.
+	// and, if it is to be retained, to nobody at all. But see Claim.DropOldest.
 	Limit(org auth.OrgID, l quota.Limits)
 	// Stats counts what who has now: an owner of sessions, its organisation if the kind
 	// is AnyKind, and with no organisation all of them.
@@ -265,13 +272,16 @@ type Engine interface {
 type Session interface {
 	// Subscribe adds or replaces subscriptions and tells what became of each. It
 	// returns when they are durable and in effect, and with them the retained
-	// messages they queued, with the RETAIN flag. A retained message is never
-	// queued behind a later message that Subscribe let in. With both a result and an
+	// messages they queued, with the RETAIN flag. While the session stays held, a retained
+	// message is not queued behind a later message on its topic. With both a result and an
 	// error the subscriptions are in effect, and retained messages are missing.
 	Subscribe(ctx context.Context, subs []Subscription) ([]Subscribed, error)
 
 	// Unsubscribe removes the subscription with that filter and group.
 	Unsubscribe(ctx context.Context, f topic.Filter, group string) (existed bool, err error)
+
+	// SetRecipient describes the client, for as long as it holds the session. It is in effect when it returns.
+	SetRecipient(ctx context.Context, r Recipient) error
 
 	// Publish routes m, which it does not keep. done is called once, from any
 	// goroutine, possibly before Publish returns: with nil and QoS > 0, m
@@ -290,7 +300,7 @@ type Session interface {
 	// It may leave out entries for which Wake is yet to be called.
 	Read(ctx context.Context, after Offset, dst []Entry) ([]Entry, error)
 
-	// Ack removes an entry: PUBACK or PUBCOMP was received.
+	// Ack removes an entry, or a Delivery.Ticket: PUBACK or PUBCOMP was received.
 	Ack(o Offset)
 
 	// Release records that PUBREC was received; done is called when that is durable.
@@ -309,6 +319,10 @@ type Close struct {
 	// Requeues announces calls of Requeue, and then one of MarkUnsaved. New messages with QoS 0 wait
 	// for that, up to a second, so that the queue has them in order. Nothing is delivered after Close.
 	Requeues bool `cbor:",omitempty"`
+	// ListsSent says that Sent has the tickets of all unacknowledged messages with QoS 2 that the client
+	// may have had. Only then can the other ones go to another member.
+	ListsSent bool     `cbor:",omitempty"`
+	Sent      []Offset `cbor:",omitempty"`
 }
 
 // Stats are numbers of an engine, of one organisation, or of one owner of sessions,

@@ -38,7 +38,7 @@ type Subscriber struct {
 	// Full says that the subscription needs room in a queue that has none, and that drops nothing to make some.
 	Full        bool `cbor:",omitempty"`
 	EndWhenFull bool `cbor:",omitempty"` // as in Claim
-	// Members is the size of a shared subscription's group, and Ready how many of them are connected and not Full.
+	// Members is the size of a shared subscription's group, and Ready how many of them are connected, not Full, and may receive the topic.
 	Members int `cbor:",omitempty"`
 	Ready   int `cbor:",omitempty"`
 }

@@ -74,6 +74,10 @@ type Usage struct {
 	Sessions, Subscriptions int64
 	Queued, QueuedBytes     int64
 	Retained, RetainedBytes int64
+
+	// Yielding is the part of Queued that is in queues which give way, and Longest is at least the longest of those.
+	Yielding, YieldingBytes int64 `cbor:",omitempty"`
+	Longest, LongestBytes   int64 `cbor:",omitempty"`
 }
 
 // Add adds other to u.
@@ -84,6 +88,10 @@ func (u *Usage) Add(other Usage) {
 	u.QueuedBytes += other.QueuedBytes
 	u.Retained += other.Retained
 	u.RetainedBytes += other.RetainedBytes
+	u.Yielding += other.Yielding
+	u.YieldingBytes += other.YieldingBytes
+	u.Longest = max(u.Longest, other.Longest)
+	u.LongestBytes = max(u.LongestBytes, other.LongestBytes)
 }
 
 // A Load describes one partition of an organisation that has several.

@@ -138,8 +138,11 @@ func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
 	}
 	// A batch has one message for each rule and source, so a crash repeats only their last change.
 	seen := map[[2]string]bool{}
-	byState := map[string][]string{}
-	done := make(chan error, len(all))
+	type result struct {
+		id, state string
+		err       error
+	}
+	results := make(chan result, len(all))
 	for _, a := range all {
 		key := [2]string{a.Rule, a.Source}
 		if seen[key] {
@@ -149,24 +152,33 @@ func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
 		if a.published == "" { // subscribers see it ring first
 			a.State, a.Cleared = Active, time.Time{}
 		}
+		report := func(err error) { results <- result{a.ID, a.State, err} }
 		m, err := a.message(profile)
 		if err != nil {
-			return err
+			report(err)
+			continue
 		}
-		s.Engine.Publish(ctx, m, func(err error) { done <- err })
-		byState[a.State] = append(byState[a.State], a.ID)
+		s.Engine.Publish(ctx, m, report)
 	}
+	// What was published is marked even if another message has failed, so that it is not sent again.
+	byState := map[string][]string{}
+	var failure error
 	for range seen {
 		select {
-		case err = <-done:
+		case r := <-results:
+			if r.err != nil {
+				failure = r.err
+				continue
+			}
+			byState[r.state] = append(byState[r.state], r.id)
 		case <-ctx.Done():
-			err = ctx.Err()
-		}
-		if err != nil {
-			return err
+			return ctx.Err()
 		}
 	}
-	return s.markPublished(ctx, org, byState)
+	if len(byState) == 0 && failure != nil {
+		return failure
+	}
+	return errors.Join(failure, s.markPublished(ctx, org, byState))
 }
 
 func (s *Service) markPublished(ctx context.Context, org auth.OrgID, byState map[string][]string) error {
@@ -190,7 +202,7 @@ func (a Alarm) message(profile string) (m *engine.Message, err error) {
 	if typ, id, _ := strings.Cut(a.Source, ":"); profile == records.ProfileIoT2 {
 		name = "iot-2/type/" + typ + "/id/" + id + "/alarm"
 	}
-	m = &engine.Message{Org: a.org, QoS: 1, From: auth.Principal{Org: a.org, Kind: auth.System, ID: auth.AlarmService}}
+	m = &engine.Message{Org: a.org, QoS: 1, NeverRefused: true, From: auth.Principal{Org: a.org, Kind: auth.System, ID: auth.AlarmService}}
 	if m.Topic, err = topic.ParseName(name); err != nil {
 		return nil, err
 	}

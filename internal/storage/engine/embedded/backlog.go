@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -21,6 +20,7 @@ func (s *session) describe() engine.Queue {
 	return engine.Queue{ID: engine.QueueID(s.o.partition, s.number), Session: s.id, Connected: s.holder.Load() != nil, Since: s.closed,
 		Messages: s.cursor.count, Bytes: s.cursor.bytes, MaxMessages: s.most.Load(), MaxBytes: s.mostBytes.Load(),
 		DropOldest: s.dropOldest.Load(), EndWhenFull: s.endWhenFull.Load(), Dropped: s.dropped, Subscriptions: s.countedSubs(),
+		FirstDropped: fromMillis(s.dropTimes.first), LastDropped: fromMillis(s.dropTimes.last),
 		Last: s.cursor.next - 1, Divided: s.part != nil && (s.part.Role != engine.Home || s.part.members != 0)}
 }
 
@@ -45,14 +45,6 @@ func levelAt(percent int64) engine.Warning {
 		return engine.HalfFull
 	}
 	return 0
-}
-
-// tellDropped warns of dropped messages, at most once a minute.
-func (l *loop) tellDropped(s *session) {
-	if minute := uint32(l.e.now().Unix() / int64(time.Minute/time.Second)); minute != s.toldDropped {
-		s.toldDropped = minute
-		l.e.warn(s.describe(), engine.Dropping)
-	}
 }
 
 // A task runs a function in the loop, and waits until what it wrote is durable.
@@ -155,7 +147,7 @@ func (e *Engine) ClearQueue(ctx context.Context, id auth.OrgID, queue uint64) (i
 		err := e.inQueue(ctx, id, queue, func(l *loop, s *session) (err error) {
 			var n int64
 			upto = min(upto, s.durable)
-			n, more, err = l.dropOldest(s, upto, func() bool { return false })
+			n, more, err = l.dropOldest(s, upto, func() bool { return false }, nil)
 			total += n
 			return err
 		})

@@ -122,9 +122,17 @@ func (l *loop) seal(b *batch) {
 		l.value = s.cursor.append(l.value[:0])
 		b.set(l.key, l.value)
 		l.watchLevel(s)
+		s.recount()
+		l.purgeIfDue(s)
+		if s.backfill.isDue() {
+			b.finishers = append(b.finishers, backfillDue{s})
+		}
 		if s.dropOldest.Load() && s.excess() != fullNot {
 			b.finishers = append(b.finishers, trimming{s})
 		}
+	}
+	for _, s := range b.dirty {
+		l.checkOrg(b, s.o) // after the queues' own limits, which may free enough
 	}
 	for _, o := range b.orgs {
 		o.dirty = false
@@ -190,20 +198,28 @@ func (r *refs) add(b *batch, k refKey, n int) {
 	r.changed = append(r.changed, k)
 }
 
+// hold counts one more entry for a message.
+func (r *refs) hold(b *batch, k refKey) { r.change(b, k).count++ }
+
 // drop takes one entry away; the message goes with the last.
 func (r *refs) drop(b *batch, k refKey) {
+	if c := r.change(b, k); c.count > 0 {
+		c.count--
+	}
+}
+
+// change returns the count of a message, which is to be written with the batch.
+func (r *refs) change(b *batch, k refKey) *ref {
 	c := r.counts[k]
 	if c == nil {
 		c = &ref{count: r.read(k)}
 		r.counts[k] = c
 	}
-	if c.count > 0 {
-		c.count--
-	}
 	if c.sequence != b.sequence {
 		c.sequence = b.sequence
 		r.changed = append(r.changed, k)
 	}
+	return c
 }
 
 // read returns a stored count. One that cannot be read stays too high: the

@@ -115,6 +115,11 @@ func (c *claim) run(l *loop) {
 		}
 		h.received[id] = struct{}{}
 	}
+	s.resetRecipient()
+	s.rightsState = rightsKnown
+	if s.backfill != nil {
+		l.touch(s) // the retained messages go on
+	}
 	s.holder.Store(h)
 	c.o.held.Add(s.weight())
 	c.keepWill(l)
@@ -178,6 +183,7 @@ func (l *loop) add(s *session) {
 
 // store writes the record of a session.
 func (l *loop) store(s *session) {
+	s.recount() // its policy may have changed
 	r := s.record()
 	l.key = numberKey(l.key[:0], keySession, s.o.id, s.number)
 	l.value = r.append(l.value[:0])
@@ -192,11 +198,15 @@ func (s *session) record() sessionRecord {
 		id: s.id, uid: s.uid, expiry: s.expiry, queue: s.most.Load(), queueBytes: s.mostBytes.Load(),
 		endWhenFull: s.endWhenFull.Load(), held: s.holder.Load() != nil, closed: s.closed, sent: sent,
 		dropOldest: s.dropOldest.Load(), dropped: s.dropped, keepQoS0: s.keepQoS0.Load(), part: s.part,
+		orgGroups: s.orgGroups, barred: s.isBarred(),
 	}
 }
 
 // end removes a session. Its queue goes later; nobody finds it any more.
-func (l *loop) end(s *session) {
+func (l *loop) end(s *session) { l.endWith(s, engine.Close{}) }
+
+// endWith is end for a session that its holder has closed.
+func (l *loop) endWith(s *session, c engine.Close) {
 	o := s.o
 	for sub := range s.subs.all {
 		o.removeSub(sub)
@@ -223,7 +233,15 @@ func (l *loop) end(s *session) {
 	l.deadlines.remove(s)
 	s.release()
 	if !s.persistent {
+		s.handOverTickets(c)
 		return
+	}
+	s.recount()
+	if o.overrun.Load() {
+		l.checkOrg(l.building, o)
+	}
+	if s.dropped > 0 {
+		l.building.delete(dropTimesKey(s))
 	}
 	o.persistent.Add(-s.weight())
 	if s.part != nil && s.part.members != 0 {
@@ -246,7 +264,7 @@ func (l *loop) end(s *session) {
 	}
 	if s.cursor.count > 0 {
 		l.key = numberKey(l.key[:0], keyGarbage, o.id, s.number)
-		l.building.set(l.key, []byte{recordVersion})
+		l.building.set(l.key, bequestOf(s).append(nil))
 		l.building.ended = append(l.building.ended, s)
 	}
 }
@@ -301,12 +319,13 @@ func (l *loop) let(h *handle, c engine.Close) (kept bool) {
 	kept = l.closeWill(s.id, c, now)
 	s.release()
 	if !s.persistent || c.Expiry <= 0 {
-		l.end(s)
+		l.endWith(s, c)
 		return kept
 	}
 	s.expiry, s.closed = c.Expiry, now
 	l.store(s)
 	l.expire(s)
+	l.holderLeft(s)
 	return kept
 }
 

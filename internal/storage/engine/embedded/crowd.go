@@ -26,15 +26,21 @@ func (p *publication) crowd(l *loop) error {
 		}
 		full[i] = t.s.reserve(p.size)
 		if full[i] != fullNot {
-			if !t.s.endWhenFull.Load() {
+			if t.s.endWhenFull.Load() {
+				continue
+			}
+			if !p.neverRefused && !t.s.dropOldest.Load() {
 				return t.s.refuse(full[i])
 			}
-			continue
+			t.s.forceRoom(p.size)
+			full[i] = fullNot
 		}
-		if err := p.o.reserveFor([]target{t}, p.size); err != nil {
+		yielding, err := p.o.reserveFor([]target{t}, p.size, p.neverRefused)
+		if err != nil {
 			t.s.unreserve(p.size)
 			return err
 		}
+		p.yielding += yielding
 		p.kept = append(p.kept[:len(p.kept):len(p.kept)], t)
 	}
 	for i, t := range p.crowded {

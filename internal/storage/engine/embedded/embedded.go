@@ -21,7 +21,7 @@
 // Open checks every file first (package dbrepair), repairs damage, and reports
 // what it cost.
 //
-// What it does not do: share its folder with another process, or ask who may do
+// What it does not do: share its folder with another process, or decide who may do
 // what.
 package embedded
 
@@ -37,6 +37,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -98,6 +99,7 @@ type Limits struct {
 	Cache      int64 // bytes of the store's block cache; 64 MiB
 	Recent     int64 // bytes of messages kept in memory for sessions that keep up; 64 MiB
 	Reserve    int64 // bytes of disk that are left free; 128 MiB
+	Shared     int64 // bytes of copies of shared messages that members without a queue have not acknowledged; 128 MiB
 }
 
 func (l Limits) orDefault() Limits {
@@ -116,6 +118,7 @@ func (l Limits) orDefault() Limits {
 	set(&l.Cache, 64<<20)
 	set(&l.Recent, 64<<20)
 	set(&l.Reserve, 128<<20)
+	set(&l.Shared, 128<<20)
 	return l
 }
 
@@ -140,7 +143,12 @@ type Engine struct {
 	loop    *loop
 	sweeper *sweeper
 	endings *endings
+	rights  *rightsFollower
 	health  *health
+
+	opened      time.Time
+	firstNumber uint64       // numbers up to this one are from before this start
+	ticketBytes atomic.Int64 // see Limits.Shared
 
 	orgs     sync.Map // auth.OrgID → *org
 	numbers  atomic.Uint64
@@ -185,9 +193,11 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	e.health = newHealth(e.log)
 	e.sweeper = newSweeper(e)
 	e.endings = newEndings(e, o.ChangePart)
+	e.rights = &rightsFollower{e: e, wake: background.NewSignal()}
 	if err := e.openStore(ctx, o); err != nil {
 		return nil, fmt.Errorf("open message store in %s: %w", o.Dir, err)
 	}
+	e.opened, e.firstNumber = e.now(), e.numbers.Load()
 	e.loop = newLoop(e)
 	if err := e.load(ctx, nil); err != nil {
 		return nil, errors.Join(fmt.Errorf("open message store in %s: %w", o.Dir, err), e.closeStore())
@@ -195,6 +205,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	e.loop.start()
 	e.sweeper.start()
 	e.endings.start()
+	e.rights.start()
 	return e, nil
 }
 
@@ -202,6 +213,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 // Nothing may be called any more; what still is gets ErrClosed.
 func (e *Engine) Close() error {
 	e.closing.Do(func() {
+		e.rights.stop()
 		e.endings.stop()
 		e.sweeper.stop()
 		e.loop.stop()

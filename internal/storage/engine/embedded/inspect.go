@@ -89,12 +89,12 @@ func (e *Engine) Subscribers(_ context.Context, id auth.OrgID, name topic.Name) 
 		o.tree.Match(name, func(in interest) { audiences = append(audiences, in.audience()) })
 		for _, a := range audiences {
 			for _, one := range a.subs {
-				if !yield(one.describe(), nil) {
+				if !yield(one.describe(name), nil) {
 					return
 				}
 			}
 			for _, g := range a.groups {
-				for _, m := range g.describe() {
+				for _, m := range g.describe(name) {
 					if !yield(m, nil) {
 						return
 					}
@@ -104,24 +104,29 @@ func (e *Engine) Subscribers(_ context.Context, id auth.OrgID, name topic.Name) 
 	}
 }
 
-func (s *sub) describe() *engine.Subscriber {
+// mayReceive reports whether the session's rights allow a topic, whoever sends on it.
+func (s *session) mayReceive(name topic.Name) bool {
+	return s.recipient.Load().permits(auth.Principal{}, name) == allowed
+}
+
+func (s *sub) describe(name topic.Name) *engine.Subscriber {
 	of := s.s
 	noRoom := of.count.Load() >= of.most.Load() || of.bytes.Load() >= of.mostBytes.Load()
 	return &engine.Subscriber{
 		Session:      of.id,
 		Subscription: s.subscription(),
 		Connected:    of.holder.Load() != nil,
-		Full:         of.persistent && s.qos > 0 && noRoom && !of.dropOldest.Load(),
+		Full:         of.persistent && s.qos > 0 && noRoom && !of.dropOldest.Load() && of.mayReceive(name),
 		EndWhenFull:  of.endWhenFull.Load(),
 	}
 }
 
-func (g *group) describe() []*engine.Subscriber {
+func (g *group) describe(name topic.Name) []*engine.Subscriber {
 	var all []*engine.Subscriber
 	ready := 0
 	for _, m := range *g.members.Load() {
-		one := m.describe()
-		if one.Connected && !one.Full {
+		one := m.describe(name)
+		if one.Connected && !one.Full && m.s.mayReceive(name) {
 			ready++
 		}
 		all = append(all, one)

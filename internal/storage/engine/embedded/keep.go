@@ -35,6 +35,9 @@ func (p *publication) run(l *loop) {
 		return
 	}
 	p.keep(l)
+	if p.shared {
+		p.rechoose(l)
+	}
 	if p.packetID != 0 && !p.from.s.gone {
 		s := p.from.s
 		if s.received == nil {
@@ -75,7 +78,7 @@ type refusal struct {
 func (r *refusal) finish(l *loop, _ error) { r.p.finish(l, r.err) }
 
 // keep writes the queue entries. A message that one session needs stands in the
-// entry; one that several need is written once.
+// entry; one that several need, or that may go to another member of a group, is written apart.
 func (p *publication) keep(l *loop) {
 	p.offsets = p.one[:0]
 	if len(p.kept) > 1 {
@@ -87,8 +90,8 @@ func (p *publication) keep(l *loop) {
 			here++
 		}
 	}
-	p.inline = here == 1
-	if here > 1 {
+	p.inline = here == 1 && !p.shared
+	if here > 0 && !p.inline {
 		l.key = numberKey(l.key[:0], keyMessage, p.o.id, p.number)
 		r := sealedRecord{message: p.number, expires: p.expires, sealed: p.sealed}
 		l.value = r.append(l.value[:0])
@@ -107,14 +110,25 @@ func (p *publication) keep(l *loop) {
 	}
 }
 
+// rechoose gives the message to another member of each group whose chosen one has ended meanwhile.
+func (p *publication) rechoose(l *loop) {
+	for _, t := range p.kept {
+		if t.group != nil && t.s.gone {
+			h := handover{o: p.o}
+			h.give(l, parcel{group: t.group.key, message: p.message, number: p.number, sealed: p.sealed})
+		}
+	}
+}
+
 // keepFor writes the entry of one session.
 func (p *publication) keepFor(l *loop, t *target) engine.Offset {
-	for _, c := range t.s.scans {
-		c.precede(l, p)
-	}
+	t.s.backfill.precede(l, p)
 	e := entryRecord{meta: p.metaFor(t.s), qos: min(p.qos, t.qos), retain: p.retain && t.rap, ids: t.ids}
 	if p.inline {
 		e.sealed = p.sealed
+	}
+	if t.group != nil {
+		e.group = t.group.key
 	}
 	o, packing := l.queueEntry(t.s, &e)
 	p.packing = packing
@@ -208,6 +222,7 @@ func (p *publication) show(l *loop) {
 		}
 		t := &p.kept[i]
 		r := recent{offset: o, message: p.message, meta: p.metaFor(t.s)}
+		r.meta.shared = t.group != nil
 		r.delivery = engine.Delivery{QoS: min(p.qos, t.qos), Retain: p.retain && t.rap, IDs: t.ids}
 		t.s.visible(r, p.message != nil)
 		l.wakeUp(t.s)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -59,7 +60,7 @@ func TestQueueFullSeen(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := o.LimitLog.Events("a")
+	got := slices.DeleteFunc(o.LimitLog.Events("a"), func(ev quota.Event) bool { return ev.FullOwner != "" }) // see TestRefusedPublisherIsNamed
 	want := map[string]quota.Event{
 		"s0": {Limit: quota.ClientQueue, Value: 1},
 		"s1": {Limit: quota.ClientQueueBytes, Value: 100},

@@ -118,7 +118,15 @@ func (l *loop) loadSession(k parsedKey, v []byte) error {
 		r.queueBytes = l.e.limits.QueueBytes // written before it was the session's
 	}
 	s.limit(r.queue, r.queueBytes, r.endWhenFull, r.dropOldest)
-	s.dropped, s.part = r.dropped, r.part
+	s.dropped, s.part, s.orgGroups = r.dropped, r.part, r.orgGroups
+	if r.barred {
+		s.recipient.Store(barredOnLoad)
+	}
+	if r.dropped > 0 {
+		if err := l.loadDropTimes(s); err != nil {
+			return err
+		}
+	}
 	if r.part != nil {
 		l.term = max(l.term, r.part.Term)
 	}
@@ -166,6 +174,9 @@ func (l *loop) loadSub(k parsedKey, v []byte) error {
 		return err
 	}
 	l.enter(s, in, nil)
+	if in.Retained != engine.RetainedNever {
+		s.startScan(in).stored = true
+	}
 	return nil
 }
 
@@ -233,4 +244,6 @@ func (l *loop) resume(s *session) {
 		l.building.sync = true // so that another crash does not begin the count again
 	}
 	l.expire(s)
+	s.recount()
+	l.doubtRights(s)
 }

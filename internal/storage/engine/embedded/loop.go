@@ -52,12 +52,18 @@ type loop struct {
 	stopping  bool
 	key, key2 []byte // scratch
 	value     []byte // scratch
+
+	warnedOfDrops map[*session]int64 // how many each had, for those that were warned of lately
+	lastOpened    struct {           // see publishedAt
+		number    uint64
+		published int64
+	}
 }
 
 func newLoop(e *Engine) *loop {
 	l := &loop{
 		e: e, writer: newWriter(e), done: make(chan struct{}),
-		wake: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), warnedOfDrops: map[*session]int64{},
 	}
 	l.refs.init(e)
 	l.begin()
@@ -321,4 +327,20 @@ func (l *loop) do(ctx context.Context, o op, w waiter) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// call runs fn in the loop and waits for it, but not for a commit. After an error, fn may still run.
+func (l *loop) call(ctx context.Context, fn func(*loop)) error {
+	op := &calling{newWaiter(), fn}
+	return l.do(ctx, op, op.waiter)
+}
+
+type calling struct {
+	waiter
+	fn func(*loop)
+}
+
+func (c *calling) run(l *loop) {
+	c.fn(l)
+	c.result <- nil
 }

@@ -19,10 +19,11 @@ type match struct {
 // A target is a session that gets a message, once, however many of its
 // subscriptions match.
 type target struct {
-	s   *session
-	qos byte // the highest of its subscriptions
-	rap bool
-	ids []uint32
+	s     *session
+	qos   byte // the highest of its subscriptions
+	rap   bool
+	ids   []uint32
+	group *group // that has chosen it; nil: the subscription is its own
 }
 
 // delivery says how a message goes to the target.
@@ -32,6 +33,10 @@ func (t *target) delivery(m *engine.Message) engine.Delivery {
 
 // deliver hands a message that is not queued to whoever holds the session, and reports whether anybody does.
 func (t *target) deliver(m *engine.Message) bool {
+	if t.group != nil && min(m.QoS, t.qos) > 0 {
+		t.deliverShared(m)
+		return true
+	}
 	h := t.s.holder.Load()
 	if h == nil {
 		return false
@@ -136,50 +141,4 @@ func (t *target) merge(s *sub) {
 	t.qos = max(t.qos, s.qos)
 	t.rap = t.rap || s.rap
 	t.ids = append(t.ids[:len(t.ids):len(t.ids)], s.ids()...)
-}
-
-// How a member of a group gets a message.
-type way byte
-
-const (
-	toNobody way = iota
-	toHolder     // at once
-	toQueue      // the queue's room is reserved
-)
-
-// choose picks the member that gets a message, in turn: one that is held if
-// there is one, otherwise one whose queue has room. If there is none, and
-// members would have kept it, t is the one that has the say, and why what it has no
-// room for.
-func (g *group) choose(m *engine.Message, from *session, size int64) (t target, how way, why fullness) {
-	members := *g.members.Load()
-	if len(members) == 0 {
-		return t, toNobody, fullNot
-	}
-	var full target
-	first := int(g.turn.Add(1)) % len(members)
-	for _, held := range [...]bool{true, false} {
-		for i := range members {
-			s := members[(first+i)%len(members)]
-			if s.noLocal && s.s == from || (s.s.holder.Load() != nil) != held {
-				continue
-			}
-			t = s.target(s.ids)
-			if min(m.QoS, t.qos) == 0 || !s.s.persistent {
-				if held {
-					return t, toHolder, fullNot
-				}
-				continue
-			}
-			f := s.s.reserve(size)
-			if f == fullNot {
-				return t, toQueue, fullNot
-			}
-			// One that refuses rather than end has the say: nothing is lost then.
-			if why == fullNot || full.s.endWhenFull.Load() && !s.s.endWhenFull.Load() {
-				full, why = t, f
-			}
-		}
-	}
-	return full, toNobody, why
 }

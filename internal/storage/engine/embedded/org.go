@@ -33,12 +33,17 @@ type org struct {
 	sessions map[engine.SessionID]*session
 	numbered map[uint64]*session         // persistent ones
 	owners   map[auth.Principal]*session // the first of a list
-	groups   map[groupName]*group
+	groups   map[groupKey]*group
 	wills    map[engine.SessionID]will
 	endings  map[uint64]ending // by session
 	unsaved  map[uint64]int64  // by session; see MarkUnsaved
 	dirty    bool              // what it retains is to be counted with the batch
 	charge   int               // its place in the charges of the batch being built, if it has one
+
+	// Of the loop; see org_trim.go.
+	checkedIn  uint64 // the last batch in which its limits were looked at
+	trimPaused bool
+	trimMissed bool // a batch has ended during the pause
 
 	line     line // guarded by loop.mu
 	retained overlay
@@ -57,27 +62,6 @@ type audience struct {
 	groups []*group
 }
 
-// A groupName names a shared subscription. The owner is part of it: whoever
-// picks the name of another's group does not get the other's messages.
-type groupName struct {
-	owner  auth.Principal
-	group  string
-	filter string
-}
-
-// A group is a shared subscription with its members.
-type group struct {
-	name    groupName
-	members atomic.Pointer[[]*member] // the slice does not change
-	turn    atomic.Uint32
-}
-
-// A member is one subscription of a group.
-type member struct {
-	*sub
-	ids []uint32
-}
-
 func newOrg(e *Engine, id auth.OrgID) *org {
 	o := &org{
 		e: e, id: id, tenant: new(tenant),
@@ -85,7 +69,7 @@ func newOrg(e *Engine, id auth.OrgID) *org {
 		sessions: map[engine.SessionID]*session{},
 		numbered: map[uint64]*session{},
 		owners:   map[auth.Principal]*session{},
-		groups:   map[groupName]*group{},
+		groups:   map[groupKey]*group{},
 		unsaved:  map[uint64]int64{},
 		wills:    map[engine.SessionID]will{},
 		retained: overlay{pending: map[string]*publication{}, slots: map[string]*slot{}},
@@ -131,30 +115,6 @@ func (o *org) addSub(s *sub, old *sub) {
 	})
 }
 
-// join puts a shared subscription into effect, in place of old if that is not
-// nil. It is called by the loop only.
-func (o *org) join(s *sub, name string, old *sub) {
-	full := groupName{s.s.id.Owner, name, s.filter.String()}
-	g, ok := o.groups[full]
-	if !ok {
-		g = &group{name: full}
-		o.groups[full] = g
-		g.members.Store(&[]*member{})
-	}
-	s.subscriber = &subscriber{s.s, g}
-	members := without(*g.members.Load(), func(m *member) bool { return m.sub == old })
-	members = append(members, &member{s, s.ids()})
-	g.members.Store(&members)
-	if ok {
-		return
-	}
-	o.tree.Update(s.filter, func(in interest, _ bool) (interest, bool) {
-		next := in.audience()
-		next.groups = append(next.groups[:len(next.groups):len(next.groups)], g)
-		return interest{many: &next}, true
-	})
-}
-
 // removeSub ends a subscription. It is called by the loop only.
 func (o *org) removeSub(s *sub) {
 	g := s.group
@@ -164,7 +124,7 @@ func (o *org) removeSub(s *sub) {
 		if len(members) > 0 {
 			return
 		}
-		delete(o.groups, g.name)
+		delete(o.groups, g.key)
 	}
 	o.tree.Update(s.filter, func(in interest, _ bool) (interest, bool) {
 		next := in.audience()

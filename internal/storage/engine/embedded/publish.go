@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -39,6 +38,11 @@ type publication struct {
 	crowded []target        // sessions that are to queue it, or to end if there is no room
 	live    []target        // sessions that get it when it is durable: QoS 2 only
 	more    []target        // likewise
+	missed  []missedDrop    // of the sessions that have no room, and do not refuse it
+	shared  bool            // a group has chosen one of kept or crowded
+
+	neverRefused bool  // see engine.Message
+	yielding     int64 // entries that it has added to org.yielding until it is finished
 
 	refused bool            // nothing of it is kept; of the loop
 	inline  bool            // the message stands in its only entry
@@ -118,6 +122,7 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 	*p = publication{
 		o: o, from: h, done: done, topic: m.Topic, size: sizeOf(m), expires: millis(m.Expires),
 		retain: m.Retain, qos: m.QoS, retains: m.Retain, packetID: packetID, wait: m.QoS > 0, origin: m.Origin,
+		neverRefused: m.NeverRefused,
 	}
 	if err := p.address(to, m); err != nil {
 		p.forget()
@@ -125,6 +130,7 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 		return
 	}
 	if !p.retains && packetID == 0 && len(p.kept)+len(p.crowded) == 0 {
+		p.countMissed()
 		p.deliver(m)
 		p.forget()
 		tell(done, nil)
@@ -136,6 +142,7 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 		tell(done, err)
 		return
 	}
+	p.countMissed()
 	var missed []*session
 	if packetID == 0 {
 		// A QoS 2 message is delivered when its identifier is recorded, so that
@@ -158,14 +165,8 @@ func (o *org) pass(ctx context.Context, h *handle, to *match, m *engine.Message)
 		return
 	}
 	keepMissed(ctx, h, deliverAll(to.kept, m), m)
-	var from *session
-	if h != nil {
-		from = h.s
-	}
 	for _, g := range to.groups {
-		if t, how, _ := g.choose(m, from, 0); how == toHolder {
-			t.deliver(m)
-		}
+		g.pass(m, h.session())
 	}
 }
 
@@ -177,89 +178,6 @@ func deliverAll(to []target, m *engine.Message) (missed []*session) {
 		}
 	}
 	return missed
-}
-
-// address decides who gets the message, and reserves room in every queue that
-// must keep it: in all of them or in none. The loop sees to those that have no
-// room and end rather than refuse.
-func (p *publication) address(to *match, m *engine.Message) error {
-	var from *session
-	if p.from != nil {
-		from = p.from.s
-	}
-	p.live = to.live
-	p.kept = to.kept
-	if m.QoS == 0 {
-		p.more, p.kept = to.kept, nil
-	}
-	if p.split() {
-		p.more, p.kept = nil, nil
-		for _, t := range to.kept {
-			if min(m.QoS, t.qos) == 0 {
-				p.more = append(p.more, t)
-			} else {
-				p.kept = append(p.kept, t)
-			}
-		}
-	}
-	for i := 0; i < len(p.kept); i++ {
-		s := p.kept[i].s
-		why := s.reserve(p.size)
-		if why == fullNot || s.overbook(p.size) {
-			continue
-		}
-		if s.endWhenFull.Load() {
-			p.crowded = append(p.crowded, p.kept[i])
-			p.kept = slices.Delete(slices.Clone(p.kept), i, i+1)
-			i--
-			continue
-		}
-		p.kept = p.kept[:i]
-		p.unreserveSessions()
-		return s.refuse(why)
-	}
-	for _, g := range to.groups {
-		t, how, why := g.choose(m, from, p.size)
-		switch {
-		case how == toQueue, why != fullNot && t.s.overbook(p.size):
-			p.kept = append(p.kept[:len(p.kept):len(p.kept)], t)
-		case how == toHolder:
-			p.more = append(p.more[:len(p.more):len(p.more)], t)
-		case why != fullNot && t.s.endWhenFull.Load():
-			p.crowded = append(p.crowded, t)
-		case why != fullNot:
-			p.unreserveSessions()
-			return t.s.refuse(why)
-		}
-	}
-	if err := p.o.reserveFor(p.kept, p.size); err != nil {
-		p.unreserveSessions()
-		return err
-	}
-	return nil
-}
-
-// split reports whether a persistent session gets the message at QoS 0.
-func (p *publication) split() bool {
-	for i := range p.kept {
-		if p.kept[i].qos == 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// unreserve gives back the room that address has reserved.
-func (p *publication) unreserve() {
-	p.o.unreserveFor(p.kept, p.size)
-	p.unreserveSessions()
-}
-
-func (p *publication) unreserveSessions() {
-	for i := range p.kept {
-		p.kept[i].s.unreserve(p.size)
-	}
-	p.kept = nil
 }
 
 func (p *publication) deliver(m *engine.Message) (missed []*session) {
@@ -320,6 +238,9 @@ func (p *publication) written() {
 
 // forget says that nobody has p any more.
 func (p *publication) forget() {
+	if p.yielding > 0 {
+		p.o.yielding.add(-p.yielding, -p.yielding*p.size)
+	}
 	p.written()
 	*p = publication{}
 	publications.Put(p)
@@ -360,7 +281,7 @@ func (p *publication) prepare(ctx context.Context, m *engine.Message) error {
 			return err
 		}
 	}
-	if p.retains || p.packetID != 0 || p.heldTarget() {
+	if p.retains || p.packetID != 0 || p.shared || p.heldTarget() {
 		p.message = cloneMessage(m)
 		if m.Received != 0 {
 			p.message.Sequence = p.number

@@ -59,19 +59,9 @@ func keepMissed(ctx context.Context, from *handle, missed []*session, m *engine.
 		s.awaitGate(ctx)
 		s.queueQoS0(ctx, m, received, func(err error) {
 			if err != nil {
-				s.o.e.loop.enqueue(missedDrop{s})
+				s.o.e.loop.enqueue(missedDrop{s: s, published: received})
 			}
 		})
-	}
-}
-
-// missedDrop counts a message that keepMissed could not queue.
-type missedDrop struct{ s *session }
-
-func (d missedDrop) run(l *loop) {
-	if !d.s.gone {
-		d.s.dropped++
-		l.tellDropped(d.s)
 	}
 }
 
@@ -89,6 +79,7 @@ func (s *session) queueQoS0(ctx context.Context, m *engine.Message, received int
 		done(err)
 		return
 	}
+	p.countMissed()
 	if err := p.prepare(ctx, m); err != nil {
 		p.unreserve()
 		p.forget()

@@ -13,6 +13,11 @@ import (
 // Read appends queued entries. A session that keeps up is served from memory.
 func (h *handle) Read(ctx context.Context, after engine.Offset, dst []engine.Entry) ([]engine.Entry, error) {
 	s := h.s
+	if s.backfillDue.Load() && h.held() {
+		if err := h.continueBackfill(ctx); err != nil {
+			return dst, err
+		}
+	}
 	from := after + 1
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,6 +75,9 @@ type stored struct {
 // since it was found. The caller holds mu.
 func (s *session) read(dst []engine.Entry, r stored) []engine.Entry {
 	if r.offset < s.low || s.cuts.has(r.offset) {
+		return dst
+	}
+	if r.meta.shared && s.decline(&r) {
 		return dst
 	}
 	if s.inflight == nil {
@@ -217,6 +225,10 @@ func (o *org) unseal(ctx context.Context, number uint64, sealed []byte) (*engine
 
 // Ack removes an entry that was read and not acknowledged yet.
 func (h *handle) Ack(o engine.Offset) {
+	if !h.s.persistent {
+		h.ackTicket(o)
+		return
+	}
 	if m, ok := h.take(o, false); ok {
 		h.s.o.e.loop.give(&removal{s: h.s, h: h, offset: o, meta: m}, h.s.crowded())
 	}

@@ -157,6 +157,8 @@ type sessionRecord struct {
 	endWhenFull       bool
 	dropOldest        bool
 	keepQoS0          bool
+	orgGroups         bool
+	barred            bool // its owner was not allowed to connect
 	dropped           int64
 	part              *part // nil: the organisation has no partitions
 }
@@ -167,6 +169,8 @@ const (
 	sessionDropOldest  = 4
 	sessionKeepQoS0    = 8 // earlier releases ignore it
 	sessionPart        = 16
+	sessionOrgGroups   = 32 // earlier releases ignore it
+	sessionBarred      = 64 // and this
 )
 
 func (s *sessionRecord) append(dst []byte) []byte {
@@ -177,7 +181,8 @@ func (s *sessionRecord) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(s.expiry))
 	dst = binary.AppendUvarint(dst, uint64(s.queue))
 	dst = append(dst, flag(s.held, sessionHeld)|flag(s.endWhenFull, sessionEndWhenFull)|
-		flag(s.dropOldest, sessionDropOldest)|flag(s.keepQoS0, sessionKeepQoS0)|flag(s.part != nil, sessionPart))
+		flag(s.dropOldest, sessionDropOldest)|flag(s.keepQoS0, sessionKeepQoS0)|flag(s.part != nil, sessionPart)|
+		flag(s.orgGroups, sessionOrgGroups)|flag(s.barred, sessionBarred))
 	dst = binary.AppendUvarint(dst, uint64(millis(s.closed)))
 	dst = binary.AppendUvarint(dst, uint64(s.sent))
 	dst = binary.AppendUvarint(dst, uint64(s.queueBytes))
@@ -207,6 +212,7 @@ func parseSession(b []byte) (s sessionRecord, err error) {
 	if version >= 3 {
 		s.dropOldest, s.dropped = f&sessionDropOldest != 0, r.int64()
 		s.keepQoS0 = f&sessionKeepQoS0 != 0
+		s.orgGroups, s.barred = f&sessionOrgGroups != 0, f&sessionBarred != 0
 		if f&sessionPart != 0 {
 			s.part = r.part()
 		}
@@ -264,12 +270,16 @@ type entryRecord struct {
 	released bool
 	ids      []uint32
 	sealed   []byte // of an inline entry
+	// group is the one through which the message came. Such an entry is not inline, and has the key
+	// in the place of the sealed message, where earlier releases ignore it.
+	group groupKey
 }
 
 // A meta is what must be known of an entry to remove it.
 type meta struct {
 	message uint64 // its number; 0: released, nothing is left of the message
 	inline  bool   // the message stands in the entry
+	shared  bool   // it came through a group
 	size    int64  // what it counts against the queue's bytes
 	expires int64  // in milliseconds; 0: never
 	pack    pack   // where it is stored
@@ -292,6 +302,9 @@ func (e *entryRecord) append(dst []byte) []byte {
 	for _, id := range e.ids {
 		dst = binary.AppendUvarint(dst, uint64(id))
 	}
+	if e.group != (groupKey{}) {
+		return append(dst, e.group[:]...)
+	}
 	return append(dst, e.sealed...)
 }
 
@@ -312,7 +325,11 @@ func parseEntry(b []byte) (e entryRecord, err error) {
 	for range n {
 		e.ids = append(e.ids, r.uint32())
 	}
-	e.sealed = r.b
+	if !e.inline && len(r.b) == len(e.group) && groupKey(r.b) != (groupKey{}) {
+		e.group, e.shared = groupKey(r.b), true
+	} else {
+		e.sealed = r.b
+	}
 	return e, r.err
 }
 
@@ -323,10 +340,12 @@ const (
 	subQoS     = 3
 	subNoLocal = 4
 	subRAP     = 8
+	subOwed    = 16 // not all of its retained messages are queued yet; earlier releases ignore it
 )
 
 func appendSub(dst []byte, s *engine.Subscription) []byte {
-	f := s.QoS&subQoS | flag(s.NoLocal, subNoLocal) | flag(s.RetainAsPublished, subRAP)
+	f := s.QoS&subQoS | flag(s.NoLocal, subNoLocal) | flag(s.RetainAsPublished, subRAP) |
+		flag(s.Retained != engine.RetainedNever, subOwed)
 	return binary.AppendUvarint(append(dst, recordVersion, f), uint64(s.ID))
 }
 
@@ -343,6 +362,9 @@ func parseSub(rest, b []byte) (s engine.Subscription, err error) {
 	r.version()
 	f := r.byte()
 	s.QoS, s.NoLocal, s.RetainAsPublished = f&subQoS, f&subNoLocal != 0, f&subRAP != 0
+	if f&subOwed != 0 {
+		s.Retained = engine.RetainedAlways
+	}
 	s.ID = r.uint32()
 	return s, r.end()
 }

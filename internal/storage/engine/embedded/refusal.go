@@ -2,10 +2,12 @@ package embedded
 
 import (
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -51,12 +53,30 @@ func (s *session) noteRefusals() {
 
 // note lets the owner of the session see that its queue was full.
 func (s *session) note(why fullness, o quota.Outcome, n int64) {
+	l, value := s.limitOf(why)
+	s.noteLimit(l, value, o, n)
+}
+
+// noteLimit lets the owner of the session see that it has reached a limit n times.
+func (s *session) noteLimit(l quota.Limit, value int64, o quota.Outcome, n int64) {
 	if n == 0 {
 		return
 	}
-	l, value := s.limitOf(why)
 	s.o.e.limitLog.Add(quota.Event{
 		Org: string(s.o.name), Principal: s.id.Owner.String(), Client: s.id.Client,
 		Limit: l, Value: value, Outcome: o, Count: n,
 	})
+}
+
+// noteRefusedPublisher lets the owner see whose message the session's full queue has refused. from may be nil.
+func (s *session) noteRefusedPublisher(why fullness, publisher auth.Principal, from *session) {
+	l, value := s.limitOf(why)
+	event := quota.Event{
+		Org: string(s.o.name), Principal: publisher.String(), Limit: l, Value: value, Outcome: quota.Refused,
+		FullOwner: s.id.Owner.String(), FullClient: s.id.Client,
+	}
+	if from != nil {
+		event.Client, _, _ = strings.Cut(from.id.Client, "\x00") // what follows only tells connections of one name apart
+	}
+	s.o.e.limitLog.Add(event)
 }

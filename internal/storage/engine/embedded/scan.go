@@ -8,26 +8,31 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A scan queues the retained messages that one new subscription of a persistent
-// session asks for. It begins as the subscription takes effect.
+// A scan queues the retained messages that one subscription of a persistent session asks for.
+// It begins as the subscription takes effect, and pauses while the queue has no room; see backfill.
 //
-// The subscriber's goroutine finds the topics; the loop decides about each, and
+// The holder's goroutine finds the topics; the loop decides about each, and
 // looks then for what is retained at that moment. So that nothing overtakes a
 // retained message while the scan goes on, whatever the loop queues for the
 // session in the meantime has the topic decided first.
 type scan struct {
-	h      *handle
-	sub    engine.Subscription
-	ids    []uint32
-	became *engine.Subscribed // of the loop, until the scans have ended
+	s   *session
+	sub engine.Subscription
+	ids []uint32
 
 	// Of the loop.
-	done map[string]struct{} // topics that were decided out of turn
-	upto string              // all topics up to this one are decided
-	err  error               // the first that nobody was told yet
+	became *engine.Subscribed  // until Subscribe returns; then nil
+	holder *handle             // that has called it
+	done   map[string]struct{} // topics that were decided out of turn
+	upto   string              // all topics up to this one are decided
+	after  engine.Offset       // it waits until this entry, an earlier scan's last, is gone
+	stored bool                // its subscription's record says that retained messages are owed
+	err    error               // the first that nobody was told yet
 }
 
 // A keptMessage is a retained message as it goes into a queue.
@@ -37,7 +42,16 @@ type keptMessage struct {
 	size    int64
 	expires int64
 	sealed  []byte
+	from    auth.Principal
+	topic   topic.Name
 }
+
+func keptOf(r sealedRecord, m *engine.Message) keptMessage {
+	return keptMessage{r.message, m.QoS, sizeOf(m), r.expires, slices.Clone(r.sealed), m.From, m.Topic}
+}
+
+// errNoRoom pauses a scan.
+var errNoRoom = errors.New("the queue has no room for more retained messages")
 
 // What the loop decides about at a time.
 const (
@@ -45,24 +59,16 @@ const (
 	scanChunkBytes = 256 << 10
 )
 
-func newScan(h *handle, sub engine.Subscription, became *engine.Subscribed) *scan {
-	c := &scan{h: h, sub: sub, became: became, done: map[string]struct{}{}}
-	if sub.ID != 0 {
-		c.ids = []uint32{sub.ID}
-	}
-	return c
-}
-
-// run finds the topics and has the loop decide about them.
-func (c *scan) run(ctx context.Context) error {
-	o := c.h.s.o
+// run finds the topics after upto, and has the loop decide about them.
+func (c *scan) run(ctx context.Context, h *handle, upto string) error {
+	o := c.s.o
 	done, err := o.e.read()
 	if err != nil {
 		return err
 	}
 	defer done()
 	pending := o.pendingRetained(c.sub.Filter)
-	part := &decision{scan: c, early: true}
+	part := &decision{scan: c, h: h, early: true}
 	for name := range pending {
 		if err := part.add(ctx, name, keptMessage{}); err != nil {
 			return err
@@ -71,9 +77,9 @@ func (c *scan) run(ctx context.Context) error {
 	if err := part.send(ctx); err != nil {
 		return err
 	}
-	part = &decision{scan: c}
-	err = o.walkRetained(ctx, c.sub.Filter, pending, millis(o.e.now()), func(r sealedRecord, m *engine.Message) error {
-		return part.add(ctx, m.Topic.String(), keptMessage{r.message, m.QoS, sizeOf(m), r.expires, slices.Clone(r.sealed)})
+	part = &decision{scan: c, h: h}
+	err = o.walkRetainedAfter(ctx, c.sub.Filter, upto, pending, millis(o.e.now()), func(r sealedRecord, m *engine.Message) error {
+		return part.add(ctx, m.Topic.String(), keptOf(r, m))
 	})
 	if err != nil {
 		return err
@@ -85,6 +91,7 @@ func (c *scan) run(ctx context.Context) error {
 type decision struct {
 	waiter
 	scan  *scan
+	h     *handle
 	early bool // they are not in the order of the scan
 	names []string
 	found []keptMessage // of each, if it is still the one that is retained
@@ -106,14 +113,14 @@ func (d *decision) send(ctx context.Context) error {
 	if len(d.names) == 0 {
 		return nil
 	}
-	o := d.scan.h.s.o
+	o := d.scan.s.o
 	l := o.e.loop
 	if err := l.admit(ctx, o, d.cost, nil); err != nil {
 		return err
 	}
 	op := *d
 	op.waiter = newWaiter()
-	*d = decision{scan: d.scan, early: d.early}
+	*d = decision{scan: d.scan, h: d.h, early: d.early}
 	err := l.do(ctx, &op, op.waiter)
 	if errors.Is(err, engine.ErrClosed) {
 		l.readmit(o, op.cost) // no matter if it ran after all: no one is admitted any more
@@ -122,11 +129,24 @@ func (d *decision) send(ctx context.Context) error {
 }
 
 func (d *decision) run(l *loop) {
-	l.building.charge(d.scan.h.s.o, d.cost)
+	l.building.charge(d.scan.s.o, d.cost)
+	d.result <- d.decideAll(l)
+}
+
+func (d *decision) decideAll(l *loop) error {
 	c := d.scan
+	if !d.h.held() {
+		return engine.ErrLost
+	}
+	if err := c.err; err != nil {
+		c.err = nil
+		return err
+	}
 	for i, name := range d.names {
 		if !c.decided(name) {
-			c.decide(l, name, &d.found[i])
+			if _, err := c.decide(l, name, &d.found[i], false); err != nil {
+				return err
+			}
 		}
 		if d.early {
 			c.done[name] = struct{}{}
@@ -135,11 +155,7 @@ func (d *decision) run(l *loop) {
 			c.upto = name
 		}
 	}
-	err := c.err
-	if !c.h.held() {
-		err = engine.ErrLost
-	}
-	d.result <- err
+	return nil
 }
 
 func (c *scan) decided(name string) bool {
@@ -153,53 +169,69 @@ func (c *scan) precede(l *loop, p *publication) {
 	if !c.sub.Filter.Match(p.topic) || c.decided(name) {
 		return
 	}
-	if !p.retains { // otherwise it takes the place of what was retained
-		c.decide(l, name, nil)
+	if p.retains { // it takes the place of what was retained
+		c.done[name] = struct{}{}
+		return
 	}
-	c.done[name] = struct{}{}
+	exists, err := c.decide(l, name, nil, true)
+	if err != nil && !errors.Is(err, errNoRoom) {
+		c.err = err
+	}
+	if exists && err == nil {
+		c.done[name] = struct{}{}
+	}
 }
 
-// decide queues the retained message of a topic, if there is one.
-func (c *scan) decide(l *loop, name string, found *keptMessage) {
-	s := c.h.s
-	if !c.h.held() || c.err != nil {
-		return
-	}
-	if c.err = l.e.health.refusal(); c.err != nil {
-		return
-	}
+// decide queues the retained message of a topic, and reports whether there is one. If it is urgent,
+// it may take any room in the queue.
+func (c *scan) decide(l *loop, name string, found *keptMessage, urgent bool) (exists bool, _ error) {
+	s := c.s
 	m, err := c.retained(name, found)
 	if err != nil {
-		c.err = fmt.Errorf("read retained message: %w", err)
-		return
+		return false, fmt.Errorf("read retained message: %w", err)
+	}
+	if m.number == 0 || m.expires != 0 && m.expires <= millis(l.e.now()) {
+		return false, nil
+	}
+	if s.recipient.Load().permits(m.from, m.topic) == forbidden {
+		return true, nil
 	}
 	qos := min(m.qos, c.sub.QoS) // [MQTT-3.8.4-8]
-	switch {
-	case m.number == 0 || m.expires != 0 && m.expires <= millis(l.e.now()):
-	case qos == 0:
-		c.became.Direct++
-	case c.became.LeftOut > 0 || !s.hasRoom(m.size):
-		c.became.LeftOut++
-	default:
-		e := entryRecord{qos: qos, retain: true, ids: c.ids, sealed: m.sealed}
-		e.meta = meta{message: m.number, inline: true, size: m.size, expires: m.expires}
-		c.became.Last, _ = l.queueEntry(s, &e)
-		l.wait(&queued{s, c.became.Last})
+	if qos == 0 {
+		if c.became != nil {
+			c.became.Direct++
+		}
+		return true, nil
 	}
+	if err := l.e.health.refusal(); err != nil {
+		return true, err
+	}
+	if !s.reserveForRetained(m.size, urgent) {
+		return true, errNoRoom
+	}
+	e := entryRecord{qos: qos, retain: true, ids: c.ids, sealed: m.sealed}
+	e.meta = meta{message: m.number, inline: true, size: m.size, expires: m.expires}
+	offset, _ := l.queueEntry(s, &e)
+	l.wait(&queued{s, offset})
+	s.backfill.last[c.sub.Filter] = offset
+	if c.became != nil {
+		c.became.Last = offset
+	}
+	return true, nil
 }
 
 // retained returns what is retained for a topic now; its number is 0 if that is
 // nothing, or goes to the session anyway.
 func (c *scan) retained(name string, found *keptMessage) (m keptMessage, err error) {
-	o := c.h.s.o
+	o := c.s.o
 	o.retained.Lock()
 	p := o.retained.pending[name]
 	o.retained.Unlock()
 	if p != nil && !p.refused {
-		if len(p.message.Payload) == 0 || p.keptFor(c.h.s) {
+		if len(p.message.Payload) == 0 || p.keptFor(c.s) {
 			return m, nil
 		}
-		return keptMessage{p.number, p.qos, p.size, p.expires, p.sealed}, nil
+		return keptMessage{p.number, p.qos, p.size, p.expires, p.sealed, p.message.From, p.topic}, nil
 	}
 	v, closer, err := o.e.db.Get(retainedKey(nil, o.id, name))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -223,7 +255,7 @@ func (c *scan) retained(name string, found *keptMessage) (m keptMessage, err err
 	if err != nil {
 		return m, err
 	}
-	return keptMessage{r.message, full.QoS, sizeOf(full), r.expires, slices.Clone(r.sealed)}, nil
+	return keptOf(r, full), nil
 }
 
 // keptFor reports whether a session queues the publication.
@@ -241,31 +273,5 @@ func (q *queued) finish(l *loop, err error) {
 	if err == nil {
 		q.s.visible(recent{offset: q.offset}, false)
 		l.wakeUp(q.s)
-	}
-}
-
-// endScans ends the scans of a holder. Its result comes when what they queued
-// is durable.
-type endScans struct {
-	waiter
-	h *handle
-}
-
-func (c *endScans) run(l *loop) {
-	s := c.h.s
-	var err error
-	if len(s.scans) > 0 && s.scans[0].h == c.h {
-		for _, c := range s.scans {
-			err = errors.Join(err, c.err)
-		}
-		s.scans = nil
-	}
-	switch {
-	case !c.h.held():
-		c.result <- engine.ErrLost
-	case err != nil:
-		c.result <- err
-	default:
-		l.wait(c)
 	}
 }

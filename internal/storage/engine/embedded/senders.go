@@ -159,29 +159,12 @@ func isStored(m *engine.Message) bool { return m.Origin != nil && m.Origin.Store
 // repeat delivers a message that an earlier leader has stored to the sessions without a queue,
 // which may have missed it.
 func repeat(h *handle, to *match, m *engine.Message) {
-	var from *session
-	if h != nil {
-		from = h.s
-	}
 	deliverAll(to.live, m)
 	for _, g := range to.groups {
-		if g.hasQueue() {
-			continue // that may be where the message is
-		}
-		if t, how, _ := g.choose(m, from, 0); how == toHolder {
-			t.deliver(m)
+		if !g.hasQueue() { // otherwise that may be where the message is
+			g.pass(m, h.session())
 		}
 	}
-}
-
-// hasQueue reports whether a member of a shared subscription is persistent.
-func (g *group) hasQueue() bool {
-	for _, member := range *g.members.Load() {
-		if member.s.persistent {
-			return true
-		}
-	}
-	return false
 }
 
 // A QoS 2 message of a persistent session is delivered after its commit. If the leader fails in between

@@ -29,30 +29,40 @@ type session struct {
 	dropOldest      atomic.Bool // nor with this: the oldest messages make room
 	keepQoS0        atomic.Bool // see engine.Claim
 	refused         refusals
+	recipient       atomic.Pointer[recipient] // written by the loop; nil: it takes everything
+	backfillDue     atomic.Bool               // the next Read queues more retained messages
 
 	// Of the loop.
-	uid         string // of the owner that claimed it
-	expiry      time.Duration
-	closed      time.Time
-	subs        subSet
-	part        *part // nil: the organisation has no partitions
-	received    map[uint16]struct{}
-	cursor      cursor
-	removed     map[engine.Offset]struct{} // of those from cursor.low on
-	scans       []*scan                    // for retained messages, under way
-	nextSeek    int                        // size of removed at which low is looked up
-	packing     *packing                   // of the batch being built; nil: none
-	wasted      int64                      // bytes of removed entries in packs that are there still
-	unpacked    uint64                     // the last batch that took one of its packs apart
-	trimmed     engine.Offset              // nothing up to here is left to drop
-	dropped     int64                      // messages, because the queue was full
-	toldDropped uint32                     // the minute of the last warning about that
-	warned      engine.Warning             // the level that its owner knows of
-	gone        bool
-	waking      bool // it is among those to be woken
-	dirty       bool // the cursor is to be written with the batch
-	next, prev  *session
-	deadline    int // place in the heap of deadlines; -1: none
+	uid        string // of the owner that claimed it
+	expiry     time.Duration
+	closed     time.Time
+	subs       subSet
+	part       *part // nil: the organisation has no partitions
+	received   map[uint16]struct{}
+	cursor     cursor
+	removed    map[engine.Offset]struct{} // of those from cursor.low on
+	backfill   *backfill                  // nil: no retained messages are on their way
+	nextSeek   int                        // size of removed at which low is looked up
+	packing    *packing                   // of the batch being built; nil: none
+	wasted     int64                      // bytes of removed entries in packs that are there still
+	unpacked   uint64                     // the last batch that took one of its packs apart
+	trimmed    engine.Offset              // nothing up to here is left to drop
+	dropped    int64                      // messages, because the queue was full
+	dropTimes  dropTimes                  // of those
+	warned     engine.Warning             // the level that its owner knows of
+	gone       bool
+	waking     bool // it is among those to be woken
+	dirty      bool // the cursor is to be written with the batch
+	next, prev *session
+	deadline   int // place in the heap of deadlines; -1: none
+
+	yielded         struct{ count, bytes int64 } // its part of org.yielding
+	groups          map[groupKey]struct{}        // that it is in, or has left with messages
+	orgGroups       bool                         // see engine.Recipient
+	rightsState     rightsState
+	unchecked       bool // its queue may hold messages that it may not receive
+	sharesUnchecked bool // and those of groups have not been looked for yet
+	purging         bool
 
 	mu       sync.Mutex // guards what follows
 	durable  engine.Offset
@@ -66,6 +76,8 @@ type session struct {
 	cuts     cuts                      // written by the loop
 	gaps     map[engine.Offset]*gaps   // of packs that are removed in part, by where they begin; written by the loop
 	origins  map[uint16]*engine.Origin // see loadOrigin
+	declined map[engine.Offset]bool    // entries that Read has left for another member; see purge.go
+	tickets  map[engine.Offset]ticket  // of a session without a queue
 }
 
 // A recent entry is one that is durable and still in memory.
@@ -110,16 +122,15 @@ func (s *session) unreserve(size int64) {
 	s.bytes.Add(-size)
 }
 
-// hasRoom reserves room for one message, in the session and its organisation.
-func (s *session) hasRoom(size int64) bool {
-	if s.reserve(size) != fullNot {
-		return false
-	}
-	if s.o.reserveFor([]target{{s: s}}, size) != nil {
-		s.unreserve(size)
-		return false
-	}
-	return true
+// forceRoom reserves room even beyond the limits.
+func (s *session) forceRoom(size int64) {
+	s.count.Add(1)
+	s.bytes.Add(size)
+}
+
+// fits reports whether reserve would find room now.
+func (s *session) fits(size int64) bool {
+	return s.count.Load() < s.most.Load() && s.bytes.Load()+size <= s.mostBytes.Load()
 }
 
 // visible makes an entry, which is durable now, readable.
@@ -170,7 +181,7 @@ func (s *session) release() {
 	defer s.mu.Unlock()
 	s.dropTail()
 	s.dropAhead()
-	s.inflight, s.trimmed = nil, 0
+	s.inflight, s.declined, s.trimmed = nil, nil, 0
 	maps.DeleteFunc(s.gaps, func(_ engine.Offset, g *gaps) bool { return g.apart }) // who reads on finds single entries
 }
 
@@ -222,3 +233,11 @@ var _ engine.Session = (*handle)(nil)
 
 // held reports whether h still has its session.
 func (h *handle) held() bool { return h.s.holder.Load() == h }
+
+// session returns the session of a handle, or nil for a sender without one.
+func (h *handle) session() *session {
+	if h == nil {
+		return nil
+	}
+	return h.s
+}

@@ -17,7 +17,7 @@ type subscribe struct {
 	h      *handle
 	subs   []engine.Subscription
 	became []engine.Subscribed
-	scans  []*scan
+	scans  bool // some of them want retained messages queued
 }
 
 // Subscribe adds or replaces subscriptions, and queues retained messages.
@@ -30,28 +30,18 @@ func (h *handle) Subscribe(ctx context.Context, subs []engine.Subscription) ([]e
 	l := h.s.o.e.loop
 	op := &subscribe{waiter: newWaiter(), h: h, subs: subs, became: make([]engine.Subscribed, len(subs))}
 	if err := l.do(ctx, op, op.waiter); err != nil {
-		l.enqueue(&endScans{waiter: newWaiter(), h: h}) // it may have begun them
+		l.enqueue(&endBackfill{waiter: newWaiter(), h: h}) // it may have begun scans
 		return nil, err
 	}
-	if len(op.scans) == 0 {
+	if !op.scans {
 		return op.became, nil
 	}
-	var err error
-	for _, c := range op.scans {
-		if err = c.run(ctx); err != nil {
-			break
-		}
+	err := h.backfill(ctx)
+	if ctx.Err() != nil {
+		return nil, ctx.Err() // the loop may still be writing what became of them
 	}
-	end := &endScans{waiter: newWaiter(), h: h}
-	ended := l.do(ctx, end, end.waiter)
-	if err == nil {
-		err = ended
-	}
-	if ctx.Err() != nil || errors.Is(ended, engine.ErrClosed) {
-		if err == nil { // all went well, and who asked is gone
-			err = ctx.Err()
-		}
-		return nil, err // the loop may still be writing what became of them
+	if errors.Is(err, engine.ErrClosed) {
+		return nil, err
 	}
 	return op.became, err
 }
@@ -79,13 +69,18 @@ func (c *subscribe) run(l *loop) {
 		in.Retained = engine.RetainedNever
 		existed := l.subscribe(s, in)
 		c.became[i].Existed = existed
-		if s.persistent && in.QoS > 0 && in.Group == "" &&
-			(when == engine.RetainedAlways || when == engine.RetainedIfNew && !existed) {
-			c.became[i].Queued = true
-			c.scans = append(c.scans, newScan(c.h, in, &c.became[i]))
+		wanted := when == engine.RetainedAlways || when == engine.RetainedIfNew && !existed
+		if !wanted || !s.persistent || in.Group != "" {
+			continue
 		}
+		if in.QoS == 0 {
+			l.stopScan(s, in.Filter) // its holder sends them all
+			continue
+		}
+		c.scans, c.became[i].Queued = true, true
+		scan := s.startScan(in)
+		scan.became, scan.holder = &c.became[i], c.h
 	}
-	s.scans = c.scans
 	if s.persistent {
 		l.wait(c)
 	} else {
@@ -125,11 +120,17 @@ func (l *loop) subscribe(s *session, in engine.Subscription) (existed bool) {
 	}
 	l.enter(s, in, old)
 	if s.persistent {
-		l.key = subKey(l.key[:0], s.o.id, s.number, name)
-		l.value = appendSub(l.value[:0], &in)
-		l.building.set(l.key, l.value)
+		l.storeSub(s, in)
 	}
 	return old != nil
+}
+
+// storeSub writes the record of a subscription.
+func (l *loop) storeSub(s *session, in engine.Subscription) {
+	in = s.asStored(in)
+	l.key = subKey(l.key[:0], s.o.id, s.number, subName{in.Group, in.Filter.String()})
+	l.value = appendSub(l.value[:0], &in)
+	l.building.set(l.key, l.value)
 }
 
 // enter puts a subscription into effect, in place of old if that is not nil.
@@ -185,6 +186,9 @@ func (c *unsubscribe) run(l *loop) {
 }
 
 func (l *loop) unsubscribe(s *session, old *sub) {
+	if old.group == nil {
+		l.stopScan(s, old.filter)
+	}
 	s.subs.remove(old.name())
 	s.o.removeSub(old)
 	s.o.subs.Add(-s.o.filterWeight(old.filter))

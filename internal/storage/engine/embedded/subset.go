@@ -38,7 +38,7 @@ func (s *sub) subscription() engine.Subscription {
 func (s *sub) name() subName {
 	n := subName{filter: s.filter.String()}
 	if s.group != nil {
-		n.group = s.group.name.group
+		n.group = s.group.name
 	}
 	return n
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 )
 
 // The sweeper is the goroutine that removes what has expired, and the queues of
-// sessions that have ended. It reads; what it finds the loop removes.
+// sessions that have ended, and that hands their shared messages over. It reads; what it finds the loop removes.
 type sweeper struct {
 	e      *Engine
 	kick   chan struct{}
@@ -21,12 +22,19 @@ type sweeper struct {
 	cancel context.CancelFunc
 	ctx    context.Context
 	done   chan struct{}
+	pause  time.Duration // the last before tasks went on
+
+	mu    sync.Mutex // guards tasks
+	tasks []sweeperTask
 }
 
 const (
 	sweepChunk = 512             // entries removed at a time
 	sweepRetry = 5 * time.Second // after an error
 	spaceCheck = time.Second     // between looks at a full disk
+
+	sweepChunkBytes = 4 << 20     // of the messages that are handed over at a time
+	longestPause    = time.Second // between looks at tasks that wait
 )
 
 func newSweeper(e *Engine) *sweeper {
@@ -68,6 +76,7 @@ func (s *sweeper) main() {
 	for {
 		select {
 		case <-s.ctx.Done():
+			s.finishHandovers()
 			return
 		case <-s.e.health.failing():
 			return
@@ -79,6 +88,7 @@ func (s *sweeper) main() {
 			if s.ctx.Err() != nil || s.e.health.failure() != nil {
 				// What was sent to the loop may still be done: looking again
 				// would find it once more.
+				s.finishHandovers()
 				return
 			}
 			s.e.log.Warn("sweep expired messages", "err", err)
@@ -101,9 +111,21 @@ func (s *sweeper) main() {
 // next time, or 0: until it is kicked.
 func (s *sweeper) sweep() (time.Duration, error) {
 	s.next.Store(0)
-	if err := s.garbage(); err != nil {
+	tasks := s.stepTasks()
+	queues, err := s.garbage()
+	if err != nil {
 		return 0, err
 	}
+	pause := s.pauseAfter(max(tasks, queues))
+	wait, err := s.sweepExpired()
+	if wait == 0 || pause > 0 && pause < wait {
+		wait = pause
+	}
+	return wait, err
+}
+
+// sweepExpired removes what has expired, and returns the time until more will, or 0.
+func (s *sweeper) sweepExpired() (time.Duration, error) {
 	for {
 		now := millis(s.e.now())
 		found, next, err := s.expired(now)
@@ -233,97 +255,77 @@ func (c *sweep) finish(l *loop, err error) {
 	c.waiter.finish(l, err)
 }
 
-// garbage removes the queues of sessions that have ended.
-func (s *sweeper) garbage() error {
-	for {
-		key, err := s.firstGarbage()
-		if err != nil || key == nil {
-			return err
+// A progress says how far a step has brought a task. The highest decides when the sweeper comes back.
+type progress byte
+
+const (
+	taskDone   progress = iota
+	taskWaits           // for a client, or for a key
+	taskGoesOn          // it has done some of its work
+)
+
+// A sweeperTask is work on queues that is done in steps, so that it holds up neither the loop nor other tasks.
+type sweeperTask interface {
+	step(context.Context) (progress, error)
+}
+
+// addTask does not wait.
+func (s *sweeper) addTask(t sweeperTask) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tasks = append(s.tasks, t)
+	s.collect()
+}
+
+// stepTasks gives each task one step.
+func (s *sweeper) stepTasks() (outcome progress) {
+	s.mu.Lock()
+	tasks := s.tasks
+	s.tasks = nil
+	s.mu.Unlock()
+	var left []sweeperTask
+	for _, t := range tasks {
+		p, err := t.step(s.ctx)
+		if err != nil && s.ctx.Err() == nil {
+			s.e.log.Debug("cannot move the messages of a session; retrying", "err", err)
 		}
-		k, err := parseKey(key)
-		if err != nil {
-			return err
+		if p != taskDone {
+			left = append(left, t)
 		}
-		o, err := s.e.org(k.org)
-		if err != nil {
-			return err
-		}
-		drops := o.drops.Load()
-		found, err := s.entries(k)
-		if err != nil {
-			return err
-		}
-		op := &bury{waiter: newWaiter(), o: o, drops: drops, key: key, found: found}
-		if err := s.e.loop.do(s.ctx, op, op.waiter); err != nil {
-			return err
+		outcome = max(outcome, p)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tasks = append(left, s.tasks...)
+	return outcome
+}
+
+// finishHandovers hands over what exists only in memory, because the engine is being closed.
+func (s *sweeper) finishHandovers() {
+	ctx, cancel := context.WithTimeout(context.Background(), longestPause)
+	defer cancel()
+	s.mu.Lock()
+	tasks := s.tasks
+	s.mu.Unlock()
+	for _, t := range tasks {
+		handover, more := t.(*memoryHandover)
+		for more {
+			handover.notBefore = time.Time{}
+			p, err := t.step(ctx)
+			more = p == taskGoesOn && err == nil
 		}
 	}
 }
 
-func (s *sweeper) firstGarbage() (key []byte, err error) {
-	prefix := kindKey(nil, keyGarbage)
-	it, err := s.e.db.NewIterWithContext(s.ctx, &pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
-	if err != nil {
-		return nil, fmt.Errorf("look for ended sessions: %w", err)
+// pauseAfter returns when to go on with the tasks, or 0 if there are none. The pause doubles while all of them wait.
+func (s *sweeper) pauseAfter(p progress) time.Duration {
+	switch p {
+	case taskDone:
+		s.pause = 0
+	case taskGoesOn:
+		s.pause = time.Millisecond
+	default:
+		s.pause = min(max(2*s.pause, time.Millisecond), longestPause)
 	}
-	if it.First() {
-		key = append(key, it.Key()...)
-	}
-	if err := it.Close(); err != nil {
-		return nil, fmt.Errorf("look for ended sessions: %w", err)
-	}
-	return key, nil
-}
-
-// entries returns a chunk of the queue of an ended session.
-func (s *sweeper) entries(k parsedKey) (found []candidate, err error) {
-	prefix := numberKey(nil, keyQueue, k.org, k.number)
-	it, err := s.e.db.NewIterWithContext(s.ctx, &pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
-	if err != nil {
-		return nil, fmt.Errorf("read queue of ended session: %w", err)
-	}
-	for it.First(); it.Valid() && len(found) < sweepChunk; it.Next() {
-		c := candidate{about: append([]byte(nil), it.Key()...), key: k}
-		// A damaged entry is removed like any other, and a pack needs nothing else.
-		v, _ := it.ValueAndErr() // Close returns the error, too
-		if r, err := parseEntry(v); err == nil {
-			c.meta = r.meta
-		}
-		found = append(found, c)
-	}
-	if err := it.Close(); err != nil {
-		return nil, fmt.Errorf("read queue of ended session: %w", err)
-	}
-	return found, nil
-}
-
-// bury removes a chunk of the queue of an ended session.
-type bury struct {
-	waiter
-	o     *org
-	drops int64 // of the organisation, before found was read
-	key   []byte
-	found []candidate
-}
-
-func (c *bury) run(l *loop) {
-	if c.drops != c.o.drops.Load() {
-		c.result <- nil // all of it was removed in the meantime
-		return
-	}
-	for i := range c.found {
-		f := &c.found[i]
-		l.building.delete(f.about)
-		if f.meta.expires != 0 {
-			l.key2 = expiryKey(l.key2[:0], f.meta.expires, f.about)
-			l.building.delete(l.key2)
-		}
-		if f.meta.message != 0 && !f.meta.inline {
-			l.refs.drop(l.building, refKey{c.o.id, f.meta.message})
-		}
-	}
-	if len(c.found) < sweepChunk {
-		l.building.delete(c.key)
-	}
-	l.after(c)
+	return s.pause
 }

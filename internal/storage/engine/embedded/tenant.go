@@ -32,6 +32,14 @@ func (t *tenant) enrol(o *org) {
 	t.local.Store(&all)
 }
 
+// partitions returns those of the organisation's partitions that are in this engine.
+func (t *tenant) partitions() []*org {
+	if all := t.local.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
 // others adds up usage over the organisation's other partitions.
 func (o *org) others(usage func(*org) engine.Usage) (sum engine.Usage) {
 	if o.layout.Load().Count <= 1 {
@@ -53,6 +61,8 @@ func (o *org) usage() engine.Usage {
 		Sessions: o.persistent.Load(), Subscriptions: o.subs.Load(),
 		Queued: o.queued.Load(), QueuedBytes: o.queuedBytes.Load(),
 		Retained: o.retainedCount.Load(), RetainedBytes: o.retainedBytes.Load(),
+		Yielding: o.yielding.queued.Load(), YieldingBytes: o.yielding.queuedBytes.Load(),
+		Longest: o.longest.Load(), LongestBytes: o.largest.Load(),
 	}
 }
 
@@ -95,8 +105,16 @@ func (s *session) countedSubs() (n int64) {
 // SetElsewhere tells the engine what the partitions in other engines use, by organisation.
 func (e *Engine) SetElsewhere(usage map[auth.OrgID]engine.Usage) {
 	for id, u := range usage {
-		if o, ok := e.orgs.Load(id); ok {
-			o.(*org).elsewhere.Store(&u)
+		found, ok := e.orgs.Load(id)
+		if !ok {
+			continue
+		}
+		t := found.(*org).tenant
+		t.elsewhere.Store(&u)
+		for _, o := range t.partitions() {
+			if o.layout.Load().Count > 1 && (o.overrun.Load() || o.isOverLimits()) {
+				e.loop.enqueue(orgTrimming{o})
+			}
 		}
 	}
 }

@@ -18,7 +18,12 @@ type totals struct {
 	_ [64]byte // publishers write what follows and read what surrounds it
 	queueTotals
 	routes queueTotals // of the sessions of routes, to which the organisation's limits do not apply
-	_      [64]byte
+	// yielding is the part of queueTotals that is in queues which give way. A message may count twice for a moment.
+	yielding queueTotals
+	_        [64]byte
+
+	longest, largest atomic.Int64 // see measureLongest
+	overrun          atomic.Bool  // trimming has left it at its headroom, so queues that give way take nothing new
 }
 
 // queueTotals count the messages in several queues.
@@ -37,18 +42,35 @@ func (s *session) totals() *queueTotals {
 	return &s.o.queueTotals
 }
 
-// reserveFor is reserve for one message in the queue of each target.
-func (o *org) reserveFor(targets []target, size int64) error {
-	routes := countRoutes(targets)
-	if n := int64(len(targets)) - routes; n > 0 {
-		if err := o.reserve(n, size); err != nil {
-			return err
+// reserveFor reserves room in the organisation for one message in the queue of each target. Only queues that
+// do not give way can find none, and not even those with force. It returns how many entries it has added to yielding.
+func (o *org) reserveFor(targets []target, size int64, force bool) (yielding int64, _ error) {
+	var routes, firm int64
+	for i := range targets {
+		switch s := targets[i].s; {
+		case s.route:
+			routes++
+		case s.givesWay():
+			yielding++
+		default:
+			firm++
+		}
+	}
+	if force {
+		o.add(firm, firm*size)
+	} else if firm > 0 {
+		if err := o.reserve(firm, size); err != nil {
+			return 0, err
 		}
 	}
 	if routes > 0 {
 		o.routes.add(routes, routes*size)
 	}
-	return nil
+	if yielding > 0 {
+		o.yielding.add(yielding, yielding*size) // first, so that it never looks firm
+		o.add(yielding, yielding*size)
+	}
+	return yielding, nil
 }
 
 // unreserveFor undoes reserveFor.
@@ -58,25 +80,19 @@ func (o *org) unreserveFor(targets []target, size int64) {
 	}
 }
 
-func countRoutes(targets []target) (n int64) {
-	for i := range targets {
-		if targets[i].s.route {
-			n++
-		}
-	}
-	return n
-}
-
-// reserve makes room for n messages of one size in the queues of an
-// organisation, or tells which of its limits leaves none.
+// reserve makes room for n messages of one size in the queues of an organisation, or tells which
+// of its limits leaves none. What is in queues that give way counts as room.
 func (o *org) reserve(n, size int64) error {
 	limits := o.limits.Load()
 	most, mostBytes := limits.Get(quota.OrgQueue), limits.Get(quota.OrgQueueBytes)
-	why := full(&o.queued, &o.queuedBytes, n, n*size, most, mostBytes)
+	room, roomBytes := most+o.yielding.queued.Load(), mostBytes+o.yielding.queuedBytes.Load()
+	why := full(&o.queued, &o.queuedBytes, n, n*size, room, roomBytes)
 	if why == fullNot && o.layout.Load().Count > 1 {
 		// The others are counted afterwards, so that two partitions cannot both take the last room.
 		others := o.others((*org).usage)
-		why = full(&o.queued, &o.queuedBytes, 0, 0, most-others.Queued, mostBytes-others.QueuedBytes)
+		room -= others.Queued - others.Yielding
+		roomBytes -= others.QueuedBytes - others.YieldingBytes
+		why = full(&o.queued, &o.queuedBytes, 0, 0, room, roomBytes)
 		if why != fullNot {
 			o.add(-n, -n*size)
 		}
@@ -128,6 +144,11 @@ func (e *Engine) Limit(id auth.OrgID, l quota.Limits) {
 	if o, err := e.org(id); err == nil {
 		l = l.Over(e.defaults)
 		o.limits.Store(&l)
+		for _, partition := range o.partitions() {
+			if partition.overrun.Load() {
+				e.loop.enqueue(orgTrimming{partition})
+			}
+		}
 	}
 }
 
@@ -181,6 +202,9 @@ func (c *counting) run(*loop) {
 	n := &c.stats
 	for s := c.o.owners[c.owner]; s != nil; s = s.next {
 		subs, queued, bytes := int64(s.subs.len()), s.count.Load(), s.bytes.Load()
+		if !s.persistent {
+			queued, bytes = 0, 0 // those are its tickets
+		}
 		n.Sessions += s.weight()
 		n.Parts += 1 - s.weight()
 		if s.persistent {

@@ -41,7 +41,7 @@ func (s *session) appendTransfers(dst []engine.Transfer) []engine.Transfer {
 		}
 		needed |= where
 		for partition := range where.Each {
-			subs[partition] = append(subs[partition], sub.subscription())
+			subs[partition] = append(subs[partition], s.asStored(sub.subscription()))
 		}
 	}
 	if s.hasMessages() {
@@ -94,6 +94,7 @@ func (l *loop) acceptSession(o *org, t engine.Transfer) error {
 		s.uid, s.expiry, s.closed = r.uid, r.expiry, r.closed
 		s.limit(r.queue, r.queueBytes, r.endWhenFull, r.dropOldest)
 		s.keepQoS0.Store(r.keepQoS0)
+		l.regroup(s, r.orgGroups)
 	}
 	if !independent && layout.Home(id.Owner) == o.partition {
 		s.part.members |= r.part.members &^ engine.Only(o.partition)
@@ -104,11 +105,23 @@ func (l *loop) acceptSession(o *org, t engine.Transfer) error {
 	l.term = max(l.term, r.part.Term)
 	if !independent || len(slices.Collect(s.subs.all)) == 0 { // an independent session keeps its own
 		for _, sub := range t.Subscriptions {
-			l.subscribe(s, sub)
+			l.acceptSubscription(s, sub)
 		}
 	}
 	l.store(s)
+	l.doubtRights(s)
 	return nil
+}
+
+// acceptSubscription adds a transferred subscription. If it was still getting its retained messages,
+// they begin again, because they move too.
+func (l *loop) acceptSubscription(s *session, sub engine.Subscription) {
+	owed := sub.Retained != engine.RetainedNever
+	sub.Retained = engine.RetainedNever
+	l.subscribe(s, sub)
+	if owed {
+		l.storeScan(s.startScan(sub))
+	}
 }
 
 // pruneSession removes the subscriptions that match no topic of this partition, and the part if that leaves it without a use.

@@ -44,23 +44,12 @@ func (c cuts) with(o engine.Offset) cuts {
 	return slices.Insert(c, i, cut{o, o + 1})
 }
 
-// overbook reserves room beyond the limit if the session drops its oldest
-// messages. The queue is trimmed once the message is durable.
-func (s *session) overbook(size int64) bool {
-	if !s.dropOldest.Load() || size > s.mostBytes.Load() && !s.route {
-		return false
-	}
-	s.count.Add(1)
-	s.bytes.Add(size)
-	return true
-}
-
 // excess returns the limit that the queue is over.
 func (s *session) excess() fullness {
 	switch {
 	case s.cursor.count > s.most.Load():
 		return fullCount
-	case s.cursor.bytes > s.mostBytes.Load():
+	case s.cursor.bytes > s.mostBytes.Load() && (s.cursor.count > 1 || s.route): // a retained message may be larger than the queue
 		return fullBytes
 	}
 	return fullNot
@@ -75,7 +64,22 @@ func (t trimming) finish(l *loop, err error) {
 	if err != nil || s.gone || why == fullNot {
 		return
 	}
-	n, more, err := l.dropOldest(s, s.durable, func() bool { return s.excess() == fullNot })
+	n, _ := l.trim(s, func() bool { return s.excess() == fullNot })
+	s.note(why, quota.Dropped, n)
+}
+
+// trim drops the oldest messages of a queue until enough says so, and counts them. It returns
+// how many they were, and whether the next batch has to continue.
+func (l *loop) trim(s *session, enough func() bool) (n int64, more bool) {
+	var last entryRecord
+	var sealed []byte
+	n, more, err := l.dropOldest(s, s.durable, enough, func(e *entryRecord) {
+		if s.dropTimes.first == 0 {
+			s.dropTimes.add(l.publishedAt(s.o, e))
+		}
+		sealed = append(sealed[:0], e.sealed...)
+		last = *e
+	})
 	if err != nil {
 		l.e.log.Error("cannot drop the oldest messages of a full queue", "org", s.o.id, "err", err)
 	}
@@ -83,16 +87,16 @@ func (t trimming) finish(l *loop, err error) {
 		l.touch(s)
 	}
 	if n > 0 {
-		s.dropped += n
-		l.store(s)
-		s.note(why, quota.Dropped, n)
-		l.tellDropped(s)
+		last.sealed = sealed
+		s.dropTimes.add(l.publishedAt(s.o, &last))
+		l.countDropped(s, n)
 	}
+	return n, more
 }
 
-// dropOldest removes the oldest entries up to an offset until enough says so. It
-// reports whether the next batch has to continue.
-func (l *loop) dropOldest(s *session, upto engine.Offset, enough func() bool) (n int64, more bool, err error) {
+// dropOldest removes the oldest entries up to an offset until enough says so, and shows each to dropped
+// unless that is nil. It reports whether the next batch has to continue.
+func (l *loop) dropOldest(s *session, upto engine.Offset, enough func() bool, dropped func(*entryRecord)) (n int64, more bool, err error) {
 	if s.unpacked > l.completed {
 		return 0, true, nil // the disk still has a pack that was taken apart
 	}
@@ -109,6 +113,9 @@ func (l *loop) dropOldest(s *session, upto engine.Offset, enough func() bool) (n
 		if !s.isRemoved(w.offset) && s.withdraw(w.offset, w.entry.qos) {
 			l.erase(s, w.offset, w.entry.meta)
 			n++
+			if dropped != nil {
+				dropped(&w.entry)
+			}
 		}
 	}
 	return n, n == trimChunk, w.close()
@@ -119,9 +126,10 @@ func (l *loop) dropOldest(s *session, upto engine.Offset, enough func() bool) (n
 func (s *session) withdraw(o engine.Offset, qos byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if o <= s.sent && (qos == 2 || s.holder.Load() != nil) {
+	if o <= s.sent && (qos == 2 || s.holder.Load() != nil) && !s.declined[o] {
 		return false
 	}
+	delete(s.declined, o)
 	s.cuts = s.cuts.with(o)
 	return true
 }

@@ -9,11 +9,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
@@ -69,6 +72,58 @@ func TestQueueFillsUp(t *testing.T) {
 	if q := onlyQueue(t, e); q.ID != 0 {
 		t.Errorf("still there: %+v", q)
 	}
+}
+
+// The server's own queues, such as that of history, never give way to the organisation's limits.
+func TestSystemQueueDoesNotGiveWay(t *testing.T) {
+	e, err := embedded.Open(t.Context(), options(vfs.NewMem()))
+	must(t, err)
+	defer e.Close()
+	e.Limit("a", quota.Limits{}.With(quota.OrgQueue, 100))
+	for _, kind := range []auth.Kind{auth.System, auth.User} {
+		id := engine.SessionID{Owner: auth.Principal{Org: "a", Kind: kind, ID: "x"}}
+		found, err := e.Claim(t.Context(), engine.Claim{ID: id, Expiry: time.Hour, DropOldest: true, Sink: &quiet{}})
+		must(t, err)
+		subscribe(t, found.Session, "t", 1)
+		must(t, found.Session.Close(t.Context(), engine.Close{Expiry: time.Hour}))
+	}
+	for range 80 {
+		must(t, publishWait(e, msg(t, "t", "m", 1)))
+	}
+	got := map[auth.Kind]int64{}
+	onlyQueue(t, e) // waits for the trimming
+	must(t, e.EachQueue(t.Context(), "a", func(q engine.Queue) { got[q.Session.Owner.Kind] = q.Messages }))
+	if got[auth.System] != 80 || got[auth.User] != 20 {
+		t.Errorf("the queues have %v messages, want 80 for the system and 20 for the user", got)
+	}
+}
+
+// The first drop is told at once, and the last one at most a minute later.
+func TestLastDropIsTold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := options(vfs.NewMem())
+		told := make(chan int64, 100)
+		o.Warn = func(q engine.Queue, w engine.Warning) {
+			if w == engine.Dropping {
+				told <- q.Dropped
+			}
+		}
+		o.Limits.Queue = 2
+		e, err := embedded.Open(t.Context(), o)
+		must(t, err)
+		defer e.Close()
+		s := claim(t, e, "idle", time.Hour, &quiet{})
+		subscribe(t, s, "#", 1)
+		must(t, s.Close(t.Context(), engine.Close{Expiry: time.Hour}))
+		must(t, e.SetDropOldest(t.Context(), "a", func(engine.Queue) bool { return true }))
+		for range 9 {
+			must(t, publishWait(e, msg(t, "t", "m", 1)))
+		}
+		time.Sleep(10 * time.Minute)
+		if len(told) != 2 || <-told != 1 || <-told != 7 {
+			t.Error("want one warning about the first drop, and one about all seven")
+		}
+	})
 }
 
 // While a slow client reads, acknowledges out of order and reconnects, every

@@ -28,6 +28,8 @@ type client struct {
 	wake chan struct{}
 	lost chan error
 
+	arrived chan struct{} // has a token after Deliver
+
 	mu        sync.Mutex // guards what follows
 	delivered []delivered
 }
@@ -48,6 +50,10 @@ func (c *client) Deliver(m *engine.Message, d engine.Delivery) {
 	d.IDs = slices.Clone(d.IDs)
 	slices.Sort(d.IDs)
 	c.delivered = append(c.delivered, delivered{m.Topic.String(), string(m.Payload), d})
+	select {
+	case c.arrived <- struct{}{}:
+	default:
+	}
 }
 
 func (c *client) Wake() {
@@ -69,7 +75,7 @@ func sid(org, client string) engine.SessionID {
 }
 
 func newClient(t *testing.T, id engine.SessionID) *client {
-	return &client{t: t, id: id, wake: make(chan struct{}, 1), lost: make(chan error, 8)}
+	return &client{t: t, id: id, wake: make(chan struct{}, 1), lost: make(chan error, 8), arrived: make(chan struct{}, 1)}
 }
 
 // claim takes hold of a session; opts change the claim.

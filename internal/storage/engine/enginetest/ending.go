@@ -117,7 +117,8 @@ func testEndWhenFullShared(t *testing.T, s Store) {
 		t.Fatalf("stats %+v", got)
 	}
 	publish(t, e, "a", "t", "3", 1)
-	if got := stats(t, e, "a"); got.Persistent != 2 || got.Queued != 2 {
+	awaitQueued(t, e, "a", 3) // what the ended member had goes to another
+	if got := stats(t, e, "a"); got.Persistent != 2 {
 		t.Errorf("stats %+v", got)
 	}
 	refusing := claim(t, e, member("refusing"), time.Hour, queue(1))
@@ -126,7 +127,7 @@ func testEndWhenFullShared(t *testing.T, s Store) {
 	for range 4 {
 		wantErr(t, "publish", tryPublish(t, e, "a", "t", "5", 1), engine.ErrQueueFull)
 	}
-	if got := stats(t, e, "a"); got.Persistent != 3 || got.Queued != 3 {
+	if got := stats(t, e, "a"); got.Persistent != 3 || got.Queued != 4 {
 		t.Errorf("stats %+v", got)
 	}
 }

@@ -275,19 +275,18 @@ func testOrgQueueBytes(t *testing.T, s Store) {
 	e = s.Open(t)
 	limit(e, "a", quota.OrgQueueBytes, most)
 	wantExceeded(t, "publish", tryPublish(t, e, "a", "t", "4", 1), quota.OrgQueueBytes, most)
-	// Retained messages that a subscription asks for count, and are left out.
+	// Retained messages that a subscription asks for count, and the rest waits.
 	limit(e, "a", quota.OrgQueueBytes, 100*size)
 	for i := range 3 {
 		publish(t, e, "a", fmt.Sprint("r/", i), "r", 1, retain)
 	}
 	limit(e, "a", quota.OrgQueue, 5)
 	c = claim(t, e, c.id, time.Hour)
-	if got := c.subscribed("r/+", 1, always); got.LeftOut != 1 {
-		t.Errorf("subscribed: %+v", got)
-	}
+	c.subscribe("r/+", 1, always)
 	if got := stats(t, e, "a"); got.Queued != 5 {
 		t.Errorf("stats %+v", got)
 	}
+	c.wantAll("1", "2", "3", "r", "r", "r")
 }
 
 // What is on its way to a session that ends meanwhile is counted no longer.

@@ -44,7 +44,7 @@ func testRetainedQueued(t *testing.T, s Store) {
 	}
 	c.wantDelivered()
 	c.ack(all)
-	if got := c.subscribed("t/2", 1, always); got.Existed || got.LeftOut != 0 || got.Direct != 0 {
+	if got := c.subscribed("t/2", 1, always); got.Existed || got.Direct != 0 {
 		t.Errorf("subscribed: %+v", got)
 	}
 	if again := c.wantRead("r2"); again[0].Delivery.QoS != 1 || again[0].Delivery.IDs != nil {
@@ -74,7 +74,8 @@ func testRetainedQueuedWhen(t *testing.T, s Store) {
 			t.Errorf("%d: subscribed %+v, want %+v", i, got, test)
 		}
 		if test.queued {
-			c.wantRead("r")
+			c.ack(c.wantRead("r"))
+			settle(t, e)
 		} else {
 			c.wantRead()
 		}
@@ -137,8 +138,8 @@ func testRetainedQueuedMany(t *testing.T, s Store) {
 		want = append(want, fmt.Sprintf("%04d%s", i, strings.Repeat("x", i%7*1000)))
 		publish(t, e, "a", fmt.Sprintf("t/%04d", i), want[i], 1, retain)
 	}
-	c := claim(t, e, sid("a", "c"), time.Hour)
-	if got := c.subscribed("t/+", 1, always); got.LeftOut != 0 || got.Direct != 0 {
+	c := claim(t, e, sid("a", "c"), time.Hour, queue(3*len(want)))
+	if got := c.subscribed("t/+", 1, always); got.Direct != 0 {
 		t.Errorf("subscribed: %+v", got)
 	}
 	s.Crash(t)
@@ -154,26 +155,80 @@ func testRetainedQueuedMany(t *testing.T, s Store) {
 	}
 }
 
-// The rest of what finds no room is left out; the subscription stands.
+// retainMany retains n messages, whose topics sort like their payloads.
+func retainMany(t *testing.T, e engine.Engine, n int) (payloads []string) {
+	for i := range n {
+		payloads = append(payloads, fmt.Sprintf("%03d", i))
+		publish(t, e, "a", "t/"+payloads[i], payloads[i], 1, retain)
+	}
+	return payloads
+}
+
+// A subscriber gets more retained messages than its queue holds, and they leave room for publishers
+// (eclipse-mosquitto/mosquitto 1517 and 2196, dotnet/MQTTnet 1315).
 func testRetainedQueuedFull(t *testing.T, s Store) {
 	e := s.Open(t)
-	for i := range 9 {
-		publish(t, e, "a", fmt.Sprint("t/", i), fmt.Sprint(i), 1, retain)
-	}
-	publish(t, e, "a", "t/9", "direct", 0, retain)
-	c := claim(t, e, sid("a", "c"), time.Hour, func(k *engine.Claim) { k.Queue = 6 })
+	want := retainMany(t, e, 50)
+	publish(t, e, "a", "t/last", "direct", 0, retain)
+	c := claim(t, e, sid("a", "c"), time.Hour, queue(6))
 	c.subscribe("u", 1)
-	publish(t, e, "a", "u", "before", 1)
-	if got, want := c.subscribed("t/#", 1, always), (engine.Subscribed{Queued: true, Direct: 1, LeftOut: 4, Last: 6}); got != want {
-		t.Errorf("subscribed: %+v, want %+v", got, want)
+	if got := c.subscribed("t/#", 1, always); !got.Queued || got.Direct == 0 {
+		t.Errorf("subscribed: %+v", got)
 	}
-	if err := c.tryPublish("t/1", "no room", 1, 0); !errors.Is(err, engine.ErrQueueFull) {
-		t.Errorf("publish to a full queue: %v", err)
+	for _, p := range numbers(4) {
+		publish(t, e, "a", "u", p, 1)
 	}
-	c.ack(c.wantRead("before", "0", "1", "2", "3", "4"))
+	c.wantAll(append(want, numbers(4)...)...)
+	wantQueue(t, e, "c", 0, 0)
+}
+
+// The rest of the retained messages comes without another Subscribe. After a restart, some come again.
+func testRetainedResumed(t *testing.T, s Store) {
+	e := s.Open(t)
+	want := retainMany(t, e, 40)
+	c := claim(t, e, sid("a", "c"), time.Hour, queue(9))
+	c.subscribe("t/+", 1, always)
+	c.close(time.Hour)
+	claim(t, e, c.id, time.Hour, queue(9)).wantAll(want...)
+
+	c = claim(t, e, sid("a", "crashed"), time.Hour, queue(9))
+	c.subscribe("t/+", 1, always)
+	s.Crash(t)
+	e = s.Open(t)
+	claim(t, e, c.id, time.Hour, queue(9)).wantAll(append(want[:3:3], want...)...)
+	awaitQueued(t, e, "a", 0)
+	s.Close(t)
+	e = s.Open(t)
+	c = claim(t, e, c.id, time.Hour, queue(9))
 	settle(t, e)
-	publish(t, e, "a", "t/1", "room", 1)
-	c.wantRead("room")
+	c.wantRead()
+}
+
+// A client that subscribes at each of many short connections has one copy waiting, and then gets one that is current.
+func testRetainedNotPiledUp(t *testing.T, s Store) {
+	e := s.Open(t)
+	want := retainMany(t, e, 20)
+	for range 10 {
+		c := claim(t, e, sid("a", "c"), time.Hour)
+		c.subscribe("t/+", 1, always)
+		c.read()
+		c.close(time.Hour)
+	}
+	wantQueue(t, e, "c", 20, 0)
+	claim(t, e, sid("a", "c"), time.Hour).wantAll(slices.Concat(want, want)...)
+}
+
+func testRetainedUnsubscribed(t *testing.T, s Store) {
+	e := s.Open(t)
+	want := retainMany(t, e, 20)
+	c := claim(t, e, sid("a", "c"), time.Hour, queue(9))
+	c.subscribe("t/+", 1, always)
+	if _, err := c.session.Unsubscribe(context.Background(), filter(t, "t/+"), ""); err != nil {
+		t.Fatal(err)
+	}
+	c.ack(c.wantRead(want[:3]...))
+	awaitQueued(t, e, "a", 0)
+	c.wantRead()
 }
 
 // A value of each topic goes up, in retained and in other messages. Whoever
@@ -277,7 +332,7 @@ func testRetainedQueuedCleared(t *testing.T, s Store) {
 	wait.Wait()
 }
 
-// Losing the session in between ends the subscribing, and leaves nothing behind.
+// Losing the session in between ends the subscribing, and the next holder can go on.
 func testRetainedQueuedLost(t *testing.T, s Store) {
 	e := s.Open(t)
 	for i := range 300 {
@@ -300,9 +355,10 @@ func testRetainedQueuedLost(t *testing.T, s Store) {
 			t.Fatal("subscribe does not return")
 		}
 		before := len(next.read())
-		next.subscribe("t/1", 1, always)
-		if got := len(next.read()); got != 1 {
-			t.Errorf("read %d after %d", got, before)
+		next.subscribe("t/1", 1, always, withID(9))
+		own := slices.DeleteFunc(next.read(), func(e engine.Entry) bool { return len(e.Delivery.IDs) == 0 }) // the first scan may go on
+		if len(own) != 1 {
+			t.Errorf("read %d after %d", len(own), before)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
@@ -311,8 +367,14 @@ func testRetainedQueuedLost(t *testing.T, s Store) {
 		}
 		settle(t, e) // it may subscribe, though nobody waits for it
 		publish(t, e, "a", "t/1", "live", 1)
-		if all := next.read(); len(all) == 0 || string(all[len(all)-1].Message.Payload) != "live" {
-			t.Errorf("read %d entries", len(all))
+		var last string // of that topic
+		for _, entry := range next.read() {
+			if entry.Message.Topic.String() == "t/1" {
+				last = string(entry.Message.Payload)
+			}
+		}
+		if last != "live" {
+			t.Errorf("the last message on t/1 is %q", last)
 		}
 	}
 }
@@ -326,7 +388,7 @@ func testRetainedQueuedExpiry(t *testing.T, s Store) {
 	publish(t, e, "a", "t/3", "long", 1, retain, in(time.Hour))
 	time.Sleep(2 * time.Second)
 	c := claim(t, e, sid("a", "c"), 3*time.Hour)
-	if got := c.subscribed("t/+", 1, always); got.Direct != 0 || got.LeftOut != 0 {
+	if got := c.subscribed("t/+", 1, always); got.Direct != 0 {
 		t.Errorf("subscribed: %+v", got)
 	}
 	if n := queued(t, e).Queued; n != 2 {

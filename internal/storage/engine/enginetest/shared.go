@@ -25,12 +25,15 @@ func testSharedBalance(t *testing.T, s Store) {
 	all := claim(t, e, sid("a", "all"), 0)
 	all.subscribe("t/+", 1)
 	const n = 100
+	counts := map[*client]int{}
 	for i := range n {
 		publish(t, e, "a", "t/x", fmt.Sprint(i), byte(i%2))
+		for _, c := range members {
+			counts[c] += len(c.await(0))
+		}
 	}
 	total := 0
-	for _, c := range members {
-		got := len(c.take()) + len(c.read())
+	for c, got := range counts {
 		total += got
 		if got < n/4-5 || got > n/4+5 {
 			t.Errorf("member %s got %d of %d messages", c.id.Client, got, n)

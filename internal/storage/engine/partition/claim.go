@@ -180,7 +180,10 @@ func (s *session) join(ctx context.Context, wanted engine.PartitionSet) error {
 	k := s.memberClaim()
 	err := each(missing, func(partition int) (err error) {
 		made[partition], _, err = s.claimPart(ctx, partition, k)
-		return err
+		if err != nil || s.recipient == nil {
+			return err
+		}
+		return made[partition].SetRecipient(ctx, *s.recipient)
 	})
 	if err == nil && s.persistent {
 		err = s.changeMembers(ctx, missing, 0)

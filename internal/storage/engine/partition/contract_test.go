@@ -88,7 +88,7 @@ func TestRandom(t *testing.T) { enginetest.TestRandom(t, stores(apart), []uint64
 func TestContractWithTopicsApart(t *testing.T) {
 	enginetest.Test(t, func(t *testing.T) enginetest.Store {
 		// These expect a session's limits to cover several keys, but they hold in each partition.
-		if name := path.Base(t.Name()); name == "RetainedQueuedFull" || name == "StatsOfOwner" {
+		if name := path.Base(t.Name()); name == "StatsOfOwner" {
 			return stores(apart)(t)
 		}
 		return stores("{key}/#")(t)

@@ -53,6 +53,12 @@ func OpenLocal(ctx context.Context, o embedded.Options) (*Local, error) {
 // Close closes the store.
 func (l *Local) Close() error { return l.Store.Close() }
 
+// FollowRights implements engine.RightsFollower.
+func (l *Local) FollowRights(source engine.RightsSource) { l.Store.FollowRights(source) }
+
+// RightsChanged implements engine.RightsFollower.
+func (l *Local) RightsChanged(who auth.Principal) error { return l.Store.RightsChanged(who) }
+
 // Orgs returns the organisations that may have sessions or retained messages.
 func (l *Local) Orgs() []auth.OrgID { return orgsOf(l.Store.Orgs()) }
 

@@ -29,6 +29,12 @@ func addQueue(sum, q engine.Queue, layout engine.Layout) engine.Queue {
 	sum.Bytes += q.Bytes
 	sum.Subscriptions += q.Subscriptions
 	sum.Dropped += q.Dropped
+	if sum.FirstDropped.IsZero() || !q.FirstDropped.IsZero() && q.FirstDropped.Before(sum.FirstDropped) {
+		sum.FirstDropped = q.FirstDropped
+	}
+	if q.LastDropped.After(sum.LastDropped) {
+		sum.LastDropped = q.LastDropped
+	}
 	return sum
 }
 

@@ -226,6 +226,12 @@ func (q *queue) readAgain(ctx context.Context, after engine.Offset, dst []engine
 
 // Ack implements engine.Session.
 func (s *session) Ack(offset engine.Offset) {
+	if !s.persistent { // it is a ticket, which names its partition
+		if p := s.partIn(engine.QueuePartition(uint64(offset))); p != nil {
+			p.Ack(offset)
+		}
+		return
+	}
 	q := &s.queue
 	q.mu.Lock()
 	from, ok := q.open[offset]

@@ -26,6 +26,8 @@ type session struct {
 	closing sync.Once
 	queue   queue
 
+	recipient *engine.Recipient // for new parts; nil: there is none. Guarded by joining
+
 	mu          sync.Mutex       // guards the fields below
 	parts       []*part          // only appended to
 	received    map[uint16]*part // where the identifiers of QoS 2 messages are recorded
@@ -115,6 +117,17 @@ func (s *session) partIn(partition int) *part {
 		}
 	}
 	return nil
+}
+
+// SetRecipient implements engine.Session.
+func (s *session) SetRecipient(ctx context.Context, r engine.Recipient) error {
+	s.joining.Lock()
+	defer s.joining.Unlock()
+	if s.over.Load() {
+		return engine.ErrLost
+	}
+	s.recipient = &r
+	return each(s.partitions(), func(partition int) error { return s.partIn(partition).SetRecipient(ctx, r) })
 }
 
 // Publish implements engine.Session.
@@ -236,7 +249,7 @@ func (s *session) closeParts(ctx context.Context, c engine.Close) error {
 		defer s.joining.Unlock()
 		// A member that cannot be closed is let go by its engine, and follows its home.
 		_ = each(s.partitions()&^engine.Only(s.home), func(partition int) error {
-			return s.partIn(partition).Close(ctx, engine.Close{Expiry: c.Expiry})
+			return s.partIn(partition).Close(ctx, engine.Close{Expiry: c.Expiry, ListsSent: c.ListsSent, Sent: c.Sent})
 		})
 		if home := s.partIn(s.home); home != nil {
 			err = home.Close(ctx, c)

@@ -54,7 +54,6 @@ func (s *session) Subscribe(ctx context.Context, subs []engine.Subscription) ([]
 			sum.Existed = sum.Existed || r.Existed
 			sum.Queued = sum.Queued || r.Queued
 			sum.Direct += r.Direct
-			sum.LeftOut += r.LeftOut
 			if r.Last != 0 {
 				sum.Last = s.readFirst(s.partIn(partition), r.Last)
 			}

@@ -1,0 +1,36 @@
+package brokerlink
+
+import (
+	"context"
+	"errors"
+
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// absentAnswer is the result of engine.RightsSource on the wire.
+type absentAnswer struct {
+	Recipient *engine.Recipient `cbor:",omitempty"`
+}
+
+const absentRights rpc.Method[engine.SessionID, absentAnswer] = "control.absent-rights"
+
+// absentRights is broker.Config.AbsentRights. If control is of an earlier release, the session takes everything.
+func (f *Front) absentRights(ctx context.Context, id engine.SessionID) (*engine.Recipient, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	answer, _, err := ask(ctx, f, absentRights, id)
+	if errors.Is(err, rpc.ErrUnknownMethod) {
+		return new(engine.Recipient), nil
+	}
+	return answer.Recipient, err
+}
+
+func (p *peer) absentRights(ctx context.Context, id engine.SessionID) (absentAnswer, error) {
+	source := p.hub.cfg.Broker.AbsentRights
+	if source == nil {
+		return absentAnswer{}, nil
+	}
+	r, err := source(ctx, id)
+	return absentAnswer{r}, err
+}

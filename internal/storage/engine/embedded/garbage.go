@@ -1,0 +1,178 @@
+package embedded
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// garbage removes the queues of sessions that have ended. It leaves those whose shared messages have
+// to wait for another member, and returns how far they have come.
+func (s *sweeper) garbage() (progress, error) {
+	outcome := taskDone
+	from := kindKey(nil, keyGarbage)
+	for {
+		key, value, err := s.nextGarbage(from)
+		if err != nil || key == nil {
+			return outcome, err
+		}
+		op, err := s.readGarbage(key, parseBequest(value))
+		if err != nil {
+			return outcome, err
+		}
+		if err := s.e.loop.do(s.ctx, op, op.waiter); err != nil {
+			return outcome, err
+		}
+		from = key
+		if op.progress != taskDone {
+			outcome = max(outcome, op.progress)
+			from = prefixEnd(key)
+		}
+	}
+}
+
+// nextGarbage returns the first garbage record from a key on, or nil.
+func (s *sweeper) nextGarbage(from []byte) (key, value []byte, err error) {
+	bounds := &pebble.IterOptions{LowerBound: from, UpperBound: prefixEnd(kindKey(nil, keyGarbage))}
+	it, err := s.e.db.NewIterWithContext(s.ctx, bounds)
+	if err != nil {
+		return nil, nil, fmt.Errorf("look for ended sessions: %w", err)
+	}
+	if it.First() {
+		key, value = slices.Clone(it.Key()), slices.Clone(it.Value())
+	}
+	if err := it.Close(); err != nil {
+		return nil, nil, fmt.Errorf("look for ended sessions: %w", err)
+	}
+	return key, value, nil
+}
+
+// A remnant is an entry, or a pack of them, in the queue of an ended session.
+type remnant struct {
+	key    []byte
+	meta   meta
+	parcel parcel // has no message unless the entry goes to another member
+}
+
+// readGarbage reads a chunk of the queue of an ended session.
+func (s *sweeper) readGarbage(key []byte, b bequest) (*bury, error) {
+	k, err := parseKey(key)
+	if err != nil {
+		return nil, err
+	}
+	o, err := s.e.org(k.org)
+	if err != nil {
+		return nil, err
+	}
+	op := &bury{waiter: newWaiter(), o: o, drops: o.drops.Load(), key: key, session: k.number}
+	if len(b.groups) > 0 {
+		if err := o.fetchKey(s.ctx); err != nil {
+			s.e.log.Debug("cannot hand over the shared messages of an ended session; retrying", "org", o.name, "err", err)
+			op.progress = taskWaits
+			return op, nil
+		}
+	}
+	prefix := numberKey(nil, keyQueue, k.org, k.number)
+	it, err := s.e.db.NewIterWithContext(s.ctx, &pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
+	if err != nil {
+		return nil, fmt.Errorf("read queue of ended session: %w", err)
+	}
+	var size int64
+	for it.First(); it.Valid() && len(op.found) < sweepChunk && size < sweepChunkBytes; it.Next() {
+		r := o.readRemnant(s.ctx, it, b)
+		if r.parcel.message != nil {
+			size += r.meta.size
+		}
+		op.found = append(op.found, r)
+	}
+	op.last = !it.Valid()
+	if err := it.Close(); err != nil {
+		return nil, fmt.Errorf("read queue of ended session: %w", err)
+	}
+	return op, nil
+}
+
+// readRemnant reads the entry at an iterator. A damaged entry is removed like any other, and a pack needs nothing else.
+func (o *org) readRemnant(ctx context.Context, it *pebble.Iterator, b bequest) remnant {
+	r := remnant{key: slices.Clone(it.Key())}
+	value, _ := it.ValueAndErr() // Close returns the error, too
+	entry, err := parseEntry(value)
+	if err != nil {
+		return r
+	}
+	r.meta = entry.meta
+	offset := engine.Offset(binary.BigEndian.Uint64(r.key[len(r.key)-8:]))
+	if !b.passesOn(offset, &entry) {
+		return r
+	}
+	m, err := o.open(ctx, o.e.db, &entry)
+	if err != nil && !errors.Is(err, pebble.ErrNotFound) { // it is not found if the organisation was just deleted
+		o.e.log.Error("cannot read a shared message of an ended session; no other member gets it", "org", o.name, "err", err)
+	}
+	if err == nil {
+		r.parcel = parcel{group: entry.group, message: m, number: entry.message}
+	}
+	return r
+}
+
+// bury removes a chunk of the queue of an ended session.
+type bury struct {
+	waiter
+	o       *org
+	drops   int64 // of the organisation, before found was read
+	key     []byte
+	session uint64
+	found   []remnant
+	last    bool // the queue has nothing after found
+
+	progress progress // taskDone unless the sweeper is to come back later
+}
+
+func (c *bury) run(l *loop) {
+	if c.drops != c.o.drops.Load() {
+		c.result <- nil // all of it was removed in the meantime
+		return
+	}
+	defer l.after(c)
+	h := handover{o: c.o, paced: true}
+	for i, r := range c.found {
+		if r.parcel.message != nil {
+			if !c.handOver(l, &h, r.parcel) {
+				if i == 0 {
+					c.progress = taskWaits
+				}
+				return
+			}
+			c.progress = taskGoesOn // the other tasks have their turn before the next chunk
+		}
+		l.building.delete(r.key)
+		if r.meta.expires != 0 {
+			l.key2 = expiryKey(l.key2[:0], r.meta.expires, r.key)
+			l.building.delete(l.key2)
+		}
+		if r.meta.message != 0 && !r.meta.inline {
+			l.refs.drop(l.building, refKey{c.o.id, r.meta.message})
+		}
+	}
+	if c.last {
+		l.building.delete(c.key)
+		c.progress = taskDone
+	}
+}
+
+// handOver reports false if a parcel has to wait.
+func (c *bury) handOver(l *loop, h *handover, p parcel) bool {
+	if c.o.importing.Load() || c.o.layout.Load().Paused {
+		return false
+	}
+	if c.o.groups[p.group] == nil && l.e.awaitsMembers(c.session) {
+		return false
+	}
+	return h.give(l, p)
+}

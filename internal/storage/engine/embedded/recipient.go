@@ -1,0 +1,158 @@
+package embedded
+
+import (
+	"context"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// A recipient is an engine.Recipient as publishers read it. It is immutable; the loop replaces it.
+// A session without one takes everything.
+type recipient struct {
+	rights  *auth.Grant // nil: everything that the session subscribes to
+	barred  bool        // the rights allow nothing
+	doubted bool        // the rights may have changed
+	window  int64
+	stalled bool
+}
+
+// A permission says whether a session may receive a message.
+type permission byte
+
+const (
+	allowed permission = iota
+	// doubtful means forbidden by rights that may have changed. Such a message is queued if there is room,
+	// so that a new right loses nothing. It is never a reason to refuse or drop another.
+	doubtful
+	forbidden
+)
+
+// permits decides about the message of a sender on a topic. r may be nil.
+func (r *recipient) permits(from auth.Principal, name topic.Name) permission {
+	switch {
+	case r == nil, r.rights == nil, r.rights.Takes(from, name):
+		return allowed
+	case r.doubted:
+		return doubtful
+	}
+	return forbidden
+}
+
+// restricts reports whether there are messages that the session may not receive. r may be nil.
+func (r *recipient) restricts() bool { return r != nil && r.rights != nil }
+
+// barredOnLoad is the recipient of a stored session whose owner was not allowed to connect.
+var barredOnLoad = &recipient{rights: new(auth.Reception).Grant(), barred: true, doubted: true}
+
+func newRecipient(r engine.Recipient) *recipient {
+	made := &recipient{window: int64(r.Window), stalled: r.Stalled}
+	if r.Rights != nil {
+		made.rights = r.Rights.Grant()
+		made.barred = len(r.Rights.Rules)+len(r.Rights.PerDevice) == 0
+	}
+	return made
+}
+
+// SetRecipient implements engine.Session.
+func (h *handle) SetRecipient(ctx context.Context, r engine.Recipient) error {
+	op := &settingRecipient{waiter: newWaiter(), h: h, to: newRecipient(r), orgGroups: r.OrgGroups}
+	return h.s.o.e.loop.do(ctx, op, op.waiter)
+}
+
+// settingRecipient is what SetRecipient does. It waits for no commit, because each holder says it again.
+type settingRecipient struct {
+	waiter
+	h         *handle
+	to        *recipient
+	orgGroups bool
+}
+
+func (c *settingRecipient) run(l *loop) {
+	if !c.h.held() {
+		c.result <- engine.ErrLost
+		return
+	}
+	l.setRecipient(c.h.s, c.to, c.orgGroups)
+	c.result <- nil
+}
+
+// setRecipient puts a recipient into effect, and sees to the messages that the session has under earlier rights.
+func (l *loop) setRecipient(s *session, to *recipient, orgGroups bool) {
+	wasBarred := s.isBarred()
+	s.recipient.Store(to)
+	regrouped := l.regroup(s, orgGroups)
+	if s.persistent && (regrouped || wasBarred != s.isBarred()) {
+		l.store(s)
+	}
+	if !to.restricts() {
+		return
+	}
+	s.recallForbidden()
+	s.unchecked = s.cursor.count > 0
+	s.sharesUnchecked = s.sharesUnchecked || s.unchecked && len(s.groups) > 0
+	l.purgeIfDue(s)
+}
+
+func (s *session) isBarred() bool {
+	r := s.recipient.Load()
+	return r != nil && r.barred
+}
+
+// doubt notes that the session's rights may have changed.
+func (s *session) doubt() {
+	if r := s.recipient.Load(); r.restricts() && !r.doubted {
+		s.recipient.Store(&recipient{rights: r.rights, barred: r.barred, doubted: true, window: r.window})
+	}
+}
+
+// resetRecipient prepares for a new holder, which sets a recipient if it needs one. Until then,
+// the last rights are the best guess for the session's groups.
+func (s *session) resetRecipient() {
+	r := s.recipient.Load()
+	if !r.restricts() || r.barred || !s.shares() {
+		s.recipient.Store(nil)
+		return
+	}
+	s.recipient.Store(&recipient{rights: r.rights, doubted: true})
+}
+
+// shares reports whether the session has a shared subscription.
+func (s *session) shares() bool {
+	for sub := range s.subs.all {
+		if sub.group != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// takesAll reports whether rights allow every message that the session would queue, or take from a group.
+func (s *session) takesAll(rights *auth.Grant) bool {
+	for sub := range s.subs.all {
+		if (sub.qos > 0 || sub.group != nil) && !rights.TakesAll(sub.filter) {
+			return false
+		}
+	}
+	return true
+}
+
+// regroup moves the session's shared subscriptions to the groups of the organisation, or to those
+// of its owner. It reports whether that is a change.
+func (l *loop) regroup(s *session, orgGroups bool) bool {
+	if s.orgGroups == orgGroups {
+		return false
+	}
+	s.orgGroups = orgGroups
+	for _, old := range slices.Collect(s.subs.all) {
+		if old.group == nil {
+			continue
+		}
+		// It joins first, so that no message finds it in neither group.
+		l.enter(s, old.subscription(), old)
+		s.o.removeSub(old)
+	}
+	return true
+}

@@ -1,0 +1,37 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A Recipient describes the client behind a session, so that the engine gives it only what it can take.
+// The zero Recipient takes everything. It is no security check: a broker asks its own grant before it sends.
+type Recipient struct {
+	// Rights, unless nil, say which messages the client may receive. Others take no room in its
+	// queue, and a shared subscription gives them to another member.
+	Rights *auth.Reception `cbor:",omitempty"`
+	// OrgGroups makes the session's shared subscriptions those of the whole organisation.
+	// Otherwise it shares only with sessions of the same owner.
+	OrgGroups bool `cbor:",omitempty"`
+	// Window is how many unacknowledged messages the client takes. If it is set, the holder of a
+	// session that is not persistent gets a Delivery.Ticket with each shared message, and must Ack it.
+	Window int `cbor:",omitempty"`
+	// Stalled says that the client is not reading, so that other members of its groups come first.
+	Stalled bool `cbor:",omitempty"`
+}
+
+// A RightsSource returns the Recipient of a session that nobody holds. Its Rights allow nothing if the
+// owner may not connect. It returns nil if only the client's credential can tell; then the last rights stay.
+type RightsSource func(context.Context, SessionID) (*Recipient, error)
+
+// A RightsFollower is an engine in this process that keeps the rights of absent clients up to date.
+// Until it has an answer about a session, it queues for it whatever there is room for.
+type RightsFollower interface {
+	// FollowRights sets whom the engine asks, from now on until it is closed.
+	FollowRights(RightsSource)
+	// RightsChanged says that the rights of an owner may have changed, or those of its whole organisation if
+	// its kind is AnyKind, or everybody's if it has none. It does not wait. The error is ErrClosed or nil.
+	RightsChanged(who auth.Principal) error
+}
