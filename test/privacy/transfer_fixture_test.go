@@ -94,6 +94,7 @@ const homeRequests = `
 PATCH /rules {"rules": [{"action": "subscribe", "filter": "news/#"}]}
 POST /types {"id": "plug", "mapping": {"events": ["tele/{device}/{event}"], "register": 10}}
 POST /users {"name": "planteddora@example.com", "clients": ["phone"], "rules": [{"action": "publish", "filter": "tele/#"}]}
+PATCH /users/planteddora@example.com/limits {"client.queue_full": "refuse"}
 POST /users {"name": "old"}
 PATCH /users/old {"disabled": true}
 `

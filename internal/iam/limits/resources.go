@@ -35,8 +35,11 @@ var Resources = []resource.Resource{{
 				return resource.Object{limit.Text("name"): limit["set"]}
 			})},
 		{Part: "client-limits", Phase: resource.Rules, Name: "{name}", Anonymous: true,
-			When:  func(c resource.Object) bool { return c.Text("kind") != "bridge" }, // bridges are not imported
+			When:  func(c resource.Object) bool { return !isOfBridge(c) },
 			Apply: importClientLimits},
+	},
+	ToDo: []resource.Reminder{
+		{Part: "client-limits", When: isOfBridge, Text: "Give the bridges of client-limits.jsonl (%d) their limits again: keepmq limit set --bridge"},
 	},
 	Config: sections,
 }}
@@ -89,3 +92,6 @@ func importClientLimits(ctx context.Context, im resource.Importer, c resource.Ob
 	}
 	return im.Call(ctx, http.MethodPatch, path, c.Child("limits"), nil)
 }
+
+// isOfBridge reports whether a line of client-limits is that of a bridge. Bridges are not imported.
+func isOfBridge(c resource.Object) bool { return c.Text("kind") == "bridge" }

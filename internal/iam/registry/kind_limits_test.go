@@ -138,12 +138,15 @@ func TestLimitsOfNewOrganisations(t *testing.T) {
 	}))
 	w.withoutLimits(t, org)
 	l, err := w.Limits.TypeLimits(ctx, w.admin, org, "t")
-	if check(t, err); l != (limits.Limits{}) {
+	if check(t, err); l != nothingSet {
 		t.Errorf("without them: %+v", l)
 	}
 	first, err := w.Bootstrap(ctx)
 	check(t, err)
-	if l, err := w.Limits.TypeLimits(ctx, w.admin, first.Org.ID, first.Device.Type); err != nil || l != (limits.Limits{}) {
+	if l, err := w.Limits.TypeLimits(ctx, w.admin, first.Org.ID, first.Device.Type); err != nil || l != nothingSet {
 		t.Errorf("the organisation of the first start: %+v, %v", l, err)
 	}
 }
+
+// nothingSet is what a new organisation has if no limit is set in it.
+var nothingSet = limits.Limits{Initial: quota.Limits{}.With(quota.ClientQueueFull, quota.DropOldest)}

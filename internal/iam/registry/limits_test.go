@@ -104,7 +104,7 @@ func TestLimitsRefused(t *testing.T) {
 	}
 	l, err := w.Limits.OrgLimits(ctx, own, org)
 	check(t, err)
-	if l != (limits.Limits{}) {
+	if l != nothingSet {
 		t.Errorf("a refusal has set %v", l)
 	}
 }

@@ -15,11 +15,11 @@ type ownPolicyRow struct{ Kind, Name, Policy string }
 
 // listOwnPolicies adds the clients that have their own policy to the page, if the person may see all clients.
 func (s *server) listOwnPolicies(r *http.Request, actor iam.Actor, p *limitsPage) error {
-	if p.Hidden {
-		return nil
-	}
 	after := r.FormValue("after")
 	clients, next, err := s.registry.Limits.Clients(r.Context(), actor, p.Org.ID, iam.Page{After: after})
+	if errs.CodeOf(err) == errs.Denied {
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -23,8 +23,8 @@ type limitsPage struct {
 	Hidden bool // the events are not for this person
 
 	Own     []ownPolicyRow
-	OwnForm []input
-	Pages   pager // of Own
+	OwnForm []input // nil: the person may not see all clients
+	Pages   pager   // of Own
 }
 
 // A limitRow is one limit.

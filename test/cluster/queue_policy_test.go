@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+)
+
+// The owner's choices reach sessions in other nodes' partitions, and their refusals reach the owner.
+func TestQueuePolicies(t *testing.T) {
+	t.Parallel()
+	s := newIdleCluster(t, options{})
+	user, n := s.users[0], s.nodes[0]
+	s.partition(user.org)
+	run := func(args ...string) string { return n.keepmq(append(args, "--org", user.org)...) }
+	shows := func(pattern string, args ...string) {
+		t.Helper()
+		await(t, pattern, func() error { return matches(pattern, run(args...)) })
+	}
+	run("limit", "set", "client.queue=2")
+	for i, node := range s.nodes {
+		reader := node.paho(user, fmt.Sprint("forgotten", i))
+		reader.wait(reader.Subscribe("+/reading", 1, nil))
+		reader.Disconnect(uint(patience.Milliseconds()))
+	}
+	writer := s.nodes[1].paho(user, "writer")
+	for range 3 {
+		writer.wait(writer.Publish("hall/reading", 1, false, "x"))
+	}
+	shows(`100% +2 +1 +drop_oldest .* forgotten0 +\d{4}-`, "queue", "list")
+
+	run("limit", "set", "--user", user.name, "client.queue_full=refuse")
+	await(t, "a publisher is refused", func() error {
+		writer.Publish("hall/reading", 1, false, "x")
+		return matches(`publish .*queue of a receiver is full.* as "forgotten`, run("explain", "refusals"))
+	})
+	shows(`refused .* writer +user:\S+ as forgotten`, "limit", "events")
+
+	run("queue", "delete", "--user", user.name, "--yes")
+	must(t, expect(matches("forgotten", run("queue", "list")) != nil, "a session is left"))
+}
