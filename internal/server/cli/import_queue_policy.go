@@ -24,7 +24,8 @@ func (m *mover) queuePolicy(ctx context.Context) error {
 		_, err = m.r.api().UpdateLimits(ctx, m.id, map[string]any{name: policy})
 	}
 	if hasStatus(err, http.StatusForbidden) {
-		m.left = append(m.left, fmt.Sprintf("%s: you may not set it, so one full queue may stop all publishers; have an owner run: keepmq limit set %s=%s --org %s",
+		m.warnings = append(m.warnings, fmt.Sprintf(
+			"you may not check or set %s; so that a full queue stops nobody else, have an owner run: keepmq limit set %s=%s --org %s",
 			name, name, policy, m.id))
 		return nil
 	}

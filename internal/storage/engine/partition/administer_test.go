@@ -2,6 +2,7 @@ package partition
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -82,14 +83,20 @@ func TestApplyRules(t *testing.T) {
 }
 
 func BenchmarkDeleteOffline(b *testing.B) {
-	const sessions = 100_000
+	const sessions, atOnce = 100_000, 500
 	for range b.N {
 		b.StopTimer()
 		r := newRig(b, 2, 4)
-		for i := range sessions {
-			c := connect(r, claimOf(fmt.Sprint(i)), fmt.Sprint("site/", i, "/t"))
-			must(0, c.Session.Close(b.Context(), engine.Close{Expiry: time.Hour}))
+		var clients sync.WaitGroup
+		for first := range atOnce {
+			clients.Go(func() {
+				for i := first; i < sessions; i += atOnce {
+					c := connect(r, claimOf(fmt.Sprint(i)), fmt.Sprint("site/", i, "/t"))
+					must(0, c.Session.Close(b.Context(), engine.Close{Expiry: time.Hour}))
+				}
+			})
 		}
+		clients.Wait()
 		b.StartTimer()
 		var ids []uint64
 		must(0, r.EachQueue(b.Context(), testOrg, func(q engine.Queue) { ids = append(ids, q.ID) }))
