@@ -286,6 +286,29 @@ func TestSessionExpiryOfOrganisation(t *testing.T) {
 	})
 }
 
+// The refusals and limit events of other clients do not keep the name of an erased device.
+func TestErasedDeviceIsNotNamedAsFullQueue(t *testing.T) {
+	t.Parallel()
+	p := startPlant(t)
+	p.org = p.server.Org
+	first := p.server.Welcome
+	p.prints("", "limit", "set", "client.queue=1", "client.queue_full=refuse")
+	id := "d:" + p.org + ":sensor:sensor-1"
+	p.abandon(p.login(id, "use-token-auth", first.Device.Token), id, "iot-2/cmd/+/fmt/+")
+	app := p.dial(p.login("a:"+p.org+":app", first.Application.Key, first.Application.Token))
+	eventually(t, "a refusal", func() bool { return app.send("iot-2/type/sensor/id/sensor-1/cmd/go/fmt/json") != nil })
+	views := [][]string{{"explain", "refusals"}, {"limit", "events"}}
+	for _, view := range views {
+		p.prints("application:.*device:.*sensor-1", view...)
+	}
+	p.prints("Erased", "device", "delete", "sensor:sensor-1", "--erase", "--yes")
+	for _, view := range views {
+		if out := p.prints("", view...); strings.Contains(out, "sensor-1") {
+			t.Errorf("%q still shows:\n%s", view, out)
+		}
+	}
+}
+
 // useQueues manages queues from one process that another one holds.
 func (s *separate) useQueues() {
 	p := plant{t: s.t, server: s.server, api: s.api, config: s.dir("cli")}.newOrg("plain")
