@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -38,6 +39,8 @@ func (b *Broker) admit(ctx context.Context, grant *auth.Grant, m *engine.Message
 	case b.cfg.Guard == nil:
 		return nil, errUnguarded
 	}
+	// The guard carries out a request for a shadow or a job. If it were refused afterwards, its sender would repeat it.
+	m.NeverRefused = m.NeverRefused || strings.HasPrefix(m.Topic.String(), "$aws/things/")
 	return b.cfg.Guard.Admit(ctx, m)
 }
 

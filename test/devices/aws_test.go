@@ -2,6 +2,7 @@ package devices
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -140,5 +141,34 @@ func TestImportWithABadFingerprintCreatesNothing(t *testing.T) {
 	for row, want := range map[string]string{"n2," + taken: "registered for meter:m1", "n2," + revoked: "is revoked", "meter:n1,": "in line 2"} {
 		typed("device import --type meter "+d.File("things.csv", "id,fingerprint\nn1,\n"+row+"\n"), want)
 		typed("device show n1", "not found")
+	}
+}
+
+// Under refuse, one back end's full queue keeps a desired state from no other, and closes no device's connection.
+func TestFullBackendStopsNoShadow(t *testing.T) {
+	t.Parallel()
+	d, typed, thing := awsFleet(t, "--confine --events $aws/things/{device}/shadow/update")
+	typed("limit set client.queue=5 client.queue_full=refuse", "refuse")
+	var user struct{ Username, Password string }
+	rules := []keepmq.Rule{{Action: "subscribe", Filter: "$aws/#"}, {Action: "receive", Filter: "$aws/#"}}
+	d.API.Call(http.MethodPost, "/orgs/things/users", keepmq.NewUser{Name: "fleet", Rules: rules}, &user)
+	subscribe := func(client string, clean bool, expiry uint32, qos byte) *desk.Wire {
+		c, _ := d.Raw(desk.Account{Client: client, User: user.Username, Password: user.Password}, mqtt.V5, clean, expiry)
+		c.Write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "$aws/things/+/shadow/update/#", QoS: qos}}})
+		if _, ok := c.Next().(*mqtt.Suback); !ok {
+			t.Fatal("no SUBACK")
+		}
+		return c
+	}
+	subscribe("forgotten", false, 3600, 1).Close()
+	healthy := subscribe("healthy", true, 0, 0)
+	defer healthy.Close()
+	device := connectAWS(d, thing)
+	for n := range 6 {
+		typed(fmt.Sprint("state set m1 a=", n), "Version")
+		if !awaitDelta(healthy, fmt.Sprintf(`"state":{"a":%d}`, n)) {
+			t.Fatalf("change %d is missing", n)
+		}
+		publishAWS(t, device, "things/m1/shadow/update", `{"state":{"reported":{"b":1}}}`, mqtt.Success)
 	}
 }

@@ -146,7 +146,7 @@ func checkDeliveries(t *testing.T, topic string, receivers []keepmq.TopicReceive
 		case "delivered", "queued":
 			want[x.ClientID] = true
 		case "shared":
-			group := x.Principal + " " + x.Subscription.Filter
+			group := x.Subscription.Filter
 			n := perGroup[group]
 			if slices.Contains(got, x.ClientID) {
 				want[x.ClientID] = true
@@ -191,7 +191,9 @@ func TestClientShow(t *testing.T) {
 	p.prints(`queued \(predicted\)`, "client", "receivers", "b/1")
 	p.call(http.MethodPatch, "/users/ann", object{"disabled": true}, nil)
 	p.prints("withheld.*disabled", "client", "receivers", "b/1")
+	p.call(http.MethodPatch, "/users/ann", object{"disabled": false}, nil)
 	must(t, bob.send("b/1"))
+	eventually(t, "the rights of the enabled user", func() bool { return p.receivers("b/1")[0].Outcome == "full" })
 	p.prints("full.*refused to its publisher", "client", "receivers", "b/1")
 	_, err = bob.SubscribeID(t.Context(), 1, mqtt.Subscription{Filter: "b/1", QoS: 1})
 	must(t, err)
@@ -237,9 +239,11 @@ func TestReceiversOfLimitedAccount(t *testing.T) {
 
 	p.prints(`\nA:.* delivered .*\nd:.*hall.* queued .*\n$`, "client", "receivers", command("hall"))
 	p.prints(`\nA:.* withheld .*\nd:.*yard.* queued .*\ng:.* delivered .*\n$`, "client", "receivers", command("yard"))
+	watcher := "a:" + p.org + ":watcher"
+	p.dial(p.login(watcher, limited.key.Key, limited.key.Token), command("+"))
 	sender := p.withKey(object{"role": "member"}).key
 	must(t, p.dial(p.login("a:"+p.org+":sender", sender.Key, sender.Token)).send(command("yard")))
-	eventually(t, "a withheld message", func() bool { return p.clientDetail(app).Queue.Withheld == 1 })
+	eventually(t, "a withheld message", func() bool { return p.clientDetail(watcher).Queue.Withheld == 1 })
 	p.prints("cmd/stop", "client", "show", app, "--principal", "application:"+p.org+":"+limited.key.Key)
 	limited.prints(`"total": 1,`, "client", "receivers", command("hall"), "--json")
 	limited.refuses("may not see", "client", "receivers", command("yard"))

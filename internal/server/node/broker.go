@@ -73,6 +73,9 @@ func brokerConfig(c config.Config, e engine.Engine, log *slog.Logger) broker.Con
 // openBroker builds the broker or, for a placed node, the hub that fronts link to.
 func (n *Node) openBroker() (err error) {
 	c := brokerConfig(n.config, n.engine, n.log)
+	if n.ownEngine != nil {
+		c.Engine = n.ownEngine // which also follows the rights of absent clients
+	}
 	c.Verifier, c.Registrar, c.Answerer = n.verifier(), n.registry.Verifier, n.registry.Verifier
 	c.Guard = n.services.Commands.Guard(n.services.Desired.Guard(guards{n.homes, n.manage}))
 	c.Budget = n.budget
