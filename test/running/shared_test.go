@@ -131,14 +131,10 @@ func TestOfflineQueueFollowsRights(t *testing.T) {
 		becomes("nothing without the right", false)
 		p.prints("withheld", "client", "receivers", "hall/kwh")
 
-		// A new right holds from the moment that it is given, and a new password changes nothing.
-		p.prints("", "user", "set", "ann", "--rule", "allow read #")
+		// A client comes back with its new password, and must find its messages.
 		p.prints("", "user", "rotate", "ann")
-		before := queued()
-		must(p.t, meter.send("hall/kwh"))
-		if queued() != before+1 {
-			p.t.Error("the message is not queued")
-		}
+		p.prints("", "user", "set", "ann", "--rule", "allow read #")
+		becomes("a message after a new password", true)
 	})
 }
 

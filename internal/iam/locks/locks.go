@@ -3,6 +3,7 @@ package locks
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
@@ -206,8 +207,9 @@ func (r *Service) DeleteLock(ctx context.Context, a iam.Actor, org auth.OrgID, i
 		if err := mayLetIn(ctx, tx, h, l); err != nil {
 			return e, err
 		}
-		if l.Kind == records.LockType || l.Kind == records.LockPrincipal && org != "" {
-			// Gateways speak for them again.
+		if l.Kind == records.LockType || l.Kind == records.LockPrincipal || l.Kind == records.LockClient {
+			// Gateways speak for them again, and their offline sessions queue messages again.
+			e.Everyone = org == ""
 			if e.Renew, err = affected(ctx, tx, l); err != nil {
 				return e, err
 			}
@@ -218,14 +220,14 @@ func (r *Service) DeleteLock(ctx context.Context, a iam.Actor, org auth.OrgID, i
 }
 
 // endLocksEvery is how long after the end of a lock its devices may be without
-// their gateway.
+// their gateway, and its offline sessions may miss messages.
 const endLocksEvery = 10 * time.Second
 
 // endLocksOverlap is how far a cluster's new leader looks back, for locks whose end its predecessors did not announce.
 const endLocksOverlap = 5 * time.Minute
 
-// EndLocks has gateways speak again for the devices whose lock ended, until ctx
-// ends. Whoever is locked out themselves comes back when they connect.
+// EndLocks announces the locks that have expired, until ctx ends. Then gateways speak
+// for their devices again, and offline sessions queue messages again.
 func (r *Service) EndLocks(ctx context.Context) {
 	since := r.core.Now()
 	if r.core.RightsLog != nil {
@@ -247,12 +249,15 @@ func (r *Service) EndLocks(ctx context.Context) {
 }
 
 // TellEndedLocks has everybody asked for again in the organisations where a lock
-// of devices ended after since and not after now.
+// of a principal, a type or a client id ended after since and not after now.
 func TellEndedLocks(ctx context.Context, r *Service, since, now time.Time) error {
-	const q = `SELECT DISTINCT org FROM lockout WHERE org <> '' AND expires_at > $1 AND expires_at <= $2
-			AND (kind = 'type' OR kind = 'principal' AND target LIKE 'device:%')`
+	const q = `SELECT DISTINCT org FROM lockout WHERE expires_at > $1 AND expires_at <= $2 AND kind IN ('type', 'principal', 'client')`
 	scan := func(p *auth.Principal, row store.Scanner) error { return row.Scan(&p.Org) }
 	ended, err := store.List(store.ForAll(ctx), r.core.DB, scan, q, since.UnixMicro(), now.UnixMicro())
-	r.core.Feed.Tell(ended)
+	if slices.Contains(ended, auth.Principal{}) { // a lock of the whole installation
+		r.core.Feed.TellEveryone()
+	} else {
+		r.core.Feed.Tell(ended)
+	}
 	return errs.While("list ended locks", err)
 }

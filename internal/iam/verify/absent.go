@@ -3,6 +3,7 @@ package verify
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -39,7 +40,8 @@ func (r *Service) absentGrant(ctx context.Context, id engine.SessionID) (*auth.G
 	if err != nil {
 		return nil, err
 	}
-	return r.grantAnywhere(ctx, account, auth.Ref{Principal: id.Owner, Client: id.Client})
+	client, _, _ := strings.Cut(id.Client, "\x00") // what follows names a session for HTTP
+	return r.grantAnywhere(ctx, account, auth.Ref{Principal: id.Owner, Client: client})
 }
 
 // isBarred reports whether an error of absentGrant says that the owner may not connect. A check that
