@@ -267,9 +267,8 @@ type Engine interface {
 	Stats(ctx context.Context, who auth.Principal) (Stats, error)
 }
 
-// A Session is a session that is held. Its methods are called by one goroutine
-// at a time, except Ack and Release, which any goroutine may call.
-type Session interface {
+// A Selector is the part of a Session that chooses which messages it gets.
+type Selector interface {
 	// Subscribe adds or replaces subscriptions and tells what became of each. It
 	// returns when they are durable and in effect, and with them the retained
 	// messages they queued, with the RETAIN flag. While the session stays held, a retained
@@ -282,6 +281,12 @@ type Session interface {
 
 	// SetRecipient describes the client, for as long as it holds the session. It is in effect when it returns.
 	SetRecipient(ctx context.Context, r Recipient) error
+}
+
+// A Session is a session that is held. Its methods are called by one goroutine
+// at a time, except Ack and Release, which any goroutine may call.
+type Session interface {
+	Selector
 
 	// Publish routes m, which it does not keep. done is called once, from any
 	// goroutine, possibly before Publish returns: with nil and QoS > 0, m
