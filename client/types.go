@@ -1965,7 +1965,7 @@ type LimitEvent struct {
 	Client    string    `json:"client,omitzero"` // Its MQTT client identifier; absent if it has no session.
 	Count     int64     `json:"count"`           // How often.
 	First     time.Time `json:"first"`
-	FullQueue FullQueue `json:"full_queue,omitzero"` // The session that refused this publisher last. Absent if the caller is limited to groups.
+	FullQueue FullQueue `json:"full_queue,omitzero"` // The session that refused this publisher. Absent if the caller is limited to groups.
 	Last      time.Time `json:"last"`
 	Limit     string    `json:"limit"`
 	Outcome   string    `json:"outcome"`
@@ -3400,7 +3400,7 @@ type Refusal struct {
 	Client    string    `json:"client,omitzero"`
 	Count     int64     `json:"count"` // How often.
 	First     time.Time `json:"first"`
-	FullQueue FullQueue `json:"full_queue,omitzero"` // The session that caused the latest. Absent if the caller is limited to groups.
+	FullQueue FullQueue `json:"full_queue,omitzero"` // The session that caused it. Absent if the caller is limited to groups.
 	ID        string    `json:"id"`                  // The reference number sent to the client.
 	Last      time.Time `json:"last"`
 	Reason    string    `json:"reason"` // Of the latest.

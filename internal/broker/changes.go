@@ -147,6 +147,7 @@ func (c *conn) adopt() error {
 			return err
 		}
 		c.subs.remove(k)
+		c.subs.formerSubs = true
 		c.log().Info("subscription withdrawn", "topic", topic.Clip(s.Filter.String()))
 		c.show(Decided{On: OnSubscribe, Refused: true, Topic: s.Filter.String(), Inside: s.Filter.String(), Reason: "the client's permissions have changed: the subscription is withdrawn"})
 	}

@@ -308,6 +308,7 @@ func (c *conn) begin(p *mqtt.Connect, assigned bool) error {
 	for _, s := range claimed.Subscriptions {
 		c.subs.put(s)
 	}
+	c.subs.formerSubs = claimed.LeftGroup
 	grant := c.grant.Load()
 	if err := c.adopt(); err != nil {
 		return err

@@ -204,7 +204,7 @@ func (b *Broker) postMessage(w http.ResponseWriter, r *http.Request, kind string
 		topicName = "iot-2/" + kind + "/" + name + "/fmt/" + format
 	}
 	err = b.postAs(r, grant, seen, topicName)
-	if l, value, ok := quota.ExceededBy(err); ok && !errors.Is(err, engine.ErrQueueFull) {
+	if l, value, ok := ownLimit(err); ok {
 		b.notePost(grant, l, value, quota.Refused)
 	}
 	return err

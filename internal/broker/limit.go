@@ -444,10 +444,17 @@ func (c *conn) client() string {
 	return name
 }
 
-// noteRefusal is noteLimit if err says that the client reached a limit. That of
-// another's queue was reached by that one, as the engine notes.
+// ownLimit returns the limit that err says a client has reached. The limits of queues are
+// reached by their sessions, so the engine notes those.
+func ownLimit(err error) (l quota.Limit, value int64, reached bool) {
+	l, value, reached = quota.ExceededBy(err)
+	ofQueues := errors.Is(err, engine.ErrQueueFull) || l == quota.OrgQueue || l == quota.OrgQueueBytes
+	return l, value, reached && !ofQueues
+}
+
+// noteRefusal is noteLimit if err says that the client reached a limit of its own.
 func (c *conn) noteRefusal(err error) {
-	if l, value, ok := quota.ExceededBy(err); ok && c.tenant != nil && !errors.Is(err, engine.ErrQueueFull) {
+	if l, value, ok := ownLimit(err); ok && c.tenant != nil {
 		c.noteLimit(l, value, quota.Refused, 1)
 	}
 }

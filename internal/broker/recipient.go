@@ -16,6 +16,9 @@ import (
 // renewRecipient tells the engine about the client under a new grant, or for a session that it has resumed. turn is held.
 func (c *conn) renewRecipient(grant *auth.Grant) error {
 	fresh := engine.Recipient{Stalled: c.subs.recipient != nil && c.subs.recipient.Stalled}
+	if c.persistent && c.subs.formerSubs {
+		fresh.Rights = grant.Reception()
+	}
 	return c.tellRecipient(c.describe(fresh, grant, maps.Values(c.subs.of)), grant)
 }
 

@@ -25,7 +25,8 @@ type subscriptions struct {
 	bytes int // of their names
 	told  int // see tellSubscribed
 
-	recipient *engine.Recipient // what the engine was told last; nil: nothing
+	recipient  *engine.Recipient // what the engine was told last; nil: nothing
+	formerSubs bool              // the queue may have messages of subscriptions that are gone
 
 	// For those who cannot wait for the turn: how many there are, and how many below $SYS.
 	count, sys atomic.Int32
@@ -389,6 +390,7 @@ func (c *conn) withdraw(f topic.Filter, group string) (existed bool, err error) 
 	existed, err = c.sess.Unsubscribe(c.ctx, f, group)
 	if err == nil {
 		c.subs.remove(subKey{f.String(), group})
+		c.subs.formerSubs = c.subs.formerSubs || group != ""
 	}
 	return existed, err
 }

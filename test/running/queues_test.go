@@ -117,6 +117,13 @@ func TestForgottenSessionStopsNobody(t *testing.T) {
 		p.prints("forgotten +"+clock+" +"+clock, "queue", "list")
 		p.prints("(?s)When full: +drop_oldest.*First dropped: +"+clock+".Last dropped: +"+clock, "client", "show", "forgotten")
 		p.awaitAlert("queue.dropped", `ann as forgotten: .* \d so far.* first was published at `+clock+" UTC, and the last at "+clock)
+
+		// The alert's command ends the session, and the alert with it.
+		command := p.awaitAlert("queue.dropped", `keepmq (queue delete .*)$`)[1]
+		p.prints("Deleted", strings.Fields(command+" --yes")...)
+		if open := p.prints("", "alert", "list", "--state", "open"); strings.Contains(open, "queue.dropped") {
+			p.t.Errorf("the alert is still open:\n%s", open)
+		}
 	})
 }
 
@@ -320,4 +327,23 @@ func (s *separate) useQueues() {
 	p.prints("", "limit", "unset", "--user", "archive", "client.queue_full")
 	p.awaitPolicy("stopped", "drop_oldest")
 	p.prints(`Deleted .*\(1\).*\(3\)`, "queue", "delete", "--user", "archive", "--yes")
+}
+
+// At the organisation's limit, the longest queue that drops nothing is named.
+func TestRefusalByTheOrganisationNamesASession(t *testing.T) {
+	withAndWithoutPartitions(t, func(p plant) {
+		p.prints("", "limit", "set", "org.queue=5", "client.queue_full=refuse")
+		p.abandon(p.user(object{"name": "ann"}), "short", "hall/door")
+		p.abandon(p.user(object{"name": "bob"}), "long", "hall/kwh")
+		meter := p.dial(p.user(object{"name": "meter"}))
+		for _, topic := range []string{"hall/kwh", "hall/kwh", "hall/kwh", "hall/kwh", "hall/door"} {
+			must(p.t, meter.send(topic))
+		}
+		if meter.send("hall/door") == nil {
+			p.t.Fatal("the limit refuses nothing")
+		}
+		named := regexp.MustCompile(`:meter +publish .*org.queue is 5.*:bob as "long"`)
+		eventually(p.t, "the refusal", func() bool { return named.MatchString(p.prints("", "explain", "refusals")) })
+		p.prints(`^[^\n]*\n[^\n]*org.queue +5 +refused +1 .*:bob as long\n$`, "limit", "events", "--user", "meter")
+	})
 }

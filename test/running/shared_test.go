@@ -53,6 +53,11 @@ func TestJobsOutliveTheirWorker(t *testing.T) {
 				worker.Abort() // until then, it may acknowledge what it was sent
 			},
 		}
+		endings["withdrawn"] = func(name string, worker peer) {
+			p.prints("", "user", "set", name, "--rule", "allow read other/#")
+			eventually(p.t, "the end of the subscription", func() bool { return len(p.clientDetail(name).Subscriptions) == 0 })
+			worker.Abort()
+		}
 		for how, end := range endings {
 			for _, clean := range []bool{false, true} {
 				name := fmt.Sprint(how, "-", clean)
@@ -69,6 +74,22 @@ func TestJobsOutliveTheirWorker(t *testing.T) {
 				healthy.getsNoMore()
 			}
 		}
+	})
+}
+
+// A worker that has lost its subscription comes back before its jobs have moved.
+func TestJobsLeaveAFormerWorker(t *testing.T) {
+	withAndWithoutPartitions(t, func(p plant) {
+		login := persistent(p.user(object{"name": "former"}), "former")
+		login.ReceiveMaximum = 2
+		p.dial(login, jobsFilter)
+		p.dial(p.user(object{"name": "boss"})).sendJobs(30)
+		healthy := p.dial(p.user(object{"name": "healthy"}), jobsFilter, "end")
+		p.prints("", "user", "set", "former", "--rule", "allow read other/#")
+		eventually(p.t, "the end of the subscription", func() bool { return len(p.clientDetail("former").Subscriptions) == 0 })
+		p.dial(login)
+		healthy.getsJobs(30)
+		healthy.getsNoMore()
 	})
 }
 

@@ -110,6 +110,7 @@ type (
 		Received      []uint16
 		Unsaved       time.Time
 		Part          *engine.PartState `cbor:",omitempty"`
+		LeftGroup     bool              `cbor:",omitempty"`
 	}
 	requeued struct {
 		ID       engine.SessionID

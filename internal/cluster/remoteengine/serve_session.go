@@ -99,7 +99,7 @@ func (s *server) claim(ctx context.Context, r request[claim]) (claimed, error) {
 	got, err := s.engine.Claim(ctx, engine.Claim{ID: c.ID, UID: c.UID, Expiry: c.Expiry, Queue: c.Queue, QueueBytes: c.QueueBytes,
 		Clean: c.Clean, EndWhenFull: c.EndWhenFull, DropOldest: c.DropOldest, KeepQoS0: c.KeepQoS0, Will: c.Will, Part: c.Part, Sink: h})
 	h.session = got.Session
-	return claimed{got.Present, got.Subscriptions, got.Received, got.Unsaved, got.Part}, err
+	return claimed{got.Present, got.Subscriptions, got.Received, got.Unsaved, got.Part, got.LeftGroup}, err
 }
 
 // letGo closes a session that its client has not closed, keeping it if it is persistent.

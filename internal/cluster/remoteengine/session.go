@@ -40,7 +40,10 @@ func (e *Engine) Claim(ctx context.Context, c engine.Claim) (engine.Claimed, err
 		s.free() // the claim may have succeeded just as ctx ended
 		return engine.Claimed{}, translate(err)
 	}
-	return engine.Claimed{Session: s, Present: got.Present, Subscriptions: got.Subscriptions, Received: got.Received, Unsaved: got.Unsaved, Part: got.Part}, nil
+	return engine.Claimed{
+		Session: s, Present: got.Present, Subscriptions: got.Subscriptions, Received: got.Received, Unsaved: got.Unsaved, Part: got.Part,
+		LeftGroup: got.LeftGroup,
+	}, nil
 }
 
 func (s *session) free() {

@@ -90,6 +90,7 @@ type (
 		Received      []uint16
 		TookOver      bool
 		Part          *engine.PartState `cbor:",omitempty"`
+		LeftGroup     bool              `cbor:",omitempty"`
 	}
 	subscribed struct {
 		Results []engine.Subscribed

@@ -112,7 +112,7 @@ func (s *held) call(f frame) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return rpc.Marshal(claimed{found.Present, found.Subscriptions, found.Received, found.TookOver, found.Part})
+		return rpc.Marshal(claimed{found.Present, found.Subscriptions, found.Received, found.TookOver, found.Part, found.LeftGroup})
 	}
 	session := s.session.Load()
 	if session == nil {

@@ -63,6 +63,7 @@ func (g *group) claim(ctx context.Context, k engine.Claim) (engine.Claimed, erro
 	}
 	return engine.Claimed{
 		Session: s, Present: got.Present, Subscriptions: got.Subscriptions, Received: got.Received, TookOver: got.TookOver, Part: got.Part,
+		LeftGroup: got.LeftGroup,
 	}, nil
 }
 

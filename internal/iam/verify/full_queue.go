@@ -14,9 +14,13 @@ import (
 
 // NoteFullQueue lists a publisher among the refusals, whose messages another session's full queue has refused.
 func (r *Service) NoteFullQueue(e quota.Event) {
+	reason := fmt.Sprintf("the queue of a receiver is full (%s is %d), and its client.queue_full is refuse", e.Limit, e.Value)
+	if e.Limit.OfOrg() {
+		reason = fmt.Sprintf("queues that drop nothing have filled the organisation's limit (%s is %d); the longest is that of one receiver", e.Limit, e.Value)
+	}
 	r.core.Refusals.NoteTimes(refusal.Refusal{
 		Org: e.Org, Principal: e.Principal, Client: e.Client, Action: auth.Publish.String(),
-		Reason:    fmt.Sprintf("the queue of a receiver is full (%s is %d), and its client.queue_full is refuse", e.Limit, e.Value),
+		Reason:    reason,
 		FullOwner: e.FullOwner, FullClient: e.FullClient,
 	}, max(e.Count, 1))
 }

@@ -42,7 +42,8 @@ type eventKey struct {
 	principal, client string
 	limit             Limit
 	outcome           Outcome
-	byOther           bool // another session's queue was full
+
+	fullOwner, fullClient string
 }
 
 // maxEvents is how many events a Log keeps of one organisation: the latest.
@@ -111,7 +112,7 @@ func (g *Log) Watch(fn func(Event)) {
 func (g *Log) add(e Event) (tell func(Event)) {
 	now := g.now()
 	e.Client, e.FullClient = clipClient(e.Client), clipClient(e.FullClient)
-	key := eventKey{e.Principal, e.Client, e.Limit, e.Outcome, e.FullOwner != ""}
+	key := eventKey{e.Principal, e.Client, e.Limit, e.Outcome, e.FullOwner, e.FullClient}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	of := g.orgs[e.Org]
@@ -136,7 +137,6 @@ func (g *Log) add(e Event) (tell func(Event)) {
 	}
 	old.Count += max(e.Count, 1)
 	old.Last, old.Value = now, e.Value
-	old.FullOwner, old.FullClient = e.FullOwner, e.FullClient
 	return tell
 }
 

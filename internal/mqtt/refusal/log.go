@@ -34,13 +34,13 @@ type Refusal struct {
 	First     time.Time
 	Last      time.Time
 
-	// FullOwner and FullClient name the session whose full queue caused the latest, in the form of Principal
+	// FullOwner and FullClient name the session whose full queue caused it, in the form of Principal
 	// and Client. Reason does not name it, since not everybody who may read that may know of the session.
 	FullOwner  string `cbor:",omitempty"`
 	FullClient string `cbor:",omitempty"`
 }
 
-type key struct{ principal, client, action, topic, merged string }
+type key struct{ principal, client, action, topic, merged, fullOwner, fullClient string }
 
 // The bounds of a Log. What is kept of one organisation never pushes out what is
 // kept of another, unless there are more than maxOrgs.
@@ -90,7 +90,7 @@ func (g *Log) add(r Refusal, merged string, times int64) string {
 	}
 	r.Client, r.Topic, r.Principal = safetext.Ellipsis(r.Client, maxText), safetext.Ellipsis(r.Topic, maxText), safetext.Ellipsis(r.Principal, maxText)
 	r.FullOwner, r.FullClient = safetext.Ellipsis(r.FullOwner, maxText), safetext.Ellipsis(r.FullClient, maxText)
-	k := key{r.Principal, r.Client, r.Action, r.Topic, merged}
+	k := key{r.Principal, r.Client, r.Action, r.Topic, merged, r.FullOwner, r.FullClient}
 	id, watch := g.note(k, r, times)
 	r.ID = id
 	if watch != nil {
@@ -130,7 +130,6 @@ func (g *Log) note(k key, r Refusal, times int64) (id string, watch func(Refusal
 	}
 	old.Reason, old.Class, old.Last = r.Reason, r.Class, now
 	old.Schema, old.Accepted = r.Schema, r.Accepted
-	old.FullOwner, old.FullClient = r.FullOwner, r.FullClient
 	old.Count += times
 	return old.ID, g.watch
 }
@@ -151,7 +150,7 @@ func (g *Log) forgetOldest() {
 func (of *ofOrg) forgetOldest() {
 	all := of.sorted()
 	for _, r := range all[maxPerOrg*9/10:] {
-		k := key{r.Principal, r.Client, r.Action, r.Topic, r.ID}
+		k := key{r.Principal, r.Client, r.Action, r.Topic, r.ID, r.FullOwner, r.FullClient}
 		if of.refusals[k] == nil {
 			k.merged = ""
 		}

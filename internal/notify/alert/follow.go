@@ -2,6 +2,7 @@ package alert
 
 import (
 	"context"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
@@ -20,7 +21,24 @@ func (s *Service) Follow(ctx context.Context, tx *store.Tx, a Alert, state strin
 		a.Org, a.Rule, subject, state, s.Now().UnixMicro(), sealed.AlertSubject.Hash(tx, subject))
 }
 
-// Resolve resolves the alerts with the Org, Rule and Subject of a, because their cause has ended.
-func (s *Service) Resolve(ctx context.Context, a Alert) error {
-	return s.DB.Update(store.ForOrg(ctx, string(a.Org)), func(tx *store.Tx) error { return s.Follow(ctx, tx, a, Resolved) })
+// Resolve resolves the alerts with the Org, Rule and Subject of some, because their cause has ended.
+// All are of one organisation.
+func (s *Service) Resolve(ctx context.Context, some ...Alert) error {
+	for chunk := range slices.Chunk(some, resolvedAtOnce) {
+		err := s.DB.Update(store.ForOrg(ctx, string(chunk[0].Org)), func(tx *store.Tx) error {
+			for _, a := range chunk {
+				if err := s.Follow(ctx, tx, a, Resolved); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
+
+// resolvedAtOnce keeps a transaction of Resolve short.
+const resolvedAtOnce = 300

@@ -59,7 +59,7 @@ var thresholds = map[FactKind]threshold{
 	Cloned:            {"certificate.cloned", 1, time.Minute, byWho, "Two keys were used in one generation of its certificates (%d within %v): one is a copy. Both are locked; delete the lock of the device's own."},
 	ListMissing:       {"authority.list", 3, 10 * time.Minute, byWho, "Its revocation list or OCSP responder could not be reached %d times within %v. Its devices cannot connect once the last answer expires."},
 	KeysMissing:       {"issuer.keys", 2, time.Hour, byWho, "Its keys could not be refreshed %d times within %v. The last good ones stay in use."},
-	LimitReached:      {"limit.reached", 1, time.Hour, byWho, "Clients reached this limit (%d within %v) and were slowed down or refused. Which ones: keepmq limit events."},
+	LimitReached:      {"limit.reached", 1, time.Hour, byWho, "Clients reached this limit (%d within %v) and were slowed down or refused, or messages for them were dropped. Which ones: keepmq limit events."},
 }
 
 // maxSubjects bounds what a Detector remembers. When it is full, what comes new

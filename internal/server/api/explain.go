@@ -81,7 +81,7 @@ type Refusal struct {
 	First  time.Time `json:"first"`
 	Last   time.Time `json:"last"`
 
-	FullQueue *FullQueue `json:"full_queue,omitempty" doc:"The session that caused the latest. Absent if the caller is limited to groups."`
+	FullQueue *FullQueue `json:"full_queue,omitempty" doc:"The session that caused it. Absent if the caller is limited to groups."`
 }
 
 func refused(r refusal.Refusal) Refusal {

@@ -222,7 +222,7 @@ type LimitEvent struct {
 	First     time.Time `json:"first"`
 	Last      time.Time `json:"last"`
 
-	FullQueue *FullQueue `json:"full_queue,omitempty" doc:"The session that refused this publisher last. Absent if the caller is limited to groups."`
+	FullQueue *FullQueue `json:"full_queue,omitempty" doc:"The session that refused this publisher. Absent if the caller is limited to groups."`
 }
 
 // FullQueue names a session whose full queue has refused another client's messages.

@@ -20,7 +20,11 @@ func queueList(e *env) *cobra.Command {
 	c := newCommand("list", "List the queues, fullest first", args(0, 0))
 	c.Flags().Int64Var(&q.Limit, "limit", 100, "show at most this many, 1 to 500")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
-		return listOf(r.pagedAPI().ListQueues(ctx, r.org, q)).printPage(e, queueHead, queueRow)
+		queues, err := r.pagedAPI().ListQueues(ctx, r.org, q)
+		if err == nil && int64(len(queues.Items)) == q.Limit {
+			defer e.note("these are the %d fullest; keepmq client list --offline has all sessions", q.Limit)
+		}
+		return listOf(queues, err).printPage(e, queueHead, queueRow)
 	})
 }
 

@@ -64,6 +64,11 @@ func (s *Service) DeleteOffline(ctx context.Context, a iam.Actor, org auth.OrgID
 	if err != nil {
 		return Offline{}, errs.Wrap(errs.Unavailable, err, fmt.Sprintf("stopped after %d of %d sessions; try again to delete the rest", len(deleted), len(ids)))
 	}
+	gone := make([]engine.Queue, len(deleted))
+	for i, id := range deleted {
+		gone[i] = found[id]
+	}
+	s.resolveAlerts(ctx, gone...)
 	return summarise(found, deleted), nil
 }
 

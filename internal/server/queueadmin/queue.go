@@ -112,7 +112,11 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 	if err != nil {
 		return err
 	}
-	return s.Engine.DeleteQueue(ctx, org, q.ID)
+	if err := s.Engine.DeleteQueue(ctx, org, q.ID); err != nil {
+		return err
+	}
+	s.resolveAlerts(ctx, q)
+	return nil
 }
 
 // record authorises an action on a queue and writes it to the audit record. That

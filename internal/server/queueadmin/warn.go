@@ -71,6 +71,10 @@ func (s *Service) alertOf(ctx context.Context, w warning) alert.Alert {
 		w.Queue = s.wholeQueue(ctx, w.Queue)
 	}
 	a := w.alert()
+	if w.kind == engine.Dropping && w.DropOldest { // emptied, it would only fill again
+		a.Summary += fmt.Sprintf(" If nobody needs the session: keepmq queue delete %s --org %s", ID(w.Queue), a.Org)
+		return a
+	}
 	a.Summary += fmt.Sprintf(" To empty it: keepmq queue clear %s --org %s", ID(w.Queue), a.Org)
 	if Policy(w.Queue) == "refuse" && w.Session.Owner.Kind != auth.System {
 		a.Summary += " ; or to drop its oldest messages instead of refusing publishers: " + s.dropCommand(ctx, w.Session.Owner)
@@ -135,7 +139,7 @@ func (w warning) alert() alert.Alert {
 	} else if w.EndWhenFull {
 		then = "the session ends"
 	}
-	a := alert.Alert{Org: w.Session.Owner.Org, Rule: "queue.half", Subject: fmt.Sprintf("%s as %.100s", w.Session.Owner, Client(w.Queue))}
+	a := alert.Alert{Org: w.Session.Owner.Org, Rule: "queue.half", Subject: subjectOf(w.Queue)}
 	a.Summary = fmt.Sprintf("Its queue is %d%% full (%d messages). At 100%% %s.", min(w.Percent(), 100), w.Messages, then)
 	switch w.kind {
 	case engine.AlmostFull:
@@ -144,6 +148,24 @@ func (w warning) alert() alert.Alert {
 		a.Rule, a.Summary = "queue.dropped", w.dropSummary()
 	}
 	return a
+}
+
+func subjectOf(q engine.Queue) string { return fmt.Sprintf("%s as %.100s", q.Session.Owner, Client(q)) }
+
+// resolveAlerts resolves the alerts about queues that are deleted. A failure leaves them to the owner.
+func (s *Service) resolveAlerts(ctx context.Context, deleted ...engine.Queue) {
+	var all []alert.Alert
+	for _, q := range deleted {
+		if q.Dropped == 0 && q.Percent() < 50 {
+			continue
+		}
+		for _, rule := range []string{"queue.half", "queue.full", "queue.dropped"} {
+			all = append(all, alert.Alert{Org: q.Session.Owner.Org, Rule: rule, Subject: subjectOf(q)})
+		}
+	}
+	if err := s.Alerts.Resolve(ctx, all...); err != nil {
+		s.Log.Warn("cannot resolve the alerts about deleted queues", "err", err)
+	}
 }
 
 // dropSummary says how many messages a queue has dropped, from when, and why.

@@ -224,6 +224,9 @@ type Claimed struct {
 	TookOver      bool           // another broker's connection held the session, and was ended
 	Unsaved       time.Time      // as last given to MarkUnsaved
 	Part          *PartState     // nil: the organisation has no partitions
+	// LeftGroup says that the queue may have messages of a shared subscription that the session no longer has.
+	// If its holder sets Recipient.Rights, those that it may not receive go to another member.
+	LeftGroup bool
 }
 
 // An Engine keeps and routes messages.
@@ -271,7 +274,7 @@ type Engine interface {
 type Selector interface {
 	// Subscribe adds or replaces subscriptions and tells what became of each. It
 	// returns when they are durable and in effect, and with them the retained
-	// messages they queued, with the RETAIN flag. While the session stays held, a retained
+	// messages they queued, with the RETAIN flag. Unless the engine is opened again, a retained
 	// message is not queued behind a later message on its topic. With both a result and an
 	// error the subscriptions are in effect, and retained messages are missing.
 	Subscribe(ctx context.Context, subs []Subscription) ([]Subscribed, error)

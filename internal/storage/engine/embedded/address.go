@@ -68,13 +68,14 @@ const headroom = 2
 // address decides who gets the message, and reserves room in every queue that must keep it.
 // If one of them refuses, it reserves none.
 func (p *publication) address(to *match, m *engine.Message) error {
-	p.live = to.live
+	p.live, p.sender = to.live, m.From
 	err := p.addressSessions(to.kept, m)
 	for i := 0; i < len(to.groups) && err == nil; i++ {
 		err = p.addressGroup(to.groups[i], m)
 	}
 	if err == nil {
 		p.yielding, err = p.o.reserveFor(p.kept, p.size, m.NeverRefused)
+		p.noteOrgFull(err)
 	}
 	if err != nil {
 		p.unreserveSessions()

@@ -118,7 +118,7 @@ func (b *backfill) next() *scan {
 
 // precede has the topic of a publication decided before that is queued. b may be nil.
 func (b *backfill) precede(l *loop, p *publication) {
-	if b == nil || b.s.holder.Load() == nil {
+	if b == nil {
 		return
 	}
 	for _, c := range b.order {

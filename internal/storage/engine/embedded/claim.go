@@ -115,6 +115,7 @@ func (c *claim) run(l *loop) {
 		}
 		h.received[id] = struct{}{}
 	}
+	c.found.LeftGroup = s.hasLeftGroup()
 	s.resetRecipient()
 	s.rightsState = rightsKnown
 	if s.backfill != nil {

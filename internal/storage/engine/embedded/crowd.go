@@ -30,6 +30,7 @@ func (p *publication) crowd(l *loop) error {
 				continue
 			}
 			if !p.neverRefused && !t.s.dropOldest.Load() {
+				t.s.noteRefusedPublisher(full[i], p.sender, p.from.session())
 				return t.s.refuse(full[i])
 			}
 			t.s.forceRoom(p.size)
@@ -38,6 +39,7 @@ func (p *publication) crowd(l *loop) error {
 		yielding, err := p.o.reserveFor([]target{t}, p.size, p.neverRefused)
 		if err != nil {
 			t.s.unreserve(p.size)
+			p.noteOrgFull(err)
 			return err
 		}
 		p.yielding += yielding

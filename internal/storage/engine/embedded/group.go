@@ -80,6 +80,20 @@ func (s *session) noteGroup(key groupKey) {
 	}
 }
 
+// hasLeftGroup reports whether the queue may have messages of a group that the session is no member of any more.
+func (s *session) hasLeftGroup() bool {
+	if s.cursor.count == 0 || len(s.groups) == 0 {
+		return false
+	}
+	joined := 0
+	for sub := range s.subs.all {
+		if sub.group != nil {
+			joined++
+		}
+	}
+	return joined < len(s.groups)
+}
+
 // formerGroups is how many groups a session remembers at least after it has left them.
 const formerGroups = 64
 

@@ -45,6 +45,8 @@ type org struct {
 	trimPaused bool
 	trimMissed bool // a batch has ended during the pause
 
+	longestFirm longestQueue // of the loop; see refusal.go
+
 	line     line // guarded by loop.mu
 	retained overlay
 	gates    sync.Map // *session → *gate

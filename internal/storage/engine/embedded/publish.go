@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -15,6 +16,7 @@ import (
 type publication struct {
 	o      *org
 	from   *handle // nil: a sender without a session
+	sender auth.Principal
 	done   func(error)
 	number uint64
 	size   int64 // of the message, as queues count it

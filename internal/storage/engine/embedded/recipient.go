@@ -112,7 +112,7 @@ func (s *session) doubt() {
 // the last rights are the best guess for the session's groups.
 func (s *session) resetRecipient() {
 	r := s.recipient.Load()
-	if !r.restricts() || r.barred || !s.shares() {
+	if !r.restricts() || r.barred || !s.shares() && !s.hasLeftGroup() {
 		s.recipient.Store(nil)
 		return
 	}

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -71,12 +72,60 @@ func (s *session) noteLimit(l quota.Limit, value int64, o quota.Outcome, n int64
 // noteRefusedPublisher lets the owner see whose message the session's full queue has refused. from may be nil.
 func (s *session) noteRefusedPublisher(why fullness, publisher auth.Principal, from *session) {
 	l, value := s.limitOf(why)
-	event := quota.Event{
-		Org: string(s.o.name), Principal: publisher.String(), Limit: l, Value: value, Outcome: quota.Refused,
-		FullOwner: s.id.Owner.String(), FullClient: s.id.Client,
-	}
+	event := s.o.refusalOf(publisher, from, l, value)
+	event.FullOwner, event.FullClient = s.id.Owner.String(), s.id.Client
+	s.o.e.limitLog.Add(event)
+}
+
+// refusalOf returns the event of a publisher whose message a limit has refused. from may be nil.
+func (o *org) refusalOf(publisher auth.Principal, from *session, l quota.Limit, value int64) quota.Event {
+	event := quota.Event{Org: string(o.name), Principal: publisher.String(), Limit: l, Value: value, Outcome: quota.Refused}
 	if from != nil {
 		event.Client, _, _ = strings.Cut(from.id.Client, "\x00") // what follows only tells connections of one name apart
 	}
-	s.o.e.limitLog.Add(event)
+	return event
+}
+
+// noteOrgFull lets the owner see whose message the limits of all queues have refused, if err says so.
+func (p *publication) noteOrgFull(err error) {
+	if l, value, exceeded := quota.ExceededBy(err); exceeded {
+		p.o.e.loop.enqueue(orgRefusal{p.o, p.o.refusalOf(p.sender, p.from.session(), l, value)})
+	}
+}
+
+// An orgRefusal is logged by the loop, which alone can find the session to name in it.
+type orgRefusal struct {
+	o     *org
+	event quota.Event
+}
+
+// A longestQueue names the longest queue that does not give way at a limit. It is searched for once a second at most.
+type longestQueue struct {
+	id    engine.SessionID // zero: there is none in this engine
+	limit quota.Limit
+	found time.Time
+}
+
+func (r orgRefusal) run(l *loop) {
+	longest := &r.o.longestFirm
+	if longest.limit != r.event.Limit || time.Since(longest.found) >= time.Second {
+		*longest = longestQueue{id: r.o.findLongestFirm(r.event.Limit), limit: r.event.Limit, found: time.Now()}
+	}
+	if longest.id != (engine.SessionID{}) {
+		r.event.FullOwner, r.event.FullClient = longest.id.Owner.String(), longest.id.Client
+	}
+	l.e.limitLog.Add(r.event)
+}
+
+func (o *org) findLongestFirm(limit quota.Limit) (id engine.SessionID) {
+	m := measures[slices.IndexFunc(measures[:], func(m measure) bool { return m.limit == limit })]
+	var most int64
+	for _, partition := range o.partitions() {
+		for _, s := range partition.numbered {
+			if !s.route && !s.givesWay() && m.of(s) > most {
+				id, most = s.id, m.of(s)
+			}
+		}
+	}
+	return id
 }

@@ -99,7 +99,7 @@ func (l *loop) doubtRights(s *session) {
 	case s.holder.Load() != nil:
 		s.rightsState = rightsChanged
 		return
-	case s.subs.len() == 0:
+	case s.subs.len() == 0 && !s.hasLeftGroup():
 		return
 	}
 	s.doubt()
@@ -212,7 +212,9 @@ func (l *loop) applyAnswer(a answer) {
 	if next == nil && last.restricts() && !last.barred {
 		next = &recipient{rights: last.rights}
 	}
-	if !next.restricts() || s.takesAll(next.rights) {
+	// The backlog may be from subscriptions that are gone.
+	mayHoldForbidden := s.hasLeftGroup() || s.unchecked && s.cursor.count > 0
+	if !next.restricts() || !mayHoldForbidden && s.takesAll(next.rights) {
 		next = nil // which spares publishers the check
 	}
 	l.setRecipient(s, next, orgGroups)

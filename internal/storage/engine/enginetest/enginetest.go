@@ -74,6 +74,7 @@ var tests = []struct {
 	{"RetainedQueuedMany", testRetainedQueuedMany},
 	{"RetainedQueuedFull", testRetainedQueuedFull},
 	{"RetainedResumed", testRetainedResumed},
+	{"RetainedOrderWhileAway", testRetainedOrderWhileAway},
 	{"RetainedNotPiledUp", testRetainedNotPiledUp},
 	{"RetainedUnsubscribed", testRetainedUnsubscribed},
 	{"RetainedQueuedOrder", testRetainedQueuedOrder},

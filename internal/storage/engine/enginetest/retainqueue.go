@@ -204,6 +204,23 @@ func testRetainedResumed(t *testing.T, s Store) {
 	c.wantRead()
 }
 
+// What is published while the client is away comes after the retained message of its topic, or replaces it.
+func testRetainedOrderWhileAway(t *testing.T, s Store) {
+	e := s.Open(t)
+	retainMany(t, e, 40)
+	c := claim(t, e, sid("a", "c"), time.Hour, queue(9))
+	c.subscribe("t/+", 1, always)
+	c.close(time.Hour)
+	publish(t, e, "a", "t/038", "live", 1)
+	publish(t, e, "a", "t/039", "replacement", 1, retain)
+	got := claim(t, e, c.id, time.Hour, queue(9)).await(41)
+	old := slices.Index(got, "038")
+	if old < 0 || old > slices.Index(got, "live") || slices.Contains(got, "039") || !slices.Contains(got, "replacement") {
+		t.Errorf("got %q", got)
+	}
+	awaitQueued(t, e, "a", 0)
+}
+
 // A client that subscribes at each of many short connections has one copy waiting, and then gets one that is current.
 func testRetainedNotPiledUp(t *testing.T, s Store) {
 	e := s.Open(t)

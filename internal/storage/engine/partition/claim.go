@@ -114,6 +114,7 @@ func (s *session) open(ctx context.Context) (engine.Claimed, error) {
 		return found, err
 	}
 	found.Subscriptions, err = s.completeSubscriptions(ctx, subs)
+	found.LeftGroup = s.leftGroup
 	found.Session, found.Part, found.Received = s, nil, slices.Collect(maps.Keys(s.received))
 	return found, err
 }

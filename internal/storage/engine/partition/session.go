@@ -30,6 +30,7 @@ type session struct {
 
 	mu          sync.Mutex       // guards the fields below
 	parts       []*part          // only appended to
+	leftGroup   bool             // as in engine.Claimed, of any part
 	received    map[uint16]*part // where the identifiers of QoS 2 messages are recorded
 	established bool             // Claim has succeeded
 	lost        error
@@ -90,6 +91,7 @@ func (s *session) establish() error {
 func (s *session) add(p *part, found engine.Claimed) {
 	s.mu.Lock()
 	s.parts = append(s.parts, p)
+	s.leftGroup = s.leftGroup || found.LeftGroup
 	s.mu.Unlock()
 	for _, id := range found.Received {
 		s.noteReceived(id, p)
