@@ -55,20 +55,14 @@ func contentSize(m *engine.Message) int {
 	return len(m.Topic.String()) + len(m.Properties) + len(m.Payload)
 }
 
-// keySample is how many bytes from each end of a payload go into its key.
-const keySample = 256
-
-// keyOf hashes enough of a message to tell most apart. A collision costs only a second copy.
+// keyOf hashes a message. A collision costs only a second copy.
 func (b *outboundBudget) keyOf(m *engine.Message) uint64 {
 	var h maphash.Hash
 	h.SetSeed(b.seed)
 	h.WriteString(string(m.Org))
 	h.WriteString(m.Topic.String())
 	maphash.WriteComparable(&h, m.Sequence)
-	h.Write(m.Payload[:min(len(m.Payload), keySample)])
-	if len(m.Payload) > keySample {
-		h.Write(m.Payload[len(m.Payload)-keySample:])
-	}
+	h.Write(m.Payload)
 	return h.Sum64()
 }
 
@@ -92,6 +86,9 @@ func (b *outboundBudget) share(t *tenant, m *engine.Message, extra int) *sharedM
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if rival := b.messages[key]; s.refs == 0 && rival != nil && sameMessage(&rival.Message, m) {
+		s = rival // another client has made its copy in the meantime
+	}
 	cost := referenceOverhead + extra
 	if s.refs == 0 {
 		b.messages[key] = s

@@ -42,7 +42,7 @@ func ofOrg(org auth.OrgID) func(*mqtt.Connect) { return func(p *mqtt.Connect) { 
 
 func withQueue(p *mqtt.Connect) { p.Properties.SessionExpiry = mqtt.Some(uint32(3600)) }
 
-// numbered returns a payload that differs from others only in its middle, which the budget's key leaves out.
+// numbered returns a payload that differs from others only in its middle, as those of a fixed format do.
 func numbered(n, size int) string {
 	half := strings.Repeat("j", size/2)
 	return fmt.Sprint(half, n, half)
@@ -195,7 +195,7 @@ func TestLargestOrganisationGivesWay(t *testing.T) {
 
 // A persistent session that gives way loses only its connection.
 func TestStalledQueuesAreBounded(t *testing.T) {
-	const budget, stalled, each = 4 << 20, 12, 6
+	const budget, stalled, each = 4 << 20, 16, 4
 	durably(t, withBudget(budget, nil), func(t *testing.T, s *stable) {
 		resume := func(p *mqtt.Connect) {
 			withQueue(p)
@@ -213,6 +213,7 @@ func TestStalledQueuesAreBounded(t *testing.T) {
 		if s.b.Snapshot().Connected > stalled {
 			t.Error("nobody gave way")
 		}
+		time.Sleep(stallTime) // now those that are left give way to a reader
 		for n := range stalled {
 			c := s.connect(mqtt.V5, fmt.Sprint(n), resume)
 			for k := range each {
