@@ -145,7 +145,8 @@ func (w warning) alert() alert.Alert {
 	case engine.AlmostFull:
 		a.Rule = "queue.full"
 	case engine.Dropping:
-		a.Rule, a.Summary = "queue.dropped", w.dropSummary()
+		a.Rule = "queue.dropped"
+		a.Summary = w.dropSummary()
 	}
 	return a
 }
