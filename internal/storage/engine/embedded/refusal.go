@@ -88,6 +88,9 @@ func (o *org) refusalOf(publisher auth.Principal, from *session, l quota.Limit, 
 
 // noteOrgFull lets the owner see whose message the limits of all queues have refused, if err says so.
 func (p *publication) noteOrgFull(err error) {
+	if err == nil {
+		return // ExceededBy allocates, and every kept message comes here
+	}
 	if l, value, exceeded := quota.ExceededBy(err); exceeded {
 		p.o.e.loop.enqueue(orgRefusal{p.o, p.o.refusalOf(p.sender, p.from.session(), l, value)})
 	}
