@@ -138,7 +138,8 @@ func TestLimitsOfNewOrganisations(t *testing.T) {
 	}))
 	w.withoutLimits(t, org)
 	l, err := w.Limits.TypeLimits(ctx, w.admin, org, "t")
-	if check(t, err); l != nothingSet {
+	check(t, err)
+	if l != nothingSet {
 		t.Errorf("without them: %+v", l)
 	}
 	first, err := w.Bootstrap(ctx)
