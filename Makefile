@@ -219,6 +219,7 @@ soak: ## the long forms of the random tests, and 10,000 clients under attack; SO
 	$(GO) test ./test/cluster -v -timeout 0 -run 'HistorySpreads|HistoryMoves' -history.time $(SOAK) -history.devices 10000 -history.from 88ff2e2
 	$(GO) test ./test/cluster -v -timeout 0 -run OrganisationSpreads -spread.time 10s -connections 2000 -rate 6000
 	$(GO) test ./test/clients -timeout 0 -run AtLeastWhatMosquitto -differential.scenarios 30 -differential.seed $(SEED)
+	$(GO) test ./test/access -timeout 0 -run CustomersStayApart -borders.runs 30 -borders.seed $(SEED)
 	$(GO) test ./internal/storage/engine/partition -timeout 0 -run ExactlyOnce -seeds 300
 	$(GO) test ./internal/telemetry/tsdb/partitioned -timeout 0 -run '^TestModel$$' -model.seeds 300
 	$(GO) test ./test/model -timeout 0 -run '^TestModel' -rapid.checks 2000 -rapid.seed $(SEED)

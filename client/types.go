@@ -1043,7 +1043,8 @@ type Device struct {
 	State          string         `json:"state,omitzero"`           // Only in that list. Online includes devices of a connected gateway.
 	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Conditions see this.
 	Type           string         `json:"type"`
-	Value          any            `json:"value,omitzero"` // Only in a list that is sorted by a channel: its latest number, or the start of its text.
+	Value          any            `json:"value,omitzero"`   // Only in a list that is sorted by a channel: its latest number, or the start of its text.
+	Warning        string         `json:"warning,omitzero"` // Not in lists: the side effects of a change, such as other groups, or why a gateway does not act for a device.
 }
 
 // DeviceCapacity is as the API has it.
@@ -1065,11 +1066,12 @@ type DeviceCertificate struct {
 
 // DeviceChange is as the API has it.
 type DeviceChange struct {
-	Disabled  *bool             `json:"disabled,omitzero"` // Disabled: its connection is closed at once and new ones are refused.
-	Gateway   *string           `json:"gateway,omitzero"`  // The gateway it is attached to, as type:id; empty for none.
-	Info      *DeviceInfoChange `json:"info,omitzero"`
-	Metadata  map[string]any    `json:"metadata,omitzero"`  // Replaces the custom metadata; up to 8 KiB.
-	Registers *bool             `json:"registers,omitzero"` // Lets a gateway register devices by publishing or subscribing for them.
+	AdoptMetadata *bool             `json:"adopt_metadata,omitzero"` // Make all its metadata the owner's, also what it has reported. That can move it to other groups.
+	Disabled      *bool             `json:"disabled,omitzero"`       // Disabled: its connection is closed at once and new ones are refused.
+	Gateway       *string           `json:"gateway,omitzero"`        // The gateway it is attached to, as type:id; empty for none.
+	Info          *DeviceInfoChange `json:"info,omitzero"`
+	Metadata      map[string]any    `json:"metadata,omitzero"`  // Replaces the custom metadata; up to 8 KiB. Unchanged values that the device reported stay the device's.
+	Registers     *bool             `json:"registers,omitzero"` // Lets a gateway register devices by publishing or subscribing for them.
 }
 
 // DeviceCounts is as the API has it.
@@ -1215,6 +1217,7 @@ type DeviceWithToken struct {
 	Type           string         `json:"type"`
 	Username       string         `json:"username,omitzero"` // In a plain or home organisation: the MQTT user name with which any client identifier works.
 	Value          any            `json:"value,omitzero"`    // Only in a list that is sorted by a channel: its latest number, or the start of its text.
+	Warning        string         `json:"warning,omitzero"`  // Not in lists: the side effects of a change, such as other groups, or why a gateway does not act for a device.
 }
 
 // Diagnostics is as the API has it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -113,4 +114,17 @@ func EnableAction(noun string, disabled bool) string {
 		return noun + ".disable"
 	}
 	return noun + ".enable"
+}
+
+// Warn tells the caller of a side effect of tx, once that has committed.
+func Warn(ctx context.Context, tx *store.Tx, format string, args ...any) {
+	tx.OnCommit(func() { warning.From(ctx).Add(fmt.Sprintf(format, args...)) })
+}
+
+// AddDetail adds a field to the audit record of e.
+func (e *Effect) AddDetail(name string, value any) {
+	if e.Detail == nil {
+		e.Detail = map[string]any{}
+	}
+	e.Detail[name] = value
 }

@@ -58,11 +58,15 @@ type Job struct {
 	by         iam.Actor
 	position   string
 	bySelector bool
+	baseline   devices.Baseline
 	foundNone  bool // known only to Begin
 }
 
-// Note returns what its maker should know about a job that has nothing to do, and otherwise "".
+// Note returns what its maker should know about a job that has fewer devices than expected, and otherwise "".
 func (j Job) Note() string {
+	if missed := j.Total - j.Done - j.Failed; j.State == Done && missed > 0 {
+		return fmt.Sprintf("%d of its %d devices were gone, or no longer matched, when their turn came", missed, j.Total)
+	}
 	if j.foundNone || j.State == Done && j.Done+j.Failed == 0 {
 		return "no device matches, so nothing is done; try the choice with keepmq device list"
 	}
@@ -90,7 +94,7 @@ func (j *Job) scan(row store.Scanner) error {
 	}
 	var stored storedFilter
 	err = errors.Join(json.Unmarshal([]byte(action), &j.Action), json.Unmarshal([]byte(filter), &stored), json.Unmarshal([]byte(actor), &j.by))
-	j.Filter, j.bySelector = stored.Filter, stored.BySelector
+	j.Filter, j.bySelector, j.baseline = stored.Filter, stored.BySelector, stored.Baseline
 	j.Maker = j.by.Principal
 	return err
 }
@@ -131,6 +135,11 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	if err := s.Access.May(ctx, a, org, n.Action.needs(), rbac.SomeDevices); err != nil {
 		return Job{}, err
 	}
+	if n.Action.Do == Lock {
+		if err := s.Access.May(ctx, a, org, rbac.LockWrite, rbac.WholeOrg); err != nil {
+			return Job{}, err
+		}
+	}
 	if n.Action.Do == Erase {
 		if err := s.Devices.MayErase(ctx, a, org); err != nil {
 			return Job{}, err
@@ -154,6 +163,10 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	j := Job{NewJob: n, Org: org, ID: id.String(), Maker: a.Principal, Created: s.Now().UTC().Truncate(time.Microsecond), State: Running, Total: total}
 	// What it may do follows from who it is. The session may end; the job goes on.
 	j.by = iam.Actor{Principal: a.Principal, Address: a.Address, RequestID: j.ID, Verified: a.Verified, Provider: a.Provider, Within: a.Within}
+	j.baseline, err = s.baselineOf(ctx, j)
+	if err != nil {
+		return Job{}, outage.Wrap(err)
+	}
 	j.foundNone = s.findsNone(ctx, j)
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error { return s.insert(ctx, tx, a, j) })
 	if err != nil {
@@ -163,10 +176,13 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	return j, nil
 }
 
-// checkGroup refuses a job that adds to a group which takes no devices. A group that a cannot see is left to each device's failure.
+// checkGroup refuses a job that adds to a group which takes no devices, or none from a. A missing group is left to each device's failure.
 func (s *Service) checkGroup(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	if id == "" {
 		return nil
+	}
+	if err := s.Access.May(ctx, a, org, rbac.GroupWrite, rbac.Group(id)); err != nil {
+		return err
 	}
 	g, err := s.Devices.Group(ctx, a, org, id)
 	if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Denied {
@@ -223,7 +239,7 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, a iam.Actor, j Job) 
 	if err != nil {
 		return fmt.Errorf("encode action: %w", err)
 	}
-	filter, err := json.Marshal(storedFilter{Filter: j.Filter, BySelector: j.fitsSelector()})
+	filter, err := json.Marshal(storedFilter{Filter: j.Filter, BySelector: j.fitsSelector(), Baseline: j.baseline})
 	if err != nil {
 		return fmt.Errorf("encode filter: %w", err)
 	}

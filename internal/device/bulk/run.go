@@ -71,6 +71,10 @@ func (s *Service) some(ctx context.Context, j Job) error {
 	// Commit point: after a crash before it, these devices come again.
 	if j.position = next; next == "" {
 		j.State = Done
+		j.Problem = j.baseline.Shortfall(j.Done + j.Failed + int64(len(devices)))
+		if j.Problem != "" {
+			j.State = Stopped
+		}
 	}
 	return s.note(ctx, j, len(devices), failures)
 }

@@ -17,7 +17,8 @@ import (
 type storedFilter struct {
 	Filter
 	// BySelector says that the job's position is that of a selector. Otherwise it is one of Find.
-	BySelector bool `json:",omitempty"`
+	BySelector bool             `json:",omitempty"`
+	Baseline   devices.Baseline `json:",omitzero"`
 }
 
 // fitsSelector reports whether a selector alone chooses the devices of n.
@@ -47,11 +48,42 @@ func (s *Service) countSelected(ctx context.Context, a iam.Actor, org auth.OrgID
 }
 
 // next returns the devices to which j comes now, and its position behind them; "": these are the last.
-// It refuses a job whose maker has lost the right to it.
+// It refuses a job whose maker has lost the right to it, or a group of its devices.
 func (s *Service) next(ctx context.Context, j Job) ([]records.DeviceName, string, error) {
 	if err := s.Access.May(ctx, j.by, j.Org, j.Action.needs(), rbac.SomeDevices); err != nil {
 		return nil, "", err
 	}
+	names, next, err := s.nextBatch(ctx, j)
+	if lost := s.checkBaseline(ctx, j); lost != nil { // it also explains a group that is not found
+		return nil, "", lost
+	}
+	return names, next, err
+}
+
+// baselineOf returns that of a new job. Named devices need none, because each one that is lost is a failure.
+func (s *Service) baselineOf(ctx context.Context, j Job) (devices.Baseline, error) {
+	if len(j.Devices) > 0 {
+		return devices.Baseline{}, nil
+	}
+	ctx, reach, err := s.Devices.Reach(ctx, j.by, j.Org, rbac.DeviceRead, rbac.SomeDevices)
+	if err != nil {
+		return devices.Baseline{}, err
+	}
+	return reach.Baseline(ctx, s.DB, j.Filter.Group, j.Total)
+}
+
+func (s *Service) checkBaseline(ctx context.Context, j Job) error {
+	if len(j.Devices) > 0 {
+		return nil
+	}
+	ctx, reach, err := s.Devices.Reach(ctx, j.by, j.Org, rbac.DeviceRead, rbac.SomeDevices)
+	if err != nil {
+		return err
+	}
+	return j.baseline.Check(ctx, s.DB, reach)
+}
+
+func (s *Service) nextBatch(ctx context.Context, j Job) ([]records.DeviceName, string, error) {
 	if !j.bySelector {
 		return s.nextFound(ctx, j)
 	}

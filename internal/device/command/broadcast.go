@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -43,6 +44,13 @@ type Broadcast struct {
 	firstID, lastID  string
 	cancelled        time.Time
 	sealed           []byte
+	baseline         devices.Baseline
+}
+
+// A storedRequest is the column request of a broadcast.
+type storedRequest struct {
+	Request
+	Baseline devices.Baseline `json:",omitzero"`
 }
 
 // Pending reports whether some devices are still to get the command.
@@ -57,7 +65,10 @@ func (b *Broadcast) scan(row store.Scanner) error {
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(request, &b.Request)
+	var stored storedRequest
+	err = json.Unmarshal(request, &stored)
+	b.Request, b.baseline = stored.Request, stored.Baseline
+	return err
 }
 
 func readBroadcasts(ctx context.Context, from store.Viewer, rest string, args ...any) ([]Broadcast, error) {
@@ -104,7 +115,7 @@ func (s *Service) newBroadcast(ctx context.Context, a iam.Actor, org auth.OrgID,
 
 // insert stores b, unless it is stored.
 func (b Broadcast) insert(ctx context.Context, tx *store.Tx) error {
-	request, err := json.Marshal(b.Request)
+	request, err := json.Marshal(storedRequest{Request: b.Request, Baseline: b.baseline})
 	if err != nil {
 		return errs.While("encode a broadcast", err)
 	}

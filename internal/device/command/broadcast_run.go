@@ -47,6 +47,10 @@ func (s *Service) StartBroadcast(ctx context.Context, a iam.Actor, org auth.OrgI
 	if err != nil {
 		return Broadcast{}, outage.Wrap(err)
 	}
+	b.baseline, err = s.baselineOf(ctx, reach, r)
+	if err != nil {
+		return Broadcast{}, outage.Wrap(err)
+	}
 	detail := map[string]any{"name": r.Name, "bytes": len(r.Payload), "devices": r.Selector().String()}
 	if point, value, ok := (Command{Name: r.Name, Payload: r.Payload}).write(); ok {
 		detail["point"], detail["value"] = point, value
@@ -68,6 +72,22 @@ func (s *Service) StartBroadcast(ctx context.Context, a iam.Actor, org auth.OrgI
 		}
 		return a.Record(ctx, tx, org, "command.broadcast", b.ID, detail)
 	}))
+}
+
+// baselineOf returns that of a new broadcast. Only the devices of a limited sender need to be counted for it.
+func (s *Service) baselineOf(ctx context.Context, reach devices.Reach, r Request) (devices.Baseline, error) {
+	if reach.All() == nil {
+		return reach.Baseline(ctx, s.cfg.DB, r.Group, 0)
+	}
+	selection, err := s.selection(ctx, reach, r)
+	if err != nil {
+		return devices.Baseline{}, err
+	}
+	count, err := selection.Count(ctx, s.cfg.DB)
+	if err != nil {
+		return devices.Baseline{}, err
+	}
+	return reach.Baseline(ctx, s.cfg.DB, r.Group, int64(count))
 }
 
 // queueBatches queues one batch for each organisation. Its broadcasts go one after the other, so that devices get them in order.
@@ -117,6 +137,9 @@ func (s *Service) queueBatch(ctx context.Context, b Broadcast) error {
 		return err
 	}
 	commands, batch, err := s.draftBatch(ctx, reach, b)
+	if lost := b.baseline.Check(ctx, s.cfg.DB, reach); lost != nil { // it also explains a group that is not found
+		return lost
+	}
 	if err != nil {
 		return err
 	}
@@ -186,7 +209,16 @@ func (s *Service) storeBatch(ctx context.Context, tx *store.Tx, drafted Broadcas
 	}
 	b.position = batch.Cursor.Type + ":" + batch.Cursor.ID
 	if batch.Done {
+		const q = `SELECT COALESCE(SUM(total), 0) FROM command_count WHERE org = $1 AND broadcast = $2`
+		earlier, err := store.Value[int64](ctx, tx, q, b.org, b.ID)
+		if err != nil {
+			return errs.While("count the commands of a broadcast", err)
+		}
 		b.State = BroadcastQueued
+		b.Reason = b.baseline.Shortfall(earlier + int64(len(stored)))
+		if b.Reason != "" {
+			b.State = BroadcastStopped
+		}
 	}
 	return b.admit(ctx, tx, stored)
 }

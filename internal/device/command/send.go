@@ -150,6 +150,10 @@ func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID
 	if err != nil {
 		return nil, err
 	}
+	shared, err := reach.SharedAmong(ctx, s.cfg.DB, names) // a gateway's command can act on its devices, as an edge agent's write does
+	if err != nil {
+		return nil, err
+	}
 	refusals := map[string]error{} // by type
 	for typ, declaration := range declarations {
 		_, refusals[typ] = declaration.admit(typ, r.Name, r.Format, r.Payload)
@@ -167,6 +171,8 @@ func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID
 			Status: Queued, Job: job, Created: now, Updated: now, Expires: now.Add(cmp.Or(r.TTL, definition.TTL())),
 		}
 		switch refusal := cmp.Or(refusals[d.Type], noRoute); {
+		case slices.Contains(shared, d.Name()):
+			c.refuse(devices.SharedGateway(d.Name()))
 		case refusal != nil:
 			c.refuse(refusal)
 		case job:

@@ -18,6 +18,9 @@ var Resources = []resource.Resource{{
 		Device: "state_document state_shadow",
 		Org:    "state_deleted_device state_group_default state_org state_type_default",
 	},
+	References: []resource.Reference{
+		{Column: "state_group_default.id", To: "resource group"},
+	},
 	DeviceRows: []resource.DeviceRows{{Table: "state_deleted_device", Note: "only its id and a version remain"}},
 	Export: []resource.Part{
 		{Name: "type-defaults", Parent: "types", Path: "/types/{id}/desired-state", Needs: []string{"desired"}},

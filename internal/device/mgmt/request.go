@@ -83,9 +83,13 @@ func (s *Service) Initiate(ctx context.Context, a iam.Actor, org auth.OrgID, n N
 	}
 	var r Request
 	err = s.DB.Update(ctx, func(tx *store.Tx) (err error) {
-		if err = reach.Devices(ctx, tx, n.Devices); err == nil {
-			r, err = s.InitiateIn(ctx, tx, a, org, n)
+		if err := reach.Devices(ctx, tx, n.Devices); err != nil {
+			return err
 		}
+		if err := reach.CheckUnshared(ctx, tx, n.Devices...); err != nil {
+			return err
+		}
+		r, err = s.InitiateIn(ctx, tx, a, org, n)
 		return err
 	})
 	if err != nil {

@@ -157,7 +157,8 @@ func (s *Service) find(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 	return ctx, d, err
 }
 
-// findIn returns the device called ID or TYPE:ID within a reach.
+// findIn returns the device called ID or TYPE:ID within a reach. It refuses a gateway that also
+// carries other devices, because its configuration, values and tunnels are theirs too.
 func findIn(ctx context.Context, tx *store.Tx, org auth.OrgID, reach devices.Reach, name string) (device, error) {
 	notFound := errs.E(errs.NotFound, "device %.80q not found; keepmq device list shows the devices", name)
 	if !oneLine(name) {
@@ -176,7 +177,7 @@ func findIn(ctx context.Context, tx *store.Tx, org auth.OrgID, reach devices.Rea
 		return device{}, errs.E(errs.Invalid, "several devices are called %q; name one with its type, as in %s", name, found[0])
 	}
 	typ, id, _ = strings.Cut(found[0], ":")
-	return device{org, typ, id}, nil
+	return device{org, typ, id}, reach.CheckUnshared(ctx, tx, records.DeviceName{Type: typ, ID: id})
 }
 
 const maxLine = 200

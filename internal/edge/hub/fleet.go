@@ -158,6 +158,20 @@ func (f fleet) within(reach devices.Reach) bool {
 	return reach.All() == nil || f.groupExists && reach.CoversGroup(f.settings.Group)
 }
 
+// checkUnshared refuses a fleet with a gateway that also carries devices beyond a reach.
+func (f fleet) checkUnshared(ctx context.Context, tx *store.Tx, reach devices.Reach) error {
+	if reach.All() == nil {
+		return nil
+	}
+	matches, args := f.matches([]any{f.org})
+	isShared, args := reach.WhereShared(args)
+	shared, err := records.ReadNames(ctx, tx, `SELECT d.type, d.id`+records.FromDevices+`AND `+matches+` AND `+isShared+` LIMIT 1`, args...)
+	if err != nil || len(shared) == 0 {
+		return errs.While("look for shared gateways", err)
+	}
+	return devices.SharedGateway(shared[0])
+}
+
 // matches returns the SQL condition that a row d of device is of f's type and group.
 func (f fleet) matches(args []any) (string, []any) {
 	where := "TRUE"
@@ -224,6 +238,11 @@ func (s *Service) withFleet(ctx context.Context, a iam.Actor, org auth.OrgID, na
 		f, err := pick(all, name, reach)
 		if err != nil {
 			return err
+		}
+		if p == rbac.DeviceManage {
+			if err := f.checkUnshared(ctx, tx, reach); err != nil {
+				return err
+			}
 		}
 		return fn(ctx, tx, f)
 	})

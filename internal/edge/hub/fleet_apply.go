@@ -139,8 +139,10 @@ func (s *Service) draft(ctx context.Context, tx *store.Tx, org auth.OrgID, reach
 	if purging {
 		return d, errs.E(errs.Conflict, "a fleet with this name is still being deleted; try again in a minute, or choose another name")
 	}
-	err = d.findTarget(ctx, tx, c)
-	return d, err
+	if err := d.findTarget(ctx, tx, c); err != nil {
+		return d, err
+	}
+	return d, d.checkUnshared(ctx, tx, reach)
 }
 
 // findTarget checks that the type and the group exist.

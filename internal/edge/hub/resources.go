@@ -22,6 +22,9 @@ var Resources = []resource.Resource{{
 		edge.fleet.resume edge.variables`,
 	Opens:  []resource.Opening{{Kind: "edge-fleet", Actions: "edge.fleet.apply", Containment: resource.Stop}},
 	Tables: resource.Tables{Device: "edge_fleet_device edge_variables", Org: "edge_fleet edge_fleet_count edge_fleet_revision"},
+	References: []resource.Reference{
+		{Column: "edge_fleet.settings", To: "resource group"},
+	},
 	Export: []resource.Part{
 		{Name: "edge-variables", Parent: "devices", Path: "/edge/{type}:{id}/variables", Needs: []string{"values", "manual"},
 			Devices: resource.WithRowIn("edge_device", "edge_variables")},

@@ -102,6 +102,8 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, after s
 	}
 	typ, id, _ := strings.Cut(after, ":")
 	where, args := reach.Where("d", []any{org, typ, id, limit + 1})
+	shared, args := reach.WhereShared(args) // its report is also about the other devices
+	where += ` AND NOT ` + shared
 	all, err = sealed.List(store.ForOrg(ctx, string(org)), s.DB, scanDevice,
 		selectDevices+withDevice+where+` AND (e.type, e.device) > ($2, $3) ORDER BY e.type, e.device LIMIT $4`, args...)
 	if len(all) > limit {

@@ -183,6 +183,8 @@ func (s *Service) tunnels(ctx context.Context, a iam.Actor, org auth.OrgID, p rb
 		return nil, err
 	}
 	where, args := reach.Where("d", append([]any{org}, args...))
+	shared, args := reach.WhereShared(args) // this also ends an open tunnel when its gateway becomes shared
+	where += ` AND NOT ` + shared
 	return sealed.List(store.ForOrg(ctx, string(org)), s.DB, scanTunnel, selectTunnels+withDevice+where+rest, args...)
 }
 

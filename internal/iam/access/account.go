@@ -190,20 +190,11 @@ func readAccount(ctx context.Context, tx *store.Tx, p auth.Principal) (*Account,
 	return a, nil
 }
 
-// readAttached returns the enabled devices attached to gateway p.
+// readAttached returns the enabled devices that gateway p acts for.
 func readAttached(ctx context.Context, tx *store.Tx, p auth.Principal) ([]string, error) {
 	typ, id := p.TypeAndID()
-	const q = `SELECT type, id FROM device
-		WHERE org = $1 AND gateway_type = $2 AND gateway_id = $3 AND gateway_id <> '' AND NOT disabled ORDER BY type, id`
-	var all []string
-	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
-		var typ, id string
-		if err := rows.Scan(&typ, &id); err != nil {
-			return err
-		}
-		all = append(all, typ+":"+id)
-		return nil
-	}, q, p.Org, typ, id)
+	const q = `SELECT d.type || ':' || d.id` + records.FromAttached + `AND NOT d.disabled AND NOT ` + records.CutOffFromGateway + ` ORDER BY d.type, d.id`
+	all, err := store.Column[string](ctx, tx, q, p.Org, typ, id)
 	return all, errs.While("list attached devices", err)
 }
 

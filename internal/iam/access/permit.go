@@ -53,6 +53,12 @@ func (r *Guard) May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Per
 	})
 }
 
+// PermitAccounts is Permit for reading members, teams, invitations, service accounts or API keys.
+func (r *Guard) PermitAccounts(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) (context.Context, records.Side, error) {
+	ctx, h, err := r.Permit(ctx, a, org, p, rbac.SomeAccounts)
+	return ctx, records.SideOf(a, org, h, p), err
+}
+
 // About returns the scope of what is known about a client. Only devices belong to groups.
 func About(who auth.Principal) rbac.Scope {
 	if who.Kind != auth.Device && who.Kind != auth.Gateway {

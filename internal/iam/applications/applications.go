@@ -90,6 +90,11 @@ func (r *Service) create(ctx context.Context, a iam.Actor, p records.Application
 		if err := r.mayMake(ctx, tx, h, p); err != nil {
 			return e, err
 		}
+		if p.Maker.Kind == auth.Service {
+			if err := records.SideOf(a, p.Org, h, rbac.ApplicationWrite).CheckService(ctx, tx, p.Maker.ID); err != nil {
+				return e, err
+			}
+		}
 		return e, Insert(ctx, r, tx, p, f)
 	})
 	if err != nil {
@@ -159,7 +164,7 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, p records.Application
 
 // Applications lists the API keys of an organisation by key.
 func (r *Service) Applications(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.Application, string, error) {
-	ctx, _, err := r.access.Permit(ctx, a, org, rbac.ApplicationRead, rbac.Shared)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.ApplicationRead)
 	if err != nil {
 		return nil, "", err
 	}
@@ -171,8 +176,9 @@ func (r *Service) Applications(ctx context.Context, a iam.Actor, org auth.OrgID,
 	if err != nil {
 		return nil, "", err
 	}
-	const q = `SELECT ` + records.ApplicationColumns + ` FROM application WHERE org = $1 AND key > $2 ORDER BY key LIMIT $3`
-	all, err := iam.List[records.Application](ctx, r.core, q, org, key[0], size+1)
+	q := iam.Statement{Args: []any{org, key[0], size + 1}}
+	query := `SELECT ` + records.ApplicationColumns + ` FROM application WHERE org = $1 AND key > $2 AND ` + side.Applications(&q) + ` ORDER BY key LIMIT $3`
+	all, err := iam.List[records.Application](ctx, r.core, query, q.Args...)
 	if err != nil {
 		return nil, "", err
 	}
@@ -182,12 +188,15 @@ func (r *Service) Applications(ctx context.Context, a iam.Actor, org auth.OrgID,
 
 // Application returns one API key.
 func (r *Service) Application(ctx context.Context, a iam.Actor, org auth.OrgID, key string) (records.Application, error) {
-	ctx, _, err := r.access.Permit(ctx, a, org, rbac.ApplicationRead, rbac.Shared)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.ApplicationRead)
 	if err != nil {
 		return records.Application{}, err
 	}
 	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Application, error) {
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
+			return records.Application{}, err
+		}
+		if err := side.CheckApplication(ctx, tx, key); err != nil {
 			return records.Application{}, err
 		}
 		return records.ReadApplication(ctx, tx, org, key)
@@ -221,6 +230,9 @@ func Change(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, key, a
 			err = members.WithinGroups(h, rights)
 		}
 		if err != nil {
+			return e, err
+		}
+		if err := records.SideOf(a, org, h, rbac.ApplicationWrite).CheckApplication(ctx, tx, key); err != nil {
 			return e, err
 		}
 		// Others may have been made with it.
@@ -298,7 +310,13 @@ func (r *Service) DeleteApplication(ctx context.Context, a iam.Actor, org auth.O
 		})
 }
 
-// CountApplications returns how many API keys an organisation has.
+// CountApplications returns how many API keys Applications lists.
 func (r *Service) CountApplications(ctx context.Context, a iam.Actor, org auth.OrgID) (int64, error) {
-	return r.access.CountOf(ctx, a, org, "application", rbac.ApplicationRead)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.ApplicationRead)
+	if err != nil {
+		return 0, err
+	}
+	q := iam.Statement{Args: []any{org}}
+	query := `SELECT COUNT(*) FROM application WHERE org = $1 AND ` + side.Applications(&q)
+	return store.Value[int64](ctx, r.core, query, q.Args...)
 }

@@ -20,6 +20,9 @@ var Resources = []resource.Resource{{
 		{Kind: "application", Actions: "application.create application.rotate", Containment: resource.OwnSteps},
 	},
 	Tables: resource.Tables{Org: "application"},
+	References: []resource.Reference{
+		{Column: "application.role", To: "role"},
+	},
 	PersonRows: []resource.PersonRows{
 		{Table: "application", Where: `maker = $1`, Export: "org created_at"}, // while there is one, the account cannot be deleted
 	},

@@ -23,6 +23,9 @@ var Resources = []resource.Resource{{
 		Device: "client_certificate",
 		Org:    "client_authority client_authority_key client_list client_status",
 	},
+	References: []resource.Reference{
+		{Column: "client_authority.types", Harmless: "its certificates may name every device of the organisation anyway"},
+	},
 	DeviceRows: []resource.DeviceRows{{Table: "client_authority", Note: "the subject is the authority's"}},
 	Export:     []resource.Part{{Name: "authorities", Path: "/authorities"}},
 	Import: []resource.Step{

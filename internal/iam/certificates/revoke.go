@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -114,7 +115,7 @@ func (v *Revocation) check() (reason int, err error) {
 // touches. Rights that are limited to resource groups reach single devices.
 func (r *Service) mayRevoke(ctx context.Context, a iam.Actor, v *Revocation) (context.Context, []auth.Principal, error) {
 	if v.Device != "" {
-		d, err := r.access.Device(ctx, a, rbac.DeviceCredential, v.Org, v.Type, v.Device)
+		d, err := devices.Controlled(ctx, r.devices, a, rbac.DeviceCredential, v.Org, v.Type, v.Device)
 		return iam.ForOrg(ctx, v.Org), d.Affected(), err
 	}
 	ctx, h, err := r.access.Permit(ctx, a, v.Org, rbac.DeviceCredential, rbac.WholeOrg)
@@ -215,7 +216,12 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 		if !plan.asksIssuer {
 			return e, nil
 		}
-		return e, deleteIssued(ctx, tx, v.Scope)
+		if err := deleteIssued(ctx, tx, v.Scope); err != nil {
+			return e, err
+		}
+		widened, err := records.PruneLimitedCredentials(ctx, tx, v.Org, records.DeviceName{Type: v.Type, ID: v.Device}, r.core.Now())
+		e.Affected = widened
+		return e, err
 	})
 	return plan.total(), err
 }

@@ -118,12 +118,19 @@ func (r *Service) RotateToken(ctx context.Context, a iam.Actor, p auth.Principal
 	if err != nil {
 		return secret.String{}, err
 	}
-	err = ChangeToken(ctx, r, a, p, "rotate", false, func(tx *store.Tx, owner auth.Principal, e *iam.Effect) error {
+	rotate := func(tx *store.Tx, owner auth.Principal, e *iam.Effect) error {
 		if err := x.check(r.core.Now()); err != nil {
 			return err
 		}
 		return ReplaceToken(ctx, r, tx, owner, x, f, e)
-	})
+	}
+	if p.Kind == auth.Device || p.Kind == auth.Gateway {
+		err = devices.Issue(ctx, r.devices, a, p.Org, records.SplitName(p.ID), "device.rotate", "", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
+			return rotate(tx, d.Principal(), e)
+		})
+	} else {
+		err = ChangeToken(ctx, r, a, p, "rotate", false, rotate)
+	}
 	if err != nil {
 		return secret.String{}, err
 	}

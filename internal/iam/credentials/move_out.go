@@ -3,6 +3,7 @@ package credentials
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -90,6 +91,11 @@ func (r *Service) exportSource(ctx context.Context, org auth.OrgID, source crede
 			if err != nil {
 				return fmt.Errorf("read the token of %s: %w", holder, err)
 			}
+			if holder.Kind == auth.Gateway {
+				if err := r.leaveOutLimited(ctx, holder, &moved); err != nil {
+					return err
+				}
+			}
 			if err := fn(moved); err != nil {
 				return err
 			}
@@ -113,4 +119,21 @@ func (r *Service) exportRow(holder auth.Principal, row secretRow) (m Moved, err 
 		m.Previous, err = r.tokens.Export(holder, row.oldHash, row.oldScram)
 	}
 	return m, err
+}
+
+// leaveOutLimited removes the tokens that limited accounts have issued for a gateway. On another server they would have no limit.
+func (r *Service) leaveOutLimited(ctx context.Context, gateway auth.Principal, m *Moved) error {
+	const q = `SELECT ` + currentVersion + ` - token_version FROM gateway_credential WHERE org = $1 AND type = $2 AND device = $3 AND token_version > 0`
+	typ, id := gateway.TypeAndID()
+	ages, err := store.Column[int](ctx, r.core, q, gateway.Org, typ, id)
+	if err != nil {
+		return fmt.Errorf("look for limited tokens of %s: %w", gateway, err)
+	}
+	if slices.Contains(ages, 0) {
+		m.Token = nil
+	}
+	if slices.Contains(ages, 1) {
+		m.Previous = nil
+	}
+	return nil
 }

@@ -11,6 +11,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
+// currentVersion selects the version of the token of the device $1, $2, $3.
+const currentVersion = `(SELECT d.token_version` + records.FromDevice + `)`
+
 // WithdrawToken revokes the tokens of a device, an API key or an MQTT user during an
 // incident, and a device's enrolment tokens too. It keeps the hash of the current token
 // for RestoreToken.
@@ -42,6 +45,12 @@ func (r *Service) WithdrawToken(ctx context.Context, a iam.Actor, p auth.Princip
 				}
 			}
 		}
+		if owner.Kind == auth.Gateway { // a limited token must come back with its limit
+			const q = `UPDATE gateway_credential SET incident = $4 WHERE org = $1 AND type = $2 AND device = $3 AND token_version = ` + currentVersion
+			if err := store.Exec(ctx, tx, q, append(args, incident)...); err != nil {
+				return fmt.Errorf("keep the groups of a token: %w", err)
+			}
+		}
 		return ReplaceToken(ctx, r, tx, owner, Rotation{}, unknown, e)
 	})
 }
@@ -57,6 +66,13 @@ func (r *Service) RestoreToken(ctx context.Context, a iam.Actor, p auth.Principa
 		err := tx.QueryRowContext(ctx, q, append(args, incident)...).Scan(&hash, &scram, &imported, &until)
 		if err != nil {
 			return store.NoRow(err, errs.E(errs.NotFound, "%s has no revoked token to restore", owner.ID))
+		}
+		if owner.Kind == auth.Gateway {
+			const q = `UPDATE gateway_credential SET incident = '', token_version = 1 + ` + currentVersion + `
+				WHERE org = $1 AND type = $2 AND device = $3 AND incident = $4`
+			if err := store.Exec(ctx, tx, q, append(args, incident)...); err != nil {
+				return fmt.Errorf("restore the groups of a token: %w", err)
+			}
 		}
 		set := `token_hash = $4, scram = $5, token_until = $6, token_version = token_version + 1, old_hash = NULL, old_scram = NULL, old_until = 0`
 		args = append(args, append([]byte{}, hash...), iam.OrNull(scram), until)

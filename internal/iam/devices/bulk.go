@@ -156,6 +156,9 @@ func (r *Service) createSome(ctx context.Context, a iam.Actor, org auth.OrgID, p
 		if _, err := r.regroup(ctx, tx, org, names...); err != nil {
 			return nil, err
 		}
+		if err := warnOfCutOff(ctx, tx, org, names...); err != nil {
+			return nil, err
+		}
 		written = true
 		return did, nil
 	}

@@ -51,7 +51,7 @@ func LiveCertificates(ctx context.Context, r *Service, org auth.OrgID, typ, id s
 // stop between the two, a certificate is refused that should be, not let in.
 func RevokeLive(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission, org auth.OrgID, typ, id string, reason int,
 	match func(Certificate) bool, missing error) error {
-	d, err := r.access.Device(ctx, a, p, org, typ, id)
+	d, err := Controlled(ctx, r, a, p, org, typ, id)
 	if err != nil {
 		return err
 	}

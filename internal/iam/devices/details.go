@@ -1,9 +1,7 @@
 package devices
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -32,6 +30,7 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 	var changed records.Device
 	err := Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.describe", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 		now := r.core.Now()
+		before := d
 		names, err := c.Apply(&d.Details, now)
 		if err != nil {
 			return err
@@ -43,10 +42,19 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 			}
 		}
 		d.Updated = now
-		if c.Metadata != nil {
+		e.Affected, e.Detail = nil, map[string]any{"changed": names}
+		switch {
+		case c.AdoptMetadata:
+			e.Detail["adopt_metadata"] = true
 			d.StatedMetadata = ""
+			err = setReportReplaced(ctx, tx, d, false)
+		case c.Metadata != nil:
+			d.StatedMetadata, err = statedAfterSave(ctx, tx, before, d.Metadata)
 		}
-		changed, e.Affected, e.Detail = d, nil, map[string]any{"changed": names}
+		if err != nil {
+			return err
+		}
+		changed = d
 		const q = `UPDATE device SET info = $4, metadata = $5, extensions = $6, alert = $7, alert_at = $8, updated_at = $9, stated_metadata = $10
 			WHERE org = $1 AND type = $2 AND id = $3`
 		_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, d.Extensions, d.Alert, store.MicrosOrZero(d.Alerted), now.UnixMicro(),
@@ -57,33 +65,6 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 		return records.Device{}, err
 	}
 	return changed, nil
-}
-
-// mergeMetadata sets some keys. The others that the device has reported do not become the owner's by that.
-func mergeMetadata(d *records.Device, some string) (err error) {
-	d.Metadata, err = withKeys(d.Metadata, some)
-	if err != nil || d.StatedMetadata == "" {
-		return err
-	}
-	d.StatedMetadata, err = withKeys(d.StatedMetadata, some)
-	if d.StatedMetadata == d.Metadata {
-		d.StatedMetadata = ""
-	}
-	return err
-}
-
-func withKeys(object, some string) (string, error) {
-	merged := map[string]json.RawMessage{}
-	for _, text := range []string{cmp.Or(object, "{}"), some} {
-		if err := json.Unmarshal([]byte(text), &merged); err != nil {
-			return "", errs.Wrap(errs.Invalid, err, "metadata must be a JSON object")
-		}
-	}
-	text, err := json.Marshal(merged)
-	if err != nil {
-		return "", err
-	}
-	return string(text), (&records.Details{Metadata: string(text)}).Check()
 }
 
 // DescribeDeviceType changes what is said about a device type.

@@ -99,7 +99,10 @@ func (r *Service) insertFrom(ctx context.Context, tx *store.Tx, d records.Device
 		return d, err
 	}
 	_, err = r.regroup(ctx, tx, d.Org, d.Name())
-	return d, err
+	if err != nil || d.Gateway == "" {
+		return d, err
+	}
+	return d, warnOfCutOff(ctx, tx, d.Org, d.Name())
 }
 
 // readClass returns the class of a type's devices. It fails if the organisation or the type is missing.
@@ -184,6 +187,13 @@ func Change(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission, org
 	if err != nil {
 		return err
 	}
+	return r.change(ctx, a, reach, records.DeviceName{Type: typ, ID: id}, action, do)
+}
+
+// change is Change after the permission check. Of a shared gateway, only the details may change.
+func (r *Service) change(ctx context.Context, a iam.Actor, reach Reach, name records.DeviceName, action string,
+	do func(*store.Tx, records.Device, *iam.Effect) error) error {
+	org, typ, id := reach.org, name.Type, name.ID
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return iam.Effect{}, err
@@ -193,6 +203,12 @@ func Change(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission, org
 			return iam.Effect{}, err
 		}
 		e := iam.Effect{Org: org, Action: action, Target: typ + ":" + id}
+		controlsGateway := d.Class == records.ClassGateway && action != "device.describe"
+		if controlsGateway {
+			if err := reach.CheckUnshared(ctx, tx, name); err != nil {
+				return e, err
+			}
+		}
 		e.Affected, err = Affected(ctx, tx, d)
 		if err != nil {
 			return e, err
@@ -201,7 +217,12 @@ func Change(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission, org
 		if err := do(tx, d, &e); err != nil {
 			return e, err
 		}
-		err = r.regroupChanged(ctx, tx, reach, d.Name(), &e)
+		if controlsGateway {
+			if err := r.pruneCredentials(ctx, tx, name, &e); err != nil {
+				return e, err
+			}
+		}
+		err = r.regroupChanged(ctx, tx, reach, d, &e)
 		return e, err
 	})
 }
@@ -255,6 +276,9 @@ func (r *Service) SetDeviceGateway(ctx context.Context, a iam.Actor, org auth.Or
 // DeleteDevice deletes a device with its token and certificates. Devices that
 // were attached to it are attached to nothing then.
 func (r *Service) DeleteDevice(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) error {
+	if err := r.checkMayDelete(ctx, a, org, records.DeviceName{Type: typ, ID: id}); err != nil {
+		return err
+	}
 	if err := r.revokeAll(ctx, a, org, typ, id); err != nil {
 		return err
 	}
@@ -268,8 +292,12 @@ func (r *Service) revokeAll(ctx context.Context, a iam.Actor, org auth.OrgID, ty
 
 // deleteRevoked is DeleteDevice after revokeAll.
 func (r *Service) deleteRevoked(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string) error {
-	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.delete", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
-		deleted := records.DeviceName{Type: typ, ID: id}
+	deleted := records.DeviceName{Type: typ, ID: id}
+	ctx, reach, err := r.Reach(ctx, a, org, rbac.DeviceWrite, rbac.Device(deleted))
+	if err != nil {
+		return err
+	}
+	return r.change(ctx, a, reach, deleted, "device.delete", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
 		if err := r.leaveGroups(ctx, tx, org, deleted); err != nil {
 			return err
 		}
@@ -279,26 +307,9 @@ func (r *Service) deleteRevoked(ctx context.Context, a iam.Actor, org auth.OrgID
 		if err := AffectGatewayGroup(ctx, tx, org, d.Gateway, e); err != nil {
 			return err
 		}
-		const detach = `UPDATE device SET gateway_type = '', gateway_id = ''
-			WHERE org = $1 AND gateway_type = $2 AND gateway_id = $3 AND gateway_id <> '' RETURNING type, id`
 		if d.Class == records.ClassGateway {
-			detached, err := store.Collect(ctx, tx, func(n *records.DeviceName) []any { return []any{&n.Type, &n.ID} }, detach, org, typ, id)
-			if err != nil {
-				return fmt.Errorf("detach devices: %w", err)
-			}
-			for _, name := range detached {
-				r.watchers.DeviceChanged(tx, org, name.Type, name.ID)
-			}
-			if _, err := r.regroup(ctx, tx, org, detached...); err != nil {
+			if err := r.detachAll(ctx, tx, reach, deleted, e); err != nil {
 				return err
-			}
-			own := typ + ":" + id
-			if err := AffectGatewayGroup(ctx, tx, org, own, e); err != nil {
-				return err
-			}
-			const group = `DELETE FROM resource_group WHERE org = $1 AND id = $2`
-			if _, err := tx.ExecContext(ctx, group, org, gatewayGroup(org, own)); err != nil {
-				return fmt.Errorf("delete group of gateway: %w", err)
 			}
 		}
 		if err := records.DropUses(ctx, tx, d.Principal()); err != nil {
@@ -316,9 +327,14 @@ func (r *Service) deleteRevoked(ctx context.Context, a iam.Actor, org auth.OrgID
 // SetDeviceRegisters lets a gateway register the devices that it speaks for, or
 // no more.
 func (r *Service) SetDeviceRegisters(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string, registers bool) error {
-	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, "device.registers", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
-		if registers {
-			if err := mayRegister(d); err != nil {
+	name := records.DeviceName{Type: typ, ID: id}
+	ctx, reach, err := r.Reach(ctx, a, org, rbac.DeviceWrite, rbac.Device(name))
+	if err != nil {
+		return err
+	}
+	return r.change(ctx, a, reach, name, "device.registers", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
+		if registers && !d.Registers {
+			if err := r.checkStartsRegistering(ctx, tx, reach, d, e); err != nil {
 				return err
 			}
 		}
@@ -327,6 +343,24 @@ func (r *Service) SetDeviceRegisters(ctx context.Context, a iam.Actor, org auth.
 		_, err := tx.ExecContext(ctx, q, org, typ, id, registers)
 		return errs.While("update device", err)
 	})
+}
+
+// checkStartsRegistering keeps limited accounts, who may not create devices, from doing so through a gateway.
+func (r *Service) checkStartsRegistering(ctx context.Context, tx *store.Tx, by Reach, d records.Device, e *iam.Effect) error {
+	if err := mayRegister(d); err != nil {
+		return err
+	}
+	if by.limited {
+		return errs.E(errs.Denied, "registers: the gateway would create devices, which you may not; ask somebody whose rights are not limited")
+	}
+	if err := r.pruneCredentials(ctx, tx, d.Name(), e); err != nil {
+		return err
+	}
+	limited, err := records.CountLimitedCredentials(ctx, tx, d)
+	if err != nil || limited == 0 {
+		return err
+	}
+	return errs.E(errs.Conflict, "registers: gateway %s has a credential from a limited account, which may not create devices; %s", d.Name(), replaceCredentials)
 }
 
 func mayRegister(d records.Device) error {

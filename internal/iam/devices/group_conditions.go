@@ -4,17 +4,15 @@ import (
 	"context"
 	"database/sql"
 	"slices"
-	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A groupMove is what a change of devices means for one group with a condition.
+// A groupMove is what a change of devices means for one group with a condition, or for that of a gateway.
 type groupMove struct {
 	group     string
 	condition selector.Condition
@@ -45,7 +43,11 @@ func (r *Service) regroup(ctx context.Context, tx *store.Tx, org auth.OrgID, nam
 		return nil, err
 	}
 	for _, name := range names {
-		if err := planMoves(ctx, tx, org, name, moves); err != nil {
+		d, err := records.ReadDevice(ctx, tx, org, name.Type, name.ID)
+		if err != nil {
+			return nil, err
+		}
+		if err := planMoves(ctx, tx, d, moves); err != nil {
 			return nil, err
 		}
 	}
@@ -59,12 +61,9 @@ func (r *Service) regroup(ctx context.Context, tx *store.Tx, org auth.OrgID, nam
 }
 
 // planMoves adds one device to the moves that it takes part in.
-func planMoves(ctx context.Context, tx *store.Tx, org auth.OrgID, name records.DeviceName, moves []groupMove) error {
-	d, err := records.ReadDevice(ctx, tx, org, name.Type, name.ID)
-	if err != nil {
-		return err
-	}
-	groups, err := store.Column[string](ctx, tx, records.GroupsOfDevice, org, name.Type, name.ID)
+func planMoves(ctx context.Context, tx *store.Tx, d records.Device, moves []groupMove) error {
+	name := d.Name()
+	groups, err := store.Column[string](ctx, tx, records.GroupsOfDevice, d.Org, d.Type, d.ID)
 	if err != nil {
 		return errs.While("list groups of device", err)
 	}
@@ -79,35 +78,5 @@ func planMoves(ctx context.Context, tx *store.Tx, org auth.OrgID, name records.D
 			m.out = append(m.out, name)
 		}
 	}
-	return nil
-}
-
-// regroupChanged is regroup for the change e of one device, whose audit record then names the groups.
-// An account that is limited to groups cannot move a device across the border of others by editing it.
-func (r *Service) regroupChanged(ctx context.Context, tx *store.Tx, by Reach, name records.DeviceName, e *iam.Effect) error {
-	edited := e.Action == "device.describe" || e.Action == "device.attach" || e.Action == "device.detach"
-	if !edited && e.Action != "device.disable" && e.Action != "device.enable" {
-		return nil
-	}
-	moves, err := r.regroup(ctx, tx, e.Org, name)
-	if err != nil || len(moves) == 0 {
-		return err
-	}
-	var joined, left []string
-	for _, m := range moves {
-		if edited && !m.condition.UsesInfo && !by.CoversGroup(m.group) {
-			return errs.E(errs.Denied, "this would move the device into or out of a group that is not yours; ask somebody whose rights are not limited")
-		}
-		if len(m.in) > 0 {
-			joined = append(joined, m.group)
-		} else {
-			left = append(left, m.group)
-		}
-	}
-	if e.Detail == nil {
-		e.Detail = map[string]any{}
-	}
-	e.Detail["joined"] = strings.Join(joined, " ")
-	e.Detail["left"] = strings.Join(left, " ")
 	return nil
 }

@@ -45,7 +45,11 @@ func (r *Service) ChangeGroupDevices(ctx context.Context, a iam.Actor, org auth.
 		if err := checkRoomForGroup(ctx, tx, org, joining); err != nil {
 			return err
 		}
-		return r.move(ctx, tx, org, id, joining, without(members, in))
+		leaving := without(members, in)
+		if err := r.move(ctx, tx, org, id, joining, leaving); err != nil {
+			return err
+		}
+		return warnOfCutOff(ctx, tx, org, leaving...)
 	})
 }
 
@@ -97,11 +101,17 @@ func (r *Service) move(ctx context.Context, tx *store.Tx, org auth.OrgID, group 
 	if err := storeMembers(ctx, tx, org, group, in, out); err != nil {
 		return errs.While("change the members of a group", err)
 	}
+	if err := withdrawOnLeaving(ctx, tx, org, group, out); err != nil {
+		return err
+	}
 	e := iam.Effect{Org: org, Moves: &iam.Moves{Group: group, In: records.JoinNames(in), Out: records.JoinNames(out)}}
 	if err := r.core.Changed(ctx, tx, []iam.Effect{e}); err != nil {
 		return err
 	}
 	if err := affectHoldersOf(ctx, tx, org, group, &e); err != nil {
+		return err
+	}
+	if err := affectLimitedGateways(ctx, tx, slices.Concat(in, out), &e); err != nil {
 		return err
 	}
 	announced, err := r.core.LogEffects(ctx, tx, e)
@@ -136,12 +146,18 @@ func storeMembers(ctx context.Context, tx *store.Tx, org auth.OrgID, group strin
 
 // affectHoldersOf is access.AffectHolders if somebody is limited to a group.
 func affectHoldersOf(ctx context.Context, tx *store.Tx, org auth.OrgID, group string, e *iam.Effect) error {
-	const q = `SELECT EXISTS (SELECT 1 FROM resource_group_holder WHERE org = $1 AND group_id = $2)`
-	held, err := store.Value[bool](ctx, tx, q, org, group)
+	held, err := isHeld(ctx, tx, org, group)
 	if err != nil || !held {
-		return errs.While("find who has a group", err)
+		return err
 	}
 	return access.AffectHolders(ctx, tx, org, e)
+}
+
+// isHeld reports whether somebody is limited to a group.
+func isHeld(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) (bool, error) {
+	const q = `SELECT EXISTS (SELECT 1 FROM resource_group_holder WHERE org = $1 AND group_id = $2)`
+	held, err := store.Value[bool](ctx, tx, q, org, group)
+	return held, errs.While("find who has a group", err)
 }
 
 // leaveGroups takes a device out of all its groups.

@@ -170,7 +170,17 @@ func (r *Service) GroupsOf(ctx context.Context, a iam.Actor, d records.Device) (
 // DeleteGroup deletes a resource group. Who was limited to it reaches its devices
 // no more. A large one remains as deleting until Run has emptied it.
 func (r *Service) DeleteGroup(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	return r.changeGroup(ctx, a, org, id, "group.delete", func(tx *store.Tx, _ *iam.Effect) error {
+	ctx, reach, err := r.Reach(ctx, a, org, rbac.GroupWrite, rbac.Group(id))
+	if err != nil {
+		return err
+	}
+	return r.changeGroup(ctx, a, org, id, "group.delete", func(tx *store.Tx, e *iam.Effect) error {
+		if err := records.WithdrawInvitationsToGroup(ctx, tx, id, e); err != nil {
+			return err
+		}
+		if err := removeGroupFromCredentials(ctx, tx, reach, id, e); err != nil {
+			return err
+		}
 		if err := store.Exec(ctx, tx, `DELETE FROM resource_group_holder WHERE org = $1 AND group_id = $2`, org, id); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -118,7 +119,7 @@ func (r *Service) describeSome(ctx context.Context, a iam.Actor, org auth.OrgID,
 			}
 			change := records.DetailsChange{Info: info}
 			if withMetadata {
-				change.SomeMetadata = all[i].Metadata
+				change.SomeMetadata = cmp.Or(all[i].StatedMetadata, all[i].Metadata) // a device that was read back has both
 			}
 			if _, err := r.DescribeDevice(ctx, a, org, all[i].Type, all[i].ID, change); err != nil {
 				return err

@@ -126,6 +126,11 @@ func (r *Service) Describe(ctx context.Context, tx *store.Tx, org auth.OrgID, ty
 	if err != nil || known {
 		return err
 	}
+	if c.Metadata != nil {
+		if err := noteReplacedReport(ctx, tx, d); err != nil {
+			return err
+		}
+	}
 	r.watchers.DeviceChanged(tx, org, typ, id)
 	const q = `UPDATE device SET info = $4, metadata = $5, updated_at = $6, stated_metadata = $7 WHERE org = $1 AND type = $2 AND id = $3`
 	_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, r.core.Now().UnixMicro(), d.StatedMetadata)

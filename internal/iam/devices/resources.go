@@ -43,8 +43,11 @@ var Resources = []resource.Resource{{
 	Actions: `device.attach device.delete device.describe device.detach device.disable device.enable device.erase
 		device.expiry device.provision device.register device.registers device.restore device.retire device.revoke`,
 	Opens: []resource.Opening{{Kind: "device", Actions: "device.create device.rotate", Containment: resource.OwnSteps}},
-	Tables: resource.Tables{Device: "device", Org: "device_tombstone tombstone_backfill",
+	Tables: resource.Tables{Device: "device gateway_credential gateway_credential_group", Org: "device_tombstone tombstone_backfill",
 		Large: map[string]string{"device_tombstone": "source, deleted_at", "device": "type, id"}},
+	References: []resource.Reference{
+		{Column: "gateway_credential_group.group_id", To: "resource group"},
+	},
 	DeviceRows: []resource.DeviceRows{{Table: "device_tombstone", Note: "only its id remains"}},
 	PersonRows: []resource.PersonRows{{Table: "device", Where: resource.ActorIs("maker"), Export: "org"}},
 	Export: []resource.Part{
@@ -72,6 +75,9 @@ var Resources = []resource.Resource{{
 	Views:   "org/groups/*/devices",
 	Actions: "group.create group.delete group.describe group.devices",
 	Tables:  resource.Tables{Device: "resource_group_device", Org: "resource_group resource_group_holder"},
+	References: []resource.Reference{
+		{Column: "resource_group_holder.group_id", To: "resource group"},
+	},
 	PersonRows: []resource.PersonRows{
 		{Table: "resource_group_holder", Where: `holder = $1`, Export: "org group_id",
 			Erase: `DELETE FROM resource_group_holder`},

@@ -16,7 +16,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/devices"
-	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -39,13 +38,14 @@ func (r *Service) CreateEnrolment(ctx context.Context, a iam.Actor, org auth.Org
 		ttl = DefaultEnrolment
 	}
 	token := tokens.NewToken()
-	err := devices.Change(ctx, r.devices, a, rbac.DeviceCredential, org, typ, id, "enrolment.create", func(tx *store.Tx, _ records.Device, e *iam.Effect) error {
+	uid, err := tokens.NewUID()
+	if err != nil {
+		return secret.String{}, err
+	}
+	name := records.DeviceName{Type: typ, ID: id}
+	err = devices.Issue(ctx, r.devices, a, org, name, "enrolment.create", uid, func(tx *store.Tx, _ records.Device, e *iam.Effect) error {
 		if ttl < MinEnrolment || ttl > MaxEnrolment {
 			return errs.E(errs.Invalid, "ttl must be between %v and %v, is %v", MinEnrolment, MaxEnrolment, ttl)
-		}
-		uid, err := tokens.NewUID()
-		if err != nil {
-			return err
 		}
 		e.Affected = nil // nobody's grants change
 		now := r.core.Now()
@@ -57,7 +57,7 @@ func (r *Service) CreateEnrolment(ctx context.Context, a iam.Actor, org auth.Org
 		}
 		const q = `INSERT INTO enrolment (id, org, type, device, token_hash, created_at, expires_at)
 			VALUES ($1, $2, $3, $4, $5, $6, $7)`
-		_, err = tx.ExecContext(ctx, q, uid, org, typ, id, tokens.FindHash(r.core.Ring, "enrolment", token), now.UnixMicro(), now.Add(ttl).UnixMicro())
+		_, err := tx.ExecContext(ctx, q, uid, org, typ, id, tokens.FindHash(r.core.Ring, "enrolment", token), now.UnixMicro(), now.Add(ttl).UnixMicro())
 		return errs.While("insert enrolment", err)
 	})
 	if err != nil {
@@ -143,6 +143,9 @@ func FindVoucher(ctx context.Context, r *Service, k VoucherKey, name records.Dev
 		}
 		t, err := records.ReadType(ctx, tx, v.Org, name.Type)
 		who = auth.Principal{Org: v.Org, Kind: records.KindOf(t.Class), ID: name.Type + ":" + name.ID}
+		if v.batch != nil && t.Created.After(v.batch.Created) {
+			return errs.E(errs.Denied, "this enrolment token was for an earlier device type of this name; ask for a new one")
+		}
 		return err
 	})
 	if err != nil {

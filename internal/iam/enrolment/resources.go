@@ -21,6 +21,10 @@ var Resources = []resource.Resource{{
 	},
 	Tables: resource.Tables{Device: "enrolment", Org: "enrolment_batch enrolment_batch_device",
 		Large: map[string]string{"enrolment_batch_device": "batch, type, device"}},
+	References: []resource.Reference{
+		{Column: "enrolment.device", To: "device"},
+		{Column: "enrolment_batch.types", To: "device type"},
+	},
 	DeviceRows: []resource.DeviceRows{{Table: "enrolment_batch_device", Erase: eraseBatchUse}},
 	PersonRows: []resource.PersonRows{{Table: "enrolment_batch", Where: resource.ActorIs("maker"), Export: "org"}},
 	Export: []resource.Part{

@@ -34,7 +34,7 @@ func Insert(ctx context.Context, tx *store.Tx, m records.Member) error {
 
 // Members lists the members of an organisation.
 func (r *Service) Members(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]records.Member, string, error) {
-	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return nil, "", err
 	}
@@ -46,9 +46,10 @@ func (r *Service) Members(ctx context.Context, a iam.Actor, org auth.OrgID, p ia
 	if err != nil {
 		return nil, "", err
 	}
-	const q = `SELECT ` + records.MemberColumns + ` FROM member m JOIN person p ON p.id = m.person
-		WHERE m.org = $1 AND m.person > $2 ORDER BY m.person LIMIT $3`
-	all, err := iam.List[records.Member](ctx, r.core, q, org, key[0], size+1)
+	q := iam.Statement{Args: []any{org, key[0], size + 1}}
+	query := `SELECT ` + records.MemberColumns + ` FROM member m JOIN person p ON p.id = m.person
+		WHERE m.org = $1 AND m.person > $2 AND ` + side.Members(&q) + ` ORDER BY m.person LIMIT $3`
+	all, err := iam.List[records.Member](ctx, r.core, query, q.Args...)
 	if err != nil {
 		return nil, "", err
 	}
@@ -58,26 +59,28 @@ func (r *Service) Members(ctx context.Context, a iam.Actor, org auth.OrgID, p ia
 
 // Member returns one member. Everybody may see themselves.
 func (r *Service) Member(ctx context.Context, a iam.Actor, org auth.OrgID, person string) (records.Member, error) {
-	ctx, err := r.mayMember(ctx, a, org, person, rbac.MemberRead)
+	ctx, side, err := r.mayMember(ctx, a, org, person, rbac.MemberRead)
 	if err != nil {
 		return records.Member{}, err
 	}
 	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Member, error) {
+		if err := side.CheckMember(ctx, tx, person); err != nil {
+			return records.Member{}, err
+		}
 		return records.ReadMember(ctx, tx, org, person)
 	})
 }
 
 // mayMember is may, which a member does not need for what concerns nobody else.
-func (r *Service) mayMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string, p rbac.Permission) (context.Context, error) {
+func (r *Service) mayMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string, p rbac.Permission) (context.Context, records.Side, error) {
 	if a.Self() && a.Principal.ID == person {
 		h, err := r.access.Holder(ctx, a, org)
 		if err == nil && !h.Member {
 			err = iam.NoOrg(org)
 		}
-		return iam.ForOrg(ctx, org), err
+		return iam.ForOrg(ctx, org), records.SideOf(a, org, h, p), err
 	}
-	ctx, _, err := r.access.Permit(ctx, a, org, p, rbac.SomeAccounts)
-	return ctx, err
+	return r.access.PermitAccounts(ctx, a, org, p)
 }
 
 // Memberships lists the organisations of which a is a member, with the role.
@@ -134,7 +137,7 @@ func (r *Service) SetMember(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 		if err != nil {
 			return e, err
 		}
-		if err := MayTake(ctx, tx, h, old); err != nil {
+		if err := MayManage(ctx, tx, a, h, old); err != nil {
 			return e, err
 		}
 		changed = old
@@ -181,6 +184,14 @@ func MayTake(ctx context.Context, tx *store.Tx, h rbac.Holder, m records.Member)
 	return nil
 }
 
+// MayManage is MayTake for changing or removing a member, who must also be on a's side.
+func MayManage(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, m records.Member) error {
+	if err := MayTake(ctx, tx, h, m); err != nil {
+		return err
+	}
+	return records.SideOf(a, m.Org, h, rbac.MemberWrite).CheckMember(ctx, tx, m.Person)
+}
+
 // ownerLeft checks that somebody is left who can do everything in org, for good.
 func ownerLeft(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 	const q = `SELECT COUNT(*) FROM member m JOIN person p ON p.id = m.person
@@ -198,7 +209,7 @@ func ownerLeft(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 // RemoveMember removes a person from an organisation, behind whom no API key
 // stands. Everybody may leave.
 func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string) error {
-	ctx, err := r.mayMember(ctx, a, org, person, rbac.MemberWrite)
+	ctx, _, err := r.mayMember(ctx, a, org, person, rbac.MemberWrite)
 	if err != nil {
 		return err
 	}
@@ -213,7 +224,7 @@ func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID,
 			return e, err
 		}
 		if a.Principal.ID != person || !a.Self() {
-			if err := MayTake(ctx, tx, h, m); err != nil {
+			if err := MayManage(ctx, tx, a, h, m); err != nil {
 				return e, err
 			}
 		}
@@ -233,7 +244,13 @@ func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID,
 	})
 }
 
-// CountMembers returns how many people an organisation has.
+// CountMembers returns how many people Members lists.
 func (r *Service) CountMembers(ctx context.Context, a iam.Actor, org auth.OrgID) (int64, error) {
-	return r.access.CountOf(ctx, a, org, "member", rbac.MemberRead)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.MemberRead)
+	if err != nil {
+		return 0, err
+	}
+	q := iam.Statement{Args: []any{org}}
+	query := `SELECT COUNT(*) FROM member m WHERE org = $1 AND ` + side.Members(&q)
+	return store.Value[int64](ctx, r.core, query, q.Args...)
 }

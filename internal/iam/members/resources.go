@@ -15,6 +15,9 @@ var Resources = []resource.Resource{{
 	Routes:  "org/members /me/memberships watson/authorization/users",
 	Actions: "member.join member.remove member.update",
 	Tables:  resource.Tables{Org: "member"},
+	References: []resource.Reference{
+		{Column: "member.role", To: "role"},
+	},
 	PersonRows: []resource.PersonRows{
 		{Table: "member", Where: `person = $1`, Export: "org role limited disabled expires_at created_at"},
 	},
@@ -42,12 +45,16 @@ var Resources = []resource.Resource{{
 		When:   func(role resource.Object) bool { return !role.Is("builtin") },
 	}},
 }, {
-	Name:       "team",
-	Subject:    "teams",
-	Routes:     "org/teams",
-	Views:      "org/teams/*/members",
-	Actions:    "team.create team.delete team.members team.update",
-	Tables:     resource.Tables{Org: "team team_member"},
+	Name:    "team",
+	Subject: "teams",
+	Routes:  "org/teams",
+	Views:   "org/teams/*/members",
+	Actions: "team.create team.delete team.members team.update",
+	Tables:  resource.Tables{Org: "team team_member"},
+	References: []resource.Reference{
+		{Column: "team.role", To: "role"},
+		{Column: "team_member.team", To: "team"},
+	},
 	PersonRows: []resource.PersonRows{{Table: "team_member", Where: `person = $1`, Export: "org team"}},
 	Export:     []resource.Part{{Name: "teams", Path: "/teams", Detail: "/teams/{id}"}},
 	Import: []resource.Step{
@@ -60,7 +67,10 @@ var Resources = []resource.Resource{{
 	Routes:  "org/services",
 	Actions: "service.delete service.disable service.enable", // package forwarding has service.create and service.update too
 	Tables:  resource.Tables{Org: "service_account"},
-	Export:  []resource.Part{{Name: "service-accounts", Path: "/services", Detail: "/services/{id}"}},
+	References: []resource.Reference{
+		{Column: "service_account.role", To: "role"},
+	},
+	Export: []resource.Part{{Name: "service-accounts", Path: "/services", Detail: "/services/{id}"}},
 	Import: []resource.Step{
 		{Part: "service-accounts", Phase: resource.Accounts, Name: "{id}", Anonymous: true,
 			Apply: resource.Send(http.MethodPut, "/services/{id}", resource.As[client.ServiceGives])},

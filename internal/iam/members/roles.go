@@ -114,13 +114,14 @@ func checkReplaceable(ctx context.Context, tx *store.Tx, x records.Role) error {
 	return nil
 }
 
-// countHolders counts the members, teams, service accounts, API keys and invitations that have a role.
+// countHolders counts the members, teams, service accounts, API keys, invitations and sign-in providers that have a role.
 func countHolders(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (int, error) {
 	const users = `SELECT COUNT(*) FROM (SELECT role FROM member WHERE org = $1 AND role = $2
 		UNION ALL SELECT role FROM application WHERE org = $1 AND role = $2
 		UNION ALL SELECT role FROM service_account WHERE org = $1 AND role = $2
 		UNION ALL SELECT role FROM team WHERE org = $1 AND role = $2
-		UNION ALL SELECT role FROM invitation WHERE org = $1 AND role = $2) AS users`
+		UNION ALL SELECT role FROM invitation WHERE org = $1 AND role = $2
+		UNION ALL SELECT name FROM sign_in_provider WHERE org = $1 AND replace(roles, '"role":"' || $2 || '"', '') <> roles) AS users`
 	var n int
 	if err := tx.QueryRowContext(ctx, users, org, name).Scan(&n); err != nil {
 		return 0, fmt.Errorf("count who has a role: %w", err)
@@ -141,7 +142,8 @@ func (r *Service) DeleteRole(ctx context.Context, a iam.Actor, org auth.OrgID, n
 			return e, err
 		}
 		if n > 0 {
-			return e, errs.E(errs.Conflict, "role %q is used by %d members, teams, service accounts, API keys or invitations; give them another first", iam.Clip(name), n)
+			return e, errs.E(errs.Conflict, "role %q is used by %d members, teams, service accounts, API keys, invitations or sign-in providers; "+
+				"give them another first", iam.Clip(name), n)
 		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM role WHERE org = $1 AND name = $2`, org, name)
 		return e, store.Found(res, err, records.NoRole(name))
@@ -180,6 +182,17 @@ func WithinGroups(h rbac.Holder, rights rbac.Rights) error {
 	outside := func(group string) bool { return !slices.Contains(h.Groups, group) }
 	if h.Limited && (!rights.Limited || slices.ContainsFunc(rights.Groups, outside)) {
 		return errs.E(errs.Denied, "your rights are limited to resource groups, and this reaches beyond them; ask somebody whose rights are not")
+	}
+	return nil
+}
+
+// withinSide is Within for the rights of a team or a service account, which must also be on a's side.
+func withinSide(a iam.Actor, org auth.OrgID, h rbac.Holder, rights rbac.Rights) error {
+	if err := Within(h, rights); err != nil {
+		return err
+	}
+	if !records.SideOf(a, org, h, rbac.MemberWrite).Has(rights) {
+		return errs.E(errs.Denied, "your rights are limited to resource groups; you can manage only what has some of these, and no others")
 	}
 	return nil
 }

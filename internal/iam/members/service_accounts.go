@@ -27,20 +27,25 @@ func Lasting(a iam.Actor) error {
 
 // Services lists the service accounts of an organisation.
 func (r *Service) Services(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Service, error) {
-	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return nil, err
 	}
-	return iam.List[records.Service](ctx, r.core, `SELECT `+records.ServiceColumns+` FROM service_account WHERE org = $1 ORDER BY id LIMIT $2`, org, maxServices)
+	q := iam.Statement{Args: []any{org, maxServices}}
+	query := `SELECT ` + records.ServiceColumns + ` FROM service_account WHERE org = $1 AND ` + side.Services(&q) + ` ORDER BY id LIMIT $2`
+	return iam.List[records.Service](ctx, r.core, query, q.Args...)
 }
 
 // Service returns one service account.
 func (r *Service) Service(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.Service, error) {
-	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return records.Service{}, err
 	}
 	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Service, error) {
+		if err := side.CheckService(ctx, tx, id); err != nil {
+			return records.Service{}, err
+		}
 		return records.ReadService(ctx, tx, org, id)
 	})
 }
@@ -69,7 +74,7 @@ func (r *Service) PutService(ctx context.Context, a iam.Actor, s records.Service
 		}
 		rights, err := Given(ctx, tx, s.Org, s.Role, s.Limited, s.Groups)
 		if err == nil {
-			err = Within(h, rights)
+			err = withinSide(a, s.Org, h, rights)
 		}
 		if err != nil {
 			return e, err
@@ -79,6 +84,9 @@ func (r *Service) PutService(ctx context.Context, a iam.Actor, s records.Service
 		switch {
 		case err == nil:
 			if err := MayService(ctx, tx, h, old); err != nil {
+				return e, err
+			}
+			if err := withinSide(a, s.Org, h, rbac.Rights{Limited: old.Limited, Groups: old.Groups}); err != nil {
 				return e, err
 			}
 			e.Action, s.Disabled, s.Created = "service.update", old.Disabled, old.Created
@@ -124,7 +132,7 @@ func (r *Service) SetServiceDisabled(ctx context.Context, a iam.Actor, org auth.
 	}
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: org, Action: iam.EnableAction("service", disabled), Target: id}
-		s, err := serviceWithinGroups(ctx, tx, h, org, id)
+		s, err := serviceWithinGroups(ctx, tx, a, h, org, id)
 		if err == nil && !disabled {
 			err = MayService(ctx, tx, h, s)
 		}
@@ -146,7 +154,7 @@ func (r *Service) DeleteService(ctx context.Context, a iam.Actor, org auth.OrgID
 	}
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: org, Action: "service.delete", Target: id}
-		s, err := serviceWithinGroups(ctx, tx, h, org, id)
+		s, err := serviceWithinGroups(ctx, tx, a, h, org, id)
 		if err != nil {
 			return e, err
 		}
@@ -165,7 +173,7 @@ func (r *Service) DeleteService(ctx context.Context, a iam.Actor, org auth.OrgID
 }
 
 // serviceWithinGroups returns a service account that h may shut out.
-func serviceWithinGroups(ctx context.Context, tx *store.Tx, h rbac.Holder, org auth.OrgID, id string) (records.Service, error) {
+func serviceWithinGroups(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, org auth.OrgID, id string) (records.Service, error) {
 	s, err := records.ReadService(ctx, tx, org, id)
 	if err != nil {
 		return s, err
@@ -174,5 +182,8 @@ func serviceWithinGroups(ctx context.Context, tx *store.Tx, h rbac.Holder, org a
 	if err != nil {
 		return s, err
 	}
-	return s, WithinGroups(h, rights)
+	if err := WithinGroups(h, rights); err != nil {
+		return s, err
+	}
+	return s, records.SideOf(a, org, h, rbac.MemberWrite).CheckService(ctx, tx, id)
 }

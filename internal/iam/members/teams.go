@@ -24,22 +24,26 @@ const (
 
 // Teams lists the teams of an organisation.
 func (r *Service) Teams(ctx context.Context, a iam.Actor, org auth.OrgID) ([]records.Team, error) {
-	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return nil, err
 	}
-	const q = `SELECT ` + records.TeamColumns + `, (SELECT COUNT(*) FROM team_member x WHERE x.org = team.org AND x.team = team.id)
-		FROM team WHERE org = $1 ORDER BY id LIMIT $2`
-	return iam.List[records.Team](ctx, r.core, q, org, maxTeams)
+	q := iam.Statement{Args: []any{org, maxTeams}}
+	query := `SELECT ` + records.TeamColumns + `, (SELECT COUNT(*) FROM team_member x WHERE x.org = team.org AND x.team = team.id)
+		FROM team WHERE org = $1 AND ` + side.Teams(&q) + ` ORDER BY id LIMIT $2`
+	return iam.List[records.Team](ctx, r.core, query, q.Args...)
 }
 
 // Team returns one team.
 func (r *Service) Team(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.Team, error) {
-	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return records.Team{}, err
 	}
 	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Team, error) {
+		if err := side.CheckTeam(ctx, tx, id); err != nil {
+			return records.Team{}, err
+		}
 		return records.ReadTeam(ctx, tx, org, id)
 	})
 }
@@ -49,9 +53,14 @@ func (r *Service) TeamMembers(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if _, err := r.Team(ctx, a, org, id); err != nil {
 		return nil, err
 	}
-	const q = `SELECT ` + records.MemberColumns + ` FROM team_member t JOIN member m ON m.org = t.org AND m.person = t.person JOIN person p ON p.id = m.person
-		WHERE t.org = $1 AND t.team = $2 ORDER BY m.person LIMIT $3`
-	return iam.List[records.Member](iam.ForOrg(ctx, org), r.core, q, org, id, MaxTeamMembers)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.MemberRead)
+	if err != nil {
+		return nil, err
+	}
+	q := iam.Statement{Args: []any{org, id, MaxTeamMembers}}
+	query := `SELECT ` + records.MemberColumns + ` FROM team_member t JOIN member m ON m.org = t.org AND m.person = t.person JOIN person p ON p.id = m.person
+		WHERE t.org = $1 AND t.team = $2 AND ` + side.Members(&q) + ` ORDER BY m.person LIMIT $3`
+	return iam.List[records.Member](ctx, r.core, query, q.Args...)
 }
 
 // PutTeam makes a team without members, or changes what one gives, to its members
@@ -75,7 +84,7 @@ func (r *Service) PutTeam(ctx context.Context, a iam.Actor, t records.Team) (rec
 		}
 		rights, err := Given(ctx, tx, t.Org, t.Role, t.Limited, t.Groups)
 		if err == nil {
-			err = Within(h, rights)
+			err = withinSide(a, t.Org, h, rights)
 		}
 		if err != nil {
 			return e, err
@@ -84,7 +93,7 @@ func (r *Service) PutTeam(ctx context.Context, a iam.Actor, t records.Team) (rec
 		old, err := records.ReadTeam(ctx, tx, t.Org, t.ID)
 		switch {
 		case err == nil:
-			if err := mayTeam(ctx, tx, h, old); err != nil {
+			if err := mayTeam(ctx, tx, a, h, old); err != nil {
 				return e, err
 			}
 			e.Action, t.Created = "team.update", old.Created
@@ -113,12 +122,12 @@ func (r *Service) PutTeam(ctx context.Context, a iam.Actor, t records.Team) (rec
 }
 
 // mayTeam checks that whoever has h has what t gives, to give or to take it.
-func mayTeam(ctx context.Context, tx *store.Tx, h rbac.Holder, t records.Team) error {
+func mayTeam(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, t records.Team) error {
 	rights, err := t.Rights(ctx, tx)
 	if err != nil {
 		return err
 	}
-	return Within(h, rights)
+	return withinSide(a, t.Org, h, rights)
 }
 
 // changeTeam makes one change to one team, and to what its members may do.
@@ -132,7 +141,7 @@ func (r *Service) changeTeam(ctx context.Context, a iam.Actor, org auth.OrgID, i
 		e := iam.Effect{Org: org, Action: action, Target: id}
 		t, err := records.ReadTeam(ctx, tx, org, id)
 		if err == nil {
-			err = mayTeam(ctx, tx, h, t)
+			err = mayTeam(ctx, tx, a, h, t)
 		}
 		if err == nil {
 			err = access.AffectHolders(ctx, tx, org, &e)
@@ -146,7 +155,10 @@ func (r *Service) changeTeam(ctx context.Context, a iam.Actor, org auth.OrgID, i
 
 // DeleteTeam deletes a team. Its members stay, with their own roles.
 func (r *Service) DeleteTeam(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
-	return r.changeTeam(ctx, a, org, id, "team.delete", func(ctx context.Context, tx *store.Tx, t records.Team, _ rbac.Holder, _ *iam.Effect) error {
+	return r.changeTeam(ctx, a, org, id, "team.delete", func(ctx context.Context, tx *store.Tx, t records.Team, _ rbac.Holder, e *iam.Effect) error {
+		if err := records.WithdrawInvitationsToTeam(ctx, tx, id, e); err != nil {
+			return err
+		}
 		if err := records.ReplaceGroupsOf(ctx, tx, t.Holder(), nil); err != nil {
 			return err
 		}
@@ -161,7 +173,13 @@ func (r *Service) ChangeTeamMembers(ctx context.Context, a iam.Actor, org auth.O
 	if len(in)+len(out) > MaxTeamMembers {
 		return errs.E(errs.Invalid, "add and remove must name at most %d people together, name %d", MaxTeamMembers, len(in)+len(out))
 	}
-	return r.changeTeam(ctx, a, org, id, "team.members", func(ctx context.Context, tx *store.Tx, _ records.Team, _ rbac.Holder, e *iam.Effect) error {
+	return r.changeTeam(ctx, a, org, id, "team.members", func(ctx context.Context, tx *store.Tx, _ records.Team, h rbac.Holder, e *iam.Effect) error {
+		side := records.SideOf(a, org, h, rbac.MemberWrite)
+		for _, person := range in {
+			if err := side.CheckMember(ctx, tx, person); err != nil {
+				return err
+			}
+		}
 		e.Detail = map[string]any{"added": strings.Join(in, " "), "removed": strings.Join(out, " ")}
 		for _, person := range out {
 			if _, err := tx.ExecContext(ctx, `DELETE FROM team_member WHERE org = $1 AND team = $2 AND person = $3`, org, id, person); err != nil {

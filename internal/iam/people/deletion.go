@@ -132,7 +132,7 @@ func (r *Service) mayRemove(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 		if err != nil {
 			return err
 		}
-		return members.MayTake(ctx, tx, h, m)
+		return members.MayManage(ctx, tx, a, h, m)
 	})
 }
 

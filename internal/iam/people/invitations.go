@@ -47,7 +47,8 @@ type Invitation struct {
 	State   string // of the letter; empty: there is none, or it was long ago
 	Problem string // of the letter's latest attempt
 
-	letter string // its id
+	letter   string // its id
+	makerKey string // the API key that invited
 }
 
 // How often invitations are sent by e-mail: an organisation must not be a way to
@@ -59,13 +60,13 @@ const (
 	StrangerBurst = 5
 )
 
-const invitationColumns = `org, id, email, role, limited, group_ids, teams, maker, created_at, expires_at, letter`
+const invitationColumns = `org, id, email, role, limited, group_ids, teams, maker, created_at, expires_at, letter, maker_key`
 
 // ScanRow reads the value from a database row.
 func (i *Invitation) ScanRow(row store.Scanner) error {
 	var groups, teams string
 	err := row.Scan(&i.Org, &i.ID, sealed.InvitationEmail.Into(&i.Email, &i.Org, &i.ID),
-		&i.Role, &i.Limited, &groups, &teams, &i.Maker, store.UnixTime(&i.Created), store.UnixTime(&i.Expires), &i.letter)
+		&i.Role, &i.Limited, &groups, &teams, &i.Maker, store.UnixTime(&i.Created), store.UnixTime(&i.Expires), &i.letter, &i.makerKey)
 	i.Mailed = i.letter != ""
 	i.Groups, i.Teams = strings.Fields(groups), strings.Fields(teams)
 	return err
@@ -112,6 +113,9 @@ func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life ti
 	if a.Principal.Kind == auth.Person {
 		i.Maker = a.Principal.ID
 	}
+	if a.Principal.Kind == auth.Application {
+		i.makerKey = a.Principal.ID
+	}
 	i.Created = r.core.Now()
 	i.Expires = i.Created.Add(life)
 	code := tokens.NewToken()
@@ -127,6 +131,11 @@ func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life ti
 				return e, err
 			}
 		}
+		for _, team := range i.Teams {
+			if err := records.SideOf(a, i.Org, h, rbac.MemberWrite).CheckTeam(ctx, tx, team); err != nil {
+				return e, err
+			}
+		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND expires_at < $2`, i.Org, r.core.Now().UnixMicro()); err != nil {
 			return e, fmt.Errorf("delete old invitations: %w", err)
 		}
@@ -138,10 +147,10 @@ func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life ti
 				return e, err
 			}
 		}
-		const q = `INSERT INTO invitation (org, id, email, role, limited, group_ids, maker, code_hash, created_at, expires_at, teams, letter)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
+		const q = `INSERT INTO invitation (org, id, email, role, limited, group_ids, maker, code_hash, created_at, expires_at, teams, letter, maker_key)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`
 		err = sealed.Exec(ctx, tx, q, i.Org, i.ID, sealed.InvitationEmail.Arg(i.Email, i.Org, i.ID), i.Role, i.Limited, strings.Join(i.Groups, " "), i.Maker,
-			tokens.FindHash(r.core.Ring, "invitation", code), i.Created.UnixMicro(), i.Expires.UnixMicro(), strings.Join(i.Teams, " "), i.letter)
+			tokens.FindHash(r.core.Ring, "invitation", code), i.Created.UnixMicro(), i.Expires.UnixMicro(), strings.Join(i.Teams, " "), i.letter, i.makerKey)
 		return e, errs.While("insert invitation", err)
 	})
 	if err != nil {
@@ -241,12 +250,17 @@ func (i Invitation) gives(ctx context.Context, tx *store.Tx) (rbac.Held, error) 
 
 // Invitations lists the open invitations of an organisation.
 func (r *Service) Invitations(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Invitation, error) {
-	ctx, _, err := r.access.Permit(ctx, a, org, rbac.MemberRead, rbac.Shared)
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, rbac.MemberRead)
 	if err != nil {
 		return nil, err
 	}
-	const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE org = $1 AND expires_at > $2 ORDER BY id LIMIT $3`
-	all, err := iam.List[Invitation](ctx, r.core, q, org, r.core.Now().UnixMicro(), maxInvitations)
+	q := iam.Statement{Args: []any{org, r.core.Now().UnixMicro(), maxInvitations}}
+	onSide, err := side.Invitations(ctx, r.core, &q)
+	if err != nil {
+		return nil, err
+	}
+	query := `SELECT ` + invitationColumns + ` FROM invitation WHERE org = $1 AND expires_at > $2 AND ` + onSide + ` ORDER BY id LIMIT $3`
+	all, err := iam.List[Invitation](ctx, r.core, query, q.Args...)
 	if err != nil {
 		return nil, err
 	}
@@ -271,13 +285,12 @@ func (r *Service) Uninvite(ctx context.Context, a iam.Actor, org auth.OrgID, id 
 		if err := mayUninvite(ctx, tx, h, org, id); err != nil {
 			return e, err
 		}
+		if err := records.SideOf(a, org, h, rbac.MemberWrite).CheckInvitation(ctx, tx, id); err != nil {
+			return e, err
+		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND id = $2`, org, id)
-		return e, store.Found(res, err, noInvitation(id))
+		return e, store.Found(res, err, records.NoInvitation(id))
 	})
-}
-
-func noInvitation(id string) error {
-	return errs.E(errs.NotFound, "invitation %q not found", iam.Clip(id))
 }
 
 // mayUninvite keeps a holder who is limited to groups to the invitations into those groups.
@@ -286,7 +299,7 @@ func mayUninvite(ctx context.Context, tx *store.Tx, h rbac.Holder, org auth.OrgI
 		return nil
 	}
 	const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE org = $1 AND id = $2`
-	i, err := iam.One[Invitation](sealed.QueryRow(ctx, tx, q, org, id), noInvitation(id))
+	i, err := iam.One[Invitation](sealed.QueryRow(ctx, tx, q, org, id), records.NoInvitation(id))
 	if err != nil {
 		return err
 	}
@@ -388,17 +401,7 @@ func (r *Service) join(ctx context.Context, tx *store.Tx, person string, code se
 	if err != nil {
 		return records.Member{}, iam.Effect{}, err
 	}
-	gives, err := i.gives(ctx, tx)
-	if err == nil && i.Maker != "" {
-		var above access.Membership
-		above, err = r.access.Membership(ctx, tx, i.Org, i.Maker)
-		for _, x := range gives {
-			if err == nil && !access.RightsIn(above.Parts).Covers(x) {
-				err = errBadInvitation
-			}
-		}
-	}
-	if err != nil {
+	if err := r.checkMaker(ctx, tx, i); err != nil {
 		if errs.CodeOf(err) == errs.NotFound { // the role or a group is gone
 			err = errBadInvitation
 		}
@@ -409,6 +412,32 @@ func (r *Service) join(ctx context.Context, tx *store.Tx, person string, code se
 	e.Detail["invitation"] = i.ID
 	e.Affected = []auth.Principal{m.Principal()}
 	return m, e, members.Insert(ctx, tx, m)
+}
+
+// checkMaker refuses an invitation that gives more than the person or the API key that made it has now.
+func (r *Service) checkMaker(ctx context.Context, tx *store.Tx, i Invitation) error {
+	gives, err := i.gives(ctx, tx)
+	if err != nil {
+		return err
+	}
+	maker := auth.Principal{Kind: auth.System}
+	switch {
+	case i.Maker != "":
+		maker = auth.Principal{Kind: auth.Person, ID: i.Maker}
+	case i.makerKey != "":
+		maker = auth.Principal{Org: i.Org, Kind: auth.Application, ID: i.makerKey}
+	}
+	// A key with every permission holds just what its maker does.
+	held, err := r.access.KeyHolds(ctx, tx, records.Application{Org: i.Org, Role: rbac.Owner, Maker: maker}, records.MaxMakers+1)
+	if err != nil {
+		return err
+	}
+	for _, rights := range gives {
+		if !access.RightsIn(held.Parts).Covers(rights) {
+			return errBadInvitation
+		}
+	}
+	return nil
 }
 
 // SetPersonDisabled shuts a person out of the whole installation, with every

@@ -53,6 +53,11 @@ var Resources = []resource.Resource{{
 	Actions: "invitation.delete",
 	Opens:   []resource.Opening{{Kind: "invitation", Actions: "invitation.create", Containment: resource.Stop}},
 	Tables:  resource.Tables{Org: "invitation"},
+	References: []resource.Reference{
+		{Column: "invitation.role", To: "role"},
+		{Column: "invitation.group_ids", To: "resource group"},
+		{Column: "invitation.teams", To: "team"},
+	},
 	PersonRows: []resource.PersonRows{
 		{Table: "invitation", Where: `maker = $1`, Export: "org created_at expires_at", Erase: `DELETE FROM invitation`},
 	},
@@ -68,7 +73,10 @@ var Resources = []resource.Resource{{
 	Opens: []resource.Opening{
 		{Kind: "sign-in-provider", Actions: "sign-in-provider.create sign-in-provider.update", Containment: resource.Stop},
 	},
-	Tables:     resource.Tables{Org: "sign_in_provider sign_in_subject"},
+	Tables: resource.Tables{Org: "sign_in_provider sign_in_subject"},
+	References: []resource.Reference{
+		{Column: "sign_in_provider.roles", To: "role"},
+	},
 	DeviceRows: []resource.DeviceRows{{Table: "sign_in_subject", Note: "the subject is a person"}},
 	PersonRows: []resource.PersonRows{
 		{Table: "sign_in_subject", Where: `person = $1`, Export: "org provider person subject"},

@@ -16,8 +16,8 @@ const (
 	// SomeDevices admits a limited caller. Whatever then reads or changes a device must check
 	// that the caller reaches it.
 	SomeDevices
-	// SomeAccounts admits a limited caller. Whatever then changes a member, a team or an API key
-	// must check that its rights lie within the caller's groups.
+	// SomeAccounts admits a limited caller. Whatever then reads or changes a member, a team or an API key
+	// must check that it is on the caller's records.Side.
 	SomeAccounts
 )
 

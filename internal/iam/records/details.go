@@ -52,6 +52,8 @@ type DetailsChange struct {
 
 	// SomeMetadata is a JSON object whose keys replace those of the owner's metadata of a device. The others stay.
 	SomeMetadata string
+	// AdoptMetadata makes all of a device's metadata the owner's, also the values that the device has reported.
+	AdoptMetadata bool
 }
 
 func (i DeviceInfo) check() error {

@@ -73,9 +73,10 @@ func GroupCreated(ctx context.Context, tx *store.Tx, org auth.OrgID, group strin
 }
 
 // DeviceMatches reports whether a device exists, has the type and is in the group; "" stands
-// for any. A group created after asOf is another group than the one meant, and matches nothing.
+// for any. A type or group created after asOf is not the one meant, and matches nothing.
 func DeviceMatches(ctx context.Context, tx *store.Tx, device auth.Principal, wantType, group string, asOf time.Time) (bool, error) {
-	const q = `SELECT 1` + FromDevice + `AND $4 IN ('', d.type) AND ($5 = '' OR EXISTS (
+	const q = `SELECT 1` + FromDevice + `AND ($4 = '' OR EXISTS (
+		SELECT 1 FROM device_type t WHERE t.org = $1 AND t.id = d.type AND t.id = $4 AND t.created_at <= $6)) AND ($5 = '' OR EXISTS (
 		SELECT 1 FROM resource_group_device m JOIN resource_group g ON g.org = m.org AND g.id = m.group_id
 		WHERE m.org = $1 AND m.group_id = $5 AND m.type = d.type AND m.device = d.id AND g.created_at <= $6 AND g.state <> 'deleting'))`
 	typ, id := device.TypeAndID()

@@ -16,8 +16,11 @@ var Resources = []resource.Resource{{
 	Actions: `server.default-org user.certificate-optional user.certificate-required user.clients user.delete user.disable
 		user.enable user.expiry user.provision user.restore user.retire user.revoke user.role user.rules
 		user.upgrade`,
-	Opens:      []resource.Opening{{Kind: "user", Actions: "user.create user.rotate", Containment: resource.OwnSteps}},
-	Tables:     resource.Tables{Org: "mqtt_client mqtt_user"},
+	Opens:  []resource.Opening{{Kind: "user", Actions: "user.create user.rotate", Containment: resource.OwnSteps}},
+	Tables: resource.Tables{Org: "mqtt_client mqtt_user"},
+	References: []resource.Reference{
+		{Column: "mqtt_user.role", Harmless: "it is one of the fixed roles of a home"},
+	},
 	DeviceRows: []resource.DeviceRows{{Table: "mqtt_client", Note: "the client id is an MQTT user's"}},
 	Export:     []resource.Part{{Name: "users", Path: "/users", Detail: "/users/{name}"}},
 	Import: []resource.Step{

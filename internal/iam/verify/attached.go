@@ -4,14 +4,15 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// AttachedTo returns the gateway that a device is attached to. It returns the zero
+// AttachedTo returns the gateway that acts for a device. It returns the zero
 // Principal if there is none, or no such device. It checks no permission.
 func (r *Service) AttachedTo(ctx context.Context, device auth.Principal) (auth.Principal, error) {
-	const q = `SELECT gateway_type || ':' || gateway_id FROM device WHERE org = $1 AND type = $2 AND id = $3 AND gateway_id <> ''`
+	const q = `SELECT gateway_type || ':' || gateway_id` + records.FromDevice + `AND gateway_id <> '' AND NOT ` + records.CutOffFromGateway
 	typ, id := device.TypeAndID()
 	names, err := store.Column[string](iam.ForOrg(ctx, device.Org), r.core, q, device.Org, typ, id)
 	if len(names) == 0 {

@@ -72,7 +72,11 @@ func readRegistrar(ctx context.Context, tx *store.Tx, p auth.Principal, limit in
 	if err != nil {
 		return err
 	}
-	if p.Kind != auth.Gateway || g.Class != records.ClassGateway || g.Disabled || !g.Registers {
+	limited, err := records.CountLimitedCredentials(ctx, tx, g)
+	if err != nil {
+		return err
+	}
+	if p.Kind != auth.Gateway || g.Class != records.ClassGateway || g.Disabled || !g.Registers || limited > 0 {
 		return errs.E(errs.Denied, "this gateway may not register devices")
 	}
 	var n int64

@@ -28,6 +28,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/inflight"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/limits"
@@ -121,6 +122,7 @@ func withoutSlash(r *http.Request, base string) *http.Request {
 func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 	ctx, cancel := context.WithTimeout(r.Context(), maxTime)
 	defer cancel()
+	ctx, warnings := warning.Collect(ctx)
 	r = r.WithContext(ctx)
 	address := hostOf(r.RemoteAddr)
 	actor, org, err := f.Who(r, address)
@@ -142,6 +144,7 @@ func (f Face) serve(w http.ResponseWriter, r *http.Request, x Route) {
 	}
 	if err == nil {
 		out, err = x.run(ctx, c)
+		warnings.WriteHeaders(w.Header().Add)
 	}
 	if err != nil {
 		if errs.CodeOf(err) == errs.Denied {

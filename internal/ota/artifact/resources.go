@@ -63,8 +63,12 @@ var Resources = []resource.Resource{{
 	Actions: "artifact_token.delete",
 	Opens:   []resource.Opening{{Kind: "download-token", Actions: "artifact_token.create", Containment: resource.Stop}},
 	Tables:  resource.Tables{Org: "artifact_token"},
-	Export:  []resource.Part{{Name: "artifact-tokens", Path: "/artifact-tokens"}},
-	ToDo:    []resource.Reminder{{Part: "artifact-tokens", Text: "Make the download tokens (%d) again: keepmq artifact token"}},
+	References: []resource.Reference{
+		{Column: "artifact_token.device_group", To: "resource group"},
+		{Column: "artifact_token.device_type", To: "device type"},
+	},
+	Export: []resource.Part{{Name: "artifact-tokens", Path: "/artifact-tokens"}},
+	ToDo:   []resource.Reminder{{Part: "artifact-tokens", Text: "Make the download tokens (%d) again: keepmq artifact token"}},
 }}
 
 func eraseDownloads(ctx context.Context, tx *store.Tx, d resource.ErasedDevice) error {

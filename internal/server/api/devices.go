@@ -1,11 +1,14 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -43,6 +46,8 @@ type Device struct {
 	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata."`
 
 	StatedMetadata string `json:"stated_metadata,omitempty" doc:"The owner's metadata as JSON, if the device has reported other. Conditions see this."`
+
+	Warning string `json:"warning,omitempty" doc:"Not in lists: the side effects of a change, such as other groups, or why a gateway does not act for a device."`
 }
 
 func device(d records.Device) Device {
@@ -123,6 +128,7 @@ func (s *server) createDevice(ctx context.Context, actor iam.Actor, in *inOrgBod
 		return nil, err
 	}
 	out := DeviceWithToken{Device: device(d), Token: token.Reveal()}
+	out.Warning = warning.From(ctx).String()
 	if names.HasUsers(d.Org) {
 		out.Username = names.Username(d.Org, d.Principal().ID)
 		// The token must be shown even if the type cannot be read.
@@ -138,7 +144,12 @@ func (s *server) createDevice(ctx context.Context, actor iam.Actor, in *inOrgBod
 
 func (s *server) getDevice(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Device], error) {
 	d, err := s.registry.Devices.Device(ctx, actor, in.org(), in.Type, in.ID)
-	return reply(d, err, device)
+	if err != nil {
+		return nil, err
+	}
+	out := device(d)
+	out.Warning, err = s.registry.Devices.GatewayWarning(ctx, actor, d)
+	return &body[Device]{Body: out}, err
 }
 
 // DeviceChange is a change of a device; what is absent stays as it is.
@@ -149,7 +160,9 @@ type DeviceChange struct {
 	Registers *bool `json:"registers,omitempty" doc:"Lets a gateway register devices by publishing or subscribing for them."`
 
 	Info     *DeviceInfoChange `json:"info,omitempty"`
-	Metadata map[string]any    `json:"metadata,omitempty" doc:"Replaces the custom metadata; up to 8 KiB."`
+	Metadata map[string]any    `json:"metadata,omitempty" doc:"Replaces the custom metadata; up to 8 KiB. Unchanged values that the device reported stay the device's."`
+
+	AdoptMetadata bool `json:"adopt_metadata,omitempty" doc:"Make all its metadata the owner's, also what it has reported. That can move it to other groups."`
 }
 
 func (s *server) updateDevice(ctx context.Context, actor iam.Actor, in *struct {
@@ -172,7 +185,8 @@ func (s *server) updateDevice(ctx context.Context, actor iam.Actor, in *struct {
 				return err
 			}
 		}
-		if c, ok := detailsChange(in.Body.Info, in.Body.Metadata); ok {
+		if c, ok := detailsChange(in.Body.Info, in.Body.Metadata); ok || in.Body.AdoptMetadata {
+			c.AdoptMetadata = in.Body.AdoptMetadata
 			if _, err := s.registry.Devices.DescribeDevice(ctx, actor, in.org(), in.Type, in.ID, c); err != nil {
 				return err
 			}
@@ -182,7 +196,16 @@ func (s *server) updateDevice(ctx context.Context, actor iam.Actor, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return s.getDevice(ctx, actor, &in.InDevice)
+	warnings := warning.From(ctx).String()
+	out, err := s.getDevice(ctx, actor, &in.InDevice)
+	if errs.CodeOf(err) == errs.NotFound && warnings != "" {
+		return nil, errs.E(errs.NotFound, "the change is saved, and has moved the device out of your groups")
+	}
+	if err != nil {
+		return nil, err
+	}
+	out.Body.Warning = cmp.Or(warnings, out.Body.Warning)
+	return out, nil
 }
 
 func (s *server) deleteDevice(ctx context.Context, actor iam.Actor, in *InDevice) error {

@@ -112,6 +112,9 @@ func (s *server) operation(method, path, id, summary string, status int, secured
 			op.Parameters = []*huma.Param{matchParam()}
 			op.Errors = append(op.Errors, http.StatusPreconditionFailed)
 		}
+		if method != http.MethodGet {
+			op.Middlewares = append(op.Middlewares, sendWarnings)
+		}
 	case path == "/renew":
 		op.Security = []map[string][]string{{"device": {}}}
 	default:

@@ -2,6 +2,7 @@ package catalog_test
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -83,5 +84,40 @@ func TestConditionsOnDevicesAreValidSQL(t *testing.T) {
 		if _, err := store.Column[bool](store.ForOrg(t.Context(), "abc123"), db, `SELECT `+p.Devices+records.FromDevices, "abc123"); err != nil {
 			t.Errorf("%s: %v", p.Name, err)
 		}
+	}
+}
+
+// columnsInSchema selects each column of an organisation's tables, and whether it is part of a foreign key that cascades.
+const columnsInSchema = `SELECT t.name || '.' || c.name,
+		EXISTS (SELECT 1 FROM pragma_foreign_key_list(t.name) f WHERE f."from" = c.name AND f.on_delete = 'CASCADE')
+	FROM sqlite_master t, pragma_table_info(t.name) c
+	WHERE t.type = 'table' AND EXISTS (SELECT 1 FROM pragma_table_info(t.name) o WHERE o.name = 'org')`
+
+func TestEveryReferenceByNameIsDeclared(t *testing.T) {
+	t.Parallel()
+	declared := map[string]bool{}
+	for _, r := range catalog.Resources {
+		for _, reference := range r.References {
+			declared[reference.Column] = true
+		}
+	}
+	type column struct {
+		name     string
+		cascades bool
+	}
+	fields := func(c *column) []any { return []any{&c.name, &c.cascades} }
+	columns, err := store.Collect(store.ForAll(t.Context()), dbtest.OpenSQLite(t, t.TempDir()), fields, columnsInSchema)
+	if err != nil {
+		t.Fatal(err)
+	}
+	looksLikeReference := regexp.MustCompile(`[._]((group|team|role|device_type)(_id)?s?|types)$`)
+	for _, c := range columns {
+		if looksLikeReference.MatchString(c.name) && !c.cascades && !declared[c.name] {
+			t.Errorf("%s can outlive what it names; give it a foreign key, or add it to References in its package's resources.go", c.name)
+		}
+		delete(declared, c.name)
+	}
+	for name := range declared {
+		t.Errorf("no migration creates the declared column %s", name)
 	}
 }

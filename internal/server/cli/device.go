@@ -63,7 +63,7 @@ func deviceShow(e *env) *cobra.Command {
 			if err != nil {
 				e.note("cannot tell which versions it runs: %s", e.describe(err)) // an older server lacks the route
 			}
-			return e.facts(deviceFacts(d, runs)...)
+			return e.facts(append(deviceFacts(d, runs), "Warning", d.Warning)...)
 		})
 	})
 }

@@ -19,6 +19,7 @@ func deviceDescribe(e *env) *cobra.Command {
 		c.Flags().String(flag, "", "its "+flag)
 	}
 	c.Flags().StringVar(&metadata, "metadata", "", "replace the metadata with this JSON object")
+	adopt := c.Flags().Bool("adopt-metadata", false, "make the metadata yours even where the device has reported it, so that groups follow it")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		given := func(flag string) *string { return ifGiven(c, flag, c.Flag(flag).Value.String()) }
 		info := client.DeviceInfoChange{
@@ -31,6 +32,9 @@ func deviceDescribe(e *env) *cobra.Command {
 			DescriptiveLocation: given("place"),
 		}
 		change := client.DeviceChange{Info: unlessZero(info)}
+		if *adopt {
+			change.AdoptMetadata = adopt
+		}
 		var fields explicit
 		if metadata != "" {
 			fields = explicit{"metadata": json.RawMessage(metadata)} // as it was typed, with all digits of its numbers
@@ -38,7 +42,7 @@ func deviceDescribe(e *env) *cobra.Command {
 				return usage(c, "--metadata must be a JSON object, such as '{\"floor\": 3}'")
 			}
 		}
-		if change.Info == nil && metadata == "" {
+		if change.Info == nil && metadata == "" && !*adopt {
 			return usage(c, "say what to change, for example --serial 4711")
 		}
 		r, err := e.inOrg(ctx)

@@ -31,6 +31,8 @@ type remote struct {
 	org    string        // the default, or after inOrg the organisation that is meant
 	ca     []byte        // PEM; empty: the system's authorities
 	last   *exchange     // where api records answers
+
+	note func(format string, a ...any) // prints the server's warnings; nil: nobody sees them
 }
 
 // remote returns the server that the flags, the environment and the sign-in name.
@@ -69,6 +71,7 @@ func (e *env) remote() (*remote, error) {
 	}
 	e.last.server = r.server
 	r.last = &e.last
+	r.note = e.note
 	return r, r.prepare(ca)
 }
 

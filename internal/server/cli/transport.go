@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/warning"
 )
 
 // An exchange is what is kept of a command's latest request.
@@ -81,6 +82,11 @@ func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	res, err := t.remote.http.Transport.RoundTrip(req)
 	if err != nil {
 		return nil, err
+	}
+	if t.remote.note != nil {
+		for _, text := range warning.ReadHeaders(res.Header) {
+			t.remote.note("Warning: %s.", text)
+		}
 	}
 	if res.StatusCode < http.StatusMultipleChoices && !t.unrecorded {
 		res.Body = &recorder{ReadCloser: res.Body, into: t.remote.last}

@@ -1,11 +1,14 @@
 package console
 
 import (
+	"cmp"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/device/lastevent"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -21,6 +24,12 @@ var deviceChanges = map[string]func(*server, *http.Request, iam.Actor, *devicePa
 	},
 	"enable": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
 		return "", "device-enabled", s.registry.Devices.SetDeviceDisabled(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, false)
+	},
+	"adopt": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
+		// The form has the metadata that the person saw. The device may have reported other since.
+		change := records.DetailsChange{Metadata: []byte(r.PostFormValue("metadata")), AdoptMetadata: true}
+		_, err := s.registry.Devices.DescribeDevice(r.Context(), a, p.Org.ID, p.Device.Type, p.Device.ID, change)
+		return "", "saved", err
 	},
 	"lock":   (*server).lockDevice,
 	"unlock": (*server).unlockDevice,
@@ -49,6 +58,7 @@ var deviceChanges = map[string]func(*server, *http.Request, iam.Actor, *devicePa
 
 // changeDevice does one thing with a device.
 func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
+	r = collectWarnings(r)
 	ctx := r.Context()
 	var p devicePage
 	p.Org = org
@@ -60,7 +70,7 @@ func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor iam.
 		if err := s.registry.Devices.DeleteDevice(ctx, actor, org.ID, p.Device.Type, p.Device.ID); err != nil {
 			return showRefusal(w, r, actor, err, s.showDevice, p)
 		}
-		return leadTo(w, r, "/devices", org.ID, "deleted")
+		return s.warnAndLeadTo(w, r, actor, "/devices", org.ID, "deleted")
 	}
 	change, ok := deviceChanges[what]
 	if !ok {
@@ -72,9 +82,11 @@ func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor iam.
 	case err != nil:
 		return showRefusal(w, r, actor, err, s.showDevice, p)
 	case len(p.New) > 0: // what was made is shown in this answer only
+		p.Done = warning.From(ctx).String()
 		return s.showDevice(w, r, actor, p)
 	}
-	return leadTo(w, r, "/devices/one", org.ID, done, "type", p.Device.Type, "id", p.Device.ID, "show", show, "shadow", r.PostFormValue("shadow"))
+	return s.warnAndLeadTo(w, r, actor, "/devices/one", org.ID, done,
+		"type", p.Device.Type, "id", p.Device.ID, "show", show, "shadow", r.PostFormValue("shadow"))
 }
 
 // lockTimes are for how long somebody is locked out.
@@ -85,7 +97,7 @@ func (p devicePage) Changes() (all []confirm) {
 	of := [][2]string{{"org", string(p.Org.ID)}, {"type", p.Device.Type}, {"id", p.Device.ID}}
 	add := func(needs string, c confirm) {
 		if p.May(needs) {
-			c.Action, c.Fields = "/devices/one/"+c.Action, of
+			c.Action, c.Fields = "/devices/one/"+c.Action, slices.Concat(of, c.Fields)
 			all = append(all, c)
 		}
 	}
@@ -99,6 +111,10 @@ func (p devicePage) Changes() (all []confirm) {
 	} else {
 		add("lock:write", confirm{Ask: "Lock out", Text: "Its connection ends at once, and it cannot reconnect until the lock ends.", Do: "Lock it out", Action: "lock",
 			Inputs: []input{{Name: "reason", Label: "Reason", Hint: "Shown to the device.", Max: 200}, {Name: "hours", Label: "For", Value: "24", Choices: lockTimes}}})
+	}
+	if p.StatedMetadata != "" {
+		add("device:write", confirm{Ask: "Adopt metadata", Do: "Adopt it", Action: "adopt", Fields: [][2]string{{"metadata", cmp.Or(p.Metadata, "{}")}},
+			Text: "The metadata that the device has reported replaces yours. That can move it to other groups, and change who sees it."})
 	}
 	add("device:credential", confirm{Ask: "New token", Text: "The new token is shown once. Connections that use the old one close when it expires.", Do: "Create a new token", Action: "rotate",
 		Inputs: []input{overlapInput}})

@@ -97,11 +97,12 @@ func (s *server) showEditDevice(w http.ResponseWriter, r *http.Request, actor ia
 }
 
 func (s *server) editDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
+	r = collectWarnings(r)
 	d := mgmt.Name{Org: org.ID, Type: r.PostFormValue("type"), ID: r.PostFormValue("id")}
 	if err := s.saveDevice(r, actor, d); err != nil {
 		return showRefusal(w, r, actor, err, s.showEditDevice, said{})
 	}
-	return leadTo(w, r, "/devices/one", org.ID, "saved", "type", d.Type, "id", d.ID)
+	return s.warnAndLeadTo(w, r, actor, "/devices/one", org.ID, "saved", "type", d.Type, "id", d.ID)
 }
 
 // saveDevice saves the edited fields. A mistake in any of them saves none.

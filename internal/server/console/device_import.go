@@ -13,6 +13,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/csvcell"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/device/csvimport"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -45,6 +46,7 @@ type importDevicesPage struct {
 	File    string   // in base64: the preview sends it again, so that the server keeps nothing
 
 	Imported bool
+	Warnings []string
 	Tokens   template.URL // a CSV file with the new ones
 }
 
@@ -126,11 +128,13 @@ func (s *server) importDeviceFile(r *http.Request, actor iam.Actor, p *importDev
 		p.File = base64.StdEncoding.EncodeToString(file)
 		return nil
 	}
+	r = collectWarnings(r)
 	importer.Apply(r.Context(), plan)
 	if r.PostFormValue("update") != "" {
 		importer.Update(r.Context(), plan)
 	}
 	p.Imported = true
+	p.Warnings = warning.From(r.Context()).Texts()
 	p.Tokens, err = s.tokenFile(r, p.Org, plan)
 	importer.RegisterCertificates(r.Context(), plan)
 	return err

@@ -104,6 +104,7 @@ func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor iam.Act
 
 // changeGroup does one thing with a resource group.
 func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
+	r = collectWarnings(r)
 	ctx := r.Context()
 	id := r.PostFormValue("group")
 	names, err := deviceNames(r.PostFormValue("devices"))
@@ -121,7 +122,7 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 			err = s.registry.Devices.ChangeGroupDevices(ctx, actor, org.ID, id, nil, names)
 		case "delete":
 			if err = s.registry.Devices.DeleteGroup(ctx, actor, org.ID, id); err == nil {
-				return leadTo(w, r, "/groups", org.ID, "deleted")
+				return s.warnAndLeadTo(w, r, actor, "/groups", org.ID, "deleted")
 			}
 		default:
 			return s.notFound(w, r)
@@ -134,7 +135,7 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 		}
 		return s.showGroup(w, r, actor, p, org.ID, id)
 	}
-	return leadTo(w, r, "/groups/one", org.ID, "saved", "group", id)
+	return s.warnAndLeadTo(w, r, actor, "/groups/one", org.ID, "saved", "group", id)
 }
 
 // deviceNames reads devices as type:name.

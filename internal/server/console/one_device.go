@@ -37,6 +37,8 @@ type devicePage struct {
 	Lock       *records.Lock // that locks it out
 	Trouble    *trouble      // why it is not online
 
+	GatewayWarning string
+
 	// Now
 	Session engine.Stats // what the broker has for it
 	Groups  []string
@@ -136,6 +138,10 @@ func (s *server) deviceStatus(ctx context.Context, actor iam.Actor, p *devicePag
 		return err
 	}
 	p.Row, p.Client = rows[0], presence.ClientOf(p.Device)
+	p.GatewayWarning, err = s.registry.Devices.GatewayWarning(ctx, actor, p.Device)
+	if err != nil {
+		return err
+	}
 	own := alarm.Filter{Sources: []string{p.Type + ":" + p.ID}}
 	alarms, _, err := s.alarms.List(ctx, actor, p.Org.ID, own, iam.Page{Limit: maxDeviceAlarms})
 	if optional(err) != nil {

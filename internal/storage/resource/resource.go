@@ -28,6 +28,8 @@ type Resource struct {
 	DeviceRows []DeviceRows
 	// PersonRows are the rows that refer to a person.
 	PersonRows []PersonRows
+	// References are its columns that name a group, team, role, type or device, where access depends on that.
+	References []Reference
 
 	// Actions are its audit actions that open nothing. They may still do harm, and may widen what an
 	// existing credential may do. Reach lists them as changes, and containment does not revert them.
@@ -51,6 +53,15 @@ type Resource struct {
 
 // OfServer is the NoExport of what belongs to no organisation.
 const OfServer = "it belongs to the server"
+
+// A Reference is a column that names something whose name can be used again. The access that it grants must end with
+// that thing. For each one, test/access deletes the thing, creates another of its name, and tries the access.
+type Reference struct {
+	Column string // as TABLE.COLUMN
+	To     string // the Name of a Resource
+	// Harmless says why it may outlive the thing, or names none. Such a reference is not tried.
+	Harmless string
+}
 
 // An Opening is the audit actions that give their actor a way in, or a way to get data out, which
 // outlasts the credential that they used.

@@ -12,12 +12,15 @@ import (
 
 // Resources declares the life cycle of what this package keeps.
 var Resources = []resource.Resource{{
-	Name:       "dashboard",
-	Subject:    "dashboards",
-	Routes:     "org/dashboards",
-	Views:      "org/dashboards/*/data",
-	Actions:    "dashboard.create dashboard.delete dashboard.update",
-	Tables:     resource.Tables{Org: "dashboard dashboard_group"},
+	Name:    "dashboard",
+	Subject: "dashboards",
+	Routes:  "org/dashboards",
+	Views:   "org/dashboards/*/data",
+	Actions: "dashboard.create dashboard.delete dashboard.update",
+	Tables:  resource.Tables{Org: "dashboard dashboard_group"},
+	References: []resource.Reference{
+		{Column: "dashboard_group.group_id", To: "resource group"},
+	},
 	PersonRows: []resource.PersonRows{{Table: "dashboard", Where: `person = $1`, Export: "org name content created_at"}},
 	Export:     []resource.Part{{Name: "dashboards", Path: "/dashboards"}},
 	Import: []resource.Step{
@@ -37,11 +40,15 @@ var Resources = []resource.Resource{{
 			Defaults: resource.ObjectOf(map[string]any{"audience": Org})},
 	},
 }, {
-	Name:       "dashboard link",
-	Routes:     "org/dashboards/*/links",
-	Actions:    "dashboard_link.revoke",
-	Opens:      []resource.Opening{{Kind: "dashboard-link", Actions: "dashboard_link.create", Containment: resource.Stop}},
-	Tables:     resource.Tables{Org: "dashboard_link"},
+	Name:    "dashboard link",
+	Routes:  "org/dashboards/*/links",
+	Actions: "dashboard_link.revoke",
+	Opens:   []resource.Opening{{Kind: "dashboard-link", Actions: "dashboard_link.create", Containment: resource.Stop}},
+	Tables:  resource.Tables{Org: "dashboard_link"},
+	References: []resource.Reference{
+		{Column: "dashboard_link.group_id", To: "resource group"},
+		{Column: "dashboard_link.device", To: "device"},
+	},
 	DeviceRows: []resource.DeviceRows{{Table: "dashboard_link", Erase: eraseLinks}},
 	PersonRows: []resource.PersonRows{
 		{Table: "dashboard_link", Where: `maker = $1`, Export: "org created_at expires_at",

@@ -205,10 +205,13 @@ type deviceChange struct {
 			Enabled *bool `json:"enabled"`
 		} `json:"alert"`
 	} `json:"status"`
+
+	AdoptMetadata bool `json:"adoptMetadata"` // ours, not Watson's
 }
 
 func (x deviceChange) details() records.DetailsChange {
-	return records.DetailsChange{Info: given(x.Info), Metadata: given(x.Metadata), Extensions: given(x.Extensions), Alert: x.Status.Alert.Enabled}
+	return records.DetailsChange{Info: given(x.Info), Metadata: given(x.Metadata), Extensions: given(x.Extensions), Alert: x.Status.Alert.Enabled,
+		AdoptMetadata: x.AdoptMetadata}
 }
 
 func (s *server) updateDevice(ctx context.Context, c *compat.Call, in deviceChange) (any, error) {

@@ -1,0 +1,82 @@
+package devices
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Baseline is the rights with which a job or a broadcast began. Those walk the devices that their maker reaches at each
+// step, so without it the loss of a group would look like the end of the fleet. It is stored as JSON.
+// The zero value, which work from earlier releases has, never reports a loss.
+type Baseline struct {
+	// All says that the work is on all devices, which its maker reached.
+	All bool `json:"all,omitempty"`
+	// Groups has the groups that the work depends on, each with its time of creation, which tells it from a later one of its name.
+	Groups map[string]int64 `json:"groups,omitempty"`
+	// Devices is how many a limited maker has chosen. It is 0 for other makers, and if it is not known.
+	Devices int64 `json:"devices,omitempty"`
+}
+
+// Baseline returns that of work on count devices of a group or, with "", of all that x reaches.
+func (x Reach) Baseline(ctx context.Context, from store.Viewer, group string, count int64) (Baseline, error) {
+	b := Baseline{All: !x.limited && group == "", Groups: map[string]int64{}}
+	if x.limited {
+		b.Devices = count
+	}
+	groups := x.groups
+	if group != "" {
+		groups = []string{group}
+	}
+	for _, id := range groups {
+		created, err := x.groupCreated(ctx, from, id)
+		if err != nil {
+			return Baseline{}, err
+		}
+		b.Groups[id] = created
+	}
+	return b, nil
+}
+
+// groupCreated returns when a group was created, in microseconds, or 0 if it is deleted.
+func (x Reach) groupCreated(ctx context.Context, from store.Viewer, id string) (int64, error) {
+	g, err := store.Read(ctx, from, func(tx *store.Tx) (records.Group, error) { return records.ReadGroup(ctx, tx, x.org, id) })
+	if errs.CodeOf(err) == errs.NotFound || g.State == records.GroupDeleting {
+		return 0, nil
+	}
+	return g.Created.UnixMicro(), err
+}
+
+// Check says why the work must stop, if its maker has lost some of its reach. Call it after reading
+// a batch of devices, so that no loss falls between the check and the last batch.
+func (b Baseline) Check(ctx context.Context, from store.Viewer, now Reach) error {
+	if b.All && now.limited {
+		return errs.E(errs.Denied, "the account that began it has been limited to groups since")
+	}
+	for _, id := range slices.Sorted(maps.Keys(b.Groups)) {
+		created, err := now.groupCreated(ctx, from, id)
+		switch {
+		case err != nil:
+			return err
+		case created != b.Groups[id]:
+			return errs.E(errs.Denied, "the group %q was deleted before it had come to all devices", id)
+		case !now.CoversGroup(id):
+			return errs.E(errs.Denied, "the account that began it has lost the group %q", id)
+		}
+	}
+	return nil
+}
+
+// Shortfall says why work that has ended after count devices is not complete, or returns "".
+func (b Baseline) Shortfall(count int64) string {
+	if count >= b.Devices {
+		return ""
+	}
+	return fmt.Sprintf("%d of its %d devices left the groups of the account that began it, or were changed or deleted, before their turn",
+		b.Devices-count, b.Devices)
+}
