@@ -1,9 +1,12 @@
 package bulk
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func TestJobWithCondition(t *testing.T) {
@@ -34,6 +37,39 @@ func TestJobWithoutDevicesSaysSo(t *testing.T) {
 		must(t, w.work(ctx))
 		if j.Note() == "" || read(t, w, j).Note() == "" {
 			t.Errorf("%+v finds nothing, in silence", filter)
+		}
+	}
+}
+
+func TestJobStopsWhenItsMakerLosesDevices(t *testing.T) {
+	for reason, lose := range map[string]func(*world, records.Application) error{
+		`the group "g" was deleted`: func(w *world, key records.Application) error {
+			must(t, w.Devices.DeleteGroup(t.Context(), root, ours, "g"))
+			_, err := w.Devices.CreateGroup(t.Context(), root, records.Group{Org: ours, ID: "g", Where: `type = "t"`})
+			must(t, err)
+			return w.Registry.Applications.SetApplicationRights(t.Context(), root, key)
+		},
+		`has lost the group "g"`: func(w *world, key records.Application) error {
+			key.Groups = nil
+			return w.Registry.Applications.SetApplicationRights(t.Context(), root, key)
+		},
+		"1 of its 2 devices left": func(w *world, _ records.Application) error {
+			return w.Devices.ChangeGroupDevices(t.Context(), root, ours, "g", nil, names("d101"))
+		},
+	} {
+		w, ctx := newWorld(t, atOnce+2), t.Context()
+		_, err := w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g"})
+		must(t, err)
+		must(t, w.Devices.ChangeGroupDevices(ctx, root, ours, "g", names("d001", "d101"), nil))
+		key, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: ours, Role: "owner", Limited: true, Groups: []string{"g"}})
+		must(t, err)
+		j, err := w.Begin(ctx, iam.Actor{Principal: key.Principal()}, ours, NewJob{Action: Action{Do: Disable}})
+		must(t, err)
+		must(t, w.some(ctx, read(t, w, j)))
+		must(t, lose(w, key))
+		must(t, w.work(ctx))
+		if j := read(t, w, j); j.State != Stopped || j.Done != 1 || !strings.Contains(j.Problem, reason) {
+			t.Errorf("%s after %d devices: %q, want %q", j.State, j.Done, j.Problem, reason)
 		}
 	}
 }

@@ -151,6 +151,36 @@ func TestBroadcastOfLimitedSender(t *testing.T) {
 	f.refused(err, errs.NotFound, own)
 }
 
+func TestBroadcastStopsWhenItsSenderLosesDevices(t *testing.T) {
+	f, ctx := startFleet(t), t.Context()
+	_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: f.org, ID: "north"})
+	f.must(err)
+	members := []records.DeviceName{{Type: "pump", ID: "1"}, {Type: "pump", ID: "3"}, {Type: "pump", ID: "4"}}
+	f.must(f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", members, nil))
+	key, _, err := f.registry.Applications.CreateApplication(ctx, f.admin, records.Application{Org: f.org, Role: "owner"})
+	f.must(err)
+	begin := func() string {
+		id := f.broadcast(iam.Actor{Principal: key.Principal()}, Request{Type: "pump", Name: "stop"})
+		f.afterBatches(1, id, "queueing")
+		return id
+	}
+
+	id := begin()
+	key.Limited, key.Groups = true, []string{"north"}
+	f.must(f.registry.Applications.SetApplicationRights(ctx, f.admin, key))
+	f.afterBatches(1, id, "stopped map[queued:2] the account that began it has been limited")
+
+	f.afterBatches(3, begin(), "queued map[queued:3]")
+
+	id = begin()
+	f.must(f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", nil, members[2:]))
+	f.afterBatches(3, id, "stopped map[queued:2] 1 of its 3 devices left")
+
+	id = begin()
+	f.must(f.registry.Devices.DeleteGroup(ctx, f.admin, f.org, "north"))
+	f.afterBatches(1, id, `stopped map[queued:1] the group "north" was deleted`)
+}
+
 // BenchmarkBroadcast queues a command for b.N devices that are offline.
 func BenchmarkBroadcast(b *testing.B) {
 	f := start(b)

@@ -172,7 +172,7 @@ func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID
 		}
 		switch refusal := cmp.Or(refusals[d.Type], noRoute); {
 		case slices.Contains(shared, d.Name()):
-			c.refuse(devices.SharedGateway(d.Name()))
+			c.refuse(records.SharedGateway(d.Name()))
 		case refusal != nil:
 			c.refuse(refusal)
 		case job:

@@ -169,7 +169,7 @@ func (f fleet) checkUnshared(ctx context.Context, tx *store.Tx, reach devices.Re
 	if err != nil || len(shared) == 0 {
 		return errs.While("look for shared gateways", err)
 	}
-	return devices.SharedGateway(shared[0])
+	return records.SharedGateway(shared[0])
 }
 
 // matches returns the SQL condition that a row d of device is of f's type and group.

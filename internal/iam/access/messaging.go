@@ -113,10 +113,14 @@ func (r *Guard) VisibleClients(ctx context.Context, a iam.Actor, org auth.OrgID)
 	if err != nil {
 		return nil, err
 	}
+	shared, err := r.sharedGateways(ctx, org, groups, records.DeviceName{}) // their subscriptions name the other devices
+	if err != nil {
+		return nil, err
+	}
 	forAll := rbac.AllowForAll(h)
 	return func(who auth.Principal) bool {
 		see, _, ok := clientPermissions(who.Kind)
-		return ok && (forAll.Has(see) || see == rbac.DeviceRead && devices.Has(who.ID))
+		return ok && (forAll.Has(see) || see == rbac.DeviceRead && devices.Has(who.ID) && !shared.Has(who.ID))
 	}, nil
 }
 
@@ -126,7 +130,7 @@ func (r *Guard) MayDisconnect(ctx context.Context, a iam.Actor, who auth.Princip
 	if !ok {
 		return errs.E(errs.Denied, "the server's own sessions cannot be disconnected")
 	}
-	return r.May(ctx, a, who.Org, disconnect, About(who))
+	return r.MayForClient(ctx, a, who.Org, disconnect, who)
 }
 
 // MayDisconnectKind reports whether the permissions in set can cover clients of a kind.

@@ -292,7 +292,7 @@ func (r *Service) SetApplicationDisabled(ctx context.Context, a iam.Actor, org a
 // DeleteApplication deletes an API key with which no other was made.
 func (r *Service) DeleteApplication(ctx context.Context, a iam.Actor, org auth.OrgID, key string) error {
 	return Change(ctx, r, a, org, key, "application.delete", true,
-		func(tx *store.Tx, p records.Application, _ rbac.Holder, _ *iam.Effect) error {
+		func(tx *store.Tx, p records.Application, _ rbac.Holder, e *iam.Effect) error {
 			if err := notOfBridge(ctx, tx, p); err != nil {
 				return err
 			}
@@ -300,6 +300,9 @@ func (r *Service) DeleteApplication(ctx context.Context, a iam.Actor, org auth.O
 				return err
 			}
 			if err := records.ReplaceGroupsOf(ctx, tx, p.Principal(), nil); err != nil {
+				return err
+			}
+			if err := records.WithdrawInvitationsOfKey(ctx, tx, key, e); err != nil {
 				return err
 			}
 			if err := records.DropUses(ctx, tx, p.Principal()); err != nil {

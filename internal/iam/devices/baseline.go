@@ -64,7 +64,7 @@ func (b Baseline) Check(ctx context.Context, from store.Viewer, now Reach) error
 		case err != nil:
 			return err
 		case created != b.Groups[id]:
-			return errs.E(errs.Denied, "the group %q was deleted before it had come to all devices", id)
+			return errs.E(errs.Denied, "the group %q was deleted midway", id)
 		case !now.CoversGroup(id):
 			return errs.E(errs.Denied, "the account that began it has lost the group %q", id)
 		}

@@ -20,7 +20,8 @@ import (
 // records/gateway_credentials.go states the invariant for gateways.
 
 // replaceCredentials is the remedy for a gateway that limited credentials restrict.
-const replaceCredentials = "an account without limits must rotate the gateway's token, and revoke the certificates that the limited one enrolled"
+const replaceCredentials = "an account without limits must rotate the gateway's token, " +
+	"retire the previous one, and revoke certificates that the limited one enrolled"
 
 // Issue is Change for giving a device a token or, with the id of one, an enrolment token.
 func Issue(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, name records.DeviceName, action, enrolment string,
@@ -36,21 +37,32 @@ func Issue(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, name re
 		if err := do(tx, d, e); err != nil {
 			return err
 		}
-		if reach.limited && enrolment != "" {
-			if err := store.Exec(ctx, tx, `UPDATE enrolment SET limited = TRUE WHERE org = $1 AND id = $2`, org, enrolment); err != nil {
-				return fmt.Errorf("mark enrolment: %w", err)
-			}
-		}
 		switch {
-		case d.Class != records.ClassGateway:
-			return nil
 		case reach.limited:
 			return r.limitCredential(ctx, tx, reach, d, enrolment, e)
-		case enrolment == "": // the owner need not wait for them to expire to lift the gateway's limit
-			return withdrawLimitedEnrolments(ctx, tx, org, name)
+		case enrolment == "":
+			return r.takeBack(ctx, tx, d, e)
 		}
 		return nil
 	})
+}
+
+// takeBack follows a rotation by an account without limits. It withdraws the enrolment tokens
+// of limited accounts, and warns if a gateway has other credentials from those.
+func (r *Service) takeBack(ctx context.Context, tx *store.Tx, d records.Device, e *iam.Effect) error {
+	err := withdrawLimitedEnrolments(ctx, tx, d.Org, d.Name())
+	if err != nil || d.Class != records.ClassGateway {
+		return err
+	}
+	if err := r.pruneCredentials(ctx, tx, d.Name(), e); err != nil {
+		return err
+	}
+	left, err := records.CountLimitedCredentials(ctx, tx, d)
+	if left > 0 {
+		iam.Warn(ctx, tx, "gateway %s stays limited to groups, by its previous token or a certificate; "+
+			"end those with keepmq credential retire and keepmq cert revoke", d.Name())
+	}
+	return err
 }
 
 // checkMayIssue refuses a limited account a credential that could register devices, or use the topics of others.
@@ -103,9 +115,17 @@ func keepsToOwnTopics(ctx context.Context, tx *store.Tx, d records.Device) (bool
 	return true, nil
 }
 
-// limitCredential stores a gateway's new credential with the groups of its issuer. The gateway is as it was before the change.
-func (r *Service) limitCredential(ctx context.Context, tx *store.Tx, by Reach, gateway records.Device, enrolment string, e *iam.Effect) error {
-	if err := r.pruneCredentials(ctx, tx, gateway.Name(), e); err != nil { // ended ones take no room
+// limitCredential ties a device's new credential to the groups of its issuer. The device is as it was before the change.
+func (r *Service) limitCredential(ctx context.Context, tx *store.Tx, by Reach, d records.Device, enrolment string, e *iam.Effect) error {
+	if enrolment != "" {
+		if err := store.Exec(ctx, tx, `UPDATE enrolment SET limited = TRUE WHERE org = $1 AND id = $2`, d.Org, enrolment); err != nil {
+			return fmt.Errorf("mark enrolment: %w", err)
+		}
+	}
+	if d.Class != records.ClassGateway {
+		return nil
+	}
+	if err := r.pruneCredentials(ctx, tx, d.Name(), e); err != nil { // ended ones take no room
 		return err
 	}
 	c := records.LimitedCredential{ID: enrolment, Groups: by.groups}
@@ -114,10 +134,10 @@ func (r *Service) limitCredential(ctx context.Context, tx *store.Tx, by Reach, g
 		if err != nil {
 			return err
 		}
-		c.ID, c.TokenVersion = id, gateway.TokenVersion+1
+		c.ID, c.TokenVersion = id, d.TokenVersion+1
 	}
 	e.AddDetail("groups", strings.Join(by.groups, " "))
-	return records.InsertLimitedCredential(ctx, tx, gateway, c)
+	return records.InsertLimitedCredential(ctx, tx, d, c)
 }
 
 // withdrawLimitedEnrolments ends the enrolment tokens that limited accounts have made for some devices.
@@ -164,123 +184,4 @@ func (r *Service) checkCredentialsCover(ctx context.Context, tx *store.Tx, d rec
 		return err
 	}
 	return errs.E(errs.Conflict, "%s; choose another gateway, or %s", cutOffReason(d.Gateway, d.Name().String()), replaceCredentials)
-}
-
-func isCutOff(ctx context.Context, from store.Viewer, d records.Device) (bool, error) {
-	const q = `SELECT EXISTS (SELECT 1` + records.FromDevice + `AND ` + records.CutOffFromGateway + `)`
-	cutOff, err := store.Value[bool](ctx, from, q, d.Org, d.Type, d.ID)
-	return cutOff, errs.While("compare a device with its gateway's credentials", err)
-}
-
-func cutOffReason(gateway, device string) string {
-	return fmt.Sprintf("gateway %s cannot act for %s, because it has a credential from an account that is limited to other groups", gateway, device)
-}
-
-func cutOffWarning(gateway, device string) string {
-	return cutOffReason(gateway, device) + "; " + replaceCredentials
-}
-
-// GatewayWarning says why a device's gateway does not act for it, or why a gateway does not act for all its devices.
-// It returns "" if nothing is wrong.
-func (r *Service) GatewayWarning(ctx context.Context, a iam.Actor, d records.Device) (string, error) {
-	if d.Gateway == "" && d.Class != records.ClassGateway {
-		return "", nil
-	}
-	ctx, _, err := r.access.Permit(ctx, a, d.Org, rbac.DeviceRead, rbac.Device(d.Name()))
-	if err != nil {
-		return "", err
-	}
-	if d.Class == records.ClassGateway {
-		return warningOfGateway(ctx, r.core, d)
-	}
-	cutOff, err := isCutOff(ctx, r.core, d)
-	if err != nil || !cutOff {
-		return "", err
-	}
-	return cutOffWarning(d.Gateway, d.Name().String()), nil
-}
-
-func warningOfGateway(ctx context.Context, from store.Viewer, gateway records.Device) (string, error) {
-	limited, err := records.CountLimitedCredentials(ctx, from, gateway)
-	if err != nil || limited == 0 {
-		return "", err
-	}
-	const q = `SELECT EXISTS (SELECT 1` + records.FromAttached + `AND ` + records.CutOffFromGateway + `)`
-	some, err := store.Value[bool](ctx, from, q, gateway.Org, gateway.Type, gateway.ID)
-	if err != nil || !some {
-		return "", errs.While("compare a gateway's devices with its credentials", err)
-	}
-	return cutOffWarning(gateway.Name().String(), "some of its devices"), nil
-}
-
-// A limitedAttachment is a device whose gateway has a limited credential.
-type limitedAttachment struct {
-	device, gateway records.DeviceName
-	cutOff          bool
-}
-
-func (x *limitedAttachment) fields() []any {
-	return []any{&x.device.Type, &x.device.ID, &x.gateway.Type, &x.gateway.ID, &x.cutOff}
-}
-
-// limitedAttachments returns those among some devices. In most organisations it costs one lookup.
-func limitedAttachments(ctx context.Context, tx *store.Tx, org auth.OrgID, names []records.DeviceName) ([]limitedAttachment, error) {
-	exist, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM gateway_credential WHERE org = $1)`, org)
-	if err != nil || !exist {
-		return nil, errs.While("look for limited credentials", err)
-	}
-	var all []limitedAttachment
-	for some := range slices.Chunk(names, records.NamesAtOnce) {
-		q := iam.Statement{Args: []any{org}}
-		query := `SELECT d.type, d.id, d.gateway_type, d.gateway_id, ` + records.CutOffFromGateway + records.FromDevices +
-			`AND (d.type, d.id) IN ` + records.NameList(&q, some) + `
-			AND EXISTS (SELECT 1 FROM gateway_credential c WHERE c.org = d.org AND c.type = d.gateway_type AND c.device = d.gateway_id)`
-		found, err := store.Collect(ctx, tx, (*limitedAttachment).fields, query, q.Args...)
-		if err != nil {
-			return nil, fmt.Errorf("look for devices of limited gateways: %w", err)
-		}
-		all = append(all, found...)
-	}
-	return all, nil
-}
-
-// affectLimitedGateways adds the gateways to e whose grants depend on the groups of some devices.
-func affectLimitedGateways(ctx context.Context, tx *store.Tx, names []records.DeviceName, e *iam.Effect) error {
-	attachments, err := limitedAttachments(ctx, tx, e.Org, names)
-	var gateways []records.DeviceName
-	for _, x := range attachments {
-		gateways = append(gateways, x.gateway)
-	}
-	e.Affected = append(e.Affected, records.GatewayPrincipals(e.Org, without(gateways, nil))...)
-	return err
-}
-
-// warnOfCutOff tells the caller for which of some new or moved devices their gateway cannot act.
-func warnOfCutOff(ctx context.Context, tx *store.Tx, org auth.OrgID, names ...records.DeviceName) error {
-	attachments, err := limitedAttachments(ctx, tx, org, names)
-	for _, x := range attachments {
-		if x.cutOff {
-			iam.Warn(ctx, tx, "%s", cutOffWarning(x.gateway.String(), x.device.String()))
-		}
-	}
-	return err
-}
-
-// removeGroupFromCredentials ends the reach that a deleted group gave to the credentials of gateways.
-func removeGroupFromCredentials(ctx context.Context, tx *store.Tx, by Reach, group string, e *iam.Effect) error {
-	const q = `SELECT DISTINCT c.type, c.device FROM gateway_credential_group g CROSS JOIN gateway_credential c
-		WHERE g.org = $1 AND g.group_id = $2 AND c.org = g.org AND c.id = g.credential AND c.incident = '' ORDER BY c.type, c.device`
-	gateways, err := records.ReadNames(ctx, tx, q, e.Org, group)
-	if err != nil {
-		return fmt.Errorf("list the gateways that are limited to a group: %w", err)
-	}
-	e.Affected = append(e.Affected, records.GatewayPrincipals(e.Org, gateways)...)
-	visible, err := Selection{reach: by}.Among(ctx, tx, gateways)
-	if err != nil {
-		return err
-	}
-	for _, gateway := range visible {
-		iam.Warn(ctx, tx, "gateway %s has a credential from an account of this group, and no longer acts for the group's devices; %s", gateway, replaceCredentials)
-	}
-	return store.Exec(ctx, tx, `DELETE FROM gateway_credential_group WHERE org = $1 AND group_id = $2`, e.Org, group)
 }

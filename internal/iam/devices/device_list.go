@@ -3,7 +3,6 @@ package devices
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -97,23 +96,9 @@ func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (iam.Statement, str
 		q.And("id < %s", f.Prefix+iam.Behind)
 	}
 	if f.groups != nil {
-		q.Where = append(q.Where, reached(&q, org, "device", f.groups))
+		q.Where = append(q.Where, records.InGroups(&q, org, "device", f.groups))
 	}
 	return q, order
-}
-
-// reached returns the condition that a row d of device is in one of groups, which are
-// not none. What an index found is looked up.
-func reached(q *iam.Statement, org auth.OrgID, d string, groups []string) string {
-	is := fmt.Sprintf(`EXISTS (SELECT 1 FROM resource_group_device g WHERE g.org = %[1]s.org
-		AND g.type = %[1]s.type AND g.device = %[1]s.id AND %[2]s)`, d, q.In("g.group_id", groups))
-	for _, g := range groups {
-		if t, i, ok := records.GatewayOf(org, g); ok {
-			is += fmt.Sprintf(` OR %[1]s.type || '' = %[2]s AND %[1]s.id || '' = %[3]s OR %[1]s.gateway_type || '' = %[2]s AND %[1]s.gateway_id || '' = %[3]s`,
-				d, q.Arg(t), q.Arg(i))
-		}
-	}
-	return "(" + is + ")"
 }
 
 // says adds the condition that what is stored as info has the fields of i that are not
@@ -168,7 +153,7 @@ func (r *Service) DevicesNamed(ctx context.Context, a iam.Actor, org auth.OrgID,
 		q := iam.Statement{Args: []any{org}}
 		q.Where = []string{"org = $1", "(type, id) IN " + records.NameList(&q, some)}
 		if h.Limited {
-			q.Where = append(q.Where, reached(&q, org, "device", h.Groups))
+			q.Where = append(q.Where, records.InGroups(&q, org, "device", h.Groups))
 		}
 		found, err := iam.List[records.Device](ctx, r.core, `SELECT `+records.DeviceColumns+` FROM device WHERE `+strings.Join(q.Where, " AND "), q.Args...)
 		if err != nil {

@@ -59,10 +59,16 @@ func (r *Service) regroupChecked(ctx context.Context, tx *store.Tx, by Reach, ol
 	if len(moves) == 0 {
 		return nil
 	}
+	auditMoves(moves, e)
+	if e.Action == "device.disable" || e.Action == "device.enable" { // a mere list must not keep anybody from shutting a device out
+		moves, err = r.inUse(ctx, tx, e.Org, moves)
+		if err != nil {
+			return err
+		}
+	}
 	if err := by.checkMoves(moves); err != nil {
 		return err
 	}
-	auditMoves(moves, e)
 	warnOfMoves(ctx, tx, moves)
 	return warnOfCutOff(ctx, tx, e.Org, names...)
 }

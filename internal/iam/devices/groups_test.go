@@ -165,7 +165,7 @@ func TestGroupFollowsItsDevices(t *testing.T) {
 
 	f.group("south", `metadata.region = "south"`)
 	f.refuses(f.describe(key, "b", region("south")), "not yours")
-	f.must(f.Devices.SetDeviceDisabled(ctx, key, org, "t", "b", true)) // shutting out must always work
+	f.must(f.Devices.SetDeviceDisabled(ctx, key, org, "t", "b", true)) // nothing depends on the group enabled
 	f.expect("south", "a")
 	f.expect("enabled", "a", "c")
 }
@@ -183,6 +183,8 @@ func TestDeviceCannotMoveItself(t *testing.T) {
 	f.must(f.describe(root, "late", records.DetailsChange{Info: []byte(`{"model":"X"}`)}))
 	f.expect("north", "member")
 	f.must(f.describe(root, "late", region("north")))
+	f.expect("north", "member")
+	f.must(f.describe(root, "late", records.DetailsChange{AdoptMetadata: true}))
 	f.expect("north", "late", "member")
 
 	f.group("new", `firmware = "2"`)

@@ -73,7 +73,7 @@ func (x Reach) Where(d string, args []any) (string, []any) {
 		return "FALSE", args
 	}
 	q := iam.Statement{Args: args}
-	is := reached(&q, x.org, d, x.groups)
+	is := records.InGroups(&q, x.org, d, x.groups)
 	return is, q.Args
 }
 

@@ -170,7 +170,7 @@ func (s Selection) columns(q *iam.Statement, group string) string {
 	var allowed string
 	allowed, q.Args = s.reach.Where("d", q.Args)
 	if group != "" {
-		allowed += " AND " + reached(q, s.reach.org, "d", []string{group})
+		allowed += " AND " + records.InGroups(q, s.reach.org, "d", []string{group})
 	}
 	columns := "d.type, d.id, " + allowed
 	if s.Where != "" {

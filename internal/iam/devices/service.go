@@ -23,6 +23,7 @@ type Service struct {
 	deletions   atomic.Uint64
 	watchers    Watchers
 	dependents  []Dependent
+	groupUses   []string
 	setAsides   []SetAside
 	lineages    sync.Map // auth.OrgID to *Lineages
 	pending     background.Signal

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -18,12 +17,12 @@ import (
 
 // WhereShared returns the condition that a row d of device is a shared gateway for x. Its arguments are as for Where.
 func (x Reach) WhereShared(args []any) (string, []any) {
-	if !x.limited {
+	if len(x.groups) == 0 { // it reaches all devices, or none
 		return "FALSE", args
 	}
-	reached, args := x.Where("attached", args)
-	return `EXISTS (SELECT 1 FROM device attached WHERE attached.org = d.org AND attached.gateway_type = d.type
-		AND attached.gateway_id = d.id AND attached.gateway_id <> '' AND NOT ` + reached + `)`, args
+	q := iam.Statement{Args: args}
+	shared := records.CarriesOutside(&q, x.org, x.groups)
+	return shared, q.Args
 }
 
 // SharedAmong returns those of the names that are shared gateways for x.
@@ -51,12 +50,7 @@ func (x Reach) CheckUnshared(ctx context.Context, from store.Viewer, names ...re
 	if err != nil || len(shared) == 0 {
 		return err
 	}
-	return SharedGateway(shared[0])
-}
-
-// SharedGateway returns the refusal for a shared gateway. It names none of the other devices.
-func SharedGateway(name records.DeviceName) error {
-	return errs.E(errs.Denied, "gateway %s also carries devices outside your groups; ask somebody whose rights cover all of them", name)
+	return records.SharedGateway(shared[0])
 }
 
 // Controlled returns a device if a may do p with it and with all that are attached to it.

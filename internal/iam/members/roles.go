@@ -47,7 +47,7 @@ func Within(h rbac.Holder, rights rbac.Rights) error {
 	if lacks := rights.Set &^ h.Rights.Set(); lacks != 0 {
 		return errs.E(errs.Denied, "you cannot grant more rights than you have; you lack: %s", lacks)
 	}
-	return errs.E(errs.Denied, "your rights are limited to resource groups; you can give rights in these only")
+	return errs.E(errs.Denied, "your rights are limited to resource groups; you can give rights in these only, so name one of them")
 }
 
 // PutRole makes a role of an organisation's own, or changes it. Whoever has it

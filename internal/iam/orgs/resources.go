@@ -14,6 +14,7 @@ var Resources = []resource.Resource{{
 		org.partitions org.restart org.second_factor org.update`,
 	Opens:      []resource.Opening{{Kind: "export", Actions: "org.export", Containment: resource.OwnSteps}},
 	Tables:     resource.Tables{Org: "history_setting kept_answer org", Server: "retired_org", Kept: "installation"},
+	References: []resource.Reference{{Column: "installation.device_type", Harmless: "it only remembers the first device"}},
 	DeviceRows: []resource.DeviceRows{{Table: "installation", Note: "only its id remains"}},
 	Export:     []resource.Part{{Name: "organisation", NoStep: true}},
 }}

@@ -434,7 +434,7 @@ func (r *Service) checkMaker(ctx context.Context, tx *store.Tx, i Invitation) er
 	}
 	for _, rights := range gives {
 		if !access.RightsIn(held.Parts).Covers(rights) {
-			return errBadInvitation
+			return errs.E(errs.Unauthenticated, "whoever made the invitation has lost the rights that it gives; ask for a new one")
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -71,4 +72,29 @@ func keepGatewayGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group s
 	const q = `INSERT INTO resource_group (org, id, description, created_at) VALUES ($1, $2, $3, $4) ON CONFLICT (org, id) DO NOTHING`
 	_, err = tx.ExecContext(ctx, q, org, group, g.Description, g.Created.UnixMicro())
 	return errs.While("insert group", err)
+}
+
+// InGroups returns the condition that a row d of device is in one of groups, which are
+// not none. What an index found is looked up.
+func InGroups(q *iam.Statement, org auth.OrgID, d string, groups []string) string {
+	is := fmt.Sprintf(`EXISTS (SELECT 1 FROM resource_group_device g WHERE g.org = %[1]s.org
+		AND g.type = %[1]s.type AND g.device = %[1]s.id AND %[2]s)`, d, q.In("g.group_id", groups))
+	for _, g := range groups {
+		if t, i, ok := GatewayOf(org, g); ok {
+			is += fmt.Sprintf(` OR %[1]s.type || '' = %[2]s AND %[1]s.id || '' = %[3]s OR %[1]s.gateway_type || '' = %[2]s AND %[1]s.gateway_id || '' = %[3]s`,
+				d, q.Arg(t), q.Arg(i))
+		}
+	}
+	return "(" + is + ")"
+}
+
+// CarriesOutside returns the condition that the device d is a gateway with a device outside some groups, which are not none.
+func CarriesOutside(q *iam.Statement, org auth.OrgID, groups []string) string {
+	return `EXISTS (SELECT 1 FROM device attached WHERE attached.org = d.org AND attached.gateway_type = d.type
+		AND attached.gateway_id = d.id AND attached.gateway_id <> '' AND NOT ` + InGroups(q, org, "attached", groups) + `)`
+}
+
+// SharedGateway returns the refusal for a gateway that meets CarriesOutside. It names none of the other devices.
+func SharedGateway(name DeviceName) error {
+	return errs.E(errs.Denied, "gateway %s also carries devices outside your groups; ask somebody whose rights cover all of them", name)
 }

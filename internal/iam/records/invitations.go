@@ -23,6 +23,11 @@ func WithdrawInvitationsToTeam(ctx context.Context, tx *store.Tx, team string, e
 	return withdrawInvitations(ctx, tx, "teams", team, e)
 }
 
+// WithdrawInvitationsOfKey is WithdrawInvitationsToGroup for the API key that has made them.
+func WithdrawInvitationsOfKey(ctx context.Context, tx *store.Tx, key string, e *iam.Effect) error {
+	return withdrawInvitations(ctx, tx, "maker_key", key, e)
+}
+
 // withdrawInvitations deletes the invitations that have a name in a column of names with spaces between them.
 func withdrawInvitations(ctx context.Context, tx *store.Tx, column, name string, e *iam.Effect) error {
 	list := `' ' || ` + column + ` || ' '`
@@ -32,6 +37,6 @@ func withdrawInvitations(ctx context.Context, tx *store.Tx, column, name string,
 		return errs.While("withdraw invitations", err)
 	}
 	e.AddDetail("withdrawn_invitations", count)
-	iam.Warn(ctx, tx, "the open invitations to %s (%d) are withdrawn", name, count)
+	iam.Warn(ctx, tx, "the open invitations that depend on %s (%d) are withdrawn", name, count)
 	return nil
 }

@@ -297,7 +297,7 @@ func (r *Service) Refused(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 	}
 	found, ok := r.core.Refusals.Find(string(org), strings.TrimSpace(id))
 	if ok && h.Limited {
-		ok = r.access.May(ctx, a, org, rbac.Explain, access.About(records.ParseLogged(found.Principal))) == nil
+		ok = r.access.MayForClient(ctx, a, org, rbac.Explain, records.ParseLogged(found.Principal)) == nil
 	}
 	if !ok {
 		return refusal.Refusal{}, errs.E(errs.NotFound, "refusal %q not found; refusals are kept only briefly, and not across a restart", iam.Clip(id))
@@ -308,7 +308,7 @@ func (r *Service) Refused(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 // RefusedLately lists what was refused to somebody or, with the zero who, to anybody
 // of an organisation, the latest first.
 func (r *Service) RefusedLately(ctx context.Context, a iam.Actor, org auth.OrgID, who auth.Principal) ([]refusal.Refusal, error) {
-	if err := r.access.May(ctx, a, org, rbac.Explain, access.About(who)); err != nil {
+	if err := r.access.MayForClient(ctx, a, org, rbac.Explain, who); err != nil {
 		return nil, err
 	}
 	all := r.core.Refusals.List(string(org))

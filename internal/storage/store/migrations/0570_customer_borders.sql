@@ -27,6 +27,8 @@ ALTER TABLE device ADD COLUMN report_replaced BOOLEAN NOT NULL DEFAULT FALSE;
 
 -- An account that is limited to groups made the token, so it ends when its device leaves a group.
 ALTER TABLE enrolment ADD COLUMN limited BOOLEAN NOT NULL DEFAULT FALSE;
+-- The makers of older tokens are unknown, so those count as limited wherever groups exist.
+UPDATE enrolment SET limited = TRUE WHERE org IN (SELECT org FROM resource_group);
 
 -- The API key that made an invitation.
 ALTER TABLE invitation ADD COLUMN maker_key TEXT NOT NULL DEFAULT '';
