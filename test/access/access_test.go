@@ -4,6 +4,8 @@
 // each role, in every route, page, topic, e-mail and webhook. Routes, pages and topics are
 // read from the product, so new ones are covered without a change here. A new kind of
 // protected data needs a row in markers_test.go.
+//
+// The other tests check the borders between the customers of one organisation; model_test.go does so at random.
 package access
 
 import (

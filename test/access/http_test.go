@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/warning"
 )
 
 // A rawBody is the body of a request that is not JSON.
@@ -21,6 +23,7 @@ type answer struct {
 	contentType string
 	body        string
 	cookies     []*http.Cookie
+	warnings    string
 }
 
 // isPage reports whether an address belongs to the console.
@@ -63,6 +66,7 @@ func (s *site) send(req *http.Request) answer {
 	s.must(err)
 	defer res.Body.Close()
 	x := answer{status: res.StatusCode, contentType: res.Header.Get("Content-Type"), cookies: res.Cookies()}
+	x.warnings = strings.Join(warning.ReadHeaders(res.Header), "\n")
 	if strings.HasPrefix(x.contentType, "text/event-stream") {
 		return x
 	}

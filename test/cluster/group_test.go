@@ -60,6 +60,44 @@ func TestLargeGroup(t *testing.T) {
 	s.finish()
 }
 
+// The limit of a gateway's token survives the leader, and reaches a gateway that is connected to any node.
+func TestLimitedGatewayOnEveryNode(t *testing.T) {
+	t.Parallel()
+	s := newCluster(t, options{})
+	control := s.leader(0)
+	others := s.except(control)
+	const org = "/orgs/meters"
+	north := object{"region": "north"}
+	control.call("POST", "/orgs", object{"id": "meters"}, nil)
+	control.call("POST", org+"/types", object{"id": "t"}, nil)
+	control.call("POST", org+"/types", object{"id": "hub", "class": "Gateway"}, nil)
+	control.call("POST", org+"/devices", object{"type": "hub", "id": "h", "metadata": north}, nil)
+	for i := range others {
+		control.call("POST", org+"/devices", object{"type": "t", "id": strconv.Itoa(i), "gateway": "hub:h", "metadata": north}, nil)
+	}
+	control.call("POST", org+"/groups", object{"id": "north", "where": `metadata.region = "north"`}, nil)
+	var invitation, customer, hub struct{ Code, Token string }
+	control.call("POST", org+"/invitations", object{"email": "a@example.com", "role": "owner", "limited": true, "groups": []string{"north"}}, &invitation)
+	control.call("POST", "/join", object{"code": invitation.Code, "name": "North"}, &customer)
+	for range 2 { // the second deletes the limit of the first
+		must(t, control.do(customer.Token, "POST", org+"/devices/hub/h/token", object{}, &hub))
+	}
+	control.kill()
+	s.served(others...)
+	for i, n := range others {
+		gateway := n.client(account{Username: "use-token-auth", Password: hub.Token}.as("g:meters:hub:h"))
+		event := fmt.Sprintf("iot-2/type/t/id/%d/evt/e/fmt/json", i)
+		must(t, gateway.publish(event, "1", false))
+		out := n.keepmq("device", "set", fmt.Sprint("t:", i), "--metadata", `{"region": "south"}`, "--org", "meters")
+		must(t, matches("Warning: gateway hub:h cannot act for", out))
+		await(t, "the gateway has lost the device", func() error {
+			return expect(gateway.publish(event, "2", false) != nil, "it may still publish")
+		})
+	}
+	control.start()
+	s.finish()
+}
+
 func TestRestoreOfALargeOrganisation(t *testing.T) {
 	t.Parallel()
 	s := newCluster(t, options{})
