@@ -87,6 +87,21 @@ func TestGatewayStaysWithinTheGroupsOfItsToken(t *testing.T) {
 	owner.succeeds("PATCH /devices/pump/b", attachment)
 }
 
+func TestConnectedGatewayFollowsAGroupWithoutCondition(t *testing.T) {
+	t.Parallel()
+	s, owner, _ := newGatewaySite(t)
+	pump := object{"type": "pump", "id": "a"}
+	owner.succeeds("PATCH /groups/hall/devices", object{"add": []object{pump, {"type": "hub", "id": "h"}}})
+	token := s.keyFor("hall").rotate("hub:h", object{})
+	hub := s.dial(token)
+	defer hub.Close()
+	owner.isWarned("PATCH /groups/hall/devices", object{"remove": []object{pump}}, limitedCredential)
+	s.await("the hub loses the pump", func() bool { return !hub.actsFor("pump:a") })
+	owner.succeeds("PATCH /groups/hall/devices", object{"add": []object{pump}})
+	s.expect(s.actsFor(token, "pump:a"), "the hub has the pump again")
+	owner.isWarned("DELETE /groups/hall", nil, "no longer acts for")
+}
+
 // pollsFor reports whether a gateway token gets a device's firmware updates.
 func (s *site) pollsFor(token, device string) bool {
 	nobody := &account{site: s}

@@ -125,6 +125,10 @@ func (m *model) rotates(c *customer) {
 	device := m.target(c, pick(m, [][]string{modelHubs, modelHubs, modelPumps}))
 	if x := m.do(m.as(c), "POST "+devicePath(device)+"/token", object{"overlap_seconds": pick(m, []int{0, 3600})}); x.ok() {
 		c.credentials = append(c.credentials, credential{device: device, token: x.text("token")})
+		for _, pump := range modelPumps {
+			gateway := m.operator.succeeds("GET "+devicePath(pump), nil).text("gateway")
+			m.expect(m.ownerOf[pump] == c || gateway != device, c.name+" cannot end the token that "+pump+" depends on")
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 var hub = auth.Principal{Org: org, Kind: auth.Gateway, ID: "hub:h"}
@@ -67,6 +68,15 @@ func TestLimitedTokenKeepsItsLimit(t *testing.T) {
 	f.hubActsFor("a", false)
 	_, err = f.Devices.BeginErasure(ctx, root, org, "hub", "h")
 	f.must(err)
+}
+
+func TestExpiredEnrolmentCutsNothingOff(t *testing.T) {
+	f, ctx := newFleet(t), iam.ForOrg(t.Context(), org)
+	_, err := f.Enrolment.CreateEnrolment(ctx, f.newCustomer(), org, "hub", "h", 0)
+	f.must(err)
+	f.must(f.db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, `UPDATE enrolment SET expires_at = 1`) }))
+	f.must(f.describe(root, "a", region("south")))
+	f.hubActsFor("a", true)
 }
 
 func TestLimitedCredentialsAreBounded(t *testing.T) {

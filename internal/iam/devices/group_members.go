@@ -111,7 +111,7 @@ func (r *Service) move(ctx context.Context, tx *store.Tx, org auth.OrgID, group 
 	if err := affectHoldersOf(ctx, tx, org, group, &e); err != nil {
 		return err
 	}
-	if err := affectLimitedGateways(ctx, tx, slices.Concat(in, out), &e); err != nil {
+	if err := r.affectLimitedGateways(ctx, tx, slices.Concat(in, out), &e); err != nil {
 		return err
 	}
 	announced, err := r.core.LogEffects(ctx, tx, e)

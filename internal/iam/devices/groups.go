@@ -178,7 +178,7 @@ func (r *Service) DeleteGroup(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		if err := records.WithdrawInvitationsToGroup(ctx, tx, id, e); err != nil {
 			return err
 		}
-		if err := removeGroupFromCredentials(ctx, tx, reach, id, e); err != nil {
+		if err := r.removeGroupFromCredentials(ctx, tx, reach, id, e); err != nil {
 			return err
 		}
 		if err := store.Exec(ctx, tx, `DELETE FROM resource_group_holder WHERE org = $1 AND group_id = $2`, org, id); err != nil {

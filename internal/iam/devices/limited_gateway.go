@@ -100,14 +100,24 @@ func limitedAttachments(ctx context.Context, tx *store.Tx, org auth.OrgID, names
 }
 
 // affectLimitedGateways adds the gateways to e whose grants depend on the groups of some devices.
-func affectLimitedGateways(ctx context.Context, tx *store.Tx, names []records.DeviceName, e *iam.Effect) error {
+// It prunes their credentials, so that no device is cut off by one that has expired.
+func (r *Service) affectLimitedGateways(ctx context.Context, tx *store.Tx, names []records.DeviceName, e *iam.Effect) error {
 	attachments, err := limitedAttachments(ctx, tx, e.Org, names)
+	if err != nil {
+		return err
+	}
 	var gateways []records.DeviceName
 	for _, x := range attachments {
+		if slices.Contains(gateways, x.gateway) {
+			continue
+		}
 		gateways = append(gateways, x.gateway)
+		if err := r.pruneCredentials(ctx, tx, x.gateway, e); err != nil {
+			return err
+		}
 	}
-	e.Affected = append(e.Affected, records.GatewayPrincipals(e.Org, without(gateways, nil))...)
-	return err
+	e.Affected = append(e.Affected, records.GatewayPrincipals(e.Org, gateways)...)
+	return nil
 }
 
 // warnOfCutOff tells the caller for which of some new or moved devices their gateway cannot act.
@@ -122,7 +132,10 @@ func warnOfCutOff(ctx context.Context, tx *store.Tx, org auth.OrgID, names ...re
 }
 
 // removeGroupFromCredentials ends the reach that a deleted group gave to the credentials of gateways.
-func removeGroupFromCredentials(ctx context.Context, tx *store.Tx, by Reach, group string, e *iam.Effect) error {
+func (r *Service) removeGroupFromCredentials(ctx context.Context, tx *store.Tx, by Reach, group string, e *iam.Effect) error {
+	if err := r.pruneCredentials(ctx, tx, records.DeviceName{}, e); err != nil { // of all gateways
+		return err
+	}
 	const q = `SELECT DISTINCT c.type, c.device FROM gateway_credential_group g CROSS JOIN gateway_credential c
 		WHERE g.org = $1 AND g.group_id = $2 AND c.org = g.org AND c.id = g.credential AND c.incident = '' ORDER BY c.type, c.device`
 	gateways, err := records.ReadNames(ctx, tx, q, e.Org, group)
