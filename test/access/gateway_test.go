@@ -35,8 +35,8 @@ func TestSharedGatewayIsOutOfACustomersControl(t *testing.T) {
 	listed := func() bool { return strings.Contains(north.succeeds("GET /clients", nil).body, "hub:h") }
 	s.await("north sees its hub's connection", listed)
 	owner.succeeds("PATCH /devices/pump/b", attachment)
-	s.expect(!listed(), "the connection of a shared hub is hidden")
 	for request, in := range map[string]any{
+		"POST /clients/disconnect":       object{"client_id": "g:" + s.org + ":hub:h"},
 		"GET /refusals?who=device:hub:h": nil,
 		"POST /devices/hub/h/token":      object{},
 		"PATCH /devices/hub/h/token":     object{"expires": time.Now().Add(time.Hour)},

@@ -113,14 +113,10 @@ func (r *Guard) VisibleClients(ctx context.Context, a iam.Actor, org auth.OrgID)
 	if err != nil {
 		return nil, err
 	}
-	shared, err := r.sharedGateways(ctx, org, groups, records.DeviceName{}) // their subscriptions name the other devices
-	if err != nil {
-		return nil, err
-	}
 	forAll := rbac.AllowForAll(h)
 	return func(who auth.Principal) bool {
 		see, _, ok := clientPermissions(who.Kind)
-		return ok && (forAll.Has(see) || see == rbac.DeviceRead && devices.Has(who.ID) && !shared.Has(who.ID))
+		return ok && (forAll.Has(see) || see == rbac.DeviceRead && devices.Has(who.ID))
 	}, nil
 }
 

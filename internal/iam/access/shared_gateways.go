@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -19,29 +18,15 @@ func (r *Guard) MayForClient(ctx context.Context, a iam.Actor, org auth.OrgID, p
 		return r.May(ctx, a, org, p, scope)
 	}
 	ctx, h, err := r.Permit(ctx, a, org, p, scope)
-	if err != nil {
+	if err != nil || !h.Limited {
 		return err
 	}
 	name := records.SplitName(who.ID)
-	shared, err := r.sharedGateways(ctx, org, h.Groups, name)
-	if err != nil || !shared.Has(who.ID) {
-		return err
+	q := iam.Statement{Args: []any{org, name.Type, name.ID}}
+	query := `SELECT EXISTS (SELECT 1` + records.FromDevice + `AND ` + records.CarriesOutside(&q, org, h.Groups) + `)`
+	shared, err := store.Value[bool](ctx, r.core, query, q.Args...)
+	if err != nil || !shared {
+		return errs.While("look at the devices of a gateway", err)
 	}
 	return records.SharedGateway(name)
-}
-
-// sharedGateways returns the gateways of some groups that also carry other devices. It looks only at one, if that has an ID.
-func (r *Guard) sharedGateways(ctx context.Context, org auth.OrgID, groups []string, only records.DeviceName) (nameset.Set, error) {
-	if len(groups) == 0 {
-		return nameset.Of(), nil
-	}
-	q := iam.Statement{Args: []any{org}}
-	if only.ID != "" {
-		q.And("d.type = %s AND d.id = %s", only.Type, only.ID)
-	} else {
-		q.And("d.type IN (SELECT id FROM device_type WHERE org = $1 AND class = %s)", records.ClassGateway)
-	}
-	query := records.DeviceNames + `AND ` + q.Where[0] + ` AND ` + records.InGroups(&q, org, "d", groups) + ` AND ` + records.CarriesOutside(&q, org, groups)
-	names, err := store.Column[string](ctx, r.core, query, q.Args...)
-	return nameset.Of(names...), errs.While("look for shared gateways", err)
 }

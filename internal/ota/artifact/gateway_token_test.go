@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -26,6 +27,7 @@ func TestGatewayTokenCoversItsGroupAndType(t *testing.T) {
 		}
 		return nil
 	}))
+	w.now = time.Now() // a token covers no type that is younger than itself
 	_, secret, err := w.CreateToken(ctx, w.admin, w.org, TokenTerms{Gateway: true, Group: "hall", DeviceType: "pump"})
 	w.must(err)
 	token, err := w.GatewayToken(ctx, w.org, secret, from)
