@@ -9,7 +9,31 @@ const scanned = 4
 // A ruleSet holds the rules of one action, in order.
 type ruleSet struct {
 	list []Rule
-	tree *topic.Tree[int] // from filter to the index of its last rule; nil if the rules are few
+	tree ruleIndex // nil if the rules are few
+}
+
+// A ruleIndex finds the last rule that applies, and returns its index or -1.
+//
+// It is an interface to spare the compiler work. Go compiles the methods of a generic type again in
+// every package that can reach the type through fields, and most of ours can reach a ruleSet.
+type ruleIndex interface {
+	last(topic.Name) int
+	lastCovering(topic.Filter) int
+}
+
+// A ruleTree maps each filter to the index of its last rule.
+type ruleTree struct{ filters topic.Tree[int] }
+
+func (t *ruleTree) last(n topic.Name) int {
+	last := -1
+	t.filters.Match(n, func(i int) { last = max(last, i) })
+	return last
+}
+
+func (t *ruleTree) lastCovering(f topic.Filter) int {
+	last := -1
+	t.filters.Covering(f, func(i int) { last = max(last, i) })
+	return last
 }
 
 // ruleSets holds the rules of each action.
@@ -30,42 +54,39 @@ func newRuleSets(rules []Rule) *ruleSets {
 func newRuleSet(list []Rule) ruleSet {
 	s := ruleSet{list: list}
 	if len(list) > scanned {
-		s.tree = new(topic.Tree[int])
+		tree := new(ruleTree)
 		for i, r := range list {
-			s.tree.Update(r.Filter, func(int, bool) (int, bool) { return i, true })
+			tree.filters.Update(r.Filter, func(int, bool) (int, bool) { return i, true })
 		}
+		s.tree = tree
 	}
 	return s
 }
 
 // last returns the index of the last rule that matches n, or -1.
 func (s *ruleSet) last(n topic.Name) int {
-	last := -1
 	if s.tree != nil {
-		s.tree.Match(n, func(i int) { last = max(last, i) })
-		return last
+		return s.tree.last(n)
 	}
 	for i := len(s.list) - 1; i >= 0; i-- {
 		if s.list[i].Filter.Match(n) {
 			return i
 		}
 	}
-	return last
+	return -1
 }
 
 // lastCovering returns the index of the last rule that covers f, or -1.
 func (s *ruleSet) lastCovering(f topic.Filter) int {
-	last := -1
 	if s.tree != nil {
-		s.tree.Covering(f, func(i int) { last = max(last, i) })
-		return last
+		return s.tree.lastCovering(f)
 	}
 	for i := len(s.list) - 1; i >= 0; i-- {
 		if s.list[i].Filter.Covers(f) {
 			return i
 		}
 	}
-	return last
+	return -1
 }
 
 // decision returns what the rule of that index decides; none says no.
