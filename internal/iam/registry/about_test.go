@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"testing"
@@ -6,6 +6,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -16,22 +17,22 @@ import (
 // Which limits were reached, and what was refused, names devices: whoever is limited to
 // some devices learns it of those, and an operator of nobody.
 func TestWhatIsKnownOfOthers(t *testing.T) {
-	h := newHeld(t)
+	h := iamtest.NewHeld(t)
 	ctx := t.Context()
-	org := string(h.org)
+	org := string(h.Org)
 	d, other := auth.Principal{Kind: auth.Device, ID: "t:d"}, auth.Principal{Kind: auth.Device, ID: "t:other"}
-	key := auth.Principal{Kind: auth.Application, ID: h.key.Key}
+	key := auth.Principal{Kind: auth.Application, ID: h.Key.Key}
 	var events []quota.Event
 	numbers := map[auth.Principal]string{}
 	for _, who := range []auth.Principal{d, other, key} {
 		name := who.Kind.String() + ":" + org + ":" + who.ID
 		events = append(events, quota.Event{Org: org, Principal: name})
-		numbers[who] = h.core.Refusals.Note(refusal.Refusal{Org: org, Principal: name, Action: "publish"})
+		numbers[who] = h.Core().Refusals.Note(refusal.Refusal{Org: org, Principal: name, Action: "publish"})
 	}
-	p, _, err := h.Applications.CreateApplication(ctx, h.admin, records.Application{Org: h.org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
-	check(t, err)
+	p, _, err := h.Applications.CreateApplication(ctx, h.Admin, records.Application{Org: h.Org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
+	iamtest.Check(t, err)
 	limited := iam.Actor{Principal: p.Principal()}
-	h.newPerson(t, "operator")
+	h.NewPerson(t, "operator")
 	operator := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "operator"}, Admin: true}
 	everybody := auth.Principal{}
 	for _, tt := range []struct {
@@ -41,9 +42,9 @@ func TestWhatIsKnownOfOthers(t *testing.T) {
 		want int // of 3; else
 		code errs.Code
 	}{
-		{"a manager, of all", h.admin, everybody, 3, 0},
-		{"a manager, of one", h.admin, d, 1, 0},
-		{"a manager, of a key", h.admin, key, 1, 0},
+		{"a manager, of all", h.Admin, everybody, 3, 0},
+		{"a manager, of one", h.Admin, d, 1, 0},
+		{"a manager, of a key", h.Admin, key, 1, 0},
 		{"limited, of their device", limited, d, 1, 0},
 		{"limited, of another", limited, other, 0, errs.NotFound},
 		{"limited, of a key", limited, key, 0, errs.Denied},
@@ -51,22 +52,22 @@ func TestWhatIsKnownOfOthers(t *testing.T) {
 		{"an operator, of all", operator, everybody, 0, errs.Denied},
 		{"an operator, of one", operator, d, 0, errs.Denied},
 	} {
-		reached, err := h.Limits.LimitEvents(ctx, tt.a, h.org, tt.who, events)
-		refused, err2 := h.Verifier.RefusedLately(ctx, tt.a, h.org, tt.who)
+		reached, err := h.Limits.LimitEvents(ctx, tt.a, h.Org, tt.who, events)
+		refused, err2 := h.Verifier.RefusedLately(ctx, tt.a, h.Org, tt.who)
 		if len(reached) != tt.want || len(refused) != tt.want {
 			t.Errorf("%s: %d events and %d refusals, want %d", tt.name, len(reached), len(refused), tt.want)
 		}
 		if tt.want == 0 {
-			wantCode(t, err, tt.code)
-			wantCode(t, err2, tt.code)
+			iamtest.WantCode(t, err, tt.code)
+			iamtest.WantCode(t, err2, tt.code)
 		} else {
-			check(t, err)
-			check(t, err2)
+			iamtest.Check(t, err)
+			iamtest.Check(t, err2)
 		}
 	}
-	check(t, second(h.Verifier.Refused(ctx, limited, h.org, numbers[d])))
+	iamtest.Check(t, iamtest.Second(h.Verifier.Refused(ctx, limited, h.Org, numbers[d])))
 	for _, who := range []auth.Principal{other, key} {
-		wantCode(t, second(h.Verifier.Refused(ctx, limited, h.org, numbers[who])), errs.NotFound)
+		iamtest.WantCode(t, iamtest.Second(h.Verifier.Refused(ctx, limited, h.Org, numbers[who])), errs.NotFound)
 	}
 }
 

@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"context"
@@ -9,77 +9,70 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-func (w *world) newBatch(t testing.TB, b enrolment.Batch) (enrolment.Batch, secret.String) {
-	t.Helper()
-	b, token, err := w.Enrolment.CreateBatch(t.Context(), w.admin, b, 0)
-	check(t, err)
-	return b, token
-}
-
 // With one token devices enrol under names of their own, are made by that, and are
 // devices like any others then.
 func TestBatch(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	ctx := t.Context()
-	org, _ := w.simple(t)
-	w.newType(t, org, "g", records.ClassGateway)
-	w.newType(t, org, "other", records.ClassDevice)
-	b, token := w.newBatch(t, enrolment.Batch{Org: org, Types: []string{"t", "g"}, Names: "hall-?-*", Most: 3})
-	csr := newCSR(t)
+	org, _ := w.Simple(t)
+	w.NewType(t, org, "g", records.ClassGateway)
+	w.NewType(t, org, "other", records.ClassDevice)
+	b, token := w.NewBatch(t, enrolment.Batch{Org: org, Types: []string{"t", "g"}, Names: "hall-?-*", Most: 3})
+	csr := iamtest.NewCSR(t)
 	enrol := func(typ, id string, csr []byte) error {
 		t.Helper()
 		_, err := w.Enrolment.Enrol(ctx, token, records.DeviceName{Type: typ, ID: id}, csr, "192.0.2.9")
 		return err
 	}
 	chain, err := w.Enrolment.Enrol(ctx, token, records.DeviceName{Type: "t", ID: "hall-1-a"}, csr, "192.0.2.9")
-	check(t, err)
-	_, err = w.Verifier.Verify(ctx, certLogin(org, "t:hall-1-a", chain[0]))
-	check(t, err)
-	check(t, enrol("t", "hall-1-a", csr)) // the answer got lost
-	check(t, enrol("g", "hall-1-a", csr))
+	iamtest.Check(t, err)
+	_, err = w.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:hall-1-a", chain[0]))
+	iamtest.Check(t, err)
+	iamtest.Check(t, enrol("t", "hall-1-a", csr)) // the answer got lost
+	iamtest.Check(t, enrol("g", "hall-1-a", csr))
 	for what, x := range map[string]struct {
 		typ, id string
 		csr     []byte
 		code    errs.Code
 	}{
-		"another key":         {"t", "hall-1-a", newCSR(t), errs.Conflict},
+		"another key":         {"t", "hall-1-a", iamtest.NewCSR(t), errs.Conflict},
 		"another type":        {"other", "hall-1-a", csr, errs.Denied},
 		"another name":        {"t", "hall-1", csr, errs.Denied},
 		"no name":             {"", "", csr, errs.Invalid},
 		"no name of a device": {"t", "hall-1-a/b", csr, errs.Invalid},
 		"a broken request":    {"t", "hall-2-a", []byte("x"), errs.Invalid},
 	} {
-		t.Run(what, func(t *testing.T) { wantCode(t, enrol(x.typ, x.id, x.csr), x.code) })
+		t.Run(what, func(t *testing.T) { iamtest.WantCode(t, enrol(x.typ, x.id, x.csr), x.code) })
 	}
 	// What was made in another way is not for the taking.
-	w.newDevice(t, records.Device{Org: org, Type: "t", ID: "hall-2-taken"})
-	wantCode(t, enrol("t", "hall-2-taken", newCSR(t)), errs.Conflict)
+	w.NewDevice(t, records.Device{Org: org, Type: "t", ID: "hall-2-taken"})
+	iamtest.WantCode(t, enrol("t", "hall-2-taken", iamtest.NewCSR(t)), errs.Conflict)
 	// And who was deleted does not come back.
-	check(t, w.Devices.DeleteDevice(ctx, w.admin, org, "t", "hall-1-a"))
-	wantCode(t, enrol("t", "hall-1-a", csr), errs.Denied)
-	w.newDevice(t, records.Device{Org: org, Type: "t", ID: "hall-1-a"}) // nor as its successor
-	wantCode(t, enrol("t", "hall-1-a", csr), errs.Denied)
+	iamtest.Check(t, w.Devices.DeleteDevice(ctx, w.Admin, org, "t", "hall-1-a"))
+	iamtest.WantCode(t, enrol("t", "hall-1-a", csr), errs.Denied)
+	w.NewDevice(t, records.Device{Org: org, Type: "t", ID: "hall-1-a"}) // nor as its successor
+	iamtest.WantCode(t, enrol("t", "hall-1-a", csr), errs.Denied)
 
-	check(t, enrol("t", "hall-3-a", newCSR(t)))
-	wantCode(t, enrol("t", "hall-3-b", newCSR(t)), errs.Exhausted)
-	all, err := w.Enrolment.Batches(ctx, w.admin, org)
-	check(t, err)
-	if len(all) != 1 || all[0].ID != b.ID || all[0].Used != 3 || all[0].Most != 3 || all[0].Maker != w.admin.Principal {
+	iamtest.Check(t, enrol("t", "hall-3-a", iamtest.NewCSR(t)))
+	iamtest.WantCode(t, enrol("t", "hall-3-b", iamtest.NewCSR(t)), errs.Exhausted)
+	all, err := w.Enrolment.Batches(ctx, w.Admin, org)
+	iamtest.Check(t, err)
+	if len(all) != 1 || all[0].ID != b.ID || all[0].Used != 3 || all[0].Most != 3 || all[0].Maker != w.Admin.Principal {
 		t.Errorf("%+v", all)
 	}
-	uses, next, err := w.Enrolment.BatchUses(ctx, w.admin, org, b.ID, iam.Page{Limit: 2})
-	check(t, err)
-	more, end, err := w.Enrolment.BatchUses(ctx, w.admin, org, b.ID, iam.Page{Limit: 2, After: next})
-	check(t, err)
+	uses, next, err := w.Enrolment.BatchUses(ctx, w.Admin, org, b.ID, iam.Page{Limit: 2})
+	iamtest.Check(t, err)
+	more, end, err := w.Enrolment.BatchUses(ctx, w.Admin, org, b.ID, iam.Page{Limit: 2, After: next})
+	iamtest.Check(t, err)
 	if got := fmt.Sprint(uses[0].Device, uses[1].Device, more[0].Device, end); got != "g:hall-1-a t:hall-1-a t:hall-3-a" || uses[0].Address != "192.0.2.9" {
 		t.Errorf("used by %s: %+v", got, uses)
 	}
@@ -88,47 +81,47 @@ func TestBatch(t *testing.T) {
 // A token is good until its end, until somebody ends it, and as long as whoever made
 // it may do so.
 func TestBatchEnds(t *testing.T) {
-	for what, end := range map[string]func(w *world, org auth.OrgID, b enrolment.Batch){
-		"time": func(w *world, _ auth.OrgID, _ enrolment.Batch) { w.clock.move(enrolment.DefaultBatch) },
-		"somebody": func(w *world, org auth.OrgID, b enrolment.Batch) {
-			check(t, w.Enrolment.EndBatch(t.Context(), w.admin, org, b.ID))
-			wantCode(t, w.Enrolment.EndBatch(t.Context(), w.admin, org, b.ID), errs.NotFound)
+	for what, end := range map[string]func(w *iamtest.World, org auth.OrgID, b enrolment.Batch){
+		"time": func(w *iamtest.World, _ auth.OrgID, _ enrolment.Batch) { w.Clock.Move(enrolment.DefaultBatch) },
+		"somebody": func(w *iamtest.World, org auth.OrgID, b enrolment.Batch) {
+			iamtest.Check(t, w.Enrolment.EndBatch(t.Context(), w.Admin, org, b.ID))
+			iamtest.WantCode(t, w.Enrolment.EndBatch(t.Context(), w.Admin, org, b.ID), errs.NotFound)
 		},
-		"its maker left": func(w *world, org auth.OrgID, _ enrolment.Batch) {
-			check(t, w.Members.RemoveMember(t.Context(), w.admin, org, "ann"))
+		"its maker left": func(w *iamtest.World, org auth.OrgID, _ enrolment.Batch) {
+			iamtest.Check(t, w.Members.RemoveMember(t.Context(), w.Admin, org, "ann"))
 		},
-		"its maker has another role": func(w *world, org auth.OrgID, _ enrolment.Batch) {
+		"its maker has another role": func(w *iamtest.World, org auth.OrgID, _ enrolment.Batch) {
 			role := rbac.Reader
-			_, err := w.Members.SetMember(t.Context(), w.admin, org, "ann", members.MemberChange{Role: &role})
-			check(t, err)
+			_, err := w.Members.SetMember(t.Context(), w.Admin, org, "ann", members.MemberChange{Role: &role})
+			iamtest.Check(t, err)
 		},
-		"its maker is locked out": func(w *world, org auth.OrgID, _ enrolment.Batch) {
-			_, err := w.Locks.CreateLock(t.Context(), w.admin, records.Lock{Org: org, Kind: records.LockPrincipal, Target: "person:ann", Reason: "x"})
-			check(t, err)
+		"its maker is locked out": func(w *iamtest.World, org auth.OrgID, _ enrolment.Batch) {
+			_, err := w.Locks.CreateLock(t.Context(), w.Admin, records.Lock{Org: org, Kind: records.LockPrincipal, Target: "person:ann", Reason: "x"})
+			iamtest.Check(t, err)
 		},
-		"the type is locked out": func(w *world, org auth.OrgID, _ enrolment.Batch) {
-			_, err := w.Locks.CreateLock(t.Context(), w.admin, records.Lock{Org: org, Kind: records.LockType, Target: "t", Reason: "x"})
-			check(t, err)
+		"the type is locked out": func(w *iamtest.World, org auth.OrgID, _ enrolment.Batch) {
+			_, err := w.Locks.CreateLock(t.Context(), w.Admin, records.Lock{Org: org, Kind: records.LockType, Target: "t", Reason: "x"})
+			iamtest.Check(t, err)
 		},
-		"the organisation is disabled": func(w *world, org auth.OrgID, _ enrolment.Batch) {
-			check(t, w.Orgs.SetOrgDisabled(t.Context(), w.admin, org, true))
+		"the organisation is disabled": func(w *iamtest.World, org auth.OrgID, _ enrolment.Batch) {
+			iamtest.Check(t, w.Orgs.SetOrgDisabled(t.Context(), w.Admin, org, true))
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
-			w := newWorld(t)
-			org, _ := w.simple(t)
-			w.newPerson(t, "ann")
-			b, token, err := w.Enrolment.CreateBatch(t.Context(), w.join(t, org, "ann", "manager"), enrolment.Batch{Org: org, Types: []string{"t"}, Most: 5}, 0)
-			check(t, err)
-			_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "a"}, newCSR(t), "192.0.2.9")
-			check(t, err)
+			w := iamtest.NewWorld(t)
+			org, _ := w.Simple(t)
+			w.NewPerson(t, "ann")
+			b, token, err := w.Enrolment.CreateBatch(t.Context(), w.Join(t, org, "ann", "manager"), enrolment.Batch{Org: org, Types: []string{"t"}, Most: 5}, 0)
+			iamtest.Check(t, err)
+			_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "a"}, iamtest.NewCSR(t), "192.0.2.9")
+			iamtest.Check(t, err)
 			end(w, org, b)
-			before := w.count(t, "device")
-			_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "b"}, newCSR(t), "192.0.2.9")
+			before := w.Count(t, "device")
+			_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "b"}, iamtest.NewCSR(t), "192.0.2.9")
 			if code := errs.CodeOf(err); err == nil || code != errs.Unauthenticated && code != errs.Denied {
 				t.Errorf("enrolled: %v", err)
 			}
-			if w.count(t, "device") != before {
+			if w.Count(t, "device") != before {
 				t.Error("a device was made")
 			}
 		})
@@ -136,8 +129,8 @@ func TestBatchEnds(t *testing.T) {
 }
 
 func TestBatchRefusals(t *testing.T) {
-	w := newWorld(t)
-	org, _ := w.simple(t)
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
 	for what, x := range map[string]struct {
 		b    enrolment.Batch
 		life time.Duration
@@ -153,31 +146,31 @@ func TestBatchRefusals(t *testing.T) {
 		"a bad explanation": {enrolment.Batch{Types: []string{"t"}, Most: 1, Description: "\x1b"}, 0, errs.Invalid},
 	} {
 		x.b.Org = org
-		_, _, err := w.Enrolment.CreateBatch(t.Context(), w.admin, x.b, x.life)
+		_, _, err := w.Enrolment.CreateBatch(t.Context(), w.Admin, x.b, x.life)
 		if errs.CodeOf(err) != x.code {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	w.newPerson(t, "almost")
+	w.NewPerson(t, "almost")
 	// Who may give devices certificates, and not make them, makes no batch.
-	_, _, err := w.Enrolment.CreateBatch(t.Context(), w.almost(t, rbac.DeviceWrite), enrolment.Batch{Org: org, Types: []string{"t"}, Most: 1}, 0)
-	wantCode(t, err, errs.Denied)
-	b, _ := w.newBatch(t, enrolment.Batch{Org: org, Types: []string{"t"}, Most: 1})
-	twin := w.newOrg(t, records.ProfileIoT2)
-	_, _, err = w.Enrolment.BatchUses(t.Context(), w.admin, twin, b.ID, iam.Page{})
-	wantCode(t, err, errs.NotFound)
-	wantCode(t, w.Enrolment.EndBatch(t.Context(), w.admin, twin, b.ID), errs.NotFound)
+	_, _, err := w.Enrolment.CreateBatch(t.Context(), w.Almost(t, rbac.DeviceWrite), enrolment.Batch{Org: org, Types: []string{"t"}, Most: 1}, 0)
+	iamtest.WantCode(t, err, errs.Denied)
+	b, _ := w.NewBatch(t, enrolment.Batch{Org: org, Types: []string{"t"}, Most: 1})
+	twin := w.NewOrg(t, records.ProfileIoT2)
+	_, _, err = w.Enrolment.BatchUses(t.Context(), w.Admin, twin, b.ID, iam.Page{})
+	iamtest.WantCode(t, err, errs.NotFound)
+	iamtest.WantCode(t, w.Enrolment.EndBatch(t.Context(), w.Admin, twin, b.ID), errs.NotFound)
 }
 
 // No more devices enrol than may, however many come at once.
 func TestBatchIsBounded(t *testing.T) {
-	w := newWorld(t)
-	org, _ := w.simple(t)
-	_, token := w.newBatch(t, enrolment.Batch{Org: org, Types: []string{"t"}, Most: 3})
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
+	_, token := w.NewBatch(t, enrolment.Batch{Org: org, Types: []string{"t"}, Most: 3})
 	var wg sync.WaitGroup
 	results := make(chan error, 8)
 	for i := range cap(results) {
-		csr := newCSR(t)
+		csr := iamtest.NewCSR(t)
 		wg.Go(func() {
 			_, err := w.Enrolment.Enrol(context.Background(), token, records.DeviceName{Type: "t", ID: fmt.Sprint("n", i)}, csr, "")
 			results <- err
@@ -193,7 +186,7 @@ func TestBatchIsBounded(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if good != 3 || w.count(t, "device") != 4 {
+	if good != 3 || w.Count(t, "device") != 4 {
 		t.Errorf("%d enrolled", good)
 	}
 }
@@ -201,15 +194,15 @@ func TestBatchIsBounded(t *testing.T) {
 // A server that dies between two steps costs the device nothing but time: it asks
 // again with the same key.
 func TestBatchAgainAfterFailure(t *testing.T) {
-	w := newWorld(t)
-	org, _ := w.simple(t)
-	_, token := w.newBatch(t, enrolment.Batch{Org: org, Types: []string{"t"}, Most: 1})
-	csr := newCSR(t)
-	r := w.with(hooked{Authority: w.ca, before: func() error { return errDisk }})
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
+	_, token := w.NewBatch(t, enrolment.Batch{Org: org, Types: []string{"t"}, Most: 1})
+	csr := iamtest.NewCSR(t)
+	r := withIssuer(w, hooked{Authority: w.CA, before: func() error { return iamtest.ErrDisk }})
 	_, err := r.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "a"}, csr, "")
-	wantCode(t, err, errs.Unavailable)
-	_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "a"}, newCSR(t), "")
-	wantCode(t, err, errs.Conflict)
+	iamtest.WantCode(t, err, errs.Unavailable)
+	_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "a"}, iamtest.NewCSR(t), "")
+	iamtest.WantCode(t, err, errs.Conflict)
 	_, err = w.Enrolment.Enrol(t.Context(), token, records.DeviceName{Type: "t", ID: "a"}, csr, "")
-	check(t, err)
+	iamtest.Check(t, err)
 }

@@ -1,41 +1,43 @@
-package registry
+package registry_test
 
 import (
 	"fmt"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
-	"golang.org/x/sys/unix"
 )
 
 func BenchmarkVerify(b *testing.B) {
-	s := newScene(b)
+	s := iamtest.NewScene(b)
 	for _, tc := range []struct {
 		name  string
 		c     auth.Credentials
 		cold  bool
 		allow bool
 	}{
-		{"device remembered", deviceLogin(s.iot, "t:d", s.device), false, true},
-		{"device from store", deviceLogin(s.iot, "t:d", s.device), true, true},
-		{"wrong token", deviceLogin(s.iot, "t:d", s.twinDevice), false, false},
-		{"unknown device", deviceLogin(s.iot, "t:nope", s.device), false, false},
-		{"application remembered", applicationLogin(s.application, s.applicationToken), false, true},
-		{"certificate", certLogin(s.iot, "t:d", s.certificate), false, true},
-		{"person", login("a:"+string(s.iot)+":x", verify.UserAccessToken, s.session), false, true},
+		{"device remembered", iamtest.DeviceLogin(s.IoT, "t:d", s.Device), false, true},
+		{"device from store", iamtest.DeviceLogin(s.IoT, "t:d", s.Device), true, true},
+		{"wrong token", iamtest.DeviceLogin(s.IoT, "t:d", s.TwinDevice), false, false},
+		{"unknown device", iamtest.DeviceLogin(s.IoT, "t:nope", s.Device), false, false},
+		{"application remembered", iamtest.ApplicationLogin(s.Application, s.ApplicationToken), false, true},
+		{"certificate", iamtest.CertLogin(s.IoT, "t:d", s.Certificate), false, true},
+		{"person", iamtest.Login("a:"+string(s.IoT)+":x", verify.UserAccessToken, s.Session), false, true},
 	} {
 		b.Run(tc.name, func(b *testing.B) {
 			for b.Loop() {
 				if tc.cold {
-					s.core.Forget(iam.Effect{Everyone: true})
+					s.Core().Forget(iam.Effect{Everyone: true})
 				}
 				if _, err := s.Verifier.Verify(b.Context(), tc.c); (err == nil) != tc.allow {
 					b.Fatal(err)
@@ -47,17 +49,17 @@ func BenchmarkVerify(b *testing.B) {
 
 // A page of devices costs the same at the beginning and at the end of many.
 func BenchmarkDevices(b *testing.B) {
-	w := newWorld(b)
-	org := w.newOrg(b, records.ProfileIoT2)
-	w.newType(b, org, "t", records.ClassDevice)
+	w := iamtest.NewWorld(b)
+	org := w.NewOrg(b, records.ProfileIoT2)
+	w.NewType(b, org, "t", records.ClassDevice)
 	const n = 3000
 	for i := range n {
-		w.newDevice(b, records.Device{Org: org, Type: "t", ID: fmt.Sprintf("d%05d", i)})
+		w.NewDevice(b, records.Device{Org: org, Type: "t", ID: fmt.Sprintf("d%05d", i)})
 	}
 	for _, at := range []string{"d00000", "d02500"} {
 		b.Run(at, func(b *testing.B) {
 			for b.Loop() {
-				list, _, err := w.Devices.Devices(b.Context(), w.admin, org, devices.DeviceFilter{Prefix: "d"}, iam.Page{Limit: 50, After: iam.Cursor("device", "t", at)})
+				list, _, err := w.Devices.Devices(b.Context(), w.Admin, org, devices.DeviceFilter{Prefix: "d"}, iam.Page{Limit: 50, After: iam.Cursor("device", "t", at)})
 				if err != nil || len(list) != 50 {
 					b.Fatal(len(list), err)
 				}
@@ -75,11 +77,11 @@ func BenchmarkFleet(b *testing.B) {
 }
 
 func benchmarkFleet(b *testing.B, n int) {
-	w := newWorld(b)
+	w := iamtest.NewWorld(b)
 	ctx := b.Context()
-	org := w.newOrg(b, records.ProfileIoT2)
-	w.newType(b, org, "t", records.ClassDevice)
-	check(b, w.db.DB.Update(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
+	org := w.NewOrg(b, records.ProfileIoT2)
+	w.NewType(b, org, "t", records.ClassDevice)
+	iamtest.Check(b, w.DB.DB.Update(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
 		const q = `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) VALUES ($1, 't', $2, $2, 'Device', $3, 1, 1)`
 		for i := range n {
 			if _, err := tx.ExecContext(ctx, q, org, fmt.Sprintf("d%07d", i), make([]byte, tokens.StoredLength)); err != nil {
@@ -89,32 +91,32 @@ func benchmarkFleet(b *testing.B, n int) {
 		return nil
 	}))
 	id := fmt.Sprintf("real-in-%d", n)
-	token := w.newDevice(b, records.Device{Org: org, Type: "t", ID: id})
-	w.newPerson(b, "ann")
-	w.join(b, org, "ann", "auditor")
+	token := w.NewDevice(b, records.Device{Org: org, Type: "t", ID: id})
+	w.NewPerson(b, "ann")
+	w.Join(b, org, "ann", "auditor")
 	middle := iam.Cursor("device", "t", fmt.Sprintf("d%07d", n/2))
 	roles := []string{"auditor", "member"}
 	for name, do := range map[string]func(i int) error{
 		"page": func(int) error {
-			return third(w.Devices.Devices(ctx, w.admin, org, devices.DeviceFilter{}, iam.Page{Limit: 100, After: middle}))
+			return iamtest.Third(w.Devices.Devices(ctx, w.Admin, org, devices.DeviceFilter{}, iam.Page{Limit: 100, After: middle}))
 		},
 		"prefix": func(int) error {
-			return third(w.Devices.Devices(ctx, w.admin, org, devices.DeviceFilter{Prefix: "d0000"}, iam.Page{Limit: 100}))
+			return iamtest.Third(w.Devices.Devices(ctx, w.Admin, org, devices.DeviceFilter{Prefix: "d0000"}, iam.Page{Limit: 100}))
 		},
-		"lookup": func(int) error { return second(w.Devices.Device(ctx, w.admin, org, "t", id)) },
+		"lookup": func(int) error { return iamtest.Second(w.Devices.Device(ctx, w.Admin, org, "t", id)) },
 		"connect": func(int) error {
-			w.core.Forget(iam.Effect{Everyone: true})
-			return second(w.Verifier.Verify(ctx, deviceLogin(org, "t:"+id, token)))
+			w.Core().Forget(iam.Effect{Everyone: true})
+			return iamtest.Second(w.Verifier.Verify(ctx, iamtest.DeviceLogin(org, "t:"+id, token)))
 		},
 		"role": func(i int) error {
-			return second(w.Members.SetMember(ctx, w.admin, org, "ann", members.MemberChange{Role: &roles[i%2]}))
+			return iamtest.Second(w.Members.SetMember(ctx, w.Admin, org, "ann", members.MemberChange{Role: &roles[i%2]}))
 		},
 	} {
 		b.Run(name, func(b *testing.B) {
 			i := 0
 			for b.Loop() {
 				i++
-				check(b, do(i))
+				iamtest.Check(b, do(i))
 			}
 		})
 	}
@@ -123,12 +125,12 @@ func benchmarkFleet(b *testing.B, n int) {
 // BenchmarkRenew is all that the server does for one renewal but TLS: check, sign,
 // and put on the record. The processor time is that of the whole process.
 func BenchmarkRenew(b *testing.B) {
-	w := newWorld(b)
-	org, _ := w.simple(b)
-	cert, csr := w.enrolled(b, org), newCSR(b)
+	w := iamtest.NewWorld(b)
+	org, _ := w.Simple(b)
+	cert, csr := w.Enrolled(b, org), iamtest.NewCSR(b)
 	used := func() time.Duration {
 		var u unix.Rusage
-		check(b, unix.Getrusage(unix.RUSAGE_SELF, &u))
+		iamtest.Check(b, unix.Getrusage(unix.RUSAGE_SELF, &u))
 		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 	}
 	before := used()

@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"context"
@@ -9,8 +9,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/iam/rightslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
@@ -20,16 +22,16 @@ import (
 )
 
 // lead returns the registry of a cluster's new leader.
-func (w *world) lead(t *testing.T, db store.DB) *Registry {
-	authority, err := ca.Open(t.Context(), db, w.ring)
-	check(t, err)
+func lead(t *testing.T, w *iamtest.World, db store.DB) *registry.Registry {
+	authority, err := ca.Open(t.Context(), db, w.Ring)
+	iamtest.Check(t, err)
 	log := rightslog.New(db, "test")
-	check(t, log.Start(t.Context()))
-	return New(Config{DB: db, Ring: w.ring, Issuer: authority, Now: w.clock.now, Log: slog.New(slog.DiscardHandler), RightsLog: log})
+	iamtest.Check(t, log.Start(t.Context()))
+	return registry.New(registry.Config{DB: db, Ring: w.Ring, Issuer: authority, Now: w.Clock.Now, Log: slog.New(slog.DiscardHandler), RightsLog: log})
 }
 
-func cursorOf(r *Registry) catchup.Cursor {
-	return catchup.Cursor{Told: r.core.RightsLog.Announced(), Newest: r.core.RightsLog.Newest()}
+func cursorOf(r *registry.Registry) catchup.Cursor {
+	return catchup.Cursor{Told: iamtest.CoreOf(r).RightsLog.Announced(), Newest: iamtest.CoreOf(r).RightsLog.Newest()}
 }
 
 // A watchedDB calls committed after each update, before the caller can announce it.
@@ -53,30 +55,34 @@ func (db *watchedDB) Update(ctx context.Context, fn func(*store.Tx) error) error
 
 // After whichever commit of a revocation a leader dies, the next one names the client.
 func TestRevocationsReachTheNextLeader(t *testing.T) {
-	w, ctx := newWorld(t), t.Context()
+	w, ctx := iamtest.NewWorld(t), t.Context()
 	var org auth.OrgID
 	var serial string
-	for name, revoke := range map[string]func(*Registry) error{
-		"disabled":     func(r *Registry) error { return r.Devices.SetDeviceDisabled(ctx, w.admin, org, "t", "d", true) },
-		"deleted":      func(r *Registry) error { return r.Devices.DeleteDevice(ctx, w.admin, org, "t", "d") },
-		"organisation": func(r *Registry) error { return r.Orgs.SetOrgDisabled(ctx, w.admin, org, true) },
-		"certificate":  func(r *Registry) error { return r.Certificates.RevokeCertificate(ctx, w.admin, org, "t", "d", serial) },
-		"scope": func(r *Registry) error {
+	for name, revoke := range map[string]func(*registry.Registry) error{
+		"disabled": func(r *registry.Registry) error {
+			return r.Devices.SetDeviceDisabled(ctx, w.Admin, org, "t", "d", true)
+		},
+		"deleted":      func(r *registry.Registry) error { return r.Devices.DeleteDevice(ctx, w.Admin, org, "t", "d") },
+		"organisation": func(r *registry.Registry) error { return r.Orgs.SetOrgDisabled(ctx, w.Admin, org, true) },
+		"certificate": func(r *registry.Registry) error {
+			return r.Certificates.RevokeCertificate(ctx, w.Admin, org, "t", "d", serial)
+		},
+		"scope": func(r *registry.Registry) error {
 			v := certificates.Revocation{Scope: ca.Scope{Org: org, Serial: serial}, Reason: "key-compromise"}
-			return second(r.Certificates.Revoke(ctx, w.admin, v))
+			return iamtest.Second(r.Certificates.Revoke(ctx, w.Admin, v))
 		},
 	} {
-		org, _ = w.simple(t)
-		cert := w.enrolled(t, org)
+		org, _ = w.Simple(t)
+		cert := w.Enrolled(t, org)
 		serial = certificates.SerialOf(cert)
-		db := &watchedDB{DB: w.file, priority: store.Urgent}
-		leader := w.lead(t, db)
-		g, err := leader.Verifier.Verify(ctx, certLogin(org, "t:d", cert))
-		check(t, err)
+		db := &watchedDB{DB: w.File, priority: store.Urgent}
+		leader := lead(t, w, db)
+		g, err := leader.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:d", cert))
+		iamtest.Check(t, err)
 		revoked := false
 		db.committed = func() {
-			next := w.lead(t, w.file)
-			if revoked || second(next.Verifier.Renew(ctx, g.Ref())) == nil {
+			next := lead(t, w, w.File)
+			if revoked || iamtest.Second(next.Verifier.Renew(ctx, g.Ref())) == nil {
 				return
 			}
 			revoked = true
@@ -85,7 +91,7 @@ func TestRevocationsReachTheNextLeader(t *testing.T) {
 				t.Errorf("%s: the next leader says %v, %v", name, changed, err)
 			}
 		}
-		check(t, revoke(leader))
+		iamtest.Check(t, revoke(leader))
 		if at := cursorOf(leader); !revoked || at.Told != at.Newest {
 			t.Errorf("%s: revoked %v, and the log ends at %+v", name, revoked, at)
 		}
@@ -96,20 +102,20 @@ func TestRevocationsReachTheNextLeader(t *testing.T) {
 }
 
 func TestGroupsAndLimitsAreLogged(t *testing.T) {
-	w, ctx := newWorld(t), t.Context()
-	w.Registry = w.lead(t, w.file)
-	org, _ := w.simple(t)
-	check(t, second(w.Devices.CreateGroup(ctx, w.admin, records.Group{Org: org, ID: "hall"})))
-	key, _, err := w.Applications.CreateApplication(ctx, w.admin, records.Application{Org: org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
-	check(t, err)
+	w, ctx := iamtest.NewWorld(t), t.Context()
+	w.Registry = lead(t, w, w.File)
+	org, _ := w.Simple(t)
+	iamtest.Check(t, iamtest.Second(w.Devices.CreateGroup(ctx, w.Admin, records.Group{Org: org, ID: "hall"})))
+	key, _, err := w.Applications.CreateApplication(ctx, w.Admin, records.Application{Org: org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
+	iamtest.Check(t, err)
 	for name, change := range map[string]func() error{
 		"group": func() error {
-			return w.Devices.ChangeGroupDevices(ctx, w.admin, org, "hall", []records.DeviceName{{Type: "t", ID: "d"}}, nil)
+			return w.Devices.ChangeGroupDevices(ctx, w.Admin, org, "hall", []records.DeviceName{{Type: "t", ID: "d"}}, nil)
 		},
-		"limits": func() error { return second(w.Limits.PresetLimits(ctx, w.admin, org, quota.Installation)) },
+		"limits": func() error { return iamtest.Second(w.Limits.PresetLimits(ctx, w.Admin, org, quota.Installation)) },
 	} {
 		before := cursorOf(w.Registry)
-		check(t, change())
+		iamtest.Check(t, change())
 		changed, err := w.CatchUp().Since(ctx, before)
 		if at := cursorOf(w.Registry); err != nil || !changed.Covers(key.Principal()) || at.Told != at.Newest {
 			t.Errorf("%s: %v, %v, and the log ends at %+v", name, changed, err, at)
@@ -118,11 +124,11 @@ func TestGroupsAndLimitsAreLogged(t *testing.T) {
 }
 
 func TestChangeOutside(t *testing.T) {
-	w, ctx := newWorld(t), t.Context()
+	w, ctx := iamtest.NewWorld(t), t.Context()
 	for code, unknownOutcome := range map[errs.Code]bool{errs.NotFound: false, errs.Unavailable: true, errs.Internal: true} {
-		leader := w.lead(t, w.file)
-		checksAll := func() bool { return second(w.lead(t, w.file).CatchUp().Since(ctx, cursorOf(leader))) != nil }
-		wantCode(t, leader.ChangeOutside(ctx, func() error {
+		leader := lead(t, w, w.File)
+		checksAll := func() bool { return iamtest.Second(lead(t, w, w.File).CatchUp().Since(ctx, cursorOf(leader))) != nil }
+		iamtest.WantCode(t, leader.ChangeOutside(ctx, func() error {
 			if !checksAll() {
 				t.Error("the next leader does not know of a change that is under way")
 			}
@@ -136,9 +142,9 @@ func TestChangeOutside(t *testing.T) {
 
 // A position never overtakes a change, whether that is delivered or lost.
 func TestPositionFollowsChanges(t *testing.T) {
-	w := newWorld(t)
-	w.Registry = w.lead(t, w.file)
-	org, _ := w.simple(t)
+	w := iamtest.NewWorld(t)
+	w.Registry = lead(t, w, w.File)
+	org, _ := w.Simple(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	dropped := w.CatchUp().Follow(ctx, func(catchup.Position) { t.Error("a reader that missed changes got a position") })
@@ -150,7 +156,7 @@ func TestPositionFollowsChanges(t *testing.T) {
 		}
 		cancel()
 	})
-	check(t, w.Devices.SetDeviceDisabled(ctx, w.admin, org, "t", "d", true))
+	iamtest.Check(t, w.Devices.SetDeviceDisabled(ctx, w.Admin, org, "t", "d", true))
 	for _, err := range dropped {
 		if err == nil {
 			t.Error("a dropped reader got a change")
@@ -162,9 +168,9 @@ func TestPositionFollowsChanges(t *testing.T) {
 }
 
 func TestSingleServerKeepsNoRightsLog(t *testing.T) {
-	w := newWorld(t)
-	w.simple(t)
-	if w.CatchUp() != nil || w.count(t, "rights_change") > 0 {
+	w := iamtest.NewWorld(t)
+	w.Simple(t)
+	if w.CatchUp() != nil || w.Count(t, "rights_change") > 0 {
 		t.Error("it keeps one")
 	}
 }
@@ -185,20 +191,20 @@ func TestHasOutsideStatus(t *testing.T) {
 
 // A new leader must not keep a client whose revocation it would never learn of, even if unchecked ones may connect.
 func TestNewLeaderFollowsOutsideCertificates(t *testing.T) {
-	w, ctx := newWorld(t), t.Context()
-	org, _ := w.simple(t)
-	f := newFactory(t, w)
-	w.core.Fetch, w.core.Ask = f.fetch, f.answers
-	f.brings(org, authorities.ClientAuthority{Unchecked: true})
-	next := New(Config{DB: w.db, Ring: w.ring, Issuer: w.ca, Now: w.clock.now, Log: w.core.Log, Fetch: f.fetch, Ask: f.answers})
-	for _, cert := range []*x509.Certificate{f.device("d:t:d"), f.asked("d:t:d")} {
-		grant, err := w.Verifier.Verify(ctx, certLogin(org, "t:d", cert))
-		check(t, err)
+	w, ctx := iamtest.NewWorld(t), t.Context()
+	org, _ := w.Simple(t)
+	f := iamtest.NewFactory(t, w)
+	w.Core().Fetch, w.Core().Ask = f.Fetch, f.Answers
+	f.Brings(org, authorities.ClientAuthority{Unchecked: true})
+	next := registry.New(registry.Config{DB: w.DB, Ring: w.Ring, Issuer: w.CA, Now: w.Clock.Now, Log: w.Core().Log, Fetch: f.Fetch, Ask: f.Answers})
+	for _, cert := range []*x509.Certificate{f.Device("d:t:d"), f.Asked("d:t:d")} {
+		grant, err := w.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:d", cert))
+		iamtest.Check(t, err)
 		_, err = next.Verifier.Renew(ctx, grant.Ref())
-		wantCode(t, err, errs.Unavailable)
-		grant, err = next.Verifier.Verify(ctx, certLogin(org, "t:d", cert))
-		check(t, err)
+		iamtest.WantCode(t, err, errs.Unavailable)
+		grant, err = next.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:d", cert))
+		iamtest.Check(t, err)
 		_, err = next.Verifier.Renew(ctx, grant.Ref())
-		check(t, err)
+		iamtest.Check(t, err)
 	}
 }

@@ -1,22 +1,23 @@
-package registry
+package registry_test
 
 import (
 	"context"
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 func TestChangesAreHeardFromTheCallOn(t *testing.T) {
-	w := newWorld(t)
-	org, _ := w.simple(t)
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	changes := w.Verifier.Changes(ctx)
-	check(t, w.Devices.SetDeviceDisabled(ctx, w.admin, org, "t", "d", true))
+	iamtest.Check(t, w.Devices.SetDeviceDisabled(ctx, w.Admin, org, "t", "d", true))
 	for p, err := range changes {
-		check(t, err)
+		iamtest.Check(t, err)
 		if p != (auth.Change{Principal: auth.Principal{Org: org, Kind: auth.Device, ID: "t:d"}}) {
 			t.Fatal(p)
 		}

@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/broker/brokerlink"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -54,71 +55,71 @@ func overLink(t *testing.T, v auth.Verifier) auth.Verifier {
 
 func verifierContract(t *testing.T, through func(*testing.T, auth.Verifier) auth.Verifier) {
 	authtest.Run(t, func(t *testing.T) authtest.World {
-		w := newWorld(t)
-		orgs := []auth.OrgID{w.newOrg(t, records.ProfileIoT2), w.newOrg(t, records.ProfileIoT2)}
+		w := iamtest.NewWorld(t)
+		orgs := []auth.OrgID{w.NewOrg(t, records.ProfileIoT2), w.NewOrg(t, records.ProfileIoT2)}
 		for _, org := range orgs {
-			if _, err := w.Limits.PresetLimits(t.Context(), w.admin, org, quota.Installation); err != nil { // the contract sets its own
+			if _, err := w.Limits.PresetLimits(t.Context(), w.Admin, org, quota.Installation); err != nil { // the contract sets its own
 				t.Fatal(err)
 			}
-			check(t, w.exec(t, `UPDATE org SET drops_by_default = FALSE`))
-			w.newType(t, org, "type", records.ClassDevice)
-			w.newType(t, org, "gateways", records.ClassGateway)
+			iamtest.Check(t, w.Exec(t, `UPDATE org SET drops_by_default = FALSE`))
+			w.NewType(t, org, "type", records.ClassDevice)
+			w.NewType(t, org, "gateways", records.ClassGateway)
 		}
 		return authtest.World{
 			Verifier: through(t, w.Verifier),
 			Kinds:    []auth.Kind{auth.Device, auth.Gateway, auth.Application},
 			Add: func(ctx context.Context, kind auth.Kind, org int, name string) (authtest.Client, error) {
 				if kind == auth.Application {
-					return w.contractApplication(ctx, orgs[org], name)
+					return contractApplication(ctx, w, orgs[org], name)
 				}
-				return w.contractDevice(ctx, kind, orgs[org], name)
+				return contractDevice(ctx, w, kind, orgs[org], name)
 			},
-			DisableOrg: func(ctx context.Context, org int) error { return w.Orgs.SetOrgDisabled(ctx, w.admin, orgs[org], true) },
-			DeleteOrg:  func(ctx context.Context, org int) error { return w.Orgs.DeleteOrg(ctx, w.admin, orgs[org]) },
+			DisableOrg: func(ctx context.Context, org int) error { return w.Orgs.SetOrgDisabled(ctx, w.Admin, orgs[org], true) },
+			DeleteOrg:  func(ctx context.Context, org int) error { return w.Orgs.DeleteOrg(ctx, w.Admin, orgs[org]) },
 			SetLimits: func(ctx context.Context, org int, typ string, l quota.Limits) error {
-				return w.replaceLimits(ctx, orgs[org], typ, l)
+				return replaceLimits(ctx, w, orgs[org], typ, l)
 			},
 			Break: func() func() {
-				w.db.fail(errDisk)
-				w.core.Feed.TellEveryone()
-				return func() { w.db.fail(nil) }
+				w.DB.Fail(iamtest.ErrDisk)
+				w.Core().Feed.TellEveryone()
+				return func() { w.DB.Fail(nil) }
 			},
 		}
 	})
 }
 
-func (w *world) contractApplication(ctx context.Context, org auth.OrgID, name string) (authtest.Client, error) {
-	p, token, err := w.Applications.CreateApplication(ctx, w.admin, records.Application{Org: org, Name: name})
+func contractApplication(ctx context.Context, w *iamtest.World, org auth.OrgID, name string) (authtest.Client, error) {
+	p, token, err := w.Applications.CreateApplication(ctx, w.Admin, records.Application{Org: org, Name: name})
 	c := authtest.Client{
 		Principal:   p.Principal(),
-		Credentials: login("a:"+string(org)+":"+name, p.Key, token),
+		Credentials: iamtest.Login("a:"+string(org)+":"+name, p.Key, token),
 		Disable: func(ctx context.Context) error {
-			return w.Applications.SetApplicationDisabled(ctx, w.admin, org, p.Key, true)
+			return w.Applications.SetApplicationDisabled(ctx, w.Admin, org, p.Key, true)
 		},
 		Rotate: func(ctx context.Context) error {
-			_, err := w.Credentials.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Application, ID: p.Key}, credentials.Rotation{})
+			_, err := w.Credentials.RotateToken(ctx, w.Admin, auth.Principal{Org: org, Kind: auth.Application, ID: p.Key}, credentials.Rotation{})
 			return err
 		},
-		Delete: func(ctx context.Context) error { return w.Applications.DeleteApplication(ctx, w.admin, org, p.Key) },
+		Delete: func(ctx context.Context) error { return w.Applications.DeleteApplication(ctx, w.Admin, org, p.Key) },
 	}
 	return c, err
 }
 
-func (w *world) contractDevice(ctx context.Context, kind auth.Kind, org auth.OrgID, name string) (authtest.Client, error) {
+func contractDevice(ctx context.Context, w *iamtest.World, kind auth.Kind, org auth.OrgID, name string) (authtest.Client, error) {
 	typ, letter := "type", "d:"
 	if kind == auth.Gateway {
 		typ, letter = "gateways", "g:"
 	}
-	d, token, err := w.Devices.CreateDevice(ctx, w.admin, records.Device{Org: org, Type: typ, ID: name})
+	d, token, err := w.Devices.CreateDevice(ctx, w.Admin, records.Device{Org: org, Type: typ, ID: name})
 	c := authtest.Client{
 		Principal:   d.Principal(),
-		Credentials: login(letter+string(org)+":"+typ+":"+name, verify.UserDeviceToken, token),
+		Credentials: iamtest.Login(letter+string(org)+":"+typ+":"+name, verify.UserDeviceToken, token),
 		Certificate: func(ctx context.Context) (*x509.Certificate, error) {
-			token, err := w.Enrolment.CreateEnrolment(ctx, w.admin, org, typ, name, 0)
+			token, err := w.Enrolment.CreateEnrolment(ctx, w.Admin, org, typ, name, 0)
 			if err != nil {
 				return nil, err
 			}
-			csr, err := makeCSR()
+			csr, err := iamtest.MakeCSR()
 			if err != nil {
 				return nil, err
 			}
@@ -129,19 +130,19 @@ func (w *world) contractDevice(ctx context.Context, kind auth.Kind, org auth.Org
 			return chain[0], nil
 		},
 		Disable: func(ctx context.Context) error {
-			return w.Devices.SetDeviceDisabled(ctx, w.admin, org, typ, name, true)
+			return w.Devices.SetDeviceDisabled(ctx, w.Admin, org, typ, name, true)
 		},
 		Rotate: func(ctx context.Context) error {
-			_, err := w.Credentials.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Device, ID: typ + ":" + name}, credentials.Rotation{})
+			_, err := w.Credentials.RotateToken(ctx, w.Admin, auth.Principal{Org: org, Kind: auth.Device, ID: typ + ":" + name}, credentials.Rotation{})
 			return err
 		},
-		Delete: func(ctx context.Context) error { return w.Devices.DeleteDevice(ctx, w.admin, org, typ, name) },
+		Delete: func(ctx context.Context) error { return w.Devices.DeleteDevice(ctx, w.Admin, org, typ, name) },
 	}
 	return c, err
 }
 
 // replaceLimits sets what l sets, and unsets the rest.
-func (w *world) replaceLimits(ctx context.Context, org auth.OrgID, typ string, l quota.Limits) error {
+func replaceLimits(ctx context.Context, w *iamtest.World, org auth.OrgID, typ string, l quota.Limits) error {
 	change := map[string]any{}
 	for _, k := range quota.All() {
 		if typ == "" || !k.OfOrg() {
@@ -149,9 +150,9 @@ func (w *world) replaceLimits(ctx context.Context, org auth.OrgID, typ string, l
 		}
 	}
 	if typ == "" {
-		_, err := w.Limits.SetOrgLimits(ctx, w.admin, org, change)
+		_, err := w.Limits.SetOrgLimits(ctx, w.Admin, org, change)
 		return err
 	}
-	_, err := w.Limits.SetTypeLimits(ctx, w.admin, org, typ, change)
+	_, err := w.Limits.SetTypeLimits(ctx, w.Admin, org, typ, change)
 	return err
 }

@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -25,75 +26,75 @@ func numberedDevices(n int) []devices.NewDevice {
 }
 
 // wantToken checks that a device can sign in with a token, as a password and with SCRAM.
-func (w *world) wantToken(t *testing.T, org auth.OrgID, id string, token secret.String) {
+func wantToken(t *testing.T, w *iamtest.World, org auth.OrgID, id string, token secret.String) {
 	t.Helper()
-	login := deviceLogin(org, "t:"+id, token)
+	login := iamtest.DeviceLogin(org, "t:"+id, token)
 	_, err := w.Verifier.Verify(t.Context(), login)
-	check(t, err)
+	iamtest.Check(t, err)
 	login.Password, login.HasPassword = secret.String{}, false
-	check(t, w.scram(t, login, login.Username, token.Reveal()))
+	iamtest.Check(t, w.SCRAM(t, login, login.Username, token.Reveal()))
 }
 
 // Keys are derived in parallel, and written in several transactions.
 func TestImportGivesEachDeviceItsOwnTokenAndRecord(t *testing.T) {
-	w := newWorld(t)
-	org, _ := w.simple(t)
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
 	all := numberedDevices(210)
 	all[3].Token = secret.New("a-chosen-token")
 	all[7].Token = secret.New("aaaaaaaaaa") // too weak
 	all[8].Type = "unknown"
 	all[150].ID = all[5].ID
-	recordsBefore := w.count(t, "audit_event")
-	outcomes, err := w.Devices.ImportDevices(t.Context(), w.admin, org, all, devices.ImportOptions{})
-	check(t, err)
+	recordsBefore := w.Count(t, "audit_event")
+	outcomes, err := w.Devices.ImportDevices(t.Context(), w.Admin, org, all, devices.ImportOptions{})
+	iamtest.Check(t, err)
 
-	wantCode(t, outcomes[7].Err, errs.Invalid)
-	wantCode(t, outcomes[8].Err, errs.NotFound)
+	iamtest.WantCode(t, outcomes[7].Err, errs.Invalid)
+	iamtest.WantCode(t, outcomes[8].Err, errs.NotFound)
 	if again := outcomes[150]; !again.Existed || again.Err != nil || again.Token.Reveal() != "" {
 		t.Errorf("the second row of one device: %+v", again)
 	}
-	w.wantToken(t, org, "d-3", all[3].Token)
+	wantToken(t, w, org, "d-3", all[3].Token)
 	for _, i := range []int{0, 5, 9, 99, 100, 151, 209} {
-		w.wantToken(t, org, all[i].ID, outcomes[i].Token)
+		wantToken(t, w, org, all[i].ID, outcomes[i].Token)
 	}
-	made, recorded := w.count(t, "device")-1, w.count(t, "audit_event")-recordsBefore
+	made, recorded := w.Count(t, "device")-1, w.Count(t, "audit_event")-recordsBefore
 	if made != 207 || recorded != made {
 		t.Errorf("%d devices were made and %d recorded, want 207", made, recorded)
 	}
 }
 
 func TestImportWithoutSCRAM(t *testing.T) {
-	w := newWorld(t)
-	org, _ := w.simple(t)
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
 	all := numberedDevices(3)
 	all[1].Token = secret.New("a-chosen-token")
 	all[2].Token = secret.New("aaaaaaaaaa") // too weak
 	for i := range all {
 		all[i].NoSCRAM = true
 	}
-	outcomes, err := w.Devices.ImportDevices(t.Context(), w.admin, org, all, devices.ImportOptions{})
-	check(t, err)
-	wantCode(t, outcomes[2].Err, errs.Invalid)
+	outcomes, err := w.Devices.ImportDevices(t.Context(), w.Admin, org, all, devices.ImportOptions{})
+	iamtest.Check(t, err)
+	iamtest.WantCode(t, outcomes[2].Err, errs.Invalid)
 	for i, token := range []secret.String{outcomes[0].Token, all[1].Token} {
-		login := deviceLogin(org, "t:"+all[i].ID, token)
+		login := iamtest.DeviceLogin(org, "t:"+all[i].ID, token)
 		_, err := w.Verifier.Verify(t.Context(), login)
-		check(t, err)
+		iamtest.Check(t, err)
 		login.Password, login.HasPassword = secret.String{}, false
-		wantCode(t, w.scram(t, login, login.Username, token.Reveal()), errs.Unauthenticated)
+		iamtest.WantCode(t, w.SCRAM(t, login, login.Username, token.Reveal()), errs.Unauthenticated)
 	}
-	if !strings.Contains(w.log.String(), refusals.ErrNoSCRAM.Error()) {
+	if !strings.Contains(w.Log.String(), refusals.ErrNoSCRAM.Error()) {
 		t.Error("the log does not say why SCRAM was refused")
 	}
-	check(t, sealed.Unseal(t.Context(), w.db.DB))
-	if n := w.count(t, `audit_event WHERE record LIKE '%"scram":false%'`); n != 2 {
+	iamtest.Check(t, sealed.Unseal(t.Context(), w.DB.DB))
+	if n := w.Count(t, `audit_event WHERE record LIKE '%"scram":false%'`); n != 2 {
 		t.Errorf("%d audit records say that a token has no SCRAM keys, want 2", n)
 	}
 }
 
 func TestImportKeepsTheTokensOfExistingDevices(t *testing.T) {
-	w := newWorld(t)
-	org, _ := w.simple(t)
-	token := w.newDevice(t, records.Device{Org: org, Type: "t", ID: "d-0",
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
+	token := w.NewDevice(t, records.Device{Org: org, Type: "t", ID: "d-0",
 		Details: records.Details{Info: records.DeviceInfo{Model: "old", SerialNumber: "4711"}}})
 	all := numberedDevices(2)
 	all[0].Info.Model, all[0].Token = "new", secret.New("another-token")
@@ -106,34 +107,34 @@ func TestImportKeepsTheTokensOfExistingDevices(t *testing.T) {
 		{devices.ImportOptions{}, "old", 3},
 		{devices.ImportOptions{Update: true}, "new", 3},
 	} {
-		outcomes, err := w.Devices.ImportDevices(t.Context(), w.admin, org, all, c.options)
-		check(t, err)
+		outcomes, err := w.Devices.ImportDevices(t.Context(), w.Admin, org, all, c.options)
+		iamtest.Check(t, err)
 		if got := outcomes[0]; !got.Existed || got.Updated != c.options.Update || got.Token.Reveal() != "" {
 			t.Errorf("%+v: %+v", c.options, got)
 		}
-		d, err := w.Devices.Device(t.Context(), w.admin, org, "t", "d-0")
-		check(t, err)
-		if n := w.count(t, "device"); d.Info.Model != c.model || d.Info.SerialNumber != "4711" || n != c.devices {
+		d, err := w.Devices.Device(t.Context(), w.Admin, org, "t", "d-0")
+		iamtest.Check(t, err)
+		if n := w.Count(t, "device"); d.Info.Model != c.model || d.Info.SerialNumber != "4711" || n != c.devices {
 			t.Errorf("%+v: %d devices, the first with %+v", c.options, n, d.Info)
 		}
-		w.wantToken(t, org, "d-0", token)
+		wantToken(t, w, org, "d-0", token)
 	}
 }
 
 func TestImportStopsAtAFailedCommit(t *testing.T) {
-	w := newWorld(t)
-	org, _ := w.simple(t)
-	recordsBefore := w.count(t, "audit_event")
-	w.db.failCommits(errors.New("the disk is full"))
-	outcomes, err := w.Devices.ImportDevices(t.Context(), w.admin, org, numberedDevices(210), devices.ImportOptions{})
-	check(t, err)
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
+	recordsBefore := w.Count(t, "audit_event")
+	w.DB.FailCommits(errors.New("the disk is full"))
+	outcomes, err := w.Devices.ImportDevices(t.Context(), w.Admin, org, numberedDevices(210), devices.ImportOptions{})
+	iamtest.Check(t, err)
 	for i, o := range outcomes {
-		wantCode(t, o.Err, errs.Unavailable)
+		iamtest.WantCode(t, o.Err, errs.Unavailable)
 		if tried := i < 100; o.Unconfirmed != tried {
 			t.Fatalf("device %d: unconfirmed is %t", i, o.Unconfirmed)
 		}
 	}
-	if w.count(t, "device") != 1 || w.count(t, "audit_event") != recordsBefore {
+	if w.Count(t, "device") != 1 || w.Count(t, "audit_event") != recordsBefore {
 		t.Error("something was written")
 	}
 }

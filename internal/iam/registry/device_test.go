@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"encoding/json"
@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -19,13 +20,13 @@ import (
 )
 
 // walk lists devices page by page and returns their "type:id".
-func walk(t *testing.T, w *world, org auth.OrgID, f devices.DeviceFilter, limit int) []string {
+func walk(t *testing.T, w *iamtest.World, org auth.OrgID, f devices.DeviceFilter, limit int) []string {
 	t.Helper()
 	var all []string
 	p := iam.Page{Limit: limit}
 	for range 100 {
-		list, next, err := w.Devices.Devices(t.Context(), w.admin, org, f, p)
-		check(t, err)
+		list, next, err := w.Devices.Devices(t.Context(), w.Admin, org, f, p)
+		iamtest.Check(t, err)
 		if len(list) > limit || next != "" && len(list) != limit {
 			t.Fatalf("page of %d with limit %d, next %q", len(list), limit, next)
 		}
@@ -41,25 +42,25 @@ func walk(t *testing.T, w *world, org auth.OrgID, f devices.DeviceFilter, limit 
 }
 
 func TestDevicesByPageAndFilter(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	ctx := t.Context()
-	org, other := w.newOrg(t, records.ProfileIoT2), w.newOrg(t, records.ProfileIoT2)
-	w.newType(t, org, "g", records.ClassGateway)
-	w.newDevice(t, records.Device{Org: org, Type: "g", ID: "gw"})
-	w.newType(t, other, "a", records.ClassDevice)
-	w.newDevice(t, records.Device{Org: other, Type: "a", ID: "p-9"})
+	org, other := w.NewOrg(t, records.ProfileIoT2), w.NewOrg(t, records.ProfileIoT2)
+	w.NewType(t, org, "g", records.ClassGateway)
+	w.NewDevice(t, records.Device{Org: org, Type: "g", ID: "gw"})
+	w.NewType(t, other, "a", records.ClassDevice)
+	w.NewDevice(t, records.Device{Org: other, Type: "a", ID: "p-9"})
 	yes, no := true, false
 	want := map[string][]string{}
 	note := func(key, name string) { want[key] = append(want[key], name) }
 	for _, typ := range []string{"a", "b"} {
-		w.newType(t, org, typ, records.ClassDevice)
+		w.NewType(t, org, typ, records.ClassDevice)
 		for i := range 12 {
 			id, gateway := fmt.Sprintf("%s-%d", []string{"p", "q", "p"}[i%3], i), ""
 			if i%4 == 0 {
 				gateway = "g:gw"
 				note("gateway", typ+":"+id)
 			}
-			w.newDevice(t, records.Device{Org: org, Type: typ, ID: id, Gateway: gateway})
+			w.NewDevice(t, records.Device{Org: org, Type: typ, ID: id, Gateway: gateway})
 			note("all", typ+":"+id)
 			note("type "+typ, typ+":"+id)
 			if strings.HasPrefix(id, "p-") {
@@ -72,7 +73,7 @@ func TestDevicesByPageAndFilter(t *testing.T) {
 				}
 			}
 			if i%2 == 0 {
-				check(t, w.Devices.SetDeviceDisabled(ctx, w.admin, org, typ, id, true))
+				iamtest.Check(t, w.Devices.SetDeviceDisabled(ctx, w.Admin, org, typ, id, true))
 				note("disabled", typ+":"+id)
 			} else if strings.HasPrefix(id, "p-") {
 				note("enabled p-", typ+":"+id)
@@ -84,7 +85,7 @@ func TestDevicesByPageAndFilter(t *testing.T) {
 	const model = `M"1", {x}`
 	for typ, serial := range map[string]string{"a": "7", "b": `7","model":"M`} {
 		info, _ := json.Marshal(records.DeviceInfo{SerialNumber: serial, Model: model})
-		check(t, second(w.Devices.DescribeDevice(ctx, w.admin, org, typ, "p-2", records.DetailsChange{Info: info})))
+		iamtest.Check(t, iamtest.Second(w.Devices.DescribeDevice(ctx, w.Admin, org, typ, "p-2", records.DetailsChange{Info: info})))
 	}
 	want["serial"], want["model"] = []string{"a:p-2"}, []string{"a:p-2", "b:p-2"}
 	for name, f := range map[string]devices.DeviceFilter{
@@ -104,21 +105,21 @@ func TestDevicesByPageAndFilter(t *testing.T) {
 		}
 	}
 	for _, f := range []devices.DeviceFilter{{Type: "a b"}, {Prefix: "%"}, {ID: "a b"}, {Gateway: "x"}} {
-		_, _, err := w.Devices.Devices(ctx, w.admin, org, f, iam.Page{})
-		wantCode(t, err, errs.Invalid)
+		_, _, err := w.Devices.Devices(ctx, w.Admin, org, f, iam.Page{})
+		iamtest.WantCode(t, err, errs.Invalid)
 	}
-	_, _, err := w.Devices.Devices(ctx, w.admin, "nope00", devices.DeviceFilter{}, iam.Page{})
-	wantCode(t, err, errs.NotFound)
+	_, _, err := w.Devices.Devices(ctx, w.Admin, "nope00", devices.DeviceFilter{}, iam.Page{})
+	iamtest.WantCode(t, err, errs.NotFound)
 }
 
 // Every way to list devices is one range of an index, from the position on, in
 // its order: then a page costs the same however many devices there are.
 func TestDeviceListsUseAnIndex(t *testing.T) {
-	w := newWorld(t)
-	org := w.newOrg(t, records.ProfileIoT2)
-	w.newType(t, org, "t", records.ClassDevice)
+	w := iamtest.NewWorld(t)
+	org := w.NewOrg(t, records.ProfileIoT2)
+	w.NewType(t, org, "t", records.ClassDevice)
 	if dbtest.OnPostgres() { // which decides by what is in the table
-		check(t, w.db.Update(iam.ForOrg(t.Context(), org), func(tx *store.Tx) error {
+		iamtest.Check(t, w.DB.Update(iam.ForOrg(t.Context(), org), func(tx *store.Tx) error {
 			const q = `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
 				SELECT $1::text, 't', 'd' || i, 'd' || i, 'Device', '', 1, 1 FROM generate_series(1, 5000) i`
 			_, err := tx.ExecContext(t.Context(), q, org)
@@ -147,7 +148,7 @@ func TestDeviceListsUseAnIndex(t *testing.T) {
 		}
 		for _, page := range []struct{ typ, id, want string }{{"", "", tc.first}, {"t", "d1", tc.on}} {
 			q, args := tc.f.Query(org, page.typ, page.id, 10)
-			plan := w.plan(t, q, args)
+			plan := queryPlan(t, w, q, args)
 			if dbtest.OnPostgres() {
 				if text := strings.Join(plan, "\n"); !strings.Contains(text, "Index Scan using") || strings.Contains(text, "Sort ") || strings.Contains(text, "Seq Scan") {
 					t.Errorf("%s: %s is read as\n%s", name, q, text)
@@ -161,11 +162,11 @@ func TestDeviceListsUseAnIndex(t *testing.T) {
 	}
 }
 
-// plan returns how the store runs a query.
-func (w *world) plan(t *testing.T, q string, args []any) []string {
+// queryPlan returns how the store runs a query.
+func queryPlan(t *testing.T, w *iamtest.World, q string, args []any) []string {
 	t.Helper()
 	var plan []string
-	check(t, w.db.View(iam.ForOrg(t.Context(), args[0].(auth.OrgID)), func(tx *store.Tx) error {
+	iamtest.Check(t, w.DB.View(iam.ForOrg(t.Context(), args[0].(auth.OrgID)), func(tx *store.Tx) error {
 		explain := "EXPLAIN QUERY PLAN "
 		if dbtest.OnPostgres() {
 			explain = "EXPLAIN "
@@ -193,26 +194,26 @@ func (w *world) plan(t *testing.T, q string, args []any) []string {
 }
 
 func TestDeviceRoundTrip(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, records.ProfileIoT2)
-	w.newType(t, org, "g", records.ClassGateway)
-	w.newType(t, org, "t", records.ClassDevice)
-	w.newDevice(t, records.Device{Org: org, Type: "g", ID: "gw"})
-	made, token, err := w.Devices.CreateDevice(ctx, w.admin, records.Device{Org: org, Type: "t", ID: "d", Gateway: "g:gw", Class: "ignored", Disabled: true})
-	check(t, err)
-	got, err := w.Devices.Device(ctx, w.admin, org, "t", "d")
-	check(t, err)
+	org := w.NewOrg(t, records.ProfileIoT2)
+	w.NewType(t, org, "g", records.ClassGateway)
+	w.NewType(t, org, "t", records.ClassDevice)
+	w.NewDevice(t, records.Device{Org: org, Type: "g", ID: "gw"})
+	made, token, err := w.Devices.CreateDevice(ctx, w.Admin, records.Device{Org: org, Type: "t", ID: "d", Gateway: "g:gw", Class: "ignored", Disabled: true})
+	iamtest.Check(t, err)
+	got, err := w.Devices.Device(ctx, w.Admin, org, "t", "d")
+	iamtest.Check(t, err)
 	if got != made || got.Class != records.ClassDevice || got.Disabled || got.TokenVersion != 1 || len(token.Reveal()) != tokens.TokenLength {
 		t.Errorf("%+v, made %+v", got, made)
 	}
-	second, err := w.Credentials.RotateToken(ctx, w.admin, auth.Principal{Org: org, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
-	check(t, err)
-	if got, _ := w.Devices.Device(ctx, w.admin, org, "t", "d"); got.TokenVersion != 2 || second.Equal(token) {
+	second, err := w.Credentials.RotateToken(ctx, w.Admin, auth.Principal{Org: org, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
+	iamtest.Check(t, err)
+	if got, _ := w.Devices.Device(ctx, w.Admin, org, "t", "d"); got.TokenVersion != 2 || second.Equal(token) {
 		t.Errorf("%+v", got)
 	}
-	check(t, w.Devices.DeleteDevice(ctx, w.admin, org, "g", "gw"))
-	if got, _ := w.Devices.Device(ctx, w.admin, org, "t", "d"); got.Gateway != "" {
+	iamtest.Check(t, w.Devices.DeleteDevice(ctx, w.Admin, org, "g", "gw"))
+	if got, _ := w.Devices.Device(ctx, w.Admin, org, "t", "d"); got.Gateway != "" {
 		t.Errorf("attached to a deleted gateway: %+v", got)
 	}
 }

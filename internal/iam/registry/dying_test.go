@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"context"
@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -23,7 +25,7 @@ type dying struct {
 
 func (d *dying) View(ctx context.Context, fn func(*store.Tx) error) error {
 	if d.left < 0 {
-		return errDisk
+		return iamtest.ErrDisk
 	}
 	return d.DB.View(ctx, fn)
 }
@@ -33,22 +35,22 @@ func (d *dying) Update(ctx context.Context, fn func(*store.Tx) error) error {
 		if d.left == -1 && d.late {
 			_ = d.DB.Update(ctx, fn) // nobody hears of it
 		}
-		return errDisk
+		return iamtest.ErrDisk
 	}
 	return d.DB.Update(ctx, fn)
 }
 
 // killed runs do in a process that is killed at every one of its changes in turn, and
 // then after, in one that lives.
-func (w *world) killed(t *testing.T, do func(*Registry) error, after func(what string)) {
+func killed(t *testing.T, w *iamtest.World, do func(*registry.Registry) error, after func(what string)) {
 	t.Helper()
 	for left := 0; ; left++ {
 		done := false
 		for _, late := range []bool{false, true} {
-			d := &dying{DB: w.file, left: 1 << 30, late: late}
-			authority, err := ca.Open(t.Context(), d, w.ring)
-			check(t, err)
-			r := New(Config{DB: d, Ring: w.ring, Issuer: authority, Now: w.clock.now, Log: slog.New(slog.DiscardHandler)})
+			d := &dying{DB: w.File, left: 1 << 30, late: late}
+			authority, err := ca.Open(t.Context(), d, w.Ring)
+			iamtest.Check(t, err)
+			r := registry.New(registry.Config{DB: d, Ring: w.Ring, Issuer: authority, Now: w.Clock.Now, Log: slog.New(slog.DiscardHandler)})
 			d.left = left
 			done = do(r) == nil
 			after(fmt.Sprintf("killed at change %d, late %v", left, late))
@@ -68,10 +70,10 @@ func TestKilledAtEveryStep(t *testing.T) {
 	p := newParty(t)
 	ctx := t.Context()
 	var csr []byte
-	renewed := p.enrolled(t, p.org)
-	check(t, p.connects(t, renewed))
-	p.killed(t, func(r *Registry) error {
-		csr = newCSR(t)
+	renewed := p.Enrolled(t, p.org)
+	iamtest.Check(t, p.connects(t, renewed))
+	killed(t, p.World, func(r *registry.Registry) error {
+		csr = iamtest.NewCSR(t)
 		_, err := r.Verifier.RenewCertificate(ctx, renewed, csr, "")
 		return err
 	}, func(what string) {
@@ -89,26 +91,26 @@ func TestKilledAtEveryStep(t *testing.T) {
 	})
 
 	const devices = 30
-	_, token := p.newBatch(t, enrolment.Batch{Org: p.org, Types: []string{"t"}, Most: devices})
+	_, token := p.NewBatch(t, enrolment.Batch{Org: p.org, Types: []string{"t"}, Most: devices})
 	made := 0
 	var name records.DeviceName
-	p.killed(t, func(r *Registry) error {
+	killed(t, p.World, func(r *registry.Registry) error {
 		made++
-		name, csr = records.DeviceName{Type: "t", ID: fmt.Sprint("n", made)}, newCSR(t)
+		name, csr = records.DeviceName{Type: "t", ID: fmt.Sprint("n", made)}, iamtest.NewCSR(t)
 		_, err := r.Enrolment.Enrol(ctx, token, name, csr, "")
 		return err
 	}, func(what string) {
 		var chain []*x509.Certificate
 		chain, err := p.Enrolment.Enrol(ctx, token, name, csr, "")
 		if err == nil {
-			_, err = p.Verifier.Verify(ctx, certLogin(p.org, "t:"+name.ID, chain[0]))
+			_, err = p.Verifier.Verify(ctx, iamtest.CertLogin(p.org, "t:"+name.ID, chain[0]))
 		}
 		if err != nil {
 			t.Fatalf("%s: the device does not enrol: %v", what, err)
 		}
 	})
-	all, err := p.Enrolment.Batches(ctx, p.admin, p.org)
-	check(t, err)
+	all, err := p.Enrolment.Batches(ctx, p.Admin, p.org)
+	iamtest.Check(t, err)
 	if all[0].Used != made {
 		t.Errorf("%d devices enrolled, %d are counted", made, all[0].Used)
 	}

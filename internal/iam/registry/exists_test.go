@@ -1,10 +1,11 @@
-package registry
+package registry_test
 
 import (
 	"slices"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -12,11 +13,11 @@ import (
 // Who is there is there also when disabled, and not as somebody of another kind or of
 // another organisation.
 func TestExists(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	ctx := t.Context()
-	org, _ := w.simple(t)
-	w.newType(t, org, "g", records.ClassGateway)
-	w.newDevice(t, records.Device{Org: org, Type: "g", ID: "one"})
+	org, _ := w.Simple(t)
+	w.NewType(t, org, "g", records.ClassGateway)
+	w.NewDevice(t, records.Device{Org: org, Type: "g", ID: "one"})
 	for p, want := range map[auth.Principal]bool{
 		{Org: org, Kind: auth.Gateway, ID: "g:one"}:      true,
 		{Org: org, Kind: auth.Device, ID: "g:one"}:       false,

@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"crypto/x509"
@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -18,13 +19,13 @@ import (
 
 // A party is somebody who acts as device "t:d", with certificates.
 type party struct {
-	*world
+	*iamtest.World
 	org auth.OrgID
 }
 
 func (p party) connects(t *testing.T, c *x509.Certificate) error {
 	t.Helper()
-	_, err := p.Verifier.Verify(t.Context(), certLogin(p.org, "t:d", c))
+	_, err := p.Verifier.Verify(t.Context(), iamtest.CertLogin(p.org, "t:d", c))
 	return err
 }
 
@@ -40,18 +41,18 @@ func (p party) renews(t *testing.T, c *x509.Certificate, csr []byte) (*x509.Cert
 func (p party) mustRenew(t *testing.T, c *x509.Certificate, csr []byte) *x509.Certificate {
 	t.Helper()
 	next, err := p.renews(t, c, csr)
-	check(t, err)
+	iamtest.Check(t, err)
 	return next
 }
 
 // release deletes the lock of a certificate's key.
 func (p party) release(t *testing.T, c *x509.Certificate) {
 	t.Helper()
-	all, err := p.Locks.Locks(t.Context(), p.admin, p.org)
-	check(t, err)
+	all, err := p.Locks.Locks(t.Context(), p.Admin, p.org)
+	iamtest.Check(t, err)
 	for _, l := range all {
 		if l.Kind == records.LockKey && l.Target == certificates.KeyOf(c.RawSubjectPublicKeyInfo) {
-			check(t, p.Locks.DeleteLock(t.Context(), p.admin, p.org, l.ID))
+			iamtest.Check(t, p.Locks.DeleteLock(t.Context(), p.Admin, p.org, l.ID))
 			return
 		}
 	}
@@ -61,12 +62,12 @@ func (p party) release(t *testing.T, c *x509.Certificate) {
 // age makes all certificates of the device as old as if that much time had passed.
 func (p party) age(t *testing.T, d time.Duration) {
 	t.Helper()
-	check(t, p.exec(t, fmt.Sprintf(`UPDATE device_certificate SET issued_at = issued_at - %d, not_after = not_after - %[1]d, late_at = late_at - %[1]d`, d.Microseconds())))
+	iamtest.Check(t, p.Exec(t, fmt.Sprintf(`UPDATE device_certificate SET issued_at = issued_at - %d, not_after = not_after - %[1]d, late_at = late_at - %[1]d`, d.Microseconds())))
 }
 
 func newParty(t *testing.T) party {
-	w := newWorld(t)
-	org, _ := w.simple(t)
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
 	return party{w, org}
 }
 
@@ -76,23 +77,23 @@ func TestCloneRenews(t *testing.T) {
 	for _, released := range []string{"the first", "the second"} {
 		t.Run(released+" is the device", func(t *testing.T) {
 			p := newParty(t)
-			old := p.enrolled(t, p.org)
-			check(t, p.connects(t, old))
-			first := p.mustRenew(t, old, newCSR(t))
-			check(t, p.connects(t, first))
-			first = p.mustRenew(t, first, newCSR(t)) // it has moved on, and not connected since
-			_, err := p.renews(t, old, newCSR(t))
-			wantCode(t, err, errs.Denied)
+			old := p.Enrolled(t, p.org)
+			iamtest.Check(t, p.connects(t, old))
+			first := p.mustRenew(t, old, iamtest.NewCSR(t))
+			iamtest.Check(t, p.connects(t, first))
+			first = p.mustRenew(t, first, iamtest.NewCSR(t)) // it has moved on, and not connected since
+			_, err := p.renews(t, old, iamtest.NewCSR(t))
+			iamtest.WantCode(t, err, errs.Denied)
 			for name, c := range map[string]*x509.Certificate{"first": first, "second": old} {
 				err := p.connects(t, c)
-				wantCode(t, err, errs.Denied)
+				iamtest.WantCode(t, err, errs.Denied)
 				if !strings.Contains(errs.Message(err), "locked") {
 					t.Errorf("%s: %v", name, err)
 				}
-				_, err = p.renews(t, c, newCSR(t))
-				wantCode(t, err, errs.Denied)
+				_, err = p.renews(t, c, iamtest.NewCSR(t))
+				iamtest.WantCode(t, err, errs.Denied)
 			}
-			if !strings.Contains(strings.Join(p.records(t), " "), "certificate.cloned") {
+			if !strings.Contains(strings.Join(p.Records(t), " "), "certificate.cloned") {
 				t.Error("it is not on the record")
 			}
 			device, thief := first, old
@@ -100,13 +101,13 @@ func TestCloneRenews(t *testing.T) {
 				device, thief = old, first
 			}
 			p.release(t, device)
-			check(t, p.connects(t, device))
-			wantCode(t, p.connects(t, thief), errs.Denied)
+			iamtest.Check(t, p.connects(t, device))
+			iamtest.WantCode(t, p.connects(t, thief), errs.Denied)
 			for range 3 { // and it goes on as if nothing had been
-				device = p.mustRenew(t, device, newCSR(t))
-				check(t, p.connects(t, device))
+				device = p.mustRenew(t, device, iamtest.NewCSR(t))
+				iamtest.Check(t, p.connects(t, device))
 			}
-			wantCode(t, p.connects(t, thief), errs.Denied)
+			iamtest.WantCode(t, p.connects(t, thief), errs.Denied)
 		})
 	}
 }
@@ -114,16 +115,16 @@ func TestCloneRenews(t *testing.T) {
 // Two who renewed before either connected are found out when the second one does.
 func TestCloneConnects(t *testing.T) {
 	p := newParty(t)
-	old := p.enrolled(t, p.org)
-	one, two := p.mustRenew(t, old, newCSR(t)), p.mustRenew(t, old, newCSR(t))
-	check(t, p.connects(t, one))
-	wantCode(t, p.connects(t, two), errs.Denied)
-	wantCode(t, p.connects(t, one), errs.Denied)
-	wantCode(t, p.connects(t, old), errs.Unauthenticated) // either may have it
+	old := p.Enrolled(t, p.org)
+	one, two := p.mustRenew(t, old, iamtest.NewCSR(t)), p.mustRenew(t, old, iamtest.NewCSR(t))
+	iamtest.Check(t, p.connects(t, one))
+	iamtest.WantCode(t, p.connects(t, two), errs.Denied)
+	iamtest.WantCode(t, p.connects(t, one), errs.Denied)
+	iamtest.WantCode(t, p.connects(t, old), errs.Unauthenticated) // either may have it
 	p.release(t, two)
-	check(t, p.connects(t, two))
-	check(t, p.connects(t, p.mustRenew(t, two, newCSR(t))))
-	wantCode(t, p.connects(t, one), errs.Denied)
+	iamtest.Check(t, p.connects(t, two))
+	iamtest.Check(t, p.connects(t, p.mustRenew(t, two, iamtest.NewCSR(t))))
+	iamtest.WantCode(t, p.connects(t, one), errs.Denied)
 }
 
 // An answer that got lost makes nobody a clone: whether the device asks again with
@@ -131,36 +132,36 @@ func TestCloneConnects(t *testing.T) {
 // key before it was ever used.
 func TestLostAnswerIsNoClone(t *testing.T) {
 	p := newParty(t)
-	c := p.enrolled(t, p.org)
+	c := p.Enrolled(t, p.org)
 	for range 3 {
-		csr := newCSR(t)
-		p.mustRenew(t, c, csr)       // lost
-		p.mustRenew(t, c, newCSR(t)) // lost, with its key
+		csr := iamtest.NewCSR(t)
+		p.mustRenew(t, c, csr)               // lost
+		p.mustRenew(t, c, iamtest.NewCSR(t)) // lost, with its key
 		next := p.mustRenew(t, c, csr)
-		check(t, p.connects(t, next))
-		check(t, p.connects(t, c)) // it crashed before it had noted the new one
+		iamtest.Check(t, p.connects(t, next))
+		iamtest.Check(t, p.connects(t, c)) // it crashed before it had noted the new one
 		next = p.mustRenew(t, c, csr)
-		check(t, p.connects(t, next))
+		iamtest.Check(t, p.connects(t, next))
 		c = next
 	}
-	if n := p.count(t, "lockout"); n != 0 {
+	if n := p.Count(t, "lockout"); n != 0 {
 		t.Errorf("%d locks", n)
 	}
 	// One that keeps its key.
 	k := newParty(t)
-	csr := newCSR(t)
-	chain, err := k.Enrolment.Enrol(t.Context(), k.newEnrolment(t, k.org, "t", "d"), records.DeviceName{}, csr, "")
-	check(t, err)
+	csr := iamtest.NewCSR(t)
+	chain, err := k.Enrolment.Enrol(t.Context(), k.NewEnrolment(t, k.org, "t", "d"), records.DeviceName{}, csr, "")
+	iamtest.Check(t, err)
 	c = chain[0]
 	for range 3 {
 		next := k.mustRenew(t, c, csr)
-		check(t, k.connects(t, next))
+		iamtest.Check(t, k.connects(t, next))
 		next = k.mustRenew(t, c, csr)
-		check(t, k.connects(t, next))
-		k.mustRenew(t, c, newCSR(t)) // and then does not
+		iamtest.Check(t, k.connects(t, next))
+		k.mustRenew(t, c, iamtest.NewCSR(t)) // and then does not
 		c = next
 	}
-	if n := k.count(t, "lockout"); n != 0 {
+	if n := k.Count(t, "lockout"); n != 0 {
 		t.Errorf("%d locks", n)
 	}
 }
@@ -169,18 +170,18 @@ func TestLostAnswerIsNoClone(t *testing.T) {
 func TestEnrollingAgainIsNoClone(t *testing.T) {
 	p := newParty(t)
 	for range 3 {
-		check(t, p.connects(t, p.enrolled(t, p.org)))
+		iamtest.Check(t, p.connects(t, p.Enrolled(t, p.org)))
 	}
 }
 
 // A check that cannot be made is a refusal.
 func TestCloneCheckFails(t *testing.T) {
 	p := newParty(t)
-	c := p.enrolled(t, p.org)
-	p.db.fail(errDisk)
-	wantCode(t, p.connects(t, c), errs.Unavailable)
-	p.db.fail(nil)
-	check(t, p.connects(t, c))
+	c := p.Enrolled(t, p.org)
+	p.DB.Fail(iamtest.ErrDisk)
+	iamtest.WantCode(t, p.connects(t, c), errs.Unavailable)
+	p.DB.Fail(nil)
+	iamtest.Check(t, p.connects(t, c))
 }
 
 // A device that was away for long renews the certificate that has ended, as long and
@@ -188,54 +189,54 @@ func TestCloneCheckFails(t *testing.T) {
 func TestRecovery(t *testing.T) {
 	p := newParty(t)
 	policy := certificates.RecoveryPolicy{Days: 3, Times: 2}
-	check(t, p.Certificates.SetRecovery(t.Context(), p.admin, p.org, policy))
-	got, err := p.Certificates.Recovery(t.Context(), p.admin, p.org)
-	check(t, err)
+	iamtest.Check(t, p.Certificates.SetRecovery(t.Context(), p.Admin, p.org, policy))
+	got, err := p.Certificates.Recovery(t.Context(), p.Admin, p.org)
+	iamtest.Check(t, err)
 	if got != policy {
 		t.Errorf("%+v", got)
 	}
 	away := func(d time.Duration) { p.age(t, 24*time.Hour+d) }
-	c := p.enrolled(t, p.org)
+	c := p.Enrolled(t, p.org)
 	for range policy.Times {
 		away(2 * 24 * time.Hour)
-		wantCode(t, p.connects(t, c), errs.Unauthenticated)
-		csr := newCSR(t)
+		iamtest.WantCode(t, p.connects(t, c), errs.Unauthenticated)
+		csr := iamtest.NewCSR(t)
 		p.mustRenew(t, c, csr) // the answer got lost; it does not count twice
 		next := p.mustRenew(t, c, csr)
-		check(t, p.connects(t, next))
-		c = p.mustRenew(t, next, newCSR(t))
+		iamtest.Check(t, p.connects(t, next))
+		c = p.mustRenew(t, next, iamtest.NewCSR(t))
 	}
 	away(time.Minute)
-	_, err = p.renews(t, c, newCSR(t))
-	wantCode(t, err, errs.Denied)
+	_, err = p.renews(t, c, iamtest.NewCSR(t))
+	iamtest.WantCode(t, err, errs.Denied)
 	if !strings.Contains(errs.Message(err), "2 times") {
 		t.Error(err)
 	}
-	c = p.enrolled(t, p.org)
+	c = p.Enrolled(t, p.org)
 	away(3 * 24 * time.Hour)
-	_, err = p.renews(t, c, newCSR(t))
-	wantCode(t, err, errs.Denied)
+	_, err = p.renews(t, c, iamtest.NewCSR(t))
+	iamtest.WantCode(t, err, errs.Denied)
 	if !strings.Contains(errs.Message(err), "3 days") {
 		t.Error(err)
 	}
-	c = p.enrolled(t, p.org)
+	c = p.Enrolled(t, p.org)
 	away(time.Minute)
-	check(t, p.ca.Revoke(t.Context(), c.SerialNumber, devices.ReasonUnspecified))
-	_, err = p.renews(t, c, newCSR(t))
-	wantCode(t, err, errs.Unauthenticated)
-	wantCode(t, p.Certificates.SetRecovery(t.Context(), p.admin, p.org, certificates.RecoveryPolicy{Days: certificates.MaxRecoveryDays + 1}), errs.Invalid)
+	iamtest.Check(t, p.CA.Revoke(t.Context(), c.SerialNumber, devices.ReasonUnspecified))
+	_, err = p.renews(t, c, iamtest.NewCSR(t))
+	iamtest.WantCode(t, err, errs.Unauthenticated)
+	iamtest.WantCode(t, p.Certificates.SetRecovery(t.Context(), p.Admin, p.org, certificates.RecoveryPolicy{Days: certificates.MaxRecoveryDays + 1}), errs.Invalid)
 }
 
 // A copy of a certificate that has ended is found out, too.
 func TestCloneRecovers(t *testing.T) {
 	p := newParty(t)
-	old := p.enrolled(t, p.org)
-	check(t, p.connects(t, old))
-	c := p.mustRenew(t, old, newCSR(t))
-	check(t, p.connects(t, c))
+	old := p.Enrolled(t, p.org)
+	iamtest.Check(t, p.connects(t, old))
+	c := p.mustRenew(t, old, iamtest.NewCSR(t))
+	iamtest.Check(t, p.connects(t, c))
 	p.age(t, 25*time.Hour)
-	_, err := p.renews(t, old, newCSR(t))
-	wantCode(t, err, errs.Denied)
+	_, err := p.renews(t, old, iamtest.NewCSR(t))
+	iamtest.WantCode(t, err, errs.Denied)
 	if !strings.Contains(errs.Message(err), "copy") {
 		t.Error(err)
 	}
@@ -245,12 +246,12 @@ func TestCloneRecovers(t *testing.T) {
 func TestEndingCertificates(t *testing.T) {
 	p := newParty(t)
 	ctx := t.Context()
-	c := p.enrolled(t, p.org)
-	from := p.core.Now().Add(-2 * time.Hour)
+	c := p.Enrolled(t, p.org)
+	from := p.Core().Now().Add(-2 * time.Hour)
 	late := func(since time.Time) []certificates.Lateness {
 		t.Helper()
-		all, err := p.Certificates.Late(ctx, since, p.core.Now())
-		check(t, err)
+		all, err := p.Certificates.Late(ctx, since, p.Core().Now())
+		iamtest.Check(t, err)
 		return all
 	}
 	if all := late(from); len(all) != 0 {
@@ -261,17 +262,17 @@ func TestEndingCertificates(t *testing.T) {
 	if len(all) != 1 || all[0].Org != p.org || all[0].Type != "t" || all[0].Devices != 1 || all[0].First != "d" {
 		t.Errorf("late after 21 hours: %+v", all)
 	}
-	if again := late(p.core.Now()); len(again) != 0 {
+	if again := late(p.Core().Now()); len(again) != 0 {
 		t.Errorf("told twice: %+v", again)
 	}
-	_, err := p.Locks.CreateLock(ctx, p.admin, records.Lock{Org: p.org, Kind: records.LockPrincipal, Target: "device:t:d", Reason: "in repair"})
-	check(t, err)
-	_, err = p.renews(t, c, newCSR(t))
-	wantCode(t, err, errs.Denied)
+	_, err := p.Locks.CreateLock(ctx, p.Admin, records.Lock{Org: p.org, Kind: records.LockPrincipal, Target: "device:t:d", Reason: "in repair"})
+	iamtest.Check(t, err)
+	_, err = p.renews(t, c, iamtest.NewCSR(t))
+	iamtest.WantCode(t, err, errs.Denied)
 	ending := func(within time.Duration) []certificates.Ending {
 		t.Helper()
-		all, _, err := p.Certificates.EndingCertificates(ctx, p.admin, p.org, certificates.EndingFilter{Within: within}, iam.Page{})
-		check(t, err)
+		all, _, err := p.Certificates.EndingCertificates(ctx, p.Admin, p.org, certificates.EndingFilter{Within: within}, iam.Page{})
+		iamtest.Check(t, err)
 		return all
 	}
 	if got := ending(6 * time.Hour); len(got) != 1 || got[0].Device != (records.DeviceName{Type: "t", ID: "d"}) || !strings.Contains(got[0].Refused, "in repair") {
@@ -279,10 +280,10 @@ func TestEndingCertificates(t *testing.T) {
 	}
 	standing := func() certificates.CertificateStanding {
 		t.Helper()
-		all, err := p.Certificates.CertificateStandings(ctx, p.admin, p.org)
-		check(t, err)
+		all, err := p.Certificates.CertificateStandings(ctx, p.Admin, p.org)
+		iamtest.Check(t, err)
 		totals, err := p.Certificates.CertificateTotals(ctx)
-		check(t, err)
+		iamtest.Check(t, err)
 		if s := all[0]; len(all) != 1 || totals.Good != s.Good || totals.Late != s.Late || totals.Ended != s.Ended || totals.Refused != 1 {
 			t.Errorf("%+v, in total %+v", all, totals)
 		}
@@ -291,24 +292,24 @@ func TestEndingCertificates(t *testing.T) {
 	if got := standing(); got != (certificates.CertificateStanding{Type: "t", Good: 1, Late: 1}) {
 		t.Errorf("how they stand: %+v", got)
 	}
-	if got, _, err := p.Certificates.EndingCertificates(ctx, p.admin, p.org, certificates.EndingFilter{Within: ca.MaxTTL, Late: true}, iam.Page{}); err != nil || len(got) != 1 {
+	if got, _, err := p.Certificates.EndingCertificates(ctx, p.Admin, p.org, certificates.EndingFilter{Within: ca.MaxTTL, Late: true}, iam.Page{}); err != nil || len(got) != 1 {
 		t.Errorf("late: %+v, %v", got, err)
 	}
 	if got := ending(time.Hour); len(got) != 0 {
 		t.Errorf("ending within an hour: %+v", got)
 	}
-	locks, err := p.Locks.Locks(ctx, p.admin, p.org)
-	check(t, err)
-	check(t, p.Locks.DeleteLock(ctx, p.admin, p.org, locks[0].ID))
-	p.enrolled(t, p.org)
+	locks, err := p.Locks.Locks(ctx, p.Admin, p.org)
+	iamtest.Check(t, err)
+	iamtest.Check(t, p.Locks.DeleteLock(ctx, p.Admin, p.org, locks[0].ID))
+	p.Enrolled(t, p.org)
 	if got := ending(6 * time.Hour); len(got) != 0 || len(late(from)) != 0 {
 		t.Errorf("it has another one: %+v", got)
 	}
-	p.clock.move(certificates.TotalsFor)
+	p.Clock.Move(certificates.TotalsFor)
 	if got := standing(); got != (certificates.CertificateStanding{Type: "t", Good: 1}) {
 		t.Errorf("how they stand now: %+v", got)
 	}
-	p.clock.move(25 * time.Hour)
+	p.Clock.Move(25 * time.Hour)
 	if got := standing(); got != (certificates.CertificateStanding{Type: "t", Ended: 1}) {
 		t.Errorf("how they stand a day later: %+v", got)
 	}

@@ -1,10 +1,11 @@
-package registry
+package registry_test
 
 import (
 	"slices"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/orgs"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -15,55 +16,55 @@ import (
 
 // Whoever has a role in a home has its rights, until it has another.
 func TestRolesInAHome(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	ctx := t.Context()
-	org := w.newOrg(t, records.ProfileHome)
-	ann := userLogin(org, "ann", "any", w.newUser(t, records.User{Org: org, Name: "ann", Role: "provider"}))
-	if w.mayPublish(t, ann, "desired/x/y") || !w.mayPublish(t, ann, "current/ann/y") || w.mayPublish(t, ann, "current/bob/y") {
+	org := w.NewOrg(t, records.ProfileHome)
+	ann := userLogin(org, "ann", "any", newUser(t, w, records.User{Org: org, Name: "ann", Role: "provider"}))
+	if mayPublish(t, w, ann, "desired/x/y") || !mayPublish(t, w, ann, "current/ann/y") || mayPublish(t, w, ann, "current/bob/y") {
 		t.Error("ann is no provider")
 	}
-	check(t, w.Users.SetUserRole(ctx, w.admin, org, "ann", "actor"))
-	if !w.mayPublish(t, ann, "desired/x/y") || w.mayPublish(t, ann, "current/ann/y") || w.mayPublish(t, ann, "ann/y/set") {
+	iamtest.Check(t, w.Users.SetUserRole(ctx, w.Admin, org, "ann", "actor"))
+	if !mayPublish(t, w, ann, "desired/x/y") || mayPublish(t, w, ann, "current/ann/y") || mayPublish(t, w, ann, "ann/y/set") {
 		t.Error("ann is no actor")
 	}
 	yes := true
-	_, err := w.Orgs.SetHome(ctx, w.admin, org, orgs.HomeChange{V0: &yes})
-	check(t, err)
-	if !w.mayPublish(t, ann, "ann/y/set") {
+	_, err := w.Orgs.SetHome(ctx, w.Admin, org, orgs.HomeChange{V0: &yes})
+	iamtest.Check(t, err)
+	if !mayPublish(t, w, ann, "ann/y/set") {
 		t.Error("version 0 is not there")
 	}
 	// Older clients call their devices as they like: an administrator says what is whose.
 	light := []records.Rule{{Action: "publish", Filter: "light/#"}}
 	for _, bad := range [][]records.Rule{{{Action: "publish", Filter: "#"}}, {{Action: "publish", Filter: "current/#"}}, {{Action: "receive", Filter: "light/#"}}, {{Action: "publish", Filter: "light/#", Deny: true}}} {
-		wantCode(t, w.Users.SetUserRules(ctx, w.admin, org, "ann", bad), errs.Invalid)
+		iamtest.WantCode(t, w.Users.SetUserRules(ctx, w.Admin, org, "ann", bad), errs.Invalid)
 	}
-	check(t, w.Users.SetUserRules(ctx, w.admin, org, "ann", light))
-	if w.mayPublish(t, ann, "announce/light/hall") {
+	iamtest.Check(t, w.Users.SetUserRules(ctx, w.Admin, org, "ann", light))
+	if mayPublish(t, w, ann, "announce/light/hall") {
 		t.Error("an actor has devices")
 	}
-	check(t, w.Users.SetUserRole(ctx, w.admin, org, "ann", "provider"))
-	if !w.mayPublish(t, ann, "announce/light/hall") || !w.mayPublish(t, ann, "light/hall/on/get") || w.mayPublish(t, ann, "current/light/hall/on") || w.mayPublish(t, ann, "outlet/1/on/get") {
+	iamtest.Check(t, w.Users.SetUserRole(ctx, w.Admin, org, "ann", "provider"))
+	if !mayPublish(t, w, ann, "announce/light/hall") || !mayPublish(t, w, ann, "light/hall/on/get") || mayPublish(t, w, ann, "current/light/hall/on") || mayPublish(t, w, ann, "outlet/1/on/get") {
 		t.Error("ann's devices are not what the rules say")
 	}
 	no := false
-	_, err = w.Orgs.SetHome(ctx, w.admin, org, orgs.HomeChange{V0: &no})
-	check(t, err)
-	if w.mayPublish(t, ann, "light/hall/on/get") {
+	_, err = w.Orgs.SetHome(ctx, w.Admin, org, orgs.HomeChange{V0: &no})
+	iamtest.Check(t, err)
+	if mayPublish(t, w, ann, "light/hall/on/get") {
 		t.Error("version 0 is still there")
 	}
-	wantCode(t, w.Users.SetUserRules(ctx, w.admin, org, "ann", light), errs.Invalid)
-	check(t, w.Users.SetUserRules(ctx, w.admin, org, "ann", nil))
-	tenant, err := w.Orgs.CreateOrg(ctx, w.admin, records.Org{Profile: records.ProfileHome, Home: records.HomeOptions{Prefix: true}})
-	check(t, err)
-	bob := userLogin(tenant.ID, "bob", "any", w.newUser(t, records.User{Org: tenant.ID, Name: "bob", Role: "bridge"}))
-	if w.mayPublish(t, bob, "current/bob/y") || !w.mayPublish(t, bob, string(tenant.ID)+"/current/bob/y") || w.mayPublish(t, bob, string(org)+"/current/bob/y") {
+	iamtest.WantCode(t, w.Users.SetUserRules(ctx, w.Admin, org, "ann", light), errs.Invalid)
+	iamtest.Check(t, w.Users.SetUserRules(ctx, w.Admin, org, "ann", nil))
+	tenant, err := w.Orgs.CreateOrg(ctx, w.Admin, records.Org{Profile: records.ProfileHome, Home: records.HomeOptions{Prefix: true}})
+	iamtest.Check(t, err)
+	bob := userLogin(tenant.ID, "bob", "any", newUser(t, w, records.User{Org: tenant.ID, Name: "bob", Role: "bridge"}))
+	if mayPublish(t, w, bob, "current/bob/y") || !mayPublish(t, w, bob, string(tenant.ID)+"/current/bob/y") || mayPublish(t, w, bob, string(org)+"/current/bob/y") {
 		t.Error("the prefix is not what it should be")
 	}
-	if _, err := w.Orgs.SetHome(ctx, w.admin, tenant.ID, orgs.HomeChange{Anonymous: &yes}); errs.CodeOf(err) != errs.Invalid {
+	if _, err := w.Orgs.SetHome(ctx, w.Admin, tenant.ID, orgs.HomeChange{Anonymous: &yes}); errs.CodeOf(err) != errs.Invalid {
 		t.Errorf("a home with a prefix lets in anonymous clients: %v", err)
 	}
 	homes, err := w.Orgs.Homes(ctx)
-	check(t, err)
+	iamtest.Check(t, err)
 	want := []auth.OrgID{org, tenant.ID}
 	slices.Sort(want)
 	if !slices.Equal(homes, want) {
@@ -74,9 +75,9 @@ func TestRolesInAHome(t *testing.T) {
 // Nobody is let in without a name but where an organisation says so, and it may
 // say otherwise later.
 func TestAnonymous(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	ctx := t.Context()
-	house, plain, iot := w.newOrg(t, records.ProfileHome), w.newOrg(t, records.ProfilePlain), w.newOrg(t, records.ProfileIoT2)
+	house, plain, iot := w.NewOrg(t, records.ProfileHome), w.NewOrg(t, records.ProfilePlain), w.NewOrg(t, records.ProfileIoT2)
 	named := func(org auth.OrgID) auth.Credentials {
 		return auth.Credentials{ClientID: "x", HasUsername: true, Username: string(org) + "/"}
 	}
@@ -94,8 +95,8 @@ func TestAnonymous(t *testing.T) {
 		refused("hosted "+string(org), hosted(org))
 	}
 	yes, no := true, false
-	_, err := w.Orgs.SetHome(ctx, w.admin, house, orgs.HomeChange{Anonymous: &yes})
-	check(t, err)
+	_, err := w.Orgs.SetHome(ctx, w.Admin, house, orgs.HomeChange{Anonymous: &yes})
+	iamtest.Check(t, err)
 	for _, org := range []auth.OrgID{plain, iot, "nope00"} {
 		refused("another, named", named(org))
 		refused("another, hosted", hosted(org))
@@ -112,26 +113,26 @@ func TestAnonymous(t *testing.T) {
 	var ref auth.Ref
 	for _, c := range []auth.Credentials{named(house), hosted(house)} {
 		g, err := w.Verifier.Verify(ctx, c)
-		check(t, err)
+		iamtest.Check(t, err)
 		n, err := topic.ParseName("current/ann/x")
-		check(t, err)
+		iamtest.Check(t, err)
 		if g.Allow(auth.Publish, n) == nil || !g.Receives(n) || !g.Separate() || g.Principal().Kind != auth.Anonymous {
 			t.Errorf("%v is not what an anonymous client may", g.Principal())
 		}
 		ref = g.Ref()
 		_, err = w.Verifier.Renew(ctx, ref)
-		check(t, err)
+		iamtest.Check(t, err)
 	}
-	check(t, w.Orgs.SetOrgDisabled(ctx, w.admin, house, true))
+	iamtest.Check(t, w.Orgs.SetOrgDisabled(ctx, w.Admin, house, true))
 	refused("disabled", named(house))
-	check(t, w.Orgs.SetOrgDisabled(ctx, w.admin, house, false))
-	_, err = w.Orgs.SetHome(ctx, w.admin, house, orgs.HomeChange{Anonymous: &no})
-	check(t, err)
+	iamtest.Check(t, w.Orgs.SetOrgDisabled(ctx, w.Admin, house, false))
+	_, err = w.Orgs.SetHome(ctx, w.Admin, house, orgs.HomeChange{Anonymous: &no})
+	iamtest.Check(t, err)
 	refused("not any more", named(house))
 	if _, err := w.Verifier.Renew(ctx, ref); errs.CodeOf(err) != errs.Unauthenticated {
 		t.Errorf("goes on: %v", err)
 	}
-	check(t, w.Orgs.DeleteOrg(ctx, w.admin, house))
+	iamtest.Check(t, w.Orgs.DeleteOrg(ctx, w.Admin, house))
 	if _, err := w.Verifier.Renew(ctx, ref); errs.CodeOf(err) != errs.NotFound {
 		t.Errorf("of a deleted organisation: %v", err)
 	}

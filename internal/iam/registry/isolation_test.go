@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"context"
@@ -9,15 +9,17 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
-	"pgregory.net/rapid"
 )
 
 // A twin is one of two organisations that use the same names, and what it should
@@ -37,12 +39,12 @@ type twin struct {
 // Two organisations do random things with the same names. Whatever the one
 // does, the other neither sees it nor is touched by it.
 func TestOrganisationsNeverMeetInBulk(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		ctx := context.Background()
 		twins := [2]*twin{newTwin(t, w), newTwin(t, w)}
-		reader := w.core.Feed.Subscribe()
-		defer w.core.Feed.Unsubscribe(reader)
+		reader := w.Core().Feed.Subscribe()
+		defer w.Core().Feed.Unsubscribe(reader)
 		for range rapid.IntRange(1, 12).Draw(rt, "steps") {
 			i := rapid.IntRange(0, 1).Draw(rt, "who")
 			id := rapid.SampledFrom([]string{"a", "b"}).Draw(rt, "id")
@@ -65,17 +67,17 @@ func TestOrganisationsNeverMeetInBulk(t *testing.T) {
 	})
 }
 
-func newTwin(t *testing.T, w *world) *twin {
+func newTwin(t *testing.T, w *iamtest.World) *twin {
 	t.Helper()
-	org := w.newOrg(t, records.ProfileIoT2)
-	w.newType(t, org, "t", records.ClassDevice)
-	p, _ := w.newApplication(t, org)
+	org := w.NewOrg(t, records.ProfileIoT2)
+	w.NewType(t, org, "t", records.ClassDevice)
+	p, _ := w.NewApplication(t, org)
 	return &twin{org: org, actor: iam.Actor{Principal: p.Principal()}, devices: map[string]secret.String{}, before: map[string]secret.String{}, teams: map[string]bool{}, runners: map[string]secret.String{}, keys: map[string]records.Application{}, blocked: map[string]bool{}}
 }
 
 // do makes a change with the organisation's own API key, and checks that it
 // succeeds just if it should.
-func (t *twin) do(ctx context.Context, w *world, what, id string) error {
+func (t *twin) do(ctx context.Context, w *iamtest.World, what, id string) error {
 	_, there := t.devices[id]
 	var token secret.String
 	var err error
@@ -132,7 +134,7 @@ func (t *twin) do(ctx context.Context, w *world, what, id string) error {
 	return err
 }
 
-func (t *twin) doTeam(ctx context.Context, w *world, what, id string) error {
+func (t *twin) doTeam(ctx context.Context, w *iamtest.World, what, id string) error {
 	if what == "team" {
 		_, err := w.Members.PutTeam(ctx, t.actor, records.Team{Org: t.org, ID: id, Role: "member"})
 		t.teams[id] = true
@@ -148,7 +150,7 @@ func (t *twin) doTeam(ctx context.Context, w *world, what, id string) error {
 
 // doService makes a service account with an API key, or disables it. Only a person
 // does; KeepMQ stands for one.
-func (t *twin) doService(ctx context.Context, w *world, what, id string) error {
+func (t *twin) doService(ctx context.Context, w *iamtest.World, what, id string) error {
 	_, there := t.keys[id]
 	if what == "shut" {
 		err := w.Members.SetServiceDisabled(ctx, t.actor, t.org, id, true)
@@ -165,10 +167,10 @@ func (t *twin) doService(ctx context.Context, w *world, what, id string) error {
 	if _, err := w.Members.PutService(ctx, t.actor, records.Service{Org: t.org, ID: id, Role: "member"}); errs.CodeOf(err) != errs.Denied {
 		return fmt.Errorf("an API key makes a service account: %v", err)
 	}
-	if _, err := w.Members.PutService(ctx, w.system(), records.Service{Org: t.org, ID: id, Role: "member"}); err != nil {
+	if _, err := w.Members.PutService(ctx, w.System(), records.Service{Org: t.org, ID: id, Role: "member"}); err != nil {
 		return err
 	}
-	p, token, err := w.Applications.CreateApplication(ctx, w.system(), records.Application{Org: t.org, Maker: auth.Principal{Kind: auth.Service, ID: id}})
+	p, token, err := w.Applications.CreateApplication(ctx, w.System(), records.Application{Org: t.org, Maker: auth.Principal{Kind: auth.Service, ID: id}})
 	t.keys[id], t.runners[id] = p, token
 	return err
 }
@@ -182,7 +184,7 @@ func want(err error, code errs.Code) error {
 
 // same checks that the organisation is as it should be, and that the tokens of
 // the other are of no use in it.
-func (t *twin) same(ctx context.Context, w *world, other *twin) error {
+func (t *twin) same(ctx context.Context, w *iamtest.World, other *twin) error {
 	list, _, err := w.Devices.Devices(ctx, t.actor, t.org, devices.DeviceFilter{}, iam.Page{})
 	if err != nil {
 		return err
@@ -193,7 +195,7 @@ func (t *twin) same(ctx context.Context, w *world, other *twin) error {
 	}
 	for id, token := range t.devices {
 		want = append(want, id)
-		g, err := w.Verifier.Verify(ctx, deviceLogin(t.org, "t:"+id, token))
+		g, err := w.Verifier.Verify(ctx, iamtest.DeviceLogin(t.org, "t:"+id, token))
 		if err == nil {
 			if l := g.Limits(quota.Limits{}); l.Get(quota.ClientQueue) != t.queue {
 				return fmt.Errorf("device %s has a queue of %d, want %d", id, l.Get(quota.ClientQueue), t.queue)
@@ -202,7 +204,7 @@ func (t *twin) same(ctx context.Context, w *world, other *twin) error {
 		if (err == nil) == t.blocked[id] {
 			return fmt.Errorf("device %s, disabled %v: %v", id, t.blocked[id], err)
 		}
-		if _, err := w.Verifier.Verify(ctx, deviceLogin(other.org, "t:"+id, token)); err == nil {
+		if _, err := w.Verifier.Verify(ctx, iamtest.DeviceLogin(other.org, "t:"+id, token)); err == nil {
 			return fmt.Errorf("the token of %s is good in another organisation", id)
 		}
 	}
@@ -214,12 +216,12 @@ func (t *twin) same(ctx context.Context, w *world, other *twin) error {
 }
 
 // sameTokens checks the tokens from before, the report of tokens, and the teams.
-func (t *twin) sameTokens(ctx context.Context, w *world, other *twin) error {
+func (t *twin) sameTokens(ctx context.Context, w *iamtest.World, other *twin) error {
 	for id, token := range t.before {
-		if _, err := w.Verifier.Verify(ctx, deviceLogin(t.org, "t:"+id, token)); (err == nil) == t.blocked[id] {
+		if _, err := w.Verifier.Verify(ctx, iamtest.DeviceLogin(t.org, "t:"+id, token)); (err == nil) == t.blocked[id] {
 			return fmt.Errorf("device %s with the token before, disabled %v: %v", id, t.blocked[id], err)
 		}
-		if _, err := w.Verifier.Verify(ctx, deviceLogin(other.org, "t:"+id, token)); err == nil {
+		if _, err := w.Verifier.Verify(ctx, iamtest.DeviceLogin(other.org, "t:"+id, token)); err == nil {
 			return fmt.Errorf("the token before of %s is good in another organisation", id)
 		}
 	}
@@ -250,7 +252,7 @@ func (t *twin) sameTokens(ctx context.Context, w *world, other *twin) error {
 }
 
 // trespass tries everything in an organisation that is not a's.
-func trespass(ctx context.Context, rt *rapid.T, w *world, a iam.Actor, org auth.OrgID) {
+func trespass(ctx context.Context, rt *rapid.T, w *iamtest.World, a iam.Actor, org auth.OrgID) {
 	tries := map[string]func() error{
 		"org": func() error { _, err := w.Orgs.Org(ctx, a, org); return err },
 		"types": func() error {

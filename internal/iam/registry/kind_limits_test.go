@@ -1,9 +1,10 @@
-package registry
+package registry_test
 
 import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -13,7 +14,7 @@ import (
 )
 
 // rateOf returns how many messages a second somebody may send who connects so.
-func (h *held) rateOf(t *testing.T, c auth.Credentials) (int64, error) {
+func rateOf(t *testing.T, h *iamtest.Held, c auth.Credentials) (int64, error) {
 	t.Helper()
 	g, err := h.Verifier.Verify(t.Context(), c)
 	if err != nil {
@@ -26,32 +27,32 @@ func (h *held) rateOf(t *testing.T, c auth.Credentials) (int64, error) {
 // What is set for a kind of clients holds for those of it whose type has nothing, now
 // and later, and only below their organisation's.
 func TestKindLimits(t *testing.T) {
-	h := newHeld(t)
+	h := iamtest.NewHeld(t)
 	ctx := t.Context()
-	h.withoutLimits(t, h.org)
-	h.newType(t, h.org, "gw", records.ClassGateway)
-	gateway := h.newDevice(t, records.Device{Org: h.org, Type: "gw", ID: "g", Class: records.ClassGateway})
-	device := h.newDevice(t, records.Device{Org: h.org, Type: "t", ID: "limited"})
+	withoutLimits(t, h.World, h.Org)
+	h.NewType(t, h.Org, "gw", records.ClassGateway)
+	gateway := h.NewDevice(t, records.Device{Org: h.Org, Type: "gw", ID: "g", Class: records.ClassGateway})
+	device := h.NewDevice(t, records.Device{Org: h.Org, Type: "t", ID: "limited"})
 	rate := func() (of [3]int64) {
 		t.Helper()
 		for i, c := range []func() (int64, error){
-			func() (int64, error) { return h.rateOf(t, deviceLogin(h.org, "t:limited", device)) },
+			func() (int64, error) { return rateOf(t, h, iamtest.DeviceLogin(h.Org, "t:limited", device)) },
 			func() (int64, error) {
-				c := deviceLogin(h.org, "gw:g", gateway)
+				c := iamtest.DeviceLogin(h.Org, "gw:g", gateway)
 				c.ClientID = "g" + c.ClientID[1:]
-				return h.rateOf(t, c)
+				return rateOf(t, h, c)
 			},
-			func() (int64, error) { return h.rateOf(t, applicationLogin(h.key, h.token)) },
+			func() (int64, error) { return rateOf(t, h, iamtest.ApplicationLogin(h.Key, h.Token)) },
 		} {
 			var err error
 			of[i], err = c()
-			check(t, err)
+			iamtest.Check(t, err)
 		}
 		return of
 	}
 	set := func(typ string, value any) {
 		t.Helper()
-		check(t, second(h.Limits.SetTypeLimits(ctx, h.admin, h.org, typ, map[string]any{"client.message_rate": value})))
+		iamtest.Check(t, iamtest.Second(h.Limits.SetTypeLimits(ctx, h.Admin, h.Org, typ, map[string]any{"client.message_rate": value})))
 	}
 	base := quota.Defaults()
 	most := base.Get(quota.ClientMessageRate)
@@ -69,34 +70,34 @@ func TestKindLimits(t *testing.T) {
 		t.Errorf("the type has its own: %v", got)
 	}
 	set("t", nil)
-	check(t, second(h.Limits.PresetLimits(ctx, h.admin, h.org, "watson-standard")))
+	iamtest.Check(t, iamtest.Second(h.Limits.PresetLimits(ctx, h.Admin, h.Org, "watson-standard")))
 	if got := rate(); got != [3]int64{10, 100, 20} {
 		t.Errorf("preset: %v", got)
 	}
-	l, err := h.Limits.TypeLimits(ctx, h.admin, h.org, "t")
-	check(t, err)
+	l, err := h.Limits.TypeLimits(ctx, h.Admin, h.Org, "t")
+	iamtest.Check(t, err)
 	holds := l.Effective(base)
 	if l.Type != (quota.Limits{}) || holds.Get(quota.ClientMessageRate) != 10 || holds.Get(quota.ClientInflight) != 10 || holds.Get(quota.OrgMessageRate) != 6000 {
 		t.Errorf("shown: %+v", l)
 	}
-	wantCode(t, second(h.Limits.PresetLimits(ctx, h.admin, h.org, "x")), errs.NotFound)
-	wantCode(t, second(h.Limits.PresetLimits(ctx, h.member, h.org, "watson-standard")), errs.Denied)
-	wantCode(t, second(h.Limits.SetTypeLimits(ctx, h.admin, h.org, "(devices)", map[string]any{"org.queue": 1000})), errs.Invalid)
-	wantCode(t, second(h.Limits.SetTypeLimits(ctx, h.admin, h.org, "(others)", map[string]any{"client.queue": 1000})), errs.NotFound)
-	wantCode(t, second(limits.ParseKind("others")), errs.NotFound)
+	iamtest.WantCode(t, iamtest.Second(h.Limits.PresetLimits(ctx, h.Admin, h.Org, "x")), errs.NotFound)
+	iamtest.WantCode(t, iamtest.Second(h.Limits.PresetLimits(ctx, h.Member, h.Org, "watson-standard")), errs.Denied)
+	iamtest.WantCode(t, iamtest.Second(h.Limits.SetTypeLimits(ctx, h.Admin, h.Org, "(devices)", map[string]any{"org.queue": 1000})), errs.Invalid)
+	iamtest.WantCode(t, iamtest.Second(h.Limits.SetTypeLimits(ctx, h.Admin, h.Org, "(others)", map[string]any{"client.queue": 1000})), errs.NotFound)
+	iamtest.WantCode(t, iamtest.Second(limits.ParseKind("others")), errs.NotFound)
 }
 
 // withoutLimits unsets the limits that a new organisation has.
-func (w *world) withoutLimits(t *testing.T, org auth.OrgID) {
+func withoutLimits(t *testing.T, w *iamtest.World, org auth.OrgID) {
 	t.Helper()
-	check(t, second(w.Limits.PresetLimits(t.Context(), w.admin, org, quota.Installation)))
+	iamtest.Check(t, iamtest.Second(w.Limits.PresetLimits(t.Context(), w.Admin, org, quota.Installation)))
 }
 
 // A new organisation has the limits that its clients had on the Watson IoT Platform, if
 // they speak its topics, from the first connection on and on the record; that of the
 // first start has none.
 func TestLimitsOfNewOrganisations(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	ctx := t.Context()
 	base := quota.Defaults()
 	for profile, want := range map[string][4]int64{
@@ -104,11 +105,11 @@ func TestLimitsOfNewOrganisations(t *testing.T) {
 		records.ProfilePlain: {50_000, 50_000, 50_000, 500_000},
 		records.ProfileHome:  {50_000, 50_000, 50_000, 500_000},
 	} {
-		org := w.newOrg(t, profile)
+		org := w.NewOrg(t, profile)
 		var got [4]int64
 		for i, kind := range []string{limits.OfDevices, limits.OfGateways, limits.OfApplications} {
-			l, err := w.Limits.TypeLimits(ctx, w.admin, org, kind)
-			check(t, err)
+			l, err := w.Limits.TypeLimits(ctx, w.Admin, org, kind)
+			iamtest.Check(t, err)
 			holds := l.Effective(base)
 			got[i], got[3] = holds.Get(quota.ClientMessageRate), holds.Get(quota.OrgMessageRate)
 			if queue := holds.Get(quota.ClientQueue); kind == limits.OfDevices && queue != base.Get(quota.ClientQueue) {
@@ -119,16 +120,16 @@ func TestLimitsOfNewOrganisations(t *testing.T) {
 			t.Errorf("%s: %v messages a second, want %v", profile, got, want)
 		}
 	}
-	org, token := w.simple(t)
-	g, err := w.Verifier.Verify(ctx, deviceLogin(org, "t:d", token))
-	check(t, err)
+	org, token := w.Simple(t)
+	g, err := w.Verifier.Verify(ctx, iamtest.DeviceLogin(org, "t:d", token))
+	iamtest.Check(t, err)
 	if l := g.Limits(base); l.Get(quota.ClientMessageRate) != 10 || l.Get(quota.ClientInflight) != 10 {
 		t.Errorf("its first device: %v", l.Map())
 	}
-	if err := sealed.Unseal(t.Context(), w.db); err != nil {
+	if err := sealed.Unseal(t.Context(), w.DB); err != nil {
 		t.Fatal(err)
 	}
-	check(t, w.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
+	iamtest.Check(t, w.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		var n int
 		err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM audit_event WHERE record LIKE '%org.create%' AND record LIKE '%watson-standard%'`).Scan(&n)
 		if n != 2 { // and the one above
@@ -136,15 +137,15 @@ func TestLimitsOfNewOrganisations(t *testing.T) {
 		}
 		return err
 	}))
-	w.withoutLimits(t, org)
-	l, err := w.Limits.TypeLimits(ctx, w.admin, org, "t")
-	check(t, err)
+	withoutLimits(t, w, org)
+	l, err := w.Limits.TypeLimits(ctx, w.Admin, org, "t")
+	iamtest.Check(t, err)
 	if l != nothingSet {
 		t.Errorf("without them: %+v", l)
 	}
 	first, err := w.Bootstrap(ctx)
-	check(t, err)
-	if l, err := w.Limits.TypeLimits(ctx, w.admin, first.Org.ID, first.Device.Type); err != nil || l != nothingSet {
+	iamtest.Check(t, err)
+	if l, err := w.Limits.TypeLimits(ctx, w.Admin, first.Org.ID, first.Device.Type); err != nil || l != nothingSet {
 		t.Errorf("the organisation of the first start: %+v, %v", l, err)
 	}
 }

@@ -1,18 +1,19 @@
-package registry
+package registry_test
 
 import (
 	"context"
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 func TestWarningNearALimit(t *testing.T) {
-	w := newWorld(t)
-	org, _ := w.simple(t)
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
 	var used, warnings int64
 	watch := limits.Watch{
 		Limits: w.Limits,
@@ -28,7 +29,7 @@ func TestWarningNearALimit(t *testing.T) {
 	}
 	for _, step := range []struct{ hour, used, want int64 }{{0, 799_999, 0}, {1, 800_000, 1}, {2, 900_000, 1}, {25, 900_000, 2}} {
 		used = step.used
-		check(t, watch.Check(t.Context(), time.Unix(step.hour*3600, 0)))
+		iamtest.Check(t, watch.Check(t.Context(), time.Unix(step.hour*3600, 0)))
 		if warnings != step.want {
 			t.Errorf("%+v: %d warnings", step, warnings)
 		}

@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/iam/verify"
@@ -19,21 +20,21 @@ import (
 )
 
 // moveSecrets gives a new server the device t:d of org, with the secrets that it has in w.
-func (w *world) moveSecrets(t *testing.T, org auth.OrgID) (*world, []credentials.Moved) {
+func moveSecrets(t *testing.T, w *iamtest.World, org auth.OrgID) (*iamtest.World, []credentials.Moved) {
 	t.Helper()
-	to := newWorld(t)
-	_, err := to.Orgs.CreateOrg(t.Context(), to.admin, records.Org{ID: org})
-	check(t, err)
-	to.newType(t, org, "t", records.ClassDevice)
-	to.newDevice(t, records.Device{Org: org, Type: "t", ID: "d"})
-	all := w.exportSecrets(t, org)
-	check(t, to.Credentials.ImportSecrets(t.Context(), to.admin, org, all))
+	to := iamtest.NewWorld(t)
+	_, err := to.Orgs.CreateOrg(t.Context(), to.Admin, records.Org{ID: org})
+	iamtest.Check(t, err)
+	to.NewType(t, org, "t", records.ClassDevice)
+	to.NewDevice(t, records.Device{Org: org, Type: "t", ID: "d"})
+	all := exportSecrets(t, w, org)
+	iamtest.Check(t, to.Credentials.ImportSecrets(t.Context(), to.Admin, org, all))
 	return to, all
 }
 
-func (w *world) exportSecrets(t *testing.T, org auth.OrgID) (all []credentials.Moved) {
+func exportSecrets(t *testing.T, w *iamtest.World, org auth.OrgID) (all []credentials.Moved) {
 	t.Helper()
-	check(t, w.Credentials.ExportSecrets(t.Context(), w.admin, org, func(m credentials.Moved) error {
+	iamtest.Check(t, w.Credentials.ExportSecrets(t.Context(), w.Admin, org, func(m credentials.Moved) error {
 		all = append(all, m)
 		return nil
 	}))
@@ -41,22 +42,22 @@ func (w *world) exportSecrets(t *testing.T, org auth.OrgID) (all []credentials.M
 }
 
 // admits checks whether the device t:d gets in with a token, as a password and with SCRAM.
-func (w *world) admits(t *testing.T, org auth.OrgID, token secret.String, want bool) {
+func admits(t *testing.T, w *iamtest.World, org auth.OrgID, token secret.String, want bool) {
 	t.Helper()
-	login := deviceLogin(org, "t:d", token)
+	login := iamtest.DeviceLogin(org, "t:d", token)
 	_, plain := w.Verifier.Verify(t.Context(), login)
-	scram := w.scram(t, auth.Credentials{ClientID: login.ClientID}, verify.UserDeviceToken, token.Reveal())
+	scram := w.SCRAM(t, auth.Credentials{ClientID: login.ClientID}, verify.UserDeviceToken, token.Reveal())
 	if (plain == nil) != want || (scram == nil) != want {
 		t.Errorf("want admitted %v; as a password: %v; with SCRAM: %v", want, plain, scram)
 	}
 }
 
 // hashAsBefore stores the token of t:d as earlier releases did, under the one key of the server.
-func (w *world) hashAsBefore(t *testing.T, org auth.OrgID, token secret.String) {
+func hashAsBefore(t *testing.T, w *iamtest.World, org auth.OrgID, token secret.String) {
 	t.Helper()
 	salt := []byte("0123456789abcdef")
-	mac := w.ring.MAC("registry/token/1", []byte(movedDevice(org).String()), salt, []byte(token.Reveal()))
-	check(t, w.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
+	mac := w.Ring.MAC("registry/token/1", []byte(movedDevice(org).String()), salt, []byte(token.Reveal()))
+	iamtest.Check(t, w.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(t.Context(), `UPDATE device SET token_hash = $2 WHERE org = $1`, org, slices.Concat([]byte{1}, salt, mac))
 		return err
 	}))
@@ -68,87 +69,87 @@ func movedDevice(org auth.OrgID) auth.Principal {
 
 func TestMovedTokens(t *testing.T) {
 	t.Parallel()
-	first, ctx := newWorld(t), t.Context()
-	org, previous := first.simple(t)
-	first.simple(t) // another tenant
-	first.hashAsBefore(t, org, previous)
+	first, ctx := iamtest.NewWorld(t), t.Context()
+	org, previous := first.Simple(t)
+	first.Simple(t) // another tenant
+	hashAsBefore(t, first, org, previous)
 	overlap := credentials.Rotation{Overlap: time.Hour}
-	current, err := first.Credentials.RotateToken(ctx, first.admin, movedDevice(org), overlap)
-	check(t, err)
+	current, err := first.Credentials.RotateToken(ctx, first.Admin, movedDevice(org), overlap)
+	iamtest.Check(t, err)
 
-	second, moved := first.moveSecrets(t, org)
+	second, moved := moveSecrets(t, first, org)
 	if len(moved) != 1 || moved[0].Previous.Key != nil {
 		t.Fatalf("the export has another tenant's token, or the server's key: %+v", moved)
 	}
-	third, _ := second.moveSecrets(t, org) // before the device has connected to the second
-	for range 2 {                          // as they came, and hashed again
-		third.admits(t, org, tokens.NewToken(), false)
-		third.admits(t, org, previous, true)
-		third.admits(t, org, current, true)
-		check(t, third.Credentials.StoreUses(ctx))
+	third, _ := moveSecrets(t, second, org) // before the device has connected to the second
+	for range 2 {                           // as they came, and hashed again
+		admits(t, third, org, tokens.NewToken(), false)
+		admits(t, third, org, previous, true)
+		admits(t, third, org, current, true)
+		iamtest.Check(t, third.Credentials.StoreUses(ctx))
 	}
-	if again := third.exportSecrets(t, org)[0]; again.Previous.Key == nil || bytes.Equal(again.Token.Key, again.Previous.Key) {
+	if again := exportSecrets(t, third, org)[0]; again.Previous.Key == nil || bytes.Equal(again.Token.Key, again.Previous.Key) {
 		t.Error("each token should have a key of its own by now")
 	}
-	third.clock.move(2 * time.Hour)
-	third.admits(t, org, previous, false)
-	next, err := third.Credentials.RotateToken(ctx, third.admin, movedDevice(org), overlap)
-	check(t, err)
-	third.admits(t, org, current, true)
-	third.admits(t, org, next, true)
+	third.Clock.Move(2 * time.Hour)
+	admits(t, third, org, previous, false)
+	next, err := third.Credentials.RotateToken(ctx, third.Admin, movedDevice(org), overlap)
+	iamtest.Check(t, err)
+	admits(t, third, org, current, true)
+	admits(t, third, org, next, true)
 
 	// Neither a new hash that waits to be stored, nor the same export again, nor a further move undoes a revocation.
-	second.admits(t, org, current, true)
-	check(t, second.Credentials.WithdrawToken(ctx, second.admin, movedDevice(org), "incident"))
-	check(t, second.Credentials.StoreUses(ctx))
-	check(t, second.Credentials.ImportSecrets(ctx, second.admin, org, moved))
-	fourth, _ := second.moveSecrets(t, org)
-	for _, w := range []*world{second, fourth} {
-		w.admits(t, org, current, false)
-		w.admits(t, org, previous, false)
+	admits(t, second, org, current, true)
+	iamtest.Check(t, second.Credentials.WithdrawToken(ctx, second.Admin, movedDevice(org), "incident"))
+	iamtest.Check(t, second.Credentials.StoreUses(ctx))
+	iamtest.Check(t, second.Credentials.ImportSecrets(ctx, second.Admin, org, moved))
+	fourth, _ := moveSecrets(t, second, org)
+	for _, w := range []*iamtest.World{second, fourth} {
+		admits(t, w, org, current, false)
+		admits(t, w, org, previous, false)
 	}
 }
 
 func TestMovedTokenWithoutSCRAM(t *testing.T) {
 	t.Parallel()
-	from, ctx := newWorld(t), t.Context()
-	org, token := from.simple(t)
-	from.hashAsBefore(t, org, token)
-	check(t, from.exec(t, `UPDATE device SET scram = NULL`))
-	if from.exportSecrets(t, org)[0].Moves() {
+	from, ctx := iamtest.NewWorld(t), t.Context()
+	org, token := from.Simple(t)
+	hashAsBefore(t, from, org, token)
+	iamtest.Check(t, from.Exec(t, `UPDATE device SET scram = NULL`))
+	if exportSecrets(t, from, org)[0].Moves() {
 		t.Fatal("a hash under the server's own key has moved")
 	}
-	_, err := from.Verifier.Verify(ctx, deviceLogin(org, "t:d", token))
-	check(t, err)
-	check(t, from.Credentials.StoreUses(ctx))
-	to, _ := from.moveSecrets(t, org)
-	_, err = to.Verifier.Verify(ctx, deviceLogin(org, "t:d", token))
-	check(t, err)
+	_, err := from.Verifier.Verify(ctx, iamtest.DeviceLogin(org, "t:d", token))
+	iamtest.Check(t, err)
+	iamtest.Check(t, from.Credentials.StoreUses(ctx))
+	to, _ := moveSecrets(t, from, org)
+	_, err = to.Verifier.Verify(ctx, iamtest.DeviceLogin(org, "t:d", token))
+	iamtest.Check(t, err)
 
-	end := to.clock.now().Add(-time.Hour)
-	check(t, to.Credentials.ImportExpiry(ctx, to.admin, org, "device:t:d", end.Add(-time.Hour), end))
-	check(t, to.Credentials.ImportExpiry(ctx, to.admin, org, "device:t:d", end, end.AddDate(1, 0, 0))) // never lengthens
-	to.admits(t, org, token, false)
-	next, err := to.Credentials.RotateToken(ctx, to.admin, movedDevice(org), credentials.Rotation{})
-	check(t, err)
-	to.admits(t, org, next, true)
+	end := to.Clock.Now().Add(-time.Hour)
+	iamtest.Check(t, to.Credentials.ImportExpiry(ctx, to.Admin, org, "device:t:d", end.Add(-time.Hour), end))
+	iamtest.Check(t, to.Credentials.ImportExpiry(ctx, to.Admin, org, "device:t:d", end, end.AddDate(1, 0, 0))) // never lengthens
+	admits(t, to, org, token, false)
+	next, err := to.Credentials.RotateToken(ctx, to.Admin, movedDevice(org), credentials.Rotation{})
+	iamtest.Check(t, err)
+	admits(t, to, org, next, true)
 }
 
 func TestMovedPasswordOfAnotherBroker(t *testing.T) {
 	t.Parallel()
-	from, to, ctx := newWorld(t), newWorld(t), t.Context()
-	user := records.User{Org: from.newOrg(t, records.ProfilePlain), Name: "ann"}
+	from, to, ctx := iamtest.NewWorld(t), iamtest.NewWorld(t), t.Context()
+	user := records.User{Org: from.NewOrg(t, records.ProfilePlain), Name: "ann"}
 	hash, err := bcrypt.GenerateFromPassword([]byte("from mosquitto"), bcrypt.MinCost)
-	check(t, err)
-	_, err = from.Users.ImportUser(ctx, from.admin, user, secret.New(string(hash)))
-	check(t, err)
-	_, err = to.Orgs.CreateOrg(ctx, to.admin, records.Org{ID: user.Org, Profile: records.ProfilePlain})
-	check(t, err)
-	check(t, third(to.Users.CreateUser(ctx, to.admin, user)))
+	iamtest.Check(t, err)
+	_, err = from.Users.ImportUser(ctx, from.Admin, user, secret.New(string(hash)))
+	iamtest.Check(t, err)
+	_, err = to.Orgs.CreateOrg(ctx, to.Admin, records.Org{ID: user.Org, Profile: records.ProfilePlain})
+	iamtest.Check(t, err)
+	iamtest.Check(t, iamtest.Third(to.Users.CreateUser(ctx, to.Admin, user)))
 	for _, bad := range []credentials.Moved{{Holder: "person:x"}, {Holder: "user:ann"}, {Holder: "user:ann", Token: &tokens.Portable{}}} {
-		wantCode(t, to.Credentials.ImportSecrets(ctx, to.admin, user.Org, []credentials.Moved{bad}), errs.Invalid)
+		iamtest.WantCode(t, to.Credentials.ImportSecrets(ctx, to.Admin, user.Org, []credentials.Moved{bad}), errs.Invalid)
 	}
-	check(t, to.Credentials.ImportSecrets(ctx, to.admin, user.Org, from.exportSecrets(t, user.Org)))
-	_, err = to.Verifier.Verify(ctx, login("ann", string(user.Org)+"/ann", secret.New("from mosquitto")))
-	check(t, err)
+	iamtest.Check(t, to.Credentials.ImportSecrets(ctx, to.Admin, user.Org, exportSecrets(t, from, user.Org)))
+	_, err = to.Verifier.Verify(ctx, iamtest.Login("ann", string(user.Org)+"/ann", secret.New("from mosquitto")))
+	iamtest.Check(t, err)
 }

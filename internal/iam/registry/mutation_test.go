@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/hostnames"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/orgs"
@@ -24,7 +25,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
 	"github.com/keepmq/keepmq/internal/mqtt/eventschema"
-	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // A mutation is one change that an actor may or may not make.
@@ -39,12 +39,12 @@ const administrator = rbac.Permission(255)
 
 // mutations returns every change there is, in an order in which each finds what
 // it needs: organisation iot has type "t", gateway "g:g" and device "t:d".
-func mutations(w *world, iot, plain auth.OrgID, key string) []mutation {
+func mutations(w *iamtest.World, iot, plain auth.OrgID, key string) []mutation {
 	return slices.Concat(orgMutations(w, iot, plain), deviceMutations(w, iot), otherMutations(w, iot, plain, key), issuerMutations(w, iot), certificateMutations(w, iot), providerMutations(w, iot), homeMutations(w),
 		holderMutations(w, iot), lockMutations(w, iot), auditMutations(w))
 }
 
-func holderMutations(w *world, org auth.OrgID) []mutation {
+func holderMutations(w *iamtest.World, org auth.OrgID) []mutation {
 	const person = "invited"
 	role := "auditor"
 	var code secret.String
@@ -133,26 +133,7 @@ func holderMutations(w *world, org auth.OrgID) []mutation {
 // everybody stands for what takes no permission but a secret.
 const everybody = rbac.Permission(254)
 
-// almost makes a person a member of every organisation, who may do everything but p.
-func (w *world) almost(t *testing.T, p rbac.Permission) iam.Actor {
-	t.Helper()
-	a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "almost"}}
-	check(t, w.db.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
-		for _, q := range []string{
-			`INSERT INTO role (org, name, description, permissions, created_at) SELECT id, 'almost', '', '', 1 FROM org WHERE TRUE ON CONFLICT (org, name) DO NOTHING`,
-			`INSERT INTO member (org, person, role, created_at) SELECT id, 'almost', 'almost', 1 FROM org WHERE TRUE ON CONFLICT (org, person) DO NOTHING`,
-			`UPDATE role SET permissions = '` + rbac.All.Without(p).String() + `' WHERE name = 'almost'`,
-		} {
-			if _, err := tx.ExecContext(t.Context(), q); err != nil {
-				return err
-			}
-		}
-		return nil
-	}))
-	return a
-}
-
-func lockMutations(w *world, org auth.OrgID) []mutation {
+func lockMutations(w *iamtest.World, org auth.OrgID) []mutation {
 	var made records.Lock
 	lock := func(org auth.OrgID) func(context.Context, iam.Actor) error {
 		return func(ctx context.Context, a iam.Actor) (err error) {
@@ -179,14 +160,14 @@ func lockMutations(w *world, org auth.OrgID) []mutation {
 	}
 }
 
-func auditMutations(w *world) []mutation {
+func auditMutations(w *iamtest.World) []mutation {
 	days := 30
 	return []mutation{
 		{"audit.retention", administrator, func(ctx context.Context, a iam.Actor) error { return w.Orgs.SetAuditDays(ctx, a, &days) }},
 	}
 }
 
-func issuerMutations(w *world, org auth.OrgID) []mutation {
+func issuerMutations(w *iamtest.World, org auth.OrgID) []mutation {
 	const document = `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"k","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`
 	keys, _ := jwt.ParseKeys([]byte(document))
 	return []mutation{
@@ -202,7 +183,7 @@ func issuerMutations(w *world, org auth.OrgID) []mutation {
 	}
 }
 
-func homeMutations(w *world) []mutation {
+func homeMutations(w *iamtest.World) []mutation {
 	const house auth.OrgID = "house1"
 	yes := true
 	return []mutation{
@@ -224,7 +205,7 @@ func homeMutations(w *world) []mutation {
 	}
 }
 
-func orgMutations(w *world, iot, plain auth.OrgID) []mutation {
+func orgMutations(w *iamtest.World, iot, plain auth.OrgID) []mutation {
 	return []mutation{
 		{"org.create", administrator, func(ctx context.Context, a iam.Actor) error {
 			_, err := w.Orgs.CreateOrg(ctx, a, records.Org{ID: "made01"})
@@ -246,10 +227,10 @@ func orgMutations(w *world, iot, plain auth.OrgID) []mutation {
 	}
 }
 
-func providerMutations(w *world, org auth.OrgID) []mutation {
+func providerMutations(w *iamtest.World, org auth.OrgID) []mutation {
 	p := people.SignInProvider{Org: org, Name: "corp", Issuer: "https://id.example.com", ClientID: "c", Roles: []people.GroupRole{{Group: "g", Role: rbac.Reader}}}
 	put := func(ctx context.Context, a iam.Actor) error {
-		return second(w.People.PutSignInProvider(ctx, a, p, secret.New("s")))
+		return iamtest.Second(w.People.PutSignInProvider(ctx, a, p, secret.New("s")))
 	}
 	return []mutation{
 		{"sign-in-provider.create", rbac.IssuerWrite, put},
@@ -260,7 +241,7 @@ func providerMutations(w *world, org auth.OrgID) []mutation {
 	}
 }
 
-func certificateMutations(w *world, org auth.OrgID) []mutation {
+func certificateMutations(w *iamtest.World, org auth.OrgID) []mutation {
 	const name = "mqtt.customer.example.com"
 	var c hostnames.ServerCertificate
 	return []mutation{
@@ -270,14 +251,14 @@ func certificateMutations(w *world, org auth.OrgID) []mutation {
 			return err
 		}},
 		{"server-certificate.complete", rbac.NetworkWrite, func(ctx context.Context, a iam.Actor) error {
-			_, err := w.Hostnames.CompleteServerCertificate(ctx, a, org, c.ID, signRequest(c.Request, name))
+			_, err := w.Hostnames.CompleteServerCertificate(ctx, a, org, c.ID, iamtest.SignRequest(c.Request, name))
 			return err
 		}},
 		{"server-certificate.delete", rbac.NetworkWrite, func(ctx context.Context, a iam.Actor) error {
 			return w.Hostnames.DeleteServerCertificate(ctx, a, org, c.ID)
 		}},
 		{"server-certificate.upload", rbac.NetworkWrite, func(ctx context.Context, a iam.Actor) error {
-			chain, key := serverPair(name)
+			chain, key := iamtest.ServerPair(name)
 			_, err := w.Hostnames.UploadServerCertificate(ctx, a, org, chain, key)
 			return err
 		}},
@@ -285,7 +266,7 @@ func certificateMutations(w *world, org auth.OrgID) []mutation {
 	}
 }
 
-func deviceMutations(w *world, org auth.OrgID) []mutation {
+func deviceMutations(w *iamtest.World, org auth.OrgID) []mutation {
 	var made enrolment.Batch
 	return []mutation{
 		{"batch.create", rbac.DeviceCredential, func(ctx context.Context, a iam.Actor) (err error) {
@@ -357,7 +338,7 @@ func deviceMutations(w *world, org auth.OrgID) []mutation {
 	}
 }
 
-func otherMutations(w *world, iot, plain auth.OrgID, key string) []mutation {
+func otherMutations(w *iamtest.World, iot, plain auth.OrgID, key string) []mutation {
 	return []mutation{
 		{"application.create", rbac.ApplicationWrite, func(ctx context.Context, a iam.Actor) error {
 			_, _, err := w.Applications.CreateApplication(ctx, a, records.Application{Org: iot, Name: "n"})
@@ -422,26 +403,26 @@ func otherMutations(w *world, iot, plain auth.OrgID, key string) []mutation {
 }
 
 // prepare makes what mutations needs.
-func prepare(t *testing.T, w *world) (iot, plain auth.OrgID, key string) {
+func prepare(t *testing.T, w *iamtest.World) (iot, plain auth.OrgID, key string) {
 	t.Helper()
 	for _, id := range []string{"invited", "almost"} {
-		w.newPerson(t, id)
+		w.NewPerson(t, id)
 	}
-	iot, _ = w.simple(t)
-	w.newType(t, iot, "g", records.ClassGateway)
-	w.newDevice(t, records.Device{Org: iot, Type: "g", ID: "g"})
-	plain = w.newOrg(t, records.ProfilePlain)
-	p, _ := w.newApplication(t, iot)
+	iot, _ = w.Simple(t)
+	w.NewType(t, iot, "g", records.ClassGateway)
+	w.NewDevice(t, records.Device{Org: iot, Type: "g", ID: "g"})
+	plain = w.NewOrg(t, records.ProfilePlain)
+	p, _ := w.NewApplication(t, iot)
 	return iot, plain, p.Key
 }
 
 func TestWhoMayChangeWhatAndTheRecordOfIt(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	iot, plain, key := prepare(t, w)
-	other := w.newOrg(t, records.ProfileIoT2)
+	other := w.NewOrg(t, records.ProfileIoT2)
 	foreigner := iam.Actor{Principal: auth.Principal{Org: other, Kind: auth.Application, ID: "a-" + string(other) + "-0123456789"}}
-	p, _, err := w.Applications.CreateApplication(t.Context(), w.admin, records.Application{Org: iot, Role: rbac.Owner})
-	check(t, err)
+	p, _, err := w.Applications.CreateApplication(t.Context(), w.Admin, records.Application{Org: iot, Role: rbac.Owner})
+	iamtest.Check(t, err)
 	own := iam.Actor{Principal: p.Principal()}
 	strangers := map[string]iam.Actor{
 		"nobody":        {},
@@ -454,7 +435,7 @@ func TestWhoMayChangeWhatAndTheRecordOfIt(t *testing.T) {
 		"key of no org": {Principal: auth.Principal{Kind: auth.Application, ID: "x"}},
 	}
 	for _, m := range mutations(w, iot, plain, key) {
-		before := w.records(t)
+		before := w.Records(t)
 		if m.need != everybody {
 			for name, a := range strangers {
 				if m.need == administrator && a.Admin {
@@ -465,19 +446,19 @@ func TestWhoMayChangeWhatAndTheRecordOfIt(t *testing.T) {
 					t.Errorf("%s by %s: %v", m.action, name, err)
 				}
 			}
-			wantCode(t, m.do(t.Context(), w.almost(t, m.need)), errs.Denied)
-			w.core.Forget(iam.Effect{Everyone: true})
-			if got := w.records(t); len(got) != len(before) {
+			iamtest.WantCode(t, m.do(t.Context(), w.Almost(t, m.need)), errs.Denied)
+			w.Core().Forget(iam.Effect{Everyone: true})
+			if got := w.Records(t); len(got) != len(before) {
 				t.Fatalf("%s: refusals left records %q", m.action, got[len(before):])
 			}
 		}
 		if m.need == administrator {
-			wantCode(t, m.do(t.Context(), own), errs.Denied)
+			iamtest.WantCode(t, m.do(t.Context(), own), errs.Denied)
 		} else if m.need != everybody {
-			wantCode(t, m.do(t.Context(), foreigner), errs.NotFound)
+			iamtest.WantCode(t, m.do(t.Context(), foreigner), errs.NotFound)
 		}
-		check(t, m.do(t.Context(), w.admin))
-		if got := w.records(t)[len(before):]; !slices.Equal(got, []string{m.action}) {
+		iamtest.Check(t, m.do(t.Context(), w.Admin))
+		if got := w.Records(t)[len(before):]; !slices.Equal(got, []string{m.action}) {
 			t.Fatalf("%s left records %q", m.action, got)
 		}
 	}
@@ -486,43 +467,43 @@ func TestWhoMayChangeWhatAndTheRecordOfIt(t *testing.T) {
 // A commit that fails leaves neither the change nor a record, and is not called
 // a success.
 func TestFailingStoreChangesNothing(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	iot, plain, key := prepare(t, w)
 	for _, m := range mutations(w, iot, plain, key) {
-		before := w.records(t)
-		w.db.fail(errDisk)
-		wantCode(t, m.do(t.Context(), w.admin), errs.Unavailable)
-		w.db.fail(nil)
-		if got := w.records(t); len(got) != len(before) {
+		before := w.Records(t)
+		w.DB.Fail(iamtest.ErrDisk)
+		iamtest.WantCode(t, m.do(t.Context(), w.Admin), errs.Unavailable)
+		w.DB.Fail(nil)
+		if got := w.Records(t); len(got) != len(before) {
 			t.Fatalf("%s: a failure left records %q", m.action, got[len(before):])
 		}
-		w.core.Forget(iam.Effect{Everyone: true})
-		check(t, m.do(t.Context(), w.admin)) // nothing of the failed one is in the way
+		w.Core().Forget(iam.Effect{Everyone: true})
+		iamtest.Check(t, m.do(t.Context(), w.Admin)) // nothing of the failed one is in the way
 	}
 }
 
 func TestRefusalsNameTheMistake(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	ctx := t.Context()
 	iot, plain, _ := prepare(t, w)
 	device := func(d records.Device) error {
 		d.Org = iot
-		_, _, err := w.Devices.CreateDevice(ctx, w.admin, d)
+		_, _, err := w.Devices.CreateDevice(ctx, w.Admin, d)
 		return err
 	}
-	user := func(u records.User) error { _, _, err := w.Users.CreateUser(ctx, w.admin, u); return err }
-	org := func(o records.Org) error { _, err := w.Orgs.CreateOrg(ctx, w.admin, o); return err }
+	user := func(u records.User) error { _, _, err := w.Users.CreateUser(ctx, w.Admin, u); return err }
+	org := func(o records.Org) error { _, err := w.Orgs.CreateOrg(ctx, w.Admin, o); return err }
 	typ := func(d records.DeviceType) error {
 		d.Org = iot
-		_, err := w.Devices.CreateDeviceType(ctx, w.admin, d)
+		_, err := w.Devices.CreateDeviceType(ctx, w.Admin, d)
 		return err
 	}
-	check(t, user(records.User{Org: plain, Name: "ann", Clients: []string{"ann", "phone"}}))
-	house := w.newOrg(t, records.ProfileHome)
-	check(t, user(records.User{Org: house, Name: "ann", Role: "actor"}))
+	iamtest.Check(t, user(records.User{Org: plain, Name: "ann", Clients: []string{"ann", "phone"}}))
+	house := w.NewOrg(t, records.ProfileHome)
+	iamtest.Check(t, user(records.User{Org: house, Name: "ann", Role: "actor"}))
 	home := func(o records.HomeOptions, profile string) error { return org(records.Org{Profile: profile, Home: o}) }
-	change := func(id auth.OrgID) error { _, err := w.Orgs.SetHome(ctx, w.admin, id, orgs.HomeChange{}); return err }
-	check(t, w.Orgs.DeleteOrg(ctx, w.admin, w.newOrgID(t, "gone01")))
+	change := func(id auth.OrgID) error { _, err := w.Orgs.SetHome(ctx, w.Admin, id, orgs.HomeChange{}); return err }
+	iamtest.Check(t, w.Orgs.DeleteOrg(ctx, w.Admin, newOrgID(t, w, "gone01")))
 	for name, tc := range map[string]struct {
 		err  error
 		code errs.Code
@@ -532,14 +513,14 @@ func TestRefusalsNameTheMistake(t *testing.T) {
 		"org name":            {org(records.Org{Name: "a\x00"}), errs.Invalid},
 		"org twice":           {org(records.Org{ID: iot}), errs.Conflict},
 		"org id of a deleted": {org(records.Org{ID: "gone01"}), errs.Conflict},
-		"org delete twice":    {w.Orgs.DeleteOrg(ctx, w.admin, "gone01"), errs.NotFound},
-		"org unknown":         {w.Orgs.SetOrgDisabled(ctx, w.admin, "nope00", true), errs.NotFound},
+		"org delete twice":    {w.Orgs.DeleteOrg(ctx, w.Admin, "gone01"), errs.NotFound},
+		"org unknown":         {w.Orgs.SetOrgDisabled(ctx, w.Admin, "nope00", true), errs.NotFound},
 		"type twice":          {typ(records.DeviceType{ID: "t"}), errs.Conflict},
 		"type id":             {typ(records.DeviceType{ID: "a/b"}), errs.Invalid},
 		"type hours":          {typ(records.DeviceType{ID: "x", CertificateHours: 2161}), errs.Invalid},
 		"type no hours":       {typ(records.DeviceType{ID: "x", CertificateHours: -1}), errs.Invalid},
-		"type in use":         {w.Devices.DeleteDeviceType(ctx, w.admin, iot, "t"), errs.Conflict},
-		"type unknown":        {w.Devices.DeleteDeviceType(ctx, w.admin, iot, "nope"), errs.NotFound},
+		"type in use":         {w.Devices.DeleteDeviceType(ctx, w.Admin, iot, "t"), errs.Conflict},
+		"type unknown":        {w.Devices.DeleteDeviceType(ctx, w.Admin, iot, "nope"), errs.NotFound},
 		"device twice":        {device(records.Device{Type: "t", ID: "d"}), errs.Conflict},
 		"device id":           {device(records.Device{Type: "t", ID: "a:b"}), errs.Invalid},
 		"device of no type":   {device(records.Device{Type: "nope", ID: "x"}), errs.NotFound},
@@ -547,7 +528,7 @@ func TestRefusalsNameTheMistake(t *testing.T) {
 		"gateway is a device": {device(records.Device{Type: "t", ID: "x", Gateway: "t:d"}), errs.Invalid},
 		"gateway malformed":   {device(records.Device{Type: "t", ID: "x", Gateway: "g"}), errs.Invalid},
 		"gateway of gateway":  {device(records.Device{Type: "g", ID: "x", Gateway: "g:g"}), errs.Invalid},
-		"device unknown":      {w.Devices.DeleteDevice(ctx, w.admin, iot, "t", "nope"), errs.NotFound},
+		"device unknown":      {w.Devices.DeleteDevice(ctx, w.Admin, iot, "t", "nope"), errs.NotFound},
 		"user twice":          {user(records.User{Org: plain, Name: "ann"}), errs.Conflict},
 		"user name":           {user(records.User{Org: plain, Name: "a\tb"}), errs.Invalid},
 		"user in iot-2":       {user(records.User{Org: iot, Name: "bob"}), errs.Invalid},
@@ -560,40 +541,40 @@ func TestRefusalsNameTheMistake(t *testing.T) {
 		"user client twice":   {user(records.User{Org: plain, Name: "bob", Clients: []string{"x", "x"}}), errs.Invalid},
 		"user client taken":   {user(records.User{Org: plain, Name: "bob", Clients: []string{"ann"}}), errs.Conflict},
 		"user name taken":     {user(records.User{Org: plain, Name: "phone"}), errs.Conflict},
-		"org rules":           {w.Users.SetOrgRules(ctx, w.admin, plain, []records.Rule{{Action: "publish", Filter: "a#"}}), errs.Invalid},
-		"org rules in iot-2":  {w.Users.SetOrgRules(ctx, w.admin, iot, nil), errs.Invalid},
-		"org rules unknown":   {w.Users.SetOrgRules(ctx, w.admin, "nope00", nil), errs.NotFound},
-		"clients unknown":     {w.Users.SetUserClients(ctx, w.admin, plain, "nope", nil), errs.NotFound},
+		"org rules":           {w.Users.SetOrgRules(ctx, w.Admin, plain, []records.Rule{{Action: "publish", Filter: "a#"}}), errs.Invalid},
+		"org rules in iot-2":  {w.Users.SetOrgRules(ctx, w.Admin, iot, nil), errs.Invalid},
+		"org rules unknown":   {w.Users.SetOrgRules(ctx, w.Admin, "nope00", nil), errs.NotFound},
+		"clients unknown":     {w.Users.SetUserClients(ctx, w.Admin, plain, "nope", nil), errs.NotFound},
 		"role missing":        {user(records.User{Org: house, Name: "bob"}), errs.Invalid},
 		"role of nobody":      {user(records.User{Org: house, Name: "bob", Role: "owner"}), errs.Invalid},
 		"role in plain":       {user(records.User{Org: plain, Name: "bob", Role: "actor"}), errs.Invalid},
 		"role and rules":      {user(records.User{Org: house, Name: "bob", Role: "actor", Rules: records.Everything()}), errs.Invalid},
 		"role and clients":    {user(records.User{Org: house, Name: "bob", Role: "actor", Clients: []string{"x"}}), errs.Invalid},
 		"name of a topic":     {user(records.User{Org: house, Name: "desired", Role: "provider"}), errs.Invalid},
-		"rules in a home":     {w.Users.SetUserRules(ctx, w.admin, house, "ann", records.Everything()), errs.Invalid},
-		"clients in a home":   {w.Users.SetUserClients(ctx, w.admin, house, "ann", []string{"x"}), errs.Invalid},
-		"rules of a home":     {w.Users.SetOrgRules(ctx, w.admin, house, records.Everything()), errs.Invalid},
-		"another role":        {w.Users.SetUserRole(ctx, w.admin, house, "ann", "king"), errs.Invalid},
-		"role of plain user":  {w.Users.SetUserRole(ctx, w.admin, plain, "ann", "actor"), errs.Invalid},
-		"role unknown":        {w.Users.SetUserRole(ctx, w.admin, house, "nope", "actor"), errs.NotFound},
+		"rules in a home":     {w.Users.SetUserRules(ctx, w.Admin, house, "ann", records.Everything()), errs.Invalid},
+		"clients in a home":   {w.Users.SetUserClients(ctx, w.Admin, house, "ann", []string{"x"}), errs.Invalid},
+		"rules of a home":     {w.Users.SetOrgRules(ctx, w.Admin, house, records.Everything()), errs.Invalid},
+		"another role":        {w.Users.SetUserRole(ctx, w.Admin, house, "ann", "king"), errs.Invalid},
+		"role of plain user":  {w.Users.SetUserRole(ctx, w.Admin, plain, "ann", "actor"), errs.Invalid},
+		"role unknown":        {w.Users.SetUserRole(ctx, w.Admin, house, "nope", "actor"), errs.NotFound},
 		"home in plain":       {home(records.HomeOptions{V0: true}, records.ProfilePlain), errs.Invalid},
 		"anonymous in iot-2":  {home(records.HomeOptions{Anonymous: true}, ""), errs.Invalid},
 		"prefix, anonymous":   {home(records.HomeOptions{Anonymous: true, Prefix: true}, records.ProfileHome), errs.Invalid},
 		"home change":         {change(plain), errs.Invalid},
 		"home unknown":        {change("nope00"), errs.NotFound},
-		"user unknown":        {w.Users.DeleteUser(ctx, w.admin, plain, "nope"), errs.NotFound},
-		"key unknown":         {w.Applications.DeleteApplication(ctx, w.admin, iot, "a-nope00-0123456789"), errs.NotFound},
+		"user unknown":        {w.Users.DeleteUser(ctx, w.Admin, plain, "nope"), errs.NotFound},
+		"key unknown":         {w.Applications.DeleteApplication(ctx, w.Admin, iot, "a-nope00-0123456789"), errs.NotFound},
 	} {
-		t.Run(name, func(t *testing.T) { wantCode(t, tc.err, tc.code) })
+		t.Run(name, func(t *testing.T) { iamtest.WantCode(t, tc.err, tc.code) })
 	}
-	if _, err := w.Orgs.UpdateOrg(ctx, w.admin, records.Org{ID: iot, Profile: records.ProfilePlain}); errs.CodeOf(err) != errs.Invalid {
+	if _, err := w.Orgs.UpdateOrg(ctx, w.Admin, records.Org{ID: iot, Profile: records.ProfilePlain}); errs.CodeOf(err) != errs.Invalid {
 		t.Errorf("the profile was changed: %v", err)
 	}
 }
 
-func (w *world) newOrgID(t *testing.T, id auth.OrgID) auth.OrgID {
+func newOrgID(t *testing.T, w *iamtest.World, id auth.OrgID) auth.OrgID {
 	t.Helper()
-	_, err := w.Orgs.CreateOrg(t.Context(), w.admin, records.Org{ID: id})
-	check(t, err)
+	_, err := w.Orgs.CreateOrg(t.Context(), w.Admin, records.Org{ID: id})
+	iamtest.Check(t, err)
 	return id
 }

@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -17,9 +18,9 @@ import (
 
 // Where clients may connect from, as a new connection and as one that goes on.
 func TestNetworks(t *testing.T) {
-	s := newScene(t)
+	s := iamtest.NewScene(t)
 	ctx := t.Context()
-	s.core.Country = func(a netip.Addr) (string, error) {
+	s.Core().Country = func(a netip.Addr) (string, error) {
 		switch {
 		case netip.MustParsePrefix("192.0.2.0/24").Contains(a):
 			return "SE", nil
@@ -30,10 +31,10 @@ func TestNetworks(t *testing.T) {
 		}
 		return "", nil
 	}
-	device := s.good()["device"].c
+	device := s.Good()["device"].C
 	may := func(address string) bool {
 		t.Helper()
-		g, err := s.Verifier.Verify(ctx, from(device, address))
+		g, err := s.Verifier.Verify(ctx, iamtest.From(device, address))
 		if err == nil {
 			if _, err := s.Verifier.Renew(ctx, g.Ref()); err != nil {
 				t.Errorf("%s may connect and not stay: %v", address, err)
@@ -55,10 +56,10 @@ func TestNetworks(t *testing.T) {
 		{networks.Network{Mode: networks.NetworkDeny, Countries: []string{"SE"}}, []bool{false, true, false, false, false, true, false}}, // of no known country: in doubt, no
 		{networks.Network{Mode: networks.NetworkAllow, Ranges: []string{"203.0.113.0/24"}, Countries: []string{"NO"}}, []bool{false, true, true, false, false, false, false}},
 	} {
-		set, err := s.Networks.SetNetwork(ctx, s.admin, s.iot, tt.n)
-		check(t, err)
-		got, err := s.Networks.Network(ctx, s.admin, s.iot)
-		if check(t, err); !slices.Equal(got.Ranges, set.Ranges) || got.Mode != tt.n.Mode || !slices.Equal(got.Countries, tt.n.Countries) {
+		set, err := s.Networks.SetNetwork(ctx, s.Admin, s.IoT, tt.n)
+		iamtest.Check(t, err)
+		got, err := s.Networks.Network(ctx, s.Admin, s.IoT)
+		if iamtest.Check(t, err); !slices.Equal(got.Ranges, set.Ranges) || got.Mode != tt.n.Mode || !slices.Equal(got.Countries, tt.n.Countries) {
 			t.Errorf("set %+v, read %+v", set, got)
 		}
 		for i, p := range places {
@@ -68,32 +69,32 @@ func TestNetworks(t *testing.T) {
 		}
 	}
 	// One that is connected is asked for again, and sent away.
-	_, err := s.Networks.SetNetwork(ctx, s.admin, s.iot, networks.Network{Mode: networks.NetworkOff})
-	check(t, err)
-	g, err := s.Verifier.Verify(ctx, from(device, "198.51.100.7:1"))
-	check(t, err)
-	rd := s.core.Feed.Subscribe()
-	_, err = s.Networks.SetNetwork(ctx, s.admin, s.iot, networks.Network{Mode: networks.NetworkAllow, Ranges: []string{"192.0.2.0/24"}})
-	check(t, err)
-	if p := <-rd.C; p.Principal != (auth.Principal{Org: s.iot}) {
+	_, err := s.Networks.SetNetwork(ctx, s.Admin, s.IoT, networks.Network{Mode: networks.NetworkOff})
+	iamtest.Check(t, err)
+	g, err := s.Verifier.Verify(ctx, iamtest.From(device, "198.51.100.7:1"))
+	iamtest.Check(t, err)
+	rd := s.Core().Feed.Subscribe()
+	_, err = s.Networks.SetNetwork(ctx, s.Admin, s.IoT, networks.Network{Mode: networks.NetworkAllow, Ranges: []string{"192.0.2.0/24"}})
+	iamtest.Check(t, err)
+	if p := <-rd.C; p.Principal != (auth.Principal{Org: s.IoT}) {
 		t.Errorf("told %v", p)
 	}
 	_, err = s.Verifier.Renew(ctx, g.Ref())
-	wantCode(t, err, errs.Denied)
-	if _, err := s.Devices.Device(ctx, iam.Actor{Principal: s.application.Principal(), Address: "198.51.100.7"}, s.iot, "t", "d"); err != nil {
+	iamtest.WantCode(t, err, errs.Denied)
+	if _, err := s.Devices.Device(ctx, iam.Actor{Principal: s.Application.Principal(), Address: "198.51.100.7"}, s.IoT, "t", "d"); err != nil {
 		t.Errorf("network rules are for the API too: %v", err)
 	}
-	s.core.Forget(iam.Effect{Gates: true})
-	s.db.fail(errDisk)
+	s.Core().Forget(iam.Effect{Gates: true})
+	s.DB.Fail(iamtest.ErrDisk)
 	_, err = s.Verifier.Renew(ctx, g.Ref())
-	wantCode(t, err, errs.Unavailable)
-	s.db.fail(nil)
+	iamtest.WantCode(t, err, errs.Unavailable)
+	s.DB.Fail(nil)
 }
 
 func TestNetworksRefused(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	ctx := t.Context()
-	org, _ := w.simple(t)
+	org, _ := w.Simple(t)
 	for name, tc := range map[string]struct {
 		n    networks.Network
 		says string
@@ -106,18 +107,18 @@ func TestNetworksRefused(t *testing.T) {
 		"no file":    {networks.Network{Mode: networks.NetworkDeny, Countries: []string{"SE"}}, "country_database"},
 		"many":       {networks.Network{Mode: networks.NetworkDeny, Ranges: manyRanges(networks.MaxRanges + 1)}, "at most 1000"},
 	} {
-		_, err := w.Networks.SetNetwork(ctx, w.admin, org, tc.n)
+		_, err := w.Networks.SetNetwork(ctx, w.Admin, org, tc.n)
 		if errs.CodeOf(err) != errs.Invalid || !strings.Contains(errs.Message(err), tc.says) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	w.newPerson(t, "reader")
-	reader := w.join(t, org, "reader", rbac.Reader)
-	wantCode(t, second(w.Networks.Network(ctx, reader, org)), errs.Denied)
-	wantCode(t, second(w.Networks.Policies(ctx, reader, org)), errs.Denied)
-	wantCode(t, second(w.Networks.Compliance(ctx, reader, org, networks.Policies{})), errs.Denied)
-	wantCode(t, third(w.Networks.NonCompliant(ctx, reader, org, iam.Page{})), errs.Denied)
-	wantCode(t, second(w.Networks.Network(ctx, w.admin, "nope00")), errs.NotFound)
+	w.NewPerson(t, "reader")
+	reader := w.Join(t, org, "reader", rbac.Reader)
+	iamtest.WantCode(t, iamtest.Second(w.Networks.Network(ctx, reader, org)), errs.Denied)
+	iamtest.WantCode(t, iamtest.Second(w.Networks.Policies(ctx, reader, org)), errs.Denied)
+	iamtest.WantCode(t, iamtest.Second(w.Networks.Compliance(ctx, reader, org, networks.Policies{})), errs.Denied)
+	iamtest.WantCode(t, iamtest.Third(w.Networks.NonCompliant(ctx, reader, org, iam.Page{})), errs.Denied)
+	iamtest.WantCode(t, iamtest.Second(w.Networks.Network(ctx, w.Admin, "nope00")), errs.NotFound)
 }
 
 func manyRanges(n int) (all []string) {
@@ -129,15 +130,15 @@ func manyRanges(n int) (all []string) {
 
 // What devices must present, by the policy of their type or their organisation.
 func TestPolicies(t *testing.T) {
-	s := newScene(t)
+	s := iamtest.NewScene(t)
 	ctx := t.Context()
-	good := s.good()
-	withBoth := with(good["device"].c, func(c *auth.Credentials) { c.Certificate = s.certificate })
-	with := map[string]auth.Credentials{"token": good["device"].c, "certificate": certLogin(s.iot, "t:d", s.certificate), "both": withBoth}
+	good := s.Good()
+	withBoth := iamtest.With(good["device"].C, func(c *auth.Credentials) { c.Certificate = s.Certificate })
+	with := map[string]auth.Credentials{"token": good["device"].C, "certificate": iamtest.CertLogin(s.IoT, "t:d", s.Certificate), "both": withBoth}
 	refs := map[string]auth.Ref{}
 	for what, c := range with {
 		g, err := s.Verifier.Verify(ctx, c)
-		check(t, err)
+		iamtest.Check(t, err)
 		refs[what] = g.Ref()
 	}
 	for _, tt := range []struct {
@@ -153,8 +154,8 @@ func TestPolicies(t *testing.T) {
 		{networks.Policies{Types: map[string]string{"t": ""}}, "both certificate"},
 		{networks.Policies{Types: map[string]string{"g": networks.PolicyBoth}}, "both certificate"},
 	} {
-		_, err := s.Networks.SetPolicies(ctx, s.admin, s.iot, tt.p)
-		check(t, err)
+		_, err := s.Networks.SetPolicies(ctx, s.Admin, s.IoT, tt.p)
+		iamtest.Check(t, err)
 		for what := range with {
 			want := slices.Contains(strings.Fields(tt.want), what)
 			_, fresh := s.Verifier.Verify(ctx, with[what])
@@ -165,31 +166,31 @@ func TestPolicies(t *testing.T) {
 				}
 			}
 		}
-		if _, err := s.Verifier.Verify(ctx, good["application"].c); err != nil {
+		if _, err := s.Verifier.Verify(ctx, good["application"].C); err != nil {
 			t.Errorf("%+v: an application: %v", tt.p, err)
 		}
-		if _, err := s.Verifier.Verify(ctx, good["same id in another"].c); err != nil {
+		if _, err := s.Verifier.Verify(ctx, good["same id in another"].C); err != nil {
 			t.Errorf("%+v: another organisation: %v", tt.p, err)
 		}
 	}
 	for bad, says := range map[string]string{"tls-optional": "always requires TLS", "x": "must be"} {
-		_, err := s.Networks.SetPolicies(ctx, s.admin, s.iot, networks.Policies{Default: bad})
+		_, err := s.Networks.SetPolicies(ctx, s.Admin, s.IoT, networks.Policies{Default: bad})
 		if errs.CodeOf(err) != errs.Invalid || !strings.Contains(errs.Message(err), says) {
 			t.Errorf("%s: %v", bad, err)
 		}
-		_, err = s.Networks.Compliance(ctx, s.admin, s.iot, networks.Policies{Types: map[string]string{"t": bad}})
-		wantCode(t, err, errs.Invalid)
+		_, err = s.Networks.Compliance(ctx, s.Admin, s.IoT, networks.Policies{Types: map[string]string{"t": bad}})
+		iamtest.WantCode(t, err, errs.Invalid)
 	}
-	wantCode(t, second(s.Networks.SetPolicies(ctx, s.admin, s.iot, networks.Policies{Types: map[string]string{"nope": networks.PolicyBoth}})), errs.NotFound)
+	iamtest.WantCode(t, iamtest.Second(s.Networks.SetPolicies(ctx, s.Admin, s.IoT, networks.Policies{Types: map[string]string{"nope": networks.PolicyBoth}})), errs.NotFound)
 }
 
 // The preview counts who could not connect, and the report names them.
 func TestCompliance(t *testing.T) {
-	s := newScene(t) // of type t: d with a certificate and behind without; of type g: g with one
+	s := iamtest.NewScene(t) // of type t: d with a certificate and behind without; of type g: g with one
 	ctx := t.Context()
 	without := func(p networks.Policies) map[string]int64 {
-		all, err := s.Networks.Compliance(ctx, s.admin, s.iot, p)
-		check(t, err)
+		all, err := s.Networks.Compliance(ctx, s.Admin, s.IoT, p)
+		iamtest.Check(t, err)
 		m := map[string]int64{}
 		for _, c := range all {
 			m[c.Type+" "+c.Policy] = c.Without
@@ -210,23 +211,23 @@ func TestCompliance(t *testing.T) {
 	check2(without(networks.Policies{}), map[string]int64{"t either": 0, "g either": 0})
 	check2(without(networks.Policies{Default: networks.PolicyCertificate}), map[string]int64{"t certificate": 1, "g certificate": 0})
 	check2(without(networks.Policies{Default: networks.PolicyBoth, Types: map[string]string{"t": networks.PolicyToken}}), map[string]int64{"t token": 0, "g both": 0})
-	all, _, err := s.Networks.NonCompliant(ctx, s.admin, s.iot, iam.Page{})
-	if check(t, err); len(all) != 0 {
+	all, _, err := s.Networks.NonCompliant(ctx, s.Admin, s.IoT, iam.Page{})
+	if iamtest.Check(t, err); len(all) != 0 {
 		t.Errorf("%v", all)
 	}
-	_, err = s.Networks.SetPolicies(ctx, s.admin, s.iot, networks.Policies{Types: map[string]string{"t": networks.PolicyCertificate}})
-	check(t, err)
-	all, _, err = s.Networks.NonCompliant(ctx, s.admin, s.iot, iam.Page{})
-	if check(t, err); !slices.Equal(all, []records.DeviceName{{Type: "t", ID: "behind"}}) {
+	_, err = s.Networks.SetPolicies(ctx, s.Admin, s.IoT, networks.Policies{Types: map[string]string{"t": networks.PolicyCertificate}})
+	iamtest.Check(t, err)
+	all, _, err = s.Networks.NonCompliant(ctx, s.Admin, s.IoT, iam.Page{})
+	if iamtest.Check(t, err); !slices.Equal(all, []records.DeviceName{{Type: "t", ID: "behind"}}) {
 		t.Errorf("%v", all)
 	}
-	s.clock.move(s.certificate.NotAfter.Sub(s.clock.now()))
-	all, next, err := s.Networks.NonCompliant(ctx, s.admin, s.iot, iam.Page{Limit: 1})
-	if check(t, err); len(all) != 1 || next == "" {
+	s.Clock.Move(s.Certificate.NotAfter.Sub(s.Clock.Now()))
+	all, next, err := s.Networks.NonCompliant(ctx, s.Admin, s.IoT, iam.Page{Limit: 1})
+	if iamtest.Check(t, err); len(all) != 1 || next == "" {
 		t.Errorf("%v %q", all, next)
 	}
-	rest, next, err := s.Networks.NonCompliant(ctx, s.admin, s.iot, iam.Page{Limit: 1, After: next})
-	if check(t, err); len(rest) != 1 || rest[0] == all[0] || next != "" {
+	rest, next, err := s.Networks.NonCompliant(ctx, s.Admin, s.IoT, iam.Page{Limit: 1, After: next})
+	if iamtest.Check(t, err); len(rest) != 1 || rest[0] == all[0] || next != "" {
 		t.Errorf("%v %q", rest, next)
 	}
 }

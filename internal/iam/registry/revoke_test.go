@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -16,26 +17,26 @@ import (
 
 // Each scope hits what it names, of its own organisation, and nothing else.
 func TestRevokeScopes(t *testing.T) {
-	w := newWorld(t)
+	w := iamtest.NewWorld(t)
 	ctx := t.Context()
-	org, _ := w.simple(t)
-	other, _ := w.simple(t)
-	w.newType(t, org, "tt", records.ClassDevice)
+	org, _ := w.Simple(t)
+	other, _ := w.Simple(t)
+	w.NewType(t, org, "tt", records.ClassDevice)
 	enrol := func(org auth.OrgID, typ, id string) *x509.Certificate {
 		t.Helper()
 		if id != "d" || typ != "t" {
-			w.newDevice(t, records.Device{Org: org, Type: typ, ID: id})
+			w.NewDevice(t, records.Device{Org: org, Type: typ, ID: id})
 		}
-		token, err := w.Enrolment.CreateEnrolment(ctx, w.admin, org, typ, id, 0)
-		check(t, err)
-		chain, err := w.Enrolment.Enrol(ctx, token, records.DeviceName{}, newCSR(t), "192.0.2.1")
-		check(t, err)
+		token, err := w.Enrolment.CreateEnrolment(ctx, w.Admin, org, typ, id, 0)
+		iamtest.Check(t, err)
+		chain, err := w.Enrolment.Enrol(ctx, token, records.DeviceName{}, iamtest.NewCSR(t), "192.0.2.1")
+		iamtest.Check(t, err)
 		return chain[0]
 	}
 	certs := map[string]*x509.Certificate{"t:d": enrol(org, "t", "d"), "t:e": enrol(org, "t", "e"), "tt:d": enrol(org, "tt", "d"), "t:f": enrol(org, "t", "f")}
 	foreign := enrol(other, "t", "d")
 	works := func(org auth.OrgID, name string, c *x509.Certificate) bool {
-		_, err := w.Verifier.Verify(ctx, certLogin(org, name, c))
+		_, err := w.Verifier.Verify(ctx, iamtest.CertLogin(org, name, c))
 		return err == nil
 	}
 	by := iam.Actor{Principal: auth.Principal{Org: other, Kind: auth.Application, ID: "a"}}
@@ -54,9 +55,9 @@ func TestRevokeScopes(t *testing.T) {
 		tt.scope.Org = org
 		v := certificates.Revocation{Scope: tt.scope, Reason: "key-compromise"}
 		_, err := w.Certificates.Revoke(ctx, by, v)
-		wantCode(t, err, errs.NotFound)
+		iamtest.WantCode(t, err, errs.NotFound)
 		want := certificates.Hit{Certificates: int64(len(tt.hits)), Devices: int64(len(tt.hits))}
-		if got, err := w.Certificates.PreviewRevocation(ctx, w.admin, v); err != nil || got != want {
+		if got, err := w.Certificates.PreviewRevocation(ctx, w.Admin, v); err != nil || got != want {
 			t.Errorf("%v: would hit %+v, %v; want %+v", tt.scope, got, err, want)
 		}
 		for _, name := range tt.hits {
@@ -64,11 +65,11 @@ func TestRevokeScopes(t *testing.T) {
 				t.Errorf("%v: %s does not work before", tt.scope, name)
 			}
 		}
-		w.db.fail(errDisk)
-		_, err = w.Certificates.Revoke(ctx, w.admin, v)
-		wantCode(t, err, errs.Unavailable)
-		w.db.fail(nil)
-		if got, err := w.Certificates.Revoke(ctx, w.admin, v); err != nil || got != want {
+		w.DB.Fail(iamtest.ErrDisk)
+		_, err = w.Certificates.Revoke(ctx, w.Admin, v)
+		iamtest.WantCode(t, err, errs.Unavailable)
+		w.DB.Fail(nil)
+		if got, err := w.Certificates.Revoke(ctx, w.Admin, v); err != nil || got != want {
 			t.Errorf("%v: hit %+v, %v; want %+v", tt.scope, got, err, want)
 		}
 		for _, name := range tt.hits {
@@ -90,36 +91,36 @@ func TestRevokeScopes(t *testing.T) {
 		"reason": {Scope: ca.Scope{Org: org}, Reason: "boredom"}, "serial": {Scope: ca.Scope{Org: org, Serial: "1x"}, Reason: "cessation"},
 		"authority": {Scope: ca.Scope{Org: org, Authority: "x"}, Reason: "cessation"}, "type": {Scope: ca.Scope{Org: org, Type: "a/b"}, Reason: "cessation"},
 	} {
-		_, err := w.Certificates.Revoke(ctx, w.admin, v)
+		_, err := w.Certificates.Revoke(ctx, w.Admin, v)
 		if errs.CodeOf(err) != errs.Invalid {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	_, err := w.Certificates.Revoke(ctx, w.admin, certificates.Revocation{Scope: ca.Scope{Org: org, Authority: "0102030405060708"}, Reason: "cessation"})
-	wantCode(t, err, errs.NotFound)
+	_, err := w.Certificates.Revoke(ctx, w.Admin, certificates.Revocation{Scope: ca.Scope{Org: org, Authority: "0102030405060708"}, Reason: "cessation"})
+	iamtest.WantCode(t, err, errs.NotFound)
 }
 
 // A cutOff is an authority after which the store fails.
 type cutOff struct {
 	iam.Authority
-	w *world
+	w *iamtest.World
 }
 
 func (c cutOff) RevokeScope(ctx context.Context, s ca.Scope, reason int) (int64, error) {
 	n, err := c.Authority.RevokeScope(ctx, s, reason)
-	c.w.db.fail(errDisk)
+	c.w.DB.Fail(iamtest.ErrDisk)
 	return n, err
 }
 
 // If it ends between the ledger and our own rows, the certificate is refused.
 func TestRevokeInterrupted(t *testing.T) {
-	w := newWorld(t)
-	org, _ := w.simple(t)
-	cert := w.enrolled(t, org)
-	w.core.Issuer = cutOff{w.core.Issuer, w}
-	_, err := w.Certificates.Revoke(t.Context(), w.admin, certificates.Revocation{Scope: ca.Scope{Org: org}, Reason: "cessation"})
-	wantCode(t, err, errs.Unavailable)
-	w.db.fail(nil)
-	_, err = w.Verifier.Verify(t.Context(), certLogin(org, "t:d", cert))
-	wantCode(t, err, errs.Unauthenticated)
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
+	cert := w.Enrolled(t, org)
+	w.Core().Issuer = cutOff{w.Core().Issuer, w}
+	_, err := w.Certificates.Revoke(t.Context(), w.Admin, certificates.Revocation{Scope: ca.Scope{Org: org}, Reason: "cessation"})
+	iamtest.WantCode(t, err, errs.Unavailable)
+	w.DB.Fail(nil)
+	_, err = w.Verifier.Verify(t.Context(), iamtest.CertLogin(org, "t:d", cert))
+	iamtest.WantCode(t, err, errs.Unauthenticated)
 }

@@ -1,10 +1,11 @@
-package registry
+package registry_test
 
 import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -12,21 +13,21 @@ import (
 )
 
 func TestRoleHolders(t *testing.T) {
-	h := newHeld(t)
+	h := iamtest.NewHeld(t)
 	ctx := t.Context()
-	_, err := h.Members.PutRole(ctx, h.admin, records.Role{Org: h.org, Name: "night-shift", Set: rbac.Of(rbac.RoleRead, rbac.DeviceRead)})
-	check(t, err)
-	h.newPerson(t, "bob")
-	bob := h.join(t, h.org, "bob", "night-shift")
-	_, err = h.Members.PutTeam(ctx, h.admin, records.Team{Org: h.org, ID: "crew", Role: "night-shift"})
-	check(t, err)
-	_, _, err = h.People.Invite(ctx, h.admin, people.Invitation{Org: h.org, Email: "eve@example.com", Role: "night-shift"}, 0)
-	check(t, err)
-	_, _, err = h.Applications.CreateApplication(ctx, h.admin, records.Application{Org: h.org, Name: "dashboard", Role: "night-shift"})
-	check(t, err)
+	_, err := h.Members.PutRole(ctx, h.Admin, records.Role{Org: h.Org, Name: "night-shift", Set: rbac.Of(rbac.RoleRead, rbac.DeviceRead)})
+	iamtest.Check(t, err)
+	h.NewPerson(t, "bob")
+	bob := h.Join(t, h.Org, "bob", "night-shift")
+	_, err = h.Members.PutTeam(ctx, h.Admin, records.Team{Org: h.Org, ID: "crew", Role: "night-shift"})
+	iamtest.Check(t, err)
+	_, _, err = h.People.Invite(ctx, h.Admin, people.Invitation{Org: h.Org, Email: "eve@example.com", Role: "night-shift"}, 0)
+	iamtest.Check(t, err)
+	_, _, err = h.Applications.CreateApplication(ctx, h.Admin, records.Application{Org: h.Org, Name: "dashboard", Role: "night-shift"})
+	iamtest.Check(t, err)
 
-	all, err := h.Members.RoleHolders(ctx, h.admin, h.org, "night-shift")
-	check(t, err)
+	all, err := h.Members.RoleHolders(ctx, h.Admin, h.Org, "night-shift")
+	iamtest.Check(t, err)
 	seen := map[string]string{}
 	for _, x := range all {
 		seen[x.Kind] = x.Name
@@ -35,15 +36,15 @@ func TestRoleHolders(t *testing.T) {
 		t.Errorf("holders %+v", all)
 	}
 	counts := func(a iam.Actor) map[string]int {
-		all, err := h.Members.RoleCounts(ctx, a, h.org)
-		check(t, err)
+		all, err := h.Members.RoleCounts(ctx, a, h.Org)
+		iamtest.Check(t, err)
 		n := map[string]int{}
 		for _, c := range all {
 			n[c.Role+" "+c.Kind] = c.Count
 		}
 		return n
 	}
-	if n := counts(h.admin); n["night-shift member"] != 1 || n["night-shift team"] != 1 || n["PD_DEVELOPER_USER member"] != 1 {
+	if n := counts(h.Admin); n["night-shift member"] != 1 || n["night-shift team"] != 1 || n["PD_DEVELOPER_USER member"] != 1 {
 		t.Errorf("counts %v", n)
 	}
 	// Who may see roles, but neither people nor API keys, learns of none.
@@ -51,37 +52,37 @@ func TestRoleHolders(t *testing.T) {
 		t.Errorf("bob sees %v", n)
 	}
 	// h.member sees API keys, and no people.
-	if n := counts(h.member); n["night-shift API key"] != 1 || n["night-shift member"] != 0 {
+	if n := counts(h.Member); n["night-shift API key"] != 1 || n["night-shift member"] != 0 {
 		t.Errorf("a developer sees %v", n)
 	}
-	h.newPerson(t, "carl")
-	stranger := h.join(t, h.newOrg(t, records.ProfilePlain), "carl", rbac.Owner)
-	_, err = h.Members.RoleHolders(ctx, stranger, h.org, "night-shift")
-	wantCode(t, err, errs.NotFound)
-	_, err = h.Members.RoleCounts(ctx, stranger, h.org)
-	wantCode(t, err, errs.NotFound)
+	h.NewPerson(t, "carl")
+	stranger := h.Join(t, h.NewOrg(t, records.ProfilePlain), "carl", rbac.Owner)
+	_, err = h.Members.RoleHolders(ctx, stranger, h.Org, "night-shift")
+	iamtest.WantCode(t, err, errs.NotFound)
+	_, err = h.Members.RoleCounts(ctx, stranger, h.Org)
+	iamtest.WantCode(t, err, errs.NotFound)
 }
 
 // An organisation sees of its people whether they have a second factor, and their
 // address only once they have proved that it is theirs.
 func TestMemberShowsWhatIsProved(t *testing.T) {
-	h := newHeld(t)
-	check(t, h.exec(t, `UPDATE person SET email = 'ann@example.com' WHERE id = 'ann'`))
+	h := iamtest.NewHeld(t)
+	iamtest.Check(t, h.Exec(t, `UPDATE person SET email = 'ann@example.com' WHERE id = 'ann'`))
 	ann := func() records.Member {
 		t.Helper()
-		m, err := h.Members.Member(t.Context(), h.admin, h.org, "ann")
-		check(t, err)
+		m, err := h.Members.Member(t.Context(), h.Admin, h.Org, "ann")
+		iamtest.Check(t, err)
 		return m
 	}
 	if m := ann(); m.Email != "" || m.SecondFactor || m.Provided {
 		t.Errorf("before: %+v", m)
 	}
-	check(t, h.exec(t, `UPDATE person SET confirmed = TRUE WHERE id = 'ann'`))
-	check(t, h.exec(t, `INSERT INTO person_totp (person, id, name, secret, created_at) VALUES ('ann', '1', 'phone', '', 1)`))
+	iamtest.Check(t, h.Exec(t, `UPDATE person SET confirmed = TRUE WHERE id = 'ann'`))
+	iamtest.Check(t, h.Exec(t, `INSERT INTO person_totp (person, id, name, secret, created_at) VALUES ('ann', '1', 'phone', '', 1)`))
 	if m := ann(); m.Email != "ann@example.com" || m.SecondFactor {
 		t.Errorf("a factor that is not confirmed counts: %+v", m)
 	}
-	check(t, h.exec(t, `UPDATE person_totp SET confirmed = TRUE`))
+	iamtest.Check(t, h.Exec(t, `UPDATE person_totp SET confirmed = TRUE`))
 	if m := ann(); !m.SecondFactor {
 		t.Errorf("after: %+v", m)
 	}

@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"bytes"
@@ -8,44 +8,45 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
 // No secret that was ever handed out is in any file or in the log.
 func TestSecretsAreNowhere(t *testing.T) {
-	s := newScene(t)
+	s := iamtest.NewScene(t)
 	ctx := t.Context()
 	secrets := map[string]secret.String{
-		"device": s.device, "gateway": s.gateway, "user": s.user, "application": s.applicationToken, "session": s.session,
-		"enrolment": s.newEnrolment(t, s.iot, "t", "d"),
+		"device": s.Device, "gateway": s.Gateway, "user": s.User, "application": s.ApplicationToken, "session": s.Session,
+		"enrolment": s.NewEnrolment(t, s.IoT, "t", "d"),
 	}
 	var err error
-	add := func(name string, v secret.String, e error) { check(t, e); secrets[name] = v }
-	v, err := s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
+	add := func(name string, v secret.String, e error) { iamtest.Check(t, e); secrets[name] = v }
+	v, err := s.Credentials.RotateToken(ctx, s.Admin, auth.Principal{Org: s.IoT, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
 	add("rotated device", v, err)
-	v, err = s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Application, ID: s.application.Key}, credentials.Rotation{})
+	v, err = s.Credentials.RotateToken(ctx, s.Admin, auth.Principal{Org: s.IoT, Kind: auth.Application, ID: s.Application.Key}, credentials.Rotation{})
 	add("rotated application", v, err)
-	v, err = s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.plain, Kind: auth.User, ID: "ann"}, credentials.Rotation{})
+	v, err = s.Credentials.RotateToken(ctx, s.Admin, auth.Principal{Org: s.Plain, Kind: auth.User, ID: "ann"}, credentials.Rotation{})
 	add("rotated user", v, err)
-	v, err = s.People.NewSignInCode(ctx, systemActor("test"))
+	v, err = s.People.NewSignInCode(ctx, iamtest.SystemActor("test"))
 	add("code", v, err)
-	v, err = s.People.NewAccessCode(ctx, systemActor("test"))
+	v, err = s.People.NewAccessCode(ctx, iamtest.SystemActor("test"))
 	add("access code", v, err)
 	for name, v := range secrets { // used and misused, so that refusals are logged
 		_, _, _ = s.People.SignIn(ctx, v, "192.0.2.1", "x")
-		_, _ = s.Verifier.Verify(ctx, deviceLogin(s.iot, "t:d", v))
+		_, _ = s.Verifier.Verify(ctx, iamtest.DeviceLogin(s.IoT, "t:d", v))
 		_, _ = s.People.Session(ctx, v, "")
-		_, _ = s.Verifier.ApplicationActor(ctx, s.application.Key, v, "")
+		_, _ = s.Verifier.ApplicationActor(ctx, s.Application.Key, v, "")
 		if len(v.Reveal()) < 27 { // 160 bits of 62 letters
 			t.Errorf("%s has %d letters", name, len(v.Reveal()))
 		}
 	}
-	if s.log.String() == "" {
+	if s.Log.String() == "" {
 		t.Error("refusals are not logged")
 	}
-	texts := map[string][]byte{"the log": []byte(s.log.String())}
-	check(t, filepath.WalkDir(s.dir, func(path string, d os.DirEntry, err error) error {
+	texts := map[string][]byte{"the log": []byte(s.Log.String())}
+	iamtest.Check(t, filepath.WalkDir(s.Dir, func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -53,8 +54,8 @@ func TestSecretsAreNowhere(t *testing.T) {
 		texts[path] = b
 		return err
 	}))
-	texts["the rows"] = dbtest.Dump(t, s.file)
-	if len(texts) < 3 || !bytes.Contains(join(texts), []byte(s.application.Key)) {
+	texts["the rows"] = dbtest.Dump(t, s.File)
+	if len(texts) < 3 || !bytes.Contains(join(texts), []byte(s.Application.Key)) {
 		t.Fatal("the files of the store were not read")
 	}
 	for where, text := range texts {

@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/users"
 	"github.com/keepmq/keepmq/internal/iam/verify"
@@ -32,53 +33,53 @@ func fetchKeys(ctx context.Context, url string, roots *x509.CertPool) ([]byte, e
 }
 
 // trust makes p the issuer "idp" of org.
-func (w *world) trust(t *testing.T, org auth.OrgID, p *jwttest.Provider, o credentials.IssuerOptions) {
+func trust(t *testing.T, w *iamtest.World, org auth.OrgID, p *jwttest.Provider, o credentials.IssuerOptions) {
 	t.Helper()
-	w.core.FetchKeys = fetchKeys
+	w.Core().FetchKeys = fetchKeys
 	o.Discover, o.CA = true, p.CA()
-	_, err := w.Credentials.CreateIssuer(t.Context(), w.admin,
+	_, err := w.Credentials.CreateIssuer(t.Context(), w.Admin,
 		credentials.Issuer{Org: org, Name: "idp", Issuer: p.URL, Audience: jwttest.Audience, IssuerOptions: o})
-	check(t, err)
+	iamtest.Check(t, err)
 }
 
-func (w *world) editIssuer(t *testing.T, edit func(*credentials.IssuerOptions)) {
+func editIssuer(t *testing.T, w *iamtest.World, edit func(*credentials.IssuerOptions)) {
 	t.Helper()
-	check(t, second(w.Credentials.UpdateIssuer(t.Context(), w.admin, credentials.Issuer{Org: "plant1", Name: "idp"}, edit)))
+	iamtest.Check(t, iamtest.Second(w.Credentials.UpdateIssuer(t.Context(), w.Admin, credentials.Issuer{Org: "plant1", Name: "idp"}, edit)))
 }
 
 func ruleList(t *testing.T, lines ...string) []records.Rule {
 	t.Helper()
 	rules, err := users.ParseRules(strings.Join(lines, "\n"))
-	check(t, err)
+	iamtest.Check(t, err)
 	return rules
 }
 
 // refusedFor checks that credentials are refused, and what plant1 is told about it.
-func (w *world) refusedFor(t *testing.T, c auth.Credentials, reason string) {
+func refusedFor(t *testing.T, w *iamtest.World, c auth.Credentials, reason string) {
 	t.Helper()
-	w.signsIn(t, c, "")
-	all, err := w.Verifier.RefusedLately(t.Context(), w.admin, "plant1", auth.Principal{})
-	check(t, err)
+	w.SignsIn(t, c, "")
+	all, err := w.Verifier.RefusedLately(t.Context(), w.Admin, "plant1", auth.Principal{})
+	iamtest.Check(t, err)
 	if len(all) == 0 || !strings.Contains(all[0].Reason, reason) {
 		t.Errorf("want the reason %q first in %+v", reason, all)
 	}
 }
 
 // wantTopics checks a grant and its renewal. An entry is "pub NAME" or "sub FILTER", after "!" if it is refused.
-func (w *world) wantTopics(t *testing.T, g *auth.Grant, entries ...string) {
+func wantTopics(t *testing.T, w *iamtest.World, g *auth.Grant, entries ...string) {
 	t.Helper()
 	renewed, err := w.Verifier.Renew(t.Context(), g.Ref())
-	check(t, err)
+	iamtest.Check(t, err)
 	for _, entry := range entries {
 		rest, refused := strings.CutPrefix(entry, "!")
 		action, text, _ := strings.Cut(rest, " ")
 		for _, g := range []*auth.Grant{g, renewed} {
 			filter, err := topic.ParseFilter(text)
-			check(t, err)
+			iamtest.Check(t, err)
 			allowed := g.AllowFilter(filter) == nil && g.ReceivesAll(filter)
 			if action == "pub" {
 				name, err := topic.ParseName(text)
-				check(t, err)
+				iamtest.Check(t, err)
 				allowed = g.Allow(auth.Publish, name) == nil
 			}
 			if allowed == refused {
@@ -89,58 +90,58 @@ func (w *world) wantTopics(t *testing.T, g *auth.Grant, entries ...string) {
 }
 
 func TestTokenAsPassword(t *testing.T) {
-	w, p := plants(t), jwttest.New(t)
-	check(t, w.Hostnames.GiveServerName(t.Context(), w.admin, "plant2", "mqtt.two.example"))
+	w, p := iamtest.Plants(t), jwttest.New(t)
+	iamtest.Check(t, w.Hostnames.GiveServerName(t.Context(), w.Admin, "plant2", "mqtt.two.example"))
 	for _, org := range []auth.OrgID{"plant1", "plant2"} {
-		w.namedUser(t, org, "ann", "password-1")
+		w.NamedUser(t, org, "ann", "password-1")
 	}
-	w.namedUser(t, "plant1", "bob", "password-1")
-	w.newType(t, "plant1", "meter", records.ClassDevice)
-	w.newDevice(t, records.Device{Org: "plant1", Type: "meter", ID: "m1"})
-	w.trust(t, "plant1", p, credentials.IssuerOptions{})
+	w.NamedUser(t, "plant1", "bob", "password-1")
+	w.NewType(t, "plant1", "meter", records.ClassDevice)
+	w.NewDevice(t, records.Device{Org: "plant1", Type: "meter", ID: "m1"})
+	trust(t, w, "plant1", p, credentials.IssuerOptions{})
 	ann := p.Token("ann", map[string]any{"groups": strings.Repeat("g", 20<<10), "org": "plant2"})
 
 	for _, name := range []string{"", "ann", "bob", " any thing ", "plant1/", "plant1/x", "use-token-auth", ann} {
-		w.signsIn(t, nameLogin(name, ann), "user:plant1:ann")
+		w.SignsIn(t, iamtest.NameLogin(name, ann), "user:plant1:ann")
 	}
-	w.signsIn(t, with(nameLogin("", ann), func(c *auth.Credentials) { c.HasUsername = false }), "user:plant1:ann")
-	w.signsIn(t, nameLogin("", p.Token("m1", nil)), "device:plant1:meter:m1")
-	w.signsIn(t, nameLogin("", p.Token("meter:m1", nil)), "device:plant1:meter:m1")
-	g, err := w.bear(t.Context(), auth.Credentials{ClientID: "any"}, "n,,", p.Token("m1", nil))
+	w.SignsIn(t, iamtest.With(iamtest.NameLogin("", ann), func(c *auth.Credentials) { c.HasUsername = false }), "user:plant1:ann")
+	w.SignsIn(t, iamtest.NameLogin("", p.Token("m1", nil)), "device:plant1:meter:m1")
+	w.SignsIn(t, iamtest.NameLogin("", p.Token("meter:m1", nil)), "device:plant1:meter:m1")
+	g, err := w.Bear(t.Context(), auth.Credentials{ClientID: "any"}, "n,,", p.Token("m1", nil))
 	if err != nil || g.Principal().ID != "meter:m1" {
 		t.Errorf("OAUTHBEARER without a user name: %v", err)
 	}
-	_, err = w.bear(t.Context(), auth.Credentials{ClientID: "any"}, "n,a=bob,", p.Token("ann", nil))
-	wantCode(t, err, errs.Unauthenticated)
+	_, err = w.Bear(t.Context(), auth.Credentials{ClientID: "any"}, "n,a=bob,", p.Token("ann", nil))
+	iamtest.WantCode(t, err, errs.Unauthenticated)
 
 	// Only the server name, the prefix and the default say which organisation it is.
 	atTwo := func(c auth.Credentials) auth.Credentials { c.ServerName = "mqtt.two.example"; return c }
-	w.signsIn(t, nameLogin("plant2/ann", ann), "")
-	w.signsIn(t, atTwo(nameLogin("plant1/ann", ann)), "")
-	w.signsIn(t, atTwo(login("d:plant1:meter:m1", "", secret.New(p.Token("meter:m1", nil)))), "")
-	w.trust(t, "plant2", p, credentials.IssuerOptions{})
-	w.signsIn(t, nameLogin("plant2/", ann), "user:plant2:ann")
-	w.signsIn(t, atTwo(nameLogin("plant1/ann", ann)), "user:plant2:ann")
-	w.signsIn(t, nameLogin("", p.Token("plant2/ann", nil)), "")
+	w.SignsIn(t, iamtest.NameLogin("plant2/ann", ann), "")
+	w.SignsIn(t, atTwo(iamtest.NameLogin("plant1/ann", ann)), "")
+	w.SignsIn(t, atTwo(iamtest.Login("d:plant1:meter:m1", "", secret.New(p.Token("meter:m1", nil)))), "")
+	trust(t, w, "plant2", p, credentials.IssuerOptions{})
+	w.SignsIn(t, iamtest.NameLogin("plant2/", ann), "user:plant2:ann")
+	w.SignsIn(t, atTwo(iamtest.NameLogin("plant1/ann", ann)), "user:plant2:ann")
+	w.SignsIn(t, iamtest.NameLogin("", p.Token("plant2/ann", nil)), "")
 
 	// A Watson client id names the device, and the token must agree.
-	iot, _ := w.simple(t)
-	w.trust(t, iot, p, credentials.IssuerOptions{})
+	iot, _ := w.Simple(t)
+	trust(t, w, iot, p, credentials.IssuerOptions{})
 	for _, name := range []string{"", "use-token-auth", "jwt"} {
-		w.signsIn(t, login("d:"+string(iot)+":t:d", name, secret.New(p.Token("t:d", nil))), "device:"+string(iot)+":t:d")
-		w.signsIn(t, login("d:"+string(iot)+":t:d", name, secret.New(p.Token("t:other", nil))), "")
+		w.SignsIn(t, iamtest.Login("d:"+string(iot)+":t:d", name, secret.New(p.Token("t:d", nil))), "device:"+string(iot)+":t:d")
+		w.SignsIn(t, iamtest.Login("d:"+string(iot)+":t:d", name, secret.New(p.Token("t:other", nil))), "")
 	}
 
-	g = w.signsIn(t, nameLogin("", ann), "user:plant1:ann")
-	check(t, w.Users.DeleteUser(t.Context(), w.admin, "plant1", "ann"))
-	wantCode(t, second(w.Verifier.Renew(t.Context(), g.Ref())), errs.NotFound)
-	w.refusedFor(t, nameLogin("", ann), "no client has this name")
+	g = w.SignsIn(t, iamtest.NameLogin("", ann), "user:plant1:ann")
+	iamtest.Check(t, w.Users.DeleteUser(t.Context(), w.Admin, "plant1", "ann"))
+	iamtest.WantCode(t, iamtest.Second(w.Verifier.Renew(t.Context(), g.Ref())), errs.NotFound)
+	refusedFor(t, w, iamtest.NameLogin("", ann), "no client has this name")
 }
 
 func TestTokenRefusalsSayWhy(t *testing.T) {
-	w, p := plants(t), jwttest.New(t)
-	w.namedUser(t, "plant1", "ann", "password-1")
-	w.trust(t, "plant1", p, credentials.IssuerOptions{ClientIDClaim: "mqtt.id", PublishClaims: []string{"pub"}})
+	w, p := iamtest.Plants(t), jwttest.New(t)
+	w.NamedUser(t, "plant1", "ann", "password-1")
+	trust(t, w, "plant1", p, credentials.IssuerOptions{ClientIDClaim: "mqtt.id", PublishClaims: []string{"pub"}})
 	token := func(name string, value any) string {
 		return p.Token("ann", map[string]any{"mqtt": map[string]any{"id": "any"}, name: value})
 	}
@@ -148,7 +149,7 @@ func TestTokenRefusalsSayWhy(t *testing.T) {
 	header := func(text string) string {
 		return base64.RawURLEncoding.EncodeToString([]byte(text)) + "." + good[1] + "."
 	}
-	w.signsIn(t, nameLogin("", token("x", 1)), "user:plant1:ann")
+	w.SignsIn(t, iamtest.NameLogin("", token("x", 1)), "user:plant1:ann")
 	for _, c := range [][2]string{
 		{token("exp", time.Now().Unix()-1), "has expired"},
 		{token("exp", nil), "no exp claim"},
@@ -166,97 +167,98 @@ func TestTokenRefusalsSayWhy(t *testing.T) {
 		{header(`{"alg":"HS256","kid":"k1"}`) + good[2], "algorithm is not allowed"},
 		{header(`{"alg":"ES256","kid":"k1","x":1}`) + good[2], "signature is wrong"},
 	} {
-		w.refusedFor(t, nameLogin("ann", c[0]), c[1])
-		if strings.Contains(w.log.String(), strings.Split(c[0], ".")[1]) {
+		refusedFor(t, w, iamtest.NameLogin("ann", c[0]), c[1])
+		if strings.Contains(w.Log.String(), strings.Split(c[0], ".")[1]) {
 			t.Errorf("%s: the token is in the log", c[1])
 		}
 	}
-	w.editIssuer(t, func(o *credentials.IssuerOptions) { o.Disabled = true })
-	w.refusedFor(t, nameLogin("", token("x", 1)), "idp is disabled")
+	editIssuer(t, w, func(o *credentials.IssuerOptions) { o.Disabled = true })
+	refusedFor(t, w, iamtest.NameLogin("", token("x", 1)), "idp is disabled")
 }
 
 func TestPasswordThatLooksLikeToken(t *testing.T) {
-	w, p := plants(t), jwttest.New(t)
-	w.trust(t, "plant1", p, credentials.IssuerOptions{})
+	w, p := iamtest.Plants(t), jwttest.New(t)
+	trust(t, w, "plant1", p, credentials.IssuerOptions{})
 	encode := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
 	for name, claims := range map[string]string{"ann": `{"iss":"` + p.URL + `","sub":"x"}`, "bob": `{"iss":"other"}`, "eve": `{}`} {
 		password := encode(`{"alg":"HS256"}`) + "." + encode(claims) + ".c2ln"
-		w.namedUser(t, "plant1", name, password)
-		w.signsIn(t, nameLogin(name, password), "user:plant1:"+name)
-		w.signsIn(t, nameLogin(name, password+"x"), "")
+		w.NamedUser(t, "plant1", name, password)
+		w.SignsIn(t, iamtest.NameLogin(name, password), "user:plant1:"+name)
+		w.SignsIn(t, iamtest.NameLogin(name, password+"x"), "")
 	}
 }
 
 func TestUnregisteredClients(t *testing.T) {
-	w, p, ctx := plants(t), jwttest.New(t), t.Context()
-	w.namedUser(t, "plant1", "ann", "password-1")
-	w.trust(t, "plant1", p, credentials.IssuerOptions{Unregistered: true,
+	w, p, ctx := iamtest.Plants(t), jwttest.New(t), t.Context()
+	w.NamedUser(t, "plant1", "ann", "password-1")
+	trust(t, w, "plant1", p, credentials.IssuerOptions{Unregistered: true,
 		Rules: ruleList(t, "allow write site/%u/#", "allow write id/%c", "allow read news/#")})
 
-	g := w.signsIn(t, nameLogin("ann", p.Token("ann", nil)), "external:plant1:idp:ann")
-	w.wantTopics(t, g, "pub site/ann/x", "!pub site/bob/x", "!pub id/any", "sub news/+", "!sub #")
-	w.signsIn(t, login("d:plant1:t:d", "", secret.New(p.Token("t:d", nil))), "external:plant1:idp:t:d")
+	g := w.SignsIn(t, iamtest.NameLogin("ann", p.Token("ann", nil)), "external:plant1:idp:ann")
+	wantTopics(t, w, g, "pub site/ann/x", "!pub site/bob/x", "!pub id/any", "sub news/+", "!sub #")
+	w.SignsIn(t, iamtest.Login("d:plant1:t:d", "", secret.New(p.Token("t:d", nil))), "external:plant1:idp:t:d")
 	for _, subject := range []string{"+", "#", "bob/x", "%c", "$SYS"} {
-		odd := w.signsIn(t, nameLogin("", p.Token(subject, nil)), "external:plant1:idp:"+subject)
-		w.wantTopics(t, odd, "!pub site/bob/x", "!pub site/bob/x/y", "!pub site/any/x")
+		odd := w.SignsIn(t, iamtest.NameLogin("", p.Token(subject, nil)), "external:plant1:idp:"+subject)
+		wantTopics(t, w, odd, "!pub site/bob/x", "!pub site/bob/x/y", "!pub site/any/x")
 	}
-	e, err := w.Verifier.Explain(ctx, w.admin, verify.Question{Org: "plant1", Who: g.Principal(), Topic: "site/ann/x"})
+	e, err := w.Verifier.Explain(ctx, w.Admin, verify.Question{Org: "plant1", Who: g.Principal(), Topic: "site/ann/x"})
 	if err != nil || !e.Allowed || !strings.Contains(e.Reason, "issuer idp") {
 		t.Errorf("%+v, %v", e, err)
 	}
 
-	check(t, second(w.Locks.CreateLock(ctx, w.admin, records.Lock{Org: "plant1", Kind: records.LockPrincipal, Target: "external:idp:ann", Reason: "lost"})))
-	wantCode(t, second(w.Verifier.Renew(ctx, g.Ref())), errs.Denied)
-	w.signsIn(t, nameLogin("ann", "password-1"), "user:plant1:ann")
+	lock := records.Lock{Org: "plant1", Kind: records.LockPrincipal, Target: "external:idp:ann", Reason: "lost"}
+	iamtest.Check(t, iamtest.Second(w.Locks.CreateLock(ctx, w.Admin, lock)))
+	iamtest.WantCode(t, iamtest.Second(w.Verifier.Renew(ctx, g.Ref())), errs.Denied)
+	w.SignsIn(t, iamtest.NameLogin("ann", "password-1"), "user:plant1:ann")
 
-	w.editIssuer(t, func(o *credentials.IssuerOptions) { o.ClientIDClaim = "cid" })
-	g = w.signsIn(t, nameLogin("", p.Token("bob", map[string]any{"cid": "any"})), "external:plant1:idp:bob")
-	w.wantTopics(t, g, "pub id/any")
-	w.editIssuer(t, func(o *credentials.IssuerOptions) { o.Unregistered = false })
-	wantCode(t, second(w.Verifier.Renew(ctx, g.Ref())), errs.NotFound)
+	editIssuer(t, w, func(o *credentials.IssuerOptions) { o.ClientIDClaim = "cid" })
+	g = w.SignsIn(t, iamtest.NameLogin("", p.Token("bob", map[string]any{"cid": "any"})), "external:plant1:idp:bob")
+	wantTopics(t, w, g, "pub id/any")
+	editIssuer(t, w, func(o *credentials.IssuerOptions) { o.Unregistered = false })
+	iamtest.WantCode(t, iamtest.Second(w.Verifier.Renew(ctx, g.Ref())), errs.NotFound)
 }
 
 func TestClaimsOnlyNarrow(t *testing.T) {
-	w, p := plants(t), jwttest.New(t)
-	w.namedUser(t, "plant1", "ann", "password-1")
-	check(t, w.Users.SetUserRules(t.Context(), w.admin, "plant1", "ann",
+	w, p := iamtest.Plants(t), jwttest.New(t)
+	w.NamedUser(t, "plant1", "ann", "password-1")
+	iamtest.Check(t, w.Users.SetUserRules(t.Context(), w.Admin, "plant1", "ann",
 		ruleList(t, "allow write #", "deny write site/own-secret", "allow read site/#")))
 	const namespace = "https://example.com/claims/mqtt"
-	w.trust(t, "plant1", p, credentials.IssuerOptions{
+	trust(t, w, "plant1", p, credentials.IssuerOptions{
 		Rules:         ruleList(t, "allow write site/#", "deny write site/secret/#", "allow write site/secret/open", "allow read #"),
 		PublishClaims: []string{"acl.pub", "acl.all", namespace + ".pub"}, SubscribeClaims: []string{"acl.all"}})
 	signIn := func(claims map[string]any) *auth.Grant {
-		return w.signsIn(t, nameLogin("", p.Token("ann", claims)), "user:plant1:ann")
+		return w.SignsIn(t, iamtest.NameLogin("", p.Token("ann", claims)), "user:plant1:ann")
 	}
-	w.wantTopics(t, signIn(nil), "!pub site/a", "!sub site/a")
-	w.wantTopics(t, signIn(map[string]any{"acl": map[string]any{"all": []string{"#", "$SYS/#"}}}),
+	wantTopics(t, w, signIn(nil), "!pub site/a", "!sub site/a")
+	wantTopics(t, w, signIn(map[string]any{"acl": map[string]any{"all": []string{"#", "$SYS/#"}}}),
 		"pub site/a", "!pub other", "!pub site/secret/x", "pub site/secret/open", "!pub site/own-secret", "sub site/#", "!sub other", "!sub $SYS/#")
 	g := signIn(map[string]any{"acl": map[string]any{"pub": "site/${username}/+"}, namespace: map[string]any{"pub": []string{"+/b,c", "site/%c"}}})
-	w.wantTopics(t, g, "pub site/ann/x", "!pub site/ann/x/y", "pub site/b,c", "!pub x/b,c", "!pub site/any", "!sub site/ann/x")
+	wantTopics(t, w, g, "pub site/ann/x", "!pub site/ann/x/y", "pub site/b,c", "!pub x/b,c", "!pub site/any", "!sub site/ann/x")
 	if proofs := g.Ref().Proofs(); strings.Contains(proofs, ",") || !strings.HasPrefix(proofs, "issuer:") {
 		t.Errorf("reports would have %q", proofs)
 	}
 
-	w.editIssuer(t, func(o *credentials.IssuerOptions) { o.SubscribeClaims = nil })
-	w.wantTopics(t, signIn(nil), "!pub site/a", "sub site/a")
-	w.wantTopics(t, w.signsIn(t, nameLogin("ann", "password-1"), "user:plant1:ann"), "pub other")
+	editIssuer(t, w, func(o *credentials.IssuerOptions) { o.SubscribeClaims = nil })
+	wantTopics(t, w, signIn(nil), "!pub site/a", "sub site/a")
+	wantTopics(t, w, w.SignsIn(t, iamtest.NameLogin("ann", "password-1"), "user:plant1:ann"), "pub other")
 }
 
 // A device with a certificate and a token may renew the certificate, which does not extend the token.
 func TestTokenBesideCertificate(t *testing.T) {
-	w, p := plants(t), jwttest.New(t)
-	w.newType(t, "plant1", "t", records.ClassDevice)
-	w.newDevice(t, records.Device{Org: "plant1", Type: "t", ID: "d"})
-	w.trust(t, "plant1", p, credentials.IssuerOptions{PublishClaims: []string{"pub"}})
-	c := nameLogin("", p.Token("d", map[string]any{"pub": "x"}))
-	c.Certificate = w.enrolled(t, "plant1")
-	g := w.signsIn(t, c, "device:plant1:t:d")
-	w.wantTopics(t, g, "pub $keepmq/type/t/id/d/certificate/request")
+	w, p := iamtest.Plants(t), jwttest.New(t)
+	w.NewType(t, "plant1", "t", records.ClassDevice)
+	w.NewDevice(t, records.Device{Org: "plant1", Type: "t", ID: "d"})
+	trust(t, w, "plant1", p, credentials.IssuerOptions{PublishClaims: []string{"pub"}})
+	c := iamtest.NameLogin("", p.Token("d", map[string]any{"pub": "x"}))
+	c.Certificate = w.Enrolled(t, "plant1")
+	g := w.SignsIn(t, c, "device:plant1:t:d")
+	wantTopics(t, w, g, "pub $keepmq/type/t/id/d/certificate/request")
 	if proofs := g.Ref().Proofs(); !strings.Contains(proofs, ",cert:") || strings.Contains(proofs, auth.TopicsProof) {
 		t.Errorf("reports would have %q", proofs)
 	}
-	_, renewed, err := w.Verifier.Answer(t.Context(), g.Ref(), newCSR(t))
-	check(t, err)
+	_, renewed, err := w.Verifier.Answer(t.Context(), g.Ref(), iamtest.NewCSR(t))
+	iamtest.Check(t, err)
 	if got, want := renewed.Ref().Expires, g.Ref().Expires; !got.Equal(want) {
 		t.Errorf("the connection lasts until %v, and its token until %v", got, want)
 	}

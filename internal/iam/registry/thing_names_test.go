@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"strings"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
@@ -13,22 +14,22 @@ import (
 const macName = "02:00:00:12:34:56"
 
 func TestThingNames(t *testing.T) {
-	w, ctx := plants(t), t.Context()
-	_, err := w.Orgs.CreateOrg(ctx, w.admin, records.Org{ID: "watson", Profile: records.ProfileIoT2})
-	check(t, err)
-	w.newType(t, "watson", "t", records.ClassDevice)
+	w, ctx := iamtest.Plants(t), t.Context()
+	_, err := w.Orgs.CreateOrg(ctx, w.Admin, records.Org{ID: "watson", Profile: records.ProfileIoT2})
+	iamtest.Check(t, err)
+	w.NewType(t, "watson", "t", records.ClassDevice)
 	for _, typ := range []string{"t", "u", "plant1"} {
-		w.newType(t, "plant1", typ, records.ClassDevice)
+		w.NewType(t, "plant1", typ, records.ClassDevice)
 	}
-	f := newFactory(t, w)
-	f.brings("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, Types: []string{"t"}, Most: 9})
+	f := iamtest.NewFactory(t, w)
+	f.Brings("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, Types: []string{"t"}, Most: 9})
 	longest := strings.Repeat("n:", 64)
 	for _, name := range []string{macName, longest, "7"} {
 		for _, said := range []string{name, name, "t:" + name} {
-			w.signsIn(t, showing(f.named(said)), "device:plant1:t:"+name)
+			w.SignsIn(t, iamtest.Showing(f.Named(said)), "device:plant1:t:"+name)
 		}
 	}
-	w.newDevice(t, records.Device{Org: "plant1", Type: "u", ID: "t:8"})
+	w.NewDevice(t, records.Device{Org: "plant1", Type: "u", ID: "t:8"})
 	for _, d := range []records.Device{
 		{Org: "watson", Type: "t", ID: macName},
 		{Org: "watson", Type: "t", ID: strings.Repeat("n", 37)},
@@ -39,10 +40,10 @@ func TestThingNames(t *testing.T) {
 		{Org: "plant1", Type: "t", ID: "7~20260101T000000Z"},
 		{Org: "plant1", Type: "plant1", ID: "t:9"},
 	} {
-		_, _, err := w.Devices.CreateDevice(ctx, w.admin, d)
-		wantCode(t, err, errs.Invalid)
+		_, _, err := w.Devices.CreateDevice(ctx, w.Admin, d)
+		iamtest.WantCode(t, err, errs.Invalid)
 	}
 	for _, name := range []string{"u:1", longest + "n", "a b", "8"} {
-		w.signsIn(t, showing(f.named(name)), "")
+		w.SignsIn(t, iamtest.Showing(f.Named(name)), "")
 	}
 }

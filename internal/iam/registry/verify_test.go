@@ -1,8 +1,7 @@
-package registry
+package registry_test
 
 import (
 	"context"
-	"crypto/x509"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/iam/verify"
@@ -23,98 +23,22 @@ import (
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
-// scene is a world with somebody of every kind in organisation iot and plain,
-// and the same device id in organisation twin.
-type scene struct {
-	*world
-	iot, plain, twin                     auth.OrgID
-	device, gateway, twinDevice, user    secret.String
-	application                          records.Application
-	applicationToken, session            secret.String
-	person                               string
-	certificate, gatewayCert, twinDevCrt *x509.Certificate
-}
-
-func newScene(t testing.TB) *scene {
-	t.Helper()
-	s := &scene{world: newWorld(t)}
-	ctx := t.Context()
-	s.iot, s.device = s.simple(t)
-	s.newType(t, s.iot, "g", records.ClassGateway)
-	s.gateway = s.newDevice(t, records.Device{Org: s.iot, Type: "g", ID: "g"})
-	s.newDevice(t, records.Device{Org: s.iot, Type: "t", ID: "behind", Gateway: "g:g"})
-	s.twin, s.twinDevice = s.simple(t)
-	s.plain = s.newOrg(t, records.ProfilePlain)
-	var err error
-	_, s.user, err = s.Users.CreateUser(ctx, s.admin, records.User{Org: s.plain, Name: "ann"})
-	check(t, err)
-	s.application, s.applicationToken = s.newApplication(t, s.iot)
-	b := s.bootstrapped(t)
-	s.person = b.Administrator.ID
-	s.join(t, s.iot, s.person, "member")
-	s.session, _ = s.signIn(t, b.CLICode)
-	s.certificate, s.twinDevCrt = s.enrolled(t, s.iot), s.enrolled(t, s.twin)
-	chain, err := s.Enrolment.Enrol(ctx, s.newEnrolment(t, s.iot, "g", "g"), records.DeviceName{}, newCSR(t), "")
-	check(t, err)
-	s.gatewayCert = chain[0]
-	return s
-}
-
-func login(client, user string, password secret.String) auth.Credentials {
-	return auth.Credentials{ClientID: client, HasUsername: true, Username: user, HasPassword: true, Password: password}
-}
-
-// with changes credentials.
-func with(c auth.Credentials, f func(*auth.Credentials)) auth.Credentials { f(&c); return c }
-
-func (s *scene) good() map[string]struct {
-	c    auth.Credentials
-	want auth.Principal
-} {
-	iot := string(s.iot)
-	type row = struct {
-		c    auth.Credentials
-		want auth.Principal
-	}
-	device := auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}
-	return map[string]row{
-		"device":             {deviceLogin(s.iot, "t:d", s.device), device},
-		"same id in another": {deviceLogin(s.twin, "t:d", s.twinDevice), auth.Principal{Org: s.twin, Kind: auth.Device, ID: "t:d"}},
-		"gateway":            {login("g:"+iot+":g:g", verify.UserDeviceToken, s.gateway), auth.Principal{Org: s.iot, Kind: auth.Gateway, ID: "g:g"}},
-		"application":        {login("a:"+iot+":x", s.application.Key, s.applicationToken), s.application.Principal()},
-		"scalable":           {login("A:"+iot+":x", s.application.Key, s.applicationToken), s.application.Principal()},
-		"instance":           {login("A:"+iot+":x:i1", s.application.Key, s.applicationToken), s.application.Principal()},
-		"plain user":         {login("anything at all", string(s.plain)+"/ann", s.user), auth.Principal{Org: s.plain, Kind: auth.User, ID: "ann"}},
-		"no client id":       {login("", string(s.plain)+"/ann", s.user), auth.Principal{Org: s.plain, Kind: auth.User, ID: "ann"}},
-		"person":             {login("a:"+iot+":cli", verify.UserAccessToken, s.session), auth.Principal{Org: s.iot, Kind: auth.Person, ID: s.person}},
-		"certificate":        {certLogin(s.iot, "t:d", s.certificate), device},
-		"certificate, name": {with(certLogin(s.iot, "t:d", s.certificate), func(c *auth.Credentials) {
-			c.HasUsername, c.Username = true, verify.UserDeviceToken
-		}), device},
-		"certificate, token": {with(deviceLogin(s.iot, "t:d", s.device), func(c *auth.Credentials) { c.Certificate = s.certificate }), device},
-		"gateway certificate": {auth.Credentials{ClientID: "g:" + iot + ":g:g", Certificate: s.gatewayCert},
-			auth.Principal{Org: s.iot, Kind: auth.Gateway, ID: "g:g"}},
-		"server name":       {with(deviceLogin(s.iot, "t:d", s.device), func(c *auth.Credentials) { c.ServerName = iot + ".messaging.example.org" }), device},
-		"other server name": {with(deviceLogin(s.iot, "t:d", s.device), func(c *auth.Credentials) { c.ServerName = "mqtt.example.org" }), device},
-	}
-}
-
 func TestVerifyLetsIn(t *testing.T) {
-	s := newScene(t)
-	for name, tc := range s.good() {
+	s := iamtest.NewScene(t)
+	for name, tc := range s.Good() {
 		t.Run(name, func(t *testing.T) {
 			for range 2 { // from the store, and as remembered
-				g, err := s.Verifier.Verify(t.Context(), tc.c)
-				check(t, err)
-				if g.Principal() != tc.want {
-					t.Fatalf("is %v, want %v", g.Principal(), tc.want)
+				g, err := s.Verifier.Verify(t.Context(), tc.C)
+				iamtest.Check(t, err)
+				if g.Principal() != tc.Want {
+					t.Fatalf("is %v, want %v", g.Principal(), tc.Want)
 				}
 				again, err := s.Verifier.Renew(t.Context(), g.Ref())
-				check(t, err)
+				iamtest.Check(t, err)
 				if again.Ref() != g.Ref() {
 					t.Fatalf("renewed as %+v, was %+v", again.Ref(), g.Ref())
 				}
-				if strings.Contains(g.Ref().Credential, tc.c.Password.Reveal()) && tc.c.HasPassword {
+				if strings.Contains(g.Ref().Credential, tc.C.Password.Reveal()) && tc.C.HasPassword {
 					t.Fatal("the reference holds the secret")
 				}
 			}
@@ -123,48 +47,48 @@ func TestVerifyLetsIn(t *testing.T) {
 }
 
 func TestVerifyRefuses(t *testing.T) {
-	s := newScene(t)
-	iot, plain, key := string(s.iot), string(s.plain), s.application.Key
-	device := deviceLogin(s.iot, "t:d", s.device)
+	s := iamtest.NewScene(t)
+	iot, plain, key := string(s.IoT), string(s.Plain), s.Application.Key
+	device := iamtest.DeviceLogin(s.IoT, "t:d", s.Device)
 	answers := map[string]bool{}
 	for name, c := range map[string]auth.Credentials{
 		"nothing":                  {},
 		"no password":              {ClientID: device.ClientID, HasUsername: true, Username: verify.UserDeviceToken},
-		"no user name":             with(device, func(c *auth.Credentials) { c.HasUsername, c.Username = false, "" }),
-		"wrong token":              deviceLogin(s.iot, "t:d", tokens.NewToken()),
-		"empty token":              deviceLogin(s.iot, "t:d", secret.New("")),
-		"token of the twin":        deviceLogin(s.iot, "t:d", s.twinDevice),
-		"token of another":         deviceLogin(s.iot, "t:behind", s.device),
-		"unknown device":           deviceLogin(s.iot, "t:nope", s.device),
-		"unknown type":             deviceLogin(s.iot, "nope:d", s.device),
-		"unknown organisation":     deviceLogin("nope00", "t:d", s.device),
-		"device as gateway":        login("g:"+iot+":t:d", verify.UserDeviceToken, s.device),
-		"gateway as device":        login("d:"+iot+":g:g", verify.UserDeviceToken, s.gateway),
-		"device, key for a name":   login(device.ClientID, key, s.applicationToken),
-		"device, access token":     login(device.ClientID, verify.UserAccessToken, s.session),
-		"application, device name": login("a:"+iot+":x", verify.UserDeviceToken, s.applicationToken),
-		"application elsewhere":    login("a:"+string(s.twin)+":x", key, s.applicationToken),
-		"wrong application token":  login("a:"+iot+":x", key, tokens.NewToken()),
-		"unknown key":              login("a:"+iot+":x", "a-"+iot+"-0123456789", s.applicationToken),
-		"malformed key":            login("a:"+iot+":x", "a-"+iot+"-012345678", s.applicationToken),
-		"person, wrong token":      login("a:"+iot+":x", verify.UserAccessToken, tokens.NewToken()),
-		"person, no organisation":  login("a:nope00:x", verify.UserAccessToken, s.session),
-		"plain, wrong password":    login("x", plain+"/ann", tokens.NewToken()),
-		"plain, unknown":           login("x", plain+"/bob", s.user),
-		"plain, elsewhere":         login("x", iot+"/ann", s.user),
-		"plain, malformed":         login("x", "/ann", s.user),
-		"plain, no name":           login("x", plain+"/", s.user),
-		"odd client id":            login("x", verify.UserDeviceToken, s.device),
-		"server name of another":   with(device, func(c *auth.Credentials) { c.ServerName = string(s.twin) + ".messaging.example.org" }),
-		"server name, upper case":  with(device, func(c *auth.Credentials) { c.ServerName = strings.ToUpper(string(s.twin)) + ".Messaging.example.org" }),
-		"certificate of another":   certLogin(s.iot, "t:behind", s.certificate),
-		"certificate of the twin":  certLogin(s.iot, "t:d", s.twinDevCrt),
-		"certificate of a gateway": certLogin(s.iot, "g:g", s.gatewayCert),
-		"certificate, wrong token": with(deviceLogin(s.iot, "t:d", tokens.NewToken()), func(c *auth.Credentials) { c.Certificate = s.certificate }),
-		"token, wrong certificate": with(device, func(c *auth.Credentials) { c.Certificate = s.twinDevCrt }),
-		"server certificate":       certLogin(s.iot, "t:d", s.ca.Chain()[0]),
-		"application, certificate": with(login("a:"+iot+":x", key, s.applicationToken), func(c *auth.Credentials) { c.Certificate = s.certificate }),
-		"plain, certificate":       with(login("x", plain+"/ann", s.user), func(c *auth.Credentials) { c.Certificate = s.certificate }),
+		"no user name":             iamtest.With(device, func(c *auth.Credentials) { c.HasUsername, c.Username = false, "" }),
+		"wrong token":              iamtest.DeviceLogin(s.IoT, "t:d", tokens.NewToken()),
+		"empty token":              iamtest.DeviceLogin(s.IoT, "t:d", secret.New("")),
+		"token of the twin":        iamtest.DeviceLogin(s.IoT, "t:d", s.TwinDevice),
+		"token of another":         iamtest.DeviceLogin(s.IoT, "t:behind", s.Device),
+		"unknown device":           iamtest.DeviceLogin(s.IoT, "t:nope", s.Device),
+		"unknown type":             iamtest.DeviceLogin(s.IoT, "nope:d", s.Device),
+		"unknown organisation":     iamtest.DeviceLogin("nope00", "t:d", s.Device),
+		"device as gateway":        iamtest.Login("g:"+iot+":t:d", verify.UserDeviceToken, s.Device),
+		"gateway as device":        iamtest.Login("d:"+iot+":g:g", verify.UserDeviceToken, s.Gateway),
+		"device, key for a name":   iamtest.Login(device.ClientID, key, s.ApplicationToken),
+		"device, access token":     iamtest.Login(device.ClientID, verify.UserAccessToken, s.Session),
+		"application, device name": iamtest.Login("a:"+iot+":x", verify.UserDeviceToken, s.ApplicationToken),
+		"application elsewhere":    iamtest.Login("a:"+string(s.Twin)+":x", key, s.ApplicationToken),
+		"wrong application token":  iamtest.Login("a:"+iot+":x", key, tokens.NewToken()),
+		"unknown key":              iamtest.Login("a:"+iot+":x", "a-"+iot+"-0123456789", s.ApplicationToken),
+		"malformed key":            iamtest.Login("a:"+iot+":x", "a-"+iot+"-012345678", s.ApplicationToken),
+		"person, wrong token":      iamtest.Login("a:"+iot+":x", verify.UserAccessToken, tokens.NewToken()),
+		"person, no organisation":  iamtest.Login("a:nope00:x", verify.UserAccessToken, s.Session),
+		"plain, wrong password":    iamtest.Login("x", plain+"/ann", tokens.NewToken()),
+		"plain, unknown":           iamtest.Login("x", plain+"/bob", s.User),
+		"plain, elsewhere":         iamtest.Login("x", iot+"/ann", s.User),
+		"plain, malformed":         iamtest.Login("x", "/ann", s.User),
+		"plain, no name":           iamtest.Login("x", plain+"/", s.User),
+		"odd client id":            iamtest.Login("x", verify.UserDeviceToken, s.Device),
+		"server name of another":   iamtest.With(device, func(c *auth.Credentials) { c.ServerName = string(s.Twin) + ".messaging.example.org" }),
+		"server name, upper case":  iamtest.With(device, func(c *auth.Credentials) { c.ServerName = strings.ToUpper(string(s.Twin)) + ".Messaging.example.org" }),
+		"certificate of another":   iamtest.CertLogin(s.IoT, "t:behind", s.Certificate),
+		"certificate of the twin":  iamtest.CertLogin(s.IoT, "t:d", s.TwinDevCrt),
+		"certificate of a gateway": iamtest.CertLogin(s.IoT, "g:g", s.GatewayCert),
+		"certificate, wrong token": iamtest.With(iamtest.DeviceLogin(s.IoT, "t:d", tokens.NewToken()), func(c *auth.Credentials) { c.Certificate = s.Certificate }),
+		"token, wrong certificate": iamtest.With(device, func(c *auth.Credentials) { c.Certificate = s.TwinDevCrt }),
+		"server certificate":       iamtest.CertLogin(s.IoT, "t:d", s.CA.Chain()[0]),
+		"application, certificate": iamtest.With(iamtest.Login("a:"+iot+":x", key, s.ApplicationToken), func(c *auth.Credentials) { c.Certificate = s.Certificate }),
+		"plain, certificate":       iamtest.With(iamtest.Login("x", plain+"/ann", s.User), func(c *auth.Credentials) { c.Certificate = s.Certificate }),
 	} {
 		for range 2 {
 			g, err := s.Verifier.Verify(t.Context(), c)
@@ -188,102 +112,104 @@ func TestVerifyRefuses(t *testing.T) {
 func TestRevokedIsGone(t *testing.T) {
 	for name, tc := range map[string]struct {
 		who    string // in good
-		revoke func(ctx context.Context, s *scene) error
-		undo   func(ctx context.Context, s *scene) error // nil: for good
+		revoke func(ctx context.Context, s *iamtest.Scene) error
+		undo   func(ctx context.Context, s *iamtest.Scene) error // nil: for good
 	}{
-		"disable device": {"device", func(ctx context.Context, s *scene) error {
-			return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", true)
-		}, func(ctx context.Context, s *scene) error {
-			return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", false)
+		"disable device": {"device", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Devices.SetDeviceDisabled(ctx, s.Admin, s.IoT, "t", "d", true)
+		}, func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Devices.SetDeviceDisabled(ctx, s.Admin, s.IoT, "t", "d", false)
 		}},
-		"disable with certificate": {"certificate", func(ctx context.Context, s *scene) error {
-			return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", true)
-		}, func(ctx context.Context, s *scene) error {
-			return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "d", false)
+		"disable with certificate": {"certificate", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Devices.SetDeviceDisabled(ctx, s.Admin, s.IoT, "t", "d", true)
+		}, func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Devices.SetDeviceDisabled(ctx, s.Admin, s.IoT, "t", "d", false)
 		}},
-		"rotate device": {"device", func(ctx context.Context, s *scene) error {
-			_, err := s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
+		"rotate device": {"device", func(ctx context.Context, s *iamtest.Scene) error {
+			_, err := s.Credentials.RotateToken(ctx, s.Admin, auth.Principal{Org: s.IoT, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
 			return err
 		}, nil},
-		"rotate with both": {"certificate, token", func(ctx context.Context, s *scene) error {
-			_, err := s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
+		"rotate with both": {"certificate, token", func(ctx context.Context, s *iamtest.Scene) error {
+			_, err := s.Credentials.RotateToken(ctx, s.Admin, auth.Principal{Org: s.IoT, Kind: auth.Device, ID: "t:d"}, credentials.Rotation{})
 			return err
 		}, nil},
-		"delete device": {"device", func(ctx context.Context, s *scene) error {
-			return s.Devices.DeleteDevice(ctx, s.admin, s.iot, "t", "d")
+		"delete device": {"device", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Devices.DeleteDevice(ctx, s.Admin, s.IoT, "t", "d")
 		}, nil},
-		"delete with certificate": {"certificate", func(ctx context.Context, s *scene) error {
-			return s.Devices.DeleteDevice(ctx, s.admin, s.iot, "t", "d")
+		"delete with certificate": {"certificate", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Devices.DeleteDevice(ctx, s.Admin, s.IoT, "t", "d")
 		}, nil},
-		"revoke certificate": {"certificate", func(ctx context.Context, s *scene) error {
-			return s.Certificates.RevokeCertificate(ctx, s.admin, s.iot, "t", "d", certificates.SerialOf(s.certificate))
+		"revoke certificate": {"certificate", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Certificates.RevokeCertificate(ctx, s.Admin, s.IoT, "t", "d", certificates.SerialOf(s.Certificate))
 		}, nil},
-		"revoke certificates of a type": {"certificate", func(ctx context.Context, s *scene) error {
-			_, err := s.Certificates.Revoke(ctx, s.admin, certificates.Revocation{Scope: ca.Scope{Org: s.iot, Type: "t"}, Reason: "unspecified"})
+		"revoke certificates of a type": {"certificate", func(ctx context.Context, s *iamtest.Scene) error {
+			_, err := s.Certificates.Revoke(ctx, s.Admin, certificates.Revocation{Scope: ca.Scope{Org: s.IoT, Type: "t"}, Reason: "unspecified"})
 			return err
 		}, nil},
-		"disable organisation": {"device", func(ctx context.Context, s *scene) error {
-			return s.Orgs.SetOrgDisabled(ctx, s.admin, s.iot, true)
-		}, func(ctx context.Context, s *scene) error { return s.Orgs.SetOrgDisabled(ctx, s.admin, s.iot, false) }},
-		"delete organisation": {"gateway", func(ctx context.Context, s *scene) error {
-			return s.Orgs.DeleteOrg(ctx, s.admin, s.iot)
-		}, nil},
-		"delete it with a person": {"person", func(ctx context.Context, s *scene) error {
-			return s.Orgs.DeleteOrg(ctx, s.admin, s.iot)
-		}, nil},
-		"disable application": {"application", func(ctx context.Context, s *scene) error {
-			return s.Applications.SetApplicationDisabled(ctx, s.admin, s.iot, s.application.Key, true)
-		}, func(ctx context.Context, s *scene) error {
-			return s.Applications.SetApplicationDisabled(ctx, s.admin, s.iot, s.application.Key, false)
+		"disable organisation": {"device", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Orgs.SetOrgDisabled(ctx, s.Admin, s.IoT, true)
+		}, func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Orgs.SetOrgDisabled(ctx, s.Admin, s.IoT, false)
 		}},
-		"rotate application": {"instance", func(ctx context.Context, s *scene) error {
-			_, err := s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.iot, Kind: auth.Application, ID: s.application.Key}, credentials.Rotation{})
-			return err
+		"delete organisation": {"gateway", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Orgs.DeleteOrg(ctx, s.Admin, s.IoT)
 		}, nil},
-		"delete application": {"scalable", func(ctx context.Context, s *scene) error {
-			return s.Applications.DeleteApplication(ctx, s.admin, s.iot, s.application.Key)
+		"delete it with a person": {"person", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Orgs.DeleteOrg(ctx, s.Admin, s.IoT)
 		}, nil},
-		"disable user": {"plain user", func(ctx context.Context, s *scene) error {
-			return s.Users.SetUserDisabled(ctx, s.admin, s.plain, "ann", true)
-		}, func(ctx context.Context, s *scene) error {
-			return s.Users.SetUserDisabled(ctx, s.admin, s.plain, "ann", false)
+		"disable application": {"application", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Applications.SetApplicationDisabled(ctx, s.Admin, s.IoT, s.Application.Key, true)
+		}, func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Applications.SetApplicationDisabled(ctx, s.Admin, s.IoT, s.Application.Key, false)
 		}},
-		"rotate user": {"plain user", func(ctx context.Context, s *scene) error {
-			_, err := s.Credentials.RotateToken(ctx, s.admin, auth.Principal{Org: s.plain, Kind: auth.User, ID: "ann"}, credentials.Rotation{})
+		"rotate application": {"instance", func(ctx context.Context, s *iamtest.Scene) error {
+			_, err := s.Credentials.RotateToken(ctx, s.Admin, auth.Principal{Org: s.IoT, Kind: auth.Application, ID: s.Application.Key}, credentials.Rotation{})
 			return err
 		}, nil},
-		"delete user": {"no client id", func(ctx context.Context, s *scene) error {
-			return s.Users.DeleteUser(ctx, s.admin, s.plain, "ann")
+		"delete application": {"scalable", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Applications.DeleteApplication(ctx, s.Admin, s.IoT, s.Application.Key)
 		}, nil},
-		"sign out": {"person", func(ctx context.Context, s *scene) error { return s.People.SignOut(ctx, s.session) }, nil},
+		"disable user": {"plain user", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Users.SetUserDisabled(ctx, s.Admin, s.Plain, "ann", true)
+		}, func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Users.SetUserDisabled(ctx, s.Admin, s.Plain, "ann", false)
+		}},
+		"rotate user": {"plain user", func(ctx context.Context, s *iamtest.Scene) error {
+			_, err := s.Credentials.RotateToken(ctx, s.Admin, auth.Principal{Org: s.Plain, Kind: auth.User, ID: "ann"}, credentials.Rotation{})
+			return err
+		}, nil},
+		"delete user": {"no client id", func(ctx context.Context, s *iamtest.Scene) error {
+			return s.Users.DeleteUser(ctx, s.Admin, s.Plain, "ann")
+		}, nil},
+		"sign out": {"person", func(ctx context.Context, s *iamtest.Scene) error { return s.People.SignOut(ctx, s.Session) }, nil},
 	} {
 		t.Run(name, func(t *testing.T) { testRevoked(t, tc.who, tc.revoke, tc.undo) })
 	}
 }
 
-func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *scene) error) {
-	s := newScene(t)
+func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *iamtest.Scene) error) {
+	s := iamtest.NewScene(t)
 	ctx := t.Context()
-	c := s.good()[who].c
+	c := s.Good()[who].C
 	var g *auth.Grant
 	var err error
 	for range 3 { // what is remembered of who has been here does not help
 		g, err = s.Verifier.Verify(ctx, c)
-		check(t, err)
+		iamtest.Check(t, err)
 	}
 	// Somebody of the same name in the other organisation stays.
-	other, err := s.Verifier.Verify(ctx, deviceLogin(s.twin, "t:d", s.twinDevice))
-	check(t, err)
+	other, err := s.Verifier.Verify(ctx, iamtest.DeviceLogin(s.Twin, "t:d", s.TwinDevice))
+	iamtest.Check(t, err)
 	heard, stop := context.WithCancel(ctx)
 	defer stop()
 	changes := s.Verifier.Changes(heard)
-	check(t, revoke(ctx, s))
+	iamtest.Check(t, revoke(ctx, s))
 	defer time.AfterFunc(time.Second, stop).Stop() // the promised time, from the confirmation
 	_, err = s.Verifier.Verify(ctx, c)
-	wantCode(t, err, errs.Unauthenticated)
+	iamtest.WantCode(t, err, errs.Unauthenticated)
 	found := false
 	for p, err := range changes {
-		check(t, err)
+		iamtest.Check(t, err)
 		if p.Covers(other.Principal()) {
 			t.Errorf("change of %v touches another organisation", p)
 		}
@@ -299,100 +225,100 @@ func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *s
 		code = errs.NotFound
 	}
 	_, err = s.Verifier.Renew(ctx, g.Ref())
-	wantCode(t, err, code)
+	iamtest.WantCode(t, err, code)
 	_, err = s.Verifier.Renew(ctx, other.Ref())
-	check(t, err)
+	iamtest.Check(t, err)
 	if undo == nil {
 		return
 	}
-	check(t, undo(ctx, s))
+	iamtest.Check(t, undo(ctx, s))
 	_, err = s.Verifier.Verify(ctx, c)
-	check(t, err)
+	iamtest.Check(t, err)
 	_, err = s.Verifier.Renew(ctx, g.Ref())
-	check(t, err)
+	iamtest.Check(t, err)
 }
 
 // A new device with the name of a deleted one is another device.
 func TestRecreatedIsAnother(t *testing.T) {
-	s := newScene(t)
+	s := iamtest.NewScene(t)
 	ctx := t.Context()
-	token, err := s.Verifier.Verify(ctx, deviceLogin(s.iot, "t:d", s.device))
-	check(t, err)
-	cert, err := s.Verifier.Verify(ctx, certLogin(s.iot, "t:d", s.certificate))
-	check(t, err)
-	check(t, s.Devices.DeleteDevice(ctx, s.admin, s.iot, "t", "d"))
-	s.newDevice(t, records.Device{Org: s.iot, Type: "t", ID: "d"})
+	token, err := s.Verifier.Verify(ctx, iamtest.DeviceLogin(s.IoT, "t:d", s.Device))
+	iamtest.Check(t, err)
+	cert, err := s.Verifier.Verify(ctx, iamtest.CertLogin(s.IoT, "t:d", s.Certificate))
+	iamtest.Check(t, err)
+	iamtest.Check(t, s.Devices.DeleteDevice(ctx, s.Admin, s.IoT, "t", "d"))
+	s.NewDevice(t, records.Device{Org: s.IoT, Type: "t", ID: "d"})
 	for _, ref := range []auth.Ref{token.Ref(), cert.Ref()} {
 		_, err := s.Verifier.Renew(ctx, ref)
-		wantCode(t, err, errs.Unauthenticated)
+		iamtest.WantCode(t, err, errs.Unauthenticated)
 	}
-	for _, c := range []auth.Credentials{deviceLogin(s.iot, "t:d", s.device), certLogin(s.iot, "t:d", s.certificate)} {
+	for _, c := range []auth.Credentials{iamtest.DeviceLogin(s.IoT, "t:d", s.Device), iamtest.CertLogin(s.IoT, "t:d", s.Certificate)} {
 		_, err := s.Verifier.Verify(ctx, c)
-		wantCode(t, err, errs.Unauthenticated)
+		iamtest.WantCode(t, err, errs.Unauthenticated)
 	}
 }
 
 func TestRenewRefusesWhatItDidNotGive(t *testing.T) {
-	s := newScene(t)
-	g, err := s.Verifier.Verify(t.Context(), deviceLogin(s.iot, "t:d", s.device))
-	check(t, err)
+	s := iamtest.NewScene(t)
+	g, err := s.Verifier.Verify(t.Context(), iamtest.DeviceLogin(s.IoT, "t:d", s.Device))
+	iamtest.Check(t, err)
 	for _, credential := range []string{"", "token", "token:", "token:0", "token:2", "cert:", "cert:1", "session:1",
 		g.Ref().Credential + ",", g.Ref().Credential + ",x"} {
 		ref := g.Ref()
 		ref.Credential = credential
 		_, err := s.Verifier.Renew(t.Context(), ref)
-		wantCode(t, err, errs.Unauthenticated)
+		iamtest.WantCode(t, err, errs.Unauthenticated)
 	}
 	for p, code := range map[auth.Principal]errs.Code{
-		{Org: s.iot}: errs.Unauthenticated,
-		{Org: s.iot, Kind: auth.Person, ID: s.person}:    errs.Unauthenticated,
-		{Org: s.iot, Kind: auth.System, ID: "x"}:         errs.Unauthenticated,
-		{Org: s.iot, Kind: auth.Gateway, ID: "t:d"}:      errs.NotFound,
-		{Org: s.iot, Kind: auth.Person, ID: "nobody"}:    errs.NotFound,
-		{Org: "nope00", Kind: auth.Person, ID: s.person}: errs.NotFound,
+		{Org: s.IoT}: errs.Unauthenticated,
+		{Org: s.IoT, Kind: auth.Person, ID: s.Person}:    errs.Unauthenticated,
+		{Org: s.IoT, Kind: auth.System, ID: "x"}:         errs.Unauthenticated,
+		{Org: s.IoT, Kind: auth.Gateway, ID: "t:d"}:      errs.NotFound,
+		{Org: s.IoT, Kind: auth.Person, ID: "nobody"}:    errs.NotFound,
+		{Org: "nope00", Kind: auth.Person, ID: s.Person}: errs.NotFound,
 		{Org: "nope00"}: errs.NotFound,
 		{}:              errs.NotFound,
 	} {
 		_, err := s.Verifier.Renew(t.Context(), auth.Ref{Principal: p})
-		wantCode(t, err, code)
+		iamtest.WantCode(t, err, code)
 	}
 	another := g.Ref()
 	another.UID = "01890000-0000-7000-8000-000000000000"
 	_, err = s.Verifier.Renew(t.Context(), another)
-	wantCode(t, err, errs.Unauthenticated)
+	iamtest.WantCode(t, err, errs.Unauthenticated)
 	late := g.Ref()
-	late.Expires = s.clock.now()
+	late.Expires = s.Clock.Now()
 	_, err = s.Verifier.Renew(t.Context(), late)
-	wantCode(t, err, errs.Unauthenticated)
+	iamtest.WantCode(t, err, errs.Unauthenticated)
 }
 
 // A certificate or session that ends while its connection lives ends the grant.
 func TestExpiry(t *testing.T) {
-	s := newScene(t)
+	s := iamtest.NewScene(t)
 	for _, who := range []string{"certificate", "person"} {
-		g, err := s.Verifier.Verify(t.Context(), s.good()[who].c)
-		check(t, err)
-		s.clock.move(g.Ref().Expires.Sub(s.clock.now()))
+		g, err := s.Verifier.Verify(t.Context(), s.Good()[who].C)
+		iamtest.Check(t, err)
+		s.Clock.Move(g.Ref().Expires.Sub(s.Clock.Now()))
 		_, err = s.Verifier.Renew(t.Context(), g.Ref())
-		wantCode(t, err, errs.Unauthenticated)
-		_, err = s.Verifier.Verify(t.Context(), s.good()[who].c)
-		wantCode(t, err, errs.Unauthenticated)
+		iamtest.WantCode(t, err, errs.Unauthenticated)
+		_, err = s.Verifier.Verify(t.Context(), s.Good()[who].C)
+		iamtest.WantCode(t, err, errs.Unauthenticated)
 	}
 }
 
 // A gateway acts for the devices attached to it, and hears of each change.
 func TestGatewayFollowsItsDevices(t *testing.T) {
-	s := newScene(t)
+	s := iamtest.NewScene(t)
 	ctx := t.Context()
 	name, err := topic.ParseName("iot-2/type/t/id/behind/evt/e/fmt/json")
-	check(t, err)
+	iamtest.Check(t, err)
 	may := func() bool {
 		t.Helper()
-		g, err := s.Verifier.Verify(ctx, s.good()["gateway"].c)
-		check(t, err)
+		g, err := s.Verifier.Verify(ctx, s.Good()["gateway"].C)
+		iamtest.Check(t, err)
 		return g.Allow(auth.Publish, name) == nil
 	}
-	gateway := auth.Principal{Org: s.iot, Kind: auth.Gateway, ID: "g:g"}
+	gateway := auth.Principal{Org: s.IoT, Kind: auth.Gateway, ID: "g:g"}
 	if !may() {
 		t.Fatal("the gateway may not publish for its device")
 	}
@@ -400,15 +326,15 @@ func TestGatewayFollowsItsDevices(t *testing.T) {
 		do   func() error
 		want bool
 	}{
-		{func() error { return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "behind", true) }, false},
-		{func() error { return s.Devices.SetDeviceDisabled(ctx, s.admin, s.iot, "t", "behind", false) }, true},
-		{func() error { return s.Devices.SetDeviceGateway(ctx, s.admin, s.iot, "t", "behind", "") }, false},
-		{func() error { return s.Devices.SetDeviceGateway(ctx, s.admin, s.iot, "t", "behind", "g:g") }, true},
-		{func() error { return s.Devices.DeleteDevice(ctx, s.admin, s.iot, "t", "behind") }, false},
+		{func() error { return s.Devices.SetDeviceDisabled(ctx, s.Admin, s.IoT, "t", "behind", true) }, false},
+		{func() error { return s.Devices.SetDeviceDisabled(ctx, s.Admin, s.IoT, "t", "behind", false) }, true},
+		{func() error { return s.Devices.SetDeviceGateway(ctx, s.Admin, s.IoT, "t", "behind", "") }, false},
+		{func() error { return s.Devices.SetDeviceGateway(ctx, s.Admin, s.IoT, "t", "behind", "g:g") }, true},
+		{func() error { return s.Devices.DeleteDevice(ctx, s.Admin, s.IoT, "t", "behind") }, false},
 	} {
-		rd := s.core.Feed.Subscribe()
-		check(t, step.do())
-		s.core.Feed.Unsubscribe(rd)
+		rd := s.Core().Feed.Subscribe()
+		iamtest.Check(t, step.do())
+		s.Core().Feed.Unsubscribe(rd)
 		close(rd.C)
 		var heard []auth.Principal
 		for p := range rd.C {
@@ -426,55 +352,55 @@ func TestGatewayFollowsItsDevices(t *testing.T) {
 // In doubt, no: a database that fails lets nobody in, and is not called a wrong
 // password.
 func TestFailingStoreLetsNobodyIn(t *testing.T) {
-	s := newScene(t)
+	s := iamtest.NewScene(t)
 	ctx := t.Context()
 	var refs []auth.Ref
-	for _, tc := range s.good() {
-		g, err := s.Verifier.Verify(ctx, tc.c)
-		check(t, err)
+	for _, tc := range s.Good() {
+		g, err := s.Verifier.Verify(ctx, tc.C)
+		iamtest.Check(t, err)
 		refs = append(refs, g.Ref())
 	}
-	s.core.Forget(iam.Effect{Everyone: true})
-	s.db.fail(errDisk)
-	for name, tc := range s.good() {
-		_, err := s.Verifier.Verify(ctx, tc.c)
+	s.Core().Forget(iam.Effect{Everyone: true})
+	s.DB.Fail(iamtest.ErrDisk)
+	for name, tc := range s.Good() {
+		_, err := s.Verifier.Verify(ctx, tc.C)
 		if errs.CodeOf(err) != errs.Unavailable || err == nil || strings.Contains(errs.Message(err), "disk") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	for _, ref := range refs {
 		_, err := s.Verifier.Renew(ctx, ref)
-		wantCode(t, err, errs.Unavailable)
+		iamtest.WantCode(t, err, errs.Unavailable)
 	}
-	_, err := s.People.Session(ctx, s.session, "")
-	wantCode(t, err, errs.Unavailable)
+	_, err := s.People.Session(ctx, s.Session, "")
+	iamtest.WantCode(t, err, errs.Unavailable)
 }
 
 func TestApplicationActor(t *testing.T) {
-	s := newScene(t)
+	s := iamtest.NewScene(t)
 	ctx := t.Context()
-	a, err := s.Verifier.ApplicationActor(ctx, s.application.Key, s.applicationToken, "192.0.2.4:1")
-	check(t, err)
-	if a != (iam.Actor{Principal: s.application.Principal(), Address: "192.0.2.4:1"}) {
+	a, err := s.Verifier.ApplicationActor(ctx, s.Application.Key, s.ApplicationToken, "192.0.2.4:1")
+	iamtest.Check(t, err)
+	if a != (iam.Actor{Principal: s.Application.Principal(), Address: "192.0.2.4:1"}) {
 		t.Errorf("%+v", a)
 	}
 	for _, tc := range []struct {
 		key   string
 		token secret.String
-	}{{s.application.Key, tokens.NewToken()}, {"", s.applicationToken}, {"a-nope00-0123456789", s.applicationToken}, {s.application.Key, secret.String{}}} {
+	}{{s.Application.Key, tokens.NewToken()}, {"", s.ApplicationToken}, {"a-nope00-0123456789", s.ApplicationToken}, {s.Application.Key, secret.String{}}} {
 		_, err := s.Verifier.ApplicationActor(ctx, tc.key, tc.token, "")
-		wantCode(t, err, errs.Unauthenticated)
+		iamtest.WantCode(t, err, errs.Unauthenticated)
 	}
-	check(t, s.Applications.SetApplicationDisabled(ctx, s.admin, s.iot, s.application.Key, true))
-	_, err = s.Verifier.ApplicationActor(ctx, s.application.Key, s.applicationToken, "")
-	wantCode(t, err, errs.Unauthenticated)
+	iamtest.Check(t, s.Applications.SetApplicationDisabled(ctx, s.Admin, s.IoT, s.Application.Key, true))
+	_, err = s.Verifier.ApplicationActor(ctx, s.Application.Key, s.ApplicationToken, "")
+	iamtest.WantCode(t, err, errs.Unauthenticated)
 }
 
 // While others verify without pause, nobody is let in after a change returned.
 func TestNothingOldIsRemembered(t *testing.T) {
-	s := newScene(t)
+	s := iamtest.NewScene(t)
 	ctx, stop := context.WithCancel(t.Context())
-	c := deviceLogin(s.iot, "t:d", s.device)
+	c := iamtest.DeviceLogin(s.IoT, "t:d", s.Device)
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() {
@@ -485,7 +411,7 @@ func TestNothingOldIsRemembered(t *testing.T) {
 	}
 	for i := range 60 {
 		disabled := i%2 == 0
-		check(t, s.Devices.SetDeviceDisabled(t.Context(), s.admin, s.iot, "t", "d", disabled))
+		iamtest.Check(t, s.Devices.SetDeviceDisabled(t.Context(), s.Admin, s.IoT, "t", "d", disabled))
 		for range 20 {
 			if _, err := s.Verifier.Verify(t.Context(), c); (err == nil) == disabled {
 				t.Fatalf("disabled %v: %v", disabled, err)

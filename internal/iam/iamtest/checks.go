@@ -1,0 +1,50 @@
+package iamtest
+
+import (
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+)
+
+// Check ends the test if err is not nil.
+func Check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// WantCode ends the test unless err has the code and a message for the user.
+func WantCode(t testing.TB, err error, code errs.Code) {
+	t.Helper()
+	if err == nil || errs.CodeOf(err) != code {
+		t.Fatalf("error %v has code %d, want %d", err, errs.CodeOf(err), code)
+	}
+	if errs.Message(err) == "" {
+		t.Fatalf("error %v has no message for its owner", err)
+	}
+}
+
+// Third returns the last of three results.
+func Third[A, B any](_ A, _ B, err error) error { return err }
+
+// Allows reports whether a grant allows an action on a topic.
+func Allows(t *testing.T, g *auth.Grant, a auth.Action, name string) bool {
+	t.Helper()
+	n, err := topic.ParseName(name)
+	Check(t, err)
+	return g.Allow(a, n) == nil
+}
+
+// NameOf parses a topic name.
+func NameOf(t testing.TB, s string) topic.Name {
+	t.Helper()
+	n, err := topic.ParseName(s)
+	Check(t, err)
+	return n
+}
+
+// Second returns the last of two results.
+func Second[T any](_ T, err error) error { return err }
