@@ -43,12 +43,12 @@ ON_STORES = $(shell grep -rl 'dbtest\.Main' --include='*_test.go' internal | xar
 # These run without the race detector. They test the program from outside, or read its
 # source, so the detector would watch little but the test itself. Those that take longest
 # start first, so that none is left to run alone at the end.
-PLAIN   = ./test/access ./test/security ./test/crash ./test/running ./test/edge ./test/kubernetes ./test/soak ./test/backup ./test/clients ./test/browser ./test/manual \
-          $(filter-out ./test/model,$(wildcard ./test/*)) ./internal/server/cli ./internal/base/arch
-PROGRAM = $(filter-out ./test/cluster ./test/tools,$(PLAIN))
+PLAIN   = ./test/e2e/access ./test/e2e/security ./test/robustness/crash ./test/e2e/operations ./test/e2e/edge ./test/e2e/kubernetes ./test/robustness/soak ./test/e2e/backup ./test/e2e/clients ./test/e2e/browser ./test/e2e/manual \
+          $(filter-out ./test/robustness/model,$(wildcard ./test/*)) ./internal/server/cli ./internal/base/arch
+PROGRAM = $(filter-out ./test/robustness/cluster ./test/framework/tools,$(PLAIN))
 
 # These assert a promised time, such as the second in which a revocation takes effect. So do
-# the tests of ./test/cluster. No other tests run beside them.
+# the tests of ./test/robustness/cluster. No other tests run beside them.
 DEADLINES    = 'Test(Revocation|RevocationEndsEverything|RevocationInAPlainOrganisation|RevokedAuthorityEndsEverything|RulesEndWhatTheyForbid|EndedCertificates|OwnCertificateExpiresInAPlainOrganisation)\b'
 DEADLINES_IN = $(shell grep -lE 'func '$(DEADLINES) $(PROGRAM:%=%/*.go) | xargs -n 1 dirname | sort -u)
 
@@ -65,7 +65,7 @@ LEASES = ./internal/cluster
 
 # Slow packages start first, so that none is left to run alone at the end. Several run at a
 # time on two cores, because most of them also wait for clocks and disks.
-SLOW  = ./internal/iam/registry ./internal/server/api ./internal/broker ./internal/server/console ./internal/storage/engine/embedded ./internal/storage/store/postgres ./test/model
+SLOW  = ./internal/iam/registry ./internal/server/api ./internal/broker ./internal/server/console ./internal/storage/engine/embedded ./internal/storage/store/postgres ./test/robustness/model
 RACED = $(filter-out $(shell $(GO) list $(PLAIN) $(SEQUENTIAL) $(LEASES)),$(shell $(GO) list $(SLOW) ./...))
 
 # The compiler and the linker give way to running tests. So the next package starts when there
@@ -138,7 +138,7 @@ test-suites:
 
 test-deadlines:
 	@echo "The tests of promised times, alone:"
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) ./test/cluster
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) ./test/robustness/cluster
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 -run $(DEADLINES) $(DEADLINES_IN)
 	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 2 -run $(PACKAGE_DEADLINES) $(filter $(ON_STORES),$(PACKAGE_DEADLINES_IN))
 	@CGO_ENABLED=1 GO="$(GO)" scripts/test-race $(RACE) $(TEST) -skip $(UNRACED) $(LEASES)
@@ -165,7 +165,7 @@ test-packages:
 
 # The packages that keep state, on SQLite, and what the race detector skips.
 test-rest:
-	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 -skip $(PACKAGE_DEADLINES) $(ON_STORES) $(SEQUENTIAL) ./test/model # with -race, the model ran on one core
+	@KEEPMQ_TEST_STORE=SQLite $(GO) test $(TEST) -p 1 -skip $(PACKAGE_DEADLINES) $(ON_STORES) $(SEQUENTIAL) ./test/robustness/model # with -race, the model ran on one core
 	@KEEPMQ_TEST_STORE=PostgreSQL $(GO) test $(TEST) -p 1 -run $(UNRACED) $(filter-out $(SEQUENTIAL),$(UNRACED_IN))
 
 .PHONY: times
@@ -179,7 +179,7 @@ reference: ## write the pages of docs/reference that are generated from the code
 
 .PHONY: screenshots
 screenshots: build setup-test ## renew the pictures in docs/images with a real browser
-	KEEPMQ_TEST_PROGRAM=$(CURDIR)/bin/keepmq $(GO) test ./test/manual -count 1 -parallel 2 -timeout 10m -screenshots
+	KEEPMQ_TEST_PROGRAM=$(CURDIR)/bin/keepmq $(GO) test ./test/e2e/manual -count 1 -parallel 2 -timeout 10m -screenshots
 
 .PHONY: packages
 packages: ## build deb, rpm, OCI image, Helm chart, macOS and Windows archives, SBOMs and checksums into dist/; SIGNING_KEY signs them
@@ -189,7 +189,7 @@ packages: ## build deb, rpm, OCI image, Helm chart, macOS and Windows archives, 
 wine: build ## run the Windows command line under Wine, against a server on this machine
 	GOOS=windows GOARCH=amd64 GOFLAGS=-trimpath $(GO) build -ldflags '-s -w' -o bin/keepmq.exe ./cmd/keepmq
 	@scripts/wine bin/keepmq.exe version
-	KEEPMQ_TEST_PROGRAM=$(CURDIR)/bin/keepmq $(GO) test ./test/packages -vet=off -count 1 -run '^TestWindows$$' -wine $(CURDIR)/bin/keepmq.exe
+	KEEPMQ_TEST_PROGRAM=$(CURDIR)/bin/keepmq $(GO) test ./test/e2e/packages -vet=off -count 1 -run '^TestWindows$$' -wine $(CURDIR)/bin/keepmq.exe
 
 .PHONY: lint
 lint: ## staticcheck, golangci-lint and govulncheck
@@ -202,27 +202,27 @@ fuzz: ## run every fuzz target for TIME each (default 30s)
 .PHONY: damage
 damage: ## damage every stored file in 200 places, and each file of a backup in 20; SEED chooses them
 	$(GO) test ./internal/storage/engine/embedded ./internal/storage/store/sqlite -run 'Damage|Repair' -timeout 60m -damage.places 200 -damage.seed $(or $(SEED),1)
-	$(GO) test ./test/backup -run DamagedBackup -timeout 60m -damage.places 20 -damage.seed $(or $(SEED),1)
+	$(GO) test ./test/e2e/backup -run DamagedBackup -timeout 60m -damage.places 20 -damage.seed $(or $(SEED),1)
 
 .PHONY: soak
 soak: SEED := $(or $(SEED),$(shell date +%s))
 soak: ## the long forms of the random tests, and 10,000 clients under attack; SOAK and KILLS set the length, SEED repeats a run
-	$(GO) test ./test/soak -v -timeout 0 -soak.clients 10000 -soak.rate 1000 -soak.phase $(SOAK) -soak.seed $(SEED)
-	KEEPMQ_CRASH_KILLS=$(KILLS) KEEPMQ_CRASH_SEED=$(SEED) $(GO) test ./test/crash -v -timeout 0
-	$(GO) test ./test/cluster -v -timeout 0 -run RandomFaults -long $(SOAK) -seed $(SEED)
-	$(GO) test ./test/cluster -v -timeout 0 -run 'RandomFaults|BrokerFailures|ForgottenBroker' -long $(SOAK) -seed $(SEED) -nodes 6 -brokers 12
-	$(GO) test ./test/cluster -v -timeout 0 -run FleetOnBrokers -connections 100000 -brokers 8 -rate 2000
-	$(GO) test ./test/cluster -v -timeout 0 -run FleetOnBrokers -connections 40000 -brokers 4 -rate 2000 -partitions 6
-	$(GO) test ./test/cluster -v -timeout 0 -run CatchUp -clients 15000
-	$(GO) test ./test/cluster -v -timeout 0 -run '^TestRegions' -wan -switches 20
-	$(GO) test ./test/cluster -v -timeout 0 -run '^TestRegions' -wan -switches 20 -region.nodes 3
-	$(GO) test ./test/cluster -v -timeout 0 -run 'HistorySpreads|HistoryMoves' -history.time $(SOAK) -history.devices 10000 -history.from 88ff2e2
-	$(GO) test ./test/cluster -v -timeout 0 -run OrganisationSpreads -spread.time 10s -connections 2000 -rate 6000
-	$(GO) test ./test/clients -timeout 0 -run AtLeastWhatMosquitto -differential.scenarios 30 -differential.seed $(SEED)
-	$(GO) test ./test/access -timeout 0 -run CustomersStayApart -borders.runs 30 -borders.seed $(SEED)
+	$(GO) test ./test/robustness/soak -v -timeout 0 -soak.clients 10000 -soak.rate 1000 -soak.phase $(SOAK) -soak.seed $(SEED)
+	KEEPMQ_CRASH_KILLS=$(KILLS) KEEPMQ_CRASH_SEED=$(SEED) $(GO) test ./test/robustness/crash -v -timeout 0
+	$(GO) test ./test/robustness/cluster -v -timeout 0 -run RandomFaults -long $(SOAK) -seed $(SEED)
+	$(GO) test ./test/robustness/cluster -v -timeout 0 -run 'RandomFaults|BrokerFailures|ForgottenBroker' -long $(SOAK) -seed $(SEED) -nodes 6 -brokers 12
+	$(GO) test ./test/robustness/cluster -v -timeout 0 -run FleetOnBrokers -connections 100000 -brokers 8 -rate 2000
+	$(GO) test ./test/robustness/cluster -v -timeout 0 -run FleetOnBrokers -connections 40000 -brokers 4 -rate 2000 -partitions 6
+	$(GO) test ./test/robustness/cluster -v -timeout 0 -run CatchUp -clients 15000
+	$(GO) test ./test/robustness/cluster -v -timeout 0 -run '^TestRegions' -wan -switches 20
+	$(GO) test ./test/robustness/cluster -v -timeout 0 -run '^TestRegions' -wan -switches 20 -region.nodes 3
+	$(GO) test ./test/robustness/cluster -v -timeout 0 -run 'HistorySpreads|HistoryMoves' -history.time $(SOAK) -history.devices 10000 -history.from 88ff2e2
+	$(GO) test ./test/robustness/cluster -v -timeout 0 -run OrganisationSpreads -spread.time 10s -connections 2000 -rate 6000
+	$(GO) test ./test/e2e/clients -timeout 0 -run AtLeastWhatMosquitto -differential.scenarios 30 -differential.seed $(SEED)
+	$(GO) test ./test/e2e/access -timeout 0 -run CustomersStayApart -borders.runs 30 -borders.seed $(SEED)
 	$(GO) test ./internal/storage/engine/partition -timeout 0 -run ExactlyOnce -seeds 300
 	$(GO) test ./internal/telemetry/tsdb/partitioned -timeout 0 -run '^TestModel$$' -model.seeds 300
-	$(GO) test ./test/model -timeout 0 -run '^TestModel' -rapid.checks 2000 -rapid.seed $(SEED)
+	$(GO) test ./test/robustness/model -timeout 0 -run '^TestModel' -rapid.checks 2000 -rapid.seed $(SEED)
 	KEEPMQ_TEST_STORE=SQLite $(GO) test $(PROPERTIES_IN) -timeout 0 -rapid.checks 2000 -rapid.seed $(SEED)
 	$(GO) test ./internal/cluster/group -timeout 0 -run RandomFaults -seed $(SEED)
 	KEEPMQ_TEST_STORE=SQLite $(GO) test ./internal/ota/rollout -timeout 0 -run ModelInBulk -model.seeds 100
@@ -233,9 +233,9 @@ bench: build ## measure beside Mosquitto on this machine, and print ratios
 	@scripts/setup-bench
 	$(GO) run ./bench
 	$(GO) run ./bench -peers cluster,keepmq -rows fan-in-0.,fan-out-0.,pairs-0.,steady-fan-in,hops,durable-200,lone
-	$(GO) test ./test/cluster -v -count 1 -run BrokersShareTheWork -connections 1000 -rate 10000
-	$(GO) test ./test/cluster -v -count 1 -run StandbyRate -wan
+	$(GO) test ./test/robustness/cluster -v -count 1 -run BrokersShareTheWork -connections 1000 -rate 10000
+	$(GO) test ./test/robustness/cluster -v -count 1 -run StandbyRate -wan
 
 .PHONY: clean
 clean: ## remove what was built; data folders stay
-	rm -rf bin dist test/clients/node_modules test/edge/opcua/node_modules
+	rm -rf bin dist test/e2e/clients/node_modules test/e2e/edge/opcua/node_modules

@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// relayed connects a client as a node of an earlier release does. Package test/cluster does it with a real one.
+// relayed connects a client as a node of an earlier release does. Package test/robustness/cluster does it with a real one.
 func (w *world) relayed(p *mqtt.Connect, ref auth.Ref) *client {
 	body, err := rpc.Marshal(handover{Client: p.ClientID, Connect: p.Append(nil, p.Version), Ref: ref, WebSocket: true,
 		Remote: netip.MustParseAddrPort("192.0.2.1:1"), Certificate: w.pki.issue("abc123/u", time.Hour).Certificate[0]})

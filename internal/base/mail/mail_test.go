@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/test/mailbox"
+	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
 
 func sender(t *testing.T, s *mailbox.Server, implicit bool) *Sender {

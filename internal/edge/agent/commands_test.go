@@ -19,7 +19,7 @@ import (
 
 const writableSpeed = "max_age: 30s\nsources: [{name: s, address: 'modbus://plc', points: [{name: p, holding: 0, type: uint16, min: 0, max: 9}]}]"
 
-// A commandRig plays the server and a driver. test/edge has the real ones.
+// A commandRig plays the server and a driver. test/e2e/edge has the real ones.
 type commandRig struct {
 	*testing.T
 	commands *commands

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// The tests with a real agent and server are in test/edge.
+// The tests with a real agent and server are in test/e2e/edge.
 
 // target is never dialled: only proxies on the loopback address are told its name.
 const target = "mq.example:443"

@@ -24,7 +24,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
 // A world is the real services on a clock that tests move, with the devices pump:0, pump:1, …
-// Tests play the agents' reports; test/edge has the real agent.
+// Tests play the agents' reports; test/e2e/edge has the real agent.
 type world struct {
 	*Service
 	t        testing.TB

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
-// The tests against pymodbus are in test/edge. These cover what it would never do.
+// The tests against pymodbus are in test/e2e/edge. These cover what it would never do.
 
 // thenSilent returns a line on which nothing follows b.
 func thenSilent(b []byte) io.Reader {

@@ -70,7 +70,7 @@ type plc struct {
 	out     *json.Decoder
 }
 
-const scripts = "../../../test/edge/opcua/"
+const scripts = "../../../test/e2e/edge/opcua/"
 
 func nodeOPCUA(t *testing.T, args ...string) *plc {
 	if _, err := os.Stat(scripts + "node_modules/.installed-lock"); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
-	"github.com/keepmq/keepmq/test/mailbox"
+	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
 
 // TestMain runs every test on each of the stores.

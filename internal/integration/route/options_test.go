@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/storage/store"
-	"github.com/keepmq/keepmq/test/routedb"
+	"github.com/keepmq/keepmq/test/framework/routedb"
 )
 
 func (f *fixture) update(name string, change Change) Route {

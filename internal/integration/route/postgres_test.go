@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
-	"github.com/keepmq/keepmq/test/server"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
 // A table is a fixture whose route "out" writes to the table messages, in a database of its own.

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
-	"github.com/keepmq/keepmq/test/mailbox"
+	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
 
 func wantCode(t *testing.T, err error, code errs.Code) {

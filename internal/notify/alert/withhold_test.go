@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
-	"github.com/keepmq/keepmq/test/mailbox"
+	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
 
 const reading = "77.7731"

@@ -9,7 +9,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/keepmq/keepmq/internal/server/config"
-	"github.com/keepmq/keepmq/test/mailbox"
+	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
 
 type mailboxKey struct{}

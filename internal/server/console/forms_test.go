@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/keepmq/keepmq/test/routedb"
+	"github.com/keepmq/keepmq/test/framework/routedb"
 )
 
 // What a page lists can be created there. A mistake keeps the input, except for secrets.

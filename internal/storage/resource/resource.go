@@ -55,7 +55,7 @@ type Resource struct {
 const OfServer = "it belongs to the server"
 
 // A Reference is a column that names something whose name can be used again. The access that it grants must end with
-// that thing. For each one, test/access deletes the thing, creates another of its name, and tries the access.
+// that thing. For each one, test/e2e/access deletes the thing, creates another of its name, and tries the access.
 type Reference struct {
 	Column string // as TABLE.COLUMN
 	To     string // the Name of a Resource

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
-	"github.com/keepmq/keepmq/test/faultproxy"
+	"github.com/keepmq/keepmq/test/framework/faultproxy"
 )
 
 // contract runs the tests that every destination must pass.

@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
-	"github.com/keepmq/keepmq/test/faultproxy"
+	"github.com/keepmq/keepmq/test/framework/faultproxy"
 )
 
 // start is when the first test message was received.

@@ -18,8 +18,8 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/influx"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
-	"github.com/keepmq/keepmq/test/faultproxy"
-	"github.com/keepmq/keepmq/test/routedb"
+	"github.com/keepmq/keepmq/test/framework/faultproxy"
+	"github.com/keepmq/keepmq/test/framework/routedb"
 )
 
 // An influxDatabase is a fixture that can be queried.

@@ -18,7 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/integration/route/kafka"
-	"github.com/keepmq/keepmq/test/routedb"
+	"github.com/keepmq/keepmq/test/framework/routedb"
 )
 
 // onBroker returns a topic on one broker without SASL. It has no client of its own.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/test/faultproxy"
+	"github.com/keepmq/keepmq/test/framework/faultproxy"
 )
 
 func (k kafkaTopic) newSource() destination.Source {

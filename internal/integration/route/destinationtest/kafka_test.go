@@ -26,7 +26,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/kafka"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/test/routedb"
+	"github.com/keepmq/keepmq/test/framework/routedb"
 )
 
 const (

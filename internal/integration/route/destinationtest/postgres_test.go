@@ -18,8 +18,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
-	"github.com/keepmq/keepmq/test/faultproxy"
-	"github.com/keepmq/keepmq/test/server"
+	"github.com/keepmq/keepmq/test/framework/faultproxy"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
 // sharedPostgres is started by the first test that needs it, and ends with the process.

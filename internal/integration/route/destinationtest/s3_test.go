@@ -22,8 +22,8 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/s3"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
-	"github.com/keepmq/keepmq/test/routedb"
-	"github.com/keepmq/keepmq/test/server"
+	"github.com/keepmq/keepmq/test/framework/routedb"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
 const s3User, s3Password = "tester", "not-a-secret"

@@ -1,0 +1,80 @@
+package backup
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+
+	"github.com/keepmq/keepmq/test/framework/fixture"
+)
+
+// renewEdge renews the certificate of the stopped agent, and reports whether the server agreed.
+func renewEdge(d *fixture.Installation) bool {
+	pair, err := tls.X509KeyPair([]byte(d.Read("edge/certificate.pem")), []byte(d.Read("edge/key.pem")))
+	d.Must(err)
+	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, pair.PrivateKey)
+	d.Must(err)
+	body, err := json.Marshal(map[string]string{"csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))})
+	d.Must(err)
+	config := d.Server.TLS()
+	config.Certificates = []tls.Certificate{pair}
+	web := http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
+	res, err := web.Post(fmt.Sprint("https://localhost:", d.Server.HTTPSPort, "/api/v1/renew"), "application/json", bytes.NewReader(body))
+	d.Must(err)
+	defer res.Body.Close()
+	var out struct{ Certificate, Chain string }
+	d.Must(json.NewDecoder(res.Body).Decode(&out))
+	if out.Certificate != "" {
+		d.File("edge/certificate.pem", out.Certificate+"\n"+out.Chain)
+	}
+	return out.Certificate != ""
+}
+
+func TestEdgeFillsTheGap(t *testing.T) {
+	t.Parallel()
+	d, usb := fixture.NewFleet(t), t.TempDir()
+	device := "/orgs/" + d.Org + "/devices/sensor/sensor-1"
+	var enrolment struct{ Token string }
+	d.API.Call(http.MethodPost, device+"/enrolments", struct{}{}, &enrolment)
+	stop := d.Edge(enrolment.Token)
+	var channels struct{ Items []struct{ Channel string } }
+	d.Await("the agent sends", func() bool {
+		return d.API.Do(http.MethodGet, "/orgs/"+d.Org+"/channels", nil, &channels) == nil && len(channels.Items) > 0
+	})
+	times := func(on *fixture.Installation) []struct{ Time string } {
+		var l struct{ Items []struct{ Time string } }
+		on.API.Call(http.MethodGet, "/orgs/"+d.Org+"/readings?device=sensor-1&channel="+channels.Items[0].Channel, nil, &l)
+		return l.Items
+	}
+	d.Keepmq("age1", "backup", "key")
+	d.Keepmq("Last backup", "backup", "create", "--to", usb)
+	d.Recorded("sensor-1", channels.Items[0].Channel, len(times(d))+8)
+	stop()
+	want := times(d)
+	if !renewEdge(d) {
+		t.Fatal("cannot renew")
+	}
+	d.Server.Kill()
+
+	c := d.Restored(usb, nil)
+	var old struct{ Items []struct{ Serial string } }
+	c.API.Call(http.MethodGet, device+"/certificates", nil, &old)
+	c.API.Call(http.MethodDelete, device+"/certificates/"+old.Items[0].Serial, nil, nil)
+	if renewEdge(c) {
+		t.Fatal("the successor of a revoked certificate was accepted")
+	}
+
+	c = d.Restored(usb, nil)
+	c.Edge("")
+	filled := func() bool { got := times(c); return len(got) > len(want) && slices.Equal(got[:len(want)], want) }
+	c.Await("the gap is filled", filled)
+	c.Keepmq("Restored", "restore", "--from", usb, "--org", d.Org, "--yes")
+	c.Await("the gap is filled in the running server", filled)
+}

@@ -1,0 +1,43 @@
+package browser
+
+import (
+	"net/http"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"github.com/keepmq/keepmq/test/framework/server"
+)
+
+func TestBackupsPage(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
+	api := s.SignIn()
+	key, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	api.Call(http.MethodPost, "/backups/key", map[string]string{"recipient": key.Recipient().String()}, nil)
+	for _, failure := range []string{"", "<b>a chunk is damaged"} {
+		place := map[string]string{"address": t.TempDir()}
+		var job struct {
+			ID   string
+			Done bool
+		}
+		api.Call(http.MethodPost, "/backups", map[string]any{"to": place}, &job)
+		for tick, left := time.Tick(50*time.Millisecond), 1200; !job.Done && left > 0; left-- {
+			<-tick
+			api.Call(http.MethodGet, "/backups/jobs/"+job.ID, nil, &job)
+		}
+		place["error"] = failure
+		api.Call(http.MethodPost, "/backups/drills", place, nil)
+	}
+	compare(t, run(t, s, "backup.mjs", map[string]any{}), map[string]string{
+		"states":   `["Up to date","Needs attention"]`,
+		"reason":   `1`,
+		"forever":  `1`,
+		"too wide": `false`,
+	})
+}

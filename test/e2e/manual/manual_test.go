@@ -1,0 +1,183 @@
+package manual
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/testtool"
+)
+
+func nothing() {}
+
+// The page on organisations continues where the README ends.
+func TestREADME(t *testing.T) {
+	testtool.Need(t, "mosquitto_pub")
+	r := newReader(t)
+	r.pastes = true
+	r.instead["make test"] = nothing
+	r.instead["make check"] = nothing
+	r.follow("README.md")
+	r.follow("docs/guides/organisations.md")
+	recorded := func() bool { return strings.Contains(r.run("keepmq history list balcony"), "21.5") }
+	if !eventually(recorded) {
+		t.Error("the reading never arrived")
+	}
+}
+
+func TestConfiguration(t *testing.T) {
+	r := newReader(t)
+	r.withServer()
+	r.follow("docs/guides/configuration.md")
+}
+
+func TestValidation(t *testing.T) {
+	r := newReader(t)
+	r.withServer()
+	r.follow("docs/guides/validation.md")
+}
+
+func TestVictoriaMetrics(t *testing.T) {
+	testtool.Need(t, "victoria-metrics", "openssl", "curl")
+	r := newReader(t)
+	r.standIn("8428", r.freePort())
+	r.withServer()
+	r.follow("docs/guides/victoriametrics.md")
+}
+
+func TestCommands(t *testing.T) {
+	testtool.Need(t, "mosquitto_pub", "mosquitto_sub")
+	r := newReader(t)
+	r.withServer()
+	r.follow("docs/guides/commands.md")
+}
+
+func TestDesiredState(t *testing.T) {
+	testtool.Need(t, "mosquitto_pub", "mosquitto_sub")
+	r := newReader(t)
+	r.withServer()
+	r.follow("docs/guides/desired-state.md")
+}
+
+func TestAWS(t *testing.T) {
+	r := newReader(t)
+	r.withServer()
+	r.follow("docs/guides/aws.md")
+}
+
+func TestTutorial(t *testing.T) {
+	testtool.Need(t, "mosquitto_pub")
+	r := newReader(t)
+	mail := r.mailServer()
+	r.pictures = map[string]picture{
+		"tutorial-dashboard": {Path: "/dashboards", Click: []string{"Kitchen"}, Height: 600},
+		"tutorial-alarm":     {Path: "/devices/one?type=fridge&id=kitchen", Height: 720},
+	}
+	r.follow("docs/tutorial.md")
+	for i := range 2 {
+		subject := mail.Next(t, "you@example.com", i).Subject
+		if !strings.Contains(readFile(t, "docs/tutorial.md"), subject) {
+			t.Errorf("the tutorial does not show the e-mail %q", subject)
+		}
+	}
+}
+
+// The package and its unit are tested in test/e2e/packages. Here the unit's command runs without systemd.
+func TestProduction(t *testing.T) {
+	testtool.Need(t, "curl", "openssl")
+	r := newReader(t)
+	mail := r.mailServer()
+	r.acmeAuthority()
+	r.resolve("mq.example.com")
+	r.standIn(`":443"`, `"127.0.0.1:`+r.https+`"`)
+	r.standIn("https://mq.example.com", "https://mq.example.com:"+r.https)
+	r.standIn(" -o keepmq", "")
+	r.standIn("chown keepmq", "test -f")
+	r.standIn("keepmq welcome", "keepmq welcome --data "+r.dir+"/var/lib/keepmq/data")
+
+	unit := regexp.MustCompile(`ExecStart=/usr/bin/(.*)`).FindStringSubmatch(readFile(t, "deploy/systemd/keepmq.service"))
+	start := func() { r.serve(r.localise(unit[1])) }
+	r.instead["make packages"] = nothing
+	r.instead["sudo apt install"] = func() { must(t, os.MkdirAll(r.dir+"/var/lib/keepmq", 0o700)) }
+	r.instead["sudo systemctl daemon-reload"] = nothing
+	r.instead["sudo systemctl enable --now keepmq"] = start
+	r.instead["sudo systemctl restart keepmq"] = start
+	r.follow("docs/guides/production.md")
+	mail.Next(t, "ann@example.com", 0)
+}
+
+func TestMosquitto(t *testing.T) {
+	testtool.Need(t, "mosquitto_passwd", "mosquitto_pub", "mosquitto_sub", "openssl")
+	r := newReader(t)
+	temporary := r.freePort()
+	r.standIn("9883", temporary)
+	r.standIn(`":9883"`, `"127.0.0.1:`+temporary+`"`)
+	r.standIn(`":8883"`, `"127.0.0.1:`+r.mqtt+`"`)
+	r.standIn("mosquitto.example.com", "127.0.0.1")
+	r.standIn("10.0.0.5/32", "127.0.0.1/32")
+	old := r.mosquitto()
+	r.instead["sudo systemctl disable --now mosquitto"] = func() { old.stop(syscall.SIGTERM) }
+	r.follow("docs/guides/mosquitto.md")
+}
+
+// The page's own mosquitto_pub lines stand in for the devices.
+func TestSmartHome(t *testing.T) {
+	testtool.Need(t, "mosquitto_pub", "mosquitto_sub", "openssl")
+	r := newReader(t)
+	r.withServer()
+	r.standIn("192.168.1.5", "127.0.0.1")
+	r.pictures = map[string]picture{"smart-home": {Path: "/devices/one?org=ORG&type=tasmota&id=washer", Height: 640}}
+	r.follow("docs/guides/smart-home.md")
+}
+
+// The page makes the firmware's requests with curl and mosquitto_pub. Its C code is not compiled.
+func TestESP32(t *testing.T) {
+	testtool.Need(t, "mosquitto_pub", "openssl", "curl", "jq")
+	r := newReader(t)
+	r.withServer()
+	r.save("build/sensor.bin", strings.Repeat("firmware", 112<<10))
+	r.pictures = map[string]picture{"esp32-rollout": {Path: "/rollouts", Click: []string{"firmware"}, Height: 720}}
+	r.follow("docs/guides/esp32.md")
+}
+
+func TestModbusMeter(t *testing.T) {
+	python := testtool.Installed(t, "plant/bin/python")
+	r := newReader(t)
+	r.withServer()
+	r.save("ca.pem", r.read("data/ca.pem"))
+	script, err := filepath.Abs("meter.py")
+	must(t, err)
+	port := r.freePort()
+	r.start(python + " " + script + " " + port).awaitPort(port)
+	r.standIn("192.168.1.10:502", "127.0.0.1:"+port)
+	r.instead["make edge"] = nothing
+	r.pictures = map[string]picture{"modbus-meter": {Path: "/devices/one?type=cabinet&id=hall", Height: 600}}
+	r.follow("docs/guides/modbus-meter.md")
+}
+
+func TestCustomerDashboards(t *testing.T) {
+	testtool.Need(t, "curl")
+	r := newReader(t)
+	r.withServer()
+	r.save("logo.svg", `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24"><path fill="#1d4ed8" d="M12 1l10 5.5v11L12 23 2 17.5v-11z"/></svg>`)
+	r.pictures = map[string]picture{"customer-dashboard": {Path: "/shared/ORG/TOKEN", Height: 480}}
+	r.follow("docs/guides/customer-dashboards.md")
+}
+
+// The routes into PostgreSQL and Kafka are tested in test/e2e/routes.
+func TestRoutes(t *testing.T) {
+	r := newReader(t)
+	r.withServer()
+	r.follow("docs/guides/routes.md")
+}
+
+// The page makes Grafana's requests with curl.
+func TestGrafana(t *testing.T) {
+	testtool.Need(t, "curl")
+	r := newReader(t)
+	r.withServer()
+	r.follow("docs/guides/grafana.md")
+}
