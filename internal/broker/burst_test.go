@@ -210,10 +210,12 @@ func TestStalledQueuesAreBounded(t *testing.T) {
 				t.Fatalf("%d bytes are used", used)
 			}
 		}
+		// An ended connection stays open for up to urgentTimeout, to write its DISCONNECT.
+		// After this time those are closed, and those that are left give way to a reader.
+		time.Sleep(stallTime)
 		if s.b.Snapshot().Connected > stalled {
 			t.Error("nobody gave way")
 		}
-		time.Sleep(stallTime) // now those that are left give way to a reader
 		for n := range stalled {
 			c := s.connect(mqtt.V5, fmt.Sprint(n), resume)
 			for k := range each {
