@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -20,6 +21,7 @@ import (
 // one more where the broker then finds that nothing else is there. A lap has two
 // records with QoS 0 and four with QoS 1. A race detector makes allocations of its own.
 func TestSteadyPathAllocates(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	for qos := range byte(2) {
 		for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 			t.Run(fmt.Sprintf("QoS %d, version %d", qos, v), func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"io"
 	"net"
@@ -23,6 +24,7 @@ import (
 // What a peer costs before CONNECT, by how far it goes. The numbers are printed;
 // the bounds are far above them and catch what grows by an order of magnitude.
 func TestCostBeforeConnect(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace, testtier.Slow)
 	const n = 2000
 	for _, tt := range []struct {
 		kind   string

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -13,6 +14,7 @@ import (
 // A lock ends the connections that it is of within a second and tells them why; a
 // will that waits for its time is not published.
 func TestLocksEndConnections(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := newSite(t)
 	ctx := context.Background()
 	login := func(device string, more func(*mqtt.Connect)) *client {

@@ -14,6 +14,7 @@ import (
 
 	jose "github.com/go-jose/go-jose/v4"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -139,6 +140,7 @@ func (s *site) scram(device string) (*client, *authtest.SCRAM) {
 }
 
 func TestSCRAM(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := newSite(t)
 	c, x := s.scram("one")
 	c.prove(x)
@@ -174,6 +176,7 @@ func TestSCRAM(t *testing.T) {
 // While two tokens are good, connections made with either live; the end of the
 // overlap, or that of the token itself, ends those made with it, on time.
 func TestOverlapEnds(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := newSite(t)
 	ctx, who := context.Background(), auth.Principal{Org: s.org, Kind: auth.Device, ID: "t:one"}
 	connect := func(token string) *client {
@@ -327,6 +330,7 @@ func (s *site) bear(device, token string) (*client, *mqtt.Connack) {
 }
 
 func TestBearer(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := newSite(t)
 	end := time.Now().Add(5 * time.Second).Truncate(time.Second)
 	c, ack := s.bear("one", s.token("k1", "t:one", func(m map[string]any) { m["exp"] = end.Unix() }))

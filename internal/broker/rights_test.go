@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -15,6 +16,7 @@ import (
 // role does not allow any more is withdrawn, what its resource groups do not reach
 // is not delivered, and with the last right the connection goes.
 func TestRightsOfAConnectedKey(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := newSite(t)
 	ctx := context.Background()
 	app, token, err := s.reg.Applications.CreateApplication(ctx, s.admin, records.Application{Org: s.org})

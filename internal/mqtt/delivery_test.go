@@ -3,6 +3,8 @@ package mqtt
 import (
 	"bytes"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 func TestAppendPublish(t *testing.T) {
@@ -71,6 +73,7 @@ func TestPublishTooLargePanics(t *testing.T) {
 }
 
 func TestPublishDoesNotAllocate(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	plain := (&Publish{Topic: []byte("a/b/c"), QoS: 1, PacketID: 1, Payload: make([]byte, 64)}).Append(nil, V5)[2:]
 	// Carried properties on both sides of a topic alias.
 	split := raw(0x30, str("a"), section("\x01\x01", "\x23\x00\x01", "\x0B\x05", "\x26\x00\x01k\x00\x01v", "\x02\x00\x00\x00\x05", "\x03\x00\x01x"), "payload")[2:]

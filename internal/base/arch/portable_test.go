@@ -13,14 +13,14 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 // TestOtherSystems keeps keepmq compiling for macOS and Windows. Compiling takes minutes
 // for each, so it only checks types: of our packages in full, and of libraries' declarations.
 func TestOtherSystems(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it checks the whole program twice")
-	}
+	testtier.Mark(t, testtier.Slow)
 	sourceFiles(t) // so that a new file invalidates the cached result
 
 	// Most of what the checker allocates stays in use, so collecting often only costs time.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
@@ -57,6 +58,7 @@ func aiosmtpd(t *testing.T, mechanisms, dropAt, from string) (*Sender, func() st
 }
 
 func TestRealServer(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	for name, c := range map[string]struct{ offers, dropAt, from, want string }{
 		"PLAIN first":     {"LOGIN PLAIN XOAUTH2", "", "k@example.com", "PLAIN|k@example.com|"},
 		"LOGIN":           {"LOGIN XOAUTH2", "", "KeepMQ <k@example.com>", "LOGIN|k@example.com|KeepMQ"},
@@ -78,6 +80,7 @@ func TestRealServer(t *testing.T) {
 }
 
 func TestToken(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	var token string
 	read := func() (secret.String, error) { return secret.New(token), nil }
 	s, next := aiosmtpd(t, "LOGIN XOAUTH2", "", "k@example.com")

@@ -69,6 +69,7 @@ func lastMatch(pattern string) string {
 // Path is Find for a test that cannot do without the tool: it calls Missing if there is none.
 func Path(t testing.TB, name string) string {
 	t.Helper()
+	Uses(t, name)
 	file := Find(name)
 	if file == "" {
 		Missing(t, name)
@@ -80,6 +81,7 @@ func Path(t testing.TB, name string) string {
 // It calls Missing if there is none.
 func Installed(t testing.TB, name string) string {
 	t.Helper()
+	Uses(t, name)
 	file := filepath.Join(filepath.Dir(Cache), name)
 	if _, err := os.Stat(file); err != nil {
 		Missing(t, name)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -301,6 +302,7 @@ func TestWrongJobs(t *testing.T) {
 }
 
 func TestJobForTooManyLocksIsRefusedInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	w := newWorld(t, records.MaxLocks+1)
 	_, err := w.Begin(t.Context(), root, ours, NewJob{Action: Action{Do: Lock, Reason: "stolen"}, Filter: Filter{Type: "t"}})
 	if err == nil || !strings.Contains(errs.Message(err), "disable the devices instead") {

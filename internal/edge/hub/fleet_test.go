@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -432,6 +433,7 @@ var (
 
 // The default size is just beyond what one round writes.
 func TestFleetInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	w := newWorld(t, *fleetSize)
 	w.batch = roundBatch
 	db := &watchedDB{DB: w.DB}

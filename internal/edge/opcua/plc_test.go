@@ -73,6 +73,7 @@ type plc struct {
 const scripts = "../../../test/e2e/edge/opcua/"
 
 func nodeOPCUA(t *testing.T, args ...string) *plc {
+	testtool.Need(t, "node")
 	if _, err := os.Stat(scripts + "node_modules/.installed-lock"); err != nil {
 		testtool.Missing(t, "node-opcua")
 	}

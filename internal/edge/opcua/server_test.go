@@ -14,6 +14,7 @@ import (
 	"github.com/gopcua/opcua/ua"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -31,6 +32,7 @@ func together(t *testing.T, p *plc, tests map[string]func(*testing.T, *plc)) {
 }
 
 func TestNodeOPCUA(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	p := nodeOPCUA(t)
 	t.Run("policies", func(t *testing.T) { testPolicies(t, p) })
@@ -58,6 +60,7 @@ func TestNodeOPCUA(t *testing.T) {
 }
 
 func TestAsyncua(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	p := asyncua(t)
 	testPolicies(t, p)
@@ -401,9 +404,7 @@ func testNamespacesShift(t *testing.T, p *plc) {
 // TestLongRun has a server whose keys last for seconds, whose clock is set, and which is
 // then replaced by another.
 func TestLongRun(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short mode: it starts two more servers, and waits for two renewals")
-	}
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	p := nodeOPCUA(t, "5000")
 	p.do(t, "setClock", -20*365*24*time.Hour.Milliseconds())

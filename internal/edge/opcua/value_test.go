@@ -12,6 +12,7 @@ import (
 
 	"github.com/gopcua/opcua/ua"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -189,6 +190,7 @@ func FuzzAnswer(f *testing.F) {
 }
 
 func TestClaimedLengthsAllocateNothing(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for zeros := range 20 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -34,6 +35,7 @@ func writeNode(t *testing.T, source, address, node, kind, value string, check fu
 }
 
 func TestWrite(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	plc := nodeOPCUA(t)
 	allow := func() error { return nil }

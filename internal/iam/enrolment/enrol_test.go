@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -189,6 +190,7 @@ func TestRenewCertificate(t *testing.T) {
 }
 
 func TestCertificatesAreBoundedInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	w := iamtest.NewWorld(t)
 	ctx := t.Context()
 	org, _ := w.Simple(t)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -148,6 +149,7 @@ func TestEveryRefusalIsRecorded(t *testing.T) {
 
 // However often a stranger is refused, the record grows ever less, and counts all.
 func TestRefusalsDoNotFillTheRecordInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	w := iamtest.NewWorld(t)
 	org := w.NewOrg(t, records.ProfileIoT2)
 	minutes := 3 * 24 * 60

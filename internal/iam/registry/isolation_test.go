@@ -13,6 +13,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -39,6 +40,7 @@ type twin struct {
 // Two organisations do random things with the same names. Whatever the one
 // does, the other neither sees it nor is touched by it.
 func TestOrganisationsNeverMeetInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	w := iamtest.NewWorld(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		ctx := context.Background()

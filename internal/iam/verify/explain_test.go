@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -118,6 +119,7 @@ func TestExplainIsForWhoMay(t *testing.T) {
 
 // All who may receive a topic are listed, on however many pages, and nobody else.
 func TestReadersInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace, testtier.Slow)
 	w := iamtest.NewWorld(t)
 	ctx := t.Context()
 	org := w.NewOrg(t, records.ProfilePlain)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/verify"
@@ -110,6 +111,7 @@ func TestRegister(t *testing.T) {
 
 // A gateway cannot fill the organisation with devices.
 func TestRegisterIsBoundedInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	w := iamtest.NewWorld(t)
 	ctx := t.Context()
 	org, _ := w.Simple(t)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/timeset"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
@@ -99,6 +100,7 @@ func TestLineageFollowsWhatWasMadeWithACredential(t *testing.T) {
 
 // Containment needs every credential. Only the answer is cut, and it says so.
 func TestLargeLineageSaysWhatItLeavesOutInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	const made = maxDetailed + 200
 	var changes []change
 	for i := range made {

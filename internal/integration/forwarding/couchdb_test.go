@@ -18,6 +18,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
@@ -104,6 +105,7 @@ func carry(t *testing.T, web *http.Client, kind, url, prefix string, payloads ..
 }
 
 func TestCouchDB(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	db := couchDB(t)
 	call := func(method, path, body string) []byte {
 		a, err := safehttp.New(db.Client()).Send(t.Context(), safehttp.Request{Method: method, URL: db.URL + "/iotp_ours00_d_1970-01" + path,

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
@@ -47,6 +48,7 @@ func trigger(body string) string {
 }
 
 func TestIntoPostgres(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	pg := pgtest.StartTLS(t, server.FreePort(t))
 	for name, c := range map[string]struct {

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
@@ -208,6 +209,7 @@ func gateway(t testing.TB, n int) *auth.Grant {
 }
 
 func TestAllowDoesNotAllocate(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	n, f := name(t, "iot-2/type/t/id/d3/evt/e/fmt/json"), filter(t, "iot-2/type/t/id/d3/evt/+/fmt/json")
 	other := name(t, "iot-2/type/t/id/x/evt/e/fmt/json")
 	for _, devices := range []int{5, 1000} {

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 func filter(t testing.TB, s string) Filter {
@@ -358,6 +360,7 @@ func TestTreeConcurrent(t *testing.T) {
 }
 
 func TestTreeMatchDoesNotAllocate(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	var tree Tree[int]
 	for i := range 1000 {
 		set(&tree, filter(t, fmt.Sprintf("iot-2/type/t/id/d%d/cmd/+/fmt/+", i)), i)

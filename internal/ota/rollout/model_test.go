@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 var modelSeeds = flag.Int("model.seeds", 12, "how many random fleets TestModelInBulk runs")
@@ -209,6 +211,7 @@ func (m *model) settle(r Rollout) {
 // Devices lie, reboot late, vanish, lose power and are reset, while the server restarts and
 // an operator gives orders. What the server shows stays true, and the fleet ends on one version.
 func TestModelInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace, testtier.Slow)
 	t.Parallel()
 	w := newWorld(t)
 	for seed := range uint64(*modelSeeds) { //nolint:gosec // a count

@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
+	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -62,6 +64,7 @@ func judge(t testing.TB, roots []byte, chain []*x509.Certificate) (string, bool)
 		between = append(between, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
 	}
 	leaf := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[0].Raw})
+	testtool.Need(t, "openssl")
 	out, err := exec.CommandContext(t.Context(), "openssl", "verify", "-x509_strict", "-purpose", "sslclient",
 		"-CAfile", file("roots", roots), "-untrusted", file("between", between), file("leaf", leaf)).CombinedOutput()
 	return string(out), err == nil
@@ -70,6 +73,7 @@ func judge(t testing.TB, roots []byte, chain []*x509.Certificate) (string, bool)
 // TestOrgAuthorityIsBound has the authority of an organisation sign what it must
 // not, as whoever had stolen its key would.
 func TestOrgAuthorityIsBound(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	now := time.Now()
 	c := clocked(t, &now)
 	chain := issueFor(t, c, sensor)
@@ -321,6 +325,7 @@ func TestVerifyRenewing(t *testing.T) {
 // TestFormerInstallation is about one whose authorities were made when the
 // issuing authority signed devices itself.
 func TestFormerInstallation(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	now := time.Now()
 	c := clocked(t, &now)
 	var device *x509.Certificate

@@ -7,10 +7,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
+	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
 // OpenSSL writes the certificate and the lists, so the encoding is not our own.
 func TestListScope(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
+	testtool.Need(t, "openssl")
 	dir := t.TempDir()
 	const config = "[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=1\ncrl_extensions=list\n" +
 		"[cert]\nbasicConstraints=CA:TRUE\nkeyUsage=keyCertSign,cRLSign\ncrlDistributionPoints=point,URI:http://ca.example/other\n" +

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -26,9 +27,7 @@ import (
 // whether they succeeded.
 func shell(t *testing.T, dir string) func(script string) (string, bool) {
 	t.Helper()
-	if _, err := exec.LookPath("openssl"); err != nil {
-		testtool.Missing(t, "openssl")
-	}
+	testtool.Need(t, "openssl")
 	return func(script string) (string, bool) {
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
 		cmd.Dir = dir
@@ -175,6 +174,7 @@ func TestCRLIsKeptFirst(t *testing.T) {
 
 // OpenSSL verifies with our lists, complete and delta, and refuses what they have.
 func TestOpenSSLReadsOurLists(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	now := time.Now()
 	c := clocked(t, &now)
 	dir := t.TempDir()
@@ -224,6 +224,7 @@ func TestOpenSSLReadsOurLists(t *testing.T) {
 
 // OpenSSL asks, and verifies the answers: with a nonce, and about what we never issued.
 func TestOpenSSLReadsOurStatus(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	now := time.Now()
 	c := clocked(t, &now)
 	dir := t.TempDir()

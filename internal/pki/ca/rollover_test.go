@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -32,6 +33,7 @@ func knows(t *testing.T, c *CA, text []byte) error {
 }
 
 func TestRollover(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	now := time.Now()
 	c := clocked(t, &now)
 	old := c.RootPEM()

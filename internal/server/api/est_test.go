@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
 // TestEST is a device with curl and openssl and nothing of ours.
 func TestEST(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	testtool.Need(t, "curl", "openssl")
 	f := start(t)
 	dir := t.TempDir()

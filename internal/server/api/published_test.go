@@ -13,11 +13,16 @@ import (
 	"testing"
 
 	"golang.org/x/crypto/ocsp"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
+	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
 // TestPublished is somebody with curl and openssl who has never signed in, and
 // wants to know whether a device's certificate is revoked.
 func TestPublished(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
+	testtool.Need(t, "curl", "openssl")
 	f := start(t)
 	dir := t.TempDir()
 	sh := func(script string) string {

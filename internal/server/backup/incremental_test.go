@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -43,6 +44,7 @@ func (in *installation) countReadings(org auth.OrgID) (n int) {
 }
 
 func TestIncrementalHistoryRestoresWholeInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace, testtier.Slow)
 	const days = 100
 	in, random := newInstallation(t), rand.New(rand.NewPCG(1, 1))
 	org := in.newOrg("water")

@@ -17,6 +17,7 @@ import (
 	"filippo.io/age"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
@@ -144,6 +145,7 @@ func backUpHistory(t *testing.T, s *tsdb.Store, outlines ...bool) (*Source, []st
 
 // Each chunk of a history is damaged in turn, and what is restored must be what the restore says.
 func TestDamagedHistoryChunksInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace, testtier.Slow)
 	for _, c := range []struct {
 		name             string
 		batches, flushed int

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/server/cli"
 	"github.com/keepmq/keepmq/internal/server/config"
@@ -25,6 +26,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	testtier.MarkPackage(testtier.NoRace) // the commands run in processes of their own
 	testscript.Main(m, map[string]func(){"keepmq": func() {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		context.AfterFunc(ctx, stop)
@@ -32,10 +34,18 @@ func TestMain(m *testing.M) {
 	}})
 }
 
-// Each script has a whole server of its own, started in this process.
-func TestScripts(t *testing.T) {
+func TestScripts(t *testing.T) { runScripts(t, "testdata") }
+
+func TestScriptsWithTools(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
+	testtool.Need(t, "openssl", "curl", "bash", "/usr/share/bash-completion/bash_completion")
+	runScripts(t, "testdata/tools")
+}
+
+// runScripts runs the scripts in dir. Each has a whole server of its own, started in this process.
+func runScripts(t *testing.T, dir string) {
 	testscript.Run(t, testscript.Params{
-		Dir:                 "testdata",
+		Dir:                 dir,
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup:               func(e *testscript.Env) error { return startServer(t, e) },

@@ -10,11 +10,13 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
 // An organisation brings its authority, with the command that the page shows.
 func TestBringAuthority(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	testtool.Need(t, "openssl")
 	f := start(t)
 	org, path := string(f.first.Org.ID), "/certificates/authorities"

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/console"
@@ -136,6 +137,7 @@ func TestReadingsArrive(t *testing.T) {
 }
 
 func TestRevokedStreamEndsWithinASecond(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	for name, revoke := range map[string]func(*testing.T, *fixture){
 		"signed out": func(t *testing.T, f *fixture) {
 			must(t, f.registry.People.SignOut(context.Background(), secret.New(f.token)))
@@ -158,6 +160,7 @@ func TestRevokedStreamEndsWithinASecond(t *testing.T) {
 }
 
 func TestStreamEndsWhenTheServerStops(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	f := start(t)
 	f.signIn(t)
 	events := f.listen(t, string(f.first.Org.ID))

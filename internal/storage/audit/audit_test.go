@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
@@ -99,6 +100,7 @@ func checkpoint(t testing.TB, l *Log) string {
 }
 
 func TestAppendAndVerifyInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	l := newLog(t, 0)
 	saved := []string{checkpoint(t, l)}
 	for n := range 20 { // every shape of a small tree

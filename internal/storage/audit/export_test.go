@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -38,6 +39,7 @@ func joined(l []string) string {
 
 // An organisation's export verifies by itself and shows nothing of others.
 func TestOrgExportInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	for _, n := range []int{0, 1, 2, 9, 2*verifyPage + 31} {
 		l := newLog(t, 0)
 		addVaried(t, l, n)
@@ -225,6 +227,7 @@ func swapField(t *testing.T, all []string, from, field string) string {
 
 // A part proves what is in it, and says that it is a part.
 func TestPartialExportInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	l := newLog(t, 0)
 	addVaried(t, l, 60)
 	for _, s := range []Scope{{Org: "abc123"}, {All: true}} {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -42,6 +43,7 @@ var operation = Scope{All: true, Operation: true}
 // Whoever operates the installation sees what concerns that, and can verify the
 // whole record without seeing more of it.
 func TestOperationInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	for _, n := range []int{0, 1, 3, 8, 2*verifyPage + 31} {
 		l := newLog(t, 0)
 		addOperated(t, l, n)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -72,6 +73,7 @@ func verifyAll(t *testing.T, l *Log, removed int64, saved ...string) {
 
 // TestPruneInBulk removes more and more, and all that was signed before stays good.
 func TestPruneInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	l := newLog(t, 0)
 	saved := []string{checkpoint(t, l)}
 	const n = 3*prunePage + 77
@@ -173,6 +175,7 @@ func TestPruneEnds(t *testing.T) {
 // A stop between saying that texts are removed and removing them, and a reader
 // that is at work, change nothing that can be verified.
 func TestPruneInterruptedInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	l := newLog(t, 0)
 	addVaried(t, l, 2*prunePage+200)
 	at := start.Add(10_000*time.Second + MinDays*24*time.Hour)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -93,6 +94,7 @@ func everyFilter() (all []Filter) {
 
 // TestSearchInBulk compares with looking at every record.
 func TestSearchInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	l := newLog(t, 0)
 	addVaried(t, l, 120)
 	everything := map[Scope][]Record{}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -84,6 +85,7 @@ const (
 // author computes all hashes anew as well are found by a checkpoint that was
 // saved before.
 func TestTamperingInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	tests := []struct {
 		name    string
 		do      []string

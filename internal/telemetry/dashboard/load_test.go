@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -205,6 +206,7 @@ func TestDashboardOfAType(t *testing.T) {
 }
 
 func TestLargeFleetInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace, testtier.Slow)
 	w := newWorld(t)
 	var ids []string
 	for i := range MaxDevices + 10 {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -157,6 +158,7 @@ func liveHeap() int64 {
 
 // The limit leaves room for what the store does in the background, but not for the export.
 func TestCSVExportAllocatesLittle(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	readings := make([]tsdb.Reading, 600_000)
 	for i := range readings {
 		name := tsdb.Name{Source: "pump:a", Channel: "celsius"}

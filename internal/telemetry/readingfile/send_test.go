@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
@@ -204,6 +205,7 @@ func BenchmarkImport(b *testing.B) {
 }
 
 func TestImportAllocatesLittle(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	file := longExport(500_000)
 	before := liveHeap()
 	f, err := check(file, Options{})

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -189,6 +190,7 @@ func TestQuota(t *testing.T) {
 }
 
 func TestQueryAllocatesLittleBeforeFlush(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
 	batch := make([]Reading, 10_000)

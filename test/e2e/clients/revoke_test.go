@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 // gone is the promise: from the change on, a connection lives less than this.
@@ -12,6 +14,7 @@ const gone = time.Second
 // A device whose right ends loses its connection within a second and does not
 // come back, whatever ended it and whatever client it uses.
 func TestRevocation(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	t.Parallel()
 	s := start(t)
 	for name, revoke := range map[string]func(*testing.T, *org){

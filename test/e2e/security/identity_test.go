@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -162,6 +163,7 @@ func TestEnrolmentTokenReuse(t *testing.T) {
 // Once a device is disabled, deleted or its certificate revoked, the certificate
 // neither connects nor renews, and the live connection ends within a second.
 func TestEndedCertificates(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := start(t)
 	for name, end := range map[string]func(at, serial string){
 		"disabled": func(at, _ string) { s.api.Call(http.MethodPatch, at, map[string]bool{"disabled": true}, nil) },

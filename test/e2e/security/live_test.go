@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -35,6 +36,7 @@ func (s *site) from(t testing.TB, address string, p *mqtt.Connect) (*client, mqt
 // What keeps a client out also ends what it has open, in under a second and over
 // every transport; it says why, and leaves everybody else alone.
 func TestRulesEndWhatTheyForbid(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := start(t)
 	at := "/orgs/" + s.ours.id
 	s.api.Call(http.MethodPost, at+"/devices", map[string]string{"type": "sensor", "id": "web"}, nil)

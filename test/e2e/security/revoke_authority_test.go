@@ -6,12 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
 // With an authority goes all that it has signed, in every organisation: what is
 // connected ends in under a second, and who enrols again is let in.
 func TestRevokedAuthorityEndsEverything(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := start(t)
 	signing := func() string {
 		t.Helper()

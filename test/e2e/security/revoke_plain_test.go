@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -53,6 +54,7 @@ func (c *client) isCutOffBy(deadline time.Time) {
 
 // A device with its own topics and client id is cut off as quickly as any other.
 func TestRevocationInAPlainOrganisation(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := startPlant(t)
 	for _, revoke := range []struct {
 		method, path string
@@ -73,6 +75,7 @@ func TestRevocationInAPlainOrganisation(t *testing.T) {
 
 // The connection ends with the certificate, also if the organisation's own CA has signed it.
 func TestOwnCertificateExpiresInAPlainOrganisation(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := startPlant(t)
 	rootKey, key := newKey(t), newKey(t)
 	root := &x509.Certificate{

@@ -12,12 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
 // A revoked certificate is good for nothing from then on, and what it has open ends
 // in under a second: over TCP, WebSocket, HTTPS messaging and EST.
 func TestRevocationEndsEverything(t *testing.T) {
+	testtier.Mark(t, testtier.Timed)
 	s := start(t)
 	at := "/orgs/" + s.ours.id
 	for _, scope := range []map[string]any{

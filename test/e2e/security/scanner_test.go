@@ -17,9 +17,6 @@ import (
 // that is not about us stands below, with the reason.
 func TestScannerIsContent(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("short mode: a scan takes most of a minute")
-	}
 	testtool.Need(t, "testssl")
 	notOurs := []string{
 		"DNS_CAArecord",      // localhost has no DNS zone

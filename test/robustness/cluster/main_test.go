@@ -1,6 +1,6 @@
 // Package cluster tests the promises of a cluster on real processes.
 //
-// The promised times assume that a node gets a CPU when it needs one, so make test runs
+// The promised times assume that a node gets a CPU when it needs one, so make test-all runs
 // no other tests beside these.
 //
 // The nodes talk through a faulty proxy (proxy_test.go). Clients keep them busy
@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
@@ -43,6 +44,7 @@ const (
 )
 
 func TestMain(m *testing.M) {
+	testtier.MarkPackage(testtier.Timed)
 	if os.Getenv(generatorVariable) != "" {
 		runGenerator(os.Stdin, os.Stdout)
 		return

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/influx"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -90,6 +91,7 @@ func (db influxDatabase) asVersion2() influxDatabase {
 }
 
 func TestInflux(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	s := routedb.StartInflux(t)
 	runAll(t, map[string]func(*testing.T){

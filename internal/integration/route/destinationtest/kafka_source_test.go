@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/faultproxy"
@@ -88,6 +89,7 @@ func TestKafkaSourceCommitsOnlyWhatIsKept(t *testing.T) {
 }
 
 func TestKafkaSourceHeaders(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	k := newKcatTopic(t)
 	s := k.openSource()

@@ -22,6 +22,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/kafka"
@@ -185,6 +186,7 @@ func TestKafkaContract(t *testing.T) {
 
 // Another client sees the key, the headers and the payload, and nothing of a transaction that failed.
 func TestKafkaRecordsInKcat(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	k := newKcatTopic(t)
 	d, _ := k.open()
@@ -213,6 +215,7 @@ func TestKafkaRecordsInKcat(t *testing.T) {
 
 // Java's clients and librdkafka's murmur2 choose the same partition for a key.
 func TestKafkaPartitionsLikeOthers(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	k := newKcatTopic(t)
 	var batch []destination.Message

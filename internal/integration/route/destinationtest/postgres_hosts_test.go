@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/postgres"
 )
 
 func TestPostgresFindsWritableHost(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	host, name := db.config.URL.Host, db.config.URL.Path[1:]
@@ -34,6 +36,7 @@ func TestPostgresFindsWritableHost(t *testing.T) {
 }
 
 func TestPostgresSocketAndChannelBinding(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	s, _ := postgresServer(t)

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/postgres"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -115,12 +116,14 @@ func withReadings(n int, values ...reading.Value) destination.Message {
 }
 
 func TestPostgresContract(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	contract(t, func(t *testing.T) fixture { return newDatabase(t).fixture })
 }
 
 // Both ways in, COPY and INSERT, store the same, and take nothing for syntax.
 func TestPostgresRawRows(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	odd := "a\t'); DROP TABLE messages; --\n\\.\n\\N\r$1 ü"
 	for _, withBadRow := range []bool{false, true} {
@@ -148,6 +151,7 @@ func TestPostgresRawRows(t *testing.T) {
 }
 
 func TestPostgresReadings(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	db.own(`CREATE SCHEMA "Plant"`)
@@ -168,6 +172,7 @@ func TestPostgresReadings(t *testing.T) {
 }
 
 func TestPostgresUsersTable(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	db.own(`CREATE TABLE messages (id bigserial PRIMARY KEY, time timestamptz, topic varchar(10), device text,
@@ -186,6 +191,7 @@ func TestPostgresUsersTable(t *testing.T) {
 
 // A user who may only insert needs no more, and row-level security, which forbids COPY, applies.
 func TestPostgresLeastRights(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	db.open()
@@ -212,6 +218,7 @@ func TestPostgresLeastRights(t *testing.T) {
 
 // A batch of nothing but bad rows must not take a round trip for each, or it would never end within a route's time limit.
 func TestPostgresManyBadRows(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	f, proxy := newDatabase(t).through()
 	d, _ := f.open()
@@ -226,6 +233,7 @@ func TestPostgresManyBadRows(t *testing.T) {
 }
 
 func TestPostgresCommitsDurably(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	db.exec("ALTER DATABASE " + db.config.URL.Path[1:] + " SET synchronous_commit = off")
@@ -235,6 +243,7 @@ func TestPostgresCommitsDurably(t *testing.T) {
 }
 
 func TestPostgresRoutesCreateOneTableTogether(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	var routes sync.WaitGroup
@@ -255,6 +264,7 @@ func TestPostgresRoutesCreateOneTableTogether(t *testing.T) {
 
 // TimescaleDB is not packaged for the tests. A function with the signature of its own stands in for it.
 func TestPostgresAsksForHypertable(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	db.exec(`CREATE SCHEMA "Time scale"; GRANT USAGE ON SCHEMA "Time scale" TO keepmq;
@@ -269,6 +279,7 @@ func TestPostgresAsksForHypertable(t *testing.T) {
 
 // The server's own settings for PostgreSQL are the operator's.
 func TestPostgresIgnoresEnvironment(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	db := newDatabase(t)
 	folder := t.TempDir()
 	write := func(name, text string) string { return writeFile(t, folder, name, text) }

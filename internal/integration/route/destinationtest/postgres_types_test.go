@@ -5,12 +5,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // Payloads arrive byte for byte or not at all, by COPY and by INSERT.
 func TestPostgresPayloadTypes(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	db.own(`CREATE DOMAIN blob AS bytea; CREATE DOMAIN frame AS blob; CREATE DOMAIN word AS varchar(3)`)
@@ -44,6 +46,7 @@ func TestPostgresPayloadTypes(t *testing.T) {
 }
 
 func TestPostgresUUID(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	db.config.Options.Layout = destination.Readings
@@ -54,6 +57,7 @@ func TestPostgresUUID(t *testing.T) {
 }
 
 func TestPostgresNoticesAnotherType(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	db.own(`CREATE TABLE messages (payload text)`)
@@ -67,6 +71,7 @@ func TestPostgresNoticesAnotherType(t *testing.T) {
 
 // Released versions fill such a table this way, and its readers may cast payload to JSON.
 func TestPostgresTextBesidePayloadBytes(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	db := newDatabase(t)
 	db.own("CREATE TABLE messages (n serial, payload text, payload_bytes bytea)")

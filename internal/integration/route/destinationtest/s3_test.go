@@ -18,6 +18,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/s3"
@@ -116,6 +117,7 @@ func (f s3Folder) wantRows(columns []string, want ...string) {
 }
 
 func TestS3(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Parallel()
 	client := startMinIO(t)
 	runAll(t, map[string]func(*testing.T){

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/crypto/ssh/knownhosts"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
@@ -87,6 +88,7 @@ func (s sshServer) user() string {
 
 // Each file is given to OpenSSH's own client too, which must decide the same.
 func TestKnownHostsAsOpenSSH(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	s := startSSH(t)
 	here := "[127.0.0.1]:" + s.port
 	fill := strings.NewReplacer("HERE", here, "HASHED", knownhosts.HashHostname(here), "HOST", s.read("host.pub"), "RSA", s.read("rsa.pub"),
@@ -140,6 +142,7 @@ func TestKnownHostsAsOpenSSH(t *testing.T) {
 }
 
 func TestSFTPPaths(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	s := startSSH(t)
 	known := "* " + s.read("host.pub")
 	folders := map[string]string{"": "home", "/~": "home", "/~/": "home", "/~/sub%20dir": "home/sub dir", "/~//sub dir/": "home/sub dir", s.dir: "."}

@@ -8,11 +8,13 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/server/keys/keyservice/vaulttest"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 
 func TestVault(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	noError(t, err)
 	noError(t, free.Close())

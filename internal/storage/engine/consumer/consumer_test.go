@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -285,6 +286,7 @@ func TestErrorsArePacedAndReported(t *testing.T) {
 }
 
 func TestBatchesDoNotAllocateForEachMessage(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	e := remotetest.Open(t)
 	c := open(t, consumer.Config{Engine: e, Ordered: true}, durable)
 	publish(t, e, 0, strings.Repeat("1 ", 2000))

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
@@ -337,6 +338,7 @@ func BenchmarkFanOut(b *testing.B) {
 
 // What is not kept costs no allocation.
 func TestPublishAllocates(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	e, err := embedded.Open(context.Background(), onDisk(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
@@ -366,6 +368,7 @@ func TestPublishAllocates(t *testing.T) {
 // counted: the loop and the writer are part of it. A race detector makes
 // allocations of its own.
 func TestKeptPublishAllocates(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	if raceDetector {
 		t.Skip("the race detector allocates")
 	}
@@ -405,6 +408,7 @@ func TestKeptPublishAllocates(t *testing.T) {
 // of the tree. The sessions are not persistent, so that what the store keeps of
 // its latest writes is not counted.
 func TestSubscriptionAllocates(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	if raceDetector {
 		t.Skip("the race detector allocates")
 	}

@@ -141,8 +141,5 @@ func TestTime(t *testing.T) { enginetest.TestTime(t, newMemory) }
 
 func TestRandom(t *testing.T) {
 	seeds := []uint64{1, 2, 3, 4, 5, 6, 7, 8}
-	if testing.Short() {
-		seeds = seeds[:2]
-	}
 	enginetest.TestRandom(t, newMemory, seeds, 400)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
@@ -200,6 +201,7 @@ func (s specimen) accounted(t *testing.T, reports []corruption.Report, lost []pr
 
 // TestDamage flips bits in, overwrites and cuts every file along its whole length.
 func TestDamage(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace, testtier.Slow)
 	r := rand.New(rand.NewPCG(*damageSeed, 0))
 	s := newSpecimen(t, r)
 	if len(s.files(t, ".log")) < 2 || len(s.files(t, ".sst")) == 0 {
@@ -237,9 +239,6 @@ func TestDamage(t *testing.T) {
 			})
 		}
 		n := *damagePlaces
-		if testing.Short() {
-			n = min(n, 2)
-		}
 		if !log && !table {
 			n = (n + 2) / 3
 		}
@@ -282,6 +281,7 @@ func TestDamagedTableKeepsTheRest(t *testing.T) {
 
 // A power cut at any step of a repair loses neither more data nor the report.
 func TestInterruptedRepair(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	s := newSpecimen(t, rand.New(rand.NewPCG(*damageSeed, 2)))
 	for _, name := range []string{slices.Max(s.files(t, ".log")), slices.Max(s.files(t, ".sst"))} {
 		b := readFile(t, s.fs, name)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 var (
@@ -34,6 +36,7 @@ func contents(t *testing.T, db *DB) (all string) {
 
 // Whatever is damaged, the database opens with every committed row or is refused.
 func TestDamage(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	r := rand.New(rand.NewPCG(*damageSeed, 0))
 	path := filepath.Join(t.TempDir(), "keepmq.db")
 	db, err := open(t.Context(), path, oneTable)

@@ -8,6 +8,8 @@ import (
 	"runtime/metrics"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 // peakHeap returns about the most bytes that were live while fn ran, beyond those before.
@@ -38,6 +40,7 @@ func peakHeap(fn func()) float64 {
 // Each query grows until it is refused. Until then the engine must stay near the budget,
 // so a new version of it that allocates more fails here.
 func TestEngineAllocatesWithinEstimate(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	org := f.org(fleet(500, 1)...)
 	b := largeBudget

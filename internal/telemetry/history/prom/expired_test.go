@@ -23,6 +23,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -177,6 +178,7 @@ func startPrometheus(t *testing.T, readings []tsdb.Reading) func(url.Values) str
 
 // A query whose steps fit the stored aggregates has Prometheus' answer. Any other has that, or a warning.
 func TestExpiredReadingsAgreeWithPrometheus(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	random := rand.New(rand.NewPCG(1, 14))
 	readings := randomMeters(random)
 	prometheus := startPrometheus(t, readings)

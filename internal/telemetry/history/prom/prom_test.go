@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -123,6 +124,7 @@ func TestRegexMatchers(t *testing.T) {
 
 // The estimate is an upper bound, but it must not refuse what dashboards ask of a large fleet.
 func TestDashboardQueriesInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	org := f.org(fleet(1500, 2)...)
 	var devices []string
@@ -155,6 +157,7 @@ func TestDashboardQueriesInBulk(t *testing.T) {
 }
 
 func TestRefusalsInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	org := f.org(fleet(3000, 1)...)
 	const one = `celsius{device="hall1-1"}`

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -160,6 +161,7 @@ func TestMonthOfAnHourlySensor(t *testing.T) {
 // The last 13 days have a reading every second, which is more than a query may load. The rest
 // of the year has expired into minutes and hours.
 func TestYearOfAFastChannelInBulk(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	org := f.org()
 	peaks := map[int]float64{300*day + 1800: 97, 100*day + 1800: 98, 5*day + 1801: 99}

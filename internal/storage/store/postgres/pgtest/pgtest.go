@@ -69,6 +69,7 @@ var shared = sync.OnceValues(func() (*Server, error) {
 // Shared returns the server of this test process.
 func Shared(t testing.TB) *Server {
 	t.Helper()
+	testtool.Uses(t, "PostgreSQL")
 	if _, err := program("postgres"); err != nil {
 		testtool.Missing(t, "PostgreSQL")
 	}

@@ -1,0 +1,201 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const repository = "../../.."
+
+// writeFiles creates files in a new folder, and returns that.
+func writeFiles(t *testing.T, files map[string]string) string {
+	t.Helper()
+	root := t.TempDir()
+	for name, content := range files {
+		writeFile(t, root, name, content)
+	}
+	return root
+}
+
+func writeFile(t *testing.T, root, name, content string) {
+	t.Helper()
+	file := filepath.Join(root, name)
+	must(t, os.MkdirAll(filepath.Dir(file), 0o700))
+	must(t, os.WriteFile(file, []byte(content), 0o600))
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// runsOf returns the part, the build and the store of each run that make test-all gives a test.
+// It judges as go test does: by the packages and names of a step, and by the traits that it skips.
+func runsOf(packages []*testPackage) map[*test][]string {
+	runs := map[*test][]string{}
+	for _, part := range []string{"quick", "timed", "program", "race", "slow"} {
+		for _, s := range parts[part] {
+			for _, c := range s.calls(packages) {
+				for _, t := range testsOf(c, packages) {
+					if !slices.ContainsFunc(s.skips, t.has) {
+						runs[t] = append(runs[t], part+" "+s.way())
+					}
+				}
+			}
+		}
+	}
+	return runs
+}
+
+// testsOf returns the tests that go test starts for a call.
+func testsOf(c call, packages []*testPackage) []*test {
+	var started []*test
+	for _, p := range packages {
+		if !slices.Contains(c.dirs, p.dir) {
+			continue
+		}
+		for _, t := range p.tests {
+			if c.names == nil || slices.Contains(c.names, t.name) {
+				started = append(started, t)
+			}
+		}
+	}
+	return started
+}
+
+func TestWhereTestsRun(t *testing.T) {
+	const marked = `
+		func TestOrdinary(t *testing.T) {}
+		func TestSlow(t *testing.T) { testtier.Mark(t, testtier.Slow) }
+		func TestTimed(t *testing.T) { testtier.Mark(t, testtier.Timed) }
+		func TestNoRace(t *testing.T) { testtier.Mark(t, testtier.NoRace) }
+		func TestSlowNoRace(t *testing.T) { testtier.Mark(t, testtier.Slow, testtier.NoRace) }`
+	const (
+		onProgram = `package p; import "example.com/test/framework/server"; var c chan int;`
+		onStores  = `package p; import "example.com/dbtest"; func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }`
+	)
+	root := writeFiles(t, map[string]string{
+		"internal/sequential/a_test.go":       "package p" + marked,
+		"internal/concurrent/a.go":            "package p; func f() { go f() }",
+		"internal/concurrent/a_test.go":       "package p" + marked,
+		"internal/stores/a_test.go":           onStores + marked,
+		"internal/stores/testdata/a_test.go":  "not Go",
+		"bench/other/go.mod":                  "module other",
+		"bench/other/a_test.go":               "package p" + marked,
+		"test/smoke/a_test.go":                onProgram + "func TestOrdinary(t *testing.T) {}",
+		"test/e2e/feature/a_test.go":          onProgram + "func TestOrdinary(t *testing.T) {}; func TestTimed(t *testing.T) { testtier.Mark(t, testtier.Timed) }",
+		"test/robustness/cluster/a_test.go":   onProgram + "func TestMain(m *testing.M) { testtier.MarkPackage(testtier.Timed) }; func TestFailover(t *testing.T) {}",
+		"test/robustness/inprocess/a_test.go": "package p; var c chan int; func FuzzModel(f *testing.F) {}",
+	})
+	packages, err := readPackages(root)
+	must(t, err)
+	got := map[string]string{}
+	for test, runs := range runsOf(packages) {
+		got[test.pkg.dir+" "+test.name] = strings.Join(runs, ", ")
+	}
+	want := map[string]string{
+		"internal/sequential TestOrdinary":     "quick plain/SQLite",
+		"internal/sequential TestSlow":         "slow plain/SQLite",
+		"internal/sequential TestTimed":        "timed plain/SQLite",
+		"internal/sequential TestNoRace":       "quick plain/SQLite",
+		"internal/sequential TestSlowNoRace":   "slow plain/SQLite",
+		"internal/concurrent TestOrdinary":     "quick plain/SQLite, race race/PostgreSQL",
+		"internal/concurrent TestSlow":         "race race/PostgreSQL",
+		"internal/concurrent TestTimed":        "timed race/PostgreSQL",
+		"internal/concurrent TestNoRace":       "quick plain/SQLite",
+		"internal/concurrent TestSlowNoRace":   "slow plain/SQLite",
+		"internal/stores TestOrdinary":         "quick plain/SQLite, race race/PostgreSQL",
+		"internal/stores TestSlow":             "race race/PostgreSQL, slow plain/SQLite",
+		"internal/stores TestTimed":            "timed plain/SQLite, timed race/PostgreSQL",
+		"internal/stores TestNoRace":           "quick plain/SQLite, slow plain/PostgreSQL",
+		"internal/stores TestSlowNoRace":       "slow plain/SQLite, slow plain/PostgreSQL",
+		"test/smoke TestOrdinary":              "quick plain/SQLite",
+		"test/e2e/feature TestOrdinary":        "program plain/SQLite",
+		"test/e2e/feature TestTimed":           "timed plain/SQLite",
+		"test/robustness/cluster TestFailover": "timed plain/SQLite",
+		"test/robustness/inprocess FuzzModel":  "program plain/SQLite, race race/PostgreSQL",
+	}
+	for name, runs := range want {
+		if got[name] != runs {
+			t.Errorf("%s runs in %q, want %q", name, got[name], runs)
+		}
+	}
+	if len(got) != len(want) {
+		t.Errorf("%d tests run, want %d: %v", len(got), len(want), got)
+	}
+}
+
+// make test-all loses none of the repository's tests, and repeats none.
+func TestEachTestRunsOnceInEachWay(t *testing.T) {
+	packages, err := readPackages(repository)
+	must(t, err)
+	runs := runsOf(packages)
+	for _, p := range packages {
+		for _, test := range p.tests {
+			var ways []string
+			for _, run := range runs[test] {
+				_, way, _ := strings.Cut(run, " ")
+				if slices.Contains(ways, way) {
+					t.Errorf("%s %s runs twice: %v", p.dir, test.name, runs[test])
+				}
+				ways = append(ways, way)
+			}
+			if len(ways) == 0 && !test.checksTools() {
+				t.Errorf("%s %s never runs", p.dir, test.name)
+			}
+			onBoth := slices.Contains(ways, "plain/SQLite") && strings.Contains(strings.Join(ways, " "), postgres)
+			if p.onStores && !onBoth {
+				t.Errorf("%s %s must run on both stores: %v", p.dir, test.name, runs[test])
+			}
+		}
+	}
+}
+
+func TestAllPackagesOfTheModuleAreFound(t *testing.T) {
+	packages, err := readPackages(repository)
+	must(t, err)
+	out, err := exec.Command("go", "list", repository+"/...").Output()
+	must(t, err)
+	for _, importPath := range strings.Fields(string(out)) {
+		dir := strings.TrimPrefix(importPath, modulePath)
+		found := slices.ContainsFunc(packages, func(p *testPackage) bool { return p.dir == dir })
+		if !found && !strings.Contains(dir, "node_modules") && !below(dir, "bin") {
+			t.Errorf("the package %s is not found", dir)
+		}
+	}
+}
+
+func TestMisplacedMarksAreRefused(t *testing.T) {
+	for source, want := range map[string]string{
+		`func TestA(t *testing.T) { t.Parallel(); testtier.Mark(t, testtier.Slow) }`:                      "first statement of a top-level test",
+		`func TestA(t *testing.T) { t.Run("b", func(t *testing.T) { testtier.Mark(t, testtier.Slow) }) }`: "first statement of a top-level test",
+		`func helper(t *testing.T) { testtier.Mark(t, testtier.Slow) }`:                                   "first statement of a top-level test",
+		`func TestA(t *testing.T) { testtier.MarkPackage(testtier.Slow) }`:                                "first statement of TestMain",
+		`func TestA(t *testing.T) { testtier.Mark(t, trait) }`:                                            "as a constant of package testtier",
+	} {
+		_, err := readPackages(writeFiles(t, map[string]string{"p/a_test.go": "package p;" + source}))
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "p/a_test.go") {
+			t.Errorf("%s: %v", source, err)
+		}
+	}
+}
+
+func TestFoldersLimitAPart(t *testing.T) {
+	all := []*testPackage{{dir: "internal/iam"}, {dir: "internal/iam/users"}, {dir: "internal/iamb"}}
+	for _, folder := range []string{"internal/iam", "./internal/iam/", "./internal/iam/..."} {
+		chosen, err := inFolders(slices.Clone(all), []string{folder})
+		if err != nil || !slices.Equal(chosen, all[:2]) {
+			t.Errorf("%s: %d packages, %v", folder, len(chosen), err)
+		}
+	}
+	_, err := inFolders(all, []string{"internal/iam", "internal/typo"})
+	if err == nil || !strings.Contains(err.Error(), "no tests in internal/typo") {
+		t.Errorf("a folder without tests: %v", err)
+	}
+}

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"slices"
+)
+
+// raceFlags are those of the one build that vet and all tests with the race detector share.
+// For each package, only the last -gcflags that matches applies.
+var raceFlags = []string{
+	"-race",
+
+	// -race turns on cgo. pebblegozstd keeps Pebble on the zstd that we ship, instead of compiling one in C.
+	"-tags=pebblegozstd,pkcs11",
+
+	// Without inlining (-l), this build compiles a third faster and runs as fast. The standard library
+	// and SQLite keep it, and SQLite's C library skips the checks of unsafe pointers.
+	"-gcflags=all=-dwarf=false -l",
+	"-gcflags=std=-dwarf=false",
+	"-gcflags=modernc.org/...=-dwarf=false -d=checkptr=0",
+
+	// The detector leaves out Go's cryptographic primitives and SQLite's translated C, which it slows
+	// down several times over. It watches all of our own code. Add to this list with care: the linker
+	// may share an unwatched copy of a generic, such as sync.Map, and races look real.
+	"-gcflags=crypto/internal/fips140/...=-dwarf=false -race=false",
+	"-gcflags=golang.org/x/crypto/argon2=-dwarf=false -race=false",
+	"-gcflags=modernc.org/sqlite/lib=-dwarf=false -race=false",
+}
+
+// raceEnvironment goes with raceFlags.
+var raceEnvironment = []string{"CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0"}
+
+// detectorFailure is in the output when the race detector stops a test program because a check of its
+// own state fails. That happens very rarely, and says nothing about the code under test.
+const detectorFailure = "ThreadSanitizer: CHECK failed"
+
+// vet checks all code, tests too, in the build that includes PKCS#11.
+func vet() error {
+	cmd := command(goProgram(), slices.Concat([]string{"vet"}, raceFlags, []string{"./..."})...)
+	cmd.Env = append(os.Environ(), raceEnvironment...)
+	return cmd.Run()
+}
+
+// raceProgram runs a short scenario on a program that is built with the race detector.
+func raceProgram() error { return command("scripts/test-race-program", raceFlags...).Run() }
+
+// command returns a command that writes to this program's output.
+func command(name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(name, args...)
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
+	return cmd
+}
