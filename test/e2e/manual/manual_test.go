@@ -19,7 +19,7 @@ func TestREADME(t *testing.T) {
 	r := newReader(t)
 	r.pastes = true
 	r.instead["make test"] = nothing
-	r.instead["make check"] = nothing
+	r.instead["make test-all"] = nothing
 	r.follow("README.md")
 	r.follow("docs/guides/organisations.md")
 	recorded := func() bool { return strings.Contains(r.run("keepmq history list balcony"), "21.5") }

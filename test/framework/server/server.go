@@ -67,7 +67,7 @@ var build = sync.OnceValues(func() (string, error) {
 	if err := dependOnProduct(); err != nil {
 		return "", err
 	}
-	// make test links the program once for all packages.
+	// The Makefile links the program once for all packages.
 	if file := os.Getenv("KEEPMQ_TEST_PROGRAM"); file != "" {
 		return file, nil
 	}

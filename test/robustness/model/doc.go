@@ -9,7 +9,7 @@
 // by then, and waiting for hours costs nothing. Connections and the disk are in
 // memory; TLS, codec, broker and engine are the real ones.
 //
-// make test runs the same 100 cases each time, though goroutines are scheduled
+// make test-all runs the same 100 cases each time, though goroutines are scheduled
 // differently. make soak and a plain go test draw new ones. A failure prints its
 // reason, its seed and its steps. To look further, or at one case again:
 //
