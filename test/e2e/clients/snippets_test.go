@@ -45,7 +45,7 @@ func TestSnippets(t *testing.T) {
 		{"mosquitto_pub", "publish.sh", "sh publish.sh", []string{"sh", "mosquitto_pub"}},
 		{"python", "publish.py", `"$PYTHON" publish.py`, []string{"/usr/bin/python3"}},
 		{"javascript", "publish.js", "node publish.js", []string{"node"}},
-		{"watson-node", "watson.js", `NODE_EXTRA_CA_CERTS=ca.pem node -r "$MODULE/test/clients/point.cjs" watson.js`, []string{"node"}},
+		{"watson-node", "watson.js", `NODE_EXTRA_CA_CERTS=ca.pem node -r "$MODULE/test/e2e/clients/point.cjs" watson.js`, []string{"node"}},
 		{"c", "publish.c", "cc -Wall -Werror publish.c -o publish -lpaho-mqtt3cs && ./publish", []string{"cc"}},
 		{"go", "main.go", `(cd "$MODULE" && go build -o "$OLDPWD/main" "$OLDPWD/main.go") && ./main`, []string{"go"}},
 	} {
