@@ -42,6 +42,7 @@ test-all: test ## make test, then make test-rest
 test-rest: setup-test ## install the test tools, and run the five parts below, which also run as separate jobs
 	@$(MAKE) -k -j 4 -o setup-test test-lint test-suites
 
+# A failure among the timed tests does not keep the others from running.
 test-suites:
 	@$(MAKE) -o setup-test test-timed; timed=$$?; $(MAKE) -o setup-test test-program test-race test-slow && exit $$timed
 
@@ -50,7 +51,7 @@ setup-test: build
 
 # The linters run at the lowest priority, so they get only the time that the tests leave.
 test-lint: export GOGC = 300
-test-lint: setup-test ## part: the format, go vet and golangci-lint
+test-lint: ## part: the format, go vet and golangci-lint
 	@scripts/check-format
 	nice -n 19 $(GO) run ./test/framework/run vet
 	for module in . bench/consensus deploy/packager; do (cd $$module && nice -n 19 "$(CURDIR)/scripts/golangci-lint" run ./...) || exit; done

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 func TestPercentile(t *testing.T) {
@@ -172,6 +174,7 @@ func TestMain(m *testing.M) {
 // TestRun measures the floor for a moment, and checks that nothing got lost
 // and that the report is complete.
 func TestRun(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", filepath.Join(dir))
 	b := &bench{peers: []Peer{relay{}}, rounds: 2, seconds: 100 * time.Millisecond, connections: 50,

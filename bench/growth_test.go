@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 func TestUpTo(t *testing.T) {
@@ -52,6 +54,7 @@ Growth
 // TestGrow lets connections to the floor grow, and checks that each size has
 // its rounds.
 func TestGrow(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
 	t.Setenv("TMPDIR", t.TempDir())
 	b := &bench{peers: []Peer{relay{}}, rounds: 2, seconds: 100 * time.Millisecond, connections: 30, stdout: io.Discard, stderr: io.Discard}
 	var r Result

@@ -129,7 +129,7 @@ func (s step) environment() []string {
 		skips = append(skips, string(trait))
 	}
 	env := []string{"KEEPMQ_TEST_STORE=" + s.store, testtier.SkipVariable + "=" + strings.Join(skips, ",")}
-	if !s.plainGC {
+	if !s.defaultGC {
 		env = append(env, "GOGC=300") // fewer collections save CPU time
 	}
 	if s.race {

@@ -13,12 +13,12 @@ const (
 
 // A step runs some tests in one build, on one store.
 type step struct {
-	title    string
-	store    string
-	race     bool
-	plainGC  bool             // keep Go's default GOGC, with which the server tunes its own collector
-	parallel int              // packages at a time; 0 is one more than there are cores
-	chooses  func(*test) bool // the tests that it runs
+	title     string
+	store     string
+	race      bool
+	defaultGC bool             // keep Go's default GOGC, with which the server tunes its own collector
+	parallel  int              // packages at a time; 0 is one more than there are cores
+	chooses   func(*test) bool // the tests that it runs
 
 	// skips are the traits with which the other tests of the chosen packages skip themselves.
 	// If there are none, the step names its tests with -run, and runs one package after the other.
@@ -39,24 +39,24 @@ var parts = map[string][]step{
 		skips:   []testtier.Trait{testtier.Slow, testtier.Timed},
 	}},
 	"timed": {{
-		title:   "The tests of promised times, alone",
-		store:   sqlite,
-		plainGC: true,
-		chooses: func(t *test) bool { return t.has(testtier.Timed) && t.needsPlainRun() },
+		title:     "The tests of promised times, alone",
+		store:     sqlite,
+		defaultGC: true,
+		chooses:   func(t *test) bool { return t.has(testtier.Timed) && t.needsPlainRun() },
 	}, {
-		title:   "The tests of promised times, alone, with the race detector, on PostgreSQL",
-		store:   postgres,
-		race:    true,
-		plainGC: true,
-		chooses: func(t *test) bool { return t.has(testtier.Timed) && t.raced() },
+		title:     "The tests of promised times, alone, with the race detector, on PostgreSQL",
+		store:     postgres,
+		race:      true,
+		defaultGC: true,
+		chooses:   func(t *test) bool { return t.has(testtier.Timed) && t.raced() },
 	}},
 	"program": {{
-		title:    "The built program, with real clients, a browser and crashes",
-		store:    sqlite,
-		plainGC:  true,
-		parallel: 2,
-		chooses:  func(t *test) bool { return t.inProgramTier() && !t.has(testtier.Timed) },
-		skips:    []testtier.Trait{testtier.Timed},
+		title:     "The built program, with real clients, a browser and crashes",
+		store:     sqlite,
+		defaultGC: true,
+		parallel:  2,
+		chooses:   func(t *test) bool { return t.inProgramTier() && !t.has(testtier.Timed) },
+		skips:     []testtier.Trait{testtier.Timed},
 	}},
 	"race": {{
 		title:    "The packages with the race detector, on PostgreSQL",
@@ -65,11 +65,6 @@ var parts = map[string][]step{
 		parallel: 2,
 		chooses:  func(t *test) bool { return t.raced() && !t.has(testtier.Timed) },
 		skips:    []testtier.Trait{testtier.Timed, testtier.NoRace},
-	}},
-	"reference": {{ // for make reference
-		title:   "The generated pages of the manual",
-		store:   sqlite,
-		chooses: func(t *test) bool { return t.name == "TestReference" },
 	}},
 	"slow": {{
 		title: "The slow tests of packages, on SQLite",
@@ -81,6 +76,11 @@ var parts = map[string][]step{
 		title:   "The tests that the race detector skips, on PostgreSQL",
 		store:   postgres,
 		chooses: func(t *test) bool { return t.pkg.onStores && !t.raced() },
+	}},
+	"reference": {{ // not part of the suite: make reference runs these tests to write their pages
+		title:   "The generated pages of the manual",
+		store:   sqlite,
+		chooses: func(t *test) bool { return t.name == "TestReference" },
 	}},
 }
 

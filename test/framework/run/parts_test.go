@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 const repository = "../../.."
@@ -133,6 +135,7 @@ func TestWhereTestsRun(t *testing.T) {
 
 // make test-all loses none of the repository's tests, and repeats none.
 func TestEachTestRunsOnceInEachWay(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	packages, err := readPackages(repository)
 	must(t, err)
 	runs := runsOf(packages)
@@ -158,9 +161,10 @@ func TestEachTestRunsOnceInEachWay(t *testing.T) {
 }
 
 func TestAllPackagesOfTheModuleAreFound(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
 	packages, err := readPackages(repository)
 	must(t, err)
-	out, err := exec.Command("go", "list", repository+"/...").Output()
+	out, err := exec.Command("go", "list", "-find", repository+"/...").Output()
 	must(t, err)
 	for _, importPath := range strings.Fields(string(out)) {
 		dir := strings.TrimPrefix(importPath, modulePath)
