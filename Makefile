@@ -29,7 +29,7 @@ edge: ## build the edge agent alone: bin/keepmq-edge-arm, -arm64 and -amd64
 run: build ## start a server, with this machine as its first device; it tells how to simulate a fleet
 	@./bin/keepmq serve --data $(DATA) --edge
 
-check: ## test and lint the packages that you changed; installs nothing
+check: ## test and lint the packages that you changed, or those in the folders PKG; installs nothing
 	@scripts/check-format
 	@$(RUN) check $(PKG)
 

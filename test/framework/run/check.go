@@ -17,7 +17,7 @@ const rulesPackage = "internal/base/arch"
 
 // checkStep includes the timed tests, since little runs beside them.
 var checkStep = step{
-	title: "The changed packages on SQLite, and the rules for all source",
+	title: "The chosen or changed packages, on SQLite, and " + rulesPackage,
 	store: sqlite,
 	chooses: func(t *test) bool {
 		return !t.has(testtier.Slow) && !t.inProgramTier() && !t.pkg.onProgram && !t.checksTools()
@@ -34,6 +34,14 @@ func check(folders []string) error {
 	chosen, err := toCheck(slices.Clone(all), folders)
 	if err != nil {
 		return err
+	}
+	if len(folders) > 0 && !hasTests([]step{checkStep}, chosen) {
+		return nothingToRun(chosen)
+	}
+	for _, p := range chosen {
+		if len(p.tests) > 0 && !slices.ContainsFunc(p.tests, checkStep.chooses) {
+			fmt.Printf("%s is only linted; make test-all runs its tests.\n", p.dir)
+		}
 	}
 	linted := make(chan error, 1)
 	go func() { linted <- lint(chosen) }()
@@ -110,7 +118,7 @@ func lint(packages []*testPackage) error {
 	}
 	args := []string{"-n", "19", "scripts/golangci-lint", "run"}
 	if len(installed) == 0 {
-		fmt.Println("golangci-lint is missing; make lint installs it. Running go vet instead.")
+		fmt.Println("golangci-lint is missing, so go vet runs instead, which finds less. To install it: scripts/golangci-lint version")
 		args = []string{"-n", "19", goProgram(), "vet"}
 	}
 	for _, p := range packages {

@@ -49,11 +49,45 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	err = runSteps(part, steps, packages)
-	if err == nil && part == "quick" {
+	if !hasTests(steps, packages) {
+		return nothingToRun(packages)
+	}
+	if err := runSteps(part, steps, packages); err != nil {
+		return err
+	}
+	if part == "quick" {
 		fmt.Println(leftOut(packages))
 	}
-	return err
+	return nil
+}
+
+// hasTests reports whether one of the steps runs a test of the packages.
+func hasTests(steps []step, packages []*testPackage) bool {
+	for _, s := range steps {
+		for _, p := range packages {
+			if slices.ContainsFunc(p.tests, s.chooses) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// nothingToRun returns an error that names the targets that do run tests of the packages.
+func nothingToRun(packages []*testPackage) error {
+	var targets []string
+	if hasTests(parts["quick"], packages) {
+		targets = append(targets, "make test")
+	}
+	for _, part := range []string{"timed", "program", "race", "slow"} {
+		if hasTests(parts[part], packages) {
+			targets = append(targets, "make test-"+part)
+		}
+	}
+	if len(targets) == 0 {
+		return errors.New("these packages have no tests")
+	}
+	return fmt.Errorf("this target runs none of the tests in these folders; give the same PKG to: %s", strings.Join(targets, ", "))
 }
 
 // inFolders returns the packages in and below the folders, or all if there are no folders.
@@ -63,7 +97,7 @@ func inFolders(packages []*testPackage, folders []string) ([]*testPackage, error
 	}
 	for _, folder := range folders {
 		if !slices.ContainsFunc(packages, func(p *testPackage) bool { return below(p.dir, folder) }) {
-			return nil, fmt.Errorf("there are no tests in %s; name a folder from the root of the repository, such as internal/broker", folder)
+			return nil, fmt.Errorf("%s is no folder with Go packages; name one from the root of the repository, such as internal/broker", folder)
 		}
 	}
 	return slices.DeleteFunc(packages, func(p *testPackage) bool { return !below(p.dir, folders...) }), nil

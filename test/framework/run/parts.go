@@ -33,7 +33,7 @@ type step struct {
 //	plain build, PostgreSQL     if it keeps state and is not raced
 var parts = map[string][]step{
 	"quick": {{
-		title:   "The packages on SQLite, and a tour of the program",
+		title:   "The quick tests, on SQLite",
 		store:   sqlite,
 		chooses: (*test).quick,
 		skips:   []testtier.Trait{testtier.Slow, testtier.Timed},

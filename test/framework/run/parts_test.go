@@ -199,7 +199,17 @@ func TestFoldersLimitAPart(t *testing.T) {
 		}
 	}
 	_, err := inFolders(all, []string{"internal/iam", "internal/typo"})
-	if err == nil || !strings.Contains(err.Error(), "no tests in internal/typo") {
+	if err == nil || !strings.Contains(err.Error(), "internal/typo is no folder") {
 		t.Errorf("a folder without tests: %v", err)
+	}
+}
+
+func TestAFolderOfAnotherPartIsRefused(t *testing.T) {
+	t.Chdir(writeFiles(t, map[string]string{"test/e2e/backup/a_test.go": "package p; func TestA(t *testing.T) {}"}))
+	for _, part := range []string{"quick", "check"} {
+		err := run([]string{part, "test/e2e/backup"})
+		if err == nil || !strings.Contains(err.Error(), "give the same PKG to: make test-program") {
+			t.Errorf("%s: %v", part, err)
+		}
 	}
 }

@@ -146,6 +146,7 @@ func (r *report) endPackage(dir string, e event) {
 	if e.Action == "fail" {
 		outcome = "FAIL"
 		r.failed = append(r.failed, dir)
+		r.countPackageFailure(dir)
 		for _, line := range r.output[dir] {
 			if !strings.HasPrefix(line.Output, "=== ") {
 				fmt.Fprint(r.out, line.Output)
@@ -155,6 +156,14 @@ func (r *report) endPackage(dir string, e event) {
 		delete(r.output, dir)
 	}
 	fmt.Fprintf(r.out, "%s %s %d/%d  %s  %s\n", outcome, r.part, r.done, r.total, dir, took)
+}
+
+// countPackageFailure records a failure for a package that has no failed test, such as one that does not compile.
+func (r *report) countPackageFailure(dir string) {
+	failedTest := func(x result) bool { return x.way == r.way && x.dir == dir && x.outcome == "fail" }
+	if !slices.ContainsFunc(r.results, failedTest) {
+		r.results = append(r.results, result{way: r.way, dir: dir, test: "(package)", outcome: "fail"})
+	}
 }
 
 // says reports whether the output that is kept of a package contains text.

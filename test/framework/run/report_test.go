@@ -35,7 +35,7 @@ func TestReport(t *testing.T) {
 		}
 	}
 	for _, want := range []string{
-		"/4  good", "quick 4/4", "wrong sum", "last words", "undefined: missing", "FAIL bad TestBad", "2 passed, 1 failed, 1 skipped",
+		"/4  good", "quick 4/4", "wrong sum", "last words", "undefined: missing", "FAIL bad TestBad", "2 passed, 3 failed, 1 skipped",
 	} {
 		if !strings.Contains(output, want) {
 			t.Errorf("the output lacks %q:\n%s", want, output)
