@@ -26,7 +26,7 @@ const forwardEvery = 100 * time.Millisecond
 
 // stackSite calls use with what people run instead of KeepMQ: Mosquitto, VictoriaMetrics, and a
 // forwarder between them. Each acknowledges before it has written anything.
-func (b *bench) stackSite(ctx context.Context, use func(*site) error) error {
+func (b *bench) stackSite(ctx context.Context, devices int, use func(*site) error) error {
 	peer, err := newMosquitto()
 	if err != nil {
 		return err
@@ -38,7 +38,7 @@ func (b *bench) stackSite(ctx context.Context, use func(*site) error) error {
 				return err
 			}
 			defer forwarding.stop()
-			clients, err := broker.open(ctx, sensorCount, func(i int) (*client, error) { return broker.dial(ctx, i, fmt.Sprint("d", i), true) })
+			clients, err := broker.open(ctx, devices, func(i int) (*client, error) { return broker.dial(ctx, i, fmt.Sprint("d", i), true) })
 			if err != nil {
 				return err
 			}

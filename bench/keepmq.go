@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -22,7 +23,8 @@ import (
 // configuration file for a row that measures more than the defaults allow.
 type keepmq struct {
 	path, config string
-	webSocket    bool // clients connect over WebSocket
+	name         string // of another build than this one
+	webSocket    bool   // clients connect over WebSocket
 }
 
 func newKeepMQ(path string) (keepmq, error) {
@@ -33,8 +35,20 @@ func newKeepMQ(path string) (keepmq, error) {
 	return keepmq{path: abs}, err
 }
 
-func (keepmq) Name() string { return "KeepMQ" }
-func (keepmq) Queues() bool { return true }
+// baselineCommit is the release that this build is compared with. scripts/setup-bench builds it.
+const baselineCommit = "2164bd56"
+
+func newBaseline() (keepmq, error) {
+	k, err := newKeepMQ("bench/out/peers/keepmq-" + baselineCommit)
+	if err != nil {
+		return k, fmt.Errorf("commit %s is not built: run scripts/setup-bench, or choose other -peers", baselineCommit)
+	}
+	k.name = baselineCommit
+	return k, nil
+}
+
+func (k keepmq) Name() string { return cmp.Or(k.name, "KeepMQ") }
+func (keepmq) Queues() bool   { return true }
 
 func (k keepmq) About(ctx context.Context) string {
 	out, _ := exec.CommandContext(ctx, k.path, "version").Output()

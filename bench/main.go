@@ -27,11 +27,12 @@ import (
 
 // A bench is one run.
 type bench struct {
-	peers   []Peer
-	brokers []*Broker // of the peers, in the same order; nil if it does not run
-	rounds  int
-	seconds time.Duration
-	sustain time.Duration // of the row sustained
+	peers    []Peer
+	brokers  []*Broker // of the peers, in the same order; nil if it does not run
+	rounds   int
+	seconds  time.Duration
+	sustain  time.Duration // of the row sustained
+	ordinary time.Duration // of each site in the rows ordinary
 	// How far the rows of growth go, and how many messages are drained.
 	connections, orgs, stored, subscriptions, retained int
 	sessions                                           int   // of the row restart
@@ -77,10 +78,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	names := f.String("rows", "", "comma-separated beginnings of row names, or whole names with a final dot; empty: all of "+strings.Join(rowNames(allRows()), ", "))
-	peers := f.String("peers", "keepmq,mosquitto,mochi,nats,floor", "comma-separated; the ratios compare the first with each other")
+	peers := f.String("peers", "keepmq,baseline,mosquitto,mochi,nats,floor", "comma-separated; the ratios compare the first with each other")
 	f.IntVar(&b.rounds, "rounds", 3, "rounds of each row, the peers in turn")
 	f.DurationVar(&b.seconds, "seconds", 2500*time.Millisecond, "length of a round, as in 2.5s")
 	f.DurationVar(&b.sustain, "sustain", 10*time.Minute, "length of the row sustained")
+	f.DurationVar(&b.ordinary, "ordinary", time.Minute, "how long the rows ordinary measure each server")
 	f.IntVar(&b.connections, "connections", 19_000, "most connections of the rows of idle connections and of growth")
 	f.IntVar(&b.orgs, "orgs", 1000, "most organisations of the row of growth")
 	f.IntVar(&b.stored, "stored", 100_000, "most stored messages of the row of growth, and messages of the row drain")
@@ -230,6 +232,8 @@ func choosePeers(list, binary string) ([]Peer, error) {
 		switch strings.ToLower(name) {
 		case "keepmq":
 			p, err = newKeepMQ(binary)
+		case "baseline":
+			p, err = newBaseline()
 		case "cluster":
 			var k keepmq
 			k, err = newKeepMQ(binary)
@@ -243,7 +247,7 @@ func choosePeers(list, binary string) ([]Peer, error) {
 		case "floor":
 			p = relay{}
 		default:
-			err = fmt.Errorf("no peer %q; there are keepmq, cluster, mosquitto, mochi, nats and floor", name)
+			err = fmt.Errorf("no peer %q; there are keepmq, baseline, cluster, mosquitto, mochi, nats and floor", name)
 		}
 		if err != nil {
 			return nil, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
@@ -23,6 +24,7 @@ const recordedRoundFactor = 8
 // A site is a fleet of sensors with the servers that take its events.
 type site struct {
 	name      string
+	prefix    string // of the names of its measures
 	sensors   *sensors
 	processes []*process
 	// count returns how many events of the first sensor are recorded. It is nil if none are.
@@ -36,15 +38,41 @@ type site struct {
 func recordedRow(ctx context.Context, b *bench, r *Result) error {
 	r.Peers = []string{keepmq{}.Name(), historyOffName, stackName}
 	return b.each(ctx, r, onlyOurs, func(p Peer) error {
-		return b.ownSite(ctx, p, sensorCount, true, func(on *site) error {
-			return b.ownSite(ctx, p, sensorCount, false, func(off *site) error {
+		return b.ownSite(ctx, p, siteSpec{devices: sensorCount, history: true}, func(on *site) error {
+			return b.ownSite(ctx, p, siteSpec{devices: sensorCount}, func(off *site) error {
 				if !b.hasPeer(mosquitto{}.Name()) {
 					return b.recordedRounds(ctx, r, on, off)
 				}
-				return b.stackSite(ctx, func(stack *site) error { return b.recordedRounds(ctx, r, on, off, stack) })
+				return b.stackSite(ctx, sensorCount, func(stack *site) error { return b.recordedRounds(ctx, r, on, off, stack) })
 			})
 		})
 	})
+}
+
+// recordedClusterRow measures that load on one server and on three nodes, without and with partitions.
+// Only one site runs at a time, because an idle cluster takes CPU time too.
+func recordedClusterRow(ctx context.Context, b *bench, r *Result) error {
+	for _, layout := range []struct {
+		name       string
+		cluster    bool
+		partitions int
+	}{{"one server", false, 0}, {"three nodes", true, 0}, {"six partitions", true, 6}} {
+		err := b.each(ctx, r, isSingleServer, func(p Peer) error {
+			build := p.Name()
+			if layout.cluster {
+				p = cluster{p.(keepmq)}
+			}
+			spec := siteSpec{devices: sensorCount, history: true, partitions: layout.partitions}
+			return b.ownSite(ctx, p, spec, func(s *site) error {
+				s.name, s.prefix = build, layout.name+": "
+				return b.recordedRounds(ctx, r, s)
+			})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (b *bench) hasPeer(name string) bool {
@@ -69,8 +97,8 @@ func (b *bench) recordedRounds(ctx context.Context, r *Result, sites ...*site) e
 			if err != nil {
 				return fmt.Errorf("%s: %w", s.name, err)
 			}
-			r.add("CPU per event, µs", s.name, m.perMessage())
-			r.add("events per second", s.name, m.rate())
+			r.add(s.prefix+"CPU per event, µs", s.name, m.perMessage())
+			r.add(s.prefix+"events per second", s.name, m.rate())
 		}
 	}
 	return nil
@@ -81,11 +109,11 @@ func (b *bench) recordedRounds(ctx context.Context, r *Result, sites ...*site) e
 func sustainedRow(ctx context.Context, b *bench, r *Result) error {
 	r.Peers = []string{keepmq{}.Name(), historyOffName}
 	return b.each(ctx, r, onlyOurs, func(p Peer) error {
-		err := b.ownSite(ctx, p, sensorCount, true, func(s *site) error { return s.sustain(ctx, r, b.sustain) })
+		err := b.ownSite(ctx, p, siteSpec{devices: sensorCount, history: true}, func(s *site) error { return s.sustain(ctx, r, b.sustain) })
 		if err != nil {
 			return err
 		}
-		return b.ownSite(ctx, p, sensorCount, false, func(s *site) error { return s.sustain(ctx, r, b.sustain/10) })
+		return b.ownSite(ctx, p, siteSpec{devices: sensorCount}, func(s *site) error { return s.sustain(ctx, r, b.sustain/10) })
 	})
 }
 
@@ -106,7 +134,7 @@ func (s *site) sustain(ctx context.Context, r *Result, d time.Duration) error {
 
 // round sends events for a while. It measures the servers until all are recorded and flushed.
 func (s *site) round(ctx context.Context, d time.Duration) (round, error) {
-	before, err := s.cpu()
+	before, err := s.usage()
 	if err != nil {
 		return round{}, err
 	}
@@ -121,8 +149,8 @@ func (s *site) round(ctx context.Context, d time.Duration) (round, error) {
 		}
 	}
 	elapsed := time.Since(start)
-	after, err := s.cpu()
-	return round{elapsed: elapsed, cpu: after - before, delivered: events}, err
+	after, err := s.usage()
+	return round{elapsed: elapsed, cpu: after.cpu() - before.cpu(), delivered: events}, err
 }
 
 // awaitRecorded has the first sensor send one more event, and waits until all of its events are
@@ -148,35 +176,51 @@ func (s *site) awaitRecorded(ctx context.Context) error {
 	}
 }
 
-// cpu returns the processor time that the site's servers have used.
-func (s *site) cpu() (sum time.Duration, err error) {
+// usage returns the processor time and memory of the site's servers together.
+func (s *site) usage() (sum usage, _ error) {
 	for _, p := range s.processes {
 		used, err := readUsage(p.cmd.Process.Pid)
 		if err != nil {
-			return 0, err
+			return usage{}, err
 		}
-		sum += used.cpu()
+		sum.User += used.User
+		sum.System += used.System
+		sum.Resident += used.Resident
 	}
 	return sum, nil
 }
 
+// A siteSpec describes the organisation of a site on KeepMQ.
+type siteSpec struct {
+	devices    int
+	history    bool
+	partitions int // 0: none
+}
+
 // ownSite calls use with a fresh KeepMQ, to which registered devices are connected. With history,
 // their organisation is as a new one, but for its rate limits and one alarm rule that never rings.
-func (b *bench) ownSite(ctx context.Context, p Peer, devices int, history bool, use func(*site) error) error {
+func (b *bench) ownSite(ctx context.Context, p Peer, spec siteSpec, use func(*site) error) error {
 	return b.fresh(ctx, p, "", func(broker *Broker) error {
 		broker.api.client.Timeout = time.Minute
-		org, err := sensorOrg(ctx, broker.api, history)
+		org, err := sensorOrg(ctx, broker.api, spec)
 		if err != nil {
 			return err
 		}
-		clients, err := broker.open(ctx, devices, func(i int) (*client, error) { return connectSensor(ctx, broker, org, i) })
+		logins, err := registerSensors(ctx, broker, org, spec.devices)
+		if err != nil {
+			return err
+		}
+		clients, err := broker.open(ctx, len(logins), func(i int) (*client, error) { return broker.enter(ctx, i, logins[i]) })
 		if err != nil {
 			return err
 		}
 		s := &site{name: historyOffName, processes: []*process{broker.proc}}
+		for _, node := range broker.others {
+			s.processes = append(s.processes, node.proc)
+		}
 		s.sensors = startSensors(ctx, clients, func(int) string { return "iot-2/evt/status/fmt/json" })
 		defer s.sensors.close()
-		if history {
+		if spec.history {
 			s.name = p.Name()
 			s.count = func(ctx context.Context) (int64, error) { return countReadings(ctx, broker.api, org) }
 			s.flush = func(ctx context.Context) error { // setting a retention flushes
@@ -188,9 +232,14 @@ func (b *bench) ownSite(ctx context.Context, p Peer, devices int, history bool, 
 }
 
 // sensorOrg creates the sensors' organisation and type, and returns the organisation's id.
-func sensorOrg(ctx context.Context, a *api, history bool) (string, error) {
+func sensorOrg(ctx context.Context, a *api, spec siteSpec) (string, error) {
 	var org struct{ ID string }
-	if err := a.post(ctx, "/orgs", map[string]string{"name": "sensors", "profile": "iot-2"}, &org); err != nil {
+	// The id decides which node of a cluster leads its messages, so it is the same in every run.
+	wanted := map[string]any{"id": "sensor", "name": "sensors", "profile": "iot-2"}
+	if spec.partitions > 0 {
+		wanted["partitions"] = spec.partitions
+	}
+	if err := a.post(ctx, "/orgs", wanted, &org); err != nil {
 		return "", err
 	}
 	at := "/orgs/" + org.ID
@@ -201,21 +250,30 @@ func sensorOrg(ctx context.Context, a *api, history bool) (string, error) {
 	if err := a.post(ctx, at+"/types", map[string]string{"id": "sensor"}, new(any)); err != nil {
 		return "", err
 	}
-	if !history {
+	if !spec.history {
 		return org.ID, a.call(ctx, http.MethodPatch, at+"/recording", map[string]any{"enabled": false}, new(any))
 	}
 	rule := map[string]any{"name": "hot", "channel": sensorFields[0], "above": 1e6}
 	return org.ID, a.post(ctx, at+"/alarm-rules", rule, new(any))
 }
 
-// connectSensor registers a device, and connects it with its token.
-func connectSensor(ctx context.Context, b *Broker, org string, i int) (*client, error) {
-	id := fmt.Sprint("d", i)
-	var device struct{ Token string }
-	if err := b.api.post(ctx, "/orgs/"+org+"/devices", map[string]string{"type": "sensor", "id": id}, &device); err != nil {
-		return nil, err
+// registerSensors registers n devices, and returns how each logs in.
+func registerSensors(ctx context.Context, b *Broker, org string, n int) (logins []login, _ error) {
+	devices := make([]map[string]string, n)
+	for i := range devices {
+		devices[i] = map[string]string{"type": "sensor", "id": fmt.Sprint("d", i)}
 	}
-	return b.enter(ctx, i, login{tls: b.TLS, id: "d:" + org + ":sensor:" + id, username: "use-token-auth", password: secret.New(device.Token), clean: true})
+	for some := range slices.Chunk(devices, 500) {
+		var made struct{ Items []struct{ ID, Token string } }
+		if err := b.api.post(ctx, "/orgs/"+org+"/device-imports", map[string]any{"devices": some, "no_scram": true}, &made); err != nil {
+			return nil, err
+		}
+		for _, d := range made.Items {
+			id := "d:" + org + ":sensor:" + d.ID
+			logins = append(logins, login{tls: b.TLS, id: id, username: "use-token-auth", password: secret.New(d.Token), clean: true})
+		}
+	}
+	return logins, nil
 }
 
 // countReadings returns how many readings the first sensor's first channel has.

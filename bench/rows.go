@@ -100,9 +100,10 @@ func allRows() []row {
 	all := []row{
 		{"recorded", "2,000 devices send five-field JSON events, QoS 1, one alarm rule", recordedRow},
 		{"sustained", "the same load, sustained", sustainedRow},
-		{"sizing", "each device sends such an event every ten seconds", sizingRow},
+		{"recorded-cluster", "the same load on three nodes", recordedClusterRow},
 		{"million", "one organisation of meters behind gateways, and its daily jobs", millionRow},
 	}
+	all = append(all, ordinaryRows()...)
 	for _, w := range []struct {
 		name, title string
 		shape       func(byte) shape

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -32,12 +33,16 @@ type sensors struct {
 	acked    atomic.Int64
 	underWay atomic.Int64
 	drained  chan struct{} // nothing is under way any more
+
+	mu    sync.Mutex // guards waits
+	waits []int64
 }
 
 // A sensor is one device. Its values are random walks with one decimal place.
 type sensor struct {
-	fleet *sensors
-	c     *client
+	fleet      *sensors
+	c          *client
+	timedSince atomic.Pointer[time.Time] // when sendEach sent the event that is under way
 
 	mu      sync.Mutex // guards the fields below
 	random  *rand.Rand
@@ -92,20 +97,36 @@ func (f *sensors) saturate(ctx context.Context, d time.Duration) (int64, error) 
 	return f.acked.Load() - before, err
 }
 
-// sendEach has each sensor send one event, spread evenly over a while, and waits for the acknowledgements.
-func (f *sensors) sendEach(ctx context.Context, d time.Duration) error {
+// sendEach has each sensor send one event within a period, and returns at the end of that.
+// A sensor's moment is random, and the same in every period.
+func (f *sensors) sendEach(period time.Duration) error {
 	start := time.Now()
+	random := rand.New(rand.NewPCG(2, 0))
+	moments := make([]time.Duration, len(f.all))
+	for i := range moments {
+		moments[i] = time.Duration(random.Int64N(int64(period)))
+	}
+	slices.Sort(moments)
 	for i, s := range f.all {
-		due := start.Add(d * time.Duration(i+1) / time.Duration(len(f.all)))
-		if err := pause(f.ctx, time.Until(due)); err != nil {
+		if err := pause(f.ctx, moments[i]-time.Since(start)); err != nil {
 			return err
 		}
 		f.underWay.Add(1)
+		s.timedSince.Store(new(time.Now()))
 		if err := s.send(); err != nil {
 			return err
 		}
 	}
-	return f.drain(ctx)
+	return pause(f.ctx, period-time.Since(start))
+}
+
+// takeWaits returns how many nanoseconds the events of sendEach have waited for their PUBACK, and forgets them.
+func (f *sensors) takeWaits() []int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	waits := f.waits
+	f.waits = nil
+	return waits
 }
 
 // sendLast has the first sensor send one event, and returns how many it has sent in all.
@@ -148,6 +169,11 @@ func (s *sensor) handle(_ *client, h mqtt.Header, _ []byte) error {
 	f.acked.Add(1)
 	if f.sending.Load() {
 		return s.send()
+	}
+	if sent := s.timedSince.Swap(nil); sent != nil {
+		f.mu.Lock()
+		f.waits = append(f.waits, int64(time.Since(*sent)))
+		f.mu.Unlock()
 	}
 	if f.underWay.Add(-1) == 0 {
 		select {
