@@ -68,6 +68,7 @@ type inbound struct {
 	known    *known // nil: it has published nothing yet
 	messages quota.Bucket
 	bytes    quota.Bucket
+	pace     paceDetector
 }
 
 // meters count the traffic and the refusals of a connection.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -160,14 +161,12 @@ func (c *conn) awaitTrust() error {
 // resumePaused confirms the grants that are in doubt whenever there is a lease, until Shutdown.
 func (b *Broker) resumePaused() {
 	p := &b.pauses
-	tick := time.NewTicker(recheckEvery)
-	defer tick.Stop()
 	var idle []*conn // left to do of the latest sweep
 	for b.watch.Err() == nil {
 		if len(idle) == 0 || b.lease() != nil {
 			select {
 			case <-p.wake:
-			case <-tick.C:
+			case <-time.After(sleep.Aligned(recheckEvery)):
 			case <-b.watch.Done():
 			}
 		}

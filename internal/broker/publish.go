@@ -89,6 +89,8 @@ func (c *conn) publish(h mqtt.Header, body []byte) error {
 		r.done(err)
 		return nil
 	}
+	paced := c.pace.next(c.now())
+	c.work.message.Paced = paced && handed == nil // otherwise a service waits for the engine
 	id := p.PacketID
 	if p.QoS < 2 || !c.persistent {
 		id = 0

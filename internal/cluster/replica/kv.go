@@ -46,7 +46,7 @@ func OpenKV(dir string, o *pebble.Options, log *slog.Logger) (*KV, error) {
 		}
 		time.Sleep(diskPause) // Pebble retries without a pause of its own
 	}}
-	db, err := pebble.Open(dir, o)
+	db, err := pebblefs.OpenStore(dir, o)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", dir, err)
 	}

@@ -80,6 +80,9 @@ type Message struct {
 	// NeverRefused is for a message that its sender cannot repeat, such as a will. A full queue that would
 	// refuse it takes it up to twice its limit. Beyond that it is dropped for that session, and counted.
 	NeverRefused bool `cbor:",omitempty"`
+	// Paced says that its publisher is not held up by the acknowledgement. Unless a client's
+	// session queues the message, it may then wait for PacedDelay, to share a sync with others.
+	Paced bool `cbor:",omitempty"`
 	// Received is when the engine took the message, in Unix milliseconds. It is set only
 	// on retained and queued messages and those for a part of the server, which may be read much later.
 	// A message that an earlier release has queued may lack it.
@@ -89,6 +92,14 @@ type Message struct {
 	Sequence uint64
 	// Origin is set by the leader of a cluster's group, and does not leave its process.
 	Origin *Origin `cbor:"-"`
+}
+
+// PacedDelay is the longest wait of a Message that is Paced. With a late timer, it stays below the 100 ms that the manual states.
+const PacedDelay = 95 * time.Millisecond
+
+// QueuedSize returns what the message counts against the bytes of a queue.
+func (m *Message) QueuedSize() int64 {
+	return int64(len(m.Payload) + len(m.Topic.String()) + len(m.Properties) + 64)
 }
 
 // A Subscription is one topic filter of a session. Filter and Group together

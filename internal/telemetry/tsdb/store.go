@@ -106,7 +106,7 @@ func Open(o Options) (*Store, error) {
 	options.FS, options.Logger = s.witness, logger{s}
 	plan, err := repair(o)
 	if err == nil {
-		s.db, err = pebble.Open(o.Dir, options)
+		s.db, err = pebblefs.OpenStore(o.Dir, options)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open history in %s: %w; if it is damaged, restore a backup or move this folder away", o.Dir, err)

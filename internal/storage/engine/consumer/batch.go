@@ -30,6 +30,7 @@ type Batch struct {
 	taken    []engine.Offset // of each message that the Handler has; 0 for one with QoS 0
 	buffered int             // how many of them have QoS 0
 	more     bool            // the Handler has left some
+	postpone bool            // see Postpone
 	err      error           // of reading the queue
 }
 
@@ -68,6 +69,9 @@ func (b *Batch) All(ctx context.Context) iter.Seq[engine.Entry] {
 func (b *Batch) readQueue(ctx context.Context, take func(engine.Entry) bool) bool {
 	c := b.session.consumer
 	after := b.session.acked
+	if n := len(b.session.postponed); n > 0 {
+		after = b.session.postponed[n-1]
+	}
 	space := make([]engine.Entry, 0, c.cfg.ReadSize)
 	for {
 		entries, err := b.session.Session.Read(ctx, after, space)
@@ -134,18 +138,47 @@ func (b *Batch) DropBuffered() int {
 	return n
 }
 
+// Postpone leaves the batch's messages in the queue, for a Handler that commits several batches together.
+// They are acknowledged with the next batch that is not postponed, and until then only Rewind or a new
+// session hands them out again. The Consumer must be ordered, and the batch must have no message with QoS 0.
+func (b *Batch) Postpone() { b.postpone = true }
+
+// Rewind has the postponed messages handed out again. A Handler that calls it must fail.
+func (c *Consumer) Rewind() {
+	if s := c.held.Load(); s != nil {
+		s.setPostponed(nil)
+	}
+}
+
+func (s *session) setPostponed(offsets []engine.Offset) {
+	s.postponed = offsets
+	s.postponedCount.Store(int64(len(offsets)))
+}
+
+// ack acknowledges messages, except those with QoS 0.
+func (s *session) ack(offsets []engine.Offset) {
+	for _, offset := range offsets {
+		if offset != 0 {
+			s.Session.Ack(offset)
+			s.acked = offset
+		}
+	}
+}
+
 // run hands the batch to handle, and acknowledges what that has taken.
 func (b *Batch) run(ctx context.Context, handle Handler) (more bool, err error) {
 	if err := handle(ctx, b); err != nil {
 		return false, err
 	}
-	// The Handler has committed. After a crash before this point, the queued messages come again.
-	for _, offset := range b.taken {
-		if offset != 0 {
-			b.session.Session.Ack(offset)
-			b.session.acked = offset
-		}
+	s := b.session
+	if b.postpone {
+		s.setPostponed(append(s.postponed, b.taken...))
+		return b.more, b.err
 	}
-	b.session.consumer.buffer.release(b.buffered)
+	// The Handler has committed. After a crash before this point, the queued messages come again.
+	s.ack(s.postponed)
+	s.setPostponed(nil)
+	s.ack(b.taken)
+	s.consumer.buffer.release(b.buffered)
 	return b.more, b.err
 }

@@ -90,6 +90,9 @@ type session struct {
 	acked    engine.Offset   // the last entry that was acknowledged
 	life     context.Context // ends when the session is lost, with the reason as its cause
 	end      context.CancelCauseFunc
+
+	postponed      []engine.Offset // handled, and not acknowledged yet
+	postponedCount atomic.Int64    // their number, for Lag
 }
 
 // Deliver implements engine.Sink.
@@ -257,7 +260,7 @@ func (c *Consumer) TakeSkipped() int { return c.buffer.takeSkipped() }
 
 // Lag is what a Consumer has yet to handle.
 type Lag struct {
-	Queued   int64 // messages in the queues of all sessions of the session's owner
+	Queued   int64 // messages in the queues of all sessions of the session's owner, except postponed ones
 	Buffered int   // messages with QoS 0
 	Refusing error // why the engine queues no messages now; nil if it does
 }
@@ -272,5 +275,6 @@ func (c *Consumer) Lag(ctx context.Context) (Lag, error) {
 	if err != nil {
 		return Lag{}, err
 	}
-	return Lag{Queued: stats.Queued, Buffered: len(c.buffer.waiting()), Refusing: stats.Err}, nil
+	queued := max(stats.Queued-s.postponedCount.Load(), 0)
+	return Lag{Queued: queued, Buffered: len(c.buffer.waiting()), Refusing: stats.Err}, nil
 }

@@ -3,8 +3,8 @@
 //
 // What it promises is what package engine promises. A callback with nil means
 // that one write-ahead log sync covers everything it stands for. Whoever waits
-// while a sync is under way is served by the next one, all together; there are
-// no timers, so a lone publisher waits for exactly one sync.
+// while a sync is under way is served by the next one, all together. So a lone
+// publisher waits for exactly one sync. Only a paced one waits for a timer too (delay.go).
 //
 // How it is built. Everything that must be kept passes, in order, through one
 // goroutine, the loop. It alone changes sessions, subscriptions and queues, it

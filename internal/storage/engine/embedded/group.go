@@ -154,7 +154,7 @@ func (one *member) standing(m *engine.Message) (standing, int64) {
 		base = memberDoubtful
 	}
 	held, queues := s.holder.Load() != nil, one.queues(m)
-	full := queues && !s.fits(sizeOf(m))
+	full := queues && !s.fits(m.QueuedSize())
 	backlog, busyFrom := s.backlog(), int64(freeBelow)
 	if r != nil && r.window > 0 {
 		busyFrom = min(busyFrom, r.window)

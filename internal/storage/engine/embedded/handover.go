@@ -71,7 +71,7 @@ func (h *handover) hasRoom(s *session, m *engine.Message) bool {
 	if s.backlog()+given.Queued >= handoverWindow || s.bytes.Load()+given.QueuedBytes >= handoverWindowBytes {
 		return false
 	}
-	given.Add(engine.Usage{Queued: 1, QueuedBytes: sizeOf(m)})
+	given.Add(engine.Usage{Queued: 1, QueuedBytes: m.QueuedSize()})
 	if h.given == nil {
 		h.given = map[*session]engine.Usage{}
 	}
@@ -81,7 +81,7 @@ func (h *handover) hasRoom(s *session, m *engine.Message) bool {
 
 // queueParcel appends a parcel to a member's queue, even beyond its limit: the publisher has had its answer.
 func (l *loop) queueParcel(to *member, p parcel) {
-	s, m, size := to.s, p.message, sizeOf(p.message)
+	s, m, size := to.s, p.message, p.message.QueuedSize()
 	if p.sealed != nil {
 		record := sealedRecord{message: p.number, expires: millis(m.Expires), sealed: p.sealed}
 		l.building.set(numberKey(nil, keyMessage, s.o.id, p.number), record.append(nil))

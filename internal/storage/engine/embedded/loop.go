@@ -36,6 +36,9 @@ type loop struct {
 	pool   pool
 	closed bool
 
+	delayed    int         // ops at the start of the queue that may still wait; see delay.go
+	delayTimer *time.Timer // ends their wait
+
 	// Of who has the turn.
 	spare     []op
 	building  *batch
@@ -127,7 +130,7 @@ func (l *loop) rest() {
 	if l.enough = 1; l.committed != nil {
 		l.enough = together
 	}
-	if l.urgent || len(l.queue) >= l.enough { // they came while the loop was awake
+	if l.urgent || l.hasWork() && len(l.queue) >= l.enough { // they came while the loop was awake
 		l.enough = 0
 		l.rouse() // and not at once: the writer may have something to tell, too
 	}
@@ -213,9 +216,18 @@ func (l *loop) idle() bool {
 	return len(l.queue) == 0 && l.committed == nil && l.building.empty()
 }
 
-// take runs what is waiting.
+// take runs what is waiting, unless all of it may wait longer.
 func (l *loop) take() {
 	l.mu.Lock()
+	if !l.hasWork() {
+		l.enough = 0
+		l.mu.Unlock()
+		return
+	}
+	if l.delayed > 0 {
+		l.delayed = 0
+		l.delayTimer.Stop()
+	}
 	ops := l.queue
 	l.queue, l.enough, l.urgent = l.spare[:0], 0, false
 	l.mu.Unlock()
@@ -302,6 +314,7 @@ type stopOp struct{}
 func (*stopOp) run(l *loop) {
 	l.mu.Lock()
 	l.closed = true
+	l.delayed = 0
 	waiting := l.pool.empty()
 	l.mu.Unlock()
 	waiting.tell(errClosed())

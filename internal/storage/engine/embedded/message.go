@@ -126,6 +126,7 @@ func parseWill(id engine.SessionID, b []byte) (*engine.Will, error) {
 // cloneMessage returns a copy that shares no memory that can change.
 func cloneMessage(m *engine.Message) *engine.Message {
 	c := *m
+	c.Paced = false // it is about the publisher, and is not stored
 	c.Payload = append([]byte(nil), m.Payload...)
 	c.Properties = m.Properties.Clone()
 	return &c

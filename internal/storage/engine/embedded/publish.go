@@ -52,6 +52,7 @@ type publication struct {
 	offsets []engine.Offset // of the entries in kept; 0: none
 	one     [1]engine.Offset
 	wait    bool
+	delayed bool // see mayDelay
 }
 
 // Publish routes a message of a sender without a session.
@@ -122,7 +123,7 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 	}
 	p := publications.Get().(*publication)
 	*p = publication{
-		o: o, from: h, done: done, topic: m.Topic, size: sizeOf(m), expires: millis(m.Expires),
+		o: o, from: h, done: done, topic: m.Topic, size: m.QueuedSize(), expires: millis(m.Expires),
 		retain: m.Retain, qos: m.QoS, retains: m.Retain, packetID: packetID, wait: m.QoS > 0, origin: m.Origin,
 		neverRefused: m.NeverRefused,
 	}
@@ -156,6 +157,7 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 		}
 		h.received[packetID] = struct{}{}
 	}
+	p.delayed = p.mayDelay(m)
 	p.send()
 	keepMissed(ctx, h, missed, m)
 }
@@ -336,7 +338,11 @@ func (p *publication) send() {
 		o.retained.Lock()
 		o.retained.pending[p.topic.String()] = p
 	}
-	ok := l.follow(p)
+	give := l.follow
+	if p.delayed {
+		give = l.delay
+	}
+	ok := give(p)
 	if retains {
 		if !ok {
 			delete(o.retained.pending, p.topic.String())
@@ -353,9 +359,4 @@ func (p *publication) send() {
 	case !wait:
 		tell(done, nil)
 	}
-}
-
-// sizeOf returns what a message counts against the bytes of a queue.
-func sizeOf(m *engine.Message) int64 {
-	return int64(len(m.Payload) + len(m.Topic.String()) + len(m.Properties) + 64)
 }

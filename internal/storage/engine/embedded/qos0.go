@@ -72,7 +72,7 @@ func (s *session) queueQoS0(ctx context.Context, m *engine.Message, received int
 		return
 	}
 	p := publications.Get().(*publication)
-	*p = publication{o: s.o, done: done, topic: m.Topic, size: sizeOf(m), qos: 1, wait: true, received: received}
+	*p = publication{o: s.o, done: done, topic: m.Topic, size: m.QueuedSize(), qos: 1, wait: true, received: received}
 	// Room is reserved as for QoS 1. The stored message keeps its own QoS.
 	if err := p.address(&match{kept: []target{{s: s, qos: 1}}}, &engine.Message{QoS: 1}); err != nil {
 		p.forget()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -229,9 +230,16 @@ func (h *handle) Ack(o engine.Offset) {
 		h.ackTicket(o)
 		return
 	}
-	if m, ok := h.take(o, false); ok {
-		h.s.o.e.loop.give(&removal{s: h.s, h: h, offset: o, meta: m}, h.s.crowded())
+	m, ok := h.take(o, false)
+	if !ok {
+		return
 	}
+	r, crowded := &removal{s: h.s, h: h, offset: o, meta: m}, h.s.crowded()
+	if h.s.id.Owner.Kind == auth.System && !crowded {
+		h.s.o.e.loop.delay(r) // in a cluster, every commit is a sync
+		return
+	}
+	h.s.o.e.loop.give(r, crowded)
 }
 
 // crowded reports whether the queue is about to be full: then publishers may wait

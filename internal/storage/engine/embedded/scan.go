@@ -47,7 +47,7 @@ type keptMessage struct {
 }
 
 func keptOf(r sealedRecord, m *engine.Message) keptMessage {
-	return keptMessage{r.message, m.QoS, sizeOf(m), r.expires, slices.Clone(r.sealed), m.From, m.Topic}
+	return keptMessage{r.message, m.QoS, m.QueuedSize(), r.expires, slices.Clone(r.sealed), m.From, m.Topic}
 }
 
 // errNoRoom pauses a scan.

@@ -56,7 +56,7 @@ func (e *Engine) openStore(ctx context.Context, o Options) (err error) {
 		err = plan.Repair(o.Aside)
 	}
 	if err == nil {
-		e.db, err = pebble.Open(e.dir, e.storeOptions())
+		e.db, err = pebblefs.OpenStore(e.dir, e.storeOptions())
 	}
 	if err != nil {
 		return errors.Join(openError(err), e.lock.Close())

@@ -46,7 +46,7 @@ func copyForTicket(m *engine.Message) *engine.Message {
 // issueTicket returns 0 if the session is lost. A session may have as much in copies as is left of the
 // engine's budget, so that stalled members leave room for the others.
 func (h *handle) issueTicket(group groupKey, m *engine.Message, qos byte) engine.Offset {
-	s, e, size := h.s, h.s.o.e, sizeOf(m)
+	s, e, size := h.s, h.s.o.e, m.QueuedSize()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !h.held() {
@@ -76,8 +76,8 @@ func (s *session) takeTicket(number engine.Offset) ticket {
 	delete(s.tickets, number)
 	s.count.Add(-1)
 	if t.message != nil {
-		s.bytes.Add(-sizeOf(t.message))
-		s.o.e.ticketBytes.Add(-sizeOf(t.message))
+		s.bytes.Add(-t.message.QueuedSize())
+		s.o.e.ticketBytes.Add(-t.message.QueuedSize())
 	}
 	return t
 }

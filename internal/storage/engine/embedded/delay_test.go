@@ -1,0 +1,132 @@
+package embedded_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+)
+
+// A recordedEngine has a session of the server that queues every message.
+type recordedEngine struct {
+	*embedded.Engine
+	t        *testing.T
+	recorder engine.Session
+	acked    atomic.Int64
+}
+
+func openRecorded(t *testing.T, fs vfs.FS) *recordedEngine {
+	o := options(fs)
+	o.Limits = embedded.Limits{}
+	e, err := embedded.Open(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = e.Close() })
+	own := id("recorder")
+	own.Owner.Kind = auth.System
+	claimed, err := e.Claim(t.Context(), engine.Claim{ID: own, Expiry: engine.Forever, Sink: new(quiet)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	subscribe(t, claimed.Session, "#", 1)
+	return &recordedEngine{Engine: e, t: t, recorder: claimed.Session}
+}
+
+// send returns when the engine has done all that it does without waiting for a timer.
+func (e *recordedEngine) send(name, payload string, paced bool) {
+	m := msg(e.t, name, payload, 1)
+	m.Paced = paced
+	e.Publish(e.t.Context(), m, func(err error) {
+		if err != nil {
+			e.t.Error(err)
+		}
+		e.acked.Add(1)
+	})
+	synctest.Wait()
+}
+
+func (e *recordedEngine) wantAcked(after time.Duration, want int64) {
+	e.t.Helper()
+	time.Sleep(after)
+	synctest.Wait()
+	if got := e.acked.Load(); got != want {
+		e.t.Fatalf("%d messages are acknowledged, want %d", got, want)
+	}
+}
+
+func TestPacedMessagesShareACommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, live := openRecorded(t, vfs.NewMem()), new(quiet)
+		subscribe(t, claim(t, e.Engine, "live", 0, live), "#", 1)
+		e.send("a", "1", true)
+		if live.delivered.Load() != 1 {
+			t.Error("a live subscriber waits for the commit")
+		}
+		e.wantAcked(engine.PacedDelay-time.Millisecond, 0)
+		e.send("b", "2", true) // it does not prolong the first one's wait
+		e.wantAcked(0, 0)
+		e.wantAcked(time.Millisecond, 2)
+	})
+}
+
+func TestNobodyElseWaitsForPacedMessages(t *testing.T) {
+	for name, next := range map[string]func(*recordedEngine){
+		"a publisher that waits": func(e *recordedEngine) { e.send("a", "2", false) },
+		"a client's queue":       func(e *recordedEngine) { e.send("command", "2", true) },
+		"a large message":        func(e *recordedEngine) { e.send("a", strings.Repeat("2", 10_000), true) },
+		"a new connection": func(e *recordedEngine) {
+			e.send("a", "2", true)
+			claim(e.t, e.Engine, "new", time.Hour, new(quiet))
+		},
+		"a stop": func(e *recordedEngine) {
+			e.send("a", "2", true)
+			if err := e.Close(); err != nil {
+				e.t.Error(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e, began := openRecorded(t, vfs.NewMem()), time.Now()
+				subscribe(t, claim(t, e.Engine, "device", time.Hour, new(quiet)), "command", 1)
+				e.send("a", "1", true)
+				next(e)
+				e.wantAcked(0, 2)
+				if waited := time.Since(began); waited != 0 {
+					t.Errorf("it waited for %v", waited)
+				}
+			})
+		})
+	}
+}
+
+func TestPowerCutKeepsAcknowledgedPacedMessages(t *testing.T) {
+	for seed := range uint64(20) {
+		synctest.Test(t, func(t *testing.T) {
+			random, fs := rand.New(rand.NewPCG(seed, 0)), vfs.NewCrashableMem()
+			e := openRecorded(t, fs)
+			var sent []string
+			for i := range 20 + random.IntN(30) {
+				time.Sleep(time.Duration(random.IntN(60)) * time.Millisecond)
+				sent = append(sent, fmt.Sprint(i))
+				e.send("a", sent[i], random.IntN(10) > 0)
+			}
+			acked := sent[:e.acked.Load()]
+			kept := payloads(t, openRecorded(t, fs.CrashClone(vfs.CrashCloneCfg{})).recorder)
+			if len(acked) == 0 || !slices.Equal(kept, acked) {
+				t.Errorf("seed %d: kept %v, acknowledged %v", seed, kept, acked)
+			}
+		})
+	}
+}
