@@ -59,7 +59,8 @@ func (s *Service) forget(org auth.OrgID, all []records.Tombstone) {
 	}
 	r.configureRemote()
 	for _, in := range r.local {
-		in.consumer.Stop()
+		in.stop()
+		in.host.endStep(life(org), nil, false) // passes on the findings of the write buffer
 		defer in.start()
 	}
 	r.mu.Lock()

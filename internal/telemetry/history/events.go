@@ -26,6 +26,9 @@ type batch struct {
 	queued   int    // how many events are from the queue
 	position uint64 // the offset of the last of them that is new
 
+	queuedBytes int64 // what those events take in the queue
+	urgent      bool  // it must not be buffered: an event is only in memory, or is being retried
+
 	mappingProblems []mapper.Problem
 
 	values []reading.Value // space for those of one event

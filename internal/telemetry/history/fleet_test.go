@@ -59,7 +59,7 @@ func TestFleetHasOnlyWhatTheCallerMayRead(t *testing.T) {
 	h.check(err)
 	limited := iam.Actor{Principal: app.Principal()}
 
-	local := h.Store.(deviceStore).Database
+	local := h.Store.(flushingStore).Database.(deviceStore).Database
 	near, far := net.Pipe()
 	var serving sync.WaitGroup
 	serving.Go(func() { new(remote.Server).Serve(ctx, far, local) })

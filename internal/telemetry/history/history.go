@@ -79,10 +79,10 @@ func New(c Config) *Service {
 	if c.MaxChannels == nil {
 		c.MaxChannels = func(context.Context, auth.OrgID) (int64, error) { return tsdb.MaxPerOrg, nil }
 	}
-	c.Store = deviceStore{c.Store, c.Devices}
 	c.Devices.OnSetAside(setAsideUnits)
 	s := &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{},
 		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}}
+	s.Store = flushingStore{deviceStore{c.Store, c.Devices}, s.flushBuffers}
 	s.Mapper = mapper.New(mapper.Config{DB: c.DB, Devices: c.Devices, Engine: c.Engine, Log: c.Log, Sighted: c.Sighted, Meanings: s.Meanings})
 	return s
 }

@@ -37,13 +37,14 @@ type intake struct {
 	partitioned bool          // the organisation has others
 	log         *slog.Logger
 	consumer    *consumer.Consumer
+	buffer      *writeBuffer // nil in a worker, where queries could not flush it
 	tracker     tracker
 	waiters     chan chan struct{} // of AwaitDevices
 	began       int64              // in Unix milliseconds
 
 	// Used by one goroutine at a time.
 	settings Settings
-	stored   uint64 // the offset of the last event that is recorded
+	stored   uint64 // the offset of the last event that is recorded or buffered
 	located  bool   // stored is known
 	fresh    bool   // the session is new, and the position not yet reset
 	current  bool   // it has read an event that arrived after it began
@@ -120,6 +121,12 @@ func newIntake(host intakeHost, e engine.Engine, at place, set Settings, linger 
 func life(org auth.OrgID) context.Context { return store.ForOrg(context.Background(), string(org)) }
 
 func (in *intake) start() { in.consumer.Start(life(in.org), in.step) }
+
+// stop stops the consumer, and commits the buffered readings.
+func (in *intake) stop() {
+	in.consumer.Stop()
+	_ = in.closeBuffer() // after an error, the events are still waiting
+}
 
 // finish stops the consumer, and records one more batch. The rest waits in the queue for the next start.
 func (in *intake) finish() {
@@ -238,9 +245,12 @@ func (in *intake) step(ctx context.Context) (more bool, err error) {
 	waiters := len(in.waiters)
 	var b *batch
 	more, err = in.consumer.Consume(ctx, func(ctx context.Context, events *consumer.Batch) (err error) {
-		b, err = in.record(context.WithoutCancel(ctx), events) // a stop interrupts a claim, but not a batch
+		b, err = in.record(context.WithoutCancel(ctx), events, last) // a stop interrupts a claim, but not a batch
 		return err
 	})
+	if err != nil || last {
+		_ = in.closeBuffer() // the next step may have another session. After an error, the events are still waiting.
+	}
 	var stored []tsdb.Reading
 	if b != nil {
 		defer b.release()
@@ -264,8 +274,8 @@ func (in *intake) step(ctx context.Context) (more bool, err error) {
 	return more, err
 }
 
-// record stores a batch of events, and returns it unless that fails.
-func (in *intake) record(ctx context.Context, events *consumer.Batch) (*batch, error) {
+// record stores a batch of events, and returns it unless that fails. The last one is not buffered.
+func (in *intake) record(ctx context.Context, events *consumer.Batch, last bool) (*batch, error) {
 	if err := in.locate(ctx); err != nil {
 		return nil, err
 	}
@@ -273,22 +283,26 @@ func (in *intake) record(ctx context.Context, events *consumer.Batch) (*batch, e
 	if err := in.host.fill(ctx, b, events); err != nil {
 		return nil, err
 	}
-	if len(b.readings) > 0 {
-		if err := in.commit(ctx, b, events); err != nil {
-			return nil, err
-		}
+	commit := in.commit
+	if !last && in.buffers(ctx, b) {
+		commit = in.commitLater
+	}
+	if err := commit(ctx, b, events); err != nil {
+		return nil, err
 	}
 	return b, nil
 }
 
 // add adds an event to a batch, unless it is recorded already.
 func (in *intake) add(ctx context.Context, b *batch, e engine.Entry) error {
+	b.urgent = b.urgent || e.Offset == 0 || e.Sent
 	if e.Offset == 0 {
 		return in.parse(ctx, b, e.Message)
 	}
 	b.queued++
 	if e.Message != nil {
 		in.current = in.current || e.Message.Received >= in.began
+		b.queuedBytes += e.Message.QueuedSize()
 	}
 	if b.follows(e) {
 		return nil
@@ -333,6 +347,9 @@ func (in *intake) noteSkipped() {
 }
 
 func (in *intake) commit(ctx context.Context, b *batch, events *consumer.Batch) error {
+	if err := in.closeBuffer(); err != nil || len(b.readings) == 0 {
+		return err
+	}
 	if b.position < in.stored {
 		if err := in.startOver(ctx); err != nil {
 			return err
@@ -352,18 +369,23 @@ func (in *intake) commit(ctx context.Context, b *batch, events *consumer.Batch) 
 	// Commit point: the readings and the position are durable.
 	in.stored = b.position
 	in.recordedBatch(b.readings)
+	in.findings.addOutcomes(b, outcomes)
+	return nil
+}
+
+// addOutcomes adds the units of a stored batch, and the problems of its readings.
+func (f *findings) addOutcomes(b *batch, outcomes []tsdb.Outcome) {
 	for i, outcome := range outcomes {
 		if unit := b.units[i]; unit != "" && outcome.Kept() {
-			in.findings.units = append(in.findings.units, namedUnit{b.readings[i].Name, unit})
+			f.units = append(f.units, namedUnit{b.readings[i].Name, unit})
 		}
 		if outcome == tsdb.Stored {
 			continue
 		}
 		if p, ok := problemOf(&b.readings[i], outcome); ok {
-			b.problems = append(b.problems, p)
+			f.problems = append(f.problems, p)
 		}
 	}
-	return nil
 }
 
 // giveUp reports the events with QoS 0 that could not be stored.

@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -63,16 +64,60 @@ func (h *localHost) add(ctx context.Context, b *batch, e engine.Entry) (err erro
 	return h.in.add(ctx, b, e)
 }
 
-func (h *localHost) store(ctx context.Context, b *batch) (_ []tsdb.Outcome, attempted bool, _ error) {
+func (h *localHost) store(ctx context.Context, b *batch) (outcomes []tsdb.Outcome, attempted bool, err error) {
+	attempted, err = h.judge(ctx, b, func() (err error) {
+		outcomes, err = h.append(ctx, b)
+		return err
+	})
+	return outcomes, attempted, err
+}
+
+// judge shows a batch to the alarms and, unless that fails, calls keep and tells the dashboards.
+func (h *localHost) judge(ctx context.Context, b *batch, keep func() error) (called bool, _ error) {
 	h.storing.Lock()
 	defer h.storing.Unlock()
 	if err := h.s.Observe(ctx, h.org, b.readings); err != nil {
-		return nil, false, err
+		return false, err
 	}
-	outcomes, err := h.s.Store.Append(ctx, h.org, b.readings, &tsdb.Position{Queue: h.queue, Offset: b.position})
+	err := keep()
 	h.s.watcher.Stored(h.org, err)
 	h.s.announce(h.org, b.readings)
-	return outcomes, true, err
+	return true, err
+}
+
+func (h *localHost) append(ctx context.Context, b *batch) ([]tsdb.Outcome, error) {
+	return h.s.Store.Append(ctx, h.org, b.readings, &tsdb.Position{Queue: h.queue, Offset: b.position})
+}
+
+// reportUnstored tells the alarms that buffered readings will come again.
+func (h *localHost) reportUnstored(err error) {
+	h.storing.Lock()
+	defer h.storing.Unlock()
+	h.s.watcher.Stored(h.org, err)
+}
+
+// bufferShare is the inverse of the part of an organisation's queue limits that buffered events may take.
+// At those limits, its publishers are refused.
+const bufferShare = 100
+
+// bufferRoom returns how much the intake may buffer. It reports false if it must not.
+func (h *localHost) bufferRoom(ctx context.Context) (bufferRoom, bool) {
+	table := h.in.settings.Table
+	for _, typ := range table.Mapped() {
+		if table.Of(typ).Preset != "" {
+			return bufferRoom{}, false // after a crash, its decoder may lack the earlier messages that explain an event
+		}
+	}
+	events, err := h.s.Devices.Limit(ctx, h.org, quota.OrgQueue)
+	if err != nil {
+		return bufferRoom{}, false
+	}
+	bytes, err := h.s.Devices.Limit(ctx, h.org, quota.OrgQueueBytes)
+	if err != nil {
+		return bufferRoom{}, false
+	}
+	shares := int64(bufferShare * len(h.local))
+	return bufferRoom{readings: batchReadings, events: events / shares, bytes: min(bytes, queueBytes) / shares}, true
 }
 
 func (h *localHost) endStep(ctx context.Context, _ []tsdb.Reading, last bool) bool {

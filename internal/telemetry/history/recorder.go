@@ -64,6 +64,7 @@ func (s *Service) startRecorder(ctx context.Context, org auth.OrgID, set Setting
 	for p := range r.layout.Partitions() {
 		host := &localHost{recorder: r, queue: p}
 		host.in = newIntake(host, s.Engine, place{org, r.layout, p}, set, gatherFor, s.Log)
+		host.in.buffer = newWriteBuffer(host)
 		r.local = append(r.local, host.in)
 	}
 	err = inParallel(r.local, func(in *intake) error { return in.claim(ctx) })
@@ -140,7 +141,7 @@ func (r *recorder) change(ctx context.Context, set Settings) bool {
 		return true
 	}
 	err := inParallel(r.local, func(in *intake) error {
-		in.consumer.Stop()
+		in.stop()
 		return in.configure(ctx, set)
 	})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -17,6 +18,7 @@ import (
 // A Watcher is told what happens to the readings that Config.Observe sees.
 type Watcher interface {
 	// Stored follows each successful Observe. After an error the readings may be seen again.
+	// It is called once more, with the error, if buffered readings cannot be committed.
 	Stored(org auth.OrgID, err error)
 	// Deleting wraps the deletion of a channel or, without one, of a source. It must call remove.
 	Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, remove func() error) error
@@ -83,7 +85,7 @@ func (in *intake) recordedBatch(readings []tsdb.Reading) {
 // caughtUp advances the progress after a step that began at started and left nothing waiting.
 func (in *intake) caughtUp(ctx context.Context, started int64, readQueue bool) {
 	if readQueue {
-		in.recorded(started)
+		in.recorded(started - engine.PacedDelay.Milliseconds()) // later events may not have reached the queue yet
 		return
 	}
 	if !in.tracker.polled.Swap(false) {

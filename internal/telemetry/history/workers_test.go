@@ -67,7 +67,7 @@ func newRecordingOnLeaders(t *testing.T) (*recording, *linktest.Leaders) {
 	t.Cleanup(workers.Close)
 	leaders := &linktest.Leaders{Serve: workers.Serve}
 	h.check(h.Paused(ctx, recordedOrg, func() error {
-		h.Store = deviceStore{db, h.Devices}
+		h.Store = flushingStore{deviceStore{db, h.Devices}, h.flushBuffers}
 		h.Leaders = &Leaders{Store: db, Dial: leaders.Dial, Lend: func(auth.OrgID, *rpc.Mux) Lender { return noAlarms{} }}
 		divide := h.inPartitions()
 		divide(3)

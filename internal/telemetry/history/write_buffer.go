@@ -1,0 +1,169 @@
+package history
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
+)
+
+const (
+	// bufferFor is how long readings wait in a writeBuffer.
+	bufferFor = 5 * time.Second
+	// An intake may commit directBurst batches without buffering, and one more in each directEvery.
+	// So somebody who tries a device out gets its units and notices at once.
+	directBurst = 20
+	directEvery = time.Minute
+)
+
+// A writeBuffer lets the batches of a steady fleet share one commit of the history. Alarms and dashboards
+// learn of each batch at once, as if it were stored. Three rules make that true enough:
+//
+//   - A buffered event stays in its queue, where it is durable, until its readings are committed.
+//     After a crash or a failed commit it is read again. Events with QoS 0 are never buffered.
+//   - The buffer is flushed before any later batch is stored, so the stored position skips nothing.
+//   - It is also flushed before the organisation's history is read or deleted: see flushingStore.
+//
+// For example, events 7 and 8 are buffered, a query flushes them, and 9 is buffered. After a power cut
+// the queue has all three and the position is 8, so only 9 is recorded again.
+type writeBuffer struct {
+	host *localHost
+
+	// Used by the intake.
+	direct *rate.Limiter
+	due    time.Time   // when the buffer is to be closed; zero: it is not open
+	timer  *time.Timer // wakes the intake then
+	room   bufferRoom
+
+	mu      sync.Mutex // guards the fields below, and is held during a flush
+	pending *batch     // nil: no readings wait
+	found   findings   // of the flushes since the buffer was opened
+	err     error      // of one of them; nothing more is stored until the intake has seen it
+}
+
+// bufferRoom is how much more an open writeBuffer may take.
+type bufferRoom struct{ readings, events, bytes int64 }
+
+// take reports whether b fits, and subtracts it.
+func (r *bufferRoom) take(b *batch) bool {
+	r.readings -= int64(b.size())
+	r.events -= int64(b.queued)
+	r.bytes -= b.queuedBytes
+	return min(r.readings, r.events, r.bytes) >= 0
+}
+
+func newWriteBuffer(host *localHost) *writeBuffer {
+	return &writeBuffer{host: host, direct: rate.NewLimiter(rate.Every(directEvery), directBurst)}
+}
+
+// isOpen reports whether events wait for their acknowledgement. It accepts a nil buffer.
+func (w *writeBuffer) isOpen() bool { return w != nil && !w.due.IsZero() }
+
+// open opens the buffer if b is worth it, and reports whether it did.
+func (w *writeBuffer) open(ctx context.Context, b *batch) bool {
+	if len(b.readings) == 0 || b.size() > batchReadings/2 || w.direct.Allow() {
+		return false
+	}
+	room, ok := w.host.bufferRoom(ctx)
+	if !ok {
+		return false
+	}
+	w.room, w.due = room, time.Now().Add(bufferFor)
+	w.timer = time.AfterFunc(bufferFor, w.host.in.consumer.Wake)
+	return true
+}
+
+// add copies the readings of b, unless a flush has failed.
+func (w *writeBuffer) add(b *batch) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.err != nil {
+		return w.err
+	}
+	if w.pending == nil {
+		w.pending = newBatch(0)
+	}
+	for i, unit := range b.units {
+		w.pending.units[len(w.pending.readings)+i] = unit
+	}
+	w.pending.readings = append(w.pending.readings, b.readings...)
+	w.pending.position = b.position
+	return nil
+}
+
+// flush commits the readings that wait. Any goroutine may call it, also with the alarms locked.
+// It leaves the result for the intake.
+func (w *writeBuffer) flush() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	b := w.pending
+	if b == nil {
+		return
+	}
+	w.pending = nil
+	defer b.release()
+	outcomes, err := w.host.append(life(w.host.org), b)
+	if err != nil {
+		w.err = err
+		return
+	}
+	w.found.addOutcomes(b, outcomes)
+}
+
+// close flushes the buffer, and returns the result of all flushes since it was opened.
+func (w *writeBuffer) close() (findings, error) {
+	w.timer.Stop()
+	w.due = time.Time{}
+	w.flush()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	found, err := w.found, w.err
+	w.found, w.err = findings{}, nil
+	return found, err
+}
+
+// buffers reports whether a batch goes through the buffer.
+func (in *intake) buffers(ctx context.Context, b *batch) bool {
+	if in.buffer == nil || b.urgent || b.position < in.stored {
+		return false
+	}
+	return in.buffer.isOpen() || in.buffer.open(ctx, b)
+}
+
+// commitLater has a batch judged and buffered. Its events stay in the queue, unless the buffer is due or full.
+func (in *intake) commitLater(ctx context.Context, b *batch, events *consumer.Batch) error {
+	w := in.buffer
+	if len(b.readings) > 0 {
+		_, err := w.host.judge(ctx, b, func() error { return w.add(b) })
+		if err != nil {
+			return err
+		}
+		in.stored = b.position
+		in.recordedBatch(b.readings)
+	}
+	if !w.room.take(b) || !time.Now().Before(w.due) {
+		return in.closeBuffer()
+	}
+	events.Postpone()
+	return nil
+}
+
+// closeBuffer commits the buffered readings, so that the next batch may acknowledge their events.
+// If that fails, the events are read again.
+func (in *intake) closeBuffer() error {
+	if !in.buffer.isOpen() {
+		return nil
+	}
+	found, err := in.buffer.close()
+	in.findings.units = append(in.findings.units, found.units...)
+	in.findings.problems = append(in.findings.problems, found.problems...)
+	if err != nil {
+		in.located = false
+		in.consumer.Rewind()
+		in.buffer.host.reportUnstored(err)
+	}
+	return err
+}

@@ -1,0 +1,169 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A faultyStore counts commits, and fails the next one on request.
+type faultyStore struct {
+	tsdb.Database
+	commits               atomic.Int64
+	failBefore, failAfter atomic.Bool
+}
+
+func (s *faultyStore) Append(ctx context.Context, org auth.OrgID, readings []tsdb.Reading, at *tsdb.Position) ([]tsdb.Outcome, error) {
+	if s.failBefore.Swap(false) {
+		return nil, errs.E(errs.Unavailable, "the disk is full")
+	}
+	s.commits.Add(1)
+	outcomes, err := s.Database.Append(ctx, org, readings, at)
+	if s.failAfter.Swap(false) {
+		return nil, errs.E(errs.Unavailable, "the answer is lost")
+	}
+	return outcomes, err
+}
+
+// A buffering is a recording whose intake has used up its direct commits. The test takes its steps.
+type buffering struct {
+	*recording
+	in     *intake
+	store  *faultyStore
+	judged int
+}
+
+func newBuffering(t *testing.T) *buffering {
+	h := &buffering{recording: newRecording(t, false)}
+	h.in = h.recorders[recordedOrg].local[0]
+	h.in.stop()
+	h.in.buffer.direct = rate.NewLimiter(0, 0)
+	h.store = &faultyStore{Database: h.Store}
+	h.Store = h.store
+	h.Observe = func(_ context.Context, _ auth.OrgID, readings []tsdb.Reading) error {
+		h.judged += len(readings)
+		return nil
+	}
+	return h
+}
+
+// send has the intake take one event. The buffer does not become due by itself, however slow the machine is.
+func (h *buffering) send(qos byte, payload string) error {
+	h.publish("hall", qos, payload)
+	h.acks.Wait()
+	return h.step(time.Hour)
+}
+
+func (h *buffering) step(dueIn time.Duration) error {
+	if h.in.buffer.isOpen() {
+		h.in.buffer.due = time.Now().Add(dueIn)
+	}
+	_, err := h.in.step(life(recordedOrg))
+	return err
+}
+
+func (h *buffering) want(commits, queued int64) {
+	h.t.Helper()
+	stats, err := h.local.Stats(h.t.Context(), owner(recordedOrg))
+	h.check(err)
+	if got := h.store.commits.Load(); got != commits || stats.Queued != queued {
+		h.t.Fatalf("%d commits and %d queued events, want %d and %d", got, stats.Queued, commits, queued)
+	}
+}
+
+func (h *buffering) wantValues(want ...string) {
+	h.t.Helper()
+	if got := h.values("hall"); !slices.Equal(got, want) {
+		h.t.Fatalf("recorded %v, want %v", got, want)
+	}
+}
+
+func TestBufferedEventsAreJudgedAndStayQueued(t *testing.T) {
+	t.Parallel()
+	h := newBuffering(t)
+	h.check(h.send(1, "1"))
+	h.check(h.send(1, "2"))
+	h.want(0, 2)
+	if h.judged != 2 {
+		t.Errorf("the alarms have seen %d readings", h.judged)
+	}
+	polled := time.Now().UnixMilli()
+	h.Poll(recordedOrg)
+	h.check(h.step(time.Hour))
+	if p, _ := h.Progress(recordedOrg); p.Through < polled {
+		t.Error("buffered events hold up the alarms that depend on time")
+	}
+	h.check(h.step(0))
+	h.want(1, 0)
+	h.wantValues("1", "2")
+}
+
+func TestBufferIsFlushedWhenItMatters(t *testing.T) {
+	t.Parallel()
+	h := newBuffering(t)
+	h.check(h.send(1, "1"))
+	h.wantValues("1")
+
+	h.check(h.send(1, "2"))
+	h.check(h.Store.Delete(t.Context(), recordedOrg, tsdb.Name{Source: "hall"}))
+	h.wantValues()
+
+	h.check(h.send(1, "3"))
+	h.check(h.send(0, "4")) // no queue could replay it
+	h.want(4, 0)
+
+	h.check(h.send(1, "5"))
+	h.stop()
+	h.want(5, 0)
+	h.wantValues("3", "4", "5")
+}
+
+func TestBufferLeavesRoomInASmallQueue(t *testing.T) {
+	t.Parallel()
+	h := newBuffering(t)
+	_, err := h.base.Registry.Limits.SetOrgLimits(t.Context(), administrator, recordedOrg, map[string]any{"org.queue": 200})
+	h.check(err)
+	h.check(h.send(1, "1"))
+	h.check(h.send(1, "2"))
+	h.want(0, 2)
+	h.check(h.send(1, "3"))
+	h.want(1, 0)
+}
+
+func TestBufferedEventsAreRecordedOnceDespiteFailures(t *testing.T) {
+	t.Parallel()
+	h, random := newBuffering(t), rand.New(rand.NewPCG(1, 0))
+	var sent []string
+	for range 400 {
+		switch random.IntN(12) {
+		case 0:
+			h.store.failBefore.Store(true)
+		case 1:
+			h.store.failAfter.Store(true)
+		case 2, 3:
+			h.values("hall")
+		case 4:
+			_ = h.step(0) // the next step tries again
+		case 5:
+			h.in.stop()
+		default:
+			sent = append(sent, fmt.Sprint(len(sent)))
+			_ = h.send(1, sent[len(sent)-1])
+		}
+	}
+	h.store.failBefore.Store(false)
+	h.store.failAfter.Store(false)
+	h.in.stop()
+	h.check(h.step(0))
+	h.wantValues(sent...)
+}
