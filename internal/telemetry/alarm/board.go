@@ -267,7 +267,7 @@ func (s *Service) tick(ctx context.Context, b *board) error {
 	if through == 0 {
 		return nil
 	}
-	if s.now().Sub(b.saved) >= every {
+	if s.now().Sub(b.saved) >= every && b.isTiming() {
 		b.unsaved = true
 	}
 	var changes []change

@@ -39,6 +39,20 @@ func (b *board) checkpointEvery() (every time.Duration) {
 	return every
 }
 
+// isTiming reports whether a silence or a delay may be running. Otherwise a restart has no use for a checkpoint.
+func (b *board) isTiming() bool {
+	for r := range b.all {
+		if r.wait() == 0 {
+			continue
+		}
+		// The watch table does not follow the delays of rates, which only a reading can end.
+		if r.Rate != nil || r.loading || len(r.due) > 0 || r.watches.mayBeWaiting() {
+			return true
+		}
+	}
+	return false
+}
+
 func (s *Service) readCheckpoint(ctx context.Context, b *board) error {
 	b.coverage = coverage{}
 	var gaps, pending []byte

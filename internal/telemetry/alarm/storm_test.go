@@ -180,6 +180,7 @@ func TestFormat14(t *testing.T) {
 	r := w.create(Rule{Above: new(8.0), For: 10 * time.Second})
 	w.pass(8)
 	w.sendAll(60, 9)
+	exec(`UPDATE alarm_checkpoint SET until_ms = $1`, w.millis())
 	exec(`UPDATE alarm_checkpoint SET pending = $1`, string(must(json.Marshal([]pendingRecord{{"R", r.version().UnixMicro(), "meter/0000000", epoch}}))))
 	w.restart(0)
 	w.pass(4)

@@ -124,6 +124,16 @@ func (t *watchTable) remove(source string) {
 	}
 }
 
+// mayBeWaiting reports false if due would return nothing, whatever the cutoff.
+func (t *watchTable) mayBeWaiting() bool {
+	for _, shard := range t.shards {
+		if shard.earliest != math.MaxInt64 {
+			return true
+		}
+	}
+	return false
+}
+
 // due returns the sources that have waited since cutoff. The caller must tick each of them.
 func (t *watchTable) due(r *Rule, cutoff int64) (sources []string) {
 	for _, shard := range t.shards {
