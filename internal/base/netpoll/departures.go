@@ -24,6 +24,7 @@ func (p *Poller) depart(c *Conn) {
 	seen := d.seen
 	d.seen = true
 	d.mu.Unlock()
+	p.resumeWatch()
 	if !seen {
 		p.wg.Go(p.seeOff)
 	}
@@ -35,6 +36,13 @@ func (d *departures) stuck(before uint64) (yes bool, now uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.conns) > 0 && d.begun == before, d.begun
+}
+
+// empty reports whether nobody stands here.
+func (d *departures) empty() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.conns) == 0
 }
 
 // seeOff serves who departs, and lets others run in between: when there are very

@@ -15,6 +15,8 @@ import (
 type epoll struct {
 	fd   int
 	over int // can be read when it is closed
+
+	parking parking
 }
 
 func (p *epoll) open() error {
@@ -32,6 +34,10 @@ func (p *epoll) open() error {
 		p.free()
 		return fmt.Errorf("poll: %w", os.NewSyscallError("epoll_ctl", err))
 	}
+	if err := p.parking.open(fd); err != nil {
+		p.free()
+		return fmt.Errorf("poll: %w", err)
+	}
 	return nil
 }
 
@@ -42,6 +48,7 @@ func (p *epoll) close() {
 
 // free is called when nobody waits any more, or will.
 func (p *epoll) free() {
+	_ = p.parking.file.Close() // it may be nil
 	unix.Close(p.over)
 	unix.Close(p.fd)
 }

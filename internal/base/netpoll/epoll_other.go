@@ -11,6 +11,7 @@ type epoll struct{}
 
 func (*epoll) open() error { return errors.ErrUnsupported }
 func (*epoll) close()      {}
+func (*epoll) park()       {}
 func (*epoll) free()       {}
 
 type events struct{ n int }

@@ -78,6 +78,9 @@ type Poller struct {
 	active  atomic.Int32  // workers and helpers that will look at tasks before they rest
 	helpers atomic.Int32
 
+	watchTimer *time.Timer
+	watching   atomic.Bool // watchTimer runs
+
 	mu    sync.Mutex // guards tasks
 	tasks []Task
 	spare []Task
@@ -89,7 +92,7 @@ type Poller struct {
 // Open starts as many workers as Go's scheduler has processors, and has it have two
 // at least. Where there is no epoll it fails with errors.ErrUnsupported.
 func Open() (*Poller, error) {
-	p := &Poller{lead: make(chan struct{}, 1), closed: make(chan struct{})}
+	p := &Poller{lead: make(chan struct{}, 1), closed: make(chan struct{}), watchTimer: time.NewTimer(watchEvery)}
 	p.apart = Worker{p: p, blocked: true}
 	if err := p.epoll.open(); err != nil {
 		return nil, err
@@ -208,16 +211,14 @@ func (p *Poller) take(some []Task) (n, left int) {
 
 // watch lets another wait when nobody has for a while, and another see to those
 // who depart: whoever did must have been held up by something that nobody expected.
+// It sleeps while a worker waits and nobody departs.
 func (p *Poller) watch() {
-	const pause = 20 * time.Millisecond
-	t := time.NewTicker(pause)
-	defer t.Stop()
-	last, begun := p.waits.Load(), uint64(0)
+	var last, begun uint64
 	for {
 		select {
 		case <-p.closed:
 			return
-		case <-t.C:
+		case <-p.watchTimer.C:
 		}
 		now := p.waits.Load()
 		if now == last && p.waiting.Load() == 0 {
@@ -228,5 +229,18 @@ func (p *Poller) watch() {
 		if stuck, begun = p.leaving.stuck(begun); stuck {
 			p.wg.Go(p.seeOff)
 		}
+		p.watching.Store(false) // first, so that whoever changes the condition below sees it
+		if p.waiting.Load() == 0 || !p.leaving.empty() {
+			p.resumeWatch()
+		}
+	}
+}
+
+const watchEvery = 20 * time.Millisecond
+
+// resumeWatch has watch look once more.
+func (p *Poller) resumeWatch() {
+	if !p.watching.Load() && !p.watching.Swap(true) {
+		p.watchTimer.Reset(watchEvery)
 	}
 }

@@ -8,16 +8,17 @@ import (
 
 // A Worker serves connections that can be read.
 type Worker struct {
-	p       *Poller
-	leading bool // it may wait
-	extra   bool // watch has started it, and it goes when another waits
-	busy    bool // it counts as active
-	blocked bool // another has taken its place
-	departs bool // it sees to departures only
-	events  events
-	next    int
-	begun   time.Time // when it began with what it serves
-	yielded time.Time // when it let others run
+	p         *Poller
+	leading   bool // it may wait
+	extra     bool // watch has started it, and it goes when another waits
+	busy      bool // it counts as active
+	blocked   bool // another has taken its place
+	departs   bool // it sees to departures only
+	events    events
+	next      int
+	begun     time.Time     // when it began with what it serves
+	yielded   time.Time     // when it let others run
+	usualWait time.Duration // a moving average of its waits
 }
 
 // Block says that the caller may have to wait. It may from then on: another worker
@@ -31,7 +32,7 @@ func (w *Worker) Block() {
 		w.p.wg.Go(w.p.seeOff)
 		return
 	}
-	w.p.start(&Worker{p: w.p, leading: w.leading, extra: w.extra, busy: w.busy, events: w.events, next: w.next, begun: w.begun})
+	w.p.start(&Worker{p: w.p, leading: w.leading, extra: w.extra, busy: w.busy, events: w.events, next: w.next, begun: w.begun, usualWait: w.usualWait})
 }
 
 // Blocked reports whether Block was called: another worker goes on, and the caller
@@ -71,6 +72,7 @@ func (w *Worker) wait() bool {
 	p.waiting.Add(1)
 	err := w.gather()
 	p.waiting.Add(-1)
+	p.resumeWatch()
 	if err != nil {
 		w.handOn() // the next one ends likewise
 		return false
@@ -86,9 +88,12 @@ func (w *Worker) wait() bool {
 // again and again, and look every 20 µs whether it has to.
 const turn = 7 * time.Millisecond
 
-// gather takes what is there, and waits if that is nothing. It waits in the system,
-// and holds a processor of Go's scheduler: who is parked instead wakes three threads
-// for each message.
+// parkFrom is the usual wait from which a worker parks.
+const parkFrom = 4 * time.Millisecond
+
+// gather takes what is there, and waits if that is nothing. While waits are short, it waits in the system
+// and holds a processor of Go's scheduler: who is parked instead wakes three threads for each message.
+// Long waits are cheaper parked, because Go's monitor polls for as long as a processor is held.
 func (w *Worker) gather() error {
 	p := w.p
 	w.next = 0
@@ -98,14 +103,28 @@ func (w *Worker) gather() error {
 		return nil
 	}
 	asked := time.Now()
-	if asked.Sub(w.yielded) > turn {
-		w.yielded = asked
+	err := w.await(asked)
+	w.begun = time.Now()
+	waited := w.begun.Sub(asked)
+	w.usualWait += (min(waited, 4*parkFrom) - w.usualWait) / 8
+	p.load.note(w.begun, waited)
+	return err
+}
+
+// await waits for events.
+func (w *Worker) await(now time.Time) error {
+	p := w.p
+	if w.usualWait >= parkFrom {
+		p.epoll.park()
+		if w.events.look(&p.epoll) {
+			return nil
+		}
+	}
+	if now.Sub(w.yielded) > turn {
+		w.yielded = now
 		runtime.Gosched()
 	}
-	err := w.events.wait(&p.epoll)
-	w.begun = time.Now()
-	p.load.note(w.begun, w.begun.Sub(asked))
-	return err
+	return w.events.wait(&p.epoll)
 }
 
 // serve serves the connections that can be read.
