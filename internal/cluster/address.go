@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
 // A node is known by its key, and its address only says where to look for it. A node that has
@@ -49,7 +47,7 @@ func (p *peer) chooseAddress(recorded string, attempt int) {
 // recordAddresses keeps the addresses in the roster in line with those that the nodes report.
 func (l *Leader) recordAddresses(ctx context.Context) {
 	warned := map[uint64]time.Time{}
-	for sleep.For(ctx, sleep.Aligned(reportEvery)) {
+	for l.c.awaitUpkeep(ctx, reportEvery) {
 		r := l.c.roster.get()
 		for i, s := range l.c.sightings(r) {
 			m := r.Members[i]

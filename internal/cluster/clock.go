@@ -23,11 +23,13 @@ func (c *Cluster) Now() time.Time {
 }
 
 // setClock sets Now, and reports false if too few nodes have told their time.
-func (c *Cluster) setClock() bool {
+func (c *Cluster) setClock() bool { return c.setClockBy(c.view(c.roster.get())) }
+
+func (c *Cluster) setClockBy(v view) bool {
 	if c.minority() != nil {
 		return false
 	}
-	c.clock.Store(new(majorityClock(c.view(c.roster.get()).primarySightings())))
+	c.clock.Store(new(majorityClock(v.primarySightings())))
 	return true
 }
 

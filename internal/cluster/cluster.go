@@ -91,6 +91,7 @@ type Cluster struct {
 	ownSeed      atomic.Pointer[string] // see claimedAddress
 	seedProblems atomic.Pointer[[]health.Problem]
 
+	stability stability
 	complete  *completeness
 	check     epochCheck
 	hasFormer atomic.Bool // see hasFormerData

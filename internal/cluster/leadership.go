@@ -27,18 +27,21 @@ const (
 func (c *Cluster) tend(ctx context.Context) {
 	idle := make([]time.Duration, len(c.replicas))
 	var yielding time.Duration // for how long control has been due to leave this node
-	for linked := time.Now(); sleep.For(ctx, sleep.Aligned(tendEvery)); {
-		if !c.missesControl() {
+	period := tendEvery
+	for linked := time.Now(); sleep.For(ctx, sleep.Aligned(period)); period = c.tendPeriod() {
+		c.followRoster()
+		v := c.view(c.roster.get())
+		if !c.missesControl(v) {
 			linked = time.Now()
 		}
 		c.cutOff.Store(time.Since(linked) > 3*reportEvery) // by then, the others have noticed a dead leader too
-		c.followRoster()
-		c.setClock()
-		v := c.view(c.roster.get())
+		c.setClockBy(v)
 		c.checkEpoch(v)
 		c.complete.advance(v, c.id)
 		now := c.status(v)
-		yielding += tendEvery
+		healthy := len(now.Problems) == 0 || settled(now)
+		c.noteStability(v, healthy)
+		yielding += period
 		if !c.controls.Load() || c.relief(now, Control) == 0 {
 			yielding = 0
 		}
@@ -57,8 +60,8 @@ func (c *Cluster) tend(ctx context.Context) {
 			if n == Control && c.commands.Load() > 0 && yielding < answerFirst {
 				continue
 			}
-			idle[n] += tendEvery
-			if n == Control || !settled(now) || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
+			idle[n] += period
+			if n == Control || !healthy || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
 				idle[n] = 0
 			}
 			if to := c.relief(now, n); to != 0 {
@@ -85,8 +88,8 @@ func (c *Cluster) reconcile(v view, n int, local *localReplica) {
 // missesControl reports whether another node reaches the leader of the control group
 // while this one does not. Raft would let this node keep its groups, but without
 // control it must refuse all their clients.
-func (c *Cluster) missesControl() bool {
-	return slices.ContainsFunc(c.view(c.roster.get()).primarySightings(), func(s *sighting) bool {
+func (c *Cluster) missesControl(v view) bool {
+	return slices.ContainsFunc(v.primarySightings(), func(s *sighting) bool {
 		if s.err != nil {
 			return false
 		}

@@ -25,6 +25,8 @@ type peer struct {
 	membership context.Context // ends when it is removed
 	remove     context.CancelFunc
 	outbox     []chan *pb.Message // by group
+	routes     []heartbeatRoute   // by group
+	heartbeats chan heartbeat
 	seen       atomic.Pointer[sighting]
 	address    atomic.Pointer[string] // see chooseAddress
 	suggested  atomic.Pointer[string]
@@ -95,6 +97,7 @@ func (c *Cluster) followRoster() {
 		p.seen.Store(&sighting{contact: noContact, err: errSilent, lost: time.Now()})
 		p.address.Store(&m.Address)
 		if stores && !c.isBroker {
+			p.routes, p.heartbeats = make([]heartbeatRoute, len(c.replicas)), make(chan heartbeat, outboxSize)
 			for range c.replicas {
 				p.outbox = append(p.outbox, make(chan *pb.Message, outboxSize))
 			}
@@ -138,6 +141,7 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 	for n := range p.outbox {
 		pumps.Go(func() { c.pump(contact, p, n) })
 	}
+	pumps.Go(func() { p.sendHeartbeats(contact, link) })
 	for {
 		asked := time.Now()
 		r, err := c.fetchReport(contact, link)

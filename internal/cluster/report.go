@@ -32,6 +32,7 @@ type report struct {
 	Zone          string
 	CPU           int // as in health.Node
 
+	Heartbeats    bool   // its release takes coalesced ones
 	Regions       bool   // its release knows regions
 	Checked       bool   // see epochCheck
 	HasFormer     bool   // see hasFormerData
@@ -71,7 +72,7 @@ func (c *Cluster) report() report {
 	r.Address = c.claimedAddress()
 	roster := c.roster.get()
 	r.RosterVersion, r.Zone, r.CPU = roster.Version, c.cfg.Zone, int(c.cpu.Load())
-	r.Stopping, r.Sessions = c.stopping.Load(), true
+	r.Stopping, r.Sessions, r.Heartbeats = c.stopping.Load(), true, true
 	r.Regions, r.Checked, r.HasFormer = true, c.check.holds(), c.hasFormer.Load()
 	if c.cfg.ClientAddress != nil {
 		r.ClientAddress = c.cfg.ClientAddress()

@@ -160,7 +160,7 @@ func (l *Leader) spreadAfterJoins(ctx context.Context) {
 		return
 	}
 	balancedAt := slices.Max(l.c.roster.get().staying())
-	for sleep.For(ctx, sleep.Aligned(reportEvery)) {
+	for l.c.awaitUpkeep(ctx, reportEvery) {
 		newest := slices.Max(l.c.roster.get().staying())
 		s := l.c.Status()
 		if slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.State == health.Joining }) {

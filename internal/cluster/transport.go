@@ -25,11 +25,14 @@ const (
 )
 
 // send queues a Raft message. Each group has its own connection to each peer, so that
-// a busy group cannot delay the heartbeats of another.
+// a busy group cannot delay another. Only heartbeats may share one: see heartbeat.go.
 func (c *Cluster) send(group int, m *pb.Message) bool {
 	p := c.peer(m.GetTo())
 	if p == nil || p.contact().Err() != nil {
 		return false
+	}
+	if p.routes[group].coalesces(m) && p.seen.Load().Heartbeats {
+		return p.queueHeartbeat(group, m)
 	}
 	select {
 	case p.outbox[group] <- m:
@@ -98,10 +101,17 @@ func readMessage(r io.Reader, buffer []byte, from uint64) (*pb.Message, error) {
 }
 
 func (c *Cluster) receive(group int, from uint64, nc net.Conn) {
+	p := c.peer(from)
+	if p == nil || p.routes == nil {
+		return
+	}
 	for buffer := make([]byte, bufferSize); ; {
 		m, err := readMessage(nc, buffer, from)
 		if err != nil {
 			return
+		}
+		if m.GetType() == pb.MsgHeartbeat {
+			p.routes[group].coalesced.Store(false)
 		}
 		if local := c.replicas[group].Load(); local != nil {
 			local.Step(m)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam/rightslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
@@ -13,7 +14,7 @@ import (
 )
 
 // positionEvery is how often an idle reader of the feed learns the log's position.
-const positionEvery = 50 * time.Millisecond
+const positionEvery = 100 * time.Millisecond
 
 // LogEffects records in tx whose grants the effects touch, for the next leader of a cluster.
 // Call announced after Announce. Effects that touch nobody get an entry too, so that a
@@ -82,8 +83,6 @@ func (l loggedFeed) Follow(ctx context.Context, told func(catchup.Position)) ite
 	return func(yield func(auth.Change, error) bool) {
 		defer stop()
 		defer l.feed.Unsubscribe(rd)
-		tick := time.NewTicker(positionEvery)
-		defer tick.Stop()
 		for {
 			// The position is read first: all changes up to it are in the feed by then.
 			at := l.Announced()
@@ -93,7 +92,7 @@ func (l loggedFeed) Follow(ctx context.Context, told func(catchup.Position)) ite
 			select {
 			case <-ctx.Done():
 				return
-			case <-tick.C:
+			case <-time.After(sleep.Aligned(positionEvery)):
 			case change, ok := <-rd.C:
 				if !ok {
 					yield(auth.Change{}, errMissed)

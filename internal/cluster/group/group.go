@@ -100,7 +100,9 @@ type Group struct {
 	stored     raftlog.Contents // without Entries, which are in memory
 	conf       *pb.ConfState
 	ticks      uint64
-	heard      uint64 // the tick at which it last heard from a leader or a candidate, or was one
+	heard      uint64    // the tick at which it last heard from a leader or a candidate, or was one
+	ticked     time.Time // from when it owes ticks; see tick.go
+	changed    time.Time // when its leader or members last did
 	compacted  time.Time
 	compacting bool
 	offsets    []offset

@@ -100,6 +100,7 @@ type world struct {
 	t                         *testing.T
 	nodes                     []*testNode
 	acked, padding, snapshots atomic.Uint64
+	heartbeats                atomic.Uint64
 	delaying                  atomic.Bool // orders to take over go to delayed
 	delayed                   atomic.Pointer[pb.Message]
 }
@@ -160,6 +161,9 @@ func (n *testNode) start() {
 			if m.GetType() == pb.MsgTimeoutNow && n.w.delaying.Load() {
 				n.w.delayed.Store(proto.CloneOf(m))
 				return true
+			}
+			if m.GetType() == pb.MsgHeartbeat {
+				n.w.heartbeats.Add(1)
 			}
 			to := n.reach(m)
 			if to != nil {

@@ -35,7 +35,7 @@ func (g *Group) noteOffset() {
 	}
 }
 
-// bytesAfter returns the size of the entries after index, plus at most those of one tick.
+// bytesAfter returns the size of the entries after index, plus at most those of one wake-up.
 func (g *Group) bytesAfter(index uint64) int64 {
 	i, exact := slices.BinarySearchFunc(g.offsets, index, func(o offset, index uint64) int { return cmp.Compare(o.index, index) })
 	if !exact {
@@ -47,7 +47,7 @@ func (g *Group) bytesAfter(index uint64) int64 {
 	return g.written.Load() - g.offsets[i].written
 }
 
-// describeFollowers fills in what only a leader knows. committed is the commit index of a tick ago.
+// describeFollowers fills in what only a leader knows. committed is the commit index of the last wake-up.
 func (g *Group) describeFollowers(s *Status, committed uint64) {
 	if len(s.Learners) > 0 {
 		s.Behind = make(map[uint64]int64, len(s.Learners))

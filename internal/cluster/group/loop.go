@@ -44,7 +44,7 @@ func (g *Group) Step(m *pb.Message) {
 		}
 		switch m.GetType() {
 		case pb.MsgHeartbeat, pb.MsgApp, pb.MsgVote:
-			g.heard = g.ticks
+			g.heard, g.ticked = g.ticks, time.Now()
 		}
 		_ = g.raft.Step(m) // refuses only messages from former members
 	})
@@ -73,15 +73,22 @@ func (g *Group) accepts(m *pb.Message) bool {
 }
 
 func (g *Group) loop() {
-	ticker := time.NewTimer(sleep.Aligned(tick))
+	g.changed = time.Now()
+	period := tick
+	ticker := time.NewTimer(sleep.Aligned(period))
 	defer ticker.Stop()
 	g.rewriteLog()
 	for g.drain() {
+		if period > tick && time.Since(g.changed) < stableAfter {
+			period = tick
+			ticker.Reset(sleep.Aligned(period))
+		}
 		select {
 		case <-g.life.Done():
 		case <-ticker.C:
-			ticker.Reset(sleep.Aligned(tick))
-			g.tick()
+			g.advance(period)
+			period = g.period()
+			ticker.Reset(sleep.Aligned(period))
 		case fn := <-g.calls:
 			fn()
 			for range len(g.calls) { // one sync serves them all
@@ -99,35 +106,9 @@ func (g *Group) drain() bool {
 	return g.life.Err() == nil
 }
 
-func (g *Group) tick() {
-	g.raft.Tick()
-	// Retry a split vote sooner. A candidate has no leader whose lease it must wait out.
-	if s := g.raft.BasicStatus().RaftState; s == raft.StateCandidate || s == raft.StatePreCandidate {
-		g.raft.Tick()
-		g.raft.Tick()
-	} else if s == raft.StateFollower && g.ticks-g.heard > electionTicks {
-		// The leader's lease is over. What is left of the wait only keeps candidates apart, and a quarter of it does that.
-		g.raft.Tick()
-		g.raft.Tick()
-		g.raft.Tick()
-	}
-	g.ticks++
-	if g.raft.BasicStatus().RaftState != raft.StateFollower {
-		g.heard = g.ticks
-	}
-	switch leads := g.raft.BasicStatus().RaftState == raft.StateLeader; {
-	case leads && g.ticks%heartbeatTicks == 0:
-		g.raft.ReadIndex(binary.BigEndian.AppendUint64(nil, uint64(time.Since(g.began))))
-	case !leads && g.ticks == 1 && slices.Equal(g.conf.GetVoters(), []uint64{g.cfg.Node}):
-		_ = g.raft.Campaign() // there is nobody to wait for
-	}
-	g.noteOffset()
-	g.publish()
-	g.compactIfDue()
-}
-
 func (g *Group) handle(rd raft.Ready) {
 	if rd.SoftState != nil {
+		g.changed = time.Now()
 		g.publish()
 	}
 	for _, s := range rd.ReadStates {
@@ -185,6 +166,7 @@ func (g *Group) install(rd raft.Ready) bool {
 		g.stop(err)
 		return false
 	}
+	g.changed = time.Now()
 	g.stored.Base, g.stored.Generation, g.conf = base, base.GetIndex(), base.GetConfState()
 	if !g.rewriteLog() { // commit point: the next start opens the new folder
 		return false
@@ -217,6 +199,7 @@ func (g *Group) commit(entries []*pb.Entry) {
 				return
 			}
 			g.conf, data = g.raft.ApplyConfChange(&change), nil
+			g.changed = time.Now()
 		}
 		g.enqueue(task{point: point{e.GetIndex(), e.GetTerm(), g.conf}, data: data})
 	}

@@ -21,7 +21,8 @@ import (
 )
 
 const (
-	pingEvery  = 250 * time.Millisecond
+	// pingEvery is the longest that an end writes nothing.
+	pingEvery  = 400 * time.Millisecond
 	maxSilence = 1500 * time.Millisecond
 )
 

@@ -27,6 +27,8 @@ const (
 	attachTime = 5 * time.Second
 
 	watchEvery = 50 * time.Millisecond
+	// watchLinkedEvery takes its place while all nodes have links. It is less than awaitedTime.
+	watchLinkedEvery = 400 * time.Millisecond
 )
 
 // maxTransitions is how many sessions are resumed, or let go for an expelled node, at a time.
@@ -261,8 +263,13 @@ func (h *Host) allHolders() []*holder {
 
 // watch expels the nodes that stay away.
 func (h *Host) watch() {
-	for sleep.For(h.ctx, sleep.Aligned(watchEvery)) {
+	period := watchEvery
+	for sleep.For(h.ctx, sleep.Aligned(period)) {
+		period = watchLinkedEvery
 		for _, n := range h.allHolders() {
+			if !n.hasLink() {
+				period = watchEvery
+			}
 			if n.overdue() {
 				h.spawn(func() { n.expel("it does not answer") })
 			}

@@ -28,8 +28,9 @@ import (
 // out, because it has the configuration and owns the files.
 const (
 	initFile       = "cluster.init"
-	initFailedFile = "cluster.failed" // why the last request failed
-	initPoll       = 200 * time.Millisecond
+	initFailedFile = "cluster.failed"       // why the last request failed
+	initPoll       = 200 * time.Millisecond // of the command
+	requestPoll    = 500 * time.Millisecond // of the server, for as long as it runs
 )
 
 // ErrBecomingCluster ends Node.Run when the server must start again as a cluster.
@@ -88,7 +89,7 @@ func RequestCluster(ctx context.Context, data string, r InitRequest) (done bool,
 
 // awaitInit returns ErrBecomingCluster once there is a request that can be carried out.
 func (n *Node) awaitInit(ctx context.Context) error {
-	for n.replicas() == nil && sleep.For(ctx, initPoll) {
+	for n.replicas() == nil && sleep.For(ctx, sleep.Aligned(requestPoll)) {
 		if n.folder.lacks(initFile) {
 			continue
 		}

@@ -97,7 +97,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 
 // followNames renews the server certificate when a node joins or changes its names.
 func (n *Node) followNames(ctx context.Context, known []string) {
-	for sleep.For(ctx, 100*time.Millisecond) {
+	for sleep.For(ctx, sleep.Aligned(100*time.Millisecond)) {
 		if names := n.placed.names(); !slices.Equal(names, known) {
 			known = names
 			if err := n.renewCertificate(ctx); err != nil && ctx.Err() == nil {

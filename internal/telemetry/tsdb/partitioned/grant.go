@@ -65,7 +65,7 @@ const reconnectEvery = 200 * time.Millisecond
 
 // stayConnected follows the partitions' leaders while there is a grant, because a new leader must check it with control.
 func (d *Database) stayConnected() {
-	for sleep.For(d.life, reconnectEvery) {
+	for sleep.For(d.life, sleep.Aligned(reconnectEvery)) {
 		for range d.grants.Range {
 			_ = inParallel(d.links(), func(l *link) error { // the writers report a partition that stays away
 				_, err := l.connect(d.life)

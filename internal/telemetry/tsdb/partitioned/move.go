@@ -17,7 +17,7 @@ import (
 // of the channels that are copied, so nothing is left to catch up on.
 
 const (
-	movePoll     = 250 * time.Millisecond
+	movePoll     = 400 * time.Millisecond
 	maxMovePause = time.Minute // after errors
 	// replayWait is how long a move waits for the replay of a batch that only the old store has. Then it starts over.
 	replayWait = time.Minute
@@ -29,7 +29,7 @@ const (
 func (d *Database) StartMoving() {
 	d.tasks.Go(func() {
 		pause := movePoll
-		for sleep.For(d.life, pause) {
+		for sleep.For(d.life, sleep.Aligned(pause)) {
 			err := d.moveAll(d.life)
 			if err == nil || d.life.Err() != nil {
 				pause = movePoll
