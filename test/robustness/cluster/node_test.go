@@ -53,7 +53,9 @@ func (s *site) newNode() *node {
 		https:   port(),
 		listen:  port(),
 	}
-	if os.Geteuid() == 0 && !s.realDisks { // a disk that can fill up, and that other tests do not stall
+	if s.loopDisks {
+		n.makeLoopDisk()
+	} else if os.Geteuid() == 0 && !s.realDisks { // a disk that can fill up, and that other tests do not stall
 		must(s.t, unix.Mount("keepmq-test", filepath.Dir(n.data), "tmpfs", 0, roomy))
 		s.t.Cleanup(func() { _ = unix.Unmount(filepath.Dir(n.data), unix.MNT_DETACH) })
 	}

@@ -66,20 +66,28 @@ func (f *feed) arrived(n *node) {
 	}
 	await(n.t, "the table is complete", func() error { return eachOnce(f.db.Column("payload", "messages")) })
 	await(n.t, "the history is complete", func() error {
-		out, err := n.run("history", "export", "fed", "value", "--org", f.user.org)
-		if err != nil {
-			return fmt.Errorf("%w: %s", err, out)
-		}
-		rows, err := csv.NewReader(strings.NewReader(out)).ReadAll()
+		values, err := n.fedValues(f.user.org)
 		if err != nil {
 			return err
 		}
-		var values []string
-		for _, row := range rows[1:] {
-			values = append(values, row[slices.Index(rows[0], "value")])
-		}
 		return eachOnce(values)
 	})
+}
+
+// fedValues returns the history of the topic fed.
+func (n *node) fedValues(org string) (values []string, _ error) {
+	out, err := n.run("history", "export", "fed", "value", "--org", org)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s", err, out)
+	}
+	rows, err := csv.NewReader(strings.NewReader(out)).ReadAll()
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range rows[1:] {
+		values = append(values, row[slices.Index(rows[0], "value")])
+	}
+	return values, nil
 }
 
 // alerted waits until the alerts about the history and the routes are these.

@@ -53,6 +53,7 @@ type options struct {
 	admitBrokers bool     // with brokerSecret
 	noProxy      bool     // it costs CPU time, and searches the open files of all nodes
 	realDisks    bool
+	loopDisks    bool // that can lose what is not synced
 	wan          *wan // between the regions, in place of the proxy
 }
 
