@@ -17,10 +17,10 @@ const (
 	maxDelayedSize = 8 << 10
 )
 
-// mayDelay reports whether no client waits for the commit: the publisher is paced, and only
-// parts of the server queue the message. Sessions without a queue get it before the commit.
+// mayDelay reports whether no client waits for the commit: the publisher is paced, and the message
+// is queued, but only for parts of the server. Sessions without a queue get it before the commit.
 func (p *publication) mayDelay(m *engine.Message) bool {
-	if !m.Paced || m.QoS != 1 || p.size > maxDelayedSize || len(p.crowded) > 0 {
+	if !m.Paced || m.QoS != 1 || p.size > maxDelayedSize || len(p.kept) == 0 || len(p.crowded) > 0 {
 		return false
 	}
 	for i := range p.kept {
