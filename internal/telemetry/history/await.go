@@ -2,7 +2,7 @@ package history
 
 import (
 	"context"
-	"sync"
+	"errors"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -18,40 +18,65 @@ const (
 // AwaitDevices returns when the messages that have arrived so far have registered their
 // devices, or after two seconds. Other readers of events call it before they give up on a device.
 func (s *Service) AwaitDevices(ctx context.Context, org auth.OrgID) {
-	found, running := s.running.Load(org)
-	if !running {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, awaitFor)
-	defer cancel()
-	r := found.(*recorder)
-	var waits sync.WaitGroup
-	defer waits.Wait()
-	for _, in := range r.local {
-		waits.Go(func() { in.await(ctx) })
-	}
-	for _, d := range r.remote {
-		l := d.link.Load()
-		if l == nil || r.stream.Load() == nil {
-			continue
-		}
-		if conn := l.conn.Load(); conn != nil {
-			waits.Go(func() { _, _ = callAwait.Call(ctx, conn, none{}) }) // a failure is like a wait that runs out
+	if found, running := s.running.Load(org); running {
+		r := found.(*recorder)
+		if r.local != nil || r.stream.Load() != nil {
+			r.await(ctx)
 		}
 	}
 }
 
-func (in *intake) await(ctx context.Context) {
+// awaitRecorded waits until the events that are acknowledged so far are in the store. It reports false if some may not be.
+func (s *Service) awaitRecorded(ctx context.Context, org auth.OrgID) bool {
+	found, running := s.tracked.Load(org)
+	if !running {
+		return true
+	}
+	r := found.(*recorder)
+	complete := r.await(ctx)
+	for _, in := range r.local {
+		if in.buffer.flush() != nil {
+			complete = false
+		}
+	}
+	return complete
+}
+
+// await reports whether all intakes have caught up within awaitFor.
+func (r *recorder) await(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, awaitFor)
+	defer cancel()
+	local := inParallel(r.local, func(in *intake) error { return in.await(ctx) })
+	remote := inParallel(r.remote, func(d *delegate) error { return d.await(ctx) })
+	return local == nil && remote == nil
+}
+
+func (d *delegate) await(ctx context.Context) error {
+	l := d.link.Load()
+	if l == nil {
+		return errNoWorker
+	}
+	conn := l.conn.Load()
+	if conn == nil {
+		return errNoWorker
+	}
+	_, err := callAwait.Call(ctx, conn, none{})
+	return err
+}
+
+func (in *intake) await(ctx context.Context) error {
 	done := make(chan struct{})
 	select {
 	case in.waiters <- done:
 	default:
-		return // it has been behind for a long time
+		return errors.New("the recorder has been behind for a long time")
 	}
 	in.consumer.Wake()
 	select {
 	case <-done:
+		return nil
 	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 

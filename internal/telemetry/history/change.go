@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -15,6 +16,7 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, sourc
 	if err := s.mayManage(ctx, a, org); err != nil {
 		return err
 	}
+	complete := s.awaitRecorded(ctx, org) // or an acknowledged event would bring the channel back
 	r, err := s.Reader(ctx, a, org)
 	if err == nil {
 		source, err = r.Source(ctx, source)
@@ -27,6 +29,9 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, sourc
 	}
 	if err != nil {
 		return err
+	}
+	if !complete {
+		warning.From(ctx).Add("recording is behind, so readings of events that are still queued may appear later; if they do, delete again")
 	}
 	name := tsdb.Name{Source: source, Channel: channel}
 	if err := s.deleteUnits(ctx, org, name); err != nil {

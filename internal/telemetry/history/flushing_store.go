@@ -22,7 +22,7 @@ func (s *Service) flushBuffers(org auth.OrgID) {
 		return
 	}
 	for _, in := range found.(*recorder).local {
-		in.buffer.flush()
+		_ = in.buffer.flush() // the intake reports it
 	}
 }
 

@@ -106,10 +106,10 @@ func (w *worker) awaitDevices(ctx context.Context, _ none) (none, error) {
 	w.mu.Lock()
 	running := w.running
 	w.mu.Unlock()
-	if running {
-		w.in.await(ctx)
+	if !running {
+		return none{}, errNoWorker
 	}
-	return none{}, nil
+	return none{}, w.in.await(ctx)
 }
 
 // Finish implements worklink.Worker.

@@ -20,7 +20,7 @@ const (
 )
 
 // A writeBuffer lets the batches of a steady fleet share one commit of the history. Alarms and dashboards
-// learn of each batch at once, as if it were stored. Three rules make that true enough:
+// learn of each batch at once, as if it were stored. Three rules make that safe:
 //
 //   - A buffered event stays in its queue, where it is durable, until its readings are committed.
 //     After a crash or a failed commit it is read again. Events with QoS 0 are never buffered.
@@ -95,32 +95,33 @@ func (w *writeBuffer) add(b *batch) error {
 }
 
 // flush commits the readings that wait. Any goroutine may call it, also with the alarms locked.
-// It leaves the result for the intake.
-func (w *writeBuffer) flush() {
+// It leaves the result for the intake, and returns the error that the intake has yet to see.
+func (w *writeBuffer) flush() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	b := w.pending
 	if b == nil {
-		return
+		return w.err
 	}
 	w.pending = nil
 	defer b.release()
 	outcomes, err := w.host.append(life(w.host.org), b)
 	if err != nil {
 		w.err = err
-		return
+		return err
 	}
 	w.found.addOutcomes(b, outcomes)
+	return nil
 }
 
 // close flushes the buffer, and returns the result of all flushes since it was opened.
 func (w *writeBuffer) close() (findings, error) {
 	w.timer.Stop()
 	w.due = time.Time{}
-	w.flush()
+	err := w.flush()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	found, err := w.found, w.err
+	found := w.found
 	w.found, w.err = findings{}, nil
 	return found, err
 }

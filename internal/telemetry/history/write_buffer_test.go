@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -166,4 +167,26 @@ func TestBufferedEventsAreRecordedOnceDespiteFailures(t *testing.T) {
 	h.in.stop()
 	h.check(h.step(0))
 	h.wantValues(sent...)
+}
+
+func TestDeletionCoversAcknowledgedEventsOrWarns(t *testing.T) {
+	t.Parallel()
+	for _, stalled := range []bool{false, true} {
+		h := newBuffering(t)
+		h.check(h.send(1, "1"))
+		h.publish("hall", 1, "2")
+		h.acks.Wait()
+		if !stalled {
+			h.in.start()
+			h.publish("hall", 1, "3")
+			h.acks.Wait()
+		}
+		ctx, warnings := warning.Collect(t.Context())
+		h.check(h.Delete(ctx, administrator, recordedOrg, "hall", ""))
+		h.stop()
+		left := h.values("hall")
+		if len(warnings.Texts()) == 0 && (stalled || len(left) > 0) { // on a busy machine, a running recorder may be late too
+			t.Errorf("stalled %v: no warning, and %v are left", stalled, left)
+		}
+	}
 }
