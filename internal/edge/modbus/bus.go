@@ -24,6 +24,8 @@ type Bus struct {
 	source plan.Source
 	dial   func(ctx context.Context, timeout time.Duration) (line, error)
 
+	retries retrySchedule
+
 	turn   chan struct{} // a lock that is taken by sending: one request at a time; guards the fields below
 	line   line
 	closed bool

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -14,12 +15,12 @@ const (
 	restFor     = 10 * time.Second // before a block that the device ignored is read again
 	rejoinEvery = 10 * time.Minute // blocks that were split are tried whole again
 	together    = time.Second      // values that a poll read within this before its end share one time
+	lateAfter   = 3 * time.Second  // of delay, summed over polls, until that is a problem
 )
 
 // A block is points that one request reads.
 type block struct {
 	points []int // indexes in the source, by address
-	rests  time.Time
 }
 
 // A Poller reads the points of one source.
@@ -29,16 +30,26 @@ type Poller struct {
 
 	blocks []block
 	joined time.Time
+	rests  map[request]time.Time // until when the blocks that the unit has ignored are left out
+
+	failures int           // polls in a row
+	lineTime time.Duration // for which the last request held the line
 }
 
 // Run polls until ctx ends or the unit stops answering. It may be called again.
 func (p *Poller) Run(ctx context.Context, report plan.Report) error {
 	tick := time.NewTicker(p.Source.Interval)
 	defer tick.Stop()
+	var delay pollDelay
 	for {
-		samples, err := p.poll(ctx)
+		samples, err := p.pollInTurn(ctx)
 		if err != nil {
 			return err
+		}
+		if delay.isLate(time.Now(), p.Source.Interval) {
+			warning := fmt.Sprintf("polls are late: the line is too busy for an interval of %v; "+
+				"raise interval, or lower the timeout of units that do not answer", p.Source.Interval)
+			samples = append(samples, plan.Sample{Point: plan.WholeSource, Warning: warning})
 		}
 		report(samples)
 		select {
@@ -47,6 +58,52 @@ func (p *Poller) Run(ctx context.Context, report plan.Report) error {
 		case <-tick.C:
 		}
 	}
+}
+
+// pollInTurn polls once. After a failure it first waits for its turn among the silent units.
+func (p *Poller) pollInTurn(ctx context.Context) ([]plan.Sample, error) {
+	retries := &p.Bus.retries
+	var wasted time.Duration
+	if p.failures > 0 {
+		turn := retries.await(ctx, p.failures)
+		defer func() { retries.finish(turn, wasted) }()
+	}
+	samples, err := p.poll(ctx)
+	retries.noteLive(p, err == nil)
+	if err != nil {
+		p.failures++
+		wasted = p.lineTime
+		return nil, err
+	}
+	p.failures = 0
+	return samples, nil
+}
+
+// A pollDelay sums up by how much polls have exceeded their interval by more than a quarter. So it
+// notices one long stall as well as a line that is always too slow, but not a single timeout.
+type pollDelay struct {
+	last time.Time
+	sum  time.Duration
+}
+
+// isLate takes the end of a poll.
+func (d *pollDelay) isLate(now time.Time, interval time.Duration) bool {
+	if !d.last.IsZero() {
+		excess := now.Sub(d.last) - interval*5/4
+		d.sum = min(max(d.sum+excess, 0), lateAfter)
+	}
+	d.last = now
+	return d.sum == lateAfter
+}
+
+// read sends one request, and notes for how long that held the line.
+func (p *Poller) read(ctx context.Context, q request) ([]byte, error) {
+	p.Bus.lock()
+	defer p.Bus.unlock()
+	began := time.Now()
+	data, err := p.Bus.readLocked(ctx, q, &p.Source)
+	p.lineTime = time.Since(began)
+	return data, err
 }
 
 // join groups the points into as few blocks as the source's limits allow.
@@ -91,17 +148,20 @@ func (p *Poller) request(b block) request {
 // poll reads every block once. It halves a block that the device refuses until the
 // wrong register stands alone, so that its neighbours are still read.
 func (p *Poller) poll(ctx context.Context) ([]plan.Sample, error) {
+	if p.rests == nil {
+		p.rests = map[request]time.Time{}
+	}
 	if time.Since(p.joined) > rejoinEvery {
 		p.join()
 	}
 	samples := make([]plan.Sample, 0, len(p.Source.Points))
 	for i := 0; i < len(p.blocks); i++ {
 		b := p.blocks[i]
-		if time.Now().Before(b.rests) {
+		q := p.request(b)
+		if time.Now().Before(p.rests[q]) {
 			continue
 		}
-		q := p.request(b)
-		data, err := p.Bus.read(ctx, q, &p.Source)
+		data, err := p.read(ctx, q)
 		switch half := len(b.points) / 2; {
 		case half > 0 && refused(err) && !errors.Is(err, exception(1)) && !errors.Is(err, exception(6)):
 			p.blocks = slices.Replace(p.blocks, i, i+1, block{points: b.points[:half]}, block{points: b.points[half:]})
@@ -111,9 +171,10 @@ func (p *Poller) poll(ctx context.Context) ([]plan.Sample, error) {
 		case len(samples) == 0 || errors.Is(err, errConnect) || ctx.Err() != nil:
 			// Some devices ignore a wrong address, so begin with another block next time.
 			p.blocks = append(slices.Delete(p.blocks, i, i+1), b)
+			clear(p.rests) // they may have been silent only because the unit was losing power
 			return nil, err
 		case errors.Is(err, errSilent):
-			p.blocks[i].rests = time.Now().Add(restFor)
+			p.rests[q] = p.Bus.retries.reserveBlock(p.lineTime)
 		}
 		read := time.Now().Truncate(time.Millisecond)
 		for _, k := range b.points {
