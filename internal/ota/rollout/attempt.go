@@ -26,6 +26,7 @@ const (
 	ofFirmware cause = ""
 	ofDownload cause = "download" // it never got the whole file
 	ofSilence  cause = "silence"  // it was sent the whole file, and has not answered
+	ofAbsence  cause = "absence"  // it ran the version, and has then gone away
 )
 
 // An attempt is a device's way to one version. For hawkBit it is an action.
@@ -80,6 +81,10 @@ func (t *Target) fail(why cause, reason string, now time.Time) {
 	t.apply(failed, now)
 	t.Reason, t.cause = safetext.Printable(reason, 700), why
 }
+
+// failedByAbsence reports whether t may only have been switched off. What it says when it
+// returns can still make that a failure of the firmware.
+func (t Target) failedByAbsence() bool { return t.State == Failed && t.cause == ofAbsence }
 
 const cannotGoBack = "cannot go back: "
 
@@ -153,7 +158,7 @@ func (s *Service) takeResult(r Rollout, t *Target, x Result, now time.Time) {
 	}
 	switch {
 	case !t.pending:
-		if x.Failed && (t.State == Watching || t.State == Healthy) {
+		if x.Failed && (t.State == Watching || t.State == Healthy || t.failedByAbsence()) {
 			t.fail(ofFirmware, reason, now)
 		}
 	case !x.Failed && t.fetched > 0:

@@ -31,7 +31,8 @@ type observation struct {
 	Target
 	disabled, online bool
 	arrived, left    time.Time // its latest connect and disconnect
-	alarm            string    // a rule that it has set off since it started
+	alarm            string    // a rule that one of its readings has set off since it started
+	silenceAlarm     string    // likewise, by sending none
 	canGoBack        bool
 
 	// Of its request in device management.
@@ -41,7 +42,7 @@ type observation struct {
 }
 
 func (o *observation) fields() []any {
-	return append(o.Target.fields(), &o.disabled, &o.online, store.Time(&o.arrived), store.Time(&o.left), &o.alarm,
+	return append(o.Target.fields(), &o.disabled, &o.online, store.Time(&o.arrived), store.Time(&o.left), &o.alarm, &o.silenceAlarm,
 		&o.canGoBack, &o.asked, &o.status, &o.message)
 }
 
@@ -52,7 +53,8 @@ func (s *Service) observe(ctx context.Context, tx *store.Tx, r Rollout, state st
 	q := iam.Statement{Args: []any{r.org, r.ID, r.name, r.version, state, r.Phase, provenBefore, int(mgmt.Cancelled)}}
 	stored := `t.previous IN (SELECT version` + artifact.FromVersions("$3") + `AND version <> $4 AND state = 'available')`
 	query := `SELECT ` + targetColumns + `, d.disabled, ` + presence.IsOnline + `, ` + presence.ConnectionTimes + `,
-		COALESCE(` + alarm.RaisedSince("t", "t.started_at", "t.changed_at") + `, ''),
+		COALESCE(` + alarm.RaisedSince("t", "t.started_at", "t.changed_at", alarm.ByReading) + `, ''),
+		COALESCE(` + alarm.RaisedSince("t", "t.started_at", "t.changed_at", alarm.BySilence) + `, ''),
 			` + stored + `, COALESCE(q.action, ''), COALESCE(m.status, $8), COALESCE(m.message, 'its request was deleted')
 		FROM rollout_device t` + withConnections + mgmt.JoinRequest + `
 		WHERE t.org = $1 AND t.rollout = $2 AND t.state = $5 AND ` + some.condition(&q) + ` AND t.superseded = FALSE
@@ -186,13 +188,15 @@ func (s *Service) watch(r Rollout, o observation, now time.Time) Target {
 		t.fail(ofFirmware, fmt.Sprintf("raised the alarm %q after the update", o.alarm), now)
 	case t.connects > r.Plan.Reconnects:
 		t.fail(ofFirmware, fmt.Sprintf("reconnected %d times after the update", t.connects), now)
+	case o.silenceAlarm != "":
+		t.fail(ofAbsence, fmt.Sprintf("raised the alarm %q after the update", o.silenceAlarm), now)
 	case usesMQTT && !o.online && s.overdue(o.left, r.terms.grace, now) && now.Sub(t.Changed) > r.terms.grace:
-		t.fail(ofFirmware, "disconnected for more than "+r.Plan.Grace+" after the update", now)
+		t.fail(ofAbsence, "disconnected for more than "+r.Plan.Grace+" after the update", now)
 	case t.State == Healthy || now.Before(soakEnd):
 	case o.online, o.arrived.After(soakEnd), !usesMQTT && (t.seen || r.terms.soak == 0):
 		t.apply(soaked, now)
 	case !usesMQTT && s.overdue(soakEnd, max(r.terms.timeout, leastPollTime), now):
-		t.fail(ofFirmware, "stopped asking for updates after the update", now)
+		t.fail(ofAbsence, "stopped asking for updates after the update", now)
 	}
 	return t
 }

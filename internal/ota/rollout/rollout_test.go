@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
 const soak = 10 * time.Minute
@@ -86,7 +87,48 @@ var scenarios = map[string]func(*world){
 		w.installs(0, "1", "2", "")
 		w.after(soak, "running 1 [healthy:1")
 		w.connects(0, false)
-		w.after(soak, "rolling_back")
+		w.after(soak, "halted")
+	},
+	"a machine that is switched off during the soak only halts the rollout": func(w *world) {
+		w.start("2", Plan{Phases: "100%"})
+		for i := range 4 {
+			w.connects(i, true)
+			w.installs(i, "1", "2", "")
+		}
+		w.connects(0, false)
+		w.after(3*time.Minute, "halted 1 [failed:1 watching:3] device 0: disconnected")
+		w.polls(1, "2", "")
+		w.connects(0, true)
+		w.order(Control{Do: "resume"})
+		w.after(soak, "done")
+	},
+	"so does one that uses no MQTT": func(w *world) {
+		w.start("2", Plan{})
+		w.installs(0, "1", "2", "")
+		w.after(2*time.Hour, "halted 1 [failed:1 waiting:3] device 0: stopped asking")
+	},
+	"so does an alarm for silence": func(w *world) {
+		w.start("2", Plan{})
+		w.installs(0, "1", "2", "")
+		w.raises(0, alarm.Rule{Name: "Gone", Silent: time.Minute})
+		w.after(0, `halted 1 [failed:1 waiting:3] device 0: raised the alarm "Gone"`)
+	},
+	"an alarm for a reading rolls back": func(w *world) {
+		w.start("2", Plan{})
+		w.installs(0, "1", "2", "")
+		w.raises(0, alarm.Rule{Name: `"silent":`, Equals: "silent"})
+		w.after(0, "rolling_back")
+	},
+	"a machine that returns with its old version was not just switched off": func(w *world) {
+		w.start("2", Plan{Phases: "100%", MaxFailures: "1"})
+		w.connects(0, true)
+		w.installs(0, "1", "2", "")
+		w.connects(0, false)
+		w.after(3*time.Minute, "running 1 [failed:1")
+		w.polls(0, "1", "")
+		w.installs(1, "1", "2", "")
+		w.installs(2, "1", "2", "no")
+		w.after(0, "rolling_back")
 	},
 	"boot loop, old version, silence, and resuming": func(w *world) {
 		w.start("2", Plan{OnFailure: "halt"})

@@ -141,7 +141,7 @@ func (t *Target) arrive(r Rollout, now time.Time) {
 func (t *Target) leave(r Rollout, version string, now time.Time) {
 	t.installed = false
 	switch {
-	case t.State == Watching, t.State == Healthy && r.watches(*t, now):
+	case t.State == Watching, t.State == Healthy && r.watches(*t, now), t.failedByAbsence():
 		t.fail(ofFirmware, "runs "+version+" again after the update", now)
 		return
 	case t.State != Healthy && t.State != Current:

@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
@@ -21,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
@@ -223,6 +225,22 @@ func (w *world) installs(i int, from, to, reason string) {
 func (w *world) connects(i int, connected bool) {
 	w.now = w.now.Add(time.Millisecond)
 	w.Presence.Note(presence.Event{Who: w.device(i), Client: "d:" + string(w.org) + ":" + w.device(i).ID, Connected: connected})
+}
+
+// raises stores a rule, and an alarm of it for a device.
+func (w *world) raises(i int, rule alarm.Rule) {
+	definition, err := json.Marshal(rule)
+	w.must(err)
+	ctx := w.t.Context()
+	w.must(w.update(ctx, w.org, func(tx *store.Tx) error {
+		err := store.Exec(ctx, tx, `INSERT INTO alarm_rule (org, name, definition) VALUES ($1, $2, $3)`, w.org, rule.Name, string(definition))
+		if err != nil {
+			return err
+		}
+		const q = `INSERT INTO alarm (org, id, rule, source, severity, summary, state, raised_at, reading_at)
+			VALUES ($1, $2, $2, $3, 'medium', '', 'active', $4, $4)`
+		return store.Exec(ctx, tx, q, w.org, rule.Name, w.device(i).ID, w.now.UnixMicro())
+	}))
 }
 
 // after lets time pass and takes a step. want is part of "STATE PHASE COUNTS REASON".

@@ -1,9 +1,15 @@
 package alarm
 
+// The kinds of alarms that RaisedSince tells apart.
+const (
+	BySilence = `EXISTS (SELECT 1 FROM alarm_rule r WHERE r.org = a.org AND r.name = a.rule AND r.definition LIKE '%"silent":%')`
+	ByReading = `NOT ` + BySilence
+)
+
 // RaisedSince is SQL for the rule of an alarm of the device in a row with the columns org,
 // type and device, or NULL. The alarm was raised at since or later, and is still firing
 // unless it was raised at clearedSince or later. Both are expressions in microseconds.
-func RaisedSince(row, since, clearedSince string) string {
+func RaisedSince(row, since, clearedSince, kind string) string {
 	return `(SELECT rule FROM alarm a WHERE a.org = ` + row + `.org AND a.source = ` + row + `.type || ':' || ` + row + `.device
-		AND a.raised_at >= ` + since + ` AND (a.cleared_at = 0 OR a.raised_at >= ` + clearedSince + `) LIMIT 1)`
+		AND a.raised_at >= ` + since + ` AND (a.cleared_at = 0 OR a.raised_at >= ` + clearedSince + `) AND ` + kind + ` LIMIT 1)`
 }
