@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"time"
 
@@ -57,6 +58,9 @@ const ActionRenew = "renew"
 // MayRenew returns the descent of the certificate that follows old, for the key wanted.
 func MayRenew(ctx context.Context, r *Service, p auth.Principal, old Shown, wanted, address string) (Descent, error) {
 	ended, err := r.endOf(ctx, p, old.Serial)
+	if errors.Is(err, refusals.ErrCertificateBad) {
+		r.noteSuperseded(ctx, p, old.Serial)
+	}
 	if err != nil {
 		return Descent{}, err
 	}

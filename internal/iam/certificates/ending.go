@@ -2,7 +2,6 @@ package certificates
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -83,33 +82,4 @@ func (r *Service) EndingCertificates(ctx context.Context, a iam.Actor, org auth.
 		}
 	}
 	return all, next, nil
-}
-
-// A Lateness is devices of one type that should have renewed their certificate.
-type Lateness struct {
-	Org     auth.OrgID
-	Type    string
-	Devices int
-	First   string    // the id of one of them
-	Ends    time.Time // when the first of the certificates ends
-}
-
-// ScanRow reads the value from a database row.
-func (l *Lateness) ScanRow(row store.Scanner) error {
-	return row.Scan(&l.Org, &l.Type, &l.Devices, &l.First, store.UnixTime(&l.Ends))
-}
-
-// Late returns who should have renewed by now and should not yet have by since:
-// five sixths of the life of their newest certificate have passed in between. A
-// device asks for the next one after two thirds.
-func (r *Service) Late(ctx context.Context, since, now time.Time) ([]Lateness, error) {
-	const q = `SELECT c.org, c.type, COUNT(*), MIN(c.device), MIN(c.not_after) FROM device_certificate c
-		JOIN device d ON d.org = c.org AND d.type = c.type AND d.id = c.device
-		WHERE c.late_at > $1 AND c.late_at <= $2 AND c.not_after > $2 AND d.disabled = FALSE AND ` + newest + `
-		GROUP BY c.org, c.type ORDER BY c.org, c.type`
-	all, err := iam.List[Lateness](store.ForAll(ctx), r.core, q, since.UnixMicro(), now.UnixMicro())
-	if err != nil {
-		return nil, fmt.Errorf("look for late renewals: %w", err)
-	}
-	return all, nil
 }

@@ -29,7 +29,8 @@ import (
 type Descent struct {
 	Line       string // the id of the enrolment
 	Generation int64
-	late       bool // the certificate before it had ended
+	late       bool   // the certificate before it had ended
+	parent     string // the serial number of that certificate; "": this is no renewal
 }
 
 // MaxUnused is how many certificates of one generation are kept that were never
@@ -47,6 +48,11 @@ func insertCertificate(ctx context.Context, tx *store.Tx, p auth.Principal, c *x
 	typ, id := p.TypeAndID()
 	serial := SerialOf(c)
 	key := sha256.Sum256(c.RawSubjectPublicKeyInfo)
+	if at.parent != "" { // it may have been revoked while the authority worked
+		if _, _, err := readDescent(ctx, tx, p, at.parent); err != nil {
+			return err
+		}
+	}
 	if at.late {
 		if err := countRecovery(ctx, tx, p, at, key[:], now); err != nil {
 			return err
@@ -119,6 +125,7 @@ func (r *Service) next(ctx context.Context, p auth.Principal, serial, own, wante
 			return err
 		}
 		at.Generation++
+		at.parent = serial
 		line, err = readLine(ctx, tx, p, at.Line)
 		return err
 	})
@@ -198,6 +205,24 @@ func (r *Service) alone(ctx context.Context, p auth.Principal, at Descent, line 
 	}
 	r.refusals.NoteRefusal(refusals.NotedRefusal{Org: p.Org, Class: refusals.RefusedClone, Who: p.String()})
 	return errCloned
+}
+
+// noteSuperseded tells the owner if a certificate that is refused as unknown points to a copy.
+//
+// Only a device's last generations are stored. If a copy renews several times while the device is
+// switched off, the device returns with a certificate that is not revoked, but no longer stored.
+// Nobody is locked, because a box that was replaced without a revocation looks the same.
+func (r *Service) noteSuperseded(ctx context.Context, p auth.Principal, serial string) {
+	if Unrevoked(ctx, r, serial) != nil {
+		return
+	}
+	typ, id := p.TypeAndID()
+	const q = `SELECT EXISTS (SELECT 1 FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND used_at <> 0)`
+	var hasSuccessor bool
+	err := store.Row(iam.ForOrg(ctx, p.Org), r.core.DB, q, p.Org, typ, id).Scan(&hasSuccessor)
+	if err == nil && hasSuccessor { // after an error, the device's next attempt is noted
+		r.refusals.NoteRefusal(refusals.NotedRefusal{Org: p.Org, Class: refusals.RefusedSuperseded, Who: p.String()})
+	}
 }
 
 // lockKeys locks out every key of p in keys.

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -19,16 +20,19 @@ import (
 // has ended. Beyond it they need an enrolment token.
 type RecoveryPolicy struct {
 	Days  int // after the end; 0: none does
-	Times int // how often one device may, until it is given an enrolment token
+	Times int // how often one device may, until it is given an enrolment token; or AnyTimes
 }
 
-// DefaultRecovery holds where an organisation has set nothing.
-var DefaultRecovery = RecoveryPolicy{Days: 7, Times: 3}
+// AnyTimes as the Times of a policy sets no limit.
+const AnyTimes = -1
+
+// DefaultRecovery holds where an organisation has set nothing. It lets a machine be off
+// every weekend, and through a works holiday. Copied keys are found by their generations.
+var DefaultRecovery = RecoveryPolicy{Days: MaxRecoveryDays, Times: AnyTimes}
 
 const (
-	// MaxRecoveryDays is less than for how long the authority remembers certificates
-	// that have ended: what it does not know counts as revoked.
-	MaxRecoveryDays  = 28
+	// MaxRecoveryDays is the highest Days of a policy.
+	MaxRecoveryDays  = ca.RenewableDays
 	maxRecoveryTimes = 100
 )
 
@@ -61,8 +65,8 @@ func (r *Service) SetRecovery(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err != nil {
 		return err
 	}
-	if p.Days < 0 || p.Days > MaxRecoveryDays || p.Times < 0 || p.Times > maxRecoveryTimes {
-		return errs.E(errs.Invalid, "days must be 0 to %d, and times 0 to %d", MaxRecoveryDays, maxRecoveryTimes)
+	if p.Days < 0 || p.Days > MaxRecoveryDays || p.Times < AnyTimes || p.Times > maxRecoveryTimes {
+		return errs.E(errs.Invalid, "days must be 0 to %d, and times 0 to %d, or -1 for no limit", MaxRecoveryDays, maxRecoveryTimes)
 	}
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: org, Action: "recovery.update", Target: string(org)}
@@ -93,7 +97,8 @@ func (r *Service) mayRecover(ctx context.Context, p auth.Principal, serial strin
 			return err
 		}
 		if days := time.Duration(policy.Days) * 24 * time.Hour; !r.core.Now().Before(ended.Add(days)) {
-			return errs.E(errs.Denied, "the certificate expired at %s, and this organisation allows renewal for %d days after expiry; enrol again with a new token",
+			return errs.E(errs.Denied, "the certificate expired at %s, and this organisation allows renewal for %d days after expiry; "+
+				"enrol again with a new token, or see keepmq cert recovery",
 				ended.Format(time.RFC3339), policy.Days)
 		}
 		return nil
@@ -101,8 +106,8 @@ func (r *Service) mayRecover(ctx context.Context, p auth.Principal, serial strin
 }
 
 // mayRecoverAgain checks that p may once more renew a certificate after its end.
-// counts is false if that is no other time: it asks again, because an answer was
-// lost, and has a certificate of that generation for the same key.
+// counts is false if the policy sets no limit, or if that is no other time: p asks again,
+// because an answer was lost, and has a certificate of that generation for the same key.
 func mayRecoverAgain(ctx context.Context, tx *store.Tx, p auth.Principal, at Descent, key []byte, now time.Time) (counts bool, err error) {
 	typ, id := p.TypeAndID()
 	var again, times int
@@ -118,22 +123,31 @@ func mayRecoverAgain(ctx context.Context, tx *store.Tx, p auth.Principal, at Des
 		return false, fmt.Errorf("count recoveries: %w", err)
 	}
 	policy, err := readRecovery(ctx, tx, p.Org)
-	if err == nil && times >= policy.Times {
-		err = errs.E(errs.Denied, "the certificate has expired, and this device has renewed an expired one %d times, as often as it may; enrol again, with a new token", times)
+	if err != nil || policy.Times == AnyTimes {
+		return false, err
 	}
-	return true, err
+	if times >= policy.Times {
+		return true, errs.E(errs.Denied, "the certificate has expired, and this device has renewed an expired one %d times, as often as it may; "+
+			"enrol again with a new token, or raise keepmq cert recovery --times", times)
+	}
+	return true, nil
 }
 
-// countRecovery counts that p renews a certificate after its end.
+// countRecovery notes that p renews a certificate after its end. Without a limit the count
+// stays as it is, so that a limit which is set later does not lock out the fleet at once.
 func countRecovery(ctx context.Context, tx *store.Tx, p auth.Principal, at Descent, key []byte, now time.Time) error {
 	counts, err := mayRecoverAgain(ctx, tx, p, at, key, now)
-	if err != nil || !counts {
+	if err != nil {
 		return err
 	}
+	added := 0
+	if counts {
+		added = 1
+	}
 	typ, id := p.TypeAndID()
-	const q = `INSERT INTO certificate_recovery (org, type, device, times) VALUES ($1, $2, $3, 1)
-		ON CONFLICT (org, type, device) DO UPDATE SET times = certificate_recovery.times + 1`
-	_, err = tx.ExecContext(ctx, q, p.Org, typ, id)
+	const q = `INSERT INTO certificate_recovery (org, type, device, times) VALUES ($1, $2, $3, $4)
+		ON CONFLICT (org, type, device) DO UPDATE SET times = certificate_recovery.times + excluded.times`
+	_, err = tx.ExecContext(ctx, q, p.Org, typ, id, added)
 	return errs.While("count recovery", err)
 }
 

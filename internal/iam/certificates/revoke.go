@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -180,7 +181,7 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 		return Hit{}, iam.Outage.Wrap(err)
 	}
 	// Checking a large organisation again takes long, so it is spared where only known holders are hit.
-	if plan.issued.Certificates == 0 && plan.outside.Certificates > 0 && v.Serial+v.User+v.Fingerprint != "" {
+	if plan.issued.Certificates+plan.expired == 0 && plan.outside.Certificates > 0 && v.Serial+v.User+v.Fingerprint != "" {
 		plan.asksIssuer, affected = false, nil
 	}
 	if plan.asksIssuer {
@@ -237,33 +238,52 @@ func (v Revocation) target() string {
 	return v.String()
 }
 
-func deleteIssued(ctx context.Context, tx *store.Tx, s ca.Scope) error {
-	q, args := `DELETE FROM device_certificate WHERE org = $1`, []any{s.Org}
+// inScope returns the condition that a row of device_certificate is in a scope.
+func inScope(q *iam.Statement, s ca.Scope) string {
+	condition := `org = ` + q.Arg(s.Org)
 	for _, p := range [][2]string{{"serial", s.Serial}, {"type", s.Type}, {"device", s.Device}, {"authority", s.Authority}} {
 		if p[1] != "" {
-			args = append(args, p[1])
-			q += fmt.Sprintf(" AND %s = $%d", p[0], len(args))
+			condition += ` AND ` + p[0] + ` = ` + q.Arg(p[1])
 		}
 	}
-	return errs.While("delete revoked certificates", store.Exec(ctx, tx, q, args...))
+	return condition
+}
+
+// deleteIssued forgets the certificates of a scope, expired ones too, so that none can be renewed.
+func deleteIssued(ctx context.Context, tx *store.Tx, s ca.Scope) error {
+	var q iam.Statement
+	query := `DELETE FROM device_certificate WHERE ` + inScope(&q, s)
+	return errs.While("delete revoked certificates", store.Exec(ctx, tx, query, q.Args...))
+}
+
+// countExpired counts the devices of a scope whose newest certificate has expired, but might still be renewed.
+func countExpired(ctx context.Context, tx *store.Tx, s ca.Scope, now time.Time) (int64, error) {
+	q := iam.Statement{Args: []any{now.UnixMicro(), now.AddDate(0, 0, -MaxRecoveryDays).UnixMicro()}}
+	query := `SELECT COUNT(*) FROM device_certificate c WHERE not_after <= $1 AND not_after > $2 AND ` + inScope(&q, s) + ` AND ` + newest
+	return store.Value[int64](ctx, tx, query, q.Args...)
 }
 
 // A revocationPlan divides a revocation between the certificates that KeepMQ issued and the others.
 type revocationPlan struct {
 	asksIssuer      bool
 	issued, outside Hit
+	expired         int64 // devices whose newest certificate has expired, but might still be renewed
 }
 
 func (p *revocationPlan) total() Hit {
-	return Hit{p.issued.Certificates + p.outside.Certificates, p.issued.Devices + p.outside.Devices, p.outside.Certificates}
+	return Hit{
+		Certificates: p.issued.Certificates + p.expired + p.outside.Certificates,
+		Devices:      p.issued.Devices + p.expired + p.outside.Devices,
+		Outside:      p.outside.Certificates,
+	}
 }
 
 func (p *revocationPlan) countOutside(ctx context.Context, tx *store.Tx, v Revocation) (err error) {
-	if v.Key != "" && p.issued.Certificates > 0 {
+	if v.Key != "" && p.issued.Certificates+p.expired > 0 {
 		return nil // the one certificate is ours
 	}
 	p.outside, err = countOutside(ctx, tx, v)
-	if v.Device != "" && p.issued.Devices > 0 {
+	if v.Device != "" && p.issued.Devices+p.expired > 0 {
 		p.outside.Devices = 0 // it has both kinds
 	}
 	return err
@@ -288,6 +308,12 @@ func (r *Service) planRevocation(ctx context.Context, v Revocation) (p revocatio
 			}
 			if !found {
 				return unknownAuthority
+			}
+		}
+		if p.asksIssuer {
+			p.expired, err = countExpired(ctx, tx, v.Scope, r.core.Now())
+			if err != nil {
+				return err
 			}
 		}
 		return p.countOutside(ctx, tx, v)

@@ -41,9 +41,13 @@ func (c *Certificate) ScanRow(row store.Scanner) error {
 
 // LiveCertificates returns the certificates of a device that are still in force.
 func LiveCertificates(ctx context.Context, r *Service, org auth.OrgID, typ, id string) ([]Certificate, error) {
+	return r.certificatesEndingAfter(ctx, org, typ, id, r.core.Now())
+}
+
+func (r *Service) certificatesEndingAfter(ctx context.Context, org auth.OrgID, typ, id string, after time.Time) ([]Certificate, error) {
 	const q = `SELECT serial, issued_at, not_after, generation, key_hash, used_at FROM device_certificate
 		WHERE org = $1 AND type = $2 AND device = $3 AND not_after > $4 ORDER BY issued_at, serial`
-	return iam.List[Certificate](iam.ForOrg(ctx, org), r.core, q, org, typ, id, r.core.Now().UnixMicro())
+	return iam.List[Certificate](iam.ForOrg(ctx, org), r.core, q, org, typ, id, after.UnixMicro())
 }
 
 // RevokeLive revokes those certificates of a device that match chooses; missing
@@ -55,7 +59,7 @@ func RevokeLive(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission,
 	if err != nil {
 		return err
 	}
-	live, err := LiveCertificates(ctx, r, org, typ, id)
+	live, err := r.certificatesEndingAfter(ctx, org, typ, id, time.Time{}) // an expired one could still be renewed
 	if err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ const (
 	RefusedEnrolment   RefusalClass = "enrolment"    // a token for a certificate is wrong, ended or used
 	RefusedRenewal     RefusalClass = "renewal"      // a certificate is not renewed
 	RefusedClone       RefusalClass = "clone"        // two keys were used where there is one
+	RefusedSuperseded  RefusalClass = "superseded"   // an old certificate came for renewal, and newer ones are in use
 	RefusedSession     RefusalClass = "session"      // an access token is wrong or has ended
 	RefusedPermission  RefusalClass = "permission"   // who is signed in may not do this
 	RefusedOrg         RefusalClass = "organisation" // who is signed in has no place in the organisation

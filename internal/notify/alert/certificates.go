@@ -35,8 +35,15 @@ func (s *Service) raiseLate(ctx context.Context, since time.Time) (next time.Tim
 	if err != nil {
 		return since, err
 	}
+	closing, err := s.Certificates.NearLockout(ctx, since, now)
+	if err != nil {
+		return since, err
+	}
 	for _, l := range all {
 		s.raise(ctx, late(l))
+	}
+	for _, l := range closing {
+		s.raise(ctx, nearLockout(l))
 	}
 	return now, nil
 }
@@ -48,4 +55,14 @@ func late(l certificates.Lateness) Alert {
 	}
 	return Alert{Org: l.Org, Rule: "certificate.ending", Subject: "type:" + l.Type,
 		Summary: fmt.Sprintf("%s not renewed %s %s.", who, end, l.Ends.UTC().Format(time.RFC3339))}
+}
+
+func nearLockout(l certificates.Lateness) Alert {
+	deadline := l.Ends.UTC().Format(time.RFC3339)
+	summary := fmt.Sprintf("%s needs a new enrolment token unless it renews its certificate by %s.", l.First, deadline)
+	if l.Devices > 1 {
+		summary = fmt.Sprintf("%d devices of this type, %s among them, need new enrolment tokens unless they renew their certificates, the first by %s.",
+			l.Devices, l.First, deadline)
+	}
+	return Alert{Org: l.Org, Rule: "certificate.lockout", Subject: "type:" + l.Type, Summary: summary}
 }

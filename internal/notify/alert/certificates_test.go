@@ -50,4 +50,8 @@ func TestLateRenewals(t *testing.T) {
 	}
 	w.move(2 * time.Hour) // the same alert would be a new one by now
 	look(1)
+	w.move(46 * 24 * time.Hour)
+	if a := look(2)[0]; a.Rule != "certificate.lockout" || !strings.Contains(a.Summary, "p-1 among them, need new enrolment tokens") {
+		t.Errorf("%+v", a)
+	}
 }

@@ -25,6 +25,7 @@ const (
 	ListMissing                       // the revocation list of an organisation's authority cannot be had, or its responder does not answer
 	LimitReached                      // a client reached a limit that it had not reached before
 	KeysMissing                       // the keys of a token issuer cannot be refreshed
+	Superseded                        // an old certificate came for renewal, and newer ones are in use
 )
 
 // A Fact is something that has happened.
@@ -60,6 +61,9 @@ var thresholds = map[FactKind]threshold{
 	ListMissing:       {"authority.list", 3, 10 * time.Minute, byWho, "Its revocation list or OCSP responder could not be reached %d times within %v. Its devices cannot connect once the last answer expires."},
 	KeysMissing:       {"issuer.keys", 2, time.Hour, byWho, "Its keys could not be refreshed %d times within %v. The last good ones stay in use."},
 	LimitReached:      {"limit.reached", 1, time.Hour, byWho, "Clients reached this limit (%d within %v) and were slowed down or refused, or messages for them were dropped. Which ones: keepmq limit events."},
+
+	Superseded: {"certificate.superseded", 1, time.Hour, byWho,
+		"An old certificate was refused renewal (%d within %v), because newer ones are in use: two computers have keys of this device."},
 }
 
 // maxSubjects bounds what a Detector remembers. When it is full, what comes new

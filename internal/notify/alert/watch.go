@@ -117,6 +117,8 @@ func (s *Service) NoteRefusal(n refusals.NotedRefusal) {
 		f.Kind = RenewalRefused
 	case refusals.RefusedClone:
 		f.Kind = Cloned
+	case refusals.RefusedSuperseded:
+		f.Kind = Superseded
 	default:
 		return
 	}

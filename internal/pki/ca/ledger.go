@@ -19,10 +19,14 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
+// RenewableDays is for how long after its end a device's certificate can be renewed at most.
+// The ledger keeps it a little longer, because an unknown certificate counts as revoked.
+const RenewableDays = 60
+
 const (
 	serialBits = 128
 	listLimit  = 100
-	pruneAfter = 30 * 24 * time.Hour
+	pruneAfter = (RenewableDays + 2) * 24 * time.Hour
 	pruneBatch = 1000
 )
 
@@ -220,7 +224,7 @@ func (c *CA) Certificates(ctx context.Context, p auth.Principal) ([]Certificate,
 	return all, nil
 }
 
-// Prune deletes up to a thousand entries that ended more than thirty days ago,
+// Prune deletes up to a thousand entries that ended more than pruneAfter ago,
 // and tells how many. What is deleted counts as revoked.
 func (c *CA) Prune(ctx context.Context) (int64, error) {
 	var n int64

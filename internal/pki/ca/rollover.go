@@ -120,12 +120,13 @@ func (c *CA) Retire(ctx context.Context, by audit.Event, serial string) error {
 		case 0:
 			return errs.E(errs.Conflict, "this is the newest root; replace it first, and retire it when no device depends on it")
 		}
-		d, err := c.dependents(ctx, tx, serial)
+		d, err := c.dependents(ctx, tx, serial, RenewableDays)
 		if err != nil {
 			return err
 		}
 		if d.count > 0 {
-			return errs.E(errs.Conflict, "%d devices would be cut off, such as %s, whose certificate expires on %s; wait until they have renewed, or revoke their certificates",
+			return errs.E(errs.Conflict, "%d devices would be cut off, such as %s, whose certificate ends on %s; "+
+				"wait until they have renewed, or revoke their certificates with keepmq cert revoke --device",
 				d.count, d.last, d.ends.UTC().Format(time.DateTime))
 		}
 		if err := c.drop(ctx, tx, `serial IN `+ofRoot, serial); err != nil {
@@ -179,27 +180,32 @@ func (c *CA) destroyKey(ctx context.Context, serial string, where []byte) {
 	}
 }
 
-// dependent says whose newest certificate is below a root.
+// dependent says whose newest certificate is below a root. An expired one counts while it
+// might be renewed: its device may only be switched off.
 type dependent struct {
 	count int64
 	last  string // one of them: the one whose certificate ends last
 	ends  time.Time
 }
 
-func (c *CA) dependents(ctx context.Context, tx *store.Tx, root string) (dependent, error) {
-	const from = ` FROM ca_certificate d WHERE d.profile = 'device' AND d.state = 'issued' AND d.revoked_at IS NULL AND d.not_after > $2
+// dependents looks at the certificates that are valid, or have expired within so many days.
+func (c *CA) dependents(ctx context.Context, tx *store.Tx, root string, days int) (dependent, error) {
+	const from = ` FROM ca_certificate d WHERE d.profile = 'device' AND d.state = 'issued' AND d.revoked_at IS NULL AND d.not_after > $3
+		AND d.issuer NOT IN (SELECT serial FROM ca_certificate WHERE profile IN ('issuing', 'organisation') AND revoked_at IS NOT NULL)
 		AND (d.issuer IN ` + ofRoot + ` OR d.issuer IN (SELECT serial FROM ca_certificate WHERE profile = 'organisation' AND issuer IN ` + ofRoot + `))
 		AND EXISTS (SELECT 1 FROM org WHERE org.id = d.org)
 		AND NOT EXISTS (SELECT 1 FROM ca_certificate n WHERE n.org = d.org AND n.kind = d.kind AND n.name = d.name AND n.reserved_at > d.reserved_at
-			AND n.profile = 'device' AND n.state = 'issued' AND n.revoked_at IS NULL AND n.not_after > $2)`
+			AND n.profile = 'device' AND n.state = 'issued' AND (d.not_after <= $2 OR n.revoked_at IS NULL AND n.not_after > $2))`
 	var d dependent
 	now := c.clock().UnixMicro()
-	if err := tx.QueryRowContext(ctx, `SELECT COUNT(*)`+from, root, now).Scan(&d.count); err != nil || d.count == 0 {
+	renewable := c.clock().AddDate(0, 0, -days).UnixMicro()
+	if err := tx.QueryRowContext(ctx, `SELECT COUNT(*)`+from, root, now, renewable).Scan(&d.count); err != nil || d.count == 0 {
 		return d, err
 	}
 	var org, name string
 	var kind, ends int64
-	err := tx.QueryRowContext(ctx, `SELECT d.org, d.kind, d.name, d.not_after`+from+` ORDER BY d.not_after DESC, d.serial LIMIT 1`, root, now).Scan(&org, &kind, &name, &ends)
+	err := tx.QueryRowContext(ctx, `SELECT d.org, d.kind, d.name, d.not_after`+from+` ORDER BY d.not_after DESC, d.serial LIMIT 1`,
+		root, now, renewable).Scan(&org, &kind, &name, &ends)
 	d.last, d.ends = auth.Principal{Org: auth.OrgID(org), Kind: auth.Kind(kind), ID: name}.String(), time.UnixMicro(ends)
 	return d, err
 }
@@ -232,7 +238,11 @@ func (c *CA) Standings(ctx context.Context) ([]Standing, error) {
 			x := Standing{Serial: hexSerial(a.cert.SerialNumber), Role: role, Begins: a.cert.NotBefore, Ends: a.cert.NotAfter, Signs: i == 0, HasKey: !a.away(), Shown: shown,
 				Due: role == roleIssuing && i == 0 && s.rootAway && c.clock().After(a.cert.NotAfter.Add(-issuingMargin))}
 			if role == roleRoot {
-				d, err := c.dependents(ctx, tx, x.Serial)
+				days := RenewableDays
+				if x.Signs {
+					days = 0 // it cannot be retired, so the whole ledger need not be read
+				}
+				d, err := c.dependents(ctx, tx, x.Serial, days)
 				if err != nil {
 					return err
 				}

@@ -85,7 +85,11 @@ func TestRollover(t *testing.T) {
 	if err := c.Retire(t.Context(), ann, former); errs.CodeOf(err) != errs.Conflict || !strings.Contains(errs.Message(err), "1 devices") || !strings.Contains(errs.Message(err), sensor.ID) {
 		t.Errorf("retired, and a device is cut off: %v", err)
 	}
-	now = now.Add(time.Second)
+	now = now.AddDate(0, 0, 3)
+	if err := c.Retire(t.Context(), ann, former); errs.CodeOf(err) != errs.Conflict {
+		t.Errorf("retired, and a device that is off for the weekend is cut off: %v", err)
+	}
+	now = now.AddDate(0, 0, -3).Add(time.Second)
 	renewed := issueFor(t, c, sensor)
 	for _, point := range []string{"BEFORE DELETE ON ca_authority", "AFTER INSERT ON audit_event"} {
 		dbtest.Break(t, c.db, point)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -117,6 +118,16 @@ func (c *CA) RevokeScope(ctx context.Context, s Scope, reason int) (int64, error
 		if err != nil {
 			return err
 		}
+		var expired int64
+		if s.Device != "" || s.Serial != "" {
+			// Its expired certificates go too, uncounted. For a whole fleet they would be too many for one second.
+			anyEnd := slices.Concat(args, []any{now, reason})
+			anyEnd[1] = int64(0)
+			expired, err = store.Affected(ctx, tx, set+q, anyEnd...)
+			if err != nil {
+				return err
+			}
+		}
 		if s == (Scope{Org: s.Org, Authority: s.Authority}) && s.Authority != "" {
 			// All that an authority has signed: nobody trusts it any more, and it signs nothing.
 			const also = `UPDATE ca_certificate SET revoked_at = $1, reason = $2 WHERE revoked_at IS NULL AND profile = 'organisation' AND org = $3
@@ -128,7 +139,7 @@ func (c *CA) RevokeScope(ctx context.Context, s Scope, reason int) (int64, error
 			if _, err := tx.ExecContext(ctx, also, now, why, string(s.Org), s.Authority); err != nil {
 				return fmt.Errorf("revoke the authority itself: %w", err)
 			}
-		} else if n == 0 {
+		} else if n+expired == 0 {
 			return nil
 		}
 		if c.from != nil {

@@ -113,8 +113,8 @@ func (s *server) getRenewals(ctx context.Context, actor iam.Actor, _ *struct{}) 
 // Recovery says whether devices that were away for long renew a certificate that has
 // ended.
 type Recovery struct {
-	Days  int `json:"days" minimum:"0" maximum:"28" doc:"How many days after expiry a certificate can be renewed; 0: not at all."`
-	Times int `json:"times" minimum:"0" maximum:"100" doc:"How many times a device may do so before it needs an enrolment token."`
+	Days  int `json:"days" minimum:"0" maximum:"60" doc:"How many days after expiry a certificate can be renewed; 0: not at all."`
+	Times int `json:"times" minimum:"-1" maximum:"100" doc:"How many times a device may do so before it needs an enrolment token; -1: no limit."`
 }
 
 func recoveryOf(p certificates.RecoveryPolicy) Recovery { return Recovery(p) }

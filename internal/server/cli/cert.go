@@ -186,8 +186,8 @@ func certRecovery(e *env) *cobra.Command {
 	c.Long = "Show or set for how many days after expiry a device may renew its certificate, and how\n" +
 		"often before it must enrol again."
 	c.Example = "  keepmq cert recovery --days 14 --times 5\n  keepmq cert recovery --days 0      # never"
-	c.Flags().Int64Var(&days, "days", 0, "how many days after expiry, 0 to 28")
-	c.Flags().Int64Var(&times, "times", 0, "how often, 0 to 100")
+	c.Flags().Int64Var(&days, "days", 0, "how many days after expiry, 0 to 60")
+	c.Flags().Int64Var(&times, "times", 0, "how often, 0 to 100, or -1 for no limit")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		now, err := r.api().GetRecovery(ctx, r.org)
 		if err != nil {
@@ -200,7 +200,11 @@ func certRecovery(e *env) *cobra.Command {
 			now, err = r.api().PutRecovery(ctx, r.org, now)
 		}
 		return answerOf(now, err).print(e, func(x client.Recovery) error {
-			return e.facts("Days after expiry", itoa(x.Days), "Times for each device", itoa(x.Times))
+			limit := itoa(x.Times)
+			if x.Times < 0 {
+				limit = "no limit"
+			}
+			return e.facts("Days after expiry", itoa(x.Days), "Times for each device", limit)
 		})
 	})
 }

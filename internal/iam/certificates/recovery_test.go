@@ -1,0 +1,99 @@
+package certificates_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+)
+
+const oneDay = 24 * time.Hour
+
+func TestDefaultRecoveryCoversWeekendsAndHolidays(t *testing.T) {
+	p := newParty(t)
+	c := p.Enrolled(t, p.org)
+	for _, days := range []time.Duration{3, 3, 3, 3, 3, 12, 45} {
+		p.age(t, days*oneDay)
+		c = p.mustRenew(t, c, iamtest.NewCSR(t))
+	}
+	// A limit that is set later counts from then on.
+	iamtest.Check(t, p.Certificates.SetRecovery(t.Context(), p.Admin, p.org, certificates.RecoveryPolicy{Days: 7, Times: 1}))
+	p.age(t, 3*oneDay)
+	c = p.mustRenew(t, c, iamtest.NewCSR(t))
+	p.age(t, 3*oneDay)
+	_, err := p.renews(t, c, iamtest.NewCSR(t))
+	iamtest.WantCode(t, err, errs.Denied)
+}
+
+func TestDeviceThatIsRevokedWhileOffStaysOut(t *testing.T) {
+	for _, by := range []string{"organisation", "device", "serial"} {
+		t.Run(by, func(t *testing.T) {
+			p := newParty(t)
+			c := p.Enrolled(t, p.org)
+			p.age(t, 3*oneDay)
+			iamtest.Check(t, p.Exec(t, `UPDATE ca_certificate SET not_after = 1 WHERE profile = 'device'`))
+			if by == "serial" {
+				iamtest.Check(t, p.Certificates.RevokeCertificate(t.Context(), p.Admin, p.org, "t", "d", certificates.SerialOf(c)))
+			} else {
+				scope := map[string]ca.Scope{"organisation": {Org: p.org}, "device": {Org: p.org, Type: "t", Device: "d"}}[by]
+				hit, err := p.Certificates.Revoke(t.Context(), p.Admin, certificates.Revocation{Scope: scope, Reason: "key-compromise"})
+				if err != nil || hit != (certificates.Hit{Certificates: 1, Devices: 1}) {
+					t.Errorf("%+v, %v", hit, err)
+				}
+			}
+			_, err := p.renews(t, c, iamtest.NewCSR(t))
+			iamtest.WantCode(t, err, errs.Unauthenticated)
+		})
+	}
+}
+
+func TestRevocationEndsARenewalThatIsUnderWay(t *testing.T) {
+	p := newParty(t)
+	c := p.Enrolled(t, p.org)
+	who, err := ca.PrincipalOf(c)
+	iamtest.Check(t, err)
+	csr, err := ca.ParseRequest(iamtest.NewCSR(t))
+	iamtest.Check(t, err)
+	next, err := certificates.MayRenew(t.Context(), p.Certificates, who, certificates.ShownOf(c), certificates.KeyOf(csr.RawSubjectPublicKeyInfo), "")
+	iamtest.Check(t, err)
+	_, err = p.Certificates.Revoke(t.Context(), p.Admin, certificates.Revocation{Scope: ca.Scope{Org: p.org}, Reason: "key-compromise"})
+	iamtest.Check(t, err)
+	if _, err := certificates.Certify(t.Context(), p.Certificates, iam.Actor{Principal: who}, csr, next); err == nil {
+		t.Error("the revoked certificate has a successor")
+	}
+}
+
+func TestOwnerIsWarnedOnlyBeforeALockout(t *testing.T) {
+	p := newParty(t)
+	after := func(d time.Duration, wantLate, wantNear int) []certificates.Lateness {
+		t.Helper()
+		p.age(t, d)
+		now := p.Core().Now()
+		late, err := p.Certificates.Late(t.Context(), now.Add(-d), now)
+		iamtest.Check(t, err)
+		near, err := p.Certificates.NearLockout(t.Context(), now.Add(-d), now)
+		iamtest.Check(t, err)
+		if len(late) != wantLate || len(near) != wantNear {
+			t.Fatalf("late: %+v, near a lockout: %+v", late, near)
+		}
+		return near
+	}
+	c := p.Enrolled(t, p.org)
+	after(21*time.Hour, 1, 0) // nobody knows yet whether it can renew late
+	after(2*oneDay, 0, 0)
+	c = p.mustRenew(t, c, iamtest.NewCSR(t))
+	after(21*time.Hour, 0, 0)
+	after(44*oneDay, 0, 0)
+	if left := after(oneDay, 0, 1)[0].Ends.Sub(p.Core().Now()); left.Round(oneDay) != 15*oneDay {
+		t.Errorf("%v are left", left)
+	}
+	after(oneDay, 0, 0)
+
+	iamtest.Check(t, p.Certificates.SetRecovery(t.Context(), p.Admin, p.org, certificates.RecoveryPolicy{Days: 60, Times: 1}))
+	p.mustRenew(t, c, iamtest.NewCSR(t))
+	after(21*time.Hour, 1, 1) // that was its last time
+}
