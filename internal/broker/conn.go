@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/netpoll"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/deflate"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -201,12 +202,21 @@ func (c *conn) read() error {
 // readOne waits for one packet and serves it.
 func (c *conn) readOne() error {
 	h, body, err := c.next(c.maxPacket)
-	if err != nil {
-		if errors.Is(err, mqtt.ErrTooLarge) {
-			c.noteLimit(quota.ClientPacket, int64(c.maxPacket), quota.Ended, 1)
+	if err == nil {
+		if c.unpacker == nil || !deflate.IsEnvelope(h, body) {
+			return c.serveOne(h, body)
 		}
-		return err
+		c.block() // a few bytes can hold many packets
+		err = c.unpacker.Unpack(body, c.maxPacket, c.serveOne)
 	}
+	if errors.Is(err, mqtt.ErrTooLarge) {
+		c.noteLimit(quota.ClientPacket, int64(c.maxPacket), quota.Ended, 1)
+	}
+	return err
+}
+
+// serveOne serves a packet, unless the connection is ending.
+func (c *conn) serveOne(h mqtt.Header, body []byte) error {
 	c.heard.Store(0)
 	if c.ending.Load() {
 		// Before MQTT 5 a message that is refused ends the connection and is sent

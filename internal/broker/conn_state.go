@@ -7,6 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/netpoll"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/deflate"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -69,6 +70,7 @@ type inbound struct {
 	messages quota.Bucket
 	bytes    quota.Bucket
 	pace     paceDetector
+	unpacker *deflate.Unpacker // nil: the client does not compress
 }
 
 // meters count the traffic and the refusals of a connection.

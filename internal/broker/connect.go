@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"strconv"
 	"time"
 
 	"github.com/google/uuid"
@@ -13,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/deflate"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -392,6 +394,13 @@ func (c *conn) capabilities(p *mqtt.Connect, assigned bool) mqtt.Properties {
 	}
 	if _, asked := p.Properties.User(mqtt.RestoredProperty); asked && c.b.cfg.Restored != nil {
 		q.UserProperties = []mqtt.UserProperty{{Key: mqtt.RestoredProperty, Value: c.b.cfg.Restored(grant.Ref().Principal.Org)}}
+	}
+	if _, asked := p.Properties.User(mqtt.TimeProperty); asked {
+		q.UserProperties = append(q.UserProperties, mqtt.UserProperty{Key: mqtt.TimeProperty, Value: strconv.FormatInt(time.Now().UnixMilli(), 10)})
+	}
+	if _, asked := p.Properties.User(deflate.Property); asked {
+		c.unpacker = new(deflate.Unpacker)
+		q.UserProperties = append(q.UserProperties, mqtt.UserProperty{Key: deflate.Property})
 	}
 	if p.Properties.RequestResponseInfo.Or(false) {
 		if info, ok := c.responseInfo(grant); ok {

@@ -310,10 +310,27 @@ type toll struct {
 	n      int64
 }
 
+// batchBurst is how much longer the bursts of a client that compresses may be, since it saves its
+// messages up for that. Its average rates stay, and so do the bursts that it shares with others.
+const batchBurst = 20 * time.Second
+
+// extraBurst returns by how much the client may be ahead of its own rates, beyond the usual burst.
+func (c *conn) extraBurst() time.Duration {
+	if c.unpacker == nil {
+		return 0
+	}
+	return batchBurst
+}
+
 // take takes a message off every rate, or off none. It returns how long to wait.
-func take(limits *quota.Limits, tolls []toll, now quota.Moment) (wait time.Duration, by quota.Limit, err error) {
+func take(limits *quota.Limits, tolls []toll, now quota.Moment, extraBurst time.Duration) (wait time.Duration, by quota.Limit, err error) {
 	for i, t := range tolls {
-		w, ok := t.bucket.Take(t.n, limits.Get(t.limit), now, maxPause)
+		var extra time.Duration
+		if t.limit == quota.ClientMessageRate || t.limit == quota.ClientByteRate {
+			extra = extraBurst
+		}
+		w, ok := t.bucket.Take(t.n, limits.Get(t.limit), now, maxPause+extra)
+		w -= extra
 		if !ok {
 			for _, paid := range tolls[:i] {
 				paid.bucket.Return(paid.n, limits.Get(paid.limit))
@@ -341,7 +358,7 @@ func (c *conn) charge(limits *quota.Limits, size int) error {
 		tolls[5] = toll{&c.group.bytes, quota.TypeByteRate, n}
 		all = tolls[:]
 	}
-	wait, by, err := take(limits, all, c.now())
+	wait, by, err := take(limits, all, c.now(), c.extraBurst())
 	if err == nil && c.b.cfg.Shared {
 		c.b.spend(c.id.Owner, c.tenant, c.group, limits, size)
 	}
@@ -362,7 +379,8 @@ func (c *conn) slow(n, size int) error {
 	if forBytes > wait {
 		wait, by = forBytes, quota.ClientByteRate
 	}
-	if wait == 0 {
+	wait -= c.extraBurst()
+	if wait <= 0 {
 		return nil
 	}
 	c.noteLimit(by, limits.Get(by), quota.Delayed, 1)
@@ -393,7 +411,7 @@ func (b *Broker) chargePost(r *http.Request, grant *auth.Grant, t *tenant, g *gr
 	if g != nil {
 		tolls = append(tolls, toll{&g.messages, quota.TypeMessageRate, 1}, toll{&g.bytes, quota.TypeByteRate, int64(size)})
 	}
-	delay, by, err := take(limits, tolls, quota.Now())
+	delay, by, err := take(limits, tolls, quota.Now(), 0)
 	if err == nil && b.cfg.Shared {
 		b.spend(grant.Principal(), t, g, limits, size)
 	}

@@ -269,6 +269,10 @@ func flag(v bool, bit byte) byte {
 // organisation, and the age of that backup in seconds. Without a restore both are 0.
 const RestoredProperty = "keepmq-restored"
 
+// TimeProperty is a user property of KeepMQ. A client that sends it in CONNECT gets it in CONNACK
+// with the server's time, in milliseconds since 1970.
+const TimeProperty = "keepmq-time"
+
 // User properties of a command that KeepMQ has queued: its name, and when it expires, in RFC 3339.
 const (
 	CommandProperty = "keepmq-command"

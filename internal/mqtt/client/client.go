@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/deflate"
 )
 
 // connectTimeout bounds TCP, TLS and CONNECT together.
@@ -37,15 +38,18 @@ type Client struct {
 	relay   bool
 	aliases []string // topic aliases of the server; used by the reader alone
 
-	out     outbound
-	inbox   chan Message
-	room    *room         // that what is in inbox takes
-	quota   chan struct{} // holds one token for each publish the server still allows
-	closing chan struct{} // closed when Close or Abort begins
-	closed  sync.Once
-	parted  atomic.Bool   // DISCONNECT has been written
-	done    chan struct{} // closed when the connection has ended
-	workers sync.WaitGroup
+	deflates bool // CONNECT and CONNACK both had deflate.Property
+
+	out      outbound
+	inbox    chan Message
+	room     *room         // that what is in inbox takes
+	quota    chan struct{} // holds one token for each publish the server still allows
+	closing  chan struct{} // closed when Close or Abort begins
+	closed   sync.Once
+	parted   atomic.Bool   // DISCONNECT has been written
+	released atomic.Bool   // Release was called since the last write
+	done     chan struct{} // closed when the connection has ended
+	workers  sync.WaitGroup
 
 	mu     sync.Mutex // guards the fields below
 	flying map[uint16]*flight
@@ -155,6 +159,9 @@ func (c *Client) accept(r *mqtt.Reader, cfg Config) error {
 			return connectRefusal(p, c.version)
 		}
 		c.server = newServer(p, cfg)
+		_, asked := cfg.Properties.User(deflate.Property)
+		_, agreed := p.Properties.User(deflate.Property)
+		c.deflates = asked && agreed
 		c.quota = make(chan struct{}, c.server.ReceiveMaximum)
 		for range c.server.ReceiveMaximum {
 			c.quota <- struct{}{}

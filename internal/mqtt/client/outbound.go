@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/deflate"
 )
 
 // How many bytes may wait to be written. Answers have the higher limit, so
@@ -30,6 +31,7 @@ type outbound struct {
 	buf      []byte
 	drained  chan struct{} // closed and replaced when the writer has taken buf
 	finished bool          // DISCONNECT is in buf: nothing may follow it [MQTT-3.14.4-2]
+	corked   bool          // see Client.Cork
 }
 
 func (o *outbound) init() {
@@ -50,8 +52,26 @@ func (o *outbound) add(p mqtt.Packet, v mqtt.Version, maxPacket uint32, limit in
 	if o.buf, ok = mqtt.AppendWithin(o.buf, p, v, maxPacket); !ok {
 		return nil, mqtt.ErrTooLarge
 	}
-	o.signal()
+	if !o.corked || len(o.buf) >= publishLimit {
+		o.signal()
+	}
 	return nil, nil
+}
+
+// Cork holds packets back until uncork is called, so that they share one write. The caller
+// must not wait for an answer meanwhile.
+func (c *Client) Cork() (uncork func()) {
+	c.out.setCorked(true)
+	return func() { c.out.setCorked(false) }
+}
+
+func (o *outbound) setCorked(corked bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.corked = corked
+	if !corked && len(o.buf) > 0 {
+		o.signal()
+	}
 }
 
 // finish appends the DISCONNECT, once.
@@ -98,25 +118,33 @@ func (c *Client) send(ctx context.Context, p mqtt.Packet, limit int) error {
 // write is the writer's loop; it also keeps the connection alive. It ends with
 // the connection, or after DISCONNECT.
 func (c *Client) write() {
-	var ping <-chan time.Time
-	if k := c.server.KeepAlive; k > 0 {
-		t := time.NewTicker(k * 3 / 4)
-		defer t.Stop()
-		ping = t.C
+	pingEvery := c.server.KeepAlive * 3 / 4
+	ping := time.NewTimer(pingEvery)
+	defer ping.Stop()
+	if pingEvery <= 0 {
+		ping.Stop()
 	}
 	var buf []byte
+	var packer deflate.Packer
 	for {
 		var finished bool
 		select {
 		case <-c.done:
 			return
-		case <-ping:
+		case <-ping.C:
+			ping.Reset(pingEvery)
 			buf, finished = c.out.take(buf)
 			if !finished {
 				buf = (&mqtt.Pingreq{}).Append(buf, c.version)
 			}
 		case <-c.out.wake:
+			if c.released.Swap(false) && pingEvery > 0 {
+				ping.Reset(pingEvery) // a PUBREL is answered too, and so does the work of a ping
+			}
 			buf, finished = c.out.take(buf)
+		}
+		if c.deflates {
+			buf = packer.Pack(buf, c.server.MaximumPacketSize)
 		}
 		if len(buf) > 0 {
 			c.conn.SetWriteDeadline(time.Now().Add(writeTimeout)) //nolint:errcheck // the write will tell

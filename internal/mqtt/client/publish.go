@@ -92,6 +92,7 @@ func (c *Client) Release(ctx context.Context, id uint16, ack func(Ack)) error {
 	if err := c.take(id, &flight{awaits: mqtt.PUBCOMP, ack: ack}); err != nil {
 		return err
 	}
+	c.released.Store(true)
 	return c.sendFlight(ctx, &mqtt.Ack{Type: mqtt.PUBREL, PacketID: id}, id)
 }
 
