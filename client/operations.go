@@ -3285,6 +3285,12 @@ func (c *Client) RenewRecoveryCodes(ctx context.Context) (out RecoveryCodes, err
 	return out, err
 }
 
+// ReplaceEdgeDevice: shut a device's computer out, and create a token for a new one.
+func (c *Client) ReplaceEdgeDevice(ctx context.Context, org string, device string, in NewEdgeReplacement) (out EdgeReplacement, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/replace", in, &out)
+	return out, err
+}
+
 // RequestOwnAuthority: create a signing request for the next issuing authority.
 func (c *Client) RequestOwnAuthority(ctx context.Context) (out AuthorityText, err error) {
 	err = c.Do(ctx, "POST", "/server/authorities/request", nil, &out)

@@ -1287,20 +1287,22 @@ type EdgeConfiguration struct {
 
 // EdgeDevice is as the API has it.
 type EdgeDevice struct {
-	Agent    string        `json:"agent,omitzero"`    // Its version and platform.
-	Allow    []string      `json:"allow,omitzero"`    // The targets that the device lets tunnels reach.
-	Device   string        `json:"device"`            // TYPE:ID.
-	Gaps     []EdgeGap     `json:"gaps,omitzero"`     // The last 20.
-	Online   bool          `json:"online"`            // If not, the rest is from its last report.
-	Problems []EdgeProblem `json:"problems,omitzero"` // At most 100.
-	Progress string        `json:"progress"`          // Of the wanted version.
-	Reason   string        `json:"reason,omitzero"`   // Why it was rolled back.
-	Reported time.Time     `json:"reported,omitzero"`
-	Running  int64         `json:"running"`          // The version it runs; 0: none.
-	Uplink   EdgeUplink    `json:"uplink,omitzero"`  // Only of one device that is online.
-	Values   []EdgeValue   `json:"values,omitzero"`  // Likewise, if asked for; needs event:receive.
-	Wanted   int64         `json:"wanted"`           // The version it should run; 0: none.
-	Writing  EdgeWriting   `json:"writing,omitzero"` // What the device lets commands write to. Absent if its agent is too old for that.
+	Agent     string        `json:"agent,omitzero"`     // Its version and platform.
+	Allow     []string      `json:"allow,omitzero"`     // The targets that the device lets tunnels reach.
+	Connected bool          `json:"connected,omitzero"` // Its MQTT connection is up, so readings arrive even if it is not online for configuration.
+	Device    string        `json:"device"`             // TYPE:ID.
+	Gaps      []EdgeGap     `json:"gaps,omitzero"`      // The last 20.
+	LastSeen  time.Time     `json:"last_seen,omitzero"` // Its last report, or the end of its last MQTT connection if that is later.
+	Online    bool          `json:"online"`             // If not, the rest is from its last report.
+	Problems  []EdgeProblem `json:"problems,omitzero"`  // At most 100.
+	Progress  string        `json:"progress"`           // Of the wanted version.
+	Reason    string        `json:"reason,omitzero"`    // Why it was rolled back.
+	Reported  time.Time     `json:"reported,omitzero"`
+	Running   int64         `json:"running"`          // The version it runs; 0: none.
+	Uplink    EdgeUplink    `json:"uplink,omitzero"`  // Only of one device that is online.
+	Values    []EdgeValue   `json:"values,omitzero"`  // Likewise, if asked for; needs event:receive.
+	Wanted    int64         `json:"wanted"`           // The version it should run; 0: none.
+	Writing   EdgeWriting   `json:"writing,omitzero"` // What the device lets commands write to. Absent if its agent is too old for that.
 }
 
 // EdgeFleet is as the API has it.
@@ -1402,7 +1404,7 @@ type EdgeFleetSettings struct {
 // EdgeGap is as the API has it.
 type EdgeGap struct {
 	From     time.Time `json:"from"`
-	Readings int64     `json:"readings"`
+	Readings int64     `json:"readings"` // 0: unknown. They had not reached the disk when the agent crashed or lost power.
 	Reason   string    `json:"reason"`
 	To       time.Time `json:"to"`
 }
@@ -1446,6 +1448,15 @@ type EdgeRegisterMap struct {
 	Unit      string `json:"unit,omitzero"`      // The unit or slave ID. Default: 1.
 }
 
+// EdgeReplacement is as the API has it.
+type EdgeReplacement struct {
+	Device  string    `json:"device"` // TYPE:ID.
+	Expires time.Time `json:"expires"`
+	Revoked int64     `json:"revoked"` // Certificates of the old computer.
+	Token   string    `json:"token"`   // The new computer's enrolment token. It is shown only once.
+	Version int64     `json:"version"` // Of the configuration that the new computer gets; 0: none.
+}
+
 // EdgeSearch is as the API has it.
 type EdgeSearch struct {
 	Addresses     []string `json:"addresses,omitzero"` // Addresses of sources, or hosts and networks to search for them. Default: the device and its USB serial ports.
@@ -1468,12 +1479,16 @@ type EdgeTemplate struct {
 
 // EdgeUplink is as the API has it.
 type EdgeUplink struct {
-	Connected  bool      `json:"connected"`
-	Error      string    `json:"error,omitzero"`
-	Since      time.Time `json:"since"`
-	SpoolBytes int64     `json:"spool_bytes"`
-	SpoolLimit int64     `json:"spool_limit"`
-	Waiting    int64     `json:"waiting"` // Readings that the server does not have yet.
+	BatchSeconds    float64   `json:"batch_seconds,omitzero"` // How long readings may wait, to be sent together.
+	BytesPerDay     int64     `json:"bytes_per_day,omitzero"` // Estimated traffic with the server, both ways, with TLS and without TCP/IP headers.
+	Connected       bool      `json:"connected"`
+	Error           string    `json:"error,omitzero"`
+	MeasuredSeconds int64     `json:"measured_seconds,omitzero"` // The period behind the two estimates. Absent: it is still too short, or the agent too old.
+	Since           time.Time `json:"since"`
+	SpoolBytes      int64     `json:"spool_bytes"`
+	SpoolLimit      int64     `json:"spool_limit"`
+	SpoolSeconds    int64     `json:"spool_seconds,omitzero"` // For how long the spool is estimated to take readings without the server. Absent if none arrive.
+	Waiting         int64     `json:"waiting"`                // Readings that the server does not have yet.
 }
 
 // EdgeValue is as the API has it.
@@ -2883,6 +2898,11 @@ type NewDownloadToken struct {
 	Token        string    `json:"token"`                  // Shown only this once.
 }
 
+// NewEdgeReplacement is as the API has it.
+type NewEdgeReplacement struct {
+	TtlSeconds int64 `json:"ttl_seconds,omitzero"` // Seconds from now.
+}
+
 // NewEnrolment is as the API has it.
 type NewEnrolment struct {
 	TtlSeconds int64 `json:"ttl_seconds,omitzero"` // Seconds from now.
@@ -3389,7 +3409,7 @@ type Recording struct {
 // Recovery is as the API has it.
 type Recovery struct {
 	Days  int64 `json:"days"`  // How many days after expiry a certificate can be renewed; 0: not at all.
-	Times int64 `json:"times"` // How many times a device may do so before it needs an enrolment token.
+	Times int64 `json:"times"` // How many times a device may do so before it needs an enrolment token; -1: no limit.
 }
 
 // RecoveryCodes is as the API has it.

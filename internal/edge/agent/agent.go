@@ -3,8 +3,8 @@
 //
 // What it promises: the device's key is made on the device and never leaves
 // it. A reading that was kept on disk reaches the server once and
-// with its original time, however often the connection, the process or the
-// power fails; what could not be kept is counted, and the count is reported as
+// with its true time, however often the connection, the process or the
+// power fails; what could not be kept or dated is counted, and the count is reported as
 // a reading of the source "dropped". Readings arrive in order, unless the
 // configuration lets live ones overtake a backlog. Every connection to the server has TLS.
 // It writes to a machine only what a file on the device allows, at most once, and never late.
@@ -27,6 +27,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/edge/dialer"
 	"github.com/keepmq/keepmq/internal/edge/sources"
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
 )
@@ -48,13 +49,13 @@ type Config struct {
 	Server string // https://host:port of the API
 	Broker string // host:port for MQTT; "": the server's host and port 8883
 	CA     []byte // PEM: the only authorities that are trusted
-	// Token is asked for when the device has no valid certificate; it returns
+	// Token is asked for when the device has no certificate; it returns
 	// the zero String if there is none.
 	Token func() (secret.String, error)
-	// SpareToken is asked for whenever the server refuses the certificate. It must not
-	// wait for a person. nil: there is never one.
-	SpareToken func() (secret.String, error)
-	Interval   time.Duration // between two readings of a source
+	// SpareToken is asked for whenever the server refuses the certificate, or to renew an
+	// expired one. It must not wait for a person. nil: there is never one.
+	SpareToken func(expired bool) (secret.String, error)
+	Interval   time.Duration // between two readings of Sources; 0: the folder's default
 	Spool      int64         // bytes; 0: DefaultSpool
 	Sources    []sources.Source
 	Log        *slog.Logger
@@ -70,8 +71,11 @@ type Config struct {
 	Page string
 	// NoRemoteConfig refuses new configurations and searches from the server.
 	NoRemoteConfig bool
-	// Enrolled is told who the device is, before it first connects; may be nil.
-	Enrolled func(Identity)
+	// Clock and Dial stand in for the computer's clocks and network; both may be nil.
+	Clock Clock
+	Dial  Dial
+	// Enrolled is told who the device is and its interval, before it first connects; may be nil.
+	Enrolled func(Identity, time.Duration)
 	// Update, if set, runs beside the agent, with the address of its updates and a client
 	// that has its certificate. Connected must be set with it, and is told of each connection.
 	Update    func(ctx context.Context, base string, client func() *http.Client)
@@ -83,7 +87,7 @@ func (c Config) validate() error {
 	if c.Dir == "" {
 		bad = append(bad, errors.New("the agent's folder is missing: give it with --dir"))
 	}
-	if c.Interval < 100*time.Millisecond || c.Interval > 24*time.Hour {
+	if c.Interval != 0 && c.Interval < 100*time.Millisecond || c.Interval > 24*time.Hour {
 		bad = append(bad, fmt.Errorf("the interval is %v and must be between 100ms and 24h", c.Interval))
 	}
 	if c.Spool < minSpool {
@@ -105,6 +109,12 @@ func Run(ctx context.Context, c Config) error {
 	if c.Spool == 0 {
 		c.Spool = DefaultSpool
 	}
+	if c.Clock == nil {
+		c.Clock = systemClock()
+	}
+	if c.Dial == nil {
+		c.Dial = dialer.Dial
+	}
 	if err := c.validate(); err != nil {
 		return err
 	}
@@ -122,8 +132,9 @@ func Run(ctx context.Context, c Config) error {
 	if err != nil {
 		return err
 	}
+	c.Interval, d.defaultBatch = d.settings.pace(c.Interval)
 	if c.Enrolled != nil {
-		c.Enrolled(d.identity)
+		c.Enrolled(d.identity, c.Interval)
 	}
 	return d.run(ctx, c)
 }
@@ -137,10 +148,18 @@ type device struct {
 	identity Identity
 	current  atomic.Pointer[tls.Certificate]
 
+	clock        Clock
+	dialTCP      Dial
+	traffic      atomic.Int64 // bytes to and from the server
+	defaultBatch time.Duration
+	firstStart   bool // the folder is new
+
+	unrenewable atomic.Pointer[tls.Certificate] // the last one that the server refused to renew
+
 	replacing sync.Mutex // held while the certificate is renewed or replaced; guards server
 
 	// Only the uplink uses these.
-	spareToken func() (secret.String, error)
+	spareToken func(expired bool) (secret.String, error)
 	spentToken secret.String // the last one that got a certificate
 	sharedPort bool          // MQTT last answered on the HTTPS port
 }
@@ -151,13 +170,14 @@ func prepare(ctx context.Context, home *folder, c Config) (*device, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &device{home: home, settings: kept.with(c), spareToken: c.SpareToken}
+	d := &device{home: home, settings: kept.with(c), spareToken: c.SpareToken, clock: c.Clock, firstStart: kept.Client == ""}
+	d.dialTCP = c.Dial.counting(&d.traffic)
 	roots, err := d.settings.check()
 	if err != nil {
 		return nil, errs.Wrap(errs.Invalid, err, "the agent cannot start")
 	}
 	d.roots.Store(roots)
-	d.server = &server{url: d.settings.Server, roots: roots, now: time.Now}
+	d.server = &server{url: d.settings.Server, roots: roots, now: d.clock.now, dial: d.dialTCP}
 	if err := checkPrivate(home); err != nil {
 		return nil, err
 	}
@@ -184,38 +204,23 @@ func prepare(ctx context.Context, home *folder, c Config) (*device, error) {
 	return d, nil
 }
 
-// certificate returns the one that is kept, or renews it if it has ended and the
-// organisation lets it, or enrols.
+// certificate returns the one that is kept, or enrols. An expired one is left to the renewer,
+// so that reading never waits for the server.
 func (d *device) certificate(ctx context.Context, key *ecdsa.PrivateKey, c Config) (*tls.Certificate, error) {
 	cert, err := loadCertificate(d.home, key)
-	if err != nil || cert != nil && !time.Now().After(cert.Leaf.NotAfter) {
+	if err != nil || cert != nil {
 		return cert, err
-	}
-	var why error
-	if cert != nil {
-		c.Log.Info("the certificate has expired; asking for the next one with it", "server", d.settings.Server, "ended", cert.Leaf.NotAfter)
-		var next *tls.Certificate
-		if next, why = renew(ctx, d.home, d.server, cert); why == nil {
-			return next, nil
-		}
-		key = cert.PrivateKey.(*ecdsa.PrivateKey) // loadCertificate returns no other
 	}
 	token, err := c.Token()
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case token.Reveal() != "":
-		c.Log.Info("enrolling", "server", d.settings.Server)
-		d.spentToken = token
-		return enrol(ctx, d.home, d.server, key, token, d.settings.Client)
-	case cert != nil && status(why) == 0:
-		return cert, nil // the server did not say no: the renewer goes on asking
-	case cert != nil:
-		return nil, &Problem{fmt.Sprintf("the device's certificate expired at %s, and the server does not renew it", cert.Leaf.NotAfter.UTC().Format(time.RFC3339)),
-			"check this device's clock; if it is right, " + askForToken + " and start the agent with it", why}
+	if token.Reveal() == "" {
+		return nil, &Problem{"this device is not enrolled, and there is no enrolment token", askForToken + " and pipe it in with --token-stdin", nil}
 	}
-	return nil, &Problem{"this device is not enrolled, and there is no enrolment token", askForToken + " and pipe it in with --token-stdin", nil}
+	c.Log.Info("enrolling", "server", d.settings.Server)
+	d.spentToken = token
+	return enrol(ctx, d.home, d.server, key, token, d.settings.Client)
 }
 
 // run joins the sampler, the station, the uplink and the renewer until ctx ends.
@@ -239,31 +244,22 @@ func (d *device) run(ctx context.Context, c Config) error {
 	}
 	renewed := make(chan struct{}, 1)
 	log := c.Log.With("org", d.identity.Org, "device", d.identity.Type+":"+d.identity.ID)
-	sample := &sampler{sources: c.Sources, interval: c.Interval, keep: s.append, log: log}
-	if sample.sources == nil {
-		sample.sources = sources.Host()
-	}
 	st, err := d.openStation(ctx, c, s, log)
 	if err != nil {
 		return err
 	}
-	sample.sources = st.watchHost(sample.sources)
 	up := newUplink(s, p, uplink{
 		liveFirst: st.supervisor.liveFirst.Load, note: st.noteUplink, refused: &st.supervisor.refused,
+		batch: st.supervisor.batch, settleTimes: st.settleTimes, payloadOf: st.timeline.payloadOf,
 		dial: d.dial, reset: d.reset, topic: d.identity.topic, renewed: renewed, log: log,
 		backoff: sleep.Backoff{Min: leastWait, Max: mostWait, Jitter: true},
 	})
-	fresh := &renewer{current: &d.current, renewed: renewed, log: log, renew: func(ctx context.Context, old *tls.Certificate) (*tls.Certificate, error) {
-		d.replacing.Lock()
-		defer d.replacing.Unlock()
-		if err := d.learn(ctx); err != nil {
-			log.Warn("cannot update the server's CA certificates; keeping the current ones", "err", err)
-		}
-		return renew(ctx, d.home, d.server, old)
-	}}
+	fresh := &renewer{current: &d.current, now: d.clock.now, renewed: renewed, log: log}
+	fresh.renew = func(ctx context.Context, old *tls.Certificate) (*tls.Certificate, error) {
+		return d.renewCertificate(ctx, old, log)
+	}
 	var all sync.WaitGroup
 	d.startUpdates(ctx, c, up, &all)
-	all.Go(func() { sample.run(ctx) })
 	all.Go(func() { st.run(ctx) })
 	all.Go(func() { up.run(ctx) })
 	all.Go(func() { fresh.run(ctx) })

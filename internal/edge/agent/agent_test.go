@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,7 +73,7 @@ func TestAgent(t *testing.T) {
 	c, log := config(dir, "good")
 	c.Server, c.Broker, c.CA = a.url, b.address, a.pem()
 	var who Identity
-	c.Enrolled = func(i Identity) { who = i }
+	c.Enrolled = func(i Identity, _ time.Duration) { who = i }
 	run := startAgent(c, log)
 	b.wait(func() bool { return len(b.delivered) >= 12 })
 	if err := run.stop(); err != nil {
@@ -151,8 +152,6 @@ func TestAgentDoesNotStart(t *testing.T) {
 		return c
 	}
 	dir := t.TempDir()
-	f := testFolder(t, filepath.Join(dir, "enrolled"))
-	keepExpired(t, a, f)
 	for _, test := range []struct {
 		name, what, do string
 		change         func(*Config)
@@ -161,7 +160,6 @@ func TestAgentDoesNotStart(t *testing.T) {
 		{"bad token", "not known", "keepmq device enrol", func(c *Config) {
 			c.Token = func() (secret.String, error) { return secret.New("bad"), nil }
 		}},
-		{"expired", "does not renew it", "keepmq device enrol", func(c *Config) { c.Dir = filepath.Join(dir, "enrolled") }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := full(filepath.Join(dir, test.name), "")
@@ -230,29 +228,32 @@ func TestFolderOfAnother(t *testing.T) {
 	}
 }
 
-// TestEnrolAfterExpiry: with a token, a device whose certificate has expired
-// enrols again with the key it has.
+// An agent whose expired certificate is not renewed goes on reading, and delivers all once it has a token.
 func TestEnrolAfterExpiry(t *testing.T) {
 	a := newAuthority(t)
 	b := newBrokerOf(t, a)
 	dir := t.TempDir()
-	f := testFolder(t, dir)
-	keepExpired(t, a, f)
-	key, err := openKey(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, log := config(dir, "good")
+	keepExpired(t, a, testFolder(t, dir))
+	c, log := config(dir, "")
 	c.Server, c.Broker, c.CA = a.url, b.address, a.pem()
+	var read, readWhenRefused atomic.Int64
+	c.Sources = []sources.Source{{Name: "counter", Read: func(context.Context) (map[string]any, error) {
+		return map[string]any{"n": read.Add(1)}, nil
+	}}}
+	c.SpareToken = func(expired bool) (secret.String, error) {
+		readWhenRefused.CompareAndSwap(0, read.Load())
+		if !expired || read.Load() < readWhenRefused.Load()+2 {
+			return secret.String{}, nil
+		}
+		return secret.New("good"), nil
+	}
 	run := startAgent(c, log)
 	b.wait(func() bool { return len(b.delivered) > 0 })
 	if err := run.stop(); err != nil {
 		t.Fatal(err)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if !key.PublicKey.Equal(a.tokens["good"]) {
-		t.Error("enrolled with another key")
+	if delivered, _ := b.seen(); !strings.Contains(delivered[0], `"n":1,`) {
+		t.Errorf("the first reading is %s", delivered[0])
 	}
 }
 
@@ -310,7 +311,6 @@ func TestSampler(t *testing.T) {
 		var batches [][]reading
 		bad := errors.New("no answer")
 		good := func(context.Context) (map[string]any, error) { return map[string]any{"v": 1}, nil }
-		fullDisk := 0
 		s := &sampler{
 			interval: time.Second, log: slog.New(slog.NewTextHandler(log, nil)),
 			sources: []sources.Source{
@@ -323,13 +323,8 @@ func TestSampler(t *testing.T) {
 				}},
 				{Name: "good", Read: good},
 			},
-			keep: func(now time.Time, rs []reading) error {
-				batches = append(batches, rs)
-				if fullDisk++; fullDisk == 2 || fullDisk == 3 {
-					return errors.New("disk full")
-				}
-				return nil
-			},
+			clock: processClock(),
+			keep:  func(_ Instant, rs []reading) { batches = append(batches, rs) },
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 4500*time.Millisecond)
 		defer cancel()
@@ -343,7 +338,7 @@ func TestSampler(t *testing.T) {
 				t.Errorf("batch %d is %s", i, rs)
 			}
 		}
-		for _, once := range []string{"source=failing", "source=panicking", "source=infinite", "cannot be kept", "kept again"} {
+		for _, once := range []string{"source=failing", "source=panicking", "source=infinite"} {
 			if n := strings.Count(log.String(), once); n != 1 {
 				t.Errorf("%q is reported %d times:\n%s", once, n, log)
 			}

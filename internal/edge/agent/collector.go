@@ -15,65 +15,146 @@ const (
 	// maxWaiting is how many bytes of readings may wait for the disk. It is several thousand
 	// small ones, so that a burst is taken faster than a broker's queue overflows.
 	maxWaiting = 256 << 10
+	// maxBuffered is how long a reading may wait in memory, however long a batch is.
+	maxBuffered = 10 * time.Second
+	// briefWait in memory is no longer than a slow sync, and so no reason to name a gap after a crash.
+	briefWait = 100 * time.Millisecond
+	// A batch is full at so many readings or bytes: a larger one would save little more.
+	fullBatch      = 100
+	fullBatchBytes = 64 << 10
+	// stampedWithin is how long a driver may take to hand over a value that it has given a time.
+	stampedWithin = time.Minute
 )
 
-// A collector writes what the configured sources read to the spool. Readings that arrive
-// during one sync share the next.
+// A collector writes readings to the spool in batches, each of which costs one sync. A batch is
+// written when it is full, or a batch's time after the last reading of the one before. So a
+// reading that follows a quiet period does not wait.
 type collector struct {
-	spool *spool
+	timeline *timeline
+	batch    func() time.Duration
 
 	changed *sync.Cond // its mutex guards the fields below
-	waiting []reading
-	bytes   int // of waiting
+	waiting []timedReading
+	bytes   int       // of waiting
+	latest  time.Time // when the last of them came
 	closed  bool
+
+	origin  time.Time     // of the clock, when it was last read
+	step    time.Duration // by which it was last set
+	stepped time.Duration // the uptime then
 }
 
-func newCollector(s *spool) *collector {
-	return &collector{spool: s, changed: sync.NewCond(new(sync.Mutex))}
+func newCollector(t *timeline, batch func() time.Duration) *collector {
+	return &collector{timeline: t, batch: batch, changed: sync.NewCond(new(sync.Mutex)), origin: t.clock().origin()}
 }
 
-// keep is a plant.Keep. Many fields become several events.
+// keep is a plant.Keep.
 func (c *collector) keep(e plant.Event) {
-	payload, err := encodeEvent(e.Source, e.Fields)
-	switch {
-	case err != nil:
-		c.spool.log.Error("a reading cannot be encoded", "source", e.Source, "err", err)
-	case len(payload) <= maxEvent:
-		c.add(reading{spoolSource(e.Device, e.Source), payload})
-	default:
-		for names := range slices.Chunk(slices.Sorted(maps.Keys(e.Fields)), (len(e.Fields)+1)/2) {
-			half := plant.Event{Source: e.Source, Device: e.Device, Fields: map[string]plant.Field{}}
-			for _, name := range names {
-				half.Fields[name] = e.Fields[name]
+	now, step := c.readClock()
+	if step != 0 && !e.OwnClock {
+		// A value may have got its time before the step. Of its two possible times, the nearer one is true.
+		for name, f := range e.Fields {
+			age := now.Wall.Sub(f.Time)
+			if (age - step).Abs() < age.Abs() {
+				f.Time = f.Time.Add(step)
+				e.Fields[name] = f
 			}
-			c.keep(half)
 		}
 	}
+	c.add(now, c.encode(e))
 }
 
-// add waits until there is room for r.
-func (c *collector) add(r reading) {
+// readClock also returns by how much the clock has just been set, or 0.
+func (c *collector) readClock() (Instant, time.Duration) {
+	c.changed.L.Lock()
+	defer c.changed.L.Unlock()
+	now := c.timeline.clock()
+	if step := stepBetween(c.origin, now.origin()); step != 0 {
+		c.origin, c.step, c.stepped = now.origin(), step, now.Uptime
+	}
+	if now.Uptime-c.stepped > stampedWithin {
+		c.step = 0
+	}
+	return now, c.step
+}
+
+// encode returns the readings of an event. Many fields become several.
+func (c *collector) encode(e plant.Event) (readings []reading) {
+	payload, err := encodeEvent(e.Source, e.Fields)
+	if err != nil {
+		c.timeline.spool.log.Error("a reading cannot be encoded", "source", e.Source, "err", err)
+		return nil
+	}
+	if e.OwnClock {
+		payload = append(payload, ownClockMark...)
+	}
+	if len(payload) <= maxEvent {
+		return []reading{{spoolSource(e.Device, e.Source), payload}}
+	}
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(e.Fields)), (len(e.Fields)+1)/2) {
+		half := e
+		half.Fields = map[string]plant.Field{}
+		for _, name := range names {
+			half.Fields[name] = e.Fields[name]
+		}
+		readings = append(readings, c.encode(half)...)
+	}
+	return readings
+}
+
+// add waits until there is room for readings, whose times are by the clock as it was at taken.
+func (c *collector) add(taken Instant, readings []reading) {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()
 	for c.bytes >= maxWaiting {
 		c.changed.Wait()
 	}
-	c.waiting = append(c.waiting, r)
-	c.bytes += len(r.payload)
+	for _, r := range readings {
+		c.waiting = append(c.waiting, timedReading{r, taken.origin()})
+		c.bytes += len(r.payload)
+	}
+	c.latest = time.Now()
 	c.changed.Broadcast()
 }
 
-// take waits for readings, and returns all. It returns none once the collector is closed and empty.
-func (c *collector) take() []reading {
+// await waits for a reading. It reports false once the collector is closed and empty.
+func (c *collector) await() bool {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()
 	for len(c.waiting) == 0 && !c.closed {
 		c.changed.Wait()
 	}
+	return len(c.waiting) > 0
+}
+
+// due returns when a batch is to be written, if the one before had its last reading at previous.
+func (c *collector) due(previous time.Time) time.Time {
+	return previous.Add(min(c.batch(), maxBuffered))
+}
+
+// take waits until the batch is due or full. It returns its readings, and when the last one came.
+func (c *collector) take(previous time.Time) ([]timedReading, time.Time) {
+	c.changed.L.Lock()
+	defer c.changed.L.Unlock()
+	for !c.closed && len(c.waiting) < fullBatch && c.bytes < fullBatchBytes {
+		left := time.Until(c.due(previous)) // a new configuration may have changed it
+		if left <= 0 {
+			break
+		}
+		timer := time.AfterFunc(left, c.wake)
+		c.changed.Wait()
+		timer.Stop()
+	}
 	batch := c.waiting
 	c.waiting, c.bytes = nil, 0
 	c.changed.Broadcast()
-	return batch
+	return batch, c.latest
+}
+
+func (c *collector) wake() {
+	c.changed.L.Lock()
+	defer c.changed.L.Unlock()
+	c.changed.Broadcast()
 }
 
 // close makes run return once it has written what waits. Nothing may be kept afterwards.
@@ -86,11 +167,22 @@ func (c *collector) close() {
 
 // run writes until the collector is closed.
 func (c *collector) run() {
+	defer c.timeline.setBuffering(false)
+	log := c.timeline.spool.log
+	var previous time.Time
 	failing := false
-	for batch := c.take(); len(batch) > 0; batch = c.take() {
-		err := c.spool.append(time.Now(), batch)
+	for c.await() {
+		if time.Until(c.due(previous)) > briefWait {
+			c.timeline.setBuffering(true)
+		}
+		batch, latest := c.take(previous)
+		previous = latest
+		err := c.timeline.append(batch)
 		if err != nil && !failing {
-			c.spool.log.Error("readings cannot be kept; they are lost and counted until this changes", "err", err)
+			log.Error("readings cannot be kept; they are lost and counted until this changes", "err", err)
+		}
+		if err == nil && failing {
+			log.Info("readings are kept again")
 		}
 		failing = err != nil
 	}

@@ -95,7 +95,7 @@ func (c *commands) take(o offer) *job {
 	err := c.journal.begin(j.ID, encodeResult(unknown(errors.New("the agent crashed or lost power while it had the command"))))
 	switch {
 	case !c.journal.lostAt.IsZero() && j.age() >= time.Since(c.journal.lostAt):
-		c.finish(j, unknown(errors.New("the agent's journal was damaged, so it may have had the command before")))
+		c.finish(j, unknown(errors.New("the agent's journal was damaged or is new, so the command may have been carried out before")))
 	case err != nil:
 		c.finish(j, refusedWrite(fmt.Errorf("the agent cannot record the command on its disk: %w", err)))
 	default:

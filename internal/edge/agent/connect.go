@@ -6,30 +6,31 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"strings"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/edge/dialer"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/internal/mqtt/deflate"
 )
 
 // dial connects with mutual TLS, as who the certificate says we are, to the session that
 // has no end. If the server refuses the certificate, it tries a new enrolment token.
 func (d *device) dial(ctx context.Context) (*client.Client, error) {
 	c, err := d.connect(ctx, false)
-	if !certificateRefused(err) {
+	expired := errors.Is(err, errExpired) && d.unrenewable.Load() == d.current.Load()
+	if !expired && !certificateRefused(err) {
 		return c, err
 	}
-	enrolled, why := d.enrolAgain(ctx)
+	enrolled, why := d.enrolAgain(ctx, expired)
 	switch {
 	case enrolled:
 		return d.connect(ctx, false)
 	case why != nil:
 		return nil, fmt.Errorf("%w; and the enrolment token does not help: %w", err, why)
 	}
-	return nil, fmt.Errorf("%w; if the certificate is revoked, %s, and start the agent with it", err, askForToken)
+	return nil, fmt.Errorf("%w; if the certificate is revoked or the server does not renew it, %s, and start the agent with it", err, askForToken)
 }
 
 func (d *device) reset(ctx context.Context) error {
@@ -43,6 +44,9 @@ func (d *device) reset(ctx context.Context) error {
 // connect tries the broker's port and the HTTPS port, which a server can share with MQTT.
 // It starts with the one that answered last.
 func (d *device) connect(ctx context.Context, clean bool) (*client.Client, error) {
+	if d.expired(d.current.Load()) {
+		return nil, errExpired
+	}
 	addresses := []string{d.settings.Broker}
 	if web := d.settings.httpsAddress(); web != d.settings.Broker && d.sharedPort {
 		addresses = []string{web, d.settings.Broker}
@@ -61,7 +65,7 @@ func (d *device) connect(ctx context.Context, clean bool) (*client.Client, error
 			advice = "; the server's HTTPS port answers, and takes readings too if its configuration has https: {mqtt: true}"
 		}
 		if address == d.settings.Broker {
-			failure = unreachable(address, err, time.Now())
+			failure = unreachable(address, err, d.clock.now())
 		}
 	}
 	return nil, fmt.Errorf("%w%s", failure, advice)
@@ -69,17 +73,24 @@ func (d *device) connect(ctx context.Context, clean bool) (*client.Client, error
 
 func (d *device) connectTo(ctx context.Context, address string, clean bool) (*client.Client, error) {
 	cert := d.current.Load()
-	c, err := client.Dial(ctx, client.Config{
-		Address: address, ClientID: d.identity.ClientID(), Dial: dialer.Dial,
+	return client.Dial(ctx, client.Config{
+		Address: address, ClientID: d.identity.ClientID(), Dial: d.dialTCP,
 		TLS: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: d.roots.Load(), Certificates: []tls.Certificate{*cert},
-			NextProtos: []string{"mqtt"}},
+			NextProtos: []string{"mqtt"}, Time: d.clock.now},
 		SessionExpiry: client.Never, KeepAlive: keepAlive, CleanStart: clean,
-		Properties: mqtt.Properties{UserProperties: []mqtt.UserProperty{{Key: mqtt.RestoredProperty}}},
+		Properties: mqtt.Properties{UserProperties: []mqtt.UserProperty{{Key: mqtt.RestoredProperty}, {Key: mqtt.TimeProperty}, {Key: deflate.Property}}},
 	})
-	if err != nil && time.Now().After(cert.Leaf.NotAfter) {
-		return nil, &Problem{"the device's certificate has expired", askForToken, err}
-	}
-	return c, err
+}
+
+// errExpired spares a connection that the server would refuse, and count against the plant's address.
+var errExpired = errors.New("the device's certificate has expired, and is not renewed yet")
+
+func (d *device) expired(cert *tls.Certificate) bool { return d.clock.now().After(cert.Leaf.NotAfter) }
+
+// webClient returns a client for the server's HTTPS port that presents cert.
+func (d *device) webClient(cert *tls.Certificate) *http.Client {
+	s := server{roots: d.roots.Load(), now: d.clock.now, dial: d.dialTCP}
+	return s.client(cert)
 }
 
 // certificateRefused reports whether the server answered, and does not accept who we are.
@@ -102,11 +113,11 @@ func alertOf(err error) string {
 
 // enrolAgain replaces the certificate and its key with the token that the agent was given.
 // A token that is refused is tried again, because its device may still be locked.
-func (d *device) enrolAgain(ctx context.Context) (enrolled bool, err error) {
+func (d *device) enrolAgain(ctx context.Context, expired bool) (enrolled bool, err error) {
 	if d.spareToken == nil {
 		return false, nil
 	}
-	token, err := d.spareToken()
+	token, err := d.spareToken(expired)
 	if err != nil || token.Reveal() == "" || token.Reveal() == d.spentToken.Reveal() {
 		return false, err
 	}

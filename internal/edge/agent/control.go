@@ -19,6 +19,7 @@ import (
 
 const (
 	maxTunnels     = 4
+	pingWithin     = 5 * time.Second
 	discoverWithin = 25 * time.Second // the API gives a request 30
 )
 
@@ -51,8 +52,10 @@ func (s *station) serveLink(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	d, cert := s.device, s.device.current.Load()
-	web := (&server{roots: d.roots.Load()}).client(cert)
-	c, err := link.Dial(ctx, web, d.settings.Server+link.Path+"?client="+url.QueryEscape(d.identity.ClientID()), nil)
+	if d.expired(cert) {
+		return errExpired
+	}
+	c, err := link.Dial(ctx, d.webClient(cert), d.settings.Server+link.Path+"?client="+url.QueryEscape(d.identity.ClientID()), nil)
 	if err != nil {
 		return err
 	}
@@ -64,6 +67,14 @@ func (s *station) serveLink(ctx context.Context) error {
 			select {
 			case <-ctx.Done():
 			case <-look:
+			case <-s.reconnected: // the outage that broke the uplink may have left the link half open
+				timeout := time.AfterFunc(pingWithin, cancel)
+				_, err := session.Ping()
+				timeout.Stop()
+				if err != nil {
+					s.reconnected.Notify() // so that keepLink dials at once
+					return
+				}
 			}
 		}
 	})

@@ -42,6 +42,8 @@ type flow struct {
 
 	turned bool // this connection has begun a turn
 	live   bool // the last one was for new readings
+
+	caughtUp time.Time // when the newest reading was published; zero while older ones wait
 }
 
 // resume puts the readings under way that an earlier connection left so. Those
@@ -81,15 +83,18 @@ func (f *flow) serve(ctx context.Context) error {
 	stuck := false
 	for {
 		saved := f.save(ctx)
-		if saved == nil {
-			if err := f.fill(ctx); err != nil {
+		hold := f.hold()
+		var again <-chan time.Time
+		switch {
+		case saved == nil && hold > 0:
+			again = time.After(hold)
+		case saved == nil:
+			if err := f.sendBatch(ctx); err != nil {
 				return err
 			}
-		} else if !errors.Is(saved, errSave) {
+		case !errors.Is(saved, errSave):
 			return saved
-		}
-		var again <-chan time.Time
-		if saved != nil {
+		default:
 			if !stuck {
 				f.log.Error("uplink: paused until its position can be saved to disk", "err", saved)
 			}
@@ -116,13 +121,14 @@ func (f *flow) serve(ctx context.Context) error {
 // take notes an answer and all that have come with it.
 func (f *flow) take(ctx context.Context, a client.Ack) error {
 	var failed error
+	deadline := time.Now().Add(min(f.batch(), answersWithin))
 	for {
 		if err := f.note(ctx, a); err != nil {
 			failed = err
 		}
-		select {
-		case a = <-f.acks:
-		default:
+		var more bool
+		a, more = f.nextAnswer(deadline)
+		if !more {
 			return failed
 		}
 	}
@@ -194,6 +200,8 @@ func (f *flow) save(ctx context.Context) error {
 			return fmt.Errorf("%w: %w", errSave, err)
 		}
 	}
+	uncork := f.c.Cork()
+	defer uncork()
 	for i := range f.all {
 		if f.all[i].stage != received {
 			continue
@@ -315,17 +323,24 @@ func (f *flow) publishAsOwn(ctx context.Context, u *underway) error {
 
 // post sends a reading: for u.device if that is set, and else as the agent's own.
 func (f *flow) post(ctx context.Context, u *underway, r record, dup bool) error {
+	payload, err := f.payloadOf(r)
+	if err != nil {
+		return err
+	}
+	if payload == nil { // the timeline has counted it
+		u.stage, f.dirty = completed, true
+		return nil
+	}
 	_, source := splitSource(r.source)
-	m := client.Message{Topic: f.topic(source), Payload: r.payload, QoS: 2}
+	m := client.Message{Topic: f.topic(source), Payload: payload, QoS: 2}
 	if u.device != "" {
-		var err error
-		m.Topic, m.Payload, err = attachedEvent(u.device, source, r.payload)
+		m.Topic, m.Payload, err = attachedEvent(u.device, source, payload)
 		if err != nil {
 			f.reject(u, mqtt.PayloadFormatInvalid, err.Error())
 			return nil
 		}
 	}
-	err := f.c.Post(ctx, packetID(r.seq), dup, m, func(a client.Ack) { f.acks <- a })
+	err = f.c.Post(ctx, packetID(r.seq), dup, m, func(a client.Ack) { f.acks <- a })
 	var no *client.Refusal
 	if errors.As(err, &no) && hopeless(no.Code) {
 		f.reject(u, no.Code, no.Reason)

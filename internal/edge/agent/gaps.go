@@ -40,7 +40,11 @@ func (g *gaps) add(x link.EdgeGap) {
 		x.From, x.Readings = g.all[i].From, x.Readings+g.all[i].Readings
 		g.all = slices.Delete(g.all, i, i+1)
 	}
-	g.all = append(g.all[max(0, len(g.all)+1-link.MaxGaps):], x)
+	for len(g.all) >= link.MaxGaps { // a power cut every evening must not push the other gaps out
+		oldest := max(slices.IndexFunc(g.all, func(old link.EdgeGap) bool { return old.Reason == lossCut }), 0)
+		g.all = slices.Delete(g.all, oldest, oldest+1)
+	}
+	g.all = append(g.all, x)
 	if b, err := json.Marshal(g.all); err == nil {
 		_ = writeAtomic(g.disk, gapsFile, b) // on a full disk, the report still has it
 	}
@@ -97,6 +101,19 @@ func timeOf(payload []byte) time.Time {
 		return time.Now().UTC()
 	}
 	return t
+}
+
+// room returns about how many more bytes the spool takes before it drops readings that the server does not have.
+func (s *spool) room() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p, room := s.protect.Load(), s.limit
+	for _, g := range s.segments {
+		if p.owes(g.first, g.last) > 0 {
+			room -= g.size
+		}
+	}
+	return max(room, 0)
 }
 
 // usage returns how many readings wait for the server, and the size of the spool.

@@ -38,7 +38,7 @@ type journalContent struct {
 // has them. One goroutine at a time may call begin and finish.
 type journal struct {
 	disk disk
-	// lostAt is when the agent found the file damaged, or else zero. It may have carried out
+	// lostAt is when the agent found the file damaged or its folder new, or else zero. It may have carried out
 	// commands from before then.
 	lostAt time.Time
 

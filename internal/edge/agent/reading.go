@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -73,4 +74,32 @@ func lossReadings(now time.Time, losses map[string]uint64) []reading {
 		}
 	}
 	return out
+}
+
+// ownClockMark ends a spooled payload whose time is by a machine's own clock, and so is never corrected.
+// To an older agent it is only white space.
+const ownClockMark = "\n"
+
+// cutOwnClock returns a spooled payload without ownClockMark, and whether it had one.
+func cutOwnClock(payload []byte) ([]byte, bool) {
+	return bytes.CutSuffix(payload, []byte(ownClockMark))
+}
+
+// shiftTime returns a payload whose time by the agent's clock is moved. The times of single fields are relative to that.
+func shiftTime(payload []byte, by time.Duration) []byte {
+	_, ownClock := cutOwnClock(payload)
+	if by == 0 || ownClock {
+		return payload
+	}
+	var fields map[string]json.RawMessage
+	var t time.Time
+	if json.Unmarshal(payload, &fields) != nil || json.Unmarshal(fields["time"], &t) != nil {
+		return payload // it has no time
+	}
+	fields["time"] = json.RawMessage(`"` + formatTime(t.Add(by)) + `"`)
+	shifted, err := json.Marshal(fields)
+	if err != nil {
+		return payload
+	}
+	return shifted
 }

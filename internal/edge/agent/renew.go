@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"math/rand/v2"
+	"net/http"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 )
 
 const (
-	renewLook  = 10 * time.Minute // between looks at the clock, which may be set
+	renewLook  = 5 * time.Second // between looks at the clock, which may be set
 	renewRetry = time.Minute
 	renewMost  = time.Hour
 )
@@ -23,6 +24,7 @@ const (
 type renewer struct {
 	current *atomic.Pointer[tls.Certificate]
 	renew   func(context.Context, *tls.Certificate) (*tls.Certificate, error)
+	now     func() time.Time  // the wall clock
 	renewed background.Signal // told when there is a new one; capacity 1
 	log     *slog.Logger
 }
@@ -39,28 +41,51 @@ func renewAt(c *x509.Certificate, chance float64) time.Time {
 // keeps readings.
 func (r *renewer) run(ctx context.Context) {
 	b := sleep.Backoff{Min: renewRetry, Max: renewMost, Jitter: true}
-	due := renewAt(r.current.Load().Leaf, rand.Float64())
+	var cert *tls.Certificate
+	var due time.Time     // by the wall clock: a suspended machine's other one stands still
+	var retryAt time.Time // by the monotonic clock: the wall clock may be the reason for the failure
 	for {
-		now := time.Now().Round(0) // the wall clock: a suspended machine's other one stands still
-		if cert := r.current.Load(); !now.Before(due) {
+		if current := r.current.Load(); current != cert {
+			cert, due, retryAt = current, renewAt(current.Leaf, rand.Float64()), time.Time{}
+			b.Reset()
+		}
+		now := r.now()
+		if !now.Before(due) && !time.Now().Before(retryAt) {
 			next, err := r.renew(ctx, cert)
 			if ctx.Err() != nil {
 				return
 			}
 			if err == nil {
-				b.Reset()
 				r.current.Store(next)
-				due = renewAt(next.Leaf, rand.Float64())
 				r.log.Info("the device's certificate is renewed", "expires", next.Leaf.NotAfter)
 				r.renewed.Notify()
 			} else {
-				due = now.Add(r.retry(&b, cert.Leaf.NotAfter, now, err))
+				retryAt = time.Now().Add(r.retry(&b, cert.Leaf.NotAfter, now, err))
 			}
 		}
-		if !sleep.For(ctx, min(renewLook, max(due.Sub(now), time.Second))) {
+		if !sleep.For(ctx, min(renewLook, max(due.Sub(now), time.Until(retryAt), time.Second))) {
 			return
 		}
 	}
+}
+
+// renewalRefused reports whether the server has answered a renewal with a no, rather than failed.
+func renewalRefused(err error) bool {
+	return status(err)/100 == 4 && status(err) != http.StatusTooManyRequests || certificateRefused(err)
+}
+
+// renewCertificate gets and stores the certificate that follows old.
+func (d *device) renewCertificate(ctx context.Context, old *tls.Certificate, log *slog.Logger) (*tls.Certificate, error) {
+	d.replacing.Lock()
+	defer d.replacing.Unlock()
+	if err := d.learn(ctx); err != nil {
+		log.Warn("cannot update the server's CA certificates; keeping the current ones", "err", err)
+	}
+	next, err := renew(ctx, d.home, d.server, old)
+	if renewalRefused(err) {
+		d.unrenewable.Store(old)
+	}
+	return next, err
 }
 
 // retry tells of a failure, and returns when to try again: sooner as the end comes
@@ -69,7 +94,13 @@ func (r *renewer) retry(b *sleep.Backoff, end, now time.Time, err error) time.Du
 	left := end.Sub(now)
 	if left <= 0 {
 		wait := b.Next()
-		r.log.Error("the device's certificate has expired and is not renewed; readings are kept on disk. If this persists: "+askForToken,
+		if !renewalRefused(err) {
+			wait = min(wait, renewRetry) // nothing is delivered until the server is reached
+			r.log.Warn("the device's certificate has expired, and cannot be renewed yet; readings are kept on disk", "expired", end, "retry_in", wait, "err", err)
+			return wait
+		}
+		r.log.Error("the device's certificate has expired and is not renewed; readings are kept on disk. If this persists: "+
+			askForToken+", and give it to the agent with --token-file",
 			"expired", end, "retry_in", wait, "err", err)
 		return wait
 	}

@@ -39,7 +39,7 @@ func runRenewer(t *testing.T, first *tls.Certificate, during time.Duration, do f
 		var current atomic.Pointer[tls.Certificate]
 		current.Store(first)
 		renewed := make(chan struct{}, 1)
-		r := &renewer{current: &current, renewed: renewed, log: quiet(), renew: func(context.Context, *tls.Certificate) (*tls.Certificate, error) {
+		r := &renewer{current: &current, now: time.Now, renewed: renewed, log: quiet(), renew: func(context.Context, *tls.Certificate) (*tls.Certificate, error) {
 			asked = append(asked, time.Since(began))
 			return do()
 		}}

@@ -69,7 +69,7 @@ func (s *spool) markDelivered(completed uint64) {
 }
 
 // rewind goes back to the time of the backup if the server reports a new restore.
-// It has then ended the connection.
+// It reports whether it has ended the connection, to start with a clean session.
 func (u *uplink) rewind(ctx context.Context, c *client.Client) (rewound bool, err error) {
 	var restore, age int64
 	server := c.Server()
@@ -79,7 +79,15 @@ func (u *uplink) rewind(ctx context.Context, c *client.Client) (rewound bool, er
 	case n != 2:
 		return false, nil
 	case len(v.Marks) == 0:
-		return false, u.spool.saveDeliveries(deliveries{restore, []mark{{time.Now(), u.position.floor()}}})
+		// A session that a new spool finds is that of a replaced computer. It may hold packet ids.
+		inherited := server.SessionPresent && u.position.Completed == 0 && len(u.position.Received) == 0
+		if inherited {
+			c.Abort()
+			if err := u.reset(ctx); err != nil {
+				return true, err
+			}
+		}
+		return inherited, u.spool.saveDeliveries(deliveries{restore, []mark{{time.Now(), u.position.floor()}}})
 	case restore == v.Restore || restore == 0:
 		return false, nil
 	}

@@ -13,16 +13,15 @@ import (
 // readWithin bounds how long all sensors together may take.
 const readWithin = 10 * time.Second
 
-// A sampler reads the sources at an interval and puts the readings into the
-// spool, one synced batch each time.
+// A sampler reads the sources at an interval and hands the readings to keep.
 type sampler struct {
 	sources  []sources.Source
 	interval time.Duration
-	keep     func(time.Time, []reading) error
+	clock    Clock
+	keep     func(Instant, []reading)
 	log      *slog.Logger
 
 	failing map[string]bool // sources whose failure has been reported
-	full    bool            // the spool's failure has been reported
 }
 
 // run samples until ctx ends.
@@ -44,10 +43,10 @@ func (s *sampler) run(ctx context.Context) {
 func (s *sampler) sample(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readWithin)
 	defer cancel()
-	now := time.Now()
+	now := s.clock()
 	var batch []reading
 	for _, src := range s.sources {
-		payload, err := readSource(ctx, now, src)
+		payload, err := readSource(ctx, now.Wall, src)
 		switch {
 		case errors.Is(err, sources.ErrAbsent), errors.Is(err, sources.ErrLater), ctx.Err() != nil:
 		case err != nil:
@@ -63,17 +62,9 @@ func (s *sampler) sample(ctx context.Context) {
 			batch = append(batch, reading{src.Name, payload})
 		}
 	}
-	if len(batch) == 0 {
-		return
+	if len(batch) > 0 {
+		s.keep(now, batch)
 	}
-	err := s.keep(now, batch)
-	if err != nil && !s.full {
-		s.log.Error("readings cannot be kept; they are lost and counted until this changes", "err", err)
-	}
-	if err == nil && s.full {
-		s.log.Info("readings are kept again")
-	}
-	s.full = err != nil
 }
 
 // readSource also survives a driver that panics.

@@ -11,8 +11,6 @@ import (
 	"io"
 	"net/http"
 	"time"
-
-	"github.com/keepmq/keepmq/internal/edge/dialer"
 )
 
 const (
@@ -26,6 +24,7 @@ type server struct {
 	url   string // https://host:port
 	roots *x509.CertPool
 	now   func() time.Time
+	dial  Dial
 }
 
 // A refusal is an answer of the server that is no.
@@ -70,12 +69,12 @@ func (s *server) post(ctx context.Context, path string, in, out any, cert *tls.C
 
 // client makes one connection and keeps none: requests are hours apart.
 func (s *server) client(cert *tls.Certificate) *http.Client {
-	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: s.roots}
+	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: s.roots, Time: s.now}
 	if cert != nil {
 		c.Certificates = []tls.Certificate{*cert}
 	}
 	return &http.Client{
-		Transport: &http.Transport{TLSClientConfig: c, DialContext: dialer.Dial, DisableKeepAlives: true},
+		Transport: &http.Transport{TLSClientConfig: c, DialContext: s.dial, DisableKeepAlives: true},
 		// A redirect would carry the token to somewhere else.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -27,10 +28,26 @@ type settings struct {
 	CA      string `json:"ca"`                  // PEM, as it was given
 	Client  string `json:"client_id,omitempty"` // whose folder this is
 
+	// LowCost is set in new folders. Those of earlier releases keep the defaults that they had.
+	LowCost bool `json:"low_cost,omitempty"`
+
 	// Learned are the roots that the server named, PEM. They stand for CA if the
 	// server knew all of that, and beside it otherwise.
 	Learned string `json:"learned,omitempty"`
 	Instead bool   `json:"learned_instead,omitempty"`
+}
+
+// pace returns the interval of the computer's own sensors, and the batch of a configuration
+// that names none. given is the interval on the command line, or 0.
+func (s settings) pace(given time.Duration) (interval, batch time.Duration) {
+	if !s.LowCost {
+		return cmp.Or(given, 2*time.Second), 0
+	}
+	interval = cmp.Or(given, 15*time.Second)
+	if interval < maxBuffered {
+		return interval, 0 // whoever asks for frequent readings wants to see them at once
+	}
+	return interval, maxBuffered
 }
 
 // httpsAddress returns the host and port of Server, which check has accepted.
@@ -50,7 +67,7 @@ func (s settings) trusted() string {
 func loadSettings(d disk) (settings, error) {
 	b, err := readFile(d, settingsFile, maxSettings)
 	if errors.Is(err, fs.ErrNotExist) {
-		return settings{}, nil
+		return settings{LowCost: true}, nil
 	}
 	if err != nil {
 		return settings{}, fmt.Errorf("read settings: %w", err)

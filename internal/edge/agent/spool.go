@@ -34,8 +34,8 @@ const maxSegment = 1 << 20
 // room it keeps them a week longer, in case the server is restored from a backup.
 //
 // Durability: append returns when its whole batch is synced, and only then can
-// any of it be read; a batch is one interval's readings, so a crash loses at
-// most the interval that was being written. The folder is synced when a
+// any of it be read; a crash loses at most the batch that the collector was
+// gathering or writing. The folder is synced when a
 // segment is made. Opening cuts off what a crash left half written.
 //
 // What cannot be kept, because the spool or the disk is full, is counted, and
@@ -51,6 +51,8 @@ type spool struct {
 	gap          func(link.EdgeGap)       // told of each loss; may be nil
 	cursors      [2]cursor                // of the one reader: new readings and backlog, the last used first
 	delivered    deliveries               // likewise
+
+	written atomic.Int64 // bytes since it was opened
 
 	commit sync.Mutex // a committer's own: held by append over its I/O
 	tail   file       // guarded by commit; nil: the next append makes a segment
@@ -165,6 +167,8 @@ const (
 	lossDisk     = "disk error"
 	lossDamaged  = "spool damaged"
 	lossRejected = "rejected by the server"
+	lossUndated  = "the clock was not set"
+	lossCut      = "power cut or crash"
 )
 
 // lose counts readings that are gone. The count is a reading of the next append.
@@ -216,7 +220,7 @@ func (s *spool) commitBatch(now time.Time, readings []reading) error {
 		return nil
 	}
 	err := s.write(batch)
-	if err != nil && s.release(s.protect.Load().floor()) { // on a full disk, delivered readings go first
+	if err != nil && s.releaseDelivered() { // on a full disk, delivered readings go first
 		err = s.write(batch)
 	}
 	if err == nil {

@@ -52,6 +52,36 @@ func (s *spool) read(from, upTo uint64, max int) ([]record, error) {
 	}
 }
 
+// each calls visit for the readings numbered from..upTo.
+func (s *spool) each(from, upTo uint64, visit func(record)) error {
+	for {
+		some, err := s.read(from, upTo, window)
+		if err != nil || len(some) == 0 {
+			return err
+		}
+		for _, r := range some {
+			visit(r)
+			from = r.seq + 1
+		}
+	}
+}
+
+// lastStamp returns the number and the time of the newest reading, if there is one.
+func (s *spool) lastStamp() stamp {
+	s.mu.Lock()
+	from := s.next
+	if n := len(s.segments); n > 0 {
+		from = s.segments[n-1].last
+	}
+	s.mu.Unlock()
+	var last record
+	_ = s.each(from, math.MaxUint64, func(r record) { last = r }) // the uplink reports a spool that cannot be read
+	if last.seq == 0 {
+		return stamp{}
+	}
+	return stamp{last.seq, timeOf(last.payload)}
+}
+
 // seek returns where in g to look for from. It moves the closest cursor, or else the
 // one that has rested longer, to the front.
 func (s *spool) seek(g segment, from uint64) int64 {
@@ -138,6 +168,9 @@ func (s *spool) release(completed uint64) bool {
 	s.remove(gone)
 	return len(gone) > 0
 }
+
+// releaseDelivered makes room on a full disk, and reports whether it could.
+func (s *spool) releaseDelivered() bool { return s.release(s.protect.Load().floor()) }
 
 // savePosition makes p durable and then forgets what is done with.
 func (s *spool) savePosition(p position) error {

@@ -32,6 +32,7 @@ func (s *spool) write(batch []reading) error {
 		s.abandonTail(fresh)
 		return fmt.Errorf("write spool: %w", err)
 	}
+	s.written.Add(int64(len(buf)))
 	if fresh {
 		g.size += int64(len(segmentMagic))
 	}

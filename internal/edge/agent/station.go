@@ -31,7 +31,10 @@ import (
 type station struct {
 	device     *device
 	supervisor *supervisor
+	sampler    *sampler
 	collector  *collector
+	timeline   *timeline
+	costs      costMeter
 	commands   *commands
 	spool      *spool
 	gaps       *gaps
@@ -43,6 +46,7 @@ type station struct {
 
 	reconnected background.Signal // the uplink is back, so the link need not wait
 	uplink      atomic.Pointer[link.EdgeUplink]
+	clockCheck  atomic.Pointer[clockCheck] // of the last connection
 	tunnels     atomic.Int32
 	searching   sync.Mutex // one discovery at a time
 	host        sync.Map   // source to []link.EdgeValue, of the machine's own sensors
@@ -50,10 +54,18 @@ type station struct {
 
 // openStation starts the last good configuration. The caller must call run.
 func (d *device) openStation(ctx context.Context, c Config, sp *spool, log *slog.Logger) (s *station, err error) {
-	s = &station{device: d, spool: sp, gaps: openGaps(d.home), collector: newCollector(sp),
+	s = &station{device: d, spool: sp, gaps: openGaps(d.home),
 		allowed: c.Allow, version: Version() + " " + runtime.GOOS + "/" + runtime.GOARCH, log: log, reconnected: background.NewSignal()}
 	s.uplink.Store(&link.EdgeUplink{Since: time.Now().UTC()})
+	s.clockCheck.Store(new(clockCheck))
+	s.costs.read = s.costTotals
 	sp.gap = s.gaps.add
+	s.timeline = openTimeline(sp, d.clock, func() time.Time { return d.current.Load().Leaf.NotBefore })
+	s.collector = newCollector(s.timeline, func() time.Duration { return s.supervisor.batch() })
+	if c.Sources == nil {
+		c.Sources = sources.Host()
+	}
+	s.sampler = &sampler{sources: s.watchHost(c.Sources), interval: c.Interval, clock: d.clock, keep: s.collector.add, log: log}
 	if s.allow, err = tunnel.ParseAllowList(c.Allow); err != nil {
 		return nil, err
 	}
@@ -63,12 +75,16 @@ func (d *device) openStation(ctx context.Context, c Config, sp *spool, log *slog
 		}
 	}
 	s.supervisor = &supervisor{disk: d.home, files: Files(c.Dir), keep: s.collector.keep, locked: c.NoRemoteConfig, log: log,
-		gateway: d.identity.Class == gatewayClass, online: func() bool { return s.uplink.Load().Connected }}
+		defaultBatch: d.defaultBatch, gateway: d.identity.Class == gatewayClass, online: func() bool { return s.uplink.Load().Connected }}
 	s.supervisor.open(ctx)
 	write := func(ctx context.Context, w plant.Write) plant.Result {
 		return s.supervisor.plant.Load().Write(ctx, s.supervisor.files, w)
 	}
-	s.commands = newCommands(openJournal(d.home, log), &writableFile{path: c.Writable, agentDir: c.Dir, log: log}, write, log)
+	journal := openJournal(d.home, log)
+	if d.firstStart {
+		journal.lostAt = time.Now() // the computer that this one replaces may have carried out a queued command
+	}
+	s.commands = newCommands(journal, &writableFile{path: c.Writable, agentDir: c.Dir, log: log}, write, log)
 	return s, nil
 }
 
@@ -81,8 +97,23 @@ func (s *station) run(ctx context.Context) {
 	if s.page != nil {
 		all.Go(func() { s.page.Run(ctx) })
 	}
-	s.supervisor.run(ctx)
+	all.Go(func() { s.costs.run(ctx) })
+	var reading sync.WaitGroup
+	reading.Go(func() { s.sampler.run(ctx) })
+	reading.Go(func() { s.supervisor.run(ctx) })
+	reading.Wait()
 	s.collector.close()
+}
+
+func (s *station) costTotals() costTotals {
+	return costTotals{at: time.Now(), traffic: s.device.traffic.Load(), spooled: s.spool.written.Load(), version: s.supervisor.state.Load().Running.ID}
+}
+
+// settleTimes settles the timeline, and keeps the comparison of the clocks for the report.
+func (s *station) settleTimes(serverTime time.Time) error {
+	check, err := s.timeline.settle(serverTime)
+	s.clockCheck.Store(&check)
+	return err
 }
 
 func (s *station) openPage(address string) error {
@@ -145,6 +176,9 @@ func (s *station) state() link.State {
 	x.Thumbprint = s.thumbprint()
 	var problems []link.EdgeProblem
 	x.Writing, problems = s.commands.writable.report()
+	if p, wrong := s.clockCheck.Load().problem(s.device.clock()); wrong {
+		problems = append(problems, p)
+	}
 	x.Problems = append(problems, x.Problems...)
 	return x
 }
@@ -162,6 +196,9 @@ func (s *station) report() link.Report {
 	r := link.Report{State: s.state(), Uplink: *s.uplink.Load()}
 	r.Uplink.Waiting, r.Uplink.Bytes = s.spool.usage()
 	r.Uplink.Limit = s.spool.limit
+	batch := s.supervisor.batch()
+	r.Uplink.BatchSeconds = batch.Seconds()
+	s.costs.estimate(&r.Uplink, batch, s.spool.room())
 	var host []link.EdgeValue
 	for _, values := range s.host.Range {
 		host = append(host, values.([]link.EdgeValue)...)

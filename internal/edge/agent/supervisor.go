@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,6 +45,9 @@ type supervisor struct {
 	gateway bool        // the device may publish for others
 	log     *slog.Logger
 
+	defaultBatch time.Duration // for a configuration that names none
+
+	plannedBatch    atomic.Pointer[time.Duration]
 	orders          chan link.Request // OpConfigure and OpConfirm
 	host, liveFirst atomic.Bool
 	plant           atomic.Pointer[plant.Plant]
@@ -88,10 +92,19 @@ func (s *supervisor) start(ctx context.Context, p plan.Plan) {
 	s.plant.Store(x)
 	s.host.Store(p.Host)
 	s.liveFirst.Store(p.LiveFirst())
+	s.plannedBatch.Store(cmp.Or(p.Batch, &s.defaultBatch))
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { x.Run(ctx) })
 	s.stop = func() { cancel(); running.Wait() }
+}
+
+// batch returns how long readings may wait. On trial they do not, because the server's answers to them count.
+func (s *supervisor) batch() time.Duration {
+	if s.state.Load().Trying.ID != "" {
+		return 0
+	}
+	return *s.plannedBatch.Load()
 }
 
 func label(v link.Version) link.Version { return link.Version{ID: v.ID, Number: v.Number} }

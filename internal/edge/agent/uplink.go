@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
@@ -32,6 +33,11 @@ type uplink struct {
 	refused   *refusedDevices // nil: nobody else asks
 	liveFirst func() bool     // nil: never
 	note      func(error)     // told nil on connecting, and why a connection failed; may be nil
+
+	batch func() time.Duration // how long readings may wait; nil: not at all
+	// These two are the timeline's. If they are nil, readings are sent as they are spooled.
+	settleTimes func(serverTime time.Time) error
+	payloadOf   func(record) ([]byte, error)
 }
 
 // packetID is never 0, and differs for any two readings within the window.
@@ -47,6 +53,13 @@ func newUplink(s *spool, p position, u uplink) *uplink {
 	}
 	if u.note == nil {
 		u.note = func(error) {}
+	}
+	if u.batch == nil {
+		u.batch = func() time.Duration { return 0 }
+	}
+	if u.payloadOf == nil {
+		u.settleTimes = func(time.Time) error { return nil }
+		u.payloadOf = func(r record) ([]byte, error) { return r.payload, nil }
 	}
 	u.sent = min(p.reach(), s.nextSeq()-1)
 	return &u
@@ -84,7 +97,7 @@ func (u *uplink) run(ctx context.Context) {
 }
 
 // connected dials and serves one connection. It returns nil if ctx ended or a
-// new certificate or session asks for a new connection.
+// new certificate, session or setting of the clock asks for a new connection.
 func (u *uplink) connected(ctx context.Context) error {
 	c, err := u.dial(ctx)
 	if err != nil {
@@ -93,6 +106,9 @@ func (u *uplink) connected(ctx context.Context) error {
 	defer c.Abort()
 	if q := c.Server().MaximumQoS; q < 2 {
 		return fmt.Errorf("the server offers QoS %d at most, and readings are published with QoS 2", q)
+	}
+	if err := u.settleTimes(serverTime(c)); err != nil {
+		return err
 	}
 	if rewound, err := u.rewind(ctx, c); rewound || err != nil {
 		return err
@@ -105,9 +121,20 @@ func (u *uplink) connected(ctx context.Context) error {
 	u.log.Info("uplink: connected", "client", c.Server().ClientID, "session_present", c.Server().SessionPresent)
 	u.note(nil)
 	err = f.serve(ctx)
-	if err == nil {
+	if err == nil || errors.Is(err, errUnsettled) {
 		// The answers that have come need not come again.
 		return errors.Join(f.settle(), c.Close(context.WithoutCancel(ctx)))
 	}
 	return errors.Join(err, f.settle())
+}
+
+// serverTime returns the time in the server's CONNACK, or zero if it has none.
+func serverTime(c *client.Client) time.Time {
+	server := c.Server()
+	value, _ := server.Properties.User(mqtt.TimeProperty)
+	milliseconds, err := strconv.ParseInt(value, 10, 64)
+	if err != nil {
+		return time.Time{}
+	}
+	return time.UnixMilli(milliseconds)
 }

@@ -48,7 +48,7 @@ All connections to the server go through $HTTPS_PROXY, if that is set.`,
 	f := cmd.Flags()
 	f.StringVar(&c.Broker, "broker", "", "host:port for MQTT; the HTTPS port is tried if it fails (default: the server's host and port 8883)")
 	f.StringVar(&tokenFile, "token-file", "", "file that holds the enrolment token")
-	f.DurationVar(&c.Interval, "interval", 2*time.Second, "time between two readings of this machine's own sensors")
+	f.DurationVar(&c.Interval, "interval", 0, "time between two readings of this machine's own sensors (default: 15s; 2s if an earlier release enrolled the folder)")
 	f.Int64Var(&c.Spool, "spool", agent.DefaultSpool>>20, "how many MiB of readings are kept while the server is away")
 	f.StringVar(&c.SpoolKey, "spool-key", "", "file with the key that encrypts the spool (default: the systemd credential keepmq-spool-key, else a key in the agent's folder)")
 	f.StringSliceVar(&c.Allow, "allow", nil, "let tunnels reach these targets, as in 192.168.1.20:22,10.0.0.0/24:80-89 (default: none)")
@@ -72,12 +72,16 @@ All connections to the server go through $HTTPS_PROXY, if that is set.`,
 		c.Spool <<= 20
 		given := givenToken(cmd, tokenFile)
 		c.Token = func() (secret.String, error) { return token(cmd, given) }
-		if !untilEOF { // a server gives its own agent a token at every start, which must not undo a revocation
-			c.SpareToken = given
+		c.SpareToken = func(expired bool) (secret.String, error) {
+			// A server gives its own agent a token at every start, which must not undo a revocation.
+			if given == nil || untilEOF && !expired {
+				return secret.String{}, nil
+			}
+			return given()
 		}
 		c.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-		c.Enrolled = func(id agent.Identity) {
-			fmt.Fprintf(cmd.OutOrStdout(), "This is %s. Its sensors are read every %v; Ctrl-C stops.\n", id.ClientID(), c.Interval)
+		c.Enrolled = func(id agent.Identity, interval time.Duration) {
+			fmt.Fprintf(cmd.OutOrStdout(), "This is %s. Its sensors are read every %v; Ctrl-C stops.\n", id.ClientID(), interval)
 		}
 		err = runUpdating(ctx, cmd, c)
 		if ctx.Err() == nil {

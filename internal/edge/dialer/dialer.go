@@ -48,7 +48,7 @@ func (e *proxyError) Error() string { return fmt.Sprintf("the proxy %s: %v", e.p
 func dialThrough(ctx context.Context, through *url.URL, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialWithin)
 	defer cancel()
-	var direct net.Dialer
+	direct := net.Dialer{KeepAlive: time.Minute} // longer than the pings above TCP, so that it adds no traffic
 	var conn net.Conn
 	var err error
 	switch {

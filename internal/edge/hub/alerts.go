@@ -15,10 +15,13 @@ func alertsFor(old, now link.State) (all []alert.Alert) {
 	if now.Failed.ID != "" && now.Failed.ID != old.Failed.ID {
 		all = append(all, alert.Alert{Rule: "edge.rollback", Summary: fmt.Sprintf("Version %d was rolled back: %s.", now.Failed.Number, now.Reason)})
 	}
-	if n := len(now.Gaps); n > 0 && !slices.Contains(old.Gaps, now.Gaps[n-1]) {
-		g := now.Gaps[n-1]
+	for _, g := range slices.Backward(now.Gaps) {
+		if g.Readings == 0 || slices.Contains(old.Gaps, g) {
+			continue // a gap without a count is the last seconds before a power cut, which may come every evening
+		}
 		all = append(all, alert.Alert{Rule: "edge.gap",
 			Summary: fmt.Sprintf("%d readings from %s to %s are lost: %s.", g.Readings, g.From.Format(time.RFC3339), g.To.Format(time.RFC3339), g.Reason)})
+		break
 	}
 	for _, p := range now.Problems {
 		if !slices.ContainsFunc(old.Problems, func(q link.EdgeProblem) bool { return p.Source == q.Source && p.Point == q.Point }) {

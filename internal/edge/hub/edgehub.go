@@ -21,6 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/verify"
@@ -36,6 +37,7 @@ type Config struct {
 	Access    access.Checker
 	Devices   *devices.Service
 	Verifier  *verify.Service
+	Enrolment *enrolment.Service
 	Alerts    *alert.Service
 	Log       *slog.Logger
 	MaxAgents int // connected at once; one organisation may take three quarters

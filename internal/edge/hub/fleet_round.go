@@ -231,7 +231,7 @@ func (r *round) watch(ctx context.Context, m *member, since time.Time) error {
 
 // report returns what a device last said about itself.
 func (r *round) report(ctx context.Context, m *member) (EdgeDevice, error) {
-	all, err := sealed.List(ctx, r.snapshot, scanDevice, selectDevices+`WHERE`+ofDevice, m.args()...)
+	all, err := sealed.List(ctx, r.snapshot, scanDevice, selectDevice, m.args()...)
 	if err != nil || len(all) == 0 {
 		return EdgeDevice{}, err
 	}

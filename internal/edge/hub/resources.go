@@ -51,7 +51,7 @@ var Resources = []resource.Resource{{
 	Name:    "edge device",
 	Subject: "edge",
 	Routes:  "org/edge /edge",
-	Actions: "edge.apply edge.discover edge.rollback",
+	Actions: "edge.apply edge.discover edge.replace edge.rollback",
 	Opens:   []resource.Opening{{Kind: "edge-configuration", Actions: "edge.configure", Containment: resource.Review}},
 	Tables:  resource.Tables{Device: "edge_device edge_version", Org: "edge_skeleton"},
 	Export: []resource.Part{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -44,6 +45,9 @@ type EdgeDevice struct {
 	Uplink   *link.EdgeUplink   `json:"uplink,omitempty" doc:"Only of one device that is online."`
 	Values   []link.EdgeValue   `json:"values,omitempty" doc:"Likewise, if asked for; needs event:receive."`
 
+	Connected bool      `json:"connected,omitempty" doc:"Its MQTT connection is up, so readings arrive even if it is not online for configuration."`
+	LastSeen  time.Time `json:"last_seen,omitzero" doc:"Its last report, or the end of its last MQTT connection if that is later."`
+
 	device   device
 	wantedID string
 	state    link.State
@@ -67,7 +71,11 @@ func (x *EdgeDevice) show(state link.State) {
 	}
 }
 
-const selectDevices = `SELECT e.org, e.type, e.device, e.state, e.reported_at, e.wanted, e.wanted_id FROM edge_device e `
+// selectDevices reads the edge devices e of the organisation $1, with their devices d. A condition follows it.
+var selectDevices = `SELECT e.org, e.type, e.device, e.state, e.reported_at, e.wanted, e.wanted_id, ` + presence.OwnConnection +
+	` FROM edge_device e ` + records.JoinDevice("e") + presence.JoinOwnConnection + `WHERE e.org = $1 AND `
+
+var selectDevice = selectDevices + `e.type = $2 AND e.device = $3`
 
 // withDevice joins a table e to the device table d that a Reach asks about.
 var withDevice = records.JoinDevice("e") + `WHERE e.org = $1 AND `
@@ -75,8 +83,11 @@ var withDevice = records.JoinDevice("e") + `WHERE e.org = $1 AND `
 func scanDevice(x *EdgeDevice, rows store.Scanner) error {
 	var text []byte
 	if err := rows.Scan(&x.device.org, &x.device.typ, &x.device.id, &text,
-		store.Time(&x.Reported), &x.Wanted, &x.wantedID); err != nil {
+		store.Time(&x.Reported), &x.Wanted, &x.wantedID, &x.Connected, store.Time(&x.LastSeen), new(int64)); err != nil {
 		return err
+	}
+	if x.Reported.After(x.LastSeen) {
+		x.LastSeen = x.Reported
 	}
 	err := json.Unmarshal(text, &x.state)
 	x.show(x.state)
@@ -84,7 +95,7 @@ func scanDevice(x *EdgeDevice, rows store.Scanner) error {
 }
 
 func (s *Service) stored(ctx context.Context, d device) (EdgeDevice, error) {
-	all, err := sealed.List(ctx, s.DB, scanDevice, selectDevices+`WHERE`+ofDevice, d.args()...)
+	all, err := sealed.List(ctx, s.DB, scanDevice, selectDevice, d.args()...)
 	if len(all) == 0 {
 		return EdgeDevice{Device: d.String(), Progress: Unconfigured, device: d}, err
 	}
@@ -105,7 +116,7 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, after s
 	shared, args := reach.WhereShared(args) // its report is also about the other devices
 	where += ` AND NOT ` + shared
 	all, err = sealed.List(store.ForOrg(ctx, string(org)), s.DB, scanDevice,
-		selectDevices+withDevice+where+` AND (e.type, e.device) > ($2, $3) ORDER BY e.type, e.device LIMIT $4`, args...)
+		selectDevices+where+` AND (e.type, e.device) > ($2, $3) ORDER BY e.type, e.device LIMIT $4`, args...)
 	if len(all) > limit {
 		all, next = all[:limit], all[limit-1].Device
 	}
@@ -131,6 +142,7 @@ func (s *Service) Status(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 		if answer, silent := agent.ask(ctx, 10*time.Second, link.Request{Op: link.OpStatus, Values: values}); silent == nil {
 			x.show(answer.Report.State)
 			x.Online, x.Reported, x.Uplink = true, time.Now().UTC(), &answer.Report.Uplink
+			x.Connected, x.LastSeen = x.Uplink.Connected, x.Reported
 			if values {
 				x.Values = answer.Report.Values
 			}

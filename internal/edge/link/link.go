@@ -69,6 +69,8 @@ func Multiplex(c net.Conn, opens bool) *yamux.Session {
 	start := yamux.Server
 	if opens {
 		start, config.AcceptBacklog = yamux.Client, 1 // all that a peer can make this side hold
+	} else {
+		config.KeepAliveInterval = 2 * time.Minute // the other side pings every 30 s, and a metered link pays for both
 	}
 	s, _ := start(c, config) // fails only for a wrong config
 	return s

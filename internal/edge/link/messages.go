@@ -100,7 +100,7 @@ func (p EdgeProblem) Name() string { return strings.TrimSuffix(p.Source+"."+p.Po
 type EdgeGap struct {
 	From     time.Time `json:"from"`
 	To       time.Time `json:"to"`
-	Readings int64     `json:"readings"`
+	Readings int64     `json:"readings" doc:"0: unknown. They had not reached the disk when the agent crashed or lost power."`
 	Reason   string    `json:"reason"`
 }
 
@@ -112,6 +112,11 @@ type EdgeUplink struct {
 	Waiting   int64     `json:"waiting" doc:"Readings that the server does not have yet."`
 	Bytes     int64     `json:"spool_bytes"`
 	Limit     int64     `json:"spool_limit"`
+
+	BatchSeconds    float64 `json:"batch_seconds,omitempty" doc:"How long readings may wait, to be sent together."`
+	MeasuredSeconds int64   `json:"measured_seconds,omitempty" doc:"The period behind the two estimates. Absent: it is still too short, or the agent too old."`
+	BytesPerDay     int64   `json:"bytes_per_day,omitempty" doc:"Estimated traffic with the server, both ways, with TLS and without TCP/IP headers."`
+	SpoolSeconds    int64   `json:"spool_seconds,omitempty" doc:"For how long the spool is estimated to take readings without the server. Absent if none arrive."`
 }
 
 // An EdgeValue is the last value of a point.

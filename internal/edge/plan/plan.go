@@ -34,10 +34,11 @@ const (
 
 // A Plan is a checked configuration, with all defaults filled in.
 type Plan struct {
-	Host    bool          `yaml:"host"`    // read the machine's own sensors too
-	Backlog string        `yaml:"backlog"` // "live-first" or "in-order"
-	Trial   time.Duration `yaml:"trial"`   // how long a new version has to prove itself
-	Sources []Source      `yaml:"sources"`
+	Host    bool           `yaml:"host"`    // read the machine's own sensors too
+	Backlog string         `yaml:"backlog"` // "live-first" or "in-order"
+	Trial   time.Duration  `yaml:"trial"`   // how long a new version has to prove itself
+	Batch   *time.Duration `yaml:"batch"`   // how long readings may wait, to be sent together; nil: the agent's default
+	Sources []Source       `yaml:"sources"`
 
 	// Warnings are about keys that are valid, but may not mean what their author thinks.
 	Warnings []string `yaml:"-"`
@@ -130,6 +131,9 @@ var reserved = []string{"cpu", "load", "memory", "disk", "diskio", "network", "t
 func (p *Plan) check(m *mistakes) {
 	m.choice("backlog", &p.Backlog, "live-first", "in-order")
 	within(m, "trial", p.Trial, time.Second, time.Hour)
+	if p.Batch != nil {
+		within(m, "batch", *p.Batch, 0, time.Hour)
+	}
 	within(m, "the number of sources", len(p.Sources), 0, MaxSources)
 	room, channels := MaxPoints, map[string]string{}
 	for i := range min(len(p.Sources), MaxSources) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"slices"
 	"sync"
 	"time"
 
@@ -106,8 +107,9 @@ func (b *board) report(samples []plan.Sample) {
 	for _, problem := range u.began {
 		b.log.Warn("a point has a problem; the others are still being read", "point", problem[0], "err", problem[1])
 	}
+	ownClock := b.source.MQTT() && slices.ContainsFunc(samples, func(x plan.Sample) bool { return !x.Time.IsZero() })
 	for _, fields := range u.events.fields {
-		b.keep(Event{Source: b.source.Name, Device: b.source.Device, Fields: fields})
+		b.keep(Event{Source: b.source.Name, Device: b.source.Device, Fields: fields, OwnClock: ownClock})
 	}
 }
 

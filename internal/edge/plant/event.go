@@ -7,6 +7,8 @@ type Event struct {
 	Source string
 	Device string           // TYPE:ID if the source is a device of its own
 	Fields map[string]Field // by the channel's name within the source
+	// OwnClock says that the times are by the machine's clock, and not by the agent's.
+	OwnClock bool
 }
 
 // A Field is one value to record.

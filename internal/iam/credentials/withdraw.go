@@ -34,15 +34,9 @@ func (r *Service) WithdrawToken(ctx context.Context, a iam.Actor, p auth.Princip
 			return fmt.Errorf("keep token: %w", err)
 		}
 		if table == "device" {
-			for _, q := range []string{
-				`DELETE FROM enrolment WHERE org = $1 AND type = $2 AND device = $3`,
-				// A batch token would certify the key that enrolled with it again.
-				`UPDATE enrolment_batch_device SET key_hash = substr(key_hash, 1, 1) WHERE org = $1 AND type = $2 AND device = $3
-					AND batch IN (SELECT id FROM enrolment_batch WHERE org = $1)`,
-			} {
-				if _, err := tx.ExecContext(ctx, q, args...); err != nil {
-					return fmt.Errorf("revoke enrolments: %w", err)
-				}
+			typ, id := owner.TypeAndID()
+			if err := records.EndEnrolments(ctx, tx, owner.Org, records.DeviceName{Type: typ, ID: id}); err != nil {
+				return err
 			}
 		}
 		if owner.Kind == auth.Gateway { // a limited token must come back with its limit

@@ -34,6 +34,26 @@ const (
 // CreateEnrolment returns a token with which one device gets its certificate
 // once. ttl is between MinEnrolment and MaxEnrolment; 0 is DefaultEnrolment.
 func (r *Service) CreateEnrolment(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string, ttl time.Duration) (secret.String, error) {
+	return r.createEnrolment(ctx, a, org, records.DeviceName{Type: typ, ID: id}, ttl, false)
+}
+
+// Replace is CreateEnrolment for new hardware: it ends the device's other enrolment tokens, and revokes its
+// certificates, whose number it returns. The token comes first, so that nothing is revoked if it is refused.
+func (r *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name records.DeviceName, ttl time.Duration) (secret.String, int64, error) {
+	token, err := r.createEnrolment(ctx, a, org, name, ttl, true)
+	if err != nil {
+		return secret.String{}, 0, err
+	}
+	all := ca.Scope{Org: org, Type: name.Type, Device: name.ID}
+	hit, err := r.certificates.Revoke(ctx, a, certificates.Revocation{Scope: all, Reason: "superseded"})
+	if err != nil {
+		return secret.String{}, 0, err
+	}
+	return token, hit.Certificates, nil
+}
+
+func (r *Service) createEnrolment(ctx context.Context, a iam.Actor, org auth.OrgID, name records.DeviceName, ttl time.Duration,
+	endOthers bool) (secret.String, error) {
 	if ttl == 0 {
 		ttl = DefaultEnrolment
 	}
@@ -42,7 +62,6 @@ func (r *Service) CreateEnrolment(ctx context.Context, a iam.Actor, org auth.Org
 	if err != nil {
 		return secret.String{}, err
 	}
-	name := records.DeviceName{Type: typ, ID: id}
 	err = devices.Issue(ctx, r.devices, a, org, name, "enrolment.create", uid, func(tx *store.Tx, _ records.Device, e *iam.Effect) error {
 		if ttl < MinEnrolment || ttl > MaxEnrolment {
 			return errs.E(errs.Invalid, "ttl must be between %v and %v, is %v", MinEnrolment, MaxEnrolment, ttl)
@@ -55,9 +74,14 @@ func (r *Service) CreateEnrolment(ctx context.Context, a iam.Actor, org auth.Org
 		if _, err := tx.ExecContext(ctx, prune, now.Add(-24*time.Hour).UnixMicro()); err != nil {
 			return fmt.Errorf("delete old enrolments: %w", err)
 		}
+		if endOthers {
+			if err := records.EndEnrolments(ctx, tx, org, name); err != nil {
+				return err
+			}
+		}
 		const q = `INSERT INTO enrolment (id, org, type, device, token_hash, created_at, expires_at)
 			VALUES ($1, $2, $3, $4, $5, $6, $7)`
-		_, err := tx.ExecContext(ctx, q, uid, org, typ, id, tokens.FindHash(r.core.Ring, "enrolment", token), now.UnixMicro(), now.Add(ttl).UnixMicro())
+		_, err := tx.ExecContext(ctx, q, uid, org, name.Type, name.ID, tokens.FindHash(r.core.Ring, "enrolment", token), now.UnixMicro(), now.Add(ttl).UnixMicro())
 		return errs.While("insert enrolment", err)
 	})
 	if err != nil {

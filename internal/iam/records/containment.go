@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -37,4 +38,19 @@ func LockedFor(ctx context.Context, tx *store.Tx, org auth.OrgID, reason, target
 // DropWithdrawnTokens deletes the tokens that an incident revoked, so that they cannot be restored.
 func DropWithdrawnTokens(ctx context.Context, tx *store.Tx, org auth.OrgID, incident string) error {
 	return store.Exec(ctx, tx, `DELETE FROM withdrawn_token WHERE org = $1 AND incident = $2`, org, incident)
+}
+
+// EndEnrolments makes sure that no enrolment token so far gets a device a certificate.
+func EndEnrolments(ctx context.Context, tx *store.Tx, org auth.OrgID, d DeviceName) error {
+	for _, q := range []string{
+		`DELETE FROM enrolment WHERE org = $1 AND type = $2 AND device = $3`,
+		// A batch token would certify the key that enrolled with it again.
+		`UPDATE enrolment_batch_device SET key_hash = substr(key_hash, 1, 1) WHERE org = $1 AND type = $2 AND device = $3
+			AND batch IN (SELECT id FROM enrolment_batch WHERE org = $1)`,
+	} {
+		if err := store.Exec(ctx, tx, q, org, d.Type, d.ID); err != nil {
+			return fmt.Errorf("revoke enrolments: %w", err)
+		}
+	}
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strconv"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/edge/link"
@@ -22,6 +23,7 @@ func (s *server) edgeRoutes(r router) {
 	create(r, edgeVersions, "create-edge-version", "Check a configuration, and send it to the device", s.createEdgeVersion)
 	get(r, edgeVersions+"/{number}", "get-edge-version", "Show a version of a device's configuration", s.getEdgeVersion)
 	act(r, "/orgs/{org}/edge/{device}/discover", "discover-edge-sources", "Discover the data sources that a device can read", s.discoverEdgeSources)
+	act(r, "/orgs/{org}/edge/{device}/replace", "replace-edge-device", "Shut a device's computer out, and create a token for a new one", s.replaceEdgeDevice)
 	act(r, edgeImports, "import-edge-register-map", "Turn a Modbus register map into a configuration, without sending it", s.importEdgeRegisterMap)
 }
 
@@ -85,6 +87,19 @@ func (s *server) discoverEdgeSources(ctx context.Context, actor iam.Actor, in *s
 }) (*body[EdgeConfiguration], error) {
 	text, err := s.Edge.Discover(ctx, actor, in.org(), in.Device, in.Body)
 	return &body[EdgeConfiguration]{EdgeConfiguration{Text: text}}, err
+}
+
+// NewEdgeReplacement says how long the new computer has to enrol.
+type NewEdgeReplacement struct {
+	TTL int `json:"ttl_seconds,omitempty" minimum:"60" maximum:"604800" default:"86400" doc:"Seconds from now."`
+}
+
+func (s *server) replaceEdgeDevice(ctx context.Context, actor iam.Actor, in *struct {
+	InEdge
+	Body NewEdgeReplacement
+}) (*body[hub.EdgeReplacement], error) {
+	x, err := s.Edge.Replace(ctx, actor, in.org(), in.Device, time.Duration(in.Body.TTL)*time.Second)
+	return &body[hub.EdgeReplacement]{x}, err
 }
 
 // EdgeRegisterMap is a Modbus register map, and what it does not say itself.

@@ -24,7 +24,7 @@ func edgeCommand(e *env) *cobra.Command {
 	cmd.AddCommand(checkWritable, edgeWrite(e))
 	cmd.AddCommand(edgeFleetCommand(e), edgeVariablesCommand(e))
 	cmd.AddCommand(check, password, command.Discover(e.discoverFrom), edgeConfigure(e), edgeRollback(e), edgeVersions(e), edgeShow(e),
-		edgeImport(e), edgeList(e), edgeStatus(e), edgeConnect(e), tunnelCommand(e))
+		edgeImport(e), edgeList(e), edgeStatus(e), edgeReplace(e), edgeConnect(e), tunnelCommand(e))
 	return cmd
 }
 
@@ -56,8 +56,12 @@ func agentState(x client.EdgeDevice) string {
 	switch {
 	case x.Online:
 		return "online"
+	case x.Connected:
+		return "connected for readings only"
 	case x.Reported.IsZero():
 		return "never connected"
+	case x.LastSeen.After(x.Reported):
+		return "offline, last report " + day(x.LastSeen)
 	}
 	return "offline, last report " + day(x.Reported)
 }
@@ -86,11 +90,17 @@ func (e *env) printEdge(x client.EdgeDevice) error {
 	facts := []string{"Device", x.Device, "Agent", agentState(x), "Program", x.Agent, "Should run", wantedVersion(x), "Reason", x.Reason, "Runs", edgeVersion(x.Running)}
 	if u := x.Uplink; x.Online {
 		facts = append(facts, "Spool", fmt.Sprintf("%d readings waiting, %.1f of %d MiB used", u.Waiting, float64(u.SpoolBytes)/(1<<20), u.SpoolLimit>>20), "Cannot publish", u.Error)
+		costs := edgelink.EdgeUplink{BatchSeconds: u.BatchSeconds, MeasuredSeconds: u.MeasuredSeconds, BytesPerDay: u.BytesPerDay, SpoolSeconds: u.SpoolSeconds}
+		facts = append(facts, "Spool lasts", costs.SpoolLife(), "Traffic", costs.Traffic())
 	}
 	facts = append(facts, "Remote access", first(strings.Join(x.Allow, ", "), "off"))
 	facts = append(facts, writingFacts(x)...)
 	for _, g := range x.Gaps {
-		facts = append(facts, "Gap", fmt.Sprintf("%s to %s, %d readings lost: %s", day(g.From), day(g.To), g.Readings, g.Reason))
+		text := fmt.Sprintf("%s to %s, %d readings lost: %s", day(g.From), day(g.To), g.Readings, g.Reason)
+		if g.Readings == 0 {
+			text = fmt.Sprintf("from %s, up to %v of readings lost: %s", g.From.Local().Format(time.DateTime), g.To.Sub(g.From).Round(time.Second), g.Reason)
+		}
+		facts = append(facts, "Gap", text)
 	}
 	for _, p := range x.Problems {
 		facts = append(facts, "Problem", fmt.Sprintf("%s (%s): %s", strings.TrimSuffix(p.Source+"."+p.Point, "."), p.Place, p.Problem))

@@ -39,6 +39,9 @@ type edgePage struct {
 	Member   edgeMembership
 	Import   edgeImport
 	Writes   edgeWrites
+
+	Replacement hub.EdgeReplacement // that was just made
+	Token       shown               // of that
 }
 
 func (s *server) edgePage(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
@@ -134,6 +137,13 @@ func (s *server) configureEdge(w http.ResponseWriter, r *http.Request, actor iam
 		err = s.writeToMachine(r, actor, org.ID, name)
 		if err == nil {
 			return redirect(w, r, pageOf("/edge", org.ID, "device", name)+"#writing")
+		}
+	case "replace":
+		p.Replacement, err = s.Edge.Replace(r.Context(), actor, org.ID, name, hub.ReplaceWithin)
+		if err == nil {
+			p.Done = "The old computer is shut out"
+			p.Token = shown{Label: "Enrolment token", Value: p.Replacement.Token}
+			return s.showEdgeDevice(w, r, actor, p)
 		}
 	case "adopt":
 		_, err = s.Edge.Adopt(r.Context(), actor, org.ID, name)

@@ -160,6 +160,7 @@ func New(c Config) Set {
 	s.Commands = newCommands(c, s.Downlink)
 	s.Desired = newDesired(c, s.Downlink)
 	s.Edge = hub.New(hub.Config{
+		Enrolment: c.Registry.Enrolment,
 		DB:        c.DB,
 		Access:    c.Registry.Access,
 		Devices:   c.Registry.Devices,

@@ -65,6 +65,7 @@ func TestRights(t *testing.T) {
 	s.api.Call("POST", "/orgs/other1/devices", map[string]string{"type": "sensor", "id": "pump-7"}, nil)
 	s.shows("/orgs/other1/edge/pump-7", `"online":false`)
 
+	s.api.Call("POST", s.org+"/devices", map[string]string{"type": "sensor", "id": "spare"}, nil)
 	s.api.Call("POST", s.org+"/groups", map[string]string{"id": "cellar"}, nil)
 	stranger := s.key("/orgs/other1", "owner")
 	limited := s.key(s.org, "manager")
@@ -83,6 +84,8 @@ func TestRights(t *testing.T) {
 		{"GET", "/edge/pump-7/versions/latest", nil, "[404 404 200 200]"},
 		{"POST", "/edge/pump-7/import", map[string]any{"csv": "Address,Name\n40001,a", "address": "modbus://127.0.0.1"}, "[404 404 403 422]"},
 		{"POST", "/edge/pump-7/discover", map[string]any{"addresses": []string{"mqtts://a:b@" + s.mqtt.address}}, "[404 404 403 422]"},
+		{"POST", "/edge/nobody/replace", struct{}{}, "[404 404 403 404]"},
+		{"POST", "/edge/spare/replace", struct{}{}, "[404 404 403 200]"},
 		{"POST", "/tunnels", request, "[404 404 403 403]"},
 		{"PUT", "/tunnel-policy", client.TunnelPolicy{MaxSeconds: 1}, "[404 403 403 403]"},
 	} {

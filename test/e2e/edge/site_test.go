@@ -213,8 +213,14 @@ func (s *site) keepmqEdge(input string, args ...string) *process {
 	return s.start(input, slices.Concat(program, args)...)
 }
 
-// agent starts the agent, and waits for its link unless the cable is pulled.
+// agent is defaultAgent with an interval so short that readings wait for no batch.
 func (s *site) agent(flags ...string) *process {
+	s.Helper()
+	return s.defaultAgent(append([]string{"--interval", "2s"}, flags...)...)
+}
+
+// defaultAgent starts the agent, and waits for its link unless the cable is pulled.
+func (s *site) defaultAgent(flags ...string) *process {
 	s.Helper()
 	s.status(`"online":false`)
 	p := s.keepmqEdge(s.token, append(flags, "--token-stdin", "--server", "https://"+s.web.address, "--broker", s.mqtt.address)...)

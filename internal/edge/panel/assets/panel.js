@@ -33,7 +33,7 @@ function show(s) {
     [false, "Agent", s.agent],
   ].filter(Boolean));
   fill("#problems", s.problems?.map((p) => [true, `${p.source}${p.point ? "." + p.point : ""} (${p.place})`, p.problem]));
-  fill("#gaps", s.gaps?.map((g) => [false, `${when(g.from)} to ${when(g.to)}`, `${g.readings}, ${g.reason}`]));
+  fill("#gaps", s.gaps?.map((g) => [false, `${when(g.from)} to ${when(g.to)}`, `${g.readings || "unknown"}, ${g.reason}`]));
   fill("#values", s.values?.map((v) => [v.bad, v.channel, `${v.value} ${v.unit ?? ""}${v.bad ? " (bad)" : ""}`, when(v.time)]));
 }
 

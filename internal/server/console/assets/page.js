@@ -96,3 +96,7 @@ document.addEventListener("htmx:afterSwap", () => {
   const same = [...buttons].filter((button) => button.textContent === focused.label);
   if (same.length === 1) same[0].focus({ preventScroll: true });
 });
+
+// Loading such a page again must not repeat the change that it answers.
+const answered = document.querySelector("[data-reload-as]");
+if (answered) history.replaceState(null, "", answered.dataset.reloadAs);

@@ -1,0 +1,55 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+)
+
+// answersWithin is how long the first answer to a batch waits for the others. Together they
+// cost one write of the position, and one packet.
+const answersWithin = time.Second
+
+// hold returns how much longer spooled readings are to wait for their batch. Batches of up to
+// maxBuffered are the collector's alone, and a backlog never waits.
+func (f *flow) hold() time.Duration {
+	batch := f.batch()
+	if batch <= maxBuffered || f.spool.nextSeq() >= f.next+fullBatch {
+		return 0
+	}
+	return time.Until(f.caughtUp.Add(batch - maxBuffered)) // they have waited in the collector too
+}
+
+// sendBatch publishes the readings that wait, in one write if it can.
+func (f *flow) sendBatch(ctx context.Context) error {
+	uncork := f.c.Cork()
+	defer uncork()
+	first := f.next
+	err := f.fill(ctx)
+	f.caughtUp = time.Time{}
+	if f.next != first && f.next == f.spool.nextSeq() && f.position.Turn == nil {
+		f.caughtUp = time.Now()
+	}
+	return err
+}
+
+// nextAnswer returns an answer that has come. While a reading has had none, it waits until deadline.
+func (f *flow) nextAnswer(deadline time.Time) (a client.Ack, ok bool) {
+	select {
+	case a = <-f.acks:
+		return a, true
+	default:
+	}
+	unanswered := slices.ContainsFunc(f.all, func(u underway) bool { return u.stage == published })
+	if !unanswered || !time.Now().Before(deadline) {
+		return a, false
+	}
+	select {
+	case a = <-f.acks:
+		return a, true
+	case <-time.After(time.Until(deadline)):
+		return a, false
+	}
+}
