@@ -33,6 +33,7 @@ type bench struct {
 	seconds  time.Duration
 	sustain  time.Duration // of the row sustained
 	ordinary time.Duration // of each site in the rows ordinary
+	edge     time.Duration // of the agents in the row edge
 	// How far the rows of growth go, and how many messages are drained.
 	connections, orgs, stored, subscriptions, retained int
 	sessions                                           int   // of the row restart
@@ -82,6 +83,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f.IntVar(&b.rounds, "rounds", 3, "rounds of each row, the peers in turn")
 	f.DurationVar(&b.seconds, "seconds", 2500*time.Millisecond, "length of a round, as in 2.5s")
 	f.DurationVar(&b.sustain, "sustain", 10*time.Minute, "length of the row sustained")
+	f.DurationVar(&b.edge, "edge", 10*time.Minute, "how long the row edge measures the agents of each build")
 	f.DurationVar(&b.ordinary, "ordinary", time.Minute, "how long the rows ordinary measure each server")
 	f.IntVar(&b.connections, "connections", 19_000, "most connections of the rows of idle connections and of growth")
 	f.IntVar(&b.orgs, "orgs", 1000, "most organisations of the row of growth")

@@ -102,6 +102,7 @@ func allRows() []row {
 		{"sustained", "the same load, sustained", sustainedRow},
 		{"recorded-cluster", "the same load on three nodes", recordedClusterRow},
 		{"million", "one organisation of meters behind gateways, and its daily jobs", millionRow},
+		{"edge", "what an edge agent costs its link and its disk", edgeRow},
 	}
 	all = append(all, ordinaryRows()...)
 	for _, w := range []struct {
