@@ -50,7 +50,7 @@ var fixedLimits = map[string]string{
 	"Valid certificates per device":            "iam/certificates: MaxCertificates MaxUnused",
 	"Devices per enrolment token":              "iam/enrolment: MaxBatchDevices",
 	"Batch tokens":                             "iam/enrolment: maxBatches",
-	"Renewal after expiry":                     "iam/certificates: MaxRecoveryDays",
+	"Renewal after expiry":                     "pki/ca: RenewableDays",
 	"External CAs":                             "iam/authorities: maxAuthorities",
 	"Revocation lists | 1":                     "iam/authorities: maxLists maxList maxOfOrg",
 	"Clients that wait for an OCSP":            "iam/authorities: askedAtOnce",

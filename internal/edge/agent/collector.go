@@ -4,8 +4,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/plant"
 )
 
@@ -32,6 +34,7 @@ const (
 type collector struct {
 	timeline *timeline
 	batch    func() time.Duration
+	problem  atomic.Pointer[link.EdgeProblem] // nil unless the last write has failed
 
 	changed *sync.Cond // its mutex guards the fields below
 	waiting []timedReading
@@ -170,7 +173,6 @@ func (c *collector) run() {
 	defer c.timeline.setBuffering(false)
 	log := c.timeline.spool.log
 	var previous time.Time
-	failing := false
 	for c.await() {
 		if time.Until(c.due(previous)) > briefWait {
 			c.timeline.setBuffering(true)
@@ -178,12 +180,14 @@ func (c *collector) run() {
 		batch, latest := c.take(previous)
 		previous = latest
 		err := c.timeline.append(batch)
+		failing := c.problem.Load() != nil
 		if err != nil && !failing {
+			c.problem.Store(&link.EdgeProblem{Source: "spool", Place: "this computer", Problem: "readings are lost: " + err.Error(), Since: time.Now().UTC()})
 			log.Error("readings cannot be kept; they are lost and counted until this changes", "err", err)
 		}
 		if err == nil && failing {
 			log.Info("readings are kept again")
+			c.problem.Store(nil)
 		}
-		failing = err != nil
 	}
 }

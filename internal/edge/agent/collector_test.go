@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edge/plant"
 )
 
 func TestCollectorSharesSyncs(t *testing.T) {
@@ -121,5 +122,38 @@ func TestPowerCutsPushOutNoOtherGap(t *testing.T) {
 	}
 	if all := g.list(); len(all) != link.MaxGaps || all[0].Reason != lossFull {
 		t.Errorf("%+v", all)
+	}
+}
+
+func TestGapOfAFullDiskOutlivesTheAgent(t *testing.T) {
+	d := newMemDisk()
+	s, _ := openTestSpool(t, d, 1<<20)
+	s.gap = openGaps(d).add
+	d.limit = d.used()
+	collector := newCollector(openTimeline(s, processClock(), func() time.Time { return time.Time{} }), func() time.Duration { return 0 })
+	collector.keep(plant.Event{Source: "m", Fields: map[string]plant.Field{"v": {Value: true, Time: certified}}})
+	collector.close()
+	collector.run()
+	if p := collector.problem.Load(); p == nil || !strings.Contains(p.Problem, "no space left") {
+		t.Errorf("problem: %+v", p)
+	}
+	if all := openGaps(d).list(); len(all) != 1 || !all[0].From.Equal(certified) {
+		t.Errorf("gaps: %+v", all)
+	}
+}
+
+func TestStoredBatchIsHiddenFromOlderAgents(t *testing.T) {
+	s := &supervisor{disk: newMemDisk(), log: quiet()}
+	if err := s.save(versions{Good: link.Version{ID: "a", Text: "sources: []\nbatch: 5m\n"}}); err != nil {
+		t.Fatal(err)
+	}
+	stored, err := readFile(s.disk, configurationFile, 1000)
+	if err != nil || strings.Contains(string(stored), `\nbatch`) {
+		t.Errorf("%s, %v", stored, err)
+	}
+	s.open(t.Context())
+	defer s.stop()
+	if s.batch() != 5*time.Minute {
+		t.Errorf("the batch is %v", s.batch())
 	}
 }

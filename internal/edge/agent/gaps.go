@@ -3,7 +3,9 @@ package agent
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"math"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -11,7 +13,11 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/link"
 )
 
-const gapsFile = "gaps.json"
+const (
+	gapsFile = "gaps.json"
+	// gapsSize holds all gaps. The file always has that size, so that it can be overwritten on a full disk.
+	gapsSize = 4096
+)
 
 // gaps remembers the last times from which readings are lost, for the agent's report.
 type gaps struct {
@@ -26,7 +32,28 @@ func openGaps(d disk) *gaps {
 	if b, err := readFile(d, gapsFile, maxPosition); err != nil || json.Unmarshal(b, &g.all) != nil {
 		g.all = nil
 	}
+	g.save()
 	return g
+}
+
+// save writes the file if it can. The report has the gaps in any case.
+func (g *gaps) save() {
+	b, err := json.Marshal(g.all)
+	if err != nil {
+		return
+	}
+	b = fmt.Appendf(nil, "%-*s", gapsSize, b)
+	if writeAtomic(g.disk, gapsFile, b) == nil {
+		return
+	}
+	f, err := g.disk.Open(gapsFile, os.O_WRONLY)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	if _, err := f.WriteAt(b, 0); err == nil {
+		_ = f.Sync()
+	}
 }
 
 // add notes a gap, or extends the last one of its reason if they are close.
@@ -34,7 +61,7 @@ func (g *gaps) add(x link.EdgeGap) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	i := slices.IndexFunc(g.all, func(old link.EdgeGap) bool {
-		return old.Reason == x.Reason && x.From.Sub(old.To).Abs() < max(time.Minute, x.To.Sub(x.From)/10)
+		return old.Reason == x.Reason && x.Reason != lossCut && x.From.Sub(old.To).Abs() < max(time.Minute, x.To.Sub(x.From)/10)
 	})
 	if i >= 0 {
 		x.From, x.Readings = g.all[i].From, x.Readings+g.all[i].Readings
@@ -45,9 +72,7 @@ func (g *gaps) add(x link.EdgeGap) {
 		g.all = slices.Delete(g.all, oldest, oldest+1)
 	}
 	g.all = append(g.all, x)
-	if b, err := json.Marshal(g.all); err == nil {
-		_ = writeAtomic(g.disk, gapsFile, b) // on a full disk, the report still has it
-	}
+	g.save()
 }
 
 func (g *gaps) list() []link.EdgeGap {

@@ -177,6 +177,15 @@ func (s *spool) lose(reason string, n uint64) {
 	s.count(link.EdgeGap{From: now, To: now, Readings: int64(n), Reason: reason}, n)
 }
 
+// loseBatch counts readings that the disk has not taken. They may have waited in memory.
+func (s *spool) loseBatch(now time.Time, readings []reading) {
+	gap := link.EdgeGap{From: now.UTC(), To: now.UTC(), Readings: int64(len(readings)), Reason: lossDisk}
+	if len(readings) > 0 {
+		gap.From = timeOf(readings[0].payload)
+	}
+	s.count(gap, uint64(len(readings)))
+}
+
 func (s *spool) count(gap link.EdgeGap, n uint64) {
 	if s.gap != nil {
 		s.gap(gap)
@@ -199,7 +208,7 @@ func (s *spool) append(now time.Time, readings []reading) error {
 		}
 	}
 	if err := s.commitBatch(now, readings); err != nil {
-		s.lose(lossDisk, uint64(len(readings)))
+		s.loseBatch(now, readings)
 		return err
 	}
 	return nil

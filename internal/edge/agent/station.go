@@ -179,6 +179,9 @@ func (s *station) state() link.State {
 	if p, wrong := s.clockCheck.Load().problem(s.device.clock()); wrong {
 		problems = append(problems, p)
 	}
+	if p := s.collector.problem.Load(); p != nil {
+		problems = append(problems, *p)
+	}
 	x.Problems = append(problems, x.Problems...)
 	return x
 }

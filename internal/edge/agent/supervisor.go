@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +26,12 @@ const (
 	leastTrial        = 2 * time.Second
 	lookEvery         = 100 * time.Millisecond
 )
+
+// The key batch is stored as a comment. An older agent that takes the folder back would
+// refuse the whole configuration for it, and read nothing.
+const hiddenBatchKey = "#keepmq-batch:"
+
+var batchKey = regexp.MustCompile(`(?m)^batch:`)
 
 // versions is the content of the configuration file.
 type versions struct {
@@ -73,6 +81,7 @@ func (s *supervisor) open(ctx context.Context) {
 		s.log.Error("the stored configuration cannot be read; the server will send it again", "err", err)
 		s.kept = versions{}
 	}
+	s.kept.Good.Text = strings.ReplaceAll(s.kept.Good.Text, hiddenBatchKey, "batch:")
 	s.startGood(ctx)
 	s.show(link.Version{}, false)
 }
@@ -115,6 +124,7 @@ func (s *supervisor) show(trying link.Version, passed bool) {
 
 func (s *supervisor) save(v versions) error {
 	v.Format = 1
+	v.Good.Text = batchKey.ReplaceAllString(v.Good.Text, hiddenBatchKey)
 	b, err := json.Marshal(v)
 	if err == nil {
 		err = writeAtomic(s.disk, configurationFile, b)

@@ -172,13 +172,13 @@ func (t *timeline) append(batch []timedReading) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.observeLocked()
-	if err := t.saveLocked(); err != nil {
-		t.spool.lose(lossDisk, uint64(len(batch)))
-		return fmt.Errorf("record the state of the clock: %w", err)
-	}
 	readings := make([]reading, len(batch))
 	for i, r := range batch { // the clock may have been set while they waited
 		readings[i] = reading{r.source, shiftTime(r.payload, stepBetween(r.origin, now.origin()))}
+	}
+	if err := t.saveLocked(); err != nil {
+		t.spool.loseBatch(now.Wall, readings)
+		return fmt.Errorf("record the state of the clock: %w", err)
 	}
 	return t.spool.append(now.Wall, readings)
 }

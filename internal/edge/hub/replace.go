@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -30,13 +31,20 @@ func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name
 	if err != nil {
 		return EdgeReplacement{}, err
 	}
+	known, err := s.stored(ctx, d)
+	if err != nil {
+		return EdgeReplacement{}, err
+	}
+	if known.Reported.IsZero() && known.Wanted == 0 {
+		return EdgeReplacement{}, errs.E(errs.Conflict, "%s has never had an edge agent; name its gateway, or use keepmq device enrol", d)
+	}
 	expires := time.Now().Add(ttl).UTC()
 	token, revoked, err := s.Enrolment.Replace(ctx, a, org, d.name(), ttl)
 	if err != nil {
 		return EdgeReplacement{}, err
 	}
 	x := EdgeReplacement{Device: d.String(), Token: token.Reveal(), Expires: expires, Revoked: revoked}
-	x.Version, err = s.wantWorkingVersion(ctx, a, d)
+	x.Version, err = s.wantWorkingVersion(ctx, a, known)
 	if err != nil {
 		return EdgeReplacement{}, err
 	}
@@ -51,10 +59,10 @@ func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name
 
 // wantWorkingVersion returns the version that a new computer gets. If the old one rolled the newest
 // back, it sends the one before again, because the new computer has nothing to go back to.
-func (s *Service) wantWorkingVersion(ctx context.Context, a iam.Actor, d device) (int64, error) {
-	known, err := s.stored(ctx, d)
-	if err != nil || known.Progress != RolledBack || known.Running == 0 {
-		return known.Wanted, err
+func (s *Service) wantWorkingVersion(ctx context.Context, a iam.Actor, known EdgeDevice) (int64, error) {
+	d := known.device
+	if known.Progress != RolledBack || known.Running == 0 {
+		return known.Wanted, nil
 	}
 	working, err := s.version(ctx, d, known.Running)
 	if err != nil {

@@ -61,7 +61,7 @@ func agentState(x client.EdgeDevice) string {
 	case x.Reported.IsZero():
 		return "never connected"
 	case x.LastSeen.After(x.Reported):
-		return "offline, last report " + day(x.LastSeen)
+		return "offline, last seen " + day(x.LastSeen)
 	}
 	return "offline, last report " + day(x.Reported)
 }

@@ -75,6 +75,9 @@ func (s *server) showEdgeDevice(w http.ResponseWriter, r *http.Request, actor ia
 	if err != nil {
 		return err
 	}
+	if p.Replacement.Token != "" { // the stored state lags by some seconds
+		p.Device.Online, p.Device.Connected = false, false
+	}
 	if p.Member, err = s.readEdgeMembership(r, actor, org, name); err != nil {
 		return err
 	}

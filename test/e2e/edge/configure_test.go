@@ -85,7 +85,7 @@ func TestRights(t *testing.T) {
 		{"POST", "/edge/pump-7/import", map[string]any{"csv": "Address,Name\n40001,a", "address": "modbus://127.0.0.1"}, "[404 404 403 422]"},
 		{"POST", "/edge/pump-7/discover", map[string]any{"addresses": []string{"mqtts://a:b@" + s.mqtt.address}}, "[404 404 403 422]"},
 		{"POST", "/edge/nobody/replace", struct{}{}, "[404 404 403 404]"},
-		{"POST", "/edge/spare/replace", struct{}{}, "[404 404 403 200]"},
+		{"POST", "/edge/spare/replace", struct{}{}, "[404 404 403 409]"},
 		{"POST", "/tunnels", request, "[404 404 403 403]"},
 		{"PUT", "/tunnel-policy", client.TunnelPolicy{MaxSeconds: 1}, "[404 403 403 403]"},
 	} {

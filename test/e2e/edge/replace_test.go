@@ -55,7 +55,7 @@ func TestReplaceTheComputer(t *testing.T) {
 	s.recorded("load.load1", 2)
 
 	s.keepmq("edge", "replace", "pump-7", "--yes").ends(0, `Will run: +version 3`)
-	s.await("offline, last report", func() string { return s.keepmq("edge", "status", "pump-7").ends(0) })
+	s.await("offline, last", func() string { return s.keepmq("edge", "status", "pump-7").ends(0) })
 }
 
 func TestStatusFollowsBothConnections(t *testing.T) {
