@@ -81,7 +81,7 @@ func (d *device) openStation(ctx context.Context, c Config, sp *spool, log *slog
 		return s.supervisor.plant.Load().Write(ctx, s.supervisor.files, w)
 	}
 	journal := openJournal(d.home, log)
-	if d.firstStart {
+	if d.firstStart && c.Writable != "" {
 		journal.lostAt = time.Now() // the computer that this one replaces may have carried out a queued command
 	}
 	s.commands = newCommands(journal, &writableFile{path: c.Writable, agentDir: c.Dir, log: log}, write, log)
