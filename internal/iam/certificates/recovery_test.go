@@ -16,8 +16,8 @@ const oneDay = 24 * time.Hour
 func TestDefaultRecoveryCoversWeekendsAndHolidays(t *testing.T) {
 	p := newParty(t)
 	c := p.Enrolled(t, p.org)
-	for _, days := range []time.Duration{3, 3, 3, 3, 3, 12, 45} {
-		p.age(t, days*oneDay)
+	for _, days := range []int{3, 3, 3, 3, 3, 12, 45} {
+		p.age(t, time.Duration(days)*oneDay)
 		c = p.mustRenew(t, c, iamtest.NewCSR(t))
 	}
 	// A limit that is set later counts from then on.
