@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -130,10 +131,19 @@ func (p *plant) must(err error) {
 // inPlant runs a test on a simulated clock, which starts on the morning of 1 January.
 func inPlant(t *testing.T, test func(*plant)) {
 	t.Setenv("GOGC", "100") // or tuneCollector would wait for the runtime, which is outside the bubble
+	emptyPools()
+	defer emptyPools()
 	synctest.Test(t, func(t *testing.T) {
 		pass(t, time.Until(time.Date(2027, time.January, 1, 6, 0, 0, 0, time.UTC)))
 		test(newPlant(t))
 	})
+}
+
+// emptyPools drops the content of every sync.Pool, which takes two collections.
+// yamux pools its timers, and a timer must not cross the border of a bubble.
+func emptyPools() {
+	runtime.GC()
+	runtime.GC()
 }
 
 // newPlant installs the server, and enrols and configures the gateway.
