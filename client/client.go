@@ -137,7 +137,7 @@ func (c *Client) send(ctx context.Context, method, path, key string, body []byte
 	if body != nil {
 		content = bytes.NewReader(body)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, c.Server+"/api/v1"+path, content)
+	req, err := http.NewRequestWithContext(ctx, method, c.Server+"/api/v1"+escapeDots(path), content)
 	if err != nil {
 		return nil, fmt.Errorf("make request: %w", err)
 	}
@@ -148,6 +148,18 @@ func (c *Client) send(ctx context.Context, method, path, key string, body []byte
 		req.Header.Set("Idempotency-Key", key)
 	}
 	return c.authorised(req)
+}
+
+// escapeDots keeps the names . and .. from leading to another path.
+func escapeDots(path string) string {
+	route, _, _ := strings.Cut(path, "?")
+	parts := strings.Split(route, "/")
+	for i, part := range parts {
+		if part == "." || part == ".." {
+			parts[i] = strings.Repeat("%2E", len(part))
+		}
+	}
+	return strings.Join(parts, "/") + path[len(route):]
 }
 
 // authorised sends a request with the credentials.
@@ -217,7 +229,7 @@ func decode(b []byte, out any) error {
 		*out = b
 		return nil
 	}
-	if err := json.Unmarshal(b, out); err != nil {
+	if err := unmarshal(b, out); err != nil {
 		return fmt.Errorf("decode answer: %w", err)
 	}
 	return nil

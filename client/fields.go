@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,7 +13,8 @@ import (
 type fieldsKey struct{}
 
 // WithFields returns a context whose requests also have these fields, by their names in the API: parameters
-// for a request without a body, and otherwise top-level fields of the body.
+// for a request without a body, and otherwise fields of the body. A name such as mapping.register reaches into an object
+// that the body has.
 //
 // It is for the few optional fields whose zero has a meaning, but whose Go type cannot tell it from absence:
 //
@@ -35,15 +37,28 @@ func addFields(ctx context.Context, path string, body []byte) (string, []byte, e
 		}
 		return path + "?" + query.Encode(), nil, err
 	}
-	var typed map[string]json.RawMessage
-	if err := json.Unmarshal(body, &typed); err != nil {
+	var all map[string]any
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	decoder.UseNumber()
+	if err := decoder.Decode(&all); err != nil {
 		return "", nil, err
 	}
-	all := map[string]any{}
-	for name, value := range typed {
-		all[name] = value
+	if all == nil {
+		all = map[string]any{}
 	}
-	maps.Copy(all, fields)
+	for name, value := range fields {
+		setField(all, name, value)
+	}
 	body, err := json.Marshal(all)
 	return path, body, err
+}
+
+// setField takes a name as it is if its first part is no object, because limits have names such as client.queue.
+func setField(object map[string]any, name string, value any) {
+	outer, rest, dotted := strings.Cut(name, ".")
+	if inner, ok := object[outer].(map[string]any); ok && dotted {
+		setField(inner, rest, value)
+		return
+	}
+	object[name] = value
 }

@@ -33,3 +33,21 @@ func TestWithFieldsSendsZeros(t *testing.T) {
 		}
 	}
 }
+
+func TestNestedZerosAndNamesOfDots(t *testing.T) {
+	requests := make(chan string, 1)
+	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		requests <- r.RequestURI + string(body)
+		_, _ = io.WriteString(w, "{}")
+	}))
+	defer s.Close()
+	c := client.Client{Server: s.URL, HTTP: s.Client()}
+	ctx := client.WithFields(t.Context(), map[string]any{"mapping.register": 0})
+	if _, err := c.CreateType(ctx, "..", client.NewDeviceType{ID: "t", Mapping: client.Mapping{Preset: "tasmota"}}); err != nil {
+		t.Fatal(err)
+	}
+	if got := <-requests; got != `/api/v1/orgs/%2E%2E/types{"id":"t","mapping":{"preset":"tasmota","register":0}}` {
+		t.Errorf("got %s", got)
+	}
+}

@@ -1074,9 +1074,39 @@ func (c *Client) ForgotPassword(ctx context.Context, in Forgotten) error {
 	return c.Do(ctx, "POST", "/sign-in/forgotten", in, nil)
 }
 
+// GetActionBundle: show a bundle of actions.
+func (c *Client) GetActionBundle(ctx context.Context, org string, id string) (out NamedBundle, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/action-bundles/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetAdministrator: show an administrator.
+func (c *Client) GetAdministrator(ctx context.Context, person string) (out Administrator, err error) {
+	err = c.Do(ctx, "GET", "/server/admins/"+url.PathEscape(person), nil, &out)
+	return out, err
+}
+
 // GetAlarm: show an alarm.
 func (c *Client) GetAlarm(ctx context.Context, org string, id string) (out Alarm, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alarms/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetAlarmRule: show an alarm rule.
+func (c *Client) GetAlarmRule(ctx context.Context, org string, name string) (out AlarmRule, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alarm-rules/"+url.PathEscape(name), nil, &out)
+	return out, err
+}
+
+// GetAlert: show an alert.
+func (c *Client) GetAlert(ctx context.Context, org string, id string) (out Alert, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/alerts/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetAlertChoice: show one of your choices of alerts by e-mail.
+func (c *Client) GetAlertChoice(ctx context.Context, org string) (out OrgAlertChoice, err error) {
+	err = c.Do(ctx, "GET", "/me/alerts/"+url.PathEscape(org), nil, &out)
 	return out, err
 }
 
@@ -1110,6 +1140,12 @@ func (c *Client) GetArtifactRootStatus(ctx context.Context, org string) (out Roo
 	return out, err
 }
 
+// GetArtifactUpload: show an unfinished upload.
+func (c *Client) GetArtifactUpload(ctx context.Context, org string, id string) (out ArtifactUpload, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-uploads/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
 // GetAuditCheckpointQuery chooses what GetAuditCheckpoint does; what is empty is left out.
 type GetAuditCheckpointQuery struct {
 	Org string // The caller's organisation. The checkpoint is the same for all.
@@ -1131,6 +1167,12 @@ func (c *Client) GetAuditRetention(ctx context.Context) (out AuditRetention, err
 	return out, err
 }
 
+// GetAuthority: show a trusted certificate authority.
+func (c *Client) GetAuthority(ctx context.Context, org string, id string) (out Authority, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/authorities/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
 // GetBackupJob: show whether a job is done.
 func (c *Client) GetBackupJob(ctx context.Context, id string) (out BackupJob, err error) {
 	err = c.Do(ctx, "GET", "/backups/jobs/"+url.PathEscape(id), nil, &out)
@@ -1140,6 +1182,12 @@ func (c *Client) GetBackupJob(ctx context.Context, id string) (out BackupJob, er
 // GetBackups: show the places for backups, and their last results.
 func (c *Client) GetBackups(ctx context.Context) (out Backups, err error) {
 	err = c.Do(ctx, "GET", "/backups", nil, &out)
+	return out, err
+}
+
+// GetBatch: show a batch enrolment.
+func (c *Client) GetBatch(ctx context.Context, org string, id string) (out Batch, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/enrolments/"+url.PathEscape(id), nil, &out)
 	return out, err
 }
 
@@ -1222,6 +1270,18 @@ func (c *Client) GetDashboard(ctx context.Context, org string, id string) (out D
 	return out, err
 }
 
+// GetDashboardLink: show a link to a dashboard.
+func (c *Client) GetDashboardLink(ctx context.Context, org string, id string, link string) (out DashboardLink, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/dashboards/"+url.PathEscape(id)+"/links/"+url.PathEscape(link), nil, &out)
+	return out, err
+}
+
+// GetDashboardSharing: show who sees a dashboard.
+func (c *Client) GetDashboardSharing(ctx context.Context, org string, id string) (out DashboardSharing, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/dashboards/"+url.PathEscape(id)+"/sharing", nil, &out)
+	return out, err
+}
+
 // GetDefaultOrg: show the organisation of user names without a prefix.
 func (c *Client) GetDefaultOrg(ctx context.Context) (out DefaultOrg, err error) {
 	err = c.Do(ctx, "GET", "/server/default-org", nil, &out)
@@ -1243,6 +1303,12 @@ func (c *Client) GetDesiredState(ctx context.Context, org string, typ string, id
 // GetDevice: show a device.
 func (c *Client) GetDevice(ctx context.Context, org string, typ string, id string) (out Device, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetDeviceCertificate: show a device's certificate.
+func (c *Client) GetDeviceCertificate(ctx context.Context, org string, typ string, id string, serial string) (out DeviceCertificate, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/certificates/"+url.PathEscape(serial), nil, &out)
 	return out, err
 }
 
@@ -1273,6 +1339,18 @@ func (c *Client) GetDeviceLocation(ctx context.Context, org string, typ string, 
 // GetDeviceManagement: what a managed device supports, and its firmware.
 func (c *Client) GetDeviceManagement(ctx context.Context, org string, typ string, id string) (out Managed, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/management", nil, &out)
+	return out, err
+}
+
+// GetDeviceState: show a device's state in one interface.
+func (c *Client) GetDeviceState(ctx context.Context, org string, typ string, id string, interfaceID string) (out DeviceState, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/states/"+url.PathEscape(interfaceID), nil, &out)
+	return out, err
+}
+
+// GetDownloadToken: show a download token.
+func (c *Client) GetDownloadToken(ctx context.Context, org string, id string) (out DownloadToken, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/artifact-tokens/"+url.PathEscape(id), nil, &out)
 	return out, err
 }
 
@@ -1378,9 +1456,33 @@ func (c *Client) GetIncidentDossier(ctx context.Context, id string, q GetInciden
 	return out, err
 }
 
+// GetInvitation: show an invitation.
+func (c *Client) GetInvitation(ctx context.Context, org string, id string) (out Invitation, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/invitations/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
 // GetIssuer: show an identity provider.
 func (c *Client) GetIssuer(ctx context.Context, org string, name string) (out Issuer, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/issuers/"+url.PathEscape(name), nil, &out)
+	return out, err
+}
+
+// GetLock: show a lock.
+func (c *Client) GetLock(ctx context.Context, org string, id string) (out Lock, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/locks/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetLockOfAll: show a lock of the whole server.
+func (c *Client) GetLockOfAll(ctx context.Context, id string) (out Lock, err error) {
+	err = c.Do(ctx, "GET", "/locks/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetMapping: show the topics of a device type.
+func (c *Client) GetMapping(ctx context.Context, org string, typ string) (out Mapping, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/types/"+url.PathEscape(typ)+"/mapping", nil, &out)
 	return out, err
 }
 
@@ -1393,6 +1495,12 @@ func (c *Client) GetMe(ctx context.Context) (out Me, err error) {
 // GetMember: show a member.
 func (c *Client) GetMember(ctx context.Context, org string, person string) (out Member, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/members/"+url.PathEscape(person), nil, &out)
+	return out, err
+}
+
+// GetMonitor: show a token for metrics.
+func (c *Client) GetMonitor(ctx context.Context, name string) (out Monitor, err error) {
+	err = c.Do(ctx, "GET", "/monitors/"+url.PathEscape(name), nil, &out)
 	return out, err
 }
 
@@ -1420,9 +1528,27 @@ func (c *Client) GetOrgKey(ctx context.Context, org string) (out OrgKey, err err
 	return out, err
 }
 
+// GetOrgServerCertificate: show an organisation's server certificate.
+func (c *Client) GetOrgServerCertificate(ctx context.Context, org string, id string) (out OrgServerCertificate, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/server-certificates/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetOwnAuthority: show one of the server's authorities.
+func (c *Client) GetOwnAuthority(ctx context.Context, serial string) (out OwnAuthority, err error) {
+	err = c.Do(ctx, "GET", "/server/authorities/"+url.PathEscape(serial), nil, &out)
+	return out, err
+}
+
 // GetPartitions: show an organisation's partitions, their load, and the pause of a change.
 func (c *Client) GetPartitions(ctx context.Context, org string) (out OrgPartitions, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/partitions", nil, &out)
+	return out, err
+}
+
+// GetPerson: show a person.
+func (c *Client) GetPerson(ctx context.Context, person string) (out Account, err error) {
+	err = c.Do(ctx, "GET", "/people/"+url.PathEscape(person), nil, &out)
 	return out, err
 }
 
@@ -1447,6 +1573,12 @@ func (c *Client) GetRecovery(ctx context.Context, org string) (out Recovery, err
 // GetRefusal: explain a refusal by its reference number.
 func (c *Client) GetRefusal(ctx context.Context, org string, id string) (out Refusal, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/refusals/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetRegisteredCertificate: show a registered certificate.
+func (c *Client) GetRegisteredCertificate(ctx context.Context, org string, fingerprint string) (out RegisteredCertificate, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/registered-certificates/"+url.PathEscape(fingerprint), nil, &out)
 	return out, err
 }
 
@@ -1477,6 +1609,12 @@ func (c *Client) GetRetained(ctx context.Context, org string, q GetRetainedQuery
 	return out, err
 }
 
+// GetRole: show a role.
+func (c *Client) GetRole(ctx context.Context, org string, role string) (out Role, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/roles/"+url.PathEscape(role), nil, &out)
+	return out, err
+}
+
 // GetRollout: show the progress of a rollout.
 func (c *Client) GetRollout(ctx context.Context, org string, id string) (out Rollout, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/rollouts/"+url.PathEscape(id), nil, &out)
@@ -1495,6 +1633,12 @@ func (c *Client) GetRules(ctx context.Context, org string) (out Rules, err error
 	return out, err
 }
 
+// GetSecondFactor: show one of your second factors.
+func (c *Client) GetSecondFactor(ctx context.Context, id string) (out Factor, err error) {
+	err = c.Do(ctx, "GET", "/me/second-factors/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
 // GetServerKeys: show what protects the master key, and check that it unlocks.
 func (c *Client) GetServerKeys(ctx context.Context) (out ServerKeys, err error) {
 	err = c.Do(ctx, "GET", "/server/keys", nil, &out)
@@ -1507,15 +1651,45 @@ func (c *Client) GetService(ctx context.Context, org string, service string) (ou
 	return out, err
 }
 
+// GetSession: show one of your sessions.
+func (c *Client) GetSession(ctx context.Context, id string) (out Session, err error) {
+	err = c.Do(ctx, "GET", "/me/sessions/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
 // GetShadow: show a named shadow; one that does not exist is empty, and has a warning.
 func (c *Client) GetShadow(ctx context.Context, org string, typ string, id string, shadow string) (out DesiredState, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/shadows/"+url.PathEscape(shadow), nil, &out)
 	return out, err
 }
 
+// GetSignInApp: show a sign-in app.
+func (c *Client) GetSignInApp(ctx context.Context, org string, id string) (out SignInApp, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/sign-in-apps/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetSignInProvider: show a sign-in provider.
+func (c *Client) GetSignInProvider(ctx context.Context, org string, name string) (out SignInProvider, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/sign-in-providers/"+url.PathEscape(name), nil, &out)
+	return out, err
+}
+
+// GetSupport: show a request for support access.
+func (c *Client) GetSupport(ctx context.Context, org string, id string) (out Support, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/support/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
 // GetTeam: show a team.
 func (c *Client) GetTeam(ctx context.Context, org string, team string) (out Team, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/teams/"+url.PathEscape(team), nil, &out)
+	return out, err
+}
+
+// GetTrace: show a trace.
+func (c *Client) GetTrace(ctx context.Context, org string, id string) (out Trace, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/traces/"+url.PathEscape(id), nil, &out)
 	return out, err
 }
 
@@ -1552,6 +1726,12 @@ func (c *Client) GetTypeDefaults(ctx context.Context, org string, typ string) (o
 // GetUser: show an MQTT user.
 func (c *Client) GetUser(ctx context.Context, org string, name string) (out User, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/users/"+url.PathEscape(name), nil, &out)
+	return out, err
+}
+
+// GetWebhook: show a webhook.
+func (c *Client) GetWebhook(ctx context.Context, org string, id string) (out Webhook, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id), nil, &out)
 	return out, err
 }
 
@@ -3034,15 +3214,33 @@ func (c *Client) PresetLimits(ctx context.Context, org string, in LimitPreset) (
 	return out, err
 }
 
+// PreviewAcknowledgement: count the alarms that would be acknowledged.
+func (c *Client) PreviewAcknowledgement(ctx context.Context, org string, in AlarmSelection) (out DeviceSample, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/alarms/acknowledge/preview", in, &out)
+	return out, err
+}
+
 // PreviewCompliance: show how devices comply with current or proposed policies.
 func (c *Client) PreviewCompliance(ctx context.Context, org string, in Policies) (out ListCompliance, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/compliance", in, &out)
 	return out, err
 }
 
+// PreviewDeviceJob: check a job and count its devices, without starting it.
+func (c *Client) PreviewDeviceJob(ctx context.Context, org string, in NewDeviceJob) (out DeviceSample, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/device-jobs/preview", in, &out)
+	return out, err
+}
+
 // PreviewEdgeConfiguration: render a template for a device, without sending it.
 func (c *Client) PreviewEdgeConfiguration(ctx context.Context, org string, device string, in EdgeTemplate) (out EdgeConfiguration, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/edge/"+url.PathEscape(device)+"/preview", in, &out)
+	return out, err
+}
+
+// PreviewGroup: show who would gain and lose devices by a new condition, or by deletion.
+func (c *Client) PreviewGroup(ctx context.Context, org string, group string, in GroupCondition) (out GroupPreview, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/groups/"+url.PathEscape(group)+"/preview", in, &out)
 	return out, err
 }
 
@@ -3645,7 +3843,7 @@ func (c *Client) UpdateDeviceToken(ctx context.Context, org string, typ string, 
 	return out, err
 }
 
-// UpdateGroup: change the description of a resource group.
+// UpdateGroup: change the description or the condition of a resource group.
 func (c *Client) UpdateGroup(ctx context.Context, org string, group string, in GroupDescription) (out Group, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/groups/"+url.PathEscape(group), in, &out)
 	return out, err

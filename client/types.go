@@ -776,7 +776,7 @@ type ConfigurationChange struct {
 	Diff    []string `json:"diff,omitzero"`   // Lines of YAML that begin with +, - or a blank.
 	File    string   `json:"file,omitzero"`
 	ID      string   `json:"id"`              // It changes with the item, and with what the files say about it.
-	Impact  []string `json:"impact,omitzero"` // What it does to the devices that are connected now.
+	Impact  []string `json:"impact,omitzero"` // What it does to connected devices, to access and to data.
 	Line    int64    `json:"line,omitzero"`
 	Name    string   `json:"name,omitzero"`
 	Section string   `json:"section"` // Such as types, or types.mapping.
@@ -786,6 +786,7 @@ type ConfigurationChange struct {
 // ConfigurationDump is as the API has it.
 type ConfigurationDump struct {
 	LeftOut []string `json:"left_out,omitzero"` // What it lacks, and why.
+	Notes   []string `json:"notes,omitzero"`    // Why another organisation would refuse it.
 	Text    string   `json:"text"`              // YAML, without defaults. Secrets are references to environment variables.
 }
 
@@ -1070,8 +1071,9 @@ type DeviceChange struct {
 	Disabled      *bool             `json:"disabled,omitzero"`       // Disabled: its connection is closed at once and new ones are refused.
 	Gateway       *string           `json:"gateway,omitzero"`        // The gateway it is attached to, as type:id; empty for none.
 	Info          *DeviceInfoChange `json:"info,omitzero"`
-	Metadata      map[string]any    `json:"metadata,omitzero"`  // Replaces the custom metadata; up to 8 KiB. Unchanged values that the device reported stay the device's.
-	Registers     *bool             `json:"registers,omitzero"` // Lets a gateway register devices by publishing or subscribing for them.
+	Metadata      map[string]any    `json:"metadata,omitzero"`       // Replaces the custom metadata; up to 8 KiB. Unchanged values that the device reported stay the device's.
+	MetadataPatch map[string]any    `json:"metadata_patch,omitzero"` // Changes only these keys of the metadata. Objects are merged, and null removes a key.
+	Registers     *bool             `json:"registers,omitzero"`      // Lets a gateway register devices by publishing or subscribing for them.
 }
 
 // DeviceCounts is as the API has it.
@@ -1167,6 +1169,13 @@ type DeviceJob struct {
 type DeviceName struct {
 	ID   string `json:"id"`
 	Type string `json:"type"`
+}
+
+// DeviceSample is as the API has it.
+type DeviceSample struct {
+	Count    int64    `json:"count"`
+	Examples []string `json:"examples"`      // Up to 10 of the devices, as TYPE:ID.
+	More     bool     `json:"more,omitzero"` // There may be more than count.
 }
 
 // DeviceSoftware is as the API has it.
@@ -1703,9 +1712,22 @@ type GroupChange struct {
 	Remove []DeviceName `json:"remove,omitzero"`
 }
 
+// GroupCondition is as the API has it.
+type GroupCondition struct {
+	Where string `json:"where,omitzero"` // Without it, the preview is that of deleting the group.
+}
+
 // GroupDescription is as the API has it.
 type GroupDescription struct {
-	Description string `json:"description"`
+	Description string  `json:"description"`
+	Where       *string `json:"where,omitzero"` // A new condition, for a group that has one.
+}
+
+// GroupPreview is as the API has it.
+type GroupPreview struct {
+	Joining DeviceSample `json:"joining"`
+	Leaving DeviceSample `json:"leaving"`
+	Users   []string     `json:"users"` // For people: the accounts, links and settings that gain and lose these devices.
 }
 
 // GroupRole is as the API has it.

@@ -112,7 +112,8 @@ func (s *Service) apply(ctx context.Context, a iam.Actor, x Incident, step *Step
 		after.State = state
 		return s.enter(ctx, tx, a, x, kind, step.Text, &after)
 	}
-	token, err := s.take(audit.Along(ctx, a.Principal, enter), a, x, action, step.Credential)
+	along := audit.Along(ctx, a.Principal, func(tx *store.Tx, _ audit.Event) error { return enter(tx) })
+	token, err := s.take(along, a, x, action, step.Credential)
 	deleted := state == Undone && err != nil && errs.CodeOf(err) == errs.NotFound
 	unchanged := err == nil && after.State == ""
 	if deleted || unchanged { // somebody did it by hand, so no audit record has entered the step

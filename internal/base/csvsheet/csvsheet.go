@@ -75,6 +75,9 @@ func (w *Writer) Text(texts ...string) {
 	}
 }
 
+// JSON adds a cell with a JSON object, which stays valid JSON.
+func (w *Writer) JSON(object string) { w.row = append(w.row, csvcell.EscapeJSON(object)) }
+
 // Number adds a number with all its digits. The cell is empty for NaN and the infinities.
 func (w *Writer) Number(x float64) {
 	if math.IsNaN(x) || math.IsInf(x, 0) {
@@ -140,4 +143,19 @@ func textCell(text string) string {
 		return `="` + text + `"`
 	}
 	return "'" + strings.TrimPrefix(csvcell.Escape(text), "'")
+}
+
+// ReadText reverses Writer.Text. A cell that it would not have written stays as it is,
+// such as 's-Hertogenbosch in a list that somebody has typed.
+func ReadText(cell string) string {
+	inner, opens := strings.CutPrefix(cell, `="`)
+	inner, closes := strings.CutSuffix(inner, `"`)
+	if opens && closes && quotable.MatchString(inner) {
+		return inner
+	}
+	text := csvcell.Unescape(cell)
+	if text != cell && textCell(text) == cell {
+		return text
+	}
+	return cell
 }

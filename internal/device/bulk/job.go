@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -117,6 +118,9 @@ func (n *NewJob) check() error {
 	if n.Filter.Where != "" && strings.TrimSpace(n.Filter.Where) == "" {
 		return errs.E(errs.Invalid, "where is blank; give a condition, or leave it out")
 	}
+	if n.Filter.Search != "" && !inventory.HasTerms(n.Filter.Search) {
+		return errs.E(errs.Invalid, "search has no word, and would find every device; give one, or leave it out")
+	}
 	if err := n.Filter.check(); err != nil {
 		return err
 	}
@@ -126,48 +130,25 @@ func (n *NewJob) check() error {
 // Begin begins a job in the name of a. It returns when that is kept; the job is done then,
 // whether or not a waits for it.
 func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) (Job, error) {
-	if a.Scoped {
-		return Job{}, errs.E(errs.Denied, "an application that acts on your behalf cannot start jobs; do it yourself")
-	}
-	if err := n.check(); err != nil {
-		return Job{}, err
-	}
-	if err := s.Access.May(ctx, a, org, n.Action.needs(), rbac.SomeDevices); err != nil {
-		return Job{}, err
-	}
-	if n.Action.Do == Lock {
-		if err := s.Access.May(ctx, a, org, rbac.LockWrite, rbac.WholeOrg); err != nil {
-			return Job{}, err
-		}
-	}
-	if n.Action.Do == Erase {
-		if err := s.Devices.MayErase(ctx, a, org); err != nil {
-			return Job{}, err
-		}
-	}
-	if err := s.checkGroup(ctx, a, org, n.Action.Group); err != nil {
-		return Job{}, err
-	}
-	total, err := s.Count(ctx, a, org, n)
+	chosen, err := s.prepare(ctx, a, org, &n)
 	if err != nil {
 		return Job{}, err
-	}
-	if n.Action.Do == Lock && total > records.MaxLocks {
-		return Job{}, errs.E(errs.Invalid, "this would take %d locks, and an organisation may have %d; disable the devices instead, or lock their type",
-			total, records.MaxLocks)
 	}
 	id, err := uuid.NewV7()
 	if err != nil {
 		return Job{}, fmt.Errorf("make id: %w", err)
 	}
-	j := Job{NewJob: n, Org: org, ID: id.String(), Maker: a.Principal, Created: s.Now().UTC().Truncate(time.Microsecond), State: Running, Total: total}
+	j := Job{NewJob: n, Org: org, ID: id.String(), Maker: a.Principal, Created: s.Now().UTC().Truncate(time.Microsecond), State: Running}
+	if !chosen.More {
+		j.Total = chosen.Count
+	}
 	// What it may do follows from who it is. The session may end; the job goes on.
 	j.by = iam.Actor{Principal: a.Principal, Address: a.Address, RequestID: j.ID, Verified: a.Verified, Provider: a.Provider, Within: a.Within}
 	j.baseline, err = s.baselineOf(ctx, j)
 	if err != nil {
 		return Job{}, outage.Wrap(err)
 	}
-	j.foundNone = s.findsNone(ctx, j)
+	j.foundNone = chosen.Count == 0
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error { return s.insert(ctx, tx, a, j) })
 	if err != nil {
 		return Job{}, outage.Wrap(err)
@@ -192,35 +173,6 @@ func (s *Service) checkGroup(ctx context.Context, a iam.Actor, org auth.OrgID, i
 		return err
 	}
 	return g.CheckManual()
-}
-
-// Count returns how many devices a job would be about; 0: none, or that is not known.
-func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) (int64, error) {
-	f := n.Filter
-	searched, needed := f.OfInventory()
-	switch {
-	case n.fitsSelector():
-		return s.countSelected(ctx, a, org, n)
-	case len(n.Devices) > 0:
-		return int64(len(n.Devices)), nil
-	case needed:
-		counts, err := s.Inventory.Count(ctx, a, org, searched)
-		return int64(counts.Of(f.State)), err
-	case f.Group != "":
-		all, more, err := s.Find(ctx, a, org, f, iam.Page{Limit: maxPage})
-		if more != "" {
-			return 0, err
-		}
-		return int64(len(all)), err
-	case f.State == Connected || f.State == Away:
-		return 0, nil
-	}
-	of := devices.DeviceFilter{Type: f.Type, Prefix: f.Prefix, Gateway: f.Gateway}
-	if f.State == Disabled {
-		yes := true
-		of.Disabled = &yes
-	}
-	return s.Devices.CountDevices(ctx, a, org, of)
 }
 
 func (s *Service) insert(ctx context.Context, tx *store.Tx, a iam.Actor, j Job) error {

@@ -1,6 +1,7 @@
 package bulk
 
 import (
+	"context"
 	"fmt"
 	"iter"
 	"os"
@@ -10,7 +11,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/base/testtier"
+	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -68,9 +71,12 @@ func newWorld(t testing.TB, devices int) *world {
 			must(t, d.Err)
 		}
 	}
-	return &world{New(Config{DB: db, Access: r.Access, Devices: r.Devices, Locks: r.Locks, Log: log, Atomically: r.Atomically,
+	w := &world{New(Config{DB: db, Access: r.Access, Devices: r.Devices, Locks: r.Locks, Log: log, Atomically: r.Atomically,
 		Manage:   mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Engine: e, Log: log}),
 		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})}), base.Audit, r}
+	w.Inventory = inventory.New(inventory.Config{DB: db, Devices: r.Devices, Presence: w.Presence, Refusals: r.RefusalLog, Log: log,
+		Alarms: func(context.Context, auth.OrgID) (nameset.Set, error) { return nameset.Set{}, nil }})
+	return w
 }
 
 // disabled returns how many devices of an organisation are.

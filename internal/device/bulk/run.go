@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -64,7 +65,7 @@ func (s *Service) some(ctx context.Context, j Job) error {
 		j.State, j.Problem = Stopped, errs.Message(err)
 		return s.note(ctx, j, 0, nil)
 	}
-	failures, err := s.do(ctx, j, devices)
+	failures, err := s.do(countingDeletions(ctx, j), j, devices)
 	if err != nil {
 		return err
 	}
@@ -77,6 +78,20 @@ func (s *Service) some(ctx context.Context, j Job) error {
 		}
 	}
 	return s.note(ctx, j, len(devices), failures)
+}
+
+// countingDeletions has each deletion counted in its own transaction, since a filter does not find the device again
+// after a crash. note then replaces that count.
+func countingDeletions(ctx context.Context, j Job) context.Context {
+	if j.Action.Do != Delete && j.Action.Do != Erase || len(j.Devices) > 0 {
+		return ctx
+	}
+	return audit.Along(ctx, j.by.Principal, func(tx *store.Tx, e audit.Event) error {
+		if e.Action != "device.delete" {
+			return nil
+		}
+		return store.Exec(ctx, tx, `UPDATE device_job SET done = done + 1 WHERE org = $1 AND id = $2`, j.Org, j.ID)
+	})
 }
 
 // temporary reports whether something may work a little later.
@@ -114,10 +129,10 @@ func (s *Service) note(ctx context.Context, j Job, looked int, failures []Failur
 		if j.State != Running {
 			ended = s.Now().UnixMicro()
 		}
-		const q = `UPDATE device_job SET position = $3, done = done + $4, failed = failed + $5,
+		const q = `UPDATE device_job SET position = $3, done = $4, failed = failed + $5,
 			state = CASE WHEN state = 'running' THEN $6 ELSE state END, problem = $7, ended_at = CASE WHEN state = 'running' THEN $8 ELSE ended_at END
 			WHERE org = $1 AND id = $2`
-		if _, err := tx.ExecContext(ctx, q, j.Org, j.ID, j.position, looked-len(failures), len(failures), j.State, j.Problem, ended); err != nil {
+		if _, err := tx.ExecContext(ctx, q, j.Org, j.ID, j.position, j.Done+int64(looked-len(failures)), len(failures), j.State, j.Problem, ended); err != nil {
 			return fmt.Errorf("note progress: %w", err)
 		}
 		for i, f := range failures {

@@ -38,15 +38,6 @@ func (s *Service) selection(ctx context.Context, a iam.Actor, org auth.OrgID, n 
 	return ctx, selection, outage.Wrap(err)
 }
 
-func (s *Service) countSelected(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) (int64, error) {
-	ctx, selection, err := s.selection(ctx, a, org, n)
-	if err != nil {
-		return 0, err
-	}
-	count, err := selection.Count(ctx, s.DB)
-	return int64(count), outage.Wrap(err)
-}
-
 // next returns the devices to which j comes now, and its position behind them; "": these are the last.
 // It refuses a job whose maker has lost the right to it, or a group of its devices.
 func (s *Service) next(ctx context.Context, j Job) ([]records.DeviceName, string, error) {
@@ -97,13 +88,4 @@ func (s *Service) nextBatch(ctx context.Context, j Job) ([]records.DeviceName, s
 		return batch.Devices, "", err
 	}
 	return batch.Devices, batch.Cursor.Type + ":" + batch.Cursor.ID, nil
-}
-
-// findsNone reports whether a new job is known to have no devices. If they cannot be read, the job itself says so later.
-func (s *Service) findsNone(ctx context.Context, j Job) bool {
-	if j.Total > 0 || j.fitsSelector() {
-		return j.Total == 0
-	}
-	names, next, err := s.nextFound(ctx, j)
-	return err == nil && len(names) == 0 && next == ""
 }

@@ -73,3 +73,29 @@ func TestJobStopsWhenItsMakerLosesDevices(t *testing.T) {
 		}
 	}
 }
+
+// The server stops after some deletions, and before it has noted how far the job is.
+func TestDeletionsBeforeACrashAreCounted(t *testing.T) {
+	w, ctx := newWorld(t, 30), t.Context()
+	j, err := w.Begin(ctx, root, ours, NewJob{Action: Action{Do: Delete}})
+	must(t, err)
+	_, err = w.do(countingDeletions(ctx, j), j, names("d000", "d001"))
+	must(t, err)
+	must(t, w.work(ctx))
+	if got := read(t, w, j); got.State != Done || got.Done != 30 || got.Note() != "" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestJobStopsWhenItsGroupGetsAnotherCondition(t *testing.T) {
+	w, ctx := newWorld(t, 3), t.Context()
+	_, err := w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g", Where: `id = "d000"`})
+	must(t, err)
+	j, err := w.Begin(ctx, root, ours, NewJob{Action: Action{Do: Disable}, Filter: Filter{Group: "g"}})
+	must(t, err)
+	must(t, w.Devices.SetGroupCondition(ctx, root, ours, "g", `type = "t"`))
+	must(t, w.work(ctx))
+	if got := read(t, w, j); got.State != Stopped || w.disabled(t, ours) != 0 {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -37,6 +37,9 @@ func (s *Service) selectFirst(ctx context.Context, reach devices.Reach, r Reques
 	if err != nil {
 		return nil, err
 	}
+	if err := reach.CheckCondition(ctx, s.cfg.DB, r.Where); err != nil {
+		return nil, err
+	}
 	var batch devices.Batch
 	for !batch.Done && len(names) < enough {
 		batch, err = selection.Next(ctx, s.cfg.DB, batch.Cursor, s.batch)

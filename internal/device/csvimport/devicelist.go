@@ -6,6 +6,7 @@ package csvimport
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/keepmq/keepmq/internal/base/csvsheet"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/textfile"
@@ -36,7 +38,8 @@ type Device struct {
 	Token   string            `json:"token,omitempty"`
 	Info    map[string]string `json:"info,omitempty"`
 
-	Metadata map[string]any `json:"metadata,omitempty"` // its values are texts
+	Metadata map[string]any `json:"metadata,omitempty"`
+	Groups   []string       `json:"groups,omitempty"` // to which a request of its own adds it
 
 	Fingerprint string `json:"fingerprint,omitempty"` // of a certificate, which a request of its own registers
 }
@@ -120,14 +123,14 @@ func (h header) device(cells []string, defaultType string) (Device, error) {
 		case i >= len(h.fields):
 			return Device{}, fmt.Errorf("there are more cells than the header's %d; put quotes around text that contains %q", len(h.fields), h.Separator)
 		case h.fields[i] == "":
-		case textfile.Rounded.MatchString(cell):
-			return Device{}, fmt.Errorf("%s was rounded by the spreadsheet; format the column as text and enter it again", h.fields[i])
-		case utf8.RuneCountInString(cell) > maxInfo:
-			return Device{}, fmt.Errorf("%s has more than %d characters", h.fields[i], maxInfo)
-		default: // a cell may have several lines, a device's details may not
-			text := safetext.JoinLines(cell)
-			if !safetext.IsLine(text, maxInfo) {
-				return Device{}, fmt.Errorf("%s has control characters; remove them", h.fields[i])
+		case h.fields[i] == objectField:
+			values[objectField] = cell
+		case h.fields[i] == groupsField:
+			values[groupsField] = csvsheet.ReadText(cell)
+		default:
+			text, err := readText(cell)
+			if err != nil {
+				return Device{}, fmt.Errorf("%s %w", h.fields[i], err)
 			}
 			values[h.fields[i]] = text
 		}
@@ -137,6 +140,16 @@ func (h header) device(cells []string, defaultType string) (Device, error) {
 		return values[field]
 	}
 	d := Device{Type: cmp.Or(take("type"), defaultType), ID: take("id"), Gateway: take("gateway"), Token: take("token"), Info: values}
+	if ids := take(groupsField); ids != "" {
+		d.Groups = strings.Fields(strings.ReplaceAll(ids, ",", " "))
+	}
+	if object := take(objectField); object != "" {
+		decoder := json.NewDecoder(strings.NewReader(object))
+		decoder.UseNumber()
+		if !json.Valid([]byte(object)) || decoder.Decode(&d.Metadata) != nil {
+			return d, fmt.Errorf(`%s must be an object such as {"floor": 2}; for plain text, use a column metadata.KEY`, objectField)
+		}
+	}
 	for field := range values {
 		key, ok := strings.CutPrefix(field, metadataPrefix)
 		if !ok {
@@ -154,6 +167,24 @@ func (h header) device(cells []string, defaultType string) (Device, error) {
 		}
 	}
 	return d, d.check()
+}
+
+// readText returns the text of a cell. Its error continues a sentence that begins with the field.
+func readText(cell string) (string, error) {
+	if textfile.Rounded.MatchString(cell) {
+		return "", errors.New("was rounded by the spreadsheet; format the column as text and enter it again")
+	}
+	text := csvsheet.ReadText(cell)
+	if utf8.RuneCountInString(text) > maxInfo {
+		return "", fmt.Errorf("has more than %d characters", maxInfo)
+	}
+	if !safetext.IsLine(text, maxInfo) { // a cell may have several lines, a device's details may not
+		text = safetext.JoinLines(text)
+	}
+	if !safetext.IsLine(text, maxInfo) {
+		return "", errors.New("has control characters; remove them")
+	}
+	return text, nil
 }
 
 var tokenForm = regexp.MustCompile(`^[!-~]{8,36}$`)

@@ -18,7 +18,14 @@ var columns = map[string]string{
 	"firmware": "firmware_version", "firmwareversion": "firmware_version",
 	"hardware": "hardware_version", "hardwareversion": "hardware_version",
 	"place": "descriptive_location", "location": "descriptive_location", "descriptivelocation": "descriptive_location",
+	"groupids": groupsField, "metadatajson": objectField,
 }
+
+// These fields have unusual titles, so that a column "Group" in somebody's list grants no access.
+const (
+	groupsField = "group ids"
+	objectField = "metadata JSON"
+)
 
 // A header is the row with the titles of the columns.
 type header struct {
@@ -42,7 +49,7 @@ func findHeader(text string) (header, error) {
 
 func (h *header) mapColumns() error {
 	titled := 0
-	for _, title := range h.Titles {
+	for i, title := range h.Titles {
 		if strings.TrimSpace(title) != "" {
 			titled++
 		}
@@ -50,6 +57,9 @@ func (h *header) mapColumns() error {
 			return tooManyColumns(h.Line, len(h.Titles))
 		}
 		field := fieldOf(title)
+		if h.isReading(i) {
+			field = ""
+		}
 		if field != "" && slices.Contains(h.fields, field) {
 			return fmt.Errorf("line %d: two columns mean %s; rename or remove one", h.Line, field)
 		}
@@ -59,6 +69,17 @@ func (h *header) mapColumns() error {
 		h.fields = append(h.fields, field)
 	}
 	return nil
+}
+
+// isReading reports whether a column is one of the three that an export has for a channel, which may be called "model".
+func (h *header) isReading(column int) bool {
+	for first := max(column-2, 0); first <= column && first+2 < len(h.Titles); first++ {
+		channel := h.Titles[first]
+		if h.Titles[first+1] == channel+" unit" && strings.HasPrefix(h.Titles[first+2], channel+" time (") {
+			return true
+		}
+	}
+	return false
 }
 
 // metadataPrefix begins the title, and the field, of a column that sets one key of the metadata.

@@ -36,12 +36,14 @@ type Row struct {
 
 	token       secret.String
 	fingerprint string
+	groups      []string
 }
 
 // A Plan says what an import would do and, once it has been applied, what it did.
 type Plan struct {
 	Rows     []Row
 	NewTypes []records.DeviceType
+	Groups   []string // to which it adds devices
 	Mistakes []string // the first few, with their lines; a plan that has any must not be applied
 }
 
@@ -94,7 +96,7 @@ func (im Importer) Plan(ctx context.Context, list []Device) (*Plan, error) {
 		classes[d.Type+":"+d.ID] = d.Class
 	}
 	for _, d := range list {
-		row := Row{Line: d.Line, Record: d.record(), Outcome: Exists, token: secret.New(d.Token), fingerprint: d.Fingerprint}
+		row := Row{Line: d.Line, Record: d.record(), Outcome: Exists, token: secret.New(d.Token), fingerprint: d.Fingerprint, groups: d.Groups}
 		if name := d.Type + ":" + d.ID; classes[name] == "" {
 			row.Outcome, classes[name] = New, typeClasses[d.Type]
 		}
@@ -110,6 +112,9 @@ func (im Importer) Plan(ctx context.Context, list []Device) (*Plan, error) {
 		case typeClasses[d.Type] == records.ClassGateway:
 			p.mistake(d.Line, "%s is a gateway itself, and cannot be behind one", d.ID)
 		}
+	}
+	if err := im.planGroups(ctx, p); err != nil {
+		return nil, err
 	}
 	return p, im.checkCertificates(ctx, p)
 }
@@ -200,9 +205,10 @@ func (im Importer) Apply(ctx context.Context, p *Plan) {
 			row.note(made[i])
 		}
 	}
+	im.addToGroups(ctx, p, Created)
 }
 
-// Update gives the existing devices the details that their rows have. Empty cells change nothing, nor do tokens and gateways.
+// Update gives the existing devices the details and groups that their rows have. Empty cells change nothing, nor do tokens and gateways.
 func (im Importer) Update(ctx context.Context, p *Plan) {
 	for i := range p.Rows {
 		row := &p.Rows[i]
@@ -219,6 +225,7 @@ func (im Importer) Update(ctx context.Context, p *Plan) {
 			row.Outcome, row.Problem = Failed, errs.Message(err)
 		}
 	}
+	im.addToGroups(ctx, p, Exists, Updated)
 }
 
 func (r *Row) note(made devices.MadeDevice) {

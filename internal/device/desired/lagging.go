@@ -61,7 +61,7 @@ func (s *Service) Lagging(ctx context.Context, a iam.Actor, org auth.OrgID, f Fi
 			if err != nil {
 				return err
 			}
-			matching, err := tx.matching(ctx, f.Where, candidates)
+			matching, err := tx.matching(ctx, s.cfg.Devices.WholeOrg(org), f.Where, candidates)
 			if err != nil {
 				return err
 			}
@@ -144,11 +144,11 @@ func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, previous
 }
 
 // matching returns those of the names that meet a condition, in their order.
-func (tx *session) matching(ctx context.Context, where string, names []records.DeviceName) ([]records.DeviceName, error) {
+func (tx *session) matching(ctx context.Context, fleet devices.Reach, where string, names []records.DeviceName) ([]records.DeviceName, error) {
 	if where == "" {
 		return names, nil
 	}
-	selection, err := devices.WholeOrg(tx.org).Select(ctx, tx.Tx, selector.Selector{Where: where, Devices: names})
+	selection, err := fleet.Select(ctx, tx.Tx, selector.Selector{Where: where, Devices: names})
 	if err != nil || len(names) == 0 {
 		return nil, err
 	}

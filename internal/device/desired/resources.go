@@ -40,6 +40,7 @@ var Resources = []resource.Resource{{
 		{Part: "group-defaults", Phase: resource.Groups, Name: "{id}",
 			Apply: resource.Send(http.MethodPatch, "/groups/{id}/desired-state", resource.Fields("desired"))},
 	},
+	Config: []resource.Section{defaultsSection("types", "type"), defaultsSection("groups", "group")},
 }}
 
 const shadowPath = "/devices/{type}/{id}/shadows/{shadow}"

@@ -85,7 +85,8 @@ func New(c Config) *Service {
 	s.queue = c.Downlink.NewQueue(source{s})
 	c.Downlink.OnSubscribe(s.subscribed)
 	c.Devices.AddDependent(dependent{s})
-	c.Devices.AddGroupUse(`SELECT 1 FROM state_group_default WHERE org = $1 AND id = $2 AND body IS NOT NULL`)
+	c.Devices.AddGroupUse(devices.GroupUse{Noun: "default state",
+		Query: `SELECT '' FROM state_group_default WHERE org = $1 AND id = $2 AND body IS NOT NULL`})
 	c.Devices.Watch(dependent{s})
 	return s
 }

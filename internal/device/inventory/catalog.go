@@ -129,13 +129,16 @@ func (c *catalog) refresh(ctx context.Context) error {
 }
 
 // choose picks a page, with the alarms and refusals that there are now.
-func (c *catalog) choose(p *page, alarms nameset.Set, refusals []refusal.Refusal) choice {
+func (c *catalog) choose(p *page, alarms nameset.Set, refusals []refusal.Refusal) (choice, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if condition := p.selection.condition; condition != nil && !condition.canDecide(&c.index) {
+		return choice{}, errNotInSummaries
+	}
 	c.index.setTrouble(alarms, lastRefusals(refusals))
 	chosen := p.of(&c.index, c.views.of(p))
 	chosen.counts.MoreRefused = refusal.Crowded(refusals) && chosen.counts.Refused > 0 && chosen.counts.Offline > 0
-	return chosen
+	return chosen, nil
 }
 
 // size returns about how many devices there are.

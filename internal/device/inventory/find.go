@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -105,7 +106,16 @@ func (s *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, q Query
 }
 
 func (s *Service) choose(ctx context.Context, a iam.Actor, org auth.OrgID, q Query) (choice, error) {
-	sel, err := s.newSelection(ctx, a, org, q.Filter)
+	chosen, err := s.chooseWith(ctx, a, org, q, newSummaryCondition(q.Where))
+	if errors.Is(err, errNotInSummaries) {
+		return s.chooseWith(ctx, a, org, q, nil)
+	}
+	return chosen, err
+}
+
+// chooseWith leaves the query's condition to the registry if condition is nil.
+func (s *Service) chooseWith(ctx context.Context, a iam.Actor, org auth.OrgID, q Query, condition *summaryCondition) (choice, error) {
+	sel, err := s.newSelection(ctx, a, org, q.Filter, condition)
 	if err != nil {
 		return choice{}, err
 	}
@@ -136,17 +146,17 @@ func (s *Service) choose(ctx context.Context, a iam.Actor, org auth.OrgID, q Que
 	refusals := s.Refusals.List(string(org))
 	if p.by == ByChannel {
 		if p.after == nil && p.values.indexBest(p.descending, p.size) {
-			if chosen := c.choose(p, alarms, refusals); chosen.endsWithNumber() {
-				return chosen, nil
+			if chosen, err := c.choose(p, alarms, refusals); err != nil || chosen.endsWithNumber() {
+				return chosen, err
 			}
 		}
 		p.values.indexAll()
 	}
-	return c.choose(p, alarms, refusals), nil
+	return c.choose(p, alarms, refusals)
 }
 
 // newSelection checks the caller and the filter, and gathers what the summaries do not have.
-func (s *Service) newSelection(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter) (*selection, error) {
+func (s *Service) newSelection(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, condition *summaryCondition) (*selection, error) {
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
@@ -154,12 +164,16 @@ func (s *Service) newSelection(ctx context.Context, a iam.Actor, org auth.OrgID,
 	if err := f.Check(); err != nil {
 		return nil, err
 	}
-	sel := &selection{Filter: f, caller: a.Principal}
+	sel := &selection{Filter: f, caller: a.Principal, condition: condition}
 	sel.terms, err = parseSearch(f.Search)
 	if err != nil {
 		return nil, err
 	}
-	sel.within, err = s.Devices.Matcher(ctx, reach, selector.Selector{Where: f.Where})
+	var inRegistry selector.Selector
+	if condition == nil {
+		inRegistry.Where = f.Where
+	}
+	sel.within, err = s.Devices.Matcher(ctx, reach, inRegistry)
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,8 @@ type index struct {
 	gateways map[unique.Handle[records.DeviceName]]*gateway // that devices are, or were, attached to
 	alarms   nameset.Set                                    // as Config.Alarms returns them
 	refusals map[records.DeviceName]int64
+
+	lacksMetadata, lacksFirmware bool // of some device, now or earlier, the summary has not all of it
 }
 
 // A gateway is what the state of its devices depends on.
@@ -70,6 +72,8 @@ func (x *index) fill(all []summary) {
 func (x *index) adopt(b *block, devices ...summary) {
 	x.touch(b)
 	for _, d := range devices {
+		x.lacksMetadata = x.lacksMetadata || d.lacksMetadata
+		x.lacksFirmware = x.lacksFirmware || len(d.firmware.Value()) >= maxFirmware
 		if d.gateway != noGateway {
 			x.gateway(d.gateway).blocks[b] = struct{}{}
 		}

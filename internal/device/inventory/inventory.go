@@ -2,7 +2,7 @@
 //
 // No index that both databases have finds a part of a word, or sorts by a state that comes
 // from three places. So the package keeps a summary of each device in memory, about 130
-// bytes, in blocks. A search skips the blocks that cannot have its words, and a repeated query
+// bytes and its metadata, in blocks. A search skips the blocks that cannot have its words, and a repeated query
 // skips those that have not changed. The summaries of an organisation are read on
 // first use, or at the start if it is large. After that, the registry and presence name the devices that change, and only
 // those are read again: a query sees every change that was committed before it.

@@ -13,8 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-const selectSummaries = `SELECT d.type, d.id, d.gateway_type, d.gateway_id, d.disabled, d.info, ` + presence.OwnConnection +
-	records.FromAllDevices + presence.JoinOwnConnection + `WHERE d.org = $1 AND `
+const selectSummaries = `SELECT d.type, d.id, d.gateway_type, d.gateway_id, d.disabled, d.info, ` + records.OwnersMetadata + `, ` +
+	presence.OwnConnection + records.FromAllDevices + presence.JoinOwnConnection + `WHERE d.org = $1 AND `
 
 // readAfter reads up to limit devices that follow one in the order of the table.
 func readAfter(ctx context.Context, db store.DB, org auth.OrgID, after records.DeviceName, limit int) ([]summary, error) {
@@ -54,9 +54,9 @@ func read(ctx context.Context, db store.DB, condition string, args ...any) (all 
 func scan(rows *sql.Rows) (summary, error) {
 	var name, gateway records.DeviceName
 	var disabled, connected bool
-	var stored string
+	var stored, metadata string
 	var leftAt, reportedAt int64
-	if err := rows.Scan(&name.Type, &name.ID, &gateway.Type, &gateway.ID, &disabled, &stored, &connected, &leftAt, &reportedAt); err != nil {
+	if err := rows.Scan(&name.Type, &name.ID, &gateway.Type, &gateway.ID, &disabled, &stored, &metadata, &connected, &leftAt, &reportedAt); err != nil {
 		return summary{}, err
 	}
 	info := records.DeviceInfo{
@@ -69,5 +69,6 @@ func scan(rows *sql.Rows) (summary, error) {
 	d := summarise(name, gateway, info)
 	d.disabled, d.connected, d.leftAt = disabled, connected, leftAt
 	d.reportedAt = reportedAt
+	d.addMetadata(metadata)
 	return d, nil
 }

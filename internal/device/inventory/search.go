@@ -119,3 +119,9 @@ func parseSearch(search string) ([]string, error) {
 	slices.SortStableFunc(terms, func(a, b string) int { return len(b) - len(a) })
 	return terms, nil
 }
+
+// HasTerms reports whether a search has more than spaces and quotation marks.
+func HasTerms(search string) bool {
+	terms, err := parseSearch(search)
+	return err != nil || len(terms) > 0
+}

@@ -11,10 +11,11 @@ import (
 // A selection is one caller's filter, ready to be applied to summaries. It is for one query.
 type selection struct {
 	Filter
-	caller  auth.Principal
-	terms   []string
-	within  devices.Matcher // the caller's reach, the group and the condition
-	alarmed devices.Matcher // the devices whose alarms the caller may see
+	caller    auth.Principal
+	terms     []string
+	within    devices.Matcher // the caller's reach, the group, and the condition unless it is the next field
+	condition *summaryCondition
+	alarmed   devices.Matcher // the devices whose alarms the caller may see
 }
 
 // matches applies all of the filter but its State.
@@ -27,7 +28,7 @@ func (s *selection) matches(d *summary) bool {
 		!d.contains(s.terms):
 		return false
 	}
-	return isWithin(s.within, d)
+	return isWithin(s.within, d) && (s.condition == nil || s.condition.matches(d))
 }
 
 func isWithin(m devices.Matcher, d *summary) bool {

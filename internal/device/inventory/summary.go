@@ -10,7 +10,7 @@ import (
 
 // A summary is what a device is searched, sorted and counted by.
 type summary struct {
-	text       string // its ID, followed by the folded text that searches look in
+	text       string // its ID, followed by the folded text that searches look in, and its metadata
 	typ        unique.Handle[string]
 	firmware   unique.Handle[string]
 	gateway    unique.Handle[records.DeviceName]
@@ -21,6 +21,9 @@ type summary struct {
 	idLength   uint8
 	connected  bool
 	disabled   bool
+
+	metadataLength uint8
+	lacksMetadata  bool // it has more than maxMetadata
 }
 
 var noGateway = unique.Make(records.DeviceName{})
@@ -37,7 +40,17 @@ func summarise(name, gateway records.DeviceName, info records.DeviceInfo) summar
 
 func (d *summary) id() string { return d.text[:d.idLength] }
 
-func (d *summary) searched() string { return d.text[d.idLength:] }
+func (d *summary) searched() string { return d.text[d.idLength : len(d.text)-int(d.metadataLength)] }
+
+func (d *summary) metadata() string { return d.text[len(d.text)-int(d.metadataLength):] }
+
+func (d *summary) addMetadata(text string) {
+	d.lacksMetadata = len(text) > maxMetadata
+	if !d.lacksMetadata {
+		d.text += text
+		d.metadataLength = uint8(len(text)) //nolint:gosec // it is at most maxMetadata
+	}
+}
 
 func (d *summary) name() records.DeviceName {
 	return records.DeviceName{Type: d.typ.Value(), ID: d.id()}

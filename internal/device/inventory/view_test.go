@@ -89,7 +89,8 @@ func allPages(t *testing.T, c *catalog, sel *selection, alarms nameset.Set) ([]r
 	for {
 		p, err := newPage(sel, "-"+ByLastSeen, requested)
 		must(t, err)
-		chosen := c.choose(p, alarms, nil)
+		chosen, err := c.choose(p, alarms, nil)
+		must(t, err)
 		all = append(all, chosen.names...)
 		if chosen.next == "" {
 			return all, chosen.counts

@@ -1,5 +1,11 @@
 package presence
 
+import (
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/iam/selector"
+)
+
 // SQL for queries of other packages that have a row t with the columns org, type and
 // device, and its device d from records.JoinDevice.
 const (
@@ -23,3 +29,11 @@ const (
 	// or a gateway last sent an event for it. The times may be 0.
 	OwnConnection = `COALESCE(c.connected, FALSE), COALESCE(c.disconnected_at, 0), COALESCE(r.reported_at, 0)`
 )
+
+// lastSeenColumns are two times: when a device d was last connected itself, and when it last reported through
+// another client or, if it never did, its gateway was connected. The later one is what the list of devices shows.
+var lastSeenColumns = fmt.Sprintf(`COALESCE((%[1]s c.uid = d.uid
+		AND c.client = CASE d.class WHEN 'Gateway' THEN 'g:' ELSE 'd:' END || d.org || ':' || d.type || ':' || d.id), 0),
+	COALESCE((SELECT r.reported_at FROM last_report r WHERE r.org = d.org AND r.type = d.type AND r.device = d.id),
+		(%[1]s c.client = 'g:' || d.org || ':' || d.gateway_type || ':' || d.gateway_id), 0)`,
+	fmt.Sprintf(`SELECT CASE WHEN c.connected THEN %d ELSE c.disconnected_at END FROM client_state c WHERE c.org = d.org AND`, selector.SeenNow))

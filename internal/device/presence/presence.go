@@ -113,6 +113,9 @@ func New(c Config) *Service {
 	if c.Settle != nil {
 		s.early = map[key]bool{}
 	}
+	if c.DeviceRegistry != nil {
+		c.DeviceRegistry.SetLastSeen(lastSeenColumns)
+	}
 	s.reports.byOrg = map[auth.OrgID]*reportQueue{}
 	s.mapped = newMappedDevices(s.note)
 	return s

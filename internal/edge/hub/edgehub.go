@@ -78,7 +78,8 @@ func New(c Config) *Service {
 	s := &Service{Config: c, agents: map[auth.OrgID]map[device]*agent{}, started: c.Now(), fleetWake: background.NewSignal(), batch: roundBatch}
 	c.Devices.Watch(registryWatcher{s})
 	c.Devices.AddDependent(registryWatcher{s})
-	c.Devices.AddGroupUse(`SELECT 1 FROM edge_fleet WHERE org = $1 AND replace(settings, '"group":"' || $2 || '"', '') <> settings`)
+	c.Devices.AddGroupUse(devices.GroupUse{Noun: "edge fleet", Read: rbac.DeviceRead,
+		Query: `SELECT name FROM edge_fleet WHERE org = $1 AND replace(settings, '"group":"' || $2 || '"', '') <> settings`})
 	return s
 }
 

@@ -19,6 +19,8 @@ type Baseline struct {
 	All bool `json:"all,omitempty"`
 	// Groups has the groups that the work depends on, each with its time of creation, which tells it from a later one of its name.
 	Groups map[string]int64 `json:"groups,omitempty"`
+	// Where is the condition of the chosen group, by its id. Another one could take in devices that nobody has counted.
+	Where map[string]string `json:"where,omitempty"`
 	// Devices is how many a limited maker has chosen. It is 0 for other makers, and if it is not known.
 	Devices int64 `json:"devices,omitempty"`
 }
@@ -34,22 +36,25 @@ func (x Reach) Baseline(ctx context.Context, from store.Viewer, group string, co
 		groups = []string{group}
 	}
 	for _, id := range groups {
-		created, err := x.groupCreated(ctx, from, id)
+		created, where, err := x.groupCreated(ctx, from, id)
 		if err != nil {
 			return Baseline{}, err
 		}
 		b.Groups[id] = created
+		if id == group && where != "" {
+			b.Where = map[string]string{id: where}
+		}
 	}
 	return b, nil
 }
 
-// groupCreated returns when a group was created, in microseconds, or 0 if it is deleted.
-func (x Reach) groupCreated(ctx context.Context, from store.Viewer, id string) (int64, error) {
+// groupCreated returns when a group was created, in microseconds, or 0 if it is deleted; and its condition.
+func (x Reach) groupCreated(ctx context.Context, from store.Viewer, id string) (int64, string, error) {
 	g, err := store.Read(ctx, from, func(tx *store.Tx) (records.Group, error) { return records.ReadGroup(ctx, tx, x.org, id) })
 	if errs.CodeOf(err) == errs.NotFound || g.State == records.GroupDeleting {
-		return 0, nil
+		return 0, "", nil
 	}
-	return g.Created.UnixMicro(), err
+	return g.Created.UnixMicro(), g.Where, err
 }
 
 // Check says why the work must stop, if its maker has lost some of its reach. Call it after reading
@@ -59,12 +64,14 @@ func (b Baseline) Check(ctx context.Context, from store.Viewer, now Reach) error
 		return errs.E(errs.Denied, "the account that began it has been limited to groups since")
 	}
 	for _, id := range slices.Sorted(maps.Keys(b.Groups)) {
-		created, err := now.groupCreated(ctx, from, id)
+		created, where, err := now.groupCreated(ctx, from, id)
 		switch {
 		case err != nil:
 			return err
 		case created != b.Groups[id]:
 			return errs.E(errs.Denied, "the group %q was deleted midway", id)
+		case b.Where[id] != "" && b.Where[id] != where:
+			return errs.E(errs.Denied, "the condition of the group %q was changed midway", id)
 		case !now.CoversGroup(id):
 			return errs.E(errs.Denied, "the account that began it has lost the group %q", id)
 		}

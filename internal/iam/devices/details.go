@@ -3,6 +3,7 @@ package devices
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -37,7 +38,13 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 		}
 		if c.SomeMetadata != "" {
 			names = append(names, "metadata")
-			if err := mergeMetadata(&d, c.SomeMetadata); err != nil {
+			if err := editMetadata(&d, c.SomeMetadata, maps.Copy); err != nil {
+				return err
+			}
+		}
+		if c.MetadataPatch != "" {
+			names = append(names, "metadata")
+			if err := editMetadata(&d, c.MetadataPatch, mergePatch); err != nil {
 				return err
 			}
 		}

@@ -19,10 +19,19 @@ func checkDevice(d records.Device) error {
 	var bad iam.Mistakes
 	bad.Add(auth.CheckName("device type", d.Type))
 	bad.Add(auth.CheckDeviceID("device id", d.ID))
+	bad.Add(checkNotDots("device id", d.ID))
 	bad.Add(checkGateway(d.Gateway))
 	bad.Add(d.Details.Check())
 	bad.Add((&records.Details{Metadata: d.StatedMetadata}).Check())
 	return bad.Err()
+}
+
+// checkNotDots refuses the two new ids that a URL would take for a step along its path.
+func checkNotDots(field, id string) error {
+	if id == "." || id == ".." {
+		return errs.E(errs.Invalid, "%s must not be %q, which no URL can name; choose another", field, id)
+	}
+	return nil
 }
 
 func checkGateway(gateway string) error {

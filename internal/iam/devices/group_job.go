@@ -3,6 +3,7 @@ package devices
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 // groupBatch is how many devices one transaction looks at to fill or to empty a group.
 const groupBatch = 1000
 
-// Run fills new groups and empties deleted ones, until ctx ends. After a restart it goes on where it was.
+// Run fills new and changed groups and empties deleted ones, until ctx ends. After a restart it goes on where it was.
 func (r *Service) Run(ctx context.Context) {
 	background.Run(ctx, r.core.Log, background.Job{
 		Do:      r.advanceGroups,
@@ -46,7 +47,7 @@ func (r *Service) advanceGroup(ctx context.Context, org auth.OrgID, id string) e
 		case errs.CodeOf(err) == errs.NotFound:
 			return nil
 		case g.State == records.GroupFilling:
-			return r.fillSome(ctx, tx, g)
+			return r.fillSome(ctx, tx, g, groupBatch)
 		case g.State == records.GroupDeleting:
 			return r.emptySome(ctx, tx, org, id)
 		}
@@ -54,31 +55,56 @@ func (r *Service) advanceGroup(ctx context.Context, org auth.OrgID, id string) e
 	})
 }
 
-// fillSome adds the next devices that meet a group's condition. Those that change meanwhile are moved by regroup.
-func (r *Service) fillSome(ctx context.Context, tx *store.Tx, g records.Group) error {
+// fillSome looks at the next devices, adds those that meet a group's condition, and removes those that do not.
+// Devices that change meanwhile are moved by regroup.
+func (r *Service) fillSome(ctx context.Context, tx *store.Tx, g records.Group, limit int) error {
 	cursor, err := store.Value[string](ctx, tx, `SELECT filled_to FROM resource_group WHERE org = $1 AND id = $2`, g.Org, g.ID)
 	if err != nil {
 		return err
 	}
-	selection, err := WholeOrg(g.Org).Select(ctx, tx, selector.Selector{Where: g.Where})
+	m, batch, err := nextMoves(ctx, tx, g, selector.Selector{Where: g.Where}, records.SplitName(cursor), limit)
 	if err != nil {
 		return err
 	}
-	batch, err := selection.Next(ctx, tx, records.SplitName(cursor), groupBatch)
+	if err := r.moveInBatches(ctx, tx, g, m); err != nil {
+		return err
+	}
+	if !batch.Done {
+		return r.setGroupState(ctx, tx, g.Org, g.ID, records.GroupFilling, batch.Cursor.String())
+	}
+	const q = `UPDATE resource_group SET state = '', filled_to = '', reported = $3 WHERE org = $1 AND id = $2`
+	return store.Exec(ctx, tx, q, g.Org, g.ID, m.condition.UsesInfo)
+}
+
+// nextMoves takes one step through the wanted devices, and compares it with the group's members in the same range of names.
+func nextMoves(ctx context.Context, tx *store.Tx, g records.Group, wanted selector.Selector, after records.DeviceName, limit int) (groupMove, Batch, error) {
+	selection, err := WholeOrg(g.Org).Select(ctx, tx, wanted)
 	if err != nil {
-		return err
+		return groupMove{}, Batch{}, err
 	}
-	members, err := records.MembersAmong(ctx, tx, g.Org, g.ID, batch.Devices)
+	batch, err := selection.Next(ctx, tx, after, limit)
 	if err != nil {
-		return err
+		return groupMove{}, Batch{}, err
 	}
-	if err := r.move(ctx, tx, g.Org, g.ID, without(batch.Devices, members), nil); err != nil {
-		return err
+	const q = `SELECT type, device FROM resource_group_device
+		WHERE org = $1 AND group_id = $2 AND (type, device) > ($3, $4) AND (type, device) <= ($5, $6) ORDER BY type, device`
+	members, err := records.ReadNames(ctx, tx, q, g.Org, g.ID, after.Type, after.ID, batch.Cursor.Type, batch.Cursor.ID)
+	return groupMove{condition: selection.condition, in: without(batch.Devices, members), out: without(members, batch.Devices)}, batch, err
+}
+
+// moveInBatches is move for any number of devices. Each batch is one entry of the ledger.
+func (r *Service) moveInBatches(ctx context.Context, tx *store.Tx, g records.Group, m groupMove) error {
+	for some := range slices.Chunk(m.out, groupBatch) {
+		if err := r.move(ctx, tx, g.Org, g.ID, nil, some); err != nil {
+			return err
+		}
 	}
-	if batch.Done {
-		return r.setGroupState(ctx, tx, g.Org, g.ID, "", "")
+	for some := range slices.Chunk(m.in, groupBatch) {
+		if err := r.move(ctx, tx, g.Org, g.ID, some, nil); err != nil {
+			return err
+		}
 	}
-	return r.setGroupState(ctx, tx, g.Org, g.ID, records.GroupFilling, batch.Cursor.String())
+	return nil
 }
 
 // emptySome removes the next members of a deleted group, and with the last ones the group.

@@ -72,8 +72,9 @@ func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group)
 	}
 	var bad iam.Mistakes
 	bad.Add(auth.CheckName("group id", g.ID))
+	bad.Add(checkNotDots("group id", g.ID))
 	bad.Add(g.Check())
-	condition, err := selector.Parse(g.Where)
+	condition, err := selector.ParseStanding(g.Where)
 	bad.Add(err)
 	if err := bad.Err(); err != nil {
 		return records.Group{}, err
@@ -87,6 +88,7 @@ func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group)
 	if err != nil {
 		return records.Group{}, err
 	}
+	r.WarnOfCondition(ctx, a, g.Org, g.Where)
 	g.Created = r.core.Now()
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: g.Org, Action: "group.create", Target: g.ID}
@@ -109,7 +111,7 @@ func (r *Service) CreateGroup(ctx context.Context, a iam.Actor, g records.Group)
 			return e, errs.While("insert group", err)
 		}
 		e.Detail = map[string]any{"where": g.Where}
-		if err := r.fillSome(ctx, tx, g); err != nil {
+		if err := r.fillSome(ctx, tx, g, groupBatch); err != nil {
 			return e, err
 		}
 		g, err = records.ReadGroup(ctx, tx, g.Org, g.ID)
@@ -165,6 +167,34 @@ func (r *Service) GroupsOf(ctx context.Context, a iam.Actor, d records.Device) (
 		all = slices.DeleteFunc(all, func(g string) bool { return !slices.Contains(h.Groups, g) })
 	}
 	return all, err
+}
+
+// Memberships returns the groups of some devices that a may see, apart from those of gateways.
+func (r *Service) Memberships(ctx context.Context, a iam.Actor, org auth.OrgID, names []records.DeviceName) (map[records.DeviceName][]string, error) {
+	ctx, reach, err := r.Reach(ctx, a, org, rbac.GroupRead, rbac.SomeDevices)
+	if err != nil {
+		return nil, err
+	}
+	type member struct {
+		name  records.DeviceName
+		group string
+	}
+	groups := map[records.DeviceName][]string{}
+	for some := range slices.Chunk(names, records.NamesAtOnce) {
+		q := iam.Statement{Args: []any{org}}
+		query := `SELECT type, device, group_id FROM resource_group_device WHERE org = $1 AND (type, device) IN ` + records.NameList(&q, some)
+		members, err := store.Collect(ctx, r.core, func(m *member) []any { return []any{&m.name.Type, &m.name.ID, &m.group} }, query, q.Args...)
+		if err != nil {
+			return nil, err
+		}
+		slices.SortFunc(members, func(a, b member) int { return strings.Compare(a.group, b.group) })
+		for _, m := range members {
+			if reach.CoversGroup(m.group) {
+				groups[m.name] = append(groups[m.name], m.group)
+			}
+		}
+	}
+	return groups, nil
 }
 
 // DeleteGroup deletes a resource group. Who was limited to it reaches its devices

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -91,6 +92,9 @@ func (r *Service) TryMapping(ctx context.Context, a iam.Actor, org auth.OrgID, t
 // It reports whether this is the first mapping that somebody gives the organisation.
 func noteMapping(ctx context.Context, tx *store.Tx, e *iam.Effect, before, after *mapping.Mapping, noRules error) (first bool, err error) {
 	table, err := withMapping(ctx, tx, e.Org, e.Target, after)
+	if errs.CodeOf(err) == errs.Conflict && table != nil {
+		err = checkAmongLasting(ctx, table, e.Target, noRules == nil)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -106,6 +110,24 @@ func noteMapping(ctx context.Context, tx *store.Tx, e *iam.Effect, before, after
 		}
 	}
 	return before == nil && after != nil, nil
+}
+
+// checkAmongLasting checks a type's mapping against those that a configuration file is not about to replace.
+// Each of the others is checked in its turn. So two types can swap topics, and no topic is unmapped meanwhile.
+func checkAmongLasting(ctx context.Context, table *mapping.Table, typ string, mayChangeRules bool) error {
+	lasting := records.TypeMappings{}
+	for _, other := range table.Mapped() {
+		m := table.Of(other)
+		protected := m.Confine && !mayChangeRules
+		if other == typ || protected || !resource.ChangesLater(ctx, "types.mapping", other) {
+			lasting[other] = m
+		}
+	}
+	final, err := mapping.NewTable(lasting)
+	if err != nil {
+		return err
+	}
+	return final.Check(typ)
 }
 
 // SetMapping replaces the mapping of a device type or, with nil, removes it. Its devices and

@@ -61,10 +61,15 @@ func (r *Service) Matcher(ctx context.Context, x Reach, s selector.Selector) (Ma
 		return m, err
 	}
 	if s.Where != "" {
-		whole := Selection{Selector: selector.Selector{Where: s.Where}, reach: WholeOrg(x.org), condition: selection.condition}
-		matching, err := r.conditions.of(selectedDevices{r.core, whole}).Get(ctx)
+		whole := Selection{Selector: selector.Selector{Where: s.Where}, reach: r.WholeOrg(x.org), condition: selection.condition}
+		began := time.Now()
+		cache := r.conditions.of(selectedDevices{r.core, whole})
+		matching, err := cache.Get(ctx)
 		if err != nil {
 			return Matcher{}, iam.Outage.Wrap(err)
+		}
+		if whole.condition.UsesLastSeen {
+			r.conditions.expire(x.org, cache, lastSeenReuse*time.Since(began))
 		}
 		m.Within = append(m.Within, nameset.Union{matching})
 	}
@@ -80,6 +85,10 @@ const (
 	steadyUse      = 2 * time.Minute
 )
 
+// lastSeenReuse is how many times longer than it took to read the result of a condition with last_seen is used.
+// No change says when that result is outdated, and the pages of a large fleet must not each read it again.
+const lastSeenReuse = 10
+
 // A conditionCache has the devices that meet the conditions which were used last. It is a Watcher.
 type conditionCache struct {
 	mu    sync.Mutex                       // guards byOrg
@@ -90,6 +99,7 @@ type cachedCondition struct {
 	where   string
 	devices *nameset.Cache
 	used    time.Time
+	expires time.Time // zero: never
 }
 
 func (c *conditionCache) of(source selectedDevices) *nameset.Cache {
@@ -99,12 +109,25 @@ func (c *conditionCache) of(source selectedDevices) *nameset.Cache {
 	all := c.byOrg[org]
 	wanted := cachedCondition{where: where, devices: nameset.NewCache(source)}
 	if i := slices.IndexFunc(all, func(x cachedCondition) bool { return x.where == where }); i >= 0 {
-		wanted = all[i]
+		if all[i].expires.IsZero() || time.Now().Before(all[i].expires) {
+			wanted = all[i]
+		}
 		all = slices.Delete(all, i, i+1)
 	}
 	wanted.used = time.Now()
 	c.byOrg[org] = withoutUnused(slices.Insert(all, 0, wanted))
 	return wanted.devices
+}
+
+// expire gives a result an end, unless it has one.
+func (c *conditionCache) expire(org auth.OrgID, result *nameset.Cache, after time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, x := range c.byOrg[org] {
+		if x.devices == result && x.expires.IsZero() {
+			c.byOrg[org][i].expires = time.Now().Add(after)
+		}
+	}
 }
 
 func withoutUnused(all []cachedCondition) []cachedCondition {

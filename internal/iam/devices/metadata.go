@@ -63,7 +63,7 @@ func mergeSaved(d records.Device, saved string) (string, error) {
 	return string(text), nil
 }
 
-func decodeMetadata(text string, into *any) error {
+func decodeMetadata(text string, into any) error {
 	decoder := json.NewDecoder(strings.NewReader(cmp.Or(text, "{}")))
 	decoder.UseNumber()
 	return decoder.Decode(into)
@@ -195,29 +195,61 @@ func sameGroups(groups []groupMove, d records.Device, metadata, other string) bo
 	})
 }
 
-// mergeMetadata sets some keys. The others that the device has reported do not become the owner's by that.
-func mergeMetadata(d *records.Device, some string) (err error) {
-	d.Metadata, err = withKeys(d.Metadata, some)
+// A metadataEdit applies a change to a JSON object in place.
+type metadataEdit func(object, change map[string]any)
+
+// editMetadata changes some keys. The others that the device has reported do not become the owner's by that.
+func editMetadata(d *records.Device, change string, edit metadataEdit) (err error) {
+	if d.StatedMetadata != "" && sameJSON(d.StatedMetadata, change) {
+		return nil // an exported device is imported again, and keeps its report
+	}
+	d.Metadata, err = edited(d.Metadata, change, edit)
 	if err != nil || d.StatedMetadata == "" {
 		return err
 	}
-	d.StatedMetadata, err = withKeys(d.StatedMetadata, some)
-	if d.StatedMetadata == d.Metadata {
+	d.StatedMetadata, err = edited(d.StatedMetadata, change, edit)
+	if sameJSON(d.StatedMetadata, d.Metadata) {
 		d.StatedMetadata = ""
 	}
 	return err
 }
 
-func withKeys(object, some string) (string, error) {
-	merged := map[string]json.RawMessage{}
-	for _, text := range []string{cmp.Or(object, "{}"), some} {
-		if err := json.Unmarshal([]byte(text), &merged); err != nil {
-			return "", errs.Wrap(errs.Invalid, err, "metadata must be a JSON object")
-		}
-	}
-	text, err := json.Marshal(merged)
+func sameJSON(a, b string) bool {
+	var x, y any
+	err := errors.Join(decodeMetadata(a, &x), decodeMetadata(b, &y))
+	return err == nil && reflect.DeepEqual(x, y)
+}
+
+// edited returns metadata with a change. It keeps the stored text if that makes no difference.
+func edited(metadata, change string, edit metadataEdit) (string, error) {
+	var object, changed map[string]any
+	err := errors.Join(decodeMetadata(metadata, &object), decodeMetadata(change, &changed))
 	if err != nil {
-		return "", err
+		return "", errs.Wrap(errs.Invalid, err, "metadata must be a JSON object")
+	}
+	edit(object, changed)
+	text, err := json.Marshal(object)
+	if err != nil || sameJSON(metadata, string(text)) {
+		return metadata, err
 	}
 	return string(text), (&records.Details{Metadata: string(text)}).Check()
+}
+
+// mergePatch is the metadataEdit of RFC 7396.
+func mergePatch(object, patch map[string]any) {
+	for key, value := range patch {
+		switch value := value.(type) {
+		case nil:
+			delete(object, key)
+		case map[string]any:
+			inner, isObject := object[key].(map[string]any)
+			if !isObject {
+				inner = map[string]any{}
+			}
+			mergePatch(inner, value)
+			object[key] = inner
+		default:
+			object[key] = value
+		}
+	}
 }

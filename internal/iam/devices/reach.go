@@ -18,15 +18,18 @@ import (
 
 // A Reach is with which devices of an organisation somebody may do something.
 type Reach struct {
-	org     auth.OrgID
-	limited bool
-	groups  []string
+	org      auth.OrgID
+	limited  bool
+	groups   []string
+	lastSeen string // see Service.SetLastSeen
 }
 
 // Reach is access.Guard.Permit for the packages outside iam. It returns with which devices of org a may do p.
 func (r *Service) Reach(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, scope rbac.Scope) (context.Context, Reach, error) {
 	ctx, h, err := r.access.Permit(ctx, a, org, p, scope)
-	return ctx, Reach{org, h.Limited, h.Groups}, err
+	x := r.WholeOrg(org)
+	x.limited, x.groups = h.Limited, h.Groups
+	return ctx, x, err
 }
 
 // ReachEnds returns when a person's membership or support access in org ends, or the zero time.

@@ -17,7 +17,7 @@ var Resources = []resource.Resource{{
 	Name:    "device type",
 	Subject: "device types",
 	Routes:  "org/types org/mappings watson/device/types",
-	Views:   "org/mappings/presets org/mappings/suggestions",
+	Views:   "org/mappings/presets org/mappings/suggestions org/types/*/mapping",
 	Actions: "type.certificates type.create type.delete type.describe type.mapping type.schema",
 	Tables:  resource.Tables{Org: "device_type"},
 	Export: []resource.Part{
@@ -73,7 +73,7 @@ var Resources = []resource.Resource{{
 	Subject: "resource groups",
 	Routes:  "org/groups watson/groups watson/accesscontrol",
 	Views:   "org/groups/*/devices",
-	Actions: "group.create group.delete group.describe group.devices",
+	Actions: "group.condition group.create group.delete group.describe group.devices",
 	Tables:  resource.Tables{Device: "resource_group_device", Org: "resource_group resource_group_holder"},
 	References: []resource.Reference{
 		{Column: "resource_group_holder.group_id", To: "resource group"},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"net/http"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -74,11 +75,18 @@ func schemaImpact(ctx context.Context, api resource.API, c resource.Change) ([]s
 	return resource.OnlineDevices(ctx, api, "type", c.Name, sentence)
 }
 
+// groupImpact says who gains and loses which devices.
 func groupImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
-	if c.After != nil {
+	if c.Before == nil || c.After != nil && c.After.Text("where") == c.Before.Text("where") {
 		return nil, nil
 	}
-	return resource.OnlineDevices(ctx, api, "group", c.Name, "%s would stay connected, but nobody would have access through this group.")
+	var preview GroupPreview
+	err := api.Call(ctx, http.MethodPost, c.Before.Path("/groups/{id}/preview"), c.After.Only("where"), &preview)
+	if err != nil || c.After != nil {
+		return preview.Sentences(), err
+	}
+	all, err := resource.OnlineDevices(ctx, api, "group", c.Name, "%s would stay connected, but nobody would have access through this group.")
+	return append(all, preview.DeletionSentences()...), err
 }
 
 // typeDeletionImpact warns of what goes with a type, and the caller cannot see.

@@ -28,6 +28,16 @@ type Selection struct {
 // WholeOrg returns the reach of the server's own work, for which the rights were checked when it was set up.
 func WholeOrg(org auth.OrgID) Reach { return Reach{org: org} }
 
+// WholeOrg is the function of that name, for conditions that may have last_seen.
+func (r *Service) WholeOrg(org auth.OrgID) Reach {
+	x := WholeOrg(org)
+	x.lastSeen, _ = r.lastSeen.Load().(string)
+	return x
+}
+
+// SetLastSeen gives conditions their field last_seen: the later of two SQL columns about a device d.
+func (r *Service) SetLastSeen(columns string) { r.lastSeen.Store(columns) }
+
 // Of returns the devices of a type, a group or both, without the checks of Select: a missing group has none.
 func Of(org auth.OrgID, typ, group string) Selection {
 	return Selection{Selector: selector.Selector{Type: typ, Group: group}, reach: WholeOrg(org)}
@@ -36,7 +46,11 @@ func Of(org auth.OrgID, typ, group string) Selection {
 // Select checks a selector: its condition, and that its type and group exist for x. Named devices that do not exist
 // for x are simply not selected; Reach.Devices refuses them.
 func (x Reach) Select(ctx context.Context, tx *store.Tx, s selector.Selector) (Selection, error) {
-	condition, err := selector.Parse(s.Where)
+	parse := selector.Parse
+	if x.lastSeen == "" {
+		parse = selector.ParseStanding
+	}
+	condition, err := parse(s.Where)
 	if err != nil {
 		return Selection{}, err
 	}
@@ -173,14 +187,17 @@ func (s Selection) columns(q *iam.Statement, group string) string {
 		allowed += " AND " + records.InGroups(q, s.reach.org, "d", []string{group})
 	}
 	columns := "d.type, d.id, " + allowed
-	if s.Where != "" {
+	if s.condition.UsesLink {
 		columns += `, CASE d.gateway_id WHEN '' THEN '' ELSE d.gateway_type || ':' || d.gateway_id END, d.disabled`
 	}
 	if s.condition.UsesInfo {
 		columns += ", d.info"
 	}
 	if s.condition.UsesMetadata {
-		columns += ", COALESCE(NULLIF(d.stated_metadata, ''), d.metadata)"
+		columns += ", " + records.OwnersMetadata
+	}
+	if s.condition.UsesLastSeen {
+		columns += ", " + s.reach.lastSeen
 	}
 	return columns
 }
@@ -190,7 +207,7 @@ func (s Selection) scan(ctx context.Context, from store.Viewer, query string, ar
 	var d selector.Device
 	var allowed bool
 	fields := []any{&d.Type, &d.ID, &allowed}
-	if s.Where != "" {
+	if s.condition.UsesLink {
 		fields = append(fields, &d.Gateway, &d.Disabled)
 	}
 	if s.condition.UsesInfo {
@@ -199,6 +216,10 @@ func (s Selection) scan(ctx context.Context, from store.Viewer, query string, ar
 	if s.condition.UsesMetadata {
 		fields = append(fields, &d.Metadata.JSON)
 	}
+	var seenItself, seenByOther int64
+	if s.condition.UsesLastSeen {
+		fields = append(fields, &seenItself, &seenByOther)
+	}
 	err = from.View(ctx, func(tx *store.Tx) error {
 		batch, seen = Batch{}, 0
 		return store.Each(ctx, tx, func(rows *sql.Rows) error {
@@ -206,6 +227,7 @@ func (s Selection) scan(ctx context.Context, from store.Viewer, query string, ar
 				return err
 			}
 			seen++
+			d.LastSeen = max(seenItself, seenByOther)
 			batch.Cursor = d.DeviceName
 			if allowed && s.condition.Matches(&d) {
 				batch.Devices = append(batch.Devices, d.DeviceName)

@@ -23,7 +23,8 @@ type Service struct {
 	deletions   atomic.Uint64
 	watchers    Watchers
 	dependents  []Dependent
-	groupUses   []string
+	lastSeen    atomic.Value // a string from SetLastSeen
+	groupUses   []GroupUse
 	setAsides   []SetAside
 	lineages    sync.Map // auth.OrgID to *Lineages
 	pending     background.Signal

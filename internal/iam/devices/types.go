@@ -24,6 +24,9 @@ func (r *Service) CreateDeviceType(ctx context.Context, a iam.Actor, t records.D
 	if err := t.Check(); err != nil {
 		return records.DeviceType{}, err
 	}
+	if err := checkNotDots("device type", t.ID); err != nil {
+		return records.DeviceType{}, err
+	}
 	if t.Class == "" {
 		t.Class = records.ClassDevice
 	}

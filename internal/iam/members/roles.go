@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -169,7 +170,7 @@ func Given(ctx context.Context, tx *store.Tx, org auth.OrgID, role string, limit
 		return rights, errs.E(errs.Invalid, "groups must be at most %d, are %d", records.MaxGroupsOf, len(groups))
 	}
 	for _, g := range groups {
-		if err := records.CheckGrantsAccess(ctx, tx, org, g); err != nil {
+		if err := devices.CheckGrantsAccess(ctx, tx, org, g); err != nil {
 			return rights, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
@@ -14,7 +15,15 @@ var sections = []resource.Section{
 		Defaults: resource.ObjectOf(map[string]any{"default": "either"}),
 		Request:  resetOmittedTypes, Impact: policyImpact},
 	{Name: "network", Path: "/network", Phase: resource.Restrictions, Permission: "network:write", Unordered: "ranges countries",
-		Defaults: resource.ObjectOf(map[string]any{"mode": "off"}), Impact: networkImpact},
+		Defaults: resource.ObjectOf(map[string]any{"mode": "off"}), Check: checkMode, Impact: networkImpact},
+}
+
+// checkMode refuses a list that would restrict nothing, because its mode was forgotten.
+func checkMode(network resource.Object) error {
+	if !network.Has("mode") && (network.Has("ranges") || network.Has("countries")) {
+		return errs.E(errs.Invalid, `mode is missing, so clients could connect from everywhere; add "mode: allow" or "mode: deny"`)
+	}
+	return nil
 }
 
 // resetOmittedTypes gives the default policy to the types that a file no longer lists.

@@ -52,6 +52,8 @@ type DetailsChange struct {
 
 	// SomeMetadata is a JSON object whose keys replace those of the owner's metadata of a device. The others stay.
 	SomeMetadata string
+	// MetadataPatch is like SomeMetadata, but a JSON merge patch (RFC 7396): objects are merged, and null removes a key.
+	MetadataPatch string
 	// AdoptMetadata makes all of a device's metadata the owner's, also the values that the device has reported.
 	AdoptMetadata bool
 }

@@ -14,22 +14,19 @@ import (
 // A Condition is a parsed condition. The zero Condition matches every device. It is safe for concurrent use.
 type Condition struct {
 	test predicate
-	// UsesInfo and UsesMetadata say which objects of a Device must be filled in.
-	UsesInfo, UsesMetadata bool
+	// UsesInfo, UsesMetadata and UsesLastSeen say which fields of a Device must be filled in.
+	UsesInfo, UsesMetadata, UsesLastSeen bool
+	// UsesOtherInfo says that it needs more of Info than the firmware, and UsesLink that it needs Gateway or Disabled.
+	UsesOtherInfo, UsesLink bool
 
-	keys, optionalKeys []string // of the metadata; exists tests the optional ones
+	names        []Name
+	optionalKeys []string // of the metadata; exists tests them
 }
 
 type predicate func(*Device) bool
 
 // Matches reports whether a device meets the condition.
 func (c Condition) Matches(d *Device) bool { return c.test == nil || c.test(d) }
-
-// ExpectedKeys returns the fields of the metadata that the condition compares without asking whether they exist.
-func (c Condition) ExpectedKeys() []string {
-	keys := slices.Compact(slices.Sorted(slices.Values(c.keys)))
-	return slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(c.optionalKeys, key) })
-}
 
 func negate(test predicate) predicate {
 	return func(d *Device) bool { return !test(d) }
@@ -76,11 +73,15 @@ func exists(f field) predicate {
 type literal struct {
 	text    string
 	numeric bool
+	boolean bool // spreadsheets write TRUE, so it matches in any letter case
 }
 
 var decimal = regexp.MustCompile(`^-?[0-9]+(\.[0-9]+)?([eE][-+]?[0-9]{1,3})?$`)
 
 func (l literal) equals(value string) bool {
+	if l.boolean {
+		return strings.EqualFold(value, l.text)
+	}
 	if !l.numeric {
 		return value == l.text
 	}

@@ -15,6 +15,7 @@ type Device struct {
 	Disabled bool
 	Info     string // as it is stored
 	Metadata Object // the owner's, never what the device has reported
+	LastSeen int64  // in Unix microseconds, or SeenNow; 0: never
 }
 
 // DeviceOf returns what a condition sees of a stored device.
@@ -25,20 +26,23 @@ func DeviceOf(d records.Device) *Device {
 	return device
 }
 
-// An Object is a stored JSON object, which is decoded when a condition first looks into it. Neighbouring
+// An Object is a stored JSON object, which is decoded when a condition first looks into it. Many
 // devices often have the same text, so a scan that reuses its Device saves most of the decoding.
 type Object struct {
 	JSON string // "": there is none
 
 	decodedFrom string
 	decoded     any
+	known       map[string]any // the first maxKnown texts, decoded
 }
+
+const maxKnown = 256
 
 // at returns the value at a path of keys, or nil.
 func (o *Object) at(path []string) any {
 	if o.JSON != o.decodedFrom {
 		o.decodedFrom = o.JSON
-		o.decoded = decode(o.JSON)
+		o.decoded = o.decode()
 	}
 	value := o.decoded
 	for _, key := range path {
@@ -47,6 +51,21 @@ func (o *Object) at(path []string) any {
 			return nil
 		}
 		value = object[key]
+	}
+	return value
+}
+
+func (o *Object) decode() any {
+	value, ok := o.known[o.JSON]
+	if ok {
+		return value
+	}
+	value = decode(o.JSON)
+	if o.known == nil {
+		o.known = map[string]any{}
+	}
+	if len(o.known) < maxKnown {
+		o.known[o.JSON] = value
 	}
 	return value
 }
@@ -72,7 +91,7 @@ var infoKeys = map[string]string{
 }
 
 const fieldNames = "type, id, gateway, disabled, firmware, hardware, model, manufacturer, serial, device_class, " +
-	"description, place or metadata.KEY"
+	"description, place, last_seen or metadata.KEY"
 
 // A field is the left side of a comparison.
 type field struct {

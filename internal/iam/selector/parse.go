@@ -48,8 +48,9 @@ func Parse(text string) (Condition, error) {
 
 // A parser reads by recursive descent.
 type parser struct {
-	tokens []token // the unread ones; never empty
-	result Condition
+	tokens  []token // the unread ones; never empty
+	result  Condition
+	negated bool // an odd number of negations applies to what is being read
 }
 
 func (p *parser) next() token {
@@ -98,8 +99,10 @@ func (p *parser) and() (predicate, error) {
 
 func (p *parser) term() (predicate, error) {
 	if p.accept("not") {
-		test, err := p.term()
-		return negate(test), err
+		return p.negating(p.term)
+	}
+	if p.accept("last_seen") {
+		return p.lastSeen()
 	}
 	if p.accept("(") {
 		test, err := p.or()
@@ -123,11 +126,15 @@ func (p *parser) field() (field, error) {
 	name := strings.ToLower(t.text)
 	switch {
 	case t.quoted:
-	case p.accept("type", "id", "gateway", "disabled"):
+	case p.accept("type", "id"):
+		return field{name: name}, nil
+	case p.accept("gateway", "disabled"):
+		p.result.UsesLink = true
 		return field{name: name}, nil
 	case infoKeys[name] != "":
 		p.next()
 		p.result.UsesInfo = true
+		p.result.UsesOtherInfo = p.result.UsesOtherInfo || infoKeys[name] != "fwVersion"
 		return field{name: name, path: []string{infoKeys[name]}}, nil
 	case name == "metadata" || strings.HasPrefix(name, "metadata."):
 		return p.metadata()
@@ -156,25 +163,20 @@ func (p *parser) metadata() (field, error) {
 		return field{}, p.expected(aKey)
 	}
 	p.result.UsesMetadata = true
-	f := field{name: "metadata", path: path}
-	p.result.keys = append(p.result.keys, f.key())
-	return f, nil
+	return field{name: "metadata", path: path}, nil
 }
 
 func (p *parser) comparison(f field) (predicate, error) {
 	operator := p.tokens[0].text
 	switch {
 	case p.accept("=", "=="):
-		value, err := p.value(f)
-		return having(f, value.equals), err
+		return p.equality(f)
 	case p.accept("!=", "<>"):
-		value, err := p.value(f)
-		return negate(having(f, value.equals)), err
+		return p.negating(func() (predicate, error) { return p.equality(f) })
 	case p.accept("<", "<=", ">", ">="):
 		return p.bound(f, operator)
 	case p.accept("not"):
-		test, err := p.comparison(f)
-		return negate(test), err
+		return p.negating(func() (predicate, error) { return p.comparison(f) })
 	case p.accept("exists"):
 		p.result.optionalKeys = append(p.result.optionalKeys, f.key())
 		return exists(f), nil
@@ -185,14 +187,23 @@ func (p *parser) comparison(f field) (predicate, error) {
 			return nil, p.expected(`a pattern in which * stands for any text, such as "pump-*"`)
 		}
 		parts := strings.Split(p.next().text, "*")
+		p.noteKey(f, strings.Join(parts, ""))
 		return having(f, func(value string) bool { return matchesPattern(value, parts) }), nil
 	}
 	return nil, p.expected("=, !=, <, <=, >, >=, in, like or exists")
 }
 
+// equality reads what follows = or !=.
+func (p *parser) equality(f field) (predicate, error) {
+	value, err := p.value(f)
+	p.noteName(f, value.text)
+	return having(f, value.equals), err
+}
+
 // bound reads what follows <, <=, > or >=.
 func (p *parser) bound(f field, operator string) (predicate, error) {
 	bound, err := p.value(f)
+	p.noteKey(f, bound.text)
 	isVersion := f.isVersion()
 	return having(f, func(value string) bool {
 		order, ok := bound.order(value, isVersion)
@@ -218,6 +229,7 @@ func (p *parser) list(f field) (predicate, error) {
 		if err != nil {
 			return nil, err
 		}
+		p.noteName(f, value.text)
 		values = append(values, value)
 	}
 	if !p.accept(")") {
@@ -234,7 +246,7 @@ func (p *parser) value(f field) (literal, error) {
 	isMetadata := f.name == "metadata"
 	switch {
 	case (isMetadata || f.name == "disabled") && p.accept("true", "false"):
-		return literal{text: strings.ToLower(t.text)}, nil
+		return literal{text: strings.ToLower(t.text), boolean: true}, nil
 	case f.name == "disabled":
 		return literal{}, p.expected("true or false")
 	case t.quoted:

@@ -1,6 +1,7 @@
 package selector
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -55,10 +56,15 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-func TestExpectedKeys(t *testing.T) {
-	c, err := Parse(`metadata.a.b = 1 and metadata.a["b"] < 2 and (metadata.hold not exists or metadata.hold != "yes")`)
-	if keys := c.ExpectedKeys(); err != nil || !slices.Equal(keys, []string{`metadata["a"]["b"]`}) {
-		t.Errorf("got %q, %v", keys, err)
+func TestNames(t *testing.T) {
+	c, err := Parse(`metadata.a.b = 1 and metadata.a["b"] < 2 and (metadata.hold not exists or metadata.hold != "yes") and ` +
+		`not (type != "a" or gateway in ("g:1", "")) and id not like "x*"`)
+	var got []string
+	for _, n := range c.Names() {
+		got = append(got, fmt.Sprint(n.Text, " ", n.Negated))
+	}
+	if err != nil || !slices.Equal(got, []string{`metadata["a"]["b"] false`, "a false", "g:1 true", " true"}) {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
 

@@ -2,9 +2,9 @@ package quota
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 // Chosen reports whether an organisation sets the limit itself, in either direction. The
@@ -26,15 +26,9 @@ func (s Limits) CapSessionExpiry(longest time.Duration) Limits {
 	return s.With(ClientSessionExpiry, seconds)
 }
 
-// ParsePeriod reads a whole number of days, such as 7d, or a duration such as 12h or 90s.
-// It must be a whole number of seconds, from one second to ten years.
+// ParsePeriod reads a duration that is a whole number of seconds, from one second to ten years.
 func ParsePeriod(text string) (time.Duration, error) {
-	period, err := time.ParseDuration(text)
-	if number, isDays := strings.CutSuffix(text, "d"); isDays {
-		var days uint64
-		days, err = strconv.ParseUint(number, 10, 16)
-		period = time.Duration(days) * day * time.Second
-	}
+	period, err := duration.Parse(text)
 	_, most := ClientSessionExpiry.Range()
 	if err != nil || period < time.Second || period > time.Duration(most)*time.Second || period%time.Second != 0 {
 		return 0, fmt.Errorf("%.40q is not a period from 1s to 3650d; write it as 7d, 12h or 90s", text)

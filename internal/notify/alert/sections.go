@@ -12,6 +12,7 @@ import (
 
 var webhookSections = []resource.Section{{
 	Name: "webhooks", Path: "/webhooks", Key: "name", Noun: "webhook", Phase: resource.Rules, Permission: "alert:write",
+	Renamable: true,
 	Addresses: "url",
 	Omit:      "disabled", // a file must not undo a containment
 	Normalise: func(hook resource.Object) {

@@ -94,7 +94,7 @@ func New(c Config) *Service {
 	if c.Restored == nil {
 		c.Restored = func(auth.OrgID) time.Time { return time.Time{} }
 	}
-	c.Devices.AddGroupUse(`SELECT 1 FROM artifact_token WHERE org = $1 AND device_group = $2`)
+	c.Devices.AddGroupUse(devices.GroupUse{Noun: "gateway token", Query: `SELECT '' FROM artifact_token WHERE org = $1 AND device_group = $2`})
 	return &Service{Config: c, wake: background.NewSignal()}
 }
 

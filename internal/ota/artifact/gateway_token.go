@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -41,7 +42,7 @@ func (s *Service) checkGateway(ctx context.Context, a iam.Actor, org auth.OrgID,
 			return err
 		}
 		if hasGroup {
-			if err := records.CheckGrantsAccess(ctx, tx, org, t.Group); err != nil {
+			if err := devices.CheckGrantsAccess(ctx, tx, org, t.Group); err != nil {
 				return err
 			}
 		}

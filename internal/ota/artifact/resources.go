@@ -18,7 +18,7 @@ var Resources = []resource.Resource{{
 	Name:    "artifact",
 	Subject: "artifacts",
 	Routes:  "org/artifacts org/artifact-downloads org/artifact-retention org/artifact-uploads /ota/*/files",
-	Views:   "org/artifact-uploads org/artifacts/*/*/content",
+	Views:   "org/artifact-uploads org/artifact-uploads/* org/artifacts/*/*/content",
 	Actions: `artifact.delete artifact.quarantine artifact.release artifact.retain artifact_upload.create
 		artifact_upload.delete`,
 	Opens:      []resource.Opening{{Kind: "artifact", Actions: "artifact.push", Containment: resource.Stop}},

@@ -24,12 +24,12 @@ const maxTokens = 1000 // of an organisation
 // TokenTerms are the limits of a download token.
 type TokenTerms struct {
 	Label        string    `json:"label,omitempty" doc:"Who or what it is for."`
-	Names        string    `json:"names,omitempty" doc:"Comma-separated patterns, such as firmware or pump-*@2.*. Default: all."`
+	Names        string    `json:"names,omitempty" minLength:"1" doc:"Comma-separated patterns, such as firmware or pump-*@2.*. Default: all."`
 	MaxDownloads int64     `json:"max_downloads,omitempty" doc:"0 or absent: any number."`
 	Expires      time.Time `json:"expires,omitzero" doc:"Default: never."`
 	Gateway      bool      `json:"gateway,omitempty" doc:"A hawkBit gateway token: it acts for devices, and gets only what rollouts offer them."`
-	Group        string    `json:"group,omitempty" doc:"A gateway token acts only for the devices of this group."`
-	DeviceType   string    `json:"device_type,omitempty" doc:"A gateway token acts only for the devices of this type."`
+	Group        string    `json:"group,omitempty" minLength:"1" doc:"A gateway token acts only for the devices of this group."`
+	DeviceType   string    `json:"device_type,omitempty" minLength:"1" doc:"A gateway token acts only for the devices of this type."`
 }
 
 // A DownloadToken lets somebody without an account download artifacts.

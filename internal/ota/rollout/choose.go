@@ -46,7 +46,7 @@ func (p Plan) selectors() []selector.Selector {
 }
 
 // checkChoice checks that all that the plan names exists.
-func (r Rollout) checkChoice(ctx context.Context, tx *store.Tx) error {
+func (r Rollout) checkChoice(ctx context.Context, tx *store.Tx, fleet devices.Reach) error {
 	p := r.Plan
 	named := len(p.Groups) + len(p.Devices)
 	narrowed := named > 0 || p.Type != "" || strings.TrimSpace(p.Where) != ""
@@ -61,7 +61,7 @@ func (r Rollout) checkChoice(ctx context.Context, tx *store.Tx) error {
 		if p.Type != "" && one.Type == "" {
 			return errs.E(errs.NotFound, "device type %.40q not found", p.Type)
 		}
-		if _, err := devices.WholeOrg(r.org).Select(ctx, tx, one); err != nil {
+		if _, err := fleet.Select(ctx, tx, one); err != nil {
 			return err
 		}
 	}
@@ -74,7 +74,7 @@ func (r Rollout) checkChoice(ctx context.Context, tx *store.Tx) error {
 			return errs.E(errs.NotFound, "device (TYPE:ID) %.200q not found", p.Devices[i])
 		}
 	}
-	return nil
+	return fleet.CheckCondition(ctx, tx, p.Where)
 }
 
 // selectNext looks at one batch of devices. It returns the selected ones, and where to go on, or nil at the end.
@@ -82,7 +82,7 @@ func (s *Service) selectNext(ctx context.Context, r Rollout, at choice) ([]recor
 	all := r.Plan.selectors()
 	var found devices.Batch
 	err := s.view(ctx, r.org, func(tx *store.Tx) error {
-		selection, err := devices.WholeOrg(r.org).Select(ctx, tx, all[at.Group])
+		selection, err := s.Devices.WholeOrg(r.org).Select(ctx, tx, all[at.Group])
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func (s *Service) selectFirst(ctx context.Context, a iam.Actor, r *Rollout) (fir
 		if err := r.resolve(ctx, tx); err != nil {
 			return err
 		}
-		return r.checkChoice(ctx, tx)
+		return r.checkChoice(ctx, tx, s.Devices.WholeOrg(r.org))
 	})
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
@@ -24,8 +25,8 @@ const maxPhases = 20
 type Plan struct {
 	Artifact    string   `json:"artifact" doc:"NAME@VERSION."`
 	Groups      []string `json:"groups,omitempty" doc:"Devices in any of these resource groups."`
-	Type        string   `json:"type,omitempty" doc:"Devices of this type."`
-	Where       string   `json:"where,omitempty" doc:"Devices that meet this condition, as in the list of devices."`
+	Type        string   `json:"type,omitempty" minLength:"1" doc:"Devices of this type."`
+	Where       string   `json:"where,omitempty" minLength:"1" doc:"Devices that meet this condition, as in the list of devices."`
 	Devices     []string `json:"devices,omitempty" doc:"These devices, as TYPE:ID."`
 	All         bool     `json:"all,omitempty" doc:"Every device."`
 	Phases      string   `json:"phases,omitempty" doc:"Rising counts or percentages. Default: 1%,10%,100%."`
@@ -74,19 +75,15 @@ func (p Plan) parse() (t terms, err error) {
 			err = errs.E(errs.Invalid, format, args...)
 		}
 	}
-	duration := func(field, text string, least time.Duration) time.Duration {
-		d, bad := time.ParseDuration(text)
-		if len(text) == 2 && text[1] == 'd' {
-			d, bad = time.ParseDuration(text[:1] + "h")
-			d *= 24
-		}
+	length := func(field, text string, least time.Duration) time.Duration {
+		d, bad := duration.Parse(text)
 		if bad != nil || d < least || d > 7*24*time.Hour {
 			fail("%s must be a time from %v to 7d, such as 90s, 10m or 2h; it is %.20q", field, least, text)
 		}
 		return d
 	}
 	t.window, err = parseWindow(p.Window)
-	t.soak, t.timeout, t.grace = duration("soak", p.Soak, 0), duration("timeout", p.Timeout, 10*time.Second), duration("grace", p.Grace, time.Second)
+	t.soak, t.timeout, t.grace = length("soak", p.Soak, 0), length("timeout", p.Timeout, 10*time.Second), length("grace", p.Grace, time.Second)
 	last := map[bool]int64{}
 	for text := range strings.SplitSeq(p.Phases, ",") {
 		s, ok := parseShare(text)

@@ -54,7 +54,7 @@ func (c *CA) where(ctx context.Context, s Scope) (string, []any, error) {
 	}
 	switch {
 	case s.Device != "":
-		and("name = $%d", s.Type+":"+s.Device)
+		and("kind IN (1, 2) AND name = $%d", s.Type+":"+s.Device) // the index has the kind before the name
 	case s.Type != "":
 		and(fmt.Sprintf("substr(name, 1, %d) = $%%d", len(s.Type)+1), s.Type+":")
 	}

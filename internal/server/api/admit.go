@@ -70,6 +70,9 @@ func (s *server) admit(w http.ResponseWriter, r *http.Request, a iam.Actor) *pro
 	if _, local := transfer.Caller(ctx); local { // the export was counted, and reads one page at a time
 		return nil
 	}
+	if ctx.Value(lookKey{}) != nil { // so was the request that looks
+		return nil
+	}
 	org := auth.OrgID(r.PathValue("org"))
 	charged, err := s.chargedOrg(ctx, a, org)
 	if err != nil {
@@ -85,8 +88,7 @@ func (s *server) admit(w http.ResponseWriter, r *http.Request, a iam.Actor) *pro
 		}
 	}
 	count := inflight.Admit
-	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
-	if reads && !strings.Contains(r.Pattern, "/prometheus/") { // PromQL queues by the memory of each query
+	if isRead(r) && !strings.Contains(r.Pattern, "/prometheus/") { // PromQL queues by the memory of each query
 		count = inflight.AdmitRead
 	}
 	if err := count(ctx, a.Caller(charged)); err != nil {

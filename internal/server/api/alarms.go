@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -23,6 +25,7 @@ func (s *server) alarmRoutes(r router) {
 	get(r, "/orgs/{org}/alarms/{id}", "get-alarm", "Show an alarm", byID[InAlarm](s.alarms.Get, same[alarm.Alarm]))
 	act(r, "/orgs/{org}/alarms/{id}/acknowledge", "acknowledge-alarm", "Acknowledge an alarm", s.acknowledgeAlarm)
 	act(r, "/orgs/{org}/alarms/acknowledge", "acknowledge-alarms", "Acknowledge all active alarms of a rule", s.acknowledgeAlarms)
+	act(r, "/orgs/{org}/alarms/acknowledge/preview", "preview-acknowledgement", "Count the alarms that would be acknowledged", s.previewAcknowledgement)
 }
 
 // AlarmRule is a condition on a channel: above, below, both for a range, rate, equals, or silence.
@@ -198,9 +201,9 @@ func (s *server) acknowledgeAlarm(ctx context.Context, actor iam.Actor, in *stru
 // AlarmSelection chooses the active alarms of a rule.
 type AlarmSelection struct {
 	Rule    string `json:"rule" minLength:"1" maxLength:"80"`
-	Type    string `json:"type,omitempty" maxLength:"200" doc:"Only on the devices of this type."`
-	Group   string `json:"group,omitempty" maxLength:"200" doc:"Only on the devices in this group."`
-	Where   string `json:"where,omitempty" doc:"Only on the devices that meet this condition."`
+	Type    string `json:"type,omitempty" minLength:"1" maxLength:"200" doc:"Only on the devices of this type."`
+	Group   string `json:"group,omitempty" minLength:"1" maxLength:"200" doc:"Only on the devices in this group."`
+	Where   string `json:"where,omitempty" minLength:"1" doc:"Only on the devices that meet this condition."`
 	Comment string `json:"comment,omitempty" maxLength:"500"`
 	After   string `json:"after,omitempty" maxLength:"1024" doc:"The next value of the previous answer."`
 }
@@ -211,9 +214,22 @@ type AlarmsAcknowledged struct {
 	Next  string `json:"next,omitempty" doc:"If present, there are more: repeat the request with this as after."`
 }
 
-func (s *server) acknowledgeAlarms(ctx context.Context, actor iam.Actor, in *inOrgBody[AlarmSelection]) (*body[AlarmsAcknowledged], error) {
-	b := in.Body
+func (b AlarmSelection) value() alarm.Acknowledgement {
 	chosen := selector.Selector{Type: b.Type, Group: b.Group, Where: b.Where}
-	count, next, err := s.alarms.AcknowledgeAll(ctx, actor, in.org(), alarm.Acknowledgement{Rule: b.Rule, Devices: chosen, Comment: b.Comment, After: b.After})
+	return alarm.Acknowledgement{Rule: b.Rule, Devices: chosen, Comment: b.Comment, After: b.After}
+}
+
+func (s *server) previewAcknowledgement(ctx context.Context, actor iam.Actor, in *inOrgBody[AlarmSelection]) (*body[DeviceSample], error) {
+	if err := s.registry.Access.May(ctx, actor, in.org(), rbac.AlertRead, rbac.SomeDevices); err != nil {
+		return nil, err
+	}
+	x := in.Body.value()
+	x.Preview = new(devices.Sample)
+	_, _, err := s.alarms.AcknowledgeAll(ctx, actor, in.org(), x)
+	return reply(DeviceSample(*x.Preview), err, same)
+}
+
+func (s *server) acknowledgeAlarms(ctx context.Context, actor iam.Actor, in *inOrgBody[AlarmSelection]) (*body[AlarmsAcknowledged], error) {
+	count, next, err := s.alarms.AcknowledgeAll(ctx, actor, in.org(), in.Body.value())
 	return &body[AlarmsAcknowledged]{Body: AlarmsAcknowledged{Count: count, Next: next}}, err
 }

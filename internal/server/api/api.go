@@ -133,6 +133,7 @@ type server struct {
 	documents   func() (programs, people []byte) // OpenAPI, and the same as a page
 	mux         *http.ServeMux
 	tagged      map[string]bool // paths of what has a tag
+	conditional map[string]bool // patterns of the changes that honour If-Match
 
 	certificates func() []servercert.Source
 
@@ -173,7 +174,7 @@ func New(c Config) http.Handler {
 		s.restart = func(context.Context, auth.OrgID, bool) error { return nil }
 	}
 	mux := http.NewServeMux()
-	s.mux, s.tagged = mux, map[string]bool{}
+	s.mux = mux
 	a := humago.NewWithPrefix(mux, base, document(c.Version))
 	s.routes(mux, a)
 	forgetResponses(a.OpenAPI())

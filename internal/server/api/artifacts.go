@@ -19,7 +19,7 @@ import (
 
 func (s *server) artifactRoutes(r router) {
 	get(r, "/orgs/{org}/artifacts", "list-artifacts", "List the versions of artifacts", s.listArtifacts)
-	get(r, "/orgs/{org}/artifacts/{name}/{version}", "get-artifact", "Show a version, or the latest", s.getArtifact)
+	single(r, "/orgs/{org}/artifacts/{name}/{version}", "get-artifact", "Show a version, or the latest", s.getArtifact)
 	remove(r, "/orgs/{org}/artifacts/{name}/{version}", "delete-artifact", "Delete a version", s.deleteArtifact)
 	get(r, "/orgs/{org}/artifacts/{name}/{version}/content", "download-artifact", "Download a version; a PUT of the file with ?sha256= pushes one",
 		s.downloadArtifact)

@@ -17,8 +17,8 @@ const maxPaths = 16 << 20
 // and as many small values it would take fifty times its size.
 const maxTokens = 1000
 
-// jsonFormat is huma's own, with these limits.
-var jsonFormat = huma.Format{Marshal: huma.DefaultJSONFormat.Marshal, Unmarshal: unmarshalBody}
+// jsonFormat is huma's own, with these limits and without null for lists.
+var jsonFormat = huma.Format{Marshal: marshalAnswer, Unmarshal: unmarshalBody}
 
 func unmarshalBody(data []byte, v any) error {
 	if len(data) > maxBody && !fewTokens(data) {

@@ -13,7 +13,7 @@ func (s *server) clientLimitRoutes(r router) {
 		byPage(s.registry.Limits.Clients, clientLimitsOf))
 	update(r, "/orgs/{org}/apps/{key}/limits", "update-app-limits", "Set or unset client.queue_full for one API key", s.updateAppLimits)
 	update(r, "/orgs/{org}/users/{name}/limits", "update-user-limits", "Set or unset client.queue_full for one MQTT user", s.updateUserLimits)
-	get(r, "/orgs/{org}/bridges/{name}/limits", "list-bridge-limits", "Show a bridge's limits and usage", s.listBridgeLimits)
+	single(r, "/orgs/{org}/bridges/{name}/limits", "list-bridge-limits", "Show a bridge's limits and usage", s.listBridgeLimits)
 	update(r, "/orgs/{org}/bridges/{name}/limits", "update-bridge-limits", "Set or unset client.queue_full for one bridge", s.updateBridgeLimits)
 }
 

@@ -20,7 +20,7 @@ func (s *server) commandRoutes(r router) {
 		byID[InCommand](s.Commands.Get, commandOf))
 	act(r, "/orgs/{org}/commands/{id}/cancel", "cancel-command", "Cancel a queued command, or a job in progress",
 		byID[InCommand](s.Commands.Cancel, commandOf))
-	get(r, "/orgs/{org}/types/{type}/commands", "get-type-commands", "Show the commands that a device type declares", s.getTypeCommands)
+	single(r, "/orgs/{org}/types/{type}/commands", "get-type-commands", "Show the commands that a device type declares", s.getTypeCommands)
 	replace(r, "/orgs/{org}/types/{type}/commands", "put-type-commands", "Declare the commands of a device type", s.putTypeCommands)
 	remove(r, "/orgs/{org}/types/{type}/commands", "delete-type-commands", "Let a type's devices be sent any command",
 		doByID[InType](s.Commands.Undeclare))
@@ -33,9 +33,9 @@ const commandsRoute = "/commands"
 // NewCommand asks for one command to some devices.
 type NewCommand struct {
 	Devices        []string `json:"devices,omitempty" maxItems:"1000" doc:"Each as TYPE:ID."`
-	Group          string   `json:"group,omitempty" doc:"A resource group, in place of devices."`
-	Type           string   `json:"type,omitempty" doc:"A device type, in place of devices: all of its devices that the caller may send commands to."`
-	Where          string   `json:"where,omitempty" doc:"A condition, in place of devices. Group, type and where narrow each other."`
+	Group          string   `json:"group,omitempty" minLength:"1" doc:"A resource group, in place of devices."`
+	Type           string   `json:"type,omitempty" minLength:"1" doc:"A device type, in place of devices: all of its devices that the caller may send commands to."`
+	Where          string   `json:"where,omitempty" minLength:"1" doc:"A condition, in place of devices. Group, type and where narrow each other."`
 	Name           string   `json:"name" minLength:"1" maxLength:"64"`
 	Payload        string   `json:"payload,omitempty" doc:"At most 64 KiB. Default: {}, or nothing with the format text or bin."`
 	PayloadBase64  []byte   `json:"payload_base64,omitempty" doc:"In place of payload, for one that is not UTF-8."`

@@ -17,6 +17,7 @@ func (s *server) dashboardRoutes(r router) {
 	remove(r, "/orgs/{org}/dashboards/{id}", "delete-dashboard", "Delete a dashboard and its links",
 		doByID[InDashboard](s.Dashboards.Delete))
 	get(r, "/orgs/{org}/dashboards/{id}/data", "export-panel", "Export what a panel shows as CSV for a spreadsheet", s.exportPanel)
+	single(r, "/orgs/{org}/dashboards/{id}/sharing", "get-dashboard-sharing", "Show who sees a dashboard", s.getSharing)
 	replace(r, "/orgs/{org}/dashboards/{id}/sharing", "share-dashboard", "Set who sees a dashboard", s.shareDashboard)
 	get(r, "/orgs/{org}/dashboards/{id}/links", "list-dashboard-links", "List the read-only links of a dashboard",
 		byID[InDashboard](s.Dashboards.Links, listOf(dashboardLinkOf)))
@@ -106,6 +107,14 @@ func (s *server) putDashboard(ctx context.Context, actor iam.Actor, in *struct {
 	return &body[Dashboard]{Body: s.savedDashboard(ctx, actor, in.InOrg, d)}, nil
 }
 
+func (s *server) getSharing(ctx context.Context, actor iam.Actor, in *InDashboard) (*body[DashboardSharing], error) {
+	d, err := s.getDashboard(ctx, actor, in)
+	if err != nil {
+		return nil, err
+	}
+	return &body[DashboardSharing]{Body: d.Body.Sharing}, nil
+}
+
 func (s *server) shareDashboard(ctx context.Context, actor iam.Actor, in *struct {
 	InDashboard
 	Body DashboardSharing
@@ -123,8 +132,8 @@ func (s *server) shareDashboard(ctx context.Context, actor iam.Actor, in *struct
 // DashboardLinkTerms say what a read-only link shows, and for how long.
 type DashboardLinkTerms struct {
 	Name    string    `json:"name,omitempty" doc:"Who or what it is for."`
-	Group   string    `json:"group,omitempty" doc:"Show only the devices of this group."`
-	Device  string    `json:"device,omitempty" doc:"Show a dashboard for a type for this device only."`
+	Group   string    `json:"group,omitempty" minLength:"1" doc:"Show only the devices of this group."`
+	Device  string    `json:"device,omitempty" minLength:"1" doc:"Show a dashboard for a type for this device only."`
 	Expires time.Time `json:"expires,omitzero" required:"false" doc:"Within 366 days. Default: in 30 days."`
 	Embed   string    `json:"embed,omitempty" doc:"Up to 10 sites that may show it in a frame, as https://HOST[:PORT], with spaces between them."`
 }

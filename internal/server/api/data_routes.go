@@ -19,7 +19,7 @@ func (s *server) dataRoutes(r router) {
 	const one = "/orgs/{org}/routes/{name}"
 	get(r, "/orgs/{org}/routes", "list-routes", "List routes with their state, lag and rate", byOrg(s.Routes.List, listOf(routeOf)))
 	create(r, "/orgs/{org}/routes", "create-route", "Create a route with the caller's rights", s.createRoute)
-	get(r, one, "get-route", "Show a route", s.getRoute)
+	single(r, one, "get-route", "Show a route", s.getRoute)
 	act(r, one+"/change", "change-route", "Change a route and take it over; its backlog is kept", s.changeRoute)
 	act(r, one+"/pause", "pause-route", "Stop delivering; messages wait in the backlog", s.pauseRoute(true))
 	act(r, one+"/resume", "resume-route", "Go on delivering", s.pauseRoute(false))

@@ -17,13 +17,13 @@ func (s *server) desiredStateRoutes(r router) {
 		typ    = "/orgs/{org}/types/{type}" + desiredStateRoute
 		group  = "/orgs/{org}/groups/{group}" + desiredStateRoute
 	)
-	get(r, device, "get-desired-state", "Show a device's desired and reported values, and their difference", s.getDesiredState)
+	single(r, device, "get-desired-state", "Show a device's desired and reported values, and their difference", s.getDesiredState)
 	update(r, device, "update-desired-state", "Change a device's own desired values", s.updateDesiredState)
 	remove(r, device, "delete-desired-state", "Delete a device's own desired values and all that it has reported", s.deleteDesiredState)
 	s.shadowRoutes(r)
-	get(r, typ, "get-type-defaults", "Show the desired values of a device type", s.getTypeDefaults)
+	single(r, typ, "get-type-defaults", "Show the desired values of a device type", s.getTypeDefaults)
 	update(r, typ, "update-type-defaults", "Change the desired values of a device type", s.updateTypeDefaults)
-	get(r, group, "get-group-defaults", "Show the desired values of a resource group", s.getGroupDefaults)
+	single(r, group, "get-group-defaults", "Show the desired values of a resource group", s.getGroupDefaults)
 	update(r, group, "update-group-defaults", "Change the desired values of a resource group", s.updateGroupDefaults)
 	get(r, "/orgs/{org}/lagging-devices", "list-lagging-devices", "List the devices that have not caught up; a page may be empty and still have a next one",
 		s.listLaggingDevices)

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"time"
@@ -51,8 +52,27 @@ func detailsChange(info *DeviceInfoChange, metadata map[string]any) (c records.D
 	return c, info != nil || metadata != nil
 }
 
+// An exactObject is a JSON object whose numbers keep all their digits.
+type exactObject map[string]any
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (o *exactObject) UnmarshalJSON(text []byte) error {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	return decoder.Decode((*map[string]any)(o))
+}
+
+// text returns the object as JSON, or "" for nil.
+func (o exactObject) text() string {
+	if o == nil {
+		return ""
+	}
+	text, _ := json.Marshal(o) // it was JSON
+	return string(text)
+}
+
 // metadata returns stored metadata.
-func metadata(s string) (m map[string]any) {
+func metadata(s string) (m exactObject) {
 	if s != "" {
 		_ = json.Unmarshal([]byte(s), &m) // it was checked before it was stored
 	}

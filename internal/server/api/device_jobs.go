@@ -2,17 +2,21 @@ package api
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func (s *server) deviceJobRoutes(r router) {
 	get(r, "/orgs/{org}/device-jobs", "list-device-jobs", "List the bulk jobs of the last 30 days, newest first", s.listJobs)
 	create(r, "/orgs/{org}/device-jobs", "create-device-job", "Start a background job on many devices", s.createJob)
+	act(r, "/orgs/{org}/device-jobs/preview", "preview-device-job", "Check a job and count its devices, without starting it", s.previewJob)
 	get(r, "/orgs/{org}/device-jobs/{id}", "get-device-job", "Show a job's progress and failures", s.getJob)
 	end(r, "/orgs/{org}/device-jobs/{id}/cancel", "cancel-device-job", "Cancel a job for its remaining devices",
 		doByID[InJob](s.fleet.Cancel))
@@ -20,13 +24,28 @@ func (s *server) deviceJobRoutes(r router) {
 
 // DeviceFilter chooses devices. What is absent does not matter.
 type DeviceFilter struct {
-	Type    string `json:"type,omitempty" maxLength:"36" doc:"Of this type."`
-	Prefix  string `json:"prefix,omitempty" maxLength:"128" doc:"Only ids with this prefix."`
-	Gateway string `json:"gateway,omitempty" maxLength:"165" doc:"Attached to this gateway, given as type:id."`
-	Group   string `json:"group,omitempty" maxLength:"200" doc:"In this resource group."`
+	Type    string `json:"type,omitempty" minLength:"1" maxLength:"36" doc:"Of this type."`
+	Prefix  string `json:"prefix,omitempty" minLength:"1" maxLength:"128" doc:"Only ids with this prefix."`
+	Gateway string `json:"gateway,omitempty" minLength:"1" maxLength:"165" doc:"Attached to this gateway, given as type:id."`
+	Group   string `json:"group,omitempty" minLength:"1" maxLength:"200" doc:"In this resource group."`
 	State   string `json:"state,omitempty" enum:"connected,away,disabled,online,offline,refused,alarm" doc:"As in the list of devices. Connected and away, which is connected before and not now, count only its own connection, and do not go with search or where."`
-	Search  string `json:"search,omitempty" maxLength:"200" doc:"As in the list of devices."`
-	Where   string `json:"where,omitempty" doc:"A condition, as in the list of devices."`
+	Search  string `json:"search,omitempty" minLength:"1" maxLength:"200" doc:"As in the list of devices."`
+	Where   string `json:"where,omitempty" minLength:"1" doc:"A condition, as in the list of devices."`
+}
+
+// UnmarshalJSON refuses null, which jq and Python make of an unset variable.
+func (f *DeviceFilter) UnmarshalJSON(text []byte) error {
+	var fields map[string]*string
+	if err := json.Unmarshal(text, &fields); err != nil {
+		return err
+	}
+	for name, value := range fields {
+		if value == nil {
+			return fmt.Errorf("filter.%.40s is null; give it a value, or leave it out", name)
+		}
+	}
+	type plain DeviceFilter
+	return json.Unmarshal(text, (*plain)(f))
 }
 
 // NewDeviceJob is one thing to do with many devices: those named, or all that a filter finds.
@@ -74,10 +93,15 @@ func (s *server) listJobs(ctx context.Context, actor iam.Actor, in *inOrgPage) (
 	return newList(all, next(all, in.Limit, func(j bulk.Job) string { return j.ID }), job), nil
 }
 
-func (s *server) createJob(ctx context.Context, actor iam.Actor, in *inOrgBody[NewDeviceJob]) (*created[DeviceJob], error) {
-	b := in.Body
+func (b NewDeviceJob) value() (bulk.NewJob, error) {
 	if len(b.Devices) == 0 && b.Filter == nil {
-		return nil, errs.E(errs.Invalid, "name devices, or give a filter; an empty filter finds all")
+		return bulk.NewJob{}, errs.E(errs.Invalid, "name devices, or give a filter; an empty filter finds all")
+	}
+	if b.Devices != nil && len(b.Devices) == 0 {
+		return bulk.NewJob{}, errs.E(errs.Invalid, "devices is empty; leave it out to take all that the filter finds")
+	}
+	if b.Group != "" && b.Action != bulk.Group {
+		return bulk.NewJob{}, errs.E(errs.Invalid, "group is only for the action group; to choose the devices of a group, give filter.group")
 	}
 	n := bulk.NewJob{Action: bulk.Action{Do: b.Action, Group: b.Group, Reason: b.Reason}}
 	if b.Until != nil {
@@ -88,6 +112,26 @@ func (s *server) createJob(ctx context.Context, actor iam.Actor, in *inOrgBody[N
 	}
 	for _, d := range b.Devices {
 		n.Devices = append(n.Devices, records.DeviceName(d))
+	}
+	return n, nil
+}
+
+// DeviceSample counts devices, and names the first of them.
+type DeviceSample devices.Sample
+
+func (s *server) previewJob(ctx context.Context, actor iam.Actor, in *inOrgBody[NewDeviceJob]) (*body[DeviceSample], error) {
+	n, err := in.Body.value()
+	if err != nil {
+		return nil, err
+	}
+	chosen, err := s.fleet.Preview(ctx, actor, in.org(), n)
+	return reply(DeviceSample(chosen), err, same)
+}
+
+func (s *server) createJob(ctx context.Context, actor iam.Actor, in *inOrgBody[NewDeviceJob]) (*created[DeviceJob], error) {
+	n, err := in.Body.value()
+	if err != nil {
+		return nil, err
 	}
 	j, err := s.fleet.Begin(ctx, actor, in.org(), n)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -42,8 +43,8 @@ type Device struct {
 
 	Created time.Time `json:"created"`
 
-	Info     DeviceInfo     `json:"info"`
-	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata."`
+	Info     DeviceInfo  `json:"info"`
+	Metadata exactObject `json:"metadata,omitempty" doc:"Custom metadata."`
 
 	StatedMetadata string `json:"stated_metadata,omitempty" doc:"The owner's metadata as JSON, if the device has reported other. Conditions see this."`
 
@@ -94,9 +95,9 @@ type NewDevice struct {
 
 	Registers bool `json:"registers,omitempty" doc:"Lets a gateway register devices by publishing or subscribing for them."`
 
-	Token    string         `json:"token,omitempty" minLength:"8" maxLength:"36" doc:"An existing token, such as one from another platform. Default: a generated one."`
-	Info     *DeviceInfo    `json:"info,omitempty"`
-	Metadata map[string]any `json:"metadata,omitempty" doc:"Custom metadata; up to 8 KiB."`
+	Token    string      `json:"token,omitempty" minLength:"8" maxLength:"36" doc:"An existing token, such as one from another platform. Default: a generated one."`
+	Info     *DeviceInfo `json:"info,omitempty"`
+	Metadata exactObject `json:"metadata,omitempty" doc:"Custom metadata; up to 8 KiB."`
 
 	StatedMetadata string `json:"stated_metadata,omitempty" maxLength:"8192" doc:"As in a device, for moving one from another server."`
 
@@ -160,7 +161,9 @@ type DeviceChange struct {
 	Registers *bool `json:"registers,omitempty" doc:"Lets a gateway register devices by publishing or subscribing for them."`
 
 	Info     *DeviceInfoChange `json:"info,omitempty"`
-	Metadata map[string]any    `json:"metadata,omitempty" doc:"Replaces the custom metadata; up to 8 KiB. Unchanged values that the device reported stay the device's."`
+	Metadata exactObject       `json:"metadata,omitempty" doc:"Replaces the custom metadata; up to 8 KiB. Unchanged values that the device reported stay the device's."`
+
+	MetadataPatch exactObject `json:"metadata_patch,omitempty" doc:"Changes only these keys of the metadata. Objects are merged, and null removes a key."`
 
 	AdoptMetadata bool `json:"adopt_metadata,omitempty" doc:"Make all its metadata the owner's, also what it has reported. That can move it to other groups."`
 }
@@ -169,6 +172,13 @@ func (s *server) updateDevice(ctx context.Context, actor iam.Actor, in *struct {
 	InDevice
 	Body DeviceChange
 }) (*body[Device], error) {
+	contentType := requestOf(ctx).raw.Header.Get("Content-Type")
+	if in.Body.Metadata != nil && in.Body.MetadataPatch != nil {
+		return nil, errs.E(errs.Invalid, "give metadata or metadata_patch, not both")
+	}
+	if in.Body.Metadata != nil && strings.HasPrefix(contentType, "application/merge-patch+json") {
+		in.Body.MetadataPatch, in.Body.Metadata = in.Body.Metadata, nil
+	}
 	err := s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
 		if in.Body.Gateway != nil {
 			if err := s.registry.Devices.SetDeviceGateway(ctx, actor, in.org(), in.Type, in.ID, *in.Body.Gateway); err != nil {
@@ -185,7 +195,8 @@ func (s *server) updateDevice(ctx context.Context, actor iam.Actor, in *struct {
 				return err
 			}
 		}
-		if c, ok := detailsChange(in.Body.Info, in.Body.Metadata); ok || in.Body.AdoptMetadata {
+		if c, ok := detailsChange(in.Body.Info, in.Body.Metadata); ok || in.Body.AdoptMetadata || in.Body.MetadataPatch != nil {
+			c.MetadataPatch = in.Body.MetadataPatch.text()
 			c.AdoptMetadata = in.Body.AdoptMetadata
 			if _, err := s.registry.Devices.DescribeDevice(ctx, actor, in.org(), in.Type, in.ID, c); err != nil {
 				return err

@@ -14,9 +14,9 @@ import (
 )
 
 func (s *server) displayRoutes(r router) {
-	get(r, "/orgs/{org}/types/{type}/channels", "list-channel-displays", "List the labels, units and meanings of a type's channels", s.listDisplays)
+	single(r, "/orgs/{org}/types/{type}/channels", "list-channel-displays", "List the labels, units and meanings of a type's channels", s.listDisplays)
 	replace(r, "/orgs/{org}/types/{type}/channels", "put-channel-displays", "Set how some of a type's channels are read and shown", s.putDisplays)
-	get(r, "/orgs/{org}/brand", "get-brand", "Show an organisation's colour and logo", byOrg(s.Brands.Get, brandOf))
+	single(r, "/orgs/{org}/brand", "get-brand", "Show an organisation's colour and logo", byOrg(s.Brands.Get, brandOf))
 	update(r, "/orgs/{org}/brand", "update-brand", "Set an organisation's colour or logo", s.updateBrand)
 }
 

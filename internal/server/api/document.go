@@ -35,7 +35,7 @@ func operations(item *huma.PathItem) []*huma.Operation {
 // copy, because publish changes schemas that requests are being validated with.
 func (s *server) writeDocuments(version string) (programs, people []byte) {
 	spare := *s
-	spare.mux, spare.tagged = http.NewServeMux(), map[string]bool{}
+	spare.mux = http.NewServeMux()
 	a := humago.NewWithPrefix(spare.mux, base, document(version))
 	spare.routes(spare.mux, a)
 	programs, _ = publish(a.OpenAPI()) // made of our own types: it cannot fail
@@ -55,10 +55,14 @@ func forgetResponses(d *huma.OpenAPI) {
 // publish completes the document and returns it as programs read it.
 func publish(d *huma.OpenAPI) ([]byte, error) {
 	markZeros(d.Components.Schemas)
+	for _, schema := range d.Components.Schemas.Map() {
+		markListsNotNull(schema)
+	}
 	d.Info.License = &huma.License{Name: "Apache-2.0", Identifier: "Apache-2.0"}
 	for _, item := range d.Paths {
 		for _, o := range operations(item) {
 			for _, p := range o.Parameters {
+				markListsNotNull(p.Schema)
 				p.Description = cmp.Or(p.Description, "The "+strings.ReplaceAll(p.Name, "_", " ")+".")
 			}
 			if e := examples[o.OperationID]; e != nil {

@@ -12,7 +12,7 @@ import (
 func (s *server) edgeFleetRoutes(r router) {
 	get(r, "/orgs/{org}/edge-fleets", "list-edge-fleets", "List fleets of edge devices",
 		byOrg(s.Edge.Fleets, listOf(same[hub.EdgeFleet])))
-	get(r, edgeFleet, "get-edge-fleet", "Show the progress of a fleet", byID[InEdgeFleet](s.Edge.Fleet, same[hub.EdgeFleet]))
+	single(r, edgeFleet, "get-edge-fleet", "Show the progress of a fleet", byID[InEdgeFleet](s.Edge.Fleet, same[hub.EdgeFleet]))
 	replace(r, edgeFleet, "apply-edge-fleet", "Create or change a fleet, and roll its template out in phases", s.applyEdgeFleet)
 	remove(r, edgeFleet, "delete-edge-fleet", "Delete a fleet; its devices keep what they run",
 		doByID[InEdgeFleet](s.Edge.DeleteFleet))

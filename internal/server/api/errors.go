@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -111,6 +112,30 @@ const (
 	maxLocation = 300 // bytes; it has the caller's keys
 )
 
+// remedies complete those of huma's messages that do not say what to do.
+var remedies = map[string]string{
+	"unexpected property":     "check its spelling, or leave it out",
+	"unknown query parameter": "check its spelling, or leave it out",
+	"expected length >= 1":    "it is empty, so give it a value",
+}
+
+// describeErrors says what is wrong with the first fields.
+func describeErrors(all []*huma.ErrorDetail) string {
+	const most = 5
+	var parts []string
+	for _, e := range all[:min(len(all), most)] {
+		part := strings.TrimPrefix(strings.TrimPrefix(e.Location, "body."), "path.") + ": " + e.Message
+		if remedy := remedies[e.Message]; remedy != "" {
+			part += " (" + remedy + ")"
+		}
+		parts = append(parts, part)
+	}
+	if len(all) > most {
+		parts = append(parts, fmt.Sprintf("and %d more", len(all)-most))
+	}
+	return strings.Join(parts, "; ")
+}
+
 // hideValues finishes the problem documents that the checks against the
 // document make: they get the number of the request, and lose the values they
 // repeat, which can be secrets.
@@ -123,6 +148,9 @@ func hideValues(ctx huma.Context, _ string, v any) (any, error) {
 	clean.Errors = nil
 	for _, e := range m.Errors[:min(len(m.Errors), maxDetails)] {
 		clean.Errors = append(clean.Errors, &huma.ErrorDetail{Message: e.Message, Location: safetext.Ellipsis(e.Location, maxLocation)})
+	}
+	if len(clean.Errors) > 0 {
+		clean.Detail += ": " + describeErrors(clean.Errors)
 	}
 	if len(m.Errors) > maxDetails {
 		clean.Detail += fmt.Sprintf("; the first %d of %d errors are listed", maxDetails, len(m.Errors))

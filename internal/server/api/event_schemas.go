@@ -9,7 +9,7 @@ import (
 )
 
 func (s *server) eventSchemaRoutes(r router) {
-	get(r, "/orgs/{org}/types/{type}/schema", "get-event-schema", "Show the JSON Schema of a device type's events", s.getEventSchema)
+	single(r, "/orgs/{org}/types/{type}/schema", "get-event-schema", "Show the JSON Schema of a device type's events", s.getEventSchema)
 	replace(r, "/orgs/{org}/types/{type}/schema", "put-event-schema", "Check a device type's events against a JSON Schema", s.putEventSchema)
 	remove(r, "/orgs/{org}/types/{type}/schema", "delete-event-schema", "Stop checking a device type's events", s.deleteEventSchema)
 }

@@ -13,7 +13,8 @@ func (s *server) groupRoutes(r router) {
 	get(r, "/orgs/{org}/groups", "list-groups", "List resource groups", byPage(s.registry.Devices.Groups, group))
 	create(r, "/orgs/{org}/groups", "create-group", "Create a resource group", s.createGroup)
 	single(r, "/orgs/{org}/groups/{group}", "get-group", "Show a resource group", byID[InGroup](s.registry.Devices.Group, group))
-	update(r, "/orgs/{org}/groups/{group}", "update-group", "Change the description of a resource group", s.updateGroup)
+	update(r, "/orgs/{org}/groups/{group}", "update-group", "Change the description or the condition of a resource group", s.updateGroup)
+	act(r, "/orgs/{org}/groups/{group}/preview", "preview-group", "Show who would gain and lose devices by a new condition, or by deletion", s.previewGroup)
 	remove(r, "/orgs/{org}/groups/{group}", "delete-group", "Delete a resource group; its devices stay",
 		doByID[InGroup](s.registry.Devices.DeleteGroup))
 	get(r, "/orgs/{org}/groups/{group}/devices", "list-group-devices", "List the devices in a resource group", s.listGroupDevices)
@@ -60,9 +61,10 @@ func (s *server) createGroup(ctx context.Context, actor iam.Actor, in *inOrgBody
 	return &created[Group]{Location: base + "/orgs/" + in.Org + "/groups/" + url.PathEscape(g.ID), Body: group(g)}, nil
 }
 
-// GroupDescription is what a resource group is for.
+// GroupDescription is what a resource group is for, and which devices it has.
 type GroupDescription struct {
-	Description string `json:"description" maxLength:"200"`
+	Description string  `json:"description" maxLength:"200"`
+	Where       *string `json:"where,omitempty" maxLength:"1000" doc:"A new condition, for a group that has one."`
 }
 
 func (s *server) updateGroup(ctx context.Context, actor iam.Actor, in *struct {
@@ -74,8 +76,39 @@ func (s *server) updateGroup(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	g.Description = in.Body.Description
-	g, err = s.registry.Devices.DescribeGroup(ctx, actor, g)
+	where := valueOr(in.Body.Where, g.Where)
+	err = s.registry.Atomically(ctx, actor, g.Org, func(ctx context.Context) error {
+		_, err := s.registry.Devices.DescribeGroup(ctx, actor, g)
+		if err != nil || where == g.Where {
+			return err
+		}
+		return s.registry.Devices.SetGroupCondition(ctx, actor, g.Org, g.ID, where)
+	})
+	if err != nil {
+		return nil, err
+	}
+	g, err = s.registry.Devices.Group(ctx, actor, g.Org, g.ID)
 	return reply(g, err, group)
+}
+
+// GroupCondition is a condition to try on a group.
+type GroupCondition struct {
+	Where string `json:"where,omitempty" maxLength:"1000" doc:"Without it, the preview is that of deleting the group."`
+}
+
+// GroupPreview is what a change of a group would do.
+type GroupPreview struct {
+	Joining DeviceSample `json:"joining"`
+	Leaving DeviceSample `json:"leaving"`
+	Users   []string     `json:"users" doc:"For people: the accounts, links and settings that gain and lose these devices."`
+}
+
+func (s *server) previewGroup(ctx context.Context, actor iam.Actor, in *struct {
+	InGroup
+	Body GroupCondition
+}) (*body[GroupPreview], error) {
+	p, err := s.registry.Devices.PreviewGroup(ctx, actor, in.org(), in.Group, in.Body.Where)
+	return reply(GroupPreview{Joining: DeviceSample(p.Joining), Leaving: DeviceSample(p.Leaving), Users: p.Users}, err, same)
 }
 
 // DeviceName names a device.

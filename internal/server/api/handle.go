@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -99,21 +100,11 @@ func (s *server) operation(method, path, id, summary string, status int, secured
 	switch {
 	case secured:
 		op.Security = []map[string][]string{{"person": {}}, {"application": {}}}
-		op.Middlewares = huma.Middlewares{s.authenticate, s.sized}
-		switch {
-		case method == http.MethodPost:
-			op.Middlewares = append(op.Middlewares, s.repeatable)
-			op.Parameters = []*huma.Param{keyParam()}
-		case s.tagged[path] && method == http.MethodGet:
-			op.Middlewares = append(op.Middlewares, s.tag)
-			op.Responses = tagResponse()
-		case s.tagged[path]:
-			op.Middlewares = append(op.Middlewares, s.unchanged)
-			op.Parameters = []*huma.Param{matchParam()}
-			op.Errors = append(op.Errors, http.StatusPreconditionFailed)
-		}
-		if method != http.MethodGet {
-			op.Middlewares = append(op.Middlewares, sendWarnings)
+		op.Middlewares = huma.Middlewares{s.authenticate, s.sized, checkQuery}
+		if method == http.MethodGet {
+			s.completeRead(&op)
+		} else {
+			s.completeChange(&op)
 		}
 	case path == "/renew":
 		op.Security = []map[string][]string{{"device": {}}}
@@ -121,4 +112,28 @@ func (s *server) operation(method, path, id, summary string, status int, secured
 		op.Security = []map[string][]string{} // said, and not forgotten
 	}
 	return op
+}
+
+// completeRead adds what all authenticated reads share.
+func (s *server) completeRead(op *huma.Operation) {
+	op.Middlewares = append(op.Middlewares, s.warnOfCondition)
+	if s.tagged[op.Path] {
+		op.Middlewares = append(op.Middlewares, s.tag)
+		op.Responses = tagResponse()
+	}
+}
+
+// completeChange adds what all authenticated changes share.
+func (s *server) completeChange(op *huma.Operation) {
+	if op.Method == http.MethodPost {
+		op.Middlewares = append(op.Middlewares, s.repeatable)
+		op.Parameters = append(op.Parameters, keyParam())
+	}
+	if s.tagged[strings.TrimSuffix(op.Path, changeSuffix)] {
+		s.conditional[op.Method+" "+base+op.Path] = true
+		op.Middlewares = append(op.Middlewares, s.unchanged)
+		op.Parameters = append(op.Parameters, matchParam())
+		op.Errors = append(op.Errors, http.StatusPreconditionFailed)
+	}
+	op.Middlewares = append(op.Middlewares, sendWarnings)
 }

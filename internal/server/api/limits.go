@@ -11,18 +11,18 @@ import (
 )
 
 func (s *server) limitRoutes(r router) {
-	get(r, "/orgs/{org}/limits", "list-limits", "Show the limits of an organisation, and what it uses", s.listLimits)
+	single(r, "/orgs/{org}/limits", "list-limits", "Show the limits of an organisation, and what it uses", s.listLimits)
 	update(r, "/orgs/{org}/limits", "update-limits", "Set or unset limits of an organisation", s.updateLimits)
 	act(r, "/orgs/{org}/limits/preset", "preset-limits", "Apply a preset of limits to an organisation and its clients", s.presetLimits)
-	get(r, "/orgs/{org}/kinds/{kind}/limits", "list-kind-limits", "Show the limits of all devices, gateways or applications", s.listKindLimits)
+	single(r, "/orgs/{org}/kinds/{kind}/limits", "list-kind-limits", "Show the limits of all devices, gateways or applications", s.listKindLimits)
 	update(r, "/orgs/{org}/kinds/{kind}/limits", "update-kind-limits", "Set or unset lower limits for all devices, gateways or applications",
 		s.updateKindLimits)
 	get(r, "/orgs/{org}/devices/{type}/{id}/limits", "list-device-limits", "Show a device's limits and usage", s.listDeviceLimits)
-	get(r, "/orgs/{org}/apps/{key}/limits", "list-app-limits", "Show an API key's limits and usage", s.listAppLimits)
-	get(r, "/orgs/{org}/users/{name}/limits", "list-user-limits", "Show an MQTT user's limits and usage", s.listUserLimits)
+	single(r, "/orgs/{org}/apps/{key}/limits", "list-app-limits", "Show an API key's limits and usage", s.listAppLimits)
+	single(r, "/orgs/{org}/users/{name}/limits", "list-user-limits", "Show an MQTT user's limits and usage", s.listUserLimits)
 	s.clientLimitRoutes(r)
 	get(r, "/orgs/{org}/limit-events", "list-limit-events", "List who reached which limit, latest first", s.listLimitEvents)
-	get(r, "/orgs/{org}/types/{type}/limits", "list-type-limits", "Show the limits of a device type", s.listTypeLimits)
+	single(r, "/orgs/{org}/types/{type}/limits", "list-type-limits", "Show the limits of a device type", s.listTypeLimits)
 	update(r, "/orgs/{org}/types/{type}/limits", "update-type-limits", "Set or unset lower limits for a device type", s.updateTypeLimits)
 }
 

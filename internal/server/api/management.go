@@ -14,13 +14,13 @@ import (
 func (s *server) managementRoutes(r router) {
 	const device = "/orgs/{org}/devices/{type}/{id}"
 	get(r, device+"/management", "get-device-management", "What a managed device supports, and its firmware", s.getManaged)
-	get(r, device+"/location", "get-device-location", "Where a device is", s.getLocation)
+	single(r, device+"/location", "get-device-location", "Where a device is", s.getLocation)
 	replace(r, device+"/location", "put-device-location", "Set a device's location", s.putLocation)
-	get(r, device+"/diagnostics", "get-device-diagnostics", "List a device's log of the last seven days, newest first", s.getDiagnostics)
+	single(r, device+"/diagnostics", "get-device-diagnostics", "List a device's log of the last seven days, newest first", s.getDiagnostics)
 	remove(r, device+"/diagnostics", "clear-device-diagnostics", "Clear a device's diagnostics", s.clearDiagnostics)
 	get(r, "/orgs/{org}/requests", "list-requests", "List management requests, newest first", s.listRequests)
 	create(r, "/orgs/{org}/requests", "create-request", "Send a management request; it is refused unless every device supports it", s.createRequest)
-	get(r, "/orgs/{org}/requests/{id}", "get-request", "Show a request to devices", byID[InOrgItem](s.manage.Request, askedOf))
+	single(r, "/orgs/{org}/requests/{id}", "get-request", "Show a request to devices", byID[InOrgItem](s.manage.Request, askedOf))
 	get(r, "/orgs/{org}/requests/{id}/devices", "list-request-devices", "List a request's status for each device", s.listProgress)
 	end(r, "/orgs/{org}/requests/{id}/cancel", "cancel-request", "Cancel a request; devices finish what they have started",
 		doByID[InOrgItem](s.manage.Cancel))

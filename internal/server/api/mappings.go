@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
@@ -11,6 +12,7 @@ import (
 )
 
 func (s *server) mappingRoutes(r router) {
+	single(r, "/orgs/{org}/types/{type}/mapping", "get-mapping", "Show the topics of a device type", s.getMapping)
 	replace(r, "/orgs/{org}/types/{type}/mapping", "put-mapping", "Set the topics of a device type", s.putMapping)
 	remove(r, "/orgs/{org}/types/{type}/mapping", "delete-mapping", "Take its topics from a device type", s.deleteMapping)
 	get(r, "/orgs/{org}/mappings/presets", "list-mapping-presets", "List the presets of mappings", s.listPresets)
@@ -79,6 +81,17 @@ func (m *Mapping) value() *mapping.Mapping {
 		Online: m.Online, Offline: m.Offline, OfflineAfter: time.Duration(m.OfflineAfter) * time.Second, TimeField: m.TimeField,
 		Register: register, ConvertIDs: m.ConvertIDs, Confine: m.Confine,
 	}
+}
+
+func (s *server) getMapping(ctx context.Context, actor iam.Actor, in *InType) (*body[Mapping], error) {
+	t, err := s.registry.Devices.DeviceType(ctx, actor, in.org(), in.Type)
+	if err != nil {
+		return nil, err
+	}
+	if t.Mapping == nil {
+		return nil, errs.E(errs.NotFound, "device type %q has no mapping", t.ID)
+	}
+	return &body[Mapping]{Body: *mappingOf(t.Mapping)}, nil
 }
 
 func (s *server) putMapping(ctx context.Context, actor iam.Actor, in *struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/server/transfer"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 type requestKey struct{}
@@ -65,6 +66,13 @@ func (s *server) wrap(mux *http.ServeMux) http.Handler {
 		if pattern == "" {
 			unrouted(o, r, h)
 			return
+		}
+		if !isRead(r) && hasIfMatch(r) && !s.conditional[pattern] {
+			newProblem(r.Context(), http.StatusBadRequest, noIfMatch).write(o)
+			return
+		}
+		if r.UserAgent() == resource.ImportAgent {
+			r = r.WithContext(resource.Importing(r.Context()))
 		}
 		if s.span != nil && strings.Contains(pattern, " "+base) { // not who asks whether we are there
 			ctx, end := s.span(r, pattern, requestID(r.Context()))

@@ -10,9 +10,9 @@ import (
 )
 
 func (s *server) nameRoutes(r router) {
-	get(r, "/server/default-org", "get-default-org", "Show the organisation of user names without a prefix", s.getDefaultOrg)
+	single(r, "/server/default-org", "get-default-org", "Show the organisation of user names without a prefix", s.getDefaultOrg)
 	replace(r, "/server/default-org", "put-default-org", "Set or unset the organisation of user names without a prefix", s.putDefaultOrg)
-	get(r, "/orgs/{org}/rules/client-ids", "get-client-id-rule", "Show which client identifiers %c stands for",
+	single(r, "/orgs/{org}/rules/client-ids", "get-client-id-rule", "Show which client identifiers %c stands for",
 		byOrg(s.registry.Users.AnyClient, clientIDRuleOf))
 	replace(r, "/orgs/{org}/rules/client-ids", "put-client-id-rule", "Set which client identifiers %c stands for", s.putClientIDRule)
 }

@@ -11,6 +11,11 @@ import (
 // routes registers every route of the API. A resource's operations are in its own file, beside its types.
 func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	r := router{server: s, api: a}
+	s.tagged = map[string]bool{}
+	s.conditional = map[string]bool{}
+	for _, item := range listedItems {
+		s.tagged[item.path] = true
+	}
 	s.administratorRoutes(r)
 	s.alarmRoutes(r)
 	s.alertChoiceRoutes(r)
@@ -84,6 +89,9 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.tunnelRoutes(r)
 	s.typeRoutes(r)
 	s.userRoutes(r)
+	for _, item := range listedItems {
+		item.register(r)
+	}
 
 	s.rawRoutes(mux)
 	s.estRoutes(mux)

@@ -13,7 +13,7 @@ const shadowRoute = "/shadows/{shadow}"
 func (s *server) shadowRoutes(r router) {
 	const device = "/orgs/{org}/devices/{type}/{id}"
 	get(r, device+"/shadows", "list-shadows", "List a device's named shadows", s.listShadows)
-	get(r, device+shadowRoute, "get-shadow", "Show a named shadow; one that does not exist is empty, and has a warning", s.getShadow)
+	single(r, device+shadowRoute, "get-shadow", "Show a named shadow; one that does not exist is empty, and has a warning", s.getShadow)
 	update(r, device+shadowRoute, "update-shadow", "Change the desired values of a named shadow, or create it", s.updateShadow)
 	remove(r, device+shadowRoute, "delete-shadow", "Delete a named shadow", s.deleteShadow)
 }

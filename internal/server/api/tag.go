@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,18 +30,59 @@ func matchParam() *huma.Param {
 		Description: "The ETag from your last read. If the resource has changed since, the request fails with 412."}
 }
 
+// changeSuffix ends the path of a POST that changes the item before it.
+const changeSuffix = "/change"
+
+const noIfMatch = "this operation cannot check If-Match, so nothing was done; send it without that header"
+
+func hasIfMatch(r *http.Request) bool { return len(r.Header.Values("If-Match")) > 0 }
+
+// statusFields are the fields that no tag covers, by the end of their path. Nor does any cover warnings.
+var statusFields = map[string]string{
+	"/alerts/{id}":                "count last",
+	"/artifact-tokens/{id}":       "downloads",
+	"/artifacts/{name}/{version}": "downloads",
+	"/authorities/{id}":           "made",
+	"/bridges/{name}":             "state",
+	"/desired-state":              "version caught_up delta reported reported_at values",
+	"/shadows/{shadow}":           "version caught_up delta reported reported_at values",
+	"/edge-fleets/{name}":         "changed devices phase phase_devices reason state total waits_for",
+	"/enrolments/{id}":            "enrolled",
+	"/groups/{group}":             "state devices",
+	"/limits":                     "used at_limit",
+	"/monitors/{name}":            "used",
+	"/routes/{name}":              "status",
+	"/sessions/{id}":              "used used_from",
+}
+
+// dropStatus removes the statusFields from an answer, and from its items.
+func dropStatus(path string, answer any) {
+	fields, _ := answer.(map[string]any)
+	names := "warning warnings"
+	for end, more := range statusFields {
+		if strings.HasSuffix(strings.TrimSuffix(path, changeSuffix), end) {
+			names += " " + more
+		}
+	}
+	for name := range strings.FieldsSeq(names) {
+		delete(fields, name)
+	}
+	items, _ := fields["items"].([]any)
+	for _, item := range items {
+		dropStatus(path, item)
+	}
+}
+
 // tagOf returns the tag of an answer. What only counts or tells how something is doing
 // is no part of it: it changes without anybody changing anything.
-func tagOf(body []byte) (string, error) {
+func tagOf(path string, body []byte) (string, error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.UseNumber()
 	var v any
 	if err := d.Decode(&v); err != nil {
 		return "", err
 	}
-	if fields, ok := v.(map[string]any); ok {
-		delete(fields, "state") // of a bridge
-	}
+	dropStatus(path, v)
 	text, err := json.Marshal(v)
 	if err != nil {
 		return "", err
@@ -61,7 +103,7 @@ func (s *server) tag(ctx huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(ctx)
 	rec := record(ctx, w, r.WithContext(ctx.Context()), next)
 	if rec.Status == http.StatusOK {
-		if t, err := tagOf(rec.Body); err == nil {
+		if t, err := tagOf(ctx.Operation().Path, rec.Body); err == nil {
 			rec.Header().Set("ETag", t)
 		}
 	}
@@ -83,13 +125,17 @@ func (s *server) unchanged(ctx huma.Context, next func(huma.Context)) {
 		s.problem(ctx.Context(), err).write(w)
 		return
 	}
+	item := &url.URL{Path: r.URL.Path, RawPath: r.URL.RawPath}
+	if strings.HasSuffix(ctx.Operation().Path, changeSuffix) {
+		item = parentOf(item, nil)
+	}
 	for range attempts {
 		one, u, err := s.audit.Unchanged(ctx.Context(), auth.OrgID(r.PathValue("org")))
 		if err != nil {
 			s.problem(ctx.Context(), err).write(w)
 			return
 		}
-		now := s.look(one, w, r)
+		now := s.look(one, w, r, item)
 		if now.Status != http.StatusOK {
 			now.write(w)
 			return
@@ -103,6 +149,7 @@ func (s *server) unchanged(ctx huma.Context, next func(huma.Context)) {
 		again := r.WithContext(one)
 		again.Body = io.NopCloser(bytes.NewReader(body))
 		if rec := record(ctx, w, again, next); !u.Missed() {
+			s.tagChanged(ctx, rec, item)
 			rec.write(w)
 			return
 		}
@@ -110,10 +157,24 @@ func (s *server) unchanged(ctx huma.Context, next func(huma.Context)) {
 	s.problem(ctx.Context(), errs.E(errs.Unavailable, "too much is being changed in this organisation; try again")).write(w)
 }
 
-// look reads what a request would change, as its caller.
-func (s *server) look(ctx context.Context, w http.ResponseWriter, r *http.Request) *recorder {
-	read := r.Clone(ctx)
-	read.Method, read.Body, read.ContentLength, read.URL.RawQuery = http.MethodGet, http.NoBody, 0, ""
+// tagChanged gives the answer of a change the item's new tag, if it shows the item as that is now.
+func (s *server) tagChanged(ctx huma.Context, changed *recorder, item *url.URL) {
+	t, err := tagOf(ctx.Operation().Path, changed.Body)
+	if err != nil || changed.Status != http.StatusOK {
+		return
+	}
+	r, w := humago.Unwrap(ctx)
+	if s.look(ctx.Context(), w, r, item).Header().Get("ETag") == t {
+		changed.Header().Set("ETag", t)
+	}
+}
+
+type lookKey struct{}
+
+// look reads an address of this API as the caller of r.
+func (s *server) look(ctx context.Context, w http.ResponseWriter, r *http.Request, address *url.URL) *recorder {
+	read := r.Clone(context.WithValue(ctx, lookKey{}, true))
+	read.Method, read.Body, read.ContentLength, read.URL = http.MethodGet, http.NoBody, 0, address
 	rec := newRecorder(w)
 	s.mux.ServeHTTP(rec, read)
 	return rec.finish()

@@ -17,7 +17,7 @@ func (s *server) tunnelRoutes(r router) {
 	get(r, "/orgs/{org}/tunnels", "list-tunnels", "List current and recent tunnels", byOrg(s.Edge.Tunnels, listOf(same[hub.Tunnel])))
 	create(r, "/orgs/{org}/tunnels", "create-tunnel", "Request a tunnel through an edge device",
 		byBody(s.Edge.Request, same[hub.Tunnel]))
-	get(r, "/orgs/{org}/tunnels/{id}", "get-tunnel", "Show a tunnel", byID[InTunnel](s.Edge.Tunnel, same[hub.Tunnel]))
+	single(r, "/orgs/{org}/tunnels/{id}", "get-tunnel", "Show a tunnel", byID[InTunnel](s.Edge.Tunnel, same[hub.Tunnel]))
 	act(r, "/orgs/{org}/tunnels/{id}/approve", "approve-tunnel", "Consent to a tunnel",
 		byID[InTunnel](s.Edge.Approve, same[hub.Tunnel]))
 	remove(r, "/orgs/{org}/tunnels/{id}", "close-tunnel", "Close a tunnel, or deny a request", doByID[InTunnel](s.Edge.Revoke))

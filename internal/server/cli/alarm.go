@@ -11,24 +11,28 @@ import (
 )
 
 func alarmCommand(e *env) *cobra.Command {
-	return group("alarm", "Alarms on readings",
-		alarmCreate(e), alarmEdit(e), alarmRules(e), alarmList(e), alarmExport(e), alarmAck(e),
-		deleteCommand(e, "delete NAME", "Delete a rule, and clear its alarms", op.DeleteAlarmRule, "alarm rule"))
+	rules := group("rule", "The rules that raise alarms", alarmRuleCreate(e), alarmRuleSet(e), alarmRuleList(e), alarmRuleDelete(e),
+		showCommand(e, "show NAME", "Show a rule", op.GetAlarmRule, func(x client.AlarmRule) error { return e.printSavedRule(x, nil) }))
+	c := group("alarm", "Alarms on readings", rules, alarmList(e), alarmExport(e), alarmAck(e))
+	c.AddCommand(releasedAlarmCommands(e)...)
+	return c
 }
 
 func alarmList(e *env) *cobra.Command {
 	var q client.ListAlarmsQuery
 	c := newCommand("list", "List active alarms", args(0, 0))
-	c.Flags().BoolVar(&q.All, "all", false, "list cleared alarms too")
+	all := c.Flags().Bool("all", false, "list all pages, unless you give --limit or --after, and cleared alarms too")
+	c.Flags().BoolVar(&q.All, "cleared", false, "list cleared alarms too; --all --cleared=false lists all active ones")
 	c.Flags().Int64Var(&q.Limit, "limit", 100, "show at most this many")
 	c.Flags().StringVar(&q.After, "after", "", "continue after the previous page")
 	c.Flags().StringVar(&q.Device, "device", "", "only the alarms of this device or topic")
 	c.Flags().StringVar(&q.Rule, "rule", "", "only the alarms of this rule")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		takeIf(!c.Flags().Changed("cleared"), &q.All, *all)
 		return answerOf(r.pagedAPI().ListAlarms(ctx, r.org, q)).print(e, func(l client.ListAlarm) error {
-			if len(l.Items) == 0 {
+			if len(l.Items) == 0 && q.After == "" && l.Next == "" {
 				e.note("No alarms. These rules are watching:")
-				return alarmRules(e).RunE(c, nil)
+				return alarmRuleList(e).RunE(c, nil)
 			}
 			head := []string{"ID", "STATE", "SEVERITY", "SINCE", "RULE", "DEVICE", "WHAT", "COMMENT"}
 			return printPage(e, l.Items, l.Next, head, func(x client.Alarm) []string {
@@ -43,6 +47,7 @@ func alarmAck(e *env) *cobra.Command {
 	c := newCommand("ack [ID]", "Acknowledge an alarm, or all of a rule", args(0, 1))
 	c.Example = "  keepmq alarm ack ao7adwxhfw --comment \"door closed\"\n" +
 		"  keepmq alarm ack --rule 'Too warm' --all --group north"
+	dryRun := dryRunFlag(c)
 	f := c.Flags()
 	all := f.Bool("all", false, "acknowledge all active alarms of --rule")
 	f.StringVar(&in.Comment, "comment", "", "what you found or did")
@@ -51,17 +56,21 @@ func alarmAck(e *env) *cobra.Command {
 	f.StringVar(&in.Group, "group", "", "with --all: only on the devices in this group")
 	whereFlag(c, &in.Where, "with --all: only on the devices that meet this condition")
 	return withRun(c, func(ctx context.Context, a []string) error {
-		one := len(a) == 1 && !*all && in == client.AlarmSelection{Comment: in.Comment}
+		one := len(a) == 1 && !*all && !*dryRun && in == client.AlarmSelection{Comment: in.Comment}
 		many := len(a) == 0 && *all && in.Rule != ""
 		if !one && !many {
-			return usage(c, "give either the ID of an alarm, or --rule NAME --all")
-		}
-		if f.Changed("type") && in.Type == "" || f.Changed("group") && in.Group == "" {
-			return usage(c, "--type or --group is empty; leave it out to acknowledge the alarms of all devices")
+			return usage(c, "give either the ID of an alarm, or --rule NAME --all, which also takes --dry-run")
 		}
 		r, err := e.inOrg(ctx)
 		if err != nil {
 			return err
+		}
+		if *dryRun {
+			chosen, err := r.api().PreviewAcknowledgement(ctx, r.org, in)
+			if err != nil {
+				return err
+			}
+			return e.printDryRun("acknowledge the alarms of", chosen)
 		}
 		if many {
 			return e.acknowledgeAlarms(ctx, r, in)
@@ -73,9 +82,6 @@ func alarmAck(e *env) *cobra.Command {
 }
 
 func (e *env) acknowledgeAlarms(ctx context.Context, r *remote, in client.AlarmSelection) error {
-	if err := checkKeys(ctx, r, in.Where); err != nil {
-		return err
-	}
 	var total int64
 	for {
 		some, err := r.api().AcknowledgeAlarms(ctx, r.org, in)

@@ -2,10 +2,13 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 // ruleFlags adds the flags that define an alarm rule, and returns the rule that they fill in.
@@ -13,7 +16,7 @@ func ruleFlags(c *cobra.Command, severity string) *client.AlarmRule {
 	var x client.AlarmRule
 	f := c.Flags()
 	f.StringVar(&x.Channel, "channel", "", "the channel to watch")
-	f.StringVar(&x.Device, "device", "", "watch only this device; empty: all devices")
+	f.StringVar(&x.Device, "device", "", "watch only this device")
 	f.StringVar(&x.Type, "type", "", "watch only the devices of this type")
 	f.StringVar(&x.Group, "group", "", "watch only the devices in this group")
 	f.StringVar(&x.Where, "where", "", "watch only the devices that meet this condition; see: keepmq manual choose-devices")
@@ -56,14 +59,13 @@ func (e *env) printSavedRule(x client.AlarmRule, err error) error {
 	return e.facts("Rule", x.Name, "Condition", x.Condition, "Device", ruleScope(x), "Severity", x.Severity)
 }
 
-func alarmCreate(e *env) *cobra.Command {
+func alarmRuleCreate(e *env) *cobra.Command {
 	c := newCommand("create NAME --channel CHANNEL", "Create a rule that raises alarms", args(1, 1))
-	c.Example = "  keepmq alarm create \"Too warm\" --channel celsius --above 30 --for 10s\n" +
-		"  keepmq alarm create Fridge --type fridge --channel celsius --below 2 --above 8 --hysteresis 0.5\n" +
-		"  keepmq alarm create Leak --group cellar --channel state --equals ON\n" +
-		"  keepmq alarm create Offline --device pump-1 --channel bar --silent 15m --severity high"
+	c.Example = "  keepmq alarm rule create \"Too warm\" --channel celsius --above 30 --for 10s\n" +
+		"  keepmq alarm rule create Fridge --type fridge --channel celsius --below 2 --above 8 --hysteresis 0.5\n" +
+		"  keepmq alarm rule create Leak --group cellar --channel state --equals ON\n" +
+		"  keepmq alarm rule create Offline --device pump-1 --channel bar --silent 15m --severity high"
 	x := ruleFlags(c, "medium")
-	warnOfEmpty(c, "type", "group", "where")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		if x.Channel == "" {
 			return usage(c, "give --channel; keepmq history list shows the channels")
@@ -79,15 +81,14 @@ func alarmCreate(e *env) *cobra.Command {
 	})
 }
 
-func alarmEdit(e *env) *cobra.Command {
-	c := newCommand("edit NAME", "Change a rule", args(1, 1))
-	c.Aliases = []string{"update"}
+func alarmRuleSet(e *env) *cobra.Command {
+	c := newCommand("set NAME", "Change a rule", args(1, 1))
 	c.Long = "What you do not give stays. A condition of another kind replaces the rule's, and --device, --type and\n" +
 		"--group replace each other. Alarms that still meet the rule stay as they are; the others clear."
-	c.Example = "  keepmq alarm edit \"Too warm\" --above 32\n" +
-		"  keepmq alarm edit Fridge --remove below --device \"\""
+	c.Example = "  keepmq alarm rule set \"Too warm\" --above 32\n" +
+		"  keepmq alarm rule set Fridge --remove below,device"
 	x := ruleFlags(c, "")
-	remove := c.Flags().StringSlice("remove", nil, "remove a limit of a range: above or below")
+	remove := c.Flags().StringSlice("remove", nil, "remove above or below from a range; or device, type, group or where, to watch more devices")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		in := client.AlarmRuleChange{
 			Channel:       ifGiven(c, "channel", x.Channel),
@@ -103,7 +104,14 @@ func alarmEdit(e *env) *cobra.Command {
 			Hysteresis:    ifGiven(c, "hysteresis", x.Hysteresis),
 			ForSeconds:    ifGiven(c, "for", x.ForSeconds),
 			SilentSeconds: ifGiven(c, "silent", x.SilentSeconds),
-			Remove:        unlessEmpty(*remove),
+		}
+		scopes := map[string]**string{"device": &in.Device, "type": &in.Type, "group": &in.Group, "where": &in.Where}
+		for _, name := range *remove {
+			if scope := scopes[name]; scope != nil {
+				*scope = new("")
+			} else {
+				in.Remove = append(in.Remove, name)
+			}
 		}
 		if isZero(in) {
 			return usage(c, "give what to change, such as --above 32")
@@ -112,12 +120,36 @@ func alarmEdit(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := checkRemoved(ctx, r, a[0], *remove); err != nil {
+			return err
+		}
 		return e.printSavedRule(r.api().UpdateAlarmRule(ctx, r.org, a[0], in))
 	})
 }
 
-func alarmRules(e *env) *cobra.Command {
-	c := newCommand("rules", "List the rules", args(0, 0))
+// checkRemoved refuses to remove a device, a type or a group that a rule does not have. The server would remove the one that it has.
+func checkRemoved(ctx context.Context, r *remote, rule string, removed []string) error {
+	for _, name := range []string{"device", "type", "group"} {
+		if !slices.Contains(removed, name) {
+			continue
+		}
+		x, err := r.api().GetAlarmRule(ctx, r.org, rule)
+		if err != nil {
+			return err
+		}
+		if !resource.ObjectOf(x).Has(name) {
+			return fmt.Errorf("the rule has no %s to remove; it watches: %s", name, ruleScope(x))
+		}
+	}
+	return nil
+}
+
+func alarmRuleDelete(e *env) *cobra.Command {
+	return deleteCommand(e, "delete NAME", "Delete a rule, and clear its alarms", op.DeleteAlarmRule, "alarm rule")
+}
+
+func alarmRuleList(e *env) *cobra.Command {
+	c := newCommand("list", "List the rules", args(0, 0))
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		var warned []client.AlarmRule
 		head := []string{"RULE", "CONDITION", "DEVICE", "SEVERITY"}

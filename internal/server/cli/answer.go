@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 )
@@ -66,7 +67,7 @@ func (a listAnswer[T]) print(e *env, head []string, row func(T) []string) error 
 	return a.answer.print(e, func(l list[T]) error { return printPage(e, l.Items, "", head, row) })
 }
 
-// printPage is print for a command with --after. It says how to get the next page.
+// printPage is print for a command with --after. It tells the pager where the next page begins.
 func (a listAnswer[T]) printPage(e *env, head []string, row func(T) []string) error {
 	return a.answer.print(e, func(l list[T]) error { return printPage(e, l.Items, l.Next, head, row) })
 }
@@ -77,17 +78,17 @@ func (a listAnswer[T]) printTable(e *env, head []string, row func(T) []string) e
 }
 
 func printPage[T any](e *env, items []T, next string, head []string, row func(T) []string) error {
+	p := cmp.Or(e.pager, new(pager))
+	p.next = next
 	if len(items) == 0 {
-		e.note("there are none")
+		if next == "" && !p.printed {
+			e.note("there are none")
+		}
 		return nil
 	}
-	if err := e.table(head, mapped(items, row)); err != nil {
-		return err
-	}
-	if next != "" {
-		e.note("there are more: add --after %s", next)
-	}
-	return nil
+	err := e.table(head, mapped(items, row))
+	p.printed = true
+	return err
 }
 
 // mapped returns what convert makes of each item, such as the rows of a table.

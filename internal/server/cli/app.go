@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func appCommand(e *env) *cobra.Command {
@@ -51,7 +52,6 @@ func (x *rights) flags(c *cobra.Command, role string) {
 	c.Flags().StringVar(&x.role, "role", role, "the role that limits its permissions (keepmq role list)")
 	c.Flags().StringSliceVar(&x.groups, "group", nil, "a resource group it is limited to; repeatable")
 	c.Flags().BoolVar(&x.limited, "limited", false, "only with the devices of its resource groups, even if it has none")
-	warnOfEmpty(c, "group")
 }
 
 // isLimited reports whether the rights cover only the devices of groups.
@@ -64,9 +64,8 @@ func appCreate(e *env) *cobra.Command {
 	c := newCommand("create [NAME]", "Create an API key and print its token once", args(0, 1))
 	x.flags(c, "PD_STANDARD_APP")
 	c.Flags().StringVar(&service, "service", "", "the service account that owns the key and supplies its default permissions")
-	c.Flags().DurationVar(&life, "for", 0, "how long its token is valid, for example 2160h (default: no expiry)")
+	c.Flags().Var(duration.NewFlag(&life, 0), "expires", "how long its token is valid, for example 90d (default: no expiry)")
 	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
-	warnOfEmpty(c, "only", "service")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in := client.NewApp{
 			Name:        first(a...),
@@ -79,7 +78,7 @@ func appCreate(e *env) *cobra.Command {
 		if service != "" && !c.Flags().Changed("role") && !x.isLimited() {
 			in.Role = "" // the service account's
 		}
-		if c.Flags().Changed("for") {
+		if c.Flags().Changed("expires") {
 			in.Expires = time.Now().Add(life).UTC()
 		}
 		created, err := r.api().CreateApp(ctx, r.org, in)
@@ -105,7 +104,6 @@ func appRights(e *env) *cobra.Command {
 	c.Aliases = []string{"rights"}
 	x.flags(c, "")
 	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
-	warnOfEmpty(c, "only")
 	_ = c.MarkFlagRequired("role") // it is there
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in := client.AppRights{

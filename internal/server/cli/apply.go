@@ -22,6 +22,8 @@ func applyCommand(e *env) *cobra.Command {
 	c.Long = c.Short + ".\n\nIt checks all files first. After keepmq diff with the same files, it makes only the changes that were shown."
 	c.Example = "  keepmq apply -f fleet.yaml --org Production"
 	f.addTo(c)
+	dryRun := c.Flags().Bool("dry-run", false, "show the changes as keepmq diff does, and make none")
+	yes := yesFlag(c)
 	c.Flags().StringVar(&reviewed, "plan", "", "a file from keepmq diff --json; refuse if any other change is needed now")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		files, plan, err := f.plan(ctx, e, r)
@@ -41,7 +43,15 @@ func applyCommand(e *env) *cobra.Command {
 		if err := last.allows(plan, reviewed != "" || last.Files == digestOfFiles(files)); err != nil {
 			return err
 		}
+		if *dryRun {
+			return e.result(plan, func() error { return e.printPlan(plan) })
+		}
 		e.printNotes(plan.Notes)
+		if e.asks(*yes) {
+			if err := e.confirmPlan(plan); err != nil {
+				return err
+			}
+		}
 		total, err := e.applyPlan(ctx, r, files, plan)
 		if err != nil {
 			total.Failed, _ = e.explain(err)
@@ -56,6 +66,25 @@ func applyCommand(e *env) *cobra.Command {
 			return e.done("Changes made: %d.", len(total.Done))
 		})
 	})
+}
+
+// confirmPlan asks before the changes that delete something, or that affect devices, access or data.
+func (e *env) confirmPlan(plan client.ConfigurationPlan) error {
+	harmless := true
+	for _, change := range plan.Changes {
+		if change.Action != orgconfig.Delete && len(change.Impact) == 0 {
+			continue
+		}
+		harmless = false
+		e.note("%s %s", change.Action, change.Title)
+		for _, sentence := range change.Impact {
+			e.note("  ! %s", sentence)
+		}
+	}
+	if harmless {
+		return nil
+	}
+	return e.agreed("Apply the files?", "nothing was changed")
 }
 
 func (e *env) checkRights(plan client.ConfigurationPlan) (err error) {

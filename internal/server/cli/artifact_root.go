@@ -38,7 +38,7 @@ func artifactRootCreate(e *env) *cobra.Command {
 	var out string
 	var years int
 	c := newCommand("create", "Make the root key, and start signing; an owner's first push does it too", args(0, 0))
-	c.Flags().StringVar(&out, "out", "", "the new file for the root key (default: in the settings folder)")
+	c.Flags().StringVarP(&out, "out", "o", "", "the new file for the root key (default: in the settings folder)")
 	c.Flags().IntVar(&years, "years", rootYears, "how long the root is valid")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		_, err := r.proof(ctx)

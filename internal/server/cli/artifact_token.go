@@ -45,10 +45,10 @@ func artifactTokenCreate(e *env) *cobra.Command {
 	var until string
 	var names []string
 	c := newCommand("create [LABEL]", "Create a token; it is shown once", args(0, 1))
-	c.Example = "  keepmq artifact token create --downloads 100 --until 2027-06-30\n  keepmq artifact token create \"Acme Ltd\" --names 'pump-*@2.*' --until 30d" +
+	c.Example = "  keepmq artifact token create --downloads 100 --expires 2027-06-30\n  keepmq artifact token create \"Acme Ltd\" --names 'pump-*@2.*' --expires 30d" +
 		"\n  keepmq artifact token create --gateway --group hall-1"
 	c.Flags().Int64Var(&in.MaxDownloads, "downloads", 0, "allow this many downloads (default: any number)")
-	c.Flags().StringVar(&until, "until", "", "the last day, a time, or a duration such as 30d (default: no end)")
+	c.Flags().StringVar(&until, "expires", "", "the last day, a time, or a duration such as 30d (default: no end)")
 	c.Flags().StringSliceVar(&names, "names", nil, "allow only these, as NAME or NAME@VERSION with * for any characters")
 	c.Flags().BoolVar(&in.Gateway, "gateway", false, "make a hawkBit gateway token, which gets updates for many devices")
 	c.Flags().StringVar(&in.Group, "group", "", "with --gateway: only for the devices of this group")
@@ -58,12 +58,9 @@ func artifactTokenCreate(e *env) *cobra.Command {
 		if c.Flags().Changed("downloads") && in.MaxDownloads < 1 || c.Flags().Changed("names") && in.Names == "" {
 			return usage(c, "--downloads must be 1 or more, and --names not empty; leave them out for no limit")
 		}
-		if c.Flags().Changed("group") && in.Group == "" || c.Flags().Changed("type") && in.DeviceType == "" {
-			return usage(c, "--group and --type must not be empty; leave them out for all devices")
-		}
-		if c.Flags().Changed("until") {
+		if c.Flags().Changed("expires") {
 			if in.Expires, err = parseUntil(until, time.Now()); err != nil {
-				return usage(c, "--until must be a date such as 2027-06-30, a time such as 2027-06-30T12:00:00Z, or a duration such as 30d")
+				return usage(c, "--expires must be a date such as 2027-06-30, a time such as 2027-06-30T12:00:00Z, or a duration such as 30d")
 			}
 		}
 		return answerOf(r.api().CreateDownloadToken(ctx, r.org, in)).print(e, func(t client.NewDownloadToken) error {

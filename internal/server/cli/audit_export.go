@@ -27,9 +27,9 @@ func auditExport(e *env) *cobra.Command {
 		"keepmq audit verify detects changed and missing records without a server. A filtered\n" +
 		"export proves only the records in it. The server's export has only hashes of\n" +
 		"organisations' records."
-	c.Example = "  keepmq audit export --file record.jsonl\n" +
-		"  keepmq audit export --org abc123 --format csv --since 2026-01-01 --file year.csv"
-	c.Flags().StringVarP(&file, "file", "f", "", "write into this file (default: standard output)")
+	c.Example = "  keepmq audit export --out record.jsonl\n" +
+		"  keepmq audit export --org abc123 --format csv --since 2026-01-01 --out year.csv"
+	c.Flags().StringVarP(&file, "out", "o", "", "write into this file (default: standard output)")
 	c.Flags().StringVar(&format, "format", audit.JSONLines, "jsonl or csv")
 	c.Flags().StringArrayVar(&earlier, "checkpoint", nil, "a file with a checkpoint that was kept before, to be compared by audit verify; repeatable")
 	f.flags(c)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func auditList(e *env) *cobra.Command {
@@ -38,7 +39,7 @@ func auditList(e *env) *cobra.Command {
 		if err := e.search(ctx, r, f.ListAuditQuery, names); err != nil || org != "" || e.key != "" {
 			return err
 		}
-		e.note("These are the installation's entries. For an organisation's: keepmq audit list --org ID")
+		e.noteOnce("These are the installation's entries. For an organisation's: keepmq audit list --org ID")
 		return nil
 	})
 }
@@ -127,7 +128,7 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 			return now.AddDate(0, 0, -n), nil
 		}
 	}
-	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
+	if d, err := duration.Parse(s); err == nil && d >= 0 && d <= 36500*24*time.Hour {
 		return now.Add(-d), nil
 	}
 	return time.Time{}, fmt.Errorf("%q is neither a time such as 2026-01-31T12:00:00Z, nor a date, nor how long ago such as 36h or 7d", s)

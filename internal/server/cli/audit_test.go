@@ -35,7 +35,7 @@ func TestAuditPrintsText(t *testing.T) {
 		if i := strings.IndexFunc(text, func(c rune) bool { return c != '\n' && !unicode.IsPrint(c) }); i >= 0 {
 			t.Errorf("JSON %t: %q is printed", asJSON, text[i:])
 		}
-		if lines := strings.Count(text, "\n"); !asJSON && lines != 3 { // head, record, note
+		if lines := strings.Count(text, "\n"); !asJSON && lines != 2 { // head, record
 			t.Errorf("%d lines: %q", lines, text)
 		}
 		if !asJSON {

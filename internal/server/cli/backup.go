@@ -67,7 +67,7 @@ func backupKey(e *env) *cobra.Command {
 	var file, recipient string
 	var replace bool
 	c := newCommand("key", "Make the key pair; the server gets only the public half", args(0, 0))
-	c.Flags().StringVar(&file, "out", backupKeyFile, "new file for the private key")
+	c.Flags().StringVarP(&file, "out", "o", backupKeyFile, "new file for the private key")
 	c.Flags().StringVar(&recipient, "recipient", "", "use this age public key instead of making a pair")
 	c.Flags().BoolVar(&replace, "replace", false, "replace the server's key")
 	return withRun(c, func(ctx context.Context, _ []string) error {
@@ -277,7 +277,7 @@ func backupDrop(e *env) *cobra.Command {
 	var yes bool
 	c := newCommand("drop PLACE TIME", "Delete one backup, such as a damaged one", args(2, 2))
 	c.Example = "  keepmq backup drop /mnt/usb 2026-05-01T03:00:12.345Z"
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		taken, err := time.Parse(time.RFC3339Nano, a[1])
 		if err != nil {

@@ -9,13 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
-	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
 func bridgeCommand(e *env) *cobra.Command {
 	off, on := client.Disable{Disabled: true}, client.Disable{Disabled: false}
 	return group("bridge", "Bridges to other brokers",
-		bridgeAdd(e), bridgeList(e), bridgeSync(e),
+		bridgeAdd(e), bridgeSet(e), bridgeList(e), bridgeSync(e),
 		setCommand(e, "disable NAME", "Pause a bridge; messages queue on both sides", op.UpdateBridge, &off, e.printBridge),
 		setCommand(e, "enable NAME", "Resume a bridge", op.UpdateBridge, &on, e.printBridge),
 		showCommand(e, "show NAME", "Show a bridge", op.GetBridge, e.printBridge),
@@ -83,53 +82,21 @@ func failure(b client.Bridge) string {
 }
 
 func bridgeAdd(e *env) *cobra.Command {
-	var topics []string
-	var in client.NewBridge
-	var stdin bool
-	var authority, certificate, key string
+	var in bridgeFlags
 	c := newCommand("create NAME HOST:PORT --topic TOPIC", "Create a bridge to a broker that supports TLS and MQTT 5", args(2, 2))
 	c.Aliases = []string{"add"}
 	c.Long = "A topic is written as Mosquitto does: \"FILTER [out|in|both [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]\",\n" +
 		"with \"\" for no prefix. By default it goes out with QoS 1. With QoS 1 or 2 nothing is lost: what one side\n" +
 		"has sent waits there until the other has taken it.\n\nWith a user name the password is asked for, or taken from $KEEPMQ_BRIDGE_PASSWORD."
 	c.Example = "  keepmq bridge create site-4 mq.example.com:8883 --username plant --topic 'sensors/# out 1 \"\" site-4/' --topic 'orders/# in'"
-	f := c.Flags()
-	f.StringArrayVar(&topics, "topic", nil, "which topics go which way; repeatable")
-	f.StringVar(&in.Username, "username", "", "the user name at the other broker")
-	f.BoolVar(&stdin, "password-stdin", false, "read the password at the other broker from standard input")
-	f.StringVar(&in.Client, "client", "", "the client id at the other broker (default: generated)")
-	f.Int64Var(&in.KeepAlive, "keep-alive", 0, "keep-alive interval in seconds (default: 60)")
-	f.StringVar(&authority, "authority", "", "PEM file with the authority of the other broker's certificate (default: the system's)")
-	f.StringVar(&certificate, "certificate", "", "PEM file with a client certificate for the other broker")
-	f.StringVar(&key, "private-key", "", "PEM file with the key of --certificate")
+	in.add(c)
 	_ = c.MarkFlagRequired("topic") // it is there
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in.Name, in.Address = a[0], a[1]
-		for _, s := range topics {
-			x, err := parseRoute(s)
-			if err != nil {
-				return err
-			}
-			in.Routes = append(in.Routes, x)
+		if err := in.complete(e); err != nil {
+			return err
 		}
-		for file, to := range map[string]*string{authority: &in.Authority, certificate: &in.Certificate, key: &in.PrivateKey} {
-			if file == "" {
-				continue
-			}
-			b, err := textfile.ReadPEM(file)
-			if err != nil {
-				return fmt.Errorf("read certificate or key: %w", err)
-			}
-			*to = string(b)
-		}
-		if in.Username != "" {
-			p, err := e.secret(stdin, "KEEPMQ_BRIDGE_PASSWORD", "password at the other broker")
-			if err != nil {
-				return err
-			}
-			in.Password = p.Reveal()
-		}
-		return answerOf(r.api().CreateBridge(ctx, r.org, in)).print(e, e.printBridge)
+		return answerOf(r.api().CreateBridge(ctx, r.org, in.NewBridge)).print(e, e.printBridge)
 	})
 }
 

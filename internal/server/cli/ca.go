@@ -109,7 +109,7 @@ func caRevoke(e *env) *cobra.Command {
 	f := c.Flags()
 	f.BoolVar(&all, "all", false, "everything that was signed here")
 	f.StringVar(&reason, "reason", "", "the reason")
-	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	_ = c.MarkFlagRequired("reason") // it is there
 	return e.withServer(c, func(ctx context.Context, r *remote, a []string) error {
 		in := client.RevokeOwnAuthorityRequest{Reason: reason, Serial: first(a...), All: all}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
@@ -40,7 +41,7 @@ func certList(e *env) *cobra.Command {
 		"says why it was refused, if it was."
 	c.Example = "  keepmq cert list --expires-within 6h"
 	pageFlags(c, &q.Limit, &q.After)
-	c.Flags().DurationVar(&within, "expires-within", 90*24*time.Hour, "only those that expire within this time")
+	c.Flags().Var(duration.NewFlag(&within, 90*24*time.Hour), "expires-within", "only those that expire within this time")
 	c.Flags().BoolVar(&q.Late, "late", false, "only those that should have been renewed by now")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		q.ExpiresWithin = int64(within / time.Second)
@@ -229,8 +230,9 @@ func certRevoke(e *env) *cobra.Command {
 	f.StringVar(&in.Fingerprint, "fingerprint", "", "this registered certificate, by its SHA-256")
 	c.MarkFlagsMutuallyExclusive("file", "serial", "fingerprint")
 	f.BoolVar(&in.All, "all", false, "all of the organisation")
+	dryRun := f.Bool("dry-run", false, "count the certificates and their devices, and revoke nothing")
 	f.StringVar(&in.Reason, "reason", "", "the reason")
-	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	_ = c.MarkFlagRequired("reason") // it is there
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		if in.Type == "" {
@@ -247,12 +249,16 @@ func certRevoke(e *env) *cobra.Command {
 				return err
 			}
 		}
-		if !yes {
+		if !yes || *dryRun {
 			look := in
 			look.Preview = true
 			h, err := r.api().RevokeCertificates(ctx, r.org, look)
 			if err != nil {
 				return err
+			}
+			if *dryRun {
+				e.notePlace()
+				return e.result(h, func() error { return e.done("Would revoke %d certificates of %d devices.", h.Certificates, h.Devices) })
 			}
 			question := fmt.Sprintf("Revoke %d certificates of %d devices?", h.Certificates, h.Devices)
 			if err := e.confirmed(question, "nothing was revoked"); err != nil {

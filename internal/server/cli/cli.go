@@ -9,6 +9,7 @@
 //
 // Requests go through the generated package client. builder.go makes the plain commands from
 // its methods, answer.go prints their results, and transport.go adds what it cannot express.
+// grammar.go gives all commands their common behaviour.
 package cli
 
 import (
@@ -36,8 +37,13 @@ type env struct {
 
 	keyToken secret.String // once read: standard input gives it only once
 	last     exchange      // the latest request to the API
+
+	line   []string        // the arguments of the program
+	place  func() string   // names the server, and the organisation once that is known; nil: no server was needed
+	pager  *pager          // nil unless the command lists pages
+	warned map[string]bool // what noteOnce has printed
 }
 
 func newEnv(in io.Reader, out, errw io.Writer) *env {
-	return &env{in: in, out: terminal.NewWriter(out), errw: terminal.NewWriter(errw), getenv: os.Getenv}
+	return &env{in: in, out: terminal.NewWriter(out), errw: terminal.NewWriter(errw), getenv: os.Getenv, warned: map[string]bool{}}
 }

@@ -136,7 +136,7 @@ func (e *env) printReceivers(found client.TopicReceivers) error {
 		return nil
 	}
 	if found.Next != "" {
-		e.note("%d subscriptions match: %d offline, %d with a full queue", found.Total, found.Offline, found.Full)
+		e.noteOnce("%d subscriptions match: %d offline, %d with a full queue", found.Total, found.Offline, found.Full)
 	}
 	head := []string{"CLIENT ID", "WHO", "FILTER", "QOS", "GROUP", "OUTCOME", "WHY"}
 	return printPage(e, found.Items, found.Next, head, func(r client.TopicReceiver) []string {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/health"
@@ -40,7 +41,7 @@ func (x *clusterCommands) set() *cobra.Command {
 			"%s", describeSettings(now))
 	})
 	c.Flags().IntVar(&change.Replicas, "replicas", 0, "replicas of each group: 3 survive the loss of one node, and 5 of two")
-	c.Flags().DurationVar(&change.ReplaceAfter, "replace-after", 0, "how long a storing node may be away before others take its groups, such as 10m")
+	c.Flags().Var(duration.NewFlag(&change.ReplaceAfter, 0), "replace-after", "how long a storing node may be away before others take its groups, such as 10m")
 	return c
 }
 

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -35,6 +37,7 @@ func commandSend(e *env) *cobra.Command {
 	c.Long = "The command waits until the device subscribes, and is not sent after it has expired. With --wait, the exit code\n" +
 		"is 0 only if every device has replied with success, or has acknowledged the command if it has no topic for replies."
 	c.Example = "  keepmq command send pump-7 stop '{\"ramp\": 5}' --expires 1h --wait\n  keepmq command send --group greenhouses reboot"
+	dryRun, yes := dryRunFlag(c), yesFlag(c)
 	flags := c.Flags()
 	flags.StringVar(&f.group, "group", "", "send it to every device of this resource group")
 	flags.StringVar(&f.typ, "type", "", "send it to every device of this type")
@@ -55,8 +58,11 @@ func commandSend(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := checkKeys(ctx, r, f.where); err != nil {
-			return err
+		if *dryRun || len(in.Devices) == 0 && e.asks(*yes) {
+			err := e.previewCommand(c, r, in, *dryRun)
+			if err != nil || *dryRun {
+				return err
+			}
 		}
 		if f.background {
 			return e.broadcast(ctx, r, in, f.wait)
@@ -73,6 +79,23 @@ func commandSend(e *env) *cobra.Command {
 		}
 		return e.awaitCommands(ctx, r, sent.Items, f.wait)
 	})
+}
+
+// previewCommand prints the devices that would get a command or, unless it is a dry run, asks whether to send it.
+func (e *env) previewCommand(c *cobra.Command, r *remote, in client.NewCommand, dryRun bool) error {
+	if len(in.Devices) > 0 {
+		return usage(c, "--dry-run counts the devices of --type, --group or --where")
+	}
+	chosen, err := sampleDevices(c.Context(), r, in.Type, in.Group, in.Where)
+	switch {
+	case !dryRun && hasStatus(err, http.StatusForbidden):
+		return e.agreed("Send "+in.Name+" to all of those devices?", "nothing was sent")
+	case err != nil:
+		return err
+	case dryRun:
+		return e.printDryRun("send "+in.Name+" to", chosen)
+	}
+	return e.agreed(fmt.Sprintf("Send %s to %s?", in.Name, sampleOf(chosen)), "nothing was sent")
 }
 
 func (f sendFlags) request(e *env, c *cobra.Command, a []string) (in client.NewCommand, err error) {

@@ -18,28 +18,31 @@ var makers = map[string]bool{"create": true, "invite": true, "uninvite": true}
 
 // complete has shells propose the names that the server knows.
 func (e *env) complete(root *cobra.Command) {
-	for _, noun := range root.Commands() {
-		for _, verb := range noun.Commands() {
-			e.completeFlags(verb)
-			from, ok := verbSources[verb.CommandPath()]
-			if !ok {
-				from = sources[noun.Name()]
-			}
-			if from == nil || verb.ValidArgsFunction != nil || !strings.Contains(verb.Use, " ") {
-				continue
-			}
-			verb.ValidArgsFunction = func(c *cobra.Command, given []string, typed string) ([]string, cobra.ShellCompDirective) {
-				if len(given) > 0 || makers[verb.Name()] {
-					return nil, cobra.ShellCompDirectiveNoFileComp
-				}
-				return e.proposals(c.Context(), from, "", typed), cobra.ShellCompDirectiveNoFileComp
-			}
-		}
-	}
+	eachCommand(root, e.completeVerb)
 	// It cannot fail: the flag is there, and has no other.
 	_ = root.RegisterFlagCompletionFunc("org", func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		return e.proposals(c.Context(), orgSource, "", typed), cobra.ShellCompDirectiveNoFileComp
 	})
+}
+
+func (e *env) completeVerb(verb *cobra.Command) {
+	if !verb.HasParent() {
+		return
+	}
+	e.completeFlags(verb)
+	from, ok := verbSources[verb.CommandPath()]
+	if !ok {
+		from = sources[commandName(verb.Parent())]
+	}
+	if from == nil || verb.ValidArgsFunction != nil || !strings.Contains(verb.Use, " ") {
+		return
+	}
+	verb.ValidArgsFunction = func(c *cobra.Command, given []string, typed string) ([]string, cobra.ShellCompDirective) {
+		if len(given) > 0 || makers[verb.Name()] {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return e.proposals(c.Context(), from, "", typed), cobra.ShellCompDirectiveNoFileComp
+	}
 }
 
 func (e *env) completeFlags(c *cobra.Command) {

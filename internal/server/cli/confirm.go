@@ -1,15 +1,47 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 )
 
 // yesFlag adds --yes, which answers a command's question in advance.
 func yesFlag(c *cobra.Command) *bool {
-	return c.Flags().Bool("yes", false, "do not ask for confirmation")
+	return c.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
+}
+
+// asks reports whether to put a question that only a person gets. Released scripts do not expect it, and have no terminal.
+func (e *env) asks(yes bool) bool {
+	in, isFile := e.in.(*os.File)
+	return !yes && isFile && term.IsTerminal(int(in.Fd())) && e.errw.IsTerminal()
+}
+
+// notePlace names the organisation and the server, once, since a forgotten --org goes to the default.
+func (e *env) notePlace() {
+	if e.place != nil {
+		e.noteOnce("%s.", e.place())
+	}
+}
+
+// askAtTerminal gives --yes and a question to a destructive command that was released without them.
+func (e *env) askAtTerminal(c *cobra.Command) {
+	yes := yesFlag(c)
+	runFirst(c, func(_ context.Context, a []string) error {
+		if !e.asks(*yes) {
+			return nil
+		}
+		if _, _, err := e.locate(c, first(itemKinds[commandName(c.Parent())].path, "~")); err != nil {
+			return err
+		}
+		words := append([]string{"Really", c.Name(), commandName(c.Parent())}, a...)
+		return e.confirmed(strings.Join(words, " ")+"?", "nothing was changed")
+	})
 }
 
 // sure asks before something is deleted.
@@ -28,6 +60,9 @@ func (e *env) confirmed(question, otherwise string) error {
 
 // agreed asks a question. otherwise says what happens without a yes.
 func (e *env) agreed(question, otherwise string) error {
+	if e.asks(false) {
+		e.notePlace()
+	}
 	fmt.Fprintf(e.errw, "%s Type yes: ", printable(question))
 	var answer string
 	if _, err := fmt.Fscanln(e.in, &answer); err != nil || answer != "yes" {

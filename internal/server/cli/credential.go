@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func credentialCommand(e *env) *cobra.Command {
@@ -26,15 +27,15 @@ type rotation struct {
 
 func (x *rotation) flags(c *cobra.Command) {
 	x.c = c
-	c.Flags().DurationVar(&x.overlap, "overlap", 0, "how long the old one stays valid, for example 48h; at most 720h")
-	c.Flags().DurationVar(&x.life, "for", 0, "how long the new one is valid, for example 2160h (default: the old one's lifetime)")
+	c.Flags().Var(duration.NewFlag(&x.overlap, 0), "overlap", "how long the old one stays valid, for example 48h; at most 30d")
+	c.Flags().Var(duration.NewFlag(&x.life, 0), "expires", "how long the new one is valid, for example 90d (default: the old one's lifetime)")
 	c.Flags().BoolVar(&x.forever, "forever", false, "the new one never expires")
-	c.MarkFlagsMutuallyExclusive("for", "forever")
+	c.MarkFlagsMutuallyExclusive("expires", "forever")
 }
 
 func (x *rotation) in() client.Rotation {
 	in := client.Rotation{OverlapSeconds: int64(x.overlap / time.Second), Forever: x.forever}
-	if x.c.Flags().Changed("for") {
+	if x.c.Flags().Changed("expires") {
 		in.Expires = time.Now().Add(x.life).UTC()
 	}
 	return in
@@ -81,9 +82,9 @@ func credentialReport(e *env) *cobra.Command {
 		"  keepmq credential list --two                      # rotated, and the old one is still valid"
 	pageFlags(c, &q.Limit, &q.After)
 	c.Flags().StringVar(&q.Kind, "kind", "", "device (gateways, too), gateway, application or user")
-	c.Flags().DurationVar(&older, "older-than", 0, "at least this old")
-	c.Flags().DurationVar(&unused, "unused-for", 0, "unused for this long")
-	c.Flags().DurationVar(&ending, "expires-within", 0, "expired, or expiring within this time")
+	c.Flags().Var(duration.NewFlag(&older, 0), "older-than", "at least this old")
+	c.Flags().Var(duration.NewFlag(&unused, 0), "unused-for", "unused for this long")
+	c.Flags().Var(duration.NewFlag(&ending, 0), "expires-within", "expired, or expiring within this time")
 	c.Flags().BoolVar(&q.NeverUsed, "never-used", false, "never used")
 	c.Flags().BoolVar(&q.Two, "two", false, "only those whose previous token is still valid")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
@@ -146,13 +147,13 @@ func (h holder) retire(ctx context.Context, r *remote) error {
 func credentialExpire(e *env) *cobra.Command {
 	var life time.Duration
 	var forever bool
-	c := newCommand("expire HOLDER --for DURATION | --forever", "Set when a token expires; its connections close then", args(1, 1))
+	c := newCommand("expire HOLDER --expires DURATION | --forever", "Set when a token expires; its connections close then", args(1, 1))
 	c.Long = holders
-	c.Flags().DurationVar(&life, "for", 0, "how long from now, for example 2160h")
+	c.Flags().Var(duration.NewFlag(&life, 0), "expires", "how long from now, for example 90d")
 	c.Flags().BoolVar(&forever, "forever", false, "never expire")
-	c.MarkFlagsMutuallyExclusive("for", "forever")
+	c.MarkFlagsMutuallyExclusive("expires", "forever")
 	return withRun(c, func(ctx context.Context, a []string) error {
-		in := client.TokenEnd{Expires: ifGiven(c, "for", time.Now().Add(life).UTC())}
+		in := client.TokenEnd{Expires: ifGiven(c, "expires", time.Now().Add(life).UTC())}
 		if in.Expires == nil && !forever {
 			return usage(c, "say how long, or --forever")
 		}

@@ -12,13 +12,15 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 )
 
 func dashboardCommand(e *env) *cobra.Command {
 	links := group("link", "Read-only links for people without an account", dashboardLinkCreate(e), dashboardLinkList(e), dashboardLinkRevoke(e))
 	return group("dashboard", "Dashboards, and who sees them",
-		dashboardList(e), dashboardImport(e), dashboardExport(e), dashboardDownload(e), dashboardShare(e), links, dashboardDelete(e))
+		dashboardList(e), dashboardShow(e), dashboardSet(e), alias("create", dashboardImport(e)),
+		dashboardExport(e), dashboardDownload(e), dashboardShare(e), links, dashboardDelete(e))
 }
 
 // findDashboard returns the dashboard with an ID or a name.
@@ -74,6 +76,43 @@ func dashboardList(e *env) *cobra.Command {
 	})
 }
 
+func (e *env) printDashboard(d client.Dashboard) error {
+	for _, warning := range d.Warnings {
+		e.note("warning: %s", warning)
+	}
+	return e.facts("Dashboard", d.ID, "Name", d.Definition.Name, "Seen by", audienceWords(d.Sharing), "Open", d.URL)
+}
+
+func dashboardShow(e *env) *cobra.Command {
+	c := newCommand("show DASHBOARD", "Show a dashboard's address, and who sees it", args(1, 1))
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		d, err := r.findDashboard(ctx, a[0])
+		if err != nil {
+			return err
+		}
+		return answerOf(r.api().GetDashboard(ctx, r.org, d.ID)).print(e, e.printDashboard)
+	})
+}
+
+func dashboardSet(e *env) *cobra.Command {
+	c := newCommand("set DASHBOARD --name NAME", "Rename a dashboard; its links stay", args(1, 1))
+	name := c.Flags().String("name", "", "the new name")
+	_ = c.MarkFlagRequired("name") // it is there
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		d, err := r.findDashboard(ctx, a[0])
+		if err != nil {
+			return err
+		}
+		_, err = r.api().GetDashboard(ctx, r.org, d.ID)
+		stored, err := reread[resource.Object](e, err)
+		if err != nil {
+			return err
+		}
+		api := r.apiSending(stored.Child("definition").With("name", *name))
+		return answerOf(api.PutDashboard(ctx, r.org, d.ID, client.DashboardDefinition{})).print(e, e.printDashboard)
+	})
+}
+
 // readDashboard reads a dashboard's file, or standard input for "-".
 func readDashboard(c *cobra.Command, name string) (dashboard.Definition, error) {
 	var file []byte
@@ -102,21 +141,15 @@ func dashboardImport(e *env) *cobra.Command {
 		if name != "" {
 			definition.Name = name
 		}
-		print := func(d client.Dashboard) error {
-			for _, warning := range d.Warnings {
-				e.note("warning: %s", warning)
-			}
-			return e.facts("Dashboard", d.ID, "Name", d.Definition.Name, "Seen by", audienceWords(d.Sharing), "Open", d.URL)
-		}
 		api := r.apiSending(definition)
 		if replaced == "" {
-			return answerOf(api.CreateDashboard(ctx, r.org, client.NewDashboard{})).print(e, print)
+			return answerOf(api.CreateDashboard(ctx, r.org, client.NewDashboard{})).print(e, e.printDashboard)
 		}
 		old, err := r.findDashboard(ctx, replaced)
 		if err != nil {
 			return err
 		}
-		return answerOf(api.PutDashboard(ctx, r.org, old.ID, client.DashboardDefinition{})).print(e, print)
+		return answerOf(api.PutDashboard(ctx, r.org, old.ID, client.DashboardDefinition{})).print(e, e.printDashboard)
 	})
 }
 

@@ -54,9 +54,6 @@ func dashboardLinkCreate(e *env) *cobra.Command {
 	c.Flags().StringVar(&expires, "expires", "30d", "how long it works, or its last day; at most 366 days")
 	sites := c.Flags().StringArray("embed", nil, "let this site, as https://HOST[:PORT], show it in a frame; may be repeated")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
-		if c.Flags().Changed("group") && terms.Group == "" || c.Flags().Changed("device") && terms.Device == "" {
-			return usage(c, "--group or --device is empty; leave it out if the link is to show all devices")
-		}
 		d, err := r.findDashboard(ctx, a[0])
 		if err != nil {
 			return err
@@ -86,7 +83,7 @@ func dashboardLinkList(e *env) *cobra.Command {
 }
 
 func dashboardLinkRevoke(e *env) *cobra.Command {
-	c := newCommand("revoke DASHBOARD LINK", "Revoke a link", args(2, 2))
+	c := alias("revoke", newCommand("delete DASHBOARD LINK", "Revoke a link", args(2, 2)))
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		d, err := r.findDashboard(ctx, a[0])
 		if err != nil {

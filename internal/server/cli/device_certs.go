@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func deviceCerts(e *env) *cobra.Command {
@@ -35,7 +36,7 @@ func deviceEnrol(e *env) *cobra.Command {
 	c := newCommand("enrol TYPE ID", "Create a one-time token that gets a device its certificate", args(2, 2))
 	c.Long = "Create a one-time token that gets a device its certificate.\n\n" +
 		"The device makes its own key, which never leaves it, and sends the token\nwith a certificate request. The token is valid for one key."
-	c.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long it is valid, 1m to 168h")
+	c.Flags().Var(duration.NewFlag(&ttl, time.Hour), "expires", "how long it is valid, 1m to 7d")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in := client.NewEnrolment{TtlSeconds: int64(ttl / time.Second)}
 		created := answerOf(r.apiWith(explicit{"ttl_seconds": 0}).CreateEnrolment(ctx, r.org, a[0], a[1], in))

@@ -3,22 +3,32 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/desired/document"
 )
 
 func deviceDescribe(e *env) *cobra.Command {
 	var metadata string
 	c := newCommand("set TYPE ID", "Change a device's description, model and other details", args(2, 2))
 	c.Aliases = []string{"describe"}
-	c.Example = "  keepmq device set pump p-7 --serial 4711 --model 'Flow 3'\n  keepmq device set pump p-7 --metadata '{\"floor\": 3}'"
+	c.Example = "  keepmq device set pump p-7 --serial 4711 --model 'Flow 3'\n  keepmq device set pump p-7 --set floor=3 --set site.name=Bremen --unset hold"
 	for _, flag := range []string{"serial", "manufacturer", "model", "description", "firmware", "hardware", "place"} {
 		c.Flags().String(flag, "", "its "+flag)
 	}
 	c.Flags().StringVar(&metadata, "metadata", "", "replace the metadata with this JSON object")
+	set := c.Flags().StringArray("set", nil, "change one key of the metadata, as KEY=VALUE; a value that is not JSON is a text; repeatable")
+	unset := c.Flags().StringArray("unset", nil, "remove one key of the metadata; repeatable")
+	c.MarkFlagsMutuallyExclusive("metadata", "set")
+	c.MarkFlagsMutuallyExclusive("metadata", "unset")
 	adopt := c.Flags().Bool("adopt-metadata", false, "make the metadata yours even where the device has reported it, so that groups follow it")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		given := func(flag string) *string { return ifGiven(c, flag, c.Flag(flag).Value.String()) }
@@ -42,7 +52,14 @@ func deviceDescribe(e *env) *cobra.Command {
 				return usage(c, "--metadata must be a JSON object, such as '{\"floor\": 3}'")
 			}
 		}
-		if change.Info == nil && metadata == "" && !*adopt {
+		if len(*set)+len(*unset) > 0 {
+			patch, err := metadataPatch(*set, *unset)
+			if err != nil {
+				return usage(c, "%v", err)
+			}
+			fields = explicit{"metadata_patch": json.RawMessage(patch.JSON())}
+		}
+		if change.Info == nil && fields == nil && !*adopt {
 			return usage(c, "say what to change, for example --serial 4711")
 		}
 		r, err := e.inOrg(ctx)
@@ -51,6 +68,23 @@ func deviceDescribe(e *env) *cobra.Command {
 		}
 		return answerOf(r.apiWith(fields).UpdateDevice(ctx, r.org, a[0], a[1], change)).print(e, e.printDevice)
 	})
+}
+
+// metadataPatch reads the flags --set and --unset. Dots separate nested keys, as in conditions.
+func metadataPatch(set, unset []string) (document.Object, error) {
+	var patch document.Object
+	for _, pair := range slices.Concat(set, mapped(unset, func(key string) string { return key + "=null" })) {
+		key, text, _ := strings.Cut(pair, "=")
+		if text == "" {
+			return nil, fmt.Errorf("--set %.40s has no value; write KEY=VALUE, or remove the key with --unset", key)
+		}
+		path, value, err := parseAssignment(pair, !json.Valid([]byte(text)))
+		if err != nil {
+			return nil, errors.New(errs.Message(err))
+		}
+		patch = patch.With(path, value)
+	}
+	return patch, nil
 }
 
 func deviceConnection(e *env) *cobra.Command {

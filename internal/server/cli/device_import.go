@@ -24,11 +24,12 @@ func deviceImport(e *env) *cobra.Command {
 	c := newCommand("import FILE", "Create devices from a CSV file and print their tokens once", args(1, 1))
 	c.Long = "Create devices from a CSV file with the columns type and id. Optional columns: token, gateway, serial,\n" +
 		"manufacturer, model, description, firmware, hardware, place, and fingerprint, which registers a\n" +
-		"certificate by its SHA-256, also for a device that exists.\n\n" +
+		"certificate by its SHA-256, also for a device that exists. A column metadata.KEY sets one key, and\n" +
+		"\"group ids\" adds the device to groups. It reads what keepmq device export writes.\n\n" +
 		"A file with mistakes creates nothing. Without --update, existing devices stay as they are, so you can run it again."
 	c.Example = "  keepmq device import devices.csv --dry-run\n  keepmq device import devices.csv --type sensor --json > tokens.json"
 	c.Flags().StringVar(&typ, "type", "", "the device type for rows that name none")
-	c.Flags().BoolVar(&update, "update", false, "give existing devices the details in the file; empty cells change nothing")
+	c.Flags().BoolVar(&update, "update", false, "give existing devices the details and groups in the file; empty cells change nothing")
 	c.Flags().BoolVar(&noSCRAM, "no-scram", false, "import about twice as fast; the tokens work as passwords, but not with SCRAM-SHA-256")
 	c.Flags().BoolVar(&dry, "dry-run", false, "check the file and list its devices, and create nothing")
 	return withRun(c, func(ctx context.Context, a []string) error {
@@ -53,7 +54,11 @@ func deviceImport(e *env) *cobra.Command {
 		if err := checkFingerprints(ctx, r, l.Devices); err != nil {
 			return err
 		}
-		return e.importDevices(ctx, &deviceImporter{remote: r, dry: dry, update: update, noSCRAM: noSCRAM}, l.Devices)
+		groups, err := manualGroups(ctx, r, l.Devices)
+		if err != nil {
+			return err
+		}
+		return e.importDevices(ctx, &deviceImporter{remote: r, groups: groups, dry: dry, update: update, noSCRAM: noSCRAM}, l.Devices)
 	})
 }
 
@@ -119,6 +124,9 @@ func (e *env) importDevices(ctx context.Context, importer *deviceImporter, all [
 		if failure != nil {
 			return errors.Join(failure, printer.close())
 		}
+		if err := importer.addToGroups(context.WithoutCancel(ctx), done); err != nil {
+			return errors.Join(err, printer.close())
+		}
 		added, err := importer.registerCertificates(context.WithoutCancel(ctx), batch)
 		if err != nil {
 			return errors.Join(err, printer.close())
@@ -132,6 +140,9 @@ func (e *env) importDevices(ctx context.Context, importer *deviceImporter, all [
 	}
 	if registered > 0 {
 		e.note("Certificates registered: %d. "+registeredNeedsOrg, registered, importer.remote.org)
+	}
+	if existing > 0 && len(importer.groups) > 0 && !importer.update {
+		e.note("Devices that were there already were not added to groups; --update does that.")
 	}
 	if made > 0 && existing > 0 {
 		e.note("Devices that were there already keep their tokens. If an earlier run was killed before it printed one, use keepmq device rotate.")

@@ -72,7 +72,8 @@ type deviceImporter struct {
 	remote      *remote
 	dry, update bool
 	noSCRAM     bool
-	oneByOne    bool // the server is of a release without the route for many devices
+	groups      []string // those of the file to which devices are added by hand
+	oneByOne    bool     // the server is of a release without the route for many devices
 }
 
 // nextBatch returns as many of the first devices as fit into a request, and at least one.

@@ -61,7 +61,6 @@ func deviceList(e *env) *cobra.Command {
 		if disabled || enabled {
 			q.Disabled = strconv.FormatBool(disabled)
 		}
-		e.warnOfKeys(ctx, r, q.Where)
 		if count {
 			filter.Disabled = q.Disabled
 			return e.printDeviceCount(ctx, r, *filter, q.State)

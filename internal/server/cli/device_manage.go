@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 // An asking is the flags of everything that devices are asked to do.
@@ -18,7 +19,7 @@ type asking struct {
 }
 
 func (k *asking) flags(c *cobra.Command) {
-	c.Flags().DurationVar(&k.timeout, "timeout", time.Hour, "after this, devices that are not done have failed, 10s to 168h")
+	c.Flags().Var(duration.NewFlag(&k.timeout, time.Hour), "timeout", "after this, devices that are not done have failed, 10s to 7d")
 	c.Flags().BoolVar(&k.override, "override", false, "cancel the devices' running requests")
 }
 

@@ -39,6 +39,9 @@ func (f *configFlags) plan(ctx context.Context, e *env, r *remote) (files client
 	if err != nil {
 		return files, plan, err
 	}
+	if !e.json {
+		e.notePlace()
+	}
 	files = client.ConfigurationFiles{Files: in.Files, Values: in.Values, Prune: f.prune}
 	plan, err = r.api().PlanConfiguration(ctx, r.org, files)
 	if err != nil || len(plan.Mistakes) == 0 {
@@ -113,6 +116,6 @@ func (e *env) printPlan(plan client.ConfigurationPlan) error {
 
 func (e *env) printNotes(notes []string) {
 	for _, note := range notes {
-		e.note("Note: %s", note)
+		e.noteOnce("Note: %s", note)
 	}
 }

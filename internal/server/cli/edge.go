@@ -17,7 +17,7 @@ import (
 // edgeCommand runs the agent on a device. The commands below it manage agents.
 func edgeCommand(e *env) *cobra.Command {
 	cmd, check, password := command.Agent(), command.Check(), command.Password()
-	cmd.Args, check.Args, password.Args = args(0, 0), args(1, 1), args(0, 0)
+	cmd.Args, check.Args, password.Args = noWrongVerb, args(1, 1), args(0, 0)
 	checkTemplatesToo(check)
 	checkWritable := command.CheckWritable()
 	checkWritable.Args = args(1, 1)

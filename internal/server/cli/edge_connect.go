@@ -33,10 +33,10 @@ func edgeConnect(e *env) *cobra.Command {
 	var port uint16
 	var stdio bool
 	c := newCommand("connect DEVICE HOST:PORT", "Open a tunnel to SSH, a web page or VNC behind a device", args(2, 2))
-	c.Example = "  keepmq edge connect pump-7 192.168.1.20:80 --port 8080 --for 30m\n" +
+	c.Example = "  keepmq edge connect pump-7 192.168.1.20:80 --port 8080 --expires 30m\n" +
 		"  ssh -o ProxyCommand='keepmq edge connect pump-7 %h:%p --stdio' admin@192.168.1.20"
 	f := c.Flags()
-	f.Var(&limit, "for", "the time limit (default: 1h)")
+	f.Var(&limit, "expires", "the time limit (default: 1h)")
 	f.StringVar(&reason, "reason", "", "why you need access, for the owner and the audit log")
 	f.Uint16Var(&port, "port", 0, "the TLS port on 127.0.0.1 (default: a free one)")
 	f.BoolVar(&stdio, "stdio", false, "use standard input and output instead of a port")

@@ -19,7 +19,8 @@ import (
 )
 
 func edgeFleetCommand(e *env) *cobra.Command {
-	return group("fleet", "Give a type or group one configuration, in phases", alias("create", fleetApply(e)), fleetStatus(e), fleetList(e), fleetDevices(e),
+	return group("fleet", "Give a type or group one configuration, in phases",
+		alias("set", alias("create", fleetApply(e))), fleetStatus(e), fleetList(e), fleetDevices(e),
 		fleetShow(e), fleetRevisions(e), fleetPreview(e), fleetAdopt(e), fleetDelete(e),
 		fleetControl(e, "pause", "Change no more devices"), fleetControl(e, "resume", "Resume, and retry failed devices"),
 		fleetControl(e, "back", "Return all devices to the previous revision"))

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func edgeReplace(e *env) *cobra.Command {
@@ -16,8 +17,8 @@ func edgeReplace(e *env) *cobra.Command {
 	c.Long = "Revoke the device's certificates and enrolment tokens, and create a token for the computer that takes\n" +
 		"its place. The device keeps its configuration, its history and its attached devices."
 	c.Example = "  keepmq edge replace pump-7"
-	c.Flags().DurationVar(&ttl, "ttl", 24*time.Hour, "how long the token is valid, 1m to 168h")
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	c.Flags().Var(duration.NewFlag(&ttl, 24*time.Hour), "expires", "how long the token is valid, 1m to 7d")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		if !yes {
 			old, err := r.api().GetEdgeDevice(ctx, r.org, a[0], client.GetEdgeDeviceQuery{})

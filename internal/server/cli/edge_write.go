@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/device/command"
 	edgelink "github.com/keepmq/keepmq/internal/edge/link"
 )
@@ -23,7 +24,7 @@ func edgeWrite(e *env) *cobra.Command {
 	c.Long = "The device must list the point as writable. The value is a number, true or false. It is written at most once, and not\n" +
 		"after the command has expired. The exit code is 0 only if the machine confirmed the write and shows the value."
 	c.Example = "  keepmq edge write pump-7 pump.setpoint=2.5"
-	c.Flags().DurationVar(&expires, "expires", edgelink.WriteExpiry, "do not write later than this; the device's max_age also applies")
+	c.Flags().Var(duration.NewFlag(&expires, edgelink.WriteExpiry), "expires", "do not write later than this; the device's max_age also applies")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		point, value, found := strings.Cut(a[1], "=")
 		if !found {

@@ -9,12 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func enrolmentCommand(e *env) *cobra.Command {
 	return group("enrolment", "Enrol many devices with one token",
 		enrolmentCreate(e), enrolmentList(e), enrolmentDevices(e),
-		actionCommand(e, "end ID", "Revoke an enrolment token; enrolled devices stay", op.EndBatch, "Revoked the enrolment token %s."))
+		alias("end", actionCommand(e, "delete ID", "Revoke an enrolment token; enrolled devices stay", op.EndBatch, "Revoked the enrolment token %s.")))
 }
 
 func batchEnd(b client.Batch) string {
@@ -32,12 +33,11 @@ func enrolmentCreate(e *env) *cobra.Command {
 		"Each device sends its type, id and a certificate request, which binds the name to its key.\n" +
 		"The token works only while its creator may create devices. For an existing device, use\n" +
 		"keepmq device enrol."
-	c.Example = "  keepmq enrolment create sensor --devices 500 --names 'hall-*' --for 720h"
+	c.Example = "  keepmq enrolment create sensor --devices 500 --names 'hall-*' --expires 30d"
 	c.Flags().Int64Var(&in.Devices, "devices", 0, "how many may enrol, 1 to 100000")
 	c.Flags().StringVar(&in.Names, "names", "", "what their ids must look like: * is any characters, ? is one (default: anything)")
 	c.Flags().StringVar(&in.Description, "description", "", "what it is for")
-	c.Flags().DurationVar(&life, "for", 7*24*time.Hour, "how long it is valid, 1m to 8784h")
-	warnOfEmpty(c, "names")
+	c.Flags().Var(duration.NewFlag(&life, 7*24*time.Hour), "expires", "how long it is valid, 1m to 366d")
 	_ = c.MarkFlagRequired("devices") // it is there
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in.Types, in.TtlSeconds = a, int64(life/time.Second)

@@ -90,7 +90,9 @@ func (e *env) describeRefusal(refusal *client.Error) string {
 	message, separator := refusal.Detail, ": "
 	for _, field := range refusal.Errors {
 		name := strings.TrimPrefix(strings.TrimPrefix(field.Location, "body."), "path.")
-		message += separator + name + ": " + field.Message
+		if part := name + ": " + field.Message; !strings.Contains(refusal.Detail, part) {
+			message += separator + part
+		}
 		separator = "; "
 	}
 	return printable(strings.TrimPrefix(message, "validation failed: "))

@@ -42,14 +42,8 @@ func explainReaders(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		q.Topic = a[0]
 		return answerOf(r.api().ListReaders(ctx, r.org, q)).print(e, func(l client.ListReader) error {
-			rows := mapped(l.Items, func(x client.Reader) []string { return []string{x.Who, x.Client, x.Source} })
-			if err := e.table([]string{"WHO", "CLIENT", "BY"}, rows); err != nil {
-				return err
-			}
-			if l.Next != "" {
-				e.note("there may be more: add --after %s", l.Next)
-			}
-			return nil
+			row := func(x client.Reader) []string { return []string{x.Who, x.Client, x.Source} }
+			return printPage(e, l.Items, l.Next, []string{"WHO", "CLIENT", "BY"}, row)
 		})
 	})
 }

@@ -32,7 +32,7 @@ func unlessZero[T comparable](value T) *T {
 	return &value
 }
 
-// unlessEmpty returns nil for an empty slice, such as that of --group "".
+// unlessEmpty returns nil for an empty slice.
 func unlessEmpty[T any](values []T) []T {
 	if len(values) == 0 {
 		return nil

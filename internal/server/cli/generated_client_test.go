@@ -18,6 +18,9 @@ var handBuilt = map[string]string{
 	"edge_connect.go run":               "a tunnel is a WebSocket",
 	"top.go look":                       "the metrics are not in the OpenAPI description",
 	"import_cloudmqtt.go get":           "it asks CloudMQTT, not KeepMQ",
+	"items.go itemID":                   "it serves many nouns",
+	"items.go showItem":                 "it serves many nouns",
+	"items.go creating":                 "it serves many nouns",
 }
 
 // inspectFunctions visits each node of the package's functions, with the names of its file and function.

@@ -15,7 +15,7 @@ import (
 func groupCommand(e *env) *cobra.Command {
 	return group("group", "Groups of devices, by hand or by a condition",
 		groupCreate(e), groupList(e), groupDevices(e), groupChange(e, "add"), groupChange(e, "remove"),
-		deleteCommand(e, "delete ID", "Delete a resource group; its devices stay", op.DeleteGroup, "resource group"))
+		groupSet(e), groupDelete(e), showCommand(e, "show ID", "Show a resource group", op.GetGroup, e.printGroup))
 }
 
 func groupCreate(e *env) *cobra.Command {
@@ -26,7 +26,6 @@ func groupCreate(e *env) *cobra.Command {
 	whereFlag(c, &in.Where, "keep the devices that meet this condition in the group")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in.ID = a[0]
-		e.warnOfKeys(ctx, r, in.Where)
 		g, err := r.api().CreateGroup(ctx, r.org, in)
 		if err == nil && g.State == records.GroupFilling {
 			g, err = e.awaitFilled(ctx, r, g.ID)

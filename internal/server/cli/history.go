@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func historyCommand(e *env) *cobra.Command {
@@ -50,13 +51,7 @@ func (s *seconds) Type() string   { return "duration" }
 func (s *seconds) String() string { return strconv.FormatInt(int64(*s), 10) }
 
 func (s *seconds) Set(text string) error {
-	d, err := time.ParseDuration(text)
-	if days, bad := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16); bad == nil && strings.HasSuffix(text, "d") {
-		d, err = time.Duration(days)*24*time.Hour, nil
-	}
-	if weeks, bad := strconv.ParseUint(strings.TrimSuffix(text, "w"), 10, 8); bad == nil && strings.HasSuffix(text, "w") {
-		d, err = time.Duration(weeks)*7*24*time.Hour, nil
-	}
+	d, err := duration.Parse(text)
 	if err != nil || d < 0 || d%time.Second != 0 {
 		return fmt.Errorf("write whole seconds with a unit, as in 10s, 5m, 1h, 7d or 1w")
 	}
@@ -172,7 +167,7 @@ func historyExport(e *env) *cobra.Command {
 	var p period
 	var format string
 	c := newCommand("export [DEVICE [CHANNEL]]", "Write readings as CSV or Parquet", args(0, 2))
-	c.Example = "  keepmq history export sensor-1 --since 7d --format parquet --file week.parquet"
+	c.Example = "  keepmq history export sensor-1 --since 7d --format parquet --out week.parquet"
 	p.flags(c)
 	c.Flags().StringVar(&format, "format", "csv", "csv, parquet, or spreadsheet: CSV with units and local times")
 	sheet := addSheetFlags(c)
@@ -188,7 +183,7 @@ func historyExport(e *env) *cobra.Command {
 			q.Zone = p.zone.name()
 		}
 		if sheet.file == "" && q.Format == "parquet" && e.out.IsTerminal() {
-			return usage(c, "Parquet is binary; give --file, or redirect the output")
+			return usage(c, "Parquet is binary; give --out, or redirect the output")
 		}
 		r, err := e.inOrg(ctx)
 		if err != nil {
@@ -202,7 +197,7 @@ func historyExport(e *env) *cobra.Command {
 func historyDelete(e *env) *cobra.Command {
 	var yes bool
 	c := newCommand("delete DEVICE [CHANNEL]", "Delete a channel, or all channels of a device", args(1, 2))
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		what := "the history of " + strings.Join(a, " ")
 		if err := e.sure(yes, what); err != nil {

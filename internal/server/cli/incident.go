@@ -34,12 +34,12 @@ func incidentCommand(e *env) *cobra.Command {
 			"Sent. The next update is due in 15 minutes."),
 		incidentWrite(x, "note TEXT", op.AddIncidentNote, "Add an internal note to the timeline", "Noted."),
 		incidentWrite(x, "close [TEXT]", op.CloseIncident, "Close the incident with a last update",
-			"Closed. Locks stay until you delete them. Next: keepmq incident report --to incident.zip"),
+			"Closed. Locks stay until you delete them. Next: keepmq incident report --out incident.zip"),
 		x.report(),
 		x.verifyReport(),
 	)
 	c.Example = "  keepmq incident open \"Stolen gateway\" --credential gateway-7\n  keepmq incident contain\n" +
-		"  keepmq incident update \"Replaced on site\"\n  keepmq incident close\n  keepmq incident report --to incident.zip"
+		"  keepmq incident update \"Replaced on site\"\n  keepmq incident close\n  keepmq incident report --out incident.zip"
 	c.PersistentFlags().StringVar(&x.id, "incident", "", "the incident's id (default: the open one, else the newest)")
 	c.PersistentFlags().BoolVar(&x.allOrgs, "all-orgs", false, "an incident about a person in all organisations; for administrators")
 	return c
@@ -197,8 +197,8 @@ func incidentWrite[Q ~struct{ Org string }](
 
 func (e *incidents) report() *cobra.Command {
 	var to string
-	c := newCommand("report --to FILE", "Save the signed report and the retrospective as a ZIP file", args(0, 0))
-	c.Flags().StringVar(&to, "to", "", "the file to write (default incident-ID.zip)")
+	c := newCommand("report --out FILE", "Save the signed report and the retrospective as a ZIP file", args(0, 0))
+	c.Flags().StringVarP(&to, "out", "o", "", "the file to write (default incident-ID.zip)")
 	return e.withIncident(c, func(ctx context.Context, r *remote, _ []string) error {
 		to = first(to, "incident-"+e.id+".zip")
 		q := client.ExportIncidentReportQuery{Org: r.org}

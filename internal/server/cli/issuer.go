@@ -17,6 +17,8 @@ import (
 func issuerCommand(e *env) *cobra.Command {
 	return group("issuer", "Identity providers whose tokens (JWTs) authenticate clients",
 		issuerCreate(e), issuerList(e), issuerUpdate(e),
+		withPreset("disable", "Refuse the tokens of an identity provider", issuerUpdate(e), "--disabled"),
+		withPreset("enable", "Accept the tokens of an identity provider again", issuerUpdate(e), "--disabled=false"),
 		showCommand(e, "show NAME", "Show an identity provider", op.GetIssuer, e.printIssuer),
 		showCommand(e, "refresh NAME", "Fetch the keys of an identity provider now", op.RefreshIssuer, e.printIssuer),
 		deleteCommand(e, "delete NAME", "Delete an identity provider and disconnect its clients", op.DeleteIssuer, "issuer"))

@@ -58,13 +58,10 @@ func newKeyTarget(e *env, c *cobra.Command) *keyTarget {
 
 func (t *keyTarget) offline() bool { return t.data != "" || t.file != "" }
 
-// ofOrg follows only the flag: a default organisation must not narrow a rotation unnoticed. An
-// empty flag is refused, so that a script's unset variable does not widen one.
+// ofOrg follows only the flag: a default organisation must not narrow a rotation unnoticed.
 func (t *keyTarget) ofOrg(c *cobra.Command) (bool, error) {
 	named := c.Flags().Changed("org")
 	switch {
-	case named && t.e.org == "":
-		return false, usage(c, "--org is empty; name an organisation, or leave the flag out for the whole server")
 	case named && t.offline():
 		return false, usage(c, "--org does not go with --data or --config")
 	}

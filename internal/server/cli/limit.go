@@ -70,17 +70,6 @@ func (w *limited) own(c *cobra.Command) {
 	c.MarkFlagsMutuallyExclusive("type", "all", "app", "user", "bridge")
 }
 
-// refuseEmpty refuses a flag that was given without a value, as by an unset shell variable.
-// Taken as absent, it would make the command change more than was meant.
-func refuseEmpty(c *cobra.Command, flags ...string) error {
-	for _, name := range flags {
-		if flag := c.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
-			return usage(c, "--%s is empty; give it a value, or leave it out", name)
-		}
-	}
-	return nil
-}
-
 // who returns the client that the flags name, as the API has it; "" is nobody.
 func (w limited) who() string {
 	switch {
@@ -156,7 +145,9 @@ func limitEvents(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		q.Who = of.who()
 		head := []string{"LAST", "LIMIT", "VALUE", "OUTCOME", "TIMES", "WHO", "CLIENT", "FULL QUEUE"}
-		return listOf(r.pagedAPI().ListLimitEvents(ctx, r.org, q)).printPage(e, head, func(v client.LimitEvent) []string {
+		found, err := r.pagedAPI().ListLimitEvents(ctx, r.org, q)
+		defer e.noteFull(len(found.Items), q.Limit)
+		return listOf(found, err).print(e, head, func(v client.LimitEvent) []string {
 			full := ""
 			if v.FullQueue.Principal != "" {
 				full = v.FullQueue.Principal + " as " + v.FullQueue.Client
@@ -216,9 +207,6 @@ func limitUnset(e *env) *cobra.Command {
 
 // changeLimits changes limits and shows what holds for those then.
 func (e *env) changeLimits(c *cobra.Command, of limited, change map[string]any) error {
-	if err := refuseEmpty(c, "type", "all", "app", "user", "bridge"); err != nil {
-		return err
-	}
 	r, err := e.inOrg(c.Context())
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func lockCommand(e *env) *cobra.Command {
@@ -43,10 +44,10 @@ func lockCreate(e *env, all *bool) *cobra.Command {
 		"authority, give its key identifier (openssl x509 -ext authorityKeyIdentifier); for a key,\n" +
 		"see keepmq cert show.\n\n" +
 		"Locked clients keep their credentials and queued messages."
-	c.Example = "  keepmq lock create address 198.51.100.0/24 --reason 'scanning us' --for 24h\n" +
+	c.Example = "  keepmq lock create address 198.51.100.0/24 --reason 'scanning us' --expires 24h\n" +
 		"  keepmq lock create principal device:pump:p-7 --reason 'stolen, call +1 555 0100'"
 	c.Flags().StringVar(&reason, "reason", "", "the reason, shown to locked-out clients after they authenticate")
-	c.Flags().DurationVar(&life, "for", 0, "how long, for example 24h (default: until it is deleted)")
+	c.Flags().Var(duration.NewFlag(&life, 0), "expires", "how long, for example 24h (default: until it is deleted)")
 	_ = c.MarkFlagRequired("reason") // it is there
 	return withRun(c, func(ctx context.Context, a []string) error {
 		in := client.NewLock{Kind: a[0], Target: a[1], Reason: reason}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"os"
@@ -22,7 +23,7 @@ var (
 	flagWord    = regexp.MustCompile(`^\[?(?:--([a-z][a-z0-9-]*)|-([a-zA-Z])$)`)
 )
 
-// Every keepmq line in the manual, in a code block or in a sentence, names commands and flags that exist.
+// Every keepmq line in the manual, in a code block or in a sentence, names commands and flags that the help shows.
 func TestManualNamesRealCommands(t *testing.T) {
 	t.Parallel()
 	program := root(&env{})
@@ -81,7 +82,7 @@ func codeIn(page string) (code []string) {
 func checkInvocation(cmd *cobra.Command, arguments string) error {
 	words := wordInLine.FindAllString(arguments, -1)
 	for len(words) > 0 && cmd.HasSubCommands() && commandWord.MatchString(words[0]) {
-		i := slices.IndexFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == words[0] || c.HasAlias(words[0]) })
+		i := slices.IndexFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == words[0] && !c.Hidden })
 		if i < 0 && cmd.Use != cmd.Name() {
 			break // it takes arguments too
 		}
@@ -93,7 +94,10 @@ func checkInvocation(cmd *cobra.Command, arguments string) error {
 	cmd.InitDefaultHelpFlag()
 	for _, word := range words {
 		m := flagWord.FindStringSubmatch(word)
-		if m != nil && cmd.Flag(m[1]) == nil && cmd.Flags().ShorthandLookup(m[2]) == nil {
+		if m == nil {
+			continue
+		}
+		if flag := cmp.Or(cmd.Flag(m[1]), cmd.Flags().ShorthandLookup(m[2])); flag == nil || flag.Hidden {
 			return fmt.Errorf("%s has no flag %s", cmd.CommandPath(), word)
 		}
 	}

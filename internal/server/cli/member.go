@@ -8,11 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func memberCommand(e *env) *cobra.Command {
 	return group("member", "The people of an organisation",
 		memberList(e), memberInvite(e), memberInvitations(e), memberJoin(e), memberUpdate(e),
+		withPreset("disable", "Suspend a member", memberUpdate(e), "--disable"),
+		withPreset("enable", "End a member's suspension", memberUpdate(e), "--enable"),
 		showCommand(e, "show PERSON", "Show a member", op.GetMember, e.printMember),
 		deleteCommand(e, "uninvite ID", "Withdraw an invitation", op.DeleteInvitation, "invitation"),
 		alias("remove", deleteCommand(e, "delete PERSON", "Remove a member, or leave", op.RemoveMember, "member")))
@@ -55,10 +58,10 @@ func memberUpdate(e *env) *cobra.Command {
 	x.flags(c, "")
 	c.Flags().BoolVar(&disable, "disable", false, "suspend the member")
 	c.Flags().BoolVar(&enable, "enable", false, "end the suspension")
-	c.Flags().DurationVar(&until, "for", 0, "how long the membership lasts from now, for example 72h")
+	c.Flags().Var(duration.NewFlag(&until, 0), "expires", "how long the membership lasts from now, for example 72h")
 	c.Flags().BoolVar(&forever, "forever", false, "the membership has no end")
 	c.MarkFlagsMutuallyExclusive("disable", "enable")
-	c.MarkFlagsMutuallyExclusive("for", "forever")
+	c.MarkFlagsMutuallyExclusive("expires", "forever")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		var in client.MemberChange
 		flag := c.Flags().Changed
@@ -69,7 +72,7 @@ func memberUpdate(e *env) *cobra.Command {
 		if disable || enable {
 			in.Disabled = &disable
 		}
-		in.Expires = ifGiven(c, "for", time.Now().Add(until).UTC())
+		in.Expires = ifGiven(c, "expires", time.Now().Add(until).UTC())
 		var fields explicit
 		if forever {
 			fields = explicit{"expires": time.Time{}} // the client omits even a pointer to the zero time

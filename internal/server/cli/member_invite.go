@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func memberInvite(e *env) *cobra.Command {
@@ -23,7 +24,7 @@ func memberInvite(e *env) *cobra.Command {
 	x.flags(c, "PD_READER_USER")
 	c.Flags().StringSliceVar(&teams, "team", nil, "a team to add them to; repeatable")
 	c.Flags().BoolVar(&byHand, "by-hand", false, "send no e-mail; print the code")
-	c.Flags().DurationVar(&life, "ttl", 7*24*time.Hour, "how long the code is valid")
+	c.Flags().Var(duration.NewFlag(&life, 7*24*time.Hour), "expires", "how long the code is valid")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in := client.NewInvitation{
 			Email: a[0], TtlSeconds: int64(life / time.Second), Teams: unlessEmpty(teams),

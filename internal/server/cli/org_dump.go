@@ -13,7 +13,7 @@ func orgDump(e *env) *cobra.Command {
 	var file string
 	c := newCommand("dump [ORG]", "Print the configuration as a file for keepmq diff and keepmq apply", args(0, 1))
 	c.Example = "  keepmq org dump > fleet.yaml"
-	c.Flags().StringVar(&file, "out", "", "write it to this file, in UTF-8 whatever the shell")
+	c.Flags().StringVarP(&file, "out", "o", "", "write it to this file, in UTF-8 whatever the shell")
 	return e.withNamedOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		dump, err := r.api().DumpConfiguration(ctx, r.org)
 		if err != nil {
@@ -22,6 +22,7 @@ func orgDump(e *env) *cobra.Command {
 		for _, what := range dump.LeftOut {
 			e.note("Left out: %s", what)
 		}
+		e.printNotes(dump.Notes)
 		write := func(w io.Writer) error {
 			_, err := io.WriteString(w, dump.Text)
 			return err

@@ -27,7 +27,17 @@ func (e *env) namedOrg(ctx context.Context, args []string) (*remote, error) {
 	} else {
 		r.org, err = e.orgID(ctx, r)
 	}
+	e.place = func() string { return r.orgPlace(ctx) }
 	return r, err
+}
+
+// orgPlace names the organisation and its server. The id must do for a caller who may not read the name.
+func (r *remote) orgPlace(ctx context.Context) string {
+	name := r.org
+	if o, err := r.bareAPI().GetOrg(ctx, r.org); err == nil {
+		name = safetext.Quote(o.Name) + " (" + r.org + ")"
+	}
+	return "Organisation " + name + " on " + r.server
 }
 
 // withNamedOrg is withOrg for such a command.

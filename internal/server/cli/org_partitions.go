@@ -3,11 +3,9 @@ package cli
 import (
 	"context"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/sleep"
@@ -31,8 +29,7 @@ func (e *env) repartition(ctx context.Context, r *remote, change client.OrgChang
 	differs := change.PartitionBy != nil && *change.PartitionBy != o.PartitionBy || change.Partitions != nil && *change.Partitions > now.Partitions
 	if differs && o.Profile != "home" { // the server refuses a home
 		e.note("A change disconnects the organisation's clients for an estimated %d seconds. Sessions and messages are kept.", now.PauseSeconds)
-		in, isFile := e.in.(*os.File)
-		if !yes && isFile && term.IsTerminal(int(in.Fd())) {
+		if e.asks(yes) {
 			if err := e.agreed("Partitions cannot be removed later. Go on?", "nothing was changed"); err != nil {
 				return client.Org{}, err
 			}

@@ -23,16 +23,16 @@ import (
 
 func orgExport(e *env) *cobra.Command {
 	var file, moveKey string
-	c := newCommand("export [ORG] --to FILE", "Write all data of an organisation into a zip file", args(0, 1))
+	c := newCommand("export [ORG] --out FILE", "Write all data of an organisation into a zip file", args(0, 1))
 	c.Long = "The file has JSON and CSV, and no tokens or passwords. Only an owner may export.\n\n" +
 		"With --secrets-for, an owner who administers the server adds the hashes of clients' secrets, encrypted to\n" +
 		"the receiving server. Devices, MQTT users and API keys then connect there unchanged."
-	c.Example = "  keepmq org export Plant --to plant.zip"
-	c.Flags().StringVar(&file, "to", "", "the zip file to write")
+	c.Example = "  keepmq org export Plant --out plant.zip"
+	c.Flags().StringVarP(&file, "out", "o", "", "the zip file to write")
 	c.Flags().StringVar(&moveKey, "secrets-for", "", "carry clients' secrets to the server on which keepmq org move-key shows this key")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		if file == "" {
-			return usage(c, "name the file with --to")
+			return usage(c, "name the file with --out")
 		}
 		r, err := e.namedOrg(ctx, a)
 		if err != nil {

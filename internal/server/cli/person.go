@@ -32,24 +32,24 @@ func personList(e *env) *cobra.Command {
 
 func meExport(e *env) *cobra.Command {
 	c := newCommand("export", "Download what the server holds about you", args(0, 0))
-	c.Example = "  keepmq me export --to me.zip"
+	c.Example = "  keepmq me export --out me.zip"
 	return exporting(e, c)
 }
 
 func personExport(e *env) *cobra.Command {
 	c := newCommand("export EMAIL", "Download what the server holds about a person", args(1, 1))
 	c.Long = "Download what the server holds about a person. Their id works in place of EMAIL."
-	c.Example = "  keepmq person export ann@example.com --to ann.zip"
+	c.Example = "  keepmq person export ann@example.com --out ann.zip"
 	return exporting(e, c)
 }
 
 // exporting makes c download the data of the person whom its argument names, or else of the caller.
 func exporting(e *env, c *cobra.Command) *cobra.Command {
 	var file string
-	c.Flags().StringVar(&file, "to", "", "the ZIP file to write")
+	c.Flags().StringVarP(&file, "out", "o", "", "the ZIP file to write")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		if file == "" {
-			return usage(c, "name the ZIP file with --to")
+			return usage(c, "name the ZIP file with --out")
 		}
 		r, err := e.remote()
 		if err != nil {

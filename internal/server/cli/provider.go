@@ -11,7 +11,7 @@ import (
 
 func providerCommand(e *env) *cobra.Command {
 	return group("sign-in-provider", "Single sign-on through OpenID Connect",
-		providerSet(e), providerList(e),
+		providerSet(e), e.creating("a provider", "~/sign-in-providers", providerSet(e)), providerList(e),
 		actionCommand(e, "delete NAME", "Delete a provider; sessions and memberships that came from it end",
 			op.DeleteSignInProvider, "Provider %s is deleted."))
 }
@@ -39,7 +39,6 @@ func providerSet(e *env) *cobra.Command {
 	var roles []string
 	var withSecret, stdinSecret bool
 	c := newCommand("set NAME --issuer URL --client-id ID --role GROUP=ROLE", "Create or replace a provider", args(1, 1))
-	c.SuggestFor = []string{"create"}
 	c.Long = "Register KeepMQ there with the redirect URI https://HOST/sign-in/callback, where HOST is as people type it,\n" +
 		"with the port. People sign in at https://HOST/sign-in/organisation?org=ORG. If a person is in several\n" +
 		"groups, the first matching --role applies. The client's secret is asked for with --secret, or read from standard\n" +

@@ -23,9 +23,6 @@ func queueDelete(e *env) *cobra.Command {
 	c.Flags().BoolVar(&filter.DryRun, "dry-run", false, "count the sessions that the flags select, list the fullest, and delete nothing")
 	yes := yesFlag(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
-		if err := refuseEmpty(c, "offline-for", "user"); err != nil {
-			return err
-		}
 		inBulk := offlineFor != "" || filter.User != ""
 		switch {
 		case len(a) == 1 && (inBulk || filter.DryRun):

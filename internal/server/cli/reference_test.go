@@ -73,9 +73,6 @@ func addCommand(t *testing.T, page *reftest.Page, command *cobra.Command, headin
 	if len(below) == 0 || command.HasAvailableLocalFlags() {
 		page.Code(strings.TrimSuffix(command.UseLine(), " [flags]"))
 	}
-	if len(command.Aliases) > 0 {
-		page.Add("Also called " + reftest.Code(command.Aliases...) + ".")
-	}
 	addFlags(t, page, command)
 	if command.Example != "" {
 		page.Add("For example:")

@@ -71,7 +71,8 @@ func (e *env) remote() (*remote, error) {
 	}
 	e.last.server = r.server
 	r.last = &e.last
-	r.note = e.note
+	r.note = e.noteOnce
+	e.place = func() string { return "Server " + r.server }
 	return r, r.prepare(ca)
 }
 

@@ -64,7 +64,7 @@ func requestShow(e *env) *cobra.Command {
 
 func bundleCommand(e *env) *cobra.Command {
 	return group("bundle", "Custom device management actions",
-		bundleSet(e), bundleList(e),
+		bundleSet(e), e.creating("a bundle of actions", "~/action-bundles", bundleSet(e)), bundleList(e),
 		actionCommand(e, "delete ID", "Delete a bundle; running requests continue", op.DeleteActionBundle, "Bundle %s is deleted."))
 }
 
@@ -79,7 +79,6 @@ func bundleRow(b client.NamedBundle) []string {
 
 func bundleSet(e *env) *cobra.Command {
 	c := newCommand("set ID FILE", "Create or replace a bundle of actions", args(2, 2))
-	c.SuggestFor = []string{"create"}
 	c.Long = "Create or replace a bundle of actions, from a JSON file such as\n\n" +
 		`  {"actions": {"blink": [{"name": "times", "pattern": "[0-9]+", "required": true}]}}` +
 		"\n\nDevices must list the bundle as supported."

@@ -30,7 +30,7 @@ func restoreCommand(e *env) *cobra.Command {
 	c.Flags().StringVar(&file, "config", "", "configuration file that names an empty PostgreSQL database (default: SQLite)")
 	c.Flags().BoolVar(&allowLoss, "allow-loss", false, "if the backup is damaged, restore what is intact and name the rest")
 	c.Flags().BoolVar(&anonymise, "anonymise", false, "make a copy for development, without people, credentials or outbound destinations")
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask before replacing an organisation")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before replacing an organisation")
 	return withRun(c, func(ctx context.Context, _ []string) error {
 		oneOrg := c.Flags().Changed("org") // never $KEEPMQ_ORG
 		if from.address == "" || data == "" && !oneOrg {

@@ -8,24 +8,6 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// warnOfEmpty makes c warn of an empty value for flags that narrow what it grants. Such a
-// value counts as no flag, which grants more, and may come from an unset shell variable.
-func warnOfEmpty(c *cobra.Command, flags ...string) {
-	previous := c.PreRun
-	c.PreRun = func(c *cobra.Command, args []string) {
-		if previous != nil {
-			previous(c, args)
-		}
-		for _, name := range flags {
-			f := c.Flag(name)
-			value := f.Value.String()
-			if f.Changed && (value == "" || value == "[]") {
-				c.PrintErrf("Warning: --%s is empty, so it restricts nothing.\n", name)
-			}
-		}
-	}
-}
-
 // replaceRights runs a request that replaces the rights of an API key, team or service
 // account with x. It warns if that lifts a limit which the user did not mention.
 //

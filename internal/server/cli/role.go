@@ -12,7 +12,7 @@ import (
 
 func roleCommand(e *env) *cobra.Command {
 	return group("role", "Roles: what members and API keys may do",
-		roleList(e), roleShow(e), roleSet(e),
+		roleList(e), roleShow(e), roleSet(e), e.creating("a role", "~/roles", roleSet(e)),
 		deleteCommand(e, "delete NAME", "Delete an unused role", op.DeleteRole, "role"))
 }
 
@@ -46,7 +46,6 @@ func roleShow(e *env) *cobra.Command {
 func roleSet(e *env) *cobra.Command {
 	var about string
 	c := newCommand("set NAME PERMISSION...", "Create or replace a custom role", cobra.MinimumNArgs(2))
-	c.SuggestFor = []string{"create"}
 	c.Example = "  keepmq role set night-shift device:read event:receive alert:write"
 	c.Flags().StringVar(&about, "description", "", "what it is for")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {

@@ -17,7 +17,7 @@ import (
 func rolloutCommand(e *env) *cobra.Command {
 	return group("rollout", "Update devices in phases that stop at a failure",
 		alias("create", rolloutStart(e)),
-		alias("show", rolloutStatus(e)),
+		alias("status", rolloutStatus(e)),
 		rolloutList(e),
 		rolloutDevices(e),
 		rolloutControl(e, "pause", "Start no more devices"),
@@ -54,9 +54,6 @@ func rolloutStart(e *env) *cobra.Command {
 	f.BoolVar(&p.Confirm, "confirm", false, "wait for each device's consent, through hawkBit's confirmationBase")
 	f.BoolVar(&dryRun, "dry-run", false, "show what it would do, and start nothing")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
-		if err := checkKeys(ctx, r, p.Where); err != nil {
-			return err
-		}
 		p.Artifact = strings.Join(a, "@")
 		if !p.All && p.Type == "" && p.Where == "" && len(p.Groups)+len(p.Devices) == 0 {
 			return usage(c, "choose the devices with --group, --type, --where, --device or --all")
@@ -148,7 +145,7 @@ func startOf(all []client.Rollout, id string) time.Time {
 
 func rolloutStatus(e *env) *cobra.Command {
 	var wait bool
-	c := newCommand("status [ID|NAME]", "Show the progress, and why devices failed", args(0, 1))
+	c := newCommand("show [ID|NAME]", "Show the progress, and why devices failed", args(0, 1))
 	c.Flags().BoolVar(&wait, "wait", false, "wait until it stops, and fail unless it is done")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		id, err := r.findRollout(ctx, a)
@@ -198,7 +195,9 @@ func rolloutList(e *env) *cobra.Command {
 	c.Flags().Int64Var(&q.Limit, "limit", 30, "show at most this many")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		head := []string{"ID", "ARTIFACT", "STATE", "PHASE", "STARTED", "DEVICES"}
-		return listOf(r.pagedAPI().ListRollouts(ctx, r.org, q)).print(e, head, func(r client.Rollout) []string {
+		found, err := r.pagedAPI().ListRollouts(ctx, r.org, q)
+		defer e.noteFull(len(found.Items), q.Limit)
+		return listOf(found, err).print(e, head, func(r client.Rollout) []string {
 			return []string{r.ID, r.Plan.Artifact, spaced(r.State), fmt.Sprint(r.Phase, " of ", len(r.PhaseDevices)), day(r.Started), deviceCounts(r)}
 		})
 	})

@@ -30,8 +30,11 @@ func root(e *env) *cobra.Command {
 	cmd.SetHelpCommandGroupID("Other")
 	cmd.SetCompletionCommandGroupID("Other")
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
-	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usage(c, "%v", err) })
-	cmd.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
+	cmd.SetFlagErrorFunc(flagError)
+	cmd.PersistentPreRunE = func(c *cobra.Command, given []string) error {
+		if err := refuseEmpty(c, given, e.line); err != nil {
+			return err
+		}
 		if err := checkSystem(c, runtime.GOOS); err != nil {
 			return err
 		}
@@ -44,6 +47,8 @@ func root(e *env) *cobra.Command {
 	f.StringVar(&e.ca, "ca", "", "PEM file with the authorities that signed the server's certificate (default: $KEEPMQ_CA)")
 	f.StringVar(&e.key, "key", "", "act as the application with this API key, instead of the person who is signed in")
 	f.BoolVar(&e.tokenStdin, "token-stdin", false, "read the token of --key from standard input (default: $KEEPMQ_TOKEN)")
+	eachCommand(cmd, e.applyGrammar)
+	shortenHelp(cmd)
 	e.complete(cmd)
 	e.acceptDeviceNames(cmd)
 	return cmd
@@ -77,13 +82,10 @@ func expandFolders(c *cobra.Command) error {
 
 // group is a command that only has commands below it.
 func group(use, short string, below ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs, SuggestionsMinimumDistance: 2}
+	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs}
 	cmd.RunE = func(c *cobra.Command, args []string) error {
-		if len(args) > 0 {
-			if like := c.SuggestionsFor(args[0]); len(like) > 0 {
-				return usage(c, "there is no command %q; did you mean %q?", c.CommandPath()+" "+args[0], c.CommandPath()+" "+like[0])
-			}
-			return usage(c, "there is no command %q", c.CommandPath()+" "+args[0])
+		if err := noWrongVerb(c, args); err != nil {
+			return err
 		}
 		return c.Help()
 	}
@@ -109,7 +111,7 @@ func usage(c *cobra.Command, format string, a ...any) error {
 	return &usageError{message: fmt.Sprintf(format, a...), hint: "usage: " + c.UseLine() + "; more with --help"}
 }
 
-// alias gives a command a second name.
+// alias gives a command a second name, which the help does not show.
 func alias(name string, c *cobra.Command) *cobra.Command {
 	c.Aliases = append(c.Aliases, name)
 	return c

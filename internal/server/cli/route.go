@@ -19,8 +19,8 @@ func routeCommand(e *env) *cobra.Command {
 	return group("route", "Routes into Kafka, databases and other topics",
 		routeCreate(e), routeList(e), routeUpdate(e), routeTest(e), routeFailed(e), routeRetry(e), routeDiscard(e), routeSkip(e),
 		showCommand(e, "show NAME", "Show a route, and what became of its messages", op.GetRoute, e.printRoute),
-		routeControl(e, "pause", "Stop delivering; messages wait in the backlog", op.PauseRoute),
-		routeControl(e, "resume", "Go on delivering", op.ResumeRoute),
+		routeControl(e, "disable", "paused", "Stop delivering; messages wait in the backlog", op.PauseRoute),
+		routeControl(e, "enable", "resumed", "Go on delivering", op.ResumeRoute),
 		deleteCommand(e, "delete NAME", "Delete a route with its backlog and its failed messages", op.DeleteRoute, "route"))
 }
 
@@ -94,7 +94,7 @@ func (e *env) completeRoute(c *cobra.Command, in *client.RouteChange) (explicit,
 			return nil, err
 		}
 		in.Password, given["password"] = password.Reveal(), ""
-	} else if c.Name() == "update" && e.getenv(routePasswordVariable) != "" {
+	} else if c.Name() == "set" && e.getenv(routePasswordVariable) != "" {
 		e.note("$%s is used only with --username or a URL. To change the password alone, use --password-stdin.", routePasswordVariable)
 	}
 	return given, nil
@@ -129,14 +129,19 @@ func routeCreate(e *env) *cobra.Command {
 
 func routeUpdate(e *env) *cobra.Command {
 	var x client.RouteChange
-	c := newCommand("update NAME", "Change a route, or take it over", args(1, 1))
-	c.Long = "The route keeps its backlog, and has your rights from now on. An empty value removes a setting."
-	c.Example = "  keepmq route update hot --where 'celsius > 90'\n  keepmq route update archive --password-stdin < password.txt"
+	c := alias("update", newCommand("set NAME", "Change a route, or take it over", args(1, 1)))
+	c.Long = "The route keeps its backlog, and has your rights from now on. An empty value removes a setting other than --where."
+	c.Example = "  keepmq route set hot --where 'celsius > 90'\n  keepmq route set archive --password-stdin < password.txt"
 	routeFlags(c, &x)
+	noWhere := c.Flags().Bool("no-where", false, "remove --where, so that the route takes every message")
+	c.MarkFlagsMutuallyExclusive("where", "no-where")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		given, err := e.completeRoute(c, &x)
 		if err != nil {
 			return err
+		}
+		if *noWhere {
+			given["where"] = ""
 		}
 		return answerOf(r.apiWith(given).ChangeRoute(ctx, r.org, a[0], x)).print(e, e.routeSaved("Changed"))
 	})
@@ -151,9 +156,9 @@ func (e *env) routeSaved(verb string) func(client.Route) error {
 	}
 }
 
-func routeControl(e *env, verb, short string, control showOp[client.Route]) *cobra.Command {
+func routeControl(e *env, verb, done, short string, control showOp[client.Route]) *cobra.Command {
 	return showCommand(e, verb+" NAME", short, control, func(r client.Route) error {
-		return e.done("Route %s is %sd.", r.Name, verb)
+		return e.done("Route %s is %s.", r.Name, done)
 	})
 }
 
@@ -253,11 +258,8 @@ func routeFailed(e *env) *cobra.Command {
 }
 
 func (e *env) printRouteFailures(page client.ListRouteFailure) error {
-	if page.Next != "" {
-		defer e.note("There may be more: add --after %s", page.Next)
-	}
 	head := []string{"ID", "TOPIC", "PAYLOAD", "REASON"}
-	return printPage(e, page.Items, "", head, func(f client.RouteFailure) []string {
+	return printPage(e, page.Items, page.Next, head, func(f client.RouteFailure) []string {
 		source, payload := f.Topic, f.Payload
 		if source == "" && f.Key != "" {
 			source = "key " + f.Key

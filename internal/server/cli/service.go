@@ -11,7 +11,7 @@ import (
 func serviceCommand(e *env) *cobra.Command {
 	off, on := client.Disable{Disabled: true}, client.Disable{Disabled: false}
 	return group("service", "Service accounts, which own API keys in place of a person",
-		serviceList(e), serviceSet(e),
+		serviceList(e), serviceSet(e), e.creating("a service account", "~/services", serviceSet(e)),
 		setCommand(e, "disable NAME", "Close the connections of all its API keys and refuse new ones", op.UpdateService, &off, e.printService),
 		setCommand(e, "enable NAME", "Let its API keys connect again", op.UpdateService, &on, e.printService),
 		showCommand(e, "show NAME", "Show a service account", op.GetService, e.printService),
@@ -33,9 +33,8 @@ func serviceSet(e *env) *cobra.Command {
 	var x rights
 	var about string
 	c := newCommand("set NAME --role ROLE", "Create a service account or change its role", args(1, 1))
-	c.SuggestFor = []string{"create"}
 	c.Example = "  keepmq service set ci --role PD_DEVELOPER_USER --description 'deploys devices'\n" +
-		"  keepmq app create runner-1 --service ci --for 2160h"
+		"  keepmq app create runner-1 --service ci --expires 90d"
 	x.flags(c, "")
 	c.Flags().StringVar(&about, "description", "", "what it is for")
 	_ = c.MarkFlagRequired("role") // it is there

@@ -17,7 +17,7 @@ type sheetFlags struct {
 
 func addSheetFlags(c *cobra.Command) *sheetFlags {
 	var f sheetFlags
-	c.Flags().StringVarP(&f.file, "file", "f", "", "write to this file (default: standard output)")
+	c.Flags().StringVarP(&f.file, "out", "o", "", "write to this file (default: standard output)")
 	c.Flags().StringVar(&f.decimal, "decimal", "", "the spreadsheet's decimal sign: point (default), or comma with semicolons between cells")
 	return &f
 }
@@ -38,7 +38,7 @@ func (f *sheetFlags) save(e *env, r *remote, open func(*client.Client) (io.ReadC
 func deviceExport(e *env) *cobra.Command {
 	var q client.ExportDevicesQuery
 	c := newCommand("export", "Write the list of devices as CSV for a spreadsheet", args(0, 0))
-	c.Example = "  keepmq device export --type meter --channel kwh --file meters.csv"
+	c.Example = "  keepmq device export --type meter --channel kwh --out meters.csv"
 	filter := deviceFilter(c)
 	sheet := addSheetFlags(c)
 	zone := addSheetZone(c)
@@ -48,7 +48,6 @@ func deviceExport(e *env) *cobra.Command {
 		q.Search, q.Type, q.Prefix = filter.Search, filter.Type, filter.Prefix
 		q.Gateway, q.Group, q.Where = filter.Gateway, filter.Group, filter.Where
 		q.Decimal, q.Zone = sheet.decimal, zone.name()
-		e.warnOfKeys(ctx, r, q.Where)
 		return sheet.save(e, r, func(api *client.Client) (io.ReadCloser, error) { return api.ExportDevices(ctx, r.org, q) })
 	})
 }
@@ -56,7 +55,7 @@ func deviceExport(e *env) *cobra.Command {
 func alarmExport(e *env) *cobra.Command {
 	var q client.ExportAlarmsQuery
 	c := newCommand("export", "Write the list of alarms as CSV for a spreadsheet", args(0, 0))
-	c.Example = "  keepmq alarm export --all --file alarms.csv"
+	c.Example = "  keepmq alarm export --all --out alarms.csv"
 	sheet := addSheetFlags(c)
 	zone := addSheetZone(c)
 	c.Flags().BoolVar(&q.All, "all", false, "write cleared alarms too")
@@ -72,7 +71,7 @@ func dashboardDownload(e *env) *cobra.Command {
 	var q client.ExportPanelQuery
 	var since, until string
 	c := newCommand("download DASHBOARD PANEL", "Write what a panel shows as CSV; name it by its title or its number", args(2, 2))
-	c.Example = "  keepmq dashboard download Plant Electricity --range last-month --file month.csv"
+	c.Example = "  keepmq dashboard download Plant Electricity --range last-month --out month.csv"
 	sheet := addSheetFlags(c)
 	zone := addSheetZone(c)
 	c.Flags().Lookup("zone").Usage = "the time zone, for a dashboard without its own (default: this computer's)"

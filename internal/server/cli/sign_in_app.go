@@ -11,14 +11,13 @@ import (
 
 func signInAppCommand(e *env) *cobra.Command {
 	return group("sign-in-app", "OAuth applications that act on behalf of people",
-		signInAppSet(e), signInAppList(e),
+		signInAppSet(e), e.creating("an OAuth application", "~/sign-in-apps", signInAppSet(e)), signInAppList(e),
 		actionCommand(e, "delete ID", "Delete an OAuth application and revoke its tokens", op.DeleteSignInApp, "Application %s is deleted."))
 }
 
 func signInAppSet(e *env) *cobra.Command {
 	var in client.SignInAppSettings
 	c := newCommand("set ID --redirect URL --may PERMISSION", "Create or replace an OAuth application", args(1, 1))
-	c.SuggestFor = []string{"create"}
 	c.Long = "The application sends people to the server's /authorize (OAuth 2.1, authorization code with PKCE),\n" +
 		"where they approve its access. The metadata at\n" +
 		"/.well-known/oauth-authorization-server and its client id are all it needs. It has no secret."

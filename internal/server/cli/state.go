@@ -187,15 +187,7 @@ func stateLagging(e *env) *cobra.Command {
 		if e.json {
 			return e.printJSON(document.Encode(found))
 		}
-		if len(found.Items) == 0 {
-			e.note("there are none")
-			return nil
-		}
-		err = e.table([]string{"DEVICE", "VERSION", "REPORTED", "DIFFERS"}, mapped(found.Items, laggingRow))
-		if found.Next != "" {
-			e.note("there may be more: add --after %s", found.Next)
-		}
-		return err
+		return printPage(e, found.Items, found.Next, []string{"DEVICE", "VERSION", "REPORTED", "DIFFERS"}, laggingRow)
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/base/textfile"
@@ -28,13 +29,15 @@ type stateChange struct {
 	minVersion int64
 	wait       time.Duration
 	replace    bool
+	dryRun     *bool
 }
 
 func (f *stateChange) flags(c *cobra.Command) {
 	f.stateTarget.flags(c)
+	f.dryRun = dryRunFlag(c)
 	c.Flags().Int64Var(&f.ifVersion, "if-version", 0, "refuse the change unless this is the current version")
 	c.Flags().Int64Var(&f.minVersion, "min-version", 0, "raise the version to at least this, for a device that comes from another server")
-	c.Flags().DurationVar(&f.wait, "wait", 0, "wait until the device, or every device, has caught up; at most 5 minutes, or as in --wait=1h")
+	c.Flags().Var(duration.NewFlag(&f.wait, 0), "wait", "wait until the device, or every device, has caught up; at most 5 minutes, or as in --wait=1h")
 	c.Flags().Lookup("wait").NoOptDefVal = "5m"
 }
 
@@ -100,7 +103,7 @@ func (e *env) readStateFile(name string) (document.Object, error) {
 // parseAssignment reads KEY=VALUE. Its errors do not repeat the value.
 func parseAssignment(pair string, asString bool) (document.Path, document.Field, error) {
 	key, text, ok := strings.Cut(pair, "=")
-	if _, err := time.ParseDuration(pair); err == nil {
+	if _, err := duration.Parse(pair); err == nil {
 		return nil, document.Field{}, errs.E(errs.Invalid, "to wait that long, write --wait=%s", pair)
 	}
 	if !ok || !utf8.ValidString(pair) {
@@ -184,6 +187,18 @@ func (t stateTarget) removal(ctx context.Context, e *env, keys []string) (patch 
 }
 
 // apply sends a change, waits if that was asked for, and prints the result.
+// preview is the dry run of a change of defaults.
+func (f stateChange) preview(e *env, c *cobra.Command, r *remote) error {
+	if f.device != "" {
+		return usage(c, "--dry-run counts the devices of --type or --group")
+	}
+	chosen, err := sampleDevices(c.Context(), r, f.typ, f.group, "")
+	if err != nil {
+		return err
+	}
+	return e.printDryRun("change the defaults of", chosen)
+}
+
 func (f stateChange) apply(e *env, c *cobra.Command, patch document.Object) error {
 	if f.wait < 0 {
 		return usage(c, "--wait must not be negative")
@@ -192,6 +207,9 @@ func (f stateChange) apply(e *env, c *cobra.Command, patch document.Object) erro
 	r, err := e.inOrg(ctx)
 	if err != nil {
 		return err
+	}
+	if *f.dryRun {
+		return f.preview(e, c, r)
 	}
 	in := client.StateChange{Desired: patch.JSON(), Replace: &f.replace}
 	if c.Flags().Changed("if-version") {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
@@ -23,7 +24,7 @@ func subCommand(e *env) *cobra.Command {
 	c.Example = "  keepmq sub 'iot-2/type/+/id/+/evt/+/fmt/+'\n  keepmq sub '#' --json -n 10"
 	l.flags(c)
 	c.Flags().IntVarP(&count, "count", "n", 0, "stop after this many messages")
-	c.Flags().DurationVarP(&wait, "wait", "w", 0, "fail if no message arrives for this long")
+	c.Flags().VarP(duration.NewFlag(&wait, 0), "wait", "w", "fail if no message arrives for this long")
 	return withRun(c, func(ctx context.Context, filters []string) error {
 		if count < 0 || wait < 0 {
 			return usage(c, "-n and --wait must not be negative")

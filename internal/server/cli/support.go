@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 func supportCommand(e *env) *cobra.Command {
@@ -26,7 +27,7 @@ func supportAsk(e *env) *cobra.Command {
 	var messages bool
 	c := newCommand("ask --reason TEXT", "Request support access to an organisation", args(0, 0))
 	c.Flags().StringVar(&reason, "reason", "", "why, for the organisation and its audit log")
-	c.Flags().DurationVar(&life, "for", 4*time.Hour, "how long, from now on")
+	c.Flags().Var(duration.NewFlag(&life, 4*time.Hour), "expires", "how long, from now on")
 	c.Flags().BoolVar(&messages, "messages", false, "include access to messages")
 	_ = c.MarkFlagRequired("reason") // it is there
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {

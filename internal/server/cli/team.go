@@ -10,7 +10,7 @@ import (
 
 func teamCommand(e *env) *cobra.Command {
 	return group("team", "Teams: members who share a role",
-		teamList(e), teamShow(e), teamSet(e), teamChange(e, "add", "Add members to a team"),
+		teamList(e), teamShow(e), teamSet(e), e.creating("a team", "~/teams", teamSet(e)), teamChange(e, "add", "Add members to a team"),
 		teamChange(e, "remove", "Remove members from a team"),
 		deleteCommand(e, "delete NAME", "Delete a team; its members stay in the organisation", op.DeleteTeam, "team"))
 }
@@ -44,7 +44,6 @@ func teamSet(e *env) *cobra.Command {
 	var x rights
 	var about string
 	c := newCommand("set NAME --role ROLE", "Create a team or change its role", args(1, 1))
-	c.SuggestFor = []string{"create"}
 	x.flags(c, "")
 	c.Flags().StringVar(&about, "description", "", "what it is for")
 	_ = c.MarkFlagRequired("role") // it is there

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/base/duration"
 )
 
 // topCommand shows what a server does, again and again.
@@ -21,7 +23,7 @@ func topCommand(e *env) *cobra.Command {
 	c := newCommand("top", "Watch clients, messages, queues and refusals live", args(0, 0))
 	c.Long = "Watch the server's load, as its administrator. Stop with Ctrl-C or --count. --json prints\n" +
 		"one line per update. For Prometheus, see keepmq monitor --help."
-	c.Flags().DurationVar(&every, "every", 2*time.Second, "time between updates")
+	c.Flags().Var(duration.NewFlag(&every, 2*time.Second), "every", "time between updates")
 	c.Flags().IntVar(&count, "count", 0, "stop after this many updates; 0: no limit")
 	return withRun(c, func(ctx context.Context, _ []string) error {
 		if every < time.Second || count < 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
@@ -21,9 +22,9 @@ func traceCommand(e *env) *cobra.Command {
 	var last time.Duration
 	c := newCommand("trace", "Trace the packets and access decisions of chosen clients", args(0, 0))
 	c.Long = "Trace the packets and access decisions of clients that match all the given filters. The\n" +
-		"trace stops with Ctrl-C or after --for, and is recorded in the audit log."
+		"trace stops with Ctrl-C or after --expires, and is recorded in the audit log."
 	c.Example = "  keepmq trace --who device:sensor:s1\n" +
-		"  keepmq trace --address 10.1.0.0/16 --for 10m\n" +
+		"  keepmq trace --address 10.1.0.0/16 --expires 10m\n" +
 		"  keepmq trace --topic 'iot-2/type/+/id/+/evt/alarm/fmt/+' --payloads --json"
 	f := c.Flags()
 	f.StringVar(&t.Client, "client", "", "the client with this identifier")
@@ -31,7 +32,7 @@ func traceCommand(e *env) *cobra.Command {
 	f.StringVar(&t.Address, "address", "", "clients from this address, or a network such as 10.0.0.0/8")
 	f.StringVar(&t.Topic, "topic", "", "only topics that match this filter")
 	f.BoolVar(&t.Payloads, "payloads", false, "show payloads too; this requires the permission trace:payload")
-	f.DurationVar(&last, "for", 5*time.Minute, "how long, in whole minutes up to 30m")
+	f.Var(duration.NewFlag(&last, 5*time.Minute), "expires", "how long, in whole minutes up to 30m")
 	f.IntVarP(&t.count, "count", "n", 0, "stop after this many lines; 0: no limit")
 	return withRun(c, func(ctx context.Context, _ []string) error {
 		t.Minutes = int64((last + time.Minute - 1) / time.Minute)
@@ -39,7 +40,7 @@ func traceCommand(e *env) *cobra.Command {
 			return usage(c, "choose what to trace: --client, --who, --address or --topic")
 		}
 		if t.Minutes < 1 || t.count < 0 {
-			return usage(c, "--for must be at least 1m, and --count not negative")
+			return usage(c, "--expires must be at least 1m, and --count not negative")
 		}
 		return t.run(ctx, e)
 	})

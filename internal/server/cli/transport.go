@@ -26,7 +26,7 @@ type exchange struct {
 // otherwise fields of the body. Each is added if the generated client leaves it out.
 //
 // The client omits zero values, but to the server a missing field is not always the same:
-// --ttl 0 must be refused rather than get the default, and --where "" removes a setting.
+// --expires 0 must be refused rather than get the default, and --where "" removes a setting.
 type explicit map[string]any
 
 // ifGiven keeps the fields for which a flag of the same name was given.

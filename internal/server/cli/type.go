@@ -64,21 +64,24 @@ func typeUpdate(e *env) *cobra.Command {
 	var in client.TypeChange
 	var topics mappingFlags
 	var unmap bool
-	c := newCommand("set ID", "Change the topics or the certificate lifetime of a device type", args(1, 1))
+	c := newCommand("set ID", "Change the topics, the description or the certificate lifetime of a device type", args(1, 1))
 	c.Aliases = []string{"update"}
 	c.Long = "What you leave out stays. A template flag replaces all templates of its kind, and an empty one removes them."
 	c.Example = "  keepmq type set meter --presence 'site/+/{device}/status' --confine\n  keepmq type set meter --certificate-hours 720"
 	c.Flags().Int64Var(&in.CertificateHours, "certificate-hours", 0, certificateHours)
+	description := c.Flags().String("description", "", "a name or description to display")
 	c.Flags().BoolVar(&unmap, "unmap", false, "take all topics from the type; its devices and their history stay")
 	topics.add(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
 		_, remaps := topics.over(c, client.Mapping{})
 		hours := c.Flags().Changed("certificate-hours")
+		in.Description = ifGiven(c, "description", *description)
+		settings := hours || in.Description != nil
 		switch {
-		case !remaps && !unmap && !hours:
+		case !remaps && !unmap && !settings:
 			return usage(c, "say what to change, such as --events or --certificate-hours")
-		case remaps && unmap, hours && (remaps || unmap):
-			return usage(c, "change one thing at a time: the topics, --unmap or --certificate-hours")
+		case remaps && unmap, settings && (remaps || unmap):
+			return usage(c, "change one thing at a time: the topics, --unmap or the other settings")
 		}
 		r, err := e.inOrg(ctx)
 		if err != nil {
@@ -96,6 +99,10 @@ func typeUpdate(e *env) *cobra.Command {
 		now, err := r.api().GetType(ctx, r.org, a[0])
 		if err != nil {
 			return err
+		}
+		if settings {
+			in.CertificateHours = now.CertificateHours
+			return answerOf(r.api().UpdateType(ctx, r.org, a[0], in)).print(e, e.printType)
 		}
 		m, _ := topics.over(c, now.Mapping)
 		return answerOf(r.api().PutMapping(ctx, r.org, a[0], m)).print(e, func(t client.DeviceType) error {

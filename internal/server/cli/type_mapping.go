@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 )
 
@@ -37,7 +38,7 @@ func (f *mappingFlags) add(c *cobra.Command) {
 	flags.StringArrayVar(&m.Ignore, "ignore", nil, "a filter of topics that belong to no device, and are not recorded")
 	flags.StringVar(&m.Online, "online", "", "the presence payload for online, if it is not a usual one")
 	flags.StringVar(&m.Offline, "offline", "", "the presence payload for offline, if it is not a usual one")
-	flags.DurationVar(&f.offlineAfter, "offline-after", 0, "a device is offline after this much silence, not when its connection ends")
+	flags.Var(duration.NewFlag(&f.offlineAfter, 0), "offline-after", "a device is offline after this much silence, not when its connection ends")
 	flags.StringVar(&m.TimeField, "time-field", "", "the field with an event's time, such as meta.measured, if it is not ts, time or timestamp; none: use arrival")
 	flags.Int64Var(&m.Register, "register", mapping.DefaultRegister, "register unknown devices until the type has this many; 0: never")
 	flags.BoolVar(&m.ConvertIds, "convert-ids", false, "make ids from names that are not valid ones, such as those with blanks")

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -148,6 +149,7 @@ func (s *server) showRule(w http.ResponseWriter, r *http.Request, actor iam.Acto
 }
 
 func (s *server) changeRule(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
+	r = collectWarnings(r)
 	typed, err := postedRule(r)
 	var saved alarm.Rule
 	if err == nil {
@@ -156,7 +158,7 @@ func (s *server) changeRule(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showRule, said{})
 	}
-	return redirect(w, r, afterSaving(org.ID, saved))
+	return s.warnAndRedirect(w, r, actor, afterSaving(org.ID, saved))
 }
 
 func postedRule(r *http.Request) (alarm.Rule, error) {
@@ -172,16 +174,16 @@ func postedRule(r *http.Request) (alarm.Rule, error) {
 		}
 		return nil
 	}
-	duration := func(field string) time.Duration {
-		d, err := time.ParseDuration(cmp.Or(strings.ReplaceAll(text(field), " ", ""), "0"))
+	length := func(field string) time.Duration {
+		d, err := duration.Parse(cmp.Or(text(field), "0"))
 		if err != nil || d%time.Second != 0 {
-			bad = errs.E(errs.Invalid, "%s must be a time with a unit, such as 10s, 15m or 48h", field)
+			bad = errs.E(errs.Invalid, "%s must be a time with a unit, such as 10s, 15 min or 2d", field)
 		}
 		return d
 	}
 	rule := alarm.Rule{Name: text("name"), Channel: text("channel"), Source: text("device"), Type: text("type"), Group: text("group"),
 		Where: text("where"), Equals: text("equals"), Severity: alert.Severity(text("severity")),
-		Above: number("above"), Below: number("below"), Rate: number("rate"), Silent: duration("silent"), For: duration("delay"),
+		Above: number("above"), Below: number("below"), Rate: number("rate"), Silent: length("silent"), For: length("delay"),
 		Hysteresis: *cmp.Or(number("hysteresis"), new(0.0))}
 	return rule, bad
 }

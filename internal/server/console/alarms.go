@@ -77,6 +77,7 @@ func (s *server) oneAlarm(w http.ResponseWriter, r *http.Request, actor iam.Acto
 }
 
 func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
+	r = collectWarnings(r)
 	ctx := r.Context()
 	back := pageOf("/alarms", org.ID, "done", "saved")
 	switch r.PostFormValue("do") {
@@ -105,16 +106,13 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showAlarms, alarmsPage{})
 	}
-	return redirect(w, r, back)
+	return s.warnAndRedirect(w, r, actor, back)
 }
 
 // acknowledgeAlarms acknowledges as many alarms of a rule as one request has time for, and says how far it came.
 func (s *server) acknowledgeAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor, org auth.OrgID) error {
 	chosen := selector.Selector{Type: r.PostFormValue("only_type"), Group: r.PostFormValue("only_group"), Where: r.PostFormValue("only_where")}
 	x := alarm.Acknowledgement{Rule: r.PostFormValue("rule"), Devices: chosen, Comment: r.PostFormValue("comment")}
-	if err := s.checkKeys(r.Context(), actor, org, chosen.Where); err != nil {
-		return showRefusal(w, r, actor, err, s.showAlarms, alarmsPage{})
-	}
 	var total int64
 	for began := time.Now(); time.Since(began) < acknowledgeTime; {
 		count, next, err := s.alarms.AcknowledgeAll(r.Context(), actor, org, x)

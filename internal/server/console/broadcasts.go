@@ -45,9 +45,6 @@ func (s *server) showBroadcasts(w http.ResponseWriter, r *http.Request, actor ia
 
 // changeBroadcasts starts a broadcast, or cancels one.
 func (s *server) changeBroadcasts(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
-	if err := s.checkKeys(r.Context(), actor, org.ID, posted(r, "where")); err != nil {
-		return showRefusal(w, r, actor, err, s.showBroadcasts, said{})
-	}
 	if id := posted(r, "cancel"); id != "" {
 		_, err = s.Commands.CancelBroadcast(r.Context(), actor, org.ID, id)
 	} else {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/command"
@@ -240,7 +241,7 @@ func (s *server) sendCommand(r *http.Request, actor iam.Actor, p *devicePage) (s
 		return show, done, err
 	}
 	if expires := posted(r, "expires"); expires != "" {
-		request.TTL, err = time.ParseDuration(expires)
+		request.TTL, err = duration.Parse(expires)
 		if err != nil {
 			return show, done, errs.E(errs.Invalid, "choose the expiry from the list")
 		}

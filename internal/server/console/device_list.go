@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -30,6 +31,7 @@ type devicesPage struct {
 	Loading bool // the inventory is not ready yet, so there are no Counts, and at most the first Devices
 
 	BadCondition string // why the filter's condition cannot be read
+	UnknownName  string // a warning of something in that condition
 
 	Counts  inventory.Counts
 	Sort    string // as inventory.Query has it, or valueOrder and a channel
@@ -75,6 +77,9 @@ func (s *server) devices(w http.ResponseWriter, r *http.Request, actor iam.Actor
 	} else if err := s.findDevices(r, actor, &p); err != nil {
 		return err
 	}
+	ctx, warnings := warning.Collect(r.Context())
+	s.registry.Devices.WarnOfCondition(ctx, actor, f.Org.ID, p.Filter.Where)
+	p.UnknownName = warnings.String()
 	p.CSV = devicesCSVForm(r, p)
 	return s.render(w, r, http.StatusOK, "devices.html", p)
 }

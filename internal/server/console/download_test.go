@@ -35,7 +35,7 @@ func TestDownloadDevices(t *testing.T) {
 	var file strings.Builder
 	pages := 0
 	out := csvsheet.NewWriter(&file, csvsheet.Format{})
-	r := sheets.Request{Access: f.registry.Access, Inventory: f.services.Inventory, Org: f.first.Org.ID, PageSize: 1}
+	r := sheets.Request{Access: f.registry.Access, Devices: f.registry.Devices, Inventory: f.services.Inventory, Org: f.first.Org.ID, PageSize: 1}
 	r.Authenticate = func() (iam.Actor, error) {
 		pages++
 		a := f.admin

@@ -1,13 +1,16 @@
 package console
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -38,7 +41,7 @@ func (s *server) showGroups(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	p.Pages = pageAfter(r, next)
 	p.Form = append([]input{{Name: "group", Label: "Short name", Value: typed.ID, Hint: "Letters, digits, dots, underscores and hyphens. You cannot change it later.", Max: 36}}, aboutGroup(typed)...)
 	p.Form = append(p.Form, input{Name: "where", Label: "Condition", Value: typed.Where, Max: selector.MaxLength, Optional: true,
-		Hint: `Such as type = "meter" and metadata.region = "north". Without one, you add the devices by hand. You cannot change it later.`})
+		Hint: `Such as type = "meter" and metadata.region = "north". Without one, you add the devices by hand.`})
 	return s.render(w, r, p.status(), "groups.html", p)
 }
 
@@ -53,6 +56,7 @@ func aboutGroup(g records.Group) []input {
 func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	g := records.Group{Org: org.ID, ID: r.PostFormValue("group"), Name: r.PostFormValue("name"), Description: r.PostFormValue("description")}
 	g.Where = posted(r, "where")
+	r = collectWarnings(r)
 	if _, err := s.registry.Devices.CreateGroup(r.Context(), actor, g); err != nil {
 		var p groupsPage
 		if err := p.refused(err); err != nil {
@@ -60,7 +64,7 @@ func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor iam.Act
 		}
 		return s.showGroups(w, r, actor, p, g)
 	}
-	return leadTo(w, r, "/groups/one", org.ID, "saved", "group", g.ID)
+	return s.warnAndLeadTo(w, r, actor, "/groups/one", org.ID, "saved", "group", g.ID)
 }
 
 // A groupPage shows one resource group with its devices.
@@ -73,6 +77,11 @@ type groupPage struct {
 	Form    []input
 	Add     input
 	Gateway bool // it is that of a gateway, and follows from what is attached to it
+
+	Condition input
+	Preview   *devices.GroupPreview // of the condition that was typed
+	Warnings  []string              // about that condition
+	Users     []string              // who and what depends on the group
 }
 
 func (s *server) group(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
@@ -99,6 +108,15 @@ func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor iam.Act
 	p.Devices, p.Pages, p.Form = found.Rows, pageAfter(r, found.Next), aboutGroup(p.Group)
 	p.Gateway = auth.CheckName("group", id) != nil // nobody can make one of such a name
 	p.Add = input{Name: "devices", Label: "Add devices", Value: r.PostFormValue("devices"), Type: "area", Max: 12000, Hint: "As type:name, one per line."}
+	p.Condition = input{Name: "where", Label: "Condition", Value: cmp.Or(posted(r, "where"), p.Group.Where), Max: selector.MaxLength}
+	p.Warnings = warning.From(ctx).Texts()
+	if p.MayForAll("group:write") {
+		deletion, err := s.registry.Devices.PreviewGroup(ctx, actor, org, id, "")
+		if optional(err) != nil {
+			return err
+		}
+		p.Users = deletion.Users
+	}
 	return s.render(w, r, p.status(), "group.html", p)
 }
 
@@ -116,6 +134,12 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 				g.Name, g.Description = r.PostFormValue("name"), r.PostFormValue("description")
 				_, err = s.registry.Devices.DescribeGroup(ctx, actor, g)
 			}
+		case "condition":
+			where := posted(r, "where")
+			if where != posted(r, "previewed") {
+				return s.previewCondition(w, r, actor, org.ID, where)
+			}
+			err = s.registry.Devices.SetGroupCondition(ctx, actor, org.ID, id, where)
 		case "add":
 			err = s.registry.Devices.ChangeGroupDevices(ctx, actor, org.ID, id, names, nil)
 		case "remove":
@@ -136,6 +160,19 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 		return s.showGroup(w, r, actor, p, org.ID, id)
 	}
 	return s.warnAndLeadTo(w, r, actor, "/groups/one", org.ID, "saved", "group", id)
+}
+
+// previewCondition shows a group with what a new condition would do.
+func (s *server) previewCondition(w http.ResponseWriter, r *http.Request, actor iam.Actor, org auth.OrgID, where string) error {
+	id := r.PostFormValue("group")
+	var p groupPage
+	preview, err := s.registry.Devices.PreviewGroup(r.Context(), actor, org, id, where)
+	if err == nil {
+		p.Preview = &preview
+	} else if err := p.refused(err); err != nil {
+		return err
+	}
+	return s.showGroup(w, r, actor, p, org, id)
 }
 
 // deviceNames reads devices as type:name.

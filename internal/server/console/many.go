@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -71,7 +72,7 @@ type manyPage struct {
 	frame
 	said
 	Deed    deed
-	Count   int64 // 0: not known
+	Chosen  devices.Sample
 	Devices []string
 	All     bool // that Filter finds
 	Filter  [][2]string
@@ -118,7 +119,7 @@ func (s *server) showMany(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	if p.Deed, ok = deedOf(n.Action.Do); !ok || !p.May(bulk.Actions[n.Action.Do].String()) {
 		return errs.E(errs.Denied, "Your role does not allow you to do that with devices.")
 	}
-	if p.Count, err = s.fleet.Count(ctx, actor, p.Org.ID, n); err != nil {
+	if p.Chosen, err = s.fleet.Choose(ctx, actor, p.Org.ID, n); err != nil {
 		return err
 	}
 	p.All, p.Devices, p.Filter = q.Get("all") != "", q["device"], hiddenFilter(n.Filter)

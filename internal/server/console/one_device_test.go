@@ -66,9 +66,9 @@ func TestPageOfOneDevice(t *testing.T) {
 	}
 
 	// Dots are letters of a name like others.
-	_, _, err := f.registry.Devices.CreateDevice(context.Background(), f.admin, records.Device{Org: auth.OrgID(org), Type: "sensor", ID: ".."})
+	_, _, err := f.registry.Devices.CreateDevice(context.Background(), f.admin, records.Device{Org: auth.OrgID(org), Type: "sensor", ID: "..."})
 	must(t, err)
-	f.do(t, "GET", "/devices/one?org="+org+"&type=sensor&id=..").is(t, 200).says(t, "<h1>..</h1>")
+	f.do(t, "GET", "/devices/one?org="+org+"&type=sensor&id=...").is(t, 200).says(t, "<h1>...</h1>")
 }
 
 // What a device may do is asked on its page, and answered with the rule.

@@ -101,9 +101,10 @@ func (s *server) editPanel(w http.ResponseWriter, r *http.Request, actor iam.Act
 		return err
 	}
 	if do := r.PostFormValue("do"); do == "save" || do == "remove" {
+		r = collectWarnings(r)
 		d, err := s.savePanel(r, actor, p)
 		if err == nil {
-			return redirect(w, r, pageOf("/dashboards/one", p.Org.ID, "id", d.ID, "device", p.Device))
+			return s.warnAndRedirect(w, r, actor, pageOf("/dashboards/one", p.Org.ID, "id", d.ID, "device", p.Device))
 		}
 		if err := p.refused(err); err != nil {
 			return err

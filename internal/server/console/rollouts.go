@@ -109,9 +109,6 @@ func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor ia
 			return s.renderRollouts(w, r, actor, rolloutsPage{Preview: &preview})
 		}
 	} else {
-		if err := s.checkKeys(r.Context(), actor, f.Org.ID, posted(r, "where")); err != nil {
-			return showRefusal(w, r, actor, err, again, said{})
-		}
 		x, err = s.Rollouts.Start(r.Context(), actor, f.Org.ID, postedPlan(r))
 	}
 	if err != nil {

@@ -3,9 +3,8 @@ package console
 import (
 	"net/http"
 	"strconv"
-	"strings"
-	"time"
 
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -49,7 +48,7 @@ func (s *server) changeTunnels(w http.ResponseWriter, r *http.Request, actor iam
 	case "close":
 		err = s.Edge.Revoke(r.Context(), actor, org.ID, r.PostFormValue("id"))
 	default:
-		most, _ := time.ParseDuration(strings.ReplaceAll(r.PostFormValue("max"), " ", "")) // SetPolicy refuses 0
+		most, _ := duration.Parse(r.PostFormValue("max")) // SetPolicy refuses 0
 		err = s.Edge.SetPolicy(r.Context(), actor, org.ID, hub.TunnelPolicy{Consent: r.PostFormValue("consent") != "false", MaxSeconds: int64(most.Seconds())})
 	}
 	if err != nil {

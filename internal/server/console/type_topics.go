@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -123,7 +124,7 @@ func postedMapping(r *http.Request, before *mapping.Mapping) (mapping.Mapping, e
 		return m, errs.E(errs.Invalid, "the number of devices to register must be a whole number from 0 to %d", mapping.MaxRegister)
 	}
 	if silence := posted(r, "offline_after"); silence != "" {
-		m.OfflineAfter, err = time.ParseDuration(silence)
+		m.OfflineAfter, err = duration.Parse(silence)
 	}
 	if err != nil {
 		return m, errs.E(errs.Invalid, "the time of silence must be like 90s, 15m or 25h")

@@ -363,7 +363,7 @@ func (n *Node) openFaces(version string) (err error) {
 	mux.Handle("/healthz", rest)
 	mux.Handle("/readyz", rest)
 	mux.Handle("/", pages)
-	n.https = httpsServer(withinBudget(n.budget, api.Published(n.ca, n.log, mux)), n.log)
+	n.https = httpsServer(withinBudget(n.budget, api.Published(n.ca, n.log, api.Strict(mux))), n.log)
 	return nil
 }
 

@@ -56,7 +56,7 @@ func (s *Service) Apply(ctx context.Context, caller func() (iam.Actor, error), o
 
 	c.notes = nil // the plan had these
 	result := ConfigurationResult{Done: []ConfigurationChange{}}
-	err = c.applySome(resource.Applying(ctx), caller, &result)
+	err = c.applySome(ctx, caller, &result)
 	if err != nil && len(result.Done) == 0 {
 		return result, err
 	}
@@ -113,12 +113,17 @@ func (c *comparison) waitsFor(x *change) string {
 // commit makes a change, if its item is still as it was compared.
 func (c *comparison) commit(ctx context.Context, x *change) error {
 	const attempts = 10
+	key := x.itemKey
+	if x.before != nil {
+		key = x.before.storedKey()
+	}
+	mark := func(tx *store.Tx, _ audit.Event) error { return c.markChange(ctx, tx, x) }
 	for range attempts {
 		guarded, guard, err := c.Audit.TargetUnchanged(ctx, c.org)
 		if err != nil {
 			return err
 		}
-		now, err := c.readAgain(ctx, x.itemKey)
+		now, err := c.readAgain(ctx, key)
 		if err != nil {
 			return err
 		}
@@ -132,7 +137,7 @@ func (c *comparison) commit(ctx context.Context, x *change) error {
 			return errChanged(x.String())
 		}
 		// Commit point: the mark is stored with the change, so no crash leaves an item that --prune does not know.
-		answer, err := c.send(audit.Along(guarded, c.actor.Principal, func(tx *store.Tx) error { return c.markChange(ctx, tx, x) }), x)
+		answer, err := c.request(audit.Along(guarded, c.actor.Principal, mark), x)
 		if err == nil {
 			x.guard = guard
 			c.noteWarnings(x, answer)

@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -36,6 +37,7 @@ type change struct {
 	needs  []*change
 	writes []store.Statement
 	failed bool
+	early  bool // it conflicts with an item that a later change replaces
 	denied string
 
 	guard *audit.Unchanged // under which it was made
@@ -52,7 +54,11 @@ func (c *change) action() string {
 }
 
 func (c *change) declared() resource.Change {
-	return resource.Change{Name: c.name, Before: c.before.content(), After: c.withInline()}
+	declared := resource.Change{Name: c.name, Before: c.before.content(), After: c.withInline()}
+	if c.before != nil {
+		declared.ID = c.before.id
+	}
+	return declared
 }
 
 // withInline returns the new fields with the children that are created at once.
@@ -69,6 +75,24 @@ func (c *change) withInline() resource.Object {
 // changeID identifies a change by what it finds and what it leaves.
 func (s *session) changeID(c *change) string {
 	return s.digest(c.kind.fullName(), c.name, c.before.content(), c.withInline())
+}
+
+// request sends a change as one of the comparison's, and makes notes of its warnings.
+func (c *comparison) request(ctx context.Context, x *change) (resource.Object, error) {
+	ctx = resource.WithLaterChanges(resource.Applying(ctx), func(section, name string) bool {
+		x.early = true
+		parent, _, _ := strings.Cut(section, ".")
+		return slices.ContainsFunc(c.changes[slices.Index(c.changes, x)+1:], func(later *change) bool {
+			replaces := later.kind.fullName() == section || later.kind.fullName() == parent && later.action() == Delete
+			return replaces && later.name == name
+		})
+	})
+	ctx, warnings := warning.Collect(ctx)
+	answer, err := c.send(ctx, x)
+	for _, text := range warnings.Texts() {
+		c.note(x.itemKey, "%s", text)
+	}
+	return answer, err
 }
 
 // send makes the change.

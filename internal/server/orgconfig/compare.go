@@ -39,6 +39,9 @@ func (s *Service) compare(ctx context.Context, a iam.Actor, org auth.OrgID, in I
 	}
 	c := &comparison{session: x, in: in, doc: readDocument(s.kinds, x.profile, in), live: map[*kind]map[string]*live{}}
 	c.versions = map[string]string{}
+	if !c.doc.allows(org, x.orgName) {
+		return c, nil
+	}
 	c.marks, err = x.readMarks(ctx)
 	if err != nil {
 		return nil, err
@@ -82,6 +85,7 @@ func (c *comparison) compareEntry(ctx context.Context, e *entry) error {
 	if err != nil {
 		return err
 	}
+	c.followRename(e, all)
 	now := all[e.name]
 	if now != nil && now.namesake != nil {
 		c.doc.failAt(e, "", ambiguousName)

@@ -3,6 +3,7 @@ package orgconfig
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,8 +16,17 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// nameKey is the key of a configuration's name.
-const nameKey = "name"
+// The keys at the top of a file that are no sections.
+const (
+	nameKey = "name" // of the configuration
+	orgKey  = "org"  // the only organisation that the file may be applied to
+)
+
+// A pin is the orgKey of one file.
+type pin struct {
+	file string
+	node *yaml.Node
+}
 
 // An itemKey identifies an item. A child has its parent's name, and a single setting none.
 type itemKey struct {
@@ -32,10 +42,12 @@ type entry struct {
 	file     string
 	node     *yaml.Node
 	fields   resource.Object
-	children []*entry             // one for each child of its kind, also if the file omits it
+	children []*entry             // one for each child of its kind, also if the file omits it, unless it is optional
 	refs     map[string]reference // by field
 	unset    []string             // the secret fields whose variables are not set
 	invalid  bool
+
+	formerName string
 }
 
 // A document is what all files say together.
@@ -45,6 +57,7 @@ type document struct {
 	values  map[string]string
 
 	name     string
+	pins     []pin
 	sections int // how many there are, even empty ones
 	entries  map[*kind][]*entry
 	byKey    map[itemKey]*entry
@@ -107,6 +120,12 @@ func (d *document) readSection(key, n *yaml.Node) {
 	case key.Value == nameKey:
 		d.readName(n)
 		return
+	case key.Value == orgKey:
+		if r, ok := referenceOf(d.file, n); ok {
+			n = &yaml.Node{Value: d.valueOf(orgKey, r, n), Line: n.Line}
+		}
+		d.pins = append(d.pins, pin{d.file, n})
+		return
 	case k == nil:
 		d.fail(key, "there is no section %.60q; there are: %s", key.Value, strings.Join(namesOf(d.kinds), ", "))
 	case !k.existsIn(d.profile):
@@ -159,6 +178,20 @@ func (d *document) readName(n *yaml.Node) {
 	d.name = n.Value
 }
 
+// allows reports whether the files may be applied to an organisation, and otherwise has the mistake.
+func (d *document) allows(org auth.OrgID, name string) bool {
+	for _, p := range d.pins {
+		wanted := p.node.Value
+		_, notAnID := auth.ParseOrgID(wanted) // as with --org, no name can pass for an id
+		if wanted == string(org) || notAnID != nil && strings.EqualFold(wanted, name) {
+			continue
+		}
+		d.report(p.file, p.node.Line, fmt.Sprintf("this file is for the organisation %.100q, not for %q (%s); choose it with --org", wanted, name, org))
+		return false
+	}
+	return true
+}
+
 func (d *document) add(e *entry) {
 	if first := d.byKey[e.itemKey]; first != nil {
 		d.fail(e.node, "%s is also at %s:%d; write it once", e.itemKey, first.file, first.node.Line)
@@ -178,7 +211,12 @@ func (d *document) readEntry(k *kind, name string, n *yaml.Node) *entry {
 	case n.Kind != yaml.MappingNode:
 		d.fail(n, `%s must have fields, each as "field: value"`, k.Name)
 	default:
-		d.checkFields(n, k.schema, k.required(), namesOf(k.children))
+		others := namesOf(k.children)
+		if k.Renamable || lookup(n, renamedKey) != nil {
+			others = append(others, renamedKey)
+		}
+		d.checkFields(n, k.schema, k.required(), others)
+		d.readFormerName(e)
 		for key, value := range pairs(n) {
 			if k.schema.Properties[key.Value] != nil && !isNull(value) {
 				d.readField(e, key.Value, key.Value, value)
@@ -192,6 +230,9 @@ func (d *document) readEntry(k *kind, name string, n *yaml.Node) *entry {
 	}
 	e.invalid = d.count() > before
 	for _, child := range k.children {
+		if child.Optional && isNull(lookup(n, child.Name)) {
+			continue
+		}
 		omitted := &yaml.Node{Kind: yaml.ScalarNode, Line: n.Line}
 		e.children = append(e.children, d.readEntry(child, name, cmp.Or(lookup(n, child.Name), omitted)))
 	}
@@ -206,6 +247,8 @@ func (d *document) readField(e *entry, field, label string, n *yaml.Node) {
 	switch {
 	case isReference && s.Type == aString:
 		d.readReference(e, field, r, n)
+	case isReference && k.Fields[field] != "": // these have no type
+		e.fields[field] = d.readReferred(label, s, r, n)
 	case listed(k.Secrets, field):
 		d.fail(n, "%s is a secret, and must not be in this file; write {env: NAME} or {file: PATH}", label)
 	case listed(k.JSON, field) && n.Kind != yaml.ScalarNode:
@@ -215,25 +258,38 @@ func (d *document) readField(e *entry, field, label string, n *yaml.Node) {
 	}
 }
 
+// readReference reads a text field of an entry, which may be a secret.
 func (d *document) readReference(e *entry, field string, r reference, n *yaml.Node) {
 	e.refs[field] = r
+	if d.values[r.key()] == "" && r.source == fromEnv && e.kind.mayBeSecret(field) {
+		e.unset = append(e.unset, field)
+		return
+	}
+	value := d.valueOf(field, r, n)
+	if value == "" {
+		return
+	}
+	e.fields.Set(field, value)
+	if e.hides(field) && !slices.Contains(d.secrets, value) {
+		d.secrets = append(d.secrets, value)
+	}
+}
+
+// valueOf returns the text that a reference stands for, or "" after a mistake.
+func (d *document) valueOf(label string, r reference, n *yaml.Node) string {
 	value := d.values[r.key()]
 	d.expander.size += len(value)
 	switch {
 	case d.expander.size > maxExpanded:
 		d.fail(n, "with its references written out, a configuration may have %d MiB; apply it in parts", maxExpanded>>20)
 	case value != "":
-		e.fields.Set(field, value)
-		if e.hides(field) && !slices.Contains(d.secrets, value) {
-			d.secrets = append(d.secrets, value)
-		}
+		return value
 	case r.source == fromFile:
-		d.fail(n, "%s: the file %.200q is missing or empty; a path is relative to the file that names it", field, r.name)
-	case e.kind.mayBeSecret(field):
-		e.unset = append(e.unset, field)
+		d.fail(n, "%s: the file %.200q is missing or empty; a path is relative to the file that names it", label, r.name)
 	default:
-		d.fail(n, "%s: set the environment variable %.100s", field, r.name)
+		d.fail(n, "%s: set the environment variable %.100s", label, r.name)
 	}
+	return ""
 }
 
 func (k *kind) mayBeSecret(field string) bool {

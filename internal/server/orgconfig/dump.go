@@ -3,6 +3,7 @@ package orgconfig
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
@@ -22,6 +24,7 @@ import (
 type ConfigurationDump struct {
 	Text    string   `json:"text" doc:"YAML, without defaults. Secrets are references to environment variables."`
 	LeftOut []string `json:"left_out,omitempty" doc:"What it lacks, and why."`
+	Notes   []string `json:"notes,omitempty" doc:"Why another organisation would refuse it."`
 }
 
 // A dumper writes one dump.
@@ -29,6 +32,8 @@ type dumper struct {
 	*session
 	leftOut   []string
 	variables map[string]bool
+	live      map[*kind]map[string]*live // the sections so far
+	notes     []string
 }
 
 // Dump returns the configuration of an organisation. The same configuration gives the same text.
@@ -37,7 +42,7 @@ func (s *Service) Dump(ctx context.Context, a iam.Actor, org auth.OrgID) (Config
 	if err != nil {
 		return ConfigurationDump{}, err
 	}
-	d := dumper{session: x, variables: map[string]bool{}}
+	d := dumper{session: x, variables: map[string]bool{}, live: map[*kind]map[string]*live{}}
 	var sections []string
 	for _, k := range s.kinds {
 		if !k.existsIn(x.profile) {
@@ -58,7 +63,7 @@ func (s *Service) Dump(ctx context.Context, a iam.Actor, org auth.OrgID) (Config
 		text.WriteString("# Left out: " + safetext.Mask(what) + "\n")
 	}
 	text.WriteString(cmp.Or(strings.Join(sections, "\n"), "types: []\n"))
-	return ConfigurationDump{Text: text.String(), LeftOut: d.leftOut}, nil
+	return ConfigurationDump{Text: text.String(), LeftOut: d.leftOut, Notes: d.notes}, nil
 }
 
 // section returns "" if there is nothing but defaults.
@@ -67,6 +72,7 @@ func (d *dumper) section(ctx context.Context, k *kind) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	d.live[k] = all
 	content := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if all[name].namesake != nil {
@@ -98,11 +104,30 @@ func (d *dumper) item(ctx context.Context, l *live) (resource.Object, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, what := range whole.leftOut {
+		if !slices.Contains(d.leftOut, what) {
+			d.leftOut = append(d.leftOut, what)
+		}
+	}
+	d.noteUnknownNames(whole)
 	fields := whole.fields
+	if l.kind.Check != nil && l.kind.Check(fields) != nil { // a file must say "mode: off" beside network ranges
+		fields = l.kind.withDefaults(fields, l.kind.Defaults)
+	}
 	for _, field := range l.secrets {
 		fields.Set(field, map[string]string{fromEnv: d.variable(l.kind.Noun, l.name, field)})
 	}
 	return fields, nil
+}
+
+// noteUnknownNames points out an item that has outlived its type or its group.
+func (d *dumper) noteUnknownNames(l *live) {
+	for _, key := range slices.Compact(refersTo(d.kinds, l.fields)) {
+		known := d.live[key.kind]
+		if known != nil && known[key.name] == nil && key.kind != l.kind && !strings.HasPrefix(key.name, records.GatewayGroups) {
+			d.notes = append(d.notes, fmt.Sprintf("%s refers to %s, which does not exist; change or delete it", l.itemKey, key))
+		}
+	}
 }
 
 var notInVariable = regexp.MustCompile(`[^A-Z0-9]+`)

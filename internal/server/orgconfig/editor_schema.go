@@ -3,6 +3,7 @@ package orgconfig
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/iam"
@@ -17,6 +18,7 @@ func (s *Service) EditorSchema(ctx context.Context, a iam.Actor, org auth.OrgID)
 	}
 	file := closedObject(map[string]*schema{
 		nameKey: {Type: aString, Description: "Tells these files from those of other teams. --prune deletes only what was applied under the same name."},
+		orgKey:  {Type: aString, Description: "The id or the name of the only organisation that this file may be applied to."},
 	})
 	for _, k := range s.kinds {
 		file.Properties[k.Name] = k.editorSchema()
@@ -37,6 +39,22 @@ var referenceSchemas = []*schema{
 	closedObject(map[string]*schema{fromFile: {Type: aString, Description: "A file with the value, relative to this one."}}, fromFile),
 }
 
+// withReferences returns a schema that also takes a reference wherever readValue does.
+func withReferences(s schema) *schema {
+	takesOne := s.takesReference()
+	if s.Items != nil {
+		s.Items = withReferences(*s.Items)
+	}
+	s.Properties = maps.Clone(s.Properties)
+	for name, field := range s.Properties {
+		s.Properties[name] = withReferences(*field)
+	}
+	if !takesOne {
+		return &s
+	}
+	return &schema{Description: s.Description, AnyOf: append([]*schema{&s}, referenceSchemas...)}
+}
+
 func (k *kind) editorSchema() *schema {
 	item := closedObject(map[string]*schema{}, k.required()...)
 	defaults := k.defaults()
@@ -44,7 +62,11 @@ func (k *kind) editorSchema() *schema {
 		plain := *field
 		plain.Default = defaults[name]
 		item.Properties[name] = &plain
-		if field.Type != aString || name == k.Key {
+		if name == k.Key {
+			continue
+		}
+		if field.Type != aString {
+			item.Properties[name] = withReferences(plain)
 			continue
 		}
 		forms := slices.Clone(referenceSchemas)
@@ -55,6 +77,9 @@ func (k *kind) editorSchema() *schema {
 			forms = append(forms, &schema{Type: anObject})
 		}
 		item.Properties[name] = &schema{Description: field.Description, AnyOf: forms}
+	}
+	if k.Renamable {
+		item.Properties[renamedKey] = &schema{Type: aString, Description: "Its former name, so that it is renamed rather than replaced."}
 	}
 	for _, child := range k.children {
 		item.Properties[child.Name] = child.editorSchema()

@@ -113,6 +113,10 @@ func (k *kind) describe(api *openAPI) error {
 		k.update.body.Properties[name] = &schema{Description: about}
 	}
 
+	for name := range strings.FieldsSeq(k.JSON) {
+		k.create.body.Properties[name].Type = aString
+	}
+
 	k.schema = closedObject(maps.Clone(k.create.body.Properties), slices.Clone(k.create.body.Required)...)
 	maps.DeleteFunc(k.schema.Properties, func(name string, _ *schema) bool {
 		return listed(k.Omit, name) || k.Value != "" && name != k.Value

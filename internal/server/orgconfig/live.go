@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
@@ -20,6 +21,7 @@ type live struct {
 	answer   resource.Object // of the API
 	fields   resource.Object // canonical, and with its secrets
 	secrets  []string        // the fields that the API hides
+	leftOut  []string        // from withChildren: the optional ones that the caller may not read, and why
 	namesake *live           // another item with the same name
 }
 
@@ -82,6 +84,10 @@ func (s *session) withChildren(ctx context.Context, l *live) (*live, error) {
 	whole.fields = maps.Clone(l.fields)
 	for _, k := range l.kind.children {
 		child, err := s.readChild(ctx, k, l)
+		if k.Optional && errs.CodeOf(err) == errs.Denied {
+			whole.leftOut = append(whole.leftOut, k.fullName()+": "+errs.Message(err))
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -95,8 +95,12 @@ func (c *comparison) markOf(l *live) (mark, bool) {
 	if l == nil {
 		return mark{}, false
 	}
-	m, ok := c.marks[l.itemKey]
-	return m, ok && m.isFor(l)
+	for _, key := range []itemKey{l.itemKey, l.storedKey()} {
+		if m, ok := c.marks[key]; ok && m.isFor(l) {
+			return m, true
+		}
+	}
+	return mark{}, false
 }
 
 // markedIn returns the marked items of a section, by name.

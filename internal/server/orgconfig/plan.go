@@ -37,7 +37,7 @@ type ConfigurationChange struct {
 	File    string   `json:"file,omitempty"`
 	Line    int      `json:"line,omitempty"`
 	Diff    []string `json:"diff,omitempty" doc:"Lines of YAML that begin with +, - or a blank."`
-	Impact  []string `json:"impact,omitempty" doc:"What it does to the devices that are connected now."`
+	Impact  []string `json:"impact,omitempty" doc:"What it does to connected devices, to access and to data."`
 	Denied  string   `json:"denied,omitempty" doc:"Why the caller may not make it."`
 }
 
@@ -119,7 +119,7 @@ func (c *comparison) impact(ctx context.Context, x *change) []string {
 // tryAll makes a dry run of each change.
 func (c *comparison) tryAll(ctx context.Context) error {
 	earlier := map[itemKey]*change{}
-	var settings []*change // any later change may depend on them
+	var settings []*change // any later change may depend on them, or conflict with them
 	for i, x := range c.changes {
 		if ctx.Err() != nil {
 			return errTooLong
@@ -143,7 +143,7 @@ func (c *comparison) tryAll(ctx context.Context) error {
 			return err
 		}
 		earlier[x.itemKey] = x
-		if x.name == "" {
+		if x.name == "" || x.early {
 			settings = append(settings, x)
 		}
 	}
@@ -165,7 +165,7 @@ func (c *comparison) try(ctx context.Context, x *change, run *store.DryRun) erro
 	if x.entry != nil && x.entry.invalid {
 		return nil
 	}
-	_, err := c.send(run.Context(ctx), x)
+	_, err := c.request(run.Context(ctx), x)
 	if err == nil || run.Passed {
 		x.failed, x.writes = false, run.Writes
 		return nil

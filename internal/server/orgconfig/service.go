@@ -61,6 +61,7 @@ type session struct {
 	*Service
 	actor   iam.Actor
 	org     auth.OrgID
+	orgName string
 	profile string
 	allowed []string // the actor's permissions
 }
@@ -79,7 +80,7 @@ func (s *Service) open(ctx context.Context, a iam.Actor, org auth.OrgID) (*sessi
 		return nil, iam.Outage.Wrap(err)
 	}
 	s.once.Do(func() { s.kinds, s.kindsErr = newKinds(s.Sections, s.OpenAPI()) })
-	return &session{Service: s, actor: a, org: org, profile: o.Profile, allowed: allowed.Names()}, s.kindsErr
+	return &session{Service: s, actor: a, org: org, orgName: o.Name, profile: o.Profile, allowed: allowed.Names()}, s.kindsErr
 }
 
 func (s *session) mayChange(k *kind) bool { return slices.Contains(s.allowed, k.Permission) }

@@ -19,7 +19,10 @@ import (
 // readValue returns the JSON of a node, or null after a mistake. The schema decides the type, not
 // YAML's guess: so the country NO, the id 007 and the version 1.10 stay as they are written.
 func (d *document) readValue(label string, s *schema, n *yaml.Node) json.RawMessage {
+	r, isReference := referenceOf(d.file, n)
 	switch {
+	case isReference && s.takesReference():
+		return d.readReferred(label, s, r, n)
 	case s.Type == "":
 		if err := quota.Ambiguous(n.Value); err != nil {
 			d.fail(n, "%s: %s", label, err)
@@ -41,8 +44,6 @@ func (d *document) readValue(label string, s *schema, n *yaml.Node) json.RawMess
 		return d.readObject(s, n)
 	case s.Type == anObject:
 		d.fail(n, `%s must have fields, each as "field: value": %s`, label, cmp.Or(strings.Join(slices.Sorted(maps.Keys(s.Properties)), ", "), "any names"))
-	case hasReference(n):
-		d.fail(n, "%s cannot be a reference; only a text field of an item can, outside lists", label)
 	case n.Kind != yaml.ScalarNode || isNull(n):
 		d.fail(n, `%s must be a single value; put a text in quotes if it begins with {, [ or #, or contains ": "`, label)
 	default:
@@ -53,6 +54,51 @@ func (d *document) readValue(label string, s *schema, n *yaml.Node) json.RawMess
 		return encode(value)
 	}
 	return encode(nil)
+}
+
+// takesReference reports whether s is a single value, or a list of them.
+func (s *schema) takesReference() bool {
+	if s.Type == anArray {
+		return s.Items.Type != anArray && s.Items.takesReference()
+	}
+	return s.Type != "" && s.Type != anObject
+}
+
+// readReferred is readValue for the text that a reference stands for. Commas or line breaks separate the items of a list.
+func (d *document) readReferred(label string, s *schema, r reference, n *yaml.Node) json.RawMessage {
+	text := d.valueOf(label, r, n)
+	if text == "" {
+		return encode(nil)
+	}
+	parts := []string{text}
+	if s.Type == anArray {
+		parts = strings.Split(strings.ReplaceAll(strings.TrimSpace(text), "\n", ","), ",")
+	}
+	list := &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line}
+	for _, part := range parts {
+		part = strings.TrimSpace(part)
+		if part == "" || s.Type == anArray && strings.HasPrefix(part, "[") {
+			d.fail(n, "%s: %.100s has an empty value or brackets; give one value, or a list as a,b,c", label, r.name)
+			return encode(nil)
+		}
+		d.expander.size += nodeCost
+		list.Content = append(list.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: part, Line: n.Line})
+	}
+	if s.Type == anArray {
+		return d.readValue(label, s, list)
+	}
+	return d.readValue(label, s, list.Content[0])
+}
+
+// choiceFields choose devices, and all of them if they are left out.
+const choiceFields = "type group device where"
+
+// lacksValue reports whether a field is empty as after a slip or an unset variable, and would silently get its default.
+func lacksValue(field string, n *yaml.Node) bool {
+	if listed(choiceFields, field) {
+		return isNull(n) || n.Kind == yaml.ScalarNode && strings.TrimSpace(n.Value) == ""
+	}
+	return isNull(n) && n.Value == "" && !listed("description comment title label", field)
 }
 
 func (d *document) readObject(s *schema, n *yaml.Node) json.RawMessage {
@@ -69,12 +115,14 @@ func (d *document) readObject(s *schema, n *yaml.Node) json.RawMessage {
 	return encode(fields)
 }
 
-// checkFields reports the unknown and the missing fields of a mapping.
+// checkFields reports the unknown, the empty and the missing fields of a mapping.
 func (d *document) checkFields(n *yaml.Node, s *schema, required, children []string) {
-	for key := range pairs(n) {
+	for key, value := range pairs(n) {
 		if s.Properties[key.Value] == nil && !slices.Contains(children, key.Value) {
 			known := append(slices.Sorted(maps.Keys(s.Properties)), children...)
 			d.fail(key, "there is no field %.60q here; there are: %s", key.Value, strings.Join(known, ", "))
+		} else if lacksValue(key.Value, value) && !slices.Contains(required, key.Value) {
+			d.fail(key, "%s has no value; give it one, or remove the line to get the default", key.Value)
 		}
 	}
 	for _, name := range required {

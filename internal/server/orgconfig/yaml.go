@@ -53,8 +53,9 @@ type lineError struct {
 func (e *lineError) Error() string { return e.message }
 
 var (
-	syntaxError = regexp.MustCompile(`^(?:yaml: )?(?:line (\d+): )?(.*)`)
-	wrongIndent = regexp.MustCompile(`(?m)^ *[\t\x{a0}]`)
+	syntaxError  = regexp.MustCompile(`^(?:yaml: )?(?:line (\d+): )?(.*)`)
+	bareTemplate = regexp.MustCompile(`[-:] \{\w+\}/`)
+	wrongIndent  = regexp.MustCompile(`(?m)^ *[\t\x{a0}]`)
 )
 
 func explainSyntax(text string, err error) error {
@@ -64,6 +65,9 @@ func explainSyntax(text string, err error) error {
 	if strings.HasPrefix(parts[2], "did not find expected ','") {
 		line++ // the library counts these from 0
 		message += "; inside brackets, put a text with {, [ or a comma in quotes"
+	}
+	if at := bareTemplate.FindStringIndex(text); at != nil {
+		message += fmt.Sprintf("; put the text that begins with { in line %d in quotes", strings.Count(text[:at[1]], "\n")+1)
 	}
 	if at := wrongIndent.FindStringIndex(text); at != nil {
 		message += fmt.Sprintf("; line %d is indented with a tab or a no-break space, where YAML needs spaces", strings.Count(text[:at[0]], "\n")+1)

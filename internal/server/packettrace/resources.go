@@ -9,7 +9,7 @@ var Resources = []resource.Resource{{
 	Name:    "trace",
 	Subject: "traces",
 	Routes:  "org/traces",
-	Views:   "org/traces org/traces/*/events",
+	Views:   "org/traces org/traces/* org/traces/*/events",
 	Actions: "trace.end trace.read trace.start",
 	LeftOut: "traces and recent refusals",
 }}

@@ -1,7 +1,9 @@
 package sheets
 
 import (
+	"cmp"
 	"context"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/csvsheet"
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -9,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -28,6 +31,7 @@ func (r *Request) WriteDevices(ctx context.Context, out *csvsheet.Writer, f inve
 		}
 		out.Text(channel, channel+" unit", out.TimeHeading(channel+" time"))
 	}
+	out.Text("Device class", "Group IDs", "Metadata JSON") // last, so that the released columns keep their places
 	if err := out.EndRow(); err != nil {
 		return err
 	}
@@ -44,17 +48,36 @@ func (r *Request) WriteDevices(ctx context.Context, out *csvsheet.Writer, f inve
 		if err != nil {
 			return "", err
 		}
+		groups, err := r.groupsOf(ctx, a, found.Rows)
+		if err != nil {
+			return "", err
+		}
 		for _, d := range found.Rows {
 			addDevice(out, d, allowed.Has(rbac.AlertRead))
 			for _, channel := range channels {
 				values.add(out, tsdb.Name{Source: d.Name().String(), Channel: channel})
 			}
+			out.Text(d.Info.DeviceClass, strings.Join(groups[d.Name()], " "))
+			out.JSON(cmp.Or(d.StatedMetadata, d.Metadata)) // an import would make what the device has reported the owner's
 			if err := out.EndRow(); err != nil {
 				return "", err
 			}
 		}
 		return found.Next, nil
 	})
+}
+
+// groupsOf returns the groups of some devices, or none to a caller who may not read groups.
+func (r *Request) groupsOf(ctx context.Context, a iam.Actor, rows []inventory.Row) (map[records.DeviceName][]string, error) {
+	var names []records.DeviceName
+	for _, d := range rows {
+		names = append(names, d.Name())
+	}
+	groups, err := r.Devices.Memberships(ctx, a, r.Org, names)
+	if errs.CodeOf(err) == errs.Denied {
+		return groups, nil
+	}
+	return groups, err
 }
 
 func addDevice(out *csvsheet.Writer, d inventory.Row, withAlarms bool) {

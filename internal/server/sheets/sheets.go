@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -23,6 +24,7 @@ const recheckEvery = time.Second / 2
 // A Request is one caller's download of one file. After an error, what was written must not pass for the whole.
 type Request struct {
 	Access    access.Checker
+	Devices   *devices.Service
 	Inventory *inventory.Service
 	History   *history.Service
 	Alarms    *alarm.Service

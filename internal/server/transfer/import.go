@@ -59,7 +59,9 @@ type Count struct {
 // Import creates the organisation of an archive. What the server refuses is in the report, and the
 // import goes on. After an error, the same call continues where this one stopped.
 func Import(ctx context.Context, api *client.Client, archive *Archive, o Options) (Report, error) {
-	im := &importer{api: api, archive: archive, options: o, keys: map[string]bool{}}
+	marked := *api
+	marked.Agent = resource.ImportAgent
+	im := &importer{api: &marked, archive: archive, options: o, keys: map[string]bool{}}
 	im.report.Org = cmp.Or(o.ID, archive.Manifest.Org)
 	im.report.Name = cmp.Or(o.Name, archive.organisation.Text("name"))
 	if o.Anonymise {

@@ -17,6 +17,10 @@ type Section struct {
 	Parent string
 	// Value makes one field the whole content of the section.
 	Value string
+	// Optional makes a child stay as it is if a file leaves it out.
+	Optional bool
+	// Renamable says that an item has an id besides its name, and that an update can change the name.
+	Renamable bool
 	// Profile is that of the organisations that have it; "": all.
 	Profile string
 
@@ -46,7 +50,7 @@ type Section struct {
 	Normalise func(fields Object)
 	// Request adjusts the body of a request in place.
 	Request func(body Object, c Change)
-	// Impact says in sentences what a change would do to the devices that are connected. It changes nothing.
+	// Impact says in sentences what a change would do to devices, access and data. It changes nothing.
 	Impact func(ctx context.Context, api API, c Change) ([]string, error)
 }
 
@@ -54,6 +58,7 @@ type Section struct {
 // Before is nil if the item is new, and After if it is deleted.
 type Change struct {
 	Name          string // of the item, or of its parent
+	ID            string // in its route, if it exists
 	Before, After Object
 }
 
@@ -74,3 +79,16 @@ func Applying(ctx context.Context) context.Context {
 
 // IsApplying reports whether a request must change no other setting than its own, since no comparison has shown that.
 func IsApplying(ctx context.Context) bool { return ctx.Value(applyingKey{}) != nil }
+
+type laterKey struct{}
+
+// WithLaterChanges gives a request of a configuration file the answers to ChangesLater.
+func WithLaterChanges(ctx context.Context, changes func(section, name string) bool) context.Context {
+	return context.WithValue(ctx, laterKey{}, changes)
+}
+
+// ChangesLater reports whether the same apply goes on to replace or delete an item. Ask only to excuse a conflict with it.
+func ChangesLater(ctx context.Context, section, name string) bool {
+	changes, ok := ctx.Value(laterKey{}).(func(section, name string) bool)
+	return ok && changes(section, name)
+}

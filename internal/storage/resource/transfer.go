@@ -175,3 +175,17 @@ func UnlessAbsent(err error) error {
 	}
 	return err
 }
+
+// ImportAgent is the User-Agent of the requests that import an organisation.
+const ImportAgent = "keepmq-import"
+
+type importingKey struct{}
+
+// Importing marks a request of an import.
+func Importing(ctx context.Context) context.Context {
+	return context.WithValue(ctx, importingKey{}, true)
+}
+
+// IsImporting reports whether a request recreates what was exported, so that a guard against typing mistakes
+// does not apply. Any caller can claim that: no permission may depend on it.
+func IsImporting(ctx context.Context) bool { return ctx.Value(importingKey{}) != nil }

@@ -28,6 +28,9 @@ type Acknowledgement struct {
 	Devices selector.Selector
 	Comment string
 	After   string // the next value of the previous call
+
+	// Preview, if it is set, gets the devices whose alarms would be acknowledged, and nothing is changed.
+	Preview *devices.Sample
 }
 
 // AcknowledgeAll acknowledges alarms within the caller's reach, in batches that are each authorised and audited.
@@ -45,6 +48,9 @@ func (s *Service) AcknowledgeAll(ctx context.Context, a iam.Actor, org auth.OrgI
 			return 0, "", err
 		}
 	}
+	if err := s.checkCondition(ctx, a, org, x.Devices.Where); err != nil {
+		return 0, "", err
+	}
 	began := s.now()
 	for {
 		chosen, err := s.acknowledgeable(ctx, a, org, x.Devices)
@@ -60,6 +66,10 @@ func (s *Service) AcknowledgeAll(ctx context.Context, a iam.Actor, org auth.OrgI
 		}
 		x.After = sources[len(sources)-1]
 		sources = slices.DeleteFunc(sources, func(source string) bool { return !chosen.Has(source) })
+		if x.Preview != nil {
+			x.Preview.AddSources(sources)
+			continue
+		}
 		if len(sources) == 0 {
 			continue
 		}
@@ -73,10 +83,22 @@ func (s *Service) AcknowledgeAll(ctx context.Context, a iam.Actor, org auth.OrgI
 		}
 	}
 	everyDevice := reach.All() == nil && x.Devices.IsZero()
-	if !everyDevice {
+	if !everyDevice || x.Preview != nil {
 		return total, "", nil
 	}
 	return total, "", s.acknowledgeStorm(ctx, a, org, x.Rule)
+}
+
+// checkCondition refuses a condition with a name that does not exist among the devices that a may read.
+func (s *Service) checkCondition(ctx context.Context, a iam.Actor, org auth.OrgID, where string) error {
+	if where == "" {
+		return nil
+	}
+	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
+	if err != nil {
+		return err
+	}
+	return reach.CheckCondition(ctx, s.DB, where)
 }
 
 // acknowledgeable returns the chosen devices for which a has alert:write. A condition also takes device:read.

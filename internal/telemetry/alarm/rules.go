@@ -70,7 +70,7 @@ func (s *Service) rule(ctx context.Context, org auth.OrgID, name string) (Rule, 
 	}
 	i := slices.IndexFunc(all, func(r Rule) bool { return r.Name == name })
 	if i < 0 {
-		return Rule{}, errs.E(errs.NotFound, "alarm rule %s not found; keepmq alarm rules shows them", safetext.Quote(safetext.Chars(name, 80)))
+		return Rule{}, errs.E(errs.NotFound, "alarm rule %s not found; keepmq alarm rule list shows them", safetext.Quote(safetext.Chars(name, 80)))
 	}
 	return all[i], nil
 }
@@ -99,13 +99,14 @@ func (s *Service) prepare(ctx context.Context, a iam.Actor, reader *history.Read
 		return err
 	}
 	if r.Where != "" && r.Where != old.Where {
-		if _, err := selector.Parse(r.Where); err != nil {
+		if _, err := selector.ParseStanding(r.Where); err != nil {
 			return err
 		}
 		// The rule's alarms would give away what the condition asks about.
 		if err := s.Access.May(ctx, a, reader.Org(), rbac.DeviceRead, rbac.WholeOrg); err != nil {
 			return err
 		}
+		s.Devices.WarnOfCondition(ctx, a, reader.Org(), r.Where)
 	}
 	if r.Source != "" && r.Source != old.Source {
 		r.Source, err = reader.Source(ctx, r.Source)
@@ -163,7 +164,7 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, r Rul
 			}
 			_, err := tx.ExecContext(ctx, `INSERT INTO alarm_rule (org, name, definition) VALUES ($1, $2, $3)`, org, r.Name, string(text))
 			if store.IsUnique(err) {
-				return errs.E(errs.Conflict, "an alarm rule %s exists; change it with keepmq alarm edit, or choose another name", safetext.Quote(r.Name))
+				return errs.E(errs.Conflict, "an alarm rule %s exists; change it with keepmq alarm rule set, or choose another name", safetext.Quote(r.Name))
 			}
 			if err != nil {
 				return err

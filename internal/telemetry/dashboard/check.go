@@ -238,6 +238,6 @@ func (s PanelSource) check(p Panel) error {
 	case s.Limit < 0 || s.Limit > p.maxRanked():
 		return errs.E(errs.Invalid, "limit must be from 1 to %d in a %s panel", p.maxRanked(), p.Kind)
 	}
-	_, err := selector.Parse(s.Where)
+	_, err := selector.ParseStanding(s.Where)
 	return err
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -189,7 +189,7 @@ func (s *Service) insertLink(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 		return errs.E(errs.Exhausted, "a dashboard can have %d links; revoke one first", maxLinks)
 	}
 	if l.Group != "" {
-		if err := records.CheckGrantsAccess(ctx, tx, org, l.Group); err != nil {
+		if err := devices.CheckGrantsAccess(ctx, tx, org, l.Group); err != nil {
 			return err
 		}
 	}

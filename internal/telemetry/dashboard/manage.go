@@ -85,6 +85,7 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, defin
 	if err != nil {
 		return Dashboard{}, err
 	}
+	s.warnOfConditions(ctx, a, org, d.Definition)
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		if err := s.write(ctx, tx, org, d); err != nil {
 			return err
@@ -92,6 +93,18 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, defin
 		return a.Record(ctx, tx, org, "dashboard.create", d.ID, d.details())
 	})
 	return d, err
+}
+
+func (s *Service) warnOfConditions(ctx context.Context, a iam.Actor, org auth.OrgID, d Definition) {
+	conditions := map[string]bool{}
+	for _, panel := range d.Panels {
+		for _, source := range panel.Sources {
+			conditions[source.Where] = true
+		}
+	}
+	for where := range conditions {
+		s.Devices.WarnOfCondition(ctx, a, org, where)
+	}
 }
 
 // prepare checks that the caller may store d, and returns its next version.
@@ -148,6 +161,7 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 	if d, err = c.prepare(ctx, d); err != nil {
 		return Dashboard{}, err
 	}
+	s.warnOfConditions(ctx, a, org, d.Definition)
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		now, err := readDashboard(ctx, tx, org, id)
 		if err != nil {

@@ -30,7 +30,7 @@ func TestSilenceByOwnRhythm(t *testing.T) {
 	w.equal(latestTexts(w.show(sum)), "[Sum of 3=123]")
 	w.record("cold-3", "litres", 100_000, 20) // its clock is wrong
 	w.equal(latestTexts(w.show(sum)), "[Sum of 3=123]")
-	for _, wrong := range []string{"daily", "-1h", "400d", "1.5d", "15"} {
+	for _, wrong := range []string{"daily", "-1h", "400d", "1,5d", "15"} {
 		w.refused(reading.Meaning{Reports: wrong}.Check(), errs.Invalid, "reports must be")
 	}
 }

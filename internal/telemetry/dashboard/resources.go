@@ -1,10 +1,13 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/containment"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -15,7 +18,7 @@ var Resources = []resource.Resource{{
 	Name:    "dashboard",
 	Subject: "dashboards",
 	Routes:  "org/dashboards",
-	Views:   "org/dashboards/*/data",
+	Views:   "org/dashboards/*/data org/dashboards/*/sharing",
 	Actions: "dashboard.create dashboard.delete dashboard.update",
 	Tables:  resource.Tables{Org: "dashboard dashboard_group"},
 	References: []resource.Reference{
@@ -31,6 +34,7 @@ var Resources = []resource.Resource{{
 	},
 	Config: []resource.Section{
 		{Name: "dashboards", Path: "/dashboards", Key: "name", Noun: "dashboard", Phase: resource.Rules, Permission: "type:write",
+			Renamable: true, Impact: deletionImpact,
 			When: func(d resource.Object) bool { return d.Child("sharing").Text("audience") != Private },
 			Read: func(_ context.Context, _ resource.API, d resource.Object) (resource.Object, error) {
 				return d.Child("definition"), nil
@@ -59,6 +63,21 @@ var Resources = []resource.Resource{{
 		{Part: "dashboard-links", Text: "Make the links of dashboards (%d) again: keepmq dashboard link"},
 	},
 }}
+
+// deletionImpact names the links that end with a dashboard.
+func deletionImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
+	if c.After != nil {
+		return nil, nil
+	}
+	var names []string
+	err := api.List(ctx, "/dashboards/"+c.ID+"/links", func(link resource.Object) error {
+		names = append(names, safetext.Quote(cmp.Or(link.Text("name"), link.Text("id"))))
+		return nil
+	})
+	var all resource.Sentences
+	all.Add(int64(len(names)), "link", "%s would end for good: %s. To rename the dashboard instead, give it renamed_from.", strings.Join(names, ", "))
+	return all, err
+}
 
 func refusePrivate(sharing resource.Object) error {
 	if sharing.Text("audience") == Private {

@@ -45,7 +45,7 @@ type Service struct {
 // New returns a Service.
 func New(c Config) *Service {
 	s := &Service{Config: c}
-	c.Devices.AddGroupUse(`SELECT 1 FROM dashboard_link WHERE org = $1 AND group_id = $2`)
+	c.Devices.AddGroupUse(devices.GroupUse{Noun: "dashboard link", Query: `SELECT '' FROM dashboard_link WHERE org = $1 AND group_id = $2`})
 	s.listen()
 	return s
 }

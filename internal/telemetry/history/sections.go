@@ -2,14 +2,20 @@ package history
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 var sections = []resource.Section{{
 	Name: "history", Path: "/recording", Phase: resource.Data, Permission: "org:write",
-	Omit:     "raw_days minute_days hour_days day_days", // leaving one out of a file would delete readings
+	Omit:     retentionFields,
 	Defaults: resource.ObjectOf(map[string]any{"enabled": false}),
 	Check: func(fields resource.Object) error {
 		if fields.Is("mapped_only") && fields.Has("topics") {
@@ -24,7 +30,90 @@ var sections = []resource.Section{{
 		}
 	},
 	Impact: recordingImpact,
+}, {
+	Name: "retention", Path: "/recording", Phase: resource.Data, Permission: "org:write", Omit: "enabled topics mapped_only",
+	Initial: func(string) resource.Object {
+		r := defaultRetention
+		return resource.ObjectOf(client.Recording{RawDays: &r.Raw, MinuteDays: &r.Minutes, HourDays: &r.Hours, DayDays: &r.Days})
+	},
+	Check: checkRetention, Impact: retentionImpact,
+}, {
+	Name: "channels", Parent: "types", Path: "/channels", Value: "channels", Optional: true, Permission: "type:write",
+	Read: func(_ context.Context, _ resource.API, answer resource.Object) (resource.Object, error) {
+		return resource.Object{"channels": answer["items"]}, nil
+	},
+	Check: checkChannels, Normalise: sortChannels, Request: changedChannels,
 }}
+
+const retentionFields = "raw_days minute_days hour_days day_days"
+
+// checkRetention takes no defaults, because leaving a field out would then delete readings.
+func checkRetention(fields resource.Object) error {
+	for field := range strings.FieldsSeq(retentionFields) {
+		if !fields.Has(field) {
+			return errs.E(errs.Invalid, "%s is missing; give all of %s, as keepmq history show has them", field, retentionFields)
+		}
+	}
+	return nil
+}
+
+func retentionImpact(_ context.Context, _ resource.API, c resource.Change) ([]string, error) {
+	var before, after map[string]int64
+	err := errors.Join(c.Before.Decode(&before), c.After.Decode(&after))
+	var all resource.Sentences
+	for field := range strings.FieldsSeq(retentionFields) {
+		if after[field] < before[field] {
+			all.Add(after[field], "day", "What is older than %s would be deleted for good, by %s.", field)
+		}
+	}
+	return all, err
+}
+
+// channelsOf returns the items of a type's section channels, by name.
+func channelsOf(fields resource.Object) map[string]resource.Object {
+	list, _ := fields.List("channels") // an empty section has no list
+	byName := map[string]resource.Object{}
+	for _, channel := range list {
+		byName[channel.Text("channel")] = channel
+	}
+	return byName
+}
+
+func setChannels(fields resource.Object, byName map[string]resource.Object) {
+	var list []resource.Object
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		list = append(list, byName[name])
+	}
+	fields.Set("channels", list)
+}
+
+func checkChannels(fields resource.Object) error {
+	list, _ := fields.List("channels") // an empty section has no list
+	if len(list) != len(channelsOf(fields)) {
+		return errs.E(errs.Invalid, "channels has one channel twice; write it once")
+	}
+	return nil
+}
+
+func sortChannels(fields resource.Object) { setChannels(fields, channelsOf(fields)) }
+
+// changedChannels sends the channels that differ. The API keeps what a request omits, so it also resets what the file lacks.
+func changedChannels(body resource.Object, c resource.Change) {
+	changed := channelsOf(c.After)
+	for name, before := range channelsOf(c.Before) {
+		if changed[name] == nil {
+			changed[name] = before.Only("channel")
+		} else if reflect.DeepEqual(changed[name], before) {
+			delete(changed, name)
+		}
+	}
+	for _, channel := range changed {
+		if !channel.Has("meaning") {
+			channel.Set("meaning", map[string]string{"kind": "auto"})
+		}
+	}
+	setChannels(body, changed)
+}
 
 // recordingImpact says how many alarm rules get no more readings if recording ends.
 func recordingImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {

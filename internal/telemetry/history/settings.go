@@ -129,7 +129,7 @@ func settingsIn(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.Or
 			MappedOnly: h.MappedOnly,
 			Table:      table,
 			types:      mappings[h.Org],
-			Keep:       over(keep, tsdb.Retention{Raw: 90, Minutes: 400, Hours: 1830, Days: maxDays}),
+			Keep:       over(keep, defaultRetention),
 		}
 	}
 	return all, nil
@@ -222,3 +222,6 @@ func (s *Service) TypeChanged(ctx context.Context, c devices.TypeChange) {
 func event(a iam.Actor, org auth.OrgID, action, target string, detail map[string]any) audit.Event {
 	return audit.Event{Org: org, Actor: a.Principal, Action: action, Target: target, Detail: detail, Address: a.Address, RequestID: a.RequestID}
 }
+
+// defaultRetention is that of a new organisation, in days.
+var defaultRetention = tsdb.Retention{Raw: 90, Minutes: 400, Hours: 1830, Days: maxDays}

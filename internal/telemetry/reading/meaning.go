@@ -4,10 +4,10 @@ import (
 	"math"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
@@ -78,11 +78,7 @@ func (m Meaning) IsNumeric() bool {
 
 // Interval returns the time that Reports states, or 0.
 func (m Meaning) Interval() time.Duration {
-	interval, _ := time.ParseDuration(m.Reports) // 0 for anything else
-	if number, inDays := strings.CutSuffix(m.Reports, "d"); inDays {
-		days, _ := strconv.ParseUint(number, 10, 16) // likewise
-		interval = time.Duration(days) * 24 * time.Hour
-	}
+	interval, _ := duration.Parse(m.Reports) // 0 for anything else
 	if interval < time.Second || interval > maxInterval || len(m.Reports) > MaxUnit {
 		return 0
 	}

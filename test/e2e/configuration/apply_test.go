@@ -44,7 +44,7 @@ func (x *team) roundTrip() {
 			t.Errorf("the server has stored something else:\n%s", out)
 		}
 		x.wantDump(step.dump)
-		x.run("diff --prune -f fleet.yaml", success, "^No differences")
+		x.run("diff --prune -f fleet.yaml", success, "^Organisation .*\nNo differences")
 		before = step.dump
 	}
 	x.run("audit list --limit 500 --json", success, `(?s)route\.delete.*configuration\.apply`)
@@ -59,7 +59,7 @@ func TestDumpOfEachProfileApplies(t *testing.T) {
 	for _, profile := range []string{"iot-2", "home", "plain"} {
 		x.run("org create "+profile+" --profile "+profile, success, "")
 		x.run("org dump --out fleet.yaml "+profile, success, "^$")
-		x.run("apply --prune -f fleet.yaml --org "+profile, success, "^Nothing to change")
+		x.run("apply --prune -f fleet.yaml --org "+profile, success, "^Organisation .*\nNothing to change")
 		x.run("org create second-"+profile+" --profile "+profile, success, "")
 		x.run("diff -f fleet.yaml --org second-"+profile, success, "")
 		if dump := x.Read("fleet.yaml"); strings.Contains(dump, "limits") {
@@ -211,7 +211,7 @@ func TestPrune(t *testing.T) {
 	x.API.Call(http.MethodPatch, "/orgs/plain1/types/ours/limits", map[string]int{"client.queue": 5}, nil)
 	x.run("apply --prune -f fleet.yaml", failure, "did not show")
 	x.run("diff --prune -f fleet.yaml", different, "- +client.queue: 5")
-	x.run("apply --prune -f fleet.yaml", success, `^Deleted type "ours".\nChanges made: 1`)
+	x.run("apply --prune -f fleet.yaml", success, `^Organisation .*\nDeleted type "ours".\nChanges made: 1`)
 
 	x.write("types: [{id: theirs}]")
 	x.run("apply -f fleet.yaml", success, `"other-team"; apply takes it over`)

@@ -1,0 +1,58 @@
+package inventory
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/iam/records"
+)
+
+// Summaries give the registry's answer, and leave it to the registry once a device does not fit.
+func TestConditionsAgreeWithTheRegistry(t *testing.T) {
+	w := newWorld(t)
+	w.fleet()
+	conditions := []string{`metadata.n = 1`, `metadata.n != 1 and disabled = false`, `gateway exists`, `firmware like "*2"`, `id > "c"`}
+	for _, padding := range []int{0, maxMetadata} {
+		d := described(fmt.Sprint("padded", padding), records.DeviceInfo{FirmwareVersion: strings.Repeat("1", padding) + "2"})
+		d.Metadata = `{"a":"` + strings.Repeat("x", padding) + `","n":1}`
+		w.create(d)
+		for _, where := range conditions {
+			q := Query{Filter: Filter{Where: where}}
+			got, err := w.choose(t.Context(), root, ours, q)
+			must(t, err)
+			want, err := w.chooseWith(t.Context(), root, ours, q, nil)
+			must(t, err)
+			if len(want.names) == 0 || !slices.Equal(got.names, want.names) || got.counts != want.counts {
+				t.Errorf("%s: got %v, want %v", where, got.names, want.names)
+			}
+		}
+	}
+}
+
+// The condition last_seen means the time that the list shows.
+func TestLastSeenInConditions(t *testing.T) {
+	w := newWorld(t)
+	w.fleet()
+	all, err := w.Find(t.Context(), root, ours, Query{})
+	must(t, err)
+	var never, past, now []string
+	for _, row := range all.Rows {
+		switch {
+		case !row.LastSeen.IsZero():
+			past = append(past, row.ID)
+		case row.State == Online:
+			now = append(now, row.ID)
+		default:
+			never = append(never, row.ID)
+		}
+	}
+	for where, want := range map[string][]string{`last_seen not exists`: never, `last_seen < "2999-01-01"`: past, `last_seen > "2999-01-01"`: now} {
+		if len(want) == 0 {
+			t.Errorf("the fleet has no device for %s", where)
+		}
+		w.expect(Query{Filter: Filter{Where: where}}, strings.Join(want, " "))
+	}
+	w.expect(Query{Filter: Filter{Where: `last_seen < "1y ago"`}}, "")
+}

@@ -1,0 +1,198 @@
+package devices
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// This file finds the misspelt names in a condition. With one, type != "gatway" chooses every device.
+
+// How many devices the search for a key looks at. In a transaction that writes, revocations wait for it.
+const (
+	anyNumber       = math.MaxInt32
+	searchedInWrite = 20_000
+)
+
+// CheckCondition refuses a condition that names a type, a gateway or a key of the metadata that does not exist for x.
+// Whatever acts on the chosen devices calls it once, before it starts.
+func (x Reach) CheckCondition(ctx context.Context, from store.Viewer, where string) error {
+	condition, err := selector.Parse(where)
+	if err != nil {
+		return err
+	}
+	return x.checkNames(ctx, from, condition.Names(), anyNumber)
+}
+
+// WarnOfCondition is CheckCondition for a request that does no harm. It adds the refusal to the warnings of ctx,
+// and leaves all other mistakes and failures to the request itself.
+func (r *Service) WarnOfCondition(ctx context.Context, a iam.Actor, org auth.OrgID, where string) {
+	condition, err := selector.Parse(where)
+	if err != nil || len(condition.Names()) == 0 {
+		return
+	}
+	ctx, reach, err := r.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
+	if err != nil {
+		return
+	}
+	for _, name := range condition.Names() {
+		var from store.Viewer = r.core
+		if name.Field == "type" { // a configuration file may be about to create it
+			from = store.Assuming(r.core.DB)
+		}
+		err := reach.checkNames(ctx, from, []selector.Name{name}, anyNumber)
+		if errs.CodeOf(err) == errs.Invalid {
+			warning.From(ctx).Add(errs.Message(err))
+			return
+		}
+	}
+}
+
+// CheckGrantsAccess is records.CheckGrantsAccess, and also refuses a group that a misspelt name makes wider.
+// A group that accounts hold already is not refused, or they could not even be disabled; nor is one that is being imported.
+func CheckGrantsAccess(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) error {
+	if err := records.CheckGrantsAccess(ctx, tx, org, id); err != nil {
+		return err
+	}
+	held, err := isHeld(ctx, tx, org, id)
+	if err != nil || held || resource.IsImporting(ctx) {
+		return err
+	}
+	g, err := records.ReadGroup(ctx, tx, org, id)
+	if err != nil {
+		return err
+	}
+	return checkNotWidened(ctx, tx, g)
+}
+
+// checkNotWidened refuses only the unknown names that choose more devices. So a customer's group and accounts
+// can be made before the first of its devices.
+func checkNotWidened(ctx context.Context, from store.Viewer, g records.Group) error {
+	condition, err := selector.Parse(g.Where)
+	if err != nil {
+		return err
+	}
+	negated := slices.DeleteFunc(condition.Names(), func(n selector.Name) bool { return !n.Negated })
+	err = WholeOrg(g.Org).checkNames(ctx, from, negated, searchedInWrite)
+	if errs.CodeOf(err) == errs.Invalid {
+		return errs.E(errs.Invalid, "group %q may not grant access with this condition: %s", g.ID, errs.Message(err))
+	}
+	return err
+}
+
+func (x Reach) checkNames(ctx context.Context, from store.Viewer, names []selector.Name, most int) error {
+	if len(names) == 0 {
+		return nil
+	}
+	return iam.Outage.Wrap(from.View(iam.ForOrg(ctx, x.org), func(tx *store.Tx) error {
+		for _, name := range names {
+			if err := x.checkName(ctx, tx, name, most); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
+func (x Reach) checkName(ctx context.Context, tx *store.Tx, name selector.Name, most int) error {
+	switch name.Field {
+	case selector.EmptyValue:
+		return errs.E(errs.Invalid, `the condition has an empty value or pattern, as after an unset variable; give a value, or write "exists" or "not exists"`)
+	case "type":
+		_, err := records.ReadType(ctx, tx, x.org, name.Text)
+		if errs.CodeOf(err) == errs.NotFound {
+			return errs.E(errs.Invalid, "there is no device type %.40q; check its spelling and case with keepmq type list", name.Text)
+		}
+		return err
+	case "gateway":
+		return x.checkGatewayName(ctx, tx, name.Text)
+	case "id":
+		return x.checkBareID(ctx, tx, name.Text)
+	}
+	return x.checkKey(ctx, tx, name, most)
+}
+
+// checkGatewayName accepts a gateway that x reaches, or that has a device which x reaches.
+func (x Reach) checkGatewayName(ctx context.Context, tx *store.Tx, text string) error {
+	gateway := records.SplitName(text)
+	for _, condition := range []string{
+		`d.type = $2 AND d.id = $3 AND d.class = 'Gateway'`,
+		`d.gateway_type = $2 AND d.gateway_id = $3 AND d.gateway_id <> ''`,
+	} {
+		found, err := x.hasDevice(ctx, tx, condition, gateway.Type, gateway.ID)
+		if err != nil || found {
+			return err
+		}
+	}
+	return errs.E(errs.Invalid, "there is no gateway %.170q; write it as TYPE:ID, and check its spelling and case", text)
+}
+
+// checkBareID refuses a TYPE:ID in place of an id. Other unknown ids pass, since devices come and go.
+func (x Reach) checkBareID(ctx context.Context, tx *store.Tx, text string) error {
+	name := records.SplitName(text)
+	isName, err := x.hasDevice(ctx, tx, `d.type = $2 AND d.id = $3`, name.Type, name.ID)
+	if err != nil || !isName {
+		return err
+	}
+	isID, err := x.hasDevice(ctx, tx, `d.id = $2`, text)
+	if err != nil || isID {
+		return err
+	}
+	return errs.E(errs.Invalid, "no device has the id %q; write %q, without the type", text, name.ID)
+}
+
+// hasDevice reports whether x reaches a device d that meets an SQL condition, whose arguments begin at $2.
+func (x Reach) hasDevice(ctx context.Context, tx *store.Tx, condition string, args ...any) (bool, error) {
+	reached, args := x.Where("d", append([]any{x.org}, args...))
+	return store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1`+records.FromDevices+`AND `+condition+` AND `+reached+`)`, args...)
+}
+
+// plainKey matches a key that JSON writes without escapes.
+var plainKey = regexp.MustCompile(`^[\w -]+$`)
+
+// errKeyFound ends the search for a key.
+var errKeyFound = errors.New("a device has the key")
+
+// checkKey looks for the first device with a key. The database skips those whose metadata lacks even its text.
+func (x Reach) checkKey(ctx context.Context, tx *store.Tx, name selector.Name, most int) error {
+	pattern := `{%`
+	if plainKey.MatchString(name.LastKey()) {
+		pattern = `%"` + name.LastKey() + `"%`
+	}
+	reached, args := x.Where("d", []any{x.org, pattern, most})
+	query := `SELECT m FROM (SELECT ` + records.OwnersMetadata + ` AS m` + records.FromDevices + `AND ` + reached + ` LIMIT $3) AS searched WHERE m LIKE $2`
+	var d selector.Device
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+		if err := rows.Scan(&d.Metadata.JSON); err != nil {
+			return err
+		}
+		if name.IsKeyOf(&d) {
+			return errKeyFound
+		}
+		return nil
+	}, query, args...)
+	if errors.Is(err, errKeyFound) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("look for a key of the metadata: %w", err)
+	}
+	if most != anyNumber {
+		return errs.E(errs.Invalid, "no device has %s, among the first %d; check its spelling and case, or also test it with exists", name.Text, most)
+	}
+	return errs.E(errs.Invalid, "no device has %s; check its spelling and case, or also test it with exists", name.Text)
+}

@@ -1,0 +1,96 @@
+package devices_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/testtier"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+)
+
+func (f fleet) setCondition(group, where string) error {
+	return f.Devices.SetGroupCondition(f.t.Context(), root, org, group, where)
+}
+
+func TestAccessFollowsANewCondition(t *testing.T) {
+	f := newFleet(t)
+	f.create("north", "a")
+	f.create("south", "b")
+	f.group("g", inNorth)
+	holder, err := f.limitedTo("g")
+	f.must(err)
+	const inSouth = `metadata.region = "south"`
+
+	p, err := f.Devices.PreviewGroup(t.Context(), root, org, "g", inSouth)
+	f.must(err)
+	if p.Joining.String() != "1 device (t:b)" || p.Leaving.String() != "1 device (t:a)" || len(p.Users) != 1 {
+		t.Errorf("preview: %q", p.Sentences())
+	}
+	f.refuses(f.setCondition("g", ""), "where is empty")
+	f.refuses(f.setCondition("g", `metadata.regoin != "north"`), "regoin")
+	f.refuses(f.setCondition("g", `firmware = "1"`), "by what it reports")
+	f.refuses(f.setCondition("g", `last_seen > "1d ago"`), "last_seen is for lists")
+	if err := f.Devices.SetGroupCondition(t.Context(), holder, org, "g", inSouth); errs.CodeOf(err) != errs.Denied {
+		t.Errorf("an account has changed the condition of its own group: %v", err)
+	}
+	if _, err := f.Devices.PreviewGroup(t.Context(), holder, org, "g", inSouth); errs.CodeOf(err) != errs.Denied {
+		t.Errorf("an account has previewed devices beyond its group: %v", err)
+	}
+	f.expect("g", "a")
+	if !f.receives(holder, "a") {
+		t.Error("a preview or a refusal has ended the access")
+	}
+
+	f.must(f.setCondition("g", inSouth))
+	f.expect("g", "b")
+	if f.receives(holder, "a") || !f.receives(holder, "b") {
+		t.Error("the account has not followed the group")
+	}
+	f.group("manual", "")
+	f.refuses(f.setCondition("manual", inSouth), "has no condition")
+}
+
+func TestGroupGrantsAccessOnceItsConditionAllows(t *testing.T) {
+	f := newFleet(t)
+	f.create("north", "a")
+	for i, where := range []string{`metadata.regoin != "south"`, `not type in ("tt")`, `gateway != "g0"`, `id != "t:a"`, `metadata.region = ""`, `firmware != "1"`} {
+		id := fmt.Sprint("g", i)
+		f.group(id, where)
+		_, err := f.limitedTo(id)
+		f.refuses(err, "grant access")
+		f.must(f.setCondition(id, `metadata.customer = "without devices yet"`))
+		f.expect(id)
+		_, err = f.limitedTo(id)
+		f.must(err)
+	}
+}
+
+// In a large fleet, devices join in the background. Those that leave must not wait for that.
+func TestLargeGroupLosesDevicesAtOnce(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
+	f := newFleet(t)
+	ctx := iam.ForOrg(t.Context(), org)
+	insert := `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
+		WITH RECURSIVE c(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM c WHERE i < 10000)
+		SELECT $1, 't', 'n' || i, 'u' || i, 'Device', ` + dbtest.Blob("00") + `, 1, 1 FROM c`
+	f.create("south", "y")
+	f.create("north", "z")
+	f.group("g", inNorth)
+	holder, err := f.limitedTo("g")
+	f.must(err)
+	f.must(f.db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, insert, org) }))
+
+	f.must(f.setCondition("g", `id != "z"`))
+	if f.receives(holder, "z") {
+		t.Error("the access has outlasted the change")
+	}
+	f.runWhile("g", records.GroupFilling)
+	if !f.receives(holder, "y") {
+		t.Error("the last device has not joined")
+	}
+	f.refuses(f.setCondition("g", inNorth), "10002 devices would leave")
+}

@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/textfile"
+)
+
+// bridgeFlags are the flags that keepmq bridge create and set share.
+type bridgeFlags struct {
+	client.NewBridge // has the names of the PEM files until complete has read them
+	topics           []string
+	stdin            bool
+}
+
+func (x *bridgeFlags) add(c *cobra.Command) {
+	f := c.Flags()
+	f.StringArrayVar(&x.topics, "topic", nil, "which topics go which way; repeatable")
+	f.StringVar(&x.Username, "username", "", "the user name at the other broker")
+	f.BoolVar(&x.stdin, "password-stdin", false, "read the password at the other broker from standard input")
+	f.StringVar(&x.Client, "client", "", "the client id at the other broker (default: generated)")
+	f.Int64Var(&x.KeepAlive, "keep-alive", 0, "keep-alive interval in seconds (default: 60)")
+	f.StringVar(&x.Authority, "authority", "", "PEM file with the authority of the other broker's certificate (default: the system's)")
+	f.StringVar(&x.Certificate, "certificate", "", "PEM file with a client certificate for the other broker")
+	f.StringVar(&x.PrivateKey, "private-key", "", "PEM file with the key of --certificate")
+}
+
+// complete reads the topics and the files. A password is asked for along with a user name.
+func (x *bridgeFlags) complete(e *env) error {
+	for _, topic := range x.topics {
+		route, err := parseRoute(topic)
+		if err != nil {
+			return err
+		}
+		x.Routes = append(x.Routes, route)
+	}
+	for _, field := range []*string{&x.Authority, &x.Certificate, &x.PrivateKey} {
+		if *field == "" {
+			continue
+		}
+		text, err := textfile.ReadPEM(*field)
+		if err != nil {
+			return fmt.Errorf("read certificate or key: %w", err)
+		}
+		*field = string(text)
+	}
+	if x.Username == "" {
+		return nil
+	}
+	password, err := e.secret(x.stdin, "KEEPMQ_BRIDGE_PASSWORD", "password at the other broker")
+	x.Password = password.Reveal()
+	return err
+}
+
+func bridgeSet(e *env) *cobra.Command {
+	var x bridgeFlags
+	c := newCommand("set NAME", "Change a bridge, and take it over", args(1, 1))
+	c.Long = "What you leave out stays, and --topic replaces all topics. The bridge reconnects, and has your rights from now on."
+	x.add(c)
+	c.Flags().StringVar(&x.Address, "address", "", "the other broker, as HOST:PORT")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		_, err := r.api().GetBridge(ctx, r.org, a[0])
+		in, err := reread[client.BridgeChange](e, err)
+		if err != nil {
+			return err
+		}
+		given := c.Flags().Changed
+		takeIf(x.stdin && !given("username"), &x.Username, in.Username)
+		if err := x.complete(e); err != nil {
+			return err
+		}
+		takeIf(given("address"), &in.Address, x.Address)
+		takeIf(given("topic"), &in.Routes, x.Routes)
+		takeIf(given("client"), &in.Client, x.Client)
+		takeIf(given("keep-alive"), &in.KeepAlive, x.KeepAlive)
+		takeIf(given("authority"), &in.Authority, x.Authority)
+		takeIf(given("certificate"), &in.Certificate, x.Certificate)
+		takeIf(given("private-key"), &in.PrivateKey, &x.PrivateKey)
+		takeIf(given("username"), &in.Username, x.Username)
+		takeIf(given("username") || x.stdin, &in.Password, &x.Password)
+		return answerOf(r.api().PutBridge(ctx, r.org, a[0], in)).print(e, e.printBridge)
+	})
+}

@@ -1,0 +1,56 @@
+package configuration
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// atTerminal runs a command at a pseudo-terminal, types an answer, and checks what is on the screen.
+func (x *team) atTerminal(line, answer, want string) {
+	x.T.Helper()
+	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	x.Must(err)
+	defer keyboard.Close()
+	x.Must(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
+	x.Must(err)
+	screen, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	x.Must(err)
+
+	command := x.Command(strings.Fields(line)...)
+	command.Stdin, command.Stdout, command.Stderr = screen, screen, screen
+	_, err = keyboard.WriteString(answer + "\n")
+	x.Must(err)
+	x.Must(command.Start())
+	x.Must(screen.Close())
+	shown, _ := io.ReadAll(keyboard) // it ends with an error when the command does
+	err = command.Wait()
+	if (err == nil) != (answer == "yes") || !regexp.MustCompile(want).Match(shown) {
+		x.T.Errorf("keepmq %s, answered %s: %v; want %q in:\n%s", line, answer, err, want, shown)
+	}
+}
+
+func TestQuestionsNameTheOrganisationAndTheServer(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t)
+	x.apply("groups: [{id: g, where: 'id = \"a\"'}]")
+	x.run("type create pump", success, "")
+	x.run("device create pump:a", success, "")
+	x.write("groups: []")
+	question := `(?s)Organisation "[^"]*" \(` + x.Org + `\) on https://.*Type yes`
+	for _, line := range []string{
+		"job create delete --all", "job create disable --type pump", "command send --type pump stop", `group set g --where id="b"`,
+		"apply --prune -f fleet.yaml", "device delete pump:a", "device reset pump:a", "group delete g", "sign-in-provider delete idp",
+		"history delete pump:a", "cert revoke --all --reason superseded", "edge fleet delete f", "state delete pump:a", "org reset",
+	} {
+		x.atTerminal(line, "no", question)
+	}
+	x.run("group devices g", success, "pump +a")
+	x.atTerminal("job create delete --type pump --wait", "yes", `(?s)Really delete 1 device \(pump:a\).*1 of 1`)
+}
