@@ -60,7 +60,7 @@ func TestRenameKeepsLinksAndDiffNamesLosses(t *testing.T) {
 	x := newTeam(t)
 	const file = "groups: [{id: g, where: 'id = \"%s\"'}]\ndashboards: [{name: %s, panels: []}]"
 	x.apply(fmt.Sprintf(file, "a", "Hall"))
-	x.run("type create pump", success, "")
+	x.run("type create pump --events pump/{device}", success, "")
 	x.run("device create pump:a", success, "")
 	x.run("team create fitters --role viewer --group g", success, "")
 	x.run("dashboard link create Hall --name lobby", success, "")

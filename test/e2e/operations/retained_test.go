@@ -56,7 +56,7 @@ func TestRetainedCommands(t *testing.T) {
 	p.refuses("retained list", "retained", "show", "site/#")
 	p.refuses("filter: .*site/#", "retained", "list", "a/#/b")
 	p.refuses("not a position", "retained", "list", "--after", "x")
-	p.refuses("filter", "retained", "delete", "", "--yes")
+	p.refuses("is empty", "retained", "delete", "", "--yes")
 
 	// Nobody gets more than over MQTT.
 	p.call(http.MethodPost, "/groups", object{"id": "hall"}, nil)
