@@ -57,7 +57,8 @@ func TestAccessFollowsANewCondition(t *testing.T) {
 func TestGroupGrantsAccessOnceItsConditionAllows(t *testing.T) {
 	f := newFleet(t)
 	f.create("north", "a")
-	for i, where := range []string{`metadata.regoin != "south"`, `not type in ("tt")`, `gateway != "g0"`, `id != "t:a"`, `metadata.region = ""`, `firmware != "1"`} {
+	refused := []string{`metadata.regoin != "south"`, `not type in ("tt")`, `gateway != "g0"`, `id != "t:a"`, `metadata.region = ""`, `firmware != "1"`}
+	for i, where := range refused {
 		id := fmt.Sprint("g", i)
 		f.group(id, where)
 		_, err := f.limitedTo(id)
