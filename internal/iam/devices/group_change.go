@@ -178,7 +178,7 @@ func (r *Service) SetGroupCondition(ctx context.Context, a iam.Actor, org auth.O
 		if err := r.checkNewCondition(ctx, tx, g, where, p.Leaving.Count); err != nil {
 			return err
 		}
-		g.Where = where
+		g.Where, g.Reported = where, g.Reported || p.Leaving.Count > changedAtOnce // see storeCondition
 		return r.storeCondition(ctx, tx, g, p.leaving)
 	})
 }
@@ -217,7 +217,7 @@ func (r *Service) storeCondition(ctx context.Context, tx *store.Tx, g records.Gr
 	if err != nil {
 		return err
 	}
-	// Members that joined by what they report may remain until fillSome is done, which then corrects the column.
+	// While former members may remain, reported keeps the group from granting access. fillSome corrects it at the end.
 	reported := selection.condition.UsesInfo || g.Reported && !tx.IsDryRun()
 	const q = `UPDATE resource_group SET condition = $3, reported = $4 WHERE org = $1 AND id = $2`
 	err = store.Exec(ctx, tx, q, g.Org, g.ID, g.Where, reported)

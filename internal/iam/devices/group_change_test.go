@@ -94,4 +94,14 @@ func TestLargeGroupLosesDevicesAtOnce(t *testing.T) {
 		t.Error("the last device has not joined")
 	}
 	f.refuses(f.setCondition("g", inNorth), "10002 devices would leave")
+
+	// An unused group may lose more, but grants nothing until they have left.
+	f.group("unused", `id != "z"`)
+	f.runWhile("unused", records.GroupFilling)
+	f.must(f.setCondition("unused", inNorth))
+	_, err = f.limitedTo("unused")
+	f.refuses(err, "cannot grant access")
+	f.runWhile("unused", records.GroupFilling)
+	_, err = f.limitedTo("unused")
+	f.must(err)
 }
