@@ -3,6 +3,7 @@ package devices
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -160,6 +161,11 @@ func (r *Service) SetGroupCondition(ctx context.Context, a iam.Actor, org auth.O
 	if err != nil {
 		return err
 	}
+	watch, err := r.watchChanges(ctx, org)
+	defer r.changeWatches.Delete(watch)
+	if err != nil {
+		return err
+	}
 	var p GroupPreview
 	if err := r.findMoves(ctx, before, selector.Selector{Group: id, Where: where}, &p); err != nil {
 		return err
@@ -178,8 +184,14 @@ func (r *Service) SetGroupCondition(ctx context.Context, a iam.Actor, org auth.O
 		if err := r.checkNewCondition(ctx, tx, g, where, p.Leaving.Count); err != nil {
 			return err
 		}
+		changed, err := watch.changed()
+		if err != nil {
+			return err
+		}
+		mayLeave := slices.Concat(p.leaving, changed)
+		slices.SortFunc(mayLeave, compareNames)
 		g.Where, g.Reported = where, g.Reported || p.Leaving.Count > changedAtOnce // see storeCondition
-		return r.storeCondition(ctx, tx, g, p.leaving)
+		return r.storeCondition(ctx, tx, g, slices.Compact(mayLeave))
 	})
 }
 

@@ -70,26 +70,51 @@ func TestGroupGrantsAccessOnceItsConditionAllows(t *testing.T) {
 	}
 }
 
+// makeLarge adds more devices than one transaction looks at, n0 to n10000. They join no group.
+func (f fleet) makeLarge() {
+	ctx := iam.ForOrg(f.t.Context(), org)
+	insert := `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
+		WITH RECURSIVE c(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM c WHERE i < 10000)
+		SELECT $1, 't', 'n' || i, 'u' || i, 'Device', ` + dbtest.Blob("00") + `, 1, 1 FROM c`
+	f.must(f.db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, insert, org) }))
+	dbtest.Analyze(f.t, f.db)
+}
+
+func TestDevicesThatJoinDuringAChangeLeaveWithIt(t *testing.T) {
+	f := newFleet(t)
+	f.create("north", "z")
+	f.group("g", inNorth)
+	f.makeLarge()
+	changed := make(chan error, 1)
+	go func() { changed <- f.setCondition("g", `metadata.region = "south"`) }()
+	for i := 0; len(changed) == 0 && i < 1000; i++ {
+		f.create("north", fmt.Sprint("z", i))
+	}
+	f.must(<-changed)
+	g, err := f.Devices.Group(t.Context(), root, org, "g")
+	f.must(err)
+	if g.Members != 0 {
+		t.Errorf("%d devices have stayed", g.Members)
+	}
+}
+
 // In a large fleet, devices join in the background. Those that leave must not wait for that.
 func TestLargeGroupLosesDevicesAtOnce(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
 	f := newFleet(t)
-	ctx := iam.ForOrg(t.Context(), org)
-	insert := `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
-		WITH RECURSIVE c(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM c WHERE i < 10000)
-		SELECT $1, 't', 'n' || i, 'u' || i, 'Device', ` + dbtest.Blob("00") + `, 1, 1 FROM c`
 	f.create("south", "y")
 	f.create("north", "z")
 	f.group("g", inNorth)
 	holder, err := f.limitedTo("g")
 	f.must(err)
-	f.must(f.db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, insert, org) }))
+	f.makeLarge()
 
 	f.must(f.setCondition("g", `id != "z"`))
 	if f.receives(holder, "z") {
 		t.Error("the access has outlasted the change")
 	}
 	f.runWhile("g", records.GroupFilling)
+	dbtest.Analyze(t, f.db)
 	if !f.receives(holder, "y") {
 		t.Error("the last device has not joined")
 	}
@@ -98,9 +123,10 @@ func TestLargeGroupLosesDevicesAtOnce(t *testing.T) {
 	// An unused group may lose more, but grants nothing until they have left.
 	f.group("unused", `id != "z"`)
 	f.runWhile("unused", records.GroupFilling)
+	dbtest.Analyze(t, f.db)
 	f.must(f.setCondition("unused", inNorth))
 	_, err = f.limitedTo("unused")
-	f.refuses(err, "cannot grant access")
+	f.refuses(err, "while former members are leaving")
 	f.runWhile("unused", records.GroupFilling)
 	_, err = f.limitedTo("unused")
 	f.must(err)

@@ -38,6 +38,7 @@ func groupsWithConditions(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]
 // regroup moves changed or new devices into the groups whose conditions they meet, and out of the others.
 // That commits with the change, so a group is never behind its devices. It returns the moves that it has made.
 func (r *Service) regroup(ctx context.Context, tx *store.Tx, org auth.OrgID, names ...records.DeviceName) ([]groupMove, error) {
+	r.noteChanges(org, names)
 	moves, err := groupsWithConditions(ctx, tx, org)
 	if err != nil || len(moves) == 0 {
 		return nil, err

@@ -31,6 +31,7 @@ type Service struct {
 
 	unfinishedGroups background.Signal
 	conditions       conditionCache
+	changeWatches    sync.Map // a set of *changeWatch
 }
 
 // New returns a Service that works on the store of c.

@@ -70,6 +70,9 @@ func CheckGrantsAccess(ctx context.Context, tx *store.Tx, org auth.OrgID, id str
 		return err
 	case g.State == GroupDeleting:
 		return g.CheckComplete()
+	case g.Reported && g.State == GroupFilling:
+		return errs.E(errs.Invalid, "group %q cannot grant access or carry settings while former members are leaving it, or if a device could join it "+
+			"by what it reports; try again when keepmq group list shows it as ready", g.ID)
 	case g.Reported:
 		return errs.E(errs.Invalid, "group %q cannot grant access or carry settings, because a device could join it by what it reports; "+
 			"use a group whose condition has only type, id, gateway, disabled and metadata", g.ID)

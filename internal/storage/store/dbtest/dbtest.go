@@ -97,6 +97,15 @@ func Dump(t testing.TB, db store.DB) []byte {
 	return nil
 }
 
+// Analyze has PostgreSQL count the rows of db after a test has added thousands.
+// A real server's autovacuum does that, and without it the planner takes every table for empty.
+func Analyze(t testing.TB, db store.DB) {
+	t.Helper()
+	if s, ok := db.(*sharing); ok {
+		pgtest.Exec(t, s.config(), `ANALYZE`)
+	}
+}
+
 // Break makes a change of db fail with "injected" at a point: "BEFORE INSERT ON
 // table" or "AFTER UPDATE ON table WHEN NEW.column = 'value'".
 func Break(t testing.TB, db store.DB, point string) {
