@@ -26,6 +26,9 @@ type backlog struct {
 	Choice *choice            `json:"choice,omitempty"`
 	Order  order              `json:"order,omitempty"`
 	After  records.DeviceName `json:"after,omitzero"` // the last device that Order has reached
+
+	// Conditions has those of the plan's groups when Choice began or was resumed. Another one could take in devices that nobody has counted.
+	Conditions map[string]string `json:"conditions,omitempty"`
 }
 
 func (b backlog) isEmpty() bool { return b.Choice == nil && b.Order == "" }

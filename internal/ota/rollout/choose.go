@@ -77,11 +77,42 @@ func (r Rollout) checkChoice(ctx context.Context, tx *store.Tx, fleet devices.Re
 	return fleet.CheckCondition(ctx, tx, p.Where)
 }
 
+// noteConditions puts the conditions of the groups that exist into the backlog.
+func (r *Rollout) noteConditions(ctx context.Context, tx *store.Tx) error {
+	r.backlog.Conditions = map[string]string{}
+	for _, id := range r.Plan.Groups {
+		g, err := records.ReadGroup(ctx, tx, r.org, safetext.Line(id, 200))
+		if err != nil && errs.CodeOf(err) != errs.NotFound {
+			return err
+		}
+		if g.Where != "" {
+			r.backlog.Conditions[g.ID] = g.Where
+		}
+	}
+	return nil
+}
+
+// checkCondition refuses a group whose condition has changed since noteConditions.
+func (r Rollout) checkCondition(ctx context.Context, tx *store.Tx, group string) error {
+	before, noted := r.backlog.Conditions[group]
+	if !noted {
+		return nil
+	}
+	g, err := records.ReadGroup(ctx, tx, r.org, group)
+	if err == nil && g.Where != before {
+		return errs.E(errs.Conflict, "the condition of the group %q was changed midway; resume the rollout to go on with the new one", group)
+	}
+	return err
+}
+
 // selectNext looks at one batch of devices. It returns the selected ones, and where to go on, or nil at the end.
 func (s *Service) selectNext(ctx context.Context, r Rollout, at choice) ([]records.DeviceName, *choice, error) {
 	all := r.Plan.selectors()
 	var found devices.Batch
 	err := s.view(ctx, r.org, func(tx *store.Tx) error {
+		if err := r.checkCondition(ctx, tx, all[at.Group].Group); err != nil {
+			return err
+		}
 		selection, err := s.Devices.WholeOrg(r.org).Select(ctx, tx, all[at.Group])
 		if err != nil {
 			return err
@@ -105,7 +136,10 @@ func (s *Service) selectFirst(ctx context.Context, a iam.Actor, r *Rollout) (fir
 		if err := r.resolve(ctx, tx); err != nil {
 			return err
 		}
-		return r.checkChoice(ctx, tx, s.Devices.WholeOrg(r.org))
+		if err := r.checkChoice(ctx, tx, s.Devices.WholeOrg(r.org)); err != nil {
+			return err
+		}
+		return r.noteConditions(ctx, tx)
 	})
 	if err != nil {
 		return nil, err

@@ -72,6 +72,9 @@ func (s *Service) resume(ctx context.Context, tx *store.Tx, a iam.Actor, r *Roll
 	r.Reason = ""
 	if r.backlog.Choice != nil {
 		r.backlog.Choice.Actor = unattended(a)
+		if err := r.noteConditions(ctx, tx); err != nil {
+			return err
+		}
 	}
 	if skipFailed {
 		return s.give(ctx, tx, r, orderSkip)

@@ -49,3 +49,18 @@ func TestGroupDeletedDuringTheChoiceHalts(t *testing.T) {
 	w.after(0, "halted 1 [waiting:2] it cannot choose")
 	w.polls(0, "1", "")
 }
+
+func TestConditionChangedDuringTheChoiceHalts(t *testing.T) {
+	w, ctx := largeWorld(t), t.Context()
+	_, err := w.Devices.CreateGroup(ctx, w.admin, records.Group{Org: w.org, ID: "north", Where: `id != "8"`})
+	w.must(err)
+	r, err := w.Start(ctx, w.admin, w.org, Plan{Artifact: "fw@2", Groups: []string{"north"}})
+	w.must(err)
+	w.id = r.ID
+	w.must(w.Devices.SetGroupCondition(ctx, w.admin, w.org, "north", `type = "pump"`))
+	w.drain()
+	w.after(0, "halted 1 [waiting:2] it cannot choose")
+	w.order(Control{Do: "resume"})
+	w.drain()
+	w.after(0, "running 1 [waiting:9]")
+}
