@@ -114,6 +114,9 @@ func (s step) arguments(c call) []string {
 	if s.race {
 		args = append(args, raceFlags...)
 	}
+	if s.store == postgres {
+		args = append(args, "-short") // a random test has had all its rounds on SQLite
+	}
 	if c.names != nil {
 		args = append(args, "-run=^("+strings.Join(c.names, "|")+")$")
 	}
