@@ -39,7 +39,7 @@ func (c Outside) holder() (typ, device, user string) {
 
 // CheckOutside refuses a certificate that is revoked. It reports whether RecordOutside has nothing to add.
 func CheckOutside(ctx context.Context, r *Service, c Outside) (recorded bool, err error) {
-	const q = `SELECT EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = $2 AND key_hash = $3)
+	const q = `SELECT EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = $2 AND key_hash IN ($3, '` + AnyKey + `'))
 			OR EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = '' AND key_hash = $8),
 		EXISTS (SELECT 1 FROM outside_certificate WHERE org = $1 AND serial = $2 AND key_hash = $3 AND ends_at >= $4
 			AND COALESCE(type, '') = $5 AND COALESCE(device, '') = $6 AND COALESCE(username, '') = $7)

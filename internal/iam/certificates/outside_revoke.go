@@ -28,7 +28,7 @@ func (v Revocation) outsideScope() (from string, args []any) {
 		q.And("c.device IS NOT NULL")
 	}
 	for _, p := range [][2]string{
-		{"serial", v.Serial}, {"key_hash", v.Key}, {"type", v.Type}, {"device", v.Device}, {"username", v.User}, {"authority", v.Authority},
+		{"serial", v.Serial}, {"key_hash", v.exactKey()}, {"type", v.Type}, {"device", v.Device}, {"username", v.User}, {"authority", v.Authority},
 	} {
 		if p[1] != "" {
 			q.And("c."+p[0]+" = %s", p[1])
@@ -39,7 +39,8 @@ func (v Revocation) outsideScope() (from string, args []any) {
 
 const insertRevocation = `INSERT INTO outside_revocation (org, serial, key_hash, reason, revoked_at) `
 
-const unrevoked = ` AND NOT EXISTS (SELECT 1 FROM outside_revocation r WHERE r.org = c.org AND r.serial = c.serial AND r.key_hash = c.key_hash)`
+const unrevoked = ` AND NOT EXISTS (SELECT 1 FROM outside_revocation r
+	WHERE r.org = c.org AND r.serial = c.serial AND r.key_hash IN (c.key_hash, '` + AnyKey + `'))`
 
 // countOutside returns what v would revoke of the certificates that KeepMQ did not issue.
 func countOutside(ctx context.Context, tx *store.Tx, v Revocation) (Hit, error) {

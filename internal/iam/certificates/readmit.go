@@ -15,7 +15,7 @@ import (
 
 // Readmit accepts a verified certificate that p got after a backup which has been
 // restored. It does so once per device, and only while the device's newest known
-// certificate is from before the backup and not revoked. Otherwise it does nothing,
+// certificate is from before the backup and neither is revoked. Otherwise it does nothing,
 // and the usual checks decide. adopt enters the certificate in the authority's ledger.
 func (r *Service) Readmit(ctx context.Context, p auth.Principal, c *x509.Certificate, backup time.Time,
 	adopt func(context.Context, auth.Principal, *x509.Certificate) error) error {
@@ -26,7 +26,8 @@ func (r *Service) Readmit(ctx context.Context, p auth.Principal, c *x509.Certifi
 		typ, id := p.TypeAndID()
 		const q = `SELECT serial, line, generation + 1 FROM (SELECT * FROM device_certificate
 				WHERE org = $1 AND type = $2 AND device = $3 ORDER BY issued_at DESC LIMIT 1) AS newest
-			WHERE issued_at <= $4 AND not_after <= $5 AND NOT EXISTS (SELECT 1 FROM device_certificate WHERE serial = $6)`
+			WHERE issued_at <= $4 AND not_after <= $5 AND NOT EXISTS (SELECT 1 FROM device_certificate WHERE serial = $6)
+				AND NOT EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = $6)`
 		return tx.QueryRowContext(ctx, q, p.Org, typ, id, backup.UnixMicro(), c.NotAfter.UnixMicro(), SerialOf(c)).Scan(&before, &at.Line, &at.Generation)
 	}
 	err := r.core.DB.View(ctx, follows)

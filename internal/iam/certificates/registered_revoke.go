@@ -31,7 +31,7 @@ func (v Revocation) registeredScope() (from string, args []any) {
 	if v.Authority != "" {
 		q.And("EXISTS ("+recordOfRegistered+" AND c.authority = %s)", v.Authority)
 	}
-	for _, p := range [][2]string{{"serial", v.Serial}, {"key_hash", v.Key}, {"type", v.Type}, {"device", v.Device}, {"fingerprint", v.Fingerprint}} {
+	for _, p := range [][2]string{{"serial", v.Serial}, {"key_hash", v.exactKey()}, {"type", v.Type}, {"device", v.Device}, {"fingerprint", v.Fingerprint}} {
 		if p[1] != "" {
 			q.And("g."+p[0]+" = %s", p[1])
 		}

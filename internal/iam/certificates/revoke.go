@@ -36,7 +36,7 @@ type Revocation struct {
 	ca.Scope
 	Reason string
 	User   string // an MQTT user, who can only have certificates that KeepMQ did not issue
-	Key    string // as KeyOf names it; with Serial, it names a certificate that need not have been seen
+	Key    string // as KeyOf names it, or AnyKey; with Serial, it names a certificate that need not have been seen
 
 	Fingerprint string // of a registered certificate; it stands alone
 
@@ -88,7 +88,7 @@ func (v *Revocation) check() (reason int, err error) {
 	}
 	if v.Key != "" {
 		v.Key = strings.ToLower(v.Key)
-		if b, err := hex.DecodeString(v.Key); err != nil || len(b) != sha256.Size {
+		if b, err := hex.DecodeString(v.Key); v.Key != AnyKey && (err != nil || len(b) != sha256.Size) {
 			bad.Add(errs.E(errs.Invalid, "key must be 64 hexadecimal digits, as keepmq cert show prints it"))
 		}
 		if v.Serial == "" || v.Type+v.User+v.Authority != "" {
@@ -224,6 +224,9 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 		e.Affected = widened
 		return e, err
 	})
+	if err == nil && v.Key != "" && !plan.asksIssuer {
+		err = r.revokeReadmitted(ctx, a, v)
+	}
 	return plan.total(), err
 }
 
@@ -318,5 +321,8 @@ func (r *Service) planRevocation(ctx context.Context, v Revocation) (p revocatio
 		}
 		return p.countOutside(ctx, tx, v)
 	})
-	return p, err
+	if err != nil {
+		return p, err
+	}
+	return p, r.checkEffective(ctx, v, p)
 }

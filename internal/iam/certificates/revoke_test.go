@@ -47,7 +47,7 @@ func TestRevokeScopes(t *testing.T) {
 		{ca.Scope{Serial: certificates.SerialOf(certs["t:f"])}, []string{"t:f"}},
 		{ca.Scope{Type: "t", Device: "e"}, []string{"t:e"}},
 		{ca.Scope{Type: "t", Device: "e"}, nil},
-		{ca.Scope{Serial: certificates.SerialOf(foreign)}, nil},
+		{ca.Scope{Serial: certificates.SerialOf(certs["t:f"])}, nil},
 		{ca.Scope{Type: "t"}, []string{"t:d"}},
 		{ca.Scope{Authority: hex.EncodeToString(certs["tt:d"].AuthorityKeyId)}, []string{"tt:d"}},
 		{ca.Scope{}, nil},

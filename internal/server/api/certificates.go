@@ -142,7 +142,7 @@ func (s *server) revokeCertificates(ctx context.Context, actor iam.Actor, in *st
 		Device    string `json:"device,omitempty" maxLength:"128" doc:"Those of this device of the type."`
 		Authority string `json:"authority,omitempty" maxLength:"200" doc:"Those that this authority issued, by its key identifier in hexadecimal digits."`
 		User      string `json:"user,omitempty" maxLength:"256" doc:"Those that this MQTT user has signed in with."`
-		Key       string `json:"key,omitempty" maxLength:"64" doc:"With serial, for a certificate that was never used here: the SHA-256 of its public key."`
+		Key       string `json:"key,omitempty" maxLength:"64" doc:"With serial, for an unknown certificate: the SHA-256 of its public key, or the word any."`
 		All       bool   `json:"all,omitempty" doc:"All of the organisation. Required if nothing else is named."`
 		Reason    string `json:"reason" enum:"unspecified,key-compromise,affiliation-changed,superseded,cessation,privilege-withdrawn"`
 		Preview   bool   `json:"preview,omitempty" doc:"Only count them."`
@@ -170,7 +170,7 @@ func (s *server) revokeCertificates(ctx context.Context, actor iam.Actor, in *st
 // RevokedCertificate is a revoked certificate that KeepMQ did not issue.
 type RevokedCertificate struct {
 	Serial  string    `json:"serial"`
-	Key     string    `json:"key" doc:"The SHA-256 of its public key, in hexadecimal."`
+	Key     string    `json:"key" doc:"The SHA-256 of its public key, in hexadecimal, or the word any."`
 	Reason  string    `json:"reason"`
 	Created time.Time `json:"created" doc:"When it was revoked on this server."`
 

@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
@@ -130,11 +131,32 @@ func readFirstCertificate(file string) (*x509.Certificate, error) {
 	return firstCertificate(text)
 }
 
+// hasOtherClients reports whether a file has a certificate that is neither c nor that of a CA.
+func hasOtherClients(text []byte, c *x509.Certificate) bool {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		other, err := x509.ParseCertificate(block.Bytes)
+		if err == nil && !other.IsCA && !other.Equal(c) && c.CheckSignatureFrom(other) != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // identifyCertificate names the certificate of a file in a revocation.
 func identifyCertificate(ctx context.Context, r *remote, file string, in *client.RevokeCertificatesRequest) error {
-	c, err := readFirstCertificate(file)
+	text, err := textfile.ReadPEM(file)
+	if err != nil {
+		return fmt.Errorf("read certificate: %w", err)
+	}
+	c, err := firstCertificate(text)
 	if err != nil {
 		return err
+	}
+	if hasOtherClients(text, c) {
+		return hint("put each into a file of its own", "%s has more than one client's certificate, so nothing was revoked", file)
+	}
+	if holder, err := ca.PrincipalOf(c); err == nil && string(holder.Org) != r.org {
+		return hint("add --org "+string(holder.Org), "%s is a certificate of another organisation, so nothing was revoked", file)
 	}
 	// Serial number and key revoke a registered one too, so a failure here does no harm.
 	registered, _ := r.api().ListRegisteredCertificates(ctx, r.org, client.ListRegisteredCertificatesQuery{Fingerprint: ca.Fingerprint(c)})
@@ -143,7 +165,8 @@ func identifyCertificate(ctx context.Context, r *remote, file string, in *client
 		return nil
 	}
 	if c.IsCA && len(registered.Items) == 0 {
-		return hint("name a client's certificate, or use keepmq authority set ID --active=false", "%s is the certificate of a CA", file)
+		return hint("check --org, name a client's certificate, or use keepmq authority set ID --active=false",
+			"%s is the certificate of a CA, and is not registered in organisation %s", file, r.org)
 	}
 	in.Serial, in.Key = fmt.Sprintf("%032x", c.SerialNumber), fmt.Sprintf("%x", sha256.Sum256(c.RawSubjectPublicKeyInfo))
 	return nil
@@ -228,6 +251,7 @@ func certRevoke(e *env) *cobra.Command {
 	f.StringVar(&in.User, "user", "", "certificates of this MQTT user")
 	f.StringVar(&file, "file", "", "the certificate in this file, even if it was never used here")
 	f.StringVar(&in.Fingerprint, "fingerprint", "", "this registered certificate, by its SHA-256")
+	unknown := f.Bool("unknown", false, "with --serial: refuse every certificate with that number, even if the server knows none, as after a restore")
 	c.MarkFlagsMutuallyExclusive("file", "serial", "fingerprint")
 	f.BoolVar(&in.All, "all", false, "all of the organisation")
 	dryRun := f.Bool("dry-run", false, "count the certificates and their devices, and revoke nothing")
@@ -235,6 +259,10 @@ func certRevoke(e *env) *cobra.Command {
 	f.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	_ = c.MarkFlagRequired("reason") // it is there
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
+		if *unknown && in.Serial == "" {
+			return usage(c, "--unknown needs --serial")
+		}
+		takeIf(*unknown, &in.Key, certificates.AnyKey)
 		if in.Type == "" {
 			var err error
 			if in.Device, err = e.withType(ctx, in.Device); err != nil {
@@ -266,7 +294,17 @@ func certRevoke(e *env) *cobra.Command {
 			}
 		}
 		return answerOf(r.api().RevokeCertificates(ctx, r.org, in)).print(e, func(h client.Revocation) error {
-			if file == "" && in.Fingerprint == "" && (h.Certificates == 0 || h.Outside > 0 && in.Serial == "") {
+			single := in.Serial+in.Fingerprint != ""
+			if single && h.Devices == 0 {
+				e.notePlace()
+			}
+			if single && h.Certificates == 0 {
+				e.note("That certificate was revoked before in this organisation.")
+			}
+			if single && in.Reason == "key-compromise" {
+				e.note("Its holder's other certificates stay valid, even with the same key. To revoke them all, use --device or --user.")
+			}
+			if !single && (h.Certificates == 0 || h.Outside > 0) {
 				e.note("Of your own CA, this covers the certificates that clients have signed in with. For others, use --file or its revocation list.")
 			}
 			return e.facts("Revoked", strconv.FormatInt(h.Certificates, 10), "Of devices", strconv.FormatInt(h.Devices, 10))
@@ -276,7 +314,7 @@ func certRevoke(e *env) *cobra.Command {
 
 func certRevoked(e *env) *cobra.Command {
 	var q client.ListRevokedCertificatesQuery
-	c := newCommand("revoked", "List the revoked certificates that KeepMQ did not issue", args(0, 0))
+	c := newCommand("revoked", "List the revoked certificates that KeepMQ did not issue, or has no record of", args(0, 0))
 	pageFlags(c, &q.Limit, &q.After)
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		found := listOf(r.pagedAPI().ListRevokedCertificates(ctx, r.org, q))

@@ -72,6 +72,11 @@ func TestRevocationsSurviveRestore(t *testing.T) {
 	d.Keepmq("Last backup", "backup", "create", "--to", usb)
 	before := backupPlace(d).Backups[0].Format(time.RFC3339Nano)
 
+	var both []byte
+	for _, name := range []string{"ann", "bob"} {
+		both = append(both, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: all[name].Certificate[0]})...)
+	}
+	inOrg("more than one client's", "cert", "revoke", "--file", d.File("both.pem", string(both)), "--reason", "key-compromise", "--yes")
 	inOrg("Revoked: +1", "cert", "revoke", "--user", "bob", "--reason", "key-compromise", "--yes")
 	inOrg("Revoked: +1", "cert", "revoke", "--file", "p2.pem", "--reason", "key-compromise", "--yes")
 	d.Keepmq("Last backup", "backup", "create")

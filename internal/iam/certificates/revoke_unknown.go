@@ -1,0 +1,77 @@
+package certificates
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// AnyKey as the Key of a Revocation revokes whichever certificate has its Serial, also one that a restore has forgotten.
+const AnyKey = "any"
+
+// exactKey returns the key by which v narrows its certificates, or "".
+func (v Revocation) exactKey() string {
+	if v.Key == AnyKey {
+		return ""
+	}
+	return v.Key
+}
+
+// checkEffective refuses the revocation of one certificate if that might go on connecting.
+func (r *Service) checkEffective(ctx context.Context, v Revocation, p revocationPlan) error {
+	switch {
+	case v.Fingerprint != "":
+		return r.checkFingerprint(ctx, v)
+	case v.Serial == "" || p.total().Devices > 0:
+		return nil
+	case v.Key != "":
+		if p.outside.Certificates > 0 {
+			warning.From(ctx).Add("no device or user of " + string(v.Org) + " is known to use this certificate, and the revocation holds only in this organisation")
+		}
+		return nil
+	case p.total().Certificates > 0:
+		return nil
+	}
+	const q = `SELECT EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = $2)
+		OR EXISTS (SELECT 1 FROM (` + ca.RevokedSerials + `) AS revoked WHERE serial = $2)`
+	revoked, err := store.Value[bool](ctx, r.core.DB, q, v.Org, v.Serial)
+	if err != nil || revoked {
+		return err
+	}
+	return errs.E(errs.NotFound, "serial: no such certificate is in use in organisation %s, so nothing was revoked. Is that the right one? "+
+		"If it was never used there, or a restore has forgotten it, run keepmq cert revoke with --file, or with --serial and --unknown", v.Org)
+}
+
+// checkFingerprint refuses a fingerprint that is not registered, if clients have other certificates than registered ones.
+// Their fingerprints are not stored, and would not identify them: see Outside.
+func (r *Service) checkFingerprint(ctx context.Context, v Revocation) error {
+	const q = `SELECT EXISTS (SELECT 1 FROM registered_certificate WHERE org = $1 AND fingerprint = $2),
+		EXISTS (SELECT 1 FROM device_certificate WHERE org = $1)
+		OR EXISTS (SELECT 1 FROM outside_certificate c WHERE org = $1 AND NOT EXISTS (SELECT 1 FROM registered_certificate g
+			WHERE g.org = c.org AND g.type = c.type AND g.device = c.device AND g.serial = c.serial))`
+	var registered, hasOthers bool
+	err := store.Row(ctx, r.core.DB, q, v.Org, v.Fingerprint).Scan(&registered, &hasOthers)
+	if err != nil || registered {
+		return err
+	}
+	if hasOthers {
+		return errs.E(errs.NotFound, "fingerprint: it is not registered in organisation %s, so nothing was revoked. "+
+			"Revoke a certificate of KeepMQ or of your own CA with --file, --serial or --device", v.Org)
+	}
+	warning.From(ctx).Add("this fingerprint is not registered in " + string(v.Org) + ", so the revocation only keeps it from being registered there")
+	return nil
+}
+
+// revokeReadmitted revokes a forgotten certificate of ours that Readmit has accepted just before its revocation was stored.
+func (r *Service) revokeReadmitted(ctx context.Context, a iam.Actor, v Revocation) error {
+	issued, _, err := r.core.Issuer.Count(ctx, v.Scope)
+	if err != nil || issued == 0 {
+		return iam.Outage.Wrap(err)
+	}
+	_, err = r.Revoke(ctx, a, v)
+	return err
+}
