@@ -15,10 +15,16 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // sharing runs a test with two brokers of a cluster. The first has the engine.
 func sharing(t *testing.T, run func(t *testing.T, leader, other *world)) {
+	sharingThrough(t, func(e engine.Managed) engine.Managed { return e }, run)
+}
+
+// sharingThrough is sharing with a layer between each broker and its link to the engine.
+func sharingThrough(t *testing.T, layer func(engine.Managed) engine.Managed, run func(t *testing.T, leader, other *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		store, log := remotetest.Open(t), slog.New(slog.DiscardHandler)
 		var host *sessionlink.Host
@@ -39,7 +45,7 @@ func sharing(t *testing.T, run func(t *testing.T, leader, other *world)) {
 					return near, nil
 				}})
 			t.Cleanup(func() { _ = sessions.Close() })
-			w.dir, w.eng = nodes[0].dir, sessions
+			w.dir, w.eng = nodes[0].dir, layer(sessions)
 			w.serve(func(c *Config) {
 				graceful(c)
 				c.Shared, c.Local = true, func(auth.OrgID) bool { return i == 0 }

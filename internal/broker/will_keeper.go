@@ -36,6 +36,9 @@ func (w Wills) Claim(ctx context.Context, e engine.Engine, k engine.Claim) (engi
 	if err != nil && old != nil {
 		b.schedule(old)
 	}
+	if err == nil && old != nil && !old.settled && mayStillFail(claimed) {
+		claimed.Session = &replacing{Session: claimed.Session, engine: e, claim: k, earlier: old}
+	}
 	return claimed, err
 }
 
@@ -47,6 +50,9 @@ func (d *delayedWill) precedes(k engine.Claim) bool {
 
 // Close is s.Close. It then schedules the will, which may be nil, if c keeps it.
 func (w Wills) Close(ctx context.Context, s engine.Session, will *engine.Will, c engine.Close) error {
+	if home, ok := s.(*replacing); ok && c.Refused {
+		return w.closeRefused(ctx, home, c)
+	}
 	if will == nil || !c.KeepWill {
 		return s.Close(ctx, c)
 	}

@@ -335,6 +335,8 @@ type Close struct {
 	KeepWill bool // the connection ended without DISCONNECT 0x00: the will is still to be published
 	// Cut says that the server ended the connection by stopping or failing. Its will is kept as after a crash.
 	Cut bool `cbor:",omitempty"`
+	// Refused says that the claim has failed in another partition. The will that it has replaced is to be kept.
+	Refused bool `cbor:",omitempty"`
 	// Requeues announces calls of Requeue, and then one of MarkUnsaved. New messages with QoS 0 wait
 	// for that, up to a second, so that the queue has them in order. Nothing is delivered after Close.
 	Requeues bool `cbor:",omitempty"`

@@ -227,13 +227,13 @@ func (s *session) Close(ctx context.Context, c engine.Close) error {
 func (s *session) abandon(ctx context.Context) {
 	s.mu.Lock()
 	why := s.lost
-	c := engine.Close{Expiry: s.claim.Expiry, KeepWill: s.established}
+	c := engine.Close{Expiry: s.claim.Expiry, KeepWill: s.established, Refused: !s.established}
 	s.mu.Unlock()
 	switch {
 	case errors.Is(why, engine.ErrEnded):
 		c.Expiry = 0
 	case errors.Is(why, engine.ErrDropped):
-		c.KeepWill = false
+		c.KeepWill, c.Refused = false, false
 	case !errors.Is(why, engine.ErrTakenOver):
 		c.Cut = true
 	}
