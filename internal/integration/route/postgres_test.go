@@ -67,6 +67,7 @@ func TestIntoPostgres(t *testing.T) {
 		"restore": {"", restoredPartitions},
 		"tail":    {trigger(`IF NEW.payload = '-1' THEN RAISE 'unknown meter'; END IF`), refusedTail},
 		"rewind":  {"", rewound},
+		"regions": {"", superseded},
 	} {
 		t.Run(name, func(t *testing.T) {
 			db := table{fixture: start(t)}
@@ -149,6 +150,28 @@ func addedColumn(db table) {
 	db.exec(`ALTER TABLE messages ADD payload_bytes bytea`)
 	db.retry("out")
 	db.await("out", func(s delivery.Status) bool { return s.Failed == 0 && s.Delivered == 1 })
+}
+
+// The statement does what the first write of a promoted standby does.
+func superseded(db table) {
+	db.publish(meter1, numbers(0, 5)...)
+	db.await("out", idle)
+	db.exec(`UPDATE keepmq_routes SET writer = 'west', epoch = split_part(epoch, '-', 1) || '-zzzzzzzzzzz', retried = 7`)
+	db.publish(meter1, "5")
+	stopped := func(s delivery.Status) bool { return strings.Contains(s.Error, "has taken over the destination") }
+	db.await("out", stopped)
+	db.stop()
+	db.run(db.cfg)
+	db.await("out", stopped)
+	db.holds(numbers(0, 5)...)
+
+	for _, paused := range []bool{true, false} {
+		db.must(db.SetPaused(db.t.Context(), db.owner, ours, "out", paused))
+	}
+	if s := db.await("out", idle); s.Resent != 0 || s.Dropped() != 0 {
+		db.t.Errorf("status %+v", s)
+	}
+	db.holds(numbers(0, 6)...)
 }
 
 // The connection survives here, as it can behind a pooler.

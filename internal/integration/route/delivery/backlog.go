@@ -79,9 +79,7 @@ func (w *worker) claim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !restored.IsZero() {
-		w.epoch += "-" + strconv.FormatInt(restored.UnixMicro(), 36)
-	}
+	w.epoch = epochOf(m, restored)
 	return nil
 }
 

@@ -196,6 +196,9 @@ func (w *worker) begin(ctx context.Context) (Stage, error) {
 }
 
 func (w *worker) connect(ctx context.Context) error {
+	if w.isSuperseded() { // opening it again would fence the other server
+		return errSuperseded
+	}
 	w.dest = w.reopened
 	if w.dest == nil {
 		w.dest = w.job.Connect(w.partition)
@@ -206,6 +209,9 @@ func (w *worker) connect(ctx context.Context) error {
 	})
 	if err != nil {
 		return err
+	}
+	if w.isSuperseded() {
+		return errSuperseded
 	}
 	w.opened = time.Now()
 	w.checkPosition()
