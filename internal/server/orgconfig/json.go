@@ -74,7 +74,7 @@ func nextNode(decoder *json.Decoder) *yaml.Node {
 }
 
 // needsQuotes matches texts that the library would write in a form that does not read back the same, here or in YAML 1.1.
-var needsQuotes = regexp.MustCompile(`^\s|\n\n$|[\x{85}\x{2028}\x{2029}]|^(?i:<<|yes|no|on|off)$`)
+var needsQuotes = regexp.MustCompile(`^\s|\n\n$|[\x{85}\x{2028}\x{2029}]|^(?i:<<|y|n|yes|no|on|off)$|^[-+]?\d[\d_]*(:[0-5]?\d)+(\.\d*)?$`)
 
 func stringNode(text string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}

@@ -62,6 +62,9 @@ func referenceOf(file string, n *yaml.Node) (reference, bool) {
 		r.name = strings.ReplaceAll(r.name, `\`, "/")
 		if !absolutePath.MatchString(r.name) {
 			r.name = path.Join(path.Dir(file), r.name)
+			if strings.HasPrefix(file, "//") { // a Windows share, whose second slash Join removes
+				r.name = "/" + r.name
+			}
 		}
 	}
 	return r, r.source == fromEnv || r.source == fromFile

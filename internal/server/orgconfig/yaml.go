@@ -66,6 +66,10 @@ func explainSyntax(text string, err error) error {
 		line++ // the library counts these from 0
 		message += "; inside brackets, put a text with {, [ or a comma in quotes"
 	}
+	if parts[2] == "did not find expected key" || parts[2] == "did not find expected '-' indicator" {
+		line++ // as above
+		message += "; check the indentation from this line on"
+	}
 	if at := bareTemplate.FindStringIndex(text); at != nil {
 		message += fmt.Sprintf("; put the text that begins with { in line %d in quotes", strings.Count(text[:at[1]], "\n")+1)
 	}
