@@ -16,6 +16,9 @@ import (
 // (cACompromise); what it has signed is then superseded: those keys are still good.
 const reasonAuthority = 2
 
+var errNoSuccessor = errs.E(errs.Conflict, "this would leave no authority to sign with, and the root key is offline. "+
+	"Have its owner sign the next issuing authority first: keepmq ca request. Then revoke each former one by its serial number")
+
 // A Fall is what is worth nothing when an authority is revoked: it, and all that it
 // has signed, and what that has.
 type Fall struct {
@@ -46,7 +49,11 @@ func (c *CA) Falls(ctx context.Context, serial string) (Fall, error) {
 		if err != nil {
 			return Fall{}, err
 		}
-		return c.falls(ctx, tx, s, serial)
+		f, err := c.falls(ctx, tx, s, serial)
+		if err == nil && f.Replaced && s.rootAway && c.from == nil { // a copy never has the key
+			err = errNoSuccessor
+		}
+		return f, err
 	})
 	return f, errs.While("look what falls with the authority", err)
 }
@@ -104,7 +111,7 @@ func (c *CA) revokeAuthority(ctx context.Context, by audit.Event, serial string,
 			return err
 		}
 		if f.Replaced && s.rootAway {
-			return errs.E(errs.Conflict, "this would leave no authority to sign with, and the root key is offline. Have its owner sign the next issuing authority first: keepmq ca request")
+			return errNoSuccessor
 		}
 		authority, rest := reason, reason
 		if reason == 1 {

@@ -6,7 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 	"time"
 
 	seal "filippo.io/age"
@@ -29,7 +33,7 @@ const (
 )
 
 func caRoot(e *env) *cobra.Command {
-	return group("root", "Keep the root key offline", caRootExport(e))
+	return group("root", "Keep the root key offline", caRootExport(e), caRootCheck(e), caRootPassphrase(e))
 }
 
 func caRootExport(e *env) *cobra.Command {
@@ -41,12 +45,15 @@ func caRootExport(e *env) *cobra.Command {
 	c.Flags().BoolVar(&keep, "keep", false, "the server keeps its copy")
 	c.Flags().BoolVar(&fromStdin, "passphrase-stdin", false, "read the passphrase from standard input")
 	return e.withServer(c, func(ctx context.Context, r *remote, a []string) error {
-		pass, err := e.secret(fromStdin, passphraseVariable, "new passphrase")
+		if _, err := os.Lstat(a[0]); err == nil {
+			return hint("choose another name", "%s exists already", a[0])
+		}
+		pass, err := e.newSecret(fromStdin, passphraseVariable, "new passphrase")
 		if err != nil {
 			return err
 		}
-		if len(pass.Reveal()) < passphraseLeast {
-			return hint("try several unrelated words", "the passphrase needs %d characters", passphraseLeast)
+		if err := checkNewPassphrase(pass); err != nil {
+			return err
 		}
 		me, err := seal.GenerateX25519Identity()
 		if err != nil {
@@ -139,9 +146,26 @@ func caInstall(e *env) *cobra.Command {
 	})
 }
 
+// sealRoot returns the content of a root's file. That takes about a second.
+func sealRoot(root []byte, pass secret.String) ([]byte, error) {
+	to, err := seal.NewScryptRecipient(pass.Reveal())
+	if err != nil {
+		return nil, err
+	}
+	var sealed bytes.Buffer
+	lines := armor.NewWriter(&sealed)
+	w, err := seal.Encrypt(lines, to)
+	if err != nil {
+		return nil, err
+	}
+	_, err = w.Write(root)
+	err = errors.Join(err, w.Close(), lines.Close())
+	return sealed.Bytes(), err
+}
+
 // writeRoot writes a file that was not there, and returns when it is on the disk.
 func writeRoot(name string, root []byte, pass secret.String) error {
-	to, err := seal.NewScryptRecipient(pass.Reveal())
+	sealed, err := sealRoot(root, pass)
 	if err != nil {
 		return err
 	}
@@ -149,16 +173,27 @@ func writeRoot(name string, root []byte, pass secret.String) error {
 	if err != nil {
 		return err
 	}
-	lines := armor.NewWriter(f)
-	w, err := seal.Encrypt(lines, to)
-	if err == nil {
-		_, err = w.Write(root)
-		err = errors.Join(err, w.Close(), lines.Close(), f.Sync())
+	_, err = f.Write(sealed)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return errors.Join(fmt.Errorf("write %s: %w", name, err), os.Remove(name))
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", name, err)
+	return syncFolderOf(name)
+}
+
+// syncFolderOf makes the name of a new file outlast a power cut, where the system can.
+func syncFolderOf(name string) error {
+	if runtime.GOOS == "windows" {
+		return nil
 	}
-	return nil
+	folder, err := os.Open(filepath.Dir(name))
+	if err != nil {
+		return err
+	}
+	err = folder.Sync()
+	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) { // as on some network shares
+		err = nil
+	}
+	return errors.Join(err, folder.Close())
 }
 
 func readRoot(name string, pass secret.String) ([]byte, error) {
@@ -166,13 +201,20 @@ func readRoot(name string, pass secret.String) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !bytes.Contains(text, []byte(armor.Footer)) {
+		return nil, hint("use a copy; if the export was interrupted, the server still has the key",
+			"%s is empty, cut short, or not from keepmq ca root export", name)
+	}
 	with, err := seal.NewScryptIdentity(pass.Reveal())
 	if err != nil {
 		return nil, err
 	}
 	root, err := unseal(text, with)
+	if _, wrong := errors.AsType[*seal.NoIdentityMatchError](err); wrong {
+		return nil, hint("check the passphrase", "the passphrase does not open %s", name)
+	}
 	if err != nil {
-		return nil, hint("check the passphrase", "%s cannot be opened: %v", name, err)
+		return nil, hint("try a copy of the file", "%s cannot be opened: %v", name, err)
 	}
 	return root, nil
 }

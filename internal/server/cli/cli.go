@@ -27,6 +27,8 @@ type env struct {
 	errw   *terminal.Writer
 	getenv func(string) string
 
+	interrupted <-chan struct{} // closed by Ctrl-C
+
 	// Flags that every command has.
 	json       bool
 	org        string

@@ -159,7 +159,7 @@ func (x *clusterCommands) balance() *cobra.Command {
 }
 
 func (x *clusterCommands) remove() *cobra.Command {
-	return &cobra.Command{
+	c := &cobra.Command{
 		Use: "remove NODE", Aliases: []string{"delete"}, Short: "Remove a node for good, by its number or address", Args: args(1, 1),
 		RunE: x.connected(func(ctx context.Context, c *cluster.Client, a []string) error {
 			before, err := c.Status(ctx)
@@ -175,12 +175,20 @@ func (x *clusterCommands) remove() *cobra.Command {
 			}
 			absent := func(n health.Node) bool { return named(n) && n.State != health.Up }
 			if before.Standby != nil && slices.ContainsFunc(before.Standby.Nodes, absent) {
-				x.note("That node may have changes that no other has; %s", exportStopped)
+				x.note("If that node was in the primary at a promotion, it may have changes that no other has; %s", exportStopped)
 			}
 			return x.answer(map[string]any{"removed": a[0]},
 				"Node %s has left the cluster. Erase its data folder: it holds the master key. Then run: keepmq key rotate", a[0])
 		}),
 	}
+	yes := yesFlag(c)
+	runFirst(c, func(_ context.Context, a []string) error {
+		if !x.asks(*yes) {
+			return nil
+		}
+		return x.confirmed("Remove node "+a[0]+"?", "nothing was removed")
+	})
+	return c
 }
 
 func (x *clusterCommands) allow() *cobra.Command {

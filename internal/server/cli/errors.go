@@ -169,6 +169,9 @@ func remoteAdvice(e *client.Error) string {
 		if strings.Contains(e.Error(), "is a standby") {
 			return "point the server's name at that region, or sign in at its address"
 		}
+		if strings.Contains(e.Error(), "is not on this server") {
+			return "sign the next issuing authority with the root's file: keepmq ca request, ca sign and ca install"
+		}
 		return "try again in a moment"
 	case 500:
 		return "the server's log says more under request " + strings.TrimPrefix(printable(e.Instance), "urn:uuid:")

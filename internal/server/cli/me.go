@@ -75,6 +75,10 @@ func mePassword(e *env) *cobra.Command {
 	c.Long = "Asks for the current password, if you have one, and the new one. Without a terminal both come\n" +
 		"on standard input, one on each line: the current one, which may be empty, and the new one."
 	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		// If this request fails, so does the next one, with the better reason.
+		if me, err := r.api().GetMe(ctx); err == nil && me.Kind == "person" && me.Email+me.EmailPending == "" {
+			return hint("keepmq me set --email ADDRESS", "set your e-mail address first: you sign in with it and the password")
+		}
 		present, fresh, err := e.twoSecrets("Current password (empty if you have none)", "New password")
 		if err != nil {
 			return err

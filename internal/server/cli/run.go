@@ -11,6 +11,7 @@ import (
 // the exit code. It ends early when ctx does.
 func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) int {
 	e := newEnv(in, out, errw)
+	e.interrupted = ctx.Done()
 	defer func() { _, _ = e.out.Flush(), e.errw.Flush() }() // nowhere is left to report a failure
 	cmd := root(e)
 	e.line = e.withoutMailJoiners(cmd, args)

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -37,6 +39,50 @@ func (e *env) secret(fromStdin bool, variable, what string) (secret.String, erro
 	return secret.New(line), nil
 }
 
+// newSecret is secret for one that is being chosen.
+func (e *env) newSecret(fromStdin bool, variable, what string) (secret.String, error) {
+	if fromStdin || e.getenv(variable) == "" {
+		if s, asked, err := e.askTwice(what); asked {
+			return s, err
+		}
+	}
+	return e.secret(fromStdin, variable, what)
+}
+
+// askTwice is ask for a new secret, in which nobody would notice a typing mistake.
+func (e *env) askTwice(what string) (s secret.String, asked bool, err error) {
+	s, asked, err = e.ask(what)
+	if !asked || err != nil {
+		return s, asked, err
+	}
+	again, _, err := e.ask(what + " again")
+	if err == nil && again.Reveal() != s.Reveal() {
+		err = hint("run the command again", "the %s was not the same twice, so nothing was changed", strings.ToLower(what))
+	}
+	return s, true, err
+}
+
+// readHidden reads a line from a terminal without echo. The program catches Ctrl-C, so the read would go on after it.
+func (e *env) readHidden(fd int) ([]byte, error) {
+	before, err := term.GetState(fd)
+	if err != nil {
+		return nil, err
+	}
+	var line []byte
+	read := make(chan error, 1)
+	go func() {
+		var err error
+		line, err = term.ReadPassword(fd)
+		read <- err
+	}()
+	select {
+	case err := <-read:
+		return line, err
+	case <-e.interrupted:
+		return nil, errors.Join(context.Canceled, term.Restore(fd, before))
+	}
+}
+
 // ask asks a person at a terminal, without showing what is typed.
 func (e *env) ask(what string) (s secret.String, asked bool, err error) {
 	f, ok := e.in.(*os.File)
@@ -44,7 +90,7 @@ func (e *env) ask(what string) (s secret.String, asked bool, err error) {
 		return secret.String{}, false, nil
 	}
 	fmt.Fprintf(e.errw, "%s: ", what)
-	b, err := term.ReadPassword(int(f.Fd()))
+	b, err := e.readHidden(int(f.Fd()))
 	fmt.Fprintln(e.errw)
 	if err != nil {
 		return secret.String{}, true, fmt.Errorf("read the %s: %w", what, err)
@@ -53,7 +99,7 @@ func (e *env) ask(what string) (s secret.String, asked bool, err error) {
 }
 
 // twoSecrets reads two secrets: asked for at a terminal, else one on each line of
-// standard input. The first may be empty.
+// standard input. The first may be empty, and the second is a new one.
 func (e *env) twoSecrets(first, second string) (a, b secret.String, err error) {
 	a, b, _, err = e.threeSecrets(first, second)
 	return a, b, err
@@ -65,7 +111,7 @@ func (e *env) threeSecrets(first, second string) (a, b, third secret.String, err
 		if err != nil {
 			return a, b, third, err
 		}
-		b, _, err = e.ask(second)
+		b, _, err = e.askTwice(second)
 		return a, b, third, err
 	}
 	in := bufio.NewReader(io.LimitReader(textfile.Reader(e.in), 4096))

@@ -3,8 +3,10 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -68,8 +70,14 @@ func WaitingForKey(data string) error {
 	return errs.E(errs.Unavailable, "the server is waiting for its key service: %s", why)
 }
 
-// CheckKeyService reports whether this process can unlock the master key, if a key service protects it.
+// CheckKeyService reports whether this process can unlock the master key, if a key service protects it, and whether that key is missing.
 func CheckKeyService(ctx context.Context, c config.Config) error {
+	key := filepath.Join(c.Data, keyring.MasterName)
+	_, noKey := os.Stat(key)
+	_, noRoots := os.Stat(filepath.Join(c.Data, trustFiles[0])) // which the first start writes
+	if errors.Is(noKey, os.ErrNotExist) && noRoots == nil {
+		return fmt.Errorf("the master key is missing, so the server will not start; put back %s from your copy", key)
+	}
 	if p, err := keyring.ReadProtection(c.Data); err != nil || p.Kind == keyring.File {
 		return nil //nolint:nilerr // the configuration may be for a folder that is not there yet
 	}

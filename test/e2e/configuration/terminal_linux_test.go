@@ -54,3 +54,16 @@ func TestQuestionsNameTheOrganisationAndTheServer(t *testing.T) {
 	x.run("group devices g", success, "pump +a")
 	x.atTerminal("job create delete --type pump --wait", "yes", `(?s)Really delete 1 device \(pump:a\).*1 of 1`)
 }
+
+// age (issue 39), WeeChat (issue 1109) and Solana (issue 7194) asked only once.
+func TestNewPassphrasesAreAskedTwice(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t)
+	const mistyped, refusal = "seven green lmaps\nseven green lamps", "not the same twice"
+	x.atTerminal("ca root export root.age", mistyped, refusal)
+	x.run("ca show", success, `root .* here`)
+	x.atTerminal("ca root passphrase "+x.File("old.age", ""), "current\n"+mistyped, refusal)
+	x.atTerminal("me password", "", "me set --email")
+	x.run("me set --email ann@example.com", success, "")
+	x.atTerminal("me password", "\n"+mistyped, refusal)
+}
