@@ -69,3 +69,17 @@ groups:
         annotations:
           summary: The cluster at {{ $labels.instance }} needs attention
           description: Run keepmq cluster status on any node for the cause and the remedy.
+      - alert: KeepMQStandbyBehind
+        expr: keepmq_standby_lag_seconds > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The standby of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind
+          description: A disaster would lose that much. Run keepmq cluster status on any node for the cause.
+      - alert: KeepMQStandbyLagUnknown
+        expr: max by (job) (last_over_time(keepmq_standby_lag_seconds[1d])) unless max by (job) (keepmq_standby_lag_seconds)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The standby's lag is no longer reported
+          description: Run keepmq cluster status on any node. This alert ends after a day, also if you have removed the standby.

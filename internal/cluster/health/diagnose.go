@@ -115,7 +115,7 @@ func (c *Cluster) diagnosePlacement() {
 		c.add(false, "wait for that to finish before you stop a node", "groups are being copied or moved: %s", List(moving))
 	}
 	if len(short) > 0 {
-		c.add(false, "if this lasts, add a node or free some disk", "groups have too few replicas: %s", List(short))
+		c.add(false, "start any node that is down; if this lasts, add a node or free some disk", "groups have too few replicas: %s", List(short))
 	}
 }
 

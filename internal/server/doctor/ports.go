@@ -1,11 +1,13 @@
 package doctor
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -101,6 +103,10 @@ func ready(ctx context.Context, listen string, t *tls.Config) Finding {
 		return bad(about, err.Error(), "")
 	}
 	defer res.Body.Close()
+	reason, _ := io.ReadAll(io.LimitReader(res.Body, 4096)) // the status is enough without it
+	if bytes.Contains(reason, []byte("is a standby")) {
+		return good(about, "is a standby, and so serves no clients")
+	}
 	if res.StatusCode != http.StatusOK {
 		return bad(about, "is not ready", "its log says why: it needs its database, its data folder and, in a cluster, the other nodes")
 	}

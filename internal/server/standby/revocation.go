@@ -19,7 +19,7 @@ func mayRevoke(action string) bool {
 	switch action {
 	case "cluster.init", "cluster.invite", "cluster.join", "cluster.place", "cluster.balance", "cluster.address",
 		"cluster.switch", "cluster.resume", "cluster.promote", "cluster.former.export", "cluster.former.discard", "org.failover",
-		"device.register", "alarm.clear", "history.import", "certificate.sign":
+		"device.register", "alarm.clear", "history.import", "certificate.sign", "certificate.issue", "certificate.readmit", "enrolment.use", "state.set":
 		return false
 	}
 	return true

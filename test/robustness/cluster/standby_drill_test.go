@@ -76,6 +76,7 @@ func TestDrillOfAStandby(t *testing.T) {
 		must(t, absent(filepath.Join(n.data, "cluster/drill")))
 	}
 	primary.refuses("east", "drill", "east")
+	west[0].doctorSays("ok +server: is a standby")
 	for _, n := range []*node{primary, west[0], west[1]} { // one of them fetches from the other
 		check(n)
 	}
