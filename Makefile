@@ -5,7 +5,9 @@ export CGO_ENABLED ?= 0
 DATA ?= data
 
 # Every target gets the same flags, so that they share compiled packages.
-export GOFLAGS := $(shell scripts/goflags) $(GOFLAGS)
+# A nested make must not add them again: see scripts/goflags.
+OWN_GOFLAGS := $(shell scripts/goflags)
+export GOFLAGS := $(if $(findstring $(OWN_GOFLAGS),$(GOFLAGS)),,$(OWN_GOFLAGS) )$(GOFLAGS)
 BUILD = $(GO) build -buildvcs=auto -ldflags '-s -w'
 
 # RUN runs a part of the suite; PKG limits it to some folders. Property tests draw the same cases in every run.

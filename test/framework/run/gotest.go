@@ -136,7 +136,7 @@ func (s step) environment() []string {
 		env = append(env, "GOGC=300") // fewer collections save CPU time
 	}
 	if s.race {
-		env = append(env, raceEnvironment...)
+		env = append(env, raceEnvironment()...)
 	}
 	return env
 }

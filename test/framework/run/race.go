@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 )
 
@@ -28,8 +29,14 @@ var raceFlags = []string{
 	"-gcflags=modernc.org/sqlite/lib=-dwarf=false -race=false",
 }
 
-// raceEnvironment goes with raceFlags.
-var raceEnvironment = []string{"CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0"}
+// packageFlags matches the -gcflags for some packages in the output of scripts/goflags.
+var packageFlags = regexp.MustCompile(`'-gcflags=[^=' ]*/[^']*'|-gcflags=[^=' ]*/\S*`)
+
+// raceEnvironment goes with raceFlags. Those override the -gcflags in GOFLAGS, whose patterns would only slow the go command down.
+func raceEnvironment() []string {
+	flags := packageFlags.ReplaceAllString(os.Getenv("GOFLAGS"), "")
+	return []string{"CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0", "GOFLAGS=" + flags}
+}
 
 // detectorFailure is in the output when the race detector stops a test program because a check of its
 // own state fails. That happens very rarely, and says nothing about the code under test.
@@ -38,7 +45,7 @@ const detectorFailure = "ThreadSanitizer: CHECK failed"
 // vet checks all code, tests too, in the build that includes PKCS#11.
 func vet() error {
 	cmd := command(goProgram(), slices.Concat([]string{"vet"}, raceFlags, []string{"./..."})...)
-	cmd.Env = append(os.Environ(), raceEnvironment...)
+	cmd.Env = append(os.Environ(), raceEnvironment()...)
 	return cmd.Run()
 }
 
