@@ -38,7 +38,7 @@ func cluster(ctx context.Context, data string) (all []Finding) {
 		all = append(all, grade(about, p.What, p.Remedy))
 	}
 	if all == nil {
-		all = append(all, good(about, fmt.Sprintf("all %d nodes are up to date", len(s.All()))))
+		all = append(all, good(about, fmt.Sprintf("all %d nodes are up to date", len(s.All())-len(s.Brokers))))
 	}
 	return all
 }

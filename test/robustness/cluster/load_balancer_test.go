@@ -107,8 +107,20 @@ func (n *node) checkProbesWhileStopping() {
 	defer nc.Close()
 
 	n.signal(syscall.SIGTERM)
-	await(n.t, "a node that stops says so", func() error { return matches("^503 .*stopping", n.askProbe("/readyz")) })
-	must(n.t, matches("^200 ok", n.askProbe("/healthz")))
+	// If the node leads control, a connection that arrives just as it resigns is closed.
+	n.awaitProbe("/readyz", "^503 .*stopping")
+	n.awaitProbe("/healthz", "^200 ok")
+}
+
+func (n *node) awaitProbe(path, want string) {
+	n.t.Helper()
+	await(n.t, "a node that stops answers "+path, func() error {
+		answer, err := n.clientOf(n.ports()).Request(http.MethodGet, path, "")
+		if err != nil {
+			return err
+		}
+		return matches(want, answer)
+	})
 }
 
 // beginMessage sends the header of an event over HTTPS, and returns when the node asks for its body.
