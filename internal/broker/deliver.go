@@ -177,6 +177,19 @@ func (c *conn) mayReadQueueLocked() bool {
 	return c.mayPullLocked()
 }
 
+// postponeRead reports whether a SUBSCRIBE has begun while the pump waited for its turn, and then leaves the read for later.
+// The retained messages that it has queued would otherwise overtake its SUBACK.
+func (c *conn) postponeRead() bool {
+	o := &c.out
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.hold == 0 {
+		return false
+	}
+	o.wake = true
+	return true
+}
+
 // pump sends what the queue holds, as far as the window and the buffer go.
 func (c *conn) pump() {
 	var space []engine.Entry
@@ -195,6 +208,10 @@ func (c *conn) pump() {
 
 		var entries []engine.Entry
 		c.turn.Lock()
+		if c.postponeRead() {
+			c.turn.Unlock()
+			continue
+		}
 		room, err := c.takeReadSlots(room)
 		if err == nil {
 			space = slices.Grow(space, room)
