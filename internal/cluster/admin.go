@@ -73,6 +73,8 @@ func (c *Cluster) serveNode(_ context.Context, from uint64, nc net.Conn) {
 	switchRegion.Handle(&m, c.switchRegion)
 	checkTakeover.Handle(&m, c.checkTakeover)
 	promoteRegion.Handle(&m, c.promote)
+	promiseEpoch.Handle(&m, func(_ context.Context, epoch uint64) (none, error) { return none{}, c.promises.give(from, epoch) })
+	getTimelines.Handle(&m, func(context.Context, none) (timelines, error) { return c.timelines(), nil })
 	skipEpochCheck.Handle(&m, c.skipEpochCheck)
 	drillRegion.Handle(&m, c.drill)
 	readCheckpoint.Handle(&m, c.sendCheckpoint)

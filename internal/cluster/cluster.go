@@ -91,10 +91,12 @@ type Cluster struct {
 	ownSeed      atomic.Pointer[string] // see claimedAddress
 	seedProblems atomic.Pointer[[]health.Problem]
 
-	stability stability
-	complete  *completeness
-	check     epochCheck
-	hasFormer atomic.Bool // see hasFormerData
+	stability  stability
+	complete   *completeness
+	check      epochCheck
+	promises   *promises
+	rolledBack atomic.Bool // see noteRollback
+	hasFormer  atomic.Bool // see hasFormerData
 
 	editing   sync.Mutex // one change of the roster at a time
 	drilling  sync.Mutex // one drill at a time
@@ -128,6 +130,9 @@ func Open(cfg Config) (_ *Cluster, err error) {
 	}
 	c.isBroker = r.broker(c.id).ID != 0
 	if err := enterEpoch(cfg.Dir, r, c.id); err != nil {
+		return nil, err
+	}
+	if c.promises, err = loadPromises(cfg.Dir); err != nil {
 		return nil, err
 	}
 	c.complete = loadCompleteness(cfg.Dir, r.mostGroups())

@@ -107,6 +107,9 @@ func (c *Cluster) drill(ctx context.Context, region string) (DrillReport, error)
 	if err := v.checkStandby(region); err != nil {
 		return DrillReport{}, err
 	}
+	if err := v.checkNoRollback(c.id); err != nil {
+		return DrillReport{}, err
+	}
 	nodes, err := v.takeoverReplicas(region)
 	if err != nil {
 		return DrillReport{}, err
@@ -125,7 +128,7 @@ func (c *Cluster) drill(ctx context.Context, region string) (DrillReport, error)
 		return DrillReport{}, errs.E(errs.Conflict, "node %d is running a drill already; try again when that has ended", c.id)
 	}
 	defer c.drilling.Unlock()
-	p := v.describePromotion(region, nodes)
+	p := v.describePromotion(region, nodes, c.Now())
 	report := DrillReport{Region: region, Node: c.id, Control: p.Control, Messages: p.Messages, History: p.History}
 	copies := Copies{Kinds: v.kinds(), dir: filepath.Join(c.cfg.Dir, drillName)}
 	copies.fill = func(ctx context.Context, n int, dir string) (group.Stopped, error) {

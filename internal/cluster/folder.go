@@ -27,6 +27,7 @@ const (
 	epochName    = "epoch"         // the Promotion.Epoch of the groups' folders; without it, 0
 	formerName   = "former"        // the groups' folders from before each promotion that this node had no part in
 	completeName = "complete.json" // see completeness
+	promisesName = "promises.json" // see promises
 	removedName  = "removed"       // see rememberRemoval
 )
 

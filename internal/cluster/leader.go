@@ -38,7 +38,7 @@ type Leader struct {
 }
 
 func (c *Cluster) lead(ctx context.Context, n int, l *group.Leader) error {
-	for !c.setClock() || c.unchecked() != nil {
+	for !c.setClock() || c.unchecked() != nil || c.contradictsAPeer() {
 		if !sleep.For(ctx, retryPause) {
 			return nil
 		}

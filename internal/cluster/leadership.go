@@ -36,6 +36,8 @@ func (c *Cluster) tend(ctx context.Context) {
 		}
 		c.cutOff.Store(time.Since(linked) > 3*reportEvery) // by then, the others have noticed a dead leader too
 		c.setClockBy(v)
+		c.noteRollback(v)
+		c.promises.release(v)
 		c.checkEpoch(v)
 		c.complete.advance(v, c.id)
 		now := c.status(v)

@@ -35,11 +35,12 @@ type peer struct {
 // A sighting is the latest news of a node.
 type sighting struct {
 	report
-	contact context.Context // ends when the node stops answering
-	clock   reading
-	asked   time.Time // when a storing node was asked for the report, which may have arrived much later
-	err     error     // why there is no report
-	lost    time.Time // since when there is none
+	contact   context.Context // ends when the node stops answering
+	clock     reading
+	timelines timelines // as of the last comparison
+	asked     time.Time // when a storing node was asked for the report, which may have arrived much later
+	err       error     // why there is no report
+	lost      time.Time // since when there is none
 }
 
 var noContact = func() context.Context {
@@ -125,7 +126,12 @@ func (c *Cluster) watch(p *peer) {
 		before := p.seen.Load()
 		p.seen.Store(&sighting{contact: noContact, err: err, lost: cmp.Or(before.lost, time.Now())})
 		c.noteLeaders()
-		if before.err == nil && p.membership.Err() == nil {
+		if errors.Is(err, errSelfRolledBack) || errors.Is(err, errPeerRolledBack) {
+			if !errors.Is(before.err, err) {
+				c.cfg.Log.Error("two nodes have different histories", "err", c.view(c.roster.get()).checkNoRollback(c.id))
+			}
+			sleep.For(p.membership, rollbackPause)
+		} else if before.err == nil && p.membership.Err() == nil {
 			c.cfg.Log.Warn("lost contact with a node", "node", p.id, "err", err)
 		}
 	}
@@ -138,20 +144,34 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 	defer link.Close()
 	contact, lose := context.WithCancel(p.membership)
 	defer lose()
-	for n := range p.outbox {
-		pumps.Go(func() { c.pump(contact, p, n) })
-	}
-	pumps.Go(func() { p.sendHeartbeats(contact, link) })
+	startPumps := sync.OnceFunc(func() {
+		for n := range p.outbox {
+			pumps.Go(func() { c.pump(contact, p, n) })
+		}
+		pumps.Go(func() { p.sendHeartbeats(contact, link) })
+	})
+	var theirs timelines
+	var compared [2]uint64 // the versions of this node's timelines and of theirs
 	for {
 		asked := time.Now()
 		r, err := c.fetchReport(contact, link)
 		if err != nil {
 			return err
 		}
-		if r.Roster != nil {
+		clock := readingOf(r)
+		if versions := [2]uint64{c.timelineVersion(), r.TimelineVersion}; versions != compared && !c.isBroker {
+			theirs, err = c.fetchTimelines(contact, p.id, link)
+			compared = versions
+		}
+		// A node that has gone back needs the newer roster to know its part, and so the remedy.
+		if r.Roster != nil && (err == nil || errors.Is(err, errSelfRolledBack)) {
 			_ = c.roster.Adopt(r.Roster) // the next report brings it again
 		}
-		if before := p.seen.Swap(&sighting{report: r, contact: contact, clock: readingOf(r), asked: asked}); before.err != nil {
+		if err != nil {
+			return err
+		}
+		startPumps()
+		if before := p.seen.Swap(&sighting{report: r, contact: contact, clock: clock, asked: asked, timelines: theirs}); before.err != nil {
 			c.cfg.Log.Info("in contact with a node", "node", p.id)
 		}
 		c.noteLeaders()

@@ -180,11 +180,11 @@ func (v view) checkLost(names []string) (lost []uint64, err error) {
 	return lost, nil
 }
 
-// bestReplica returns a region's reachable replica of group n that knows of most commits. node is 0 if none has data.
+// bestReplica returns a region's reachable replica of group n with the most complete log. node is 0 if none has data.
 func (v view) bestReplica(n int, region string) (node uint64, best groupReport) {
 	for assigned, g := range v.reports(n) {
 		usable := !g.Empty && !assigned.Damaged && v.byID(assigned.Node).region() == region
-		if usable && (node == 0 || g.Commit > best.Commit) {
+		if usable && (node == 0 || g.HasMoreThan(best.Status)) {
 			node, best = assigned.Node, g
 		}
 	}

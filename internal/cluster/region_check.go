@@ -52,10 +52,18 @@ func (c *Cluster) checkEpoch(v view) {
 			c.check.passed.Store(true)
 		}
 	}
-	c.warnOfWait()
-	if !lapsed || c.unchecked() == nil {
+	if c.rolledBack.Load() {
+		c.check.passed.Store(false) // so that a cut link does not let it serve
 		return
 	}
+	c.warnOfWait()
+	if lapsed && c.unchecked() != nil {
+		c.resignAll()
+	}
+}
+
+// resignAll ends the service of all groups that this node leads.
+func (c *Cluster) resignAll() {
 	for n := range c.replicas {
 		if local := c.replicas[n].Load(); local != nil {
 			local.HandOver(0)
@@ -95,7 +103,7 @@ func (c *Cluster) rememberRemoval() error {
 func (v view) confirmsEpoch(self uint64) bool {
 	others, heard := v.establishedIn(v.otherRegion(v.byID(self).region())), 0
 	for id, s := range v.seen {
-		if id == self || s.err != nil || time.Since(s.asked) > freshNews {
+		if id == self || s.err != nil || time.Since(s.asked) > freshNews || s.ComingEpoch != 0 {
 			continue
 		}
 		if s.Checked && !v.isStandby(id) {
@@ -108,8 +116,11 @@ func (v view) confirmsEpoch(self uint64) bool {
 	return len(others) == 0 || heard > len(others)/2
 }
 
-// unchecked returns an error while the epochCheck keeps this node from leading. Clients may see it.
+// unchecked returns an error while the epochCheck or a rollback keeps this node from leading. Clients may see it.
 func (c *Cluster) unchecked() error {
+	if c.rolledBack.Load() {
+		return errRolledBack
+	}
 	if c.isBroker || c.check.holds() {
 		return nil
 	}
@@ -127,6 +138,9 @@ func (c *Client) Resume(ctx context.Context) error {
 }
 
 func (c *Cluster) skipEpochCheck(ctx context.Context, _ none) (none, error) {
+	if err := c.view(c.roster.get()).checkNoRollback(c.id); err != nil {
+		return none{}, err
+	}
 	if c.unchecked() == nil {
 		return none{}, errs.E(errs.Conflict, "this node is not waiting for a standby; see keepmq cluster status")
 	}

@@ -88,8 +88,10 @@ func enterEpoch(dir string, r *roster, id uint64) error {
 			return fmt.Errorf("set aside the data from before the promotion of region %s: %w", p.Region, err)
 		}
 	}
-	if err := os.RemoveAll(filepath.Join(dir, completeName)); err != nil {
-		return err
+	for _, name := range []string{completeName, promisesName} {
+		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+			return err
+		}
 	}
 	return writeFile(filepath.Join(dir, epochName), strconv.AppendUint(nil, p.Epoch, 10)) // commit point
 }

@@ -75,7 +75,8 @@ func (c *Client) Promote(ctx context.Context, region string) (Promotion, error) 
 }
 
 func (c *Cluster) promote(ctx context.Context, request promotionRequest) ([]byte, error) {
-	r, err := parseRoster(c.roster.Encoded())
+	before := c.roster.get()
+	r, err := parseRoster(before.encode())
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +88,7 @@ func (c *Cluster) promote(ctx context.Context, request promotionRequest) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	p := v.describePromotion(region, chosen)
+	p := v.describePromotion(region, chosen, c.Now())
 	state, err := c.checkTakeovers(ctx, p.Nodes, false)
 	if err != nil {
 		return nil, err
@@ -104,8 +105,8 @@ func (c *Cluster) promote(ctx context.Context, request promotionRequest) ([]byte
 	}
 	if !request.DryRun {
 		r.promote(p, chosen)
-		if err := c.roster.beginEpoch(r); err != nil {
-			return nil, errs.E(errs.Unavailable, "this node cannot write to its data folder: %v", err)
+		if err := c.commitPromotion(ctx, before, r); err != nil {
+			return nil, err
 		}
 	}
 	return json.Marshal(p)
@@ -119,6 +120,9 @@ func (c *Cluster) checkPromotion(v view, region string) error {
 	}
 	if c.isBroker || v.byID(c.id).region() != region {
 		return errs.E(errs.Invalid, "run this on a storing node of region %s", region)
+	}
+	if v.firstWith(errSelfRolledBack).ID != 0 {
+		return v.checkNoRollback(c.id)
 	}
 	majorities := 0
 	for n := range v.allGroups() {
@@ -162,12 +166,15 @@ func (v view) takeoverReplicas(region string) (nodes []uint64, _ error) {
 	return nodes, nil
 }
 
-func (v view) describePromotion(region string, chosen []uint64) Promotion {
-	p := Promotion{Previous: v.Promotion.Epoch, Region: region, At: time.Now().UTC().Truncate(time.Millisecond)}
-	p.Epoch = max(p.Previous+1, uint64(p.At.UnixMilli())) // if both regions are promoted, the later one wins
+// describePromotion chooses an epoch above all that the region's nodes have promised. Two regions that cannot reach each
+// other share nothing but the time, so that orders their promotions: now is the last one that all nodes agreed on, counted onwards.
+func (v view) describePromotion(region string, chosen []uint64, now time.Time) Promotion {
+	p := Promotion{Previous: v.Promotion.Epoch, Region: region, At: now.UTC().Truncate(time.Millisecond)}
+	p.Epoch = max(p.Previous+1, uint64(p.At.UnixMilli()))
 	for _, m := range v.membersIn(region) {
 		if v.seen[m.ID].err == nil {
 			p.Nodes = append(p.Nodes, m.ID)
+			p.Epoch = max(p.Epoch, v.seen[m.ID].ComingEpoch+1)
 		}
 	}
 	complete := map[Kind][]int64{}

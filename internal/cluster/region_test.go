@@ -229,7 +229,7 @@ func TestAbsentStandbyCostsNoDisk(t *testing.T) {
 	})
 	await(t, "a move is noted", east.NoteMove)
 	before.roster = east.roster.get()
-	if p := before.describePromotion("west", []uint64{2, 2, 2}); p.Control.IsZero() || !p.Messages.IsZero() || !p.History.IsZero() {
+	if p := before.describePromotion("west", []uint64{2, 2, 2}, time.Now()); p.Control.IsZero() || !p.Messages.IsZero() || !p.History.IsZero() {
 		t.Errorf("a promotion from before a move promises %+v", p)
 	}
 	west.reopen(t)

@@ -37,6 +37,10 @@ type report struct {
 	Checked       bool   // see epochCheck
 	HasFormer     bool   // see hasFormerData
 	ClientAddress string // as in Config
+
+	TimelineVersion uint64 // see Cluster.timelineVersion
+	ComingEpoch     uint64 `cbor:",omitempty"` // see promises.coming
+	Promoting       bool   `cbor:",omitempty"`
 }
 
 type groupReport struct {
@@ -74,6 +78,8 @@ func (c *Cluster) report() report {
 	r.RosterVersion, r.Zone, r.CPU = roster.Version, c.cfg.Zone, int(c.cpu.Load())
 	r.Stopping, r.Sessions, r.Heartbeats = c.stopping.Load(), true, true
 	r.Regions, r.Checked, r.HasFormer = true, c.check.holds(), c.hasFormer.Load()
+	r.TimelineVersion = c.timelineVersion()
+	r.ComingEpoch, r.Promoting = c.promises.coming(), c.promises.promoting.Load() != 0
 	if c.cfg.ClientAddress != nil {
 		r.ClientAddress = c.cfg.ClientAddress()
 	}

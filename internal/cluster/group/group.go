@@ -9,6 +9,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -33,6 +34,8 @@ const (
 	// lease is how long a leader trusts a majority's answer. It is shorter than
 	// election, for which that majority refuses to vote for anyone else.
 	lease = 800 * time.Millisecond
+	// commitSyncDelay is how long a new commit index waits for entries with which to reach the disk.
+	commitSyncDelay = 5 * time.Second
 	// retry is the pause after a failed write, usually to a full disk.
 	retry = 500 * time.Millisecond
 )
@@ -72,6 +75,7 @@ type Status struct {
 	Leader           uint64    `cbor:",omitempty"` // 0: unknown
 	Term             uint64    `cbor:",omitempty"`
 	Commit, Applied  uint64    `cbor:",omitempty"`
+	LastTerm, Last   uint64    `cbor:",omitempty"` // of the last entry in its log; 0 from earlier releases
 	Voters, Learners []uint64  `cbor:",omitempty"`
 	Current          []uint64  `cbor:",omitempty"` // on the leader: the followers that keep up
 	Problem          string    `cbor:",omitempty"` // why this replica cannot write or lead
@@ -82,6 +86,15 @@ type Status struct {
 
 	Following []uint64         `cbor:",omitempty"` // on the leader: the members that keep up, if at a distance
 	Behind    map[uint64]int64 `cbor:",omitempty"` // on the leader: the bytes that each learner lacks, or NeedsCopy
+}
+
+// HasMoreThan reports whether a replica's log is more complete than another's. As in Raft's elections, the last entry
+// decides: a follower learns only later that an entry is committed, and so that it may have been acknowledged.
+func (s Status) HasMoreThan(other Status) bool {
+	if s.Last == 0 || other.Last == 0 {
+		return s.Commit > other.Commit
+	}
+	return cmp.Or(cmp.Compare(s.LastTerm, other.LastTerm), cmp.Compare(s.Last, other.Last), cmp.Compare(s.Commit, other.Commit)) > 0
 }
 
 // A Group is one node's replica of a group.
@@ -106,6 +119,8 @@ type Group struct {
 	compacted  time.Time
 	compacting bool
 	offsets    []offset
+	timeline   timelineBuilder
+	unsynced   time.Time        // since when the log lacks the commit index; zero: it has it
 	matched    map[uint64]match // by follower, as of the last trimMemory
 
 	inUse       sync.RWMutex // held for reading by users of machine other than the applier
@@ -122,6 +137,7 @@ type Group struct {
 
 	mu        sync.Mutex // guards the fields below
 	status    Status
+	published Timeline
 	problemAt time.Time
 	view      context.Context // ends when the leader or the term changes
 	endView   context.CancelFunc

@@ -139,6 +139,12 @@ func (w *world) progress(nodes ...*testNode) {
 	w.until("progress", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return n.state.Load().count() <= before+1 })
 	})
+	for _, n := range nodes {
+		first := nodes[0].group.Load().Timeline()
+		if own := n.group.Load().Timeline(); own.After != 1 || own.Compare(first) != NoRollback {
+			w.t.Fatalf("node %d has the timeline %+v, and another %+v", n.id, own, first)
+		}
+	}
 }
 
 func (n *testNode) reach(m *pb.Message) *Group {

@@ -157,7 +157,7 @@ func (g *Group) lead(ctx, view context.Context, term uint64) (successor uint64, 
 		l.depose()
 	})
 	// An empty change returns when all earlier ones are applied.
-	if l.Propose(nil) == nil && serving.Err() == nil {
+	if l.propose(newMarkID(), nil, nil) == nil && serving.Err() == nil {
 		g.inUse.RLock()
 		l.Machine = g.machine
 		err := g.cfg.Lead(serving, l)

@@ -58,6 +58,8 @@ func (g *Group) accepts(m *pb.Message) bool {
 	case pb.MsgPreVote, pb.MsgVote:
 		// The candidate means an earlier replica on this node, whose entries this one cannot defend.
 		return !empty
+	case pb.MsgAppResp:
+		return m.GetIndex() <= last // otherwise this replica has gone back in time, and the sender confirms other entries
 	case pb.MsgHeartbeat:
 		if m.GetCommit() <= last || m.GetTerm() < g.raft.BasicStatus().GetTerm() {
 			return true
@@ -96,6 +98,7 @@ func (g *Group) loop() {
 			}
 		}
 	}
+	g.syncCommit(0)
 }
 
 // drain does all that Raft asks for, and reports false once the group has stopped.
@@ -124,6 +127,7 @@ func (g *Group) handle(rd raft.Ready) {
 	if !g.persist(rd) {
 		return
 	}
+	g.extendTimeline(rd.CommittedEntries)
 	g.commit(rd.CommittedEntries)
 	for _, m := range rd.Messages {
 		if m.GetType() != pb.MsgApp {
@@ -155,11 +159,35 @@ func (g *Group) persist(rd raft.Ready) bool {
 	}
 	// A node that forgot a committed change of members could wait for a majority that is gone.
 	changesMembers := slices.ContainsFunc(rd.CommittedEntries, func(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal })
-	return !rd.MustSync && !changesMembers || g.log.Append(g.stored.State, rd.Entries) == nil || g.rewriteLog()
+	if rd.MustSync || changesMembers {
+		return g.appendLog(rd.Entries)
+	}
+	if !raft.IsEmptyHardState(rd.HardState) {
+		g.unsynced = time.Now()
+	}
+	return true
+}
+
+// appendLog syncs entries and Raft's state, and reports false if the group stopped first.
+func (g *Group) appendLog(entries []*pb.Entry) bool {
+	g.unsynced = time.Time{}
+	if err := g.log.Append(g.stored.State, entries); err != nil {
+		return g.rewriteLog()
+	}
+	return true
+}
+
+// syncCommit writes a commit index that has waited for delay. Raft does not need it on disk, but without it,
+// a leader that has gone back in time could overwrite entries that this replica had applied before its restart.
+func (g *Group) syncCommit(delay time.Duration) {
+	if !g.unsynced.IsZero() && time.Since(g.unsynced) >= delay {
+		g.appendLog(nil)
+	}
 }
 
 // install switches to the snapshot that ReceiveSnapshot has unpacked.
 func (g *Group) install(rd raft.Ready) bool {
+	g.unsynced = time.Time{} // the new commit index must not reach the old log
 	base := rd.Snapshot.GetMetadata()
 	from, to := stateDir(g.cfg.Dir, g.stored.Generation), stateDir(g.cfg.Dir, base.GetIndex())
 	if err := errors.Join(os.Rename(g.incoming(), to), syncPath(g.cfg.Dir), g.memory.ApplySnapshot(rd.Snapshot), g.memory.Append(rd.Entries)); err != nil {
@@ -168,6 +196,7 @@ func (g *Group) install(rd raft.Ready) bool {
 	}
 	g.changed = time.Now()
 	g.stored.Base, g.stored.Generation, g.conf = base, base.GetIndex(), base.GetConfState()
+	g.timeline = newTimelineBuilder(base, rd.Snapshot.GetData())
 	if !g.rewriteLog() { // commit point: the next start opens the new folder
 		return false
 	}
@@ -176,7 +205,9 @@ func (g *Group) install(rd raft.Ready) bool {
 }
 
 func (g *Group) rewriteLog() bool {
+	g.unsynced = time.Time{}
 	c := g.stored
+	c.Timeline = g.timeline.encodeUpTo(c.Base.GetIndex())
 	c.Entries = g.entriesAfter(c.Base.GetIndex())
 	return g.insist("cannot write the replication log", func() error { return g.log.Rewrite(c) })
 }
@@ -218,6 +249,8 @@ func (g *Group) publish() {
 		Learners: g.conf.GetLearners(),
 		Problem:  g.status.Problem,
 	}
+	next.Last, _ = g.memory.LastIndex()
+	next.LastTerm, _ = g.memory.Term(next.Last)
 	if s.RaftState == raft.StateLeader {
 		g.describeFollowers(&next, g.status.Commit)
 	}

@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -107,6 +108,9 @@ func Open(cfg Config) (_ *Group, err error) {
 	if err = errors.Join(err, g.memory.SetHardState(g.stored.State), g.memory.Append(g.stored.Entries)); err != nil {
 		return nil, err
 	}
+	g.timeline = newTimelineBuilder(base, g.stored.Timeline)
+	uncommitted := func(e *pb.Entry) bool { return e.GetIndex() > g.stored.State.GetCommit() }
+	g.extendTimeline(slices.DeleteFunc(slices.Clone(g.stored.Entries), uncommitted))
 	g.stored.Entries, g.conf, g.applied = nil, base.GetConfState(), pointOf(base)
 	g.confirmed.Store(int64(-time.Hour))
 	g.raft, err = raft.NewRawNode(&raft.Config{ID: cfg.Node, Storage: storage{g.memory, g}, Applied: base.GetIndex(),

@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
@@ -31,10 +32,11 @@ type storage struct {
 
 func (s storage) Snapshot() (*pb.Snapshot, error) {
 	at := s.g.lastApplied()
-	if at.index < s.g.stored.Base.GetIndex() {
+	// A new member discards a snapshot from before the change that has added it.
+	if at.index < s.g.stored.Base.GetIndex() || !proto.Equal(at.conf, s.g.conf) {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	return &pb.Snapshot{Metadata: at.metadata()}, nil
+	return &pb.Snapshot{Metadata: at.metadata(), Data: s.g.timeline.encodeUpTo(at.index)}, nil
 }
 
 func (g *Group) sendSnapshot(m *pb.Message) {

@@ -52,6 +52,7 @@ func (g *Group) advance(period time.Duration) {
 	}
 	g.noteOffset()
 	g.publish()
+	g.syncCommit(commitSyncDelay)
 	g.compactIfDue()
 }
 

@@ -63,7 +63,7 @@ func (c *Cluster) diagnoseRegions(minority error) bool {
 		c.add(true, "check that region and the link to it; if it is lost, run: keepmq cluster promote "+s.Region,
 			"this standby does not reach the primary region %s, which may or may not be serving", c.Region)
 	case minority == nil && s.Unchecked:
-		c.add(true, "start the standby or repair the link; if you are sure that it was not promoted, run: keepmq cluster resume",
+		c.add(true, "start all nodes of the standby or repair the link; if you are sure that it was not promoted, run: keepmq cluster resume",
 			"this region was down, and serves nobody until it knows that standby %s has not taken over", s.Region)
 	default:
 		return false

@@ -36,6 +36,7 @@ var ErrDamaged = errors.New("the replication log is damaged")
 type Contents struct {
 	Base       *pb.SnapshotMetadata
 	Generation uint64 // names the folder with the group's state
+	Timeline   []byte // what the group remembers of the entries up to Base
 	State      *pb.HardState
 	Entries    []*pb.Entry // those after Base
 }
@@ -76,6 +77,7 @@ func parse(b []byte) (c Contents, err error) {
 		}
 		if c.Base == nil {
 			c.Base, c.Generation = m.GetSnapshot().GetMetadata(), m.GetIndex()
+			c.Timeline = m.GetSnapshot().GetData()
 		}
 		c.State = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
 		for _, e := range m.Entries {
@@ -128,7 +130,8 @@ func (l *Log) Rewrite(c Contents) (err error) {
 		return err
 	}
 	l.size, l.end = 0, 0
-	if err := l.write(c.State, &pb.Message{Snapshot: &pb.Snapshot{Metadata: c.Base}, Index: &c.Generation, Entries: c.Entries}); err != nil {
+	base := &pb.Snapshot{Metadata: c.Base, Data: c.Timeline}
+	if err := l.write(c.State, &pb.Message{Snapshot: base, Index: &c.Generation, Entries: c.Entries}); err != nil {
 		return err
 	}
 	dir, err := l.fs.OpenDir(filepath.Dir(l.path))
