@@ -61,7 +61,7 @@ func (e *Engine) claimIn(ctx context.Context, layout engine.Layout, k engine.Cla
 	if k.ID.Owner.Kind == auth.System && k.Expiry > 0 {
 		return engine.Claimed{}, fmt.Errorf("a consumer must claim each partition by itself: %w", engine.LayoutError())
 	}
-	s := &session{below: e.Managed, layout: layout, claim: k, home: layout.Home(k.ID.Owner)}
+	s := &session{below: e.Managed, layout: layout, claim: k, home: layout.Home(k.ID.Owner), gate: e.gateOf(k.ID.Owner.Org)}
 	found, err := s.open(ctx)
 	if err == nil {
 		err = s.establish()

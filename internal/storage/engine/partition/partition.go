@@ -27,6 +27,7 @@ type Engine struct {
 
 	lease   time.Duration // for which a cached layout is trusted; 0: there is no cache
 	layouts sync.Map      // auth.OrgID → known
+	gates   sync.Map      // organisation to *subscribeGate
 }
 
 // New returns an Engine over one that other processes use too.

@@ -19,8 +19,8 @@ type queue struct {
 
 	mu      sync.Mutex               // guards the fields below
 	open    map[engine.Offset]source // entries that were read and not acknowledged
-	inUse   map[uint16]bool          // the identifiers of QoS 2 entries whose removal is not durable yet
-	blocked bool                     // Read has stopped at one of them
+	inUse   map[uint16]bool          // the identifiers of open entries, and of those with QoS 2 whose removal is not durable yet
+	blocked bool                     // a part waits for one of them
 }
 
 // A source is where an entry is stored.
@@ -118,9 +118,10 @@ func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.En
 		p.unread = p.woken.Swap(false) || p.unread
 	}
 	q.turn++
+	var waiting engine.PartitionSet // for an identifier
 	for err == nil && len(dst) < cap(dst) {
-		p := q.nextPart(parts)
-		if p == nil {
+		p := q.nextPart(parts, waiting)
+		if p == nil || waiting.Has(p.partition) {
 			break
 		}
 		if len(p.ahead) == 0 {
@@ -129,7 +130,8 @@ func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.En
 		}
 		entry, ok := q.take(p)
 		if !ok {
-			break
+			waiting |= engine.Only(p.partition)
+			continue
 		}
 		if entry.Offset > after {
 			dst = append(dst, entry)
@@ -138,15 +140,16 @@ func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.En
 	return dst, err
 }
 
-// nextPart returns the part whose entry is due, or nil if none has one.
-func (q *queue) nextPart(parts []*part) (best *part) {
+// nextPart returns the part whose entry is due, or nil if none has one. A part that is
+// waiting lets others of its rank pass, but not those of a later one.
+func (q *queue) nextPart(parts []*part, waiting engine.PartitionSet) (best *part) {
 	var bestRank uint64
 	for i := range parts {
 		p := parts[(q.turn+i)%len(parts)]
 		if !p.unread && len(p.ahead) == 0 {
 			continue
 		}
-		if rank, _ := p.rank(); best == nil || rank < bestRank {
+		if rank, _ := p.rank(); best == nil || rank < bestRank || rank == bestRank && waiting.Has(best.partition) {
 			best, bestRank = p, rank
 		}
 	}
@@ -165,22 +168,39 @@ func (p *part) readAhead(ctx context.Context, room int) error {
 	return err
 }
 
-// take gives out the next entry of a part, unless its packet identifier is in use.
+// freeID returns the packet identifier for an entry, or 0 if it must wait. The caller holds q.mu.
+//
+// With 64 partitions, an entry's own identifier is that of the 1,023rd before it. If that is still open, an entry with
+// QoS 1 borrows the same place in another partition's range, and may so be resent under another identifier. One
+// with QoS 2 waits, because the client recognises a repeat by nothing else.
+func (q *queue) freeID(p *part, entry engine.Entry) uint16 {
+	own, count := int(p.packetID(entry.Offset)), p.of.layout.Count
+	for i := range count {
+		id := uint16((own-1+i*(math.MaxUint16/count))%math.MaxUint16 + 1)
+		if !q.inUse[id] {
+			return id
+		}
+		if entry.Delivery.QoS == 2 {
+			break
+		}
+	}
+	return 0
+}
+
+// take gives out the next entry of a part, unless it has no packet identifier.
 func (q *queue) take(p *part) (engine.Entry, bool) {
 	entry := p.ahead[0]
-	from := source{part: p, offset: entry.Offset, packetID: p.packetID(entry.Offset), qos: entry.Delivery.QoS}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.blocked = q.inUse[from.packetID]
-	if q.blocked {
+	from := source{part: p, offset: entry.Offset, packetID: q.freeID(p, entry), qos: entry.Delivery.QoS}
+	if from.packetID == 0 {
+		q.blocked = true
 		return entry, false
 	}
 	if q.open == nil {
 		q.open, q.inUse = map[engine.Offset]source{}, map[uint16]bool{}
 	}
-	if from.qos == 2 {
-		q.inUse[from.packetID] = true
-	}
+	q.inUse[from.packetID] = true
 	if rank, _ := p.rank(); rank == rankNew {
 		q.last = max(q.last, q.firstNew)
 	}
@@ -242,19 +262,24 @@ func (s *session) Ack(offset engine.Offset) {
 	}
 	from.part.Ack(from.offset)
 	if from.qos != 2 {
+		s.releaseID(from.packetID)
 		return
 	}
 	// If a crash brought the entry back, its PUBREL would release the next message with that identifier.
 	// Releasing an entry that is gone only waits for the commit.
-	from.part.Release(from.offset, func(error) {
-		q.mu.Lock()
-		delete(q.inUse, from.packetID)
-		blocked := q.blocked
-		q.mu.Unlock()
-		if blocked {
-			s.claim.Sink.Wake()
-		}
-	})
+	from.part.Release(from.offset, func(error) { s.releaseID(from.packetID) })
+}
+
+func (s *session) releaseID(id uint16) {
+	q := &s.queue
+	q.mu.Lock()
+	delete(q.inUse, id)
+	blocked := q.blocked
+	q.blocked = false
+	q.mu.Unlock()
+	if blocked {
+		s.claim.Sink.Wake()
+	}
 }
 
 // Release implements engine.Session.

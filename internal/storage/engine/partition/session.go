@@ -20,6 +20,7 @@ type session struct {
 	claim      engine.Claim // with the Part that the home has given it
 	home       int
 	persistent bool
+	gate       *subscribeGate // of its organisation
 
 	joining sync.Mutex  // held while parts are added or closed
 	over    atomic.Bool // it is lost or closed
@@ -134,6 +135,7 @@ func (s *session) SetRecipient(ctx context.Context, r engine.Recipient) error {
 
 // Publish implements engine.Session.
 func (s *session) Publish(ctx context.Context, m *engine.Message, packetID uint16, done func(error)) {
+	s.gate.pass(m, s.claim.MayWait)
 	partition := s.layout.Of(m.Topic.String())
 	p := s.partIn(partition)
 	if p == nil || s.over.Load() {

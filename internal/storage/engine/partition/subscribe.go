@@ -30,6 +30,11 @@ func (s *session) Subscribe(ctx context.Context, subs []engine.Subscription) ([]
 			shares[partition].places = append(shares[partition].places, i)
 		}
 	}
+	first := engine.Only(needed.First())
+	if needed != first&s.partitions() { // it takes more than one step
+		open := s.gate.closeFor(ctx, subs)
+		defer open()
+	}
 	if err := s.join(ctx, needed); err != nil {
 		return nil, err
 	}
@@ -38,7 +43,6 @@ func (s *session) Subscribe(ctx context.Context, subs []engine.Subscription) ([]
 		return err
 	}
 	// The first partition goes alone, because it counts wildcards against the organisation's limit.
-	first := engine.Only(needed.First())
 	err := each(first, subscribe)
 	if err == nil {
 		err = each(needed&^first, subscribe)
