@@ -18,6 +18,8 @@ cluster:
   strictSpread: false
   # Opens the cluster port only to the nodes and the brokers.
   networkPolicy: true
+  # Allows the upgrade to this one revision although a node is not ready. The refusal gives the number.
+  repairRevision: 0
 
 # Pods that hold the MQTT connections of a cluster, and store nothing; see docs/guides/brokers.md.
 # They get none of `secrets`, `env` and `serviceAccountName`.

@@ -32,6 +32,8 @@ const maxFile = 1 << 20
 type Config struct {
 	// Data is the folder that holds all state. It is created if it is missing.
 	Data string `yaml:"data"`
+	// AcceptRollback lets a server start that has gone back in time. Its error gives the value, which holds for that one snapshot.
+	AcceptRollback string `yaml:"accept_rollback"`
 	// Roles are what this process does: `ca` is the certificate authority, and `server` everything else.
 	// `server` can be split into `identity`, `broker`, `console`, `history` and `backup`.
 	Roles []string `yaml:"roles"`
@@ -121,7 +123,10 @@ type MQTT struct {
 	// DrainTime is the longest time over which a cluster node that stops closes its clients. It closes at least
 	// 100 a second. The most is `5m`.
 	DrainTime time.Duration `yaml:"drain_time"`
-	Address   Address       `yaml:"address"`
+	// DrainDelay is how long a cluster node that stops fails `/readyz` but still accepts clients, until its load
+	// balancer has noticed. The most is `5m`.
+	DrainDelay time.Duration `yaml:"drain_delay"`
+	Address    Address       `yaml:"address"`
 	// Quickstart lets anybody try out a device without credentials, in the organisation `quickstart`, which
 	// reaches no other and stores nothing.
 	Quickstart bool `yaml:"quickstart"`
@@ -357,6 +362,7 @@ func (c Config) Validate() error {
 	within("mqtt.queue_timeout", c.MQTT.QueueTimeout, time.Second, 5*time.Minute)
 	within("mqtt.connect_timeout", c.MQTT.ConnectTimeout, time.Second, 5*time.Minute)
 	within("mqtt.max_keep_alive", c.MQTT.MaxKeepAlive, 0, 65535*time.Second)
+	within("mqtt.drain_delay", c.MQTT.DrainDelay, 0, 5*time.Minute)
 	within("mqtt.drain_time", c.MQTT.DrainTime, 0, 5*time.Minute)
 	if grace := c.MQTT.WillGrace; grace != nil {
 		within("mqtt.will_grace", *grace, 0, time.Hour)

@@ -10,8 +10,10 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/broker/brokerlink"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -53,7 +55,8 @@ type front struct {
 	broker   *broker.Broker
 	link     *brokerlink.Front
 	listener net.Listener
-	carried  *inlet // clients that came to control's port
+	stopping atomic.Bool // see handOver
+	carried  *inlet      // clients that came to control's port
 
 	certificates servercert.Copy
 	tickets      tickets
@@ -143,6 +146,11 @@ func (f *front) run(ctx context.Context) error {
 // handOver makes a cluster node unready, gives its groups to other nodes, and then ends its
 // connections gradually. Without other nodes to go to, it leaves them to Shutdown.
 func (f *front) handOver(ctx context.Context) {
+	wasReady := f.ready() == nil
+	f.stopping.Store(true)
+	if wasReady {
+		sleep.For(ctx, f.member.config.MQTT.DrainDelay)
+	}
 	f.carried.Close()
 	f.listener.Close()
 	f.member.sessions.SetStopping(true)

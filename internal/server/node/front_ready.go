@@ -15,10 +15,8 @@ const electionTime = 5 * time.Second
 // ready returns nil while a load balancer should send clients to this node of a cluster, and
 // otherwise the reason, which anybody may read. It never waits.
 func (f *front) ready() error {
-	select {
-	case <-f.carried.closed:
+	if f.stopping.Load() {
 		return errStopping
-	default:
 	}
 	m := f.member
 	if err := m.checkPrimary(); err != nil {

@@ -53,10 +53,10 @@ func testBrokers(n *namespace) {
 	})
 }
 
-// testAutoscaler adds brokers to a release, scales them, and takes all away. No pod runs.
+// testAutoscaler scales the brokers of a release, rolls back, and takes all away. No pod runs.
 func testAutoscaler(n *namespace) {
 	t := n.t
-	n.helm("install", chart, required, "--set", "replicas=3")
+	n.helm("install", chart, required, "--set", "replicas=3,brokers.replicas=1")
 	n.helm("upgrade", chart, "--reuse-values", "--set", "brokers.replicas=2")
 	n.helm("upgrade", chart, "--reuse-values", "--set", "brokers.maxReplicas=9")
 	must(t, n.call("GET", n.pathIn("autoscaling", "horizontalpodautoscalers/mq-brokers"), nil, nil))
@@ -70,8 +70,25 @@ func testAutoscaler(n *namespace) {
 	must(t, n.call("PATCH", path, object{"spec": object{"replicas": 4}}, nil)) // as the autoscaler does
 	n.helm("upgrade", chart, "--reuse-values")
 	check("replicas:4")
+	n.helm("upgrade", chart, "--reuse-values", "--set", "brokers.targetCPU=10")
+	must(t, n.call("PATCH", path, object{"spec": object{"replicas": 6}}, nil))
+	n.helm("rollback", "4")
+	check("replicas:6")
 
-	n.helm("upgrade", chart, "--reuse-values", "--set", "brokers.replicas=0,brokers.maxReplicas=0")
+	// With one storing node unready, only a repair is allowed, and only once.
+	for _, pod := range []string{"mq-1", "mq-2"} {
+		status := object{"phase": "Running", "conditions": []object{{"type": "Ready", "status": "True"}}}
+		await(t, pod+" is ready", func() error { return n.call("PATCH", n.path("pods/"+pod+"/status"), object{"status": status}, nil) })
+	}
+	await(t, "two nodes count as ready", func() error {
+		var set object
+		must(t, n.call("GET", n.pathIn("apps", "statefulsets/mq"), nil, &set))
+		return contains(fmt.Sprint(set["status"]), "readyReplicas:2")
+	})
+	n.refusesUpgrade("image.tag=next", "only 2 of 3 nodes are ready")
+	n.refusesUpgrade("cluster.repairRevision=6", "--set cluster.repairRevision=7")
+
+	n.helm("upgrade", chart, "--reuse-values", "--set", "brokers.replicas=0,brokers.maxReplicas=0,cluster.repairRevision=7")
 	if got := n.selectorOf("mq-mqtt"); !maps.Equal(got, n.selectorOf("mq")) {
 		t.Errorf("without brokers, their Service selects %v", got)
 	}

@@ -216,7 +216,7 @@ func TestFailuresStayLocal(t *testing.T) {
 // Only the will of the one that stays away is published.
 func TestDrainAndWillGrace(t *testing.T) {
 	t.Parallel()
-	s := newCluster(t, options{config: "mqtt: {will_grace: 8s}"})
+	s := newCluster(t, options{config: "mqtt: {will_grace: 8s, drain_delay: 5s}"})
 	stopping, user := s.leader(1), s.users[0]
 	other := s.except(stopping)[0]
 	watcher := other.client(user.as("watcher"))
@@ -241,7 +241,10 @@ func TestDrainAndWillGrace(t *testing.T) {
 			ends <- ended
 		}()
 	}
-	stopping.stop()
+	stopping.signal(syscall.SIGTERM)
+	await(t, "the node is not ready", func() error { return matches("^503 .*stopping", stopping.askProbe("/readyz")) })
+	stopping.client(user.as("sent by a slow load balancer"))
+	must(t, expect(stopping.exitCode() == 0, "the node has not stopped cleanly"))
 	var times []time.Time
 	for range clients {
 		times = append(times, <-ends)

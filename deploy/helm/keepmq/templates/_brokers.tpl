@@ -60,3 +60,17 @@ true
 {{- $_ := set $config "cluster" (dict "seeds" (slice $server.cluster.seeds 0 3) "broker_secret_file" $server.cluster.broker_secret_file) -}}
 {{- toYaml $config -}}
 {{- end }}
+
+{{/*
+Not empty if the manifest of a running Deployment can do without `replicas`, which a rollback would set against the autoscaler.
+Taking that field away leaves one pod, unless Helm applies on the server's side and the autoscaler has taken the field over.
+*/}}
+{{- define "keepmq.mayOmitReplicas" -}}
+{{- $applied := false -}}
+{{- $scaled := false -}}
+{{- range dig "metadata" "managedFields" list . -}}
+{{- $applied = or $applied (eq .operation "Apply") -}}
+{{- $scaled = or $scaled (eq (get . "subresource") "scale") -}}
+{{- end -}}
+{{- if or (empty .) (dig "metadata" "annotations" "keepmq/replicas" "" .) (and $applied $scaled) }}true{{ end -}}
+{{- end }}

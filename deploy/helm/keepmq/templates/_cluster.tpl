@@ -10,8 +10,8 @@ so every value of a cluster has its default in the templates too.
 {{- fail (printf "%s: there is no such value; set replicas" .) -}}
 {{- end -}}
 {{- end -}}
-{{- range keys (omit (.Values.cluster | default dict) "secret" "strictSpread" "networkPolicy") -}}
-{{- fail (printf "cluster.%s: there is no such value; there are secret, strictSpread and networkPolicy" .) -}}
+{{- range keys (omit (.Values.cluster | default dict) "secret" "strictSpread" "networkPolicy" "repairRevision") -}}
+{{- fail (printf "cluster.%s: there is no such value; there are secret, strictSpread, networkPolicy and repairRevision" .) -}}
 {{- end -}}
 {{- if kindIs "string" ((.Values.config).proxy).trusted -}}
 {{- fail "config.proxy.trusted: must be a list; write --set 'config.proxy.trusted={10.0.0.0/8}'" -}}
@@ -71,14 +71,25 @@ so every value of a cluster has its default in the templates too.
 {{- toYaml $config | sha256sum -}}
 {{- end }}
 
-{{/* The seconds that a pod gets to stop: mqtt.drain_time and 30 more, and at least 60. */}}
+{{/*
+How long a pod that stops still accepts clients: Kubernetes takes it out of the Service only while it stops. This is
+passed as a flag, because pods of the earlier release read the new ConfigMap too if they restart during an upgrade.
+*/}}
+{{- define "keepmq.drainDelay" -}}
+{{- include "keepmq.serverConfig" . | fromYaml | dig "mqtt" "drain_delay" (include "keepmq.cluster" . | empty | ternary "0s" "10s") -}}
+{{- end }}
+
+{{/* The seconds that a pod gets to stop: mqtt.drain_delay, mqtt.drain_time and 30 more, and at least 60. */}}
 {{- define "keepmq.gracePeriod" -}}
 {{- $drain := include "keepmq.serverConfig" . | fromYaml | dig "mqtt" "drain_time" "0s" | toString -}}
-{{- if not (regexMatch "^(0|([0-9]+(\\.[0-9]+)?(ms|s|m|h))+)$" $drain) -}}
-{{- fail (printf "config.mqtt.drain_time: must be a duration such as 45s, not %s" $drain) -}}
+{{- $end := toDate "2006-01-02T15:04:05Z07:00" "1970-01-01T00:00:30Z" -}}
+{{- range $key, $time := dict "drain_time" $drain "drain_delay" (include "keepmq.drainDelay" .) -}}
+{{- if not (regexMatch "^(0|([0-9]+(\\.[0-9]+)?(ms|s|m|h))+)$" $time) -}}
+{{- fail (printf "config.mqtt.%s: must be a duration such as 45s, not %s" $key $time) -}}
 {{- end -}}
-{{- $seconds := toDate "2006-01-02T15:04:05Z07:00" "1970-01-01T00:00:00Z" | mustDateModify $drain | unixEpoch -}}
-{{- max 60 (add $seconds 30) -}}
+{{- $end = mustDateModify $time $end -}}
+{{- end -}}
+{{- max 60 (unixEpoch $end) -}}
 {{- end }}
 
 {{/* Spreads pods over zones and hosts. Takes the root and the pods' labels. */}}
@@ -87,6 +98,9 @@ topologySpreadConstraints:
   {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
   - topologyKey: {{ . }}
     maxSkew: 1
+    {{- if ((first $).Values.cluster).strictSpread }}
+    nodeTaintsPolicy: Honor # a machine that can take no pod must not hold the minimum at 0
+    {{- end }}
     whenUnsatisfiable: {{ ((first $).Values.cluster).strictSpread | empty | ternary "ScheduleAnyway" "DoNotSchedule" }}
     labelSelector:
       matchLabels: {{- last $ | nindent 8 }}

@@ -20,13 +20,16 @@ kind: Deployment
 metadata:
   name: {{ quote $name }}
   labels: {{- $labels | nindent 4 }}
+  {{- $running := lookup "apps/v1" "Deployment" .Release.Namespace $name }}
+  {{- $leftOut := and $autoscaled (include "keepmq.mayOmitReplicas" $running) }}
+  {{- if $leftOut }}
+  annotations: {keepmq/replicas: omitted}
+  {{- end }}
 spec:
   {{- if not $autoscaled }}
   replicas: {{ $brokers.replicas }}
-  {{- else }}
-  {{- with lookup "apps/v1" "Deployment" .Release.Namespace $name }}
-  replicas: {{ .spec.replicas }} # as it is: taking the field away would leave one pod
-  {{- end }}
+  {{- else if not $leftOut }}
+  replicas: {{ $running.spec.replicas }}
   {{- end }}
   minReadySeconds: 10
   strategy:
@@ -45,7 +48,7 @@ spec:
         - name: keepmq
           {{- include "keepmq.container" . | nindent 10 }}
           args: [serve, --service, --data, /var/lib/keepmq/data, --config, /etc/keepmq/config/keepmq.yaml, --mqtt, ":8883", --https, ":8443",
-            "--cluster-zone=$(POD_ZONE)"]
+            "--cluster-zone=$(POD_ZONE)", "--drain-delay={{ include "keepmq.drainDelay" . }}"]
           env: {{- include "keepmq.zoneVariable" . | nindent 12 }}
           ports:
             - {name: mqtt, containerPort: 8883}

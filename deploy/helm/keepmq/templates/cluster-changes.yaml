@@ -7,6 +7,10 @@
 {{- fail (printf "replicas: this release is a cluster, and cannot become a single server; set replicas=%d" (int $running.spec.replicas)) }}
 {{- else if lt $replicas $ready }}
 {{- fail (printf "replicas: %d nodes are ready; first run keepmq cluster remove for the pods from %s-%d upwards" $ready .Release.Name $replicas) }}
+{{- else if and $ready (lt $ready (min $replicas $running.spec.replicas)) (ne (int (.Values.cluster).repairRevision) .Release.Revision) }}
+{{- /* A rolling update starts at the highest pod, and does not look at the lower ones. */}}
+{{- $why := printf "only %d of %d nodes are ready, and an upgrade would stop another one" $ready (int $running.spec.replicas) }}
+{{- fail (printf "%s; wait for them. If this upgrade repairs them, add --set cluster.repairRevision=%d" $why .Release.Revision) }}
 {{- end }}
 {{- else if and $running (gt $replicas 1) }}
 {{- if lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-public" .Release.Name) }}

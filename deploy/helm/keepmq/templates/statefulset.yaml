@@ -10,7 +10,7 @@ spec:
   {{- if $cluster }}
   serviceName: {{ include "keepmq.nodes" . | quote }}
   podManagementPolicy: Parallel # no node is ready without a majority
-  minReadySeconds: 10 # for a restarted node to catch up, and its clients to settle
+  minReadySeconds: 10 # for a restarted node to catch up; where Kubernetes ignores this, the next pod's drain delay does the same
   {{- else }}
   serviceName: {{ .Release.Name | quote }}
   {{- include "keepmq.podManagement" (list . .Release.Name) | nindent 2 }}
@@ -34,7 +34,7 @@ spec:
         - name: keepmq
           {{- include "keepmq.container" . | nindent 10 }}
           args: [serve, --service, --data, /var/lib/keepmq/data, --config, /etc/keepmq/config/keepmq.yaml, --mqtt, ":8883", --https, ":8443"
-            {{- if $cluster }}, --cluster-listen, ":8447", "--cluster-zone=$(POD_ZONE)",
+            {{- if $cluster }}, --cluster-listen, ":8447", "--cluster-zone=$(POD_ZONE)", "--drain-delay={{ include "keepmq.drainDelay" . }}",
             --cluster-address, {{ include "keepmq.nodeAddress" (list . "$(POD_NAME)") | quote }}{{ end }}]
           {{- if or $cluster .Values.env }}
           env:
