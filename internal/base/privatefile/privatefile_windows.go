@@ -51,8 +51,17 @@ func Restrict(name string) error {
 		return err
 	}
 	defer f.Close()
-	// This sets exactly that list. Under Wine, SetNamedSecurityInfo would add the folder's entries.
+	list, _, err := descriptor.DACL()
+	if err != nil {
+		return err
+	}
 	const parts = windows.DACL_SECURITY_INFORMATION | windows.PROTECTED_DACL_SECURITY_INFORMATION
+	if windows.SetSecurityInfo(windows.Handle(f.Fd()), windows.SE_FILE_OBJECT, parts, nil, nil, list, nil) == nil {
+		if private, _ := IsPrivate(name); private {
+			return nil
+		}
+	}
+	// Wine adds the folder's entries to that list. This call, which Microsoft advises against for files, does not.
 	if err := windows.SetKernelObjectSecurity(windows.Handle(f.Fd()), parts, descriptor); err != nil {
 		return &fs.PathError{Op: "restrict access to", Path: name, Err: err}
 	}

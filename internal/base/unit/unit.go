@@ -24,17 +24,20 @@ var sizes = map[string]map[string]float64{
 	"current":         {"mA": 1e-3, "A": 1, "kA": 1e3},
 	"charge":          {"mAh": 1e-3, "Ah": 1},
 	"frequency":       {"Hz": 1, "kHz": 1e3, "MHz": 1e6},
-	"pressure":        {"Pa": 1, "hPa": 100, "kPa": 1e3, "MPa": 1e6, "mbar": 100, "bar": 1e5, "psi": 6894.757293168361},
-	"length":          {"mm": 1e-3, "cm": 1e-2, "m": 1, "km": 1e3, "in": 0.0254, "ft": 0.3048, "mi": 1609.344},
-	"speed":           {"km/h": 1, "m/s": 3.6, "mph": 1.609344, "kn": 1.852},
-	"volume":          {"ml": 1e-3, "mL": 1e-3, "l": 1, "L": 1, "m³": 1e3, "m3": 1e3},
-	"flow":            {"l/h": 1, "L/h": 1, "l/min": 60, "L/min": 60, "l/s": 3600, "L/s": 3600, "m³/h": 1e3, "m3/h": 1e3, "m3/s": 3.6e6},
-	"mass":            {"mg": 1e-3, "g": 1, "kg": 1e3, "lb": 453.59237},
-	"time":            {"ms": 1e-3, "s": 1, "min": 60, "h": 3600},
-	"data":            {"B": 1, "kB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30},
-	"concentration":   {"ppb": 1e-3, "ppm": 1},
-	"percentage":      {"%": 1, "%RH": 1, "%EL": 1},
-	"kelvin":          {"K": 1}, // not converted, because it as often stands for a difference or for the colour of a lamp
+	"pressure": {
+		"Pa": 1, "hPa": 100, "kPa": 1e3, "MPa": 1e6, "mbar": 100, "cbar": 1e3, "bar": 1e5,
+		"psi": 6894.757293168361, "mmHg": 133.322387415, "inHg": 3386.388640341,
+	},
+	"length":        {"mm": 1e-3, "cm": 1e-2, "m": 1, "km": 1e3, "in": 0.0254, "ft": 0.3048, "mi": 1609.344},
+	"speed":         {"km/h": 1, "m/s": 3.6, "mph": 1.609344, "kn": 1.852},
+	"volume":        {"ml": 1e-3, "mL": 1e-3, "l": 1, "L": 1, "m³": 1e3, "m3": 1e3},
+	"flow":          {"l/h": 1, "L/h": 1, "l/min": 60, "L/min": 60, "l/s": 3600, "L/s": 3600, "m³/h": 1e3, "m3/h": 1e3, "m3/s": 3.6e6},
+	"mass":          {"mg": 1e-3, "g": 1, "kg": 1e3, "lb": 453.59237},
+	"time":          {"ms": 1e-3, "s": 1, "min": 60, "h": 3600},
+	"data":          {"B": 1, "kB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30},
+	"concentration": {"ppb": 1e-3, "ppm": 1},
+	"percentage":    {"%": 1, "%RH": 1, "%EL": 1},
+	"kelvin":        {"K": 1}, // not converted, because it as often stands for a difference or for the colour of a lamp
 }
 
 var definitions = defineAll()

@@ -66,7 +66,8 @@ func (s *Service) cleanUp(ctx context.Context, org auth.OrgID, c cleanup) error 
 	if err != nil {
 		return err
 	}
-	const pending = `DELETE FROM alarm_pending WHERE org = $1 AND rule = $2 AND source IN (SELECT source FROM alarm_pending WHERE org = $1 AND rule = $2 LIMIT $3)
+	const pending = `DELETE FROM alarm_pending WHERE org = $1 AND rule = $2
+		AND source IN (SELECT source FROM alarm_pending WHERE org = $1 AND rule = $2 ORDER BY source LIMIT $3)
 		AND NOT EXISTS (SELECT 1 FROM alarm_rule WHERE org = $1 AND name = $2)`
 	if err := s.deleteInBatches(ctx, pending, org, c.rule, s.batch); err != nil {
 		return err

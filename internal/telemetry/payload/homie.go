@@ -44,6 +44,8 @@ func (d *homie) Decode(m *Message, out *Result) {
 		return
 	case path == "$state" && text == "": // the device is removed
 		u.Presence = Offline
+	case text == "" && d.texts[homieProperty{u.Device, strings.Join(levels, ".")}]:
+		b.add(strings.Join(levels, "."), reading.Verbatim("(empty)"), "") // the history stores no empty texts
 	case text == "":
 		return
 	case path == "$state":

@@ -19,6 +19,7 @@ var homieSteps = []step{
 	{"homie/h/air/heat", "21.5", "h online air.heat=21.5"},
 	{"homie/h/lock/code/$datatype", "string", "h"},
 	{"homie/h/lock/code", "0042", "h online lock.code=0042"},
+	{"homie/h/lock/code", "", "h lock.code=(empty)"},
 	{"homie/h/lock/shut", "true", "h online lock.shut=1"},
 	{"homie/h/lock/shut/set", "false", ""},
 	{"homie/h/$stats/signal", "80", "h $stats.signal=80%"},

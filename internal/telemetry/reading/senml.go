@@ -7,6 +7,7 @@ import (
 	"math/big"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -31,15 +32,17 @@ const maxSenMLDigits = 40
 // A senMLRecord has the fields of one record by their names in JSON.
 type senMLRecord map[string]any
 
-// senMLRecords returns the records of a list that is a SenML pack: it has only SenML's
-// fields, and a name for every value. labels translates keys, and may be nil.
+// senMLRecords returns the records of a list that is a SenML pack: it has a name for every value, and only
+// SenML's fields unless a base field proves what it is. labels translates keys, and may be nil.
 func senMLRecords(list []any, labels map[string]string) (records []senMLRecord, ok bool) {
-	named := false
+	named, hasBase, extended := false, false, false
 	for _, item := range list {
 		r, valid := newSenMLRecord(item, labels)
 		if !valid {
 			return nil, false
 		}
+		hasBase = hasBase || r["bn"] != nil || r["bt"] != nil || r["bu"] != nil || r["bver"] != nil
+		extended = extended || len(r) < len(item.(map[string]any))
 		named = named || r["bn"] != nil
 		if r.hasValue() {
 			if !named && r["n"] == nil {
@@ -49,7 +52,7 @@ func senMLRecords(list []any, labels map[string]string) (records []senMLRecord, 
 		}
 		records = append(records, r)
 	}
-	return records, ok
+	return records, ok && (hasBase || !extended)
 }
 
 func newSenMLRecord(item any, labels map[string]string) (senMLRecord, bool) {
@@ -64,8 +67,11 @@ func newSenMLRecord(item any, labels map[string]string) (senMLRecord, bool) {
 		}
 		_, isText := v.(string)
 		known := slices.Contains(senMLValues, key) || isText && slices.Contains(senMLTexts, key) || isNumber(v) && slices.Contains(senMLOthers, key)
-		if !known {
+		if !known && (slices.Contains(senMLTexts, key) || slices.Contains(senMLOthers, key) || strings.HasSuffix(key, "_")) {
 			return nil, false
+		}
+		if !known {
+			continue // an extension that need not be understood (RFC 8428, 4.4)
 		}
 		if digits, _ := v.(json.Number); len(digits) > maxSenMLDigits {
 			v = floatOf(v)

@@ -88,18 +88,19 @@ func (c *channel) apply(entries []entry) {
 }
 
 // findLast takes the channel's latest reading from its blocks, unless it knows a later one.
-func (c *channel) findLast(x *blocks) {
+func (c *channel) findLast(x *blocks) error {
 	if !x.seek(raw, instant{milli: endOfTime - 1}) {
-		return
+		return x.it.Error() // the next seek would clear it
 	}
 	block, err := x.read(x.block, raw)
 	if err != nil {
-		return // queries report a damaged block
+		return x.it.Error() // queries report a damaged block
 	}
 	x.block = block
 	if last := block[len(block)-1]; !c.last.exists() || byTime(c.last, last) < 0 {
 		c.last = last
 	}
+	return nil
 }
 
 // exists tells a reading from the zero Point.

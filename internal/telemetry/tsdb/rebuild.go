@@ -83,7 +83,9 @@ func (o *org) mergeJournal(ctx context.Context, through map[int64]int64) (err er
 // aggregate stays unless the computed one stands for more readings.
 func rebuildHours(e *edit, _ *page, c *channel) error {
 	b, x := e.batch, e.blocks
-	c.findLast(x)
+	if err := c.findLast(x); err != nil {
+		return err
+	}
 	var computed []Point
 	for _, t := range [...]tier{minutes, raw} {
 		err := x.each(t, 0, endOfTime, func(points []Point) error {

@@ -115,7 +115,9 @@ func (e *edit) indexRecord(k, sealed []byte) error {
 		return d.err
 	}
 	if c.bytes > 0 {
-		c.findLast(e.blocks)
+		if err := c.findLast(e.blocks); err != nil {
+			return err
+		}
 	}
 	e.lastID = max(e.lastID, c.id, c.through)
 	refs, err := e.o.source(c.Source)
