@@ -416,6 +416,12 @@ func (c *Client) CreateSecondFactor(ctx context.Context, in NewFactor) (out Fact
 	return out, err
 }
 
+// CreateServerNotice: give notice to all organisations.
+func (c *Client) CreateServerNotice(ctx context.Context, in NewServerNotice) (out ServerNotice, err error) {
+	err = c.Do(ctx, "POST", "/server/notices", in, &out)
+	return out, err
+}
+
 // CreateSignInCode: make a one-time sign-in code for the caller.
 func (c *Client) CreateSignInCode(ctx context.Context, in NewSignInCode) (out SignInCode, err error) {
 	err = c.Do(ctx, "POST", "/me/sign-in-codes", in, &out)
@@ -632,6 +638,11 @@ func (c *Client) DeleteRoute(ctx context.Context, org string, name string) error
 // DeleteSecondFactor: delete an authenticator.
 func (c *Client) DeleteSecondFactor(ctx context.Context, id string) error {
 	return c.Do(ctx, "DELETE", "/me/second-factors/"+url.PathEscape(id), nil, nil)
+}
+
+// DeleteServerNotice: end a notice early.
+func (c *Client) DeleteServerNotice(ctx context.Context, id string) error {
+	return c.Do(ctx, "DELETE", "/server/notices/"+url.PathEscape(id), nil, nil)
 }
 
 // DeleteService: delete a service account that has no API keys.
@@ -1642,6 +1653,12 @@ func (c *Client) GetSecondFactor(ctx context.Context, id string) (out Factor, er
 // GetServerKeys: show what protects the master key, and check that it unlocks.
 func (c *Client) GetServerKeys(ctx context.Context) (out ServerKeys, err error) {
 	err = c.Do(ctx, "GET", "/server/keys", nil, &out)
+	return out, err
+}
+
+// GetServerNotice: show a notice of the operator.
+func (c *Client) GetServerNotice(ctx context.Context, id string) (out ServerNotice, err error) {
+	err = c.Do(ctx, "GET", "/server/notices/"+url.PathEscape(id), nil, &out)
 	return out, err
 }
 
@@ -3054,6 +3071,12 @@ func (c *Client) ListServerCertificates(ctx context.Context) (out ListServerCert
 	return out, err
 }
 
+// ListServerNotices: list the operator's current notices.
+func (c *Client) ListServerNotices(ctx context.Context) (out ListServerNotice, err error) {
+	err = c.Do(ctx, "GET", "/server/notices", nil, &out)
+	return out, err
+}
+
 // ListServices: list service accounts.
 func (c *Client) ListServices(ctx context.Context, org string) (out ListService, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/services", nil, &out)
@@ -3866,7 +3889,7 @@ type UpdateIncidentQuery struct {
 	Org string // The organisation. Without it: across all organisations, for administrators only.
 }
 
-// UpdateIncident: change an incident's lead or the start of its exposure.
+// UpdateIncident: change an incident's lead, severity or start.
 func (c *Client) UpdateIncident(ctx context.Context, id string, q UpdateIncidentQuery, in IncidentChange) (out Incident, err error) {
 	v := url.Values{}
 	if q.Org != "" {

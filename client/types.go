@@ -1844,13 +1844,15 @@ type ImportedSecrets struct {
 // Incident is as the API has it.
 type Incident struct {
 	Closed     time.Time `json:"closed,omitzero"`
-	Credential string    `json:"credential"`
+	Credential string    `json:"credential"` // An outage or an exploit may have none.
 	ID         string    `json:"id"`
+	Kind       string    `json:"kind"` // credential, outage or exploit.
 	Lead       string    `json:"lead"` // Who is reminded to send updates.
 	LeadName   string    `json:"lead_name"`
 	Opened     time.Time `json:"opened"`
 	Org        string    `json:"org,omitzero"`
-	Since      time.Time `json:"since"`       // When the exposure began.
+	Severity   string    `json:"severity"`    // low, medium, high or critical.
+	Since      time.Time `json:"since"`       // When the exposure or the outage began.
 	StatusPage string    `json:"status_page"` // Shows the title and the updates to anyone who has the link.
 	Title      string    `json:"title"`
 	UpdateDue  bool      `json:"update_due"`
@@ -1859,8 +1861,9 @@ type Incident struct {
 
 // IncidentChange is as the API has it.
 type IncidentChange struct {
-	Lead  *string    `json:"lead,omitzero"` // A member's e-mail address or id.
-	Since *time.Time `json:"since,omitzero"`
+	Lead     *string    `json:"lead,omitzero"`     // A member's e-mail address or id.
+	Severity *string    `json:"severity,omitzero"` // low, medium, high or critical.
+	Since    *time.Time `json:"since,omitzero"`
 }
 
 // IncidentText is as the API has it.
@@ -2492,6 +2495,12 @@ type ListServerCertificate struct {
 	Next  string              `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListServerNotice is as the API has it.
+type ListServerNotice struct {
+	Items []ServerNotice `json:"items"`         // Sorted by name or by time.
+	Next  string         `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListService is as the API has it.
 type ListService struct {
 	Items []Service `json:"items"`         // Sorted by name or by time.
@@ -2944,9 +2953,11 @@ type NewGroup struct {
 
 // NewIncident is as the API has it.
 type NewIncident struct {
-	Credential string    `json:"credential"`
-	Since      time.Time `json:"since,omitzero"` // When the exposure began. Default: 24 hours ago.
-	Title      string    `json:"title"`          // Shown on the status page.
+	Credential string    `json:"credential,omitzero"` // An outage or an exploit needs none.
+	Kind       string    `json:"kind,omitzero"`       // credential, outage or exploit. Default: credential.
+	Severity   string    `json:"severity,omitzero"`   // low, medium, high or critical. Default: high.
+	Since      time.Time `json:"since,omitzero"`      // When it began. Default: 24 hours ago, or now for an outage.
+	Title      string    `json:"title"`               // Shown on the status page.
 }
 
 // NewInvitation is as the API has it.
@@ -3059,6 +3070,13 @@ type NewRoute struct {
 type NewServerCertificate struct {
 	Certificate string `json:"certificate,omitzero"` // PEM: the server's certificate, then its chain. Omit it to generate a key and a signing request.
 	Key         string `json:"key,omitzero"`         // PEM. It is sealed, and never shown again.
+}
+
+// NewServerNotice is as the API has it.
+type NewServerNotice struct {
+	Mail  bool      `json:"mail,omitzero"` // Also send it to the owners of all organisations.
+	Text  string    `json:"text"`
+	Until time.Time `json:"until"` // The console shows it until then; at most 90 days from now.
 }
 
 // NewSignInCode is as the API has it.
@@ -3587,7 +3605,7 @@ type RevokeCertificatesRequest struct {
 	Authority   string `json:"authority,omitzero"`   // Those that this authority issued, by its key identifier in hexadecimal digits.
 	Device      string `json:"device,omitzero"`      // Those of this device of the type.
 	Fingerprint string `json:"fingerprint,omitzero"` // This registered certificate, by its SHA-256.
-	Key         string `json:"key,omitzero"`         // With serial, for a certificate that was never used here: the SHA-256 of its public key.
+	Key         string `json:"key,omitzero"`         // With serial, for an unknown certificate: the SHA-256 of its public key, or the word any.
 	Preview     bool   `json:"preview,omitzero"`     // Only count them.
 	Reason      string `json:"reason"`
 	Serial      string `json:"serial,omitzero"` // This certificate, by its serial number in hexadecimal digits.
@@ -3607,7 +3625,7 @@ type RevokeOwnAuthorityRequest struct {
 type RevokedCertificate struct {
 	Created     time.Time `json:"created"`              // When it was revoked on this server.
 	Fingerprint string    `json:"fingerprint,omitzero"` // Of a registered certificate, in place of serial and key.
-	Key         string    `json:"key"`                  // The SHA-256 of its public key, in hexadecimal.
+	Key         string    `json:"key"`                  // The SHA-256 of its public key, in hexadecimal, or the word any.
 	Reason      string    `json:"reason"`
 	Serial      string    `json:"serial"`
 }
@@ -3889,6 +3907,16 @@ type ServerKeys struct {
 	Protection  KeyProtection `json:"protection"`
 	Since       time.Time     `json:"since"`             // When the keys in use were made.
 	Warnings    []string      `json:"warnings,omitzero"` // What will go wrong later, such as a token with a fixed end.
+}
+
+// ServerNotice is as the API has it.
+type ServerNotice struct {
+	Created  time.Time `json:"created"`
+	ID       string    `json:"id"`
+	Mailed   int64     `json:"mailed,omitzero"` // For administrators: how many owners it was queued for.
+	Text     string    `json:"text"`
+	Unmailed int64     `json:"unmailed,omitzero"` // For administrators: how many owners were left out, because they have no confirmed address.
+	Until    time.Time `json:"until"`
 }
 
 // Service is as the API has it.

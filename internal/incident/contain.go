@@ -28,6 +28,9 @@ func (s *Service) Contain(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 		return c, err
 	}
 	defer done()
+	if x.Credential == "" {
+		return c, errs.E(errs.Conflict, "this incident names no credential, so there is none to contain; open another for each stolen one")
+	}
 	if m.LockOnly && m.Replace {
 		return c, errs.E(errs.Invalid, "lock_only and replace exclude each other: the old credential must be revoked before its lock is lifted")
 	}

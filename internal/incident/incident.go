@@ -81,15 +81,27 @@ func (s *Service) takeTurn(org auth.OrgID) (done func()) {
 	return v.(*sync.Mutex).Unlock
 }
 
-// An Incident is the response to one credential that may be in the wrong hands.
+// The kinds of incidents.
+const (
+	KindCredential = "credential"
+	KindOutage     = "outage"
+	KindExploit    = "exploit"
+)
+
+// Severities are those of incidents, the least first.
+var Severities = []string{"low", "medium", "high", "critical"}
+
+// An Incident is the response to a credential that may be in the wrong hands, an outage or an exploit.
 type Incident struct {
 	Org        auth.OrgID `json:"org,omitempty"`
 	ID         string     `json:"id"`
 	Title      string     `json:"title"`
-	Credential string     `json:"credential"`
+	Kind       string     `json:"kind" doc:"credential, outage or exploit."`
+	Severity   string     `json:"severity" doc:"low, medium, high or critical."`
+	Credential string     `json:"credential" doc:"An outage or an exploit may have none."`
 	Lead       string     `json:"lead" doc:"Who is reminded to send updates."`
 	LeadName   string     `json:"lead_name"`
-	Since      time.Time  `json:"since" doc:"When the exposure began."`
+	Since      time.Time  `json:"since" doc:"When the exposure or the outage began."`
 	Opened     time.Time  `json:"opened"`
 	Updated    time.Time  `json:"updated" doc:"When the last update was sent."`
 	Closed     time.Time  `json:"closed,omitzero" required:"false"`
@@ -135,14 +147,14 @@ func nameOf(ctx context.Context, tx *store.Tx, who string) (string, error) {
 
 // find returns the incidents that a condition selects, open ones first, then the newest.
 func (s *Service) find(ctx context.Context, org auth.OrgID, where string, args ...any) (all []Incident, err error) {
-	q := `SELECT org, id, title, credential, leader, since_at, opened_at, updated_at, closed_at
+	q := `SELECT org, id, title, kind, severity, credential, leader, since_at, opened_at, updated_at, closed_at
 		FROM incident WHERE ` + where + ` ORDER BY closed_at <> 0, opened_at DESC LIMIT 1000`
 	err = s.DB.View(scoped(ctx, org), func(tx *store.Tx) error {
 		all = []Incident{}
 		err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 			var x Incident
 			var since, opened, updated, closed int64
-			err := rows.Scan(&x.Org, &x.ID, &x.Title, &x.Credential, &x.Lead, &since, &opened, &updated, &closed)
+			err := rows.Scan(&x.Org, &x.ID, &x.Title, &x.Kind, &x.Severity, &x.Credential, &x.Lead, &since, &opened, &updated, &closed)
 			x.Since, x.Opened, x.Updated, x.Closed = time.UnixMicro(since).UTC(), timeOf(opened), timeOf(updated), timeOf(closed)
 			x.UpdateDue, x.StatusPage = closed == 0 && s.Now().Sub(x.Updated) >= RemindEvery, s.Server()+"/status/"+x.ID+"/"+s.proof(x.ID)
 			all = append(all, x)
@@ -222,23 +234,60 @@ func checkText(field string, text *string, most int) error {
 	return nil
 }
 
-// Open starts an incident, led by a. since may be zero. Nobody is told yet, and nothing is locked.
-func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, title, credential string, since time.Time) (Incident, error) {
+func checkSeverity(severity string) error {
+	if !slices.Contains(Severities, severity) {
+		return errs.E(errs.Invalid, "severity must be one of %s", strings.Join(Severities, ", "))
+	}
+	return nil
+}
+
+// NewIncident is what opens an incident.
+type NewIncident struct {
+	Title      string    `json:"title" maxLength:"120" doc:"Shown on the status page."`
+	Kind       string    `json:"kind,omitempty" maxLength:"20" doc:"credential, outage or exploit. Default: credential."`
+	Severity   string    `json:"severity,omitempty" maxLength:"20" doc:"low, medium, high or critical. Default: high."`
+	Credential string    `json:"credential" required:"false" maxLength:"300" doc:"An outage or an exploit needs none."`
+	Since      time.Time `json:"since,omitzero" required:"false" doc:"When it began. Default: 24 hours ago, or now for an outage."`
+}
+
+// check also fills in the defaults.
+func (in *NewIncident) check(now time.Time) error {
+	in.Kind, in.Severity = cmp.Or(in.Kind, KindCredential), cmp.Or(in.Severity, "high")
+	if in.Kind == KindOutage && in.Since.IsZero() {
+		in.Since = now.Add(-time.Second) // a period cannot be empty
+	}
+	var bad iam.Mistakes
+	bad.Add(checkText("title", &in.Title, maxTitle))
+	bad.Add(checkSeverity(in.Severity))
+	if in.Kind != KindCredential && in.Kind != KindOutage && in.Kind != KindExploit {
+		bad.Add(errs.E(errs.Invalid, "kind must be credential, outage or exploit"))
+	}
+	if in.Kind == KindCredential && in.Credential == "" {
+		bad.Add(errs.E(errs.Invalid, "credential is needed, unless the incident is about an outage or an exploit"))
+	}
+	return bad.Err()
+}
+
+// Open starts an incident, led by a. Nobody is told yet, and nothing is locked.
+func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, in NewIncident) (Incident, error) {
 	if err := s.mayLead(ctx, a, org); err != nil {
 		return Incident{}, err
 	}
-	if err := checkText("title", &title, maxTitle); err != nil {
+	if err := in.check(s.Now()); err != nil {
 		return Incident{}, err
 	}
-	during, err := s.Reach.Period(since, time.Time{})
+	during, err := s.Reach.Period(in.Since, time.Time{})
 	if err != nil {
 		return Incident{}, err
 	}
-	who, err := s.Registry.Ledger.FindCredential(ctx, org, credential)
-	if err != nil {
-		return Incident{}, err
+	x := Incident{Org: org, ID: strings.ToLower(rand.Text()[:10]), Severity: in.Severity, Lead: exposure.Name(a.Principal)}
+	if in.Credential != "" {
+		who, err := s.Registry.Ledger.FindCredential(ctx, org, in.Credential)
+		if err != nil {
+			return Incident{}, err
+		}
+		x.Credential = exposure.Name(who)
 	}
-	x := Incident{Org: org, ID: strings.ToLower(rand.Text()[:10]), Credential: exposure.Name(who), Lead: exposure.Name(a.Principal)}
 	if x.bars(a) {
 		return Incident{}, errSelf
 	}
@@ -247,18 +296,20 @@ func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, title, 
 		switch {
 		case err != nil:
 			return err
-		case slices.Contains(open, x.Credential):
+		case x.Credential != "" && slices.Contains(open, x.Credential):
 			return errs.E(errs.Conflict, "%s has an open incident already; keepmq incident list shows it", x.Credential)
 		case len(open) >= maxOpen:
 			return errs.E(errs.Exhausted, "at most %d incidents can be open; close one first", maxOpen)
 		}
-		const q = `INSERT INTO incident (org, id, title, credential, leader, since_at, opened_at, updated_at, remind_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $7, $8)`
+		const q = `INSERT INTO incident (org, id, title, credential, leader, since_at, opened_at, updated_at, remind_at, kind, severity)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $7, $8, $9, $10)`
 		now := s.Now()
 		remindAt := now.Add(RemindEvery).UnixMicro()
-		if _, err := tx.ExecContext(ctx, q, org, x.ID, title, x.Credential, x.Lead, during.From.UnixMicro(), now.UnixMicro(), remindAt); err != nil {
+		err = store.Exec(ctx, tx, q, org, x.ID, in.Title, x.Credential, x.Lead, during.From.UnixMicro(), now.UnixMicro(), remindAt, in.Kind, x.Severity)
+		if err != nil {
 			return err
 		}
-		return s.enter(ctx, tx, a, x, "open", title, nil)
+		return s.enter(ctx, tx, a, x, "open", in.Title, nil)
 	})
 }
 
@@ -280,15 +331,19 @@ func set(ctx context.Context, tx *store.Tx, x Incident, columns string, values .
 	return err
 }
 
-// Set hands an incident to another member, or moves the start of the exposure. An empty
-// lead or a zero since stays as it is.
-func (s *Service) Set(ctx context.Context, a iam.Actor, org auth.OrgID, id, lead string, since time.Time) (Incident, error) {
+// Set hands an incident to another member, or changes its severity or its start. An empty
+// or zero value stays as it is.
+func (s *Service) Set(ctx context.Context, a iam.Actor, org auth.OrgID, id, lead, severity string, since time.Time) (Incident, error) {
 	x, err := s.toChange(ctx, a, org, id)
 	if err != nil {
 		return Incident{}, err
 	}
 	during, err := s.Reach.Period(cmp.Or(since, x.Since), time.Time{})
 	if err != nil {
+		return Incident{}, err
+	}
+	x.Severity = cmp.Or(severity, x.Severity)
+	if err := checkSeverity(x.Severity); err != nil {
 		return Incident{}, err
 	}
 	if lead != "" {
@@ -302,10 +357,10 @@ func (s *Service) Set(ctx context.Context, a iam.Actor, org auth.OrgID, id, lead
 		}
 	}
 	return s.change(ctx, a, x, func(tx *store.Tx) error {
-		if err := set(ctx, tx, x, `leader = $3, since_at = $4`, x.Lead, during.From.UnixMicro()); err != nil {
+		if err := set(ctx, tx, x, `leader = $3, since_at = $4, severity = $5`, x.Lead, during.From.UnixMicro(), x.Severity); err != nil {
 			return err
 		}
-		return s.enter(ctx, tx, a, x, "set", fmt.Sprintf("Led by %s; exposed since %s.", x.LeadName, during.From.Format(time.RFC3339)), nil)
+		return s.enter(ctx, tx, a, x, "set", fmt.Sprintf("Led by %s; severity %s; since %s.", x.LeadName, x.Severity, during.From.Format(time.RFC3339)), nil)
 	})
 }
 

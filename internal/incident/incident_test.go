@@ -31,7 +31,7 @@ import (
 )
 
 func (w *world) open(who auth.Principal) Incident {
-	return must(w.Open(w.ctx, w.admin, w.org, "Stolen <b>key</b>", exposure.Name(who), time.Time{}))
+	return must(w.Open(w.ctx, w.admin, w.org, NewIncident{Title: "Stolen <b>key</b>", Credential: exposure.Name(who)}))
 }
 
 func (w *world) contain(x Incident, m Measures) []Step {
@@ -147,7 +147,7 @@ func TestRemindersAndStatusPage(t *testing.T) {
 	w := start(t)
 	x, ann := w.open(must(w.key(w.admin, "manager")).who), w.invite(w.admin, w.org, "manager")
 	w.sql(`UPDATE person SET confirmed = TRUE, email = 'ann@example.com' WHERE id = $1`, ann.Principal.ID)
-	must(w.Set(w.ctx, w.admin, w.org, x.ID, "Ann@Example.com", time.Time{}))
+	must(w.Set(w.ctx, w.admin, w.org, x.ID, "Ann@Example.com", "", time.Time{}))
 	after := func(minutes, want int) {
 		t.Helper()
 		w.ahead += time.Duration(minutes) * time.Minute

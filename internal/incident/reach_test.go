@@ -136,7 +136,8 @@ func TestOwnersSeeOnlyTheirOwn(t *testing.T) {
 	w.refused(errs.Denied, second(w.Reach.Explain(ctx, w.admin, theirs, person, none, none)))
 	w.refused(errs.NotFound, second(w.Reach.Explain(ctx, owner, w.org, stranger.Principal.ID, none, none)))
 
-	x, wide := must(w.Open(ctx, owner, w.org, "Ours", person, none)), must(w.Open(ctx, w.admin, "", "Everywhere", person, none))
+	x := must(w.Open(ctx, owner, w.org, NewIncident{Title: "Ours", Credential: person}))
+	wide := must(w.Open(ctx, w.admin, "", NewIncident{Title: "Everywhere", Credential: person}))
 	for _, c := range []struct {
 		a    iam.Actor
 		org  auth.OrgID
@@ -168,7 +169,7 @@ func TestOwnersSeeOnlyTheirOwn(t *testing.T) {
 
 func (w *world) tryChanges(a iam.Actor, org auth.OrgID, id string) []error {
 	return []error{second(w.Contain(w.ctx, a, org, id, Measures{})), second(w.Undo(w.ctx, a, org, id, 0)), second(w.Update(w.ctx, a, org, id, "x")),
-		second(w.Set(w.ctx, a, org, id, "", time.Time{})), second(w.Close(w.ctx, a, org, id, "")), second(w.Note(w.ctx, a, org, id, "x"))}
+		second(w.Set(w.ctx, a, org, id, "", "", time.Time{})), second(w.Close(w.ctx, a, org, id, "")), second(w.Note(w.ctx, a, org, id, "x"))}
 }
 
 // busy gives a new key n changes and n events of activity. The changes go straight into the

@@ -17,4 +17,11 @@ var Resources = []resource.Resource{{
 		{Table: "incident_entry", Where: resource.ActorIs("author"), Export: "org at"},
 	},
 	LeftOut: "incidents",
+}, {
+	Name:     "server notice",
+	Subject:  "incidents",
+	Routes:   "/server/notices",
+	Actions:  "notice.create notice.delete",
+	Tables:   resource.Tables{Server: "server_notice"},
+	NoExport: resource.OfServer,
 }}

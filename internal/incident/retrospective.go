@@ -3,6 +3,7 @@ package incident
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -36,6 +37,13 @@ func (d Dossier) Retrospective() Retrospective {
 		}
 		return t.Sub(x.Opened).Round(time.Second).String()
 	}
+	cause := "How did " + x.Credential + " get into the wrong hands?"
+	switch x.Kind {
+	case KindOutage:
+		cause = "What failed, and why did nothing take its place?"
+	case KindExploit:
+		cause = "Which weakness was used, and where else does it exist?"
+	}
 	r := Retrospective{
 		Figures: [][2]string{
 			{"Assumed exposure before opening", x.Opened.Sub(x.Since).Round(time.Minute).String()},
@@ -44,7 +52,7 @@ func (d Dossier) Retrospective() Retrospective {
 			{"Updates sent", strconv.Itoa(updates)},
 			{"Longest time without an update", silence.Round(time.Second).String()},
 		},
-		Questions: []string{"How did " + x.Credential + " get into the wrong hands?", "How was it noticed, and what would have noticed it sooner?"},
+		Questions: []string{cause, "How was it noticed, and what would have noticed it sooner?"},
 	}
 	ask := func(when bool, format string, args ...any) {
 		if when {
@@ -53,13 +61,18 @@ func (d Dossier) Retrospective() Retrospective {
 	}
 	own := d.Reach.Orgs[0]
 	addresses := map[string]bool{}
-	for _, o := range own.Credentials[0].Sources {
-		addresses[o.Address] = true
+	if x.Credential == "" {
+		r.Figures[0][0] = "From its start to opening"
+		r.Figures = slices.Delete(r.Figures, 1, 2) // it has no steps
+	} else {
+		for _, o := range own.Credentials[0].Sources {
+			addresses[o.Address] = true
+		}
 	}
 	ask(len(addresses) > 1, "It was used from %d addresses. Which are yours, and would a network rule have stopped the others?", len(addresses))
 	ask(own.Derived > 0, "It could create other credentials, and made %d. Does it need that right?", own.Derived)
 	ask(own.Changes > 0, "Containment does not revert changes, and there were %d. Has each been checked?", own.Changes)
-	ask(contained.IsZero(), "No step of containment was taken. Why not?")
+	ask(contained.IsZero() && x.Credential != "", "No step of containment was taken. Why not?")
 	ask(undone > 0, "Steps undone: %d. What did containment break?", undone)
 	ask(silence > RemindEvery, "People waited %v for an update. What got in the way?", silence.Round(time.Minute))
 	ask(len(own.Gaps) > 0, "The records have gaps. Do they affect the findings?")

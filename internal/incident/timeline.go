@@ -21,7 +21,7 @@ import (
 // enter adds an entry to an incident and to the audit record. It numbers a new step.
 func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, x Incident, kind, words string, step *Step) error {
 	// The audit record goes first: it makes concurrent writers take turns.
-	if err := a.Record(ctx, tx, x.Org, "incident."+kind, x.ID, map[string]any{"credential": x.Credential, "text": words}); err != nil {
+	if err := a.Record(ctx, tx, x.Org, "incident."+kind, x.ID, map[string]any{"credential": x.Credential, "severity": x.Severity, "text": words}); err != nil {
 		return err
 	}
 	var entries, steps int
@@ -96,6 +96,9 @@ func (s *Service) exposed(x Incident) timeset.Period {
 
 // findings returns the reach of an incident's credential, up to now or to its closing.
 func (s *Service) findings(ctx context.Context, x Incident) (r exposure.Reach, err error) {
+	if x.Credential == "" {
+		return exposure.Reach{Since: x.Since, Until: cmp.Or(x.Closed, s.exposed(x).Until), Orgs: []exposure.OrgReach{{Org: x.Org}}}, nil
+	}
 	if x.Closed.IsZero() {
 		return s.Reach.Find(ctx, x.Org, x.Credential, s.exposed(x), nil)
 	}

@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"encoding/hex"
@@ -37,20 +38,34 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, id, t
 	return s.announce(ctx, a, x, "update", text, nil)
 }
 
-// announce makes a public entry and alerts each organisation that the credential reached.
+// audience returns the organisations that are told of an entry of some kind.
+func (s *Service) audience(ctx context.Context, x Incident, kind string) (orgs []auth.OrgID, _ error) {
+	switch {
+	case x.Org != "":
+		return []auth.OrgID{x.Org}, nil
+	case x.Credential == "" && kind == "close" && x.Updated.Equal(x.Opened):
+		return nil, nil // they have never heard of it, and it may have been a false alarm
+	case x.Credential == "":
+		return store.Column[auth.OrgID](store.ForAll(ctx), s.DB, records.AllOrgs)
+	}
+	all, err := s.Reach.Follow(ctx, "", x.Credential, s.exposed(x))
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range all[1:] {
+		orgs = append(orgs, l.Org)
+	}
+	return orgs, nil
+}
+
+// announce makes a public entry and alerts its audience.
 // also, if not nil, runs last in the same transaction.
 func (s *Service) announce(ctx context.Context, a iam.Actor, x Incident, kind, text string, also func(*store.Tx) error) (Incident, error) {
-	orgs := []auth.OrgID{x.Org}
-	if x.Org == "" {
-		all, err := s.Reach.Follow(ctx, "", x.Credential, s.exposed(x))
-		if err != nil {
-			return Incident{}, err
-		}
-		orgs = nil
-		for _, l := range all[1:] {
-			orgs = append(orgs, l.Org)
-		}
+	orgs, err := s.audience(ctx, x, kind)
+	if err != nil {
+		return Incident{}, err
 	}
+	about := cmp.Or(x.Credential, x.Kind) + ", severity " + x.Severity
 	return s.change(ctx, a, x, func(tx *store.Tx) error {
 		now := s.Now()
 		if err := set(ctx, tx, x, `updated_at = $3, remind_at = $4`, now.UnixMicro(), now.Add(RemindEvery).UnixMicro()); err != nil {
@@ -61,7 +76,7 @@ func (s *Service) announce(ctx context.Context, a iam.Actor, x Incident, kind, t
 		}
 		for _, org := range orgs {
 			news := alert.Alert{Org: org, Rule: "incident.update", Subject: "incident:" + x.ID,
-				Summary: fmt.Sprintf("%s (%s): %s Status page: %s", x.Title, x.Credential, safetext.JoinLines(text), x.StatusPage)}
+				Summary: fmt.Sprintf("%s (%s): %s Status page: %s", x.Title, about, safetext.JoinLines(text), x.StatusPage)}
 			err := s.raise(ctx, tx, news)
 			if err == nil && kind == "close" {
 				err = s.Alerts.Follow(ctx, tx, news, alert.Resolved)
@@ -147,9 +162,9 @@ func (s *Service) proof(id string) string {
 
 // A Status is what anyone with the link may know of an incident.
 type Status struct {
-	Title, State string
-	Opened       time.Time
-	Updates      []exposure.Moment // newest first, without their authors
+	Title, State, Severity string
+	Opened                 time.Time
+	Updates                []exposure.Moment // newest first, without their authors
 }
 
 // Status returns the status page of an incident.
@@ -165,7 +180,7 @@ func (s *Service) Status(ctx context.Context, id, proof string) (Status, error) 
 	if len(all) != 1 {
 		return Status{}, none
 	}
-	page := Status{Title: all[0].Title, State: all[0].State(), Opened: all[0].Opened}
+	page := Status{Title: all[0].Title, State: all[0].State(), Severity: all[0].Severity, Opened: all[0].Opened}
 	entries, _, err := s.entries(ctx, all[0])
 	for _, m := range slices.Backward(entries) {
 		if m.Kind == "update" || m.Kind == "close" {

@@ -3,7 +3,6 @@ package incident
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -18,7 +17,7 @@ func TestPlanNamesWhatItCannotShut(t *testing.T) {
 		}
 		return nil
 	}))
-	x := must(w.Open(w.ctx, w.admin, w.org, "Stolen session", exposure.Name(thief.Principal), time.Time{}))
+	x := must(w.Open(w.ctx, w.admin, w.org, NewIncident{Title: "Stolen session", Credential: exposure.Name(thief.Principal)}))
 	var got []string
 	for _, step := range must(w.Contain(w.ctx, w.admin, w.org, x.ID, Measures{DryRun: true})).Steps {
 		if step.State == Manual && step.Action != password {

@@ -2,8 +2,10 @@ package records
 
 import (
 	"context"
+	"database/sql"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -111,4 +113,28 @@ func MemberEmail(ctx context.Context, tx *store.Tx, org auth.OrgID, person strin
 // TypeIDs returns the ids of an organisation's device types.
 func TypeIDs(ctx context.Context, from store.Viewer, org auth.OrgID) ([]string, error) {
 	return store.Column[string](ctx, from, `SELECT id FROM device_type WHERE org = $1`, org)
+}
+
+// OwnerEmails returns the owners of all organisations, each with their confirmed address or "".
+func OwnerEmails(ctx context.Context, tx *store.Tx) (map[string]string, error) {
+	const q = `SELECT person, MIN(org) FROM member WHERE role = $1 AND NOT disabled GROUP BY person`
+	orgs := map[string]auth.OrgID{}
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+		var person string
+		var org auth.OrgID
+		err := rows.Scan(&person, &org)
+		orgs[person] = org
+		return err
+	}, q, rbac.Owner)
+	if err != nil {
+		return nil, err
+	}
+	emails := map[string]string{}
+	for person, org := range orgs {
+		emails[person], _, err = MemberEmail(ctx, tx, org, person)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return emails, nil
 }

@@ -18,7 +18,7 @@ func (s *server) incidentRoutes(r router) {
 	get(r, "/incidents", "list-incidents", "List incidents, open ones first", s.listIncidents)
 	create(r, "/incidents", "open-incident", "Open an incident", s.openIncident)
 	single(r, "/incidents/{id}", "get-incident", "Show an incident", byID[InIncident](s.Incidents.Get, same[incident.Incident]))
-	update(r, "/incidents/{id}", "update-incident", "Change an incident's lead or the start of its exposure", s.updateIncident)
+	update(r, "/incidents/{id}", "update-incident", "Change an incident's lead, severity or start", s.updateIncident)
 	get(r, "/incidents/{id}/dossier", "get-incident-dossier", "Show an incident's steps, timeline and reach",
 		byID[InIncident](s.Incidents.Show, same[incident.Dossier]))
 	act(r, "/incidents/{id}/contain", "contain-incident", "Plan or take the steps that contain an incident's credentials", s.containIncident)
@@ -63,31 +63,25 @@ func anIncident(x incident.Incident, err error) (*body[incident.Incident], error
 	return &body[incident.Incident]{Body: x}, err
 }
 
-// NewIncident is what opens an incident.
-type NewIncident struct {
-	Title      string    `json:"title" maxLength:"120" doc:"Shown on the status page."`
-	Credential string    `json:"credential" maxLength:"300"`
-	Since      time.Time `json:"since,omitzero" required:"false" doc:"When the exposure began. Default: 24 hours ago."`
-}
-
 func (s *server) openIncident(ctx context.Context, actor iam.Actor, in *struct {
 	InIncidents
-	Body NewIncident
+	Body incident.NewIncident
 }) (*body[incident.Incident], error) {
-	return anIncident(s.Incidents.Open(ctx, actor, in.Org, in.Body.Title, in.Body.Credential, in.Body.Since))
+	return anIncident(s.Incidents.Open(ctx, actor, in.Org, in.Body))
 }
 
 // IncidentChange changes the fields that it has.
 type IncidentChange struct {
-	Lead  string    `json:"lead,omitempty" maxLength:"300" doc:"A member's e-mail address or id."`
-	Since time.Time `json:"since,omitzero" required:"false"`
+	Lead     string    `json:"lead,omitempty" maxLength:"300" doc:"A member's e-mail address or id."`
+	Severity string    `json:"severity,omitempty" maxLength:"20" doc:"low, medium, high or critical."`
+	Since    time.Time `json:"since,omitzero" required:"false"`
 }
 
 func (s *server) updateIncident(ctx context.Context, actor iam.Actor, in *struct {
 	InIncident
 	Body IncidentChange
 }) (*body[incident.Incident], error) {
-	return anIncident(s.Incidents.Set(ctx, actor, in.Org, in.ID, in.Body.Lead, in.Body.Since))
+	return anIncident(s.Incidents.Set(ctx, actor, in.Org, in.ID, in.Body.Lead, in.Body.Severity, in.Body.Since))
 }
 
 func (s *server) containIncident(ctx context.Context, actor iam.Actor, in *struct {

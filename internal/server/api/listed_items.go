@@ -30,6 +30,7 @@ var listedItems = []listedItem{
 	{"/me/alerts/{org}", "get-alert-choice", "one of your choices of alerts by e-mail", "org"},
 	{"/me/second-factors/{id}", "get-second-factor", "one of your second factors", "id"},
 	{"/me/sessions/{id}", "get-session", "one of your sessions", "id"},
+	{"/server/notices/{id}", "get-server-notice", "a notice of the operator", "id"},
 	{"/monitors/{name}", "get-monitor", "a token for metrics", "name"},
 	{"/orgs/{org}/action-bundles/{id}", "get-action-bundle", "a bundle of actions", "id"},
 	{"/orgs/{org}/alarm-rules/{name}", "get-alarm-rule", "an alarm rule", "name"},

@@ -55,6 +55,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.groupRoutes(r)
 	s.historyRoutes(r)
 	s.incidentRoutes(r)
+	s.noticeRoutes(r)
 	s.issuerRoutes(r)
 	s.letterRoutes(r)
 	s.limitRoutes(r)

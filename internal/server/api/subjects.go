@@ -36,7 +36,7 @@ var subjects = []subjectInfo{
 	{"explanations", "Who may do what, by which rule, and why something was refused."},
 	{"history", "Recorded readings, and what is recorded."},
 	{"identity providers", "Issuers whose signed tokens clients may connect with, and providers that people sign in through."},
-	{"incidents", "What a stolen credential could do, and its containment."},
+	{"incidents", "Stolen credentials and their containment, outages, exploits, and the operator's notices."},
 	{"limits", "How much an organisation and its clients may use, and what they use."},
 	{"locks", "Who is locked out, whatever their rights."},
 	{"members", "The people of an organisation, and their roles."},

@@ -32,7 +32,7 @@ func eachShown(visit func(c *cobra.Command)) {
 // lackingVerbs are the standard verbs that a noun with a list cannot have.
 var lackingVerbs = map[string][]string{
 	// Made once, and then only ended.
-	"set": {"artifact token", "enrolment", "lock", "monitor", "request", "server-certificate"},
+	"set": {"artifact token", "enrolment", "lock", "monitor", "request", "server notice", "server-certificate"},
 	// Work and records, which stay for their history.
 	"set delete": {"job", "rollout"},
 	"delete":     {"incident"},

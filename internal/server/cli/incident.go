@@ -23,7 +23,7 @@ type incidents struct {
 
 func incidentCommand(e *env) *cobra.Command {
 	x := &incidents{env: e}
-	c := group("incident", "Contain a stolen credential, inform people, write the report",
+	c := group("incident", "Respond to a stolen credential, an outage or an exploit",
 		x.open(),
 		x.list(),
 		x.show(),
@@ -34,14 +34,14 @@ func incidentCommand(e *env) *cobra.Command {
 			"Sent. The next update is due in 15 minutes."),
 		incidentWrite(x, "note TEXT", op.AddIncidentNote, "Add an internal note to the timeline", "Noted."),
 		incidentWrite(x, "close [TEXT]", op.CloseIncident, "Close the incident with a last update",
-			"Closed. Locks stay until you delete them. Next: keepmq incident report --out incident.zip"),
+			"Closed. Any locks stay until you delete them. Next: keepmq incident report --out incident.zip"),
 		x.report(),
 		x.verifyReport(),
 	)
 	c.Example = "  keepmq incident open \"Stolen gateway\" --credential gateway-7\n  keepmq incident contain\n" +
 		"  keepmq incident update \"Replaced on site\"\n  keepmq incident close\n  keepmq incident report --out incident.zip"
 	c.PersistentFlags().StringVar(&x.id, "incident", "", "the incident's id (default: the open one, else the newest)")
-	c.PersistentFlags().BoolVar(&x.allOrgs, "all-orgs", false, "an incident about a person in all organisations; for administrators")
+	c.PersistentFlags().BoolVar(&x.allOrgs, "all-orgs", false, "an incident of the whole server; for administrators")
 	return c
 }
 
@@ -83,30 +83,41 @@ func incidentState(x client.Incident) string {
 }
 
 func (e *incidents) print(x client.Incident) error {
-	return e.facts("Incident", x.ID, "Title", x.Title, "State", incidentState(x), "Credential", x.Credential, "Exposed since", day(x.Since),
-		"Lead", x.LeadName, "Status page", x.StatusPage)
+	facts := []string{"Incident", x.ID, "Title", x.Title, "State", incidentState(x), "Kind", x.Kind, "Severity", x.Severity}
+	if x.Credential == "" {
+		facts = append(facts, "Since", day(x.Since))
+	} else {
+		facts = append(facts, "Credential", x.Credential, "Exposed since", day(x.Since))
+	}
+	return e.facts(append(facts, "Lead", x.LeadName, "Status page", x.StatusPage)...)
 }
 
 func (e *incidents) open() *cobra.Command {
-	var credential string
+	var credential, kind, severity string
 	var since pastTime
-	c := newCommand("open TITLE --credential CREDENTIAL", "Open an incident and lead it", args(1, 1))
+	c := newCommand("open TITLE (--credential CREDENTIAL | --kind KIND)", "Open an incident and lead it", args(1, 1))
 	c.Aliases = []string{"create"}
 	c.Long = "Open an incident and lead it. TITLE appears on the status page.\n\n" + credentialForms
 	c.Flags().StringVar(&credential, "credential", "", "what was compromised")
-	c.Flags().Var(&since, "since", "when the exposure began: a local time, a date, or how long ago (default 24h)")
+	c.Flags().StringVar(&kind, "kind", "", "credential, outage or exploit (default credential)")
+	c.Flags().StringVar(&severity, "severity", "", "low, medium, high or critical (default high)")
+	c.Flags().Var(&since, "since", "when it began: a local time, a date, or how long ago (default 24h, or now for an outage)")
 	return withRun(c, func(ctx context.Context, a []string) error {
-		if credential == "" {
-			return usage(c, "give --credential: the device, API key, user or person that was compromised")
+		if credential == "" && kind == "" {
+			return usage(c, "give --credential: the device, API key, user or person that was compromised. Or give --kind outage, or --kind exploit")
 		}
 		r, err := e.investigating(ctx, e.allOrgs)
 		if err != nil {
 			return err
 		}
-		in := client.NewIncident{Title: a[0], Credential: credential, Since: since.Time}
+		in := client.NewIncident{Title: a[0], Kind: kind, Severity: severity, Credential: credential, Since: since.Time}
 		result := answerOf(r.api().OpenIncident(ctx, client.OpenIncidentQuery{Org: r.org}, in))
 		return result.print(e.env, func(x client.Incident) error {
-			defer e.note("Nothing is locked yet. Next: keepmq incident contain")
+			if x.Credential == "" {
+				defer e.note("Nobody is told yet. Next: keepmq incident update TEXT")
+			} else {
+				defer e.note("Nothing is locked yet. Next: keepmq incident contain")
+			}
 			return e.print(x)
 		})
 	})
@@ -119,10 +130,10 @@ func (e *incidents) list() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		head := []string{"ID", "STATE", "OPENED", "TITLE", "CREDENTIAL", "LEAD"}
+		head := []string{"ID", "STATE", "OPENED", "TITLE", "CREDENTIAL", "LEAD", "KIND", "SEVERITY"}
 		found := listOf(r.api().ListIncidents(ctx, client.ListIncidentsQuery{Org: r.org}))
 		return found.print(e.env, head, func(x client.Incident) []string {
-			return []string{x.ID, incidentState(x), day(x.Opened), x.Title, x.Credential, x.LeadName}
+			return []string{x.ID, incidentState(x), day(x.Opened), x.Title, first(x.Credential, "-"), x.LeadName, x.Kind, x.Severity}
 		})
 	})
 }
@@ -164,20 +175,24 @@ func (e *incidents) show() *cobra.Command {
 }
 
 func (e *incidents) set() *cobra.Command {
-	var lead string
+	var lead, severity string
 	var since pastTime
-	c := newCommand("set", "Hand the incident over, or move the start of the exposure", args(0, 0))
+	c := newCommand("set", "Hand the incident over, or change its severity or its start", args(0, 0))
 	c.Flags().StringVar(&lead, "lead", "", "e-mail address or id of the member who takes over")
-	c.Flags().Var(&since, "since", "when the exposure began")
+	c.Flags().StringVar(&severity, "severity", "", "low, medium, high or critical")
+	c.Flags().Var(&since, "since", "when it began")
 	return withRun(c, func(ctx context.Context, _ []string) error {
-		if lead == "" && since.IsZero() {
-			return usage(c, "give --lead or --since")
+		if lead == "" && severity == "" && since.IsZero() {
+			return usage(c, "give --lead, --severity or --since")
 		}
 		r, err := e.chosen(ctx)
 		if err != nil {
 			return err
 		}
 		in := client.IncidentChange{Lead: &lead, Since: &since.Time}
+		if severity != "" {
+			in.Severity = &severity
+		}
 		return answerOf(r.api().UpdateIncident(ctx, e.id, client.UpdateIncidentQuery{Org: r.org}, in)).print(e.env, e.print)
 	})
 }

@@ -39,6 +39,7 @@ var itemKinds = map[string]itemKind{
 	"monitor":            {noun: "a monitor", path: "/monitors"},
 	"person":             {noun: "a person", path: "/people", id: "id", name: "email"},
 	"server admin":       {noun: "an administrator", path: "/server/admins", id: "id", name: "email"},
+	"server notice":      {noun: "a notice", path: "/server/notices"},
 	"server-certificate": {noun: "a server certificate", path: "~/server-certificates"},
 	"session":            {noun: "a session", path: "/me/sessions"},
 	"sign-in-app":        {noun: "an OAuth application", path: "~/sign-in-apps"},

@@ -12,8 +12,8 @@ import (
 )
 
 func serverCommand(e *env) *cobra.Command {
-	return group("server", "The server's administrators, certificates, host names and renewals", serverCertificates(e), serverRenewals(e), serverName(e, true), serverName(e, false),
-		serverDefaultOrg(e), serverAdmin(e))
+	return group("server", "The server's administrators, certificates, host names and notices", serverCertificates(e), serverRenewals(e), serverName(e, true), serverName(e, false),
+		serverDefaultOrg(e), serverAdmin(e), serverNotice(e))
 }
 
 func serverCertificates(e *env) *cobra.Command {

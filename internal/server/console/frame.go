@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 )
@@ -29,6 +30,8 @@ type frame struct {
 	Nav      []navSection
 	Here     string // the path of the page
 	Brand    string // the digest of Org's logo and colour; "": it has none
+
+	ServerNotices []incident.ServerNotice
 
 	may       rbac.Set       // in Org, with some devices at least
 	mayForAll rbac.Set       // in Org, without a limit to resource groups
@@ -68,6 +71,9 @@ func (s *server) frame(r *http.Request, actor iam.Actor) (frame, error) {
 		return frame{}, err
 	}
 	f := frame{Person: me.Name, Operator: actor.Admin, Orgs: orgs, More: more != "", Here: r.URL.Path}
+	if f.ServerNotices, err = s.Incidents.Notices(ctx, actor); err != nil {
+		return frame{}, err
+	}
 	id := r.FormValue("org")
 	if id != "" {
 		if f.Org, err = s.org(r, actor, id); err != nil {

@@ -26,6 +26,7 @@ type incidentsPage struct {
 	Incidents []incident.Incident
 	Reach     *exposure.Reach
 	Form      []input
+	Other     []input // for an incident without a credential
 }
 
 // incidentFrame returns the frame of a page about incidents, and whose they are. Without
@@ -38,19 +39,12 @@ func (s *server) incidentFrame(r *http.Request, actor iam.Actor) (frame, auth.Or
 	return f, f.Org.ID, err
 }
 
-func postedSince(r *http.Request) (time.Time, error) {
-	if r.FormValue("since") == "" {
-		return time.Time{}, nil
+func severityInput(value string) input {
+	in := input{Name: "severity", Label: "Severity", Value: cmp.Or(value, "high")}
+	for _, severity := range incident.Severities {
+		in.Choices = append(in.Choices, choice{severity, severity})
 	}
-	zone, err := formZone(r)
-	if err != nil {
-		return time.Time{}, err
-	}
-	t, err := time.ParseInLocation(localTime, r.FormValue("since"), zone)
-	if err != nil {
-		return t, errs.E(errs.Invalid, "since must be a time such as 2026-12-01T08:00")
-	}
-	return t.UTC(), nil
+	return in
 }
 
 // reachTables is exposure.Reach.Tables for templates.
@@ -76,12 +70,13 @@ func (s *server) incidentsPage(w http.ResponseWriter, r *http.Request, actor iam
 		return err
 	}
 	credential := r.FormValue("credential")
-	since, err := postedSince(r)
+	since, err := formTime(r, "since")
 	switch {
 	case err != nil:
 	case r.Method == http.MethodPost:
 		var x incident.Incident
-		if x, err = s.Incidents.Open(ctx, actor, p.Of, posted(r, "title"), credential, since); err == nil {
+		in := incident.NewIncident{Title: posted(r, "title"), Kind: posted(r, "kind"), Severity: posted(r, "severity"), Credential: credential, Since: since}
+		if x, err = s.Incidents.Open(ctx, actor, p.Of, in); err == nil {
 			return leadTo(w, r, "/incidents/"+x.ID, p.Of, "")
 		}
 	case credential != "":
@@ -100,7 +95,14 @@ func (s *server) incidentsPage(w http.ResponseWriter, r *http.Request, actor iam
 		{Name: "credential", Label: "Credential", Value: credential, Max: 300, Hint: "A device id, API key, MQTT user or e-mail address"},
 		{Name: "since", Label: "Exposed since", Type: "datetime-local", Value: since.UTC().Format(localTime), At: newMoment(since)},
 		{Name: "title", Label: "Title", Value: r.FormValue("title"), Max: 120, Hint: "Appears on the status page"},
+		severityInput(r.FormValue("severity")),
 	}
+	p.Other = refill(r,
+		input{Name: "kind", Label: "What happened", Choices: []choice{{incident.KindOutage, "An outage"}, {incident.KindExploit, "An exploit"}}},
+		input{Name: "since", Label: "Began", Type: "datetime-local", Optional: true},
+		input{Name: "title", Label: "Headline", Max: 120, Hint: "Appears on the status page"},
+		severityInput(""),
+	)
 	return s.render(w, r, p.status(), "incidents.html", p)
 }
 
@@ -117,6 +119,9 @@ type incidentPage struct {
 	Result  []incident.Step // of this request
 	Text    string          // what was typed, after a refusal
 }
+
+// Severity returns the field that changes it.
+func (p incidentPage) Severity() input { return severityInput(p.Incident.Severity) }
 
 // incidentPage serves both the page and its forms.
 func (s *server) incidentPage(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
@@ -141,7 +146,7 @@ func (s *server) incidentPage(w http.ResponseWriter, r *http.Request, actor iam.
 	}
 	p.Leads = (org == "" || p.may.Has(rbac.LockWrite)) && p.Incident.Credential != exposure.Name(actor.Principal)
 	m.DryRun = true
-	if p.Leads && p.Incident.Closed.IsZero() {
+	if p.Leads && p.Incident.Closed.IsZero() && p.Incident.Credential != "" {
 		if p.Plan, err = s.Incidents.Contain(ctx, actor, org, id, m); err != nil {
 			return err
 		}
@@ -172,7 +177,9 @@ func (s *server) changeIncident(r *http.Request, actor iam.Actor, org auth.OrgID
 		step, err := s.Incidents.Undo(ctx, actor, org, id, number)
 		return []incident.Step{step}, err
 	case "lead":
-		_, err = s.Incidents.Set(ctx, actor, org, id, actor.Principal.ID, time.Time{})
+		_, err = s.Incidents.Set(ctx, actor, org, id, actor.Principal.ID, "", time.Time{})
+	case "severity":
+		_, err = s.Incidents.Set(ctx, actor, org, id, "", posted(r, "severity"), time.Time{})
 	case "update":
 		_, err = s.Incidents.Update(ctx, actor, org, id, text)
 	case "close":

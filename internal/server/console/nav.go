@@ -139,6 +139,7 @@ var installation = []navRow{
 	{Words: "Backups", Path: "/backups"},
 	{Words: "Keys", Path: serverKeysPath},
 	{Words: "Cluster", Path: "/cluster"},
+	{Words: "Notices", Path: noticesPath},
 	{Words: "Server incidents", Path: "/incidents"},
 	{Words: "Server audit log", Path: "/audit"},
 }

@@ -46,6 +46,8 @@ func (s *server) routes() http.Handler {
 	mux.Handle("GET /incidents/{id}", s.person(s.incidentPage))
 	mux.Handle("POST /incidents/{id}", s.person(s.incidentPage))
 	mux.Handle("GET /incidents/{id}/report", s.person(s.incidentReport))
+	mux.Handle("GET /server/notices", s.person(shows(s.showNotices)))
+	mux.Handle("POST /server/notices", s.person(s.submitNotice))
 	mux.Handle("GET /status/{id}/{proof}", s.page(s.incidentStatus))
 	mux.Handle("GET /audit", s.person(s.audit))
 	mux.Handle("GET /events", s.person(s.events))

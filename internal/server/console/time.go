@@ -60,3 +60,19 @@ func endOfDay(r *http.Request, field, date string) (time.Time, error) {
 	}
 	return time.Date(day.Year(), day.Month(), day.Day()+1, 0, 0, 0, 0, zone), nil
 }
+
+// formTime reads a datetime-local field. An empty one is the zero time.
+func formTime(r *http.Request, field string) (time.Time, error) {
+	if r.FormValue(field) == "" {
+		return time.Time{}, nil
+	}
+	zone, err := formZone(r)
+	if err != nil {
+		return time.Time{}, err
+	}
+	t, err := time.ParseInLocation(localTime, r.FormValue(field), zone)
+	if err != nil {
+		return t, errs.E(errs.Invalid, "%s must be a time such as 2026-12-01T08:00", field)
+	}
+	return t.UTC(), nil
+}

@@ -2,9 +2,9 @@ package node
 
 import (
 	"testing"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -14,7 +14,7 @@ func TestIncidentsGoWithTheirOrganisation(t *testing.T) {
 	h := startHalves(t)
 	n, ctx := h.control, h.ctx
 	org := n.first.Org.ID
-	_, err := n.services.Incidents.Open(ctx, h.admin, org, "A lost key", "application:"+n.first.Application.Key, time.Time{})
+	_, err := n.services.Incidents.Open(ctx, h.admin, org, incident.NewIncident{Title: "A lost key", Credential: "application:" + n.first.Application.Key})
 	h.must(err)
 
 	h.must(n.registry.Orgs.DeleteOrg(ctx, h.admin, org))
