@@ -39,8 +39,12 @@ func (r *Service) checkEffective(ctx context.Context, v Revocation, p revocation
 	const q = `SELECT EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = $2)
 		OR EXISTS (SELECT 1 FROM (` + ca.RevokedSerials + `) AS revoked WHERE serial = $2)`
 	revoked, err := store.Value[bool](ctx, r.core.DB, q, v.Org, v.Serial)
-	if err != nil || revoked {
+	if err != nil {
 		return err
+	}
+	if revoked {
+		warning.From(ctx).Add("one certificate with this serial number was revoked before; if another CA has issued one too, revoke that by its file")
+		return nil
 	}
 	return errs.E(errs.NotFound, "serial: no such certificate is in use in organisation %s, so nothing was revoked. Is that the right one? "+
 		"If it was never used there, or a restore has forgotten it, run keepmq cert revoke with --file, or with --serial and --unknown", v.Org)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -135,7 +136,8 @@ func readFirstCertificate(file string) (*x509.Certificate, error) {
 func hasOtherClients(text []byte, c *x509.Certificate) bool {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		other, err := x509.ParseCertificate(block.Bytes)
-		if err == nil && !other.IsCA && !other.Equal(c) && c.CheckSignatureFrom(other) != nil {
+		// A self-signed certificate has no chain, and OpenSSL marks each as a CA.
+		if err == nil && (!other.IsCA || bytes.Equal(c.RawIssuer, c.RawSubject)) && !other.Equal(c) && c.CheckSignatureFrom(other) != nil {
 			return true
 		}
 	}
