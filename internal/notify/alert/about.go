@@ -10,9 +10,11 @@ type About struct {
 
 // rules is every rule, those that matter most first.
 var rules = []About{
-	{"incident.update", "Security incident", High, "Follow its status page. keepmq explain reach shows what the credential reached here."},
+	{"incident.update", "News of an incident", High, "Follow its status page. If it names a credential, the Incidents page shows what that reached here."},
 	{"storage.damaged", "A damaged file lost stored data", High,
 		"Resend any important data from that period. The server's operator sees the details with keepmq doctor."},
+	{"storage.rollback", "The server has gone back in time", High,
+		"Repeat your latest revocations, locks and erasures. The server's administrator finds the other steps in the guide on snapshots."},
 	{"cluster.damaged", "The replicas of a cluster differ", High,
 		"The server's administrator sees the details with keepmq cluster status, and in the audit log. Check that node's disk and memory."},
 	{"cluster.standby", "The standby region is behind", High,

@@ -40,5 +40,19 @@ func (s *Service) Resolve(ctx context.Context, some ...Alert) error {
 	return nil
 }
 
+// ResolveRule resolves all alerts of a rule about the whole server.
+func (s *Service) ResolveRule(ctx context.Context, rule string) error {
+	open, err := view[Alert](store.ForAll(ctx), s.DB, `SELECT `+alertColumns+` FROM alert WHERE rule = $1 AND state <> 'resolved'`, rule)
+	if err != nil {
+		return err
+	}
+	for _, a := range open {
+		if err := s.Resolve(ctx, a); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // resolvedAtOnce keeps a transaction of Resolve short.
 const resolvedAtOnce = 300

@@ -18,6 +18,7 @@ var (
 	backupsMissing = alert.Alert{Rule: "backup.damaged", Summary: "Backups have disappeared from a place. The server's log names them."}
 	pruneFailed    = alert.Alert{Rule: "backup.undeleted", Summary: "Old backups cannot be deleted."}
 	pruneLocked    = alert.Alert{Rule: "backup.undeleted", Summary: "Object Lock keeps old backups. They will be deleted when their lock ends."}
+	rollbackFound  = alert.Alert{Rule: "storage.rollback", Summary: "A place for backups has seen a later state of this server. No backups are made there."}
 	shredFailed    = alert.Alert{Rule: "backup.undeleted", Summary: "A deleted organisation cannot be erased from the backups yet."}
 )
 
@@ -53,13 +54,20 @@ func (s *Service) remind(ctx context.Context, address string, a alert.Alert) {
 	}
 }
 
-// promoted tells an organisation of a promotion, as in RecordPromotion.
-func promoted(org auth.OrgID, complete, at time.Time) alert.Alert {
+// promoted tells organisations of a promotion, as in RecordPromotion.
+func promoted(complete, at time.Time) alert.Alert {
 	const layout = "2006-01-02 15:04:05 UTC"
 	missing := "Recent changes, messages and readings"
 	if !complete.IsZero() {
 		missing = "Changes, messages and readings after " + complete.UTC().Format(layout)
 	}
-	return alert.Alert{Org: org, Rule: "cluster.promoted", Subject: "takeover at " + at.UTC().Format("2006-01-02 15.04.05 UTC"),
+	return alert.Alert{Rule: "cluster.promoted", Subject: "takeover at " + at.UTC().Format("2006-01-02 15.04.05 UTC"),
 		Summary: "A standby region has taken over. " + missing + " may be missing, including revocations and erasures."}
+}
+
+// rolledBack tells organisations of a rollback that the operator has accepted.
+func rolledBack(gap Gap) alert.Alert {
+	return alert.Alert{Rule: "storage.rollback", Subject: "start at " + gap.To.UTC().Format("2006-01-02 15.04.05 UTC"),
+		Summary: "The server goes on from an earlier state. Changes, messages and readings after " + gap.From.UTC().Format("2006-01-02 15:04:05 UTC") +
+			" may be missing, including revocations and erasures."}
 }

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -29,6 +28,8 @@ var (
 	errNoPlace = errs.E(errs.Invalid, "there is no place for backups yet; run: keepmq backup create --to PLACE")
 	errNoKey   = errs.E(errs.Invalid, "there is no backup key yet; run: keepmq backup key")
 	errCopy    = errors.New("another copy of this server wrote here last; if this one replaces it, run: keepmq backup create --take-over")
+
+	errRolledBack = errors.New("this server has gone back in time, or another copy of its data folder wrote here last; see: keepmq manual guides/snapshots")
 )
 
 // Create starts a backup to a place, which it remembers, or with nil to every known place.
@@ -161,6 +162,9 @@ func (s *Service) claim(ctx context.Context, t *target, in archive.Archive, take
 		return errors.New("the earlier backups are missing, or their file \"owner\" is; mount the disk, or go on with what is there: keepmq backup create --take-over")
 	case t.Tokens == nil:
 		return errors.New("this server or another copy of it has used this place before; if no other still writes here, run: keepmq backup create --take-over")
+	case t.hasForgotten(found):
+		s.remind(ctx, t.Address, rollbackFound)
+		return errRolledBack
 	default:
 		return errCopy
 	}
@@ -173,7 +177,7 @@ func (s *Service) claim(ctx context.Context, t *target, in archive.Archive, take
 			}
 		})
 	}
-	next := rand.Text()
+	next := t.nextToken(found)
 	if err := expect(found, next); err != nil { // a crash can leave either
 		return err
 	}

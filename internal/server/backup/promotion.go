@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -46,13 +47,19 @@ func (s *Service) RecordPromotion(ctx context.Context, complete, at time.Time) e
 	if err := s.takeOver(ctx, gap); err != nil {
 		return err
 	}
+	return s.recordGap(ctx, gap, orgs, promoted(complete, at), "org.failover")
+}
+
+// recordGap gives organisations a gap, with an alert and an action for the audit log.
+func (s *Service) recordGap(ctx context.Context, gap Gap, orgs []auth.OrgID, news alert.Alert, action string) error {
 	missing := s.missingFiles(ctx, orgs)
 	for _, org := range orgs {
-		if err := s.Alerts.Raise(ctx, promoted(org, complete, at)); err != nil {
+		news.Org = org
+		if err := s.Alerts.Raise(ctx, news); err != nil {
 			s.Log.Error("cannot tell an organisation that revocations may be missing", "org", org, "err", err)
 		}
 		// Commit point, for this organisation.
-		err := s.DB.Update(ctx, func(tx *store.Tx) error { return gap.recordPromotion(ctx, tx, org, missing[org]) })
+		err := s.DB.Update(ctx, func(tx *store.Tx) error { return gap.recordLoss(ctx, tx, org, missing[org], action) })
 		if err != nil {
 			return err
 		}
@@ -108,7 +115,7 @@ func (s *Service) missingFilesOf(ctx context.Context, org auth.OrgID) (fileVersi
 	return files, nil
 }
 
-func (g Gap) recordPromotion(ctx context.Context, tx *store.Tx, org auth.OrgID, missing fileVersions) error {
+func (g Gap) recordLoss(ctx context.Context, tx *store.Tx, org auth.OrgID, missing fileVersions, action string) error {
 	if err := g.apply(ctx, tx, org); err != nil {
 		return err
 	}
@@ -127,5 +134,5 @@ func (g Gap) recordPromotion(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 		slices.Sort(lost)
 		detail["lost"] = "artifact " + some(lost, ", ") + "; push it again"
 	}
-	return system().Record(ctx, tx, org, "org.failover", string(org), detail)
+	return system().Record(ctx, tx, org, action, string(org), detail)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/sleep"
@@ -47,6 +48,7 @@ win. The keys, with their defaults:
 	f.BoolVar(&rescue, "rescue", false, "reset the first administrator's password and second factors, and print new links")
 	f.BoolVar(&service, "service", false, "for systemd and containers: print no secrets, and keep them for keepmq welcome")
 	f.StringVar(&c.Data, "data", c.Data, "data folder")
+	f.StringVar(&c.AcceptRollback, "accept-rollback", "", "start although the data has gone back in time; the server's error gives the value")
 	f.StringVar(&c.MQTT.Listen, "mqtt", c.MQTT.Listen, "address:port for MQTT, WebSocket and HTTPS messaging")
 	f.StringVar(&c.HTTPS.Listen, "https", c.HTTPS.Listen, "address:port for the console and the API")
 	f.StringSliceVar(&c.Proxy.Trusted, "proxy-trusted", nil, "addresses or ranges (CIDR) of load balancers that may send a PROXY protocol header")
@@ -58,6 +60,7 @@ win. The keys, with their defaults:
 	f.StringVar(&c.Cluster.Listen, "cluster-listen", "", "address:port for the other nodes of a cluster (default: the port of --cluster-address)")
 	f.StringVar(&c.Cluster.Address, "cluster-address", "", "host:port at which other nodes reach this one (default: its seed, or an address of this machine with port "+config.ClusterPort+")")
 	f.StringVar(&c.Cluster.Zone, "cluster-zone", "", "the zone of this node in a cluster, such as a data centre (default: cluster.zone)")
+	f.Var(duration.NewFlag(&c.MQTT.DrainDelay, 0), "drain-delay", "how long a cluster node that stops is not ready, but still accepts clients")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		loaded, err := config.Load(file)
 		if err != nil {
@@ -70,6 +73,8 @@ win. The keys, with their defaults:
 			"edge":  func() { loaded.Edge.Enabled = c.Edge.Enabled },
 			"roles": func() { loaded.Roles = c.Roles },
 
+			"accept-rollback": func() { loaded.AcceptRollback = c.AcceptRollback },
+			"drain-delay":     func() { loaded.MQTT.DrainDelay = c.MQTT.DrainDelay },
 			"proxy-trusted":   func() { loaded.Proxy.Trusted = c.Proxy.Trusted },
 			"ca-listen":       func() { loaded.CA.Listen = c.CA.Listen },
 			"cluster-listen":  func() { loaded.Cluster.Listen = c.Cluster.Listen },
@@ -162,11 +167,15 @@ func serve(ctx context.Context, e *env, c config.Config, rescue, service bool) e
 func serveUnlocked(ctx context.Context, e *env, c config.Config, rescue, service bool) error {
 	log := logger(e.errw, c.Log)
 	announce := func(r node.Ready) error {
+		node.MarkFolder(c.Data)
 		if service {
 			announceService(r, log)
 			return nil
 		}
 		return newWelcome(r).print(e)
+	}
+	if err := node.CheckVanishedFolder(c, service, log); err != nil {
+		return err
 	}
 	err := node.PrepareCluster(ctx, c, log, func() {
 		if service { // systemd must not time out while the other seeds are away

@@ -18,7 +18,7 @@ import (
 var notCopied = []string{
 	sqliteFile + "*", messagesFolder, historyFolder, artifactsFolder, auditTailFile, storeMark, welcomeFile,
 	clusterFolder + "*", certificatesFile, peerFilePrefix + "*", "format", "lock", "reserve", "damaged", "edge",
-	"*.new", "lost+found", lockedFile,
+	"*.new", "lost+found", lockedFile, stampFile,
 }
 
 func (n *Node) stores() backup.Stores {

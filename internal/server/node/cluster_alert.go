@@ -29,10 +29,15 @@ func (n *Node) alertUnaligned(ctx context.Context, org auth.OrgID) {
 }
 
 // watchStandby raises an alert when the standby falls behind, and every hour while it stays so, until ctx ends.
-func watchStandby(ctx context.Context, status func() health.Cluster, raise func(context.Context, alert.Alert)) {
+// It calls resolve when the standby has caught up or is gone, also for the alerts of an earlier leader.
+func watchStandby(ctx context.Context, status func() health.Cluster, raise func(context.Context, alert.Alert), resolve func(context.Context) error) {
 	var raised time.Time
+	resolved := false
 	for known := time.Now(); sleep.For(ctx, 5*time.Second); {
 		s := status().Standby
+		if !resolved && (s == nil || !s.Behind()) {
+			resolved = resolve(ctx) == nil
+		}
 		if s == nil || s.Copying() || !s.Behind() {
 			known, raised = time.Now(), time.Time{}
 			continue
@@ -40,10 +45,14 @@ func watchStandby(ctx context.Context, status func() health.Cluster, raise func(
 		if s.LagSeconds == nil && time.Since(known) < health.MaxStandbyLag || time.Since(raised) < time.Hour {
 			continue
 		}
-		raised = time.Now()
+		raised, resolved = time.Now(), false
 		summary := fmt.Sprintf("The lag of the standby region is %s. A disaster now would lose what it lacks.", s.Lag())
 		raise(ctx, alert.Alert{Rule: "cluster.standby", Subject: "standby " + s.Region, Summary: summary})
 	}
+}
+
+func (n *Node) resolveStandbyAlerts(ctx context.Context) error {
+	return n.alerts.ResolveRule(ctx, "cluster.standby")
 }
 
 // alertOperator raises an alert in the server's first organisation. That may have

@@ -26,7 +26,15 @@ func TestStandbyAlert(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
 			defer cancel()
 			raised := 0
-			watchStandby(ctx, func() health.Cluster { return health.Cluster{Standby: c.standby} }, func(context.Context, alert.Alert) { raised++ })
+			resolved := 0
+			resolve := func(context.Context) error {
+				resolved++
+				return nil
+			}
+			watchStandby(ctx, func() health.Cluster { return health.Cluster{Standby: c.standby} }, func(context.Context, alert.Alert) { raised++ }, resolve)
+			if want := name == "none" || name == "in step"; (resolved == 1) != want {
+				t.Errorf("%s: resolved %d times", name, resolved)
+			}
 			if raised != c.want {
 				t.Errorf("%s: %d alerts, want %d", name, raised, c.want)
 			}

@@ -170,7 +170,9 @@ func (n *Node) tendFolder(ctx context.Context) {
 		defer cancel()
 		return n.saveAuditTail(within)
 	}
-	background.Run(ctx, n.log, background.Job{Do: tend, Every: tendEvery, Failure: failure, Warn: true})
+	background.Run(ctx, n.log,
+		background.Job{Do: tend, Every: tendEvery, Failure: failure, Warn: true},
+		background.Job{Do: n.saveStamp, Every: stampEvery, Failure: "cannot note the age of the data folder", Warn: true})
 	if err := tend(ctx); err != nil {
 		n.log.Warn(failure, "err", err)
 	}

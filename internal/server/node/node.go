@@ -184,6 +184,9 @@ func openControl(ctx context.Context, c config.Config, version string, log *slog
 	if err := n.openFaces(version); err != nil {
 		return nil, err
 	}
+	if err := n.checkRollback(ctx); err != nil {
+		return nil, err
+	}
 	if err := n.openPorts(ctx); err != nil {
 		return nil, err
 	}
@@ -472,7 +475,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("sealing", func() error { n.keepSealing(ctx); <-ctx.Done(); return nil })
 	part("audit", func() error { n.keepAudit(ctx); return nil })
 	if n.replicas() != nil {
-		part("standby", func() error { watchStandby(ctx, n.clusterStatus, n.alertOperator); return nil })
+		part("standby", func() error { watchStandby(ctx, n.clusterStatus, n.alertOperator, n.resolveStandbyAlerts); return nil })
 	}
 	if n.link != nil {
 		part("certificate authority", func() error { n.link.Run(ctx); return nil })
@@ -511,6 +514,9 @@ func (n *Node) writeLast(ctx context.Context) {
 	}
 	if e := n.usageLog.Close(last); e != nil {
 		n.log.Error("cannot store the last minute's usage", "err", e)
+	}
+	if e := n.saveStamp(last); e != nil {
+		n.log.Warn("cannot note the age of the data folder", "err", e)
 	}
 	if e := n.activity.Write(last); e != nil {
 		n.log.Error("cannot write the end of the activity log", "err", e)

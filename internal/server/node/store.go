@@ -79,7 +79,9 @@ func (n *Node) openPostgres(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	where.TakeOver = n.replicas() != nil
+	if n.replicas() != nil {
+		where.Leads = n.placed.leading
+	}
 	db, err := postgres.Open(ctx, where)
 	if err == nil {
 		n.db, n.lost = db, db.Lost()

@@ -23,11 +23,23 @@ const (
 // leaderPrefix starts the application name of a cluster leader's connections.
 const leaderPrefix = "keepmq leader "
 
-// evictLeaders ends the connections of earlier leaders, and with them their lock and
-// their open transactions. It never touches a server outside a cluster.
-const evictLeaders = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
-	WHERE datname = current_database() AND usename = current_user
-	AND application_name LIKE '` + leaderPrefix + `%' AND application_name <> current_setting('application_name')`
+// evictLeaders ends the connections of earlier leaders, and with them their lock and their open transactions. It never
+// touches a server outside a cluster. Nor does it touch a successor, wherever this process is frozen: it first lists the
+// leaders, whose names are unique, and those are earlier ones if it still leads afterwards.
+func evictLeaders(ctx context.Context, conn *pgx.Conn, leads func() bool) error {
+	const ours = ` FROM pg_stat_activity WHERE datname = current_database() AND usename = current_user AND application_name `
+	const list = `SELECT array_agg(DISTINCT application_name)` + ours + `LIKE '` + leaderPrefix + `%'
+		AND application_name <> current_setting('application_name')`
+	var names []string
+	if err := conn.QueryRow(ctx, list).Scan(&names); err != nil {
+		return err
+	}
+	if len(names) == 0 || !leads() {
+		return nil
+	}
+	_, err := conn.Exec(ctx, `SELECT pg_terminate_backend(pid)`+ours+`= ANY($1)`, names)
+	return err
+}
 
 // A holder is this process's claim on the database: an advisory lock, held by one
 // connection, and the epoch that began when it was taken. The lock keeps others
@@ -62,7 +74,7 @@ func newHolder(c *pgx.ConnConfig) *holder {
 
 // take takes the lock. Another process may be about to end, or its connection
 // about to be found dead, so it is tried for some time.
-func (h *holder) take(ctx context.Context, evict bool) error {
+func (h *holder) take(ctx context.Context, leads func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, takeWait)
 	defer cancel()
 	conn, err := pgx.ConnectConfig(ctx, h.config)
@@ -72,8 +84,8 @@ func (h *holder) take(ctx context.Context, evict bool) error {
 	h.conn = conn
 	inUse := false
 	for {
-		if evict {
-			_, err = conn.Exec(ctx, evictLeaders)
+		if leads != nil {
+			err = evictLeaders(ctx, conn, leads)
 		}
 		locked := false
 		if err == nil {
@@ -256,4 +268,16 @@ func (h *holder) close() error {
 		return nil
 	}
 	return h.conn.Close(ctx)
+}
+
+// FolderStamp returns what SetFolderStamp has stored, or 0.
+func (db *DB) FolderStamp(ctx context.Context) (int64, error) {
+	return store.Value[int64](store.ForAll(ctx), db, `SELECT folder_stamp FROM store_holder WHERE id = 1`)
+}
+
+// SetFolderStamp notes which state of the server's data folder belongs to the database.
+func (db *DB) SetFolderStamp(ctx context.Context, stamp int64) error {
+	return db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		return store.Exec(ctx, tx, `UPDATE store_holder SET folder_stamp = $1 WHERE id = 1`, stamp)
+	})
 }

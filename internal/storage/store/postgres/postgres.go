@@ -40,9 +40,9 @@ type Config struct {
 	// OwnerDSN is the URL with which the schema is made and brought up to date.
 	// Empty: the schema must be up to date.
 	OwnerDSN secret.String
-	// TakeOver disconnects a process that holds the database, instead of waiting for
-	// it. It is for the elected leader of a cluster, whose predecessor may be frozen.
-	TakeOver bool
+	// Leads is set for the elected leader of a cluster, and reports whether it surely still is that.
+	// It then disconnects its predecessor, which may be frozen, instead of waiting for it.
+	Leads func() bool
 }
 
 // A DB is a store.DB in a PostgreSQL database.
@@ -64,7 +64,7 @@ func Open(ctx context.Context, c Config) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.TakeOver {
+	if c.Leads != nil {
 		app.RuntimeParams["application_name"] = leaderPrefix + rand.Text()
 	}
 	read := pool(app, readers)
@@ -82,7 +82,7 @@ func hold(ctx context.Context, c Config, app *pgx.ConnConfig, db *sql.DB) (*hold
 		return nil, err
 	}
 	h := newHolder(app)
-	if err := h.take(ctx, c.TakeOver); err != nil {
+	if err := h.take(ctx, c.Leads); err != nil {
 		return nil, err
 	}
 	err := prepare(ctx, c, app, db)

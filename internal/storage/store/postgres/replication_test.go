@@ -23,10 +23,25 @@ func TestReplication(t *testing.T) {
 		}
 	}
 	c := pgtest.Hosts(&pgtest.Server{Dir: t.TempDir()}, replica, primary, primary) // one is down, and one is named twice
-	c.TakeOver = true
+	c.Leads = func() bool { return true }
 	db, err := postgres.Open(ctx, c)
 	must(err)
 	defer db.Close()
+
+	// A deposed leader that wakes up leaves its successor's connections alone.
+	deposed, attempts := c, 0
+	waking, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	deposed.Leads = func() bool {
+		if attempts++; attempts == 3 {
+			giveUp()
+		}
+		return false
+	}
+	if _, err := postgres.Open(waking, deposed); err == nil {
+		t.Fatal("a deposed leader has taken the database")
+	}
+
 	servers, err := postgres.FindServers(ctx, c)
 	must(err)
 	defer servers.Close()

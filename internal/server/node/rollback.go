@@ -1,0 +1,105 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/storage/store/postgres"
+)
+
+// A server that starts from a snapshot of its disk cannot tell by itself. Its places for backups may, and so
+// may PostgreSQL. The nodes of a cluster also check each other; see package cluster.
+
+const (
+	// stampFile holds the Unix milliseconds at which a single server with PostgreSQL last ran in the folder.
+	// The database gets the same number afterwards, so it has a higher one only if the folder has gone back.
+	stampFile  = "stamp"
+	stampEvery = time.Minute
+)
+
+// checkRollback refuses to start a server that has gone back in time, unless its operator has accepted that.
+func (n *Node) checkRollback(ctx context.Context) error {
+	// A standby knows more than a backup, and an election in a running cluster must not wait for one.
+	if r := n.replicas(); r != nil && (r.member.started.Load() || r.member.cluster.HasStandby()) {
+		return nil
+	}
+	found, err := n.backups.FindRollback(ctx)
+	if err != nil {
+		return err
+	}
+	if found != nil {
+		evidence := fmt.Sprintf("it has used %s later than it remembers, so what was revoked since would be back. "+
+			"Put the newest data folder back, or restore the newest backup with keepmq restore", found.Place)
+		if err := n.acceptRollback(ctx, found.Complete, evidence); err != nil {
+			return err
+		}
+	}
+	return n.checkStamp(ctx)
+}
+
+// acceptRollback records a rollback if the configuration names it, and otherwise returns the error that says how.
+func (n *Node) acceptRollback(ctx context.Context, complete time.Time, evidence string) error {
+	name := complete.UTC().Format("20060102T150405Z")
+	if n.config.AcceptRollback != name {
+		return errs.E(errs.Conflict, "this server has gone back in time, as after a start from a disk snapshot: %s. "+
+			"To go on with the older data, start it with --accept-rollback %s; see: keepmq manual guides/snapshots", evidence, name)
+	}
+	n.log.Warn("going on from an earlier state, as the operator has asked", "complete", complete)
+	if n.satellites == nil { // separate roles are not linked yet
+		if err := n.alignOrAlert(ctx, alignPatience); err != nil {
+			return err
+		}
+	}
+	return n.backups.RecordRollback(ctx, complete)
+}
+
+// stampedDatabase returns the database of a single server with PostgreSQL, or else nil.
+func (n *Node) stampedDatabase() *postgres.DB {
+	if n.placed != nil {
+		return nil
+	}
+	db, _ := n.db.(*postgres.DB)
+	return db
+}
+
+// stamp returns the number in stampFile, or 0.
+func (f *folder) stamp() int64 {
+	text, _ := os.ReadFile(f.join(stampFile)) // a new or restored folder has none
+	stamp, _ := strconv.ParseInt(string(text), 10, 64)
+	return stamp
+}
+
+func (n *Node) checkStamp(ctx context.Context) error {
+	db := n.stampedDatabase()
+	if db == nil {
+		return nil
+	}
+	known, err := db.FolderStamp(ctx)
+	if err != nil {
+		return err
+	}
+	if own := n.folder.stamp(); own != 0 && own < known {
+		const evidence = "its database has seen a newer data folder, with later messages and readings. Put that one back"
+		if err := n.acceptRollback(ctx, time.UnixMilli(own), evidence); err != nil {
+			return err
+		}
+	}
+	_ = n.saveStamp(ctx) // tendFolder tries again, and logs why not
+	return nil
+}
+
+func (n *Node) saveStamp(ctx context.Context) error {
+	db := n.stampedDatabase()
+	if db == nil {
+		return nil
+	}
+	stamp := max(time.Now().UnixMilli(), n.folder.stamp()+1)
+	if err := n.folder.write(stampFile, strconv.AppendInt(nil, stamp, 10), 0o600); err != nil {
+		return err
+	}
+	return db.SetFolderStamp(ctx, stamp)
+}

@@ -1,0 +1,65 @@
+package backup
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
+	"github.com/keepmq/keepmq/test/framework/fixture"
+	"github.com/keepmq/keepmq/test/framework/server"
+)
+
+// rollBack copies the data folder, calls meanwhile, and puts the copy back. The server must refuse
+// to start with a reason, and then start as its error says.
+func rollBack(t *testing.T, d *fixture.Installation, reason string, meanwhile func()) {
+	t.Helper()
+	d.Server.Kill()
+	fixture.Run(t, "cp", "-a", d.Dir, d.Dir+".snapshot")
+	d.Start()
+	meanwhile()
+	d.Server.Kill()
+	d.Must(os.RemoveAll(d.Dir))
+	d.Must(os.Rename(d.Dir+".snapshot", d.Dir))
+
+	usual := d.Args
+	_, err := server.Try(t, d.Dir, slices.Concat(usual, []string{"--accept-rollback", "20200101T000000Z"})...)
+	if err == nil || !strings.Contains(err.Error(), reason) {
+		t.Fatalf("a start from the snapshot: %v", err)
+	}
+	d.Args = slices.Concat(usual, strings.Fields(regexp.MustCompile(`--accept-rollback \w+`).FindString(err.Error())))
+	d.Start()
+	d.Keepmq("org.rollback", "audit", "list")
+	if d.Alert("plain1", "storage.rollback") == "" {
+		t.Error("a tenant is not told")
+	}
+	d.Server.Kill()
+	d.Args = usual
+	d.Start()
+}
+
+func TestBackupsNoticeASnapshot(t *testing.T) {
+	t.Parallel()
+	d, usb := newBackupFixture(t), t.TempDir()
+	d.Keepmq("Last backup", "backup", "create", "--to", usb)
+	rollBack(t, d, "has used "+usb+" later", func() { d.Keepmq("Last backup", "backup", "create") })
+	d.Keepmq("Last backup", "backup", "create")
+
+	// A copy that takes the place over does not keep the original from starting.
+	d.Restored(usb, nil).Keepmq("Last backup", "backup", "create", "--take-over")
+	d.Server.Stop()
+	d.Start()
+	has(d, 20, "[1 2]")
+}
+
+func TestPostgreSQLNoticesASnapshot(t *testing.T) {
+	t.Parallel()
+	db, files := pgtest.Empty(t), &fixture.Installation{Endpoint: fixture.Endpoint{T: t}, Home: t.TempDir()}
+	dsn, owner := files.File("dsn", db.DSN.Reveal()), files.File("owner", db.OwnerDSN.Reveal())
+	d := newBackupFixture(t, "--config", files.File("keepmq.yaml", "store: {driver: postgres, dsn_file: "+dsn+", owner_dsn_file: "+owner+"}"))
+	rollBack(t, d, "its database has seen a newer data folder", func() { d.Send(`{"n":3}`) })
+	d.Send(`{"n":4}`)
+	has(d, 20, "[1 2 4]")
+}
