@@ -31,7 +31,7 @@ func TestValues(t *testing.T) {
 
 		"replicas=3": "drain_time: 30s\n      will_grace: 60s",
 		"replicas=3,config.mqtt.drain_time=1m30s": "terminationGracePeriodSeconds: 130",
-		"replicas=3,cluster.strictSpread=true":    "nodeTaintsPolicy: Honor",
+		"replicas=5,cluster.strictSpread=true":    "nodeTaintsPolicy: Honor",
 		"replicas=3,config.mqtt.drain_delay=25s":  "--drain-delay=25s",
 		"env[0].name=VAULT_ADDR,env[0].value=x":   `- {"name":"VAULT_ADDR","value":"x"}`,
 		"replicas=3,cluster.secret=mine":          `secretName: "mine"`,
