@@ -25,17 +25,20 @@ type (
 		Here           bool
 	}
 
-	// An input is one field of a form: part "input". Wrong is shown beside it.
+	// An input is one field of a form: part "input".
 	input struct {
-		Name, Label, Value, Hint, Wrong string
-		Type                            string   // as of HTML, or "area"; "": text
-		Choices                         []choice // with any, it is a list to choose from
-		Rows                            int      // of an area; 0: six
-		Max                             int      // characters; 0: 512
-		List                            string   // the id of a <datalist> that proposes values
-		At                              moment   // of a date or time field: Value as an instant, for assets/time.js
-		Optional                        bool
-		Secret                          bool // never sent back to the browser
+		Name, Label, Value, Hint string
+		Type                     string   // as of HTML, "area", or one of kindChecks; "": text
+		Example                  string   // works as it stands, which a test tries
+		Called                   string   // other names that errors have for it, with commas between them
+		From                     string   // of an id: the field from whose text one is proposed
+		Choices                  []choice // with any, it is a list to choose from
+		Rows                     int      // of an area; 0: six
+		Max                      int      // characters; 0: 512
+		List                     string   // the id of a <datalist> that proposes values
+		At                       moment   // of a date or time field: Value as an instant, for assets/time.js
+		Optional                 bool
+		Secret                   bool // never sent back to the browser
 	}
 	choice struct{ Value, Words string }
 

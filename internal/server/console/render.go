@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
-	"strings"
 	"sync"
-	"unicode"
-	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/server/console/formerror"
 )
 
 //go:embed templates/*.html templates/parts/*.html assets/* icons/*
@@ -77,19 +76,12 @@ func (s *server) render(w http.ResponseWriter, r *http.Request, status int, name
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = w.Write(b.Bytes())
+	body := b.Bytes()
+	if status >= http.StatusBadRequest && len(r.PostForm) > 0 {
+		body = formerror.Explain(body, r.URL.Path, r.PostForm, kindChecks)
+	}
+	_, _ = w.Write(body)
 	return nil
 }
 
-// sentence makes a message of ours one.
-func sentence(s string) string {
-	if s == "" {
-		return s
-	}
-	c, n := utf8.DecodeRuneInString(s)
-	s = string(unicode.ToUpper(c)) + s[n:]
-	if !strings.ContainsRune(".!?", rune(s[len(s)-1])) {
-		s += "."
-	}
-	return s
-}
+func sentence(message string) string { return formerror.Sentence(message) }

@@ -65,7 +65,7 @@ func (s *server) showTraces(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		return err
 	}
 	p.By = input{Name: "by", Label: "Choose by", Value: r.FormValue("by"), Choices: traceBy}
-	p.What = input{Name: "what", Label: "Which one", Value: r.FormValue("what"), Wrong: what.Wrong}
+	p.What = input{Name: "what", Label: "Which one", Value: r.FormValue("what"), Called: "client, device, address, application, user"}
 	p.Topic = input{Name: "topic", Label: "Topic filter", Value: r.FormValue("topic"), Optional: true}
 	p.Minutes = input{Name: "minutes", Label: "For", Value: r.FormValue("minutes"), Choices: []choice{{"5", "5 minutes"}, {"1", "a minute"}, {"15", "15 minutes"}, {"30", "half an hour"}}}
 	all, err := s.traces.List(r.Context(), actor, p.Org.ID)

@@ -100,3 +100,17 @@ document.addEventListener("htmx:afterSwap", () => {
 // Loading such a page again must not repeat the change that it answers.
 const answered = document.querySelector("[data-reload-as]");
 if (answered) history.replaceState(null, "", answered.dataset.reloadAs);
+
+document.querySelector('[aria-invalid="true"]')?.focus();
+
+// An id follows the name that it is proposed from, until somebody types one.
+for (const id of document.querySelectorAll("[data-propose]")) {
+  const name = id.form.elements[id.dataset.propose];
+  const proposal = () => name.value.toLowerCase().replaceAll("ß", "ss").normalize("NFKD").replace(/[\p{M}'’]/gu, "")
+    .replace(/[^a-z0-9]+/g, "-").slice(0, id.maxLength).replace(/^-|-$/g, "");
+  let proposed = proposal();
+  name.addEventListener("input", () => {
+    if (id.value === "" || id.value === proposed) id.value = proposal();
+    proposed = proposal();
+  });
+}

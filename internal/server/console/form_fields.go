@@ -1,0 +1,105 @@
+package console
+
+import (
+	"math"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/duration"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/server/console/formerror"
+)
+
+// kindChecks has the values of input.Type that are texts for the browser, each with what reads it. A
+// refused form is checked by all of them, so that a person sees every mistake at once: see package formerror.
+var kindChecks = formerror.Checks{
+	"number":   onlyError(typedNumber),
+	"whole":    onlyError(typedInt),
+	"duration": onlyError(typedDuration),
+	"id":       auth.CheckName,
+}
+
+func onlyError[T any](read func(field, text string) (T, error)) func(field, text string) error {
+	return func(field, text string) error {
+		_, err := read(field, text)
+		return err
+	}
+}
+
+// Kind returns the Type if that is one of kindChecks, or else "".
+func (in input) Kind() string {
+	if kindChecks[in.Type] == nil {
+		return ""
+	}
+	return in.Type
+}
+
+// numberStyles are the ways to group thousands and to mark decimals.
+var numberStyles = []struct {
+	pattern *regexp.Regexp
+	plain   *strings.Replacer
+}{
+	{regexp.MustCompile(`^[+-]?(\d+[.,]?\d*|[.,]\d+)([eE][+-]?\d+)?$`), strings.NewReplacer(",", ".")},
+	{regexp.MustCompile(`^[+-]?\d{1,3}([ '’]\d{3})+([.,]\d+)?$`), strings.NewReplacer(" ", "", "'", "", "’", "", ",", ".")},
+	{regexp.MustCompile(`^[+-]?\d{1,3}(,\d{3})+(\.\d+)?$`), strings.NewReplacer(",", "")},
+	{regexp.MustCompile(`^[+-]?\d{1,3}(\.\d{3})+(,\d+)?$`), strings.NewReplacer(".", "", ",", ".")},
+}
+
+// thousandsOrDecimals matches a number that may have either.
+var thousandsOrDecimals = regexp.MustCompile(`^([+-]?[1-9]\d{0,2})[.,](\d{3})$`)
+
+// plainSigns replaces the spaces and minus signs that come with copied text.
+func plainSigns(text string) string {
+	return strings.NewReplacer("−", "-", "–", "-").Replace(strings.Join(strings.Fields(text), " "))
+}
+
+// typedNumber reads a number as people type it, such as -15,5 or 1 200.5. A lone point marks
+// decimals, as it does wherever the console shows a number. A lone comma may not, so 1,500 is refused.
+func typedNumber(field, text string) (float64, error) {
+	text = plainSigns(text)
+	if m := thousandsOrDecimals.FindStringSubmatch(text); m != nil && strings.Contains(text, ",") {
+		return 0, errs.E(errs.Invalid, "%s can be read in two ways; write %s%s or %[2]s.%[3]s", field, m[1], m[2])
+	}
+	for _, style := range numberStyles {
+		n, err := strconv.ParseFloat(style.plain.Replace(text), 64)
+		if err == nil && style.pattern.MatchString(text) {
+			return n, nil
+		}
+	}
+	return 0, errs.E(errs.Invalid, "%s must be a number without a unit, such as -15.5", field)
+}
+
+// typedInt is typedNumber for a whole number, in which 1,500 and 1.500 leave no doubt.
+func typedInt(field, text string) (int, error) {
+	n, err := typedNumber(field, thousandsOrDecimals.ReplaceAllString(plainSigns(text), "$1$2"))
+	if err != nil || n != math.Trunc(n) || math.Abs(n) > min(1<<53-1, math.MaxInt) {
+		return 0, errs.E(errs.Invalid, "%s must be a whole number", field)
+	}
+	return int(n), nil
+}
+
+// postedInt reads a form's field with typedInt. An empty one is 0.
+func postedInt(r *http.Request, field string) (int, error) {
+	if posted(r, field) == "" {
+		return 0, nil
+	}
+	return typedInt(field, posted(r, field))
+}
+
+var decimalComma = regexp.MustCompile(`(\d),(\d{1,2}\D)`)
+
+// typedDuration reads a duration as people type it, such as 10 min or 1,5 h. An empty one is 0.
+func typedDuration(field, text string) (time.Duration, error) {
+	if strings.TrimSpace(text) == "" {
+		return 0, nil
+	}
+	d, err := duration.Parse(decimalComma.ReplaceAllString(text, "$1.$2"))
+	if err != nil {
+		return 0, errs.E(errs.Invalid, "%s must be a time with a unit, such as 10 min, 2 h or 7 days", field)
+	}
+	return d, nil
+}

@@ -1,0 +1,156 @@
+// Package formerror shows every refused form of the console in one way. A handler renders its page with the reason in a
+// <p role="alert">. Explain then finds the form that was sent, puts its input back, and shows each mistake at its field.
+//
+// That rests on two conventions of all our services: an error begins with the name of its field, and iam.Mistakes joins
+// several with semicolons. So "group id must be 1 to 36 letters; name is too long" marks the fields id and name, and
+// calls each by its label. Where a service has another word for a field, the field says so in data-called. What names no field
+// stays in the warning, which lists all mistakes.
+package formerror
+
+import (
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/net/html"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+)
+
+// Checks has, for each value of a field's data-kind, what tells whether its text is of that kind.
+type Checks map[string]func(field, text string) error
+
+// A mistake is one reason why a form was refused.
+type mistake struct {
+	field *formField // nil: it names none
+	text  string
+}
+
+// subject matches the words that begin an error, up to their verb, a colon or a quoted value.
+var subject = regexp.MustCompile(`^(?:[Tt]he |[Aa]n? |--)?([\w.-]+(?: [\w-]+){0,3}?)(: | "| (?:must|is|are|has|have|can|cannot|may|needs?|does|takes)\b)`)
+
+// Explain returns the page with the form that has posted values to path filled in, and its mistakes marked.
+func Explain(page []byte, path string, values url.Values, checks Checks) []byte {
+	m := parseMarkup(page)
+	at := slices.IndexFunc(m, func(t *token) bool { return t.starts("p") && t.get("role") == "alert" })
+	form := m.sentForm(path, values)
+	if at < 0 || form == nil {
+		return page
+	}
+	form.refill(values)
+	warning := m.element(at)
+	var lines []string
+	for _, x := range form.mistakes(warning.firstText(), values, checks) {
+		text := html.EscapeString(Sentence(x.text))
+		if x.field != nil {
+			x.field.mark(fmt.Sprint("wrong-", len(lines)), text)
+		}
+		lines = append(lines, text)
+	}
+	warning.setContent(strings.Join(lines, "<br>"))
+	return m.bytes()
+}
+
+// mistakes divides a reason among the fields, and adds what the fields' own kinds find.
+func (form *pageForm) mistakes(reason string, values url.Values, checks Checks) (all []mistake) {
+	for part := range strings.SplitSeq(reason, "; ") {
+		x := form.attribute(part, values)
+		if last := len(all) - 1; last >= 0 && (x.field == nil || x.field == all[last].field) {
+			all[last].text += "; " + part // the remedy
+		} else {
+			all = append(all, x)
+		}
+	}
+	for _, f := range form.fields {
+		check, text := checks[f.get("data-kind")], strings.TrimSpace(values.Get(f.name))
+		if check == nil || text == "" || len(values[f.name]) > 1 || slices.ContainsFunc(all, func(x mistake) bool { return x.field == f }) {
+			continue
+		}
+		if err := check(f.words(), text); err != nil {
+			all = append(all, mistake{f, errs.Message(err)})
+		}
+	}
+	return all
+}
+
+// attribute finds the field that an error names, or whose value it quotes.
+func (form *pageForm) attribute(text string, values url.Values) mistake {
+	if found := subject.FindStringSubmatchIndex(text); found != nil {
+		name, rest := text[found[2]:found[3]], text[found[3]:]
+		f := form.named(name)
+		if f != nil && (strings.HasPrefix(rest, ` "`) || f.isTick()) {
+			return mistake{f, text} // it is about the thing, as in: group "north" not found
+		}
+		if f != nil {
+			return mistake{f, f.words() + rest}
+		}
+	}
+	for _, f := range form.fields {
+		typed := strings.TrimSpace(values.Get(f.name))
+		if !f.isFixed() && !f.isTick() && typed != "" && strings.Contains(text, strconv.Quote(typed)) {
+			return mistake{f, text}
+		}
+	}
+	return mistake{text: text}
+}
+
+// named returns the field that an error calls so, or nil. "device type id" may also mean "type id" or "id".
+func (form *pageForm) named(name string) *formField {
+	words := plainWords(name)
+	for first := range words {
+		for _, f := range form.fields {
+			names := append(strings.Split(f.get("data-called"), ","), f.name, f.words())
+			if !f.isFixed() && slices.ContainsFunc(names, func(n string) bool { return slices.Equal(plainWords(n), words[first:]) }) {
+				return f
+			}
+		}
+	}
+	return nil
+}
+
+func plainWords(name string) []string {
+	return strings.FieldsFunc(strings.ToLower(name), func(c rune) bool { return strings.ContainsRune(" _.-", c) })
+}
+
+// words returns what the page calls a field, without a remark that follows.
+func (f *formField) words() string {
+	words := f.label.firstText()
+	if f.has("aria-label") || words == "" {
+		words = f.get("aria-label")
+	}
+	if end := strings.IndexAny(words, "(:,"); end > 0 {
+		words = strings.TrimSpace(words[:end])
+	}
+	if words == "" {
+		return f.name
+	}
+	return words
+}
+
+// mark shows escaped text at the field, and unfolds what hides it.
+func (f *formField) mark(id, text string) {
+	for _, fold := range f.folds {
+		fold.toggle("open", true)
+	}
+	f.set("aria-invalid", "true")
+	f.set("aria-describedby", id)
+	f.content[len(f.content)-1].source += `<strong class="wrong" id="` + id + `">` + text + `</strong>`
+}
+
+// Sentence gives a message of ours a capital and a full stop.
+func Sentence(s string) string {
+	if s == "" {
+		return s
+	}
+	c, n := utf8.DecodeRuneInString(s)
+	s = string(unicode.ToUpper(c)) + s[n:]
+	if !strings.ContainsRune(".!?", rune(s[len(s)-1])) {
+		s += "."
+	}
+	return s
+}
