@@ -245,6 +245,7 @@ func (l *Leader) tendRoster(ctx context.Context) {
 	tasks.Go(func() { l.verifyDaily(ctx) })
 	for sleep.For(ctx, sleep.Aligned(reportEvery)) {
 		l.forgetSilentBrokers(ctx)
+		l.tellOfRollback(ctx)
 		r := l.c.roster.get()
 		if r.Recovery != "" {
 			_ = l.auditRecovery(ctx) // the next round tries again

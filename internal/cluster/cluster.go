@@ -91,12 +91,13 @@ type Cluster struct {
 	ownSeed      atomic.Pointer[string] // see claimedAddress
 	seedProblems atomic.Pointer[[]health.Problem]
 
-	stability  stability
-	complete   *completeness
-	check      epochCheck
-	promises   *promises
-	rolledBack atomic.Bool // see noteRollback
-	hasFormer  atomic.Bool // see hasFormerData
+	stability      stability
+	complete       *completeness
+	check          epochCheck
+	promises       *promises
+	rolledBack     atomic.Bool // see noteRollback
+	untoldRollback atomic.Bool // likewise
+	hasFormer      atomic.Bool // see hasFormerData
 
 	editing   sync.Mutex // one change of the roster at a time
 	drilling  sync.Mutex // one drill at a time

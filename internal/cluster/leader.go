@@ -28,6 +28,8 @@ type Leader struct {
 	// Audit records a change of the cluster. The leader of the control group must
 	// set it before it calls Offer.
 	Audit func(ctx context.Context, from uint64, action, target string) error
+	// RolledBack, which it must set too, records that the cluster goes on from an earlier state.
+	RolledBack func(context.Context) error
 	// Differs, which that leader may set too, tells the operator that replicas differ.
 	Differs func(ctx context.Context, group int)
 

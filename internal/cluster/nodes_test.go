@@ -34,6 +34,7 @@ func listen(t *testing.T) net.Listener {
 
 func leadForTests(ctx context.Context, l *Leader) error {
 	l.Audit = func(context.Context, uint64, string, string) error { return nil }
+	l.RolledBack = func(context.Context) error { return nil }
 	withdraw := l.Offer(map[string]Handler{
 		"echo": func(_ context.Context, _ uint64, nc net.Conn) { _, _ = io.Copy(nc, nc) },
 		"name": func(_ context.Context, _ uint64, nc net.Conn) { _ = writeValue(nc, l.c.ID()) },

@@ -117,12 +117,24 @@ func (c *Cluster) contradictsAPeer() bool {
 	return false
 }
 
-// noteRollback stops this node's service while a peer knows that it has gone back in time.
+// noteRollback stops this node's service while a peer knows that it has gone back in time. If the operator
+// then stops that peer, the next leader of control tells the organisations.
 func (c *Cluster) noteRollback(v view) {
 	rolledBack := v.firstWith(errSelfRolledBack).ID != 0
 	before := c.rolledBack.Swap(rolledBack)
 	if rolledBack && !before {
+		c.untoldRollback.Store(true)
 		c.resignAll()
+	}
+	if leader, _ := v.leader(Control); !rolledBack && leader != 0 && leader != c.id {
+		c.untoldRollback.Store(false)
+	}
+}
+
+// tellOfRollback calls Leader.RolledBack if that is due. After a failure, it still is.
+func (l *Leader) tellOfRollback(ctx context.Context) {
+	if l.c.untoldRollback.Load() && l.c.unchecked() == nil && l.RolledBack(ctx) == nil {
+		l.c.untoldRollback.Store(false)
 	}
 }
 
@@ -157,6 +169,10 @@ func (v view) rollbackProblem(self uint64) (_ health.Problem, found bool) {
 // diagnoseRollback adds a contradiction to the problems. If it causes an outage, the others follow from it, and their remedies would mislead.
 func (c *Cluster) diagnoseRollback(v view, problems []health.Problem) []health.Problem {
 	p, found := v.rollbackProblem(c.id)
+	if !found && c.untoldRollback.Load() {
+		const what = "this node has gone back in time, and the nodes with the later changes no longer answer"
+		return append(problems, health.Problem{What: what, Remedy: "before you go on without them, see: keepmq manual guides/snapshots"})
+	}
 	if !found {
 		return problems
 	}

@@ -134,6 +134,12 @@ func TestRollbackIsNoticedAfterThePrimaryHasGoneOn(t *testing.T) {
 	await(t, "the primary serves alone", func() error { return east.client.Resume(t.Context()) })
 	must(t, east.client.Remove(t.Context(), "2"))
 	east.wantValue(t, "other")
+	await(t, "the organisations are told", func() error {
+		if east.untoldRollback.Load() {
+			return errors.New("they are not")
+		}
+		return nil
+	})
 }
 
 func TestSnapshotFromBeforeASwitchDoesNotStopTheNewPrimary(t *testing.T) {

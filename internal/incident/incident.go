@@ -309,7 +309,7 @@ func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, in NewI
 		if err != nil {
 			return err
 		}
-		return s.enter(ctx, tx, a, x, "open", in.Title, nil)
+		return s.enter(ctx, tx, a, x, "open", in.Title+" (severity "+x.Severity+")", nil)
 	})
 }
 

@@ -91,7 +91,7 @@ func makeRoomForNotice(ctx context.Context, tx *store.Tx, now time.Time) error {
 		return err
 	}
 	if shown >= maxNotices {
-		return errs.E(errs.Exhausted, "at most %d notices are shown at a time; delete one first", maxNotices)
+		return errs.E(errs.Conflict, "at most %d notices are shown at a time; delete one first", maxNotices)
 	}
 	return nil
 }

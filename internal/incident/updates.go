@@ -76,7 +76,7 @@ func (s *Service) announce(ctx context.Context, a iam.Actor, x Incident, kind, t
 		}
 		for _, org := range orgs {
 			news := alert.Alert{Org: org, Rule: "incident.update", Subject: "incident:" + x.ID,
-				Summary: fmt.Sprintf("%s (%s): %s Status page: %s", x.Title, about, safetext.JoinLines(text), x.StatusPage)}
+				Summary: fmt.Sprintf("%s (%s): %s – Status page: %s", x.Title, about, safetext.JoinLines(text), x.StatusPage)}
 			err := s.raise(ctx, tx, news)
 			if err == nil && kind == "close" {
 				err = s.Alerts.Follow(ctx, tx, news, alert.Resolved)

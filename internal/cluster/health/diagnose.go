@@ -25,6 +25,8 @@ func (c *Cluster) Diagnose(minority error) {
 		case g.Leader != 0 || minority != nil || explained:
 		case g.LacksMajority():
 			c.add(true, startOrRecover, "group %d has no majority: its nodes are %s", g.ID, g.Placement())
+		case slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Error != "" }):
+			c.add(true, "see its nodes' errors below", "no node serves group %d", g.ID)
 		default:
 			c.add(true, "an election takes a few seconds; if this lasts, read the nodes' logs", "no node serves group %d", g.ID)
 		}

@@ -56,18 +56,20 @@ func (s *Service) remind(ctx context.Context, address string, a alert.Alert) {
 
 // promoted tells organisations of a promotion, as in RecordPromotion.
 func promoted(complete, at time.Time) alert.Alert {
-	const layout = "2006-01-02 15:04:05 UTC"
-	missing := "Recent changes, messages and readings"
-	if !complete.IsZero() {
-		missing = "Changes, messages and readings after " + complete.UTC().Format(layout)
-	}
 	return alert.Alert{Rule: "cluster.promoted", Subject: "takeover at " + at.UTC().Format("2006-01-02 15.04.05 UTC"),
-		Summary: "A standby region has taken over. " + missing + " may be missing, including revocations and erasures."}
+		Summary: "A standby region has taken over. " + missingAfter(complete)}
 }
 
 // rolledBack tells organisations of a rollback that the operator has accepted.
-func rolledBack(gap Gap) alert.Alert {
-	return alert.Alert{Rule: "storage.rollback", Subject: "start at " + gap.To.UTC().Format("2006-01-02 15.04.05 UTC"),
-		Summary: "The server goes on from an earlier state. Changes, messages and readings after " + gap.From.UTC().Format("2006-01-02 15:04:05 UTC") +
-			" may be missing, including revocations and erasures."}
+func rolledBack(complete, at time.Time) alert.Alert {
+	return alert.Alert{Rule: "storage.rollback", Subject: "start at " + at.UTC().Format("2006-01-02 15.04.05 UTC"),
+		Summary: "The server goes on from an earlier state. " + missingAfter(complete)}
+}
+
+func missingAfter(complete time.Time) string {
+	missing := "Recent changes, messages and readings"
+	if !complete.IsZero() {
+		missing = "Changes, messages and readings after " + complete.UTC().Format("2006-01-02 15:04:05 UTC")
+	}
+	return missing + " may be missing, including revocations and erasures."
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -15,8 +16,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// The token in a place reads SERIES.COUNT.RANDOM. Each claim counts up, and a takeover begins a new series. So a higher count
-// in the server's own series was written by a later state of this very server, which it has forgotten. A restored
+// The token in a place reads SERIES.COUNT.RANDOM. Each claim counts up, and a server that does not know the series begins one.
+// So a higher count in the server's own series was written by a later state of this very server, which it has forgotten. A restored
 // copy has another series, and an old copy of the place a lower count.
 
 // rollbackCheckTime is how long a start waits for the places.
@@ -35,7 +36,13 @@ func parseToken(token string) (series string, count uint64) {
 // nextToken returns what replaces the token that a place shows.
 func (t *target) nextToken(found string) string {
 	series, count := parseToken(found)
-	if series == "" || !slices.Contains(t.Tokens, found) {
+	own := false
+	for _, known := range t.Tokens {
+		if knownSeries, knownCount := parseToken(known); series != "" && knownSeries == series {
+			own, count = true, max(count, knownCount)
+		}
+	}
+	if !own {
 		series, count = rand.Text(), 0
 	}
 	return fmt.Sprintf("%s.%d.%s", series, count+1, rand.Text())
@@ -106,8 +113,8 @@ func (s *Service) RecordRollback(ctx context.Context, complete time.Time) error 
 	if err != nil {
 		return err
 	}
-	gap := newGap(complete)
-	if err := s.recordGap(ctx, gap, orgs, rolledBack(gap), "org.rollback"); err != nil {
+	gap := newGap(cmp.Or(complete, time.Now().Add(-unknownLag)))
+	if err := s.recordGap(ctx, gap, orgs, rolledBack(complete, gap.To), "org.rollback"); err != nil {
 		return err
 	}
 	return s.takeOver(ctx, gap) // commit point: FindRollback finds nothing any more

@@ -172,6 +172,9 @@ func remoteAdvice(e *client.Error) string {
 		if strings.Contains(e.Error(), "is not on this server") {
 			return "sign the next issuing authority with the root's file: keepmq ca request, ca sign and ca install"
 		}
+		if strings.Contains(e.Error(), "gone back in time") {
+			return "keepmq manual guides/snapshots has the remedies"
+		}
 		return "try again in a moment"
 	case 500:
 		return "the server's log says more under request " + strings.TrimPrefix(printable(e.Instance), "urn:uuid:")

@@ -31,10 +31,10 @@ func incidentCommand(e *env) *cobra.Command {
 		x.contain(),
 		x.undo(),
 		incidentWrite(x, "update TEXT", op.SendIncidentUpdate, "Send an update to the people affected and to the status page",
-			"Sent. The next update is due in 15 minutes."),
-		incidentWrite(x, "note TEXT", op.AddIncidentNote, "Add an internal note to the timeline", "Noted."),
+			"Sent for %s. The next update is due in 15 minutes."),
+		incidentWrite(x, "note TEXT", op.AddIncidentNote, "Add an internal note to the timeline", "Noted for %s."),
 		incidentWrite(x, "close [TEXT]", op.CloseIncident, "Close the incident with a last update",
-			"Closed. Any locks stay until you delete them. Next: keepmq incident report --out incident.zip"),
+			"Closed %s. Any locks stay until you delete them. Next: keepmq incident report --out incident.zip"),
 		x.report(),
 		x.verifyReport(),
 	)
@@ -73,6 +73,14 @@ func (e *incidents) withIncident(c *cobra.Command, run runFunc) *cobra.Command {
 		}
 		return run(ctx, r, a)
 	})
+}
+
+// inScope completes the command that ends a text, which would otherwise act on an organisation's incident.
+func (e *incidents) inScope(text string) string {
+	if e.allOrgs && strings.Contains(text, "keepmq incident") {
+		return text + " --all-orgs"
+	}
+	return text
 }
 
 func incidentState(x client.Incident) string {
@@ -114,9 +122,9 @@ func (e *incidents) open() *cobra.Command {
 		result := answerOf(r.api().OpenIncident(ctx, client.OpenIncidentQuery{Org: r.org}, in))
 		return result.print(e.env, func(x client.Incident) error {
 			if x.Credential == "" {
-				defer e.note("Nobody is told yet. Next: keepmq incident update TEXT")
+				defer e.note("%s", e.inScope("Nobody is told yet. Next: keepmq incident update TEXT"))
 			} else {
-				defer e.note("Nothing is locked yet. Next: keepmq incident contain")
+				defer e.note("%s", e.inScope("Nothing is locked yet. Next: keepmq incident contain"))
 			}
 			return e.print(x)
 		})
@@ -161,7 +169,7 @@ func (e *incidents) show() *cobra.Command {
 			e.paragraph("Timeline")
 			var rows [][]string
 			for _, m := range d.Timeline {
-				rows = append(rows, []string{m.Time.Local().Format(time.DateTime), m.Who, m.Kind, m.Text})
+				rows = append(rows, []string{m.Time.Local().Format(time.DateTime), m.Who, m.Kind, safetext.JoinLines(m.Text)})
 			}
 			if err := e.table([]string{"TIME", "WHO", "EVENT", "DETAILS"}, rows); err != nil {
 				return err
@@ -197,15 +205,15 @@ func (e *incidents) set() *cobra.Command {
 	})
 }
 
-// incidentWrite returns a command that posts a text to the incident.
+// incidentWrite returns a command that posts a text to the incident. done is a format for its title.
 func incidentWrite[Q ~struct{ Org string }](
 	e *incidents, use string, post func(op, context.Context, string, Q, client.IncidentText) (client.Incident, error), short, done string,
 ) *cobra.Command {
 	c := newCommand(use, short, args(strings.Count(use, " TEXT"), 1))
 	return e.withIncident(c, func(ctx context.Context, r *remote, a []string) error {
 		in := client.IncidentText{Text: first(a...)}
-		return answerOf(post(r.api(), ctx, e.id, Q{Org: r.org}, in)).print(e.env, func(client.Incident) error {
-			return e.done("%s", done)
+		return answerOf(post(r.api(), ctx, e.id, Q{Org: r.org}, in)).print(e.env, func(x client.Incident) error {
+			return e.done(e.inScope(done), safetext.Quote(x.Title))
 		})
 	})
 }

@@ -57,7 +57,7 @@ func (e *incidents) contain() *cobra.Command {
 			return hint("run it again to take the next steps", "more credentials remain")
 		case !has(incident.Done) || e.json:
 		case slices.ContainsFunc(got.Steps, func(s client.Step) bool { return s.Undo != "" }):
-			e.note("The owners have been told. To reverse the last step: keepmq incident undo")
+			e.note("%s", e.inScope("The owners have been told. To reverse the last step: keepmq incident undo"))
 		default:
 			e.note("The owners have been told.")
 		}

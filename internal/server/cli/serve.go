@@ -145,6 +145,9 @@ func checkConfig(ctx context.Context, e *env, c config.Config) error {
 	for _, w := range warnings {
 		fmt.Fprintf(e.out, "Warning: tls.certificate %s: %s\n", c.TLS.Certificate, w)
 	}
+	if err := node.CheckVanishedFolder(c, true, nil); err != nil {
+		fmt.Fprintf(e.out, "Warning: %v\n", err)
+	}
 	if err := node.CheckKeyService(ctx, c); err != nil { // only the server may have the credentials
 		fmt.Fprintf(e.out, "Warning: %v\n", err)
 	}

@@ -20,7 +20,7 @@ func serverNoticeCreate(e *env) *cobra.Command {
 	var in client.NewServerNotice
 	c := newCommand("create TEXT --until TIME", "Show a notice in the console of all organisations", args(1, 1))
 	c.Example = "  keepmq server notice create 'We upgrade at 22:00 UTC. Devices reconnect once.' --until 12h --mail"
-	c.Flags().StringVar(&until, "until", "", "the last day, a local time, or a duration such as 12h; at most 90 days")
+	c.Flags().StringVar(&until, "until", "", "the last day, a local date and time, or a duration such as 12h; at most 90 days")
 	c.Flags().BoolVar(&in.Mail, "mail", false, "also send it to the owners of all organisations")
 	return e.withServer(c, func(ctx context.Context, r *remote, a []string) (err error) {
 		in.Text = a[0]

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/node"
 )
 
 const (
@@ -31,6 +32,9 @@ func folder(path string) []Finding {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
+		if err := node.CheckVanishedFolder(config.Config{Data: path}, true, nil); err != nil {
+			return []Finding{bad(about, err.Error(), "see: keepmq manual guides/snapshots")}
+		}
 		return []Finding{warn(about, path+" does not exist", "keepmq serve creates it; or choose another with --data")}
 	case err != nil:
 		return []Finding{bad(about, err.Error(), "run the doctor as the user that runs the server")}

@@ -71,6 +71,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 		n.auditClusterEvent(ctx, m.cluster.ID())
 	}
 	l.Audit, l.Differs = n.auditCluster, n.alertDifference
+	l.RolledBack = func(ctx context.Context) error { return n.backups.RecordRollback(ctx, time.Time{}) }
 	acceptWeb := m.openControlWeb(n, l, web)
 	m.controlWeb.Store(web)
 	withdraw := l.Offer(map[string]cluster.Handler{

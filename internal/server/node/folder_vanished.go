@@ -25,7 +25,8 @@ func MarkFolder(data string) {
 }
 
 // CheckVanishedFolder looks for signs that an empty data folder is no first start. An unmounted file system is an
-// error. So is an earlier use if the server is unattended; a person who has deleted a trial's data gets a warning.
+// error. So is an earlier use if the server is unattended; a person who has deleted a trial's data gets a warning,
+// which is all that log is needed for.
 func CheckVanishedFolder(c config.Config, unattended bool, log *slog.Logger) error {
 	data := c.Data
 	if f := (&folder{path: data}); IsMember(data) || !f.unused() {

@@ -45,6 +45,9 @@ func (n *Node) checkRollback(ctx context.Context) error {
 func (n *Node) acceptRollback(ctx context.Context, complete time.Time, evidence string) error {
 	name := complete.UTC().Format("20060102T150405Z")
 	if n.config.AcceptRollback != name {
+		if n.config.AcceptRollback != "" {
+			evidence += ". The value of accept_rollback is not that of this snapshot"
+		}
 		return errs.E(errs.Conflict, "this server has gone back in time, as after a start from a disk snapshot: %s. "+
 			"To go on with the older data, start it with --accept-rollback %s; see: keepmq manual guides/snapshots", evidence, name)
 	}

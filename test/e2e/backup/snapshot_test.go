@@ -2,6 +2,7 @@ package backup
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,12 +18,13 @@ import (
 func rollBack(t *testing.T, d *fixture.Installation, reason string, meanwhile func()) {
 	t.Helper()
 	d.Server.Kill()
-	fixture.Run(t, "cp", "-a", d.Dir, d.Dir+".snapshot")
+	snapshot := filepath.Join(t.TempDir(), "snapshot")
+	fixture.Run(t, "cp", "-a", d.Dir, snapshot)
 	d.Start()
 	meanwhile()
 	d.Server.Kill()
 	d.Must(os.RemoveAll(d.Dir))
-	d.Must(os.Rename(d.Dir+".snapshot", d.Dir))
+	d.Must(os.Rename(snapshot, d.Dir))
 
 	usual := d.Args
 	_, err := server.Try(t, d.Dir, slices.Concat(usual, []string{"--accept-rollback", "20200101T000000Z"})...)
@@ -44,8 +46,12 @@ func TestBackupsNoticeASnapshot(t *testing.T) {
 	t.Parallel()
 	d, usb := newBackupFixture(t), t.TempDir()
 	d.Keepmq("Last backup", "backup", "create", "--to", usb)
-	rollBack(t, d, "has used "+usb+" later", func() { d.Keepmq("Last backup", "backup", "create") })
-	d.Keepmq("Last backup", "backup", "create")
+	backUp := func() { d.Keepmq("Last backup", "backup", "create") }
+	rollBack(t, d, "has used "+usb+" later", func() { // a rollback that was accepted hides no further one
+		rollBack(t, d, "has used "+usb+" later", backUp)
+		backUp()
+	})
+	backUp()
 
 	// A copy that takes the place over does not keep the original from starting.
 	d.Restored(usb, nil).Keepmq("Last backup", "backup", "create", "--take-over")

@@ -85,8 +85,8 @@ func testAutoscaler(n *namespace) {
 		must(t, n.call("GET", n.pathIn("apps", "statefulsets/mq"), nil, &set))
 		return contains(fmt.Sprint(set["status"]), "readyReplicas:2")
 	})
-	n.refusesUpgrade("image.tag=next", "only 2 of 3 nodes are ready")
-	n.refusesUpgrade("cluster.repairRevision=6", "--set cluster.repairRevision=7")
+	n.refusesUpgrade("replicas=3,image.tag=next", "only 2 of 3 nodes are ready")
+	n.refusesUpgrade("replicas=3,cluster.repairRevision=6", "--set cluster.repairRevision=7")
 
 	n.helm("upgrade", chart, "--reuse-values", "--set", "brokers.replicas=0,brokers.maxReplicas=0,cluster.repairRevision=7")
 	if got := n.selectorOf("mq-mqtt"); !maps.Equal(got, n.selectorOf("mq")) {
