@@ -127,6 +127,12 @@ func (c *Client) CheckExportEnvelope(ctx context.Context, in EnvelopeCheck) erro
 	return c.Do(ctx, "POST", "/server/move-key/check", in, nil)
 }
 
+// CheckRoute: test the connection of a route without creating it.
+func (c *Client) CheckRoute(ctx context.Context, org string, in NewRoute) (out RouteCheck, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/route-checks", in, &out)
+	return out, err
+}
+
 // ClearDeviceDiagnostics: clear a device's diagnostics.
 func (c *Client) ClearDeviceDiagnostics(ctx context.Context, org string, typ string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/diagnostics", nil, nil)
@@ -3074,6 +3080,12 @@ func (c *Client) ListServerCertificates(ctx context.Context) (out ListServerCert
 // ListServerNotices: list the operator's current notices.
 func (c *Client) ListServerNotices(ctx context.Context) (out ListServerNotice, err error) {
 	err = c.Do(ctx, "GET", "/server/notices", nil, &out)
+	return out, err
+}
+
+// ListServerRefusals: list failed handshakes, and refused clients of no organisation.
+func (c *Client) ListServerRefusals(ctx context.Context) (out ListRefusal, err error) {
+	err = c.Do(ctx, "GET", "/server/refusals", nil, &out)
 	return out, err
 }
 

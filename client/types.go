@@ -3771,6 +3771,11 @@ type RouteChange struct {
 	Where       string `json:"where,omitzero"`
 }
 
+// RouteCheck is as the API has it.
+type RouteCheck struct {
+	Result string `json:"result"` // What the test has shown, and what it has not.
+}
+
 // RouteFailure is as the API has it.
 type RouteFailure struct {
 	Base64   bool      `json:"base64,omitzero"` // The payload is not text, and is given in base64.

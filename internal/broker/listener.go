@@ -251,6 +251,7 @@ func (b *Broker) accept(ln net.Listener) error {
 // can be polled needs no goroutine any more.
 func (b *Broker) welcome(g *admission.Guest) {
 	err := g.Admit()
+	spoke := err == nil || errors.Is(err, admission.ErrNotTLS) // a health check only opens and closes
 	var p *peer
 	if err == nil {
 		deepen()
@@ -259,6 +260,9 @@ func (b *Broker) welcome(g *admission.Guest) {
 	if err != nil {
 		b.metrics.handshakeFailed.Add(1)
 		g.Report("no TLS connection", err)
+		if spoke {
+			b.recordConnect(failedHandshake(addressOf(g).Addr().Unmap().String(), err))
+		}
 		g.Close()
 		return
 	}

@@ -2,8 +2,15 @@ package broker
 
 import (
 	"errors"
+	"io"
+	"strings"
+	"syscall"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/ratelimit"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/broker/admission"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
@@ -62,6 +69,17 @@ const (
 	RefusedAttempts                       // too many credentials from the address were refused
 )
 
+// Class returns the reason as a refusal.Refusal has it.
+func (r RefusedReason) Class() string {
+	switch r {
+	case RefusedLimit:
+		return "limit"
+	case RefusedAttempts:
+		return "attempts"
+	}
+	return "malformed"
+}
+
 // tellRefused tells of a CONNECT that was refused for another reason than those
 // that the Verifier gives. It must not wait.
 func (c *conn) tellRefused(err error, code mqtt.ReasonCode) {
@@ -81,4 +99,34 @@ func (c *conn) tellRefused(err error, code mqtt.ReasonCode) {
 		r.Reason = RefusedMalformed
 	}
 	c.b.cfg.Refused(r)
+	x := refusal.Refusal{Client: r.Client, Class: r.Reason.Class(), Reason: reasonOf(err)}
+	if r.Who.Org != "" {
+		x.Org, x.Principal = string(r.Who.Org), r.Who.String()
+	} else {
+		x.Client = r.Address // its identifier may be an organisation's, which is not the administrator's business
+	}
+	c.b.recordConnect(x)
+}
+
+// recordConnect notes a refused connection. A flood is only sampled, since a node may have to pass each note on.
+func (b *Broker) recordConnect(x refusal.Refusal) {
+	x.Action = "connect"
+	if b.refusedConnects.Take(time.Now(), ratelimit.Bucket[string]{Key: x.Org, Every: 50 * time.Millisecond, Burst: 100}) == 0 {
+		b.cfg.Refusals.Note(x)
+	}
+}
+
+// failedHandshake says what went wrong with the TLS handshake of a client at an address.
+func failedHandshake(address string, err error) refusal.Refusal {
+	text := safetext.Ellipsis(err.Error(), 200)
+	x := refusal.Refusal{Client: address, Class: refusal.Handshake, Reason: "the TLS handshake has failed: " + text}
+	switch {
+	case errors.Is(err, admission.ErrNotTLS):
+		x.Class, x.Reason = refusal.NoTLS, "it does not use TLS"
+	case strings.HasPrefix(text, "remote error") && strings.Contains(text, "certificate"): // crypto/tls has no type for these
+		x.Class, x.Reason = refusal.Distrust, "it does not trust the server's certificate"
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), strings.Contains(text, "bad record MAC"): // OpenSSL's alert is not yet encrypted
+		x.Class, x.Reason = refusal.Distrust, "it has broken off the TLS handshake, probably because it does not trust the server's certificate"
+	}
+	return x
 }

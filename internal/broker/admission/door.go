@@ -111,12 +111,14 @@ const (
 // ErrBusy says that credentials are not looked at now.
 var ErrBusy = errors.New("too many credentials from this address were refused")
 
+// ErrNotTLS is returned by Admit for a connection that begins with something else.
+var ErrNotTLS = errors.New("does not speak TLS")
+
 // Why a guest was closed.
 var (
 	errQueue   = errors.New("waited too long for a turn")
 	errTimeout = errors.New("sent nothing in time")
 	errLong    = errors.New("handshake is too long")
-	errNotTLS  = errors.New("does not speak TLS")
 	errProxy   = errors.New("sent a PROXY header without being trusted")
 	errRoom    = errors.New("kept the server waiting, and made room for others")
 	errClosed  = errors.New("server is shutting down")

@@ -404,7 +404,7 @@ func TestQueueTimeoutAndBytes(t *testing.T) {
 		a.Close()
 		c := call(t, d, "192.0.2.1", "c")
 		go c.far.Write([]byte("G"))
-		if err := c.Admit(); !errors.Is(err, errNotTLS) {
+		if err := c.Admit(); !errors.Is(err, ErrNotTLS) {
 			t.Errorf("not TLS: %v", err)
 		}
 		c.Close()

@@ -97,7 +97,7 @@ func (g *Guest) Admit() error {
 	case proxyproto.StartsHeader(first[:n]): // that of a trusted peer has been read
 		err = errProxy
 	case first[0] != 22: // a handshake record (RFC 8446 §5.1)
-		err = errNotTLS
+		err = ErrNotTLS
 	default:
 		err = nil
 	}

@@ -8,8 +8,8 @@ import (
 var Resources = []resource.Resource{{
 	Name:    "refusal",
 	Subject: "explanations",
-	Routes:  "org/explain org/readers org/refusals",
-	Views:   "org/explain org/readers org/refusals org/refusals/*",
+	Routes:  "/server/refusals org/explain org/readers org/refusals",
+	Views:   "/server/refusals org/explain org/readers org/refusals org/refusals/*",
 	Actions: `refuse.attempts refuse.certificate refuse.clone refuse.credential refuse.disabled refuse.enrolment
 		refuse.limit refuse.malformed refuse.network refuse.organisation refuse.permission refuse.policy
 		refuse.publish refuse.receive refuse.renewal refuse.rights refuse.rule refuse.session refuse.unchecked`,

@@ -40,7 +40,7 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	r := &record{key: delivery.Key{Org: org, ID: newID()}, name: name, Created: now()}
 	return s.save(ctx, c, "route.create", r, p, func(all []*record) error {
 		if slices.ContainsFunc(all, func(other *record) bool { return other.name == name }) {
-			return errs.E(errs.Conflict, "route %q exists; change it with keepmq route set", name)
+			return errs.E(errs.Conflict, "route %q exists; change that one, or choose another name", name)
 		}
 		if len(all) >= maxRoutes {
 			return errs.E(errs.Conflict, "an organisation may have %d routes; delete one first", maxRoutes)

@@ -23,6 +23,7 @@ var httpsKind = destination.Kind{
 	Name: "HTTPS", Schemes: []string{"https"}, BatchMessages: maxHTTPSBatch, BatchBytes: 512 << 10,
 	Check:         checkHTTPS,
 	NeedsReadings: func(destination.Options) bool { return false },
+	Probe:         probeHTTPS,
 	New:           newHTTPS,
 }
 

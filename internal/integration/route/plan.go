@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/postgres"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -52,24 +53,22 @@ func newPlan(spec Spec) (*plan, error) {
 		return nil, errs.E(errs.Invalid, "certificate and key may have %d bytes each", maxCA)
 	}
 	if spec.Key.Reveal() != "" && spec.Options.Certificate == "" {
-		return nil, errs.E(errs.Invalid, "key needs its certificate; give it with --client-cert, or as certificate in the API")
+		return nil, errs.E(errs.Invalid, "key needs its certificate; give the route that too (--client-cert)")
 	}
 	p := &plan{spec: spec}
-	if err := p.parseFrom(); err != nil {
-		return nil, err
-	}
-	if err := p.parseTo(); err != nil {
-		return nil, err
-	}
+	var bad iam.Mistakes
+	bad.Add(p.parseFrom())
+	bad.Add(p.parseTo())
 	var err error
 	p.program, err = compile(spec.Where, spec.Transform)
-	return p, err
+	bad.Add(err)
+	return p, bad.Err()
 }
 
 func (p *plan) parseFrom() (err error) {
 	from := p.spec.From
 	if from == "" || len(from) > maxAddress {
-		return errs.E(errs.Invalid, "from must be a topic filter such as site/#, of at most %d bytes", maxAddress)
+		return errs.E(errs.Invalid, "from must be a topic filter such as #, of at most %d bytes", maxAddress)
 	}
 	if strings.Contains(from, "://") {
 		p.inbound, err = p.parseRemote("from", &p.spec.From)

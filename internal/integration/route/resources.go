@@ -9,8 +9,8 @@ import (
 var Resources = []resource.Resource{{
 	Name:    "route",
 	Subject: "routes",
-	Routes:  "org/routes",
-	Actions: "route.delete route.discard route.pause route.retry route.skip",
+	Routes:  "org/route-checks org/routes",
+	Actions: "route.delete route.discard route.pause route.probe route.retry route.skip",
 	Opens:   []resource.Opening{{Kind: "route", Actions: "route.create route.update route.resume", Containment: resource.Stop}},
 	Tables:  resource.Tables{Org: "route"},
 	Export:  []resource.Part{{Name: "routes", Path: "/routes", Detail: "/routes/{name}"}},

@@ -89,12 +89,21 @@ func (s *Service) rightsFor(ctx context.Context, a iam.Actor, org auth.OrgID, p 
 		return nil, err
 	}
 	if p.inbound == nil && !r.receivesSome(p.filter) {
-		return nil, errs.E(errs.Denied, "from: no topic that matches %q may be received with these rights", topic.Clip(p.filter.String()))
+		return nil, errs.E(errs.Denied, "from: this organisation has no topic like %q that you may receive; %s",
+			topic.Clip(p.filter.String()), filterAdvice(r.table))
 	}
 	if p.topic != nil && !r.allowsSome(auth.Publish, p.topic.filter) {
 		return nil, errs.E(errs.Denied, "to: no topic like %q may be published with these rights", topic.Clip(p.topic.text))
 	}
 	return r, nil
+}
+
+// filterAdvice names a filter that works. A device's own topic often does not, since the organisation knows it by another name.
+func filterAdvice(table *mapping.Table) string {
+	if filters := table.EventFilters("+"); len(filters) > 0 {
+		return "events are on " + filters[0]
+	}
+	return "# takes all that you may"
 }
 
 func (s *Service) checkEnabled(ctx context.Context, org auth.OrgID) error {

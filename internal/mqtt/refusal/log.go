@@ -10,6 +10,7 @@ package refusal
 import (
 	"cmp"
 	"crypto/rand"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -40,7 +41,22 @@ type Refusal struct {
 	FullClient string `cbor:",omitempty"`
 }
 
-type key struct{ principal, client, action, topic, merged, fullOwner, fullClient string }
+// The classes of a failed TLS handshake. Its Refusal has no Org, and an address as its Client.
+const (
+	NoTLS     = "no-tls"
+	Distrust  = "distrust" // the client rejects the server's certificate
+	Handshake = "handshake"
+)
+
+type key struct{ principal, client, action, topic, merged, fullOwner, fullClient, class string }
+
+func keyOf(r *Refusal, merged string) key {
+	k := key{r.Principal, r.Client, r.Action, r.Topic, merged, r.FullOwner, r.FullClient, ""}
+	if r.Principal == "" { // many clients may share an address, and none is told the number
+		k.class = r.Class
+	}
+	return k
+}
 
 // The bounds of a Log. What is kept of one organisation never pushes out what is
 // kept of another, unless there are more than maxOrgs.
@@ -90,8 +106,7 @@ func (g *Log) add(r Refusal, merged string, times int64) string {
 	}
 	r.Client, r.Topic, r.Principal = safetext.Ellipsis(r.Client, maxText), safetext.Ellipsis(r.Topic, maxText), safetext.Ellipsis(r.Principal, maxText)
 	r.FullOwner, r.FullClient = safetext.Ellipsis(r.FullOwner, maxText), safetext.Ellipsis(r.FullClient, maxText)
-	k := key{r.Principal, r.Client, r.Action, r.Topic, merged, r.FullOwner, r.FullClient}
-	id, watch := g.note(k, r, times)
+	id, watch := g.note(keyOf(&r, merged), r, times)
 	r.ID = id
 	if watch != nil {
 		watch(r)
@@ -150,7 +165,7 @@ func (g *Log) forgetOldest() {
 func (of *ofOrg) forgetOldest() {
 	all := of.sorted()
 	for _, r := range all[maxPerOrg*9/10:] {
-		k := key{r.Principal, r.Client, r.Action, r.Topic, r.ID, r.FullOwner, r.FullClient}
+		k := keyOf(r, r.ID)
 		if of.refusals[k] == nil {
 			k.merged = ""
 		}
@@ -164,12 +179,29 @@ func (of *ofOrg) sorted() []*Refusal {
 	for _, r := range of.refusals {
 		all = append(all, r)
 	}
-	slices.SortFunc(all, func(a, b *Refusal) int {
-		if c := b.Last.Compare(a.Last); c != 0 {
-			return c
-		}
-		return strings.Compare(a.ID, b.ID)
-	})
+	slices.SortFunc(all, func(a, b *Refusal) int { return LatestFirst(*a, *b) })
+	return all
+}
+
+// LatestFirst is the order of a list.
+func LatestFirst(a, b Refusal) int {
+	return cmp.Or(b.Last.Compare(a.Last), strings.Compare(a.ID, b.ID))
+}
+
+// Orgs returns the organisations that refused clients have named, whether or not those exist.
+func (g *Log) Orgs() []string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Collect(maps.Keys(g.orgs))
+}
+
+// ListAll is List for several organisations together, and is no longer than the list of one.
+func (g *Log) ListAll(orgs []string) (all []Refusal) {
+	for _, org := range orgs {
+		all = append(all, g.List(org)...)
+		slices.SortFunc(all, LatestFirst)
+		all = all[:min(len(all), maxPerOrg)]
+	}
 	return all
 }
 

@@ -19,6 +19,7 @@ func (s *server) dataRoutes(r router) {
 	const one = "/orgs/{org}/routes/{name}"
 	get(r, "/orgs/{org}/routes", "list-routes", "List routes with their state, lag and rate", byOrg(s.Routes.List, listOf(routeOf)))
 	create(r, "/orgs/{org}/routes", "create-route", "Create a route with the caller's rights", s.createRoute)
+	act(r, "/orgs/{org}/route-checks", "check-route", "Test the connection of a route without creating it", s.checkRoute)
 	single(r, one, "get-route", "Show a route", s.getRoute)
 	act(r, one+"/change", "change-route", "Change a route and take it over; its backlog is kept", s.changeRoute)
 	act(r, one+"/pause", "pause-route", "Stop delivering; messages wait in the backlog", s.pauseRoute(true))
@@ -157,16 +158,29 @@ type InRoute struct {
 
 func (in InRoute) id() string { return in.Name }
 
-func (s *server) createRoute(ctx context.Context, actor iam.Actor, in *inOrgBody[NewRoute]) (*created[Route], error) {
-	x := in.Body
-	r, err := s.Routes.Create(ctx, actor, in.org(), x.Name, route.Spec{
+func (x NewRoute) spec() route.Spec {
+	return route.Spec{
 		From: x.From, To: x.To, Where: x.Where, Transform: x.Transform, Password: secret.New(x.Password), Key: secret.New(x.Key),
 		Options: destination.Options{
 			Username: x.Username, Table: x.Table, Layout: x.Layout, SASL: x.SASL, Region: x.Region, CA: x.CA,
 			Certificate: x.Certificate, TokenURL: x.TokenURL, Scope: x.Scope, Extensions: x.Extensions,
 			Delivery: x.Delivery, Fields: x.Fields, BatchSize: x.BatchSize,
 		},
-	})
+	}
+}
+
+// RouteCheck is the result of a test that has passed.
+type RouteCheck struct {
+	Result string `json:"result" doc:"What the test has shown, and what it has not."`
+}
+
+func (s *server) checkRoute(ctx context.Context, actor iam.Actor, in *inOrgBody[NewRoute]) (*body[RouteCheck], error) {
+	result, err := s.Routes.Probe(ctx, actor, in.org(), in.Body.spec())
+	return reply(RouteCheck{result}, err, same[RouteCheck])
+}
+
+func (s *server) createRoute(ctx context.Context, actor iam.Actor, in *inOrgBody[NewRoute]) (*created[Route], error) {
+	r, err := s.Routes.Create(ctx, actor, in.org(), in.Body.Name, in.Body.spec())
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ func (s *server) explainRoutes(r router) {
 	get(r, "/orgs/{org}/readers", "list-readers", "List who may receive a topic", s.listReaders)
 	get(r, "/orgs/{org}/refusals", "list-refusals", "List refusals, newest first", s.listRefusals)
 	get(r, "/orgs/{org}/refusals/{id}", "get-refusal", "Explain a refusal by its reference number", s.getRefusal)
+	get(r, "/server/refusals", "list-server-refusals", "List failed handshakes, and refused clients of no organisation", s.listStrangers)
 }
 
 // Explanation says whether something is allowed, and why.
@@ -116,6 +117,11 @@ func (s *server) listRefusals(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	return newList(all[:min(len(all), in.Limit)], "", refused), nil
+}
+
+func (s *server) listStrangers(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[list[Refusal]], error) {
+	all, err := s.registry.Verifier.RefusedStrangers(ctx, actor)
+	return replyPage(all, "", err, refused)
 }
 
 func (s *server) getRefusal(ctx context.Context, actor iam.Actor, in *struct {

@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -57,6 +58,14 @@ func (s *Service) Of(ctx context.Context, org auth.OrgID) (Brand, error) {
 func (s *Service) Digest(ctx context.Context, org auth.OrgID) (digest string, err error) {
 	err = store.Row(store.ForOrg(ctx, string(org)), s.DB, `SELECT digest FROM org_brand WHERE org = $1`, org).Scan(&digest)
 	return digest, store.NoRow(err, nil)
+}
+
+// Name returns the name that stands beside an organisation's logo. It checks no permission.
+func (s *Service) Name(ctx context.Context, org auth.OrgID) (string, error) {
+	return store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (string, error) {
+		o, err := records.ReadOrg(ctx, tx, org)
+		return o.Name, err
+	})
 }
 
 func read(ctx context.Context, tx *store.Tx, org auth.OrgID) (b Brand, err error) {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -64,6 +65,15 @@ func explainRefusals(e *env) *cobra.Command {
 		found := listOf(r.api().ListRefusals(ctx, r.org, client.ListRefusalsQuery{Who: first(a...)}))
 		return found.print(e, head, func(x client.Refusal) []string {
 			return []string{x.ID, x.Who, x.Action, x.Topic, itoa(x.Count), x.Reason}
+		})
+	})
+}
+
+func serverRefusals(e *env) *cobra.Command {
+	c := newCommand("refusals", "List failed handshakes, and refused clients of no organisation", args(0, 0))
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		return listOf(r.api().ListServerRefusals(ctx)).print(e, []string{"NUMBER", "CLIENT", "COUNT", "BECAUSE"}, func(x client.Refusal) []string {
+			return []string{x.ID, cmp.Or(x.Client, x.Who), itoa(x.Count), x.Reason}
 		})
 	})
 }

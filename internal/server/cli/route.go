@@ -110,6 +110,7 @@ func routeCreate(e *env) *cobra.Command {
 		"  keepmq route create stream --from 'site/#' --to kafka://kafka.example.com:9093/telemetry\n" +
 		"  keepmq route create hot --from 'site/+/+/data' --where 'celsius > 80' --transform '{\"hot\": celsius}' --to 'topic:alerts/{device}'"
 	routeFlags(c, &x)
+	dryRun := c.Flags().Bool("dry-run", false, "only test the settings and the connection")
 	_ = c.MarkFlagRequired("from") // both flags exist
 	_ = c.MarkFlagRequired("to")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
@@ -122,6 +123,9 @@ func routeCreate(e *env) *cobra.Command {
 			Username: x.Username, Password: x.Password, CA: x.CA, Sasl: x.Sasl, Region: x.Region, Key: x.Key,
 			Certificate: x.Certificate, TokenURL: x.TokenURL, Scope: x.Scope, Extensions: x.Extensions,
 			Delivery: x.Delivery, Fields: x.Fields, BatchSize: x.BatchSize,
+		}
+		if *dryRun {
+			return answerOf(r.apiWith(given).CheckRoute(ctx, r.org, in)).print(e, func(x client.RouteCheck) error { return e.done("%s", x.Result) })
 		}
 		return answerOf(r.apiWith(given).CreateRoute(ctx, r.org, in)).print(e, e.routeSaved("Created"))
 	})

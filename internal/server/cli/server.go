@@ -13,7 +13,7 @@ import (
 
 func serverCommand(e *env) *cobra.Command {
 	return group("server", "The server's administrators, certificates, host names and notices", serverCertificates(e), serverRenewals(e), serverName(e, true), serverName(e, false),
-		serverDefaultOrg(e), serverAdmin(e), serverNotice(e))
+		serverDefaultOrg(e), serverAdmin(e), serverNotice(e), serverRefusals(e))
 }
 
 func serverCertificates(e *env) *cobra.Command {

@@ -18,15 +18,15 @@ func serverNotice(e *env) *cobra.Command {
 func serverNoticeCreate(e *env) *cobra.Command {
 	var until string
 	var in client.NewServerNotice
-	c := newCommand("create TEXT --until TIME", "Show a notice in the console of all organisations", args(1, 1))
-	c.Example = "  keepmq server notice create 'We upgrade at 22:00 UTC. Devices reconnect once.' --until 12h --mail"
-	c.Flags().StringVar(&until, "until", "", "the last day, a local date and time, or a duration such as 12h; at most 90 days")
+	c := newCommand("create TEXT --expires TIME", "Show a notice in the console of all organisations", args(1, 1))
+	c.Example = "  keepmq server notice create 'We upgrade at 22:00 UTC. Devices reconnect once.' --expires 12h --mail"
+	c.Flags().StringVar(&until, "expires", "", "the last day, a local date and time, or a duration such as 12h; at most 90 days")
 	c.Flags().BoolVar(&in.Mail, "mail", false, "also send it to the owners of all organisations")
 	return e.withServer(c, func(ctx context.Context, r *remote, a []string) (err error) {
 		in.Text = a[0]
 		in.Until, err = parseUntil(until, time.Now())
 		if err != nil {
-			return usage(c, "--until must be a date such as 2027-06-30, a time such as '2027-06-30 12:00', or a duration such as 12h")
+			return usage(c, "--expires must be a date such as 2027-06-30, a time such as '2027-06-30 12:00', or a duration such as 12h")
 		}
 		return answerOf(r.api().CreateServerNotice(ctx, in)).print(e, func(n client.ServerNotice) error {
 			if n.Unmailed > 0 {

@@ -8,6 +8,7 @@ import (
 	"html/template"
 	"image/png"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/pquerna/otp"
@@ -16,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
@@ -75,6 +77,9 @@ func (s *server) showAccount(w http.ResponseWriter, r *http.Request, actor iam.A
 		if p.Alerts, err = s.alerts.Choices(ctx, actor); err != nil {
 			return err
 		}
+		p.Alerts = slices.DeleteFunc(p.Alerts, func(c alert.Choice) bool {
+			return s.registry.Access.May(ctx, actor, c.Org, rbac.AlertRead, rbac.WholeOrg) != nil
+		})
 	}
 	p.Session, p.Verified = actor.Session, actor.Verified
 	status := http.StatusOK

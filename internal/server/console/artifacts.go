@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -57,8 +56,8 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor i
 	}
 	p.Pager = pagerAfter(r, next, pageOf("/artifacts", org))
 	p.TokenForm = refill(r, input{Name: "label", Label: "For whom", Max: 100, Optional: true},
-		input{Name: "names", Label: "Artifacts", Hint: "Such as firmware or pump-*@2.*", Optional: true},
-		input{Name: "downloads", Label: "Downloads", Optional: true}, input{Name: "until", Label: "Last day", Type: "date", Optional: true})
+		input{Name: "names", Label: "Artifacts", Example: "pump-*@2.*", Optional: true},
+		input{Name: "downloads", Label: "Downloads", Type: "whole", Optional: true}, input{Name: "until", Label: "Last day", Type: "date", Optional: true})
 	p.GatewayForm = refill(r, input{Name: "gateway_label", Label: "Purpose", Max: 100, Optional: true},
 		input{Name: "group", Label: "Only for this group", Max: 200, Optional: true},
 		input{Name: "type", Label: "Only for this device type", Max: 100, Optional: true},
@@ -95,7 +94,9 @@ func postedTerms(r *http.Request) (t artifact.TokenTerms, err error) {
 	t.Label, t.Names = cmp.Or(posted(r, "label"), posted(r, "gateway_label")), posted(r, "names")
 	t.Gateway, t.Group, t.DeviceType = posted(r, "gateway") != "", posted(r, "group"), posted(r, "type")
 	if text := posted(r, "downloads"); text != "" {
-		if t.MaxDownloads, err = strconv.ParseInt(text, 10, 64); err != nil || t.MaxDownloads < 1 {
+		downloads, err := typedInt("downloads", text)
+		t.MaxDownloads = int64(downloads)
+		if err != nil || downloads < 1 {
 			return t, errs.E(errs.Invalid, "downloads must be 1 or more, or empty for no limit")
 		}
 	}

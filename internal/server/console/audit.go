@@ -141,3 +141,16 @@ func visible(s string) string {
 		return c
 	}, s)
 }
+
+func (s *server) exportAudit(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	org := r.FormValue("org")
+	if _, err := auth.ParseOrgID(org); s.record == nil || org != "" && err != nil {
+		return s.notFound(w, r)
+	}
+	scope, err := s.registry.Orgs.MayReadAudit(r.Context(), actor, auth.OrgID(org))
+	if err != nil {
+		return err
+	}
+	file := &download{w: w, name: "audit.jsonl", contentType: "application/jsonl"}
+	return s.endDownload(r, file, s.record.Export(r.Context(), file, audit.Export{Scope: scope, Kind: audit.JSONLines}))
+}

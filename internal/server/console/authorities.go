@@ -108,22 +108,22 @@ func (p authoritiesPage) Settings(x authorities.ClientAuthority) []input {
 	}
 	return append(form,
 		input{Name: "types", Label: "Register devices of the types", Value: strings.Join(x.Types, " "), Max: 40_000, Optional: true},
-		input{Name: "most", Label: "Register up to", Value: strconv.FormatInt(x.Most, 10), Max: 7},
+		input{Name: "most", Label: "Register up to", Type: "whole", Value: strconv.FormatInt(x.Most, 10), Max: 7},
 		input{Name: "crl", Label: "A new revocation list", Type: "area", Rows: 3, Max: 10_000, Optional: true,
 			Hint: "PEM. It replaces the one from before. For a longer one, use keepmq authority set --crl."})
 }
 
 // setAuthority saves the form of Settings.
 func (s *server) setAuthority(r *http.Request, actor iam.Actor, org auth.OrgID, id string) error {
-	most, err := strconv.ParseInt(posted(r, "most"), 10, 64)
+	most, err := typedInt("most", posted(r, "most"))
 	if err != nil {
-		return errs.E(errs.Invalid, "the number to register must be a whole number, or 0 for none")
+		return err
 	}
 	change := authorities.AuthorityChange{
 		Identity:      new(ca.Identity(posted(r, "identity"))),
 		RegisterUsers: new(posted(r, "users") != ""),
 		Types:         new(strings.Fields(strings.ReplaceAll(posted(r, "types"), ",", " "))),
-		Most:          &most,
+		Most:          new(int64(most)),
 	}
 	if list := posted(r, "crl"); list != "" {
 		change.RevocationList = new([]byte(list))

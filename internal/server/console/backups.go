@@ -2,7 +2,6 @@ package console
 
 import (
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -43,7 +42,7 @@ func (s *server) setBackupRetention(w http.ResponseWriter, r *http.Request, acto
 func postedRetention(r *http.Request) (backup.Retention, error) {
 	keep := backup.Retention{Forever: posted(r, "forever") != ""}
 	for name, field := range map[string]*int{"days": &keep.Days, "weeks": &keep.Weeks, "months": &keep.Months} {
-		n, err := strconv.Atoi(posted(r, name))
+		n, err := typedInt(name, posted(r, name))
 		if err != nil || n < 0 || n > 1000 {
 			return keep, errs.E(errs.Invalid, "%s must be a number from 0 to 1000", name)
 		}

@@ -44,15 +44,15 @@ func (s *server) bridgesPage(w http.ResponseWriter, r *http.Request, actor iam.A
 		}
 		p.Bridges = append(p.Bridges, row)
 	}
-	p.Form = bridgeForm(r)
+	p.Form = bridgeForm(r, p.frame)
 	return s.render(w, r, p.status(), "bridges.html", p)
 }
 
-func bridgeForm(r *http.Request) []input {
+func bridgeForm(r *http.Request, f frame) []input {
 	return refill(r,
-		input{Name: "name", Label: "Name"},
-		input{Name: "address", Label: "Remote broker", Hint: "HOST:PORT. It must support TLS and MQTT 5."},
-		input{Name: "topics", Label: "Topic filters", Type: "area", Hint: "One per line, such as sensors/#"},
+		input{Name: "name", Label: "Name", Type: "id"},
+		input{Name: "address", Label: "Remote broker", Hint: "It must support TLS and MQTT 5.", Example: "mqtt.example.com:8883"},
+		input{Name: "topics", Label: "Topic filters", Type: "area", Hint: "One per line", Example: f.exampleFilter()},
 		input{Name: "direction", Label: "Direction", Choices: []choice{{"out", "To the remote broker"}, {"in", "From the remote broker"}, {"both", "Both ways"}}},
 		input{Name: "qos", Label: "Quality of service", Choices: []choice{{"1", "1: at least once"}, {"0", "0: at most once"}, {"2", "2: exactly once"}}},
 		input{Name: "local", Label: "Local topic prefix", Optional: true},

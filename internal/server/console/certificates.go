@@ -3,7 +3,6 @@ package console
 import (
 	"net/http"
 	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -67,10 +66,8 @@ func (s *server) showCertificates(w http.ResponseWriter, r *http.Request, actor 
 
 // setCertificateHours sets how long certificates of a device type are good.
 func (s *server) setCertificateHours(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
-	hours, err := strconv.Atoi(r.PostFormValue("hours"))
-	if err != nil {
-		err = errs.E(errs.Invalid, "hours must be a number")
-	} else {
+	hours, err := typedInt("hours", posted(r, "hours"))
+	if err == nil {
 		_, err = s.registry.Devices.SetCertificateHours(r.Context(), actor, org.ID, r.PostFormValue("type"), hours)
 	}
 	switch errs.CodeOf(err) {

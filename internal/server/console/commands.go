@@ -26,7 +26,7 @@ type commandsPart struct {
 	Declared []tab // each leads to its form
 	Form     *commandForm
 	Rows     []commandRow
-	More     bool
+	Pages    pager
 }
 
 // A commandForm sends one declared command or, without a name, any.
@@ -61,11 +61,11 @@ func (c commandRow) Badge() string {
 func (commandRow) Brief(b []byte) string { return safetext.Line(string(b), 200) }
 
 func (s *server) deviceCommands(r *http.Request, actor iam.Actor, p *devicePage) error {
-	all, next, err := s.Commands.List(r.Context(), actor, p.Org.ID, p.name(), iam.Page{Limit: maxRecords})
+	all, next, err := s.Commands.List(r.Context(), actor, p.Org.ID, p.name(), iam.Page{Limit: maxRecords, After: r.URL.Query().Get("after")})
 	if err != nil {
 		return err
 	}
-	p.Commands.More = next != ""
+	p.Commands.Pages = pagerAfter(r, next, p.at("commands"))
 	name := s.namer(r.Context(), actor, p.frame)
 	for _, c := range all {
 		p.Commands.Rows = append(p.Commands.Rows, commandRow{c, name.principal(c.Sender)})

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/networks"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // spans are the days that the page about policies can look back.
@@ -20,7 +21,9 @@ type compliancePage struct {
 	Days            int
 	Spans           []int
 	Rows            []complianceRow
-	Policy, Network int64 // refused in total
+	Policy, Network int64                // refused in total
+	Devices         []records.DeviceName // that do not comply
+	Pages           pager
 }
 
 // A complianceRow is one device type or, without a name, all that is no device.
@@ -44,6 +47,11 @@ func (s *server) compliance(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if err != nil {
 		return err
 	}
+	lacking, next, err := s.registry.Networks.NonCompliant(ctx, actor, p.Org.ID, iam.Page{Limit: devicesPerPage, After: q.Get("after")})
+	if err != nil {
+		return err
+	}
+	p.Devices, p.Pages = lacking, pageAfter(r, next)
 	now := time.Now()
 	refused, err := s.registry.Networks.RefusedConnects(ctx, actor, p.Org.ID, now.AddDate(0, 0, -p.Days), now)
 	if err != nil {

@@ -36,7 +36,7 @@ func newStateForm(r *http.Request, label string, values document.Object, version
 	var text bytes.Buffer
 	_ = json.Indent(&text, values.JSON(), "", "  ") // it is valid
 	in := input{Name: "desired", Label: label, Type: "area", Rows: 10, Max: document.MaxText, Value: text.String(),
-		Hint: `A JSON object, such as {"interval": 30}. Keys that you remove are deleted.`}
+		Hint: "A JSON object. Keys that you remove are deleted.", Example: `{"interval": 30}`}
 	form := stateForm{Input: refill(r, in)[0], Version: strconv.FormatInt(version, 10)}
 	if r.PostForm.Has("version") { // a stale form stays stale, so that it cannot overwrite what was never shown
 		form.Version = posted(r, "version")

@@ -97,6 +97,7 @@ func (p devicePage) Changes() (all []confirm) {
 	of := [][2]string{{"org", string(p.Org.ID)}, {"type", p.Device.Type}, {"id", p.Device.ID}}
 	add := func(needs string, c confirm) {
 		if p.May(needs) {
+			c.Mild = c.Action != "delete"
 			c.Action, c.Fields = "/devices/one/"+c.Action, slices.Concat(of, c.Fields)
 			all = append(all, c)
 		}
@@ -120,8 +121,9 @@ func (p devicePage) Changes() (all []confirm) {
 		Inputs: []input{overlapInput}})
 	add("device:write", confirm{Ask: "Delete", Text: "This deletes it with its token, its certificates and its details. This cannot be undone.", Do: "Delete " + p.Device.ID, Action: "delete"})
 	if p.May("device:write") && p.MayForAll("org:write") {
-		all = append(all, confirm{Ask: "Erase", Text: "This deletes it with its history, alarms, alerts and retained messages. " + erasureWarning,
-			Do: "Erase " + p.Device.ID, Action: "/devices/erase", Fields: [][2]string{of[0], {"device", p.Device.Principal().ID}}})
+		all = append(all, confirm{Ask: "Erase with its data",
+			Text: "This deletes it with its history, alarms, alerts and retained messages. " + erasureWarning,
+			Do:   "Erase " + p.Device.ID, Action: "/devices/erase", Fields: [][2]string{of[0], {"device", p.Device.Principal().ID}}})
 	}
 	return all
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/device/presence"
@@ -21,18 +22,26 @@ type trouble struct {
 	Links         []tab
 }
 
-// lastRefusal returns the latest refused connection of a device, or nil if the person may see none.
-func (s *server) lastRefusal(ctx context.Context, actor iam.Actor, d records.Device) (*refusal.Refusal, error) {
+// lastRefusal returns the latest refusal of a device that matches, or nil if the person may see none.
+func (s *server) lastRefusal(ctx context.Context, actor iam.Actor, d records.Device, match func(refusal.Refusal) bool) (*refusal.Refusal, error) {
 	all, err := s.registry.Verifier.RefusedLately(ctx, actor, d.Org, d.Principal())
-	i := slices.IndexFunc(all, func(r refusal.Refusal) bool { return r.Action == "connect" })
+	i := slices.IndexFunc(all, match)
 	if i < 0 {
 		return nil, optional(err)
 	}
 	return &all[i], nil
 }
 
-// diagnose returns what keeps the page's device from being online, or nil.
+func isConnect(x refusal.Refusal) bool { return x.Action == "connect" }
+
+func isRecentTopic(x refusal.Refusal) bool {
+	return x.Topic != "" && !x.Accepted && time.Since(x.Last) < recentRefusal
+}
+
+// diagnose returns what keeps the page's device from being online or from being heard, or nil.
 func (s *server) diagnose(ctx context.Context, actor iam.Actor, p devicePage) (*trouble, error) {
+	match := isConnect
+	var otherwise *trouble
 	switch {
 	case p.State == inventory.Disabled:
 		return &trouble{Level: "off", Icon: "ban", Title: "Disabled", Remedy: "It cannot connect until it is enabled again."}, nil
@@ -40,50 +49,24 @@ func (s *server) diagnose(ctx context.Context, actor iam.Actor, p devicePage) (*
 		const remedy = "It cannot connect until the lock ends or is lifted."
 		return &trouble{Level: "bad", Icon: "lock", Title: "Locked out: " + p.Lock.Reason, Remedy: remedy}, nil
 	case p.State == inventory.Online:
-		return nil, nil
+		match = isRecentTopic
 	case p.State == inventory.Offline:
-		return p.offline(), nil
+		match, otherwise = isRecentTopic, p.offline()
+	default:
+		const remedy = "The server refused its last attempt to connect. Your role does not show the reason; ask an owner."
+		otherwise = &trouble{Level: "bad", Icon: "shield-x", Title: "Refused", Remedy: remedy}
 	}
-	last, err := s.lastRefusal(ctx, actor, p.Device)
-	if err != nil {
-		return nil, err
-	}
-	t := &trouble{Level: "bad", Icon: "shield-x", Title: "Refused", Refusal: last}
+	last, err := s.lastRefusal(ctx, actor, p.Device, match)
 	if last == nil {
-		t.Remedy = "The server refused its last attempt to connect. Your role does not show the reason; ask an owner."
-		return t, nil
+		return otherwise, err
 	}
-	t.Title += ": " + last.Reason
-	t.Remedy, t.Links = p.remedy(refusals.RefusalClass(last.Class))
+	row := p.explain(*last)
+	t := &trouble{Level: "bad", Icon: "shield-x", Title: "Refused: " + last.Reason, Remedy: row.Remedy, Refusal: last}
+	if !isConnect(*last) {
+		t.Level, t.Title, t.Remedy = "wait", "Could not "+last.Action+" to "+last.Topic, sentence(last.Reason)+" "+row.Remedy
+	}
+	t.Links = slices.Concat(row.Links, []tab{{Words: "Its activity", Address: p.at("activity")}})
 	return t, nil
-}
-
-// remedy says what to do about a class of refusals, and where.
-func (p devicePage) remedy(class refusals.RefusalClass) (string, []tab) {
-	ifOffered := func(words, path string) []tab {
-		if !p.Offers(path) {
-			return nil
-		}
-		return []tab{{Words: words, Address: pageOf(path, p.Org.ID)}}
-	}
-	switch class {
-	case refusals.RefusedCredential:
-		const remedy = "It reaches the server, but is not let in. If its token is lost or has expired, create a new one and put it on the device."
-		return remedy, p.connectLink()
-	case refusals.RefusedCertificate:
-		return "Its certificate is not valid for it. Enrol the device again.", []tab{{Words: "Its certificates", Address: p.at("certificates")}}
-	case refusals.RefusedNetwork:
-		return "Allow its address in the network rules, or connect it from an allowed network.", ifOffered("Network rules", "/settings/networks")
-	case refusals.RefusedPolicy:
-		return "Give the device what the connection policy asks for, or relax the policy for its type.", ifOffered("Policies", "/settings/policies")
-	case refusals.RefusedDisabled:
-		return "It was disabled when it last tried. It can connect once it and its organisation are enabled.", nil
-	case refusals.RefusedMalformed:
-		return "Check the client identifier, user name and password in the device's settings.", p.connectLink()
-	case refusals.RefusedUnchecked:
-		return "The server could not check its credentials. The device only needs to try again.", nil
-	}
-	return "A lock or a rule of the organisation kept it out when it last tried.", []tab{{Words: "Its activity", Address: p.at("activity")}}
 }
 
 // offline explains the state of a device that nobody has refused.
@@ -106,6 +89,9 @@ func (p devicePage) offline() *trouble {
 		t.Level, t.Title = "off", "Never connected"
 		t.Remedy = "If it is trying, check its network, the server's address and port, its client identifier, and that it trusts the server's certificate."
 		t.Links = p.connectLink()
+		if p.Offers(refusalsPath) {
+			t.Links = append(t.Links, tab{Words: "Refused clients, also with other names", Address: pageOf(refusalsPath, p.Org.ID)})
+		}
 		return t
 	case last.Cause == presence.ByNetwork:
 		t.Title += ": the connection was lost"

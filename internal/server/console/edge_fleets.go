@@ -98,12 +98,12 @@ func fleetInputs(x hub.EdgeFleetSettings) []input {
 	return []input{
 		{Name: "type", Label: "Device type", Value: x.Type, Hint: "Give a type, a group or both", Optional: true},
 		{Name: "group", Label: "Group", Value: x.Group, Optional: true},
-		{Name: "priority", Label: "Priority", Value: strconv.Itoa(x.Priority), Hint: "Where fleets overlap, the highest wins"},
+		{Name: "priority", Label: "Priority", Type: "whole", Value: strconv.Itoa(x.Priority), Hint: "Where fleets overlap, the highest wins"},
 		{Name: "phases", Label: "Phases", Value: x.Phases},
 		{Name: "soak", Label: "Soak", Value: x.Soak, Hint: "How long devices must stay healthy"},
 		{Name: "timeout", Label: "Timeout", Value: x.Timeout, Hint: "For a device to report"},
-		{Name: "max_failures", Label: "Tolerated failures", Value: x.MaxFailures, Hint: "Such as 3 or 2%"},
-		{Name: "window", Label: "Maintenance window", Value: x.Window, Hint: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
+		{Name: "max_failures", Label: "Tolerated failures", Value: x.MaxFailures, Hint: "A number or a share", Example: "2%"},
+		{Name: "window", Label: "Maintenance window", Value: x.Window, Example: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
 		{Name: "force", Label: "Devices configured by hand", Choices: []choice{{"no", "Leave them"}, {"yes", "Take them over"}}},
 		{Name: "skip_invalid", Label: "Invalid devices", Choices: []choice{{"no", "Send nothing"}, {"yes", "Go ahead without them"}}},
 		{Name: "comment", Label: "Comment", Max: 200, Optional: true},
@@ -177,9 +177,9 @@ func (s *server) changeEdgeFleets(w http.ResponseWriter, r *http.Request, actor 
 }
 
 func (s *server) applyEdgeFleet(r *http.Request, actor iam.Actor, org auth.OrgID, name string, dryRun bool) (hub.EdgeFleetResult, error) {
-	priority, err := strconv.Atoi(posted(r, "priority"))
+	priority, err := typedInt("priority", posted(r, "priority"))
 	if err != nil {
-		return hub.EdgeFleetResult{}, errs.E(errs.Invalid, "priority must be a whole number, such as 0")
+		return hub.EdgeFleetResult{}, err
 	}
 	if posted(r, "fleet") == "" { // the form for a new fleet must not replace one
 		if _, err := s.Edge.Fleet(r.Context(), actor, org, name); err == nil {

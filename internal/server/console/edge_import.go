@@ -21,7 +21,7 @@ type edgeImport struct {
 func newEdgeImport(r *http.Request, result registermap.Result) edgeImport {
 	form := []input{
 		{Name: "csv", Label: "Register map", Type: "area", Hint: "Paste the rows from a spreadsheet or a CSV file, with their titles."},
-		{Name: "address", Label: "Address", Max: 300, Hint: "Such as modbus://192.168.1.10 or /dev/ttyUSB0."},
+		{Name: "address", Label: "Address", Max: 300, Hint: "A URL, or the file of a serial port.", Example: "modbus://192.168.1.10"},
 		{Name: "source", Label: "Name of the source", Max: 36, Optional: true},
 		{Name: "unit", Label: "Unit ID", Max: 5, Optional: true},
 		{Name: "numbering", Label: "Numbering", Hint: "What the map calls the first holding register.",

@@ -94,6 +94,7 @@ func (s *server) disown(w http.ResponseWriter, r *http.Request) error {
 
 // A joinPage shows an invitation to whoever has its code.
 type joinPage struct {
+	Look look
 	people.Invited
 	Wrong string
 }
@@ -107,7 +108,11 @@ func (s *server) showInvited(w http.ResponseWriter, r *http.Request, status int,
 	if err != nil {
 		return badLink(err)
 	}
-	return s.render(w, r, status, "join.html", joinPage{x, wrong})
+	look, err := s.lookOf(r.Context(), x.Org)
+	if err != nil {
+		return err
+	}
+	return s.render(w, r, status, "join.html", joinPage{Invited: x, Wrong: wrong, Look: look})
 }
 
 // join accepts an invitation: as who is signed in in this browser, or as somebody new.
@@ -119,7 +124,7 @@ func (s *server) join(w http.ResponseWriter, r *http.Request) error {
 		var token secret.String
 		if token, _, err = s.registry.People.Enter(r.Context(), code, r.PostFormValue("name"), people.ForConsole, address(r), r.UserAgent()); err == nil {
 			setCookie(w, token)
-			to = "/account" // to set a password
+			to = "/welcome"
 		}
 	} else {
 		var actor iam.Actor

@@ -105,7 +105,7 @@ func (s *server) frame(r *http.Request, actor iam.Actor) (frame, error) {
 		}
 	}
 	f.Nav = f.navigate(id != "")
-	return f, nil
+	return f, s.foldUnused(ctx, f)
 }
 
 // firstOrg returns the oldest organisation of which the person is a member. An

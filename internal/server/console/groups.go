@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -39,9 +40,10 @@ func (s *server) showGroups(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		return err
 	}
 	p.Pages = pageAfter(r, next)
-	p.Form = append([]input{{Name: "group", Label: "Short name", Value: typed.ID, Hint: "Letters, digits, dots, underscores and hyphens. You cannot change it later.", Max: 36}}, aboutGroup(typed)...)
+	p.Form = slices.Insert(aboutGroup(typed), 1, input{Name: "group", Label: "Short name", Type: "id", From: "name", Called: "group id", Value: typed.ID,
+		Hint: "For commands and the API. You cannot change it later.", Max: 36})
 	p.Form = append(p.Form, input{Name: "where", Label: "Condition", Value: typed.Where, Max: selector.MaxLength, Optional: true,
-		Hint: `Such as type = "meter" and metadata.region = "north". Without one, you add the devices by hand.`})
+		Hint: "Without one, you pick the devices next.", Example: `type = "meter" and metadata.region = "north"`})
 	return s.render(w, r, p.status(), "groups.html", p)
 }
 
@@ -76,6 +78,7 @@ type groupPage struct {
 	Pages   pager
 	Form    []input
 	Add     input
+	Picker  devicePicker
 	Gateway bool // it is that of a gateway, and follows from what is attached to it
 
 	Condition input
@@ -107,7 +110,12 @@ func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor iam.Act
 	}
 	p.Devices, p.Pages, p.Form = found.Rows, pageAfter(r, found.Next), aboutGroup(p.Group)
 	p.Gateway = auth.CheckName("group", id) != nil // nobody can make one of such a name
-	p.Add = input{Name: "devices", Label: "Add devices", Value: r.PostFormValue("devices"), Type: "area", Max: 12000, Hint: "As type:name, one per line."}
+	p.Add = input{Name: "devices", Label: "Pasted names", Type: "area", Rows: 2, Max: 12000, Optional: true, Hint: "Instead of ticks, one per line."}
+	if p.May("group:write") && p.Group.Where == "" {
+		if p.Picker, err = s.newPicker(r, actor, org); err != nil {
+			return err
+		}
+	}
 	p.Condition = input{Name: "where", Label: "Condition", Value: cmp.Or(posted(r, "where"), p.Group.Where), Max: selector.MaxLength}
 	p.Warnings = warning.From(ctx).Texts()
 	if p.MayForAll("group:write") {
@@ -125,7 +133,7 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 	r = collectWarnings(r)
 	ctx := r.Context()
 	id := r.PostFormValue("group")
-	names, err := deviceNames(r.PostFormValue("devices"))
+	names, err := s.typedDevices(ctx, actor, org.ID, r.PostFormValue("devices")+" "+strings.Join(r.PostForm["pick"], " "))
 	if err == nil {
 		switch r.PathValue("what") {
 		case "describe":
@@ -141,7 +149,10 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 			}
 			err = s.registry.Devices.SetGroupCondition(ctx, actor, org.ID, id, where)
 		case "add":
-			err = s.registry.Devices.ChangeGroupDevices(ctx, actor, org.ID, id, names, nil)
+			err = errs.E(errs.Invalid, "tick the devices to add")
+			if len(names) > 0 {
+				err = s.registry.Devices.ChangeGroupDevices(ctx, actor, org.ID, id, names, nil)
+			}
 		case "remove":
 			err = s.registry.Devices.ChangeGroupDevices(ctx, actor, org.ID, id, nil, names)
 		case "delete":

@@ -62,7 +62,7 @@ func issuerForm(i credentials.Issuer, profile string) []input {
 	}
 	var form []input
 	if i.Name == "" {
-		form = append(form, input{Name: "name", Label: "Name", Max: 36})
+		form = append(form, input{Name: "name", Label: "Name", Type: "id", Max: 36})
 	}
 	form = append(form,
 		input{Name: "iss", Label: "Issuer", Value: i.Issuer, Hint: "The iss claim of its tokens, exactly."},

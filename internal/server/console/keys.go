@@ -194,6 +194,7 @@ func (s *server) showKey(w http.ResponseWriter, r *http.Request, actor iam.Actor
 // Changes are what can be done with the key, each of which asks first.
 func (p keyPage) Changes() (all []confirm) {
 	add := func(c confirm) {
+		c.Mild = c.Action != "delete"
 		c.Action, c.Fields = "/keys/one/"+c.Action, [][2]string{{"org", string(p.Org.ID)}, {"key", p.Key}}
 		all = append(all, c)
 	}

@@ -2,7 +2,6 @@ package console
 
 import (
 	"net/http"
-	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -105,8 +104,8 @@ func limitForm(r *http.Request) []input {
 func (s *server) setLimit(r *http.Request, actor iam.Actor, org auth.OrgID) (err error) {
 	var value any
 	text := posted(r, "value")
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
-		value = n
+	if n, err := typedInt("value", text); err == nil {
+		value = int64(n)
 	} else if text != "" {
 		value = text
 	}

@@ -45,13 +45,17 @@ func (s *server) manualPage(w http.ResponseWriter, r *http.Request) error {
 	return s.showManual(w, r, &manualPage{Page: page, Here: manual.Address(manual.IndexName, name+".md")})
 }
 
-func (s *server) searchManual(w http.ResponseWriter, r *http.Request) error {
+func (s *server) findInManual(query string) ([]manual.Result, error) {
 	// Anybody may search, so all share one allowance that takes little of a core.
 	if s.searches.Take(time.Now(), ratelimit.Bucket[struct{}]{Every: 250 * time.Millisecond, Burst: 60}) > 0 {
-		return errs.E(errs.Exhausted, "The manual is being searched too often. Try again in a moment, or run keepmq manual --search.")
+		return nil, errs.E(errs.Exhausted, "The manual is being searched too often. Try again in a moment.")
 	}
+	return s.manual.Search(query)
+}
+
+func (s *server) searchManual(w http.ResponseWriter, r *http.Request) error {
 	query := strings.TrimSpace(r.FormValue("q"))
-	results, err := s.manual.Search(query)
+	results, err := s.findInManual(query)
 	if err != nil {
 		return err
 	}

@@ -64,6 +64,10 @@ var manualSections = map[string]string{
 	"/issuers":                  "guides/jwt.md",
 	"/settings/policies":        "guides/access.md#network-rules-and-connection-policies",
 	"/settings/networks":        "guides/access.md#network-rules-and-connection-policies",
+	"/refusals":                 "guides/troubleshooting.md",
+	"/search":                   "guides/devices.md",
+	"/support":                  "guides/access.md",
+	"/welcome":                  "guides/customer-dashboards.md",
 	"/compliance":               "guides/access.md#network-rules-and-connection-policies",
 
 	"/members":   "guides/people.md#members",

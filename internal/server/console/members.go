@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -14,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A membersPage shows who belongs to an organisation, and who is invited.
@@ -64,7 +66,11 @@ type invitePage struct {
 }
 
 func (s *server) inviteAsk(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	return s.showInvite(w, r, actor, invitePage{}, people.Invitation{Role: "member"})
+	i := people.Invitation{Role: "member"}
+	if group := r.FormValue("group"); auth.CheckName("group", group) == nil {
+		i = people.Invitation{Role: "viewer", Limited: true, Groups: []string{group}}
+	}
+	return s.showInvite(w, r, actor, invitePage{}, i)
 }
 
 // showInvite completes p and shows it, with what was typed before.
@@ -82,6 +88,8 @@ func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if p.Rights, err = s.rightsFor(ctx, actor, p.frame, i.Role, i.Limited, i.Groups); err != nil {
 		return err
 	}
+	// Watson's roles are for those who come from there. A member's page offers them.
+	p.Rights.Role.Choices = slices.DeleteFunc(p.Rights.Role.Choices, func(c choice) bool { return strings.HasPrefix(c.Value, "PD_") && c.Value != i.Role })
 	teams, err := s.registry.Members.Teams(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -83,6 +84,7 @@ var navigation = []struct {
 		{"Shared rules", "/users/rules", rbac.RuleRead, anyGroup},
 		{"Artifacts", "/artifacts", rbac.ArtifactRead, wholeOrg},
 		{"Connect", "/connect", rbac.OrgRead, anyGroup},
+		{"Refusals", refusalsPath, rbac.Explain, wholeOrg},
 	}},
 	{"Dashboards", "layout-dashboard", []navRow{
 		{"Dashboards", "/dashboards", rbac.EventReceive, anyGroup},
@@ -92,9 +94,9 @@ var navigation = []struct {
 		{"Topics", "/topics", rbac.EventReceive, anyGroup},
 		{"Clients", "/clients", rbac.DeviceRead, anyGroup},
 		{"Receivers", "/clients/receivers", rbac.DeviceRead, anyGroup},
-		{"Live", "/live", rbac.EventReceive, anyGroup},
+		{"Send and watch", "/live", rbac.EventReceive, anyGroup},
 		{"Retained", "/retained", rbac.EventReceive, anyGroup},
-		{"Trace", "/trace", rbac.Trace, wholeOrg},
+		{"Packet trace", "/trace", rbac.Trace, wholeOrg},
 		{"Routes", "/routes", rbac.BridgeRead, anyGroup},
 		{"Bridges", "/bridges", rbac.BridgeRead, wholeOrg},
 	}},
@@ -107,19 +109,20 @@ var navigation = []struct {
 	}},
 	{"Access", "key-round", []navRow{
 		{"API keys", "/keys", rbac.ApplicationRead, anyGroup},
-		{"Tokens", "/credentials", rbac.CredentialRead, wholeOrg},
+		{"Token expiry", "/credentials", rbac.CredentialRead, wholeOrg},
 		{"Certificates", "/certificates", rbac.CredentialRead, wholeOrg},
 		{"Authorities", "/certificates/authorities", rbac.IssuerRead, anyGroup},
-		{"Token issuers", "/issuers", rbac.IssuerRead, anyGroup},
+		{"JWT issuers", "/issuers", rbac.IssuerRead, anyGroup},
 		{"Policies", "/settings/policies", rbac.NetworkRead, wholeOrg},
 		{"Networks", "/settings/networks", rbac.NetworkRead, anyGroup},
-		{"Refusals", "/compliance", rbac.NetworkRead, wholeOrg},
+		{"Compliance", "/compliance", rbac.NetworkRead, wholeOrg},
 	}},
 	{"People", "users", []navRow{
 		{"Members", "/members", rbac.MemberRead, anyGroup},
 		{"Teams", "/teams", rbac.MemberRead, anyGroup},
 		{"Roles", "/roles", rbac.RoleRead, anyGroup},
 		{"Single sign-on", "/providers", rbac.IssuerRead, anyGroup},
+		{"Support access", "/support", rbac.MemberRead, anyGroup},
 	}},
 	{"Organisation", "building-2", []navRow{
 		{"Settings", "/settings", rbac.OrgRead, anyGroup},
@@ -132,12 +135,69 @@ var navigation = []struct {
 	}},
 }
 
+// notForCustomers lists the pages that a customer may open, but that are about running a fleet.
+var notForCustomers = []string{
+	"/devices/types", "/groups", laggingPath, "/devices/jobs", "/edge", "/edge/fleets", "/tunnels", "/connect",
+	"/clients", "/clients/receivers", "/settings", "/limits", "/settings/encryption",
+}
+
+// isCustomer reports whether the person has only some devices, and does not manage them.
+func (f frame) isCustomer() bool {
+	manages := f.may.Has(rbac.DeviceWrite) || f.may.Has(rbac.DeviceManage) || f.may.Has(rbac.DeviceConnect)
+	return f.may.Has(rbac.DeviceRead) && !f.mayForAll.Has(rbac.DeviceRead) && !manages
+}
+
+// optionalPages has the pages that most organisations never need, each with its resource in the catalog.
+var optionalPages = map[string]string{
+	laggingPath:                 "desired state",
+	"/devices/jobs":             "device job",
+	"/rollouts":                 "rollout",
+	"/edge":                     "edge device",
+	"/edge/fleets":              "edge fleet",
+	"/tunnels":                  "tunnel",
+	"/artifacts":                "artifact",
+	"/bridges":                  "bridge",
+	"/incidents":                "incident",
+	"/certificates/authorities": "an organisation's own CA",
+	"/issuers":                  "token issuer",
+	"/teams":                    "team",
+	"/providers":                "sign-in provider",
+	"/support":                  "support access",
+}
+
+// foldUnused moves the optional pages that the organisation does not use from the current subject's Links to its More.
+func (s *server) foldUnused(ctx context.Context, f frame) (err error) {
+	current := slices.IndexFunc(f.Nav, navSection.Here)
+	if current < 0 {
+		return nil
+	}
+	section := &f.Nav[current]
+	var shown []tab
+	for i, link := range section.Links {
+		path, _, ofOrg := strings.Cut(link.Address, "?")
+		used := i == 0 || link.Here || !ofOrg || optionalPages[path] == ""
+		if !used && f.mayForAll.Has(rbac.DeviceRead) { // others must not learn what is used outside their groups
+			if used, err = s.InUse(ctx, f.Org.ID, optionalPages[path]); err != nil {
+				return err
+			}
+		}
+		if used {
+			shown = append(shown, link)
+		} else {
+			section.More = append(section.More, link)
+		}
+	}
+	section.Links = shown
+	return nil
+}
+
 // installation lists the pages of the subject "Server", which only administrators see.
 var installation = []navRow{
-	{Words: "People", Path: "/people"},
+	{Words: "Accounts", Path: "/people"},
 	{Words: "Administrators", Path: administratorsPath},
 	{Words: "Backups", Path: "/backups"},
-	{Words: "Keys", Path: serverKeysPath},
+	{Words: "Master key", Path: serverKeysPath},
+	{Words: "Mail server", Path: "/server/mail"},
 	{Words: "Cluster", Path: "/cluster"},
 	{Words: "Notices", Path: noticesPath},
 	{Words: "Server incidents", Path: "/incidents"},
@@ -149,6 +209,7 @@ type navSection struct {
 	Words string
 	Icon  string
 	Links []tab // at least one
+	More  []tab // of the current subject: the pages of what the organisation does not use
 }
 
 // Here reports whether the current page belongs to the subject.
@@ -166,12 +227,12 @@ func (f frame) navigate(named bool) []navSection {
 	for _, section := range navigation {
 		var links []tab
 		for _, row := range section.Rows {
-			if f.offers(row) {
+			if f.offers(row) && (row.Path == current || !f.isCustomer() || !slices.Contains(notForCustomers, row.Path)) {
 				links = append(links, tab{row.Words, pageOf(row.Path, f.Org.ID), row.Path == current && !ofServer})
 			}
 		}
 		if len(links) > 0 {
-			all = append(all, navSection{section.Words, section.Icon, links})
+			all = append(all, navSection{Words: section.Words, Icon: section.Icon, Links: links})
 		}
 	}
 	if admin {

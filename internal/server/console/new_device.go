@@ -22,6 +22,7 @@ type newDevicePage struct {
 	Types  []choice
 	Device records.Device // that was made, or is to be
 	Made   []shown
+	Ready  *startPage // how it connects; nil: there are no instructions for its kind
 }
 
 // newDevice asks what device is to be made.
@@ -52,6 +53,12 @@ func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		client, user = made.ID, s.username(r.Context(), org.ID, made.Principal().ID)
 	}
 	p.Made = []shown{{"Client identifier", client}, {"User name", user}, {"Token, as the password: it is shown only once", token.Reveal()}}
+	if org.Profile == records.ProfileIoT2 && made.Class == records.ClassDevice && made.Gateway == "" {
+		ready := &startPage{frame: frame{Org: org}, Type: made.Type, ID: made.ID}
+		if s.addInstructions(r, actor, ready, token) == nil { // the token must be shown even without them
+			p.Ready = ready
+		}
+	}
 	return s.showNewDevice(w, r, actor, p)
 }
 
@@ -83,14 +90,22 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor iam
 	if p.Device.Type == "" && len(p.Types) == 1 {
 		p.Device.Type = p.Types[0].Value
 	}
+	if p.Ready != nil {
+		p.Ready.frame = p.frame
+	}
 	d := p.Device
 	p.Form = []input{
-		{Name: "id", Label: "Name", Value: d.ID, Hint: "Letters, digits, dots, underscores, hyphens and, except with iot-2, colons. It is part of each topic, and you cannot change it later.", Max: 128},
-		{Name: "type", Label: "Type", Value: d.Type, Hint: "Groups devices of one kind. It is created if it does not exist.", Max: 36, List: "types"},
+		{Name: "id", Label: "Name", Value: d.ID,
+			Hint: "Letters, digits, dots, underscores, hyphens and, except with iot-2, colons. It is part of each topic, and you cannot change it later.", Max: 128},
+		{Name: "type", Label: "Type", Type: "id", Called: "type id", Value: d.Type,
+			Hint: "Groups devices of one kind. It is created if it does not exist.", Max: 36, List: "types"},
 		{Name: "class", Label: "It is a", Value: d.Class, Choices: []choice{{records.ClassDevice, "Device"}, {records.ClassGateway, "Gateway, which also acts for other devices"}}},
 		{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name, if it does not connect itself.", Max: auth.MaxDeviceName, Optional: true},
 		{Name: "history", Label: "If a deleted device had this name", Value: r.PostFormValue("history"),
 			Choices: []choice{{"fresh", "Start without its history"}, {"keep", "Take over its history and alarms"}}},
+	}
+	if p.Org.Profile == records.ProfileIoT2 {
+		p.Form[0].Type = "id"
 	}
 	return s.render(w, r, p.status(), "new_device.html", p)
 }
@@ -125,7 +140,7 @@ func (s *server) showTypes(w http.ResponseWriter, r *http.Request, actor iam.Act
 		return err
 	}
 	p.Form = []input{
-		{Name: "type", Label: "Name", Value: typed.ID, Max: 36},
+		{Name: "type", Label: "Name", Type: "id", Called: "id", Value: typed.ID, Max: 36},
 		{Name: "class", Label: "It is for", Value: typed.Class, Choices: []choice{{records.ClassDevice, "Devices"}, {records.ClassGateway, "Gateways"}}},
 		{Name: "description", Label: "Description", Value: typed.Description, Max: 500, Optional: true},
 	}

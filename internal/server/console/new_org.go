@@ -8,6 +8,11 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
+const profileHint = "It cannot be changed later. " +
+	"In a new fleet, each device gets fixed topics, history and dashboards at once, and a limit of 10 messages a second. " +
+	"Your own topics are for clients that exist, as when you come from Mosquitto. " +
+	"A smart home has the topics and roles of Hemtjänst."
+
 // A newOrgPage lets an administrator create an organisation.
 type newOrgPage struct {
 	frame
@@ -26,10 +31,10 @@ func (s *server) newOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 	count, key := partitionInputs()
 	p.Form = refill(r,
 		input{Name: "name", Label: "Name", Max: 100},
-		input{Name: "profile", Label: "Profile", Hint: "It decides the topics and cannot be changed. With iot-2, a device starts with a limit of 10 messages a second.", Choices: []choice{
-			{records.ProfileIoT2, "iot-2: devices and applications"},
-			{records.ProfilePlain, "plain: MQTT users with topic rules"},
-			{records.ProfileHome, "home: Hemtjänst"},
+		input{Name: "profile", Label: "Profile", Hint: profileHint, Choices: []choice{
+			{records.ProfileIoT2, "A new fleet (iot-2)"},
+			{records.ProfilePlain, "Your own topics (plain)"},
+			{records.ProfileHome, "A smart home (home)"},
 		}},
 		count, key,
 	)

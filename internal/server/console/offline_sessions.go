@@ -39,7 +39,7 @@ func (s *server) offlineSessions(w http.ResponseWriter, r *http.Request, actor i
 	}
 	p := offlinePage{
 		frame: f, said: what,
-		For:  input{Name: "for", Label: "Offline for at least", Value: r.FormValue("for"), Optional: true, Hint: "Such as 7d or 12h."},
+		For:  input{Name: "for", Label: "Offline for at least", Value: r.FormValue("for"), Optional: true, Example: "7 days"},
 		User: input{Name: "user", Label: "MQTT user", Value: r.FormValue("user"), Optional: true},
 	}
 	if r.Method == http.MethodPost || !r.Form.Has("for") {

@@ -63,7 +63,7 @@ func (s *server) changePartitions(r *http.Request, actor iam.Actor, org auth.Org
 }
 
 func partitionInputs() (count, key input) {
-	count = input{Name: "partitions", Label: "Partitions", Max: 9, Optional: true}
+	count = input{Name: "partitions", Label: "Partitions", Type: "whole", Max: 9, Optional: true}
 	count.Hint = "Up to 64, to spread a fleet over a cluster. It cannot be lowered."
 	key = input{Name: "partition_by", Label: "Partition by", Max: 256, Optional: true}
 	key.Hint = "For plain only: the topic level that decides, as in site/{key}/#."
@@ -71,7 +71,7 @@ func partitionInputs() (count, key input) {
 }
 
 func postedPartitions(r *http.Request) (int, error) {
-	count, err := strconv.Atoi(cmp.Or(posted(r, "partitions"), "1"))
+	count, err := typedInt("partitions", cmp.Or(posted(r, "partitions"), "1"))
 	if err != nil || count < 1 {
 		return 0, errs.E(errs.Invalid, "partitions must be a number from 1 to %d", engine.MaxPartitions)
 	}

@@ -58,6 +58,7 @@ type (
 		Action string      // the address to post to
 		Fields [][2]string // what is posted, beside the organisation
 		Inputs []input     // what has to be said for it
+		Mild   bool        // it destroys nothing, so its button is not red
 	}
 
 	// A shown is a secret that is shown this once: part "secret".

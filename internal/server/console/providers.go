@@ -30,11 +30,11 @@ func (s *server) providers(w http.ResponseWriter, r *http.Request, actor iam.Act
 		return err
 	}
 	p.Form = refill(r,
-		input{Name: "name", Label: "Name"},
+		input{Name: "name", Label: "Name", Type: "id"},
 		input{Name: "issuer", Label: "Issuer URL", Type: "url"},
 		input{Name: "client", Label: "Client id"},
 		input{Name: "secret", Label: "Client secret", Type: "password", Max: 1000, Optional: true},
-		input{Name: "roles", Label: "Roles", Type: "area", Hint: "One GROUP=ROLE per line, such as engineers=member. The first match counts."},
+		input{Name: "roles", Label: "Roles", Type: "area", Hint: "One GROUP=ROLE per line. The first match counts.", Example: "engineers=member"},
 		input{Name: "claim", Label: "Groups claim", Value: "groups"},
 		input{Name: "scopes", Label: "Scopes besides openid", Value: "profile email", Optional: true},
 		input{Name: "factors", Label: "Values of amr or acr that count as a second factor", Optional: true},

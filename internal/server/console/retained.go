@@ -92,6 +92,7 @@ func (s *server) deleteRetained(w http.ResponseWriter, r *http.Request, actor ia
 // A retainedMessagePage shows one retained message.
 type retainedMessagePage struct {
 	frame
+	Download        string // the address of the whole payload
 	Message         retainedRow
 	Payload         string
 	Binary, Clipped bool
@@ -105,7 +106,13 @@ func (s *server) retainedMessage(w http.ResponseWriter, r *http.Request, actor i
 	if err != nil {
 		return err
 	}
+	if r.Form.Has("download") {
+		file := &download{w: w, name: "payload.bin", contentType: "application/octet-stream"}
+		_, err := file.Write(m.Payload)
+		return s.endDownload(r, file, err)
+	}
 	p := retainedMessagePage{frame: f, Message: newRetainedRow(f, m.Info())}
+	p.Download = pageOf(r.URL.Path, f.Org.ID, "topic", r.FormValue("topic"), "download", "yes")
 	text := strings.ReplaceAll(string(m.Payload), "\r\n", "\n")
 	p.Binary = !safetext.IsMultiline(text, utf8.RuneCountInString(text))
 	if p.Binary {

@@ -169,7 +169,7 @@ func (s *server) showRole(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	if typed != nil {
 		p.Role.Name, p.Role.Description, p.Role.Set = typed.Name, typed.Description, typed.Set
 	}
-	p.Name = input{Name: "name", Label: "Name", Value: p.Role.Name, Max: 36, Hint: "Letters, digits, dots, underscores and hyphens, such as night-shift"}
+	p.Name = input{Name: "name", Label: "Name", Value: p.Role.Name, Max: 36, Type: "id", Example: "night-shift"}
 	p.About = input{Name: "description", Label: "What it is for", Value: p.Role.Description, Max: 200, Optional: true}
 	offered := p.Role.Set
 	if p.Mine() {

@@ -19,6 +19,7 @@ type settingsPage struct {
 	frame
 	said
 	Colour   string // of its brand; "": the default
+	Look     look
 	Name     input
 	Mail     bool     // the server sends e-mail
 	Admin    bool     // of the installation
@@ -59,6 +60,9 @@ func (s *server) showSettings(w http.ResponseWriter, r *http.Request, actor iam.
 		return err
 	}
 	p.Colour = brand.Colour
+	if p.Look, err = s.lookOf(ctx, p.Org.ID); err != nil {
+		return err
+	}
 	if p.Admin = actor.Admin; p.Admin && p.Mail {
 		letters, err := s.registry.People.Letters(ctx, actor, "", "", 20)
 		if err != nil {
@@ -122,8 +126,10 @@ func (s *server) showNetworks(w http.ResponseWriter, r *http.Request, actor iam.
 		p.Network = now
 	}
 	p.Mode = input{Name: "mode", Label: "Clients may connect", Value: p.Network.Mode, Choices: networkModes}
-	p.Ranges = input{Name: "ranges", Label: "Addresses and ranges", Type: "area", Value: strings.Join(p.Network.Ranges, "\n"), Optional: true, Hint: "One per line, such as 192.0.2.7, 192.0.2.0/24 or 2001:db8::/32"}
-	p.Countries = input{Name: "countries", Label: "Countries", Value: strings.Join(p.Network.Countries, " "), Optional: true, Max: 1000, Hint: "Two capital letters each, such as SE NO"}
+	p.Ranges = input{Name: "ranges", Label: "Addresses and ranges", Type: "area", Value: strings.Join(p.Network.Ranges, "\n"), Optional: true,
+		Hint: "One per line, in IPv4 or IPv6", Example: "192.0.2.0/24"}
+	p.Countries = input{Name: "countries", Label: "Countries", Value: strings.Join(p.Network.Countries, " "), Optional: true, Max: 1000,
+		Hint: "Two capital letters each", Example: "SE NO"}
 	return s.render(w, r, p.status(), "networks.html", p)
 }
 

@@ -12,11 +12,12 @@ import (
 
 // signInHelp tells how to get a link.
 func (s *server) signInHelp(w http.ResponseWriter, r *http.Request) error {
-	return s.render(w, r, http.StatusOK, "signin.html", signInPage{})
+	return s.showSignIn(w, r, http.StatusOK, signInPage{})
 }
 
 // A signInPage asks for the button, or says why the link does not work.
 type signInPage struct {
+	Look   look
 	Ask    bool
 	Failed string // why the link does not work
 	Wrong  string // why the password does not
@@ -25,10 +26,18 @@ type signInPage struct {
 	Mailed bool   // … the one that was sent by e-mail
 }
 
+func (s *server) showSignIn(w http.ResponseWriter, r *http.Request, status int, p signInPage) error {
+	p.Look, _ = s.lookOf(r.Context(), s.referencedOrg(r)) // KeepMQ's own will do
+	if r.URL.Query().Has("for") {
+		p.Look.remember(w)
+	}
+	return s.render(w, r, status, "signin.html", p)
+}
+
 // signInAsk shows a button and uses nothing up: programs that look at links
 // before people do, for a preview or a check, follow them with GET.
 func (s *server) signInAsk(w http.ResponseWriter, r *http.Request) error {
-	return s.render(w, r, http.StatusOK, "signin.html", signInPage{Ask: true})
+	return s.showSignIn(w, r, http.StatusOK, signInPage{Ask: true})
 }
 
 // signIn uses the link up.
@@ -44,7 +53,7 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) error {
 		default:
 			return err
 		}
-		return s.render(w, r, status, "signin.html", signInPage{Failed: message})
+		return s.showSignIn(w, r, status, signInPage{Failed: message})
 	}
 	setCookie(w, token)
 	next := "/"
@@ -67,16 +76,16 @@ func (s *server) logIn(w http.ResponseWriter, r *http.Request) error {
 	case err == nil:
 	case errors.Is(err, people.ErrSecondFactor):
 		p := signInPage{Email: l.Email, Code: true, Wrong: "This account has a second factor. Type the password again, and its code"}
-		return s.render(w, r, http.StatusUnauthorized, "signin.html", p)
+		return s.showSignIn(w, r, http.StatusUnauthorized, p)
 	case errors.Is(err, people.ErrMailedCode):
-		return s.render(w, r, http.StatusUnauthorized, "signin.html", signInPage{Email: l.Email, Mailed: true})
+		return s.showSignIn(w, r, http.StatusUnauthorized, signInPage{Email: l.Email, Mailed: true})
 	case code == errs.Unauthenticated, code == errs.Invalid, code == errs.Exhausted, code == errs.Denied:
 		status := http.StatusUnauthorized
 		if code == errs.Exhausted {
 			status = http.StatusTooManyRequests
 		}
 		p := signInPage{Email: l.Email, Code: l.Code.Reveal() != "" && !mailed, Mailed: mailed, Wrong: errs.Message(err)}
-		return s.render(w, r, status, "signin.html", p)
+		return s.showSignIn(w, r, status, p)
 	default:
 		return err
 	}

@@ -241,6 +241,14 @@ func (s *server) showReady(w http.ResponseWriter, r *http.Request, actor iam.Act
 		return err
 	}
 	p.Step, p.Type, p.ID = "ready", cmp.Or(p.Type, r.FormValue("type")), cmp.Or(p.ID, r.FormValue("id"))
+	if err := s.addInstructions(r, actor, &p, token); err != nil {
+		return err
+	}
+	return s.render(w, r, http.StatusOK, "start.html", p)
+}
+
+// addInstructions fills in what the parts "how to" and "waiting" need.
+func (s *server) addInstructions(r *http.Request, actor iam.Actor, p *startPage, token secret.String) (err error) {
 	if err := copied(p.Type, p.ID); err != nil {
 		return err
 	}
@@ -258,10 +266,17 @@ func (s *server) showReady(w http.ResponseWriter, r *http.Request, actor iam.Act
 		c = c.user(p.ID, s.username(r.Context(), p.Org.ID, p.ID), p.Org)
 		p.Source = c.Topic
 	}
-	if p.howTo, err = newHowTo(c); err != nil {
-		return err
+	p.howTo, err = newHowTo(c)
+	return err
+}
+
+// RefusalsAddress is that of the refusals of the client that is awaited.
+func (p startPage) RefusalsAddress() string {
+	who := "user:" + p.ID
+	if p.Org.Profile == records.ProfileIoT2 {
+		who = "device:" + p.Type + ":" + p.ID
 	}
-	return s.render(w, r, http.StatusOK, "start.html", p)
+	return pageOf(refusalsPath, p.Org.ID, "who", who)
 }
 
 // Address is that of the page without what was made for it.

@@ -94,7 +94,7 @@ func (s *server) addDevices(ctx context.Context, actor iam.Actor, f frame, x *su
 		if d.State != inventory.Refused {
 			continue
 		}
-		last, err := s.lastRefusal(ctx, actor, d.Device)
+		last, err := s.lastRefusal(ctx, actor, d.Device, isConnect)
 		if err != nil {
 			return err
 		}

@@ -62,7 +62,7 @@ func (s *server) showTeam(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	} else if !p.May("member:write") {
 		return errs.E(errs.Denied, "Your role does not allow you to create teams.")
 	}
-	p.Name = input{Name: "name", Label: "Name", Value: p.Team.ID, Max: 36, Hint: "Letters, digits, dots, underscores and hyphens, such as hall-crew"}
+	p.Name = input{Name: "name", Label: "Name", Value: p.Team.ID, Max: 36, Type: "id", Called: "id", Example: "hall-crew"}
 	p.About = input{Name: "description", Label: "What it is for", Value: p.Team.Description, Max: 200, Optional: true}
 	if p.May("member:write") {
 		if p.Rights, err = s.rightsFor(ctx, actor, p.frame, p.Team.Role, p.Team.Limited, p.Team.Groups); err != nil {

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -36,7 +35,7 @@ func (s *server) showTunnels(w http.ResponseWriter, r *http.Request, actor iam.A
 			Value:   strconv.FormatBool(policy.Consent),
 			Choices: []choice{{"false", "Not required"}, {"true", "Required for each tunnel"}},
 		},
-		{Name: "max", Label: "Time limit", Hint: "Such as 30m, up to 12h", Value: hub.Tunnel{Seconds: policy.MaxSeconds}.Duration()},
+		{Name: "max", Label: "Time limit", Type: "duration", Hint: "Up to 12 hours", Example: "30 min", Value: hub.Tunnel{Seconds: policy.MaxSeconds}.Duration()},
 	}
 	return s.render(w, r, p.status(), "tunnels.html", p)
 }
@@ -48,7 +47,7 @@ func (s *server) changeTunnels(w http.ResponseWriter, r *http.Request, actor iam
 	case "close":
 		err = s.Edge.Revoke(r.Context(), actor, org.ID, r.PostFormValue("id"))
 	default:
-		most, _ := duration.Parse(r.PostFormValue("max")) // SetPolicy refuses 0
+		most, _ := typedDuration("max", posted(r, "max")) // SetPolicy refuses 0
 		err = s.Edge.SetPolicy(r.Context(), actor, org.ID, hub.TunnelPolicy{Consent: r.PostFormValue("consent") != "false", MaxSeconds: int64(most.Seconds())})
 	}
 	if err != nil {

@@ -31,7 +31,7 @@ func (s *server) typeCommandsPage(r *http.Request, actor iam.Actor) (p typeComma
 	}
 	p.Stored, err = s.Commands.Declaration(r.Context(), actor, p.Org.ID, p.Type)
 	p.Form = input{Name: "declaration", Label: "Declaration", Type: "area", Rows: 16, Max: command.MaxDeclaration, Value: p.Stored.Text,
-		Hint: `Such as {"commands": [{"name": "reboot"}, {"name": "stop", "schema": {"properties": {"ramp": {"type": "integer"}}}}]}.`}
+		Example: `{"commands": [{"name": "reboot"}, {"name": "stop", "schema": {"properties": {"ramp": {"type": "integer"}}}}]}`}
 	return p, err
 }
 

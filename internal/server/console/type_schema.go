@@ -78,7 +78,7 @@ func (s *server) changeTypeSchema(w http.ResponseWriter, r *http.Request, actor 
 func (s *server) showSchema(w http.ResponseWriter, r *http.Request, p schemaPage, d eventschema.Definition) error {
 	p.Form = []input{
 		{Name: "schema", Label: "JSON Schema", Type: "area", Rows: 14, Max: eventschema.MaxText, Value: d.Text,
-			Hint: `Such as {"required": ["celsius"], "properties": {"celsius": {"type": "number"}}}.`},
+			Example: `{"required": ["celsius"], "properties": {"celsius": {"type": "number"}}}`},
 		{Name: "on_invalid", Label: "An invalid event", Value: d.OnInvalid(),
 			Choices: []choice{{eventschema.Report, "is accepted and reported"}, {eventschema.Refuse, "is refused"}},
 			Hint:    "A refusal disconnects a client of MQTT 3.1.1, unless it sent the event with QoS 0."},

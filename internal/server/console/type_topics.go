@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -119,17 +118,11 @@ func postedMapping(r *http.Request, before *mapping.Mapping) (mapping.Mapping, e
 		m.Metadata = before.Metadata
 	}
 	var err error
-	m.Register, err = strconv.Atoi(posted(r, "register"))
-	if err != nil {
-		return m, errs.E(errs.Invalid, "the number of devices to register must be a whole number from 0 to %d", mapping.MaxRegister)
+	if m.Register, err = typedInt("register", posted(r, "register")); err != nil {
+		return m, err
 	}
-	if silence := posted(r, "offline_after"); silence != "" {
-		m.OfflineAfter, err = duration.Parse(silence)
-	}
-	if err != nil {
-		return m, errs.E(errs.Invalid, "the time of silence must be like 90s, 15m or 25h")
-	}
-	return m, nil
+	m.OfflineAfter, err = typedDuration("offline_after", posted(r, "offline_after"))
+	return m, err
 }
 
 // postedLines returns the lines of a field that are not blank.
@@ -172,30 +165,30 @@ func (s *server) showTopics(w http.ResponseWriter, r *http.Request, p topicsPage
 	for _, preset := range mapping.Presets {
 		presets = append(presets, choice{preset.Name, preset.Title})
 	}
-	templates := func(name, label, hint string) input {
-		return input{Name: name, Label: label, Type: "area", Rows: 2, Hint: hint, Max: 4200, Optional: true}
+	templates := func(name, label, hint, example string) input {
+		return input{Name: name, Label: label, Type: "area", Rows: 2, Hint: hint, Example: example, Max: 4200, Optional: true}
 	}
 	if p.Type.ID == "" {
-		p.Form = []input{{Name: "name", Label: "Name of the type", Max: 36}}
+		p.Form = []input{{Name: "name", Label: "Name of the type", Type: "id", Max: 36}}
 	}
 	p.Form = append(p.Form,
 		input{Name: "preset", Label: "Preset", Choices: presets, Hint: "It knows the payloads, and fills in the templates that you leave empty."},
-		templates("events", "Events", "One template a line, such as site/+/{device}/data or home/{device}/{channel}."),
-		templates("presence", "Presence", "Topics that say online or offline, such as site/+/{device}/status."),
-		templates("commands", "Commands", "Such as site/cmd/{device}/{command}. They are not recorded."),
-		templates("replies", "Replies to commands", "Such as site/reply/{device}/{command}."),
-		input{Name: "register", Label: "Register new devices, up to", Hint: "With 0, you create each device yourself.", Max: 7},
+		templates("events", "Events", "One template a line. A level can also be {channel}.", "site/+/{device}/data"),
+		templates("presence", "Presence", "Topics that say online or offline.", "site/+/{device}/status"),
+		templates("commands", "Commands", "They are not recorded.", "cmd/{device}/{command}"),
+		templates("replies", "Replies to commands", "", "reply/{device}/{command}"),
+		input{Name: "register", Label: "Register new devices, up to", Type: "whole", Hint: "With 0, you create each device yourself.", Max: 7},
 		input{Name: "confine", Label: "A device's own credential",
 			Choices: []choice{{"", "follows the topic rules"}, {"yes", "is confined to its own topics"}}})
 	p.Options = []input{
 		{Name: "prefix", Label: "Prefix of the preset's topics", Max: 100, Optional: true},
-		templates("ignore", "Ignore", "Topics that belong to no device, and are not recorded."),
-		{Name: "state", Label: "Desired state", Hint: "What its topics begin with, such as site/state/{device}.", Max: 190, Optional: true},
+		templates("ignore", "Ignore", "Topics that belong to no device, and are not recorded.", ""),
+		{Name: "state", Label: "Desired state", Hint: "What its topics begin with.", Example: "state/{device}", Max: 190, Optional: true},
 		{Name: "aws_shadow", Label: "AWS IoT's shadow topics", Choices: []choice{{"", "are not served"}, {"yes", "are served"}}},
 		{Name: "online", Label: "Payload for online", Max: 100, Optional: true},
 		{Name: "offline", Label: "Payload for offline", Max: 100, Optional: true},
 		{Name: "offline_after", Label: "Offline after silence of",
-			Hint: "Such as 15m, for devices that sleep. Otherwise their connection decides.", Max: 20, Optional: true},
+			Type: "duration", Hint: "For devices that sleep. Otherwise their connection decides.", Example: "15 min", Max: 20, Optional: true},
 		{Name: "time_field", Label: "Field with the time", Hint: "If it is not ts, time or timestamp. For arrival: none.", Max: 100, Optional: true},
 		{Name: "convert_ids", Label: "Names that are no valid ids", Choices: []choice{{"", "are reported"}, {"yes", "are converted"}}},
 	}

@@ -199,6 +199,7 @@ func (s *server) showUser(w http.ResponseWriter, r *http.Request, actor iam.Acto
 // Changes are what can be done with the user, each of which asks first.
 func (p userPage) Changes() (all []confirm) {
 	add := func(c confirm) {
+		c.Mild = c.Action != "delete"
 		c.Action, c.Fields = "/users/one/"+c.Action, [][2]string{{"org", string(p.Org.ID)}, {"name", p.Name}}
 		all = append(all, c)
 	}

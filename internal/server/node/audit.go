@@ -46,13 +46,6 @@ func (n *Node) noteRefused(r broker.Refused) {
 	if noted.Org != "" {
 		noted.Who = r.Who.String()
 	}
-	switch r.Reason {
-	case broker.RefusedLimit:
-		noted.Class = refusals.RefusedLimit
-	case broker.RefusedAttempts:
-		noted.Class = refusals.RefusedAttempts
-	default:
-		noted.Class = refusals.RefusedMalformed
-	}
+	noted.Class = refusals.RefusalClass(r.Reason.Class())
 	n.registry.Refusals.NoteRefusal(noted)
 }

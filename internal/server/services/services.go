@@ -55,6 +55,7 @@ import (
 
 // A Set holds the services. The API and the console embed it.
 type Set struct {
+	db       store.DB
 	registry *registry.Registry
 
 	Artifacts *artifact.Service // firmware and other files
@@ -173,7 +174,7 @@ func New(c Config) Set {
 		Subscribed: s.Downlink.Subscribed,
 		StoreReply: s.Commands.StoreReply,
 	})
-	s.registry = c.Registry
+	s.db, s.registry = c.DB, c.Registry
 	s.Inventory = inventory.New(inventory.Config{
 		DB:       c.DB,
 		Devices:  c.Registry.Devices,

@@ -185,6 +185,9 @@ type Kind struct {
 	// Check returns an errs.Invalid that says what is wrong with c. It makes no connection, and needs neither Route nor Dial.
 	Check func(c Config) error
 
+	// Probe connects without changing anything, and returns a sentence on what that has shown. It is nil if Open changes nothing.
+	Probe func(ctx context.Context, c Config) (string, error)
+
 	// NeedsReadings reports whether Write uses Message.Readings.
 	NeedsReadings func(o Options) bool
 

@@ -19,7 +19,7 @@ import (
 const maxReason = 500
 
 // AuthorityAdvice is the remedy for a certificate that is not trusted.
-const AuthorityAdvice = "for a private CA, give the CA's certificate with --authority, or as ca in the API"
+const AuthorityAdvice = "for a private CA, give the route that CA certificate (--authority)"
 
 // A Dialer makes connections with Config.Dial and remembers them. Client libraries wait for
 // a server that hangs; closing their connections ends that.

@@ -27,6 +27,7 @@ var Kind = destination.Kind{
 	ForgetsPosition: true,
 	Shrinks:         true,
 	Check:           check,
+	Probe:           probe,
 	NeedsReadings:   func(destination.Options) bool { return false },
 	New:             func(c destination.Config) destination.Destination { return &writer{connection: newConnection(c)} },
 	NewSource:       func(c destination.Config) destination.Source { return &source{connection: newConnection(c)} },

@@ -218,3 +218,17 @@ func (c *connection) Close() error {
 	}
 	return nil
 }
+
+// probe implements destination.Kind.Probe.
+func probe(ctx context.Context, config destination.Config) (string, error) {
+	c := newConnection(config)
+	defer c.Close()
+	err := c.call(ctx, func() error {
+		if err := c.connect(); err != nil {
+			return err
+		}
+		_, err := c.partitions(ctx)
+		return err
+	})
+	return "The connection works, and the topic exists. The rights to read or write it are not tested.", err
+}

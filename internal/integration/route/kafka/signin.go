@@ -48,7 +48,7 @@ func clientCertificate(c destination.Config) (*tls.Certificate, error) {
 	case strings.Contains(chain, "PRIVATE KEY"):
 		return nil, errs.E(errs.Invalid, "certificate is shown to others, so it must not hold a private key; give that as key")
 	case key == "":
-		return nil, errs.E(errs.Invalid, "certificate needs its private key; give it with --client-key, or as key in the API")
+		return nil, errs.E(errs.Invalid, "certificate needs its private key; give the route that too (--client-key)")
 	case strings.Contains(key, "ENCRYPTED"):
 		return nil, errs.E(errs.Invalid, "key must not have a passphrase; remove it with: openssl pkey -in FILE")
 	}

@@ -32,6 +32,7 @@ var Kind = destination.Kind{
 	Shrinks:       true,
 	Check:         check,
 	NeedsReadings: func(o destination.Options) bool { return o.Layout == destination.Readings },
+	Probe:         probe,
 	New: func(c destination.Config) destination.Destination {
 		return &writer{config: c, dialer: destination.NewDialer(c)}
 	},

@@ -103,6 +103,14 @@ if (answered) history.replaceState(null, "", answered.dataset.reloadAs);
 
 document.querySelector('[aria-invalid="true"]')?.focus();
 
+// A field's error goes when its text changes.
+document.addEventListener("input", (e) => {
+  if (e.target.ariaInvalid !== "true") return;
+  document.getElementById(e.target.getAttribute("aria-describedby"))?.remove();
+  e.target.removeAttribute("aria-describedby");
+  e.target.ariaInvalid = "false";
+});
+
 // An id follows the name that it is proposed from, until somebody types one.
 for (const id of document.querySelectorAll("[data-propose]")) {
   const name = id.form.elements[id.dataset.propose];
@@ -114,3 +122,42 @@ for (const id of document.querySelectorAll("[data-propose]")) {
     proposed = proposal();
   });
 }
+
+// An id has no spaces.
+document.addEventListener("input", (e) => {
+  if (e.target.dataset.kind !== "id" || e.isComposing) return;
+  const cursor = e.target.selectionStart;
+  const text = e.inputType === "insertFromPaste" ? e.target.value.trim() : e.target.value;
+  e.target.value = text.replaceAll(" ", "-");
+  e.target.setSelectionRange(cursor, cursor);
+});
+
+// Enter in a picker's search must not send the form around it.
+document.addEventListener("keydown", (e) => {
+  if (e.key === "Enter" && e.target.matches('.picker [type="search"]')) e.preventDefault();
+});
+
+// The server never sends a secret back. So such a form is sent from here, and its secrets are put into the answer.
+document.addEventListener("submit", async (e) => {
+  const form = e.target;
+  if (!form.matches("[data-keep-secrets]")) return;
+  e.preventDefault();
+  if (form.ariaBusy) return;
+  form.ariaBusy = "true";
+  const body = new URLSearchParams(new FormData(form, e.submitter));
+  try {
+    const response = await fetch(form.getAttribute("action"), { method: "POST", body });
+    if (response.redirected) return location.assign(response.url);
+    const main = window.parseAnswer(await response.text()).querySelector("main");
+    for (const field of main.querySelectorAll('[data-keep-secrets] :is([type="password"], [data-secret])')) field.value = body.get(field.name);
+    document.querySelector("main").replaceWith(main);
+    htmx.process(main);
+    const news = main.querySelector('[aria-invalid="true"]') ?? main.querySelector('[role="alert"], [data-keep-secrets] ~ [role="status"]') ?? main;
+    if (news.tabIndex < 0) news.tabIndex = -1; // that lets it take the focus
+    news.focus();
+  } catch {
+    form.append(Object.assign(document.createElement("p"), { className: "warning", role: "alert", textContent: "The server does not answer." }));
+  } finally {
+    form.ariaBusy = null;
+  }
+});

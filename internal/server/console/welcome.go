@@ -1,0 +1,77 @@
+package console
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+)
+
+// A welcomePage asks somebody who has just accepted an invitation for a password.
+type welcomePage struct {
+	said
+	Look        look
+	Email       string
+	Unconfirmed bool // a code is on its way there
+}
+
+func (s *server) showWelcome(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) error {
+	ctx := r.Context()
+	me, err := s.registry.People.Person(ctx, actor, actor.Principal.ID)
+	if err != nil {
+		return err
+	}
+	if me.Password {
+		return redirect(w, r, "/")
+	}
+	pending, err := s.registry.People.Pending(ctx, actor)
+	if err != nil {
+		return err
+	}
+	if me.Email == "" && pending == nil { // another account has that of the invitation
+		return redirect(w, r, startPath+"/you")
+	}
+	f, err := s.frame(r, actor)
+	if err != nil {
+		return err
+	}
+	p := welcomePage{said: what, Email: me.Email}
+	if pending != nil {
+		p.Email, p.Unconfirmed = pending.Email, true
+	}
+	if p.Look, err = s.lookOf(ctx, f.Org.ID); err != nil {
+		return err
+	}
+	return s.render(w, r, p.status(), "welcome.html", p)
+}
+
+func (s *server) choosePassword(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
+	if code := posted(r, "code"); code != "" {
+		if _, err := s.registry.People.ConfirmAddress(r.Context(), actor, secret.New(code)); err != nil {
+			return showRefusal(w, r, actor, err, s.showWelcome, said{})
+		}
+	}
+	if err := s.registry.People.SetFirstPassword(r.Context(), actor, secret.String{}, secret.New(r.PostFormValue("password"))); err != nil {
+		return showRefusal(w, r, actor, err, s.showWelcome, said{})
+	}
+	return redirect(w, r, s.firstPage(r.Context(), actor, f))
+}
+
+// firstPage returns where a new member begins. A customer begins with her dashboard.
+func (s *server) firstPage(ctx context.Context, actor iam.Actor, f frame) string {
+	if f.Org.SecondFactor {
+		return startPath + "/factor"
+	}
+	if !f.isCustomer() {
+		return "/"
+	}
+	all, err := s.Dashboards.List(ctx, actor, f.Org.ID)
+	switch {
+	case err != nil || len(all) == 0:
+		return "/"
+	case len(all) == 1:
+		return pageOf("/dashboards/one", f.Org.ID, "id", all[0].ID)
+	}
+	return pageOf("/dashboards", f.Org.ID)
+}
