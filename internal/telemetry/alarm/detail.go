@@ -17,10 +17,18 @@ type Detail struct {
 	Alarm
 	Condition string // as in "Temperature above 8 °C for 5m"
 	Value     string // the channel's latest reading; "" if the alarm has cleared, or the caller may not see it
+
+	unit string // of the reading in the summary
 }
 
-// Raising returns the end of the summary that quotes the reading, as in "; the reading was 9.".
-func (d Detail) Raising() string { return strings.TrimPrefix(d.Summary, alert.ConditionOf(d.Summary)) }
+// Raising returns the end of the summary that quotes the reading, as in "; the reading was 9 °C.".
+func (d Detail) Raising() string {
+	end := strings.TrimPrefix(d.Summary, alert.ConditionOf(d.Summary))
+	if d.unit == "" || end == alert.WithoutReading(end) {
+		return end
+	}
+	return strings.TrimSuffix(end, ".") + " " + d.unit + "."
+}
 
 // Details explains alarms that the caller has got from List or Get. After an error it still
 // returns them all, some with only what their summaries say.
@@ -47,8 +55,8 @@ func (s *Service) Details(ctx context.Context, a iam.Actor, org auth.OrgID, alar
 	for i := range all {
 		d := &all[i]
 		rule, exists := byName[d.Rule]
-		// A rule that has been changed since no longer says what raised the alarm.
-		if !exists || d.State == Cleared || rule.PublicCondition() != d.Condition {
+		// A rule that has been changed since no longer says what raised the alarm. A change of Equals does not show in the summary.
+		if !exists || rule.PublicCondition() != d.Condition || d.State == Cleared && rule.Equals != "" {
 			continue
 		}
 		if err := d.complete(ctx, reader, rule); unlessHidden(err) != nil {
@@ -73,8 +81,13 @@ func (d *Detail) complete(ctx context.Context, reader *history.Reader, rule Rule
 	if name, ok := display.States[rule.Equals]; ok {
 		state = name
 	}
-	withUnit := func(v float64) string { return strings.TrimSpace(number(v) + " " + display.Unit) }
-	d.Condition = rule.describeAs(display.Label, "is "+state, withUnit)
+	d.Condition = rule.describeAs(display.Label, "is "+state, withUnit(display.Unit))
+	if rule.Equals == "" && rule.Silent == 0 {
+		d.unit = display.Unit
+	}
+	if d.State == Cleared {
+		return nil
+	}
 	last, err := channel.Last(ctx)
 	if last != nil {
 		d.Value = display.Text(*last)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -57,6 +58,9 @@ func (r Rule) kinds() []bool {
 	return []bool{r.Above != nil || r.Below != nil, r.Rate != nil, r.Equals != "", r.Silent != 0}
 }
 
+// HasCondition reports whether the rule says when it is an alarm.
+func (r Rule) HasCondition() bool { return count(r.kinds()...) > 0 }
+
 func count(flags ...bool) (n int) {
 	for _, set := range flags {
 		if set {
@@ -66,47 +70,43 @@ func count(flags ...bool) (n int) {
 	return n
 }
 
+// check reports all mistakes of a rule.
 func (r Rule) check() error {
+	var mistakes iam.Mistakes
+	refuse := func(wrong bool, problem string) {
+		if wrong {
+			mistakes = append(mistakes, problem)
+		}
+	}
 	for _, v := range []*float64{r.Above, r.Below, r.Rate, &r.Hysteresis} {
 		if v == nil {
 			continue
 		}
 		if err := (reading.Value{Channel: r.Channel, Number: *v}).Check(); err != nil {
-			return errs.E(errs.Invalid, "channel and limits: %v", err)
+			mistakes.Add(errs.E(errs.Invalid, "channel and limits: %v", err))
+			break
 		}
 	}
-	var problem string
-	switch {
-	case strings.Trim(r.Name, ". ") == "" || !safetext.IsLine(r.Name, 80):
-		problem = "the name must have 1 to 80 characters, without control characters and not only dots"
-	case count(r.kinds()...) != 1:
-		problem = "give one condition: above, below, both for a range, rate, equals, or silent"
-	case count(r.Source != "", r.Type != "", r.Group != "") > 1:
-		problem = "give at most one of device, type and group"
-	case r.Source != "" && r.Where != "":
-		problem = "give either a device or where"
-	case !safetext.IsLine(r.Type, 200) || !safetext.IsLine(r.Group, 200):
-		problem = "the type or group must be one line of at most 200 characters"
-	case len(r.Equals) > reading.MaxText || !safetext.IsLine(r.Equals, reading.MaxText):
-		problem = fmt.Sprintf("equals must be one line of at most %d bytes, as the texts in the history are", reading.MaxText)
-	case r.Equals != "" && r.Hysteresis != 0:
-		problem = "equals takes no hysteresis"
-	case r.Above != nil && r.Below != nil && *r.Below+r.Hysteresis > *r.Above-r.Hysteresis:
-		problem = "below must be less than above, by at least twice the hysteresis"
-	case r.Rate != nil && *r.Rate <= 0:
-		problem = "the rate must be greater than 0; it applies to changes in both directions"
-	case r.Hysteresis < 0 || r.Rate != nil && *r.Rate <= r.Hysteresis:
-		problem = "the hysteresis must not be negative, and a rate must be greater than it"
-	case r.For < 0 || r.For > maxWait || r.Silent != 0 && (r.Silent < time.Second || r.Silent > maxWait):
-		problem = "the delay must be between 0 and 366 days, and silent between 1 second and 366 days"
-	case r.Silent != 0 && (r.For != 0 || r.Hysteresis != 0):
-		problem = "silent takes neither a delay nor a hysteresis"
-	case r.Severity != alert.Low && r.Severity != alert.Medium && r.Severity != alert.High:
-		problem = "the severity must be low, medium or high"
-	default:
-		return nil
-	}
-	return errs.E(errs.Invalid, "%s", problem)
+	refuse(strings.Trim(r.Name, ". ") == "" || !safetext.IsLine(r.Name, 80),
+		"the name must have 1 to 80 characters, without control characters and not only dots")
+	refuse(count(r.kinds()...) != 1, "give one condition: above, below, both for a range, rate, equals, or silent")
+	refuse(count(r.Source != "", r.Type != "", r.Group != "") > 1, "give at most one of device, type and group")
+	refuse(r.Source != "" && r.Where != "", "give either a device or where")
+	refuse(!safetext.IsLine(r.Type, 200) || !safetext.IsLine(r.Group, 200),
+		"the type or group must be one line of at most 200 characters")
+	refuse(len(r.Equals) > reading.MaxText || !safetext.IsLine(r.Equals, reading.MaxText),
+		fmt.Sprintf("equals must be one line of at most %d bytes, as the texts in the history are", reading.MaxText))
+	refuse(r.Equals != "" && r.Hysteresis != 0, "equals takes no hysteresis")
+	refuse(r.Above != nil && r.Below != nil && *r.Below+r.Hysteresis > *r.Above-r.Hysteresis,
+		"below must be less than above, by at least twice the hysteresis")
+	refuse(r.Rate != nil && *r.Rate <= 0, "the rate must be greater than 0; it applies to changes in both directions")
+	refuse(r.Hysteresis < 0 || r.Rate != nil && *r.Rate > 0 && *r.Rate <= r.Hysteresis,
+		"the hysteresis must not be negative, and a rate must be greater than it")
+	refuse(r.For < 0 || r.For > maxWait || r.Silent != 0 && (r.Silent < time.Second || r.Silent > maxWait),
+		"the delay must be between 0 and 366 days, and silent between 1 second and 366 days")
+	refuse(r.Silent != 0 && (r.For != 0 || r.Hysteresis != 0), "silent takes neither a delay nor a hysteresis")
+	refuse(r.Severity != alert.Low && r.Severity != alert.Medium && r.Severity != alert.High, "the severity must be low, medium or high")
+	return mistakes.Err()
 }
 
 func number(v float64) string { return strconv.FormatFloat(v, 'g', 12, 64) }

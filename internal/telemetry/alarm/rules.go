@@ -164,7 +164,7 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, r Rul
 			}
 			_, err := tx.ExecContext(ctx, `INSERT INTO alarm_rule (org, name, definition) VALUES ($1, $2, $3)`, org, r.Name, string(text))
 			if store.IsUnique(err) {
-				return errs.E(errs.Conflict, "an alarm rule %s exists; change it with keepmq alarm rule set, or choose another name", safetext.Quote(r.Name))
+				return errs.E(errs.Conflict, "an alarm rule %s exists; change that one, or choose another name", safetext.Quote(r.Name))
 			}
 			if err != nil {
 				return err

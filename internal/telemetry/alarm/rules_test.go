@@ -202,7 +202,7 @@ func TestWarnings(t *testing.T) {
 	}{
 		{Rule{Channel: "celsius", Above: new(8.0)}, ""},
 		{Rule{Channel: "celcius", Above: new(8.0)}, `no device has sent "celcius"; did you mean "celsius"?`},
-		{Rule{Channel: "celsius", Type: "pump", Above: new(8.0)}, `no device of this type has sent "celsius"; keepmq history list`},
+		{Rule{Channel: "celsius", Type: "pump", Above: new(8.0)}, `no device of this type has sent "celsius"`},
 		{Rule{Channel: "state", Above: new(0.0)}, "holds text"},
 		{Rule{Channel: "state", Equals: "ON"}, ""},
 		{Rule{Channel: "state", Silent: time.Hour}, ""},

@@ -40,7 +40,7 @@ func (s *Service) warn(ctx context.Context, reader *history.Reader, rules []Rule
 
 func (s *Service) warning(ctx context.Context, reader *history.Reader, r Rule) (string, error) {
 	if !reader.Enabled {
-		return "history is off, so the rule gets no readings; run keepmq history enable", nil
+		return "history is off, so the rule gets no readings until you turn it on", nil
 	}
 	if r.Source != "" && !reader.Covers(r.Source) {
 		return "history does not record this topic; keepmq history enable --topic sets the topics", nil
@@ -48,7 +48,7 @@ func (s *Service) warning(ctx context.Context, reader *history.Reader, r Rule) (
 	if problem, err := s.missingScope(ctx, reader.Org(), r); err != nil || problem != "" {
 		return problem, err
 	}
-	channels, err := s.sample(ctx, reader, r, r.Channel)
+	channels, err := s.sample(ctx, reader, r, r.Channel, maxSampled)
 	if err != nil {
 		return "", err
 	}
@@ -56,6 +56,13 @@ func (s *Service) warning(ctx context.Context, reader *history.Reader, r Rule) (
 		return mismatch(ctx, r, channels)
 	}
 	text := "the rule matches no channel yet: " + r.nobodyHas() + " " + reading.QuoteChannel(r.Channel)
+	labelled, err := s.labelled(ctx, reader, r)
+	if err != nil {
+		return "", err
+	}
+	if len(labelled) > 0 && labelled[0] != r.Channel {
+		return text + ", which is a label; did you mean " + reading.QuoteChannel(labelled[0]) + "?", nil
+	}
 	name, err := s.suggest(ctx, reader, r)
 	if err != nil {
 		return "", err
@@ -63,17 +70,17 @@ func (s *Service) warning(ctx context.Context, reader *history.Reader, r Rule) (
 	if name != "" {
 		return text + "; did you mean " + reading.QuoteChannel(name) + "?", nil
 	}
-	return text + "; keepmq history list shows the channels", nil
+	return text, nil
 }
 
-// sample returns up to maxSampled channels of a name, of the sources that a rule selects.
-func (s *Service) sample(ctx context.Context, reader *history.Reader, r Rule, channel string) (sample []history.Channel, err error) {
+// sample returns up to limit channels of a name, of the sources that a rule selects.
+func (s *Service) sample(ctx context.Context, reader *history.Reader, r Rule, channel string, limit int) (sample []history.Channel, err error) {
 	fleet, err := reader.Fleet(ctx, selector.Selector{})
 	if err != nil {
 		return nil, err
 	}
 	add := func(name tsdb.Name) {
-		if c, ok := fleet.Channel(name); ok && name.Channel == channel && len(sample) < maxSampled {
+		if c, ok := fleet.Channel(name); ok && name.Channel == channel && len(sample) < limit {
 			sample = append(sample, c)
 		}
 	}
@@ -94,7 +101,7 @@ func (s *Service) sample(ctx context.Context, reader *history.Reader, r Rule, ch
 				add(x.Name)
 			}
 		}
-		if len(sample) == maxSampled {
+		if len(sample) == limit {
 			return errFound
 		}
 		return nil
@@ -122,7 +129,7 @@ func (s *Service) suggest(ctx context.Context, reader *history.Reader, r Rule) (
 		if name == "" {
 			break
 		}
-		if found, err := s.sample(ctx, reader, r, name); err != nil || len(found) > 0 {
+		if found, err := s.sample(ctx, reader, r, name, 1); err != nil || len(found) > 0 {
 			return name, err
 		}
 	}
@@ -174,7 +181,7 @@ func mismatch(ctx context.Context, r Rule, channels []history.Channel) (string, 
 	case r.Equals != "":
 		return fmt.Sprintf("the channel %s holds numbers, which never equal this text; true and false count as 1 and 0", reading.QuoteChannel(r.Channel)), nil
 	}
-	return fmt.Sprintf("the channel %s holds text, which a limit or a rate ignores; to match a text, use equals, as in --equals ON", reading.QuoteChannel(r.Channel)), nil
+	return fmt.Sprintf("the channel %s holds text, which a limit or a rate ignores; to match a text, use equals", reading.QuoteChannel(r.Channel)), nil
 }
 
 // missingScope says so if the rule's type or group does not exist.
@@ -192,7 +199,7 @@ func (s *Service) missingScope(ctx context.Context, org auth.OrgID, r Rule) (str
 	if err != nil || found {
 		return "", err
 	}
-	return fmt.Sprintf("there is no %s %s; keepmq %s list shows them", noun, safetext.Quote(name), noun), nil
+	return fmt.Sprintf("there is no %s %s", noun, safetext.Quote(name)), nil
 }
 
 // nearest returns the first of names that is closest to name, or "" if none is close. A
