@@ -17,6 +17,7 @@ import (
 	"net"
 	"net/mail"
 	"strconv"
+	"sync/atomic"
 	text "text/template"
 	"time"
 
@@ -41,8 +42,27 @@ type Config struct {
 	Roots *x509.CertPool // nil: the system's
 }
 
-// A Sender sends. It may be used from any goroutine.
+// A Sender sends. It may be used from any goroutine. The zero Sender has no mail server yet.
 type Sender struct {
+	current atomic.Pointer[relay]
+}
+
+// Ready reports whether s has a mail server. A nil Sender has none.
+func (s *Sender) Ready() bool { return s != nil && s.current.Load() != nil }
+
+// Use has s send as other does from now on, or not at all if other is not Ready.
+func (s *Sender) Use(other *Sender) { s.current.Store(other.current.Load()) }
+
+// Config returns what s sends with, or the zero Config.
+func (s *Sender) Config() Config {
+	if r := s.current.Load(); r != nil {
+		return r.config
+	}
+	return Config{}
+}
+
+// A relay is a mail server.
+type relay struct {
 	config Config
 	host   string
 	port   int
@@ -58,14 +78,21 @@ func New(c Config) (*Sender, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mail server: port %q is not a number", p)
 	}
-	from, err := mail.ParseAddress(c.From)
-	if err == nil {
-		err = CheckAddress(from.Address)
-	}
-	if err != nil {
+	if err := CheckSender(c.From); err != nil {
 		return nil, fmt.Errorf("mail sender: %w", err)
 	}
-	return &Sender{config: c, host: host, port: port}, nil
+	s := new(Sender)
+	s.current.Store(&relay{config: c, host: host, port: port})
+	return s, nil
+}
+
+// CheckSender checks an e-mail address that may have a name, as in Name <address>.
+func CheckSender(s string) error {
+	from, err := mail.ParseAddress(s)
+	if err != nil {
+		return err
+	}
+	return CheckAddress(from.Address)
 }
 
 // CheckAddress checks an e-mail address: nothing but that, with no name.
@@ -88,6 +115,8 @@ type Message struct {
 	Org     string
 	OrgName string
 	Rule    string
+	Title   string // starts the e-mail's subject
+	Link    string // to the console
 	Subject string // whom or what it is about
 	Summary string
 	At      time.Time
@@ -113,7 +142,7 @@ func (s *Sender) Send(ctx context.Context, to string, m Message) error {
 	if err := plainPage.Execute(&plain, m); err != nil {
 		return fmt.Errorf("write e-mail: %w", err)
 	}
-	return s.Deliver(ctx, to, Email{ID: m.ID, Subject: "KeepMQ alert: " + m.Rule + " in " + m.OrgName, Text: plain.String(), HTML: html.String(), At: m.At})
+	return s.Deliver(ctx, to, Email{ID: m.ID, Subject: m.Title + " (" + m.OrgName + ")", Text: plain.String(), HTML: html.String(), At: m.At})
 }
 
 // An Email is one message, written and ready to be sent.
@@ -128,6 +157,16 @@ type Email struct {
 // Deliver makes one attempt to send e to one address. An address that the mail
 // server refuses for good is Invalid.
 func (s *Sender) Deliver(ctx context.Context, to string, e Email) error {
+	r := s.current.Load()
+	if r == nil {
+		return errs.E(errs.NotFound, "this server sends no e-mail")
+	}
+	return r.deliver(ctx, to, e)
+}
+
+func (s *relay) deliver(ctx context.Context, to string, e Email) error {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
 	msg := gomail.NewMsg()
 	if err := msg.From(s.config.From); err != nil {
 		return fmt.Errorf("write e-mail: %w", err)
@@ -154,11 +193,14 @@ func (s *Sender) Deliver(ctx context.Context, to string, e Email) error {
 	}()
 	secure := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: s.host, RootCAs: s.config.Roots}
 	opts := []gomail.Option{
-		gomail.WithDialContextFunc(func(ctx context.Context, network, address string) (_ net.Conn, err error) {
+		gomail.WithDialContextFunc(func(_ context.Context, network, address string) (_ net.Conn, err error) {
 			if s.config.Implicit {
 				conn, err = (&tls.Dialer{Config: secure}).DialContext(ctx, network, address)
 			} else {
 				conn, err = new(net.Dialer).DialContext(ctx, network, address)
+			}
+			if opened := conn; err == nil { // the client itself would wait for a greeting beyond ctx
+				context.AfterFunc(ctx, func() { opened.Close() })
 			}
 			return conn, err
 		}),
@@ -175,14 +217,12 @@ func (s *Sender) Deliver(ctx context.Context, to string, e Email) error {
 	if err != nil {
 		return fmt.Errorf("mail client: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
-	defer cancel()
 	// After a 250 to DATA the server has the e-mail, whatever fails later (RFC 5321, 6.1).
 	if err := client.DialAndSendWithContext(ctx, msg); err != nil && !msg.IsDelivered() {
 		if refused := new(gomail.SendError); errors.As(err, &refused) && refused.Reason == gomail.ErrSMTPRcptTo && refused.ErrorCode() >= 500 {
 			return errs.Wrap(errs.Invalid, err, "the mail server refuses the address")
 		}
-		return errs.Wrap(errs.Unavailable, err, "the mail server could not be reached, or rejected the e-mail")
+		return errs.Wrap(errs.Unavailable, errors.Join(err, ctx.Err()), "the mail server could not be reached, or rejected the e-mail")
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func TestNothingInClear(t *testing.T) {
 	}
 	trusted := mailbox.New(t, mailbox.Options{})
 	other := sender(t, trusted, false)
-	other.config.Roots = x509.NewCertPool()
+	other.current.Load().config.Roots = x509.NewCertPool()
 	if err := other.Send(t.Context(), "ops@example.com", message); err == nil {
 		t.Error("sent to a server that is not trusted")
 	}

@@ -84,7 +84,7 @@ func TestToken(t *testing.T) {
 	var token string
 	read := func() (secret.String, error) { return secret.New(token), nil }
 	s, next := aiosmtpd(t, "LOGIN XOAUTH2", "", "k@example.com")
-	s.config.Token = read
+	s.current.Load().config.Token = read
 	for _, token = range []string{"first", "renewed"} {
 		must(t, s.Send(t.Context(), "ops@example.com", message))
 		if got := next(); !strings.HasPrefix(got, "auth=Bearer "+token+"|") {
@@ -92,7 +92,7 @@ func TestToken(t *testing.T) {
 		}
 	}
 	s, _ = aiosmtpd(t, "LOGIN", "", "k@example.com")
-	s.config.Token = read
+	s.current.Load().config.Token = read
 	if err := s.Send(t.Context(), "ops@example.com", message); err == nil || !strings.Contains(err.Error(), "enable XOAUTH2") {
 		t.Errorf("without a common mechanism: %v", err)
 	}

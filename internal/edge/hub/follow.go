@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -101,6 +102,11 @@ func (s *Service) note(a *agent, old, state link.State) error {
 	for _, x := range alertsFor(old, state) {
 		x.Org, x.Subject = a.org, a.device.String()
 		if err := s.Alerts.Raise(ctx, x); err != nil {
+			return err
+		}
+	}
+	if len(old.Problems) > 0 && len(state.Problems) == 0 {
+		if err := s.Alerts.Resolve(ctx, alert.Alert{Org: a.org, Rule: "edge.sensor", Subject: a.device.String()}); err != nil {
 			return err
 		}
 	}

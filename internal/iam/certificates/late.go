@@ -75,3 +75,21 @@ func (r *Service) NearLockout(ctx context.Context, since, now time.Time) ([]Late
 	}
 	return all, nil
 }
+
+// StillLate reports whether a device of a type has still not renewed that was late at some time from first to last.
+// It counts if its certificate was valid then or, with recoverable, could be renewed. So expiring does not end its lateness.
+func (r *Service) StillLate(ctx context.Context, org auth.OrgID, typ string, first, last time.Time, recoverable bool) (bool, error) {
+	var day time.Duration
+	which := ` AND (r.times IS NULL OR ` + daysToRecover + ` = 0)` // as in Late
+	if recoverable {
+		day, which = 24*time.Hour, ""
+	}
+	const allowed = `CAST($8 AS BIGINT) * (` + daysToRecover + `)`
+	q := selectLate + which + ` AND c.org = $5 AND c.type = $6 AND c.not_after + ` + allowed + ` > $7 AND c.late_at + ` + allowed + ` * 3 / 4 <= $2` + byType
+	all, err := iam.List[Lateness](iam.ForOrg(ctx, org), r.core, q,
+		0, last.UnixMicro(), 0, DefaultRecovery.Days, org, typ, first.UnixMicro(), day.Microseconds())
+	if err != nil {
+		return false, fmt.Errorf("look for late renewals: %w", err)
+	}
+	return len(all) > 0, nil
+}

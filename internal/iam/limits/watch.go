@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
@@ -24,6 +25,8 @@ type Watch struct {
 	Limits *Service
 	Usage  func(ctx context.Context, org auth.OrgID, typ string) (map[quota.Limit]int64, error)
 	Warn   func(ctx context.Context, org auth.OrgID, limit quota.Limit, summary string) error
+	// Checked, which is optional, is called when all organisations have been checked. It may call IsNear.
+	Checked func(context.Context) error
 
 	warned map[warning]time.Time
 }
@@ -63,7 +66,20 @@ func (w *Watch) Check(ctx context.Context, now time.Time) error {
 			err = failed // the others are still checked
 		}
 	}
-	return err
+	if err != nil || w.Checked == nil {
+		return err
+	}
+	return w.Checked(ctx)
+}
+
+// IsNear reports whether an organisation was near the limit with that name at the last check.
+func (w *Watch) IsNear(org auth.OrgID, limit string) bool {
+	for key := range w.warned {
+		if key.org == org && key.limit.String() == limit {
+			return true
+		}
+	}
+	return false
 }
 
 func (w *Watch) checkOrg(ctx context.Context, org auth.OrgID, now time.Time) error {
@@ -75,7 +91,9 @@ func (w *Watch) checkOrg(ctx context.Context, org auth.OrgID, now time.Time) err
 	if err != nil {
 		return err
 	}
-	for _, l := range holds.Near(used) {
+	near := holds.Near(used)
+	maps.DeleteFunc(w.warned, func(key warning, _ time.Time) bool { return key.org == org && !slices.Contains(near, key.limit) })
+	for _, l := range near {
 		key := warning{org, l, holds.Get(l)}
 		if _, done := w.warned[key]; done {
 			continue

@@ -50,6 +50,8 @@ type Config struct {
 	// Down tells an organisation that a bridge has not been connected for DownAfter, and Up that this is over.
 	Down func(ctx context.Context, b applications.Bridge, summary string) error
 	Up   func(ctx context.Context, b applications.Bridge) error
+	// Synced, which is optional, takes back what Warn has said.
+	Synced func(ctx context.Context, b applications.Bridge) error
 }
 
 // A Service runs the bridges of this server. Its methods may be called from any

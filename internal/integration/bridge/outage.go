@@ -48,7 +48,7 @@ func (r *run) watchOutages(ctx context.Context, stopped <-chan struct{}) {
 // told reports whether the organisation could be told, and logs err if not.
 func (r *run) told(ctx context.Context, err error) bool {
 	if err != nil && ctx.Err() == nil {
-		r.cfg.Log.Warn("bridge: cannot update the alert about an outage", "org", string(r.b.Org), "bridge", r.b.Name, "err", err)
+		r.cfg.Log.Warn("bridge: cannot update its alert", "org", string(r.b.Org), "bridge", r.b.Name, "err", err)
 	}
 	return err == nil
 }

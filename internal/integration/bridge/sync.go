@@ -99,6 +99,8 @@ func (r *run) serveSyncs(ctx context.Context, slots chan struct{}) {
 		if err != nil || result.Same < result.There {
 			result.Status = Incomplete
 			r.warn(ctx, result)
+		} else {
+			r.withdrawWarning(ctx)
 		}
 		copied += result.Copied
 		r.state.change(func(s *State) {
@@ -119,6 +121,13 @@ func (r *run) warn(ctx context.Context, c Comparison) {
 	}
 	if err := r.cfg.Warn(ctx, r.b, summary); err != nil && ctx.Err() == nil {
 		r.cfg.Log.Error("an alert is lost", "org", string(r.b.Org), "bridge", r.b.Name, "err", err)
+	}
+}
+
+// withdrawWarning resolves the alert of an earlier sync.
+func (r *run) withdrawWarning(ctx context.Context) {
+	if r.cfg.Synced != nil {
+		r.told(ctx, r.cfg.Synced(ctx, r.b))
 	}
 }
 

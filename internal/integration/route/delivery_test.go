@@ -2,6 +2,7 @@ package route
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -46,12 +48,29 @@ func TestDeadDestination(t *testing.T) {
 		t.Errorf("status %+v", s)
 	}
 	f.alerted("route.failing")
+	alerts := alert.New(alert.Config{DB: f.cfg.DB, Ring: f.cfg.Ring, Access: f.cfg.Access, Log: slog.New(slog.DiscardHandler)})
+	for _, subject := range []string{"route out", "route deleted"} {
+		if err := alerts.Raise(t.Context(), alert.Alert{Org: ours, Rule: "route.failing", Subject: subject}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantOpen := func(n int) {
+		t.Helper()
+		if err := f.cfg.Runner.ResolveAlerts(t.Context(), alerts); err != nil {
+			t.Fatal(err)
+		}
+		if open, err := alerts.Alerts(t.Context(), f.owner, ours, alert.Open, "", 10); err != nil || len(open) != n {
+			t.Errorf("open alerts: %v, %v; want %d", open, err, n)
+		}
+	}
+	wantOpen(1)
 	f.send(engine.Message{Org: ours, QoS: 1, Expires: time.Now().Add(-time.Second)}, meter1, "2")
 	f.stop()
 	f.status.Store(http.StatusOK)
 	f.run(f.cfg)
 	f.await("out", idle)
 	f.has("1", "2")
+	wantOpen(0)
 }
 
 // Twenty backlogs are not enough for the organisation's limit to refuse a device.

@@ -14,7 +14,7 @@ import (
 // The types of what a webhook is sent about alerts.
 const (
 	typeOpened   = "alert.opened"
-	typeResolved = "alert.resolved" // only for alarms
+	typeResolved = "alert.resolved" // for alarms and other conditions
 	typeTest     = "alert.test"
 )
 
@@ -67,7 +67,7 @@ func (n AlarmNotice) clearedSummary() string {
 	if n.Reason != "" {
 		return "Cleared because " + n.Reason + ": " + n.Summary()
 	}
-	return "This has ended: " + n.Summary()
+	return endedPrefix + n.Summary()
 }
 
 func (n AlarmNotice) alert(org auth.OrgID, severity Severity, summary string) Alert {

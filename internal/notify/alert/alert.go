@@ -60,7 +60,7 @@ type Config struct {
 	Members      *members.Service
 	People       *people.Service // decides who may do what
 	Webhooks     *webhook.Client
-	Mail         *mail.Sender // nil: no e-mail is sent
+	Mail         *mail.Sender // no e-mail is queued unless it is Ready
 	// Recipients get the alerts of all organisations by e-mail.
 	Recipients []string
 	// Server returns the console's address, for links in notifications. Needed with
@@ -150,6 +150,10 @@ func (s *Service) raiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
 	}
 	a.Subject, a.Summary = safetext.Printable(a.Subject, maxText), safetext.Printable(a.Summary, most)
 	now := s.Now().UTC()
+	reopened, err := reopenFlapping(ctx, tx, a, now)
+	if err != nil || reopened {
+		return err
+	}
 	same, err := count(ctx, tx, a, now)
 	if err != nil || same {
 		return err
@@ -205,13 +209,18 @@ func count(ctx context.Context, tx *store.Tx, a Alert, now time.Time) (bool, err
 	if err != nil {
 		return false, fmt.Errorf("count alert: %w", err)
 	}
-	for _, id := range same {
+	return len(same) > 0, countFor(ctx, tx, a, same, now)
+}
+
+// countFor counts a as a repeat of the alerts with some IDs.
+func countFor(ctx context.Context, tx *store.Tx, a Alert, ids []string, now time.Time) error {
+	for _, id := range ids {
 		const update = `UPDATE alert SET count = count + 1, last_at = $3, summary = $4 WHERE org = $1 AND id = $2`
 		if err := sealed.Exec(ctx, tx, update, a.Org, id, now.UnixMicro(), sealed.AlertSummary.Arg(a.Summary, a.Org, id)); err != nil {
-			return false, fmt.Errorf("count alert: %w", err)
+			return fmt.Errorf("count alert: %w", err)
 		}
 	}
-	return len(same) > 0, nil
+	return nil
 }
 
 // prune makes room for one more row of an organisation; ids are in the order of
@@ -239,6 +248,8 @@ type data struct {
 	Summary string     `json:"summary"`
 
 	Alarm *AlarmNotice `json:"alarm,omitempty"`
+	// Ended, which only daily e-mails have, says that the alert's condition has ended.
+	Ended bool `json:"ended,omitempty"`
 }
 
 func (a Alert) data() data {
@@ -266,7 +277,7 @@ func (s *Service) enqueue(ctx context.Context, tx *store.Tx, a Alert, news strin
 			return err
 		}
 	}
-	if s.Mail == nil {
+	if !s.Mail.Ready() {
 		return nil
 	}
 	if err := enqueuePeople(ctx, tx, a.Severity(), d); err != nil {

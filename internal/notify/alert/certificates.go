@@ -2,7 +2,9 @@ package alert
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
@@ -19,7 +21,7 @@ func (s *Service) WatchCertificates(ctx context.Context) {
 	background.Run(ctx, s.Log, background.Job{
 		Do: func(ctx context.Context) (err error) {
 			since, err = s.raiseLate(ctx, since)
-			return err
+			return errors.Join(err, s.Recheck(ctx, s.stillLate, "certificate.ending", "certificate.lockout"))
 		},
 		AtStart: true,
 		Every:   everyLate,
@@ -46,6 +48,11 @@ func (s *Service) raiseLate(ctx context.Context, since time.Time) (next time.Tim
 		s.raise(ctx, nearLockout(l))
 	}
 	return now, nil
+}
+
+// stillLate is the Check for the alerts of raiseLate.
+func (s *Service) stillLate(ctx context.Context, a Alert) (bool, error) {
+	return s.Certificates.StillLate(ctx, a.Org, strings.TrimPrefix(a.Subject, "type:"), a.First, a.Last, a.Rule == "certificate.lockout")
 }
 
 func late(l certificates.Lateness) Alert {

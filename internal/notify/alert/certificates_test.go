@@ -35,7 +35,8 @@ func TestLateRenewals(t *testing.T) {
 		t.Helper()
 		since, err = w.raiseLate(ctx, since)
 		must(t, err)
-		all, err := w.Alerts(ctx, w.admin, w.org, "", "", 10)
+		must(t, w.Recheck(ctx, w.stillLate, "certificate.ending", "certificate.lockout"))
+		all, err := w.Alerts(ctx, w.admin, w.org, Open, "", 10)
 		must(t, err)
 		if len(all) != want {
 			t.Fatalf("%d alerts, want %d: %+v", len(all), want, all)
@@ -54,4 +55,8 @@ func TestLateRenewals(t *testing.T) {
 	if a := look(2)[0]; a.Rule != "certificate.lockout" || !strings.Contains(a.Summary, "p-1 among them, need new enrolment tokens") {
 		t.Errorf("%+v", a)
 	}
+	w.move(100 * 24 * time.Hour) // being locked out is no all-clear
+	look(2)
+	w.exec(t, `UPDATE device SET disabled = TRUE`)
+	look(0)
 }

@@ -86,18 +86,18 @@ func (s *Service) Choices(ctx context.Context, a iam.Actor) ([]Choice, error) {
 // MailWarning says why a, a person, cannot get the alerts of org by e-mail now, and what
 // to do about it. It returns "" if they can.
 func (s *Service) MailWarning(ctx context.Context, a iam.Actor, org auth.OrgID) (string, error) {
-	if s.Mail == nil {
-		return "this server sends no e-mail; its operator can set up alerts.mail", nil
+	if !s.Mail.Ready() {
+		return "this server sends no e-mail; its administrator can set up a mail server", nil
 	}
 	me, err := s.People.Person(ctx, a, a.Principal.ID)
 	if err != nil {
 		return "", err
 	}
 	if me.Email == "" {
-		return "you get no alerts by e-mail until you add an address, under Your account or with keepmq me set --email", nil
+		return "you get no alerts by e-mail until you add an address to your account", nil
 	}
 	if !me.Confirmed {
-		return "you get no alerts by e-mail until you confirm " + me.Email + "; request a code under Your account or with keepmq me set --email", nil
+		return "you get no alerts by e-mail until you confirm " + me.Email + "; request a code in your account", nil
 	}
 	_, err = s.Access.AlertReader(ctx, org, me.ID)
 	if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Denied {
@@ -122,7 +122,7 @@ func (s *Service) Choose(ctx context.Context, a iam.Actor, c Choice) error {
 		if err := s.Access.May(ctx, a, c.Org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 			return err
 		}
-		if s.Mail == nil {
+		if !s.Mail.Ready() {
 			return errs.E(errs.NotFound, "this server sends no e-mail")
 		}
 	}
@@ -207,7 +207,8 @@ func (s *Service) digest(ctx context.Context, tx *store.Tx, c Choice, now time.T
 	if n == 0 || err != nil {
 		return err // they chose otherwise meanwhile
 	}
-	const q = `SELECT ` + alertColumns + ` FROM alert WHERE org = $1 AND first_at > $2 AND first_at <= $3 ORDER BY first_at DESC LIMIT 2000`
+	const q = `SELECT ` + alertColumns + ` FROM alert WHERE org = $1
+		AND (first_at > $2 AND first_at <= $3 OR all_clear_at > $2 AND all_clear_at <= $3) ORDER BY first_at DESC LIMIT 2000`
 	all, err := sealed.List(ctx, tx, (*Alert).scan, q, c.Org, c.told, now.UnixMicro())
 	if err != nil {
 		return err
@@ -215,7 +216,9 @@ func (s *Service) digest(ctx context.Context, tx *store.Tx, c Choice, now time.T
 	var body []data
 	for _, a := range all {
 		if a.Severity().atLeast(c.Severity) && len(body) < maxDigest {
-			body = append(body, a.data())
+			d := a.data()
+			d.Ended = a.State == Resolved && a.About().Kind == Condition
+			body = append(body, d)
 		}
 	}
 	if len(body) == 0 {
@@ -232,7 +235,7 @@ func (s *Service) digest(ctx context.Context, tx *store.Tx, c Choice, now time.T
 // sendPerson makes one attempt to send alerts to a person, if they want them and may
 // read them still.
 func (s *Service) sendPerson(ctx context.Context, d Delivery) error {
-	if s.Mail == nil {
+	if !s.Mail.Ready() {
 		return errs.E(errs.NotFound, "this server sends no e-mail")
 	}
 	wanted, err := view[Choice](store.ForOrg(ctx, string(d.Org)), s.DB, `SELECT `+choiceColumns+` FROM alert_choice WHERE org = $1 AND person = $2`, d.Org, d.Target)
@@ -277,22 +280,35 @@ func (s *Service) letterFor(d Delivery, org records.Org, withheld rbac.Set) (mai
 	if p.Data.Alarm != nil {
 		return p.alarmLetter(org.Name), nil
 	}
+	p.Data.Ended = p.Type == typeResolved
 	return s.contentFor([]data{p.Data}, org), nil
 }
 
 // contentFor writes what a person is told of alerts.
 func (s *Service) contentFor(all []data, org records.Org) mailqueue.Content {
-	c := mailqueue.Content{Subject: "KeepMQ alert: " + all[0].Rule, Text: []string{"Unusual activity in the organisation " + mailqueue.Said(org.Name) + " (" + string(org.ID) + ")."},
-		After: []string{"See and acknowledge it with: keepmq alert list --org " + string(org.ID)}}
+	first := payload{Type: typeOpened, Data: all[0]}
+	if len(all) == 1 && all[0].Ended {
+		first.Type = typeResolved
+	}
+	c := mailqueue.Content{
+		Subject: first.title(),
+		Text:    []string{"This is about the organisation " + mailqueue.Said(org.Name) + " (" + string(org.ID) + ")."},
+		Button:  "Open the alerts",
+		Link:    first.path(),
+	}
 	if strings.HasPrefix(all[0].Rule, "alarm.") {
 		c.Subject = "KeepMQ alarm: " + chat.Inert(all[0].Subject)
 	}
-	c.Button, c.Link = "Open the alerts", "/alerts?org="+string(org.ID)
 	if len(all) > 1 {
 		c.Subject = fmt.Sprintf("KeepMQ: %d alerts of the last day", len(all))
 	}
 	for _, a := range all {
-		c.Facts = append(c.Facts, mailqueue.Fact{Name: a.Rule + " (" + string(SeverityOf(a.Rule)) + ")", Value: mailqueue.Said(a.Subject) + ": " + mailqueue.Said(a.Summary)})
+		about := AboutRule(a.Rule)
+		state := string(about.Severity)
+		if a.Ended {
+			state = Resolved
+		}
+		c.Facts = append(c.Facts, mailqueue.Fact{Name: about.Words + " (" + state + ")", Value: mailqueue.Said(a.Subject) + ": " + mailqueue.Said(a.Summary)})
 	}
 	return c
 }

@@ -63,7 +63,7 @@ func TestChoose(t *testing.T) {
 	must(t, w.Choose(ctx, ann, Choice{Org: w.org, Severity: High, Often: Now}))
 	w.raiseTwo(t, "device:<b>")
 	got := s.All("ann@example.com")
-	if len(got) != 1 || got[0].Subject != "KeepMQ alert: client.takeover" || strings.Contains(got[0].HTML, "<b>") {
+	if len(got) != 1 || got[0].Subject != "KeepMQ alert: Two clients share a client id" || strings.Contains(got[0].HTML, "<b>") {
 		t.Fatalf("%+v", got)
 	}
 	if h := got[0].Header; h.Get("List-Unsubscribe-Post") != "List-Unsubscribe=One-Click" || !strings.HasPrefix(h.Get("List-Unsubscribe"), "<https://mq.example.org/unsubscribe/") {
@@ -125,7 +125,7 @@ func TestDaily(t *testing.T) {
 		t.Error("not once")
 	}
 	got := s.All("ann@example.com")
-	if len(got) != 1 || got[0].Subject != "KeepMQ: 2 alerts of the last day" || strings.Contains(got[0].Text, "before") || !strings.Contains(got[0].Text, "client.takeover (high)") {
+	if len(got) != 1 || got[0].Subject != "KeepMQ: 2 alerts of the last day" || strings.Contains(got[0].Text, "before") || !strings.Contains(got[0].Text, "Two clients share a client id (high)") {
 		t.Fatalf("%+v", got)
 	}
 	w.move(day)

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -56,7 +57,7 @@ type Delivery struct {
 	Ended    time.Time // zero: it has not
 
 	body     string
-	followUp bool // it says that an alarm has cleared; set only while it is queued
+	followUp bool // it says that an alarm or a condition has ended; set only while it is queued
 }
 
 // to returns a copy of d for one recipient.
@@ -83,7 +84,7 @@ func insertDelivery(ctx context.Context, tx *store.Tx, d Delivery) (Delivery, er
 	if d.ID, err = newID(); err != nil {
 		return d, err
 	}
-	d.State, d.Next = Waiting, d.Created
+	d.State, d.Next = Waiting, cmp.Or(d.Next, d.Created)
 	if err := pruneDeliveries(ctx, tx, d); err != nil {
 		return d, err
 	}
@@ -92,9 +93,9 @@ func insertDelivery(ctx context.Context, tx *store.Tx, d Delivery) (Delivery, er
 		target, address = sealed.DeliveryTarget.Hash(tx, d.Target), d.Target
 	}
 	const q = `INSERT INTO alert_delivery (org, id, kind, target, alert, body, state, attempts, next_at, created_at, follow_up, sealed_target)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, 0, $8, $8, $9, $10)`
+		VALUES ($1, $2, $3, $4, $5, $6, $7, 0, $11, $8, $9, $10)`
 	err = sealed.Exec(ctx, tx, q, d.Org, d.ID, d.Kind, target, d.Alert, sealed.DeliveryBody.Arg(d.body, d.Org, d.ID), d.State,
-		d.Created.UnixMicro(), d.followUp, sealed.DeliveryTarget.Arg(address, d.Org, d.ID))
+		d.Created.UnixMicro(), d.followUp, sealed.DeliveryTarget.Arg(address, d.Org, d.ID), d.Next.UnixMicro())
 	if err != nil {
 		return d, fmt.Errorf("insert delivery: %w", err)
 	}
@@ -263,7 +264,7 @@ func (s *Service) sendListed(ctx context.Context, d Delivery) error {
 }
 
 func (s *Service) sendMail(ctx context.Context, d Delivery, withheld rbac.Set) error {
-	if s.Mail == nil {
+	if !s.Mail.Ready() {
 		return errs.E(errs.NotFound, "this server sends no e-mail")
 	}
 	p, err := s.readPayload(d.body, withheld)
@@ -277,8 +278,8 @@ func (s *Service) sendMail(ctx context.Context, d Delivery, withheld rbac.Set) e
 		return err
 	}
 	if p.Data.Alarm == nil {
-		return s.Mail.Send(ctx, d.Target, mail.Message{ID: d.ID, Org: string(d.Org), OrgName: name, Rule: p.Data.Rule,
-			Subject: p.Data.Subject, Summary: p.Data.Summary, At: p.Timestamp})
+		return s.Mail.Send(ctx, d.Target, mail.Message{ID: d.ID, Org: string(d.Org), OrgName: name, Rule: p.Data.Rule, Title: p.title(),
+			Subject: p.Data.Subject, Summary: p.Data.Summary, Link: s.link(p.path()), At: p.Timestamp})
 	}
 	e, err := p.alarmLetter(name).Render(d.ID, s.Server(), p.Timestamp)
 	if err != nil {

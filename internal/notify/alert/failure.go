@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -69,6 +70,12 @@ func (s *Service) disableGone(ctx context.Context, tx *store.Tx, h Webhook) erro
 		Detail: map[string]any{"name": h.Name, "disabled": true, "reason": "the receiver answered 410 Gone"}})
 }
 
+// stillDisabled is the Check for the alert of disableGone.
+func (s *Service) stillDisabled(ctx context.Context, a Alert) (bool, error) {
+	const q = `SELECT EXISTS (SELECT 1 FROM webhook WHERE org = $1 AND id = $2 AND disabled = TRUE)`
+	return store.Value[bool](store.ForOrg(ctx, string(a.Org)), s.DB, q, a.Org, strings.TrimPrefix(a.Subject, "webhook:"))
+}
+
 // pauseWebhook holds back all deliveries to h, those made later too.
 func pauseWebhook(ctx context.Context, tx *store.Tx, h Webhook, until time.Time) error {
 	const q = `UPDATE webhook SET paused_until = $3 WHERE org = $1 AND id = $2 AND paused_until < $3`
@@ -91,7 +98,7 @@ const incidentUpdate = "incident.update"
 // since that webhook may be the only place where alerts go. It skips owners who get
 // this alert anyway, or were told the same within a day. Updates on incidents go to all owners.
 func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now time.Time) error {
-	if s.Mail == nil || !aboutWebhook(a.Rule) && a.Rule != incidentUpdate {
+	if !s.Mail.Ready() || !aboutWebhook(a.Rule) && a.Rule != incidentUpdate {
 		return nil
 	}
 	since := now.Add(-day)
@@ -100,7 +107,7 @@ func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now 
 	}
 	const q = records.MembersWithRole + `AND person NOT IN (
 		SELECT d.target FROM alert_delivery d JOIN alert a ON a.org = d.org AND a.id = d.alert
-		WHERE d.org = $1 AND a.rule = $3 AND a.subject IN ($4, $6) AND d.created_at > $5)`
+		WHERE d.org = $1 AND a.rule = $3 AND a.subject IN ($4, $6) AND d.created_at > $5 AND a.all_clear_at = 0)`
 	owners, err := sealed.List(ctx, tx, (*personID).scan, q, a.Org, rbac.Owner, a.Rule,
 		a.Subject, since.UnixMicro(), sealed.AlertSubject.Hash(tx, a.Subject))
 	if err != nil {

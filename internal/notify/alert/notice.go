@@ -27,6 +27,22 @@ func (n AlarmNotice) path(org auth.OrgID) string {
 	return "/alarms/" + n.ID + "?org=" + string(org)
 }
 
+// path returns the console's page that lists the alert.
+func (p payload) path() string {
+	if p.Type == typeResolved {
+		return "/alerts?show=resolved&org=" + string(p.Data.Org)
+	}
+	return "/alerts?org=" + string(p.Data.Org)
+}
+
+// title returns the subject of the e-mail about an alert that is no alarm.
+func (p payload) title() string {
+	if p.Type == typeResolved {
+		return "KeepMQ alert resolved: " + AboutRule(p.Data.Rule).Words
+	}
+	return "KeepMQ alert: " + AboutRule(p.Data.Rule).Words
+}
+
 // link returns the address of a page of the console, or "" if there is no console.
 func (s *Service) link(path string) string {
 	if s.Server == nil {
@@ -140,12 +156,14 @@ func (s *Service) chatMessage(p payload) chat.Message {
 	switch {
 	case p.Type == typeTest:
 		return chat.Message{Title: "Test from KeepMQ", Text: "Alerts and alarms will appear here.", Link: s.link("/webhooks?org=" + string(d.Org))}
+	case d.Alarm == nil && p.Type == typeResolved:
+		return chat.Message{Title: "Resolved: " + about.Words + ": " + d.Subject, Text: d.Summary, Tone: chat.Good, Link: s.link(p.path())}
 	case d.Alarm == nil:
 		return chat.Message{
 			Title: about.Words + ": " + d.Subject,
 			Text:  d.Summary + " " + about.Advice,
 			Tone:  tones[about.Severity],
-			Link:  s.link("/alerts?org=" + string(d.Org)),
+			Link:  s.link(p.path()),
 		}
 	case p.Type == typeResolved:
 		return chat.Message{Title: "Cleared: " + p.alarmTitle(), Text: d.Summary, Tone: chat.Good, Link: d.Alarm.URL}

@@ -14,16 +14,17 @@ func TestReference(t *testing.T) {
 	page.Add("# Alerts reference",
 		"KeepMQ raises these alerts by itself. The name of the rule is `data.rule` in a webhook's JSON. "+
 			"[Monitoring](../guides/monitoring.md#alerts) shows how to get them by e-mail, in a chat or by webhook. "+
-			"The `alarm.…` rules carry the [alarms](../guides/alarms.md) that you define on readings.")
+			"The `alarm.…` rules carry the [alarms](../guides/alarms.md) that you define on readings. "+
+			"An alert about a condition [resolves itself](../guides/monitoring.md#when-a-condition-ends); one about an event waits for a person.")
 	for _, section := range []struct {
 		severity Severity
 		title    string
 	}{{High, "High severity"}, {Medium, "Medium severity"}, {Low, "Low severity"}} {
 		page.Add("## " + section.title)
-		page.Table("Rule", "What happened", "What to do")
+		page.Table("Rule", "Kind", "What happened", "What to do")
 		for _, rule := range Rules() {
 			if rule.Severity == section.severity {
-				page.Row(reftest.Code(rule.Rule), reftest.Text(rule.Words), reftest.Text(rule.Advice))
+				page.Row(reftest.Code(rule.Rule), string(rule.Kind), reftest.Text(rule.Words), reftest.Text(rule.Advice))
 			}
 		}
 	}

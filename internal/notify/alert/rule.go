@@ -56,11 +56,11 @@ var thresholds = map[FactKind]threshold{
 	ConnectRefused:    {"connect.refused", 20, 5 * time.Minute, byAddress, "Its credentials were refused %d times within %v."},
 	PermissionRefused: {"permission.refused", 20, time.Minute, byWho, "It was denied permission %d times within %v."},
 	RuleRefused:       {"policy.violation", 1, time.Minute, byWho, "A lock, a network rule or a connection policy refused it (%d within %v)."},
-	RenewalRefused:    {"certificate.renewal", 1, time.Hour, byWho, "Its certificate renewal was refused (%d within %v); keepmq explain refusals shows why."},
+	RenewalRefused:    {"certificate.renewal", 1, time.Hour, byWho, "Its certificate renewal was refused (%d within %v)."},
 	Cloned:            {"certificate.cloned", 1, time.Minute, byWho, "Two keys were used in one generation of its certificates (%d within %v): one is a copy. Both are locked; delete the lock of the device's own."},
 	ListMissing:       {"authority.list", 3, 10 * time.Minute, byWho, "Its revocation list or OCSP responder could not be reached %d times within %v. Its devices cannot connect once the last answer expires."},
 	KeysMissing:       {"issuer.keys", 2, time.Hour, byWho, "Its keys could not be refreshed %d times within %v. The last good ones stay in use."},
-	LimitReached:      {"limit.reached", 1, time.Hour, byWho, "Clients reached this limit (%d within %v) and were slowed down or refused, or messages for them were dropped. Which ones: keepmq limit events."},
+	LimitReached:      {"limit.reached", 1, time.Hour, byWho, "Clients reached this limit (%d within %v) and were slowed down or refused, or messages for them were dropped."},
 
 	Superseded: {"certificate.superseded", 1, time.Hour, byWho,
 		"An old certificate was refused renewal (%d within %v), because newer ones are in use: two computers have keys of this device."},
@@ -78,8 +78,8 @@ type subjectKey struct {
 
 // A burst is the same facts since first.
 type burst struct {
-	first time.Time
-	count int
+	first, last time.Time
+	count       int
 }
 
 // A Detector finds what is unusual in a stream of facts. It does no I/O, has no
@@ -106,11 +106,30 @@ func (d *Detector) Observe(f Fact, now time.Time) (Alert, bool) {
 		b = burst{first: now}
 	}
 	b.count++
+	b.last = now
 	d.bursts[k] = b
 	if b.count != t.count {
 		return Alert{}, false // not yet, or said already
 	}
 	return Alert{Org: f.Org, Rule: t.rule, Subject: k.subject, Summary: fmt.Sprintf(t.summary, b.count, span(t.within))}, true
+}
+
+// recoveredAfter is how long a fetch that is retried every minute must not fail to count as working again.
+const recoveredAfter = 10 * time.Minute
+
+// stillFails reports whether the facts that raised a have gone on lately. If not, the next ones raise it anew.
+func (d *Detector) stillFails(a Alert, now time.Time) bool {
+	for kind, t := range thresholds {
+		if t.rule != a.Rule {
+			continue
+		}
+		k := subjectKey{a.Org, kind, a.Subject}
+		if now.Sub(d.bursts[k].last) < recoveredAfter {
+			return true
+		}
+		delete(d.bursts, k)
+	}
+	return false
 }
 
 // span says how long d is, of which there is a whole number of minutes or hours.

@@ -2,6 +2,7 @@ package alert
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"sync"
 	"sync/atomic"
@@ -150,7 +151,15 @@ func (s *Service) Watch(ctx context.Context, traffic func() iter.Seq2[auth.Princ
 		}
 		return nil
 	}
+	started := s.Now()
+	stillFails := func(_ context.Context, a Alert) (bool, error) {
+		return s.Now().Sub(started) < recoveredAfter || d.stillFails(a, s.Now()), nil
+	}
+	recheck := func(ctx context.Context) error {
+		return errors.Join(s.Recheck(ctx, stillFails, "authority.list", "issuer.keys"), s.Recheck(ctx, s.stillDisabled, "webhook.gone"))
+	}
 	background.Run(ctx, s.Log,
+		background.Job{Do: recheck, Every: everyMinute, Failure: "cannot check whether alerts have ended; retrying"},
 		background.Job{Do: checkFacts, Wake: s.facts.wake},
 		background.Job{Do: s.checkClones, Every: cloneCheck},
 		background.Job{Do: checkTraffic, Every: everyMinute})

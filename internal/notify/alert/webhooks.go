@@ -40,8 +40,11 @@ type Webhook struct {
 	// Withheld is the permissions whose details are left out of the alerts that are sent,
 	// because whoever set the URL did not have them.
 	Withheld rbac.Set
-	// SkipCleared says that it is not told when an alarm clears.
+	// SkipCleared says that it is not told when an alarm clears, or another condition ends.
 	SkipCleared bool
+	// AlarmsOnly says that it is told of the end of alarms, but not of other conditions. That is so for webhooks
+	// from before those had all-clears, whose receivers may not expect one, until SkipCleared is set again.
+	AlarmsOnly bool
 
 	sealedURL      string
 	clearURL       string // in place of sealedURL, until SealOldURLs has run
@@ -49,13 +52,15 @@ type Webhook struct {
 	formerUntil    time.Time
 }
 
-const webhookColumns = `org, id, name, url, secret, former, former_until, disabled, created_at, severity, events, withheld, format, sealed_url, skip_cleared`
+const webhookColumns = `org, id, name, url, secret, former, former_until, disabled, created_at, severity, events, withheld, format, sealed_url, skip_cleared,
+	alarms_only`
 
 func (h *Webhook) scan(row store.Scanner) error {
 	var withheld string
 	err := row.Scan(&h.Org, &h.ID, &h.Name, &h.URL, &h.sealed, &h.former, store.UnixTime(&h.formerUntil),
 		&h.Disabled, store.UnixTime(&h.Created), &h.Severity, &h.Events, &withheld,
-		&h.Format, &h.sealedURL, &h.SkipCleared)
+		&h.Format, &h.sealedURL, &h.SkipCleared, &h.AlarmsOnly)
+	h.AlarmsOnly = h.AlarmsOnly && h.Format == Standard
 	h.Withheld = rbac.Stored(withheld)
 	if h.sealedURL == "" {
 		h.URL, h.clearURL = webhook.ShownURL(h.URL), h.URL
@@ -157,8 +162,8 @@ func (s *Service) CreateWebhook(ctx context.Context, a iam.Actor, h Webhook) (We
 		if n >= maxWebhooks {
 			return errs.E(errs.Exhausted, "an organisation may have %d webhooks; delete one first", maxWebhooks)
 		}
-		const q = `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at, severity, events, withheld, format, sealed_url, skip_cleared)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`
+		const q = `INSERT INTO webhook (org, id, name, url, secret, disabled, created_at, severity, events, withheld, format, sealed_url, skip_cleared, alarms_only)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, FALSE)`
 		return store.Exec(ctx, tx, q, h.Org, h.ID, h.Name, h.URL, h.sealed, h.Disabled,
 			h.Created.UnixMicro(), string(h.Severity), h.Events, h.Withheld.String(),
 			h.Format, h.sealedURL, h.SkipCleared)
@@ -253,7 +258,7 @@ func (s *Service) UpdateWebhook(ctx context.Context, a iam.Actor, org auth.OrgID
 			h.Disabled = *c.Disabled
 		}
 		if c.SkipCleared != nil {
-			h.SkipCleared = *c.SkipCleared
+			h.SkipCleared, h.AlarmsOnly = *c.SkipCleared, false
 		}
 		if err := checkWebhook(h); err != nil {
 			return err
@@ -264,9 +269,9 @@ func (s *Service) UpdateWebhook(ctx context.Context, a iam.Actor, org auth.OrgID
 		detail["name"], detail["url"], detail["severity"], detail["disabled"] = h.Name, h.URL, string(h.Severity), h.Disabled
 		detail["format"], detail["skip_cleared"] = h.Format, h.SkipCleared
 		const q = `UPDATE webhook SET name = $3, url = $4, disabled = $5, severity = $6, events = $7, withheld = $8, paused_until = 0,
-			format = $9, sealed_url = $10, skip_cleared = $11 WHERE org = $1 AND id = $2`
+			format = $9, sealed_url = $10, skip_cleared = $11, alarms_only = $12 WHERE org = $1 AND id = $2`
 		return store.Exec(ctx, tx, q, org, id, h.Name, h.URL, h.Disabled, string(h.Severity),
-			h.Events, h.Withheld.String(), h.Format, h.sealedURL, h.SkipCleared)
+			h.Events, h.Withheld.String(), h.Format, h.sealedURL, h.SkipCleared, h.AlarmsOnly)
 	})
 	return h, err
 }

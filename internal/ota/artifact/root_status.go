@@ -165,10 +165,5 @@ func (s *Service) warn(ctx context.Context, tx *store.Tx, org auth.OrgID) error 
 	if _, err := tx.ExecContext(ctx, q, org, r.due(now)); err != nil {
 		return err
 	}
-	// An open alert would only be counted again, and nobody told.
-	warning := expiryAlert(org, r.expiry(now))
-	if err := s.Alerts.Follow(ctx, tx, warning, alert.Resolved); err != nil {
-		return err
-	}
-	return s.Alerts.Follow(ctx, tx, warning, alert.Open)
+	return s.Alerts.Replace(ctx, tx, expiryAlert(org, r.expiry(now)))
 }

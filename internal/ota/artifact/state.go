@@ -66,6 +66,9 @@ func (s *Service) move(ctx context.Context, a iam.Actor, org auth.OrgID, name, v
 			if slices.Contains(used, version) {
 				return errs.E(errs.Conflict, "an open rollout needs %s; cancel the rollout, or quarantine the version", x)
 			}
+			if err := s.Alerts.Follow(ctx, tx, damageAlert(x), alert.Resolved); err != nil {
+				return err
+			}
 		}
 		x.State, x.Reason = state, reason
 		return s.save(ctx, tx, a, x)

@@ -165,8 +165,11 @@ func (s *Service) stop(ctx context.Context, tx *store.Tx, r Rollout, state, reas
 	if err != nil {
 		return err
 	}
-	stopped := alert.Alert{Org: r.org, Rule: "rollout.stopped", Subject: r.Plan.Artifact + ", rollout " + r.ID, Summary: reason}
-	return s.Alerts.Follow(ctx, tx, stopped, alert.Open)
+	return s.Alerts.Follow(ctx, tx, r.stoppedAlert(), alert.Open)
+}
+
+func (r Rollout) stoppedAlert() alert.Alert {
+	return alert.Alert{Org: r.org, Rule: "rollout.stopped", Subject: r.Plan.Artifact + ", rollout " + r.ID, Summary: r.Reason}
 }
 
 const restoredReason = "it was restored from a backup or a standby region; resume it if it is still wanted"

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -163,6 +164,11 @@ func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, r *Rollo
 		r.org, r.ID, state, reason, r.Phase, r.free(), r.Changed.UnixMicro(), string(plan), r.wasDone)
 	if err != nil {
 		return err
+	}
+	if state == Running || state == Cancelled { // after a rollback, the alert waits for somebody to see it
+		if err := s.Alerts.Follow(ctx, tx, r.stoppedAlert(), alert.Resolved); err != nil {
+			return err
+		}
 	}
 	if err := s.Alerts.Announce(ctx, tx, r.org, "rollout."+state, r); err != nil {
 		return err

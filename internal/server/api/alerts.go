@@ -110,7 +110,7 @@ type Webhook struct {
 	Secret   string    `json:"secret,omitempty" doc:"The signing secret (Standard Webhooks). Returned only when it is created or replaced."`
 
 	Format      string `json:"format" enum:"standard,slack,teams,discord,ntfy"`
-	SkipCleared bool   `json:"skip_cleared,omitempty" doc:"It is not told when an alarm clears."`
+	SkipCleared bool   `json:"skip_cleared,omitempty" doc:"It is not told when an alarm or another condition ends."`
 	URLHidden   bool   `json:"url_hidden,omitempty" doc:"The address has a path or a query, which url leaves out."`
 }
 
@@ -129,7 +129,7 @@ func (s *server) createWebhook(ctx context.Context, actor iam.Actor, in *struct 
 		Events   string `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
 
 		Format      string `json:"format,omitempty" enum:"standard,slack,teams,discord,ntfy" doc:"Default: slack or discord for their URLs, otherwise standard."`
-		SkipCleared bool   `json:"skip_cleared,omitempty" doc:"Send nothing when an alarm clears."`
+		SkipCleared bool   `json:"skip_cleared,omitempty" doc:"Send nothing when an alarm or another condition ends."`
 		Disabled    bool   `json:"disabled,omitempty" doc:"Send nothing until it is enabled."`
 	}
 }) (*body[Webhook], error) {
@@ -153,7 +153,7 @@ func (s *server) updateWebhook(ctx context.Context, actor iam.Actor, in *struct 
 		Events   *string         `json:"events,omitempty" maxLength:"500" doc:"Events to send too, such as artifact.pushed,rollout.*"`
 
 		Format      *string `json:"format,omitempty" enum:"standard,slack,teams,discord,ntfy"`
-		SkipCleared *bool   `json:"skip_cleared,omitempty" doc:"Send nothing when an alarm clears."`
+		SkipCleared *bool   `json:"skip_cleared,omitempty" doc:"Send nothing when an alarm or another condition ends."`
 	}
 }) (*body[Webhook], error) {
 	h, err := s.alerts.UpdateWebhook(ctx, actor, in.org(), in.ID, alert.WebhookChange(in.Body))

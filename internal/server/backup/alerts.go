@@ -38,12 +38,50 @@ func (s *Service) warn(ctx context.Context, address string, a alert.Alert) {
 	})
 	if err == nil {
 		a.Org = org
-		a.Subject = "backup:" + hex.EncodeToString(s.Ring.MAC("backup alert", []byte(address+a.Summary))[:3])
+		a.Subject = s.subjectOf(address, a)
 		err = s.Alerts.Raise(ctx, a)
 	}
 	if err != nil && ctx.Err() == nil {
 		s.Log.Error("backup: cannot raise the alert", "err", err)
 	}
+}
+
+func (s *Service) subjectOf(address string, a alert.Alert) string {
+	return "backup:" + hex.EncodeToString(s.Ring.MAC("backup alert", []byte(address+a.Summary))[:3])
+}
+
+// resolveAlerts resolves the alerts about places that are in order again, or no longer used. Only Run calls it.
+func (s *Service) resolveAlerts(ctx context.Context) error {
+	holds := func(ctx context.Context, a alert.Alert) (bool, error) {
+		set, err := s.settings(ctx)
+		if err != nil {
+			return false, err
+		}
+		for _, t := range set.Targets {
+			if s.subjectOf(t.Address, a) != a.Subject {
+				continue
+			}
+			if t.warrants(a) {
+				return true, nil
+			}
+			delete(s.warned, t.Address+a.Summary) // if it returns, that is news
+		}
+		return false, nil
+	}
+	return s.Alerts.Recheck(ctx, holds, "backup.overdue", "backup.undeleted")
+}
+
+// warrants reports whether an alert about the place is to stay open.
+func (t *target) warrants(a alert.Alert) bool {
+	switch a.Summary {
+	case pruneFailed.Summary:
+		return t.PruneError != ""
+	case pruneLocked.Summary:
+		return t.Locked > 0
+	case shredFailed.Summary:
+		return len(t.Pending) > 0
+	}
+	return t.Problem(time.Now()) != ""
 }
 
 // remind is warn at most once a day. Only Run and its jobs call it.

@@ -77,6 +77,7 @@ func (s *Service) Run(ctx context.Context) {
 	}
 	background.Run(ctx, s.Log,
 		background.Job{Do: look, AtStart: true, Every: lookEvery, Failure: "backup failed; will retry"},
+		background.Job{Do: s.resolveAlerts, Every: lookEvery, Failure: "cannot check whether alerts about backups have ended; retrying"},
 		background.Job{Do: s.doNext, Wake: s.wake})
 }
 

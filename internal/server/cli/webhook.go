@@ -35,7 +35,7 @@ func webhookCreate(e *env) *cobra.Command {
 	c.Flags().StringVar(&in.Severity, "severity", "low", "minimum severity: low, medium or high")
 	c.Flags().StringVar(&in.Events, "events", "", "events to send too, such as artifact.pushed,rollout.*")
 	c.Flags().StringVar(&in.Format, "format", "", "standard, slack, teams, discord or ntfy (default: slack or discord for their URLs, else standard)")
-	c.Flags().BoolVar(&in.SkipCleared, "skip-cleared", false, "send nothing when an alarm clears")
+	c.Flags().BoolVar(&in.SkipCleared, "skip-cleared", false, "send nothing when an alarm or another condition ends")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		if in.Name == "" {
 			in.Name = "webhook"
@@ -66,7 +66,7 @@ func webhookEdit(e *env) *cobra.Command {
 	} {
 		c.Flags().String(name, "", help)
 	}
-	c.Flags().BoolVar(&skipCleared, "skip-cleared", false, "send nothing when an alarm clears")
+	c.Flags().BoolVar(&skipCleared, "skip-cleared", false, "send nothing when an alarm or another condition ends")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		given := func(flag string) *string { return ifGiven(c, flag, c.Flag(flag).Value.String()) }
 		in := client.UpdateWebhookRequest{

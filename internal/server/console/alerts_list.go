@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
 const maxShown = 50 // alerts, or deliveries, on one page
@@ -24,10 +25,54 @@ type alertsPage struct {
 	Pages  pager
 }
 
-// An alertRow is an alert, with the name of the person that it is about.
+// An alertRow is an alert as people read it.
 type alertRow struct {
 	alert.Alert
-	Whom string
+	Title string
+	Whom  string
+	Text  string
+}
+
+// AdviceLink returns the link to the page on which to act on alerts of a rule. It is empty if the viewer has no such page.
+func (f frame) AdviceLink(about alert.About) sourceLink {
+	for _, row := range installation {
+		if row.Path == about.Page && about.Page != "/incidents" { // organisations have that page too
+			if !f.Operator {
+				return sourceLink{}
+			}
+			return sourceLink{row.Words, row.Path}
+		}
+	}
+	for _, section := range navigation {
+		for _, row := range section.Rows {
+			if row.Path == about.Page && f.may.Has(row.Needs) {
+				return sourceLink{row.Words, pageOf(row.Path, f.Org.ID)}
+			}
+		}
+	}
+	return sourceLink{}
+}
+
+// describeAlarms gives the alerts of alarms their rule's name, and their channel's label and unit.
+func (s *server) describeAlarms(ctx context.Context, actor iam.Actor, org auth.OrgID, rows []alertRow) {
+	var alarms []alarm.Alarm
+	var described []*alertRow
+	for i, row := range rows {
+		if !strings.HasPrefix(row.Rule, "alarm.") {
+			continue
+		}
+		if at := strings.LastIndex(row.Subject, ": "); at > 0 { // for a storm, or an alarm that is no longer kept
+			rows[i].Title, rows[i].Whom = row.Subject[:at], row.Subject[at+2:]
+		}
+		if a, err := s.alarms.Get(ctx, actor, org, row.Alarm); err == nil {
+			alarms = append(alarms, a)
+			described = append(described, &rows[i])
+		}
+	}
+	for i, d := range s.alarmDetails(ctx, actor, org, alarms) {
+		row := described[i]
+		row.Title, row.Whom, row.Text = d.Rule, d.Source, d.Condition+d.Raising()
+	}
 }
 
 // Badge is how the severity is shown.
@@ -60,8 +105,9 @@ func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	}
 	names := map[string]string{}
 	for _, a := range all {
-		p.Alerts = append(p.Alerts, alertRow{a, s.whom(ctx, actor, p.Org.ID, a.Subject, names)})
+		p.Alerts = append(p.Alerts, alertRow{Alert: a, Title: a.About().Words, Whom: s.whom(ctx, actor, p.Org.ID, a.Subject, names), Text: a.Brief()})
 	}
+	s.describeAlarms(ctx, actor, p.Org.ID, p.Alerts)
 	if len(all) == maxShown {
 		p.Pages.Next = pageOf("/alerts", p.Org.ID, "show", p.State, "after", all[len(all)-1].ID)
 	}
@@ -197,7 +243,7 @@ func (s *server) tell(w http.ResponseWriter, r *http.Request, actor iam.Actor, f
 	case "emails":
 		text := r.PostFormValue("emails")
 		typed = &text
-		_, err = s.alerts.SetEmails(r.Context(), actor, f.Org.ID, strings.Fields(text))
+		_, err = s.alerts.SetEmails(r.Context(), actor, f.Org.ID, strings.Fields(strings.NewReplacer(",", " ", ";", " ").Replace(text)))
 	default:
 		return s.notFound(w, r)
 	}

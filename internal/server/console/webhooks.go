@@ -108,7 +108,11 @@ func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor iam.A
 	p.Events = refill(r, input{Name: "events", Label: "Events too", Hint: "Such as artifact.pushed,rollout.*", Value: p.Webhook.Events, Max: 500, Optional: true})[0]
 	p.Severity = input{Name: "severity", Label: "What to send", Value: string(cmp.Or(typed.Severity, p.Webhook.Severity)), Choices: severityChoices}
 	p.Format = refill(r, input{Name: "format", Label: "Receiver", Value: p.Webhook.Format, Choices: formatChoices})[0]
-	p.Cleared = input{Name: "cleared", Label: "When an alarm clears", Choices: []choice{{"send", "Send a message"}, {"skip", "Send nothing"}}}
+	p.Cleared = input{Name: "cleared", Label: "When an alarm or a problem ends", Choices: []choice{{"send", "Send a message"}, {"skip", "Send nothing"}}}
+	if p.Webhook.AlarmsOnly && !p.Webhook.SkipCleared {
+		p.Cleared.Choices = append(p.Cleared.Choices, choice{"alarms", "Send a message only for alarms"})
+		p.Cleared.Value = "alarms"
+	}
 	if p.Webhook.SkipCleared {
 		p.Cleared.Value = "skip"
 	}
@@ -160,7 +164,10 @@ func (s *server) changeWebhook(w http.ResponseWriter, r *http.Request, actor iam
 	case "save":
 		h := typedWebhook(r, org)
 		h.ID = id
-		c := alert.WebhookChange{Name: &h.Name, Severity: &h.Severity, Events: &h.Events, SkipCleared: &h.SkipCleared}
+		c := alert.WebhookChange{Name: &h.Name, Severity: &h.Severity, Events: &h.Events}
+		if posted(r, "cleared") != "alarms" {
+			c.SkipCleared = &h.SkipCleared
+		}
 		if h.URL != "" {
 			c.URL = &h.URL
 		}

@@ -22,9 +22,13 @@ func (s *Service) Run(ctx context.Context) {
 	var failedBefore bool
 	var alerted time.Time
 	check := func(ctx context.Context) error {
-		failing := s.logLocked(ctx)
+		failing, away := s.logLocked(ctx)
 		due := failing && failedBefore && time.Since(alerted) > remindAfter
 		failedBefore = failing
+		if !failing && !away && s.Alerts != nil {
+			alerted = time.Time{}
+			return s.Alerts.ResolveRule(ctx, "encryption.locked")
+		}
 		if !due {
 			return nil
 		}
@@ -37,19 +41,20 @@ func (s *Service) Run(ctx context.Context) {
 	background.Run(ctx, s.Log, background.Job{
 		Do:      check,
 		Next:    background.After(watchEvery),
-		Failure: "cannot raise the alert about the master key",
+		Failure: "cannot update the alert about the master key",
 	})
 }
 
-// logLocked reports whether a node that runs could not start again.
-func (s *Service) logLocked(ctx context.Context) (found bool) {
+// logLocked reports whether a node that runs could not start again, and whether one could not be asked.
+func (s *Service) logLocked(ctx context.Context) (found, away bool) {
 	for _, n := range s.checkNodes(ctx) {
+		away = away || n.Away
 		if !n.Away && n.Problem != "" {
 			s.Log.Error("the master key cannot be unlocked; do not restart before that is fixed", "where", n.Name, "err", n.Problem)
 			found = true
 		}
 	}
-	return found
+	return found, away
 }
 
 // raise alerts the server's first organisation. That may have members who do not administer

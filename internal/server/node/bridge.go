@@ -30,6 +30,9 @@ func (n *Node) openBridges() error {
 		Down: func(ctx context.Context, b applications.Bridge, summary string) error {
 			return n.alerts.Raise(ctx, bridgeDown(b, summary))
 		},
+		Synced: func(ctx context.Context, b applications.Bridge) error {
+			return n.alerts.Resolve(ctx, alert.Alert{Org: b.Org, Rule: "bridge.retained", Subject: "bridge:" + b.Name})
+		},
 		Up: func(ctx context.Context, b applications.Bridge) error {
 			return n.alerts.Resolve(ctx, bridgeDown(b, ""))
 		},

@@ -79,6 +79,11 @@ func (n *Node) watchLimits(ctx context.Context) {
 		return n.alerts.Raise(ctx, alert.Alert{Org: org, Rule: "limit.near", Subject: limit.String(), Summary: summary})
 	}
 	watch := limits.Watch{Limits: n.registry.Limits, Usage: n.usage, Warn: warn}
+	isNear := func(ctx context.Context, a alert.Alert) (bool, error) {
+		_, _, err := n.historyUsage(ctx, a.Org) // usage counts a history that is away as empty
+		return watch.IsNear(a.Org, a.Subject), err
+	}
+	watch.Checked = func(ctx context.Context) error { return n.alerts.Recheck(ctx, isNear, "limit.near") }
 	watch.Run(ctx, n.log)
 }
 

@@ -2,6 +2,7 @@ package queueadmin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -152,6 +153,29 @@ func (w warning) alert() alert.Alert {
 }
 
 func subjectOf(q engine.Queue) string { return fmt.Sprintf("%s as %.100s", q.Session.Owner, Client(q)) }
+
+// ResolveDrained resolves the alerts about queues that are gone, or have fallen as far as the engine needs to warn of them again.
+func (s *Service) ResolveDrained(ctx context.Context) error {
+	return errors.Join(s.Alerts.Recheck(ctx, s.filledTo(40), "queue.half"), s.Alerts.Recheck(ctx, s.filledTo(80), "queue.full"))
+}
+
+// filledTo returns a check for one call of Recheck. It reads each organisation's queues once.
+func (s *Service) filledTo(percent int64) alert.Check {
+	var org auth.OrgID
+	var filled map[string]bool
+	var err error
+	return func(ctx context.Context, a alert.Alert) (bool, error) {
+		if a.Org != org {
+			org, filled = a.Org, map[string]bool{}
+			err = s.Engine.EachQueue(ctx, org, func(q engine.Queue) {
+				if q.Percent() >= percent {
+					filled[alert.StoredSubject(subjectOf(q))] = true
+				}
+			})
+		}
+		return filled[a.Subject], err
+	}
+}
 
 // resolveAlerts resolves the alerts about queues that are deleted. A failure leaves them to the owner.
 func (s *Service) resolveAlerts(ctx context.Context, deleted ...engine.Queue) {

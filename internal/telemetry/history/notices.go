@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -164,4 +165,20 @@ func (s *Service) warnIfFilling(ctx context.Context, org auth.OrgID) error {
 	}
 	summary := fmt.Sprintf("The history takes %d of the %d bytes that the limit org.history_bytes allows.", used, limit)
 	return s.Alerts.Raise(ctx, alert.Alert{Org: org, Rule: "history.filling", Subject: wholeHistory, Summary: summary})
+}
+
+// ResolveAlerts resolves the alerts about histories that have room again, five percentage points below where they are raised.
+func (s *Service) ResolveAlerts(ctx context.Context) error {
+	return errors.Join(s.Alerts.Recheck(ctx, s.filledTo(95), "history.full"), s.Alerts.Recheck(ctx, s.filledTo(quota.NearPercent-5), "history.filling"))
+}
+
+func (s *Service) filledTo(percent float64) alert.Check {
+	return func(ctx context.Context, a alert.Alert) (bool, error) {
+		limit, err := s.Quota(ctx, a.Org)
+		if err != nil {
+			return false, err
+		}
+		used, err := s.Store.Bytes(ctx, a.Org)
+		return float64(used)*100 >= float64(limit)*percent, err
+	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 const (
@@ -140,4 +141,50 @@ func (w *worker) raise(ctx context.Context, rule, summary string) bool {
 		w.log.Warn("cannot raise the alert about a route", "org", string(w.key.Org), "route", name, "err", err)
 	}
 	return err == nil
+}
+
+// ResolveAlerts resolves the alerts about jobs that have recovered, or are gone.
+func (r *Runner) ResolveAlerts(ctx context.Context, alerts *alert.Service) error {
+	return alerts.Recheck(ctx, r.alertHolds, "route.failing", "route.denied", "route.backlog", "route.full")
+}
+
+func (r *Runner) alertHolds(ctx context.Context, a alert.Alert) (bool, error) {
+	jobs, found := r.Jobs(a.Org), false
+	for id, job := range jobs {
+		if a.Subject != "route "+job.Name {
+			continue
+		}
+		found = true
+		status, err := r.Status(ctx, Key{Org: a.Org, ID: id})
+		if err != nil || status.warrants(a.Rule) {
+			return true, err
+		}
+	}
+	if found {
+		return false, nil
+	}
+	wanted, err := r.wanted(ctx)
+	for key := range wanted {
+		if key.Org == a.Org && jobs[key.ID] == nil {
+			return true, nil // it may be this one, which has not started yet
+		}
+	}
+	return false, err
+}
+
+// warrants reports whether an alert is to stay open. A backlog must fall as far as the engine needs to warn of it again.
+func (s Status) warrants(rule string) bool {
+	backlog := engine.Queue{Messages: s.Lag, MaxMessages: s.MaxLag, Bytes: s.LagBytes, MaxBytes: s.MaxLagBytes}
+	switch {
+	case rule == "route.denied":
+		return s.State != Running
+	case rule == "route.failing":
+		// A worker that has just started has not failed yet, so messages that wait must also be moving.
+		return s.State != Running || s.Failing || s.Lag > 0 && s.Rate == 0
+	case s.MaxLag == 0: // only the engine knows its limit
+		return s.Lag > 0
+	case rule == "route.full":
+		return backlog.Percent() >= 80
+	}
+	return backlog.Percent() >= 40
 }

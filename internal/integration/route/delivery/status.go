@@ -113,6 +113,7 @@ type Status struct {
 	State     string
 	Error     string    // the last one since the job was started or changed
 	ErrorTime time.Time // when that was
+	Failing   bool      // nothing has succeeded since then
 	Rate      float64   // messages delivered per second, lately
 	Counts
 
@@ -151,6 +152,7 @@ func (w *worker) report(_ context.Context, head int) report {
 	s := Status{State: w.health.state, Error: w.health.err, ErrorTime: w.health.failed, Rate: w.rate.perSecond(time.Now()), Counts: counts}
 	s.Rejection, s.RejectionTime, s.JustRejected = w.health.rejection, w.health.rejected, w.health.justRejected
 	s.Detail = w.health.detail
+	s.Failing = !w.health.since.IsZero()
 	s.Lag, s.LagBytes = int64(buffered), int64(bufferedBytes)
 	if sender, ok := w.reopened.(*httpsend.Sender); ok {
 		s.Tally = new(sender.Tally())
@@ -182,6 +184,7 @@ func (s *Status) merge(o Status) {
 		s.Rejection, s.RejectionTime, s.JustRejected = o.Rejection, o.RejectionTime, o.JustRejected
 	}
 	s.add(o.Counts)
+	s.Failing = s.Failing || o.Failing
 	s.Rate += o.Rate
 	s.Lag += o.Lag
 	s.LagBytes += o.LagBytes

@@ -1,0 +1,109 @@
+package alert
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/storage/sealed"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A condition flaps if it ends again within Window of its last all-clear. The next all-clear then waits in the
+// outbox for flapHold. If the condition returns meanwhile, that is withdrawn and the alert reopened, and nobody is
+// told. So a condition that flaps sends four messages, and the last message is always the true one.
+const flapHold = 30 * time.Minute
+
+// endedPrefix starts the summary of an all-clear.
+const endedPrefix = "This has ended: "
+
+// endCondition resolves the alerts with a's rule and subject, and queues their all-clears.
+func (s *Service) endCondition(ctx context.Context, tx *store.Tx, a Alert) error {
+	const unresolved = sameAlerts + ` AND state <> 'resolved'`
+	ended, err := sealed.List(ctx, tx, (*Alert).scan, `SELECT `+alertColumns+` FROM alert WHERE `+unresolved+` ORDER BY id DESC`, a.sameArgs(tx)...)
+	if err != nil || len(ended) == 0 {
+		return err
+	}
+	now := s.Now().UTC()
+	// A row that has not been raised since its all-clear was reopened by a person, which is no flapping.
+	const lastAllClear = `SELECT COALESCE(MAX(all_clear_at), 0) FROM alert WHERE ` + sameAlerts + ` AND (state = 'resolved' OR last_at >= all_clear_at)`
+	last, err := store.Value[int64](ctx, tx, lastAllClear, a.sameArgs(tx)...)
+	if err != nil {
+		return err
+	}
+	due := now
+	if now.Sub(time.UnixMicro(last)) < Window {
+		due = now.Add(flapHold)
+	}
+	const resolve = `UPDATE alert SET state = 'resolved', changed_at = $5, all_clear_at = $6 WHERE ` + unresolved
+	if err := store.Exec(ctx, tx, resolve, a.sameArgs(tx, now.UnixMicro(), due.UnixMicro())...); err != nil {
+		return err
+	}
+	tx.OnCommit(s.outbox.Wake)
+	return queueAllClears(ctx, tx, ended, now, due)
+}
+
+// queueAllClears follows up the deliveries of an alert and its reminders. People and chats get one
+// all-clear. A program gets one for each alert's ID, by which it may have opened a ticket.
+func queueAllClears(ctx context.Context, tx *store.Tx, ended []Alert, now, due time.Time) error {
+	hooks, err := sealed.List(ctx, tx, (*Webhook).scan, `SELECT `+webhookColumns+` FROM webhook WHERE org = $1`, ended[0].Org)
+	if err != nil {
+		return err
+	}
+	formats := map[string]string{} // of the webhooks that want all-clears
+	for _, h := range hooks {
+		if !h.Disabled && !h.SkipCleared && !h.AlarmsOnly {
+			formats[h.ID] = h.Format
+		}
+	}
+	queued := map[string]bool{}
+	for _, a := range ended {
+		told, err := awaitingAllClear(ctx, tx, a)
+		if err != nil {
+			return err
+		}
+		a.Summary = endedPrefix + a.Summary
+		body, err := json.Marshal(payload{typeResolved, now, a.data()})
+		if err != nil {
+			return err
+		}
+		allClear := Delivery{Org: a.Org, Alert: a.ID, Created: now, Next: due, body: string(body), followUp: true}
+		for _, d := range told {
+			format, wanted := formats[d.Target]
+			if d.Kind == kindWebhook && !wanted || queued[d.Target] && format != Standard {
+				continue
+			}
+			queued[d.Target] = true
+			if _, err := insertDelivery(ctx, tx, allClear.to(d.Kind, d.Target)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// awaitingAllClear returns the deliveries of an alert that have arrived or still may, and have no follow-up yet.
+func awaitingAllClear(ctx context.Context, tx *store.Tx, a Alert) ([]Delivery, error) {
+	const q = `SELECT ` + deliveryColumns + ` FROM alert_delivery WHERE org = $1 AND alert = $2 AND state <> 'failed'
+		AND target NOT IN (SELECT target FROM alert_delivery WHERE org = $1 AND alert = $2 AND follow_up = TRUE)`
+	return sealed.List(ctx, tx, (*Delivery).scan, q, a.Org, a.ID)
+}
+
+// reopenFlapping reopens the alerts whose all-clear is being held back, and reports whether there were any.
+func reopenFlapping(ctx context.Context, tx *store.Tx, a Alert, now time.Time) (bool, error) {
+	if a.About().Kind != Condition {
+		return false, nil
+	}
+	const q = `UPDATE alert SET state = 'open', all_clear_at = $5 WHERE ` + sameAlerts + ` AND all_clear_at > $5 RETURNING id`
+	ids, err := store.Column[string](ctx, tx, q, a.sameArgs(tx, now.UnixMicro())...)
+	if err != nil {
+		return false, err
+	}
+	for _, id := range ids {
+		const withdraw = `DELETE FROM alert_delivery WHERE org = $1 AND alert = $2 AND follow_up = TRUE AND state = 'waiting'`
+		if err := store.Exec(ctx, tx, withdraw, a.Org, id); err != nil {
+			return false, err
+		}
+	}
+	return len(ids) > 0, countFor(ctx, tx, a, ids, now)
+}
