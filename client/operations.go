@@ -554,6 +554,11 @@ func (c *Client) DeleteLockOfAll(ctx context.Context, id string) error {
 	return c.Do(ctx, "DELETE", "/locks/"+url.PathEscape(id), nil, nil)
 }
 
+// DeleteMailServer: remove the mail server.
+func (c *Client) DeleteMailServer(ctx context.Context) error {
+	return c.Do(ctx, "DELETE", "/server/mail", nil, nil)
+}
+
 // DeleteMapping: take its topics from a device type.
 func (c *Client) DeleteMapping(ctx context.Context, org string, typ string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/types/"+url.PathEscape(typ)+"/mapping", nil, nil)
@@ -1494,6 +1499,12 @@ func (c *Client) GetLock(ctx context.Context, org string, id string) (out Lock, 
 // GetLockOfAll: show a lock of the whole server.
 func (c *Client) GetLockOfAll(ctx context.Context, id string) (out Lock, err error) {
 	err = c.Do(ctx, "GET", "/locks/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetMailServer: get the mail server's settings, without the password.
+func (c *Client) GetMailServer(ctx context.Context) (out MailServer, err error) {
+	err = c.Do(ctx, "GET", "/server/mail", nil, &out)
 	return out, err
 }
 
@@ -3700,6 +3711,12 @@ func (c *Client) SetEdgeVariables(ctx context.Context, org string, in EdgeVariab
 	return out, err
 }
 
+// SetMailServer: set up the mail server, unless the server's configuration does.
+func (c *Client) SetMailServer(ctx context.Context, in NewMailServer) (out MailServer, err error) {
+	err = c.Do(ctx, "PUT", "/server/mail", in, &out)
+	return out, err
+}
+
 // SetPassword: set the caller's password and end their other sessions.
 func (c *Client) SetPassword(ctx context.Context, in NewPassword) error {
 	return c.Do(ctx, "POST", "/me/password", in, nil)
@@ -3766,6 +3783,11 @@ func (c *Client) SyncBridge(ctx context.Context, org string, name string) (out B
 // TakeServerName: remove a host name from an organisation.
 func (c *Client) TakeServerName(ctx context.Context, org string, name string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/server-names/"+url.PathEscape(name), nil, nil)
+}
+
+// TestMailServer: send a test e-mail, and wait for the mail server's answer.
+func (c *Client) TestMailServer(ctx context.Context, in MailTest) error {
+	return c.Do(ctx, "POST", "/server/mail/test", in, nil)
 }
 
 // TestRoute: show what a route would do with a message, without delivering it.

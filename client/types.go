@@ -891,7 +891,7 @@ type CreateWebhookRequest struct {
 	Format      string `json:"format,omitzero"`   // Default: slack or discord for their URLs, otherwise standard.
 	Name        string `json:"name"`
 	Severity    string `json:"severity,omitzero"`     // Send only alerts of at least this severity.
-	SkipCleared bool   `json:"skip_cleared,omitzero"` // Send nothing when an alarm clears.
+	SkipCleared bool   `json:"skip_cleared,omitzero"` // Send nothing when an alarm or another condition ends.
 	URL         string `json:"url"`                   // https:// only, on the public internet.
 }
 
@@ -2623,6 +2623,21 @@ type MQTTSubscription struct {
 	RetainAsPublished bool   `json:"retain_as_published"`
 }
 
+// MailServer is as the API has it.
+type MailServer struct {
+	CA       string `json:"ca,omitzero"`
+	From     string `json:"from,omitzero"`
+	InFile   bool   `json:"in_file"` // The server's configuration sets it, so it cannot be changed here.
+	Server   string `json:"server"`  // host:port; empty if none is set up.
+	TLS      string `json:"tls,omitzero"`
+	Username string `json:"username,omitzero"`
+}
+
+// MailTest is as the API has it.
+type MailTest struct {
+	Recipient string `json:"recipient"`
+}
+
 // Managed is as the API has it.
 type Managed struct {
 	Active   time.Time `json:"active"`           // When it last reported, accurate to an hour.
@@ -2996,6 +3011,16 @@ type NewLock struct {
 	Kind    string    `json:"kind"`             // What the target is.
 	Reason  string    `json:"reason"`           // Shown to the locked-out client after it has authenticated.
 	Target  string    `json:"target"`           // principal: device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID. type: a device type. address: an IP address or a range (CIDR). authority: the authority key identifier of a certificate authority. client: an MQTT client identifier. key: the SHA-256 of the public key in a device's certificate.
+}
+
+// NewMailServer is as the API has it.
+type NewMailServer struct {
+	CA       string `json:"ca,omitzero"`       // The CAs to trust instead of the system's, in PEM form.
+	From     string `json:"from"`              // The sender's address, which may have a name.
+	Password string `json:"password,omitzero"` // If it is left out, the stored one stays, unless server, username or ca changes.
+	Server   string `json:"server"`            // A host, with an optional port.
+	TLS      string `json:"tls,omitzero"`      // By default implicit on port 465, and starttls on others.
+	Username string `json:"username,omitzero"`
 }
 
 // NewOrg is as the API has it.
@@ -4297,7 +4322,7 @@ type UpdateWebhookRequest struct {
 	Format      *string `json:"format,omitzero"`
 	Name        *string `json:"name,omitzero"`
 	Severity    *string `json:"severity,omitzero"`
-	SkipCleared *bool   `json:"skip_cleared,omitzero"` // Send nothing when an alarm clears.
+	SkipCleared *bool   `json:"skip_cleared,omitzero"` // Send nothing when an alarm or another condition ends.
 	URL         *string `json:"url,omitzero"`
 }
 
@@ -4361,7 +4386,7 @@ type Webhook struct {
 	Name        string    `json:"name"`
 	Secret      string    `json:"secret,omitzero"`       // The signing secret (Standard Webhooks). Returned only when it is created or replaced.
 	Severity    string    `json:"severity"`              // Less severe alerts are not sent.
-	SkipCleared bool      `json:"skip_cleared,omitzero"` // It is not told when an alarm clears.
+	SkipCleared bool      `json:"skip_cleared,omitzero"` // It is not told when an alarm or another condition ends.
 	URL         string    `json:"url"`                   // Only the host, because the rest is a secret.
 	URLHidden   bool      `json:"url_hidden,omitzero"`   // The address has a path or a query, which url leaves out.
 	Withheld    string    `json:"withheld,omitzero"`     // Space-separated permissions that whoever set the URL lacks. Alerts leave out the details that need them.

@@ -57,7 +57,7 @@ func (s *Service) CreateNotice(ctx context.Context, a iam.Actor, text string, un
 	if !n.Until.After(n.Created) || n.Until.After(n.Created.AddDate(0, 0, maxNoticeDays)) {
 		bad.Add(errs.E(errs.Invalid, "until must be in the future, and at most %d days from now", maxNoticeDays))
 	}
-	if mail && s.Post == nil {
+	if mail && !s.Post.Ready() {
 		bad.Add(errs.E(errs.Invalid, "mail cannot be sent, because the server has no mail server; set one up, or give notice without mail"))
 	}
 	if err := bad.Err(); err != nil {

@@ -77,7 +77,7 @@ func (s *Service) announce(ctx context.Context, a iam.Actor, x Incident, kind, t
 		for _, org := range orgs {
 			news := alert.Alert{Org: org, Rule: "incident.update", Subject: "incident:" + x.ID,
 				Summary: fmt.Sprintf("%s (%s): %s – Status page: %s", x.Title, about, safetext.JoinLines(text), x.StatusPage)}
-			err := s.raise(ctx, tx, news)
+			err := s.Alerts.Replace(ctx, tx, news)
 			if err == nil && kind == "close" {
 				err = s.Alerts.Follow(ctx, tx, news, alert.Resolved)
 			}
@@ -90,14 +90,6 @@ func (s *Service) announce(ctx context.Context, a iam.Actor, x Incident, kind, t
 		}
 		return also(tx)
 	})
-}
-
-// raise replaces the previous alert of the same kind, which would otherwise swallow this one.
-func (s *Service) raise(ctx context.Context, tx *store.Tx, a alert.Alert) error {
-	if err := s.Alerts.Follow(ctx, tx, a, alert.Resolved); err != nil {
-		return err
-	}
-	return s.Alerts.Follow(ctx, tx, a, alert.Open)
 }
 
 func reminder(x Incident) alert.Alert {
@@ -121,12 +113,12 @@ func (s *Service) remind(ctx context.Context) error {
 			}
 			if x.Org == "" { // the installation has no alerts
 				s.Log.Warn("an incident is waiting for an update", "incident", x.ID)
-			} else if err := s.raise(ctx, tx, reminder(x)); err != nil {
+			} else if err := s.Alerts.Replace(ctx, tx, reminder(x)); err != nil {
 				return err
 			}
 			person := strings.TrimPrefix(x.Lead, "person:")
 			to, found, err := records.MemberEmail(ctx, tx, x.Org, person)
-			if err != nil || s.Post == nil || !found {
+			if err != nil || !s.Post.Ready() || !found {
 				return err
 			}
 			_, err = s.Post.Queue(ctx, tx, mailqueue.Letter{

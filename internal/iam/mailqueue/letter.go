@@ -94,6 +94,9 @@ func New(c Config) *Post {
 	return p
 }
 
+// Ready reports whether there is a mail server now. A nil Post has none.
+func (p *Post) Ready() bool { return p != nil && p.Mail.Ready() }
+
 const sealPurpose = "letter/1 "
 
 // Queue stores a letter with the change that tx makes, and returns its id.

@@ -9,7 +9,6 @@ var Resources = []resource.Resource{{
 	Name:    "e-mail",
 	Subject: "e-mail",
 	Routes:  "/letters",
-	Actions: "mail.test",
 	Tables:  resource.Tables{Org: "letter"},
 	PersonRows: []resource.PersonRows{
 		{Table: "letter", Where: `person = $1`, Export: "id kind address state created_at ended_at",

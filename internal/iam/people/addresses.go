@@ -72,7 +72,7 @@ func (r *Service) SetMe(ctx context.Context, a iam.Actor, c PersonChange) (recor
 			return records.Person{}, err
 		}
 	}
-	asks := r.core.Post != nil && email != "" && (moves || !was.Confirmed)
+	asks := r.core.Post.Ready() && email != "" && (moves || !was.Confirmed)
 	if asks {
 		if d := r.tries.take(r.core.Now(), try{"address of " + was.ID, addressEvery, addressBurst}, try{"code to " + email, toAddressEvery, toAddressBurst}); d > 0 {
 			return records.Person{}, tooMany(d)

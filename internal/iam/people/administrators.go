@@ -192,7 +192,7 @@ func (r *Service) keepAdministrator(ctx context.Context, tx *store.Tx, leaving s
 
 // tellAdministrators sends each administrator an e-mail, so that no change among them goes unnoticed.
 func (r *Service) tellAdministrators(ctx context.Context, tx *store.Tx, subject string) error {
-	if r.core.Post == nil {
+	if !r.core.Post.Ready() {
 		return nil
 	}
 	all, err := readAdministrators(ctx, tx)

@@ -22,7 +22,7 @@ var errBadDisown = errs.E(errs.Unauthenticated, "the link is wrong, was used or 
 // theirs again; if a first second factor was added, it is gone, since it would keep
 // them out.
 func (r *Service) Disown(ctx context.Context, link secret.String, address string) error {
-	if r.core.Post == nil {
+	if !r.core.Post.Ready() {
 		return errNoMail
 	}
 	from := try{"disown from " + network(address), sourceEvery, sourceBurst}

@@ -37,7 +37,7 @@ const (
 // person's who has confirmed it. Here it only stores that somebody asked: what is
 // answered, and how long that takes, is the same for everybody.
 func (r *Service) ForgotPassword(ctx context.Context, email, address string) error {
-	if r.core.Post == nil {
+	if !r.core.Post.Ready() {
 		return errNoMail
 	}
 	email, err := normalEmail(email)
@@ -73,7 +73,12 @@ func (r *Service) ForgotPassword(ctx context.Context, email, address string) err
 // does not begin at once: whoever asks twice could measure how much there was to do.
 func (r *Service) AnswerForgotten(ctx context.Context) {
 	background.Run(ctx, r.core.Log, background.Job{
-		Do:      func(ctx context.Context) error { return AnswerAsks(ctx, r) },
+		Do: func(ctx context.Context) error {
+			if !r.SendsMail() {
+				return nil
+			}
+			return AnswerAsks(ctx, r)
+		},
 		Every:   asksLook,
 		Failure: "cannot create password reset links; retrying",
 	})

@@ -164,7 +164,7 @@ func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life ti
 
 // mayMail bounds how many invitations are sent.
 func (r *Service) mayMail(i Invitation) error {
-	if r.core.Post == nil {
+	if !r.core.Post.Ready() {
 		return errNoMail
 	}
 	if d := r.tries.take(r.core.Now(), try{"invitations of " + string(i.Org), mailedEvery, mailedBurst},
@@ -383,7 +383,7 @@ func (r *Service) enterAddress(ctx context.Context, tx *store.Tx, person string,
 		}
 		return nil
 	}
-	if r.core.Post != nil { // whoever has the code can have it from anywhere
+	if r.core.Post.Ready() { // whoever has the code can have it from anywhere
 		return r.askAddress(ctx, tx, person, m.InvitedEmail)
 	}
 	_, taken, err := records.PersonByEmail(ctx, tx, m.InvitedEmail)

@@ -42,10 +42,10 @@ const (
 )
 
 // errNoMail says that there is no mail server.
-var errNoMail = errs.E(errs.NotFound, "this server sends no e-mail; its operator can set that up (alerts.mail)")
+var errNoMail = errs.E(errs.NotFound, "this server sends no e-mail; its administrator can set up a mail server")
 
 // SendsMail reports whether people get e-mail.
-func (r *Service) SendsMail() bool { return r.core.Post != nil }
+func (r *Service) SendsMail() bool { return r.core.Post.Ready() }
 
 // typedLength is how many letters a code has that is read in an e-mail and typed: 40
 // bits, and it is guessed a few times an hour.
@@ -121,7 +121,7 @@ func Tell(ctx context.Context, r *Service, tx *store.Tx, p records.Person, a iam
 	if to == "" && p.Confirmed {
 		to = p.Email
 	}
-	if r.core.Post == nil || to == "" {
+	if !r.core.Post.Ready() || to == "" {
 		return nil
 	}
 	link, err := r.newMailed(ctx, tx, mailedDisown, mailedCode{person: p.ID, address: to, factor: n.factor, restores: n.moved != ""}, disownLife)
@@ -144,7 +144,7 @@ func Tell(ctx context.Context, r *Service, tx *store.Tx, p records.Person, a iam
 
 // tellMe is tell for a, a person who does something to their own account.
 func (r *Service) tellMe(ctx context.Context, tx *store.Tx, a iam.Actor, n Notice) error {
-	if r.core.Post == nil || a.Principal.Kind != auth.Person {
+	if !r.core.Post.Ready() || a.Principal.Kind != auth.Person {
 		return nil
 	}
 	p, err := records.ReadPerson(ctx, tx, a.Principal.ID)

@@ -246,7 +246,11 @@ func TestForgottenTellsNothing(t *testing.T) {
 // signInWithout signs the administrator in, and has nobody send letters.
 func signInWithout(t *testing.T, w *iamtest.World) iam.Actor {
 	t.Helper()
-	w.Core().Post = mailqueue.New(mailqueue.Config{DB: w.File, Ring: w.Ring, Log: w.Core().Log, Now: w.Clock.Now})
+	unused, err := mail.New(mail.Config{Server: "mail.invalid:587", From: "keepmq@example.org"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Core().Post = mailqueue.New(mailqueue.Config{DB: w.File, Ring: w.Ring, Mail: unused, Log: w.Core().Log, Now: w.Clock.Now})
 	_, a := w.SignIn(t, w.Bootstrapped(t).ConsoleCode)
 	return a
 }

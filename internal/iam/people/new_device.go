@@ -20,7 +20,7 @@ var ErrMailedCode = errs.E(errs.Unauthenticated, "this network or program is new
 // signed in before. Otherwise it takes the code that is sent by e-mail; refused says
 // so. It applies to who has confirmed an address and has no second factor.
 func (r *Service) confirmDevice(ctx context.Context, tx *store.Tx, p records.Person, a iam.Actor, code secret.String, userAgent string, e *iam.Effect) (refused, err error) {
-	if r.core.Post == nil {
+	if !r.core.Post.Ready() {
 		return nil, nil
 	}
 	if !p.Confirmed {

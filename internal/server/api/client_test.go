@@ -108,7 +108,7 @@ func camel(s string) string {
 	var all strings.Builder
 	for _, w := range strings.FieldsFunc(s, func(c rune) bool { return c == '-' || c == '_' || c == '.' || c == ' ' }) {
 		switch w {
-		case "id", "aws", "ca", "url", "qos", "ip", "jwks", "csr", "sha256":
+		case "id", "aws", "ca", "url", "qos", "ip", "jwks", "csr", "sha256", "tls":
 			all.WriteString(strings.ToUpper(w))
 		default:
 			all.WriteString(strings.ToUpper(w[:1]) + w[1:])

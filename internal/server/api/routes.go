@@ -56,6 +56,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.historyRoutes(r)
 	s.incidentRoutes(r)
 	s.noticeRoutes(r)
+	s.mailServerRoutes(r)
 	s.issuerRoutes(r)
 	s.letterRoutes(r)
 	s.limitRoutes(r)

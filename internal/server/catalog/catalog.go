@@ -43,6 +43,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/notify/mailserver"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -116,6 +117,7 @@ var Resources = slices.Concat(
 	audit.Resources,
 	sealed.Resources,
 	mailqueue.Resources,
+	mailserver.Resources,
 	backup.Resources,
 	ca.Resources,
 	caremote.Resources,

@@ -155,7 +155,9 @@ func checkConfig(ctx context.Context, e *env, c config.Config) error {
 		fmt.Fprintln(e.out, "The database can be reached and used.")
 	}
 	if c.Alerts.Mail.Server == "" {
-		fmt.Fprintln(e.out, "No mail server is set up (alerts.mail): people get no e-mail. Invitations are handed over by hand, and anyone who forgets a password needs a new invitation; the first administrator gets in with: keepmq serve --rescue")
+		fmt.Fprintln(e.out, "No mail server is set up here (alerts.mail). Unless one is set up in the console, people get no e-mail: "+
+			"invitations are handed over by hand, and anyone who forgets a password needs a new invitation; "+
+			"the first administrator gets in with: keepmq serve --rescue")
 	}
 	if c.CA.PKCS11.Token != "" {
 		fmt.Fprintln(e.out, "The token of the certificate authority can be used.")

@@ -12,8 +12,9 @@ import (
 )
 
 func serverCommand(e *env) *cobra.Command {
-	return group("server", "The server's administrators, certificates, host names and notices", serverCertificates(e), serverRenewals(e), serverName(e, true), serverName(e, false),
-		serverDefaultOrg(e), serverAdmin(e), serverNotice(e), serverRefusals(e))
+	return group("server", "The server's administrators, certificates, host names, e-mail and notices",
+		serverCertificates(e), serverRenewals(e), serverName(e, true), serverName(e, false),
+		serverDefaultOrg(e), serverAdmin(e), serverNotice(e), serverMail(e), serverRefusals(e))
 }
 
 func serverCertificates(e *env) *cobra.Command {

@@ -18,7 +18,7 @@ type Alerts struct {
 	WebhookCA string `yaml:"webhook_ca"`
 }
 
-// Mail configures the SMTP server. Without one, no e-mail is sent.
+// Mail configures the SMTP server. Without one here, an administrator can set one up in the console.
 type Mail struct {
 	// Server is the SMTP server's host:port.
 	Server string `yaml:"server"`
@@ -55,9 +55,6 @@ func (a Alerts) validate(fail func(format string, args ...any)) {
 		fail("alerts.mail.tls: %q is neither starttls nor implicit", a.Mail.TLS)
 	}
 	if a.Mail.Server == "" {
-		if len(a.Recipients) > 0 {
-			fail("alerts.recipients: needs alerts.mail.server")
-		}
 		return
 	}
 	if host, port, err := net.SplitHostPort(a.Mail.Server); err != nil || host == "" || port == "" {

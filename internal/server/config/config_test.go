@@ -180,7 +180,6 @@ func FuzzParse(f *testing.F) {
 
 func TestAlerts(t *testing.T) {
 	for text, want := range map[string]string{
-		"alerts: {recipients: [ops@example.com]}":                               "needs alerts.mail.server",
 		"alerts: {recipients: ['Ops <ops@example.com>']}":                       "not an e-mail address",
 		"routes: {sockets: [folder]}":                                           "routes.sockets",
 		"routes: {allow: [10.0.0.1]}":                                           "routes.allow",

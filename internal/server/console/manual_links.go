@@ -87,6 +87,7 @@ var manualSections = map[string]string{
 	"/cluster": "guides/cluster.md",
 
 	"/server/admins":       "guides/server.md#administrators",
+	"/server/mail":         "guides/server.md#e-mail",
 	"/server/notices":      "guides/incidents.md#give-notice-to-all-organisations",
 	"/server/keys":         "guides/keys.md",
 	"/settings/partitions": "guides/partitions.md",

@@ -48,6 +48,8 @@ func (s *server) routes() http.Handler {
 	mux.Handle("GET /incidents/{id}", s.person(s.incidentPage))
 	mux.Handle("POST /incidents/{id}", s.person(s.incidentPage))
 	mux.Handle("GET /incidents/{id}/report", s.person(s.incidentReport))
+	mux.Handle("GET /server/mail", s.person(shows(s.showMailServer)))
+	mux.Handle("POST /server/mail", s.person(s.submitMailServer))
 	mux.Handle("GET /server/notices", s.person(shows(s.showNotices)))
 	mux.Handle("POST /server/notices", s.person(s.submitNotice))
 	mux.Handle("GET /status/{id}/{proof}", s.page(s.incidentStatus))

@@ -18,13 +18,11 @@ import (
 type settingsPage struct {
 	frame
 	said
-	Colour   string // of its brand; "": the default
-	Look     look
-	Name     input
-	Mail     bool     // the server sends e-mail
-	Admin    bool     // of the installation
-	Letters  int      // the latest e-mails of the server
-	Problems []string // with them
+	Colour string // of its brand; "": the default
+	Look   look
+	Name   input
+	Mail   bool // the server sends e-mail
+	Admin  bool // of the installation
 }
 
 // ofOrg is the frame of a page that is about one organisation. Of a form that is too large
@@ -63,35 +61,20 @@ func (s *server) showSettings(w http.ResponseWriter, r *http.Request, actor iam.
 	if p.Look, err = s.lookOf(ctx, p.Org.ID); err != nil {
 		return err
 	}
-	if p.Admin = actor.Admin; p.Admin && p.Mail {
-		letters, err := s.registry.People.Letters(ctx, actor, "", "", 20)
-		if err != nil {
-			return err
-		}
-		p.Letters = len(letters)
-		for _, l := range letters {
-			if l.Error != "" {
-				p.Problems = append(p.Problems, l.To+": "+l.Error)
-			}
-		}
-	}
+	p.Admin = actor.Admin
 	return s.render(w, r, p.status(), "settings.html", p)
 }
 
-// changeSettings gives an organisation another name, or sends an administrator a test.
+// changeSettings gives an organisation another name.
 func (s *server) changeSettings(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
-	done, name := "saved", strings.TrimSpace(r.PostFormValue("name"))
-	switch {
-	case r.PostFormValue("do") == "mail":
-		done = "sent"
-		_, err = s.registry.People.TryMail(r.Context(), actor)
-	case name == "":
+	name := posted(r, "name")
+	if name == "" {
 		err = errs.E(errs.Invalid, "the name must have 1 to 100 characters")
-	default:
+	} else {
 		_, err = s.registry.Orgs.UpdateOrg(r.Context(), actor, records.Org{ID: f.Org.ID, Name: name})
 	}
 	if err == nil {
-		return leadTo(w, r, "/settings", f.Org.ID, done)
+		return leadTo(w, r, "/settings", f.Org.ID, "saved")
 	}
 	var what said
 	if err := what.refused(err); err != nil {

@@ -23,7 +23,6 @@ func TestSettings(t *testing.T) {
 	}
 	name(" ").is(t, 422).says(t, "1 to 100 characters")
 	name(strings.Repeat("x", 101)).is(t, 422)
-	f.post(t, "/settings", url.Values{"org": {org}, "do": {"mail"}}).is(t, 422).says(t, "This server sends no e-mail")
 	name("Boilers <b>").is(t, http.StatusSeeOther)
 	f.do(t, "GET", "/settings?org="+org).is(t, 200).says(t, "Boilers &lt;b&gt;")
 	name(strings.Repeat("x", 20<<10)).is(t, 400).says(t, "use the command line")

@@ -1,10 +1,13 @@
 package node
 
 import (
+	"context"
 	"crypto/x509"
 	"fmt"
 	"net/netip"
+	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
@@ -13,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/notify/mailserver"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/server/config"
 )
@@ -29,9 +33,7 @@ func (n *Node) openAlerts() error {
 		return err
 	}
 	a := alert.Config{DB: n.db, Ring: n.ring, Access: n.registry.Access, Certificates: n.registry.Certificates, Members: n.registry.Members, People: n.registry.People, Webhooks: webhook.New(guard, roots), Recipients: c.Recipients, Server: n.URL, Log: n.log}
-	if n.post != nil {
-		a.Mail = n.post.Mail
-	}
+	a.Mail = n.post.Mail
 	n.alerts = alert.New(a)
 	n.limitLog.Watch(func(e quota.Event) {
 		n.alerts.Note(alert.Fact{Kind: alert.LimitReached, Org: auth.OrgID(e.Org), Who: "limit:" + e.Limit.String(), Client: e.Client})
@@ -41,18 +43,38 @@ func (n *Node) openAlerts() error {
 	return nil
 }
 
-// openPost builds what sends e-mails, if there is a mail server.
-func (n *Node) openPost() error {
-	m := n.config.Alerts.Mail
-	if m.Server == "" {
-		n.log.Info("no mail server is set up (alerts.mail): people get no e-mail")
-		return nil
-	}
-	sender, err := newMailSender(m)
-	if err != nil {
-		return err
+// resolveAlerts resolves the alerts about routes, queues and histories that have recovered, until ctx ends.
+func (n *Node) resolveAlerts(ctx context.Context) {
+	const failure = "cannot check whether alerts have ended; retrying"
+	routes := func(ctx context.Context) error { return n.services.Deliveries.ResolveAlerts(ctx, n.alerts) }
+	background.Run(ctx, n.log,
+		background.Job{Do: routes, Every: 10 * time.Second, Failure: failure},
+		background.Job{Do: n.queues.ResolveDrained, Every: time.Minute, Failure: failure},
+		background.Job{Do: n.history.ResolveAlerts, Every: time.Minute, Failure: failure})
+}
+
+// openPost builds what sends e-mails. Unless the configuration names a mail server, loadMailServer gives it the stored one.
+func (n *Node) openPost() (err error) {
+	sender := new(mail.Sender)
+	if m := n.config.Alerts.Mail; m.Server != "" {
+		sender, err = newMailSender(m)
+		if err != nil {
+			return err
+		}
 	}
 	n.post = mailqueue.New(mailqueue.Config{DB: n.db, Ring: n.ring, Mail: sender, Server: n.URL, Log: n.log})
+	return nil
+}
+
+// loadMailServer has e-mail go through the mail server that an administrator has set up, unless the configuration names one.
+func (n *Node) loadMailServer(ctx context.Context) error {
+	n.mailServer = mailserver.New(mailserver.Config{DB: n.db, Ring: n.ring, People: n.registry.People, Sender: n.post.Mail, Log: n.log})
+	if err := n.mailServer.Load(ctx); err != nil {
+		return err
+	}
+	if !n.post.Ready() {
+		n.log.Info("no mail server is set up (alerts.mail, or in the console): people get no e-mail")
+	}
 	return nil
 }
 

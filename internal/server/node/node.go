@@ -46,6 +46,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/notify/mailserver"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/ota/deviceapi"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -115,10 +116,13 @@ type Node struct {
 	queues    *queueadmin.Service
 	backups   *backup.Service
 	activity  *accesslog.Log
-	post      *mailqueue.Post // nil: this server sends no e-mail
-	limitLog  *quota.Log
-	https     *http.Server
-	budget    *inflight.Budget
+	post      *mailqueue.Post
+
+	mailServer *mailserver.Service
+
+	limitLog *quota.Log
+	https    *http.Server
+	budget   *inflight.Budget
 
 	blobs    *blob.Store
 	services services.Set
@@ -294,6 +298,9 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	c.RightsLog = n.openRightsLog(ctx)
 	n.registry = registry.New(c)
 	n.ca.WhenFallen(n.registry.Verifier.VerifyAgain)
+	if err := n.loadMailServer(ctx); err != nil {
+		return err
+	}
 	return n.openAlerts()
 }
 
@@ -461,10 +468,9 @@ func (n *Node) Run(ctx context.Context) error {
 	part("unusual activity", func() error { n.alerts.Watch(ctx, n.broker.Traffic); return nil })
 	part("ending certificates", func() error { n.alerts.WatchCertificates(ctx); return nil })
 	part("alerts", func() error { n.alerts.Run(ctx); return nil })
-	if n.post != nil {
-		part("letters", func() error { n.post.Run(ctx); return nil })
-		part("lost passwords", func() error { n.registry.People.AnswerForgotten(ctx); return nil })
-	}
+	part("ended alerts", func() error { n.resolveAlerts(ctx); return nil })
+	part("letters", func() error { n.post.Run(ctx); return nil })
+	part("lost passwords", func() error { n.registry.People.AnswerForgotten(ctx); return nil })
 	part("data folder", func() error { n.tendFolder(ctx); return nil })
 	part("backups", func() error { n.backups.Run(ctx); return nil })
 	part("queue warnings", func() error { n.queues.Warn(ctx); return nil })

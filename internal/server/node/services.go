@@ -38,6 +38,7 @@ func (n *Node) openServices() error {
 		Blobs:        n.blobs,
 		Backups:      n.backups,
 		Post:         n.post,
+		MailServer:   n.mailServer,
 		Log:          n.log,
 		Stop:         n.stopping,
 		Engine:       n.engine,

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/device/command"
@@ -30,6 +31,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/notify/mailserver"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
@@ -71,6 +73,7 @@ type Set struct {
 	Exports    *transfer.Exporter   // whole organisations as zip files
 
 	Configuration *orgconfig.Service    // organisations' settings as YAML files
+	MailServer    *mailserver.Service   // the settings for sending e-mail
 	Partitioning  *partitioning.Service // divides organisations among message groups
 
 	Downlink *downlink.Dispatcher // sends devices what waits for them
@@ -99,9 +102,12 @@ type Config struct {
 	Alarms   *alarm.Service
 	Blobs    *blob.Store
 	Backups  incident.Backups
-	Post     *mailqueue.Post // nil: this server sends no e-mail
+	Post     *mailqueue.Post
 	Log      *slog.Logger
 	Stop     <-chan struct{} // closed when the server is about to stop
+
+	// MailServer is built ahead of the others, because a start may raise alerts. nil: one whose settings nothing uses.
+	MailServer *mailserver.Service
 
 	Engine  engine.Managed
 	Cluster partitioning.Cluster // nil: there is none
@@ -190,6 +196,10 @@ func New(c Config) Set {
 		ExpectedGrant: c.Registry.Verifier.ExpectedGrant,
 	})
 	s.Keys = newKeys(c)
+	s.MailServer = c.MailServer
+	if s.MailServer == nil {
+		s.MailServer = mailserver.New(mailserver.Config{DB: c.DB, Ring: c.Ring, People: c.Registry.People, Sender: new(mail.Sender), Log: c.Log})
+	}
 	s.Partitioning = partitioning.New(c.Registry.Orgs, c.Registry.Access, c.Engine, c.Cluster, c.Log)
 	s.Brands = &branding.Service{DB: c.DB, Access: c.Registry.Access}
 	s.Exports = newExports(c)
@@ -239,6 +249,7 @@ func newIncidents(c Config, s Set) *incident.Service {
 	incidents.AddWays(s.Dashboards.Ways())
 	incidents.AddWays(s.Rollouts.Ways())
 	incidents.AddWays(s.Routes.Ways())
+	incidents.AddWays(s.MailServer.Ways())
 	incidents.AddWays(c.Manage.Ways())
 	return incidents
 }

@@ -1,0 +1,80 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/client"
+)
+
+func serverMail(e *env) *cobra.Command {
+	return group("mail", "The mail server through which e-mail is sent", serverMailShow(e), serverMailSet(e), serverMailTest(e), serverMailDelete(e))
+}
+
+func (e *env) printMailServer(x client.MailServer) error {
+	if x.Server == "" {
+		return e.done("No mail server is set up. To set one up: keepmq server mail set")
+	}
+	if x.InFile {
+		e.note("these settings come from alerts.mail in the server's configuration")
+	}
+	return e.facts("Server", x.Server, "TLS", x.TLS, "User name", cmp.Or(x.Username, "none"), "From", x.From)
+}
+
+func serverMailShow(e *env) *cobra.Command {
+	c := newCommand("show", "Show the mail server's settings", args(0, 0))
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		return answerOf(r.api().GetMailServer(ctx)).print(e, e.printMailServer)
+	})
+}
+
+func serverMailSet(e *env) *cobra.Command {
+	var in client.NewMailServer
+	var authority string
+	var stdin bool
+	c := newCommand("set HOST[:PORT] --from ADDRESS", "Set up the mail server, in place of all earlier settings", args(1, 1))
+	c.Example = "  keepmq server mail set smtp.example.com --from keepmq@example.com --username keepmq"
+	c.Flags().StringVar(&in.From, "from", "", "the sender's address, which may have a name")
+	c.Flags().StringVar(&in.TLS, "tls", "", "starttls or implicit (default: implicit on port 465, starttls on others)")
+	c.Flags().StringVar(&in.Username, "username", "", "the account at the mail server, whose password is asked for")
+	c.Flags().BoolVar(&stdin, "password-stdin", false, "read the account's password from standard input")
+	c.Flags().StringVar(&authority, "authority", "", "a PEM file with the CAs to trust instead of the system's")
+	return e.withServer(c, func(ctx context.Context, r *remote, a []string) (err error) {
+		in.Server = a[0]
+		if authority != "" {
+			if in.CA, err = readPEM(authority); err != nil {
+				return err
+			}
+		}
+		if in.Username != "" || stdin {
+			password, err := e.secret(stdin, "KEEPMQ_MAIL_PASSWORD", "password at the mail server")
+			if err != nil {
+				return err
+			}
+			in.Password = password.Reveal()
+		}
+		return answerOf(r.api().SetMailServer(ctx, in)).print(e, e.printMailServer)
+	})
+}
+
+func serverMailTest(e *env) *cobra.Command {
+	c := newCommand("test ADDRESS", "Send a test e-mail, and say why if that fails", args(1, 1))
+	return e.withServer(c, func(ctx context.Context, r *remote, a []string) error {
+		if err := r.api().TestMailServer(ctx, client.MailTest{Recipient: a[0]}); err != nil {
+			return err
+		}
+		return e.done("The mail server has taken the test. Look for it at %s.", a[0])
+	})
+}
+
+func serverMailDelete(e *env) *cobra.Command {
+	c := newCommand("delete", "Remove the mail server, so that nobody gets e-mail", args(0, 0))
+	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
+		if err := r.api().DeleteMailServer(ctx); err != nil {
+			return err
+		}
+		return e.done("Deleted the mail server's settings.")
+	})
+}

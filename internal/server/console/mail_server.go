@@ -1,0 +1,115 @@
+package console
+
+import (
+	"net/http"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/mailserver"
+)
+
+// A mailServerPage lets an administrator set up and test the mail server.
+type mailServerPage struct {
+	frame
+	said
+	Mail     mailserver.Status
+	Form     []input
+	Problems []string // with the latest e-mails
+	// InPlace says that htmx takes only the result of a test from the page, so that a typed password stays in its field.
+	InPlace bool
+}
+
+func (s *server) showMailServer(w http.ResponseWriter, r *http.Request, actor iam.Actor, p mailServerPage) (err error) {
+	if p.Mail, err = s.MailServer.Status(r.Context(), actor); err != nil {
+		return err
+	}
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	me, err := s.registry.People.Person(r.Context(), actor, actor.Principal.ID)
+	if err != nil {
+		return err
+	}
+	if !p.Mail.InFile {
+		p.Form = mailServerFields(p.Mail.Settings)
+	}
+	p.Form = append(p.Form, input{Name: "recipient", Label: "Recipient of a test", Value: me.Email, Max: 254, Optional: !p.Mail.InFile})
+	p.Form = refill(r, p.Form...)
+	letters, err := s.registry.People.Letters(r.Context(), actor, "", "", 20)
+	if err != nil {
+		return err
+	}
+	for _, l := range letters {
+		if l.Error != "" {
+			p.Problems = append(p.Problems, l.To+": "+l.Error)
+		}
+	}
+	status := p.status()
+	if p.InPlace {
+		status = http.StatusOK // htmx shows no other
+	}
+	return s.render(w, r, status, "mail_server.html", p)
+}
+
+func mailServerFields(x mailserver.Settings) []input {
+	password := input{Name: "password", Label: "Password", Type: "password", Max: 4096, Optional: true}
+	if x.Username != "" {
+		password.Hint = "Leave it empty to keep the stored one. Another server, user name or CA needs it again."
+	}
+	if x.TLS == x.UsualTLS() {
+		x.TLS = "" // so that it follows a change of the port
+	}
+	ways := []choice{{"", "As is usual on the port"}, {mailserver.StartTLS, "STARTTLS (port 587)"}, {mailserver.Implicit, "Implicit TLS, or SSL (port 465)"}}
+	return []input{
+		{Name: "server", Label: "Server", Value: x.Server, Max: 260, Example: "smtp.example.com:587"},
+		{Name: "tls", Label: "Encryption", Value: x.TLS, Choices: ways},
+		{Name: "username", Label: "User name", Value: x.Username, Max: 254, Optional: true},
+		password,
+		{Name: "from", Label: "Sender", Value: x.From, Max: 400, Example: "keepmq@example.com"},
+		{Name: "ca", Label: "CA certificate", Value: x.CA, Type: "area", Rows: 2, Max: 32768, Optional: true,
+			Hint: "Only if the mail server's certificate is from your own CA."},
+	}
+}
+
+func postedMailServer(r *http.Request) (_ mailserver.Settings, password secret.String) {
+	x := mailserver.Settings{Server: posted(r, "server"), TLS: posted(r, "tls"), Username: posted(r, "username"), From: posted(r, "from"), CA: posted(r, "ca")}
+	return x, secret.New(r.PostFormValue("password"))
+}
+
+func (s *server) submitMailServer(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
+	outcome := "saved"
+	switch posted(r, "do") {
+	case "test":
+		return s.testMailServer(w, r, actor)
+	case "delete":
+		outcome = "deleted"
+		err = s.MailServer.Delete(r.Context(), actor)
+	default:
+		settings, password := postedMailServer(r)
+		err = s.MailServer.Set(r.Context(), actor, settings, password)
+	}
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showMailServer, mailServerPage{})
+	}
+	return leadTo(w, r, "/server/mail", auth.OrgID(posted(r, "org")), outcome)
+}
+
+// testMailServer tests the settings in the form or, if it has none, those in use.
+func (s *server) testMailServer(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
+	to := posted(r, "recipient")
+	success := "The mail server has taken the test. Look for it at " + to + "."
+	if r.PostForm.Has("server") {
+		settings, password := postedMailServer(r)
+		err = s.MailServer.Try(r.Context(), actor, settings, password, to)
+		success += " A test does not save the settings."
+	} else {
+		err = s.MailServer.Test(r.Context(), actor, to)
+	}
+	p := mailServerPage{InPlace: r.Header.Get("HX-Request") != ""}
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showMailServer, p)
+	}
+	p.Done = success
+	return s.showMailServer(w, r, actor, p)
+}
