@@ -58,7 +58,7 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		if p.Rules, err = s.alarms.Rules(ctx, actor, p.Org.ID); err != nil {
 			return err
 		}
-		if p.ruleForm, err = s.ruleForm(r, actor, p.frame, alarm.Rule{}); err != nil {
+		if p.ruleForm, err = s.ruleForm(r, actor, p.frame, linkedRule(r.URL.Query())); err != nil {
 			return err
 		}
 	}
@@ -94,11 +94,13 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 		}
 	case "acknowledge-all":
 		return s.acknowledgeAlarms(w, r, actor, org.ID)
+	case "preview":
+		return s.previewRule(w, r, actor)
 	case "delete":
 		back, err = pageOf("/alarms", org.ID, "done", "deleted"), s.alarms.Delete(ctx, actor, org.ID, r.PostFormValue("rule"))
 	default:
 		var rule alarm.Rule
-		if rule, err = postedRule(r); err == nil {
+		if rule, err = s.postedRule(r, actor, org.ID); err == nil {
 			rule, err = s.alarms.Create(ctx, actor, org.ID, rule)
 		}
 		back = afterSaving(org.ID, rule)

@@ -26,7 +26,7 @@ await look("history");
 await page.goto(new URL("/alarms", params.console).href);
 for (const [name, value] of Object.entries({ name: "Offline", channel: "celcius", silent: "1s" })) await page.locator(`.rule-form [name=${name}]`).fill(value);
 await Promise.all([page.waitForNavigation(), page.getByRole("button", { name: "Create rule" }).click()]);
-await page.getByText('did you mean "celsius"?').waitFor();
+await page.locator("#rule-warning").getByText('did you mean "celsius"?').waitFor();
 await look("alarm-rule");
 await page.locator(".rule-form [name=channel]").fill("celsius");
 await page.locator(".rule-form [name=device]").fill("sensor-1");

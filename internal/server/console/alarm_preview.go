@@ -1,0 +1,101 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+)
+
+// maxToldNames is how many recipients a preview names.
+const maxToldNames = 8
+
+// A rulePreview says what to expect of the rule in a form.
+type rulePreview struct {
+	Alarms string // how often it would have fired, or why that is not known
+	Told   string // "": nobody
+}
+
+// ruleAudience returns a ruleForm that knows only who is told of alarms.
+func (s *server) ruleAudience(ctx context.Context, actor iam.Actor, f frame) (x ruleForm, err error) {
+	x.SendsMail = s.registry.People.SendsMail()
+	if s.alerts != nil && f.MayForAll("alert:read") {
+		x.Audience, err = s.alerts.Audience(ctx, actor, f.Org.ID)
+	}
+	return x, err
+}
+
+// previewRule answers a form that is being filled in. The page has nothing but the preview.
+func (s *server) previewRule(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
+	var p alarmsPage
+	if p.frame, err = s.frame(r, actor); err != nil {
+		return err
+	}
+	if p.ruleForm, err = s.ruleAudience(r.Context(), actor, p.frame); err != nil {
+		return err
+	}
+	p.Preview = s.previewOf(r, actor, p.Org.ID, alarm.Rule{}, p.Audience)
+	return s.render(w, r, http.StatusOK, "alarms.html", p)
+}
+
+// previewOf previews the rule that was posted, or else the given one. The form works without that, so an error is only shown.
+func (s *server) previewOf(r *http.Request, actor iam.Actor, org auth.OrgID, rule alarm.Rule, audience alert.Audience) rulePreview {
+	var err error
+	if r.PostForm.Has("channel") {
+		rule, err = s.postedRule(r, actor, org)
+	}
+	names := audience.Of(cmp.Or(rule.Severity, alert.Medium))
+	if more := len(names) - maxToldNames; more > 0 {
+		names = append(names[:maxToldNames], fmt.Sprintf("and %d more", more))
+	}
+	told := strings.Join(names, ", ")
+	if err != nil {
+		return rulePreview{noPreview(err), told}
+	}
+	if rule.Channel == "" || !rule.HasCondition() {
+		return rulePreview{"With a channel and a condition, you see here how often the rule would have fired in the last week.", told}
+	}
+	preview, err := s.alarms.Preview(r.Context(), actor, org, rule)
+	if err != nil {
+		return rulePreview{noPreview(err), told}
+	}
+	return rulePreview{describePreview(preview), told}
+}
+
+func noPreview(err error) string {
+	return "There is no preview: " + cmp.Or(errs.Message(err), "the history cannot be read now")
+}
+
+func describePreview(p alarm.Preview) string {
+	if p.Warning != "" {
+		return p.Warning
+	}
+	if p.Sources == 0 && !p.Partial {
+		return "There are no readings from the last week to try the rule on."
+	}
+	text := fmt.Sprintf("In the last week, it would have fired %d times", p.Alarms)
+	switch p.Alarms {
+	case 0:
+		text = "In the last week, it would not have fired"
+	case 1:
+		text = "In the last week, it would have fired once"
+	}
+	if p.Sources > 1 && p.Alarms > 0 {
+		text += fmt.Sprintf(", for %d of %d devices", p.Alarmed, p.Sources)
+	}
+	if p.Partial {
+		return text + fmt.Sprintf(". That is from a part of the readings only (devices tried: %d), so expect more.", p.Sources)
+	}
+	if age := time.Since(p.Oldest); age < alarm.PreviewPeriod-24*time.Hour {
+		return text + fmt.Sprintf(". The readings cover only %d of its 7 days.", int(age.Hours()/24)+1)
+	}
+	return text + "."
+}

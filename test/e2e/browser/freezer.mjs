@@ -1,0 +1,73 @@
+// Somebody wants to be told of a warm freezer, on a server without e-mail. They only follow links, and make the usual mistakes.
+import { createRequire } from "node:module";
+import { call, event, params, report } from "../clients/lib.mjs";
+import { browser, context, mqtt, open, signIn, shot } from "./browser.mjs";
+
+const axe = createRequire(new URL("../clients/", import.meta.url))("axe-core").source;
+const page = await open(await context({ colorScheme: "light" }));
+const field = (name) => page.locator(`main label [name=${name}]`);
+const follow = (name) => page.getByRole("link", { name, exact: true }).first().click();
+const press = (name) => Promise.all([page.waitForNavigation(), page.getByRole("button", { name, exact: true }).click()]);
+
+async function fill(values) {
+  for (const [name, value] of Object.entries(values)) await field(name).fill(value);
+}
+
+async function testMail(answer) {
+  await page.getByRole("button", { name: "Send a test" }).click();
+  await page.locator("#tested").getByText(answer).waitFor();
+}
+
+await signIn(page, params.signIn);
+await follow("sensor-1");
+await follow("Add an alarm");
+report("filled in", await Promise.all(["channel", "device", "type"].map((name) => field(name).inputValue())));
+await fill({ name: "Warm freezer", channel: "temperature", above: "warm", delay: "10" });
+await press("Create rule");
+report("marked", await page.locator("[aria-invalid]").evaluateAll((all) => all.map((input) => input.name)));
+await fill({ above: "-15,5", delay: "" });
+await page.getByText("it would have fired 3 times").waitFor();
+await fill({ delay: "10 min" });
+await page.getByText("it would have fired 2 times").waitFor();
+await page.getByText("Nobody will be told").waitFor();
+await shot(page, "freezer-rule");
+await press("Create rule");
+await page.getByText("Temperature above -15.5 °C for 10m").waitFor();
+
+await page.locator("#nobody-told").getByRole("link", { name: "Set up a mail server" }).click();
+await fill({ server: `smtp://${params.smtp}`, username: "cook", password: params.password, from: "keepmq@example.org", recipient: "test@example.com" });
+await testMail("must be a host name");
+await fill({ server: params.smtp });
+await testMail("add the CA's certificate");
+await fill({ ca: params.ca });
+await testMail("has taken the test");
+await shot(page, "freezer-mail");
+await page.evaluate(axe);
+report("axe", await page.evaluate(async () => (await window.axe.run()).violations.map((v) => `${v.id}: ${v.nodes[0].html}`)));
+await press("Save");
+report("password shown", (await page.content()).includes(params.password));
+
+await follow("Choose who is told of alarms");
+await fill({ emails: "cook@example.com, night@example.com" });
+await press("Save the addresses");
+await shot(page, "freezer-notifications");
+await page.locator('a[href^="/alarms?"]:visible').first().click();
+await page.getByText("Who will be told: cook@example.com, night@example.com").waitFor();
+
+// Nobody wants to wait ten minutes for a trial.
+await follow("Edit Warm freezer");
+await fill({ delay: "" });
+await press("Save");
+const device = mqtt.connect(`mqtts://localhost:${params.port}`, {
+  clientId: `d:${params.org}:sensor:sensor-1`, username: "use-token-auth", password: params.token, reconnectPeriod: 0,
+});
+await event(device, "connect");
+await call("publish", (cb) => device.publish("iot-2/evt/status/fmt/json", '{"celsius":-3}', { qos: 1 }, cb));
+await device.endAsync();
+await follow("Alerts");
+const card = page.locator(".alerts li", { has: page.getByRole("heading", { name: "Warm freezer" }) });
+for (let i = 0; i < 500 && !(await card.count()); i++) await page.reload();
+await card.getByText("Temperature above -15.5 °C; the reading was -3 °C.").waitFor();
+await shot(page, "freezer-alerts");
+report("complaints", page.complaints.filter((text) => !text.includes("422")));
+await browser.close();
