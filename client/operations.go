@@ -386,6 +386,12 @@ func (c *Client) CreateLockOfAll(ctx context.Context, in NewLock) (out Lock, err
 	return out, err
 }
 
+// CreateMeterExchange: state that a meter was exchanged.
+func (c *Client) CreateMeterExchange(ctx context.Context, org string, in NewMeterExchange) (out MeterExchange, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/meter-exchanges", in, &out)
+	return out, err
+}
+
 // CreateMonitor: let a program read the installation's metrics; its token is shown once.
 func (c *Client) CreateMonitor(ctx context.Context, in CreateMonitorRequest) (out MonitorWithToken, err error) {
 	err = c.Do(ctx, "POST", "/monitors", in, &out)
@@ -568,6 +574,11 @@ func (c *Client) DeleteMapping(ctx context.Context, org string, typ string) erro
 func (c *Client) DeleteMe(ctx context.Context, in AccountDeletion) (out DeletedAccount, err error) {
 	err = c.Do(ctx, "POST", "/me/delete", in, &out)
 	return out, err
+}
+
+// DeleteMeterExchange: delete a stated exchange of a meter.
+func (c *Client) DeleteMeterExchange(ctx context.Context, org string, id string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/meter-exchanges/"+url.PathEscape(id), nil, nil)
 }
 
 // DeleteMonitor: revoke a metrics token.
@@ -1523,6 +1534,12 @@ func (c *Client) GetMe(ctx context.Context) (out Me, err error) {
 // GetMember: show a member.
 func (c *Client) GetMember(ctx context.Context, org string, person string) (out Member, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/members/"+url.PathEscape(person), nil, &out)
+	return out, err
+}
+
+// GetMeterExchange: show a stated exchange of a meter.
+func (c *Client) GetMeterExchange(ctx context.Context, org string, id string) (out MeterExchange, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/meter-exchanges/"+url.PathEscape(id), nil, &out)
 	return out, err
 }
 
@@ -2711,6 +2728,29 @@ func (c *Client) ListMembers(ctx context.Context, org string, q ListMembersQuery
 // ListMemberships: list the organisations of which the caller is a member.
 func (c *Client) ListMemberships(ctx context.Context) (out ListMember, err error) {
 	err = c.Do(ctx, "GET", "/me/memberships", nil, &out)
+	return out, err
+}
+
+// ListMeterExchangesQuery chooses what ListMeterExchanges does; what is empty is left out.
+type ListMeterExchangesQuery struct {
+	Limit  int64  // The maximum number of results.
+	After  string // The next value of the previous page; absent for the first.
+	Device string // Only those of this device or topic.
+}
+
+// ListMeterExchanges: list the stated exchanges of meters.
+func (c *Client) ListMeterExchanges(ctx context.Context, org string, q ListMeterExchangesQuery) (out ListMeterExchange, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	if q.Device != "" {
+		v.Set("device", q.Device)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/meter-exchanges"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 

@@ -4396,3 +4396,28 @@ type Webhook struct {
 type WebhookSecret struct {
 	Secret string `json:"secret"` // Shown once.
 }
+
+// ListMeterExchange is as the API has it.
+type ListMeterExchange struct {
+	Items []MeterExchange `json:"items"`         // Sorted by name or by time.
+	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// MeterExchange is as the API has it.
+type MeterExchange struct {
+	Channel    string    `json:"channel"`
+	Device     string    `json:"device"` // ID or TYPE:ID, or a recorded topic.
+	ID         string    `json:"id"`
+	NewReading float64   `json:"new_reading"` // The first reading of the new meter.
+	OldReading float64   `json:"old_reading"` // The last reading of the old meter, in the unit that the device sends.
+	Time       time.Time `json:"time"`        // Within a day of the exchange.
+}
+
+// NewMeterExchange is as the API has it.
+type NewMeterExchange struct {
+	Channel    string    `json:"channel"`
+	Device     string    `json:"device"`      // ID or TYPE:ID, or a recorded topic.
+	NewReading float64   `json:"new_reading"` // The first reading of the new meter.
+	OldReading float64   `json:"old_reading"` // The last reading of the old meter, in the unit that the device sends.
+	Time       time.Time `json:"time"`        // Within a day of the exchange.
+}

@@ -36,6 +36,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.configurationRoutes(r)
 	s.credentialRoutes(r)
 	s.dashboardRoutes(r)
+	s.meterExchangeRoutes(r)
 	s.dataRoutes(r)
 	s.desiredStateRoutes(r)
 	s.detailRoutes(r)

@@ -41,7 +41,7 @@ var lackingVerbs = map[string][]string{
 	"create set":        {"artifact", "artifact upload", "person", "retained", "session"},
 	"create set delete": {"alert", "cert", "client", "command", "command broadcast", "edge", "edge tunnel", "server admin", "support"},
 	// The row of the list is all there is.
-	"show set":               {"dashboard link"},
+	"show set":               {"dashboard link", "history exchange"},
 	"show set delete":        {"backup"},
 	"show create set":        {"ca peer", "queue"},
 	"show create delete":     {"limit"},

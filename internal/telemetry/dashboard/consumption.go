@@ -23,6 +23,9 @@ type Consumption struct {
 	Stacks    []Stack
 	Sum       Stack  // of the stacks
 	Estimated []bool // by step: more than a hundredth of it is a share of a longer time without readings
+	Doubtful  []bool // by step: a meter's readings leave open what it has counted
+
+	Jump *MeterExchange // the latest doubtful jump, as the exchange that would explain it; or nil
 
 	Previous *Comparison // if the panel asks for it, and that period has readings
 
@@ -73,7 +76,8 @@ func (s *Stack) tidy() {
 type meterSource struct {
 	PanelSource
 	*fleetChannel
-	display history.Display
+	display   history.Display
+	exchanges map[string][]MeterExchange // by source, in the order of time
 }
 
 func (l *loader) fillConsumption(ctx context.Context, c *Content) error {
@@ -88,6 +92,12 @@ func (l *loader) fillConsumption(ctx context.Context, c *Content) error {
 	steps, err := l.barSteps(c)
 	if err != nil {
 		return err
+	}
+	for i := range sources {
+		sources[i].exchanges, err = l.exchangesOf(ctx, sources[i].Channel)
+		if err != nil {
+			return err
+		}
 	}
 	present, err := l.measure(ctx, c, sources, steps)
 	if present == nil {
@@ -128,7 +138,7 @@ func (l *loader) meterSources(ctx context.Context, c *Content) (all []meterSourc
 			c.note("%s is in %s, so it is no counter; choose a meter's total, such as one in kWh", display.Label, display.Unit)
 			continue
 		}
-		all = append(all, meterSource{source, f, display})
+		all = append(all, meterSource{PanelSource: source, fleetChannel: f, display: display})
 	}
 	return all, nil
 }

@@ -11,8 +11,15 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// namedInNotes is how many devices a note on a page names.
-const namedInNotes = 3
+const (
+	// namedInNotes is how many devices a note on a page names.
+	namedInNotes = 3
+	// Up to fewMeters of a source, with up to detailReadings in all, are always read in detail.
+	fewMeters      = 20
+	detailReadings = 500_000
+	// readingsAfter is how many readings after the period help to tell whether a meter is steady.
+	readingsAfter = 8
+)
 
 // A measurement adds up the counters of a panel for one period.
 type measurement struct {
@@ -22,8 +29,15 @@ type measurement struct {
 	device  Stack     // the one that is being read
 	shared  []float64 // by step: what is a share of a longer time without readings
 
-	reset, faulty, incomplete, vague, twice deviceTally
-	named                                   int // how many devices a note names
+	found             [findingKinds]deviceTally
+	incomplete, twice deviceTally
+	named             int // how many devices a note names
+}
+
+func newMeasurement(steps Steps, zone *time.Location) *measurement {
+	n := steps.count()
+	empty := Consumption{Steps: steps, Zone: zone, Sum: newStack(n), Doubtful: make([]bool, n), meters: make([]float64, n)}
+	return &measurement{Consumption: empty, device: newStack(n), shared: make([]float64, n), named: namedInNotes}
 }
 
 // A deviceTally counts the devices that a note is about.
@@ -47,9 +61,9 @@ func (t *deviceTally) add(source string, at int64) {
 // measure reads the sources, or notes why it returns nil: a total that lacks one of them would be wrong.
 func (l *loader) measure(ctx context.Context, c *Content, sources []meterSource, steps Steps) (*measurement, error) {
 	n := steps.count()
-	m := &measurement{now: l.s.Now().UnixMilli(), counter: counter{allResets: c.AllResets}, device: newStack(n), shared: make([]float64, n)}
-	m.Consumption = Consumption{Steps: steps, Zone: l.period.zone(), Display: sources[0].display, Sum: newStack(n), meters: make([]float64, n)}
-	m.named = namedInNotes
+	m := newMeasurement(steps, l.period.zone())
+	m.now, m.Display = l.s.Now().UnixMilli(), sources[0].display
+	m.counter.allResets = c.AllResets
 	if l.download {
 		m.named = MaxDevices
 	}
@@ -73,23 +87,29 @@ func (l *loader) measure(ctx context.Context, c *Content, sources []meterSource,
 }
 
 // read calls fn after it has filled m.device with each device of a source. The first and last reading of each step
-// are enough for a counter that only rises. The others are read again, in detail.
+// are enough for a steady counter among many. The others are read again, in detail.
 func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb.Name)) error {
 	r := tsdb.Range{Channel: source.Channel, From: m.from(), To: m.to(), Grid: m.grid}
 	r.Grid.Traced, r.Grid.Rising = true, !m.counter.allResets
-	r.Grid.Before, r.Grid.After = rhythmReadings, nearRises
-	type doubtful struct {
+	r.Grid.Before, r.Grid.After = rhythmReadings, readingsAfter
+	type unsteady struct {
 		name              tsdb.Name
 		readings, silence int64
 	}
-	var later []doubtful
+	var later []unsteady
 	err := source.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
-		d := doubtful{name: name, silence: source.silenceOf(name, points, m.Steps)}
+		d := unsteady{name: name, silence: source.silenceOf(name, points, m.Steps)}
 		for i := range points {
 			d.readings += points[i].Count
 		}
 		m.counter.read(points, r.Grid.Step)
-		if !m.counter.isSteady() {
+		if len(m.counter.samples) == 0 {
+			return nil
+		}
+		m.counter.applyExchanges(source.exchanges[name.Source])
+		tolerance := source.tolerance(d.readings)
+		m.counter.steady = tolerance > 0 && m.counter.isSteady(tolerance)
+		if !m.counter.steady {
 			later = append(later, d)
 			return nil
 		}
@@ -108,11 +128,25 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 		}
 		if len(points) > 0 { // it may have been deleted since
 			m.counter.read(points, step)
+			m.counter.applyExchanges(source.exchanges[d.name.Source])
 			m.countDevice(source, d.name, d.silence)
 			fn(d.name)
 		}
 	}
 	return nil
+}
+
+// tolerance returns the argument of isSteady for a meter with a number of readings in the period, or 0 to read it in
+// detail in any case. Only that finds a small jump within a bar, so it is done as far as the whole source can afford it.
+func (s meterSource) tolerance(readings int64) float64 {
+	all := int64(s.devices) * readings
+	switch {
+	case s.devices <= fewMeters && all <= detailReadings:
+		return 0
+	case !s.isLarge && all <= 10*detailReadings:
+		return 1.5
+	}
+	return max(jumpFactor, float64(s.devices)/100) // among like meters, about a hundredth of a busy bar of their total
 }
 
 // detail reads a counter with a number of readings in the period. The time around that is read
@@ -159,9 +193,7 @@ func (m *measurement) countDevice(source meterSource, name tsdb.Name, silence in
 	if !m.isCovered(first, last, silence) {
 		m.incomplete.add(name.Source, 0)
 	}
-	m.tally(&m.vague, name, m.counter.vague)
-	m.tally(&m.reset, name, m.counter.resets)
-	m.tally(&m.faulty, name, m.counter.faulty)
+	m.addFindings(name)
 }
 
 // isCovered reports whether a device's readings reach over the period, apart from the report that is due next.
@@ -173,9 +205,30 @@ func (m *measurement) isCovered(first, last, silence int64) bool {
 	return silence == never || last+silence >= min(m.to(), m.now) && last+time.Hour.Milliseconds() >= finished
 }
 
-func (m *measurement) tally(t *deviceTally, name tsdb.Name, times []int64) {
-	if i := slices.IndexFunc(times, func(at int64) bool { return m.from() < at && at <= m.to() }); i >= 0 {
-		t.add(name.Source, times[i])
+// addFindings takes the findings of m.counter that reach into the period, for the notes and the marks on bars.
+func (m *measurement) addFindings(name tsdb.Name) {
+	var noted [findingKinds]bool
+	for _, f := range m.counter.findings {
+		if f.to <= m.from() || f.from >= m.to() {
+			continue
+		}
+		if !noted[f.kind] {
+			noted[f.kind] = true
+			m.found[f.kind].add(name.Source, f.at)
+		}
+		if !f.doubtful {
+			continue
+		}
+		for i := max(m.index(f.from), 0); i < m.count() && m.Edges[i] < f.to; i++ {
+			m.Doubtful[i] = true
+		}
+		isJump := f.kind == steepRise || f.kind == skippedJump
+		if isJump && (m.Jump == nil || f.at > m.Jump.Time.UnixMilli()) {
+			c := &m.counter
+			i, _ := slices.BinarySearchFunc(c.samples, f.at, compareTime)
+			m.Jump = &MeterExchange{Source: name.Source, Channel: name.Channel, Time: m.time(f.at)}
+			m.Jump.OldReading, m.Jump.NewReading = tidy(c.shown(c.samples[i-1])), tidy(c.shown(c.samples[i]))
+		}
 	}
 }
 
@@ -232,12 +285,10 @@ func (m *measurement) explain(c *Content, prefix string) {
 		}
 		c.notePast(prefix+format, devices)
 	}
-	note(m.incomplete, "readings cover only part of the time for %s")
-	note(m.faulty, "a jump that seems to be a fault or a new meter is not counted for %s")
-	note(m.vague, "falls are estimated from aggregates for %s")
-	if !c.AllResets {
-		note(m.reset, "a fall is taken for a reset to 0 for %s")
+	for kind, devices := range m.found {
+		note(devices, findingNotes[kind])
 	}
+	note(m.incomplete, "readings cover only part of the time for %s")
 	if prefix == "" {
 		note(m.twice, "the total counts %s more than once; choose sources that share no devices")
 	}

@@ -66,6 +66,20 @@ func TestCalendarRanges(t *testing.T) {
 	}
 }
 
+func TestPreviousAndNextPeriod(t *testing.T) {
+	w, now := &world{t: t}, time.Date(2026, 3, 31, 15, 20, 0, 0, must(time.LoadLocation("Europe/Berlin")))
+	for name, want := range map[string]string{
+		"yesterday": "Sun 29 Mar 2026", "this-month": "February 2026", "last-year": "Jan 2024 to Dec 2024",
+		"6h": "31 Mar 04:00 to 10:00", "7d": "18 Mar to 24 Mar 2026", "1y": "Apr 2024 to Mar 2025",
+	} {
+		r := must(RangeNamed(name))
+		previous, _, _ := r.At(now).Shifted(-1, now)
+		_, back, _ := previous.Shifted(1, now)
+		_, _, hasNext := r.At(now).Shifted(1, now)
+		w.equal([]any{periodWords(previous.From, previous.To), back, hasNext}, fmt.Sprint([]any{want, name, r.past}))
+	}
+}
+
 func TestComparisonWithThePreviousPeriod(t *testing.T) {
 	w, berlin := newWorld(t), must(time.LoadLocation("Europe/Berlin"))
 	now := time.Date(2025, 3, 31, 6, 30, 0, 0, berlin)
@@ -106,12 +120,12 @@ func TestConsumptionSaysWhatItDoesNotKnow(t *testing.T) {
 	w := newWorld(t)
 	w.record("cold-2", "kwh", 0, 100, 101)
 	w.record("cold-2", "kwh", 240, 340, 0, 342)
-	w.record("cold-3", "kwh", 0, 7, 9)
+	w.record("cold-3", "kwh", 0, 7, 8, 9)
 	w.record("cold-3", "kw", 0, 7, 9)
 	acme, all := PanelSource{Group: "acme", Channel: "kwh", Combine: Sum}, PanelSource{Channel: "kwh"}
 	c := w.show(panelOf(KindConsumption, acme))
 	w.equal([]any{c.Consumption.Stacks[0].Name, c.Consumption.Sum.Amounts[:6], c.Consumption.Estimated[3:5]}, "[acme [60 60 60 60 2 NaN] [true false]]")
-	w.equal([]string{c.PastNotes[0], c.PastNotes[1][:17]}, "[readings cover only part of the time for fridge:cold-2 a jump that seems]")
+	w.equal([]string{c.PastNotes[1], c.PastNotes[0][:18]}, "[readings cover only part of the time for fridge:cold-2 readings that jump]")
 
 	c = w.show(panelOf(KindConsumption, acme, all, PanelSource{Channel: "kw"}))
 	w.equal(c.Notes, "[kw is left out: values in kW cannot be added to those in kWh]")

@@ -1,6 +1,9 @@
 package dashboard
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -13,34 +16,46 @@ type sample struct {
 	value float64
 }
 
-// hasClimbed reports whether the numbers of an aggregate lead up to its highest, which so is no stray reading.
-func hasClimbed(p *tsdb.Point) bool {
-	others := (p.Sum - p.Max) / float64(p.Count-1)
-	return p.Count > 2 && others-p.Min > (p.Max-p.Min)/10
+func compareTime(s sample, at int64) int { return cmp.Compare(s.at, at) }
+
+// hidesCourse reports whether an aggregate is too long, or has too many falls, for its ends to show how the meter ran.
+func hidesCourse(t *tsdb.Trace) bool {
+	return t.Resets > 1 || t.LastAt-t.FirstAt > time.Hour.Milliseconds()
 }
 
-// A counter turns the readings of one device into what it has counted between them.
+// hasClimbed reports whether the numbers of an aggregate are spread between its lowest and highest, so that neither is a stray reading.
+func hasClimbed(p *tsdb.Point) bool {
+	if p.Count <= 2 {
+		return false
+	}
+	others := (p.Sum - p.Min - p.Max) / float64(p.Count-2)
+	margin := (p.Max - p.Min) / 10
+	return p.Min+margin < others && others < p.Max-margin
+}
+
+// A counter turns the readings of one device into what it has counted between them, by the model in counter_faults.go.
 type counter struct {
 	allResets bool // as in Panel
+	steady    bool // the samples need no judging; see isSteady
 	samples   []sample
-	climbed   []int64 // the times of samples that are known to be no spikes
+	climbed   []int64  // the times of samples that the meter is known to have reached gradually
+	shifts    []sample // the amounts that stated exchanges have added to the samples from their times on
+	findings  []finding
 
-	restartsUpTo float64 // see findRestarts
-
-	// The times of what was guessed. A vague sample is made up from an aggregate.
-	resets, faulty, vague []int64
+	rate  meterRate
+	rates []float64 // scratch space of isSteady
 }
 
 // read replaces the samples by those of traced aggregates and single readings.
 func (c *counter) read(points []tsdb.Point, step int64) {
-	*c = counter{allResets: c.allResets, samples: c.samples[:0], climbed: c.climbed[:0]}
+	*c = counter{allResets: c.allResets, samples: c.samples[:0], climbed: c.climbed[:0], rate: c.rate, rates: c.rates}
 	for i := range points {
 		p := &points[i]
 		switch t := p.Trace; {
 		case p.Outside:
 			c.add(p.Time, p.Sum)
 		case t == nil: // the order of its numbers is not known
-			c.vague = append(c.vague, p.Time+1)
+			c.findings = append(c.findings, finding{kind: estimatedFalls, from: p.Time, to: p.Time + step, at: p.Time})
 			c.add(p.Time, p.Min)
 			c.add(p.Time+step-1, p.Max)
 		default:
@@ -48,7 +63,7 @@ func (c *counter) read(points []tsdb.Point, step int64) {
 			inner := len(c.samples)
 			c.addFalls(p)
 			c.add(t.LastAt, t.Last)
-			if hasClimbed(p) {
+			if hidesCourse(t) && hasClimbed(p) {
 				for _, s := range c.samples[inner:] {
 					c.climbed = append(c.climbed, s.at)
 				}
@@ -69,10 +84,10 @@ func (c *counter) addFalls(p *tsdb.Point) {
 	if t.Resets == 0 || t.Count <= 2 {
 		return
 	}
-	c.vague = append(c.vague, t.LastAt)
-	restartsOften := hasClimbed(p) && max(t.First, t.Last) < closeShare*p.Max
+	doubtful := t.Unordered || !c.allResets && hidesCourse(t)
+	c.findings = append(c.findings, finding{kind: estimatedFalls, from: t.FirstAt, to: t.LastAt, at: t.LastAt, doubtful: doubtful})
+	restartsOften := hasClimbed(p) && max(t.First, t.Last) < 0.9*p.Max
 	if t.Unordered || t.Resets > 1 && !restartsOften && !c.allResets {
-		c.faulty = append(c.faulty, t.FirstAt)
 		return
 	}
 	falls := min(t.Resets, maxStoredResets)
@@ -86,26 +101,5 @@ func (c *counter) addFalls(p *tsdb.Point) {
 		if i == 0 && falls > 1 {
 			peak = (t.Peaks - peak) / float64(falls-1)
 		}
-	}
-}
-
-// each calls fn with what was counted from each sample to the next.
-func (c *counter) each(fn func(from, to int64, amount float64)) {
-	if !c.allResets {
-		c.findRestarts()
-		c.dropFaulty()
-	}
-	for i := 1; i < len(c.samples); i++ {
-		earlier, later := c.samples[i-1], c.samples[i]
-		amount := later.value - earlier.value
-		switch {
-		case !c.allResets && c.jumps(i):
-			amount = 0
-			c.faulty = append(c.faulty, later.at)
-		case amount < 0:
-			amount = max(later.value, 0)
-			c.resets = append(c.resets, later.at)
-		}
-		fn(earlier.at, later.at, amount)
 	}
 }

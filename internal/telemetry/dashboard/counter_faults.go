@@ -1,133 +1,220 @@
 package dashboard
 
 import (
-	"cmp"
+	"math"
 	"slices"
 )
 
-// Meters send a 0 while they start, round a last digit down, and are exchanged. Taking each fall for a reset
-// would count their whole reading once more, so a jump is judged by the readings around it.
+// The model of a meter
+//
+// A meter counts upwards, at a rate that its other readings show (counter_rate.go). A fall, or a rise
+// far beyond that rate, is a jump.
+//
+//  1. Jumps that lead away from the count and back to it cancel, and the readings between them are left out.
+//  2. A remaining fall to a value that the meter can have counted from 0 is a reset. A fall by no more than
+//     it can count in one reading is jitter: counting goes on when the meter has made up for it.
+//  3. Every other jump is doubtful. It is counted only if it is a rise that some real load could explain.
+//
+// For example, with a meter that counts 1 from each reading to the next:
+//
+//	readings  500  501  460  461  504  505  1  2  52  53  90000  90001
+//	counted        1    -    -    3    1    1  1  50  1   0      1
+//	finding             cancelled           reset steep   skipped
+//
+// Invariants: no amount is negative. Wherever an amount is not the plain difference of two neighbouring readings,
+// or is a jump, a finding covers its time. The code that decides on an amount also records the finding, and the
+// panel's notes are made of findings alone, so a note cannot contradict its number.
+
 const (
-	// closeShare is from which share of a reading a lower one is the same count, and not a new one.
-	closeShare = 0.9
-	// The nearRises next rises on each side of a reading, among contextReadings, tell how fast a counter runs.
-	nearRises       = 8
-	contextReadings = 1000
-	// A counter is believed to run so many times faster than that from 0 after a fall, and at any other time.
-	fasterAfterFall = 4
-	fasterAtMost    = 1000
+	// fewReadings is for how many readings in a row a meter may be wrong before the spread of its count is doubtful.
+	fewReadings = 3
+	// maxJumps bounds the jumps of one way out and back.
+	maxJumps = 64
 )
 
-// isSteady reports whether there is nothing to judge, even if each sample stands for many readings.
-func (c *counter) isSteady() bool {
-	for i := 1; i < len(c.samples); i++ {
-		earlier, later := c.samples[i-1].value, c.samples[i].value
-		if later < earlier || earlier == 0 || earlier < closeShare*later && later-earlier > fasterAfterFall*c.likelyRise(i) {
-			return false
-		}
-	}
-	return len(c.vague) == 0
+// A findingKind says what was done about some readings.
+type findingKind int
+
+// The kinds, in the order of their notes.
+const (
+	steepRise findingKind = iota
+	skippedJump
+	cancelledJumps
+	estimatedFalls
+	resetToZero
+	jitter
+	statedExchange
+	findingKinds
+)
+
+// findingNotes has the note for each kind. Its argument names the devices.
+var findingNotes = [findingKinds]string{
+	steepRise:      "a rise far beyond the usual rate is counted, but may be a fault or a new meter, for %s",
+	skippedJump:    "a jump that seems to be a fault or a new meter is not counted for %s",
+	cancelledJumps: "readings that jump away and back are left out for %s",
+	estimatedFalls: "falls are estimated from aggregates for %s",
+	resetToZero:    "a fall is taken for a reset to 0 for %s",
+	jitter:         "a small fall and the rise that makes up for it are not counted for %s",
+	statedExchange: "the stated exchange of the meter is applied for %s",
 }
 
-// findRestarts learns with which values a counter begins that is often reset, such as that of a day's rain.
-func (c *counter) findRestarts() {
-	var beginnings []float64
-	var level float64
-	for i, s := range c.samples {
-		if s.value > 0 && s.value < closeShare*level && c.samples[i-1].value == 0 {
-			beginnings = append(beginnings, s.value)
-		}
-		level = cmp.Or(s.value, level)
-	}
-	slices.Sort(beginnings)
-	if n := len(beginnings); n >= 2 { // one may be a new meter
-		c.restartsUpTo = fasterAfterFall * beginnings[n-2]
-	}
+// A finding is a decision about the readings in a time, in Unix milliseconds.
+type finding struct {
+	kind     findingKind
+	from, to int64
+	at       int64 // of the first reading concerned
+	doubtful bool  // the amounts in that time may be off by more than a few readings
 }
 
-// dropFaulty removes readings that are too high, and falls after which the counter goes on where it was.
-func (c *counter) dropFaulty() {
-	if slices.IsSortedFunc(c.samples, func(a, b sample) int { return cmp.Compare(a.value, b.value) }) {
+// An amountFunc takes what was counted between two times.
+type amountFunc func(from, to int64, amount float64)
+
+// each calls fn with what was counted from each sample to the next, and records the findings.
+func (c *counter) each(fn amountFunc) {
+	if c.allResets || c.steady {
+		c.eachAsRead(fn)
 		return
 	}
-	kept := []sample{c.samples[0]}
-	var lastRise sample // by how much, and in how long a time
+	c.rate.learn(c.samples, c.climbed)
+	// Short excursions go first, or the way back from one could pass for the way out of another.
+	for longest := 1; longest < 4*len(c.samples) && hasFall(c.samples); longest *= 4 {
+		c.cancelExcursions(longest)
+	}
+	level := c.samples[0].value // up to which the meter's count has been passed to fn
 	for i := 1; i < len(c.samples); i++ {
-		last, s := kept[len(kept)-1], c.samples[i]
-		if n := max(c.faultyRun(last.value, lastRise, c.samples[i:]), c.excursion(last.value, i)); n > 0 {
-			c.faulty = append(c.faulty, s.at)
-			i += n - 1
+		var amount float64
+		amount, level = c.judge(i, level)
+		fn(c.samples[i-1].at, c.samples[i].at, amount)
+	}
+}
+
+// eachAsRead takes every reading as true, and every fall as a reset.
+func (c *counter) eachAsRead(fn amountFunc) {
+	for i := 1; i < len(c.samples); i++ {
+		earlier, later := c.samples[i-1], c.samples[i]
+		amount := later.value - earlier.value
+		if amount < 0 {
+			amount = max(c.shown(later), 0)
+		}
+		fn(earlier.at, later.at, amount)
+	}
+}
+
+func hasFall(samples []sample) bool {
+	for i := 1; i < len(samples); i++ {
+		if samples[i].value < samples[i-1].value {
+			return true
+		}
+	}
+	return false
+}
+
+// cancelExcursions applies rule 1 to the excursions of up to a number of samples.
+func (c *counter) cancelExcursions(longest int) {
+	var jumps []int // the samples that they lead to
+	for i := 1; i < len(c.samples); i++ {
+		earlier, later := c.samples[i-1], c.samples[i]
+		if later.value < earlier.value || !c.rate.allows(later.value-earlier.value, earlier, later) {
+			jumps = append(jumps, i)
+		}
+	}
+	var kept []sample
+	next := 0 // the first sample that is neither kept nor left out yet
+	for n, out := range jumps {
+		if out <= next {
 			continue
 		}
-		if s.value > last.value && !c.jumps(i) {
-			lastRise = sample{s.at - last.at, s.value - last.value}
+		back, found := c.wayBack(jumps[n:min(n+maxJumps, len(jumps))], longest)
+		if !found {
+			continue
 		}
-		kept = append(kept, s)
+		f := finding{kind: cancelledJumps, from: c.samples[out-1].at, to: c.samples[back].at, at: c.samples[out].at}
+		f.doubtful = f.to-f.from > (fewReadings+1)*c.rate.interval
+		c.findings = append(c.findings, f)
+		kept = append(kept, c.samples[next:out]...)
+		next = back
 	}
-	c.samples = kept
+	if next > 0 {
+		c.samples = slices.Concat(kept, c.samples[next:])
+		c.rate.learn(c.samples, c.climbed)
+	}
 }
 
-// faultyRun returns how many of the samples that follow a level are faulty.
-func (c *counter) faultyRun(level float64, lastRise sample, next []sample) int {
-	value := next[0].value
-	if value == level {
-		return 0
+// wayBack returns the jump that ends an excursion which begins with the first one. By then the jumps up and down are of
+// like size, and the meter is close to where it was, or where it can have counted to. 0 is no count to come back to.
+func (c *counter) wayBack(jumps []int, longest int) (back int, found bool) {
+	before := c.samples[jumps[0]-1]
+	var up, down float64
+	for _, i := range jumps {
+		if i-jumps[0] > longest {
+			break
+		}
+		after := c.samples[i]
+		change := after.value - c.samples[i-1].value
+		up += max(change, 0)
+		down += max(-change, 0)
+		if after.value == 0 || max(up, down) > jumpFactor*min(up, down) {
+			continue
+		}
+		net := after.value - before.value
+		if math.Abs(net) <= down/10 || net > 0 && c.rate.allows(net, before, after) {
+			return i, true
+		}
 	}
-	n := slices.IndexFunc(next, func(s sample) bool { return s.value != value })
-	if n < 0 || next[n].value < level {
-		return 0
-	}
-	then := next[n].value
-	_, climbed := slices.BinarySearch(c.climbed, next[0].at)
-	isSpike := then < value && !climbed && (closeShare*then < level || level > 0 && value > fasterAtMost*then)
-	likely := lastRise.value * min(float64(next[n].at-next[n-1].at)/float64(lastRise.at), 1)
-	isDropout := value < level && (value >= closeShare*level || then-value > max(fasterAfterFall*likely, c.restartsUpTo))
-	if isSpike || isDropout {
-		return n
-	}
-	return 0
+	return 0, false
 }
 
-// excursion returns for how many samples a counter has jumped away from a level before it jumps back, as with a wrong scale.
-func (c *counter) excursion(level float64, i int) int {
-	isNear := func(s sample) bool { return s.value >= level && closeShare*s.value < level }
-	if isNear(c.samples[i]) || !c.jumps(i) {
-		return 0
+// judge applies rules 2 and 3 to the change from a level to sample i.
+func (c *counter) judge(i int, level float64) (amount, nextLevel float64) {
+	earlier, later := c.samples[i-1], c.samples[i]
+	change, shown := later.value-level, c.shown(later)
+	if change >= 0 && c.rate.allows(change, earlier, later) {
+		return change, later.value
 	}
-	n := slices.IndexFunc(c.samples[i:min(i+contextReadings, len(c.samples))], isNear)
-	if n < 0 || c.samples[i+n].value > c.samples[i+n-1].value && !c.jumps(i+n) {
-		return 0
+	if later.value == earlier.value { // it stands still after jitter
+		return 0, level
 	}
-	return n
-}
-
-// jumps reports whether the counter was set to a sample's value, and has not counted up to it.
-func (c *counter) jumps(i int) bool {
-	earlier, later := c.samples[i-1].value, c.samples[i].value
+	f := finding{from: earlier.at, to: later.at, at: later.at}
+	nextLevel = later.value
 	switch {
-	case later < earlier && (later < 0 || later >= closeShare*earlier):
-		return true
-	case later <= c.restartsUpTo, later >= earlier && later <= 2*earlier:
-		return false
+	case change > 0 && c.rate.isPossible(change, c.standingSince(i-1), later):
+		f.kind, f.doubtful = steepRise, true
+		amount = change
+	case change < 0 && shown >= 0 && shown <= -change && c.rate.allows(shown, earlier, later):
+		// Unless the meter counts on, or has been reset before, it may as well have failed.
+		f.kind = resetToZero
+		f.doubtful = c.endOfRun(i, 1) == len(c.samples)-1 && !c.has(resetToZero)
+		amount = shown
+	case change < 0 && c.rate.allows(-change, later, later):
+		f.kind = jitter
+		nextLevel = level
+	default:
+		f.kind, f.doubtful = skippedJump, true
 	}
-	likely := c.likelyRise(i)
-	if later > earlier {
-		return likely > 0 && later-earlier > fasterAtMost*likely
+	if f.doubtful { // for as long as the meter stays at that value
+		f.to = c.samples[c.endOfRun(i, 1)].at
 	}
-	return later > cmp.Or(fasterAfterFall*likely, earlier/2)
+	c.findings = append(c.findings, f)
+	return amount, nextLevel
 }
 
-// likelyRise returns what the counter would have counted before a sample at its highest speed nearby, or 0.
-func (c *counter) likelyRise(i int) float64 {
-	var fastest float64
-	for _, direction := range [...]int{-1, 1} {
-		rises := 0
-		for j := i + direction; rises < nearRises && j > max(i-contextReadings, 0) && j < min(i+contextReadings, len(c.samples)); j += direction {
-			if earlier, later := c.samples[j-1], c.samples[j]; earlier.value != 0 && later.value > earlier.value {
-				fastest = max(fastest, (later.value-earlier.value)/float64(later.at-earlier.at))
-				rises++
-			}
-		}
+// standingSince returns the sample since which the meter has shown the count of sample i, because a stuck meter may
+// catch up on all that time. Again, 0 is no count.
+func (c *counter) standingSince(i int) sample {
+	if c.samples[i].value == 0 {
+		return c.samples[i]
 	}
-	return fastest * float64(c.samples[i].at-c.samples[i-1].at)
+	return c.samples[c.endOfRun(i, -1)]
+}
+
+// endOfRun returns the last sample that still has the value of sample i, in the direction 1 or -1.
+func (c *counter) endOfRun(i, direction int) int {
+	for next := i + direction; next >= 0 && next < len(c.samples) && c.samples[next].value == c.samples[i].value; next += direction {
+		i = next
+	}
+	return i
+}
+
+func (c *counter) has(kind findingKind) bool {
+	return slices.ContainsFunc(c.findings, func(f finding) bool { return f.kind == kind })
 }

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -29,7 +30,12 @@ type Content struct {
 	Alarms    []alarm.Detail
 
 	Consumption *Consumption // nil after Latest
+
+	fullNames map[string]string // of the single devices that its sources name
 }
+
+// FullName returns TYPE:ID for a device that one of the panel's sources names, and else the name as it is.
+func (c Content) FullName(device string) string { return cmp.Or(c.fullNames[device], device) }
 
 func (c *Content) note(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
@@ -51,7 +57,8 @@ type loader struct {
 	period    *Period // nil: only the latest values
 	latest    map[tsdb.Name]*tsdb.Point
 	fleets    map[PanelSource]*fleetChannel
-	plotUntil time.Time // see plotTime
+	exchanges map[string]map[string][]MeterExchange // by channel and source
+	plotUntil time.Time                             // see plotTime
 	queries   int
 	download  bool // there is room for MaxDevices lines, and timelines keep their exact times
 }
@@ -85,6 +92,7 @@ func (s *Service) Warnings(ctx context.Context, a iam.Actor, org auth.OrgID, def
 
 func (v *View) newLoader(p *Period) *loader {
 	l := &loader{View: v, period: p, latest: map[tsdb.Name]*tsdb.Point{}, fleets: map[PanelSource]*fleetChannel{}}
+	l.exchanges = map[string]map[string][]MeterExchange{}
 	l.plotUntil = time.Now().Add(plotTime)
 	return l
 }
@@ -147,6 +155,11 @@ func (l *loader) firstSources(ctx context.Context, c *Content, source PanelSourc
 		c.note("the device %s has been deleted", source.Device)
 	case len(found) == 0:
 		c.note("there are no devices%s", source.scope())
+	case source.Device != "":
+		if c.fullNames == nil {
+			c.fullNames = map[string]string{}
+		}
+		c.fullNames[source.Device] = found[0].Name
 	}
 	return found, nil
 }

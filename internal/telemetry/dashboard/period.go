@@ -38,6 +38,41 @@ func (p Period) zone() *time.Location {
 	return p.From.Location()
 }
 
+// Shifted returns the period that lies n times its length later, and the name of the range that shows it now, if one
+// does. Whole days and months stay whole. ok is false if that period has not begun, or cannot be shown.
+func (p Period) Shifted(n int, now time.Time) (shifted Period, name string, ok bool) {
+	from, to := p.wholeSteps()
+	shift := shiftOf(from, to)
+	shifted = Period{From: shift(from, n), To: shift(to, n)}
+	for _, r := range Ranges {
+		start, end := r.At(now.In(p.zone())).wholeSteps()
+		if start.Equal(shifted.From) && end.Equal(shifted.To) {
+			name = r.Name
+		}
+	}
+	return shifted, name, shifted.check() == nil && shifted.From.Before(now)
+}
+
+// wholeSteps returns the ends of the period. A sliding one ends with the present minute, hour, day or month, as its
+// bars of consumption do, so that it shares no bar with the period before it.
+func (p Period) wholeSteps() (from, to time.Time) {
+	from, to = p.From.In(p.zone()), p.To.In(p.zone())
+	length := to.Sub(from)
+	switch {
+	case !p.Sliding:
+		return from, to
+	case length >= 365*oneDay:
+		return startOf(Month, to, -11), startOf(Month, to, 1)
+	case length > oneDay:
+		return startOf(Day, to, 1-int(length/oneDay)), startOf(Day, to, 1)
+	case length > time.Hour:
+		to = to.Truncate(time.Minute).Add(time.Duration(60-to.Minute()) * time.Minute)
+	default:
+		to = to.Truncate(time.Minute).Add(time.Minute)
+	}
+	return to.Add(-length), to
+}
+
 // A Range is a period that a dashboard offers: a length up to now, or a part of the calendar.
 type Range struct {
 	Name   string

@@ -62,6 +62,17 @@ var Resources = []resource.Resource{{
 	ToDo: []resource.Reminder{
 		{Part: "dashboard-links", Text: "Make the links of dashboards (%d) again: keepmq dashboard link"},
 	},
+}, {
+	Name:    "meter exchange",
+	Subject: "dashboards",
+	Routes:  "org/meter-exchanges",
+	Actions: "meter_exchange.create meter_exchange.delete",
+	Tables:  resource.Tables{Device: "meter_exchange"},
+	Export:  []resource.Part{{Name: "meter-exchanges", Path: "/meter-exchanges?limit=1000"}},
+	Import: []resource.Step{
+		{Part: "meter-exchanges", Phase: resource.Rules, Name: "{device} {channel} {time}", Creates: true, Parallel: true, Anonymous: true,
+			Apply: resource.Send(http.MethodPost, "/meter-exchanges", resource.Fields("device", "channel", "time", "old_reading", "new_reading"))},
+	},
 }}
 
 // deletionImpact names the links that end with a dashboard.

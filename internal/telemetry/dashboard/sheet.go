@@ -124,20 +124,25 @@ func (s *sheet) consumption(c *Consumption) {
 	for _, column := range columns {
 		names = append(names, withUnit(column.Name, c.Display))
 	}
-	s.header(append(names, "Estimated", "Exact start")...)
+	s.header(append(names, "Estimated", "Exact start", "Doubtful")...)
 	for i := range c.count() {
 		s.Time(c.time(c.Edges[i]))
 		s.Time(c.time(c.Edges[i+1]))
 		for _, column := range columns {
 			s.Number(column.Amounts[i])
 		}
-		if c.Estimated[i] {
-			s.Text("yes")
-		} else {
-			s.Text("")
-		}
+		s.flag(c.Estimated[i])
 		s.ExactTime(c.time(c.Edges[i]))
+		s.flag(c.Doubtful[i])
 		s.endRow()
+	}
+}
+
+func (s *sheet) flag(set bool) {
+	if set {
+		s.Text("yes")
+	} else {
+		s.Text("")
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -34,6 +35,15 @@ type View struct {
 
 // Recording reports whether the organisation's history is on.
 func (v *View) Recording() bool { return v.caller.reader.Enabled }
+
+// May reports whether the viewer has a permission, so that a panel offers only what can be done. Through a link, nobody has.
+func (v *View) May(ctx context.Context, p rbac.Permission, scope rbac.Scope) bool {
+	if v.Link.ID != "" {
+		return false
+	}
+	_, _, err := v.s.Devices.Reach(ctx, v.caller.actor, v.caller.org, p, scope)
+	return err == nil
+}
 
 // Open returns the caller's view of a stored dashboard. One for a type is shown for device or, with "", for the first.
 func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, id, device string) (*View, error) {

@@ -68,6 +68,7 @@ POST /webhooks {"name": "Chat", "url": "https://planted.invalid/PlantedChatSecre
 POST /routes {"name": "out", "from": "#", "to": "https://planted.invalid/", "username": "u", "password": "PlantedRoutePassword"}
 POST /alarm-rules {"name": "High", "channel": "bar", "above": 8, "type": "pump", "severity": "high"}
 POST /dashboards {"name": "Site", "panels": [{"kind": "alarms"}], "sharing": {"audience": "org"}}
+POST /meter-exchanges {"device": "pump:p1", "channel": "bar", "time": "2026-03-14T12:00:00Z", "old_reading": 48211.5, "new_reading": 0}
 POST /edge-variables {"devices": [{"device": "pump:p2", "set": {"host": "planted.invalid"}}]}
 POST /edge/pump:p2/versions {"text": "sources: [{name: s, address: 'modbus://planted.invalid', points: [{name: p, holding: 0}]}]"}
 PUT /edge-fleets/hubs {"type": "hub", "text": "sources: [{name: s, address: 'modbus://planted.invalid', points: [{name: p, holding: 1}]}]"}

@@ -1,0 +1,51 @@
+package dashboard
+
+import (
+	"math"
+	"slices"
+)
+
+// applyExchanges shifts the samples after each exchange, so that the new meter continues the count of the old one.
+// The result is judged like any readings, so a statement that does not fit them shows as a jump.
+func (c *counter) applyExchanges(exchanges []MeterExchange) {
+	for _, x := range exchanges {
+		first := c.firstAfter(x)
+		if first == 0 || first == len(c.samples) {
+			continue
+		}
+		shift := x.OldReading - x.NewReading
+		for i := first; i < len(c.samples); i++ {
+			c.samples[i].value = tidy(c.samples[i].value + shift)
+		}
+		at := c.samples[first].at
+		c.shifts = append(c.shifts, sample{at, shift})
+		c.findings = append(c.findings, finding{kind: statedExchange, from: c.samples[first-1].at, to: at, at: at})
+	}
+}
+
+// firstAfter returns the first sample of the new meter. People rarely know the minute, so that is the
+// one within a day whose change fits the stated readings best. If none fits, the stated time decides.
+func (c *counter) firstAfter(x MeterExchange) int {
+	first, _ := slices.BinarySearchFunc(c.samples, x.Time.UnixMilli(), compareTime)
+	from, _ := slices.BinarySearchFunc(c.samples, x.Time.Add(-oneDay).UnixMilli(), compareTime)
+	until := x.Time.Add(oneDay).UnixMilli()
+	best := math.Abs(x.NewReading-x.OldReading) / 2
+	for i := max(from, 1); i < len(c.samples) && c.samples[i-1].at < until; i++ {
+		misfit := math.Abs(c.shown(c.samples[i-1])-x.OldReading) + math.Abs(c.shown(c.samples[i])-x.NewReading)
+		if misfit < best {
+			first, best = i, misfit
+		}
+	}
+	return first
+}
+
+// shown returns the value that the meter itself showed for a sample.
+func (c *counter) shown(s sample) float64 {
+	var zero float64
+	for _, shift := range c.shifts {
+		if shift.at <= s.at {
+			zero = tidy(zero + shift.value)
+		}
+	}
+	return s.value - zero
+}

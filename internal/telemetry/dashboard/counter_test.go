@@ -1,0 +1,244 @@
+package dashboard
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+const quarterHour = 15 * minuteMillis
+
+// The numbers follow the faults that these reports describe.
+func TestFaultsThatOthersHaveMet(t *testing.T) {
+	for report, x := range map[string]struct {
+		values   []float64
+		want     float64
+		doubtful bool
+	}{
+		"SpanPanel/span#87: low after a reboot":                     {[]float64{5688562, 5688564, 5688566, 5213928, 5213930, 5688570}, 8, false},
+		"johanmeijer/grott#99: the last digit flickers":             {[]float64{215.4, 215.5, 215.6, 215.7, 215.6, 215.7, 215.6, 215.6}, 0.3, false},
+		"evcc-io/evcc#30592: 0 on a timeout":                        {[]float64{13421, 13422, 13423, 0, 13425}, 4, false},
+		"rwoldberg/ldata-ha#21: 0 at each restart, while idle":      {[]float64{900, 0, 900, 0, 900, 0, 900, 0, 901}, 1, false},
+		"traktore-org/sem-community#782: counts from 0, comes back": {[]float64{15500, 15501, 15502, 0, 1, 2, 3, 15507, 15508}, 8, true},
+		"home-assistant/core#57055: a sum of three phases":          {[]float64{8998, 8999, 9000, 0, 3000, 6001, 9004, 9005}, 7, false},
+		"megakid/ha_hildebrand_glow_ihd_mqtt#72: yesterday again":   {[]float64{27, 28, 29, 30, 0, 30, 0, 1, 2}, 5, false},
+		"AlexxIT/SonoffLAN#1610: reset after midnight":              {[]float64{7, 8, 9, 10, 0, 1, 2}, 5, false},
+		"ioBroker.statistics#264: a new meter starts above 0":       {[]float64{811, 812, 813, 25, 26}, 3, true},
+		"ioBroker.sourceanalytix#594: 23 bits overflow":             {[]float64{838804, 838831, 838857, 10, 36}, 89, false},
+		"arendst/Tasmota#23081: digits are cut off at midnight":     {[]float64{5, 5.1, 5.2, 5.30078, 5.3, 5.3, 5.4}, 0.4, false},
+		"arendst/Tasmota#16791: a day is added after a power loss":  {[]float64{29.178, 29.179, 29.181, 29.182, 32.05, 32.051}, 2.873, true},
+		"gruijter/com.gruijter.powerhour#215: a plug loses power":   {[]float64{50, 51, 52, 0, 0, 1}, 3, false},
+		"the example in counter_faults.go":                          {[]float64{500, 501, 460, 461, 504, 505, 1, 2, 52, 53, 90000, 90001}, 59, true},
+	} {
+		var c counter
+		for i, v := range x.values {
+			c.add(int64(i)*minuteMillis, v)
+		}
+		var got float64
+		c.each(func(_, _ int64, amount float64) { got += amount })
+		if tidy(got) != x.want || slices.ContainsFunc(c.findings, func(f finding) bool { return f.doubtful }) != x.doubtful {
+			t.Errorf("%s: got %v with %v, want %v", report, got, c.findings, x.want)
+		}
+	}
+}
+
+var meterStart = time.Date(2025, 5, 1, 0, 0, 0, 0, time.UTC)
+
+// threeDays stores the readings of a meter that counts 72 kWh from a value on, and is off by an amount for n readings from 13:30 on the second day.
+func (w *world) threeDays(device, channel string, first, off float64, n int) {
+	var readings []tsdb.Reading
+	for i := range 289 {
+		r := tsdb.Reading{Name: tsdb.Name{Source: "fridge:" + device, Channel: channel}, Value: first + float64(i)/4}
+		r.Time = meterStart.UnixMilli() + int64(i)*quarterHour
+		if i >= 150 && i < 150+n {
+			r.Value += off
+		}
+		readings = append(readings, r)
+	}
+	must(w.History.Store.Append(w.t.Context(), w.org, readings, nil))
+}
+
+// daysOf returns the bars of those days, their marks, and the notes.
+func (w *world) daysOf(source PanelSource) string {
+	p := Panel{Kind: KindConsumption, Step: Day, Sources: []PanelSource{source}}
+	c := w.during(Period{From: meterStart, To: meterStart.AddDate(0, 0, 3)}, p)
+	return fmt.Sprint(c.Consumption.Sum.Amounts, c.Consumption.Doubtful, c.PastNotes)
+}
+
+func noteOn(kind findingKind) string {
+	return " [" + fmt.Sprintf(findingNotes[kind], "fridge:cold-2 (2 May 13:30)") + "]"
+}
+
+func TestNotesAgreeWithTheirNumbers(t *testing.T) {
+	w := newWorld(t)
+	for i, x := range []struct {
+		first, off float64
+		readings   int
+		want       string
+	}{
+		{48000, -3843, 2, "[24 24 24] [false false false]" + noteOn(cancelledJumps)},
+		{9000, -3012, 4, "[24 24 24] [false true false]" + noteOn(cancelledJumps)},
+		{9000, 4096, 2, "[24 24 24] [false false false]" + noteOn(cancelledJumps)},
+		{9000, -700, 24, "[24 24 24] [false true false]" + noteOn(cancelledJumps)},
+		{2130, 1300, 999, "[24 23.75 24] [false true false]" + noteOn(skippedJump)},
+		{2130, 3, 999, "[24 27 24] [false true false]" + noteOn(steepRise)},
+	} {
+		channel := fmt.Sprint("total", i)
+		w.threeDays("cold-2", channel, x.first, x.off, x.readings)
+		w.equal(w.daysOf(PanelSource{Channel: channel}), x.want)
+	}
+
+	// Among many meters, only those that are not steady are read in detail.
+	for i := range fewMeters {
+		w.fridge(fmt.Sprint("m", i))
+		w.threeDays(fmt.Sprint("m", i), "kwh", 1000, 0, 0)
+	}
+	w.threeDays("cold-2", "kwh", 48000, 15, 999)
+	w.equal(w.daysOf(PanelSource{Channel: "kwh"}), "[504 519 504] [false true false]"+noteOn(steepRise))
+}
+
+// A trueMeter has what was used up to each reading, and what was sent.
+type trueMeter struct {
+	used, sent []sample
+	largest    float64 // of the amounts in a quarter of an hour
+	story      string
+}
+
+const trueDays = 6
+
+func randomTrueMeter(random *rand.Rand) trueMeter {
+	kind := []string{"even", "bursty", "idle", "solar", "daily", "coarse"}[random.IntN(6)]
+	m := trueMeter{story: kind}
+	used, zero := 0.0, -math.Round(math.Pow(10, 2+4*random.Float64()))
+	gap, gapLength := 10+random.IntN(400), random.IntN(2)*random.IntN(60)
+	for i := range 96*trueDays + 2 {
+		amount := 0.5 + random.Float64()
+		switch {
+		case kind == "bursty" && random.IntN(15) > 0:
+			amount /= 100
+		case kind == "idle" && i/8%9 > 0:
+			amount = 0
+		case kind == "solar", kind == "daily":
+			amount *= max(0, -math.Cos(float64(i)*math.Pi/48))
+		case kind == "coarse":
+			amount = math.Floor(amount - 0.4)
+		}
+		if kind == "daily" && i%96 == 0 {
+			zero, gapLength = used, 0 // the amount before an unseen reset cannot be known
+		}
+		used += amount
+		m.largest = max(m.largest, amount)
+		if i < gap || i >= gap+gapLength {
+			at := meterStart.UnixMilli() + int64(i)*quarterHour - 1 - random.Int64N(minuteMillis)
+			m.used = append(m.used, sample{at, used})
+			m.sent = append(m.sent, sample{at, used - zero})
+		}
+	}
+	return m
+}
+
+// addFault spoils some readings from one on.
+func (m *trueMeter) addFault(random *rand.Rand, first int) {
+	kind := []string{"zero", "stuck", "low", "high", "scale", "garbage", "flaky", "exchange", "reset"}[random.IntN(9)]
+	n := []int{1, 2, 4, 24, 60}[random.IntN(5)]
+	// These two give readings that a sound daily counter could send too: a heavy load, and an early reset.
+	if strings.HasPrefix(m.story, "daily") && (kind == "scale" && n > 2 || kind == "zero" && first%96+n >= 96) {
+		n = 1
+	}
+	size, share, before := math.Pow(10, 5*random.Float64()), random.Float64(), m.sent[first-1].value
+	m.story += fmt.Sprintf(", %s at %d for %d (%.1f, %.2f)", kind, first, n, size, share)
+	for i := range m.sent[first:] {
+		v := &m.sent[first+i].value
+		switch {
+		case kind == "exchange":
+			*v += size
+		case kind == "reset" && *v < before:
+			return
+		case kind == "reset":
+			*v -= before
+		case i >= n:
+			return
+		case kind == "zero", kind == "flaky" && random.IntN(3) == 0:
+			*v = 0
+		case kind == "stuck":
+			*v = math.MaxUint32
+		case kind == "low":
+			*v -= min(before*share, *v)
+		case kind == "high":
+			*v += size
+		case kind == "scale":
+			*v *= 1000
+		case kind == "garbage" && i < fewReadings:
+			*v = 1e7 * random.Float64()
+		}
+	}
+}
+
+func randomFaultyMeter(seed uint64) (m trueMeter, faults int) {
+	random := rand.New(rand.NewPCG(90, seed))
+	m, faults = randomTrueMeter(random), int(seed%3)
+	for i := range faults {
+		m.addFault(random, 1+250*i+random.IntN(180))
+	}
+	return m, faults
+}
+
+// check is the property: each bar is within a few readings of the truth, or marked.
+func (m *trueMeter) check(t *testing.T, seed uint64, c *Consumption) {
+	t.Helper()
+	truth := []modelDevice{{samples: m.used}}
+	for i, got := range c.Sum.Amounts {
+		want := totalAt(truth, c.Edges[i+1]) - totalAt(truth, c.Edges[i])
+		var longest int64 // a reading after a gap stands for all that time
+		for j := 1; j < len(m.used); j++ {
+			if from, to := m.used[j-1].at, m.used[j].at; from < c.Edges[i+1] && to > c.Edges[i] {
+				longest = max(longest, to-from)
+			}
+		}
+		tolerance := jumpFactor * m.largest * (1 + float64(longest)/quarterHour)
+		if got < 0 || math.IsNaN(got) || !c.Doubtful[i] && math.Abs(got-want) > tolerance {
+			t.Errorf("seed %d (%s): bar %d is %.1f instead of %.1f, and not marked", seed, m.story, i, got, want)
+			return
+		}
+	}
+}
+
+func TestABarIsRightOrMarked(t *testing.T) {
+	steps := must(Period{From: meterStart, To: meterStart.AddDate(0, 0, trueDays)}.steps(oneDay))
+	var bars, marked [3]int // by the number of faults
+	for seed := range uint64(1200) {
+		meter, faults := randomFaultyMeter(seed)
+		m := newMeasurement(steps, time.UTC)
+		m.counter.samples = meter.sent
+		m.counter.each(m.spread)
+		m.addFindings(tsdb.Name{})
+		m.Sum = m.device
+		meter.check(t, seed, &m.Consumption)
+		bars[faults] += trueDays
+		marked[faults] += strings.Count(fmt.Sprint(m.Doubtful), "true")
+	}
+	t.Logf("marked %v of %v bars", marked, bars)
+	if marked[0] > bars[0]/200 || marked[1] > bars[1]/5 {
+		t.Error("too many bars are marked")
+	}
+}
+
+func TestAPanelsBarIsRightOrMarked(t *testing.T) {
+	dbtest.OnlySQLite(t, "it checks a calculation on the history")
+	w := newWorld(t)
+	for seed := range uint64(45) {
+		meter, _ := randomFaultyMeter(seed)
+		typ := fmt.Sprint("t", seed)
+		w.meter(typ, "kWh")
+		w.reports(typ, meter.sent)
+		p := Panel{Kind: KindConsumption, Step: []string{Hour, Day}[seed%2], Sources: []PanelSource{{Type: typ, Channel: "power"}}}
+		meter.check(t, seed, w.during(Period{From: meterStart.Add(oneDay), To: meterStart.AddDate(0, 0, trueDays)}, p).Consumption)
+	}
+}

@@ -1,0 +1,62 @@
+package dashboard
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+)
+
+func TestAStatedExchangeReplacesTheGuess(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	for channel, off := range map[string]float64{"higher": 1300, "lower": -2000, "unused": -2167.4} {
+		w.threeDays("cold-2", channel, 2130, off, 999)
+		source := PanelSource{Channel: channel}
+		guessed := w.daysOf(source)
+		for _, hour := range []time.Duration{24, 37, 47} { // the day is enough
+			x := MeterExchange{Source: "cold-2", Channel: channel, Time: meterStart.Add(hour * time.Hour), OldReading: 2167.4, NewReading: 2167.4 + off}
+			x = must(w.CreateExchange(ctx, w.owner, w.org, x))
+			w.equal(w.daysOf(source), "[24 24 24] [false false false]"+noteOn(statedExchange))
+			_, err := w.CreateExchange(ctx, w.owner, w.org, x)
+			w.refused(err, errs.Conflict, "within a day")
+			w.check(w.DeleteExchange(ctx, w.owner, w.org, x.ID))
+		}
+		w.equal(w.daysOf(source), guessed)
+	}
+	mistyped := MeterExchange{Source: "cold-2", Channel: "higher", Time: meterStart.Add(37 * time.Hour), OldReading: 2267, NewReading: 3467}
+	must(w.CreateExchange(ctx, w.owner, w.org, mistyped))
+	w.equal(strings.Contains(w.daysOf(PanelSource{Channel: "higher"}), "[false true false]"), "true")
+}
+
+func TestExchangesStayWithinGroups(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	state := func(a iam.Actor, device string) (MeterExchange, error) {
+		return w.CreateExchange(ctx, a, w.org, MeterExchange{Source: device, Channel: "kwh", Time: meterStart, OldReading: 7.5})
+	}
+	sources := func(a iam.Actor) (all []string) {
+		for page := (iam.Page{Limit: 1}); ; {
+			some, next, err := w.Exchanges(ctx, a, w.org, "", page)
+			w.check(err)
+			all, page.After = append(all, some[0].Source), next
+			if next == "" {
+				return all
+			}
+		}
+	}
+	acme, viewer := w.key("manager", "acme"), w.key("viewer")
+	must(state(acme, "cold-2"))
+	rivals := must(state(w.owner, "cold-3"))
+	_, err := state(acme, "cold-3")
+	w.refused(err, errs.NotFound, "cold-3")
+	_, err = state(viewer, "cold-10")
+	w.refused(err, errs.Denied, "device:write")
+	w.refused(w.DeleteExchange(ctx, acme, w.org, rivals.ID), errs.NotFound, rivals.ID)
+	w.refused(w.DeleteExchange(ctx, viewer, w.org, rivals.ID), errs.Denied, "device:write")
+	w.equal([]any{sources(acme), sources(viewer)}, "[[fridge:cold-2] [fridge:cold-2 fridge:cold-3]]")
+
+	w.check(w.Devices.DeleteDevice(ctx, w.owner, w.org, "fridge", "cold-2"))
+	w.fridge("cold-2")
+	w.equal(sources(viewer), "[fridge:cold-3]")
+}
