@@ -191,8 +191,10 @@ function place(owner, event, name) {
 function replaceStored(owner, event, name) {
   const stored = owner.list.querySelector("[data-stored]");
   if (!stored) return;
+  const channels = [name, `${event}.${name}`]; // the history has this machine's values as cpu.user and the like
+  if (name === "value") channels.push(event);
   for (const field of stored.querySelectorAll(".field")) {
-    if (field.title === name || field.title.startsWith(`${name}[`) || (name === "value" && field.title === event)) field.remove();
+    if (channels.some((channel) => field.title === channel || field.title.startsWith(`${channel}[`))) field.remove();
   }
   if (!stored.querySelector(".field")) stored.remove();
 }
