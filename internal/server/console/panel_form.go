@@ -2,13 +2,12 @@ package console
 
 import (
 	"cmp"
-	"math"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
@@ -94,7 +93,7 @@ func readPanelForm(values url.Values) panelForm {
 			source.Where = field("where", i)
 		}
 		if limit := field("limit", i); limit != "" {
-			n, _ := strconv.Atoi(limit)
+			n, _ := typedInt("limit", limit)
 			source.Limit = cmp.Or(n, -1) // the panel's check refuses what is no number
 		}
 		f.Sources = append(f.Sources, source)
@@ -147,9 +146,9 @@ func optionalNumber(field, text string) (*float64, error) {
 	if text == "" {
 		return nil, nil
 	}
-	n, err := strconv.ParseFloat(text, 64)
-	if err != nil || math.IsInf(n, 0) || math.IsNaN(n) {
-		return nil, errs.E(errs.Invalid, "%s must be a number such as 8 or -2.5", field)
+	n, err := typedNumber(field, text)
+	if err != nil {
+		return nil, err
 	}
 	return &n, nil
 }
@@ -164,27 +163,21 @@ func (f panelForm) panel() (p dashboard.Panel, err error) {
 		return p, p.Check()
 	}
 	p.Sources, p.Unit = f.chosenSources(), f.Unit
-	if err := f.Options.apply(&p); err != nil {
-		return p, err
+	var mistakes iam.Mistakes
+	number := func(field, text string) *float64 {
+		n, err := optionalNumber(field, text)
+		mistakes.Add(err)
+		return n
 	}
-	if p.Decimals, err = history.ParseDecimals(f.Decimals); err != nil {
-		return p, err
-	}
-	if p.Min, err = optionalNumber("the minimum", f.Min); err != nil {
-		return p, err
-	}
-	if p.Max, err = optionalNumber("the maximum", f.Max); err != nil {
-		return p, err
-	}
+	mistakes.Add(f.Options.apply(&p))
+	p.Decimals, err = history.ParseDecimals(f.Decimals)
+	mistakes.Add(err)
+	p.Min, p.Max = number("the minimum", f.Min), number("the maximum", f.Max)
 	for _, row := range f.Thresholds {
-		t := dashboard.Threshold{Level: row.Level}
-		if t.Above, err = optionalNumber("a threshold", row.Above); err != nil {
-			return p, err
-		}
-		if t.Below, err = optionalNumber("a threshold", row.Below); err != nil {
-			return p, err
-		}
-		p.Thresholds = append(p.Thresholds, t)
+		p.Thresholds = append(p.Thresholds, dashboard.Threshold{Level: row.Level, Above: number("above", row.Above), Below: number("below", row.Below)})
+	}
+	if err := mistakes.Err(); err != nil {
+		return p, err
 	}
 	return p, p.Check()
 }
