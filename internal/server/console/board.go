@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
@@ -41,6 +42,8 @@ type board struct {
 	ID       string
 	Version  int64
 	Device   string
+
+	mayAddAlarms, mayStateExchanges bool
 }
 
 // newBoard reads the panels of a view for the period that the request names. source is the
@@ -71,6 +74,8 @@ func (s *server) newBoard(r *http.Request, org auth.OrgID, v *dashboard.View, so
 	}
 	if source != "" {
 		b.Source = source + "&" + shown.query.Encode()
+		b.mayAddAlarms = v.May(r.Context(), rbac.AlertWrite, rbac.WholeOrg)
+		b.mayStateExchanges = v.May(r.Context(), rbac.DeviceWrite, rbac.SomeDevices)
 	}
 	for i, c := range contents {
 		b.Panels = append(b.Panels, panel{Content: c, Index: i, Board: b, now: now})

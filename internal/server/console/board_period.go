@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -21,6 +22,8 @@ type boardPeriod struct {
 	OwnZone  bool // the dashboard sets it; otherwise it is the viewer's, or UTC until a script has told that
 	Ranges   []tab
 	Calendar []tab // today, last month and the like
+
+	Previous, Next string // the queries for the neighbouring periods; "": there is none
 
 	period dashboard.Period
 	query  url.Values // asks for it again
@@ -43,8 +46,21 @@ func newBoardPeriod(r *http.Request, d dashboard.Definition, now time.Time) (boa
 	}
 	b.query.Set("range", name)
 	b.query.Set("zone", b.Zone)
+	b.Previous, b.Next = shiftedQuery(period, -1, now), shiftedQuery(period, 1, now)
 	b.addTabs(r)
 	return b, nil
+}
+
+// shiftedQuery returns the query for the period that comes n after p, or "".
+func shiftedQuery(p dashboard.Period, n int, now time.Time) string {
+	shifted, name, ok := p.Shifted(n, now)
+	switch {
+	case !ok:
+		return ""
+	case name != "":
+		return "range=" + name
+	}
+	return fmt.Sprintf("from=%d&to=%d", shifted.From.UnixMilli(), shifted.To.UnixMilli())
 }
 
 // periodOf returns the period that a query asks for, in the zone of now, and the name of its range unless it is fixed.

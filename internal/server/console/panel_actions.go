@@ -1,7 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/csvsheet"
@@ -16,6 +19,35 @@ func (p panel) Download() string {
 		return ""
 	}
 	return p.Board.Source + "&csv=" + p.Digest()
+}
+
+// AlarmPage returns the address of the form for an alarm rule on the panel's first channel, or "" if the viewer has none.
+func (p panel) AlarmPage() string {
+	i := slices.IndexFunc(p.Sources, func(s dashboard.PanelSource) bool { return s.Channel != "" })
+	if i < 0 || !p.Board.mayAddAlarms {
+		return ""
+	}
+	source := p.Sources[i]
+	if scopeOf(source) == "" && source.Where == "" {
+		source.Device = p.Board.Device
+	}
+	device := p.FullName(source.Device)
+	return pageOf("/alarms", p.Board.Org, "channel", source.Channel, "type", source.Type, "device", device, "group", source.Group) + "#new-rule"
+}
+
+// ExchangePage returns the address at which the viewer can state that one of the panel's meters was exchanged, or "".
+func (p panel) ExchangePage() string {
+	if p.Consumption == nil || !p.Board.mayStateExchanges {
+		return ""
+	}
+	_, back, _ := strings.Cut(p.Board.Source, "?")
+	x := p.Consumption.Jump
+	if x == nil {
+		source := p.Sources[0]
+		return pageOf(exchangesPath, p.Board.Org, "dashboard", back, "device", cmp.Or(source.Device, p.Board.Device), "channel", source.Channel)
+	}
+	return pageOf(exchangesPath, p.Board.Org, "dashboard", back, "device", x.Source, "channel", x.Channel,
+		"time", x.Time.UTC().Format(time.RFC3339), "old", numberText(&x.OldReading), "new", numberText(&x.NewReading))
 }
 
 // downloadPanel answers with the panel of a view that the parameter csv names.

@@ -36,6 +36,7 @@ type stackedBar struct {
 	Total     *float64   `json:"total"`
 	Previous  *float64   `json:"previous"`
 	Estimated bool       `json:"estimated,omitempty"`
+	Doubtful  bool       `json:"doubtful,omitempty"`
 }
 
 // Amount returns a consumed amount as text.
@@ -61,7 +62,7 @@ func (p panel) StackedBars() (string, error) {
 	c := p.Consumption
 	data := barsData{Step: c.StepName(), Unit: c.Display.Unit, Decimals: c.Display.Decimals, Max: p.Max, Thresholds: p.Thresholds, Stacks: p.StackKeys()}
 	for i, total := range c.Sum.Amounts {
-		bar := stackedBar{Start: c.Edges[i], Name: c.StepWords(i), Total: finite(total), Estimated: c.Estimated[i]}
+		bar := stackedBar{Start: c.Edges[i], Name: c.StepWords(i), Total: finite(total), Estimated: c.Estimated[i], Doubtful: c.Doubtful[i]}
 		for _, s := range c.Stacks {
 			bar.Amounts = append(bar.Amounts, finite(s.Amounts[i]))
 		}
@@ -76,6 +77,9 @@ func (p panel) StackedBars() (string, error) {
 
 // HasEstimates reports whether some bar is estimated.
 func (p panel) HasEstimates() bool { return slices.Contains(p.Consumption.Estimated, true) }
+
+// HasDoubts reports whether some bar is doubtful.
+func (p panel) HasDoubts() bool { return slices.Contains(p.Consumption.Doubtful, true) }
 
 // Change says how the consumption differs from that of the previous period, if that is known.
 func (p panel) Change() string {

@@ -109,6 +109,8 @@ func (s *server) dashboardRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /dashboards/layout", s.person(with(s.formOrg, s.arrangePanels)))
 	mux.Handle("GET /dashboards/settings", s.person(shows(s.showDashboardSettings)))
 	mux.Handle("POST /dashboards/settings", s.person(with(s.ofOrg, s.changeDashboardSettings)))
+	mux.Handle("GET /dashboards/exchanges", s.person(shows(s.showExchanges)))
+	mux.Handle("POST /dashboards/exchanges", s.person(with(s.ofOrg, s.changeExchanges)))
 	mux.Handle("GET /dashboards/channels", s.person(with(s.ofOrg, s.channels)))
 	mux.Handle("POST /dashboards/import", s.person(with(s.queryOrg, s.importReadings)))
 	mux.Handle("GET /shared/{org}/{token}", s.page(s.sharedDashboard))

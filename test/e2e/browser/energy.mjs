@@ -75,13 +75,54 @@ const post = (form) => page.evaluate(async (f) => (await fetch(`/dashboards/cont
 const valid = { panel: slider, target: "meter:hall", position: 20 };
 report("refused", [await post({ ...valid, position: 25 }), await post({ ...valid, target: "meter:office" }), await post({ ...valid, panel: "changed" })]);
 
+const alarm = new URL(await panel("Setpoint").getByRole("link", { name: "Add an alarm" }).getAttribute("href"), params.console);
+alarm.searchParams.delete("org");
+report("alarm link", alarm.searchParams + alarm.hash);
+
+// She explains a doubtful day, after two mistakes.
+const total = async () => Number(await panel("Electricity").locator(".total .figure").getAttribute("title"));
+const doubtful = () => panel("Electricity").locator(".doubtful").count();
+const before = { total: await total(), doubtful: await doubtful() };
+await page.getByRole("link", { name: "Was a meter exchanged?" }).click();
+const oldReading = Number(await page.getByLabel("Last reading of the old meter").inputValue());
+async function stateExchange(meter, newReading) {
+  await page.locator("input[name=device]").fill(meter);
+  await page.getByLabel("First reading of the new meter").fill(newReading);
+  await page.getByRole("button", { name: "Save the exchange" }).click();
+}
+await stateExchange("stor", "12 kWh");
+await page.locator("[name=new_reading][aria-invalid]").waitFor();
+report("mistakes", await page.locator("[aria-invalid]").evaluateAll((all) => all.map((field) => field.name)));
+await stateExchange("store", `${oldReading + 500},0`);
+await panel("Electricity").locator(".stacks rect").first().waitFor();
+report("doubtful bars", [before.doubtful, await doubtful()]);
+report("exchange takes off", before.total - (await total()));
+report("days on the axis", (await panel("Hours").locator(".stacks text").filter({ hasText: /^\d+ [A-Z][a-z]+$/ }).count()) >= 3);
+report("axis units", await page.evaluate(async () => {
+  const { valueLabels } = await import("/assets/board-plot.js");
+  return [[500_000, "kWh"], [10_000, "Wh"], [50_000, "l"], [50_000, ""]].map(([value, unit]) => valueLabels([0, value], unit)[1]);
+}));
+await panel("Electricity").getByRole("button", { name: "Notes" }).click();
+await page.getByRole("link", { name: "Meter exchanges" }).click();
+await page.getByText("Delete", { exact: true }).waitFor();
+await look(page, "meter-exchanges");
+await page.getByText("Delete", { exact: true }).click();
+await page.getByRole("button", { name: "Delete it" }).click();
+await page.getByText("No exchange has been stated").waitFor();
+
 // A dashboard without a zone has the viewer's days.
 await page.goto(new URL(`/dashboards/one?org=${params.org}&type=meter&range=today`, params.console).href);
 await page.locator('#board[data-time-zone="America/New_York"]').waitFor();
+report("after today", await page.getByRole("button", { name: "Next period" }).isDisabled());
+for (const [name, address] of [["Previous period", /range=yesterday/], ["Previous period", /from=/], ["Next period", /range=yesterday/]]) {
+  await page.getByRole("button", { name }).click();
+  await page.waitForURL(address);
+}
 
 const visitor = await open(await context({ colorScheme: "dark", timezoneId: "Asia/Kolkata" }));
 await visitor.goto(new URL(new URL(params.link).pathname, params.console).href);
 report("visitor's panels", await visitor.locator(".panel h2").allTextContents());
+report("visitor's actions", await visitor.locator('a[href^="/alarms"], .exchange').count());
 await visitor.getByTitle("Choose a period").click();
 await shot(visitor, "energy-period");
 await visitor.getByRole("link", { name: "Yesterday" }).click();

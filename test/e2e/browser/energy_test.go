@@ -18,6 +18,7 @@ const energyDashboard = `{"name": "Plant", "range": "30d", "zone": "Europe/Berli
 	{"kind": "button", "title": "Defrost", "sources": [{"device": "hall"}], "control": {"command": "defrost", "confirm": true}},
 	{"kind": "table", "title": "Meters", "width": 4, "sort": "descending", "sources": [{"type": "meter", "channel": "kwh"}]},
 	{"kind": "series", "title": "Setpoint", "width": 4, "sources": [{"device": "hall", "channel": "setpoint"}]},
+	{"kind": "consumption", "title": "Hours", "range": "7d", "step": "hour", "sources": [{"device": "hall", "channel": "kwh"}]},
 	{"kind": "map", "title": "Van", "width": 4, "track": true, "sources": [{"device": "hall"}]}]}`
 
 func TestConsumptionAndControls(t *testing.T) {
@@ -40,6 +41,11 @@ func TestConsumptionAndControls(t *testing.T) {
 		for i := range 62 * 24 {
 			totals = append(totals, totals[i]+float64((k+1)*(3+i/24%7)))
 		}
+		if id == "store" { // its meter was exchanged ten days ago
+			for i := 52 * 24; i < len(totals); i++ {
+				totals[i] += 500
+			}
+		}
 		record(id, "kwh", time.Hour, totals...)
 	}
 	record("hall", "setpoint", 40*24*time.Hour, 16.5, 21)
@@ -57,7 +63,15 @@ func TestConsumptionAndControls(t *testing.T) {
 		"file's heading":       `"From (Europe/Berlin);To (Europe/Berlin);hall (kWh);office (kWh);store (kWh);Total (kWh)"`,
 		"file adds up":         `true`,
 		"refused":              `[400,404,409]`,
-		"visitor's panels":     `["Electricity","Yesterday","Meters","Setpoint","Van"]`,
+		"visitor's panels":     `["Electricity","Yesterday","Meters","Setpoint","Hours","Van"]`,
+		"alarm link":           `"channel=setpoint&device=meter%3Ahall#new-rule"`,
+		"doubtful bars":        `[1,0]`,
+		"mistakes":             `["device","new_reading"]`,
+		"exchange takes off":   `500`,
+		"days on the axis":     `true`,
+		"axis units":           `["500 MWh","10 kWh","50,000 l","50K"]`,
+		"visitor's actions":    `0`,
+		"after today":          `true`,
 		"too wide":             `[]`,
 		"axe":                  `[]`,
 		"complaints":           `[]`,

@@ -1,7 +1,7 @@
 // Draws the stacked bars of consumption panels from the data in their markup.
 import { hideTip, showTip } from "./board-period.js";
 import { valueLabels, valueText } from "./board-plot.js";
-import { tickLabel } from "./board-zone.js";
+import { minute, tickLabel } from "./board-zone.js";
 
 const hour = 3600_000;
 const stepLengths = { hour, day: 24 * hour, week: 168 * hour, month: 744 * hour };
@@ -36,9 +36,18 @@ function barShape({ stacks }, bar, x, slot, y) {
   return group;
 }
 
+// labelledBars returns the bars that get a label, at least a number of bars apart. Hours are chosen
+// by the clock, so that midnight, which has the date, is among them.
+function labelledBars({ bars, step }, apart) {
+  if (step !== "hour") return bars.filter((_, i) => i % apart === 0);
+  const hours = [1, 2, 3, 4, 6, 12].find((n) => n >= apart) ?? 24;
+  const round = bars.filter((bar) => Number(minute(bar.start).slice(0, 2)) % hours === 0);
+  return round.filter((_, i) => i % Math.ceil(apart / hours) === 0);
+}
+
 function draw(area) {
   const { clientWidth: width, clientHeight: height } = area;
-  if (height < 40) return;
+  if (height < 40 || width < 100) return;
   const data = JSON.parse(area.dataset.bars);
   const limits = (data.thresholds ?? []).flatMap(({ above, below, level }) => [above, below].filter((v) => v > 0).map((value) => ({ value, level })));
   const highest = Math.max(data.max ?? 0, ...data.bars.flatMap((bar) => [bar.total, bar.previous]), ...limits.map((limit) => limit.value));
@@ -46,17 +55,18 @@ function draw(area) {
   const labels = valueLabels(values, data.unit);
   const left = 12 + 6.2 * Math.max(...labels.map((label) => label.length));
   const slot = (width - left - 8) / data.bars.length;
-  const y = (v) => 8 + (height - 30) * (1 - v / values.at(-1));
+  const y = (v) => 14 + (height - 36) * (1 - v / values.at(-1));
   const across = (v) => `M${left} ${Math.round(y(v)) + 0.5}H${width - 8}`;
 
   const svg = shape("svg", { width, height });
   values.forEach((v, i) => svg.append(shape("path", { d: across(v) }), shape("text", { class: "amount", x: left - 6, y: y(v) + 4 }, labels[i])));
-  const needed = Math.ceil(58 / slot);
-  const labelEvery = [1, 2, 3, 4, 6, 12].find((n) => n >= needed) ?? 24 * Math.ceil(needed / 24);
+  const labelled = new Set(labelledBars(data, Math.ceil(58 / slot)));
   data.bars.forEach((bar, i) => {
     const middle = left + (i + 0.5) * slot;
+    if (bar.doubtful) svg.append(shape("rect", { class: "doubtful", x: left + i * slot, width: Math.max(slot, 2), y: 0, height: y(0) }));
+    if (bar.doubtful && (slot >= 10 || !data.bars[i - 1]?.doubtful)) svg.append(shape("text", { class: "doubt", x: middle, y: 11 }, "?"));
     svg.append(barShape(data, bar, left + i * slot, slot, y));
-    if (i % labelEvery === 0 && middle < width - 24) svg.append(shape("text", { x: middle, y: height - 6 }, tickLabel(bar.start, stepLengths[data.step])));
+    if (labelled.has(bar) && middle < width - 24) svg.append(shape("text", { x: middle, y: height - 6 }, tickLabel(bar.start, stepLengths[data.step])));
   });
   for (const { value, level } of limits) svg.append(shape("path", { "data-level": level, d: across(value) }));
   area.replaceChildren(svg);
@@ -72,7 +82,7 @@ function showBar({ currentTarget: area, clientX, clientY }) {
   const rows = data.stacks.map(({ colour, name }, i) => row(colour, name, bar.amounts[i]));
   if (rows.length > 1) rows.push(row("", "Total", bar.total));
   if (bar.previous != null) rows.push(row("previous", "Previous period", bar.previous));
-  showTip(clientX, clientY, bar.estimated ? `${bar.name}, estimated` : bar.name, rows);
+  showTip(clientX, clientY, [bar.name, bar.estimated && "estimated", bar.doubtful && "doubtful"].filter(Boolean).join(", "), rows);
 }
 
 export function drawConsumption(board) {

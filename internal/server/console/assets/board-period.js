@@ -28,6 +28,28 @@ export function withZone(address) {
   return url.pathname + url.search;
 }
 
+// periodWords names a period, and whole days without their times.
+function periodWords(from, to) {
+  if (minute(from) !== "00:00" || minute(to) !== "00:00") return `${date(from)} ${minute(from)} to ${date(to)} ${minute(to)}`;
+  const last = `${date(to - 1)} ${day(to - 1).slice(0, 4)}`;
+  return day(from) === day(to - 1) ? last : `${date(from)} to ${last}`;
+}
+
+// drawPeriodSteps points the buttons for the previous and next period at those that the board names.
+export function drawPeriodSteps(board) {
+  for (const button of document.querySelectorAll(".period-steps button")) {
+    const query = board.dataset[button.value];
+    button.parentElement.hidden = false;
+    button.disabled = !query;
+    button.onclick = () => {
+      const address = new URL(withZone(document.querySelector(".ranges a").href), location.href);
+      address.searchParams.delete("range");
+      address.search += `&${query}`;
+      goTo(address);
+    };
+  }
+}
+
 // setUpPeriod has a board ask for the viewer's days, and makes the form for a period of one's own work.
 export function setUpPeriod(board) {
   if (!("ownZone" in board.dataset)) {
@@ -39,7 +61,7 @@ export function setUpPeriod(board) {
   const form = box.querySelector("form");
   const fields = [form.elements.from, form.elements.to];
   const { from, to } = periodOf(board);
-  box.querySelector("summary span:not(.unseen)")?.replaceChildren(`${date(from)} ${minute(from)} to ${date(to)} ${minute(to)}`);
+  box.querySelector("summary span:not(.unseen)")?.replaceChildren(periodWords(from, to));
   box.querySelector("summary").addEventListener("click", () => {
     Object.values(periodOf(board)).forEach((at, i) => (fields[i].value = `${day(at)}T${minute(at)}`));
   });

@@ -20,9 +20,25 @@ export function valueText({ decimals, unit }, v) {
   return withUnit(format.format(v), unit);
 }
 
-// valueLabels returns short labels, unless two of them would be the same.
-export function valueLabels(values, unit) {
-  let labels = values.map((v) => (Math.abs(v) < 10_000 ? exact : Math.abs(v) < 1e15 ? short : huge).format(v));
+const prefixes = ["m", "", "k", "M", "G", "T", "P"];
+const takesPrefix = /^([mkMGT]?)(Wh?|VAh?|varh?|J|V|Ah?|Hz|Pa|B|B\/s|bit\/s)$/;
+
+// inLargerUnit returns values with the prefix of their unit that keeps them below 10,000, such as MWh for kWh.
+function inLargerUnit(values, unit) {
+  const [, prefix, base] = takesPrefix.exec(unit) ?? [];
+  const next = prefixes[prefixes.indexOf(prefix) + 1];
+  if (!base || values.every((v) => Math.abs(v) < 10_000)) return { values, unit };
+  return inLargerUnit(values.map((v) => v / 1000), next + base);
+}
+
+// valueLabels returns short labels, unless two of them would be the same. Only a number without a unit gets a K or M.
+export function valueLabels(ownValues, ownUnit) {
+  const { values, unit } = inLargerUnit(ownValues, ownUnit);
+  const largest = Math.max(...values.map(Math.abs));
+  let format = exact;
+  if (largest >= (unit ? 1e9 : 1e15)) format = huge;
+  else if (largest >= 10_000 && !unit) format = short;
+  let labels = values.map((v) => (v === 0 ? "0" : format.format(v)));
   if (new Set(labels).size < labels.length) labels = values.map((v) => exact.format(v));
   return labels.map((label) => withUnit(label, unit));
 }

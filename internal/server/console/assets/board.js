@@ -7,7 +7,7 @@ import { drawSliders } from "./board-controls.js";
 import { sortTables } from "./board-table.js";
 import { drawPlots } from "./board-plot.js";
 import { drawTimelines } from "./board-timeline.js";
-import { fullTime, hideTip, setUpPeriod } from "./board-period.js";
+import { drawPeriodSteps, fullTime, hideTip, setUpPeriod } from "./board-period.js";
 
 const board = document.getElementById("board");
 const state = document.getElementById("board-state");
@@ -16,6 +16,7 @@ let arrangedAt = 0; // when this page last saved one
 
 // draw draws what the server's markup leaves to scripts.
 export function draw() {
+  drawPeriodSteps(board);
   drawPlots(board);
   drawTimelines(board);
   drawConsumption(board);
