@@ -16,6 +16,10 @@ report("fields", await row.locator(".event:not([data-stored]) h3").allTextConten
 report("fresh", await row.evaluate((r) => r.hasAttribute("data-fresh")));
 await shot(page, "edge");
 report("page was not loaded again", await page.evaluate(() => window.same === true));
+// Live values replace the stored ones with which a page comes.
+await page.reload();
+await row.locator(".event:not([data-stored]) .field").first().waitFor();
+await row.locator('[data-stored] [title^="cpu."]').first().waitFor({ state: "detached" });
 report("complaints", [...page.complaints, ...(await page.evaluate(() => window.violations))]);
 await within(browser.close(), "close");
 process.exit(0);

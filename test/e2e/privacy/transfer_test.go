@@ -56,7 +56,7 @@ func comparableLines(name, content string) []string {
 		decoder.UseNumber()
 		var item map[string]any
 		if strings.HasSuffix(name, ".jsonl") && decoder.Decode(&item) == nil {
-			if name == "dashboards.jsonl" || name == "locks.jsonl" {
+			if name == "dashboards.jsonl" || name == "locks.jsonl" || name == "meter-exchanges.jsonl" {
 				delete(item, "id")
 			}
 			if name == "device-states.jsonl" || name == "named-shadows.jsonl" {
