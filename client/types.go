@@ -2357,6 +2357,12 @@ type ListMember struct {
 	Next  string   `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListMeterExchange is as the API has it.
+type ListMeterExchange struct {
+	Items []MeterExchange `json:"items"`         // Sorted by name or by time.
+	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListMonitor is as the API has it.
 type ListMonitor struct {
 	Items []Monitor `json:"items"`         // Sorted by name or by time.
@@ -2771,6 +2777,16 @@ type MemberChange struct {
 	Role     *string    `json:"role,omitzero"`     // You cannot grant rights that you lack, or take any from someone who has more than you.
 }
 
+// MeterExchange is as the API has it.
+type MeterExchange struct {
+	Channel    string    `json:"channel"`
+	Device     string    `json:"device"` // ID or TYPE:ID, or a recorded topic.
+	ID         string    `json:"id"`
+	NewReading float64   `json:"new_reading"` // The first reading of the new meter.
+	OldReading float64   `json:"old_reading"` // The last reading of the old meter, in the unit that the device sends.
+	Time       time.Time `json:"time"`        // Within a day of the exchange.
+}
+
 // Moment is as the API has it.
 type Moment struct {
 	Address string    `json:"address,omitzero"`
@@ -3021,6 +3037,15 @@ type NewMailServer struct {
 	Server   string `json:"server"`            // A host, with an optional port.
 	TLS      string `json:"tls,omitzero"`      // By default implicit on port 465, and starttls on others.
 	Username string `json:"username,omitzero"`
+}
+
+// NewMeterExchange is as the API has it.
+type NewMeterExchange struct {
+	Channel    string    `json:"channel"`
+	Device     string    `json:"device"`      // ID or TYPE:ID, or a recorded topic.
+	NewReading float64   `json:"new_reading"` // The first reading of the new meter.
+	OldReading float64   `json:"old_reading"` // The last reading of the old meter, in the unit that the device sends.
+	Time       time.Time `json:"time"`        // Within a day of the exchange.
 }
 
 // NewOrg is as the API has it.
@@ -4395,29 +4420,4 @@ type Webhook struct {
 // WebhookSecret is as the API has it.
 type WebhookSecret struct {
 	Secret string `json:"secret"` // Shown once.
-}
-
-// ListMeterExchange is as the API has it.
-type ListMeterExchange struct {
-	Items []MeterExchange `json:"items"`         // Sorted by name or by time.
-	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
-}
-
-// MeterExchange is as the API has it.
-type MeterExchange struct {
-	Channel    string    `json:"channel"`
-	Device     string    `json:"device"` // ID or TYPE:ID, or a recorded topic.
-	ID         string    `json:"id"`
-	NewReading float64   `json:"new_reading"` // The first reading of the new meter.
-	OldReading float64   `json:"old_reading"` // The last reading of the old meter, in the unit that the device sends.
-	Time       time.Time `json:"time"`        // Within a day of the exchange.
-}
-
-// NewMeterExchange is as the API has it.
-type NewMeterExchange struct {
-	Channel    string    `json:"channel"`
-	Device     string    `json:"device"`      // ID or TYPE:ID, or a recorded topic.
-	NewReading float64   `json:"new_reading"` // The first reading of the new meter.
-	OldReading float64   `json:"old_reading"` // The last reading of the old meter, in the unit that the device sends.
-	Time       time.Time `json:"time"`        // Within a day of the exchange.
 }

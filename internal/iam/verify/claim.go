@@ -103,7 +103,7 @@ func claimOf(c auth.Credentials, d *hostnames.Directory, host auth.OrgID, by *au
 	org, name := d.Resolve(host, c.Username)
 	prefixed := name != c.Username
 	switch {
-	case org == "" && c.HasUsername && !watson:
+	case org == "" && c.HasUsername && c.Username != UserDeviceToken && !watson:
 		return cl, refusals.ErrNoOrg
 	case org == "", watson && !prefixed && !d.HasUsers(org):
 		return claimWatson(cl, c) // for the reason that fits such a client

@@ -38,7 +38,7 @@ func (s *server) showBroadcasts(w http.ResponseWriter, r *http.Request, actor ia
 	p.Form = refill(r,
 		input{Name: "group", Label: "Group", Hint: "Give a group, a type, a condition or several", Optional: true},
 		input{Name: "type", Label: "Device type", Optional: true},
-		input{Name: "where", Label: "Condition", Example: `metadata.region = "north"`, Max: 1000, Optional: true},
+		input{Name: "where", Label: "Condition", Example: `firmware != "2.4.0"`, Max: 1000, Optional: true},
 		input{Name: "name", Label: "Command", Max: 64}, payloadInput(), formatInput())
 	return s.render(w, r, p.status(), "broadcasts.html", p)
 }

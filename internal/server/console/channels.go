@@ -205,6 +205,15 @@ func (row displayRow) display() (d history.Display, err error) {
 	if d.Decimals, err = history.ParseDecimals(row.Decimals); err != nil {
 		return d, err
 	}
+	scale, err := optionalNumber("scale", row.Meaning.Scale)
+	if err != nil {
+		return d, err
+	}
+	offset, err := optionalNumber("offset", row.Meaning.Offset)
+	if err != nil {
+		return d, err
+	}
+	row.Meaning.Scale, row.Meaning.Offset = formNumber(scale), formNumber(offset)
 	d.Meaning, err = row.Meaning.Parse()
 	if err != nil {
 		return d, err

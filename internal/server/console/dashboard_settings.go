@@ -72,7 +72,7 @@ func (s *server) showDashboardSettings(w http.ResponseWriter, r *http.Request, a
 		input{Name: "name", Label: "Name", Value: p.Definition.Name, Max: dashboard.MaxName},
 		input{Name: "range", Label: "Time shown at first", Value: cmp.Or(p.Definition.Range, dashboard.DefaultRange), Choices: rangeChoices()},
 		input{Name: "own_zone", Label: "Time zone", Value: p.Definition.Zone, Optional: true,
-			Hint: "Such as Europe/Berlin. Without one, each viewer has their own."})
+			Hint: "Without one, each viewer has their own.", Example: "Europe/Berlin"})
 	if p.LinkForm, err = linkForm(r, v, p.Groups); err != nil {
 		return err
 	}

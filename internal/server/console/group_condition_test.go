@@ -17,7 +17,7 @@ func TestConditionIsPreviewedBeforeItChanges(t *testing.T) {
 
 	change := f.changing(t, "/groups/one/", of)
 	change("condition", "where", "").is(t, http.StatusUnprocessableEntity).says(t, "is empty")
-	preview := change("condition", "where", right).is(t, 200).says(t, "1 device (sensor:sensor-1) would join").says(t, "No devices")
+	preview := change("condition", "where", right).is(t, 200).says(t, "1 device (sensor:sensor-1) would join").says(t, "None yet")
 	checkPage(t, "/groups/one", preview.body)
 	change("condition", "where", right, "previewed", right).is(t, 200).says(t, ">sensor-1</a>")
 }

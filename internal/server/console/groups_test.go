@@ -15,13 +15,13 @@ func TestGroups(t *testing.T) {
 	org := string(f.first.Org.ID)
 	of := url.Values{"org": {org}, "group": {"floor-3"}}
 	make := f.changing(t, "/groups", of)
-	a := make("", "name", "<b>Third floor", "description", "All rooms").is(t, 200).says(t, "&lt;b&gt;Third floor").says(t, "No devices that you have access to")
+	a := make("", "name", "<b>Third floor", "description", "All rooms").is(t, 200).says(t, "&lt;b&gt;Third floor").says(t, "None yet")
 	checkPage(t, "/groups/one", a.body)
 	make("").is(t, http.StatusUnprocessableEntity).says(t, "exists")
 	checkPage(t, "/groups", f.do(t, "GET", "/groups?org="+org).is(t, 200).says(t, "&lt;b&gt;Third floor").body)
 
 	change := f.changing(t, "/groups/one/", of)
-	change("add", "devices", "sensor").is(t, http.StatusUnprocessableEntity).says(t, "write type:name")
+	change("add", "devices", "sensor").is(t, http.StatusUnprocessableEntity).says(t, "is not a device")
 	change("add", "devices", "sensor:none").is(t, http.StatusUnprocessableEntity).says(t, "not found")
 	change("add", "devices", "sensor:sensor-1").is(t, 200).says(t, ">sensor-1</a>")
 	f.do(t, "GET", "/devices?org="+org+"&group=floor-3").is(t, 200).says(t, ">sensor-1</a>")

@@ -16,8 +16,6 @@ type mailServerPage struct {
 	Mail     mailserver.Status
 	Form     []input
 	Problems []string // with the latest e-mails
-	// InPlace says that htmx takes only the result of a test from the page, so that a typed password stays in its field.
-	InPlace bool
 }
 
 func (s *server) showMailServer(w http.ResponseWriter, r *http.Request, actor iam.Actor, p mailServerPage) (err error) {
@@ -45,11 +43,7 @@ func (s *server) showMailServer(w http.ResponseWriter, r *http.Request, actor ia
 			p.Problems = append(p.Problems, l.To+": "+l.Error)
 		}
 	}
-	status := p.status()
-	if p.InPlace {
-		status = http.StatusOK // htmx shows no other
-	}
-	return s.render(w, r, status, "mail_server.html", p)
+	return s.render(w, r, p.status(), "mail_server.html", p)
 }
 
 func mailServerFields(x mailserver.Settings) []input {
@@ -106,7 +100,7 @@ func (s *server) testMailServer(w http.ResponseWriter, r *http.Request, actor ia
 	} else {
 		err = s.MailServer.Test(r.Context(), actor, to)
 	}
-	p := mailServerPage{InPlace: r.Header.Get("HX-Request") != ""}
+	var p mailServerPage
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showMailServer, p)
 	}

@@ -37,6 +37,9 @@ func (s *server) manualPage(w http.ResponseWriter, r *http.Request) error {
 	}
 	page, err := s.manual.Page(name)
 	if errs.CodeOf(err) == errs.NotFound {
+		if found, _ := s.manual.Find(name); len(found) == 1 && path.Base(found[0]) == name { // as errors name it
+			return redirect(w, r, manual.Address(manual.IndexName, found[0]+".md"))
+		}
 		return errs.E(errs.NotFound, "The manual has no such page. Its index is at %s.", manual.Root)
 	}
 	if err != nil {

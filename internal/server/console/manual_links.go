@@ -37,8 +37,9 @@ var manualSections = map[string]string{
 	"/artifacts":              "guides/artifacts.md",
 	"/connect":                "guides/devices.md#connect-a-device",
 
-	"/dashboards":          "guides/dashboards.md",
-	"/dashboards/channels": "guides/history.md",
+	"/dashboards":           "guides/dashboards.md",
+	"/dashboards/exchanges": "guides/consumption.md#state-that-a-meter-was-exchanged",
+	"/dashboards/channels":  "guides/history.md",
 
 	"/topics":            "guides/messages.md#explore-topics",
 	"/clients":           "guides/messages.md#find-and-disconnect-clients",

@@ -30,7 +30,7 @@ func TestManyDevices(t *testing.T) {
 	go func() { defer close(ended); f.fleet.Run(run) }()
 	defer func() { stop(); <-ended }()
 
-	f.do(t, "GET", "/devices?org="+string(org)).is(t, 200).says(t, `value="sensor:a1"`).says(t, "Every device")
+	f.do(t, "GET", "/devices?org="+string(org)).is(t, 200).says(t, `value="sensor:a1"`).says(t, "Apply to every device")
 	hidden := regexp.MustCompile(`<input type="hidden" name="([^"]+)" value="([^"]*)">`)
 	// ask answers the question with yes, and returns the page of the job when it has ended.
 	ask := func(q url.Values, more ...string) answer {

@@ -89,6 +89,7 @@ var navigation = []struct {
 	{"Dashboards", "layout-dashboard", []navRow{
 		{"Dashboards", "/dashboards", rbac.EventReceive, anyGroup},
 		{"Channels", "/dashboards/channels", rbac.EventReceive, anyGroup},
+		{"Meter exchanges", "/dashboards/exchanges", rbac.EventReceive, anyGroup},
 	}},
 	{"Messages", "radio", []navRow{
 		{"Topics", "/topics", rbac.EventReceive, anyGroup},
@@ -138,7 +139,7 @@ var navigation = []struct {
 // notForCustomers lists the pages that a customer may open, but that are about running a fleet.
 var notForCustomers = []string{
 	"/devices/types", "/groups", laggingPath, "/devices/jobs", "/edge", "/edge/fleets", "/tunnels", "/connect",
-	"/clients", "/clients/receivers", "/settings", "/limits", "/settings/encryption",
+	"/dashboards/exchanges", "/clients", "/clients/receivers", "/settings", "/limits", "/settings/encryption",
 }
 
 // isCustomer reports whether the person has only some devices, and does not manage them.
@@ -162,6 +163,7 @@ var optionalPages = map[string]string{
 	"/issuers":                  "token issuer",
 	"/teams":                    "team",
 	"/providers":                "sign-in provider",
+	"/dashboards/exchanges":     "meter exchange",
 	"/support":                  "support access",
 }
 

@@ -86,7 +86,7 @@ func (s *server) renderRollouts(w http.ResponseWriter, r *http.Request, actor ia
 			input{Name: "timeout", Label: "Timeout", Hint: "For the download, and again for the installation", Value: usual.Timeout},
 			input{Name: "max_failures", Label: "Tolerated failures", Hint: "A number or a share", Example: "2%", Value: usual.MaxFailures},
 			input{Name: "on_failure", Label: "Beyond that", Choices: []choice{{"back", "Roll back"}, {"halt", "Halt"}}},
-			input{Name: "window", Label: "Maintenance window", Hint: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
+			input{Name: "window", Label: "Maintenance window", Example: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
 			input{Name: "fallback", Label: "Fallback version", Hint: "If a device's earlier one is unknown", Optional: true},
 			input{Name: "force", Label: "Devices that had this version before", Choices: []choice{{"no", "Leave them"}, {"yes", "Update them again"}}},
 			input{Name: "confirm", Label: "Consent", Choices: []choice{{"no", "Not needed"}, {"yes", "Each hawkBit device must confirm"}}})

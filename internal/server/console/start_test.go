@@ -37,6 +37,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
+	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/server/api"
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
@@ -133,7 +134,9 @@ func startWith(t testing.TB, times console.StreamTimes) *fixture {
 	idle, err := broker.New(broker.Config{Verifier: f.registry.Verifier, Engine: e, TLS: func() *tls.Config { return new(tls.Config) }})
 	must(t, err)
 	f.brokers.Brokers = idle
-	shared := services.New(services.Config{DB: db, Ring: ring, Registry: f.registry, Engine: e.Engine, Log: log, Audit: base.Audit,
+	blobs, err := blob.Open(filepath.Join(base.Dir, "artifacts"), ring)
+	must(t, err)
+	shared := services.New(services.Config{DB: db, Blobs: blobs, Ring: ring, Registry: f.registry, Engine: e.Engine, Log: log, Audit: base.Audit,
 		Alerts: f.alerts, History: past, Alarms: f.alarms, Presence: f.presence, Manage: f.fleet.Manage, ConsoleURL: func() string { return f.url },
 		Brokers: func() brokeradmin.Brokers { return &f.brokers }})
 	f.fleet.Inventory = shared.Inventory

@@ -105,7 +105,8 @@ func (s *server) showWebhook(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	p.Name = input{Name: "name", Label: "Name", Value: cmp.Or(typed.Name, p.Webhook.Name), Max: 100}
 	p.URL = input{Name: "url", Label: "URL", Type: "url", Value: cmp.Or(typed.URL, p.Webhook.URL), Max: 1000, Hint: "It begins with https:// and is on the public internet, or where the server's operator allows."}
-	p.Events = refill(r, input{Name: "events", Label: "Events too", Hint: "Such as artifact.pushed,rollout.*", Value: p.Webhook.Events, Max: 500, Optional: true})[0]
+	p.Events = refill(r, input{Name: "events", Label: "Events too", Example: "artifact.pushed,rollout.*",
+		Value: p.Webhook.Events, Max: 500, Optional: true})[0]
 	p.Severity = input{Name: "severity", Label: "What to send", Value: string(cmp.Or(typed.Severity, p.Webhook.Severity)), Choices: severityChoices}
 	p.Format = refill(r, input{Name: "format", Label: "Receiver", Value: p.Webhook.Format, Choices: formatChoices})[0]
 	p.Cleared = input{Name: "cleared", Label: "When an alarm or a problem ends", Choices: []choice{{"send", "Send a message"}, {"skip", "Send nothing"}}}

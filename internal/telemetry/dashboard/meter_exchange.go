@@ -44,11 +44,9 @@ func (x *MeterExchange) columns() []any {
 
 func decimal(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
 
+// auditDetails leaves out the readings, because an audit record outlives the erasure of its device.
 func (x *MeterExchange) auditDetails() map[string]any {
-	return map[string]any{
-		"id": x.ID, "channel": x.Channel, "time": x.Time.Format(time.RFC3339),
-		"old_reading": decimal(x.OldReading), "new_reading": decimal(x.NewReading),
-	}
+	return map[string]any{"id": x.ID, "channel": x.Channel, "time": x.Time.Format(time.RFC3339)}
 }
 
 // Check gives x the full name of its source, and reports all mistakes.

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, signIn, shot } from "./browser.mjs";
+import { browser, context, open, signIn, shot, section } from "./browser.mjs";
 
 const axe = createRequire(new URL("../clients/", import.meta.url))("axe-core").source;
 const page = await open(await context({ colorScheme: "light" }));
@@ -57,7 +57,7 @@ await send(`${pump}  - {name: hall, address: "mqtts://localhost:${broken.address
 report("compared", await page.locator(".side-by-side h2").allTextContents());
 await look("edge-device");
 
-await page.getByRole("link", { name: "Remote access" }).click();
+await section(page, "Remote access");
 await page.getByLabel("An owner's consent").selectOption("true");
 await press("Save");
 const user = edge(params.app.Token, "connect", "sensor-1", target, "--key", params.app.Key, "--reason", "<b>Ticket 812");

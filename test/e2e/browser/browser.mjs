@@ -85,3 +85,11 @@ export async function shot(page, name) {
     }
   }
 }
+
+// section opens a page of the current subject, which may be behind "More".
+export async function section(page, name) {
+  const tabs = page.getByRole("navigation", { name: "In this section" });
+  const link = tabs.getByRole("link", { name, exact: true });
+  if (!await link.isVisible()) await tabs.getByText("More", { exact: true }).click();
+  await link.click();
+}

@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { createRequire } from "node:module";
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, signIn, shot } from "./browser.mjs";
+import { browser, context, open, signIn, shot, section } from "./browser.mjs";
 
 const axe = createRequire(new URL("../clients/", import.meta.url))("axe-core").source;
 const page = await open(await context({ colorScheme: "light" }));
@@ -28,7 +28,7 @@ agent.stdin.write(`${params.token}\n`);
 await signIn(page, params.signIn);
 const device = page.getByRole("link", { name: "sensor:sensor-1" });
 for (let i = 0; i < 500 && !(await device.count()); i++) await page.goto(new URL("/edge", params.console).href);
-await page.getByRole("link", { name: "Edge fleets" }).click();
+await section(page, "Edge fleets");
 const template = page.locator("textarea[name=text]");
 await template.fill("backlog: ${order}\n");
 await page.getByLabel("Name", { exact: true }).fill("sensors");
@@ -71,7 +71,7 @@ await sees(/name: unsaved[^]*name: b_Energy_b, holding: 10, scale: 0.01/);
 await look("edge-import");
 await page.getByText("Hand it to the fleet").click();
 await press("Hand it over");
-await page.getByRole("link", { name: "Edge fleets" }).click();
+await section(page, "Edge fleets");
 await look("fleets");
 await page.getByRole("link", { name: "sensors", exact: true }).click();
 await sees("Invalid 1");

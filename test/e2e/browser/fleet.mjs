@@ -86,7 +86,7 @@ const closed = event(device, "close");
 await page.getByLabel("Choose all on this page").check();
 await page.getByLabel("Choose sensor-1").uncheck();
 await page.getByLabel("Bulk action").selectOption("disable");
-await press("Selected devices (3)");
+await press("Apply to selected (3)");
 await heading("Disable: 3 devices");
 await press("Disable");
 await page.getByText("3 of 3 devices").waitFor(); // the page looks by itself

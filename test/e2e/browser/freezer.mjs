@@ -15,7 +15,7 @@ async function fill(values) {
 
 async function testMail(answer) {
   await page.getByRole("button", { name: "Send a test" }).click();
-  await page.locator("#tested").getByText(answer).waitFor();
+  await page.locator("#why, .done").filter({ hasText: answer }).waitFor();
 }
 
 await signIn(page, params.signIn);

@@ -10,7 +10,7 @@ const mine = await context({ colorScheme: "light", timezoneId: "Asia/Kathmandu" 
 const page = await open(mine);
 await signIn(page, params.signIn);
 await page.getByRole("link", { name: "Messages", exact: true }).click();
-await page.getByRole("link", { name: "Live", exact: true }).click();
+await page.getByRole("link", { name: "Send and watch", exact: true }).click();
 await live(page);
 await shot(page, "live-empty");
 

@@ -17,7 +17,7 @@ const ann = await open(await context({ viewport: { width: 390, height: 800 } }))
 await ann.goto(at(new URL(link).pathname));
 await ann.getByLabel("My name is").fill("Ann");
 await ann.getByRole("button", { name: "Create an account and join" }).click();
-await ann.waitForURL(at("/account"));
+await ann.waitForURL(at("/welcome"));
 await ann.goto(at("/members"));
 report("ann may invite", await ann.getByRole("link", { name: "Invite a member" }).count());
 report("too wide", await ann.evaluate(() => document.documentElement.scrollWidth > innerWidth));

@@ -18,7 +18,7 @@ import (
 var noPages = []string{"/dashboards/panels", "/dashboards/export", "/brand.css", "/live/mqtt", "/events", "/trace/{id}/events",
 	"/numbers", "/numbers/live", "/assets/{name}", "/sign-in/with/{org}/{name}", "/reset/{code}", "/disown/{code}",
 	"/incidents/{id}/report", "/manual/images/{name}", "/unsubscribe/{org}/{person}/{proof}", "/devices.csv", "/devices/history.csv", "/alarms.csv",
-	"/configuration/dump", "/configuration/schema"}
+	"/configuration/dump", "/configuration/schema", "/audit/export", "/sign-in/brand.css"}
 
 // pageTime limits the checks of one page, which take under two seconds on an idle machine.
 const pageTime = 2 * time.Minute

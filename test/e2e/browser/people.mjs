@@ -90,7 +90,7 @@ const invited = await title(bob);
 await shot(bob, "join");
 await bob.getByLabel("My name is").fill("Bob");
 await bob.getByRole("button", { name: "Create an account and join" }).click();
-await bob.waitForURL(at("/account"));
+await bob.waitForURL(at("/welcome"));
 fact("invited", [invited, path(bob)]);
 await shot(bob, "account");
 const violations = [];

@@ -30,7 +30,7 @@ func TestPeople(t *testing.T) {
 		"signed in with it":     `"/"`,
 		"asked again":           `true`,
 		"used link":             `true`,
-		"invited":               `["You are invited","/account"]`,
+		"invited":               `["You are invited","/welcome"]`,
 		"violations":            `[]`,
 	})
 }

@@ -1,13 +1,14 @@
 // An operator pushes a file, hands out a link, previews and starts a rollout, and watches a device fail.
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, signIn, shot } from "./browser.mjs";
+import { browser, context, open, signIn, shot, section } from "./browser.mjs";
 
 const at = (path) => new URL(path, params.console).href;
 const page = await open(await context({ colorScheme: "light" }));
 const press = (name) => page.getByRole("button", { name, exact: true }).click();
 await signIn(page, params.signIn);
 
-for (const name of ["Devices", "Artifacts"]) await page.getByRole("link", { name, exact: true }).click();
+await page.getByRole("link", { name: "Devices", exact: true }).click();
+await section(page, "Artifacts");
 await page.fill("[name=name]", "firmware");
 await page.fill("[name=version]", "2.4.0");
 await page.setInputFiles("[name=file]", { name: "firmware.bin", mimeType: "application/octet-stream", buffer: Buffer.alloc(50_000) });
@@ -19,7 +20,7 @@ const link = (await page.textContent(".secret code")).replace("NAME/VERSION", "f
 report("downloads", [(await fetch(link)).status, (await fetch(link)).status]);
 await shot(page, "artifacts");
 
-await page.getByRole("link", { name: "Rollouts", exact: true }).click();
+await section(page, "Rollouts");
 await page.fill("[name=type]", "sensor");
 await page.selectOption("[name=on_failure]", "halt");
 await press("Preview");

@@ -8,7 +8,7 @@ const axe = readFileSync(createRequire(new URL("../clients/", import.meta.url)).
 const page = await open(await context({ colorScheme: "light" }));
 await signIn(page, params.signIn);
 await page.getByRole("link", { name: "Messages", exact: true }).click();
-await page.getByRole("link", { name: "Trace", exact: true }).click();
+await page.getByRole("link", { name: "Packet trace", exact: true }).click();
 await shot(page, "traces");
 await page.getByLabel("Which one").fill(`${params.device.type}/${params.device.id}`);
 await page.getByLabel("Include payloads").check();

@@ -152,7 +152,7 @@ document.addEventListener("submit", async (e) => {
     for (const field of main.querySelectorAll('[data-keep-secrets] :is([type="password"], [data-secret])')) field.value = body.get(field.name);
     document.querySelector("main").replaceWith(main);
     htmx.process(main);
-    const news = main.querySelector('[aria-invalid="true"]') ?? main.querySelector('[role="alert"], [data-keep-secrets] ~ [role="status"]') ?? main;
+    const news = main.querySelector('[aria-invalid="true"]') ?? main.querySelector('[role="alert"], .done, [data-keep-secrets] ~ [role="status"]') ?? main;
     if (news.tabIndex < 0) news.tabIndex = -1; // that lets it take the focus
     news.focus();
   } catch {

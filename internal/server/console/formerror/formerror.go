@@ -46,7 +46,7 @@ func Explain(page []byte, path string, values url.Values, checks Checks) []byte 
 	warning := m.element(at)
 	var lines []string
 	for _, x := range form.mistakes(warning.firstText(), values, checks) {
-		text := html.EscapeString(Sentence(x.text))
+		text := forBrowser(x.text)
 		if x.field != nil {
 			x.field.mark(fmt.Sprint("wrong-", len(lines)), text)
 		}
@@ -54,6 +54,18 @@ func Explain(page []byte, path string, values url.Values, checks Checks) []byte 
 	}
 	warning.setContent(strings.Join(lines, "<br>"))
 	return m.bytes()
+}
+
+// Errors also serve the command line, with these additions.
+var (
+	flagRemark    = regexp.MustCompile(` \(--[a-z-]+\)`)
+	manualCommand = regexp.MustCompile(`keepmq manual (?:guides/|reference/)?([a-z][a-z0-9-]*)`)
+)
+
+// forBrowser returns a mistake as markup.
+func forBrowser(text string) string {
+	text = html.EscapeString(Sentence(flagRemark.ReplaceAllString(text, "")))
+	return manualCommand.ReplaceAllString(text, `<a href="/manual/$1" target="_blank">the manual</a>`)
 }
 
 // mistakes divides a reason among the fields, and adds what the fields' own kinds find.
