@@ -227,6 +227,13 @@ func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID,
 			if err := MayManage(ctx, tx, a, h, m); err != nil {
 				return e, err
 			}
+			maker := ""
+			if h.Limited { // other customers' invitations are not theirs to withdraw
+				maker = a.Principal.ID
+			}
+			if err := records.WithdrawInvitationsOfPerson(ctx, tx, person, maker, &e); err != nil {
+				return e, err
+			}
 		}
 		if err := records.BehindNone(ctx, tx, m.Principal()); err != nil {
 			return e, err

@@ -2,9 +2,12 @@ package records
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -38,5 +41,31 @@ func withdrawInvitations(ctx context.Context, tx *store.Tx, column, name string,
 	}
 	e.AddDetail("withdrawn_invitations", count)
 	iam.Warn(ctx, tx, "the open invitations that depend on %s (%d) are withdrawn", name, count)
+	return nil
+}
+
+// WithdrawInvitationsOfPerson deletes the invitations to the address of a person whom the change e removes, who could
+// otherwise join again. With a maker, it deletes only that one's.
+func WithdrawInvitationsOfPerson(ctx context.Context, tx *store.Tx, person, maker string, e *iam.Effect) error {
+	p, err := ReadPerson(ctx, tx, person)
+	if err != nil {
+		return err
+	}
+	type invitation struct{ id, email string }
+	scan := func(i *invitation, row store.Scanner) error {
+		return row.Scan(&i.id, sealed.InvitationEmail.Into(&i.email, &e.Org, &i.id))
+	}
+	all, err := sealed.List(ctx, tx, scan, `SELECT id, email FROM invitation WHERE org = $1 AND $2 IN ('', maker, maker_key)`, e.Org, maker)
+	all = slices.DeleteFunc(all, func(i invitation) bool { return !strings.EqualFold(i.email, p.Email) })
+	if err != nil || len(all) == 0 {
+		return errs.While("look for invitations", err)
+	}
+	for _, i := range all {
+		if err := store.Exec(ctx, tx, `DELETE FROM invitation WHERE org = $1 AND id = $2`, e.Org, i.id); err != nil {
+			return err
+		}
+	}
+	e.AddDetail("withdrawn_invitations", len(all))
+	iam.Warn(ctx, tx, "the open invitations to this person's address (%d) are withdrawn", len(all))
 	return nil
 }

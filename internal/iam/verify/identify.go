@@ -69,7 +69,9 @@ func (r *Service) refuseClaim(ctx context.Context, cl records.Claim, reason erro
 		return err
 	}
 	said := auth.Principal{Org: cl.Principal.Org, Kind: auth.User, ID: cl.Name}
-	id := r.core.Refusals.Note(refusal.Refusal{Org: string(said.Org), Principal: said.String(), Action: "connect", Reason: why(reason)})
+	id := r.core.Refusals.Note(refusal.Refusal{
+		Org: string(said.Org), Principal: said.String(), Action: "connect", Reason: why(reason), Class: string(refusals.ClassOf(reason)),
+	})
 	return numbered(refusals.ErrRefused, id, reason)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -161,6 +162,7 @@ func superseded(db table) {
 	stopped := func(s delivery.Status) bool { return strings.Contains(s.Error, "has taken over the destination") }
 	db.await("out", stopped)
 	db.stop()
+	db.limits.Store(new(quota.Defaults().With(quota.OrgQueue, 100*maxRoutes))) // this is no order to take it back
 	db.run(db.cfg)
 	db.await("out", stopped)
 	db.holds(numbers(0, 5)...)

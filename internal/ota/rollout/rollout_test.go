@@ -214,7 +214,7 @@ var scenarios = map[string]func(*world){
 		for _, d := range sent {
 			events[d.Event()]++
 		}
-		if got := fmt.Sprint(events); got != "map[:1 artifact.quarantined:1 rollout.halted:2]" {
+		if got := fmt.Sprint(events); got != "map[:3 artifact.quarantined:1 rollout.halted:2]" { // an alert, its all-clear, and another
 			w.t.Error(got, err)
 		}
 	},

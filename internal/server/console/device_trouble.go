@@ -40,7 +40,7 @@ func isRecentTopic(x refusal.Refusal) bool {
 
 // diagnose returns what keeps the page's device from being online or from being heard, or nil.
 func (s *server) diagnose(ctx context.Context, actor iam.Actor, p devicePage) (*trouble, error) {
-	match := isConnect
+	match := func(x refusal.Refusal) bool { return isConnect(x) || isRecentTopic(x) }
 	var otherwise *trouble
 	switch {
 	case p.State == inventory.Disabled:

@@ -172,3 +172,16 @@ func TestTeams(t *testing.T) {
 	post(path, "delete").is(t, http.StatusSeeOther)
 	f.do(t, "GET", path+"?org="+org).is(t, 404)
 }
+
+func TestRemovedMemberCannotUseASecondInvitation(t *testing.T) {
+	f := start(t)
+	invite := func(address string) string {
+		_, code, err := f.registry.People.Invite(t.Context(), f.admin, people.Invitation{Org: f.first.Org.ID, Email: address, Role: "viewer"}, 0)
+		must(t, err)
+		return "/join/" + code.Reveal()
+	}
+	spare, other := invite("Somebody@example.com"), invite("other@example.com")
+	must(t, f.registry.Members.RemoveMember(t.Context(), f.admin, f.first.Org.ID, f.joined(t, "Rosa", "viewer")))
+	f.do(t, "GET", spare).omits(t, "You are invited")
+	f.do(t, "GET", other).says(t, "You are invited")
+}

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	refusalsPath = "/refusals"
+	refusalsPath   = "/refusals"
+	typeTopicsPage = "/devices/types/topics"
 	// recentRefusal is for how long a refusal explains why a device is silent.
 	recentRefusal = 15 * time.Minute
 	// maxSuspects is how many unknown clients are shown beside one that is awaited.
@@ -110,10 +111,11 @@ func (f frame) explain(x refusal.Refusal) refusalRow {
 		row.Remedy, page = f.topicRemedy(x, who)
 	}
 	var query []string
-	if d := records.SplitName(who.ID); page.Address == "/connect" && who.Kind == auth.Device && !namesNobody(x) {
+	d := records.SplitName(who.ID)
+	if (page.Address == "/connect" || page.Address == typeTopicsPage) && who.Kind == auth.Device && !namesNobody(x) {
 		query = []string{"type", d.Type, "id", d.ID}
 	}
-	if f.Offers(page.Address) {
+	if page.Address != "" && f.Offers(listedPage(page.Address)) {
 		row.Links = []tab{{Words: page.Words, Address: pageOf(page.Address, f.Org.ID, query...)}}
 	}
 	return row
@@ -168,6 +170,9 @@ func (f frame) topicRemedy(x refusal.Refusal, who auth.Principal) (string, tab) 
 		return "A device gets its commands from iot-2/cmd/+/fmt/+.", tab{}
 	case watsonDevice:
 		return "", tab{} // the reason is about the message
+	case who.Kind == auth.Device:
+		const remedy = "Give its type a template for this topic, and confine a device's own credential to its own topics. Or add a shared rule."
+		return remedy, tab{Words: "The topics of its type", Address: typeTopicsPage}
 	case who.Kind == auth.User:
 		return "If it should have this topic, add a rule for it to the user.", tab{Words: "MQTT users", Address: "/users"}
 	}

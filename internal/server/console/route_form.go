@@ -197,7 +197,8 @@ func postedRoute(r *http.Request, page frame) (route.Spec, error) {
 	bad.Add(err)
 	from, where, err := postedSource(r, page)
 	bad.Add(err)
-	if own := posted(r, "where"); where == "" {
+	own := posted(r, "where")
+	if where == "" {
 		where = own
 	} else if own != "" {
 		where += " and (" + own + ")"

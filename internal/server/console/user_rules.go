@@ -37,7 +37,8 @@ func (s *server) showUserRules(w http.ResponseWriter, r *http.Request, actor iam
 	if typed == "" {
 		typed = strings.Join(p.Lines, "\n")
 	}
-	p.Rules = input{Name: "rules", Label: "Rules", Value: typed, Type: "area", Hint: rulesHint + " A user's own rules override these.", Max: 8000, Optional: true}
+	p.Rules = input{Name: "rules", Label: "Rules", Called: "line,rule", Value: typed,
+		Type: "area", Hint: rulesHint + " A user's own rules override these.", Max: 8000, Optional: true}
 	if p.May("explain") {
 		name := r.URL.Query().Get("user")
 		if p.Asked, err = s.answer(r, actor, auth.Principal{Org: p.Org.ID, Kind: auth.User, ID: name}); err != nil {

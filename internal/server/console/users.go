@@ -130,7 +130,8 @@ func (p *userPage) typed(u records.User, rules string) {
 	if rules == "" {
 		rules = strings.Join(users.RuleLines(u.Rules), "\n")
 	}
-	p.Typed = []input{{Name: "rules", Label: "Rules", Value: rules, Type: "area", Hint: rulesHint, Max: 8000, Optional: true}}
+	p.Typed = []input{{Name: "rules", Label: "Rules", Called: "line,rule", Value: rules,
+		Type: "area", Hint: rulesHint, Max: 8000, Optional: true}}
 	p.IDs = input{Name: "clients", Label: "Client identifiers", Value: strings.Join(u.Clients, "\n"), Type: "area", Hint: "One per line. %c stands for them in rules, and no other user has them.", Max: 8000, Optional: true}
 }
 

@@ -21,7 +21,8 @@ func TestConnectingWithTheUsualMistakes(t *testing.T) {
 	var strangers struct {
 		Items []struct{ Client, Reason string }
 	}
-	if s.SignIn().Call("GET", "/server/refusals", nil, &strangers); len(strangers.Items) != 4 {
+	s.SignIn().Call("GET", "/server/refusals", nil, &strangers)
+	if len(strangers.Items) != 4 {
 		t.Errorf("the clients of no organisation are %v", strangers.Items)
 	}
 }

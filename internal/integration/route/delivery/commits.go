@@ -188,7 +188,7 @@ func (w *worker) checkPosition() {
 		at.Offset = 0
 	}
 	// A changed job may well have another destination.
-	if l.Epoch != w.epoch || len(l.Commits) == 0 || foreign && (l.Version != w.version || w.job.Kind.ForgetsPosition) {
+	if l.Epoch != w.epoch || len(l.Commits) == 0 || foreign && (!sameSettings(l.Version, w.version) || w.job.Kind.ForgetsPosition) {
 		*l = commitLog{Epoch: w.epoch, Commits: []commit{{Offset: at.Offset, Number: at.Retried}}, Lost: l.Lost, resend: l.resend}
 	}
 	l.Version = w.version

@@ -31,7 +31,7 @@ func restoredIn(epoch string) int64 {
 // A job that was changed or restored takes the destination over instead, so a wrong clock cannot stop it.
 func (w *worker) isSuperseded() bool {
 	l := &w.commits
-	if l.Epoch != w.epoch || l.Version != w.version || len(l.Commits) == 0 {
+	if l.Epoch != w.epoch || !sameSettings(l.Version, w.version) || len(l.Commits) == 0 {
 		return false
 	}
 	takenOver := slices.ContainsFunc(l.Commits, func(c commit) bool { return c.Number == w.committed.Retried })

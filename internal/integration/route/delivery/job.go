@@ -36,6 +36,7 @@ type Key struct {
 // A Catalog has the stored definitions of jobs.
 type Catalog interface {
 	// Versions returns every job that is to have a backlog. A job restarts when its version changes.
+	// What follows a space in a version stands for something else than the job's own settings, such as limits.
 	Versions(ctx context.Context) (map[Key]string, error)
 	// Load returns the current definition of a job.
 	Load(ctx context.Context, key Key) (*Job, error)
@@ -161,4 +162,11 @@ func keyOf(id engine.SessionID) Key {
 		return Key{id.Owner.Org, route}
 	}
 	return Key{id.Owner.Org, id.Client}
+}
+
+// sameSettings reports whether a job's own settings are the same in two versions.
+func sameSettings(a, b string) bool {
+	a, _, _ = strings.Cut(a, " ")
+	b, _, _ = strings.Cut(b, " ")
+	return a == b
 }

@@ -34,6 +34,16 @@ type mistake struct {
 // subject matches the words that begin an error, up to their verb, a colon or a quoted value.
 var subject = regexp.MustCompile(`^(?:[Tt]he |[Aa]n? |--)?([\w.-]+(?: [\w-]+){0,3}?)(: | "| (?:must|is|are|has|have|can|cannot|may|needs?|does|takes)\b)`)
 
+// listItem matches the start of an error about one of a field's lines, as in "emails[0]: " or "rule 1: ".
+var listItem = regexp.MustCompile(`^(\w+)(?:\[(\d+)\]| \d+): `)
+
+// connectionCauses has the words by which a failed test of a connection points to a field. The other side chooses their order.
+var connectionCauses = map[string]*regexp.Regexp{
+	"password": regexp.MustCompile(`password authentication failed|refuses the user name or the password`),
+	"ca":       regexp.MustCompile(`not trusted|unknown authority`),
+	"tls":      regexp.MustCompile(`does not begin with TLS|offers no STARTTLS`),
+}
+
 // Explain returns the page with the form that has posted values to path filled in, and its mistakes marked.
 func Explain(page []byte, path string, values url.Values, checks Checks) []byte {
 	m := parseMarkup(page)
@@ -92,6 +102,13 @@ func (form *pageForm) mistakes(reason string, values url.Values, checks Checks) 
 
 // attribute finds the field that an error names, or whose value it quotes.
 func (form *pageForm) attribute(text string, values url.Values) mistake {
+	if m := listItem.FindStringSubmatch(text); m != nil && form.named(m[1]) != nil {
+		f := form.named(m[1])
+		if index, err := strconv.Atoi(m[2]); err == nil {
+			text = fmt.Sprintf("%s, number %d: %s", f.words(), index+1, text[len(m[0]):])
+		}
+		return mistake{f, text}
+	}
 	if found := subject.FindStringSubmatchIndex(text); found != nil {
 		name, rest := text[found[2]:found[3]], text[found[3]:]
 		f := form.named(name)
@@ -100,6 +117,11 @@ func (form *pageForm) attribute(text string, values url.Values) mistake {
 		}
 		if f != nil {
 			return mistake{f, f.words() + rest}
+		}
+	}
+	for _, f := range form.fields {
+		if cause := connectionCauses[f.name]; cause != nil && cause.MatchString(text) {
+			return mistake{f, text}
 		}
 	}
 	for _, f := range form.fields {

@@ -22,11 +22,11 @@ func explained(reason, typed string) []byte {
 }
 
 func TestMistakesAreAtTheirFields(t *testing.T) {
-	page := string(explained("group id must have no space; use a hyphen; name is too long (--name); see keepmq manual limits", "a b"))
+	page := string(explained("group id must have no space; use a hyphen; name is too long (--name); see keepmq manual choose-devices", "a b"))
 	for _, want := range []string{
 		`name="id" value="a b" aria-invalid="true" aria-describedby="wrong-0">`,
 		`id="wrong-0">Short name must have no space; use a hyphen.<`,
-		`id="wrong-1">Name is too long; see <a href="/manual/limits"`,
+		`id="wrong-1">Name is too long; see <a href="/manual/choose-devices"`,
 		`id="wrong-2">Size must be whole.<`,
 		`<details open`, `value="other">`, "\na b</textarea>", `value="b" selected`, `name="on">`,
 	} {
@@ -36,6 +36,17 @@ func TestMistakesAreAtTheirFields(t *testing.T) {
 	}
 	if strings.Contains(page, "hunter2") {
 		t.Error("the password was sent back")
+	}
+}
+
+func TestMistakesThatDoNotBeginWithAName(t *testing.T) {
+	for reason, want := range map[string]string{
+		"text[1]: it is no address":                     `</textarea><strong class="wrong" id="wrong-0">Text, number 2: it is`,
+		`password authentication failed for user "ann"`: `type="password" aria-invalid`,
+	} {
+		if page := string(explained(reason, "ann")); !strings.Contains(page, want) {
+			t.Errorf("%s is missing from %s", want, page)
+		}
 	}
 }
 
