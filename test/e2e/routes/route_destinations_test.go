@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -48,6 +49,12 @@ func (d *destinationFixture) forward(address string) string {
 
 func (d *destinationFixture) createRoute(to, ca, username, password string) {
 	route := map[string]string{"name": "archive", "from": "t", "to": to, "ca": ca, "username": username, "password": password}
+	d.API.Call(http.MethodPost, "/orgs/plain1/route-checks", route, nil)
+	distrusting := maps.Clone(route)
+	delete(distrusting, "ca")
+	if err := d.API.Do(http.MethodPost, "/orgs/plain1/route-checks", distrusting, nil); err == nil {
+		d.T.Error("the test of the connection passes without the CA")
+	}
 	d.API.Call(http.MethodPost, "/orgs/plain1/routes", route, nil)
 }
 

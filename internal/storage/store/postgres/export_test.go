@@ -12,4 +12,4 @@ const LockKey = lockKey
 var Parse = parse
 
 // Take tries to take the database's lock, as Open does.
-func Take(ctx context.Context, c *pgx.ConnConfig) error { return newHolder(c).take(ctx, false) }
+func Take(ctx context.Context, c *pgx.ConnConfig) error { return newHolder(c).take(ctx, nil) }
