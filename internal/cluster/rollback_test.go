@@ -154,10 +154,10 @@ func TestSnapshotFromBeforeASwitchDoesNotStopTheNewPrimary(t *testing.T) {
 	rollBack()
 	east = east.reopen(t)
 	await(t, "the former primary is noticed", func() error {
-		if east.rolledBack.Load() || east.life.Err() != nil { // a heartbeat may reach it first, with group.ErrForgot
-			return nil
+		if !east.rolledBack.Load() && east.life.Err() == nil { // a heartbeat may reach it first, with group.ErrForgot
+			return errors.New("it runs on")
 		}
-		return errors.New("it runs on")
+		return nil
 	})
 	west.write(t, "new")
 	must(t, west.Minority())

@@ -15,8 +15,8 @@ func TestAStatedExchangeReplacesTheGuess(t *testing.T) {
 		w.threeDays("cold-2", channel, 2130, off, 999)
 		source := PanelSource{Channel: channel}
 		guessed := w.daysOf(source)
-		for _, hour := range []time.Duration{24, 37, 47} { // the day is enough
-			x := MeterExchange{Source: "cold-2", Channel: channel, Time: meterStart.Add(hour * time.Hour), OldReading: 2167.4, NewReading: 2167.4 + off}
+		for _, after := range []time.Duration{24 * time.Hour, 37 * time.Hour, 47 * time.Hour} { // the day is enough
+			x := MeterExchange{Source: "cold-2", Channel: channel, Time: meterStart.Add(after), OldReading: 2167.4, NewReading: 2167.4 + off}
 			x = must(w.CreateExchange(ctx, w.owner, w.org, x))
 			w.equal(w.daysOf(source), "[24 24 24] [false false false]"+noteOn(statedExchange))
 			_, err := w.CreateExchange(ctx, w.owner, w.org, x)

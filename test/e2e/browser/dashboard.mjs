@@ -131,7 +131,7 @@ const ann = await open(await context());
 await ann.goto(new URL(new URL(await page.locator(".secret code").textContent()).pathname, params.console).href);
 await ann.getByLabel("My name is").fill("Ann");
 await ann.getByRole("button", { name: "Create an account and join" }).click();
-await link("Dashboards", ann).click();
+await ann.goto(new URL("/dashboards", params.console).href);
 let received = "";
 ann.on("response", async (r) => r.url().includes("/dashboards/") && (received += await r.text().catch(() => "")));
 await ann.getByRole("link", { name: "Cold chain" }).click();

@@ -103,7 +103,7 @@ report("axis units", await page.evaluate(async () => {
   return [[500_000, "kWh"], [10_000, "Wh"], [50_000, "l"], [50_000, ""]].map(([value, unit]) => valueLabels([0, value], unit)[1]);
 }));
 await panel("Electricity").getByRole("button", { name: "Notes" }).click();
-await page.getByRole("link", { name: "Meter exchanges" }).click();
+await panel("Electricity").getByRole("link", { name: "Meter exchanges" }).click();
 await page.getByText("Delete", { exact: true }).waitFor();
 await look(page, "meter-exchanges");
 await page.getByText("Delete", { exact: true }).click();
