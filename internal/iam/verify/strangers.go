@@ -16,7 +16,7 @@ func (r *Service) RefusedStrangers(ctx context.Context, a iam.Actor) ([]refusal.
 		return nil, err
 	}
 	named := r.core.Refusals.Orgs()
-	known, err := store.Column[string](ctx, r.core, `SELECT id FROM org UNION ALL SELECT id FROM retired_org`)
+	known, err := store.Column[string](store.ForAll(ctx), r.core, `SELECT id FROM org UNION ALL SELECT id FROM retired_org`)
 	if err != nil {
 		return nil, iam.Outage.Wrap(err)
 	}

@@ -175,6 +175,7 @@ func TestTeams(t *testing.T) {
 
 func TestRemovedMemberCannotUseASecondInvitation(t *testing.T) {
 	f := start(t)
+	f.signIn(t)
 	invite := func(address string) string {
 		_, code, err := f.registry.People.Invite(t.Context(), f.admin, people.Invitation{Org: f.first.Org.ID, Email: address, Role: "viewer"}, 0)
 		must(t, err)
