@@ -73,7 +73,8 @@ func (s *Service) probe(ctx context.Context, a iam.Actor, org auth.OrgID, p *pla
 	case ctx.Err() != nil:
 		return "", errs.E(errs.Invalid, "the test has failed: no answer came within %v; check the host, the port and the firewall", probeTime)
 	}
-	return "", errs.Wrap(errs.Invalid, err, "the test has failed: "+cmp.Or(errs.Message(err), "the server cannot be reached"))
+	reason := cmp.Or(errs.Message(err), "the server cannot be reached")
+	return "", errs.Wrap(errs.Invalid, err, "the test has failed: "+reason)
 }
 
 func probeKind(ctx context.Context, kind destination.Kind, c destination.Config) (string, error) {

@@ -71,7 +71,8 @@ func (s *server) previewOf(r *http.Request, actor iam.Actor, org auth.OrgID, rul
 }
 
 func noPreview(err error) string {
-	return "There is no preview: " + cmp.Or(errs.Message(err), "the history cannot be read now")
+	reason := cmp.Or(errs.Message(err), "the history cannot be read now")
+	return "There is no preview: " + reason
 }
 
 func describePreview(p alarm.Preview) string {
