@@ -291,6 +291,12 @@ func (c *Client) CreateAuthority(ctx context.Context, org string, in CreateAutho
 	return out, err
 }
 
+// CreateAutomation: create an automation, which runs with the caller's rights.
+func (c *Client) CreateAutomation(ctx context.Context, org string, in NewAutomation) (out Automation, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/automations", in, &out)
+	return out, err
+}
+
 // CreateBackup: start a backup.
 func (c *Client) CreateBackup(ctx context.Context, in NewBackup) (out BackupJob, err error) {
 	err = c.Do(ctx, "POST", "/backups", in, &out)
@@ -510,6 +516,11 @@ func (c *Client) DeleteArtifactRoots(ctx context.Context, org string) error {
 // DeleteAuthority: delete an authority; its devices are disconnected.
 func (c *Client) DeleteAuthority(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/authorities/"+url.PathEscape(id), nil, nil)
+}
+
+// DeleteAutomation: delete an automation and its runs.
+func (c *Client) DeleteAutomation(ctx context.Context, org string, id string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/automations/"+url.PathEscape(id), nil, nil)
 }
 
 // DeleteBridge: delete a bridge and its queue.
@@ -1245,6 +1256,18 @@ func (c *Client) GetAuditRetention(ctx context.Context) (out AuditRetention, err
 // GetAuthority: show a trusted certificate authority.
 func (c *Client) GetAuthority(ctx context.Context, org string, id string) (out Authority, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/authorities/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetAutomation: show an automation and its next five times.
+func (c *Client) GetAutomation(ctx context.Context, org string, id string) (out Automation, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/automations/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetAutomationRun: show what became of a run's commands or e-mails.
+func (c *Client) GetAutomationRun(ctx context.Context, org string, id string, run string) (out Run, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/automations/"+url.PathEscape(id)+"/runs/"+url.PathEscape(run), nil, &out)
 	return out, err
 }
 
@@ -2110,6 +2133,44 @@ func (c *Client) ListAudit(ctx context.Context, q ListAuditQuery) (out ListAudit
 // ListAuthorities: list the organisation's own certificate authorities.
 func (c *Client) ListAuthorities(ctx context.Context, org string) (out ListAuthority, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/authorities", nil, &out)
+	return out, err
+}
+
+// ListAutomationRunsQuery chooses what ListAutomationRuns does; what is empty is left out.
+type ListAutomationRunsQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+}
+
+// ListAutomationRuns: list an automation's runs, newest first.
+func (c *Client) ListAutomationRuns(ctx context.Context, org string, id string, q ListAutomationRunsQuery) (out ListRun, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/automations/"+url.PathEscape(id)+"/runs"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListAutomationsQuery chooses what ListAutomations does; what is empty is left out.
+type ListAutomationsQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+}
+
+// ListAutomations: list automations.
+func (c *Client) ListAutomations(ctx context.Context, org string, q ListAutomationsQuery) (out ListAutomation, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/automations"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 
@@ -3397,6 +3458,12 @@ func (c *Client) OpenIncident(ctx context.Context, q OpenIncidentQuery, in NewIn
 	return out, err
 }
 
+// PauseAutomation: pause an automation.
+func (c *Client) PauseAutomation(ctx context.Context, org string, id string) (out Automation, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/automations/"+url.PathEscape(id)+"/pause", nil, &out)
+	return out, err
+}
+
 // PauseRoute: stop delivering; messages wait in the backlog.
 func (c *Client) PauseRoute(ctx context.Context, org string, name string) (out Route, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/routes/"+url.PathEscape(name)+"/pause", nil, &out)
@@ -3526,6 +3593,12 @@ func (c *Client) PutAlertChoice(ctx context.Context, org string, in AlertChoice)
 // PutAlertEmails: replace the e-mail recipients of alerts.
 func (c *Client) PutAlertEmails(ctx context.Context, org string, in AlertEmails) (out AlertEmails, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/alert-emails", in, &out)
+	return out, err
+}
+
+// PutAutomation: replace an automation, and become its owner.
+func (c *Client) PutAutomation(ctx context.Context, org string, id string, in NewAutomation) (out Automation, err error) {
+	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/automations/"+url.PathEscape(id), in, &out)
 	return out, err
 }
 
@@ -3752,6 +3825,12 @@ func (c *Client) RestoreOrg(ctx context.Context, in BackupRestore) (out BackupJo
 	return out, err
 }
 
+// ResumeAutomation: resume an automation, and take it over if its owner has gone.
+func (c *Client) ResumeAutomation(ctx context.Context, org string, id string) (out Automation, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/automations/"+url.PathEscape(id)+"/resume", nil, &out)
+	return out, err
+}
+
 // ResumeRoute: go on delivering.
 func (c *Client) ResumeRoute(ctx context.Context, org string, name string) (out Route, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/routes/"+url.PathEscape(name)+"/resume", nil, &out)
@@ -3845,6 +3924,21 @@ func (c *Client) RotateUserPassword(ctx context.Context, org string, name string
 // RotateWebhookSecret: rotate a webhook's secret; both secrets sign for a day.
 func (c *Client) RotateWebhookSecret(ctx context.Context, org string, id string) (out WebhookSecret, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/webhooks/"+url.PathEscape(id)+"/secret", nil, &out)
+	return out, err
+}
+
+// RunAutomationQuery chooses what RunAutomation does; what is empty is left out.
+type RunAutomationQuery struct {
+	Device string // TYPE:ID, for an automation that acts on the alarm's device.
+}
+
+// RunAutomation: queue a run now.
+func (c *Client) RunAutomation(ctx context.Context, org string, id string, q RunAutomationQuery) (out Run, err error) {
+	v := url.Values{}
+	if q.Device != "" {
+		v.Set("device", q.Device)
+	}
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/automations/"+url.PathEscape(id)+"/run"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 

@@ -337,6 +337,43 @@ type AuthorityText struct {
 	Pem string `json:"pem"`
 }
 
+// Automation is as the API has it.
+type Automation struct {
+	Action         string      `json:"action"`                   // In words.
+	At             string      `json:"at,omitzero"`              // A time of day, such as 18:00. Without days, monthly and once: every day.
+	Command        string      `json:"command,omitzero"`         // The command to send.
+	Cron           string      `json:"cron,omitzero"`            // In place of at: minute, hour, day of the month, month and day of the week.
+	Days           string      `json:"days,omitzero"`            // Days of the week, such as mon-fri or sat,sun.
+	Decimal        string      `json:"decimal,omitzero"`         // The decimal sign in the report's files: point or comma. Default: point.
+	Devices        []string    `json:"devices,omitzero"`         // Each as TYPE:ID. Without devices, group, type and where: the alarm's device.
+	ExpiresSeconds int64       `json:"expires_seconds,omitzero"` // Default: an hour, or less if the type declares that.
+	GraceSeconds   int64       `json:"grace_seconds,omitzero"`   // How late a run may start. Default: 15 minutes, or a day for a report.
+	Group          string      `json:"group,omitzero"`
+	ID             string      `json:"id"`
+	LastRun        Run         `json:"last_run,omitzero"`
+	Monthly        int64       `json:"monthly,omitzero"` // A day of the month. A shorter month uses its last day.
+	Name           string      `json:"name"`
+	NeedsDevice    bool        `json:"needs_device,omitzero"` // It acts on the alarm's device, so a run by hand must name one.
+	Next           []time.Time `json:"next,omitzero"`         // Its next five times, with the offset of its zone.
+	OnAlarm        string      `json:"on_alarm,omitzero"`     // In place of a schedule: the rule whose alarms start it when they are raised.
+	OnClear        string      `json:"on_clear,omitzero"`     // In place of a schedule: the rule whose alarms start it when they clear.
+	Once           string      `json:"once,omitzero"`         // A date, such as 2030-12-24.
+	Owner          string      `json:"owner"`                 // Whose rights it runs with, as KIND:ID.
+	Paused         bool        `json:"paused,omitzero"`
+	Payload        string      `json:"payload,omitzero"`  // The command's JSON or text. Default: {}.
+	Period         string      `json:"period,omitzero"`   // The last whole day, week or month. Default: what suits the schedule.
+	Personal       bool        `json:"personal,omitzero"` // Its owner is limited to groups, or it reports to its owner. Nobody else can change it.
+	Problem        string      `json:"problem,omitzero"`  // Why it cannot run, or why it was paused.
+	Report         string      `json:"report,omitzero"`   // In place of command: the name of the dashboard whose figures are mailed.
+	State          string      `json:"state,omitzero"`    // In place of command: desired values, as a JSON object. Null deletes one.
+	To             []string    `json:"to,omitzero"`       // The e-mail contacts that get the report. Default: the owner.
+	Trigger        string      `json:"trigger"`           // In words.
+	Type           string      `json:"type,omitzero"`
+	UntilCleared   string      `json:"until_cleared,omitzero"` // With on_alarm: the payload or the state for when the alarm clears.
+	Where          string      `json:"where,omitzero"`         // A condition. Group, type and where narrow each other.
+	Zone           string      `json:"zone,omitzero"`          // The time zone, such as Europe/Berlin. A schedule needs one.
+}
+
 // Backfill is as the API has it.
 type Backfill struct {
 	Channel string    `json:"channel"`
@@ -1145,9 +1182,10 @@ type Delivery struct {
 	Attempts    int64     `json:"attempts"`
 	Created     time.Time `json:"created"`
 	Ended       time.Time `json:"ended,omitzero"`
-	Error       string    `json:"error,omitzero"` // Of the latest attempt.
-	ID          string    `json:"id"`             // The webhook-id of every attempt.
-	Next        time.Time `json:"next,omitzero"`  // When it is tried next, while it is waiting.
+	Error       string    `json:"error,omitzero"`  // Of the latest attempt.
+	ID          string    `json:"id"`              // The webhook-id of every attempt.
+	Next        time.Time `json:"next,omitzero"`   // When it is tried next, while it is waiting.
+	Report      bool      `json:"report,omitzero"` // It is the report of an automation.
 	State       string    `json:"state"`
 }
 
@@ -2251,6 +2289,12 @@ type ListAuthority struct {
 	Next  string      `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListAutomation is as the API has it.
+type ListAutomation struct {
+	Items []Automation `json:"items"`         // Sorted by name or by time.
+	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListBackfill is as the API has it.
 type ListBackfill struct {
 	Items []Backfill `json:"items"`         // Sorted by name or by time.
@@ -2695,6 +2739,12 @@ type ListRouteTrial struct {
 	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListRun is as the API has it.
+type ListRun struct {
+	Items []Run  `json:"items"`         // Sorted by name or by time.
+	Next  string `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListServerCertificate is as the API has it.
 type ListServerCertificate struct {
 	Items []ServerCertificate `json:"items"`         // Sorted by name or by time.
@@ -3071,6 +3121,34 @@ type NewApp struct {
 	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
 	Role        string    `json:"role,omitzero"`        // The role that limits what it may do. Default: its service account's role, or else PD_STANDARD_APP. You cannot grant rights that you lack.
 	Service     string    `json:"service,omitzero"`     // The service account that owns it, instead of the caller.
+}
+
+// NewAutomation is as the API has it.
+type NewAutomation struct {
+	At             string   `json:"at,omitzero"`              // A time of day, such as 18:00. Without days, monthly and once: every day.
+	Command        string   `json:"command,omitzero"`         // The command to send.
+	Cron           string   `json:"cron,omitzero"`            // In place of at: minute, hour, day of the month, month and day of the week.
+	Days           string   `json:"days,omitzero"`            // Days of the week, such as mon-fri or sat,sun.
+	Decimal        string   `json:"decimal,omitzero"`         // The decimal sign in the report's files: point or comma. Default: point.
+	Devices        []string `json:"devices,omitzero"`         // Each as TYPE:ID. Without devices, group, type and where: the alarm's device.
+	ExpiresSeconds int64    `json:"expires_seconds,omitzero"` // Default: an hour, or less if the type declares that.
+	GraceSeconds   int64    `json:"grace_seconds,omitzero"`   // How late a run may start. Default: 15 minutes, or a day for a report.
+	Group          string   `json:"group,omitzero"`
+	Monthly        int64    `json:"monthly,omitzero"` // A day of the month. A shorter month uses its last day.
+	Name           string   `json:"name"`
+	OnAlarm        string   `json:"on_alarm,omitzero"` // In place of a schedule: the rule whose alarms start it when they are raised.
+	OnClear        string   `json:"on_clear,omitzero"` // In place of a schedule: the rule whose alarms start it when they clear.
+	Once           string   `json:"once,omitzero"`     // A date, such as 2030-12-24.
+	Paused         bool     `json:"paused,omitzero"`
+	Payload        string   `json:"payload,omitzero"` // The command's JSON or text. Default: {}.
+	Period         string   `json:"period,omitzero"`  // The last whole day, week or month. Default: what suits the schedule.
+	Report         string   `json:"report,omitzero"`  // In place of command: the name of the dashboard whose figures are mailed.
+	State          string   `json:"state,omitzero"`   // In place of command: desired values, as a JSON object. Null deletes one.
+	To             []string `json:"to,omitzero"`      // The e-mail contacts that get the report. Default: the owner.
+	Type           string   `json:"type,omitzero"`
+	UntilCleared   string   `json:"until_cleared,omitzero"` // With on_alarm: the payload or the state for when the alarm clears.
+	Where          string   `json:"where,omitzero"`         // A condition. Group, type and where narrow each other.
+	Zone           string   `json:"zone,omitzero"`          // The time zone, such as Europe/Berlin. A schedule needs one.
 }
 
 // NewBackfill is as the API has it.
@@ -4192,6 +4270,26 @@ type Rules struct {
 	Rules []Rule `json:"rules"` // The rules for every user. A user's own rules override them.
 }
 
+// Run is as the API has it.
+type Run struct {
+	Broadcast string           `json:"broadcast,omitzero"` // The broadcast that has its commands.
+	Cause     string           `json:"cause"`
+	Counts    map[string]int64 `json:"counts,omitzero"` // How many devices or e-mails have each status: set, mailed, or that of a command.
+	Due       time.Time        `json:"due"`
+	ID        string           `json:"id"`
+	Results   []RunResult      `json:"results,omitzero"` // Only when one run is read: its e-mails, or up to 100 devices with the failures first.
+	Started   time.Time        `json:"started,omitzero"`
+	State     string           `json:"state"`
+	Summary   string           `json:"summary"` // Its counts in words, and why it has ended early or was delayed.
+}
+
+// RunResult is as the API has it.
+type RunResult struct {
+	Reason string `json:"reason,omitzero"`
+	Status string `json:"status"`
+	Target string `json:"target"` // A device as TYPE:ID, or a contact.
+}
+
 // SealedRoot is as the API has it.
 type SealedRoot struct {
 	Root string `json:"root"` // Certificate and key in PEM, sealed with age.
@@ -4205,10 +4303,11 @@ type Sent struct {
 	Body        string    `json:"body"` // The exact body that is signed and sent, unless the caller may not read all of it.
 	Created     time.Time `json:"created"`
 	Ended       time.Time `json:"ended,omitzero"`
-	Error       string    `json:"error,omitzero"` // Of the latest attempt.
-	ID          string    `json:"id"`             // The webhook-id of every attempt.
-	Log         []Attempt `json:"log"`            // The result of each attempt, latest first.
-	Next        time.Time `json:"next,omitzero"`  // When it is tried next, while it is waiting.
+	Error       string    `json:"error,omitzero"`  // Of the latest attempt.
+	ID          string    `json:"id"`              // The webhook-id of every attempt.
+	Log         []Attempt `json:"log"`             // The result of each attempt, latest first.
+	Next        time.Time `json:"next,omitzero"`   // When it is tried next, while it is waiting.
+	Report      bool      `json:"report,omitzero"` // It is the report of an automation.
 	State       string    `json:"state"`
 }
 

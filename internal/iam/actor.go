@@ -3,6 +3,7 @@ package iam
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -33,6 +34,31 @@ type Actor struct {
 	Scope  rbac.Set
 	// Unattended says that the server acts for a in the background, from no address.
 	Unattended bool
+	// Ceiling, if set, is the rights of somebody else for whom a reads: it may then do only what both may.
+	Ceiling *rbac.Held
+}
+
+// A StoredActor is whose rights some later work has, with what limited them in the request that set it up.
+// Its JSON is part of the stored format.
+type StoredActor struct {
+	Principal auth.Principal `json:"principal"`
+	Verified  bool           `json:"verified,omitempty"`
+	Provider  string         `json:"provider,omitempty"`
+	Within    auth.OrgID     `json:"within,omitempty"`
+	Scoped    bool           `json:"scoped,omitempty"`
+	Scope     []string       `json:"scope,omitempty"`
+}
+
+// Stored returns the part of a that outlasts its request.
+func (a Actor) Stored() StoredActor {
+	return StoredActor{Principal: a.Principal, Verified: a.Verified, Provider: a.Provider, Within: a.Within, Scoped: a.Scoped, Scope: a.Scope.Names()}
+}
+
+// Actor returns the actor as whom the server does the work.
+func (x StoredActor) Actor() Actor {
+	a := Actor{Principal: x.Principal, Verified: x.Verified, Provider: x.Provider, Within: x.Within, Scoped: x.Scoped, Unattended: true}
+	a.Scope = rbac.Stored(strings.Join(x.Scope, " "))
+	return a
 }
 
 // Self reports whether a is a person, and not something that works in their name:

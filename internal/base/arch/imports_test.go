@@ -13,7 +13,7 @@ const modulePath = "github.com/keepmq/keepmq/"
 
 // areas are the folders of internal/. Each may import only itself and those after it.
 var areas = []string{
-	"server", "integration", "edge", "incident", "ota", "telemetry", "device", "notify",
+	"server", "integration", "edge", "automation", "incident", "ota", "telemetry", "device", "notify",
 	"iam", "pki", "broker", "cluster", "storage", "mqtt", "base",
 }
 

@@ -16,6 +16,7 @@ import (
 var direct = strings.Fields(`
 	github.com/klauspost/compress github.com/minio/minio-go/v7 github.com/pkg/sftp github.com/parquet-go/parquet-go github.com/prometheus/common github.com/prometheus/prometheus
 	github.com/coreos/go-systemd/v22 github.com/spf13/pflag github.com/yuin/goldmark github.com/bufbuild/protocompile
+	github.com/netresearch/go-cron
 	filippo.io/age github.com/cockroachdb/pebble/v2 github.com/coder/websocket github.com/danielgtaylor/huma/v2
 	github.com/eclipse/paho.golang github.com/eclipse/paho.mqtt.golang github.com/coreos/go-oidc/v3 github.com/go-jose/go-jose/v4 github.com/go-webauthn/webauthn golang.org/x/oauth2 github.com/google/uuid github.com/jackc/pgx/v5 github.com/miekg/pkcs11
 	github.com/oschwald/maxminddb-golang/v2 github.com/pquerna/otp github.com/prometheus/client_golang github.com/pressly/goose/v3 github.com/rogpeppe/go-internal github.com/santhosh-tekuri/jsonschema/v6 github.com/shirou/gopsutil/v4 github.com/spf13/cobra

@@ -64,7 +64,7 @@ func parse(field, text string, needsZone bool) (Hours, error) {
 			return Hours{}, errs.E(errs.Invalid, `%s must name a time zone, as in "Mon-Fri 08:00-17:00 Europe/Berlin"; it is %.60q`, field, text)
 		}
 		var err error
-		p.zone, err = loadZone(zone)
+		p.zone, err = LoadZone(zone)
 		if err != nil {
 			return Hours{}, errs.E(errs.Invalid, "%s: there is no time zone %.40q; use a name such as Europe/Berlin or UTC", field, zone)
 		}
@@ -87,17 +87,23 @@ func parsePeriod(text string) (p period, zone string, ok bool) {
 	if p.from < 0 || p.to < 0 || p.from == p.to || p.from == 24*60 {
 		return period{}, "", false
 	}
-	for days := range strings.SplitSeq(cmp.Or(m[1], "sun-sat"), ",") {
-		from, to, _ := strings.Cut(days, "-")
+	p.days, ok = ParseDays(m[1])
+	return p, m[4], ok
+}
+
+// ParseDays reads days of the week such as "mon-fri,sun", and returns them by time.Weekday. The empty text is every day.
+func ParseDays(text string) (days [7]bool, ok bool) {
+	for span := range strings.SplitSeq(cmp.Or(text, "sun-sat"), ",") {
+		from, to, _ := strings.Cut(span, "-")
 		first, last := weekday(from), weekday(cmp.Or(to, from))
 		if first < 0 || last < 0 {
-			return period{}, "", false
+			return days, false
 		}
 		for i := range (last-first+7)%7 + 1 {
-			p.days[(first+i)%7] = true
+			days[(first+i)%7] = true
 		}
 	}
-	return p, m[4], true
+	return days, true
 }
 
 // zoneCacheSize is above the number of zones. It is needed because a file system accepts many spellings of one name.
@@ -108,8 +114,8 @@ var (
 	zones   = map[string]*time.Location{}
 )
 
-// loadZone is time.LoadLocation with a cache.
-func loadZone(name string) (*time.Location, error) {
+// LoadZone is time.LoadLocation with a cache.
+func LoadZone(name string) (*time.Location, error) {
 	zonesMu.Lock()
 	zone := zones[name]
 	zonesMu.Unlock()

@@ -113,11 +113,12 @@ type Email struct {
 	Text, HTML  string
 	At          time.Time
 	Unsubscribe string // the URL that ends such e-mails with one click (RFC 8058); empty: there is none
-	Images      []Image
+	Images      []File // inline; the HTML refers to them as cid:Name (RFC 2392)
+	Attachments []File
 }
 
-// An Image is an inline attachment, to which the HTML refers as cid:Name (RFC 2392).
-type Image struct {
+// A File is sent with an Email.
+type File struct {
 	Name string // a file name, such as logo.png
 	Type string // such as image/png
 	Data []byte
@@ -157,6 +158,12 @@ func (s *relay) deliver(ctx context.Context, to string, e Email) error {
 		mediaType := gomail.WithFileContentType(gomail.ContentType(image.Type))
 		if err := msg.EmbedReader(image.Name, bytes.NewReader(image.Data), mediaType); err != nil {
 			return fmt.Errorf("attach image: %w", err)
+		}
+	}
+	for _, file := range e.Attachments {
+		mediaType := gomail.WithFileContentType(gomail.ContentType(file.Type))
+		if err := msg.AttachReader(file.Name, bytes.NewReader(file.Data), mediaType); err != nil {
+			return fmt.Errorf("attach file: %w", err)
 		}
 	}
 

@@ -100,7 +100,7 @@ func (s *Service) newBroadcast(ctx context.Context, a iam.Actor, org auth.OrgID,
 	if err != nil {
 		return Broadcast{}, errs.While("make an id", err)
 	}
-	rights, err := json.Marshal(senderOf(a))
+	rights, err := json.Marshal(a.Stored())
 	if err != nil {
 		return Broadcast{}, errs.While("encode the sender", err)
 	}
@@ -157,15 +157,14 @@ func (s *Service) Broadcast(ctx context.Context, a iam.Actor, org auth.OrgID, id
 		return Broadcast{}, err
 	}
 	ctx = iam.ForOrg(ctx, org)
-	b, err := readBroadcast(ctx, s.cfg.DB, org, id)
+	b, err := s.Counted(ctx, org, id)
 	if err != nil {
 		return Broadcast{}, outage.Wrap(err)
 	}
 	if only != "" && only != b.Sender {
 		return Broadcast{}, noBroadcast(id)
 	}
-	err = s.count(ctx, &b)
-	return b, outage.Wrap(err)
+	return b, nil
 }
 
 // Broadcasts returns a page of the broadcasts that a may see, the latest first.

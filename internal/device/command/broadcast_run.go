@@ -51,10 +51,6 @@ func (s *Service) StartBroadcast(ctx context.Context, a iam.Actor, org auth.OrgI
 	if err != nil {
 		return Broadcast{}, outage.Wrap(err)
 	}
-	detail := map[string]any{"name": r.Name, "bytes": len(r.Payload), "devices": r.Selector().String()}
-	if point, value, ok := (Command{Name: r.Name, Payload: r.Payload}).write(); ok {
-		detail["point"], detail["value"] = point, value
-	}
 	defer s.queueing.Notify()
 	return b, outage.Wrap(s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
 		queueing, err := store.Value[int](ctx, tx, `SELECT COUNT(*) FROM command_broadcast WHERE org = $1 AND state = 'queueing'`, org)
@@ -70,8 +66,16 @@ func (s *Service) StartBroadcast(ctx context.Context, a iam.Actor, org auth.OrgI
 		if err := b.insert(ctx, tx); err != nil {
 			return err
 		}
-		return a.Record(ctx, tx, org, "command.broadcast", b.ID, detail)
+		return a.Record(ctx, tx, org, "command.broadcast", b.ID, r.auditDetail())
 	}))
+}
+
+func (r Request) auditDetail() map[string]any {
+	detail := map[string]any{"name": r.Name, "bytes": len(r.Payload), "devices": r.Audience()}
+	if point, value, ok := (Command{Name: r.Name, Payload: r.Payload}).write(); ok {
+		detail["point"], detail["value"] = point, value
+	}
+	return detail
 }
 
 // baselineOf returns that of a new broadcast. Only the devices of a limited sender need to be counted for it.
@@ -125,11 +129,11 @@ func (s *Service) queueBatch(ctx context.Context, b Broadcast) error {
 	if !b.Created.After(s.cfg.Restored(b.org)) {
 		return s.stopBroadcast(ctx, b, reasonRestored)
 	}
-	var from sender
+	var from iam.StoredActor
 	if err := json.Unmarshal([]byte(b.rights), &from); err != nil {
 		return errs.While("read a broadcast's sender", err)
 	}
-	ctx, reach, err := s.cfg.Devices.Reach(ctx, from.actor(), b.org, rbac.CommandPublish, rbac.SomeDevices)
+	ctx, reach, err := s.cfg.Devices.Reach(ctx, from.Actor(), b.org, rbac.CommandPublish, rbac.SomeDevices)
 	if isRefusal(err) {
 		return errs.E(errs.Denied, "its sender may no longer send commands")
 	}
@@ -184,28 +188,9 @@ func (s *Service) storeBatch(ctx context.Context, tx *store.Tx, drafted Broadcas
 	if err != nil || b.State != BroadcastQueueing || b.position != drafted.position {
 		return err
 	}
-	ends, err := lastNumbers(ctx, tx, b.org, batch.Devices)
+	stored, err := s.insertAll(ctx, tx, b, batch.Devices, commands)
 	if err != nil {
 		return err
-	}
-	stored := make([]Command, 0, len(commands))
-	for _, c := range commands {
-		last, exists := ends[c.Device]
-		if !exists {
-			continue
-		}
-		full, err := s.isFull(ctx, tx, c.Device, last)
-		if err != nil {
-			return err
-		}
-		if full {
-			c.refuse(deviceQueueFull(c.Device))
-		}
-		c.Broadcast, c.Sender = b.ID, b.Sender
-		if err := insert(ctx, tx, c, last+1, []byte{}, ""); err != nil {
-			return err
-		}
-		stored = append(stored, c)
 	}
 	b.position = batch.Cursor.Type + ":" + batch.Cursor.ID
 	if batch.Done {
@@ -221,6 +206,34 @@ func (s *Service) storeBatch(ctx context.Context, tx *store.Tx, drafted Broadcas
 		}
 	}
 	return b.admit(ctx, tx, stored)
+}
+
+// insertAll stores a broadcast's commands for those of the devices that still exist, and returns them.
+func (s *Service) insertAll(ctx context.Context, tx *store.Tx, b Broadcast, names []records.DeviceName, commands []Command) ([]Command, error) {
+	ends, err := lastNumbers(ctx, tx, b.org, names)
+	if err != nil {
+		return nil, err
+	}
+	stored := make([]Command, 0, len(commands))
+	for _, c := range commands {
+		last, exists := ends[c.Device]
+		if !exists {
+			continue
+		}
+		full, err := s.isFull(ctx, tx, c.Device, last)
+		if err != nil {
+			return nil, err
+		}
+		if full {
+			c.refuse(deviceQueueFull(c.Device))
+		}
+		c.Broadcast, c.Sender = b.ID, b.Sender
+		if err := insert(ctx, tx, c, last+1, []byte{}, ""); err != nil {
+			return nil, err
+		}
+		stored = append(stored, c)
+	}
+	return stored, nil
 }
 
 // lastNumbers returns the number of the last command, or 0, of each of the devices that still exists.

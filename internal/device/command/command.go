@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -101,7 +99,7 @@ type Command struct {
 type row struct {
 	Command
 	seq    int64
-	rights string // the JSON of a sender
+	rights string // the JSON of an iam.StoredActor
 	sends  int
 
 	doubt      sql.NullString
@@ -269,26 +267,4 @@ func joinReasons(first, second string) string {
 		return first + second
 	}
 	return first + "; " + second
-}
-
-// A sender is whose rights a command needs when it is sent, with what limited them in the request.
-type sender struct {
-	Principal auth.Principal `json:"principal"`
-	Verified  bool           `json:"verified,omitempty"`
-	Provider  string         `json:"provider,omitempty"`
-	Within    auth.OrgID     `json:"within,omitempty"`
-	Scoped    bool           `json:"scoped,omitempty"`
-	Scope     []string       `json:"scope,omitempty"`
-}
-
-func senderOf(a iam.Actor) sender {
-	return sender{Principal: a.Principal, Verified: a.Verified, Provider: a.Provider, Within: a.Within, Scoped: a.Scoped, Scope: a.Scope.Names()}
-}
-
-func (x sender) actor() iam.Actor {
-	a := iam.Actor{Principal: x.Principal, Verified: x.Verified, Provider: x.Provider, Within: x.Within, Scoped: x.Scoped, Unattended: true}
-	if slices.Contains(x.Scope, rbac.CommandPublish.String()) {
-		a.Scope = rbac.Of(rbac.CommandPublish)
-	}
-	return a
 }

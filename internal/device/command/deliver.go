@@ -153,7 +153,7 @@ func (s source) Begin(ctx context.Context, d downlink.Device, m *downlink.Messag
 // checkSender checks that whoever queued a command could still do so.
 func (s *Service) checkSender(ctx context.Context, d downlink.Device, id string) error {
 	ctx = iam.ForOrg(ctx, d.Org)
-	var from sender
+	var from iam.StoredActor
 	err := s.cfg.DB.View(ctx, func(tx *store.Tx) error {
 		r, err := s.readRow(ctx, tx, d.Org, id)
 		if err != nil {
@@ -164,7 +164,7 @@ func (s *Service) checkSender(ctx context.Context, d downlink.Device, id string)
 	if err != nil {
 		return err
 	}
-	return s.mayReach(ctx, from.actor(), d, rbac.CommandPublish)
+	return s.mayReach(ctx, from.Actor(), d, rbac.CommandPublish)
 }
 
 // mayReach checks that a may do p with a device.

@@ -28,7 +28,7 @@ func (s *Service) enqueue(ctx context.Context, a iam.Actor, reach devices.Reach,
 	if err != nil {
 		return err
 	}
-	rights, err := json.Marshal(senderOf(a))
+	rights, err := json.Marshal(a.Stored())
 	if err != nil {
 		return errs.While("encode the sender", err)
 	}
@@ -40,11 +40,7 @@ func (s *Service) enqueue(ctx context.Context, a iam.Actor, reach devices.Reach,
 				return err
 			}
 			// The record comes first: it orders concurrent writers, which the sequence and the limits need.
-			detail := map[string]any{"command": c.ID, "name": c.Name, "bytes": len(c.Payload), "expires": c.Expires}
-			if point, value, ok := c.write(); ok {
-				detail["point"], detail["value"] = point, value
-			}
-			if err := a.Record(ctx, tx, org, "command.send", c.Device.Type+":"+c.Device.ID, detail); err != nil {
+			if err := c.audit(ctx, tx, a); err != nil {
 				return err
 			}
 			if err := s.append(ctx, tx, *c, sealer, string(rights)); err != nil {
@@ -56,6 +52,14 @@ func (s *Service) enqueue(ctx context.Context, a iam.Actor, reach devices.Reach,
 		}
 		return s.checkOrgQueue(ctx, tx, org, len(commands[0].Payload), 0)
 	})
+}
+
+func (c Command) audit(ctx context.Context, tx *store.Tx, a iam.Actor) error {
+	detail := map[string]any{"command": c.ID, "name": c.Name, "bytes": len(c.Payload), "expires": c.Expires}
+	if point, value, ok := c.write(); ok {
+		detail["point"], detail["value"] = point, value
+	}
+	return a.Record(ctx, tx, c.Device.Org, "command.send", c.Device.Type+":"+c.Device.ID, detail)
 }
 
 // joinBroadcast adds commands to a broadcast, if there is one. The first of them create it.

@@ -34,11 +34,15 @@ type Request struct {
 	Job bool
 }
 
-func (r *Request) complete() (err error) {
+func (r *Request) complete() error {
 	r.Where = strings.TrimSpace(r.Where)
 	if named := len(r.Devices) > 0; named != r.Selector().IsZero() {
 		return errs.E(errs.Invalid, "name either devices, or any of a group, a type and a condition")
 	}
+	return r.completeContent()
+}
+
+func (r *Request) completeContent() (err error) {
 	if err := checkName("name", r.Name); err != nil {
 		return err
 	}

@@ -22,6 +22,14 @@ func (r Request) Selector() selector.Selector {
 	return selector.Selector{Type: r.Type, Group: r.Group, Where: r.Where}
 }
 
+// Audience describes the devices of a broadcast. Only that of a Batch can lack a selector.
+func (r Request) Audience() string {
+	if r.Selector().IsZero() {
+		return "the devices of an automation"
+	}
+	return r.Selector().String()
+}
+
 func (s *Service) selection(ctx context.Context, reach devices.Reach, r Request) (devices.Selection, error) {
 	return store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (devices.Selection, error) {
 		return reach.Select(ctx, tx, r.Selector())

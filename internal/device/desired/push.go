@@ -91,7 +91,7 @@ func (s *Service) pushDefaults(ctx context.Context, t defaultsName) {
 	})
 }
 
-// serveMovedDevices tells devices that have joined or left a group with defaults.
+// serveMovedDevices tells devices that have joined or left a group with defaults, and those of a Batch.
 func (s *Service) serveMovedDevices(ctx context.Context) {
 	for ctx.Err() == nil {
 		batch := pacer{Service: s}

@@ -3,6 +3,7 @@ package desired
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"time"
 
@@ -87,17 +88,24 @@ type session struct {
 // inSession calls do within View or Update of the store.
 func (s *Service) inSession(ctx context.Context, org auth.OrgID, transact func(context.Context, func(*store.Tx) error) error, do func(*session) error) error {
 	ctx = iam.ForOrg(ctx, org)
-	sealer, err := s.cfg.Ring.Sealer(ctx, org)
-	if err != nil {
-		return outage.Wrap(err)
-	}
-	maxBytes, err := s.cfg.Devices.Limit(ctx, org, quota.OrgStateBytes)
+	x, err := s.newSession(ctx, org)
 	if err != nil {
 		return outage.Wrap(err)
 	}
 	return outage.Wrap(transact(ctx, func(tx *store.Tx) error {
-		return do(&session{Tx: tx, org: org, sealer: sealer, maxBytes: maxBytes, defaults: map[Target]document.Object{}})
+		x.Tx, x.defaults = tx, map[Target]document.Object{}
+		return do(&x)
 	}))
+}
+
+// newSession reads the parts of a session that cannot be read in its transaction.
+func (s *Service) newSession(ctx context.Context, org auth.OrgID) (session, error) {
+	sealer, err := s.cfg.Ring.Sealer(ctx, org)
+	if err != nil {
+		return session{}, err
+	}
+	maxBytes, err := s.cfg.Devices.Limit(ctx, org, quota.OrgStateBytes)
+	return session{org: org, sealer: sealer, maxBytes: maxBytes}, err
 }
 
 func (s *Service) view(ctx context.Context, org auth.OrgID, do func(*session) error) error {
@@ -111,13 +119,15 @@ func (tx *session) seal(t Target, b body) []byte {
 	return tx.sealer.Seal(nil, document.Encode(b), sealedAs(t))
 }
 
+var errDamaged = errors.New("its stored state is damaged")
+
 func (tx *session) open(t Target, sealed []byte) (b body, err error) {
 	if len(sealed) == 0 {
 		return b, nil
 	}
 	text, err := tx.sealer.Open(nil, sealed, sealedAs(t))
 	if err != nil {
-		return b, errs.While("open the state of "+t.String(), err)
+		return b, errs.While("open the state of "+t.String(), errors.Join(errDamaged, err))
 	}
 	err = json.Unmarshal(text, &b)
 	return b, errs.While("decode the state of "+t.String(), err)

@@ -30,6 +30,13 @@ func (r *Guard) Holder(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.H
 	if a.Scoped {
 		h.System, h.Administrator, h.Rights = false, false, h.Rights.Within(rbac.Rights{Set: a.Scope})
 	}
+	if a.Ceiling != nil {
+		own := h.Rights
+		h.System, h.Administrator, h.Rights = false, false, nil
+		for _, part := range *a.Ceiling {
+			h.Rights = append(h.Rights, own.Within(part)...)
+		}
+	}
 	return h, err
 }
 

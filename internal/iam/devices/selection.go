@@ -28,6 +28,9 @@ type Selection struct {
 // WholeOrg returns the reach of the server's own work, for which the rights were checked when it was set up.
 func WholeOrg(org auth.OrgID) Reach { return Reach{org: org} }
 
+// None returns the reach of no device.
+func None(org auth.OrgID) Reach { return Reach{org: org, limited: true} }
+
 // WholeOrg is the function of that name, for conditions that may have last_seen.
 func (r *Service) WholeOrg(org auth.OrgID) Reach {
 	x := WholeOrg(org)

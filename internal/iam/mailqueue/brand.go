@@ -40,7 +40,7 @@ func (b Brand) buttonColour() string {
 }
 
 // images returns the logo as an inline attachment, or nothing for an SVG. Gmail and Outlook show neither data: URLs nor SVG.
-func (b Brand) images() []mail.Image {
+func (b Brand) images() []mail.File {
 	for _, format := range []string{"png", "jpeg", "webp"} {
 		encoded, ok := strings.CutPrefix(b.Logo, "data:image/"+format+";base64,")
 		if !ok {
@@ -50,7 +50,7 @@ func (b Brand) images() []mail.Image {
 		if err != nil {
 			return nil // a damaged logo must not hold up the e-mail
 		}
-		return []mail.Image{{Name: "logo." + format, Type: "image/" + format, Data: data}}
+		return []mail.File{{Name: "logo." + format, Type: "image/" + format, Data: data}}
 	}
 	return nil
 }

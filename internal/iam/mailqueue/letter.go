@@ -158,7 +158,7 @@ func (c Content) Render(id, server string, at time.Time) (mail.Email, error) {
 		Content
 		Server       string
 		ButtonColour string
-		Images       []mail.Image
+		Images       []mail.File
 	}{c, server, c.Brand.buttonColour(), c.Brand.images()}
 	var html, plain bytes.Buffer
 	if err := htmlPage.Execute(&html, page); err != nil {

@@ -156,7 +156,7 @@ func (s *Service) authorise(ctx context.Context, a iam.Actor, org auth.OrgID, p 
 			return nil, err
 		}
 	}
-	return s.rightsFor(ctx, ownerOf(a).actor(), org, p)
+	return s.rightsFor(ctx, a.Stored().Actor(), org, p)
 }
 
 // save stores a new or changed definition, if check accepts the organisation's stored routes.
@@ -169,7 +169,7 @@ func (s *Service) save(ctx context.Context, c caller, action string, r *record, 
 	if err != nil {
 		return Route{}, outage.Wrap(err)
 	}
-	r.Owner, r.Updated = ownerOf(c.actor), now()
+	r.Owner, r.Updated = c.actor.Stored(), now()
 	if err := r.define(sealer, p); err != nil {
 		return Route{}, outage.Wrap(err)
 	}

@@ -99,7 +99,7 @@ func TestOlderInfluxRouteKeepsItsFields(t *testing.T) {
 	spec.To = "influxdb://" + f.receiver.Listener.Addr().String() + "/plant"
 	sealer, err := f.cfg.Ring.Sealer(ctx, ours)
 	f.must(err)
-	old := &record{Spec: spec, Owner: ownerOf(f.owner), key: delivery.Key{Org: ours, ID: newID()}, name: "old"}
+	old := &record{Spec: spec, Owner: f.owner.Stored(), key: delivery.Key{Org: ours, ID: newID()}, name: "old"}
 	old.sealed = sealer.Seal(nil, fmt.Appendf(nil, `{"from": %q, "to": %q}`, spec.From, spec.To), old.sealedFor())
 	f.must(f.cfg.DB.Update(ctx, func(tx *store.Tx) error { return old.write(ctx, tx) }))
 	f.create("new", spec)

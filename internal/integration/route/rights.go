@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -15,30 +14,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
-
-// An owner is whose rights a route has, with what limited them in the request that made the route.
-type owner struct {
-	Principal auth.Principal `json:"principal"`
-	Verified  bool           `json:"verified,omitempty"`
-	Provider  string         `json:"provider,omitempty"`
-	Within    auth.OrgID     `json:"within,omitempty"`
-	Scoped    bool           `json:"scoped,omitempty"`
-	Scope     []string       `json:"scope,omitempty"`
-}
-
-func ownerOf(a iam.Actor) owner {
-	return owner{Principal: a.Principal, Verified: a.Verified, Provider: a.Provider, Within: a.Within, Scoped: a.Scoped, Scope: a.Scope.Names()}
-}
-
-func (o owner) actor() iam.Actor {
-	a := iam.Actor{Principal: o.Principal, Verified: o.Verified, Provider: o.Provider, Within: o.Within, Scoped: o.Scoped, Unattended: true}
-	for p := rbac.Permission(0); rbac.All.Has(p); p++ {
-		if slices.Contains(o.Scope, p.String()) {
-			a.Scope |= rbac.Of(p)
-		}
-	}
-	return a
-}
 
 // rights are what somebody may do with an organisation's messages at one moment.
 type rights struct {
@@ -65,8 +40,8 @@ func (s *Service) rightsOf(ctx context.Context, a iam.Actor, org auth.OrgID) (*r
 }
 
 // ownerRights returns the rights of a route, or errs.Denied if it must not run.
-func (s *Service) ownerRights(ctx context.Context, o owner, org auth.OrgID, p *plan) (*rights, error) {
-	r, err := s.rightsFor(ctx, o.actor(), org, p)
+func (s *Service) ownerRights(ctx context.Context, o iam.StoredActor, org auth.OrgID, p *plan) (*rights, error) {
+	r, err := s.rightsFor(ctx, o.Actor(), org, p)
 	switch errs.CodeOf(err) {
 	case errs.NotFound:
 		return nil, errs.Wrap(errs.Denied, err, "its owner no longer belongs to the organisation")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/influx"
@@ -21,11 +22,11 @@ import (
 
 // A record is a stored route. Its exported fields are the row's body.
 type record struct {
-	Spec    Spec      `json:"spec"` // as it is shown
-	Owner   owner     `json:"owner"`
-	Created time.Time `json:"created"`
-	Updated time.Time `json:"updated"`
-	Format  int       `json:"format,omitempty"` // see upgrade
+	Spec    Spec            `json:"spec"` // as it is shown
+	Owner   iam.StoredActor `json:"owner"`
+	Created time.Time       `json:"created"`
+	Updated time.Time       `json:"updated"`
+	Format  int             `json:"format,omitempty"` // see upgrade
 
 	Source json.RawMessage `json:"source,omitempty"` // see sourceState
 

@@ -27,6 +27,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -76,6 +77,8 @@ type Config struct {
 type Service struct {
 	Config
 	Alarms Alarms // package alarm sets it
+	// WriteReport writes a report when it is sent. An error other than an outage withdraws it. Package automation sets it.
+	WriteReport func(ctx context.Context, run string, to *Recipient) (mailqueue.Content, []mail.File, error)
 
 	outbox *outbox.Outbox
 	facts  facts
@@ -133,15 +136,15 @@ func newID() (string, error) {
 // Raise stores an alert and what is to be sent for it, or counts it if the same
 // is there already. Of a only Org, Rule, Subject and Summary are used.
 func (s *Service) Raise(ctx context.Context, a Alert) error {
-	err := s.DB.Update(store.ForOrg(ctx, string(a.Org)), func(tx *store.Tx) error { return s.raiseIn(ctx, tx, a) })
+	err := s.DB.Update(store.ForOrg(ctx, string(a.Org)), func(tx *store.Tx) error { return s.RaiseIn(ctx, tx, a) })
 	if err == nil {
 		s.outbox.Wake()
 	}
 	return err
 }
 
-// raiseIn is Raise within a transaction.
-func (s *Service) raiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
+// RaiseIn is Raise within a transaction.
+func (s *Service) RaiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
 	most := maxText
 	// Alerts about input and about queues end in a command, which must stay whole.
 	if a.Rule == incidentUpdate || a.Rule == "history.input" || a.Rule == "device.unmapped" || strings.HasPrefix(a.Rule, "queue.") {

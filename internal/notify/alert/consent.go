@@ -147,7 +147,7 @@ func (s *Service) storeConsent(ctx context.Context, tx *store.Tx, c Contact, con
 		return by.Record(ctx, tx, c.Org, "contact.confirm", c.ID, map[string]any{"name": c.Name})
 	}
 	summary := "The contact " + safetext.Quote(c.Name) + " has unsubscribed, and gets nothing more."
-	if err := s.raiseIn(ctx, tx, Alert{Org: c.Org, Rule: "contact.failed", Subject: c.subject(), Summary: summary}); err != nil {
+	if err := s.RaiseIn(ctx, tx, Alert{Org: c.Org, Rule: "contact.failed", Subject: c.subject(), Summary: summary}); err != nil {
 		return err
 	}
 	return by.Record(ctx, tx, c.Org, "contact.unsubscribe", c.ID, map[string]any{"name": c.Name})

@@ -18,7 +18,7 @@ const (
 	kindMail    = "mail"    // to an address of the organisation's or the operator's
 	kindPerson  = "person"  // to a member
 	kindDigest  = "digest"  // … the alerts of a day
-	kindOwner   = "owner"   // to an owner, about a broken contact
+	kindOwner   = "owner"   // to an owner, about a broken contact; or a report that a member has asked for
 
 	Waiting   = outbox.Waiting
 	Delivered = outbox.Delivered
@@ -38,6 +38,10 @@ const (
 	postsAtOnce = 1024
 	mailsPerOrg = 4
 	mailsAtOnce = 32
+
+	// Reports are computed as they are sent. They have their own share, so that they delay no alarm.
+	reportsPerOrg = 1
+	reportsAtOnce = 2
 )
 
 // A Delivery is something that is to be sent, or was.
@@ -57,7 +61,7 @@ type Delivery struct {
 	FollowUp bool      // it says that an alarm or a condition has ended
 
 	body  string
-	alarm string // the ID of the alarm or the bundle that it is about
+	alarm string // the ID of the alarm, the bundle or the automation's run that it is about
 }
 
 // storedTarget returns the column target, which holds no address in the clear.
@@ -146,30 +150,35 @@ func (s *Service) tidy(ctx context.Context, now time.Time) error {
 // First attempts come before retries. A follow-up waits for the delivery that it follows.
 const dueQuery = `WITH ready AS (
 		SELECT d.org, d.id, d.target, d.attempts, d.next_at, d.kind = 'webhook' AS post, COALESCE(c.format, '') AS format,
-			ROW_NUMBER() OVER (PARTITION BY d.org, d.target ORDER BY d.alert LIKE '` + eventMark + `%', d.next_at, d.id) AS turn
+			d.alert = '` + reportMark + `' AS report,
+			ROW_NUMBER() OVER (PARTITION BY d.org, d.target, d.alert = '` + reportMark + `'
+				ORDER BY d.alert LIKE '` + eventMark + `%', d.next_at, d.id) AS turn
 		FROM alert_delivery d LEFT JOIN contact c ON c.org = d.org AND c.id = d.contact
 		WHERE ` + outbox.IsDue + ` AND COALESCE(c.paused_until, 0) <= $1 AND (d.follow_up = FALSE OR NOT EXISTS (
 			SELECT 1 FROM alert_delivery e WHERE e.org = d.org AND e.target = d.target
 				AND e.alert || '' = d.alert AND e.follow_up = FALSE AND e.state || '' = 'waiting')))
-	SELECT org, id, target, attempts, format, post FROM (
-		SELECT ready.*, ROW_NUMBER() OVER (PARTITION BY org, post ORDER BY turn, attempts, next_at) AS place FROM ready WHERE turn <= $2) AS due
-	WHERE place <= $3 ORDER BY place, next_at LIMIT $4`
+	SELECT org, id, target, attempts, format, post, report FROM (
+		SELECT ready.*, ROW_NUMBER() OVER (PARTITION BY org, post, report ORDER BY turn, attempts, next_at) AS place FROM ready WHERE turn <= $2) AS due
+	WHERE place <= $3 ORDER BY report, place, next_at LIMIT $4`
 
 // due returns what is to be sent next.
 func (s *Service) due(ctx context.Context, now time.Time) ([]outbox.Row, error) {
 	scan := func(r *outbox.Row, row store.Scanner) error {
 		var target, format string
-		var post bool
-		if err := row.Scan(&r.Org, &r.ID, &target, &r.Attempts, &format, &post); err != nil {
+		var post, report bool
+		if err := row.Scan(&r.Org, &r.ID, &target, &r.Attempts, &format, &post, &report); err != nil {
 			return err
 		}
 		own := outbox.Limit{Key: r.Org + " " + target, Max: 1}
 		if isWebhookFormat(format) {
 			own.Max = perWebhook
 		}
-		if post {
+		switch {
+		case report:
+			r.Limits = []outbox.Limit{{Key: "reports of " + r.Org, Max: reportsPerOrg}, {Key: "reports", Max: reportsAtOnce}}
+		case post:
 			r.Limits = []outbox.Limit{own, {Key: "posts of " + r.Org, Max: postsPerOrg}, {Key: "posts", Max: postsAtOnce}}
-		} else {
+		default:
 			r.Limits = []outbox.Limit{own, {Key: "mails of " + r.Org, Max: mailsPerOrg}, {Key: "mails", Max: mailsAtOnce}}
 		}
 		org, id := auth.OrgID(r.Org), r.ID

@@ -70,14 +70,14 @@ func (s *Service) deliveryFailed(ctx context.Context, tx *store.Tx, d Delivery, 
 		a = Alert{Rule: "webhook.failed", Summary: fmt.Sprintf("A delivery to the webhook %s failed after %d attempts: %s.", name, d.Attempts, d.Error)}
 	}
 	a.Org, a.Subject = h.Org, h.subject()
-	return s.raiseIn(ctx, tx, a)
+	return s.RaiseIn(ctx, tx, a)
 }
 
 func (s *Service) disableGone(ctx context.Context, tx *store.Tx, h Contact) error {
 	if _, err := tx.ExecContext(ctx, `UPDATE contact SET disabled = TRUE WHERE org = $1 AND id = $2`, h.Org, h.ID); err != nil {
 		return fmt.Errorf("disable webhook: %w", err)
 	}
-	err := s.raiseIn(ctx, tx, Alert{Org: h.Org, Rule: "webhook.gone", Subject: "webhook:" + h.ID,
+	err := s.RaiseIn(ctx, tx, Alert{Org: h.Org, Rule: "webhook.gone", Subject: "webhook:" + h.ID,
 		Summary: fmt.Sprintf("The webhook %s answered 410 Gone and was disabled.", safetext.Quote(h.Name))})
 	if err != nil {
 		return err

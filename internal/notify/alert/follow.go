@@ -33,7 +33,7 @@ func (s *Service) Follow(ctx context.Context, tx *store.Tx, a Alert, state strin
 	switch {
 	case state == Open:
 		tx.OnCommit(s.outbox.Wake)
-		return s.raiseIn(ctx, tx, a)
+		return s.RaiseIn(ctx, tx, a)
 	case state == Resolved && a.About().Kind == Condition:
 		return s.endCondition(ctx, tx, a)
 	}

@@ -19,7 +19,7 @@ func (s *Service) letter(p payload, r *Recipient, orgName string) mailqueue.Cont
 	case p.Type == typeConsent:
 		return mailqueue.Content{
 			Subject: "Confirm that you want notifications from " + sender,
-			Text:    []string{sender + " would like to send alarms and alerts to this address. Each has a link with which you can unsubscribe."},
+			Text:    []string{sender + " would like to send alarms, alerts or reports to this address. Each has a link with which you can unsubscribe."},
 			Button:  "Confirm this address",
 			Link:    s.consentPath(confirmLink, &r.Contact),
 			After:   []string{"If you do not want them, do nothing."},

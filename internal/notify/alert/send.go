@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
@@ -85,6 +86,8 @@ func (s *Service) send(ctx context.Context, d Delivery) (none webhook.Answer, er
 		return none, errs.E(errs.NotFound, "the webhook is disabled")
 	case r.Problem != "":
 		return none, withdrawal(r.Problem)
+	case d.IsReport():
+		return none, s.sendReport(ctx, d, r)
 	case d.Kind == kindDigest:
 		return none, s.sendDigest(ctx, d, r)
 	case d.Event() != "" && !wants(r.Events, d.Event()):
@@ -253,7 +256,7 @@ func (s *Service) post(ctx context.Context, d Delivery, c Contact, p payload) (n
 }
 
 // sendMail e-mails what write returns, with the organisation's name and logo.
-func (s *Service) sendMail(ctx context.Context, d Delivery, r *Recipient, write func(orgName string) mailqueue.Content) error {
+func (s *Service) sendMail(ctx context.Context, d Delivery, r *Recipient, write func(orgName string) mailqueue.Content, files ...mail.File) error {
 	brand, err := store.Read(ctx, s.DB, func(tx *store.Tx) (mailqueue.Brand, error) { return mailqueue.ReadBrand(ctx, tx, d.Org) })
 	if err != nil {
 		return err
@@ -271,5 +274,6 @@ func (s *Service) sendMail(ctx context.Context, d Delivery, r *Recipient, write 
 	if err != nil {
 		return err
 	}
+	e.Attachments = files
 	return s.Mail.Deliver(ctx, cmp.Or(r.member.Email, r.Address), e)
 }

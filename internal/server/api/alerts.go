@@ -180,10 +180,14 @@ type Delivery struct {
 	Ended    *time.Time `json:"ended,omitempty"`
 
 	AsksConsent bool `json:"asks_consent,omitempty" doc:"It asks an e-mail address to confirm."`
+	Report      bool `json:"report,omitempty" doc:"It is the report of an automation."`
 }
 
 func deliveryOf(d alert.Delivery) Delivery {
 	x := Delivery{ID: d.ID, Alert: d.Alert, State: d.State, Attempts: d.Attempts, Error: d.Error, Created: utc(d.Created), Ended: optional(d.Ended)}
+	if d.IsReport() {
+		x.Alert, x.Report = "", true
+	}
 	if d.AsksConsent() {
 		x.Alert, x.AsksConsent = "", true
 	}

@@ -27,6 +27,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.artifactUploadRoutes(r)
 	s.auditRoutes(r)
 	s.authorityRoutes(r)
+	s.automationRoutes(r)
 	s.backupRoutes(r)
 	s.batchRoutes(r)
 	s.bridgeRoutes(r)

@@ -43,6 +43,7 @@ var statusFields = map[string]string{
 	"/artifact-tokens/{id}":       "downloads",
 	"/artifacts/{name}/{version}": "downloads",
 	"/authorities/{id}":           "made",
+	"/automations/{id}":           "next last_run problem",
 	"/bridges/{name}":             "state",
 	"/desired-state":              "version caught_up delta reported reported_at values",
 	"/shadows/{shadow}":           "version caught_up delta reported reported_at values",

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/keepmq/keepmq/internal/automation"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/command"
@@ -107,6 +108,7 @@ var Resources = slices.Concat(
 	dashboard.Resources,
 	alert.Resources,
 	alarm.Resources,
+	automation.Resources,
 	route.Resources,
 	delivery.Resources,
 	forwarding.Resources,

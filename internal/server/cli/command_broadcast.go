@@ -12,7 +12,6 @@ import (
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/device/command"
-	"github.com/keepmq/keepmq/internal/iam/selector"
 )
 
 func commandBroadcast(e *env) *cobra.Command {
@@ -37,8 +36,8 @@ func broadcastCounts(b client.CommandBroadcast) string {
 }
 
 func (e *env) printBroadcast(b client.CommandBroadcast) error {
-	to := selector.Selector{Type: b.Type, Group: b.Group, Where: b.Where}
-	return e.facts("Broadcast", b.ID, "Command", b.Name, "To", to.String(), "State", b.State, "Reason", b.Reason, "Devices", broadcastCounts(b))
+	to := command.Request{Type: b.Type, Group: b.Group, Where: b.Where}
+	return e.facts("Broadcast", b.ID, "Command", b.Name, "To", to.Audience(), "State", b.State, "Reason", b.Reason, "Devices", broadcastCounts(b))
 }
 
 // broadcast has the server queue a command in the background. wait is the value of --wait.

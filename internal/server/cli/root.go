@@ -15,7 +15,7 @@ func root(e *env) *cobra.Command {
 	cmd.Example = "  keepmq serve\n  keepmq type create sensor\n  keepmq device create sensor:hall-1"
 	subject(cmd, "Getting started", serveCommand(e), welcomeCommand(e), loginCommand(e), consoleCommand(e), simulateCommand(e), edgeCommand(e))
 	subject(cmd, "Devices", deviceCommand(e), typeCommand(e), groupCommand(e), commandCommand(e), stateCommand(e),
-		jobCommand(e), firmwareCommand(e), requestCommand(e), bundleCommand(e))
+		automationCommand(e), jobCommand(e), firmwareCommand(e), requestCommand(e), bundleCommand(e))
 	subject(cmd, "Updates", artifactCommand(e), rolloutCommand(e))
 	subject(cmd, "Messages", pubCommand(e), subCommand(e), retainedCommand(e), clientCommand(e), historyCommand(e), queueCommand(e), routeCommand(e), bridgeCommand(e))
 	subject(cmd, "Client access", appCommand(e), userCommand(e), serviceCommand(e), credentialCommand(e), issuerCommand(e), policyCommand(e), networkCommand(e), lockCommand(e))

@@ -21,7 +21,7 @@ type formLimit struct {
 }
 
 func formAt(path string) formLimit {
-	if strings.HasPrefix(path, "/contacts/") { // a template triples when it is encoded
+	if strings.HasPrefix(path, "/contacts/") || path == "/automations/form" { // a template or a payload triples when it is encoded
 		return formLimit{limit: inflight.SmallBody}
 	}
 	switch path {

@@ -57,6 +57,7 @@ var manualSections = map[string]string{
 	"/alarms":         "guides/alarms.md",
 	"/alarm-rule":     "guides/alarms.md",
 	"/incidents":      "guides/incidents.md",
+	"/automations":    "guides/automations.md",
 	"/contacts":       "guides/contacts.md",
 	"/alarms/mutes":   "guides/contacts.md#mute",
 	"/alarms/explain": "guides/contacts.md#find-out-who-is-told",

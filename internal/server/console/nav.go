@@ -33,6 +33,9 @@ func (f frame) offers(row navRow) bool {
 	if row.Path == laggingPath && !f.may.Has(rbac.EventReceive) {
 		return false
 	}
+	if row.Path == "/automations" {
+		return f.may.Has(rbac.CommandPublish) || f.may.Has(rbac.EventReceive)
+	}
 	// Free topics belong to no group, though the readings of mapped devices do.
 	ofDevices := strings.HasPrefix(row.Path, "/dashboards") && f.topics.HasDevices()
 	freeTopics := row.Needs == rbac.EventReceive && f.Org.Profile != records.ProfileIoT2 && !ofDevices
@@ -75,6 +78,7 @@ var navigation = []struct {
 		{"Types", "/devices/types", rbac.TypeRead, anyGroup},
 		{"Groups", "/groups", rbac.GroupRead, anyGroup},
 		{"Desired state", laggingPath, rbac.CommandReceive, anyGroup},
+		{"Automations", "/automations", rbac.EventReceive, anyGroup},
 		{"Jobs", "/devices/jobs", rbac.DeviceRead, anyGroup},
 		{"Rollouts", "/rollouts", rbac.DeviceRead, wholeOrg},
 		{"Edge", "/edge", rbac.DeviceRead, anyGroup},

@@ -96,6 +96,7 @@ func (s *server) dashboardHits(ctx context.Context, actor iam.Actor, p searchPag
 var pageKeywords = map[string]string{
 	"/account":     "password passkey 2fa",
 	"/alarms":      "rule threshold mute escalation",
+	"/automations": "schedule scheduler cron timer reports",
 	"/contacts":    "email e-mail recipients notifications webhooks sms telegram pagerduty slack",
 	"/artifacts":   "firmware files",
 	"/members":     "invite customer user",

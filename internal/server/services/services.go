@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/automation"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
@@ -79,6 +80,8 @@ type Set struct {
 	Downlink *downlink.Dispatcher // sends devices what waits for them
 	Commands *command.Service     // commands to devices, and what became of them
 	Desired  *desired.Service     // desired and reported state
+
+	Automations *automation.Service // commands, state and reports on a schedule or an alarm
 
 	Personal *personal.Service // export and erasure of people's data
 	Erasure  *erasure.Service  // erasure of devices
@@ -216,10 +219,27 @@ func New(c Config) Set {
 		URL:       func() string { return strings.TrimSuffix(c.ConsoleURL(), "/") },
 		Now:       time.Now,
 	})
+	s.Automations = newAutomations(c, s)
 	s.Deliveries, s.Routes = newRoutes(c)
 	s.Configuration = newConfiguration(c, s.Routes)
 	s.Incidents = newIncidents(c, s)
 	return s
+}
+
+func newAutomations(c Config, s Set) *automation.Service {
+	return automation.New(automation.Config{
+		DB:         c.DB,
+		Access:     c.Registry.Access,
+		Devices:    c.Registry.Devices,
+		Commands:   s.Commands,
+		Desired:    s.Desired,
+		Dashboards: s.Dashboards,
+		Alarms:     c.Alarms,
+		Alerts:     c.Alerts,
+		Log:        c.Log,
+		Restored:   c.Restored,
+		Now:        time.Now,
+	})
 }
 
 func newIncidents(c Config, s Set) *incident.Service {
@@ -246,6 +266,7 @@ func newIncidents(c Config, s Set) *incident.Service {
 	})
 	incidents.AddWays(s.Edge.Ways())
 	incidents.AddWays(c.Alarms.Ways())
+	incidents.AddWays(s.Automations.Ways())
 	incidents.AddWays(s.Artifacts.Ways())
 	incidents.AddWays(s.Dashboards.Ways())
 	incidents.AddWays(s.Rollouts.Ways())
@@ -355,6 +376,7 @@ func (s Set) Run(ctx context.Context) {
 	workers.Go(func() { s.Downlink.Run(ctx) })
 	workers.Go(func() { s.Commands.Run(ctx) })
 	workers.Go(func() { s.Desired.Run(ctx) })
+	workers.Go(func() { s.Automations.Run(ctx) })
 	workers.Go(func() { s.Keys.Run(ctx) })
 	workers.Go(func() { s.Partitioning.Run(ctx) })
 	workers.Wait()

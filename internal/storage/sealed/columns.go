@@ -27,6 +27,8 @@ var (
 	ContactAddress = &Column{Table: "contact", Name: "address", Row: byOrgID, Lenient: true}
 	ContactService = &Column{Table: "contact", Name: "service", Row: byOrgID, Lenient: true}
 
+	AutomationDefinition = &Column{Table: "automation", Name: "definition", Row: byOrgID, Lenient: true}
+
 	MuteComment  = &Column{Table: "alarm_mute", Name: "comment", Row: byOrgID, Lenient: true}
 	AlarmSummary = &Column{Table: "alarm", Name: "summary", Row: byOrgID, Lenient: true}
 	AlarmComment = &Column{Table: "alarm", Name: "comment", Row: byOrgID, Lenient: true}
@@ -51,5 +53,5 @@ var Columns = []*Column{
 	PersonName, PersonEmail, SignInSubject, InvitationEmail, LetterAddress, LetterError, MailedCodeAddress, PasswordAskEmail,
 	AlertEmails, AlertSubject, AlertSummary, DeliveryTarget, DeliveryBody, DeliveryError, AlarmSummary, AlarmComment,
 	IncidentWords, IncidentStep, TunnelRequester, TunnelApprover, TunnelEnding, VersionAuthor, RevisionAuthor,
-	ContactAddress, ContactService, MuteComment, ErasureIdentifiers, AuditRecord,
+	ContactAddress, ContactService, MuteComment, AutomationDefinition, ErasureIdentifiers, AuditRecord,
 }

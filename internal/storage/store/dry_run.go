@@ -78,3 +78,6 @@ func (v assumingViewer) View(ctx context.Context, fn func(*Tx) error) error {
 	}
 	return err
 }
+
+// IsDryRun reports whether ctx is that of a DryRun.
+func IsDryRun(ctx context.Context) bool { return ctx.Value(dryRunKey{}) != nil }

@@ -57,6 +57,9 @@ type Config struct {
 // A Service is the alarms of all organisations. It is safe for concurrent use.
 type Service struct {
 	Config
+	// OnTransition, if set before Run, is called in the transaction that raises or clears an alarm, also a muted one.
+	OnTransition func(ctx context.Context, tx *store.Tx, org auth.OrgID, rule string, all []Transition) error
+
 	boards  sync.Map          // auth.OrgID to *board
 	changed background.Signal // something is to be published
 	resumed atomic.Int64      // when the process last woke from being suspended, in Unix milliseconds

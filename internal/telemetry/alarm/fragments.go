@@ -13,3 +13,6 @@ func RaisedSince(row, since, clearedSince, kind string) string {
 	return `(SELECT rule FROM alarm a WHERE a.org = ` + row + `.org AND a.source = ` + row + `.type || ':' || ` + row + `.device
 		AND a.raised_at >= ` + since + ` AND (a.cleared_at = 0 OR a.raised_at >= ` + clearedSince + `) AND ` + kind + ` LIMIT 1)`
 }
+
+// RuleNamed selects the rule $2 of the organisation $1.
+const RuleNamed = `SELECT 1 FROM alarm_rule WHERE org = $1 AND name = $2`

@@ -138,6 +138,9 @@ func (s *Service) raiseBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 			return err
 		}
 	}
+	if err := s.reportTransitions(ctx, tx, org, r.Name, batch...); err != nil {
+		return err
+	}
 	return x.saveBundles(ctx)
 }
 
@@ -289,6 +292,9 @@ func (s *Service) clear(ctx context.Context, tx *store.Tx, org auth.OrgID, r *Ru
 		n := a.notice(r.Channel, alert.ConditionOf(a.Summary), c.reading)
 		labelNotice(&n, r, c.display)
 		if err := s.tellCleared(ctx, tx, a, n); err != nil {
+			return err
+		}
+		if err := s.reportTransitions(ctx, tx, org, r.Name, c); err != nil {
 			return err
 		}
 		detail := map[string]any{"rule": a.Rule}

@@ -93,10 +93,16 @@ func (s *Service) clearGrouped(ctx context.Context, tx *store.Tx, org auth.OrgID
 		}
 		tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
 		tx.OnCommit(func() { s.board(org).noteCleared(rule, cleared...) })
+		var done []change
 		for _, c := range some {
-			if !slices.Contains(cleared, c.source) {
+			if slices.Contains(cleared, c.source) {
+				done = append(done, c)
+			} else {
 				singles = append(singles, c)
 			}
+		}
+		if err := s.reportTransitions(ctx, tx, org, rule, done...); err != nil {
+			return nil, err
 		}
 	}
 	if len(singles) == len(batch) {

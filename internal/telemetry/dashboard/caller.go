@@ -21,6 +21,7 @@ type caller struct {
 	org    auth.OrgID
 	reader *history.Reader
 	group  string // of a link: it sees only the devices in this group
+	where  string // of a report: it sees only the devices that meet this condition
 
 	// Sharing takes the permission to change device types. noSharing says why the caller lacks it.
 	sharing   devices.Reach
@@ -56,7 +57,7 @@ func (c *caller) person() string {
 	return c.actor.Principal.ID
 }
 
-func (c *caller) limited() bool { return c.reader.Limited() || c.group != "" }
+func (c *caller) limited() bool { return c.reader.Limited() || c.group != "" || c.where != "" }
 
 // sees reports whether the caller is in d's audience.
 func (c *caller) sees(d Dashboard) bool {
@@ -102,6 +103,12 @@ func (s Sharing) check() error {
 
 func (c *caller) selection(s PanelSource) history.Selection {
 	selection := history.Selection{Source: s.Device, Type: s.Type, Where: s.Where}
+	switch {
+	case c.where != "" && s.Where != "":
+		selection.Where = "(" + s.Where + ") and (" + c.where + ")"
+	case c.where != "":
+		selection.Where = c.where
+	}
 	for _, group := range []string{s.Group, c.group} {
 		if group != "" {
 			selection.Groups = append(selection.Groups, group)

@@ -59,6 +59,10 @@ func (v *View) WriteSheet(ctx context.Context, p Panel, period Period, w *csvshe
 		return err
 	}
 	w.SetZone(period.zone())
+	return c.writeSheet(w)
+}
+
+func (c *Content) writeSheet(w *csvsheet.Writer) error {
 	s := &sheet{Writer: w, notes: slices.Concat(c.Notes, c.PastNotes)}
 	switch {
 	case c.Kind == KindConsumption:

@@ -125,7 +125,7 @@ func (ws *watches) stored(c store.Change) {
 	switch {
 	case c.Kind == store.DeviceData:
 		ws.notify(org, NewStates, func(w *Watch) bool { return w.shows(c.Name) })
-	case c.Kind == store.Alarms, subject == "alarm", subject == "command", subject == "state":
+	case c.Kind == store.Alarms, subject == "alarm", subject == "command", subject == "state", subject == "automation":
 		ws.notify(org, NewStates, func(w *Watch) bool { return w.interest.states })
 	case c.Name == "device.create":
 		ws.notify(org, NewStates, anyWatch)

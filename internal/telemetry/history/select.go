@@ -24,7 +24,7 @@ type Selection struct {
 	Source string // a device as ID or TYPE:ID, or a topic
 	Type   string
 	Groups []string // a device must be in each
-	Where  string   // a condition of package selector; not with Source
+	Where  string   // a condition of package selector
 }
 
 // A Source is a device or a topic whose history a caller may read.
@@ -107,6 +107,10 @@ func (r *Reader) selectWhere(ctx context.Context, x Selection, limit int) ([]Sou
 	m, err := r.matcher(ctx, x)
 	if err != nil {
 		return nil, err
+	}
+	if x.Source != "" {
+		named, err := r.Select(ctx, Selection{Source: x.Source}, 1)
+		return slices.DeleteFunc(named, func(s Source) bool { return !m.Has(s.Name) }), err
 	}
 	smallest := slices.MinFunc(m.Within, func(a, b nameset.Union) int { return a.MaxLen() - b.MaxLen() })
 	first := firstNames{limit: limit}

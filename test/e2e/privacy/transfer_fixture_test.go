@@ -70,6 +70,7 @@ POST /routes {"name": "out", "from": "#", "to": "https://planted.invalid/", "use
 POST /contacts {"name": "desk", "address": "planted@example.com", "groups": ["hall"]}
 POST /contacts {"name": "bot", "format": "telegram", "address": "42", "url": "https://planted.invalid", "token": "123456:PlantedChatSecret-of-the-bot"}
 POST /alarm-rules {"name": "High", "channel": "bar", "above": 8, "type": "pump", "severity": "high", "notify": ["desk", "bot"]}
+POST /automations {"name": "fan", "on_alarm": "High", "group": "hall", "state": "{\"fan\":true}", "paused": true}
 POST /mutes {"rule": "High", "group": "hall", "for_seconds": 86400, "comment": "PlantedName is at work"}
 POST /dashboards {"name": "Site", "panels": [{"kind": "alarms"}], "sharing": {"audience": "org"}}
 POST /meter-exchanges {"device": "pump:p1", "channel": "bar", "time": "2026-03-14T12:00:00Z", "old_reading": 48211.5, "new_reading": 0}

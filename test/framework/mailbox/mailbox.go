@@ -34,6 +34,7 @@ type Letter struct {
 	Text, HTML  string
 	Header      mail.Header
 	Images      map[string][]byte // inline attachments, by Content-ID
+	Files       map[string][]byte // other attachments, by name
 }
 
 var (
@@ -270,7 +271,7 @@ func read(raw []byte) (l Letter, err error) {
 		return l, err
 	}
 	l.To = strings.Trim(m.Header.Get("To"), "<>")
-	l.Images = map[string][]byte{}
+	l.Images, l.Files = map[string][]byte{}, map[string][]byte{}
 	err = l.readPart(m.Header, m.Body)
 	return l, err
 }
@@ -286,6 +287,10 @@ func (l *Letter) readPart(header mail.Header, body io.Reader) error {
 	}
 	if strings.HasPrefix(kind, "image/") {
 		l.Images[header.Get("Content-ID")], err = io.ReadAll(base64.NewDecoder(base64.StdEncoding, body))
+		return err
+	}
+	if how, file, _ := mime.ParseMediaType(header.Get("Content-Disposition")); how == "attachment" {
+		l.Files[file["filename"]], err = io.ReadAll(base64.NewDecoder(base64.StdEncoding, body))
 		return err
 	}
 	b, err := io.ReadAll(quotedprintable.NewReader(body))

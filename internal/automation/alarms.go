@@ -1,0 +1,218 @@
+package automation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+)
+
+// The transaction that raises or clears an alarm only notes that in one row of automation_alarm, however many automations
+// the rule has. takeAlarms hands those rows to the automations.
+//
+// Each row has a rate limit. While that holds it back, further changes are merged into it, and it keeps the latest state.
+// So an alarm that flaps switches its fan at most every two minutes, and the fan still ends in the right position.
+//
+// An automation with its own devices, or a report, is triggered by the alarms of many devices. So it has such a limit too:
+// the alarms set its fields firing and next, and timer.go queues the run.
+
+const (
+	burst        = 10
+	limitedEvery = 2 * time.Minute
+	burstWindow  = (burst - 1) * limitedEvery
+)
+
+// A rateLimit lets a burst of events pass, and then one in each limitedEvery. It is the generic cell rate algorithm.
+type rateLimit struct {
+	rested time.Time // when the whole burst is available again
+}
+
+// opens returns from when the next event may pass.
+func (l *rateLimit) opens() time.Time { return l.rested.Add(-burstWindow) }
+
+func (l *rateLimit) take(at time.Time) { l.rested = later(l.rested, at).Add(limitedEvery) }
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+var nextAlarm = fmt.Sprintf(`SELECT rested_at - %d FROM automation_alarm WHERE pending > 0 AND %s ORDER BY 1 LIMIT 1`,
+	burstWindow.Microseconds(), notRestoring)
+
+func causeOf(firing bool) string {
+	if firing {
+		return ByRaise
+	}
+	return ByClear
+}
+
+// noteTransitions is alarm.Service.OnTransition.
+func (s *Service) noteTransitions(ctx context.Context, tx *store.Tx, org auth.OrgID, rule string, all []alarm.Transition) error {
+	used, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM automation WHERE org = $1 AND alarm_rule = $2 AND NOT paused)`, org, rule)
+	if err != nil || !used {
+		return err
+	}
+	tx.OnCommit(s.triggered.Notify)
+	limited := false
+	for _, t := range all {
+		const q = `INSERT INTO automation_alarm (org, source, rule, firing, pending, changed_at, rested_at) VALUES ($1, $2, $3, $4, 1, $5, 0)
+			ON CONFLICT (org, source, rule) DO UPDATE SET firing = $4, pending = automation_alarm.pending + 1, changed_at = $5
+			RETURNING pending, rested_at`
+		var c alarmChange
+		err := tx.QueryRowContext(ctx, q, org, t.Source, rule, t.Firing, t.At.UnixMicro()).Scan(&c.pending, store.Time(&c.limit.rested))
+		if err != nil {
+			return errs.While("note an alarm for automations", err)
+		}
+		if t.Source != "" && (c.pending == 1 && c.limit.opens().After(s.now()) || c.pending == burst+1) {
+			limited = true
+		}
+	}
+	if !limited {
+		return nil
+	}
+	summary := "An alarm of the rule " + safetext.Quote(rule) + " changes too often. Its automations now follow it only every two minutes."
+	return s.cfg.Alerts.RaiseIn(ctx, tx, alert.Alert{Org: org, Rule: "automation.limited", Subject: "rule:" + rule, Summary: summary})
+}
+
+// forgetAlarms is a devices.SetAside. A change that is still pending becomes one of no device.
+func forgetAlarms(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, _ records.Tombstone) error {
+	const keep = `INSERT INTO automation_alarm (org, source, rule, firing, pending, changed_at, rested_at)
+		SELECT org, '', rule, FALSE, 1, changed_at, 0 FROM automation_alarm WHERE org = $1 AND source = $2 AND pending > 0
+		ON CONFLICT (org, source, rule) DO UPDATE SET pending = automation_alarm.pending + 1, changed_at = excluded.changed_at`
+	if err := store.Exec(ctx, tx, keep, org, name); err != nil {
+		return err
+	}
+	return store.Exec(ctx, tx, `DELETE FROM automation_alarm WHERE org = $1 AND source = $2`, org, name)
+}
+
+// pruneAlarms deletes some rows whose limit has recovered, and resets those that a wrong clock has put far ahead.
+func (s *Service) pruneAlarms(ctx context.Context) error {
+	ctx = store.ForAll(ctx)
+	now, ahead := s.now().UnixMicro(), s.now().Add(2*burstWindow).UnixMicro()
+	const rested = `SELECT org, source, rule FROM automation_alarm WHERE pending = 0 AND rested_at < $1`
+	found, err := store.Value[bool](ctx, s.cfg.DB, `SELECT EXISTS (`+rested+` OR rested_at > $2)`, now, ahead)
+	if err != nil || !found {
+		return err
+	}
+	return s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+		if err := store.Exec(ctx, tx, `UPDATE automation_alarm SET rested_at = 0 WHERE rested_at > $1`, ahead); err != nil {
+			return err
+		}
+		return store.Exec(ctx, tx, `DELETE FROM automation_alarm WHERE pending = 0 AND (org, source, rule) IN (`+rested+` LIMIT 10000)`, now)
+	})
+}
+
+// An alarmChange is a row of automation_alarm.
+type alarmChange struct {
+	source  string
+	firing  bool
+	pending int
+	at      time.Time
+	limit   rateLimit
+	device  *devices.Facts // nil for a topic or a deleted device
+}
+
+// errStale undoes a hand-over that was prepared from older rows. The changes stay pending for the next round.
+var errStale = errors.New("an automation or a device has changed meanwhile")
+
+// takeAlarms hands over one batch of changes for each rule that has some.
+func (s *Service) takeAlarms(ctx context.Context) error {
+	open := s.now().Add(burstWindow).UnixMicro()
+	rules, err := s.namesByOrg(ctx, `SELECT DISTINCT org, rule FROM automation_alarm WHERE pending > 0 AND rested_at <= $1 AND`+notRestoring, open)
+	for org, names := range rules {
+		for _, rule := range names {
+			failure := s.takeRule(iam.ForOrg(ctx, org), org, rule, open)
+			if failure != nil && !errors.Is(failure, errStale) {
+				err = fmt.Errorf("organisation %s: %w", org, failure)
+			}
+		}
+	}
+	return err
+}
+
+func (s *Service) takeRule(ctx context.Context, org auth.OrgID, rule string, open int64) error {
+	automations, err := readRecords(ctx, s.cfg.DB, `org = $1 AND alarm_rule = $2 AND NOT paused`, org, rule)
+	if err != nil {
+		return err
+	}
+	owners := make([]rights, len(automations))
+	for i, x := range automations {
+		owners[i], err = s.alarmRights(ctx, &x)
+		if err != nil {
+			return err
+		}
+	}
+	changes, err := s.readChanges(ctx, org, rule, open, owners)
+	if err != nil {
+		return err
+	}
+	var reactions []reaction
+	for i := range automations {
+		some, err := s.reactionsOf(ctx, &automations[i], owners[i], changes)
+		if err != nil {
+			return err
+		}
+		reactions = append(reactions, some...)
+	}
+	return s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+		now := s.now()
+		for _, c := range changes {
+			c.limit.take(now)
+			// Changes that have come since the row was read stay pending.
+			const q = `UPDATE automation_alarm SET pending = pending - $4, rested_at = $5 WHERE org = $1 AND source = $2 AND rule = $3 AND pending >= $4`
+			n, err := store.Affected(ctx, tx, q, org, c.source, rule, c.pending, c.limit.rested.UnixMicro())
+			if err != nil || n == 0 {
+				return cmp.Or(err, errStale)
+			}
+		}
+		for _, r := range reactions {
+			if err := s.react(ctx, tx, r, now); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// readChanges returns the pending changes that their limits let pass: as many as make about one batch of work for the owners.
+func (s *Service) readChanges(ctx context.Context, org auth.OrgID, rule string, open int64, owners []rights) ([]alarmChange, error) {
+	fields := func(c *alarmChange) []any {
+		return []any{&c.source, &c.firing, &c.pending, store.Time(&c.at), store.Time(&c.limit.rested)}
+	}
+	const q = `SELECT source, firing, pending, changed_at, rested_at FROM automation_alarm
+		WHERE org = $1 AND rule = $2 AND pending > 0 AND rested_at <= $3 ORDER BY rested_at LIMIT $4`
+	all, err := store.Collect(ctx, s.cfg.DB, fields, q, org, rule, open, s.batch)
+	if err != nil {
+		return nil, err
+	}
+	sources := make([]string, len(all))
+	for i, c := range all {
+		sources[i] = c.source
+	}
+	facts, err := devices.ReadFacts(ctx, s.cfg.DB, org, sources...)
+	work := 0
+	for i, c := range all {
+		if work >= s.batch {
+			return all[:i], err
+		}
+		all[i].device = facts[c.source]
+		for _, owner := range owners {
+			work += count(owner.alarms.Covers(all[i].device))
+		}
+	}
+	return all, err
+}

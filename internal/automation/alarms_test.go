@@ -1,0 +1,132 @@
+package automation
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+)
+
+func fan() Definition {
+	return Definition{Name: "fan", OnAlarm: "Warm", Command: "fan", Payload: "on", UntilCleared: "off"}
+}
+
+func TestFanFollowsAMutedAlarm(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.create(w.owner, fan())
+	must(w.cfg.Alarms.Mute(w.ctx(), w.owner, w.org, alarm.Mute{Rule: "Warm", Until: time.Now().Add(time.Hour)}))
+	w.temperature(9, "a1")
+	w.temperature(10, "a1")
+	w.measure(5, "a1")
+	w.ahead.Add(int64(5 * time.Hour))
+	w.settle()
+	w.matches(w.sent("a1")+w.sent("a2"), "on off")
+
+	w.refused(iamtest.Second(w.Start(w.ctx(), w.owner, w.org, "fan", "")), "device must be given")
+	must(w.Start(w.ctx(), w.owner, w.org, "fan", "lamp:a2"))
+	w.settle()
+	w.matches(w.sent("a2"), "on")
+}
+
+func TestShortAlarmTriggersBothInOrder(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.create(w.owner, Definition{Name: "off", OnClear: "Warm", Command: "fan", Payload: "off"})
+	w.create(w.owner, Definition{Name: "on", OnAlarm: "Warm", Command: "fan", Payload: "on"})
+	w.measure(9, "a1")
+	w.temperature(5, "a1")
+	w.measure(9, "a1")
+	w.ahead.Add(int64(defaultGrace + time.Minute))
+	w.settle()
+	w.matches(w.sent("a1")+" "+w.alerts(), "on off missed")
+}
+
+func TestFlappingIsLimited(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.create(w.owner, fan())
+	for range 20 {
+		w.temperature(9, "a1")
+		w.temperature(5, "a1")
+	}
+	w.temperature(9, "a1", "a2")
+	w.matches(w.sent("a1")+" "+w.alerts(), "(on off ){5}limited")
+	w.matches(w.sent("a2"), "on")
+	w.ahead.Add(int64(limitedEvery))
+	w.settle()
+	w.matches(w.sent("a1"), "(on off ){5}on")
+	w.matches(w.runs("fan"), ".* stands for: 30")
+
+	w.ahead.Add(int64(time.Hour))
+	w.check(w.sweep(t.Context()))
+	w.matches(must(store.Value[int](w.ctx(), w.db, `SELECT COUNT(*) FROM automation_alarm`)), "0")
+}
+
+// However the alarms change and whenever the service gets to them, each fan ends as its alarms are.
+func TestFansEndInTheRightState(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	shared := fan()
+	shared.Name, shared.Group = "shared", "rival"
+	w.create(w.owner, fan())
+	w.create(w.owner, shared)
+	random := rand.New(rand.NewPCG(1, 93))
+	warm := map[string]bool{}
+	ending := map[bool]string{true: ".*on", false: "(.*off)?"}
+	for range 12 {
+		for range 1 + random.IntN(12) {
+			lamp := fmt.Sprint("a", 1+random.IntN(2))
+			warm[lamp] = !warm[lamp]
+			w.measure(float64(9*count(warm[lamp])), lamp)
+			if random.IntN(3) > 0 {
+				w.settle()
+			}
+		}
+		for range 2 { // the alarm's limit, and then the automation's
+			w.ahead.Add(int64(limitedEvery))
+			w.settle()
+		}
+		w.matches(w.sent("a1"), ending[warm["a1"]])
+		w.matches(w.sent("a2"), ending[warm["a2"]])
+		w.matches(w.sent("r1"), ending[warm["a1"] || warm["a2"]])
+	}
+}
+
+func TestStorm(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.fleet(120)
+	w.create(w.owner, fan())
+	var lamps []string
+	for i := range 120 {
+		lamps = append(lamps, fmt.Sprint("n", i+1))
+	}
+	w.temperature(9, lamps...)
+	w.temperature(5, lamps...)
+	w.matches(w.runs("fan")+w.alerts(), "waiting: 120 queued / waiting: 120 queued")
+}
+
+func TestReusedIDInheritsNothing(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	shared, named := fan(), fan()
+	shared.Name, shared.Group = "shared", "rival"
+	named.Name, named.Devices = "named", []string{"lamp:a1"}
+	for _, d := range []Definition{fan(), shared, named} {
+		w.create(w.owner, d)
+	}
+	w.temperature(9, "a1")
+	w.check(w.cfg.Devices.DeleteDevice(w.ctx(), w.owner, w.org, "lamp", "a1"))
+	w.group("other", "a1")
+	w.settle()
+	w.matches(w.sent("a1"), "")
+	w.matches(w.sent("r1"), "on off")
+	w.matches(w.runs("named"), ".*failed: its devices were deleted.*")
+	left := must(w.Get(w.ctx(), w.owner, w.org, "named"))
+	w.refused(iamtest.Second(w.Replace(w.ctx(), w.owner, w.org, "named", left.Definition)), "were deleted")
+}

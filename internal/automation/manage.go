@@ -1,0 +1,248 @@
+package automation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/ratelimit"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const (
+	maxPerOrg   = 20_000
+	maxPersonal = 100 // of one account
+)
+
+// Create stores an automation that a owns.
+func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, d Definition) (Automation, error) {
+	ctx = iam.ForOrg(ctx, org)
+	if _, err := s.visibleOwner(ctx, a, org); err != nil {
+		return Automation{}, err
+	}
+	x, err := s.resolve(ctx, a, org, d, &record{})
+	if err != nil {
+		return Automation{}, outage.Wrap(err)
+	}
+	x.id, x.changed = uuid.NewString(), s.now()
+	x.plan(x.changed)
+	err = s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+		if err := iam.CheckRoom(ctx, tx, org, "automation", maxPerOrg); err != nil {
+			return err
+		}
+		return s.save(ctx, tx, a, x, "automation.create")
+	})
+	if err != nil {
+		return Automation{}, outage.Wrap(err)
+	}
+	return s.show(ctx, a, x)
+}
+
+// Replace gives an automation another definition, and makes a its owner.
+func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name string, d Definition) (Automation, error) {
+	ctx = iam.ForOrg(ctx, org)
+	old, err := s.findToManage(ctx, a, org, name)
+	if err != nil {
+		return Automation{}, err
+	}
+	if old.isPersonal() && old.ownerName() != accountName(a.Principal) {
+		return Automation{}, errs.E(errs.Denied, "only its owner can change a personal automation; pause or delete it, and create your own")
+	}
+	x, err := s.resolve(ctx, a, org, d, old)
+	if err != nil {
+		return Automation{}, outage.Wrap(err)
+	}
+	err = s.change(ctx, old, func(tx *store.Tx, current *record) error {
+		x.id, x.changed, x.limit = current.id, current.changed, current.limit
+		x.plan(s.now())
+		if x.hasTriggerOf(current) && !current.next.IsZero() { // a run that is due just now is not lost
+			x.next, x.firing = current.next, current.firing
+		}
+		if err := s.stopRuns(ctx, tx, x, "the automation was changed"); err != nil {
+			return err
+		}
+		return s.save(ctx, tx, a, x, "automation.update")
+	})
+	if err != nil {
+		return Automation{}, err
+	}
+	if x.ownerName() != old.ownerName() {
+		warning.From(ctx).Add("you are its owner now, so it runs with your rights")
+	}
+	return s.show(ctx, a, x)
+}
+
+func (x *record) hasTriggerOf(y *record) bool {
+	return x.Spec == y.Spec && x.OnAlarm == y.OnAlarm && x.OnClear == y.OnClear && x.Paused == y.Paused &&
+		x.UntilCleared == y.UntilCleared && x.actsOnAlarmDevice() == y.actsOnAlarmDevice()
+}
+
+func (s *Service) save(ctx context.Context, tx *store.Tx, a iam.Actor, x *record, action string) error {
+	if tx.IsDryRun() && !x.isPersonal() {
+		if err := x.checkNames(ctx, tx); err != nil {
+			return err
+		}
+	}
+	// The record comes first: it orders concurrent writers, which the checks need.
+	detail := map[string]any{"name": x.Name, "trigger": x.triggerWords(), "action": x.actionField(), "paused": x.Paused}
+	if err := a.Record(ctx, tx, x.org, action, x.id, detail); err != nil {
+		return err
+	}
+	const sameName = `SELECT EXISTS (SELECT 1 FROM automation WHERE org = $1 AND name = $2 AND id <> $3 AND (namespace = $4 OR owner || '' = $5))`
+	taken, err := store.Value[bool](ctx, tx, sameName, x.org, x.Name, x.id, x.namespace, x.ownerName())
+	if err != nil {
+		return err
+	}
+	if taken {
+		return errs.E(errs.Conflict, "name: there is an automation %q already; change that, or choose another name", x.Name)
+	}
+	if x.isPersonal() {
+		const q = `SELECT COUNT(*) FROM automation WHERE org = $1 AND owner = $2 AND namespace <> '' AND id <> $3`
+		others, err := store.Value[int](ctx, tx, q, x.org, x.ownerName(), x.id)
+		if err != nil {
+			return err
+		}
+		if others >= maxPersonal {
+			return errs.E(errs.Exhausted, "an account may have %d personal automations; delete one first", maxPersonal)
+		}
+	}
+	tx.OnCommit(s.triggered.Notify)
+	return x.write(ctx, tx, s.now())
+}
+
+// change calls edit with x as it is in a new transaction, unless somebody else has changed it since its rights were checked.
+func (s *Service) change(ctx context.Context, x *record, edit func(tx *store.Tx, current *record) error) error {
+	return outage.Wrap(s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+		current, err := x.reread(ctx, tx)
+		if err != nil {
+			return err
+		}
+		if current == nil {
+			return errs.E(errs.Conflict, "the automation %q was changed meanwhile; look at it, and try again", x.Name)
+		}
+		current.changed = s.now()
+		if current.changed.Equal(x.changed) {
+			current.changed = x.changed.Add(time.Microsecond)
+		}
+		return edit(tx, current)
+	}))
+}
+
+// Pause stops an automation, and its run if one is under way. Commands that are queued stay until they expire.
+func (s *Service) Pause(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (Automation, error) {
+	ctx = iam.ForOrg(ctx, org)
+	x, err := s.findToManage(ctx, a, org, name)
+	if err != nil {
+		return Automation{}, err
+	}
+	if err := s.setPaused(ctx, a, x, true, x.reason); err != nil {
+		return Automation{}, err
+	}
+	return s.Get(ctx, a, org, x.id)
+}
+
+// Resume lets an automation run from its next time or alarm on. If its owner has gone, a takes it over.
+func (s *Service) Resume(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (Automation, error) {
+	ctx = iam.ForOrg(ctx, org)
+	x, err := s.findToManage(ctx, a, org, name)
+	if err != nil {
+		return Automation{}, err
+	}
+	_, err = s.ownerRights(ctx, x)
+	if errors.Is(err, errOwnerGone) {
+		x.Paused, x.Report = false, x.Dashboard
+		return s.Replace(ctx, a, org, x.id, x.Definition)
+	}
+	if err := s.setPaused(ctx, a, x, false, ""); err != nil {
+		return Automation{}, err
+	}
+	return s.Get(ctx, a, org, x.id)
+}
+
+func (s *Service) setPaused(ctx context.Context, a iam.Actor, x *record, paused bool, reason string) error {
+	return s.change(ctx, x, func(tx *store.Tx, x *record) error { return s.setPausedIn(ctx, tx, a, x, paused, reason) })
+}
+
+func (s *Service) setPausedIn(ctx context.Context, tx *store.Tx, a iam.Actor, x *record, paused bool, reason string) error {
+	action := "automation.resume"
+	if paused {
+		action = "automation.pause"
+		tx.Raise(store.Urgent) // a full disk must not keep anybody from stopping it
+		if err := s.stopRuns(ctx, tx, x, cmp.Or(reason, "the automation was paused")); err != nil {
+			return err
+		}
+	}
+	x.reason = reason
+	if x.Paused != paused {
+		x.Paused = paused
+		x.plan(s.now())
+	}
+	if err := x.writeState(ctx, tx, s.now()); err != nil {
+		return err
+	}
+	tx.OnCommit(s.triggered.Notify)
+	return a.Record(ctx, tx, x.org, action, x.id, map[string]any{"name": x.Name})
+}
+
+// Delete deletes an automation with its runs.
+func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
+	ctx = iam.ForOrg(ctx, org)
+	x, err := s.findToManage(ctx, a, org, name)
+	if err != nil {
+		return err
+	}
+	return s.change(ctx, x, func(tx *store.Tx, x *record) error {
+		if err := store.Exec(ctx, tx, `DELETE FROM automation WHERE org = $1 AND id = $2`, org, x.id); err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, org, "automation.delete", x.id, map[string]any{"name": x.Name})
+	})
+}
+
+// Start queues a run now, with the owner's rights, also of a paused automation. Its schedule stays as it is.
+// device is TYPE:ID for an automation that acts on the alarm's device, and otherwise "".
+func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, name, device string) (Run, error) {
+	ctx = iam.ForOrg(ctx, org)
+	x, err := s.findToManage(ctx, a, org, name)
+	if err != nil {
+		return Run{}, err
+	}
+	owner, err := s.ownerRights(ctx, x)
+	if err != nil {
+		return Run{}, outage.Wrap(err)
+	}
+	var targets []records.DeviceName
+	switch {
+	case x.actsOnAlarmDevice() && (!strings.Contains(device, ":") || !safetext.IsLine(device, 300)):
+		return Run{}, invalid("device must be given as TYPE:ID, since this automation acts on the device of an alarm")
+	case x.actsOnAlarmDevice():
+		targets = append(targets, records.SplitName(device))
+	case device != "":
+		return Run{}, invalid("device is only for an automation that acts on the device of an alarm; leave it out")
+	}
+	bucket := ratelimit.Bucket[string]{Key: x.id, Every: time.Minute, Burst: burst}
+	if s.manual.Take(s.now(), bucket) > 0 {
+		return Run{}, errs.E(errs.Exhausted, "an automation can be run by hand %d times, and then once a minute; try again later", burst)
+	}
+	r := x.newRun(ByHand, s.now())
+	err = s.change(ctx, x, func(tx *store.Tx, x *record) error {
+		if err := owner.targets.Devices(ctx, tx, targets); err != nil {
+			return inField("device", err)
+		}
+		if err := s.insertRun(ctx, tx, r, targets); err != nil {
+			return err
+		}
+		return a.Record(ctx, tx, org, "automation.start", x.id, map[string]any{"name": x.Name, "run": r.id})
+	})
+	return r.shown(), err
+}

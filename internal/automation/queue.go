@@ -1,0 +1,257 @@
+package automation
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/desired/document"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const reasonRestored = "it was due before a restore or a promotion, so it may have run before that"
+
+// A step is one batch of a run. It is prepared outside of a transaction, because checking rights takes transactions of its own.
+type step struct {
+	run        // as it will be after the step
+	automation *record
+	size       int // how many devices it counts as
+
+	store   func(*store.Tx, *run) error // nil if there is nothing to do
+	deliver func(context.Context) error // nil, or what follows the transaction
+}
+
+// advanceQueues gives each organisation that has runs one transaction.
+func (s *Service) advanceQueues(ctx context.Context) error {
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), s.cfg.DB, `SELECT DISTINCT org FROM automation_run WHERE turn > 0 AND`+notRestoring)
+	for _, org := range orgs {
+		ctx := iam.ForOrg(ctx, org)
+		failure := s.advance(ctx, org, runsAtOnce)
+		if failure != nil { // do the runs before the one that has failed, and let that end by itself
+			failure = s.advance(ctx, org, 1)
+		}
+		if failure != nil {
+			err = fmt.Errorf("organisation %s: %w", org, failure)
+			continue
+		}
+		s.triggered.Notify()
+	}
+	return err
+}
+
+// advance does a step for each of the first runs of an organisation. No run overtakes another: two may be for the same device.
+func (s *Service) advance(ctx context.Context, org auth.OrgID, limit int) error {
+	runs, err := readRuns(ctx, s.cfg.DB, `org = $1 AND turn > 0 ORDER BY turn, id LIMIT $2`, org, limit)
+	if err != nil || len(runs) == 0 {
+		return err
+	}
+	var steps []step
+	size := 0
+	for _, r := range runs {
+		next, err := s.prepare(ctx, r)
+		if err != nil {
+			return err
+		}
+		steps = append(steps, next)
+		size += next.size
+		if next.turn != 0 || size >= s.batch {
+			break
+		}
+	}
+	err = s.commit(ctx, steps...)
+	if len(steps) > 1 || !isRefusal(err) {
+		return err
+	}
+	runs[0].abort(Failed, errs.Message(err), s.now()) // as when a limit is reached
+	return s.commit(ctx, step{run: runs[0], automation: steps[0].automation})
+}
+
+// commit stores what some steps do together with their runs' progress. This is the commit point.
+func (s *Service) commit(ctx context.Context, steps ...step) error {
+	err := s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+		for _, st := range steps {
+			if err := s.storeStep(ctx, tx, st); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	for _, st := range steps {
+		if st.deliver != nil {
+			err = cmp.Or(err, st.deliver(ctx))
+		}
+	}
+	return err
+}
+
+// storeStep changes only its copy of st, since a transaction may be repeated.
+func (s *Service) storeStep(ctx context.Context, tx *store.Tx, st step) error {
+	claimed, err := st.claim(ctx, tx)
+	if err != nil || !claimed { // the automation was paused, changed or deleted
+		return err
+	}
+	if st.store != nil {
+		if err := st.store(tx, &st.run); err != nil {
+			return err
+		}
+	}
+	return s.updateRun(ctx, tx, st.automation, st.run)
+}
+
+// prepare returns the next step of a run, which may be its end.
+func (s *Service) prepare(ctx context.Context, r run) (step, error) {
+	x, err := readRecord(ctx, s.cfg.DB, r.org, r.automation)
+	if err != nil {
+		return step{}, err
+	}
+	now := s.now()
+	// The runs of an automation with UntilCleared end with the alarm's present state, which is right however late it comes.
+	late := now.Sub(cmp.Or(r.Stepped, r.Due)) > x.Grace() && (x.UntilCleared == "" || r.Cause == ByHand)
+	switch {
+	case !r.Due.After(s.cfg.Restored(r.org)):
+		r.abort(Missed, reasonRestored, now)
+	case r.Ending != "":
+		r.leaveQueue(now)
+	case late && r.Started.IsZero():
+		r.abort(Missed, "it could not start within its grace: the server was not running, or was too busy", now)
+	case late:
+		r.abort(Failed, "it was interrupted for longer than its grace, so the rest was not done", now)
+	default:
+		next := step{run: r, automation: x}
+		next.Started, next.Stepped = cmp.Or(r.Started, now), now
+		err := s.prepareAction(ctx, &next)
+		if !isRefusal(err) {
+			return next, err
+		}
+		r.abort(Failed, errs.Message(err), now)
+	}
+	return step{run: r, automation: x}, nil
+}
+
+func (s *Service) prepareAction(ctx context.Context, st *step) error {
+	x := st.automation
+	owner, err := s.ownerRights(ctx, x)
+	if err != nil {
+		return err
+	}
+	if x.Report != "" {
+		return s.prepareReport(ctx, st)
+	}
+	targets, err := s.targetsOf(ctx, st, owner)
+	if err != nil {
+		return err
+	}
+	batch, err := s.nextDevices(ctx, owner, targets, st.Cursor)
+	if err != nil {
+		return err
+	}
+	if err := s.keepBaseline(ctx, st, owner, batch); err != nil {
+		return err
+	}
+	st.Cursor, st.size = batch.Cursor, len(batch.Devices)
+	st.Targets += len(batch.Devices)
+	switch {
+	case len(batch.Devices) == 0:
+	case x.Command != "":
+		err = s.prepareCommands(ctx, st, owner, batch.Devices)
+	default:
+		err = s.prepareState(ctx, st, targets, batch.Devices)
+	}
+	switch {
+	case !batch.Done:
+	case st.Targets < len(targets.Devices):
+		st.abort(Failed, fmt.Sprintf("its owner may not act on %d of its devices", len(targets.Devices)-st.Targets), s.now())
+	case st.Targets == 0 && x.Where == "":
+		st.abort(Failed, "it has no devices to act on", s.now())
+	case st.Targets == 0:
+		st.Note = "no device meets its condition"
+		st.leaveQueue(s.now())
+	default:
+		st.leaveQueue(s.now())
+	}
+	return err
+}
+
+// targetsOf returns the devices of a run. The result never stands for all devices by being empty.
+func (s *Service) targetsOf(ctx context.Context, st *step, owner rights) (targets selector.Selector, err error) {
+	if !st.automation.actsOnAlarmDevice() {
+		targets = st.automation.selector()
+		if groups := owner.targets.Groups(); targets.Group == "" && len(groups) == 1 {
+			targets.Group = groups[0] // the same devices, without a walk through those of all other customers
+		}
+		return targets, nil
+	}
+	const q = `SELECT type, device FROM automation_run_device WHERE org = $1 AND run = $2`
+	targets.Devices, err = store.Collect(ctx, s.cfg.DB, func(d *records.DeviceName) []any { return []any{&d.Type, &d.ID} }, q, st.org, st.id)
+	if err == nil && len(targets.Devices) == 0 {
+		return targets, errs.E(errs.Conflict, "the alarm is about a topic or a deleted device, so there is no device to act on")
+	}
+	return targets, err
+}
+
+func (s *Service) nextDevices(ctx context.Context, r rights, targets selector.Selector, after records.DeviceName) (devices.Batch, error) {
+	return store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (devices.Batch, error) {
+		selection, err := r.targets.Select(ctx, tx, targets)
+		if err != nil {
+			return devices.Batch{}, err
+		}
+		return selection.Next(ctx, tx, after, s.batch)
+	})
+}
+
+// keepBaseline fails a run of several batches whose owner loses a group midway.
+func (s *Service) keepBaseline(ctx context.Context, st *step, owner rights, batch devices.Batch) (err error) {
+	if first := st.Cursor == (records.DeviceName{}); first && !batch.Done {
+		st.Baseline, err = owner.targets.Baseline(ctx, s.cfg.DB, st.automation.Group, 0)
+		return err
+	}
+	return st.Baseline.Check(ctx, s.cfg.DB, owner.targets)
+}
+
+func (s *Service) prepareCommands(ctx context.Context, st *step, owner rights, names []records.DeviceName) error {
+	x := st.automation
+	batch, err := s.cfg.Commands.NewBatch(ctx, x.owner.Actor(), x.org, owner.targets, st.Broadcast, x.commandRequest(st.Cause), names)
+	if err != nil {
+		return err
+	}
+	st.Broadcast, st.deliver = batch.ID(), batch.Deliver
+	st.store = func(tx *store.Tx, _ *run) error { return batch.Store(ctx, tx) }
+	return nil
+}
+
+func (s *Service) prepareState(ctx context.Context, st *step, targets selector.Selector, names []records.DeviceName) error {
+	x := st.automation
+	patch, err := document.Parse(x.content(st.Cause))
+	if err != nil {
+		return err
+	}
+	batch, err := s.cfg.Desired.NewBatch(ctx, x.owner.Actor(), x.org, patch)
+	if err != nil {
+		return err
+	}
+	batch.AuditEach = len(targets.Devices) > 0 // the run's own record names only a selector
+	st.store = func(tx *store.Tx, r *run) error {
+		refused, err := batch.Store(ctx, tx, names)
+		if err != nil {
+			return err
+		}
+		r.add(statusSet, len(names)-len(refused))
+		for d, problem := range refused {
+			r.add(statusFailed, 1)
+			if r.Counts[statusFailed] > maxResults {
+				continue
+			}
+			if err := r.noteDevice(ctx, tx, d, problem); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return nil
+}

@@ -1,0 +1,114 @@
+package automation
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/schedule"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// monthly returns a report of a dashboard on which a1, a2 and r1 use 1, 10 and 100 an hour, and sets the clock before its time.
+func (w *world) monthly(to ...string) Definition {
+	w.at("04-01 05:00")
+	var readings []tsdb.Reading
+	for lamp, rate := range map[string]int{"a1": 1, "a2": 10, "r1": 100} {
+		for hour := range 800 {
+			at := w.now().Truncate(time.Hour).Add(time.Duration(hour-799) * time.Hour)
+			readings = append(readings, tsdb.Reading{Name: tsdb.Name{Source: "lamp:" + lamp, Channel: "used"}, Time: at.UnixMilli(), Value: float64(hour * rate)})
+		}
+	}
+	must(w.history.Store.Append(w.ctx(), w.org, readings, nil))
+	must(w.cfg.Dashboards.Create(w.ctx(), w.owner, w.org, dashboard.Definition{Name: "Use", Zone: "Europe/Berlin", Panels: []dashboard.Panel{
+		{Kind: "consumption", Title: "Energy", Range: "today", Sources: []dashboard.PanelSource{{Type: "lamp", Channel: "used"}}},
+		{Kind: "consumption", Title: "Sum", Sources: []dashboard.PanelSource{{Channel: "used", Combine: "sum"}}},
+		{Kind: "gauge", Title: "Rival", Sources: []dashboard.PanelSource{{Device: "lamp:r1", Channel: "used"}}},
+	}}, dashboard.Sharing{Audience: dashboard.Org}))
+	return Definition{Name: "monthly", Spec: schedule.Spec{At: "06:00", Monthly: 1, Zone: "Europe/Berlin"}, Report: "Use", To: to}
+}
+
+func (w *world) contact(name string, options alert.Options) {
+	c := alert.Contact{Org: w.org, Name: name, Format: alert.Email, Address: name + "@example.com", Gets: alert.GetsNamed, Options: options}
+	w.check(iamtest.Third(w.cfg.Alerts.CreateContact(w.ctx(), w.owner, c)))
+	w.exec(`UPDATE contact SET consent = ''`)
+	w.exec(`DELETE FROM alert_delivery`)
+}
+
+// sendMails returns when no e-mail waits any more.
+func (w *world) sendMails() {
+	ctx, stop := context.WithTimeout(w.t.Context(), time.Minute)
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	defer stop()
+	sending.Go(func() { w.cfg.Alerts.Run(ctx) })
+	for must(store.Value[bool](w.ctx(), w.db, `SELECT EXISTS (SELECT 1 FROM alert_delivery WHERE state = 'waiting')`)) {
+		if !sleep.For(ctx, 10*time.Millisecond) {
+			w.t.Fatal("e-mails still wait")
+		}
+	}
+}
+
+// Metabase 27662: recipients see whatever the creator sees.
+func TestReportHoldsWhatItsRecipientMaySee(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.member("ann", "viewer", "acme")
+	w.contact("ann", alert.Options{})
+	w.contact("all", alert.Options{})
+	w.contact("grouped", alert.Options{Groups: []string{"acme"}})
+	w.contact("narrow", alert.Options{Where: `id = "a1" or id = "a3"`})
+	d := w.monthly("all", "ann", "grouped", "narrow")
+	w.create(w.owner, d)
+	bea := w.member("bea", "viewer", "acme")
+	w.refused(iamtest.Second(w.Create(w.ctx(), bea, w.org, d)), "limited")
+	d.To = nil
+	w.create(bea, d)
+	w.at("04-01 06:00")
+	w.sendMails()
+	w.matches(w.runs("monthly"), "done: 4 mailed")
+	const hours = 31*24 - 1
+	for to, rate := range map[string]int{"all": 111, "ann": 11, "bea": 11, "grouped": 11, "narrow": 1} {
+		letter := w.mails.Next(t, to+"@example.com", 0)
+		w.matches(letter.Subject, ".* report: Use, March 2035")
+		w.matches(strings.ReplaceAll(letter.Text, ",", ""), fmt.Sprintf(`.*Energy Total: %d\s.*Sum Total: %[1]d\s.*`, rate*hours))
+		file := string(letter.Files["1-Energy-2035-03.csv"])
+		w.matches(file, fmt.Sprintf(`.*2035-03-25 00:00:00,2035-03-26 00:00:00,[\d,]*%d,.*`, 23*rate))
+		if mayRival := to == "all"; strings.Contains(file, "r1") != mayRival || strings.Contains(letter.Text, "Rival") != mayRival {
+			t.Errorf("%s gets\n%s\n%s", to, letter.Text, file)
+		}
+	}
+	d.At, d.Zone = "00:30", "Asia/Tokyo"
+	w.refused(iamtest.Second(w.Create(w.ctx(), w.owner, w.org, d)), "still the day before")
+}
+
+// Metabase 75303: without the right, the e-mail came without its files, and nobody learnt why.
+func TestWaitingReportIsWithdrawn(t *testing.T) {
+	t.Parallel()
+	for reason, change := range map[string]func(*world){
+		"may not see readings": func(w *world) { w.exec(`UPDATE member SET role = 'auditor' WHERE person = 'ann'`) },
+		"owner has left":       func(w *world) { w.exec(`DELETE FROM member WHERE person = 'max'`) },
+		"unsubscribed":         func(w *world) { w.exec(`UPDATE contact SET consent = 'unsubscribed'`) },
+		"paused":               func(w *world) { must(w.Pause(w.ctx(), w.owner, w.org, "monthly")) },
+		"restore":              func(w *world) { w.restored = w.now() },
+	} {
+		w := newWorld(t)
+		w.member("ann", "viewer")
+		w.contact("ann", alert.Options{})
+		w.create(w.member("max", "member"), w.monthly("ann"))
+		w.at("04-01 06:00")
+		change(w)
+		w.sendMails()
+		w.at("04-01 06:06")
+		w.matches(w.results("monthly"), ".{ann failed .*"+reason+".*")
+		w.matches(fmt.Sprint(w.alerts(), len(w.mails.All("ann@example.com"))), "failed0")
+	}
+}

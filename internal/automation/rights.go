@@ -1,0 +1,182 @@
+package automation
+
+import (
+	"context"
+
+	"github.com/google/uuid"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/device/desired"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// rights are what somebody may do with the things that a definition needs, at one moment.
+type rights struct {
+	targets devices.Reach // the devices that it can act on, or report
+	alarms  devices.Reach // those whose alarms trigger it
+	limited bool          // one of its permissions is for some groups only
+}
+
+// rightsFor checks that a could do by hand what d does.
+func (s *Service) rightsFor(ctx context.Context, a iam.Actor, org auth.OrgID, d *Definition) (r rights, _ error) {
+	var needs []rbac.Permission
+	scope := rbac.SomeDevices
+	switch {
+	case d.Command != "":
+		needs = []rbac.Permission{rbac.CommandPublish}
+	case d.State != "":
+		needs = desired.Permissions()
+	case len(d.To) > 0: // contacts belong to the whole organisation
+		needs, scope = []rbac.Permission{rbac.EventReceive, rbac.AlertWrite}, rbac.WholeOrg
+	default:
+		needs = []rbac.Permission{rbac.EventReceive, rbac.AlertRead}
+	}
+	if d.Rule() != "" {
+		needs = append(needs, rbac.AlertRead)
+	}
+	for i, p := range needs {
+		_, reach, err := s.cfg.Devices.Reach(ctx, a, org, p, scope)
+		if err != nil {
+			return r, err
+		}
+		if i == 0 {
+			r.targets = reach
+		}
+		if p == rbac.AlertRead {
+			r.alarms = reach
+		}
+		r.limited = r.limited || reach.Limited()
+	}
+	return r, nil
+}
+
+var (
+	errOwnerGone = errs.E(errs.Conflict, "its owner has left the organisation, or was disabled")
+	errDamaged   = errs.E(errs.Conflict, "its stored settings are damaged; create it again")
+)
+
+// ownerRights returns the rights with which x runs now, or a refusal that says why it cannot.
+func (s *Service) ownerRights(ctx context.Context, x *record) (rights, error) {
+	if x.damaged {
+		return rights{}, errDamaged
+	}
+	r, err := s.rightsFor(ctx, x.owner.Actor(), x.org, &x.Definition)
+	switch {
+	case errs.CodeOf(err) == errs.NotFound:
+		return r, errOwnerGone
+	case isRefusal(err):
+		return r, errs.E(errs.Conflict, "its owner may not run it now: %s", errs.Message(err))
+	case err != nil:
+		return r, err
+	case r.limited && !x.isPersonal():
+		return r, errs.E(errs.Conflict, "its owner has been limited to groups; save it again to take it over")
+	case x.NamesDevices && len(x.Devices) == 0:
+		return r, errs.E(errs.Conflict, "its devices were deleted; choose others")
+	}
+	return r, s.cfg.DB.View(ctx, func(tx *store.Tx) error { return x.checkOrgAndGroup(ctx, tx) })
+}
+
+func (x *record) checkOrgAndGroup(ctx context.Context, tx *store.Tx) error {
+	org, err := records.ReadOrg(ctx, tx, x.org)
+	switch {
+	case err != nil:
+		return err
+	case org.Disabled:
+		return errs.E(errs.Conflict, "the organisation is disabled")
+	case x.Group == "":
+		return nil
+	}
+	group, err := records.ReadGroup(ctx, tx, x.org, x.Group)
+	if err != nil && !isRefusal(err) {
+		return err
+	}
+	if err != nil || group.Created.UnixMicro() != x.GroupCreated {
+		return errs.E(errs.Conflict, "its group %q was deleted; a new one of that name counts once you save the automation again", x.Group)
+	}
+	return nil
+}
+
+// toSeeAll is what it takes, in the whole organisation, to see the automations of others:
+// they hold payloads, desired values, and the names of rules and contacts.
+var toSeeAll = rbac.Of(rbac.CommandReceive, rbac.EventReceive, rbac.AlertRead)
+
+// visibleOwner admits whoever could own an automation. It returns whose automations a sees, or "" for everybody's.
+func (s *Service) visibleOwner(ctx context.Context, a iam.Actor, org auth.OrgID) (string, error) {
+	err := s.cfg.Access.May(ctx, a, org, rbac.EventReceive, rbac.SomeDevices)
+	if errs.CodeOf(err) == errs.Denied {
+		err = s.cfg.Access.May(ctx, a, org, rbac.CommandPublish, rbac.SomeDevices)
+	}
+	if err != nil {
+		return "", err
+	}
+	allowed, err := s.cfg.Access.AllowedForAll(ctx, a, org)
+	if err != nil || allowed.Covers(toSeeAll) {
+		return "", err
+	}
+	return accountName(a.Principal), checkUndelegated(a)
+}
+
+// find returns the automation that a means by an ID or a name. The organisation's comes before a's personal one,
+// and that before those of others.
+func (s *Service) find(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (*record, error) {
+	only, err := s.visibleOwner(ctx, a, org)
+	if err != nil {
+		return nil, err
+	}
+	if !safetext.IsLine(name, maxName) {
+		return nil, noAutomation(name)
+	}
+	column, own := "name", accountName(a.Principal)
+	if uuid.Validate(name) == nil {
+		column = "id"
+	}
+	rest := `org = $1 AND ` + column + ` = $2 AND $3 IN ('', owner) ORDER BY namespace <> '', namespace <> $4 LIMIT 2`
+	found, err := readRecords(ctx, s.cfg.DB, rest, org, name, only, own)
+	switch {
+	case err != nil:
+		return nil, outage.Wrap(err)
+	case len(found) == 0:
+		return nil, noAutomation(name)
+	case len(found) > 1 && found[0].isPersonal() && found[0].namespace != own:
+		return nil, errs.E(errs.Conflict, "several accounts have an automation called %q; give its ID", name)
+	}
+	return &found[0], nil
+}
+
+// mayManage checks that a, who sees x, may pause, resume, start or delete it.
+func (s *Service) mayManage(ctx context.Context, a iam.Actor, x *record) error {
+	switch {
+	case x.ownerName() == accountName(a.Principal) && !a.Scoped:
+		return nil
+	case x.Report != "" || x.damaged:
+		return s.cfg.Access.May(ctx, a, x.org, rbac.AlertWrite, rbac.WholeOrg)
+	}
+	r, err := s.rightsFor(ctx, a, x.org, &x.Definition)
+	if err != nil || x.ownerName() == accountName(a.Principal) {
+		return err
+	}
+	return r.targets.All()
+}
+
+// findToManage is find and mayManage.
+func (s *Service) findToManage(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (*record, error) {
+	x, err := s.find(ctx, a, org, name)
+	if err != nil {
+		return nil, err
+	}
+	return x, s.mayManage(ctx, a, x)
+}
+
+// checkUndelegated refuses an application that works in a person's name. Its automations would outlast her consent.
+func checkUndelegated(a iam.Actor) error {
+	if a.MayStandBehind() != nil {
+		return errs.E(errs.Denied, "an application that acts on your behalf cannot have automations; use your own session, or an API key")
+	}
+	return nil
+}

@@ -1,0 +1,120 @@
+package automation
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/iam/records"
+)
+
+func TestCustomersStayApart(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	ann, rob := w.member("ann", "member", "acme"), w.member("rob", "member", "rival")
+	d := lights("on", "18:00")
+	w.refused(iamtest.Second(w.Create(w.ctx(), rob, w.org, d)), `"acme" not found`)
+	d.Group, d.Devices = "", []string{"lamp:a1"}
+	w.refused(iamtest.Second(w.Create(w.ctx(), rob, w.org, d)), "not found")
+	d.Devices, d.Type = nil, "lamp"
+	hers := w.create(ann, d)
+	w.create(rob, d)
+	w.runNow(hers.ID)
+	w.matches(w.sent("a1")+w.sent("r1"), "on")
+	w.refused(iamtest.Second(w.Get(w.ctx(), w.owner, w.org, "on")), "give its ID")
+	w.refused(iamtest.Second(w.Replace(w.ctx(), w.owner, w.org, hers.ID, d)), "only its owner")
+	w.refused(iamtest.Second(w.Get(w.ctx(), rob, w.org, hers.ID)), "not found")
+	w.refused(w.Delete(w.ctx(), rob, w.org, hers.ID), "not found")
+	his, _, err := w.List(w.ctx(), rob, w.org, iam.Page{})
+	w.check(err)
+	w.matches(len(his), "1")
+
+	shared := fan()
+	shared.Group = "rival"
+	w.create(rob, shared)
+	w.temperature(9, "a1")
+	w.matches(w.runs("fan"), "")
+	w.temperature(9, "r1")
+	w.temperature(5, "r1")
+	w.matches(w.sent("r1"), "on off")
+
+	other := must(w.registry.Orgs.CreateOrg(t.Context(), w.owner, records.Org{Name: "Other"}))
+	w.refused(iamtest.Second(w.Get(t.Context(), w.owner, other.ID, hers.ID)), "")
+	w.refused(iamtest.Second(w.Create(t.Context(), ann, other.ID, d)), "not found")
+	w.refused(iamtest.Second(w.Create(w.ctx(), w.member("vic", "viewer"), w.org, d)), "command:publish")
+}
+
+// Metabase 52407: subscriptions went on under closed accounts.
+func TestOwnerLosesRightsAndLeaves(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.at("01-01 17:00")
+	w.create(w.member("max", "member"), lights("on", "18:00"))
+	w.exec(`UPDATE member SET role = 'viewer' WHERE person = 'max'`)
+	w.at("01-01 18:00")
+	w.matches(w.runs("on"), "failed: its owner may not.*command:publish.*")
+
+	w.exec(`DELETE FROM member WHERE person = 'max'`)
+	w.check(w.sweep(t.Context()))
+	w.at("01-02 18:00")
+	w.matches(w.alerts()+w.sent("a1"), "failed stopped")
+	w.matches(must(w.Resume(w.ctx(), w.owner, w.org, "on")).Owner, accountName(w.owner.Principal))
+	w.at("01-03 18:00")
+	w.matches(w.sent("a1"), "on")
+}
+
+func TestNewGroupOfTheSameName(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.at("01-01 17:00")
+	w.create(w.owner, lights("on", "18:00"))
+	w.check(w.cfg.Devices.DeleteGroup(w.ctx(), w.owner, w.org, "acme"))
+	w.group("acme", "stranger")
+	w.at("01-01 18:00")
+	w.matches(w.runs("on")+w.sent("stranger"), "failed: its group .* again")
+}
+
+// ThingsBoard 1608: a schedule was saved, and then could not run.
+func TestMistakesShowWhenSaving(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.create(w.owner, lights("taken", "18:00"))
+	must(w.cfg.Commands.Declare(w.ctx(), w.owner, w.org, "lamp", `{"commands": [{"name": "dim", "schema": {"maximum": 100}}]}`))
+	for fields, says := range map[string]string{
+		`{"name": "taken"}`:                        "already",
+		`{"name": ".."}`:                           "name must",
+		`{"on_alarm": "Warm"}`:                     "one trigger",
+		`{"state": "{}"}`:                          "one action",
+		`{"group": ""}`:                            "choose the devices",
+		`{"group": "", "where": " "}`:              "blank",
+		`{"once": "2001-01-01"}`:                   "has passed",
+		`{"at": "", "cron": "0 0 31 2 *"}`:         "never comes",
+		`{"at": "", "on_clear": "Cold"}`:           "Cold",
+		`{"payload": "{on: 1}"}`:                   "not JSON",
+		`{"payload": "101"}`:                       "100",
+		`{"command": "dimm"}`:                      "dimm",
+		`{"until_cleared": "0"}`:                   "needs on_alarm",
+		`{"grace_seconds": 9223372036854775807}`:   "grace must",
+		`{"expires_seconds": 9223372036854775807}`: "expires must",
+	} {
+		d := lights("50", "18:00")
+		d.Command = "dim"
+		w.check(json.Unmarshal([]byte(fields), &d))
+		w.refused(iamtest.Second(w.Create(w.ctx(), w.owner, w.org, d)), says)
+	}
+	w.runNow("taken") // the declaration came later
+	w.matches(w.runs("taken"), ".*failed: 2 failed")
+}
+
+func TestDamagedOneHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.at("01-01 17:00")
+	w.create(w.owner, lights("bad", "18:00"))
+	w.exec(`UPDATE automation SET definition = definition || 'x'`)
+	w.create(w.owner, lights("on", "18:01"))
+	w.at("01-01 18:01")
+	w.matches(w.sent("a1")+" "+w.alerts(), "on failed")
+	w.check(w.Delete(w.ctx(), w.owner, w.org, "bad"))
+}

@@ -1,0 +1,129 @@
+package command
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A Batch is a part of a broadcast whose caller walks the devices itself, and stores the commands in its own
+// transaction. That lets it commit them together with its position.
+type Batch struct {
+	s         *Service
+	sender    iam.Actor
+	request   Request
+	broadcast Broadcast
+	first     bool
+	names     []records.DeviceName
+	commands  []Command
+}
+
+// Check checks a request's name, payload and expiry.
+func (r Request) Check() error { return r.completeContent() }
+
+// NewBatch drafts commands for devices that the caller has selected within reach, which is a's for command:publish.
+// They join the broadcast with an ID or, with "", begin one. r has no Devices, and its selector only describes the broadcast.
+// Without r.TTL they expire as their type declares, but within DefaultTTL.
+func (s *Service) NewBatch(
+	ctx context.Context, a iam.Actor, org auth.OrgID, reach devices.Reach, id string, r Request, names []records.DeviceName,
+) (_ *Batch, err error) {
+	if err := r.completeContent(); err != nil {
+		return nil, err
+	}
+	b := &Batch{s: s, sender: a, request: r, first: id == "", names: names}
+	if b.first {
+		b.broadcast, err = s.newBroadcast(ctx, a, org, r, BroadcastQueued)
+	} else {
+		b.broadcast, err = readBroadcast(ctx, s.cfg.DB, org, id)
+	}
+	if err != nil {
+		return nil, err
+	}
+	b.commands, err = s.draft(ctx, reach, org, r, names, b.broadcast.Created)
+	latest := b.broadcast.Created.Add(cmp.Or(r.TTL, DefaultTTL))
+	for i, c := range b.commands {
+		if c.Expires.After(latest) {
+			b.commands[i].Expires = latest
+		}
+	}
+	return b, err
+}
+
+// ID returns that of the broadcast.
+func (b *Batch) ID() string { return b.broadcast.ID }
+
+// Refusals says why some of the devices cannot get the command. Store gives each of those a failed one.
+func (b *Batch) Refusals() (all []error) {
+	for _, c := range b.commands {
+		if c.refusal != nil {
+			all = append(all, c.refusal)
+		}
+	}
+	return all
+}
+
+// Store queues the commands.
+func (b *Batch) Store(ctx context.Context, tx *store.Tx) error {
+	org := b.broadcast.org
+	if err := b.audit(ctx, tx); err != nil {
+		return err
+	}
+	if b.first {
+		if err := b.s.checkOrgQueue(ctx, tx, org, len(b.request.Payload), 1); err != nil {
+			return err
+		}
+		if err := b.broadcast.insert(ctx, tx); err != nil {
+			return err
+		}
+	}
+	broadcast, err := readBroadcast(ctx, tx, org, b.ID())
+	if err != nil {
+		return err
+	}
+	if broadcast.State == BroadcastCancelled {
+		return errs.E(errs.Conflict, "its commands were cancelled")
+	}
+	stored, err := b.s.insertAll(ctx, tx, broadcast, b.names, b.commands)
+	if err != nil {
+		return err
+	}
+	return broadcast.admit(ctx, tx, stored)
+}
+
+// audit writes one record for a selector, and otherwise one for each device.
+func (b *Batch) audit(ctx context.Context, tx *store.Tx) error {
+	if !b.request.Selector().IsZero() {
+		if !b.first {
+			return nil
+		}
+		return b.sender.Record(ctx, tx, b.broadcast.org, "command.broadcast", b.ID(), b.request.auditDetail())
+	}
+	for _, c := range b.commands {
+		if c.refusal != nil {
+			continue
+		}
+		if err := c.audit(ctx, tx, b.sender); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Deliver starts the delivery. Call it after Store's transaction, also if its commit has failed.
+func (b *Batch) Deliver(ctx context.Context) error { return b.s.offer(ctx, b.commands) }
+
+// Counted is Broadcast without a check of permissions.
+func (s *Service) Counted(ctx context.Context, org auth.OrgID, id string) (Broadcast, error) {
+	b, err := readBroadcast(ctx, s.cfg.DB, org, id)
+	if err != nil {
+		return Broadcast{}, err
+	}
+	err = s.count(ctx, &b)
+	return b, err
+}
