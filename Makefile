@@ -109,6 +109,7 @@ bench: build ## measure beside Mosquitto on this machine, and print ratios
 	$(GO) run ./bench -peers cluster,keepmq -rows fan-in-0.,fan-out-0.,pairs-0.,steady-fan-in,hops,durable-200,lone
 	$(GO) test ./test/robustness/cluster -v -count 1 -run BrokersShareTheWork -connections 1000 -rate 10000
 	$(GO) test ./test/robustness/cluster -v -count 1 -run StandbyRate -wan
+	$(GO) test ./internal/automation -run NONE -bench Evening -benchtime 1x -timeout 30m
 
 clean: ## remove what was built; data folders stay
 	rm -rf bin dist test/e2e/clients/node_modules test/e2e/edge/opcua/node_modules

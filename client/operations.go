@@ -3929,7 +3929,8 @@ func (c *Client) RotateWebhookSecret(ctx context.Context, org string, id string)
 
 // RunAutomationQuery chooses what RunAutomation does; what is empty is left out.
 type RunAutomationQuery struct {
-	Device string // TYPE:ID, for an automation that acts on the alarm's device.
+	Device  string // TYPE:ID, for an automation that acts on the alarm's device.
+	Cleared bool   // Use the payload or the state of until_cleared.
 }
 
 // RunAutomation: queue a run now.
@@ -3937,6 +3938,9 @@ func (c *Client) RunAutomation(ctx context.Context, org string, id string, q Run
 	v := url.Values{}
 	if q.Device != "" {
 		v.Set("device", q.Device)
+	}
+	if q.Cleared {
+		v.Set("cleared", "true")
 	}
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/automations/"+url.PathEscape(id)+"/run"+"?"+v.Encode(), nil, &out)
 	return out, err

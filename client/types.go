@@ -346,8 +346,8 @@ type Automation struct {
 	Days           string      `json:"days,omitzero"`            // Days of the week, such as mon-fri or sat,sun.
 	Decimal        string      `json:"decimal,omitzero"`         // The decimal sign in the report's files: point or comma. Default: point.
 	Devices        []string    `json:"devices,omitzero"`         // Each as TYPE:ID. Without devices, group, type and where: the alarm's device.
-	ExpiresSeconds int64       `json:"expires_seconds,omitzero"` // Default: an hour, or less if the type declares that.
-	GraceSeconds   int64       `json:"grace_seconds,omitzero"`   // How late a run may start. Default: 15 minutes, or a day for a report.
+	ExpiresSeconds int64       `json:"expires_seconds,omitzero"` // 0 or absent: an hour, or less if the type declares that.
+	GraceSeconds   int64       `json:"grace_seconds,omitzero"`   // How late a run may start. 0 or absent: 15 minutes, or a day for a report.
 	Group          string      `json:"group,omitzero"`
 	ID             string      `json:"id"`
 	LastRun        Run         `json:"last_run,omitzero"`
@@ -3131,8 +3131,8 @@ type NewAutomation struct {
 	Days           string   `json:"days,omitzero"`            // Days of the week, such as mon-fri or sat,sun.
 	Decimal        string   `json:"decimal,omitzero"`         // The decimal sign in the report's files: point or comma. Default: point.
 	Devices        []string `json:"devices,omitzero"`         // Each as TYPE:ID. Without devices, group, type and where: the alarm's device.
-	ExpiresSeconds int64    `json:"expires_seconds,omitzero"` // Default: an hour, or less if the type declares that.
-	GraceSeconds   int64    `json:"grace_seconds,omitzero"`   // How late a run may start. Default: 15 minutes, or a day for a report.
+	ExpiresSeconds int64    `json:"expires_seconds,omitzero"` // 0 or absent: an hour, or less if the type declares that.
+	GraceSeconds   int64    `json:"grace_seconds,omitzero"`   // How late a run may start. 0 or absent: 15 minutes, or a day for a report.
 	Group          string   `json:"group,omitzero"`
 	Monthly        int64    `json:"monthly,omitzero"` // A day of the month. A shorter month uses its last day.
 	Name           string   `json:"name"`
@@ -4275,6 +4275,7 @@ type Run struct {
 	Broadcast string           `json:"broadcast,omitzero"` // The broadcast that has its commands.
 	Cause     string           `json:"cause"`
 	Counts    map[string]int64 `json:"counts,omitzero"` // How many devices or e-mails have each status: set, mailed, or that of a command.
+	Device    string           `json:"device,omitzero"` // In a list: the alarm's device, if the run is for only one.
 	Due       time.Time        `json:"due"`
 	ID        string           `json:"id"`
 	Results   []RunResult      `json:"results,omitzero"` // Only when one run is read: its e-mails, or up to 100 devices with the failures first.

@@ -1,7 +1,6 @@
 package automation
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,6 +87,17 @@ func (s *Service) noteTransitions(ctx context.Context, tx *store.Tx, org auth.Or
 	return s.cfg.Alerts.RaiseIn(ctx, tx, alert.Alert{Org: org, Rule: "automation.limited", Subject: "rule:" + rule, Summary: summary})
 }
 
+// noteDeletedRule is alarm.Service.OnDelete. Without a trigger, no run would ever fail and tell of it.
+func (s *Service) noteDeletedRule(ctx context.Context, tx *store.Tx, org auth.OrgID, rule string) error {
+	names, err := store.Column[string](ctx, tx, `SELECT name FROM automation WHERE org = $1 AND alarm_rule = $2 AND NOT paused ORDER BY name`, org, rule)
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	summary := "The alarm rule " + safetext.Quote(rule) + " was deleted, so nothing triggers these automations: " + firstFew(names) + "."
+	iam.Warn(ctx, tx, "automations have lost their trigger; change or delete them, or create the rule again")
+	return s.cfg.Alerts.RaiseIn(ctx, tx, alert.Alert{Org: org, Rule: "automation.stopped", Subject: "rule:" + rule, Summary: summary})
+}
+
 // forgetAlarms is a devices.SetAside. A change that is still pending becomes one of no device.
 func forgetAlarms(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, _ records.Tombstone) error {
 	const keep = `INSERT INTO automation_alarm (org, source, rule, firing, pending, changed_at, rested_at)
@@ -112,7 +122,8 @@ func (s *Service) pruneAlarms(ctx context.Context) error {
 		if err := store.Exec(ctx, tx, `UPDATE automation_alarm SET rested_at = 0 WHERE rested_at > $1`, ahead); err != nil {
 			return err
 		}
-		return store.Exec(ctx, tx, `DELETE FROM automation_alarm WHERE pending = 0 AND (org, source, rule) IN (`+rested+` LIMIT 10000)`, now)
+		return store.Exec(ctx, tx, `DELETE FROM automation_alarm WHERE pending = 0 AND (org, source, rule) IN (`+rested+`
+			ORDER BY org, source, rule LIMIT 10000)`, now)
 	})
 }
 
@@ -175,8 +186,11 @@ func (s *Service) takeRule(ctx context.Context, org auth.OrgID, rule string, ope
 			// Changes that have come since the row was read stay pending.
 			const q = `UPDATE automation_alarm SET pending = pending - $4, rested_at = $5 WHERE org = $1 AND source = $2 AND rule = $3 AND pending >= $4`
 			n, err := store.Affected(ctx, tx, q, org, c.source, rule, c.pending, c.limit.rested.UnixMicro())
-			if err != nil || n == 0 {
-				return cmp.Or(err, errStale)
+			if err != nil {
+				return err
+			}
+			if n == 0 {
+				return errStale
 			}
 		}
 		for _, r := range reactions {

@@ -27,10 +27,22 @@ func TestFanFollowsAMutedAlarm(t *testing.T) {
 	w.settle()
 	w.matches(w.sent("a1")+w.sent("a2"), "on off")
 
-	w.refused(iamtest.Second(w.Start(w.ctx(), w.owner, w.org, "fan", "")), "device must be given")
-	must(w.Start(w.ctx(), w.owner, w.org, "fan", "lamp:a2"))
+	w.refused(iamtest.Second(w.Start(w.ctx(), w.owner, w.org, "fan", "", false)), "device must be given")
+	must(w.Start(w.ctx(), w.owner, w.org, "fan", "lamp:a2", false))
+	must(w.Start(w.ctx(), w.owner, w.org, "fan", "lamp:a2", true))
 	w.settle()
-	w.matches(w.sent("a2"), "on")
+	w.matches(w.sent("a2"), "on off")
+}
+
+func TestDeletedRuleStopsTheFan(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.create(w.owner, fan())
+	w.temperature(9, "a1")
+	w.check(w.cfg.Alarms.Delete(w.ctx(), w.owner, w.org, "Warm"))
+	w.settle()
+	w.matches(w.sent("a1")+" "+w.alerts(), "on off stopped")
+	w.matches(must(w.Get(w.ctx(), w.owner, w.org, "fan")).LastRun.Device, "lamp:a1")
 }
 
 func TestShortAlarmTriggersBothInOrder(t *testing.T) {
@@ -60,7 +72,7 @@ func TestFlappingIsLimited(t *testing.T) {
 	w.ahead.Add(int64(limitedEvery))
 	w.settle()
 	w.matches(w.sent("a1"), "(on off ){5}on")
-	w.matches(w.runs("fan"), ".* stands for: 30")
+	w.matches(w.runs("fan"), ".* 31 quick changes.*")
 
 	w.ahead.Add(int64(time.Hour))
 	w.check(w.sweep(t.Context()))

@@ -44,7 +44,7 @@ type Definition struct {
 
 	Command        string `json:"command,omitempty" doc:"The command to send."`
 	Payload        string `json:"payload,omitempty" doc:"The command's JSON or text. Default: {}."`
-	ExpiresSeconds int64  `json:"expires_seconds,omitempty" doc:"Default: an hour, or less if the type declares that."`
+	ExpiresSeconds int64  `json:"expires_seconds,omitempty" doc:"0 or absent: an hour, or less if the type declares that."`
 	State          string `json:"state,omitempty" doc:"In place of command: desired values, as a JSON object. Null deletes one."`
 	UntilCleared   string `json:"until_cleared,omitempty" doc:"With on_alarm: the payload or the state for when the alarm clears."`
 
@@ -58,7 +58,7 @@ type Definition struct {
 	Period  string   `json:"period,omitempty" doc:"The last whole day, week or month. Default: what suits the schedule."`
 	Decimal string   `json:"decimal,omitempty" doc:"The decimal sign in the report's files: point or comma. Default: point."`
 
-	GraceSeconds int64 `json:"grace_seconds,omitempty" doc:"How late a run may start. Default: 15 minutes, or a day for a report."`
+	GraceSeconds int64 `json:"grace_seconds,omitempty" doc:"How late a run may start. 0 or absent: 15 minutes, or a day for a report."`
 	Paused       bool  `json:"paused,omitempty"`
 }
 
@@ -201,7 +201,7 @@ func (d *Definition) checkTargets() error {
 	case len(d.To) > 0 || d.Period != "" || d.Decimal != "":
 		return invalid("to, period and decimal are for a report; leave them out")
 	case d.IsSet() && d.selector().IsZero():
-		return invalid("choose the devices: by name, or by a group, a type or a condition")
+		return invalid("nothing is chosen to act on; name a group, a type, a condition or single devices")
 	case d.Where != "" && strings.TrimSpace(d.Where) == "":
 		return invalid("where is blank; write a condition, or leave it out")
 	case len(d.Devices) > 0 && d.Group+d.Type+d.Where != "":
@@ -223,7 +223,11 @@ func (d *Definition) checkContent() error {
 			return invalid("it must be UTF-8 of at most %d bytes, and has %d", maxPayload, len(content))
 		}
 		if d.Command != "" {
-			return d.commandRequest(cause).Check()
+			err := d.commandRequest(cause).Check()
+			if problem, isAdvice := strings.CutSuffix(errs.Message(err), ", or choose the format text"); isAdvice { // it has no such choice
+				return invalid("%s", problem)
+			}
+			return err
 		}
 		patch, err := document.Parse(content)
 		if err == nil && len(patch) == 0 {
@@ -231,7 +235,10 @@ func (d *Definition) checkContent() error {
 		}
 		return err
 	}
-	return cmp.Or(inField(d.actionField(), check(ByRaise)), inField("until_cleared", check(ByClear)))
+	if err := check(ByRaise); err != nil {
+		return inField(d.actionField(), err)
+	}
+	return inField("until_cleared", check(ByClear))
 }
 
 // actionField returns the name of the field with the action.

@@ -45,6 +45,9 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, d Def
 	if err != nil {
 		return Automation{}, outage.Wrap(err)
 	}
+	if x.firing && x.OnAlarm != "" {
+		warning.From(ctx).Add("the rule has alarms that were raised earlier; those start no run, so run it by hand if you want that")
+	}
 	return s.show(ctx, a, x)
 }
 
@@ -75,6 +78,9 @@ func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name
 	})
 	if err != nil {
 		return Automation{}, err
+	}
+	if old.UntilCleared != "" && (x.actionWords() != old.actionWords() || !x.hasTriggerOf(old)) {
+		warning.From(ctx).Add("devices that it has switched for an alarm may now stay so; check them")
 	}
 	if x.ownerName() != old.ownerName() {
 		warning.From(ctx).Add("you are its owner now, so it runs with your rights")
@@ -184,6 +190,9 @@ func (s *Service) setPausedIn(ctx context.Context, tx *store.Tx, a iam.Actor, x 
 	}
 	x.reason = reason
 	if x.Paused != paused {
+		if x.UntilCleared != "" {
+			iam.Warn(ctx, tx, "alarms that change during a pause start no run, so check the devices of %q", x.Name)
+		}
 		x.Paused = paused
 		x.plan(s.now())
 	}
@@ -210,8 +219,8 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 }
 
 // Start queues a run now, with the owner's rights, also of a paused automation. Its schedule stays as it is.
-// device is TYPE:ID for an automation that acts on the alarm's device, and otherwise "".
-func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, name, device string) (Run, error) {
+// device is TYPE:ID for an automation that acts on the alarm's device, and otherwise "". cleared chooses its UntilCleared.
+func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, name, device string, cleared bool) (Run, error) {
 	ctx = iam.ForOrg(ctx, org)
 	x, err := s.findToManage(ctx, a, org, name)
 	if err != nil {
@@ -223,6 +232,8 @@ func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, name, 
 	}
 	var targets []records.DeviceName
 	switch {
+	case cleared && x.UntilCleared == "":
+		return Run{}, invalid("cleared is only for an automation with until_cleared; leave it out")
 	case x.actsOnAlarmDevice() && (!strings.Contains(device, ":") || !safetext.IsLine(device, 300)):
 		return Run{}, invalid("device must be given as TYPE:ID, since this automation acts on the device of an alarm")
 	case x.actsOnAlarmDevice():
@@ -235,6 +246,10 @@ func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, name, 
 		return Run{}, errs.E(errs.Exhausted, "an automation can be run by hand %d times, and then once a minute; try again later", burst)
 	}
 	r := x.newRun(ByHand, s.now())
+	r.Cleared = cleared
+	if x.UntilCleared != "" && !cleared {
+		r.Note = "this lasts until an alarm clears, or you run it as cleared"
+	}
 	err = s.change(ctx, x, func(tx *store.Tx, x *record) error {
 		if err := owner.targets.Devices(ctx, tx, targets); err != nil {
 			return inField("device", err)

@@ -1,8 +1,8 @@
 package automation
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -32,7 +32,7 @@ func (s *Service) checkOutcomes(ctx context.Context) error {
 	const q = `SELECT org, id FROM automation_run WHERE check_at > 0 AND check_at <= $1 AND` + notRestoring + `ORDER BY check_at LIMIT $2`
 	due, err := s.namesByOrg(ctx, q, s.now().UnixMicro(), runsAtOnce)
 	for org, ids := range due {
-		err = cmp.Or(s.checkRuns(iam.ForOrg(ctx, org), org, ids), err)
+		err = errors.Join(err, s.checkRuns(iam.ForOrg(ctx, org), org, ids))
 	}
 	return err
 }

@@ -83,8 +83,11 @@ func (s *Service) commit(ctx context.Context, steps ...step) error {
 		return nil
 	})
 	for _, st := range steps {
-		if st.deliver != nil {
-			err = cmp.Or(err, st.deliver(ctx))
+		if st.deliver == nil {
+			continue
+		}
+		if stopping := st.deliver(ctx); stopping != nil {
+			return stopping
 		}
 	}
 	return err
@@ -195,13 +198,22 @@ func (s *Service) targetsOf(ctx context.Context, st *step, owner rights) (target
 	return targets, err
 }
 
+// nextDevices returns the next batch. It skips some empty ones, so that a condition which few devices meet costs few commits.
 func (s *Service) nextDevices(ctx context.Context, r rights, targets selector.Selector, after records.DeviceName) (devices.Batch, error) {
 	return store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (devices.Batch, error) {
 		selection, err := r.targets.Select(ctx, tx, targets)
 		if err != nil {
 			return devices.Batch{}, err
 		}
-		return selection.Next(ctx, tx, after, s.batch)
+		const maxSkipped = 20
+		batch := devices.Batch{Cursor: after}
+		for range maxSkipped {
+			batch, err = selection.Next(ctx, tx, batch.Cursor, s.batch)
+			if err != nil || batch.Done || len(batch.Devices) > 0 {
+				break
+			}
+		}
+		return batch, err
 	})
 }
 
@@ -216,7 +228,7 @@ func (s *Service) keepBaseline(ctx context.Context, st *step, owner rights, batc
 
 func (s *Service) prepareCommands(ctx context.Context, st *step, owner rights, names []records.DeviceName) error {
 	x := st.automation
-	batch, err := s.cfg.Commands.NewBatch(ctx, x.owner.Actor(), x.org, owner.targets, st.Broadcast, x.commandRequest(st.Cause), names)
+	batch, err := s.cfg.Commands.NewBatch(ctx, x.owner.Actor(), x.org, owner.targets, st.Broadcast, x.commandRequest(st.half()), names)
 	if err != nil {
 		return err
 	}
@@ -227,7 +239,7 @@ func (s *Service) prepareCommands(ctx context.Context, st *step, owner rights, n
 
 func (s *Service) prepareState(ctx context.Context, st *step, targets selector.Selector, names []records.DeviceName) error {
 	x := st.automation
-	patch, err := document.Parse(x.content(st.Cause))
+	patch, err := document.Parse(x.content(st.half()))
 	if err != nil {
 		return err
 	}
@@ -242,9 +254,11 @@ func (s *Service) prepareState(ctx context.Context, st *step, targets selector.S
 			return err
 		}
 		r.add(statusSet, len(names)-len(refused))
-		for d, problem := range refused {
-			r.add(statusFailed, 1)
-			if r.Counts[statusFailed] > maxResults {
+		for _, d := range names {
+			problem, failed := refused[d]
+			r.add(statusFailed, count(failed))
+			listed := x.NamesDevices || failed && r.Counts[statusFailed] <= maxResults
+			if !listed {
 				continue
 			}
 			if err := r.noteDevice(ctx, tx, d, problem); err != nil {

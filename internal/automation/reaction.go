@@ -1,7 +1,6 @@
 package automation
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -99,8 +98,11 @@ func (x *record) kindOf(c alarmChange) (kind reactionKind, triggers bool) {
 // react queues the run of a reaction, or sets its automation's timer.
 func (s *Service) react(ctx context.Context, tx *store.Tx, r reaction, now time.Time) error {
 	x, err := r.automation.reread(ctx, tx)
-	if err != nil || x == nil {
-		return cmp.Or(err, errStale)
+	if err != nil {
+		return err
+	}
+	if x == nil {
+		return errStale
 	}
 	if r.superseded {
 		now = now.Add(-time.Microsecond)
@@ -109,7 +111,7 @@ func (s *Service) react(ctx context.Context, tx *store.Tx, r reaction, now time.
 		queued := x.newRun(causeOf(r.firing), r.due)
 		queued.turn = now.UnixMicro()
 		if r.merged > 0 {
-			queued.Note = fmt.Sprintf("further changes of the alarm that it stands for: %d", r.merged)
+			queued.Note = fmt.Sprintf("%d quick changes of alarms were merged into this run", r.merged+max(len(r.devices), 1))
 		}
 		return s.insertRun(ctx, tx, queued, r.devices)
 	}

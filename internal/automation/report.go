@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -148,6 +147,7 @@ func reportLetter(report dashboard.Report, unit string) (c mailqueue.Content, fi
 	}
 	c.Subject = "KeepMQ report: " + chat.Inert(report.Name) + ", " + period
 	c.Text = []string{fmt.Sprintf("These are the figures of %s for %s, in the time zone %s.", mailqueue.Said(report.Name), period, from.Location())}
+	c.Text = append(c.Text, "The attached files have the details.")
 	for i, part := range report.Parts {
 		for _, figure := range part.Figures {
 			c.Facts = append(c.Facts, mailqueue.Fact{Name: mailqueue.Said(part.Title + ", " + figure.Name), Value: inLetter(figure.Value)})
@@ -163,11 +163,13 @@ func reportLetter(report dashboard.Report, unit string) (c mailqueue.Content, fi
 	return c, files
 }
 
+var plainNumber = regexp.MustCompile(`^-?[\d,]+\.\d+[,;]?$`)
+
 // inLetter is mailqueue.Said for a whole sentence. It leaves numbers as they are, since people copy them.
 func inLetter(text string) string {
 	words := strings.Fields(text)
 	for i, word := range words {
-		if _, err := strconv.ParseFloat(word, 64); err != nil {
+		if !plainNumber.MatchString(word) {
 			words[i] = mailqueue.Said(word)
 		}
 	}

@@ -24,13 +24,14 @@ func (w *world) monthly(to ...string) Definition {
 	for lamp, rate := range map[string]int{"a1": 1, "a2": 10, "r1": 100} {
 		for hour := range 800 {
 			at := w.now().Truncate(time.Hour).Add(time.Duration(hour-799) * time.Hour)
-			readings = append(readings, tsdb.Reading{Name: tsdb.Name{Source: "lamp:" + lamp, Channel: "used"}, Time: at.UnixMilli(), Value: float64(hour * rate)})
+			name := tsdb.Name{Source: "lamp:" + lamp, Channel: "used"}
+			readings = append(readings, tsdb.Reading{Name: name, Time: at.UnixMilli(), Value: float64(hour * rate)})
 		}
 	}
 	must(w.history.Store.Append(w.ctx(), w.org, readings, nil))
 	must(w.cfg.Dashboards.Create(w.ctx(), w.owner, w.org, dashboard.Definition{Name: "Use", Zone: "Europe/Berlin", Panels: []dashboard.Panel{
 		{Kind: "consumption", Title: "Energy", Range: "today", Sources: []dashboard.PanelSource{{Type: "lamp", Channel: "used"}}},
-		{Kind: "consumption", Title: "Sum", Sources: []dashboard.PanelSource{{Channel: "used", Combine: "sum"}}},
+		{Kind: "consumption", Title: "Sum", Step: "week", Sources: []dashboard.PanelSource{{Channel: "used", Combine: "sum"}}},
 		{Kind: "gauge", Title: "Rival", Sources: []dashboard.PanelSource{{Device: "lamp:r1", Channel: "used"}}},
 	}}, dashboard.Sharing{Audience: dashboard.Org}))
 	return Definition{Name: "monthly", Spec: schedule.Spec{At: "06:00", Monthly: 1, Zone: "Europe/Berlin"}, Report: "Use", To: to}
@@ -95,7 +96,7 @@ func TestWaitingReportIsWithdrawn(t *testing.T) {
 	t.Parallel()
 	for reason, change := range map[string]func(*world){
 		"may not see readings": func(w *world) { w.exec(`UPDATE member SET role = 'auditor' WHERE person = 'ann'`) },
-		"owner has left":       func(w *world) { w.exec(`DELETE FROM member WHERE person = 'max'`) },
+		"owner was removed":    func(w *world) { w.exec(`DELETE FROM member WHERE person = 'max'`) },
 		"unsubscribed":         func(w *world) { w.exec(`UPDATE contact SET consent = 'unsubscribed'`) },
 		"paused":               func(w *world) { must(w.Pause(w.ctx(), w.owner, w.org, "monthly")) },
 		"restore":              func(w *world) { w.restored = w.now() },

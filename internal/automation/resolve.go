@@ -27,7 +27,10 @@ import (
 // old is the one that it replaces, or the zero record.
 func (s *Service) resolve(ctx context.Context, a iam.Actor, org auth.OrgID, d Definition, old *record) (*record, error) {
 	d.Devices, d.To = iam.Tidy(d.Devices), iam.Tidy(d.To)
-	if err := cmp.Or(checkUndelegated(a), d.check()); err != nil {
+	if err := checkUndelegated(a); err != nil {
+		return nil, err
+	}
+	if err := d.check(); err != nil {
 		return nil, err
 	}
 	r, err := s.rightsFor(ctx, a, org, &d)
@@ -113,9 +116,6 @@ func (s *Service) resolveRule(ctx context.Context, a iam.Actor, x *record, r rig
 		watched.Group = ""
 	}
 	x.firing, err = s.cfg.Alarms.AnyFiring(ctx, x.org, r.alarms, x.Rule())
-	if x.firing && x.OnAlarm != "" {
-		warning.From(ctx).Add("the rule has alarms that were raised earlier; those start no run, so run it by hand if you want that")
-	}
 	return watched, err
 }
 
@@ -165,9 +165,10 @@ func (s *Service) tryAction(ctx context.Context, a iam.Actor, x *record, r right
 		}
 		return err
 	}
-	return cmp.Or(
-		inField("command", s.tryCommand(ctx, x, r, ByRaise, first)),
-		inField("until_cleared", s.tryCommand(ctx, x, r, ByClear, first)))
+	if err := s.tryCommand(ctx, x, r, ByRaise, first); err != nil || x.UntilCleared == "" {
+		return inField("command", err)
+	}
+	return inField("until_cleared", s.tryCommand(ctx, x, r, ByClear, first))
 }
 
 func (s *Service) tryCommand(ctx context.Context, x *record, r rights, cause string, first devices.Batch) error {
@@ -216,7 +217,11 @@ func (s *Service) resolveReport(ctx context.Context, a iam.Actor, x, old *record
 		if err != nil {
 			return err
 		}
-		if to.Problem != "" {
+		switch {
+		case to.Problem == "":
+		case name == "" && s.cfg.Alerts.Mail.Ready():
+			warning.From(ctx).Add("you get nothing until your account has a confirmed e-mail address")
+		default:
 			warning.From(ctx).Add(cmp.Or(name, "your address") + " gets nothing now: " + to.Problem)
 		}
 	}

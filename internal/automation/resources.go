@@ -28,8 +28,8 @@ var Resources = []resource.Resource{{
 	},
 	DeviceRows: []resource.DeviceRows{{Table: "automation_alarm", Note: "forgetAlarms erases them"}},
 	PersonRows: []resource.PersonRows{
-		{Table: "automation", Where: resource.ActorIs("owner"), Export: "org name changed_at"},
-		{Table: "automation", Where: resource.ActorIs("namespace"), Erase: `DELETE FROM automation`},
+		{Table: "automation", Where: `namespace = '' AND ` + resource.ActorIs("owner"), Export: "org name changed_at"},
+		{Table: "automation", Where: resource.ActorIs("namespace"), Export: "org name changed_at", Erase: `DELETE FROM automation`},
 	},
 	References: []resource.Reference{{Column: "automation.group_id", To: "group", Harmless: "a run checks that it is still the same group"}},
 	Export:     []resource.Part{{Name: "automations", Path: "/automations?limit=1000"}},
@@ -42,7 +42,7 @@ var Resources = []resource.Resource{{
 	}},
 	ToDo: []resource.Reminder{
 		{Part: "automations", When: func(line resource.Object) bool { return isPortable(line) && !line.Is("paused") },
-			Text: "Resume the automations that were running (%d), once the old server no longer runs them: keepmq automation resume"},
+			Text: "Resume the automations that were running (%d), once the old server no longer runs them: keepmq automation enable"},
 		{Part: "automations", When: resource.Being("personal"),
 			Text: "Have their owners create the personal automations of automations.jsonl (%d) again: keepmq automation create"},
 	},

@@ -57,7 +57,7 @@ func (s *Service) rightsFor(ctx context.Context, a iam.Actor, org auth.OrgID, d 
 }
 
 var (
-	errOwnerGone = errs.E(errs.Conflict, "its owner has left the organisation, or was disabled")
+	errOwnerGone = errs.E(errs.Conflict, "its owner was removed or disabled")
 	errDamaged   = errs.E(errs.Conflict, "its stored settings are damaged; create it again")
 )
 

@@ -86,7 +86,7 @@ func TestMistakesShowWhenSaving(t *testing.T) {
 		`{"name": ".."}`:                           "name must",
 		`{"on_alarm": "Warm"}`:                     "one trigger",
 		`{"state": "{}"}`:                          "one action",
-		`{"group": ""}`:                            "choose the devices",
+		`{"group": ""}`:                            "nothing is chosen",
 		`{"group": "", "where": " "}`:              "blank",
 		`{"once": "2001-01-01"}`:                   "has passed",
 		`{"at": "", "cron": "0 0 31 2 *"}`:         "never comes",

@@ -59,6 +59,7 @@ type Run struct {
 	State     string         `json:"state" enum:"running,waiting,done,failed,missed,stopped"`
 	Summary   string         `json:"summary" doc:"Its counts in words, and why it has ended early or was delayed."`
 	Counts    map[string]int `json:"counts,omitempty" doc:"How many devices or e-mails have each status: set, mailed, or that of a command."`
+	Device    string         `json:"device,omitempty" doc:"In a list: the alarm's device, if the run is for only one."`
 	Broadcast string         `json:"broadcast,omitempty" doc:"The broadcast that has its commands."`
 	Results   []RunResult    `json:"results,omitempty" doc:"Only when one run is read: its e-mails, or up to 100 devices with the failures first."`
 }
@@ -76,6 +77,7 @@ type run struct {
 // progress is the part of a run that no query needs.
 type progress struct {
 	Cause   string    `json:"cause"`
+	Cleared bool      `json:"cleared,omitempty"` // a run by hand does what follows the end of an alarm
 	Due     time.Time `json:"due"`
 	Started time.Time `json:"started,omitzero"`
 	Stepped time.Time `json:"stepped,omitzero"` // when its last batch was done
@@ -98,6 +100,14 @@ type progress struct {
 func (x *record) newRun(cause string, due time.Time) *run {
 	id := uuid.Must(uuid.NewV7()).String() // crypto/rand does not fail
 	return &run{progress: progress{Cause: cause, Due: due.UTC()}, org: x.org, id: id, automation: x.id, turn: due.UnixMicro()}
+}
+
+// half returns the cause whose payload or state r has.
+func (r *run) half() string {
+	if r.Cleared {
+		return ByClear
+	}
+	return r.Cause
 }
 
 func (r *run) state() string {
@@ -241,7 +251,7 @@ func (r *run) audit(ctx context.Context, tx *store.Tx, x *record) error {
 
 func (s *Service) alertRun(ctx context.Context, tx *store.Tx, x *record, r *run) error {
 	if r.Ending != Missed {
-		return s.raise(ctx, tx, x, "automation.failed", "has failed: "+r.summary())
+		return s.raise(ctx, tx, x, "automation.failed", "has failed ("+r.summary()+"). Its run "+r.id+" has the details")
 	}
 	// An outage hits all automations at once, so they share one alert.
 	summary := "The automation " + safetext.Quote(x.Name) + " has missed a run, and others may have: " + r.Note + "."

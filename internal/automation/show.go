@@ -206,7 +206,15 @@ func (s *Service) latestRuns(ctx context.Context, x *record, before string, limi
 		if _, err := s.recount(ctx, &r); err != nil {
 			return nil, err
 		}
-		all = append(all, r.shown())
+		shown := r.shown()
+		if x.actsOnAlarmDevice() && r.Targets == 1 {
+			const q = `SELECT COALESCE(MIN(type || ':' || device), '') FROM automation_run_device WHERE org = $1 AND run = $2`
+			shown.Device, err = store.Value[string](ctx, s.cfg.DB, q, r.org, r.id)
+			if err != nil {
+				return nil, err
+			}
+		}
+		all = append(all, shown)
 	}
 	return all, nil
 }
@@ -273,6 +281,9 @@ func (s *Service) mailResults(ctx context.Context, r *run) (all []RunResult, _ e
 	mails, err := s.cfg.Alerts.ReportMails(ctx, r.org, r.id)
 	for _, m := range mails {
 		all = append(all, RunResult{Target: cmp.Or(m.Contact, "its owner"), Status: mailStatuses[m.State], Reason: m.Error})
+	}
+	if lost := r.Targets - len(mails); lost > 0 && r.Counts[statusFailed] >= lost {
+		all = append(all, RunResult{Target: fmt.Sprint(lost, " more"), Status: statusFailed, Reason: "the contact was deleted or renamed"})
 	}
 	return all, err
 }

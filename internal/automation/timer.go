@@ -1,7 +1,6 @@
 package automation
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -107,7 +106,7 @@ func (s *Service) sweep(ctx context.Context) error {
 	owners, err := s.namesByOrg(ctx, `SELECT org, MIN(id) FROM automation WHERE NOT paused AND`+notRestoring+`GROUP BY org, rights`)
 	for org, samples := range owners {
 		for _, id := range samples {
-			err = cmp.Or(s.checkOwner(iam.ForOrg(ctx, org), org, id), err)
+			err = errors.Join(err, s.checkOwner(iam.ForOrg(ctx, org), org, id))
 		}
 	}
 	return errors.Join(err, s.replan(ctx), s.pruneAlarms(ctx))
@@ -132,7 +131,7 @@ func (s *Service) checkOwner(ctx context.Context, org auth.OrgID, id string) err
 	for _, x := range all {
 		names = append(names, safetext.Quote(x.Name))
 	}
-	summary := "The owner of these automations has left or was disabled, so they are paused: " + firstFew(names) + "."
+	summary := "The owner of these automations was removed or disabled, so they are paused: " + firstFew(names) + "."
 	for i := range all {
 		err := s.change(ctx, &all[i], func(tx *store.Tx, x *record) error {
 			if err := s.setPausedIn(ctx, tx, self, x, true, errs.Message(errOwnerGone)); err != nil {

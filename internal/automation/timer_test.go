@@ -126,12 +126,12 @@ func TestBatchesSurviveFailedCommits(t *testing.T) {
 	state := must(w.cfg.Desired.Get(w.ctx(), w.owner, downlink.Device{Org: w.org, Type: "lamp", ID: "r1"}))
 	w.matches(state.Values(), ".{on true  device true}.")
 
-	must(w.Start(w.ctx(), w.owner, w.org, "state", ""))
+	must(w.Start(w.ctx(), w.owner, w.org, "state", "", false))
 	w.check(w.work(t.Context()))
 	w.at("01-01 18:30")
 	w.matches(w.runs("state"), ".*/ failed: 4 set; it was interrupted.*")
 
-	must(w.Start(w.ctx(), w.owner, w.org, "on", ""))
+	must(w.Start(w.ctx(), w.owner, w.org, "on", "", false))
 	w.check(w.work(t.Context()))
 	prepared := must(w.prepare(w.ctx(), must(readRuns(w.ctx(), w.db, `turn > 0`))[0]))
 	must(w.Pause(w.ctx(), w.owner, w.org, "on"))

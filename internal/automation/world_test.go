@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"net/http/httptest"
 	"os"
 	"regexp"
 	"slices"
@@ -72,7 +73,10 @@ func newWorld(t testing.TB) *world {
 	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
 	t.Cleanup(func() { w.check(readings.Close()) })
 	e := base.OpenEngine(t)
-	b := must(broker.New(broker.Config{Verifier: r.Verifier, Engine: e, Log: log, TLS: func() *tls.Config { return nil }})) // nobody connects
+	keys := httptest.NewTLSServer(nil)
+	keys.Close()
+	b := must(broker.New(broker.Config{Verifier: r.Verifier, Engine: e, Log: log, TLS: func() *tls.Config { return keys.TLS }})) // nobody connects
+	t.Cleanup(func() { w.check(b.Shutdown(context.Background())) })
 	down := downlink.New(downlink.Config{Brokers: func() downlink.Brokers { return b }, Recipients: downlink.Recipients(db), Log: log})
 
 	c := Config{DB: w.db, Access: r.Access, Devices: r.Devices, Log: log, Now: now, Restored: func(auth.OrgID) time.Time { return w.restored }}
@@ -189,7 +193,7 @@ func (w *world) settle() {
 
 func (w *world) runNow(name string) {
 	w.t.Helper()
-	must(w.Start(w.ctx(), w.owner, w.org, name, ""))
+	must(w.Start(w.ctx(), w.owner, w.org, name, "", false))
 	w.settle()
 }
 

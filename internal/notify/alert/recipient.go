@@ -195,6 +195,9 @@ func (r *Recipient) checkRules(named map[string][]string) {
 		}
 	}
 	r.Warning = "no alarm rule names it yet"
+	if r.Format == Email {
+		r.Warning += ", so it gets only the reports of automations"
+	}
 }
 
 // checkLastDelivery warns if the latest message that was attempted has not arrived.

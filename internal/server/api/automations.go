@@ -54,9 +54,10 @@ func (s *server) putAutomation(ctx context.Context, actor iam.Actor, in *struct 
 
 func (s *server) runAutomation(ctx context.Context, actor iam.Actor, in *struct {
 	InAutomation
-	Device string `query:"device" maxLength:"300" doc:"TYPE:ID, for an automation that acts on the alarm's device."`
+	Device  string `query:"device" maxLength:"300" doc:"TYPE:ID, for an automation that acts on the alarm's device."`
+	Cleared bool   `query:"cleared" doc:"Use the payload or the state of until_cleared."`
 }) (*body[automation.Run], error) {
-	run, err := s.Automations.Start(ctx, actor, in.org(), in.ID, in.Device)
+	run, err := s.Automations.Start(ctx, actor, in.org(), in.ID, in.Device, in.Cleared)
 	return reply(run, err, same)
 }
 

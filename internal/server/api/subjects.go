@@ -15,6 +15,7 @@ var subjects = []subjectInfo{
 	{"MQTT clients", "Who is connected, and the statistics of an organisation's broker."},
 	{"MQTT users", "The clients of an organisation with the profile plain or home."},
 	{"administrators", "The people who run the server."},
+	{"automations", "Commands, desired state and reports, on a schedule or an alarm."},
 	{"alarms", "Conditions on readings, and the alarms that they raise."},
 	{"alerts", "Alerts and their recipients."},
 	{"artifacts", "Firmware and other files, their signatures and their download tokens."},

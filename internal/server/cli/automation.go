@@ -15,14 +15,16 @@ import (
 func automationCommand(e *env) *cobra.Command {
 	head := []string{"NAME", "WHEN", "DOES", "STATE", "LAST RUN", "ID"}
 	row := func(x client.Automation) []string {
-		return []string{x.Name, x.Trigger, x.Action, automationState(x), x.LastRun.State, x.ID}
+		state := automationState(x)
+		takeIf(x.Personal, &state, state+", personal")
+		return []string{x.Name, x.Trigger, x.Action, state, x.LastRun.State, x.ID}
 	}
 	return group("automation", "Commands, desired state and reports, on a schedule or an alarm",
 		automationCreate(e), automationSet(e), automationRun(e), automationRuns(e),
 		pagedCommand(e, "list", "List automations", op.ListAutomations, head, row),
 		showCommand(e, "show NAME", "Show an automation and its next five times", op.GetAutomation, e.printAutomation),
-		showCommand(e, "pause NAME", "Pause an automation", op.PauseAutomation, e.printAutomation),
-		showCommand(e, "resume NAME", "Resume an automation, and take it over if its owner has gone", op.ResumeAutomation, e.printAutomation),
+		showCommand(e, "disable NAME", "Pause an automation", op.PauseAutomation, e.printAutomation),
+		showCommand(e, "enable NAME", "Resume an automation, and take it over if its owner has gone", op.ResumeAutomation, e.printAutomation),
 		deleteCommand(e, "delete NAME", "Delete an automation and its runs", op.DeleteAutomation, "automation"))
 }
 
@@ -43,13 +45,13 @@ func (e *env) printAutomation(x client.Automation) error {
 		if seconds == 0 {
 			return ""
 		}
-		return (time.Duration(seconds) * time.Second).String()
+		return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace((time.Duration(seconds) * time.Second).String())
 	}
 	grace := (&automation.Definition{Report: x.Report, GraceSeconds: x.GraceSeconds}).Grace()
 	facts := []string{"Automation", x.Name, "ID", x.ID, "When", x.Trigger, "Does", x.Action, "Payload", x.Payload, "Desired", x.State,
 		"When cleared", x.UntilCleared, "Expires after", span(x.ExpiresSeconds), "Decimal sign", x.Decimal}
 	if x.UntilCleared == "" {
-		facts = append(facts, "Grace", grace.String())
+		facts = append(facts, "Grace", span(int64(grace.Seconds())))
 	}
 	facts = append(facts, "Owner", x.Owner, "State", automationState(x), "Problem", x.Problem)
 	if run := x.LastRun; run.ID != "" {
@@ -73,7 +75,7 @@ func (e *env) printRun(run client.Run) error {
 		total += int(n)
 	}
 	if total > len(run.Results) {
-		defer e.note("These are %d of %d, with the failures first.", len(run.Results), total)
+		defer e.note("The run is for %d in all.", total)
 	}
 	return e.table([]string{"TO", "STATUS", "REASON"}, mapped(run.Results, func(x client.RunResult) []string {
 		return []string{x.Target, x.Status, x.Reason}
@@ -85,6 +87,7 @@ func automationRun(e *env) *cobra.Command {
 	c := newCommand("run NAME", "Run an automation now", args(1, 1))
 	c.Long = "It waits until the commands or e-mails are queued, and fails if the run has failed by then. The schedule stays as it is."
 	c.Flags().StringVar(&q.Device, "device", "", "TYPE:ID, for an automation that acts on the alarm's device")
+	c.Flags().BoolVar(&q.Cleared, "cleared", false, "do what follows the end of an alarm, as given with --until-cleared")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		run, err := r.api().RunAutomation(ctx, r.org, a[0], q)
 		if err != nil {
@@ -118,7 +121,7 @@ func automationRuns(e *env) *cobra.Command {
 		}
 		head := []string{"RUN", "DUE", "CAUSE", "STATE", "RESULT"}
 		return listOf(r.pagedAPI().ListAutomationRuns(ctx, r.org, a[0], q)).printPage(e, head, func(run client.Run) []string {
-			return []string{run.ID, day(run.Due), run.Cause, run.State, run.Summary}
+			return []string{run.ID, day(run.Due), strings.TrimSpace(run.Cause + " " + run.Device), run.State, run.Summary}
 		})
 	})
 }

@@ -13,9 +13,13 @@ import (
 )
 
 // automationFlags has the flags of automation create and automation set.
-type automationFlags struct{ client.NewAutomation }
+type automationFlags struct {
+	client.NewAutomation
+	dryRun *bool
+}
 
 func (x *automationFlags) add(c *cobra.Command) {
+	x.dryRun = dryRunFlag(c)
 	f := c.Flags()
 	f.StringVar(&x.At, "at", "", "run at this time of day, such as 18:00")
 	f.StringVar(&x.Days, "days", "", "with --at: only on these days, such as mon-fri or sat,sun")
@@ -104,6 +108,18 @@ func asAutomationFlags(x client.Automation, err error) (client.Automation, error
 	return x, err
 }
 
+// previewAutomation prints the devices that an automation would act on now.
+func (e *env) previewAutomation(c *cobra.Command, r *remote, in client.NewAutomation) error {
+	if in.Type+in.Group+in.Where == "" {
+		return usage(c, "--dry-run counts the devices of --type, --group or --where")
+	}
+	chosen, err := sampleDevices(c.Context(), r, in.Type, in.Group, in.Where)
+	if err != nil {
+		return err
+	}
+	return e.printDryRun("act on", chosen)
+}
+
 func automationCreate(e *env) *cobra.Command {
 	var x automationFlags
 	c := newCommand("create NAME", "Create an automation, which runs with your rights", args(1, 1))
@@ -118,6 +134,9 @@ func automationCreate(e *env) *cobra.Command {
 		in, err := x.over(c, resource.Object{}, nil)
 		if err != nil {
 			return err
+		}
+		if *x.dryRun {
+			return e.previewAutomation(c, r, in)
 		}
 		return answerOf(asAutomationFlags(r.api().CreateAutomation(ctx, r.org, in))).print(e, e.printAutomation)
 	})
@@ -140,6 +159,9 @@ func automationSet(e *env) *cobra.Command {
 		in, err := x.over(c, resource.ObjectOf(old), *remove)
 		if err != nil {
 			return err
+		}
+		if *x.dryRun {
+			return e.previewAutomation(c, r, in)
 		}
 		return answerOf(asAutomationFlags(r.api().PutAutomation(ctx, r.org, old.ID, in))).print(e, e.printAutomation)
 	})

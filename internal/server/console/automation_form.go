@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"math"
 	"net/http"
 	"slices"
@@ -97,7 +96,10 @@ func (s *server) showAutomationForm(w http.ResponseWriter, r *http.Request, acto
 	if p.Action == "report" {
 		addAction = s.addReportFields
 	}
-	if err := cmp.Or(addAction(r, actor, &p), s.addTriggerFields(r, actor, &p)); err != nil {
+	if err := addAction(r, actor, &p); err != nil {
+		return err
+	}
+	if err := s.addTriggerFields(r, actor, &p); err != nil {
 		return err
 	}
 	return s.render(w, r, p.status(), "automation_form.html", p)
@@ -142,7 +144,8 @@ func (s *server) addTriggerFields(r *http.Request, actor iam.Actor, p *automatio
 			p.Days = append(p.Days, tick{"days", strings.ToLower(day.String()[:3]), day.String(), chosen[day]})
 		}
 	case "monthly":
-		day := input{Name: "monthly", Label: "Day of the month", Type: "whole", Value: strconv.Itoa(max(d.Monthly, 1)), Hint: "A shorter month uses its last day."}
+		day := input{Name: "monthly", Label: "Day of the month", Type: "whole", Value: strconv.Itoa(max(d.Monthly, 1)),
+			Hint: "A shorter month uses its last day."}
 		p.TriggerFields = []input{day, at}
 	case "once":
 		p.TriggerFields = []input{{Name: "once", Label: "Date", Type: "date", Value: d.Once}, at}
@@ -242,15 +245,19 @@ func postedAutomation(r *http.Request) (d automation.Definition, _ error) {
 	if len(days) < 7 {
 		d.Days = strings.Replace(strings.Join(days, ","), "mon,tue,wed,thu,fri", "mon-fri", 1)
 	}
-	monthly, monthlyErr := postedInt(r, "monthly")
-	grace, graceErr := typedDuration("grace", posted(r, "grace"))
-	expires, expiresErr := typedDuration("expires", posted(r, "expires"))
+	var mistakes iam.Mistakes
+	monthly, err := postedInt(r, "monthly")
+	mistakes.Add(err)
+	grace, err := typedDuration("grace", posted(r, "grace"))
+	mistakes.Add(err)
+	expires, err := typedDuration("expires", posted(r, "expires"))
+	mistakes.Add(err)
 	d.Monthly, d.GraceSeconds, d.ExpiresSeconds = monthly, int64(math.Ceil(grace.Seconds())), int64(math.Ceil(expires.Seconds()))
 	// Without its day, a schedule would run on all of them.
 	if when := posted(r, "when"); when == "days" && len(days) == 0 || when == "monthly" && monthly == 0 || when == "once" && d.Once == "" {
 		return d, errs.E(errs.Invalid, "%s: choose a day", when)
 	}
-	return d, cmp.Or(monthlyErr, graceErr, expiresErr)
+	return d, mistakes.Err()
 }
 
 func (s *server) saveAutomation(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {

@@ -14,6 +14,7 @@ type automationsPage struct {
 	frame
 	said
 	Automations []automation.Automation
+	Owners      map[string]string // the names of those who have personal ones
 	Pages       pager
 }
 
@@ -25,6 +26,13 @@ func (s *server) showAutomations(w http.ResponseWriter, r *http.Request, actor i
 	p.Automations, next, err = s.Automations.List(r.Context(), actor, p.Org.ID, iam.Page{Limit: maxShown, After: after})
 	if err != nil {
 		return err
+	}
+	p.Owners = map[string]string{}
+	names := map[string]string{actor.Principal.ID: "you"}
+	for _, x := range p.Automations {
+		if x.Personal {
+			p.Owners[x.Owner] = s.whom(r.Context(), actor, p.Org.ID, x.Owner, names)
+		}
 	}
 	p.Pages = pagerOf(after, next, "/automations", p.Org.ID)
 	return s.render(w, r, p.status(), "automations.html", p)
@@ -88,7 +96,7 @@ func (s *server) changeAutomation(w http.ResponseWriter, r *http.Request, actor 
 		_, err = s.Automations.Resume(ctx, actor, org, id)
 	case "run":
 		done = "tried"
-		_, err = s.Automations.Start(ctx, actor, org, id, posted(r, "device"))
+		_, err = s.Automations.Start(ctx, actor, org, id, posted(r, "device"), posted(r, "cleared") != "")
 	case "delete":
 		back, done = "/automations", "deleted"
 		err = s.Automations.Delete(ctx, actor, org, id)

@@ -22,7 +22,7 @@ func TestAutomationPages(t *testing.T) {
 	id := list.matches(`href="/automations/([0-9a-f-]{36})`)[0]
 	one := "/automations/" + id
 	f.postQuery(t, one, "do=run").is(t, http.StatusSeeOther)
-	checkPage(t, "one", f.do(t, "GET", one+org).is(t, 200).says(t, "Sat ").says(t, "manual").body)
+	checkPage(t, "one", f.do(t, "GET", one+org).is(t, 200).says(t, "Next").says(t, "manual").body)
 
 	f.postQuery(t, one, "do=pause").is(t, http.StatusSeeOther)
 	f.do(t, "GET", "/automations/form"+org+"&id="+id).is(t, 200).says(t, `value="sat" checked`)

@@ -120,7 +120,7 @@ func TestEveryExampleWorks(t *testing.T) {
 		{"/edge/fleets" + fleet, "name=all&type=sensor"},
 		{"/rollouts" + fleet},
 		{"/edge" + fleet + "&device=sensor:sensor-1", "numbering=40001&csv=Name,Address,Type%0Apower,40001,uint16"},
-		{"/automations/form" + fleet + "&when=cron", "name=lights&type=sensor&command=switch&zone=UTC"},
+		{"/automations/form" + fleet + "&when=cron&does=state", "name=lights&type=sensor&zone=UTC"},
 		{"/alarms" + fleet, "channel=celsius"},
 		{"/contacts/new" + fleet + "&format=template", "name=own&url=https://127.0.0.1/hook"},
 		{"/contacts/new" + fleet + "&format=standard", "name=chat&url=https://127.0.0.1/hook"},

@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,15 +55,18 @@ func (s *Service) write(ctx context.Context, p records.Person, w io.Writer) erro
 	if err != nil {
 		return err
 	}
+	tables := map[string][]object{}
 	for _, h := range catalog.PersonRows {
 		rows, err := s.read(ctx, h, p.ID)
 		if err != nil {
 			return fmt.Errorf("export %s: %w", h.Table, err)
 		}
-		if len(rows) == 0 {
-			continue
+		if len(rows) > 0 {
+			tables[h.Table] = append(tables[h.Table], rows...)
 		}
-		if err := writeJSON(archive, "data/"+h.Table+".json", rows); err != nil {
+	}
+	for _, table := range slices.Sorted(maps.Keys(tables)) {
+		if err := writeJSON(archive, "data/"+table+".json", tables[table]); err != nil {
 			return err
 		}
 	}

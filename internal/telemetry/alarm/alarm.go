@@ -59,6 +59,8 @@ type Service struct {
 	Config
 	// OnTransition, if set before Run, is called in the transaction that raises or clears an alarm, also a muted one.
 	OnTransition func(ctx context.Context, tx *store.Tx, org auth.OrgID, rule string, all []Transition) error
+	// OnDelete, likewise, is called in the transaction that deletes a rule.
+	OnDelete func(ctx context.Context, tx *store.Tx, org auth.OrgID, rule string) error
 
 	boards  sync.Map          // auth.OrgID to *board
 	changed background.Signal // something is to be published

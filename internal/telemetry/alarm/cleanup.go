@@ -27,6 +27,11 @@ func (c cleanup) changes(sources []string) (changes []change) {
 
 // clearRule clears a batch of a rule's alarms, and leaves the rest to a cleanup.
 func (s *Service) clearRule(ctx context.Context, tx *store.Tx, org auth.OrgID, r Rule, reason string) error {
+	if reason == reasonRuleDeleted && s.OnDelete != nil {
+		if err := s.OnDelete(ctx, tx, org, r.Name); err != nil {
+			return err
+		}
+	}
 	sources, err := store.Column[string](ctx, tx, firingAfter, org, r.Name, "", s.batch)
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 const (
@@ -75,9 +73,16 @@ func (s *Service) Report(ctx context.Context, a iam.Actor, org auth.OrgID, q Rep
 	if err != nil {
 		return Report{}, err
 	}
+	panels, err = v.separateTexts(ctx, panels)
+	if err != nil {
+		return Report{}, err
+	}
 	report := Report{Name: d.Definition.Name, Period: Range{unit: q.Unit, past: true}.At(q.Before.In(zone))}
 	room := maxReportBytes
 	for _, p := range panels {
+		if (p.Step == Week || p.Step == Month) && p.Step != q.Unit { // such steps would reach beyond the period
+			p.Step = Day
+		}
 		part, err := v.reportPart(ctx, p, report.Period, csvsheet.Format{DecimalComma: q.DecimalComma, Zone: zone})
 		if err != nil {
 			return Report{}, err
@@ -108,12 +113,39 @@ func (d Definition) ReportPanels() (all []Panel) {
 			if !source.namesDevices() {
 				p.Sources[i].Type = d.Type
 			}
+			if source.Ranks() && p.Kind == KindSeries { // it would rank by today's values
+				p.Sources[i].Combine, p.Sources[i].Limit = "", 0
+			}
 		}
 		if len(p.Sources) > 0 {
 			all = append(all, p)
 		}
 	}
 	return all
+}
+
+// separateTexts moves the sources that hold texts out of each series, into a timeline after it.
+func (v *View) separateTexts(ctx context.Context, panels []Panel) (all []Panel, _ error) {
+	isText := func(l Line) bool { return l.Last != nil && l.Last.Count == 0 }
+	for _, p := range panels {
+		numbers, texts := p, Panel{Kind: KindTimeline, Title: p.Title}
+		numbers.Sources = nil
+		for _, source := range p.Sources {
+			latest := &Content{Panel: Panel{Kind: KindValue, Sources: []PanelSource{source}}}
+			if p.Kind == KindSeries && source.Combine == "" {
+				if err := v.newLoader(nil).fill(ctx, latest); err != nil {
+					return nil, err
+				}
+			}
+			if 2*len(slices.DeleteFunc(slices.Clone(latest.Lines), isText)) < len(latest.Lines) { // most are texts
+				texts.Sources = append(texts.Sources, source)
+			} else {
+				numbers.Sources = append(numbers.Sources, source)
+			}
+		}
+		all = append(all, numbers, texts)
+	}
+	return slices.DeleteFunc(all, func(p Panel) bool { return len(p.Sources) == 0 }), nil
 }
 
 func (v *View) reportPart(ctx context.Context, p Panel, period Period, format csvsheet.Format) (ReportPart, error) {
@@ -123,65 +155,24 @@ func (v *View) reportPart(ctx context.Context, p Panel, period Period, format cs
 	if err := l.fill(ctx, c); err != nil {
 		return part, err
 	}
-	part.Figures, part.Notes = c.figures(), slices.Concat(c.Notes, c.PastNotes)
-	if more := len(part.Figures) - maxFigures; more > 0 {
-		part.Figures = part.Figures[:maxFigures]
-		part.Notes = append(part.Notes, fmt.Sprintf("the file has %d more", more))
-	}
-	if caption := c.Caption(); c.Kind == KindSeries && caption != "" {
-		part.Notes = append(part.Notes, "these are "+caption)
-	}
 	var file bytes.Buffer
 	w := csvsheet.NewWriter(&file, format)
 	if err := c.writeSheet(w); err != nil {
 		return part, err
 	}
-	err := w.Flush()
+	if err := w.Flush(); err != nil {
+		return part, err
+	}
+	if err := c.dropGuesses(ctx); err != nil {
+		return part, err
+	}
 	part.CSV = file.Bytes()
-	return part, err
-}
-
-const noReadings = "no readings"
-
-// figures sums up what the panel shows of its period.
-func (c *Content) figures() (all []Figure) {
-	if x := c.Consumption; x != nil {
-		return x.figures()
+	part.Figures, part.Notes = c.figures(numberFormat(format.DecimalComma)), slices.Concat(c.Notes, c.PastNotes)
+	if more := len(part.Figures) - maxFigures; more > 0 {
+		part.Figures = part.Figures[:maxFigures]
+		part.Notes = append(part.Notes, fmt.Sprintf("the file has %d more", more))
 	}
-	for _, line := range c.Lines {
-		all = append(all, Figure{line.Name, line.summary()})
-	}
-	if len(all) == 0 {
-		return []Figure{{"All devices", noReadings}}
-	}
-	return all
-}
-
-func (c *Consumption) figures() []Figure {
-	total := c.Display.Text(number(c.Sum.Total))
-	if slices.Contains(c.Estimated, true) || slices.Contains(c.Doubtful, true) || slices.ContainsFunc(c.Sum.Amounts, math.IsNaN) {
-		total += " (parts are estimated, doubtful or missing; see the file)"
-	}
-	all := []Figure{{"Total", total}}
-	if c.Previous != nil {
-		all = append(all, Figure{"Previous period", c.Display.Text(number(c.Previous.Total))})
-	}
-	for _, stack := range c.Stacks {
-		all = append(all, Figure{stack.Name, c.Display.Text(number(stack.Total))})
-	}
-	return all
-}
-
-// summary gives the range of a line's points, or the last state of a timeline.
-func (l Line) summary() string {
-	if n := len(l.stretches); n > 0 {
-		return "ended as " + l.stretches[n-1].state
-	}
-	if len(l.Points) == 0 {
-		return noReadings
-	}
-	byMean := func(a, b tsdb.Point) int { return cmp.Compare(a.Mean(), b.Mean()) }
-	return l.Display.Text(slices.MinFunc(l.Points, byMean)) + " to " + l.Display.Text(slices.MaxFunc(l.Points, byMean))
+	return part, nil
 }
 
 // NameOf returns the present name of a dashboard. It checks no permission.

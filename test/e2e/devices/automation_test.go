@@ -23,7 +23,7 @@ func TestAutomationOfAnAlarm(t *testing.T) {
 	if got := d.NextCommand(device, "fan"); string(got.Payload) != `{"on":true}` {
 		t.Errorf("the device gets %s", got.Payload)
 	}
-	d.Typed("automation runs fan", `RESULT\n.*raised +waiting +1 queued\n$`)
+	d.Typed("automation runs fan", `RESULT\n.*raised sensor:sensor-1 +waiting +1 queued\n$`)
 	d.Typed("automation run lamp", "1 set")
 	d.Typed("state show sensor-1", "red +true")
 	d.Typed("audit list", "automation.run")
@@ -31,6 +31,7 @@ func TestAutomationOfAnAlarm(t *testing.T) {
 	d.Typed("automation set lamp --at 18:00 --days sat --zone Asia/Tokyo", `(Sat \S+ 18:00 \+09:00\n.*){5}`)
 	d.Typed("automation set lamp --remove days", "every day at 18:00 Asia/Tokyo")
 	d.Typed("automation set lamp --monthly 0", "zero")
+	d.Typed("automation set lamp --type sensor --dry-run", "1 device")
 	d.Typed("automation pause lamp", "paused")
 
 	backups := t.TempDir()
@@ -88,4 +89,23 @@ func TestContainmentStopsAutomations(t *testing.T) {
 	d.Typed("incident contain --yes", "automation")
 	d.Typed("automation show door", "paused\n.*incident")
 	d.Typed("automation run door", "its owner")
+}
+
+func TestAutomationOnAFullDisk(t *testing.T) {
+	if !fixture.IsRoot(t) {
+		return
+	}
+	d := fixture.New(t, fixture.RAMDisk(t, 220))
+	d.Org = d.Server.Org
+	d.Typed("automation create on --once 2099-01-01 --at 18:00 --zone UTC --command on --type sensor", "active")
+	free := fixture.Fill(t, d.Dir, 0)
+	accepted := d.Command("automation", "run", "on").Run() == nil
+	d.Typed("automation disable on", "paused")
+	free()
+	d.Server.Kill()
+	d.Start()
+	d.Typed("automation show on", "paused")
+	if accepted {
+		d.Typed("automation runs on", `RESULT\n.*1 queued\n$`)
+	}
 }

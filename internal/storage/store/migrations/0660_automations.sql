@@ -53,7 +53,7 @@ CREATE INDEX automation_run_automation ON automation_run (org, automation, id);
 CREATE INDEX automation_run_queued ON automation_run (org, turn, id) WHERE turn > 0;
 CREATE INDEX automation_run_check ON automation_run (check_at) WHERE check_at > 0;
 
--- The devices whose alarms have started a run, and the first of those whose state it could not set.
+-- The devices that a run is for by name, and the first of those whose state it could not set.
 CREATE TABLE automation_run_device (
     org     TEXT NOT NULL,
     run     TEXT NOT NULL,
