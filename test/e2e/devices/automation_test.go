@@ -92,6 +92,7 @@ func TestContainmentStopsAutomations(t *testing.T) {
 }
 
 func TestAutomationOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	if !fixture.IsRoot(t) {
 		return
 	}

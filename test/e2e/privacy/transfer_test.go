@@ -59,6 +59,10 @@ func comparableLines(name, content string) []string {
 			if name == "dashboards.jsonl" || name == "mutes.jsonl" || name == "locks.jsonl" || name == "meter-exchanges.jsonl" {
 				delete(item, "id")
 			}
+			if name == "automations.jsonl" { // whoever imports them is their owner
+				delete(item, "id")
+				delete(item, "owner")
+			}
 			if name == "device-states.jsonl" || name == "named-shadows.jsonl" {
 				delete(item, "version")
 			}
