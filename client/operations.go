@@ -392,6 +392,12 @@ func (c *Client) CreateLockOfAll(ctx context.Context, in NewLock) (out Lock, err
 	return out, err
 }
 
+// CreateLoginService: have an HTTPS service decide about unknown user names.
+func (c *Client) CreateLoginService(ctx context.Context, org string, in NewLoginService) (out LoginService, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/login-services", in, &out)
+	return out, err
+}
+
 // CreateMeterExchange: state that a meter was exchanged.
 func (c *Client) CreateMeterExchange(ctx context.Context, org string, in NewMeterExchange) (out MeterExchange, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/meter-exchanges", in, &out)
@@ -580,6 +586,11 @@ func (c *Client) DeleteLock(ctx context.Context, org string, id string) error {
 // DeleteLockOfAll: delete a lock of the installation.
 func (c *Client) DeleteLockOfAll(ctx context.Context, id string) error {
 	return c.Do(ctx, "DELETE", "/locks/"+url.PathEscape(id), nil, nil)
+}
+
+// DeleteLoginService: delete a login service and its clients' sessions.
+func (c *Client) DeleteLoginService(ctx context.Context, org string, name string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/login-services/"+url.PathEscape(name), nil, nil)
 }
 
 // DeleteMailServer: remove the mail server.
@@ -1564,6 +1575,12 @@ func (c *Client) GetLock(ctx context.Context, org string, id string) (out Lock, 
 // GetLockOfAll: show a lock of the whole server.
 func (c *Client) GetLockOfAll(ctx context.Context, id string) (out Lock, err error) {
 	err = c.Do(ctx, "GET", "/locks/"+url.PathEscape(id), nil, &out)
+	return out, err
+}
+
+// GetLoginService: show a login service.
+func (c *Client) GetLoginService(ctx context.Context, org string, name string) (out LoginService, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/login-services/"+url.PathEscape(name), nil, &out)
 	return out, err
 }
 
@@ -2803,6 +2820,31 @@ func (c *Client) ListLocks(ctx context.Context, org string) (out ListLock, err e
 	return out, err
 }
 
+// ListLoginClientsQuery chooses what ListLoginClients does; what is empty is left out.
+type ListLoginClientsQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+}
+
+// ListLoginClients: list the user names that depend on a login service.
+func (c *Client) ListLoginClients(ctx context.Context, org string, name string, q ListLoginClientsQuery) (out ListLoginClient, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/login-services/"+url.PathEscape(name)+"/clients"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListLoginServices: list the organisation's login service.
+func (c *Client) ListLoginServices(ctx context.Context, org string) (out ListLoginService, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/login-services", nil, &out)
+	return out, err
+}
+
 // ListMappingPresets: list the presets of mappings.
 func (c *Client) ListMappingPresets(ctx context.Context, org string) (out ListMappingPreset, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/mappings/presets", nil, &out)
@@ -3976,6 +4018,12 @@ func (c *Client) TestContact(ctx context.Context, org string, id string) (out De
 	return out, err
 }
 
+// TestLoginService: ask a login service about a user name and password.
+func (c *Client) TestLoginService(ctx context.Context, org string, name string, in LoginTrial) (out LoginVerdict, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/login-services/"+url.PathEscape(name)+"/test", in, &out)
+	return out, err
+}
+
 // TestMailServer: send a test e-mail, and wait for the mail server's answer.
 func (c *Client) TestMailServer(ctx context.Context, in MailTest) error {
 	return c.Do(ctx, "POST", "/server/mail/test", in, nil)
@@ -4145,6 +4193,12 @@ func (c *Client) UpdateKindLimits(ctx context.Context, org string, kind string, 
 // UpdateLimits: set or unset limits of an organisation.
 func (c *Client) UpdateLimits(ctx context.Context, org string, in map[string]any) (out ListLimit, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/limits", in, &out)
+	return out, err
+}
+
+// UpdateLoginService: change a login service; its clients must log in again.
+func (c *Client) UpdateLoginService(ctx context.Context, org string, name string, in LoginServiceChange) (out LoginService, err error) {
+	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/login-services/"+url.PathEscape(name), in, &out)
 	return out, err
 }
 

@@ -484,8 +484,9 @@ type Bridge struct {
 	Client      string        `json:"client,omitzero"`      // The client identifier at the other broker; generated if absent.
 	Created     time.Time     `json:"created"`
 	Disabled    bool          `json:"disabled"`
-	KeepAlive   int64         `json:"keep_alive,omitzero"` // The keep-alive interval in seconds; default: 60.
-	Key         string        `json:"key"`                 // The API key that the bridge uses locally.
+	KeepAlive   int64         `json:"keep_alive,omitzero"`   // The keep-alive interval in seconds; default: 60.
+	Key         string        `json:"key"`                   // The API key that the bridge uses locally.
+	MqttVersion string        `json:"mqtt_version,omitzero"` // The protocol version at the other broker; default: 5.
 	Name        string        `json:"name"`
 	Routes      []BridgeRoute `json:"routes"` // The first that matches a message decides.
 	State       BridgeState   `json:"state"`
@@ -494,11 +495,12 @@ type Bridge struct {
 
 // BridgeChange is as the API has it.
 type BridgeChange struct {
-	Address     string        `json:"address"`              // host:port of the other broker's TLS listener.
-	Authority   string        `json:"authority,omitzero"`   // CA certificates (PEM) for verifying the other broker; default: the system's.
-	Certificate string        `json:"certificate,omitzero"` // A client certificate (PEM) for the other broker.
-	Client      string        `json:"client,omitzero"`      // The client identifier at the other broker; generated if absent.
-	KeepAlive   int64         `json:"keep_alive,omitzero"`  // The keep-alive interval in seconds; default: 60.
+	Address     string        `json:"address"`               // host:port of the other broker's TLS listener.
+	Authority   string        `json:"authority,omitzero"`    // CA certificates (PEM) for verifying the other broker; default: the system's.
+	Certificate string        `json:"certificate,omitzero"`  // A client certificate (PEM) for the other broker.
+	Client      string        `json:"client,omitzero"`       // The client identifier at the other broker; generated if absent.
+	KeepAlive   int64         `json:"keep_alive,omitzero"`   // The keep-alive interval in seconds; default: 60.
+	MqttVersion string        `json:"mqtt_version,omitzero"` // The protocol version at the other broker; default: 5.
 	Name        string        `json:"name"`
 	Password    *string       `json:"password,omitzero"`    // Absent: the stored one, if address and authority stay. Empty: none.
 	PrivateKey  *string       `json:"private_key,omitzero"` // Absent: the stored one, if address and authority stay. Empty: none.
@@ -2521,6 +2523,18 @@ type ListLock struct {
 	Next  string `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListLoginClient is as the API has it.
+type ListLoginClient struct {
+	Items []LoginClient `json:"items"`         // Sorted by name or by time.
+	Next  string        `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListLoginService is as the API has it.
+type ListLoginService struct {
+	Items []LoginService `json:"items"`         // Sorted by name or by time.
+	Next  string         `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListMQTTClient is as the API has it.
 type ListMQTTClient struct {
 	Items []MQTTClient `json:"items"`         // Sorted by name or by time.
@@ -2802,6 +2816,65 @@ type LogIn struct {
 	Code     string `json:"code,omitzero"` // A second-factor or recovery code, or the code e-mailed for a sign-in from a new network or program. If one is needed, the error has the type urn:keepmq:second-factor or urn:keepmq:mailed-code.
 	Email    string `json:"email"`
 	Password string `json:"password"`
+}
+
+// LoginClient is as the API has it.
+type LoginClient struct {
+	LastLogin time.Time `json:"last_login"`
+	Name      string    `json:"name"`
+	Note      string    `json:"note,omitzero"` // Why it was not adopted, and where it has fewer rights than the answer gave.
+}
+
+// LoginService is as the API has it.
+type LoginService struct {
+	Adopt       bool      `json:"adopt"`
+	Adopted     int64     `json:"adopted"` // How many MQTT users it has created.
+	BodyFields  []string  `json:"body_fields,omitzero"`
+	CA          string    `json:"ca,omitzero"`
+	Changed     time.Time `json:"changed"`
+	Created     time.Time `json:"created"`
+	Dependent   int64     `json:"dependent"` // The user names that have logged in through it within a year, and are no MQTT users.
+	Disabled    bool      `json:"disabled"`
+	Form        bool      `json:"form"`
+	Format      string    `json:"format"`
+	HeaderNames []string  `json:"header_names,omitzero"`
+	LastLogin   time.Time `json:"last_login,omitzero"` // The latest login of a dependent client.
+	Method      string    `json:"method"`
+	Name        string    `json:"name"`
+	Noted       int64     `json:"noted"`            // How many of those have a note.
+	Problem     string    `json:"problem,omitzero"` // Why the latest call gave no verdict.
+	URL         string    `json:"url"`              // Without its path and query.
+}
+
+// LoginServiceChange is as the API has it.
+type LoginServiceChange struct {
+	Adopt    *bool   `json:"adopt,omitzero"`    // Turn each client that the service accepts into an MQTT user.
+	Body     *string `json:"body,omitzero"`     // A JSON object with placeholders such as ${username}. It is never shown.
+	CA       *string `json:"ca,omitzero"`       // CA certificates (PEM) for verifying the service; default: the system's.
+	Disabled *bool   `json:"disabled,omitzero"` // Refuse its clients, and keep their sessions.
+	Form     *bool   `json:"form,omitzero"`     // Send the body as a form, and not as JSON.
+	Format   *string `json:"format,omitzero"`   // How the service answers.
+	Headers  *string `json:"headers,omitzero"`  // One Name: value on each line. They are never shown.
+	Method   *string `json:"method,omitzero"`   // Default: POST.
+	URL      *string `json:"url,omitzero"`      // With another URL or CA, give headers and body again.
+}
+
+// LoginTrial is as the API has it.
+type LoginTrial struct {
+	ClientID string `json:"client_id,omitzero"` // Default: the user name.
+	Password string `json:"password"`
+	User     string `json:"user"` // Without the organisation's prefix.
+}
+
+// LoginVerdict is as the API has it.
+type LoginVerdict struct {
+	Expires      time.Time `json:"expires,omitzero"`
+	Milliseconds int64     `json:"milliseconds"` // How long the call took.
+	Notes        []string  `json:"notes,omitzero"`
+	Reason       string    `json:"reason,omitzero"` // Why it is not allowed.
+	Result       string    `json:"result"`
+	Rules        []string  `json:"rules,omitzero"` // The client's own rules, which follow the organisation's. The last match decides.
+	Superuser    bool      `json:"superuser"`
 }
 
 // MQTTClient is as the API has it.
@@ -3097,11 +3170,12 @@ type NewBatch struct {
 
 // NewBridge is as the API has it.
 type NewBridge struct {
-	Address     string        `json:"address"`              // host:port of the other broker's TLS listener.
-	Authority   string        `json:"authority,omitzero"`   // CA certificates (PEM) for verifying the other broker; default: the system's.
-	Certificate string        `json:"certificate,omitzero"` // A client certificate (PEM) for the other broker.
-	Client      string        `json:"client,omitzero"`      // The client identifier at the other broker; generated if absent.
-	KeepAlive   int64         `json:"keep_alive,omitzero"`  // The keep-alive interval in seconds; default: 60.
+	Address     string        `json:"address"`               // host:port of the other broker's TLS listener.
+	Authority   string        `json:"authority,omitzero"`    // CA certificates (PEM) for verifying the other broker; default: the system's.
+	Certificate string        `json:"certificate,omitzero"`  // A client certificate (PEM) for the other broker.
+	Client      string        `json:"client,omitzero"`       // The client identifier at the other broker; generated if absent.
+	KeepAlive   int64         `json:"keep_alive,omitzero"`   // The keep-alive interval in seconds; default: 60.
+	MqttVersion string        `json:"mqtt_version,omitzero"` // The protocol version at the other broker; default: 5.
 	Name        string        `json:"name"`
 	Password    string        `json:"password,omitzero"`    // The password at the other broker. It is stored encrypted and never shown.
 	PrivateKey  string        `json:"private_key,omitzero"` // The key (PEM) of certificate. It is sealed, and never shown.
@@ -3270,6 +3344,20 @@ type NewLock struct {
 	Kind    string    `json:"kind"`             // What the target is.
 	Reason  string    `json:"reason"`           // Shown to the locked-out client after it has authenticated.
 	Target  string    `json:"target"`           // principal: device:TYPE:ID, gateway:TYPE:ID, application:KEY, user:NAME or person:ID. type: a device type. address: an IP address or a range (CIDR). authority: the authority key identifier of a certificate authority. client: an MQTT client identifier. key: the SHA-256 of the public key in a device's certificate.
+}
+
+// NewLoginService is as the API has it.
+type NewLoginService struct {
+	Adopt    bool   `json:"adopt,omitzero"`    // Turn each client that the service accepts into an MQTT user.
+	Body     string `json:"body,omitzero"`     // A JSON object with placeholders such as ${username}. It is never shown.
+	CA       string `json:"ca,omitzero"`       // CA certificates (PEM) for verifying the service; default: the system's.
+	Disabled bool   `json:"disabled,omitzero"` // Refuse its clients, and keep their sessions.
+	Form     bool   `json:"form,omitzero"`     // Send the body as a form, and not as JSON.
+	Format   string `json:"format"`            // How the service answers.
+	Headers  string `json:"headers,omitzero"`  // One Name: value on each line. They are never shown.
+	Method   string `json:"method,omitzero"`   // Default: POST.
+	Name     string `json:"name"`
+	URL      string `json:"url"` // An https URL. Its path and query are never shown.
 }
 
 // NewMailServer is as the API has it.

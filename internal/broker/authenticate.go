@@ -31,6 +31,10 @@ type enhanced struct {
 	patience *time.Timer // for this attempt
 }
 
+// slowVerify is how long a client keeps its place among the handshakes while its password is checked.
+// Otherwise the clients of one slow login service could take all places.
+const slowVerify = 250 * time.Millisecond
+
 // authenticate finds out who the client is: from CONNECT alone or, if that names
 // an authentication method, in an exchange of AUTH packets before CONNACK. The
 // exchange is bounded by maxSteps, by preConnect and by the time for CONNECT. who is
@@ -39,6 +43,8 @@ func (c *conn) authenticate(p *mqtt.Connect, who string) (*auth.Grant, error) {
 	cr := c.credentials(p)
 	method, ok := p.Properties.AuthMethod.Get()
 	if !ok {
+		giveWay := time.AfterFunc(slowVerify, c.peer.guest.Leave)
+		defer giveWay.Stop()
 		return c.b.cfg.Verifier.Verify(c.ctx, cr)
 	}
 	x, err := c.b.cfg.Verifier.Begin(c.ctx, cr, method)

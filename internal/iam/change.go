@@ -31,7 +31,7 @@ type Effect struct {
 	Gates       bool // network rules or connection policies have changed
 	Authorities bool // authorities that organisations have brought have changed
 
-	Issuers bool // token issuers or their keys have changed
+	Issuers bool // token issuers, their keys or a login service have changed
 	Types   bool // device types were created or deleted, or their mappings or schemas have changed
 	Names   bool // names that were given to organisations have changed
 	// Certificates says that the server may have others to show.

@@ -68,6 +68,7 @@ func New(c Config) *Service {
 	s.AddWays(c.Registry.Authorities.Ways())
 	s.AddWays(c.Registry.Credentials.Ways())
 	s.AddWays(c.Registry.Enrolment.Ways())
+	s.AddWays(c.Registry.Logins.Ways())
 	s.AddWays(c.Registry.Members.Ways())
 	s.AddWays(c.Registry.OAuth.Ways())
 	s.AddWays(c.Registry.People.Ways())

@@ -133,6 +133,7 @@ type Answer struct {
 	Status int
 	Header http.Header
 	Body   []byte // may be cut short
+	Cut    bool   // Body is not known to be whole
 }
 
 // Send makes a request once. It follows no redirect: credentials are for nobody else.
@@ -156,6 +157,6 @@ func (c *Client) Send(ctx context.Context, r Request) (Answer, error) {
 		return Answer{}, errs.Wrap(errs.Unavailable, err, why)
 	}
 	defer res.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(res.Body, maxAnswer)) // the status counts even if the body breaks off
-	return Answer{res.StatusCode, res.Header, body}, nil
+	body, readErr := io.ReadAll(io.LimitReader(res.Body, maxAnswer)) // the status counts even if the body breaks off
+	return Answer{res.StatusCode, res.Header, body, readErr != nil || len(body) == maxAnswer}, nil
 }

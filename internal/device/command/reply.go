@@ -49,7 +49,7 @@ func (g guard) Admit(ctx context.Context, m *engine.Message) (handed func(), err
 // recognise reports whether a guarded message is a reply, and what its topic says.
 func (s *Service) recognise(ctx context.Context, m *engine.Message) (match mapping.Match, isReply bool, err error) {
 	kind := m.From.Kind
-	if kind != auth.Device && kind != auth.Gateway && kind != auth.User {
+	if kind != auth.Device && kind != auth.Gateway && kind != auth.User && kind != auth.External {
 		return match, false, nil
 	}
 	table, err := s.cfg.Access.Topics(ctx, m.Org)

@@ -27,7 +27,7 @@ type guard struct {
 
 // canBeRecipient reports whether a client is of a kind that speaks for devices.
 func canBeRecipient(who auth.Principal) bool {
-	return who.Kind == auth.Device || who.Kind == auth.Gateway || who.Kind == auth.User
+	return who.Kind == auth.Device || who.Kind == auth.Gateway || who.Kind == auth.User || who.Kind == auth.External
 }
 
 // topicsFor returns the table for a message, or nil if its sender cannot report and it is not for a shadow.

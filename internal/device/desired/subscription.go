@@ -168,7 +168,7 @@ func (tx *session) ownDevices(ctx context.Context, table *mapping.Table, who aut
 	}
 	for _, typ := range table.Mapped() {
 		if m := table.Of(typ); m.State != "" || m.AWSShadow {
-			own = append(own, records.DeviceName{Type: typ, ID: who.ID})
+			own = append(own, records.DeviceName{Type: typ, ID: who.UserName()})
 		}
 	}
 	return own, nil

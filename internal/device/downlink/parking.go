@@ -152,9 +152,9 @@ func (q *Queue) wakeParked(who auth.Principal, filter string) {
 			q.wakeLocked(device, time.Now(), func() {})
 		}
 	}
-	if who.Kind == auth.User {
+	if name := who.UserName(); name != "" {
 		for typ := range p.all {
-			wake(Device{who.Org, typ, who.ID})
+			wake(Device{who.Org, typ, name})
 		}
 	} else {
 		typ, id := who.TypeAndID()

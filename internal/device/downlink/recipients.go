@@ -62,7 +62,10 @@ func RecipientsOf(ctx context.Context, tx *store.Tx, devices []records.Device) (
 }
 
 // userRecipients says which MQTT users receive for a device: the one with its name, and the one that registered it.
-type userRecipients struct{ namesake, maker bool }
+type userRecipients struct {
+	namesake, maker bool
+	loginService    string // whose clients stand in for the users of their names; "": none
+}
 
 func readUserRecipients(ctx context.Context, tx *store.Tx, orgID auth.OrgID, typeID string) (userRecipients, error) {
 	typ, err := records.ReadType(ctx, tx, orgID, typeID)
@@ -73,7 +76,8 @@ func readUserRecipients(ctx context.Context, tx *store.Tx, orgID auth.OrgID, typ
 	if err != nil || org.Profile != records.ProfilePlain {
 		return userRecipients{}, err
 	}
-	return userRecipients{namesake: true, maker: !typ.Mapping.Confine}, nil
+	service, err := records.LoginServiceName(ctx, tx, orgID)
+	return userRecipients{namesake: true, maker: !typ.Mapping.Confine, loginService: service}, err
 }
 
 func recipientsWith(d records.Device, users userRecipients) []Recipient {
@@ -84,12 +88,19 @@ func recipientsWith(d records.Device, users userRecipients) []Recipient {
 	if gateway, ok := d.GatewayPrincipal(); ok {
 		all = append(all, Recipient{Who: gateway})
 	}
-	ownUser := auth.Principal{Org: d.Org, Kind: auth.User, ID: d.ID}
-	if users.namesake {
-		all = append(all, Recipient{Who: ownUser})
+	addUser := func(name string, shared bool) {
+		all = append(all, Recipient{Who: auth.Principal{Org: d.Org, Kind: auth.User, ID: name}, Shared: shared})
+		if users.loginService != "" {
+			all = append(all, Recipient{Who: records.External(d.Org, users.loginService, name), Shared: shared})
+		}
 	}
-	if users.maker && d.Maker.Kind == auth.User && d.Maker != ownUser {
-		all = append(all, Recipient{Who: d.Maker, Shared: true})
+	if users.namesake {
+		addUser(d.ID, false)
+	}
+	maker := d.Maker.UserName()
+	madeByUser := d.Maker.Kind == auth.User || d.Maker == records.External(d.Org, users.loginService, maker)
+	if users.maker && madeByUser && maker != d.ID {
+		addUser(maker, true)
 	}
 	return all
 }

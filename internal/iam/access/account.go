@@ -47,6 +47,7 @@ type Account struct {
 
 	AnyClient          bool // of its organisation: %c stands for any client identifier
 	RequireCertificate bool // of a user
+	OfLoginService     bool // of an unregistered client: it stands in for the MQTT user of its name
 
 	queueFull int64 // of a user or an API key: its own quota.ClientQueueFull; 0: none
 
@@ -98,7 +99,7 @@ func (r *Guard) Account(ctx context.Context, p auth.Principal, accept func(*Acco
 				err = readOwnDevices(ctx, tx, a)
 			}
 		case auth.External:
-			err = disableWithDevice(ctx, tx, a)
+			err = readExternalDevices(ctx, tx, a)
 		case auth.Application:
 			err = r.readHolder(ctx, tx, a)
 		}
@@ -158,11 +159,14 @@ func readAccount(ctx context.Context, tx *store.Tx, p auth.Principal) (*Account,
 	case auth.User:
 		row = tx.QueryRowContext(ctx, userAccount, p.Org, p.ID)
 	case auth.External:
-		issuer, _, _ := strings.Cut(p.ID, ":")
-		row = tx.QueryRowContext(ctx, externalAccount, p.Org, issuer)
+		return readExternal(ctx, tx, p)
 	default:
 		return nil, refusals.ErrNobody
 	}
+	return scanAccount(row, p)
+}
+
+func scanAccount(row *sql.Row, p auth.Principal) (*Account, error) {
 	a := &Account{Principal: p, Presented: new(atomic.Pointer[HeldCertificate])}
 	var class, rules, patterns string
 	var until, oldUntil int64
@@ -215,6 +219,9 @@ func StoredRules(s string) ([]auth.Rule, error) {
 func (a *Account) Lockable(ref auth.Ref) Lockable {
 	x := LockedRef(ref)
 	x.Makers = a.makers
+	if a.OfLoginService {
+		x.User = a.Principal.UserName()
+	}
 	return x
 }
 
@@ -222,7 +229,8 @@ func (a *Account) Lockable(ref auth.Ref) Lockable {
 func (a *Account) Identity(ref auth.Ref) profile.Identity {
 	return profile.Identity{Ref: ref, Attached: a.Attached, Register: a.registers, Patterns: a.patterns, Rules: a.rules, Clients: a.Clients,
 		Role: a.role, Home: a.Home, Parts: a.Parts, Renews: LockedRef(ref).Certified, Topics: a.topics, OwnDevices: a.ownDevices,
-		AnyClient: a.AnyClient, OfDevices: a.ofDevices, OwnLimits: quota.Limits{}.With(quota.ClientQueueFull, a.queueFull)}
+		AnyClient: a.AnyClient, OfDevices: a.ofDevices, OwnLimits: quota.Limits{}.With(quota.ClientQueueFull, a.queueFull),
+		OfLoginService: a.OfLoginService}
 }
 
 // WithSharedRules returns a copy of a whose organisation has other topic rules.

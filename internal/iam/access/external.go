@@ -2,9 +2,13 @@ package access
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -13,6 +17,36 @@ import (
 const externalAccount = `SELECT i.uid, '', i.disabled OR o.disabled, o.profile, NULL, NULL, 0, 0, NULL, NULL, 0, i.rules, '',
 	'', FALSE, FALSE, FALSE, FALSE, o.any_client, FALSE, 0
 	FROM issuer i JOIN org o ON o.id = i.org WHERE i.org = $1 AND i.name = $2 AND i.unregistered`
+
+// loginAccount is the same for a client of a login service, which exists until an MQTT user has its name.
+const loginAccount = `SELECT s.uid, '', s.disabled OR o.disabled, o.profile, NULL, NULL, 0, 0, NULL, NULL, 0, '', o.rules,
+	'', FALSE, FALSE, FALSE, FALSE, o.any_client, FALSE, 0
+	FROM login_service s JOIN org o ON o.id = s.org
+	WHERE s.org = $1 AND s.name = $2 AND NOT EXISTS (SELECT 1 FROM mqtt_user WHERE org = $1 AND name = $3)`
+
+// readExternal reads the account of an unregistered client. An issuer and a login service never have the same name.
+func readExternal(ctx context.Context, tx *store.Tx, p auth.Principal) (*Account, error) {
+	source, subject, _ := strings.Cut(p.ID, ":")
+	a, err := scanAccount(tx.QueryRowContext(ctx, externalAccount, p.Org, source), p)
+	if !errors.Is(err, refusals.ErrNobody) {
+		return a, err
+	}
+	a, err = scanAccount(tx.QueryRowContext(ctx, loginAccount, p.Org, source, subject), p)
+	if err != nil {
+		return nil, err
+	}
+	a.OfLoginService = true
+	a.Clients, err = records.NameAsClientID(ctx, tx, p.Org, subject)
+	return a, err
+}
+
+// readExternalDevices applies the mapped devices with an unregistered client's name to its account.
+func readExternalDevices(ctx context.Context, tx *store.Tx, a *Account) error {
+	if a.OfLoginService {
+		return readOwnDevices(ctx, tx, a)
+	}
+	return disableWithDevice(ctx, tx, a)
+}
 
 // disableWithDevice disables the account of an unregistered client if a mapped device with
 // its subject as ID is disabled. The client gains nothing from that device.

@@ -19,6 +19,7 @@ import (
 type Lockable struct {
 	Principal auth.Principal
 	Makers    []auth.Principal // of an API key: who stands behind it
+	User      string           // of a login service's client: the MQTT user whose locks apply too
 	Client    string
 	Address   netip.Addr // invalid: not known
 	Anywhere  bool       // it is not asked where it is
@@ -103,6 +104,9 @@ func (s *lockSet) Find(x Lockable, now time.Time) *records.Lock {
 	if k := x.Principal.Kind; k == auth.Device || k == auth.Gateway {
 		typ, _ := x.Principal.TypeAndID()
 		keys = append(keys, records.LockType+" "+typ)
+	}
+	if x.User != "" {
+		keys = append(keys, records.LockPrincipal+" user:"+x.User)
 	}
 	if x.Authority != "" {
 		keys = append(keys, records.LockAuthority+" "+x.Authority)

@@ -49,12 +49,13 @@ func readOwnDevices(ctx context.Context, tx *store.Tx, a *Account) error {
 	if a.Profile != records.ProfilePlain || !a.topics.HasDevices() {
 		return nil
 	}
+	name := a.Principal.UserName()
 	type row struct {
 		typ      string
 		disabled bool
 	}
 	const q = `SELECT type, disabled FROM device WHERE org = $1 AND id = $2 ORDER BY type`
-	rows, err := store.Collect(ctx, tx, func(r *row) []any { return []any{&r.typ, &r.disabled} }, q, a.Principal.Org, a.Principal.ID)
+	rows, err := store.Collect(ctx, tx, func(r *row) []any { return []any{&r.typ, &r.disabled} }, q, a.Principal.Org, name)
 	if err != nil {
 		return errs.While("read the user's devices", err)
 	}
@@ -63,7 +64,7 @@ func readOwnDevices(ctx context.Context, tx *store.Tx, a *Account) error {
 		if m == nil || m.Shared() {
 			continue
 		}
-		a.ownDevices = append(a.ownDevices, d.typ+":"+a.Principal.ID)
+		a.ownDevices = append(a.ownDevices, d.typ+":"+name)
 		a.Disabled = a.Disabled || d.disabled
 	}
 	a.ofDevices = len(rows) > 0

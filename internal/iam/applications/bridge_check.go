@@ -48,8 +48,36 @@ func (b Bridge) check() error {
 				bad.Add(errs.E(errs.Invalid, "route %d: %s", i+1, errs.Message(err)))
 			}
 		}
+		bad.Add(b.checkVersion())
 	}
 	return bad.Err()
+}
+
+// checkVersion refuses routes that would bring a bridge's own messages back. MQTT 3.1.1 can neither
+// ask the other broker to hold them back, nor mark them.
+func (b Bridge) checkVersion() error {
+	if b.MQTTVersion == "" || b.MQTTVersion == "5" {
+		return nil
+	}
+	if b.MQTTVersion != BridgeMQTT311 {
+		return errs.E(errs.Invalid, `mqtt_version must be "5" or "3.1.1"`)
+	}
+	for i, out := range b.Routes {
+		for j, in := range b.Routes {
+			if out.Direction != BridgeIn && in.Direction != BridgeOut && out.overlapsThere(in) {
+				return errs.E(errs.Invalid, "route %d: with MQTT 3.1.1, its messages would come back by route %d; "+
+					"use different topics for in and out, or MQTT 5", i+1, j+1)
+			}
+		}
+	}
+	return nil
+}
+
+// overlapsThere reports whether two well-formed routes have a topic in common at the other broker.
+func (x BridgeRoute) overlapsThere(other BridgeRoute) bool {
+	a, errA := topic.ParseFilter(x.Remote + x.Filter)
+	b, errB := topic.ParseFilter(other.Remote + other.Filter)
+	return errA == nil && errB == nil && a.Overlaps(b)
 }
 
 func checkBridgeAddress(s string) error {

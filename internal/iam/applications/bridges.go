@@ -1,6 +1,7 @@
 package applications
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -47,10 +48,15 @@ type BridgeSettings struct {
 	KeepAlive   int           `json:"keep_alive,omitempty"`  // seconds without a message, after which it asks whether the other broker is there; 0: a minute
 	Routes      []BridgeRoute `json:"routes"`                // the first that matches a message decides
 
+	MQTTVersion string `json:"mqtt_version,omitempty"` // spoken there: BridgeMQTT311, or else MQTT 5
+
 	// ReplaceBridge sets these two.
 	Revision int           `json:"revision,omitempty"` // counts the changes
 	Removed  []BridgeRoute `json:"removed,omitempty"`  // earlier routes, whose subscriptions the two sessions may still have
 }
+
+// BridgeMQTT311 is the MQTTVersion for a broker without MQTT 5.
+const BridgeMQTT311 = "3.1.1"
 
 // The directions of a BridgeRoute.
 const (
@@ -113,7 +119,7 @@ func (b Bridge) detail() map[string]any {
 		routes[i] = fmt.Sprintf("%s %s qos %d local %q remote %q", x.Direction, x.Filter, x.QoS, x.Local, x.Remote)
 	}
 	return map[string]any{"key": b.Key, "address": b.Address, "client": b.Client, "username": b.Username, "routes": routes,
-		"keep_alive": b.KeepAlive, "certificate": b.Certificate != "", "authority": b.Authority != ""}
+		"keep_alive": b.KeepAlive, "certificate": b.Certificate != "", "authority": b.Authority != "", "mqtt_version": cmp.Or(b.MQTTVersion, "5")}
 }
 
 // CreateBridge makes a bridge, and the API key that it is. It never may do more than
@@ -254,6 +260,9 @@ func (r *Service) RecordBridgeSync(ctx context.Context, a iam.Actor, org auth.Or
 	err := r.changeBridge(ctx, a, org, name, "bridge.sync", func(_ context.Context, _ *store.Tx, b Bridge) error {
 		if b.Disabled {
 			return errs.E(errs.Conflict, "bridge %q is paused; resume it with keepmq bridge enable", name)
+		}
+		if b.MQTTVersion == BridgeMQTT311 {
+			return errs.E(errs.Invalid, "bridge %q speaks MQTT 3.1.1, and a comparison needs MQTT 5", name)
 		}
 		if !b.HasIncoming() {
 			return errs.E(errs.Invalid, "bridge %q brings nothing in; only topics with the direction in or both are compared", name)

@@ -22,7 +22,7 @@ var bridgeSections = []resource.Section{{
 	Name: "bridges", Path: "/bridges", Key: "name", Noun: "bridge", Phase: resource.Rules, Permission: "bridge:write",
 	Secrets:  "password private_key",
 	Impact:   bridgeImpact,
-	Defaults: resource.ObjectOf(map[string]any{"keep_alive": 60}),
+	Defaults: resource.ObjectOf(map[string]any{"keep_alive": 60, "mqtt_version": "5"}),
 	Read: func(_ context.Context, _ resource.API, bridge resource.Object) (resource.Object, error) {
 		// With the same identifier, the bridges of two organisations would disconnect each other.
 		if generatedClient.MatchString(bridge.Text("client")) {

@@ -151,6 +151,13 @@ func insertIssuer(ctx context.Context, tx *store.Tx, i *Issuer) error {
 	if err := i.checkProfile(org); err != nil {
 		return err
 	}
+	service, err := records.LoginServiceName(ctx, tx, i.Org)
+	if err != nil {
+		return err
+	}
+	if service == i.Name { // their clients would have the same principals
+		return errs.E(errs.Conflict, "name %q is that of the login service; choose another", i.Name)
+	}
 	var n int
 	if err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM issuer WHERE org = $1`, i.Org).Scan(&n); err != nil {
 		return fmt.Errorf("count issuers: %w", err)

@@ -58,7 +58,8 @@ func areUsual(ctx context.Context, tx *store.Tx, org auth.OrgID, names []records
 			OR EXISTS (SELECT 1 FROM device_tombstone WHERE org = $1 AND source` + inNames + `)
 			OR EXISTS (SELECT 1 FROM mqtt_user WHERE org = $1 AND ` + q.In("name", ids) + `)
 			OR EXISTS (SELECT 1 FROM tombstone_backfill WHERE org = $1)
-			OR EXISTS (SELECT 1 FROM issuer WHERE org = $1 AND unregistered)`
+			OR EXISTS (SELECT 1 FROM issuer WHERE org = $1 AND unregistered)
+			OR EXISTS (SELECT 1 FROM login_service WHERE org = $1)`
 		unusual, err := store.Value[bool](ctx, tx, query, q.Args...)
 		if err != nil || unusual {
 			return false, err
@@ -83,7 +84,7 @@ func (b *insertBatch) insert(ctx context.Context, d records.Device, f tokens.Fre
 		e.Detail["scram"] = false
 	}
 	if b.usual && b.gateways[d.Gateway] && d.Class == records.ClassDevice {
-		d, err = b.insertRow(ctx, b.tx, d, f) // it affects nobody: no client has had its name
+		d, err = b.insertRow(ctx, b.tx, d, f, created) // it affects nobody: no client has had its name
 	} else {
 		d, err = b.insertWithChecks(ctx, d, f, &e)
 	}

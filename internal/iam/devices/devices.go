@@ -131,7 +131,7 @@ func (r *Service) insertChecked(ctx context.Context, tx *store.Tx, d records.Dev
 	if err := gatewayFits(ctx, tx, d, d.Gateway); err != nil {
 		return d, err
 	}
-	d, err := r.insertRow(ctx, tx, d, f)
+	d, err := r.insertRow(ctx, tx, d, f, from)
 	if err != nil {
 		return d, err
 	}
@@ -139,7 +139,7 @@ func (r *Service) insertChecked(ctx context.Context, tx *store.Tx, d records.Dev
 }
 
 // insertRow stores a device whose name and gateway have been checked.
-func (r *Service) insertRow(ctx context.Context, tx *store.Tx, d records.Device, f tokens.Fresh) (records.Device, error) {
+func (r *Service) insertRow(ctx context.Context, tx *store.Tx, d records.Device, f tokens.Fresh, from origin) (records.Device, error) {
 	d.Disabled, d.Created, d.TokenVersion = false, r.core.Now(), 1
 	if d.Registers {
 		if err := mayRegister(d); err != nil {
@@ -152,11 +152,11 @@ func (r *Service) insertRow(ctx context.Context, tx *store.Tx, d records.Device,
 	}
 	gatewayType, gatewayID, _ := strings.Cut(d.Gateway, ":")
 	const q = `INSERT INTO device (org, type, id, uid, class, gateway_type, gateway_id, token_hash, token_version, created_at, token_at, scram, registers,
-			info, metadata, extensions, maker_kind, maker, stated_metadata)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $10, $11, $12, $13, $14, $15, $16, $17, $18)`
+			info, metadata, extensions, maker_kind, maker, stated_metadata, sighted)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19)`
 	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, uid, d.Class, gatewayType, gatewayID,
 		tokens.HashToken(r.core.Ring, d.Principal(), f.Token), d.TokenVersion, d.Created.UnixMicro(), iam.OrNull(f.Scram), d.Registers,
-		d.Info.Text(), d.Metadata, d.Extensions, int64(d.Maker.Kind), d.Maker.ID, d.StatedMetadata)
+		d.Info.Text(), d.Metadata, d.Extensions, int64(d.Maker.Kind), d.Maker.ID, d.StatedMetadata, from == sighted)
 	if store.IsUnique(err) {
 		return d, errs.E(errs.Conflict, "device %q of type %q exists", d.ID, d.Type)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
+	"github.com/keepmq/keepmq/internal/iam/loginservice/logintest"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -61,8 +62,9 @@ func NewWorld(t testing.TB) *World {
 	w.Registry = registry.New(registry.Config{
 		DB: w.DB, Ring: w.Ring, Issuer: w.CA, Now: w.Clock.Now,
 		Domain: "example.org", Names: []string{"own.example.net"},
-		ListMissing: func(m authorities.MissingList) { w.ListMissing(m) },
-		Log:         slog.New(slog.NewTextHandler(w.Log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		LoginServices: logintest.Config(),
+		ListMissing:   func(m authorities.MissingList) { w.ListMissing(m) },
+		Log:           slog.New(slog.NewTextHandler(w.Log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 	return w
 }

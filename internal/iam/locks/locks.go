@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
@@ -48,6 +49,9 @@ func (r *Service) CreateLock(ctx context.Context, a iam.Actor, l records.Lock) (
 		if !l.Expires.IsZero() {
 			e.Detail["expires"] = l.Expires.UTC().Format(time.RFC3339)
 		}
+		if err := checkNotAdopted(ctx, tx, l); err != nil {
+			return e, err
+		}
 		if err := mayLockOut(ctx, tx, h, l); err != nil {
 			return e, err
 		}
@@ -70,6 +74,24 @@ func (r *Service) CreateLock(ctx context.Context, a iam.Actor, l records.Lock) (
 		return records.Lock{}, err
 	}
 	return l, nil
+}
+
+// checkNotAdopted refuses to lock a login service's client that has become an MQTT user, which the lock would miss.
+func checkNotAdopted(ctx context.Context, tx *store.Tx, l records.Lock) error {
+	id, isExternal := strings.CutPrefix(l.Target, "external:")
+	if l.Kind != records.LockPrincipal || !isExternal {
+		return nil
+	}
+	source, user, _ := strings.Cut(id, ":")
+	service, err := records.LoginServiceName(ctx, tx, l.Org)
+	if err != nil || service != source {
+		return err
+	}
+	adopted, err := records.UserExists(ctx, tx, l.Org, user)
+	if adopted {
+		return errs.E(errs.Conflict, "target has become an MQTT user; lock user:%s", user)
+	}
+	return err
 }
 
 // Insert writes a lock that is checked, and gives it its id.
@@ -150,6 +172,8 @@ func affected(ctx context.Context, tx *store.Tx, l records.Lock) ([]auth.Princip
 	switch p.Kind {
 	case auth.Person, auth.Application, auth.Service:
 		return all, keysOf(ctx, tx, p, records.MaxMakers, &all)
+	case auth.User:
+		return records.WithLoginClient(ctx, tx, p)
 	case auth.Device:
 		typ, id := p.TypeAndID()
 		d, err := records.ReadDevice(ctx, tx, l.Org, typ, id)

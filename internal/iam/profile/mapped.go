@@ -90,7 +90,7 @@ func mappedDevice(spec *auth.Spec, id Identity, b *builder) error {
 // whyMapped says where a rule comes from that a mapping has shaped, or returns "".
 func whyMapped(id Identity, r auth.Rule) string {
 	devices := id.OwnDevices
-	if id.Ref.Principal.Kind != auth.User {
+	if id.Ref.Principal.Kind != auth.User && !id.OfLoginService {
 		devices = append([]string{id.Ref.Principal.ID}, id.Attached...)
 	}
 	for _, name := range devices {
@@ -119,6 +119,8 @@ func WhyNoRule(profile string, id Identity) string {
 	switch {
 	case confined:
 		return "no rule matches: the type of the device " + devices[0] + " confines it to its own topics"
+	case id.OfLoginService:
+		return "no rule of the organisation matches, so only the login service's acl can allow it"
 	case isDevice && profile != IoT2:
 		return "no rule matches; give the device its own topics with keepmq type set TYPE --confine"
 	}

@@ -29,6 +29,9 @@ func plain(spec *auth.Spec, id Identity) error {
 		spec.Rules, spec.Guarded = append(shadows, id.confineUser(rules)...), guarded
 		return err
 	case auth.External:
+		if id.OfLoginService {
+			return loginClient(spec, id)
+		}
 		rules, err := id.expandForToken(id.Rules)
 		spec.Rules = rules
 		return err
@@ -43,6 +46,24 @@ func plain(spec *auth.Spec, id Identity) error {
 	default:
 		return errs.E(errs.Denied, "a %v cannot connect to a plain organisation", p.Kind)
 	}
+}
+
+// loginClient gives spec the rights of a login service's client. They are those of a user, except that
+// %c in its own rules stands for any client identifier, as the service expects.
+func loginClient(spec *auth.Spec, id Identity) error {
+	name := id.Ref.Principal.UserName()
+	own, err := expand(Identity{Ref: id.Ref, Rules: id.Rules, AnyClient: true}, name)
+	if err != nil {
+		return err
+	}
+	id.Rules = nil
+	shared, err := expand(id, name)
+	if err != nil {
+		return err
+	}
+	shadows, guarded := id.shadows(id.OwnDevices...)
+	spec.Rules, spec.Guarded = append(shadows, id.confineUser(append(shared, own...))...), guarded
+	return nil
 }
 
 // expand puts the user's name and the client identifier in place of %u and %c.

@@ -42,6 +42,8 @@ type Identity struct {
 	OwnDevices []string       // of a user: "type:id" of each mapped device with its name
 	OfDevices  bool           // of a user: it has registered devices, or has the name of an unmapped or deleted one
 
+	OfLoginService bool // of an unregistered client: it is treated as a user, whose Rules the service has given
+
 	Token *TokenLimits // of a client of a plain organisation with a signed token
 
 	Parts []Part // the rights of an application or a person; any of them allows

@@ -20,6 +20,8 @@ func Why(profile string, id Identity, r auth.Rule) string {
 		return mapped
 	case p.Kind == auth.User && id.IsBackend() && slices.Contains(noShadows, r) && !slices.Contains(id.Rules, r):
 		return "the limit of a backend, which reaches shadows by its own rules only"
+	case id.OfLoginService:
+		return whyPlain(id, r, p.UserName()) + "; the login service's acl may decide otherwise"
 	case p.Kind == auth.External:
 		issuer, _, _ := strings.Cut(p.ID, ":")
 		return "the rules of the issuer " + issuer + "; a token's claims may allow less"

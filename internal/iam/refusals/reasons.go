@@ -13,6 +13,9 @@ var ErrNobody = errors.New("no client has this name")
 // ErrWrong says that an account is not accepted with what was presented.
 var ErrWrong = errors.New("wrong token")
 
+// ErrLoginService says that an organisation's login service gave no verdict. That is no fault of the server.
+var ErrLoginService = errors.New("the login could not be checked")
+
 // ErrVoucher says that an enrolment token does not let its bearer connect.
 var ErrVoucher = errors.New("the enrolment token is not valid")
 

@@ -38,6 +38,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/ledger"
 	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/iam/locks"
+	"github.com/keepmq/keepmq/internal/iam/loginservice"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/networks"
@@ -106,6 +107,8 @@ type Config struct {
 	FetchKeys func(ctx context.Context, url string, roots *x509.CertPool) ([]byte, error)
 	// KeysMissing is told when an issuer's keys cannot be refreshed. It must not wait, and may be nil.
 	KeysMissing func(org auth.OrgID, issuer string)
+	// LoginServices connects to the login services of organisations. It may be zero.
+	LoginServices loginservice.Config
 	// Limits are what holds for everybody. Zero: quota.Defaults().
 	Limits quota.Limits
 	// Refused is told of every refusal. It must not wait. nil: nobody is.
@@ -132,6 +135,7 @@ type Registry struct {
 	Ledger       *ledger.Service
 	Limits       *limits.Service
 	Locks        *locks.Service
+	Logins       *loginservice.Service
 	Members      *members.Service
 	Networks     *networks.Service
 	OAuth        *oauth.Service
@@ -186,9 +190,10 @@ func New(c Config) *Registry {
 	r.Hostnames = hostnames.New(r.core, r.access, strings.ToLower(c.Domain), c.Names)
 	r.People = people.New(r.core, r.Refusals, r.access, c.SignedIn)
 	r.OAuth = oauth.New(r.core, r.Refusals, r.access, r.People, r.uses)
+	r.Logins = loginservice.New(r.core, r.access, r.Users, c.LoginServices)
 	r.Verifier = verify.New(r.core, r.tokens, r.Refusals, r.access, r.Limits, r.Networks, r.Orgs,
 		r.Devices, r.Credentials, r.Users, r.Certificates, r.Enrolment,
-		r.Authorities, r.Hostnames, r.People, r.OAuth, connects, renewals, r.uses)
+		r.Authorities, r.Hostnames, r.People, r.OAuth, r.Logins, connects, renewals, r.uses)
 	r.Idempotency = idempotency.New(r.core, r.access)
 	r.Ledger = ledger.New(r.core, r.access)
 	r.Access = r.access

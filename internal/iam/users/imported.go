@@ -13,7 +13,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/auth/sasl"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -50,15 +49,11 @@ func TakeImported(ctx context.Context, r *Service, cl records.Claim) error {
 	if err != nil || !good || owner != p {
 		return err
 	}
-	var keys []byte // none: SCRAM cannot express such a password
-	k, err := sasl.NewKeys(cl.Token.Reveal(), r.tokens.SaltOf(p))
-	if err == nil {
-		keys, err = r.tokens.SealKeys(p, k)
-	}
-	if err != nil && !errors.Is(err, sasl.ErrPrepare) {
+	f, err := KeepPassword(r, p, cl.Token)
+	if err != nil {
 		return err
 	}
-	return r.replaceImported(ctx, cl, keys)
+	return r.replaceImported(ctx, cl, f.Scram)
 }
 
 // replaceImported puts a hash of cl's password in the place of the imported one.

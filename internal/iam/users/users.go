@@ -55,8 +55,11 @@ func (r *Service) createUser(ctx context.Context, a iam.Actor, u records.User, m
 	var made records.User
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		made = u
-		err := r.insertUser(ctx, tx, &made, f)
-		return iam.Effect{Org: u.Org, Action: "user.create", Target: u.Name, Affected: []auth.Principal{u.Principal()},
+		if err := r.insertUser(ctx, tx, &made, f); err != nil {
+			return iam.Effect{}, err
+		}
+		affected, err := records.WithLoginClient(ctx, tx, u.Principal()) // which ceases to exist
+		return iam.Effect{Org: u.Org, Action: "user.create", Target: u.Name, Affected: affected,
 			Detail: map[string]any{"rules": records.DescribeRules(made.Rules), "clients": strings.Join(made.Clients, " "), "role": made.Role, "imported": made.Imported,
 				"require_certificate": made.RequireCertificate}}, err
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/hostnames"
 	"github.com/keepmq/keepmq/internal/iam/limits"
+	"github.com/keepmq/keepmq/internal/iam/loginservice"
 	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/oauth"
 	"github.com/keepmq/keepmq/internal/iam/orgs"
@@ -41,6 +42,7 @@ type Service struct {
 	hostnames    *hostnames.Service
 	people       *people.Service
 	oauth        *oauth.Service
+	logins       *loginservice.Service
 	byRules      *refusals.Connects // connects refused by network rules and policies
 	renewals     *certificates.Renewals
 	uses         *credentials.Uses // token uses that are not stored yet
@@ -69,6 +71,7 @@ func New(
 	hostnames *hostnames.Service,
 	people *people.Service,
 	oauth *oauth.Service,
+	logins *loginservice.Service,
 	byRules *refusals.Connects,
 	renewals *certificates.Renewals,
 	uses *credentials.Uses,
@@ -90,6 +93,7 @@ func New(
 		hostnames:    hostnames,
 		people:       people,
 		oauth:        oauth,
+		logins:       logins,
 		byRules:      byRules,
 		renewals:     renewals,
 		uses:         uses,

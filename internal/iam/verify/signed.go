@@ -47,6 +47,11 @@ func (r *Service) verifySigned(ctx context.Context, c auth.Credentials, said *jw
 
 	// It may be a password that only looks like a token.
 	cl, err := r.readPasswordClaim(ctx, c)
+	if err == nil && login.issuer == nil {
+		if g, err := r.verifyByService(ctx, c, cl); g != nil || err != nil {
+			return g, err
+		}
+	}
 	if err == nil {
 		cl, err = r.identify(ctx, cl)
 	}

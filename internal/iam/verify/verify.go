@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/limits"
+	"github.com/keepmq/keepmq/internal/iam/loginservice"
 	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/oauth"
 	"github.com/keepmq/keepmq/internal/iam/people"
@@ -66,6 +67,9 @@ func (r *Service) refuseTo(ctx context.Context, p auth.Principal, action string,
 	}
 	level := slog.LevelError
 	if errors.Is(ctx.Err(), context.Canceled) { // the client left, or the server is stopping
+		level = slog.LevelInfo
+	}
+	if errors.Is(reason, refusals.ErrLoginService) { // its owner gets an alert
 		level = slog.LevelInfo
 	}
 	r.core.Log.Log(ctx, level, "client refused: it could not be checked", "org", string(p.Org), "client", p.String(), "err", reason)
@@ -134,6 +138,9 @@ func (r *Service) verifyPassword(ctx context.Context, c auth.Credentials) (*auth
 	cl, err := r.readPasswordClaim(ctx, c)
 	if err != nil {
 		return nil, r.refuseMalformed(ctx, c, cl.Principal, err)
+	}
+	if g, err := r.verifyByService(ctx, c, cl); g != nil || err != nil {
+		return g, err
 	}
 	cl, err = r.identify(ctx, cl)
 	if err != nil {
@@ -302,6 +309,11 @@ func (r *Service) rightsOf(ctx context.Context, a *access.Account, ref auth.Ref)
 	var err error
 	if id.Token, err = r.tokenLimits(ctx, ref); err != nil {
 		return nil, err
+	}
+	if a.OfLoginService {
+		if id.Rules, err = loginservice.RulesOf(ctx, r.logins, ref); err != nil {
+			return nil, err
+		}
 	}
 	if id.Attached, err = r.access.UnlockedOf(ctx, a.Principal.Org, a.Attached); err != nil {
 		return nil, err
@@ -509,7 +521,7 @@ func (r *Service) renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) 
 			if _, err := r.issuerOf(ctx, ref.Principal.Org, serial); err != nil {
 				return nil, err
 			}
-		case "topics": // of the issuer's token; rightsOf reads them
+		case "login", "topics": // rightsOf checks and reads them
 		default:
 			return nil, refusals.ErrCredentialChanged
 		}

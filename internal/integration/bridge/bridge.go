@@ -6,7 +6,7 @@
 // so that the two persistent sessions hold all the state that there is. It promises
 // that no acknowledged message with QoS 1 or 2 is lost when either side or this
 // process is killed, that one with QoS 2 is not doubled either, and that what has left
-// an organisation over a bridge does not come back over one.
+// an organisation over a bridge does not come back over one. That last promise needs MQTT 5.
 //
 // It does not decide who may have a bridge, nor where one may connect to.
 package bridge

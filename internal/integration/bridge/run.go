@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam/applications"
+	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
 
@@ -23,6 +24,8 @@ const (
 	here  = "here"  // this server, in errors
 	there = "there" // the other broker
 
+	// window311 replaces window towards a broker with MQTT 3.1.1, which cannot say how many it takes. It is Mosquitto's default.
+	window311 = 20
 	// window is how many messages are under way in one direction at most.
 	window = 64
 
@@ -56,6 +59,9 @@ type run struct {
 
 func newRun(c Config, b applications.Bridge) *run {
 	r := &run{cfg: c, b: b, done: make(chan struct{}), retry: background.NewSignal(), most: window, tracker: newTracker(), syncWanted: background.NewSignal()}
+	if b.MQTTVersion == applications.BridgeMQTT311 {
+		r.most = window311
+	}
 	r.state.now(Connecting)
 	return r
 }
@@ -162,7 +168,7 @@ func (r *run) connected(ctx context.Context) error {
 		in:  flow{plan: in, from: far, to: near, side: here, free: make(chan struct{}), state: &r.state, end: end, count: func(s *State) { s.In++ }}}
 	l.in.tracker, l.out.tracker = r.tracker, r.tracker
 	if err := l.open(both); err == nil {
-		if r.newSession && len(in.routes) > 0 && retains(near) {
+		if r.newSession && len(in.routes) > 0 && retains(near) && far.Version() == mqtt.V5 {
 			r.requestSync() // a broker drops the retained messages that exceed a new subscriber's queue
 		}
 		r.newSession = false
@@ -214,6 +220,10 @@ func (r *run) far(ctx context.Context, takes client.Server) (*client.Client, err
 		return nil, err
 	}
 	c.MaxPacketSize = takes.MaximumPacketSize
+	if r.b.MQTTVersion == applications.BridgeMQTT311 {
+		// The other broker cannot be told a size, so a larger message must be read to be counted and skipped.
+		c.Version, c.MaxPacketSize = mqtt.V311, max(c.MaxPacketSize, maxListedPacket)
+	}
 	return dial(ctx, c, min(takes.ReceiveMaximum, window))
 }
 

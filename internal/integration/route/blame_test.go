@@ -180,7 +180,7 @@ func TestSkip(t *testing.T) {
 func TestFullListDropsNothingWhileTheBacklogHasRoom(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
-	f.limits.Store(new(quota.Defaults().With(quota.OrgQueue, 10*maxRoutes)))
+	f.limits.Store(new(quota.Defaults().With(quota.OrgQueue, 10*minBacklogShares)))
 	f.create("out", Spec{From: "site/#", Where: "true", To: "topic:out"})
 	for i := range 6 {
 		f.publish(meter1, strconv.Itoa(i)+strings.Repeat("x", 5<<20))

@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 const dialTimeout = 15 * time.Second
@@ -40,7 +41,14 @@ func (c catalog) Versions(ctx context.Context) (map[delivery.Key]string, error) 
 
 func (s *Service) backlogLimits(ctx context.Context, org auth.OrgID) (messages int, bytes int64, err error) {
 	limits, err := s.cfg.Limits(ctx, org)
-	return int(max(limits.Get(quota.OrgQueue)/maxRoutes, 1)), max(limits.Get(quota.OrgQueueBytes)/maxRoutes, 1), err
+	shares := max(limits.Get(quota.OrgRoutes), minBacklogShares)
+	return int(max(limits.Get(quota.OrgQueue)/shares, 1)), max(limits.Get(quota.OrgQueueBytes)/shares, 1), err
+}
+
+// Count returns an organisation's use of quota.OrgRoutes. It checks no permission.
+func (s *Service) Count(ctx context.Context, org auth.OrgID) (int64, error) {
+	n, err := store.Value[int64](store.ForOrg(ctx, string(org)), s.cfg.DB, `SELECT COUNT(*) FROM route WHERE org = $1`, org)
+	return n, outage.Wrap(err)
 }
 
 // Load implements delivery.Catalog.

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/influx"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -36,13 +37,17 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	if err != nil {
 		return Route{}, err
 	}
+	limits, err := s.cfg.Limits(ctx, org)
+	if err != nil {
+		return Route{}, outage.Wrap(err)
+	}
 	r := &record{key: delivery.Key{Org: org, ID: newID()}, name: name, Created: now()}
 	return s.save(ctx, c, "route.create", r, p, func(all []*record) error {
 		if slices.ContainsFunc(all, func(other *record) bool { return other.name == name }) {
 			return errs.E(errs.Conflict, "route %q exists; change that one, or choose another name", name)
 		}
-		if len(all) >= maxRoutes {
-			return errs.E(errs.Conflict, "an organisation may have %d routes; delete one first", maxRoutes)
+		if most := limits.Get(quota.OrgRoutes); int64(len(all)) >= most {
+			return errs.E(errs.Conflict, "the organisation may have %d routes; delete one, or have the limit %s raised", most, quota.OrgRoutes)
 		}
 		return nil
 	})

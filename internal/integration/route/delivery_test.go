@@ -76,7 +76,7 @@ func TestDeadDestination(t *testing.T) {
 // Twenty backlogs are not enough for the organisation's limit to refuse a device.
 func TestFullBacklogRefusesNobody(t *testing.T) {
 	f := start(t)
-	limits := quota.Defaults().With(quota.OrgQueue, 3*maxRoutes)
+	limits := quota.Defaults().With(quota.OrgQueue, 3*minBacklogShares)
 	f.limits.Store(&limits)
 	f.engine.Limit(ours, limits.With(quota.OrgQueue, 1))
 	f.create("out", f.toReceiver("site/#"))

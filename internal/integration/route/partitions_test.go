@@ -230,7 +230,7 @@ func TestPartitionsFollowRightsAtOnce(t *testing.T) {
 
 func TestPartitionsShareTheBacklogsLimit(t *testing.T) {
 	inThreePartitions(t, func(f *fixture, topics []string) {
-		f.limits.Store(new(quota.Defaults().With(quota.OrgQueue, 12*maxRoutes)))
+		f.limits.Store(new(quota.Defaults().With(quota.OrgQueue, 12*minBacklogShares)))
 		f.create("out", Spec{From: "site/#", To: "topic:copy/{device}"})
 		f.setPaused(true)
 		f.publish(topics[0], numbers(0, 9)...)

@@ -162,7 +162,7 @@ func superseded(db table) {
 	stopped := func(s delivery.Status) bool { return strings.Contains(s.Error, "has taken over the destination") }
 	db.await("out", stopped)
 	db.stop()
-	db.limits.Store(new(quota.Defaults().With(quota.OrgQueue, 100*maxRoutes))) // this is no order to take it back
+	db.limits.Store(new(quota.Defaults().With(quota.OrgQueue, 100*minBacklogShares))) // this is no order to take it back
 	db.run(db.cfg)
 	db.await("out", stopped)
 	db.holds(numbers(0, 5)...)

@@ -29,9 +29,9 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// maxRoutes is how many routes an organisation may have. Each backlog may hold that part of
-// the limits org.queue and org.queue_bytes.
-const maxRoutes = 20
+// minBacklogShares is the least number of equal parts of org.queue and org.queue_bytes, of which a backlog may
+// hold one. A higher limit org.routes makes more parts, so that all backlogs together stay within those limits.
+const minBacklogShares = 20
 
 // outage is what callers see when the store fails.
 const outage errs.Outage = "routes are unavailable now; try again"

@@ -42,7 +42,7 @@ const (
 	System                  // a part of KeepMQ itself; its ID says which
 	Anonymous               // a client without a name, where an organisation lets it in; it has no ID
 	Service                 // a service account, behind API keys; its ID is its name
-	External                // an unregistered client with a signed token; its ID is "issuer:subject"
+	External                // an unregistered client of a token issuer or a login service; its ID is "issuer:subject"
 )
 
 var kindNames = [...]string{"any", "device", "gateway", "application", "user", "person", "system", "anonymous", "service", "external"}
@@ -131,4 +131,17 @@ func CheckDeviceID(field, s string) error {
 		}
 	}
 	return nil
+}
+
+// UserName returns the name of an MQTT user, or the subject of an unregistered client. It is "" for other kinds.
+func (p Principal) UserName() string {
+	switch p.Kind {
+	case User:
+		return p.ID
+	case External:
+		_, subject, _ := strings.Cut(p.ID, ":")
+		return subject
+	default:
+		return ""
+	}
 }

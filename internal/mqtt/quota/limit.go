@@ -61,6 +61,7 @@ const (
 
 	// Nodes tell each other of events by these numbers, so a new limit goes last.
 	ClientSessionExpiry
+	OrgRoutes
 
 	count
 )
@@ -198,6 +199,9 @@ var table = [count]struct {
 	ClientSessionExpiry: {"client.session_expiry", 30 * day, 1, 10 * 365 * day,
 		"seconds that a persistent session is kept without a connection",
 		"the session ends with its subscriptions and messages"},
+	OrgRoutes: {"org.routes", 20, 1, 1000,
+		"routes; above 20, each route's backlog gets a smaller share of org.queue and org.queue_bytes",
+		"a new one is refused"},
 }
 
 // All returns all limits, in the order of the table.

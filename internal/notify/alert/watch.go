@@ -156,7 +156,8 @@ func (s *Service) Watch(ctx context.Context, traffic func() iter.Seq2[auth.Princ
 		return s.Now().Sub(started) < recoveredAfter || d.stillFails(a, s.Now()), nil
 	}
 	recheck := func(ctx context.Context) error {
-		return errors.Join(s.Recheck(ctx, stillFails, "authority.list", "issuer.keys"), s.Recheck(ctx, s.stillDisabled, "webhook.gone"))
+		return errors.Join(s.Recheck(ctx, stillFails, "authority.list", "issuer.keys", "login-service.failing"),
+			s.Recheck(ctx, s.stillDisabled, "webhook.gone"))
 	}
 	background.Run(ctx, s.Log,
 		background.Job{Do: recheck, Every: everyMinute, Failure: "cannot check whether alerts have ended; retrying"},

@@ -43,6 +43,7 @@ type BridgeSettings struct {
 	Authority   string        `json:"authority,omitempty" maxLength:"16000" doc:"CA certificates (PEM) for verifying the other broker; default: the system's."`
 	Certificate string        `json:"certificate,omitempty" maxLength:"16000" doc:"A client certificate (PEM) for the other broker."`
 	KeepAlive   int           `json:"keep_alive,omitempty" minimum:"5" maximum:"3600" doc:"The keep-alive interval in seconds; default: 60."`
+	MQTTVersion string        `json:"mqtt_version,omitempty" enum:"5,3.1.1" doc:"The protocol version at the other broker; default: 5."`
 	Routes      []BridgeRoute `json:"routes" minItems:"1" maxItems:"50" doc:"The first that matches a message decides."`
 }
 
@@ -86,6 +87,7 @@ type BridgeState struct {
 func (s *server) bridge(b applications.Bridge) Bridge {
 	x := Bridge{BridgeSettings: BridgeSettings{Name: b.Name, Address: b.Address, Client: b.Client, Username: b.Username, Authority: b.Authority, Certificate: b.Certificate, KeepAlive: b.KeepAlive},
 		Key: b.Key, Disabled: b.Disabled, Created: utc(b.Created)}
+	x.MQTTVersion = b.MQTTVersion
 	for _, r := range b.Routes {
 		x.Routes = append(x.Routes, BridgeRoute{r.Direction, r.Filter, int(r.QoS), r.Local, r.Remote})
 	}
@@ -151,7 +153,7 @@ func (s *server) putBridge(ctx context.Context, actor iam.Actor, in *struct {
 
 func (x BridgeSettings) stored() applications.BridgeSettings {
 	b := applications.BridgeSettings{Address: x.Address, Client: x.Client, Username: x.Username, KeepAlive: x.KeepAlive,
-		Authority: cleanPEM(x.Authority), Certificate: cleanPEM(x.Certificate)}
+		Authority: cleanPEM(x.Authority), Certificate: cleanPEM(x.Certificate), MQTTVersion: x.MQTTVersion}
 	for _, r := range x.Routes {
 		b.Routes = append(b.Routes, applications.BridgeRoute{Direction: r.Direction, Filter: r.Filter, QoS: byte(r.QoS), Local: r.Local, Remote: r.Remote})
 	}

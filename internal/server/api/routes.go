@@ -62,6 +62,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.noticeRoutes(r)
 	s.mailServerRoutes(r)
 	s.issuerRoutes(r)
+	s.loginServiceRoutes(r)
 	s.letterRoutes(r)
 	s.limitRoutes(r)
 	s.lockRoutes(r)

@@ -35,7 +35,7 @@ var subjects = []subjectInfo{
 	{"encryption", "The keys that seal stored data, and what protects them."},
 	{"explanations", "Who may do what, by which rule, and why something was refused."},
 	{"history", "Recorded readings, and what is recorded."},
-	{"identity providers", "Issuers whose signed tokens clients may connect with, and providers that people sign in through."},
+	{"identity providers", "Issuers whose signed tokens clients may connect with, login services, and providers that people sign in through."},
 	{"incidents", "Stolen credentials and their containment, outages, exploits, and the operator's notices."},
 	{"limits", "How much an organisation and its clients may use, and what they use."},
 	{"locks", "Who is locked out, whatever their rights."},

@@ -29,6 +29,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/ledger"
 	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/iam/locks"
+	"github.com/keepmq/keepmq/internal/iam/loginservice"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/networks"
@@ -81,6 +82,7 @@ var Resources = slices.Concat(
 	users.Resources,
 	oauth.Resources,
 	credentials.Resources,
+	loginservice.Resources,
 	authorities.Resources,
 	hostnames.Resources,
 	keyring.Resources,

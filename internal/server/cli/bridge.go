@@ -62,6 +62,9 @@ func (e *env) printBridge(b client.Bridge) error {
 	}
 	pairs := []string{"Bridge", b.Name, "Other broker", b.Address, "Client id there", b.Client, "User name there", b.Username, "API key here", b.Key,
 		"State", b.State.Status, "Last error", failure(b), "In", itoa(b.State.In), "Out", itoa(b.State.Out)}
+	if b.MqttVersion != "" {
+		pairs = append(pairs, "MQTT version", b.MqttVersion)
+	}
 	if b.State.Lost > 0 {
 		pairs = append(pairs, "Refused for good", fmt.Sprintf("%d; last: %s", b.State.Lost, b.State.Refusal))
 	}

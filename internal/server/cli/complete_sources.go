@@ -37,6 +37,8 @@ var sources = map[string]source{
 	"type":       pagedSource(op.ListTypes, func(x client.DeviceType) proposal { return proposal{x.ID, x.Description} }),
 	"user":       pagedSource(op.ListUsers, func(x client.User) proposal { return proposal{name: x.Name} }),
 	"webhook":    listSource(op.ListWebhooks, func(x client.Webhook) proposal { return proposal{x.ID, x.URL} }),
+
+	"login-service": listSource(op.ListLoginServices, func(x client.LoginService) proposal { return proposal{x.Name, x.URL} }),
 }
 
 // verbSources are the sources of single commands, whose noun has none or others.

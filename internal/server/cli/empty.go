@@ -44,6 +44,8 @@ var settingFlags = map[string]string{
 	"type set":         "prefix state",
 	"user create":      "role",
 	"user set":         "client role rule",
+
+	"login-service set": "authority",
 }
 
 // freeText is the first argument of a command that may be empty, because it is a payload or a label.

@@ -18,7 +18,8 @@ func root(e *env) *cobra.Command {
 		jobCommand(e), firmwareCommand(e), requestCommand(e), bundleCommand(e))
 	subject(cmd, "Updates", artifactCommand(e), rolloutCommand(e))
 	subject(cmd, "Messages", pubCommand(e), subCommand(e), retainedCommand(e), clientCommand(e), historyCommand(e), queueCommand(e), routeCommand(e), bridgeCommand(e))
-	subject(cmd, "Client access", appCommand(e), userCommand(e), serviceCommand(e), credentialCommand(e), issuerCommand(e), policyCommand(e), networkCommand(e), lockCommand(e))
+	subject(cmd, "Client access", appCommand(e), userCommand(e), serviceCommand(e), credentialCommand(e), issuerCommand(e),
+		loginServiceCommand(e), policyCommand(e), networkCommand(e), lockCommand(e))
 	subject(cmd, "Certificates", certCommand(e), enrolmentCommand(e), authorityCommand(e), caCommand(e), serverCertificateCommand(e))
 	subject(cmd, "Organisations and people", orgCommand(e), diffCommand(e), applyCommand(e), memberCommand(e), personCommand(e), teamCommand(e), roleCommand(e),
 		limitCommand(e), providerCommand(e), signInAppCommand(e), supportCommand(e))

@@ -8,7 +8,7 @@ import (
 
 // Routes configures organisations' routes to Kafka, databases and other systems.
 type Routes struct {
-	// Allow are private address ranges (CIDR) that routes may connect to. This holds for the routes of every
+	// Allow are private address ranges (CIDR) that routes and login services may connect to. This holds for those of every
 	// organisation.
 	Allow []string `yaml:"allow"`
 	// Sockets are the Unix sockets of PostgreSQL that routes may connect to, such as

@@ -41,6 +41,8 @@ func formAt(path string) formLimit {
 		return formLimit{maxSchemaForm, rbac.TypeWrite}
 	case deviceStatePath, defaultsPath:
 		return formLimit{maxStateForm, rbac.DeviceManage}
+	case "/login-service": // a CA, a body and headers
+		return formLimit{limit: inflight.SmallBody}
 	case editDevicePath:
 		return formLimit{maxDeviceForm, rbac.DeviceWrite}
 	}

@@ -51,7 +51,8 @@ func (s *server) bridgesPage(w http.ResponseWriter, r *http.Request, actor iam.A
 func bridgeForm(r *http.Request, f frame) []input {
 	return refill(r,
 		input{Name: "name", Label: "Name", Type: "id"},
-		input{Name: "address", Label: "Remote broker", Hint: "It must support TLS and MQTT 5.", Example: "mqtt.example.com:8883"},
+		input{Name: "address", Label: "Remote broker", Hint: "It must support TLS.", Example: "mqtt.example.com:8883"},
+		input{Name: "mqtt_version", Label: "Protocol", Choices: []choice{{"5", "MQTT 5"}, {applications.BridgeMQTT311, "MQTT 3.1.1"}}},
 		input{Name: "topics", Label: "Topic filters", Type: "area", Hint: "One per line", Example: f.exampleFilter()},
 		input{Name: "direction", Label: "Direction", Choices: []choice{{"out", "To the remote broker"}, {"in", "From the remote broker"}, {"both", "Both ways"}}},
 		input{Name: "qos", Label: "Quality of service", Choices: []choice{{"1", "1: at least once"}, {"0", "0: at most once"}, {"2", "2: exactly once"}}},
@@ -87,6 +88,7 @@ func (s *server) changeBridge(r *http.Request, actor iam.Actor, org auth.OrgID) 
 	pem := func(name string) string { return string(textfile.PEM([]byte(posted(r, name)))) }
 	b := applications.Bridge{Org: org, Name: posted(r, "name"), Password: secret.New(r.PostFormValue("password")), PrivateKey: secret.New(pem("key"))}
 	b.Address, b.Client, b.Username = posted(r, "address"), posted(r, "client"), posted(r, "username")
+	b.MQTTVersion = posted(r, "mqtt_version")
 	b.Authority, b.Certificate = pem("authority"), pem("certificate")
 	for line := range strings.Lines(posted(r, "topics")) {
 		if filter := strings.TrimSpace(line); filter != "" {

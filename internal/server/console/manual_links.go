@@ -66,6 +66,7 @@ var manualSections = map[string]string{
 	"/certificates":             "guides/device-certificates.md",
 	"/certificates/authorities": "guides/device-certificates.md#your-own-ca",
 	"/issuers":                  "guides/jwt.md",
+	"/login-service":            "guides/login-service.md",
 	"/settings/policies":        "guides/access.md#network-rules-and-connection-policies",
 	"/settings/networks":        "guides/access.md#network-rules-and-connection-policies",
 	"/refusals":                 "guides/troubleshooting.md",

@@ -57,9 +57,9 @@ func (f frame) Offers(path string) bool {
 
 // lacks lists the pages that a profile has no use for.
 var lacks = map[string][]string{
-	records.ProfileIoT2:  {"/users", "/users/rules"},
+	records.ProfileIoT2:  {"/users", "/users/rules", "/login-service"},
 	records.ProfilePlain: {"/edge", "/edge/fleets", "/tunnels"},
-	records.ProfileHome:  {"/edge", "/edge/fleets", "/tunnels", "/users/rules"},
+	records.ProfileHome:  {"/edge", "/edge/fleets", "/tunnels", "/users/rules", "/login-service"},
 }
 
 // navigation groups an organisation's pages by subject. The sidebar shows the subjects;
@@ -113,6 +113,7 @@ var navigation = []struct {
 		{"Certificates", "/certificates", rbac.CredentialRead, wholeOrg},
 		{"Authorities", "/certificates/authorities", rbac.IssuerRead, anyGroup},
 		{"JWT issuers", "/issuers", rbac.IssuerRead, anyGroup},
+		{"Login service", "/login-service", rbac.IssuerRead, wholeOrg},
 		{"Policies", "/settings/policies", rbac.NetworkRead, wholeOrg},
 		{"Networks", "/settings/networks", rbac.NetworkRead, anyGroup},
 		{"Compliance", "/compliance", rbac.NetworkRead, wholeOrg},
@@ -160,6 +161,7 @@ var optionalPages = map[string]string{
 	"/incidents":                "incident",
 	"/certificates/authorities": "an organisation's own CA",
 	"/issuers":                  "token issuer",
+	"/login-service":            "login service",
 	"/teams":                    "team",
 	"/providers":                "sign-in provider",
 	"/dashboards/exchanges":     "meter exchange",

@@ -28,6 +28,8 @@ func (s *server) routes() http.Handler {
 	mux.Handle("POST /bridges", s.person(s.submits(s.bridgesPage, s.changeBridge)))
 	mux.Handle("GET /issuers", s.person(shows(s.issuers)))
 	mux.Handle("POST /issuers", s.person(s.submitIssuer))
+	mux.Handle("GET /login-service", s.person(shows(s.loginService)))
+	mux.Handle("POST /login-service", s.person(s.submitLoginService))
 	mux.Handle("GET /providers", s.person(shows(s.providers)))
 	mux.Handle("POST /providers", s.person(s.submits(s.providers, s.changeProvider)))
 	mux.Handle("GET /organisations/new", s.person(shows(s.newOrg)))

@@ -285,6 +285,9 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if err := n.fetchLists(&c); err != nil {
 		return err
 	}
+	if err := n.connectLoginServices(&c); err != nil {
+		return err
+	}
 	if err := n.fetchKeys(&c); err != nil {
 		return err
 	}
@@ -462,6 +465,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("refusals", func() error { n.registry.Refusals.KeepRefusals(ctx); return nil })
 	part("credentials", func() error { n.registry.Credentials.KeepUses(ctx); return nil })
 	part("issuers' keys", func() error { n.registry.Credentials.KeepKeys(ctx); return nil })
+	part("login services", func() error { n.registry.Logins.Run(ctx); return nil })
 	part("revocation lists", func() error { n.registry.Authorities.KeepLists(ctx); return nil })
 	part("certificates' status", func() error { n.registry.Authorities.KeepStatuses(ctx); return nil })
 	part("locks", func() error { n.registry.Locks.EndLocks(ctx); return nil })

@@ -55,6 +55,7 @@ func (n *Node) usage(ctx context.Context, org auth.OrgID, typ string) (map[quota
 		quota.OrgThings:         n.twin.CountThings,
 		quota.OrgGatewayDevices: n.registry.Devices.MostAttached,
 		quota.OrgGroups:         n.registry.Devices.GroupsUsed,
+		quota.OrgRoutes:         n.services.Routes.Count,
 	} {
 		used[limit], err = count(ctx, org)
 		if err != nil {

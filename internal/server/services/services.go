@@ -268,6 +268,8 @@ func newConfiguration(c Config, routes *route.Service) *orgconfig.Service {
 			"contacts": c.Alerts.StoredSecrets,
 			"routes":   routes.StoredSecrets,
 			"webhooks": c.Alerts.StoredSecrets,
+
+			"login_services": c.Registry.Logins.StoredSecrets,
 		},
 	}
 }

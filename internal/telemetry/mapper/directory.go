@@ -186,7 +186,7 @@ func (dir *directory) isAmbiguous(ctx context.Context, typ, id string) (bool, er
 	return false, err
 }
 
-// confinesAnother reports whether a new device would confine an MQTT user other than the publisher.
+// confinesAnother reports whether a new device would confine an MQTT user, or a client of a login service, other than the publisher.
 // Otherwise any client could lock a user out by publishing under its name.
 func (dir *directory) confinesAnother(ctx context.Context, m *mapping.Mapping, id string, from auth.Principal) (exists bool, err error) {
 	if !m.Confine || from.Kind == auth.User && from.ID == id {
@@ -194,6 +194,10 @@ func (dir *directory) confinesAnother(ctx context.Context, m *mapping.Mapping, i
 	}
 	err = dir.view(ctx, func(tx *store.Tx) error {
 		exists, err = records.UserExists(ctx, tx, dir.org, id)
+		if err != nil || exists || from.UserName() == id {
+			return err
+		}
+		exists, err = records.IsLoginClient(ctx, tx, dir.org, id)
 		return err
 	})
 	return exists, err

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/iam/loginservice/logintest"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -59,6 +60,7 @@ func Open(t testing.TB, dir string, config registry.Config) *Fixture {
 	if config.Log == nil {
 		config.Log = slog.New(slog.DiscardHandler)
 	}
+	config.LoginServices = logintest.Config()
 	return &Fixture{Dir: dir, DB: db, Ring: ring, CA: authority, Audit: auditLog, Registry: registry.New(config), Log: config.Log}
 }
 

@@ -1,0 +1,90 @@
+package loginservice_test
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"strconv"
+	"sync"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/iam/loginservice"
+	"github.com/keepmq/keepmq/internal/iam/loginservice/logintest"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt/jwttest"
+)
+
+func TestAdoption(t *testing.T) {
+	f := newFleet(t)
+	f.logsIn("late")
+	f.logsIn("any")
+	f.change(loginservice.Change{Adopt: new(true)})
+	f.service.Answer(withACL)
+	var twins sync.WaitGroup
+	for range 8 {
+		twins.Go(func() {
+			if err := f.verify(as("any")); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	twins.Wait()
+	f.called(3)
+	if s := f.status(); s.Adopted != 1 || s.Dependent != 1 {
+		t.Errorf("%d are adopted, and %d dependent", s.Adopted, s.Dependent)
+	}
+	f.mentions(iamtest.Second(f.lock("external:fleet:any")), "lock user:any")
+	f.mentions(f.Records(t), "login-service.adoption user.adopt")
+	f.keepsSecret("any-secret")
+
+	f.NewType(t, plant, "pump", records.ClassDevice)
+	behind := records.Device{Type: "pump", ID: "behind", Maker: records.External(plant, "fleet", "any")}
+	f.must(f.Devices.RegisterSighted(t.Context(), plant, []records.Device{behind}))
+	f.must(f.Logins.Delete(t.Context(), f.Admin, plant, "fleet"))
+	f.publishes(f.SignsIn(t, as("any"), "user:plant1:any"), "site/any/x own/any !site/any/keys !other")
+	f.SignsIn(t, iamtest.NameLogin("any", "wrong"), "")
+	f.SignsIn(t, as("late"), "")
+	behind, err := f.Devices.Device(t.Context(), f.Admin, plant, "pump", "behind")
+	f.must(err)
+	f.mentions(behind.Maker, "user:plant1:any")
+}
+
+func TestAdoptionNeverWidens(t *testing.T) {
+	f := newFleet(t)
+	f.change(loginservice.Change{Adopt: new(true)})
+	f.setRules("")
+	f.publishes(f.SignsIn(t, as("bare"), "user:plant1:bare"), "!anything")
+	for i, c := range []struct{ answer, password, note string }{
+		{`{"result": "allow", "expire_at": 8000000000}`, "p", "expire_at"},
+		{`{"result": "allow", "acl": [{"permission": "allow", "action": "all", "topic": "a", "qos": 0}]}`, "p", "depend on qos"},
+		{withACL, "p", "${clientid}"},
+		{logintest.Allow, "", "empty"}, // the service is asked about it all the same (emqx 8656)
+		{logintest.Allow, jwttest.New(t).Token("x", nil), "JWT"},
+	} {
+		f.service.Handle(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.answer) })
+		user := strconv.Itoa(i)
+		f.SignsIn(t, iamtest.NameLogin(user, c.password), "external:plant1:fleet:"+user)
+		dependent, _, err := f.Logins.Clients(t.Context(), f.Admin, plant, "fleet", iam.Page{})
+		f.must(err)
+		f.mentions(dependent[i].Note, c.note)
+	}
+	f.SignsIn(t, iamtest.NameLogin("weak", "ö \x01"), "user:plant1:weak")
+}
+
+func TestAdoptionOnAFailingDisk(t *testing.T) {
+	f := newFleet(t)
+	f.change(loginservice.Change{Adopt: new(true)})
+	f.DB.FailCommits(errors.New("the disk is full"))
+	f.logsIn("a")
+	ctx, warnings := warning.Collect(t.Context())
+	f.must(iamtest.Second(f.Logins.List(ctx, f.Admin, plant)))
+	f.mentions(warnings.Texts(), "could not be stored")
+	f.DB.FailCommits(nil)
+	if s := f.status(); s.Adopted != 0 || s.Noted != 1 {
+		t.Errorf("%d are adopted, and %d have a note", s.Adopted, s.Noted)
+	}
+	f.SignsIn(t, as("a"), "user:plant1:a")
+}

@@ -1,0 +1,68 @@
+package loginservice_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/iam/loginservice"
+	"github.com/keepmq/keepmq/internal/iam/loginservice/httpauth"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt/jwttest"
+)
+
+func TestSecretsStayWithTheirAddress(t *testing.T) {
+	f := newFleet(t)
+	f.change(loginservice.Change{
+		URL:     new(f.service.URL + "/hush-url"),
+		Headers: new("X-Key: hush-header"),
+		Body:    new(`{"username": "${username}", "password": "${password}", "key": "hush-body"}`),
+	})
+	f.service.Handle(func(w http.ResponseWriter, r *http.Request) {
+		f.mentions(r.Header, "X-Key:[hush-header]")
+		f.service.Check(w, r)
+	})
+	g := f.logsIn("a")
+	f.keepsSecret("hush-")
+	moved := loginservice.Change{URL: new(f.service.URL + "/other")}
+	f.mentions(f.Logins.Update(t.Context(), f.Admin, plant, "fleet", moved), "headers must be given again")
+	f.change(loginservice.Change{Adopt: new(false)}) // which changes nothing, and so disconnects nobody
+	f.publishes(g, "site/a/x")
+	moved.Headers, moved.Body = new(""), new("")
+	f.change(moved)
+	iamtest.WantCode(t, iamtest.Second(f.Verifier.Renew(t.Context(), g.Ref())), errs.Unauthenticated)
+}
+
+func TestWhereAServiceMayBe(t *testing.T) {
+	f, ctx := newFleet(t), t.Context()
+	settings := settingsOf(f.service)
+	f.mentions(f.Logins.Create(ctx, f.Admin, plant, "second", settings), "may have one")
+	f.mentions(f.Logins.Create(ctx, f.Admin, f.NewOrg(t, records.ProfileHome), "fleet", settings), "profile plain")
+
+	idp := jwttest.New(t)
+	keys, err := jwt.ParseKeys(idp.KeySet())
+	f.must(err)
+	issuer := credentials.Issuer{Org: plant, Name: "fleet", Issuer: idp.URL, Audience: "other", Algorithms: []string{"ES256"}, Keys: keys}
+	f.mentions(iamtest.Second(f.Credentials.CreateIssuer(ctx, f.Admin, issuer)), "that of the login service")
+	issuer.Name = "idp"
+	f.must(iamtest.Second(f.Credentials.CreateIssuer(ctx, f.Admin, issuer)))
+	f.mentions(f.Logins.Create(ctx, f.Admin, plant, "idp", settings), "that of a token issuer")
+	f.SignsIn(t, iamtest.NameLogin("a", idp.Token("a", nil)), "")
+	f.called(0) // the issuer's refusal is final
+}
+
+func TestPermissions(t *testing.T) {
+	f, ctx := newFleet(t), t.Context()
+	f.NewPerson(t, "almost")
+	f.NewPerson(t, "stranger")
+	stranger := f.Join(t, "plant2", "stranger", rbac.Owner)
+	iamtest.WantCode(t, iamtest.Second(f.Logins.Get(ctx, stranger, plant, "fleet")), errs.NotFound)
+	iamtest.WantCode(t, f.Logins.Delete(ctx, stranger, "plant2", "fleet"), errs.NotFound)
+	a := f.Almost(t, rbac.UserWrite)
+	iamtest.WantCode(t, f.Logins.Update(ctx, a, plant, "fleet", loginservice.Change{Adopt: new(true)}), errs.Denied)
+	iamtest.WantCode(t, iamtest.Second(f.Logins.Try(ctx, a, plant, "fleet", httpauth.Login{Username: "a"})), errs.Denied)
+}

@@ -1,0 +1,51 @@
+package loginservice
+
+import (
+	"context"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/loginservice/httpauth"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// A Ref remembers a service's verdict as "login:UID:VERSION". If that had rules, ",topics:" and those follow.
+const loginProof = "login:"
+
+// Proof returns the Credential of a Ref for a client that e has allowed.
+func (e *Endpoint) Proof(v httpauth.Verdict) string {
+	if len(v.ACL) == 0 {
+		return loginProof + e.revision()
+	}
+	return loginProof + e.revision() + "," + auth.TopicsProof + v.ACL.Encode()
+}
+
+// checkRevision checks that an organisation's service still has a revision.
+func (r *Service) checkRevision(ctx context.Context, org auth.OrgID, revision string) error {
+	e, err := r.endpointOf(ctx, org)
+	if err != nil {
+		return err
+	}
+	if e == nil || e.revision() != revision {
+		return errs.Wrap(errs.Unauthenticated, refusals.ErrCredentialChanged, "its login service was changed, disabled or deleted")
+	}
+	return nil
+}
+
+// RulesOf returns the rules that a service gave the client of ref, if its verdict still holds.
+// A Ref without a verdict, as in an explanation, has none.
+func RulesOf(ctx context.Context, r *Service, ref auth.Ref) ([]auth.Rule, error) {
+	proof, ok := strings.CutPrefix(ref.Credential, loginProof)
+	if !ok {
+		return nil, nil
+	}
+	revision, encoded, hasRules := strings.Cut(proof, ","+auth.TopicsProof)
+	if err := r.checkRevision(ctx, ref.Principal.Org, revision); err != nil {
+		return nil, err
+	}
+	if !hasRules {
+		return nil, nil
+	}
+	return httpauth.DecodeRules(encoded)
+}

@@ -1,0 +1,68 @@
+package records
+
+import (
+	"context"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/profile"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// LoginServiceName returns the name of an organisation's login service, or "".
+func LoginServiceName(ctx context.Context, tx *store.Tx, org auth.OrgID) (string, error) {
+	name, err := store.Value[string](ctx, tx, `SELECT COALESCE((SELECT name FROM login_service WHERE org = $1), '')`, org)
+	return name, errs.While("look for login service", err)
+}
+
+// WithLoginClient returns an MQTT user and, if its organisation has a login service, that service's client of the same name.
+func WithLoginClient(ctx context.Context, tx *store.Tx, user auth.Principal) ([]auth.Principal, error) {
+	service, err := LoginServiceName(ctx, tx, user.Org)
+	if service == "" {
+		return []auth.Principal{user}, err
+	}
+	return []auth.Principal{user, External(user.Org, service, user.ID)}, nil
+}
+
+// IsLoginClient reports whether a user name has logged in through the organisation's login service.
+func IsLoginClient(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (bool, error) {
+	return exists(ctx, tx, `SELECT 1 FROM login_client WHERE org = $1 AND name = $2`, org, name)
+}
+
+// OpenToLoginService reports whether a login service may decide about a name: the organisation is enabled,
+// and the name is neither an MQTT user's nor that of a device with a credential.
+//
+// A device that a mapping has registered has none until it is given a token or a certificate. Otherwise a
+// client's first message would end its logins. Earlier releases did not mark such devices, but only they have a user as maker.
+func OpenToLoginService(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (bool, error) {
+	const withCredential = ` AND (d.token_version > 1 OR NOT (d.sighted OR d.maker_kind = $5)
+		OR EXISTS (SELECT 1 FROM device_certificate WHERE org = $1 AND type = d.type AND device = d.id)
+		OR EXISTS (SELECT 1 FROM registered_certificate WHERE org = $1 AND type = d.type AND device = d.id)
+		OR EXISTS (SELECT 1 FROM client_certificate WHERE org = $1 AND type = d.type AND device = d.id))`
+	const q = `SELECT 1 FROM org o WHERE o.id = $1 AND NOT o.disabled
+		AND NOT EXISTS (SELECT 1 FROM mqtt_user WHERE org = $1 AND name = $2)
+		AND NOT EXISTS (SELECT 1 FROM device d WHERE d.org = $1 AND d.id = $2` + withCredential + `)
+		AND NOT EXISTS (SELECT 1 FROM device d WHERE d.org = $1 AND d.type = $3 AND d.id = $4` + withCredential + `)`
+	typ, id, _ := strings.Cut(name, ":")
+	open, err := exists(ctx, tx, q, org, name, typ, id, int64(auth.User))
+	return open, errs.While("look for the name", err)
+}
+
+// HandOverDevices makes adopted users the makers of the devices that they registered as clients of a
+// login service, so that they still receive those devices' commands when the service is gone.
+func HandOverDevices(ctx context.Context, tx *store.Tx, org auth.OrgID, service string) error {
+	const user = `substr(device.maker, length(CAST($2 AS TEXT)) + 1)`
+	const q = `UPDATE device SET maker_kind = $4, maker = ` + user + ` WHERE org = $1 AND maker_kind = $3
+		AND maker = CAST($2 AS TEXT) || ` + user + ` AND EXISTS (SELECT 1 FROM mqtt_user u WHERE u.org = $1 AND u.name = ` + user + `)`
+	return errs.While("hand over devices", store.Exec(ctx, tx, q, org, service+":", int64(auth.External), int64(auth.User)))
+}
+
+// NameAsClientID returns the client ids of somebody who was not assigned any: the name, unless a user has it as client id.
+func NameAsClientID(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) ([]string, error) {
+	taken, err := exists(ctx, tx, `SELECT 1 FROM mqtt_client WHERE org = $1 AND client = $2`, org, name)
+	if err != nil || taken || !profile.Harmless(name) || len(name) > MaxClientID {
+		return nil, errs.While("look for client id", err)
+	}
+	return []string{name}, nil
+}
