@@ -2849,12 +2849,12 @@ type LoginService struct {
 // LoginServiceChange is as the API has it.
 type LoginServiceChange struct {
 	Adopt    *bool   `json:"adopt,omitzero"`    // Turn each client that the service accepts into an MQTT user.
-	Body     *string `json:"body,omitzero"`     // A JSON object with placeholders such as ${username}. It is never shown.
-	CA       *string `json:"ca,omitzero"`       // CA certificates (PEM) for verifying the service; default: the system's.
+	Body     *string `json:"body,omitzero"`     // A JSON object with placeholders; never shown.
+	CA       *string `json:"ca,omitzero"`       // The service's CA in PEM; default: the system's.
 	Disabled *bool   `json:"disabled,omitzero"` // Refuse its clients, and keep their sessions.
 	Form     *bool   `json:"form,omitzero"`     // Send the body as a form, and not as JSON.
 	Format   *string `json:"format,omitzero"`   // How the service answers.
-	Headers  *string `json:"headers,omitzero"`  // One Name: value on each line. They are never shown.
+	Headers  *string `json:"headers,omitzero"`  // Lines of Name: value; never shown.
 	Method   *string `json:"method,omitzero"`   // Default: POST.
 	URL      *string `json:"url,omitzero"`      // With another URL or CA, give headers and body again.
 }
@@ -3348,16 +3348,16 @@ type NewLock struct {
 
 // NewLoginService is as the API has it.
 type NewLoginService struct {
-	Adopt    bool   `json:"adopt,omitzero"`    // Turn each client that the service accepts into an MQTT user.
-	Body     string `json:"body,omitzero"`     // A JSON object with placeholders such as ${username}. It is never shown.
-	CA       string `json:"ca,omitzero"`       // CA certificates (PEM) for verifying the service; default: the system's.
-	Disabled bool   `json:"disabled,omitzero"` // Refuse its clients, and keep their sessions.
-	Form     bool   `json:"form,omitzero"`     // Send the body as a form, and not as JSON.
-	Format   string `json:"format"`            // How the service answers.
-	Headers  string `json:"headers,omitzero"`  // One Name: value on each line. They are never shown.
-	Method   string `json:"method,omitzero"`   // Default: POST.
-	Name     string `json:"name"`
-	URL      string `json:"url"` // An https URL. Its path and query are never shown.
+	Adopt    *bool   `json:"adopt,omitzero"`    // Turn each client that the service accepts into an MQTT user.
+	Body     *string `json:"body,omitzero"`     // A JSON object with placeholders; never shown.
+	CA       *string `json:"ca,omitzero"`       // The service's CA in PEM; default: the system's.
+	Disabled *bool   `json:"disabled,omitzero"` // Refuse its clients, and keep their sessions.
+	Form     *bool   `json:"form,omitzero"`     // Send the body as a form, and not as JSON.
+	Format   string  `json:"format"`            // How the service answers.
+	Headers  *string `json:"headers,omitzero"`  // Lines of Name: value; never shown.
+	Method   string  `json:"method,omitzero"`   // Default: POST.
+	Name     string  `json:"name"`
+	URL      string  `json:"url"` // An https URL. Its path and query are never shown.
 }
 
 // NewMailServer is as the API has it.

@@ -57,14 +57,18 @@ func (s *Service) recognise(ctx context.Context, m *engine.Message) (match mappi
 		return match, false, err
 	}
 	match, isReply = matchReply(table, m.Topic)
-	if !isReply || kind != auth.User {
+	if !isReply || kind == auth.Device || kind == auth.Gateway {
 		return match, isReply, nil
 	}
 	// A template must not exempt the users of a home from that home's checks.
 	ctx = iam.ForOrg(ctx, m.Org)
 	err = s.cfg.DB.View(ctx, func(tx *store.Tx) error {
 		org, err := records.ReadOrg(ctx, tx, m.Org)
-		isReply = org.Profile == records.ProfilePlain
+		if err != nil {
+			return err
+		}
+		isUser, err := records.ActsAsUser(ctx, tx, m.From)
+		isReply = isUser && org.Profile == records.ProfilePlain
 		return err
 	})
 	return match, isReply, err

@@ -166,6 +166,10 @@ func (tx *session) ownDevices(ctx context.Context, table *mapping.Table, who aut
 		query, args := records.GroupDevices(who.Org, records.GatewayGroups+string(who.Org)+":"+who.ID)
 		return records.ReadNames(ctx, tx.Tx, query, args...)
 	}
+	isUser, err := records.ActsAsUser(ctx, tx.Tx, who)
+	if err != nil || !isUser {
+		return nil, err
+	}
 	for _, typ := range table.Mapped() {
 		if m := table.Of(typ); m.State != "" || m.AWSShadow {
 			own = append(own, records.DeviceName{Type: typ, ID: who.UserName()})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -16,12 +15,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
 	"github.com/keepmq/keepmq/internal/storage/store"
-)
-
-// Each adoption is a commit, so a fleet that moves in must leave the store to others too.
-const (
-	maxAdopting  = 2
-	adoptionWait = 1500 * time.Millisecond
 )
 
 // Admit completes a login that e has allowed, and that locks and network rules have let pass.
@@ -76,54 +69,22 @@ func checkAdoptable(ctx context.Context, from store.Viewer, org auth.OrgID, l ht
 	return nil
 }
 
-// adopt creates the MQTT user for a login. The user, the count and the audit record commit together.
+// adopt creates the MQTT user for a login.
 func (r *Service) adopt(ctx context.Context, e *Endpoint, l httpauth.Login, v httpauth.Verdict) error {
 	if err := checkAdoptable(ctx, r.core, e.org, l, v); err != nil {
 		return err
 	}
-	external := e.Principal(l.Username)
-	queued, err := r.cfg.Queued(ctx, external, l.ClientID)
+	queued, err := r.cfg.Queued(ctx, e.Principal(l.Username), l.ClientID)
 	if err != nil {
 		return fmt.Errorf("look at its session: %w", err)
 	}
 	if queued { // a user cannot take over the session of another principal
 		return obstacle("messages were waiting in its session; its next login tries again")
 	}
-	g := r.gateOf(e.org)
-	if !acquire(ctx, g.adopting, adoptionWait) {
-		return obstacle("too many clients were being adopted; its next login tries again")
-	}
-	defer func() { <-g.adopting }()
 	user := records.User{Org: e.org, Name: l.Username, Rules: v.ACL.Rules()}
 	fresh, err := users.KeepPassword(r.users, user.Principal(), l.Password)
 	if err != nil {
 		return err
 	}
-	actor := iam.Actor{Principal: external, Address: iam.AddressText(l.Peer.Addr())}
-	return r.core.Change(ctx, actor, func(tx *store.Tx) (iam.Effect, error) {
-		if err := e.recordAdoption(ctx, tx, l.Username, r.core.Now()); err != nil {
-			return iam.Effect{}, err
-		}
-		did := iam.Effect{Org: e.org, Action: "user.adopt", Target: user.Name, Affected: []auth.Principal{user.Principal(), external},
-			Detail: map[string]any{"login_service": e.name, "rules": records.DescribeRules(user.Rules)}}
-		return did, users.InsertAdopted(ctx, r.users, tx, user, fresh)
-	})
-}
-
-// recordAdoption counts an adoption, unless a change has overtaken the verdict.
-func (e *Endpoint) recordAdoption(ctx context.Context, tx *store.Tx, user string, now time.Time) error {
-	open, err := records.OpenToLoginService(ctx, tx, e.org, user)
-	if err != nil {
-		return err
-	}
-	if !open {
-		return errKnown
-	}
-	const q = `UPDATE login_service SET adopted = adopted + 1 WHERE org = $1 AND uid = $2 AND version = $3
-		AND NOT EXISTS (SELECT 1 FROM lockout WHERE org = $1 AND target = $4 AND (expires_at = 0 OR expires_at > $5))`
-	res, err := tx.ExecContext(ctx, q, e.org, e.uid, e.version, "external:"+e.Principal(user).ID, now.UnixMicro())
-	if err := store.Found(res, err, obstacle("it was locked, or the service was changed, during its login")); err != nil {
-		return err
-	}
-	return store.Exec(ctx, tx, deleteClient, e.org, user)
+	return r.commitAdoption(ctx, &adoption{service: e, user: user, password: fresh, done: make(chan struct{})})
 }

@@ -88,3 +88,12 @@ func TestAdoptionOnAFailingDisk(t *testing.T) {
 	}
 	f.SignsIn(t, as("a"), "user:plant1:a")
 }
+
+func TestDeletedUserIsNotAdoptedFromMemory(t *testing.T) {
+	f := newFleet(t)
+	f.change(loginservice.Change{Adopt: new(true)})
+	f.SignsIn(t, as("a"), "user:plant1:a")
+	f.service.Answer(`{"result": "deny"}`)
+	f.must(f.Users.DeleteUser(t.Context(), f.Admin, plant, "a"))
+	f.SignsIn(t, as("a"), "")
+}

@@ -70,7 +70,7 @@ func (r *Service) askCached(ctx context.Context, e *Endpoint, l httpauth.Login, 
 	case <-answer.done:
 		return answer.verdict, answer.err
 	case <-ctx.Done():
-		return httpauth.Verdict{}, errors.New("the client's connection ended first")
+		return httpauth.Verdict{}, errAbandoned
 	}
 }
 
@@ -99,7 +99,10 @@ func (r *Service) askLimited(ctx context.Context, e *Endpoint, l httpauth.Login,
 	return v, err
 }
 
-var errChanged = errors.New("it was changed while the login waited")
+var (
+	errChanged   = errors.New("it was changed while the login waited")
+	errAbandoned = errors.New("the client's connection ended first")
+)
 
 // noteOutcome keeps the state of a service for its owner, and reports the failures that are the service's.
 func (r *Service) noteOutcome(ctx context.Context, e *Endpoint, err error) {

@@ -160,6 +160,8 @@ func explain(err error) error {
 	switch {
 	case errs.CodeOf(errors.Unwrap(err)) == errs.Denied:
 		return errors.New("its address is not on the public internet; the server's operator can allow it with routes.allow")
+	case errors.Is(err, context.Canceled):
+		return errAbandoned
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("it did not answer within %v", callTimeout)
 	case errors.As(err, new(x509.UnknownAuthorityError)):

@@ -30,18 +30,20 @@ var (
 // A gate protects one organisation's service from too many calls.
 type gate struct {
 	calls    chan struct{} // a semaphore
-	adopting chan struct{} // a semaphore
 	waiting  atomic.Int64  // logins that wait for calls
 	answers  answerCache
 	failures ratelimit.Limiter[source]
 	problem  atomic.Pointer[problem] // nil: the latest call gave a verdict
+
+	adopting  chan struct{}  // a semaphore, held while adoptions are committed
+	adoptions chan *adoption // unbuffered; its holder takes those that wait
 }
 
 // A problem is why a version of a service gave no verdict.
 type problem struct{ revision, text string }
 
 func newGate() *gate {
-	return &gate{calls: make(chan struct{}, maxCalls), adopting: make(chan struct{}, maxAdopting)}
+	return &gate{calls: make(chan struct{}, maxCalls), adopting: make(chan struct{}, 1), adoptions: make(chan *adoption)}
 }
 
 // enter waits for a turn to call the service. After nil, the caller must leave.

@@ -63,7 +63,8 @@ func (r *Service) forget(e iam.Effect) {
 	if e.Issuers || e.Everyone {
 		r.endpoints.Clear()
 	}
-	if !e.Locks {
+	// A remembered answer must not bring back an adopted user that was deleted.
+	if !e.Locks && e.Action != "user.delete" {
 		return
 	}
 	for org, g := range r.allGates() {

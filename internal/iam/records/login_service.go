@@ -25,6 +25,15 @@ func WithLoginClient(ctx context.Context, tx *store.Tx, user auth.Principal) ([]
 	return []auth.Principal{user, External(user.Org, service, user.ID)}, nil
 }
 
+// ActsAsUser reports whether a client is an MQTT user, or stands in for one as a client of a login service.
+func ActsAsUser(ctx context.Context, tx *store.Tx, p auth.Principal) (bool, error) {
+	if p.Kind != auth.External {
+		return p.Kind == auth.User, nil
+	}
+	service, err := LoginServiceName(ctx, tx, p.Org)
+	return p == External(p.Org, service, p.UserName()), err
+}
+
 // IsLoginClient reports whether a user name has logged in through the organisation's login service.
 func IsLoginClient(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (bool, error) {
 	return exists(ctx, tx, `SELECT 1 FROM login_client WHERE org = $1 AND name = $2`, org, name)

@@ -113,7 +113,7 @@ var rules = []About{
 		"The device cannot connect once its certificate expires. The Certificates page shows the reason."},
 	{"authority.list", Condition, "A CA's revocation list is unavailable", Medium, "/certificates/authorities",
 		"Make the revocation list or OCSP responder reachable. Without it, the CA's devices cannot connect."},
-	{"login-service.failing", Condition, "A login service gives no verdict", High, "/login-service",
+	{"login.unavailable", Condition, "A login service gives no verdict", High, "/login-service",
 		"The Login service page and the refusals say why. Its clients cannot log in meanwhile; those that are connected stay."},
 	{"issuer.keys", Condition, "An identity provider's keys cannot be refreshed", Medium, "/issuers",
 		"The Token issuers page says why. Until it is fixed, tokens with new keys are refused and withdrawn keys still work."},

@@ -64,7 +64,7 @@ var thresholds = map[FactKind]threshold{
 	KeysMissing:       {"issuer.keys", 2, time.Hour, byWho, "Its keys could not be refreshed %d times within %v. The last good ones stay in use."},
 	LimitReached:      {"limit.reached", 1, time.Hour, byWho, "Clients reached this limit (%d within %v) and were slowed down or refused, or messages for them were dropped."},
 
-	LoginServiceFailed: {"login-service.failing", 1, time.Hour, byWho,
+	LoginServiceFailed: {"login.unavailable", 1, time.Hour, byWho,
 		"It gave no verdict on a login (%d within %v), so the client was told that the server is unavailable."},
 	Superseded: {"certificate.superseded", 1, time.Hour, byWho,
 		"An old certificate was refused renewal (%d within %v), because newer ones are in use: two computers have keys of this device."},

@@ -156,7 +156,7 @@ func (s *Service) Watch(ctx context.Context, traffic func() iter.Seq2[auth.Princ
 		return s.Now().Sub(started) < recoveredAfter || d.stillFails(a, s.Now()), nil
 	}
 	recheck := func(ctx context.Context) error {
-		return errors.Join(s.Recheck(ctx, stillFails, "authority.list", "issuer.keys", "login-service.failing"),
+		return errors.Join(s.Recheck(ctx, stillFails, "authority.list", "issuer.keys", "login.unavailable"),
 			s.Recheck(ctx, s.stillDisabled, "webhook.gone"))
 	}
 	background.Run(ctx, s.Log,

@@ -34,12 +34,12 @@ func (in InLoginService) id() string { return in.Name }
 // LoginServiceOptions are the settings of a login service that have defaults.
 type LoginServiceOptions struct {
 	Method   *string `json:"method,omitempty" enum:"POST,GET,PUT" doc:"Default: POST."`
-	Form     *bool   `json:"form,omitempty" doc:"Send the body as a form, and not as JSON."`
-	Body     *string `json:"body,omitempty" maxLength:"4000" doc:"A JSON object with placeholders such as ${username}. It is never shown."`
-	Headers  *string `json:"headers,omitempty" maxLength:"4000" doc:"One Name: value on each line. They are never shown."`
-	CA       *string `json:"ca,omitempty" maxLength:"16000" doc:"CA certificates (PEM) for verifying the service; default: the system's."`
-	Adopt    *bool   `json:"adopt,omitempty" doc:"Turn each client that the service accepts into an MQTT user."`
-	Disabled *bool   `json:"disabled,omitempty" doc:"Refuse its clients, and keep their sessions."`
+	Form     *bool   `json:"form,omitempty" nullable:"true" doc:"Send the body as a form, and not as JSON."`
+	Body     *string `json:"body,omitempty" nullable:"true" maxLength:"4000" doc:"A JSON object with placeholders; never shown."`
+	Headers  *string `json:"headers,omitempty" nullable:"true" maxLength:"4000" doc:"Lines of Name: value; never shown."`
+	CA       *string `json:"ca,omitempty" nullable:"true" maxLength:"16000" doc:"The service's CA in PEM; default: the system's."`
+	Adopt    *bool   `json:"adopt,omitempty" nullable:"true" doc:"Turn each client that the service accepts into an MQTT user."`
+	Disabled *bool   `json:"disabled,omitempty" nullable:"true" doc:"Refuse its clients, and keep their sessions."`
 }
 
 func (o LoginServiceOptions) change(address, format *string) loginservice.Change {

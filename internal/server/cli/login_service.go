@@ -121,8 +121,8 @@ func loginServiceCreate(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		in := client.NewLoginService{Name: a[0], URL: x.url, Format: x.format, Method: valueOf(given.Method), Form: x.form, Body: x.body,
-			Headers: valueOf(given.Headers), CA: valueOf(given.CA), Adopt: x.adopt, Disabled: x.disabled}
+		in := client.NewLoginService{Name: a[0], URL: x.url, Format: x.format, Method: valueOf(given.Method),
+			Form: given.Form, Body: given.Body, Headers: given.Headers, CA: given.CA, Adopt: given.Adopt, Disabled: given.Disabled}
 		return answerOf(r.api().CreateLoginService(ctx, r.org, in)).print(e, e.printLoginService)
 	})
 }

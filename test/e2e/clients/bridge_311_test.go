@@ -14,7 +14,7 @@ func TestBridgeWithMQTT311(t *testing.T) {
 	o, b, keepmq := s.org(t, "plain"), newOther(t, "bridge", "bob"), s.command(t)
 	keepmq("limit", "set", "client.packet=2000", "--org", o.id)
 	alice := o.user(t, "alice")
-	here, there := s.sub(t, alice, "-q", "2", "-t", "down/#"), b.sub("bob", "-q", "2", "-t", "up/#")
+	here, there := s.sub(t, alice, "-q", "2", "-t", "down/#"), b.sub("bob", "-V", "mqttv311", "-q", "2", "-t", "up/#")
 	o.bridge(t, b, "old", map[string]any{"mqtt_version": "3.1.1", "client": "site-4"},
 		topics("out", "up/#", 2, "", ""), topics("in", "down/#", 2, "", ""))
 	o.becomes(t, "old", "connected")

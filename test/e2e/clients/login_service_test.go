@@ -143,7 +143,7 @@ func TestSlowLoginService(t *testing.T) {
 		contains(t, fmt.Sprint(<-refusals), "server Unavailable")
 	}
 	f.shows("explain refusals", "did not answer within 5s")
-	f.shows("alert list --json", "login-service.failing")
+	f.shows("alert list --json", "login.unavailable")
 	f.shows("login-service list", "failing")
 
 	elsewhere := logintest.New(t)
@@ -221,7 +221,8 @@ func TestLoginServiceInFilesAndBackups(t *testing.T) {
 	keepmq("apply", "-f", file, "--org", second.id, "--yes")
 	same(t, "login in the copy", f.connect(account{"p1", second.id + "/p1", "p1-secret"}), nil)
 	same(t, "edit", os.WriteFile(file, []byte(strings.Replace(dump, "format: emqx", "format: go-auth-json", 1)), 0o600), nil)
-	contains(t, keepmq("apply", "-f", file, "--org", second.id, "--yes"), "1 client would have to log in again")
+	keepmq("apply", "-f", file, "--org", second.id, "--yes")
+	contains(t, keepmq("login-service", "show", "fleet", "--org", second.id), "go-auth-json", "X-Key")
 	keepmq("org", "delete", second.id, "--yes")
 
 	export := filepath.Join(t.TempDir(), "plant.zip")

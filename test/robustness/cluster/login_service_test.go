@@ -42,8 +42,8 @@ func TestLoginService(t *testing.T) {
 	began := time.Now()
 	s.nodes[1].call("POST", path+"/locks", object{"kind": "principal", "target": "user:stolen", "reason": "stolen"}, nil)
 	for _, c := range stolen {
-		_, err := next[*mqtt.Disconnect](c)
-		must(t, err)
+		_, err := next[*mqtt.Publish](c)
+		must(t, matches("DISCONNECT 0x98: locked", err))
 	}
 	s.within(time.Second, began, "locked out everywhere")
 
