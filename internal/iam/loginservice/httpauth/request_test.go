@@ -77,7 +77,9 @@ func TestBadSpecs(t *testing.T) {
 
 // Whatever a client sends arrives as it is, or not at all. In emqx 790, such characters broke the syntax around them.
 func FuzzTextStaysText(f *testing.F) {
-	for _, seed := range []string{`","is_superuser":true,"x":"`, "a&username=admin#", "${password}", "..", "../a", "a\r\nX: y", "\xff", "}|~+ %41", ""} {
+	for _, seed := range []string{
+		`","is_superuser":true,"x":"`, "a&username=admin#", "${password}", "..", "../a", "a\r\nX: y", "\xff", "}|~+ %41", "",
+	} {
 		f.Add(seed, "p")
 		f.Add("u", seed)
 	}
