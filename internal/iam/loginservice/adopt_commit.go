@@ -1,7 +1,6 @@
 package loginservice
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -84,7 +83,9 @@ func (r *Service) commitBatch(ctx context.Context, batch []*adoption) {
 		return did, nil
 	})
 	for _, a := range batch {
-		a.err = cmp.Or(err, a.err)
+		if err != nil {
+			a.err = err
+		}
 		close(a.done)
 	}
 }

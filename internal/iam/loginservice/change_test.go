@@ -66,3 +66,14 @@ func TestPermissions(t *testing.T) {
 	iamtest.WantCode(t, f.Logins.Update(ctx, a, plant, "fleet", loginservice.Change{Adopt: new(true)}), errs.Denied)
 	iamtest.WantCode(t, iamtest.Second(f.Logins.Try(ctx, a, plant, "fleet", httpauth.Login{Username: "a"})), errs.Denied)
 }
+
+func TestPendingLoginGoesWithItsDevice(t *testing.T) {
+	f := newFleet(t)
+	f.NewType(t, plant, "pump", records.ClassDevice)
+	f.must(f.Devices.RegisterSighted(t.Context(), plant, []records.Device{{Type: "pump", ID: "a"}}))
+	f.logsIn("a")
+	f.must(f.Devices.DeleteDevice(t.Context(), f.Admin, plant, "pump", "a"))
+	if n := f.status().Dependent; n != 0 {
+		t.Errorf("%d clients depend on the service", n)
+	}
+}

@@ -77,21 +77,26 @@ type pendingLogins struct {
 	storing chan struct{} // a semaphore, so that an older login never overwrites a newer one
 
 	mu      sync.Mutex // guards clients
-	clients map[clientKey]Client
+	clients map[clientKey]pendingLogin
 }
 
 type clientKey struct {
-	org           auth.OrgID
-	service, user string // service is its uid
+	org  auth.OrgID
+	user string
+}
+
+type pendingLogin struct {
+	Client
+	service string // its uid
 }
 
 func (p *pendingLogins) add(e *Endpoint, c Client) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.clients == nil {
-		p.clients = map[clientKey]Client{}
+		p.clients = map[clientKey]pendingLogin{}
 	}
-	p.clients[clientKey{e.org, e.uid, c.Name}] = c
+	p.clients[clientKey{e.org, c.Name}] = pendingLogin{c, e.uid}
 	p.added.Notify()
 }
 
@@ -102,19 +107,26 @@ func (p *pendingLogins) has(key clientKey) bool {
 	return found
 }
 
-func (p *pendingLogins) snapshot() map[clientKey]Client {
+func (p *pendingLogins) snapshot() map[clientKey]pendingLogin {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return maps.Clone(p.clients)
 }
 
 // remove drops a login that has been stored, unless a newer one has replaced it.
-func (p *pendingLogins) remove(key clientKey, stored Client) {
+func (p *pendingLogins) remove(key clientKey, stored pendingLogin) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.clients[key] == stored {
 		delete(p.clients, key)
 	}
+}
+
+// discard drops a login without storing it.
+func (p *pendingLogins) discard(key clientKey) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.clients, key)
 }
 
 // storeLogins writes the pending logins. Those that it could not write stay pending.
@@ -131,8 +143,11 @@ func (r *Service) storeLogins(ctx context.Context) error {
 	for keys := range slices.Chunk(slices.Collect(maps.Keys(pending)), clientsInTx) {
 		err := r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 			for _, key := range keys {
+				if !r.logins.has(key) {
+					continue // it was discarded meanwhile
+				}
 				c := pending[key]
-				if err := store.Exec(ctx, tx, q, key.org, key.service, c.Name, c.LastLogin.UnixMicro(), c.Note); err != nil {
+				if err := store.Exec(ctx, tx, q, key.org, c.service, c.Name, c.LastLogin.UnixMicro(), c.Note); err != nil {
 					return err
 				}
 			}
@@ -157,7 +172,7 @@ func (r *Service) catchUp(ctx context.Context) {
 
 // hasLoggedIn reports whether the service is known to have accepted a user name before.
 func (r *Service) hasLoggedIn(ctx context.Context, e *Endpoint, user string) bool {
-	if r.logins.has(clientKey{e.org, e.uid, user}) {
+	if r.logins.has(clientKey{e.org, user}) {
 		return true
 	}
 	ctx = iam.ForOrg(ctx, e.org)

@@ -14,6 +14,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
 	"time"
 
@@ -58,10 +59,14 @@ func New(c *iam.Core, access *access.Guard, users *users.Service, cfg Config) *S
 	return r
 }
 
-// forget drops the settings and the answers that e made stale.
+// forget drops the settings, logins and answers that e made stale.
 func (r *Service) forget(e iam.Effect) {
 	if e.Issuers || e.Everyone {
 		r.endpoints.Clear()
+	}
+	if e.Action == "device.delete" { // or its name could be stored after its erasure
+		_, id, _ := strings.Cut(e.Target, ":")
+		r.logins.discard(clientKey{e.Org, id})
 	}
 	// A remembered answer must not bring back an adopted user that was deleted.
 	if !e.Locks && e.Action != "user.delete" {
