@@ -1,0 +1,90 @@
+package loginservice
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/loginservice/httpauth"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/users"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Admit completes a login that e has allowed, and that locks and network rules have let pass.
+// It reports whether the name is now an MQTT user's, whose password must then be checked as usual.
+// Otherwise it notes that the client depends on the service. A failed adoption does not fail the login.
+func Admit(ctx context.Context, r *Service, e *Endpoint, l httpauth.Login, v httpauth.Verdict) (isUser bool) {
+	notes := v.Notes
+	if e.settings.Adopt {
+		err := r.adopt(iam.ForOrg(ctx, e.org), e, l, v)
+		if err == nil || errors.Is(err, errKnown) {
+			return true
+		}
+		if errs.CodeOf(err) != errs.Conflict {
+			r.core.Log.WarnContext(ctx, "cannot adopt a client", "client", e.Principal(l.Username).String(), "err", err)
+			err = obstacle("it could not be stored; its next login tries again")
+		}
+		notes = append([]string{errs.Message(err)}, notes...)
+	}
+	note := safetext.Ellipsis(strings.Join(notes, "; "), maxNote)
+	r.logins.add(e, Client{Name: l.Username, LastLogin: r.core.Now(), Note: note})
+	return false
+}
+
+var errKnown = errors.New("the name was taken meanwhile")
+
+// obstacle returns the reason why a client is not adopted, for the owner.
+func obstacle(why string) error { return errs.E(errs.Conflict, "not adopted: %s", why) }
+
+// checkAdoptable refuses a login of which a user would not be a faithful copy.
+func checkAdoptable(ctx context.Context, from store.Viewer, org auth.OrgID, l httpauth.Login, v httpauth.Verdict) error {
+	switch {
+	case !v.Expires.IsZero():
+		return obstacle("the answer has expire_at, and an adopted password would never expire")
+	case l.Password.Reveal() == "" || jwt.Peek(l.Password.Reveal()) != nil:
+		return obstacle("its password is empty or a JWT")
+	case len(v.Notes) > 0:
+		return obstacle("its acl cannot be kept as it is")
+	case len(v.ACL.Rules()) > records.MaxRules:
+		return obstacle(fmt.Sprintf("its acl makes more than the %d rules that a user may have", records.MaxRules))
+	case !v.ACL.UsesClientID():
+		return nil
+	}
+	// Assigning the client id to the user would also give it that id's topics in the organisation's rules.
+	const q = `SELECT any_client OR $3 AND NOT EXISTS (SELECT 1 FROM mqtt_client WHERE org = $1 AND client = $2) FROM org WHERE id = $1`
+	usable, err := store.Value[bool](ctx, from, q, org, l.Username, l.ClientID == l.Username && len(l.ClientID) <= records.MaxClientID)
+	if err != nil {
+		return errs.While("read the rule for client ids", err)
+	}
+	if !usable {
+		return obstacle("its acl uses ${clientid}, which must be its own user name unless the organisation accepts any client id")
+	}
+	return nil
+}
+
+// adopt creates the MQTT user for a login.
+func (r *Service) adopt(ctx context.Context, e *Endpoint, l httpauth.Login, v httpauth.Verdict) error {
+	if err := checkAdoptable(ctx, r.core, e.org, l, v); err != nil {
+		return err
+	}
+	queued, err := r.cfg.Queued(ctx, e.Principal(l.Username), l.ClientID)
+	if err != nil {
+		return fmt.Errorf("look at its session: %w", err)
+	}
+	if queued { // a user cannot take over the session of another principal
+		return obstacle("messages were waiting in its session; its next login tries again")
+	}
+	user := records.User{Org: e.org, Name: l.Username, Rules: v.ACL.Rules()}
+	fresh, err := users.KeepPassword(r.users, user.Principal(), l.Password)
+	if err != nil {
+		return err
+	}
+	return r.commitAdoption(ctx, &adoption{service: e, user: user, password: fresh, done: make(chan struct{})})
+}
