@@ -14,8 +14,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/containment"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -61,12 +63,18 @@ func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name
 	if old.isPersonal() && old.ownerName() != accountName(a.Principal) {
 		return Automation{}, errs.E(errs.Denied, "only its owner can change a personal automation; pause or delete it, and create your own")
 	}
+	if old.reason == containment.Reason && !d.Paused && resource.IsApplying(ctx) {
+		return Automation{}, errs.E(errs.Conflict, "it was %s; give it paused: true, or resume it by hand first", containment.Reason)
+	}
 	x, err := s.resolve(ctx, a, org, d, old)
 	if err != nil {
 		return Automation{}, outage.Wrap(err)
 	}
 	err = s.change(ctx, old, func(tx *store.Tx, current *record) error {
 		x.id, x.changed, x.limit = current.id, current.changed, current.limit
+		if x.Paused && current.reason == containment.Reason {
+			x.reason = current.reason
+		}
 		x.plan(s.now())
 		if x.hasTriggerOf(current) && !current.next.IsZero() { // a run that is due just now is not lost
 			x.next, x.firing = current.next, current.firing

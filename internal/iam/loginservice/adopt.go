@@ -79,7 +79,7 @@ func (r *Service) adopt(ctx context.Context, e *Endpoint, l httpauth.Login, v ht
 		return fmt.Errorf("look at its session: %w", err)
 	}
 	if queued { // a user cannot take over the session of another principal
-		return obstacle("messages were waiting in its session; its next login tries again")
+		return obstacle("messages were waiting in its session, or another client id of its name has a session and is offline; its next login tries again")
 	}
 	user := records.User{Org: e.org, Name: l.Username, Rules: v.ACL.Rules()}
 	fresh, err := users.KeepPassword(r.users, user.Principal(), l.Password)

@@ -33,7 +33,7 @@ type Config struct {
 	CheckHost func(*url.URL) error
 	// Failed is told of each login about which a service gave no verdict. It must not wait.
 	Failed func(org auth.OrgID, service string)
-	// Queued reports whether messages wait in a client's persistent session.
+	// Queued reports whether deleting the persistent sessions of who, which logs in with a client id, would lose messages.
 	Queued func(ctx context.Context, who auth.Principal, client string) (bool, error)
 }
 

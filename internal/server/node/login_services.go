@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"net/http"
 	"net/url"
+	"sync"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/loginservice"
@@ -28,16 +30,55 @@ func (n *Node) connectLoginServices(c *registry.Config) error {
 		Failed: func(org auth.OrgID, service string) {
 			n.alerts.Note(alert.Fact{Kind: alert.LoginServiceFailed, Org: org, Who: "login-service:" + service})
 		},
-		Queued: n.hasQueued,
+		Queued: (&externalSessions{node: n}).holdMessages,
 	}
 	return nil
 }
 
-// hasQueued reports whether messages wait in the session of a client.
-func (n *Node) hasQueued(ctx context.Context, who auth.Principal, client string) (bool, error) {
-	session, err := n.engine.Inspect(ctx, engine.SessionID{Owner: who, Client: client})
-	if errs.CodeOf(err) == errs.NotFound {
-		return false, nil
+// externalSessions finds the sessions of an unregistered client. The engine lists only those of a whole
+// organisation, so the logins of a few seconds share one list.
+type externalSessions struct {
+	node  *Node
+	lists sync.Map // auth.OrgID to a func that returns its clientIDs
+}
+
+type clientIDs = map[auth.Principal][]string
+
+// holdMessages reports whether deleting the sessions of who would lose messages: some wait in one of them,
+// or one is collecting them for another client id that is offline.
+func (x *externalSessions) holdMessages(ctx context.Context, who auth.Principal, client string) (bool, error) {
+	all, err := x.list(ctx, who.Org)
+	if err != nil {
+		return false, err
 	}
-	return session.Queue.Messages > 0, err
+	for _, id := range append([]string{client}, all[who]...) {
+		session, err := x.node.engine.Inspect(ctx, engine.SessionID{Owner: who, Client: id})
+		switch {
+		case errs.CodeOf(err) == errs.NotFound:
+		case err != nil:
+			return false, err
+		case session.Queue.Messages > 0, id != client && !session.Queue.Connected:
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+func (x *externalSessions) list(ctx context.Context, org auth.OrgID) (clientIDs, error) {
+	const timeout, sharedFor = 5 * time.Second, 2 * time.Second
+	read := sync.OnceValues(func() (clientIDs, error) {
+		defer time.AfterFunc(sharedFor, func() { x.lists.Delete(org) })
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+		defer cancel()
+		all := clientIDs{}
+		err := x.node.engine.EachQueue(ctx, org, func(q engine.Queue) {
+			if owner := q.Session.Owner; owner.Kind == auth.External {
+				all[owner] = append(all[owner], q.Session.Client)
+			}
+		})
+		return all, err
+	})
+	shared, _ := x.lists.LoadOrStore(org, read)
+	read, _ = shared.(func() (clientIDs, error))
+	return read()
 }

@@ -173,6 +173,11 @@ func TestAdoptionWaitsForQueuedMessages(t *testing.T) {
 	f.service.Answer(`{"result": "allow", "is_superuser": true}`)
 	f.mustPub(t, pump("backend"), "-q", "1", "-t", "site/p1/x", "-m", "kept")
 
+	other := pump("p1")
+	other.Client = "other"
+	same(t, "a login with another client id", f.connect(other), nil)
+	f.shows("login-service show fleet", `Adopted users: +1\n`)
+
 	_, in, _ := f.stay("p1")
 	same(t, "the queued message", string(in.next(t).Payload()), "kept")
 	f.shows("login-service clients fleet", "p1 .*messages were waiting")
