@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/loginservice/httpauth"
+	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/users"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -21,6 +23,7 @@ import (
 // It reports whether the name is now an MQTT user's, whose password must then be checked as usual.
 // Otherwise it notes that the client depends on the service. A failed adoption does not fail the login.
 func Admit(ctx context.Context, r *Service, e *Endpoint, l httpauth.Login, v httpauth.Verdict) (isUser bool) {
+	v.Notes = notesFor(l, v)
 	notes := v.Notes
 	if e.settings.Adopt {
 		err := r.adopt(iam.ForOrg(ctx, e.org), e, l, v)
@@ -36,6 +39,16 @@ func Admit(ctx context.Context, r *Service, e *Endpoint, l httpauth.Login, v htt
 	note := safetext.Ellipsis(strings.Join(notes, "; "), maxNote)
 	r.logins.add(e, Client{Name: l.Username, LastLogin: r.core.Now(), Note: note})
 	return false
+}
+
+// notesFor returns the notes of a verdict, with one if the login's names cannot be put into its topics.
+func notesFor(l httpauth.Login, v httpauth.Verdict) []string {
+	usesName := slices.ContainsFunc(v.ACL, func(e httpauth.Entry) bool { return strings.Contains(e.Filter, "%u") })
+	if usesName && !profile.Harmless(l.Username) || v.ACL.UsesClientID() && !profile.Harmless(l.ClientID) {
+		const note = "a user name or client id with + # / % or $ fills no placeholder; have the service write the topic out"
+		return append(slices.Clone(v.Notes), note)
+	}
+	return v.Notes
 }
 
 var errKnown = errors.New("the name was taken meanwhile")

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/loginservice"
 	"github.com/keepmq/keepmq/internal/iam/loginservice/httpauth"
+	"github.com/keepmq/keepmq/internal/iam/loginservice/logintest"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
@@ -75,5 +77,17 @@ func TestPendingLoginGoesWithItsDevice(t *testing.T) {
 	f.must(f.Devices.DeleteDevice(t.Context(), f.Admin, plant, "pump", "a"))
 	if n := f.status().Dependent; n != 0 {
 		t.Errorf("%d clients depend on the service", n)
+	}
+}
+
+func TestTrialTellsOfLocksAndUnusableNames(t *testing.T) {
+	f := newFleet(t)
+	f.service.Answer(`{"result": "allow", "acl": [{"permission": "allow", "action": "publish", "topic": "site/${username}/data"}]}`)
+	f.must(iamtest.Second(f.lock("user:stolen")))
+	for user, note := range map[string]string{"stolen": "it is locked", "a$b": "fills no placeholder"} {
+		login := httpauth.Login{Username: user, Password: secret.New(logintest.Password(user))}
+		trial, err := f.Logins.Try(t.Context(), f.Admin, plant, "fleet", login)
+		f.must(err)
+		f.mentions(trial.Notes, note)
 	}
 }

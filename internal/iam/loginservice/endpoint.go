@@ -165,7 +165,7 @@ func explain(err error) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("it did not answer within %v", callTimeout)
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return errors.New("its certificate is from an unknown authority; give that authority as the service's CA")
+		return errors.New("its certificate is from an unknown authority; give that authority as the service's CA (--authority)")
 	case errors.As(err, new(x509.HostnameError)), errors.As(err, new(x509.CertificateInvalidError)):
 		return errors.New("its certificate has expired, or is not valid for this host")
 	case errors.As(err, new(*net.DNSError)):

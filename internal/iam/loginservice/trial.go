@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -59,6 +60,8 @@ func (r *Service) Try(ctx context.Context, a iam.Actor, org auth.OrgID, name str
 	switch {
 	case failure != nil:
 		t.Result, t.Reason = Unavailable, failure.Error()
+	case strings.HasSuffix(v.Reason, "status 401"), strings.HasSuffix(v.Reason, "status 403"):
+		t.Reason += "; if the password is right, check the service's own key in the headers"
 	case v.Allowed:
 		t.Result = Allowed
 		t.Notes, err = r.trialNotes(ctx, e, l, v)
@@ -87,7 +90,14 @@ func (r *Service) trialNotes(ctx context.Context, e *Endpoint, l httpauth.Login,
 	if err != nil {
 		return nil, err
 	}
+	v.Notes = notesFor(l, v)
 	notes := v.Notes
+	lock := r.access.Unlocked(ctx, access.Lockable{Principal: e.Principal(l.Username), User: l.Username, Client: l.ClientID, Anywhere: true})
+	if errs.CodeOf(lock) == errs.Denied {
+		notes = append(notes, "it is locked, so a real login is refused")
+	} else if lock != nil {
+		return nil, lock
+	}
 	if !slices.ContainsFunc(append(shared, v.ACL.Rules()...), func(rule records.Rule) bool { return !rule.Deny }) {
 		notes = append(notes, "it could use no topic, because neither the answer nor the organisation's rules allow one")
 	}

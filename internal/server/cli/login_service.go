@@ -24,7 +24,22 @@ func loginServiceCommand(e *env) *cobra.Command {
 		loginServiceSet(e), loginServiceTest(e), loginServiceClients(e),
 		withPreset("disable", "Disconnect and refuse the clients of a login service", loginServiceSet(e), "--disabled"),
 		withPreset("enable", "Ask a login service again", loginServiceSet(e), "--disabled=false"),
-		deleteCommand(e, "delete NAME", "Delete a login service and its clients' sessions", op.DeleteLoginService, "login service"))
+		loginServiceDelete(e))
+}
+
+func loginServiceDelete(e *env) *cobra.Command {
+	c := deleteCommand(e, "delete NAME", "Delete a login service and its clients' sessions", op.DeleteLoginService, "login service")
+	return runFirst(c, func(ctx context.Context, a []string) error {
+		r, err := e.inOrg(ctx)
+		if err != nil {
+			return err
+		}
+		x, _ := r.api().GetLoginService(ctx, r.org, a[0]) // deleting takes no right to read it
+		if x.Dependent > 0 {
+			e.note("Warning: this locks out the clients that still depend on it: %d.", x.Dependent)
+		}
+		return nil
+	})
 }
 
 func loginServiceState(x client.LoginService) string {

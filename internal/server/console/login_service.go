@@ -61,7 +61,7 @@ func (s *server) showLoginService(w http.ResponseWriter, r *http.Request, actor 
 // loginServiceForm returns the form that changes x, or creates a service if x has no name.
 func loginServiceForm(x loginservice.Status) []input {
 	form := []input{{Name: "url", Label: "URL", Type: "url", Max: 2000, Optional: true, Hint: "Empty keeps the present one."}}
-	keep := " Empty keeps what is stored, and a single - removes it."
+	keep := " Empty keeps what is stored, unless the URL or the CA changes. A single - removes it."
 	if x.Name == "" {
 		form = []input{{Name: "name", Label: "Name", Type: "id", Max: 36}, {Name: "url", Label: "URL", Type: "url", Max: 2000}}
 		keep = ""

@@ -167,7 +167,7 @@ func (t *Template) parseHeaders() error {
 		case !headerName.MatchString(name) || value == "" || !fitsHeader(value):
 			return errs.E(errs.Invalid, `headers must be lines of "Name: value", and line %d is not`, i+1)
 		case slices.Contains(ownHeaders, name):
-			return errs.E(errs.Invalid, "headers must not have %s, which KeepMQ sets; the setting form chooses the content type", name)
+			return errs.E(errs.Invalid, "headers must not have %s, which KeepMQ sets; remove that line. The body is JSON, or a form with --form", name)
 		case t.headers[name] != "":
 			return errs.E(errs.Invalid, "headers must have %s only once", name)
 		}
