@@ -66,6 +66,13 @@ func (s *Service) ownerRights(ctx context.Context, x *record) (rights, error) {
 	if x.damaged {
 		return rights{}, errDamaged
 	}
+	org, err := store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (records.Org, error) { return records.ReadOrg(ctx, tx, x.org) })
+	if err != nil {
+		return rights{}, err
+	}
+	if org.Disabled { // its API keys would look as if they had gone
+		return rights{}, errs.E(errs.Conflict, "the organisation is disabled")
+	}
 	r, err := s.rightsFor(ctx, x.owner.Actor(), x.org, &x.Definition)
 	switch {
 	case errs.CodeOf(err) == errs.NotFound:
@@ -78,20 +85,13 @@ func (s *Service) ownerRights(ctx context.Context, x *record) (rights, error) {
 		return r, errs.E(errs.Conflict, "its owner has been limited to groups; save it again to take it over")
 	case x.NamesDevices && len(x.Devices) == 0:
 		return r, errs.E(errs.Conflict, "its devices were deleted; choose others")
+	case x.Group == "":
+		return r, nil
 	}
-	return r, s.cfg.DB.View(ctx, func(tx *store.Tx) error { return x.checkOrgAndGroup(ctx, tx) })
+	return r, s.cfg.DB.View(ctx, func(tx *store.Tx) error { return x.checkGroup(ctx, tx) })
 }
 
-func (x *record) checkOrgAndGroup(ctx context.Context, tx *store.Tx) error {
-	org, err := records.ReadOrg(ctx, tx, x.org)
-	switch {
-	case err != nil:
-		return err
-	case org.Disabled:
-		return errs.E(errs.Conflict, "the organisation is disabled")
-	case x.Group == "":
-		return nil
-	}
+func (x *record) checkGroup(ctx context.Context, tx *store.Tx) error {
 	group, err := records.ReadGroup(ctx, tx, x.org, x.Group)
 	if err != nil && !isRefusal(err) {
 		return err

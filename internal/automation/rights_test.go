@@ -118,3 +118,22 @@ func TestDamagedOneHoldsUpNoOther(t *testing.T) {
 	w.matches(w.sent("a1")+" "+w.alerts(), "on failed")
 	w.check(w.Delete(w.ctx(), w.owner, w.org, "bad"))
 }
+
+func TestDisabledOrganisationKeepsItsAutomations(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.at("01-01 17:00")
+	key, _, err := w.registry.Applications.CreateApplication(w.ctx(), w.owner, records.Application{Org: w.org})
+	w.check(err)
+	w.create(iam.Actor{Principal: key.Principal()}, lights("on", "18:00"))
+	disable := func(disabled bool) {
+		w.exec(`UPDATE org SET disabled = $1`, disabled)
+		iamtest.CoreOf(w.registry).Forget(iam.Effect{Everyone: true})
+	}
+	disable(true)
+	w.check(w.sweep(t.Context()))
+	w.at("01-01 18:00")
+	disable(false)
+	w.at("01-02 18:00")
+	w.matches(w.runs("on"), "failed: the organisation is disabled / waiting: 2 queued")
+}
