@@ -94,6 +94,9 @@ func (r *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 			WHERE org = $1 AND uid = $2 AND version = $3`
 		res, err := tx.ExecContext(ctx, q, org, e.uid, before.version, e.version, e.disabled, e.sealed, e.changed.UnixMicro())
 		overtaken := errs.E(errs.Conflict, "somebody has changed the login service meanwhile; look at it, and try again")
+		if e.disabled {
+			tx.Raise(store.Urgent) // cutting its clients off must work on a full disk
+		}
 		return e.effects("login-service.update"), store.Found(res, err, overtaken)
 	})
 }

@@ -67,6 +67,8 @@ func TestEveryPage(t *testing.T) {
 	a.Call("PUT", org+"/types/sensor/commands", map[string]string{"declaration": declaration}, nil)
 	a.Call("POST", org+"/commands", map[string]any{"devices": []string{"sensor:sensor-1"}, "name": "stop", "payload": `{"ramp": 5}`}, nil)
 	a.Call("PATCH", org+"/types/sensor/desired-state", map[string]any{"desired": map[string]int{"interval": 30}}, nil)
+	a.Call("POST", org+"/automations", map[string]string{"name": "nightly", "at": "03:00", "zone": "UTC", "command": "reboot", "type": "sensor"}, nil)
+	a.Call("POST", org+"/automations/nightly/run", nil, nil)
 	panels := []map[string]any{{"kind": "text", "text": "Ring Ann."}, {"kind": "alarms"}, {"kind": "commands"}}
 	for _, kind := range []string{"series", "value", "gauge", "bar", "timeline", "table", "map"} {
 		panels = append(panels, map[string]any{"kind": kind, "sources": []map[string]string{{"channel": "celsius"}}})

@@ -243,3 +243,16 @@ func TestLoginServiceInFilesAndBackups(t *testing.T) {
 	f.restart(restored)
 	same(t, "login after a restore", f.connect(pump("p2")), nil)
 }
+
+func TestEndOfALoginServiceCutsItsClientsOff(t *testing.T) {
+	f := newLoginFleet(t)
+	for _, command := range []string{"login-service disable fleet", "login-service delete fleet --yes"} {
+		f.keepmq("login-service", "enable", "fleet")
+		_, _, ended := f.stay("p1")
+		f.keepmq(strings.Fields(command)...)
+		endsWithin(t, ended, gone, command)
+		if f.connect(pump("p1")) == nil {
+			t.Errorf("it still logs in after %s", command)
+		}
+	}
+}

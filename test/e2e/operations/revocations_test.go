@@ -76,10 +76,11 @@ var untried = map[string][]string{
 		"route delete", "route disable", "server-certificate delete", "server mail delete", "server notice delete", "state delete", "type commands delete",
 		"service delete", "type delete", "type decoder delete",
 		"type schema delete", "webhook delete", "webhook disable", "webhook rotate", "history exchange delete",
-		"contact delete", "contact disable",
+		"contact delete", "contact disable", "automation delete", "automation disable",
 	},
 	"it needs another process or ends this test's own access, and its feature's tests try it": {
 		"ca peer delete", "ca revoke", "cluster remove", "me delete", "sign-in-app delete", "sign-in-provider delete",
+		"login-service delete", "login-service disable",
 	},
 }
 
