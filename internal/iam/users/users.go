@@ -58,6 +58,13 @@ func (r *Service) createUser(ctx context.Context, a iam.Actor, u records.User, m
 		if err := r.insertUser(ctx, tx, &made, f); err != nil {
 			return iam.Effect{}, err
 		}
+		replaces, err := records.IsLoginClient(ctx, tx, u.Org, u.Name)
+		if err != nil {
+			return iam.Effect{}, err
+		}
+		if replaces {
+			iam.Warn(ctx, tx, "this user replaces the login service's client %q, whose sessions and queued messages are deleted", u.Name)
+		}
 		affected, err := records.WithLoginClient(ctx, tx, u.Principal()) // which ceases to exist
 		return iam.Effect{Org: u.Org, Action: "user.create", Target: u.Name, Affected: affected,
 			Detail: map[string]any{"rules": records.DescribeRules(made.Rules), "clients": strings.Join(made.Clients, " "), "role": made.Role, "imported": made.Imported,

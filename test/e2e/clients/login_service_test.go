@@ -256,3 +256,10 @@ func TestEndOfALoginServiceCutsItsClientsOff(t *testing.T) {
 		}
 	}
 }
+
+func TestUserReplacesALoginClientWithAWarning(t *testing.T) {
+	f := newLoginFleet(t)
+	same(t, "the login", f.connect(pump("p1")), nil)
+	f.shows("login-service clients fleet", "p1")
+	contains(t, f.keepmq("user", "create", "p1"), "replaces the login service's client")
+}
