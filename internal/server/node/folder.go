@@ -84,6 +84,7 @@ func (f *folder) join(name string) string { return filepath.Join(f.path, name) }
 func (f *folder) checkFormat() error {
 	b, err := os.ReadFile(f.join("format"))
 	if errors.Is(err, fs.ErrNotExist) {
+		syncParents(f.path)
 		return f.writeFormat()
 	}
 	if err != nil {
@@ -124,6 +125,14 @@ func (f *folder) write(name string, b []byte, mode os.FileMode) error {
 		return folderError(f.path, err)
 	}
 	return nil
+}
+
+// syncParents makes the name of a new folder durable, and those of the folders that were made for it.
+// Without that, a power cut may take the folder away with all that was synced in it.
+func syncParents(path string) {
+	for parent := filepath.Dir(path); parent != path; path, parent = parent, filepath.Dir(parent) {
+		_ = syncFolder(parent) // one that this user cannot open or sync was there before
+	}
 }
 
 func syncFolder(path string) error {
