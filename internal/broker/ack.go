@@ -286,6 +286,11 @@ func (c *conn) complete(t mqtt.Type, id uint16, code mqtt.ReasonCode) error {
 	case !ok: // an answer to an earlier connection, or no answer at all: nothing to do
 		o.mu.Unlock()
 		return c.slow(1, 0)
+	case t == mqtt.PUBCOMP && m.freeing && !m.released:
+		m.freeing = false
+		o.inflight.put(id, m)
+		o.mu.Unlock()
+		return nil
 	case t == mqtt.PUBACK && m.qos != 1, t == mqtt.PUBCOMP && !m.released:
 		o.mu.Unlock()
 		return protocolError(mqtt.ProtocolError, "acknowledgement: does not fit the message's QoS (4.3)")

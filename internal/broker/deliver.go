@@ -269,14 +269,19 @@ func (c *conn) sendEntryLocked(e *engine.Entry) (sent, ok bool) {
 		return false, false
 	}
 	if e.Released {
-		o.inflight.put(id, outgoing{e.Offset, 2, true})
+		o.inflight.put(id, outgoing{offset: e.Offset, qos: 2, released: true})
 		c.sendLocked(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 		return true, true
+	}
+	// If the entry was sent before, the client may hold the identifier for this very message.
+	freeing := e.StaleID && e.Delivery.QoS == 2 && !e.Sent
+	if freeing {
+		c.sendLocked(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 	}
 	if c.withholdStoredLocked(e.Message) || !c.writeLocked(e.Message, &e.Delivery, id, e.Sent) {
 		return false, o.end == nil // after the end it stays in the queue
 	}
-	o.inflight.put(id, outgoing{e.Offset, e.Delivery.QoS, false})
+	o.inflight.put(id, outgoing{offset: e.Offset, qos: e.Delivery.QoS, freeing: freeing})
 	return true, true
 }
 

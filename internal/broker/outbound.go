@@ -87,6 +87,7 @@ type outgoing struct {
 	offset   engine.Offset // in the engine's queue, or its Delivery.Ticket; 0: the engine awaits no Ack
 	qos      byte
 	released bool // PUBREC was received
+	freeing  bool // a PUBREL went before the PUBLISH; see engine.Entry.StaleID
 }
 
 // encoded is the number of bytes in the connection's own buffers.

@@ -95,6 +95,7 @@ const (
 
 	flagNeverRefused = 32 // of a message; earlier releases ignore it
 	flagPaced        = 64 // likewise
+	flagStaleID      = 8  // of an entry; likewise
 )
 
 func flag(set bool, bit byte) byte {
@@ -213,7 +214,8 @@ func (d *decoder) ticket() engine.Offset {
 func appendEntry(dst []byte, e *engine.Entry, withTime bool) []byte {
 	withTime = withTime && !e.Released && e.Message.Received != 0
 	dst = binary.AppendUvarint(dst, uint64(e.Offset))
-	dst = appendDelivery(dst, e.Delivery, flag(e.Sent, flagSent)|flag(e.Released, flagReleased)|flag(withTime, flagReceived))
+	state := flag(e.Sent, flagSent) | flag(e.Released, flagReleased) | flag(e.StaleID, flagStaleID)
+	dst = appendDelivery(dst, e.Delivery, state|flag(withTime, flagReceived))
 	if e.Released {
 		return dst
 	}
@@ -232,6 +234,7 @@ func (d *decoder) entries() []engine.Entry {
 		var flags byte
 		e.Delivery, flags = d.delivery()
 		e.Sent, e.Released = flags&flagSent != 0, flags&flagReleased != 0
+		e.StaleID = flags&flagStaleID != 0
 		if !e.Released {
 			last.Received = 0
 			if flags&flagReceived != 0 {

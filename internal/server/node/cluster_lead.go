@@ -132,6 +132,11 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	if err != nil {
 		return err
 	}
+	if m.cluster.Promotion().Pending {
+		if err := e.NoteRollback(ctx); err != nil {
+			return errors.Join(err, e.Close())
+		}
+	}
 	host, err := sessionlink.NewHost(ctx, sessionlink.HostConfig{Store: e, Wills: b.Wills(), Running: m.cluster.MayHaveClients, Leading: l.Valid, Log: o.Log})
 	if err != nil {
 		return errors.Join(err, e.Close())

@@ -180,6 +180,8 @@ type Entry struct {
 	Sent     bool   // it may have been sent before: DUP
 	Released bool   // a PUBREC was received for it
 	PacketID uint16 `cbor:"-"` // 0: it follows from the Offset
+	// StaleID says that the client may hold this identifier for another message, which a promotion or a restore has lost.
+	StaleID bool `cbor:",omitempty"`
 }
 
 // A Will is a message to be published when a connection ends without DISCONNECT.

@@ -199,7 +199,7 @@ func (s *session) record() sessionRecord {
 		id: s.id, uid: s.uid, expiry: s.expiry, queue: s.most.Load(), queueBytes: s.mostBytes.Load(),
 		endWhenFull: s.endWhenFull.Load(), held: s.holder.Load() != nil, closed: s.closed, sent: sent,
 		dropOldest: s.dropOldest.Load(), dropped: s.dropped, keepQoS0: s.keepQoS0.Load(), part: s.part,
-		orgGroups: s.orgGroups, barred: s.isBarred(),
+		orgGroups: s.orgGroups, barred: s.isBarred(), staleIDsUpTo: s.staleIDsUpTo,
 	}
 }
 

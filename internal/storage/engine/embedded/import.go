@@ -112,7 +112,11 @@ func (e *Engine) importRecords(ctx context.Context, id auth.OrgID, records func(
 	return e.inOrg(ctx, id, func(l *loop, o *org) error {
 		l.skipNumbers(highest)
 		l.building.delete(mark)
-		return e.load(ctx, o)
+		if err := e.load(ctx, o); err != nil {
+			return err
+		}
+		l.noteRollback(o)
+		return nil
 	})
 }
 

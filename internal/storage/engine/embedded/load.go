@@ -119,6 +119,7 @@ func (l *loop) loadSession(k parsedKey, v []byte) error {
 	}
 	s.limit(r.queue, r.queueBytes, r.endWhenFull, r.dropOldest)
 	s.dropped, s.part, s.orgGroups = r.dropped, r.part, r.orgGroups
+	s.staleIDsUpTo = r.staleIDsUpTo
 	if r.barred {
 		s.recipient.Store(barredOnLoad)
 	}

@@ -87,7 +87,7 @@ func (s *session) read(dst []engine.Entry, r stored) []engine.Entry {
 	s.inflight[r.offset] = r.meta
 	e := engine.Entry{
 		Offset: r.offset, Message: r.message, Delivery: r.delivery,
-		Sent: r.offset <= s.sent, Released: r.released,
+		Sent: r.offset <= s.sent, Released: r.released, StaleID: r.offset <= s.staleIDsUpTo,
 	}
 	s.sent = max(s.sent, r.offset)
 	return append(dst, e)

@@ -161,6 +161,8 @@ type sessionRecord struct {
 	barred            bool // its owner was not allowed to connect
 	dropped           int64
 	part              *part // nil: the organisation has no partitions
+
+	staleIDsUpTo engine.Offset // as in session
 }
 
 const (
@@ -171,6 +173,7 @@ const (
 	sessionPart        = 16
 	sessionOrgGroups   = 32 // earlier releases ignore it
 	sessionBarred      = 64 // and this
+	sessionStaleIDs    = 128
 )
 
 func (s *sessionRecord) append(dst []byte) []byte {
@@ -182,13 +185,16 @@ func (s *sessionRecord) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(s.queue))
 	dst = append(dst, flag(s.held, sessionHeld)|flag(s.endWhenFull, sessionEndWhenFull)|
 		flag(s.dropOldest, sessionDropOldest)|flag(s.keepQoS0, sessionKeepQoS0)|flag(s.part != nil, sessionPart)|
-		flag(s.orgGroups, sessionOrgGroups)|flag(s.barred, sessionBarred))
+		flag(s.orgGroups, sessionOrgGroups)|flag(s.barred, sessionBarred)|flag(s.staleIDsUpTo != 0, sessionStaleIDs))
 	dst = binary.AppendUvarint(dst, uint64(millis(s.closed)))
 	dst = binary.AppendUvarint(dst, uint64(s.sent))
 	dst = binary.AppendUvarint(dst, uint64(s.queueBytes))
 	dst = binary.AppendUvarint(dst, uint64(s.dropped))
 	if s.part != nil {
 		dst = s.part.append(dst)
+	}
+	if s.staleIDsUpTo != 0 {
+		dst = binary.AppendUvarint(dst, uint64(s.staleIDsUpTo))
 	}
 	return dst
 }
@@ -215,6 +221,9 @@ func parseSession(b []byte) (s sessionRecord, err error) {
 		s.orgGroups, s.barred = f&sessionOrgGroups != 0, f&sessionBarred != 0
 		if f&sessionPart != 0 {
 			s.part = r.part()
+		}
+		if f&sessionStaleIDs != 0 {
+			s.staleIDsUpTo = engine.Offset(r.uvarint())
 		}
 	}
 	return s, r.end()

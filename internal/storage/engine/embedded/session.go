@@ -20,6 +20,8 @@ type session struct {
 	persistent bool
 	route      bool // see engine.SessionID.IsRoute
 
+	staleIDsUpTo engine.Offset // see rollback.go; it is set before the session is claimed
+
 	holder atomic.Pointer[handle] // written by the loop; nil: nobody
 
 	// What the queue holds, with what publishers have reserved.
