@@ -100,7 +100,7 @@ damage: ## damage every stored file in 200 places, and each file of a backup in 
 	$(GO) test ./internal/storage/engine/embedded ./internal/storage/store/sqlite -run 'Damage|Repair' -timeout 60m -damage.places 200 -damage.seed $(or $(SEED),1)
 	$(GO) test ./test/e2e/backup -run DamagedBackup -timeout 60m -damage.places 20 -damage.seed $(or $(SEED),1)
 
-soak: ## the long forms of the random tests, and 10,000 clients under attack; SOAK and KILLS set the length, SEED repeats a run
+soak: ## the long forms of the random tests, and 10,000 clients under attack; SOAK, SIMULATE and KILLS set the length, SEED repeats a run
 	@scripts/soak
 
 bench: build ## measure beside Mosquitto on this machine, and print ratios

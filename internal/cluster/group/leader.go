@@ -120,7 +120,7 @@ func (g *Group) HandOver(to uint64) {
 }
 
 func (g *Group) leadWhenElected(ctx context.Context) {
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && g.life.Err() == nil {
 		s, view := g.Status()
 		if s.Leader == g.cfg.Node {
 			if to, leave := g.lead(ctx, view, s.Term); leave {
