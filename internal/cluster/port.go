@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/invariant"
 	"github.com/keepmq/keepmq/internal/base/pinnedtls"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
@@ -135,6 +136,7 @@ func (c *Cluster) route(h hello, key ed25519.PublicKey) (func(net.Conn), error) 
 	case h.Group < 0 || h.Group >= r.mostGroups():
 		return nil, errs.E(errs.Invalid, "there is no group %d", h.Group)
 	}
+	invariant.Check(from == c.id || h.Epoch == r.Promotion.Epoch, "epoch %d serves a node of epoch %d", r.Promotion.Epoch, h.Epoch)
 	var run Handler
 	switch h.Service {
 	case serviceRaft:

@@ -13,7 +13,41 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/invariant"
 )
+
+// Epochs keep the two histories apart that a promotion can create.
+//
+// Raft allows one history, because every commit needs a majority of the voters. A standby has no votes, so a promotion
+// steps outside Raft: each group goes on from one replica, as a majority of one. The old primary is still a majority by
+// its own roster. Terms cannot order the two, since both regions count on from the same one. So the roster has an epoch,
+// which only a promotion raises, and which outranks all terms.
+//
+// Invariants:
+//
+//  1. A Cluster has one epoch for as long as it runs. When it learns of a later one, it stores that roster and ends
+//     with ErrNewEpoch. The epoch on a node's disk never falls.
+//  2. Nodes of different epochs exchange nothing but the later roster. Every connection names its epoch; see route.
+//  3. A node opens only replicas of its epoch. If it had no part in the promotion, enterEpoch first sets its own aside.
+//  4. A region that was down leads nothing until more than half of the other region confirm its epoch; see epochCheck.
+//  5. Before a new epoch is stored anywhere, at least half of the promoting region have promised on disk not
+//     to confirm the old one; see promises.
+//
+// The two halves in 4 and 5 share a node. So a primary that was down during a promotion never serves in the old epoch again.
+// One that runs on behind a cut link does, until the link returns: stopping it would need a lease from the standby, and
+// then a cut link alone would end the service.
+//
+// For example, P is the primary, and A, B and C are the standby, all in epoch 0:
+//
+//	P loses power.
+//	A is told to promote. B promises epoch 7; C is restarting, and misses that.
+//	A stores the roster of epoch 7, and loses power before anybody has fetched it.
+//	P returns. C confirms epoch 0, but B does not. One of three is too few, so P waits.
+//	A returns. The others call it with epoch 0, get its roster, and restart.
+//	P and C had no part in the promotion. They set their replicas aside, and get new copies.
+//
+// Without B's promise, P would have served in the fourth step, and set aside what it had acknowledged in the last.
+// Had A lost power before it stored the roster, it would return in epoch 0, B would drop its promise, and P would serve.
 
 // ErrNewEpoch ends Run when the node has learnt of a promotion. It must then be opened again.
 var ErrNewEpoch = errs.E(errs.Unavailable, "a region was promoted, and this node is restarting; try again")
@@ -59,6 +93,7 @@ func (f *rosterFile) supersede(r *roster) error {
 }
 
 func (f *rosterFile) end(next *roster) {
+	invariant.Check(next.Promotion.Epoch > f.get().Promotion.Epoch, "epoch %d follows %d", next.Promotion.Epoch, f.get().Promotion.Epoch)
 	f.next.Store(next)
 	f.changed.notify()
 	if f.superseded != nil {
@@ -94,6 +129,16 @@ func enterEpoch(dir string, r *roster, id uint64) error {
 		}
 	}
 	return writeFile(filepath.Join(dir, epochName), strconv.AppendUint(nil, p.Epoch, 10)) // commit point
+}
+
+// checkFolderEpoch asserts invariant 3.
+func (c *Cluster) checkFolderEpoch() {
+	if !invariant.Enabled {
+		return
+	}
+	text, _ := os.ReadFile(filepath.Join(c.cfg.Dir, epochName)) // epoch 0 has none
+	stored, running := cmp.Or(string(text), "0"), c.Promotion().Epoch
+	invariant.Check(stored == fmt.Sprint(running), "a node in epoch %d opens a replica of epoch %s", running, stored)
 }
 
 // setAside moves the groups' folders out of the way. They may hold changes that the promoted region never got.

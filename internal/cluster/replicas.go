@@ -143,6 +143,7 @@ func makeFolder(dir string, assigned placement.Replica, founders []uint64) error
 }
 
 func (c *Cluster) openReplica(n int, since uint64) (err error) {
+	c.checkFolderEpoch()
 	log := c.cfg.Log.With("group", n)
 	kind, _ := c.roster.get().kind(n)
 	local := &localReplica{since: since}
