@@ -1,114 +1,70 @@
-// Package worklink lets control run a worker on the leader of a partition. The worker lives no longer than
-// its link, so it outlasts neither that leadership nor control's. Control starts another when the link has ended.
+// Package worklink is the runtime of partition workers: it starts, replaces, fences and drains them.
+//
+// A worker consumes the messages of one partition for a service of control: the history with its alarms, device
+// states, latest events or a route. The service has the database and the settings, and the worker has the session.
+// They talk through Methods only, so the worker can run in either of two places:
+//
+//   - On the node that leads the partition, over one connection, the link. Messages are then processed where
+//     they are stored, and control gets a few calls for each batch.
+//   - In control's own process, as on a single server. A call is then a function call, and nothing is encoded.
+//
+// Control has a Slot for each worker that it wants, and a leader has a Host for those that it runs:
+//
+//	control                               the partition's leader
+//	Slot.Start   -- dial ------------->   Host.Serve
+//	Config.Bind  <-- get settings -----   Worker.Start claims the session
+//	             <-- worker.started ---
+//	             <-- calls both ways ->
+//	Slot.Stop    -- worker.stop ------>   Worker.Finish saves what is in memory
+//	the fence    <-- close ------------
+//
+// # Invariants
+//
+//  1. The link is the worker's lease. It breaks when either end loses its leadership or falls silent, and is never
+//     resumed. The worker finishes then, and control starts a new one from what is stored.
+//  2. A Slot fences a worker before it starts the next: the link is closed, all of its calls to control have
+//     returned, and the service has revoked whatever lets the worker write elsewhere.
+//  3. Each Start of a Worker is followed by exactly one Finish, also if it has failed.
+//
+// The runtime does not promise that a fenced worker has stopped, because its node may be frozen. So whatever must
+// happen once is committed together with the queue's offset, in a place that refuses a fenced worker.
+//
+// # Example
+//
+// A recorder on node A has stored the events up to offset 40, and has read 41 to 50, when A freezes. The link falls
+// silent, so control closes it and revokes the recorder's grant at the history's stores. Node B is elected. The Slot
+// starts a recorder there, which finds the position 40 and stores 41 to 50. When A wakes, the stores refuse its batch
+// and its calls to control fail, so it finishes. Had its batch arrived before the revocation, B would have found the
+// position 50: by invariant 2, B reads the position only after A can no longer change it.
+//
+// Messages with QoS 0 that were in A's memory are lost. A leader that hands over in good order calls Host.Drain
+// first, so that its workers can save those while the engine and the links still work.
 package worklink
 
 import (
 	"context"
-	"errors"
-	"net"
-	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// Timeout is how long a worker may take to start or to finish.
-const Timeout = 15 * time.Second
+// timeout is how long a worker on another node may take to start or to finish.
+const timeout = 15 * time.Second
 
 const (
-	started rpc.Method[rpc.Error, struct{}] = "worker.started"
-	stop    rpc.Notice[bool]                = "worker.stop" // true: abort
+	callStarted rpc.Method[rpc.Error, struct{}] = "worker.started"
+	noticeStop  rpc.Notice[bool]                = "worker.stop" // true: abort
 )
 
-var errAborted = errors.New("control has aborted the worker")
-
-// Dial connects to a service of the node that leads a partition.
-type Dial func(ctx context.Context, org auth.OrgID, partition int) (net.Conn, error)
-
-// A Link is control's end.
-type Link struct {
-	*rpc.Conn
-	watching sync.WaitGroup
-}
-
-// Start takes over nc, and returns once the worker at its other end runs. That may call the handlers of mux.
-// When the link has ended, ended is called. The caller must call Stop even then.
-func Start(ctx context.Context, nc net.Conn, mux *rpc.Mux, ended func()) (*Link, error) {
-	result := make(chan error, 1)
-	var once sync.Once
-	started.Handle(mux, func(_ context.Context, e rpc.Error) (struct{}, error) {
-		once.Do(func() { result <- e.Err() })
-		return struct{}{}, nil
-	})
-	l := &Link{Conn: rpc.Open(nc, mux)}
-	var err error
-	select {
-	case err = <-result:
-	case <-l.Done():
-		err = l.Err()
-	case <-time.After(Timeout):
-		err = errs.E(errs.Unavailable, "the leader of a partition does not answer")
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
-	if err != nil {
-		l.Stop(false)
-		return nil, err
-	}
-	l.watching.Go(func() {
-		<-l.Done()
-		ended()
-	})
-	return l, nil
-}
-
-// Stop lets the worker finish, and returns when no handler runs any more. It passes abort to the worker's Finish.
-func (l *Link) Stop(abort bool) {
-	_ = stop.Send(l.Conn, abort) // a broken link stops it too
-	select {
-	case <-l.Done():
-	case <-time.After(Timeout):
-	}
-	_ = l.Close() // it never fails
-	l.Wait()
-	l.watching.Wait()
-}
-
-// A Worker is the leader's end.
+// A Worker consumes the messages of a partition. One on a leader is started once. One in control's
+// process is started again after Finish, so it can keep messages in memory from one session to the next.
 type Worker interface {
-	// Start begins the work, which lasts until ctx ends. The worker may end that itself, by calling end.
-	Start(ctx context.Context, control *rpc.Conn, end func()) error
-	// Finish waits for the work and saves what is left. It is also called after Start has failed.
-	// The link is still open, unless its end is the reason.
+	// Handle adds the methods that control may call. It is called once, before Start.
+	Handle(*Mux)
+	// Start gets the settings from control, claims the session and begins the work. ctx may end before Finish is called.
+	// The worker is replaced when lost is closed. One that recovers by itself returns nil.
+	Start(ctx context.Context, control Peer) (lost <-chan struct{}, err error)
+	// Finish stops the work and saves what is left. With abort, it interrupts a write that is under way.
+	// It can still call control, unless the link has broken.
 	Finish(ctx context.Context, abort bool)
-}
-
-// Serve runs w until ctx or the link ends, or control stops it. Control may call the handlers of mux.
-func Serve(ctx context.Context, nc net.Conn, mux *rpc.Mux, w Worker) {
-	working, end := context.WithCancelCause(ctx)
-	stop.Handle(mux, func(abort bool) {
-		if abort {
-			end(errAborted)
-		}
-		end(nil)
-	})
-	conn := rpc.Open(nc, mux)
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		<-conn.Done()
-		end(nil)
-	})
-	err := w.Start(working, conn, func() { end(nil) })
-	if working.Err() == nil {
-		_, _ = started.Call(working, conn, rpc.ErrorOf(err)) // it fails only if the work ends
-	}
-	<-working.Done() // control stops a worker that has failed to start
-	finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), Timeout)
-	defer cancel()
-	w.Finish(finishing, errors.Is(context.Cause(working), errAborted))
-	_ = conn.Close() // it never fails
-	conn.Wait()
-	watching.Wait()
 }

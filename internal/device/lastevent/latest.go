@@ -57,7 +57,7 @@ type Config struct {
 
 	// AwaitDevices waits until mappings have registered the devices of the events so far. It may be nil.
 	AwaitDevices func(context.Context, auth.OrgID)
-	// Dial, in a cluster, reaches ServeLeader. It may be nil.
+	// Dial, in a cluster, reaches the workers from NewWorker. It may be nil.
 	Dial worklink.Dial
 }
 
@@ -95,20 +95,26 @@ func (e arrived) size(n name) int {
 	return overhead + len(n.typ) + len(n.device) + len(n.event) + len(e.format) + len(e.payload)
 }
 
-// A feed is the session of one organisation.
+// A feed holds the events of one organisation until they are written.
 type feed struct {
 	now      func() time.Time
 	consumer *consumer.Consumer
 	topics   atomic.Pointer[mapping.Table]
 
-	// If the leaders of its partitions collect the events, these take the place of the session. They belong to Run.
-	layout engine.Layout
-	links  []*worklink.Link // by partition; nil: there is none now
+	// These belong to Run.
+	layout     engine.Layout // that the collectors follow; zero outside a cluster, where one reads all partitions
+	collectors worklink.Slots
 
 	mu      sync.Mutex // guards the fields below
 	waiting map[name]arrived
 	size    int
 	skipped int
+}
+
+func newFeed(e engine.Engine, now func() time.Time) *feed {
+	f := &feed{now: now, waiting: map[name]arrived{}}
+	f.consumer = consumer.New(consumer.Config{Engine: e, Deliver: f.deliver})
+	return f
 }
 
 // deliver keeps a message if it is an event.
@@ -186,7 +192,7 @@ func (s *Service) Run(ctx context.Context) {
 			s.Log.Error("could not subscribe to the latest events; retrying", "err", err)
 		})
 		for _, f := range s.allFeeds() {
-			f.unlink()
+			f.collectors.Stop(ctx, false)
 		}
 	})
 	background.Run(ctx, s.Log,
@@ -202,14 +208,14 @@ func (s *Service) follow(ctx context.Context) error {
 	}
 	var failed []error
 	for org, f := range s.allFeeds() {
-		if wanted[org] != nil && !f.isVoid() {
+		if wanted[org] != nil {
+			f.collectors.StopLost(ctx)
 			continue
 		}
 		s.mu.Lock()
 		delete(s.feeds, org)
 		s.mu.Unlock()
-		f.unlink()
-		failed = append(failed, f.unsubscribe(ctx))
+		f.collectors.Stop(ctx, false)
 	}
 	for org, topics := range wanted {
 		failed = append(failed, s.followOrg(ctx, org, topics))
@@ -223,55 +229,31 @@ func (s *Service) allFeeds() map[auth.OrgID]*feed {
 	return maps.Clone(s.feeds)
 }
 
-// isVoid reports whether the waiting events must not be written, as after a restore.
-// A feed whose engine went away, or whose layout changed, stays and gets a new session.
-func (f *feed) isVoid() bool {
-	lost := f.consumer.Lost()
-	return f.links == nil && lost != nil && !engine.InDoubt(lost) && !errors.Is(lost, engine.ErrLayout)
-}
-
 // followOrg has the feed of an organisation receive its events, and makes the feed if there is none.
-func (s *Service) followOrg(ctx context.Context, org auth.OrgID, topics *mapping.Table) error {
+func (s *Service) followOrg(ctx context.Context, org auth.OrgID, topics *mapping.Table) (err error) {
 	s.mu.Lock()
 	f := s.feeds[org]
 	if f == nil {
-		f = &feed{now: s.Now, waiting: map[name]arrived{}}
-		f.consumer = consumer.New(consumer.Config{Engine: s.Engine, Deliver: f.deliver, Supervisor: s.supervisor})
+		f = newFeed(s.Engine, s.Now)
 		s.feeds[org] = f
 	}
 	s.mu.Unlock()
+	var layout engine.Layout
 	if s.Dial != nil {
-		layout, err := partition.LayoutOf(ctx, s.Engine, org)
+		layout, err = partition.LayoutOf(ctx, s.Engine, org)
 		if err != nil {
 			return err
 		}
-		if layout.Partitions() > 1 {
-			return s.link(ctx, f, org, layout, topics)
+	}
+	if f.collectors == nil || f.layout != layout || !topics.Equal(f.topics.Load()) {
+		f.collectors.Stop(ctx, false)
+		f.layout, f.collectors = layout, nil
+		f.topics.Store(topics)
+		for p := range layout.Partitions() {
+			f.collectors = append(f.collectors, s.newSlot(f, order{org, layout, p, topics.Spec()}))
 		}
-		f.unlink()
 	}
-	if f.consumer.Lost() == nil && topics.Equal(f.topics.Load()) {
-		return nil
-	}
-	return f.subscribe(ctx, org, topics)
-}
-
-// subscribe gives the feed a new session.
-func (f *feed) subscribe(ctx context.Context, org auth.OrgID, topics *mapping.Table) error {
-	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.System, ID: "latest"}, Client: "latest"}
-	before := f.topics.Swap(topics)
-	err := f.consumer.Open(ctx, engine.Claim{ID: id, Clean: true}, topics.EventFilters("+"))
-	if err != nil {
-		f.topics.Store(before)
-	}
-	return err
-}
-
-func (f *feed) unsubscribe(ctx context.Context) error {
-	if err := f.consumer.Discard(ctx); !errors.Is(err, engine.ErrLost) {
-		return err
-	}
-	return nil
+	return f.collectors.Each(func(_ int, slot *worklink.Slot) error { return slot.Start(ctx) })
 }
 
 // wanted returns the organisations that keep their latest events, with their topics.

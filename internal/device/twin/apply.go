@@ -50,32 +50,57 @@ const (
 
 // apply makes events into states, and returns how many of them there was room for: at
 // least one.
-func (f *feed) apply(ctx context.Context, events []arrived) (n int, err error) {
-	if f.control != nil {
-		return f.applyOnLeader(ctx, events)
+func (f *feed) apply(ctx context.Context, events []arrived) (int, error) {
+	load := f.loadFromControl
+	if !f.control.Remote() {
+		load = f.loadFromDatabase
+		select {
+		case f.turn <- struct{}{}:
+			defer func() { <-f.turn }()
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
 	}
-	select {
-	case f.turn <- struct{}{}:
-		defer func() { <-f.turn }()
-	case <-ctx.Done():
-		return 0, ctx.Err()
+	for {
+		l, position, err := load(ctx, events)
+		if err != nil {
+			return 0, err
+		}
+		// Not in a transaction: others write meanwhile.
+		n := f.compute(l, events, position)
+		c, err := l.change(position, events[n-1].offset)
+		if err != nil {
+			return 0, err
+		}
+		if c.isEmpty() {
+			return n, f.tell(ctx, l.told)
+		}
+		committed, err := commitLot.Call(ctx, f.control, c)
+		if err != nil {
+			return 0, err
+		}
+		if committed {
+			return n, f.tell(ctx, l.told)
+		}
 	}
+}
+
+// loadFromDatabase returns the lot for events, and the stored position. Unlike loadFromControl, it handles things and mapped devices.
+func (f *feed) loadFromDatabase(ctx context.Context, events []arrived) (l *lot, position engine.Offset, err error) {
 	sealer, err := f.s.Ring.Sealer(ctx, f.org)
 	if err != nil {
-		return 0, fmt.Errorf("seal states: %w", err)
+		return nil, 0, fmt.Errorf("open states: %w", err)
 	}
-	l := newLot()
-	var position engine.Offset
+	l = newLot()
 	read := func(tx *store.Tx) (err error) {
 		position, err = f.cursor.read(ctx, tx)
 		if err != nil {
 			return err
 		}
-		reused, err := records.ReusedAfter(ctx, tx, f.org, events[0].received)
+		l.reused, err = records.ReusedAfter(ctx, tx, f.org, events[0].received)
 		if err != nil {
 			return err
 		}
-		l.reused = reused
 		return f.load(ctx, tx, sealer, l, events)
 	}
 	err = f.s.DB.View(store.ForOrg(ctx, string(f.org)), read)
@@ -83,22 +108,7 @@ func (f *feed) apply(ctx context.Context, events []arrived) (n int, err error) {
 		f.s.AwaitDevices(ctx, f.org)
 		err = f.s.DB.View(store.ForOrg(ctx, string(f.org)), read)
 	}
-	if err != nil {
-		return 0, err
-	}
-	// Not in a transaction: others write meanwhile.
-	n = f.compute(l, events, position)
-	c, err := l.change(position, events[n-1].offset)
-	if err != nil {
-		return 0, err
-	}
-	if !c.isEmpty() {
-		err = f.s.DB.Update(store.ForOrg(ctx, string(f.org)), func(tx *store.Tx) error { return f.s.writeLot(ctx, tx, sealer, f.cursor, c) })
-		if err != nil {
-			return 0, err
-		}
-	}
-	return n, f.tell(ctx, l.told)
+	return l, position, err
 }
 
 // A lotChange is what a lot commits.

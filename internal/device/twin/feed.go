@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
-	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -35,7 +35,7 @@ type feed struct {
 	s        *Service
 	org      auth.OrgID
 	cursor   cursor
-	control  *rpc.Conn // set on the leader of a partition, where s has no database
+	control  worklink.Peer // if it is remote, s has no database
 	consumer *consumer.Consumer
 
 	turn chan struct{} // that of its orgFeeds; nil on a leader
@@ -58,17 +58,21 @@ func (f *feed) parse(m *engine.Message) (arrived, bool) {
 	return arrived{typ: match.Type, device: match.Device, event: match.EventName(), payload: decoded, received: m.Received}, true
 }
 
-// open takes the session of a partition's events, with what waits in it. openCursor is as that of a Service.
-func (f *feed) open(ctx context.Context, openCursor func(restart bool) (cursor, error)) (err error) {
+// Handle implements worklink.Worker.
+func (f *feed) Handle(mux *worklink.Mux) { useModels.Handle(mux, f.use) }
+
+// Start implements worklink.Worker. It takes the session, whose events wait until the feed gets its models.
+func (f *feed) Start(ctx context.Context, control worklink.Peer) (lost <-chan struct{}, err error) {
+	f.control, f.models = control, nil
 	for _, restart := range []bool{false, true} {
-		f.cursor, err = openCursor(restart)
+		f.cursor, err = getCursor.Call(ctx, control, restart)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		f.org = f.cursor.Org
 		f.consumer = consumer.New(consumer.Config{
 			Engine:   partition.View(f.s.Engine, f.cursor.Layout, f.cursor.Partition),
-			ReadSize: atOnce, BufferBytes: maxWaiting, RetryAfter: retryAfter, Supervisor: f.s.supervisor,
+			ReadSize: atOnce, BufferBytes: maxWaiting, RetryAfter: retryAfter,
 			Report: func(err error) {
 				f.s.Log.Error("cannot update device states; retrying", "org", string(f.org), "err", err)
 			},
@@ -76,27 +80,30 @@ func (f *feed) open(ctx context.Context, openCursor func(restart bool) (cursor, 
 		claim := engine.Claim{ID: engine.SessionID{Owner: self(f.org), Client: f.cursor.Session}, Expiry: engine.Forever, EndWhenFull: true}
 		subscribed, err := f.consumer.Claim(ctx, claim)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		// A session without subscriptions may be a new one, left by an interrupted attempt.
 		if subscribed || f.cursor.Opened == 0 {
-			return nil
+			return f.consumer.Done(), nil
 		}
 		// The session has ended, and the position is not that of a new one.
 		if err := f.consumer.Discard(ctx); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return errors.New("the session does not exist")
+	return nil, errors.New("the session does not exist")
 }
 
-func (f *feed) lost() bool { return f.consumer.Lost() != nil }
-
-func (f *feed) stop() { f.consumer.Stop() }
+// Finish implements worklink.Worker.
+func (f *feed) Finish(context.Context, bool) {
+	if f.consumer != nil {
+		f.consumer.Stop()
+	}
+}
 
 // use has f work with other models until ctx ends or its consumer is stopped. After an error it
 // goes on with those that it had.
-func (f *feed) use(ctx context.Context, c *configuration) error {
+func (f *feed) use(ctx context.Context, c *configuration) (struct{}, error) {
 	f.consumer.Stop()
 	err := f.subscribe(ctx, c.models, c.topics)
 	if f.models != nil {
@@ -104,7 +111,7 @@ func (f *feed) use(ctx context.Context, c *configuration) error {
 		// may interrupt it while it publishes committed states.
 		f.consumer.Start(ctx, func(context.Context) (bool, error) { return f.step(ctx) })
 	}
-	return err
+	return struct{}{}, err
 }
 
 // subscribe has f receive the events of the types in models, and of no others.
@@ -134,7 +141,7 @@ func (f *feed) step(ctx context.Context) (more bool, err error) {
 	more, err = f.consumer.Consume(ctx, f.handle)
 	if err == nil && !more {
 		wait := pause
-		if f.control != nil {
+		if f.control.Remote() {
 			wait = leaderPause
 		}
 		sleep.For(ctx, wait) // what comes meanwhile is written together
@@ -156,7 +163,7 @@ func (f *feed) handle(ctx context.Context, batch *consumer.Batch) error {
 		devices[[2]string{e.typ, e.device}] = true
 		size += overhead + len(e.payload)
 		// Control's work for a lot from a leader depends on its devices, and not on its events.
-		if len(events) >= atOnce && (f.control == nil || len(devices) >= atOnce || size >= maxLeaderLot) {
+		if len(events) >= atOnce && (!f.control.Remote() || len(devices) >= atOnce || size >= maxLeaderLot) {
 			break
 		}
 	}

@@ -27,7 +27,7 @@ func (s *Service) Run(ctx context.Context) {
 	feeds := slices.Collect(maps.Values(s.feeds))
 	s.mu.Unlock()
 	for _, f := range feeds {
-		f.stop()
+		f.stop(ctx)
 	}
 }
 
@@ -53,7 +53,7 @@ func (s *Service) follow(ctx context.Context) error {
 		if _, wanted := active[org]; wanted {
 			continue
 		}
-		f.stop()
+		f.stop(ctx)
 		s.set(org, nil)
 	}
 	for org := range s.claimed {

@@ -4,12 +4,10 @@ import (
 	"context"
 	"maps"
 	"math"
-	"net"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -25,10 +23,13 @@ const (
 )
 
 const (
-	getCursor  rpc.Method[bool, cursor]                = "twin.cursor"
-	loadLot    rpc.Method[lotQuery, lotRows]           = "twin.load"
-	commitLot  rpc.Method[lotChange, bool]             = "twin.commit"
-	useSources rpc.Method[map[string]source, struct{}] = "twin.use" // control calls this one
+	getCursor worklink.Method[bool, cursor]      = "twin.cursor"
+	loadLot   worklink.Method[lotQuery, lotRows] = "twin.load"
+	commitLot worklink.Method[lotChange, bool]   = "twin.commit"
+
+	// Control calls these. A feed in its own process shares its compiled models.
+	useModels  worklink.Method[*configuration, struct{}]    = "twin.models"
+	useSources worklink.Method[map[string]source, struct{}] = "twin.use"
 )
 
 // A lotQuery names the devices of a lot, and says when its first event was received.
@@ -44,66 +45,43 @@ type lotRows struct {
 	Reused   map[string]int64
 }
 
-// ServeLeader runs the feed that control asks for on nc, until the link, its session or ctx ends.
-// The Service needs only Engine and Log.
-func (s *Service) ServeLeader(ctx context.Context, nc net.Conn) {
-	steps, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	h := &hosted{feed: &feed{s: s}, steps: steps, cancel: cancel}
-	mux := new(rpc.Mux)
-	useSources.Handle(mux, h.use)
-	worklink.Serve(ctx, nc, mux, h)
+// NewWorker returns a worker that computes states on the leader of a partition. The Service needs only Engine and Log.
+func (s *Service) NewWorker() worklink.Worker {
+	steps, cancel := context.WithCancel(context.Background())
+	return &leaderFeed{feed: feed{s: s}, steps: steps, cancel: cancel}
 }
 
-// hosted is a feed as a worklink.Worker.
-type hosted struct {
-	steps    context.Context // outlasts the work by up to finishTime
-	cancel   context.CancelFunc
-	watching sync.WaitGroup
-
-	mu   sync.Mutex // lets one method at a time start or stop the feed
-	feed *feed
-	open bool
+// A leaderFeed is a feed that compiles its own models, and applies its events with QoS 0 before it ends.
+type leaderFeed struct {
+	feed
+	steps  context.Context // outlasts the work by up to finishTime
+	cancel context.CancelFunc
+	mu     sync.Mutex // keeps useSources apart from Finish
 }
 
-// Start implements worklink.Worker.
-func (h *hosted) Start(ctx context.Context, control *rpc.Conn, end func()) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.feed.control = control
-	if err := h.feed.open(ctx, func(restart bool) (cursor, error) { return getCursor.Call(ctx, control, restart) }); err != nil {
-		return err
-	}
-	h.open = true
-	h.watching.Go(func() {
-		h.feed.consumer.AwaitLoss(ctx)
-		end()
-	})
-	return nil
-}
+// Handle implements worklink.Worker.
+func (f *leaderFeed) Handle(mux *worklink.Mux) { useSources.Handle(mux, f.useSources) }
 
-func (h *hosted) use(_ context.Context, sources map[string]source) (struct{}, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if !h.open {
+func (f *leaderFeed) useSources(_ context.Context, sources map[string]source) (struct{}, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.steps.Err() != nil {
 		return struct{}{}, engine.ErrLost
 	}
-	return struct{}{}, h.feed.use(h.steps, &configuration{topics: mapping.Watson, models: h.feed.s.compile(h.feed.org, sources)})
+	return f.use(f.steps, &configuration{topics: mapping.Watson, models: f.s.compile(f.org, sources)})
 }
 
 // Finish implements worklink.Worker.
-func (h *hosted) Finish(ctx context.Context, _ bool) {
-	late := time.AfterFunc(finishTime, h.cancel)
+func (f *leaderFeed) Finish(ctx context.Context, _ bool) {
+	late := time.AfterFunc(finishTime, f.cancel)
 	defer late.Stop()
-	h.watching.Wait()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if !h.open {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	defer f.cancel()
+	if f.consumer == nil {
 		return
 	}
-	h.open = false
-	f := h.feed
-	f.stop()
+	f.consumer.Stop()
 	// Events with QoS 0 are only here. A lost session fails Consume only after it has handled those.
 	for before := math.MaxInt; f.models != nil; {
 		left, _ := f.consumer.Buffered()
@@ -111,36 +89,11 @@ func (h *hosted) Finish(ctx context.Context, _ bool) {
 			break
 		}
 		before = left
-		_, _ = f.consumer.Consume(h.steps, f.handle)
+		_, _ = f.consumer.Consume(f.steps, f.handle)
 	}
 	_ = f.consumer.Close(ctx) // it may be lost already
 	if left, _ := f.consumer.Buffered(); left > 0 {
 		f.s.Log.Warn("events with QoS 0 did not change device states, because their worker stopped", "org", string(f.org), "events", left)
-	}
-}
-
-// applyOnLeader is apply with control's database.
-func (f *feed) applyOnLeader(ctx context.Context, events []arrived) (int, error) {
-	for {
-		l, position, err := f.loadFromControl(ctx, events)
-		if err != nil {
-			return 0, err
-		}
-		n := f.compute(l, events, position)
-		c, err := l.change(position, events[n-1].offset)
-		if err != nil {
-			return 0, err
-		}
-		if c.isEmpty() {
-			return n, f.tell(ctx, l.told)
-		}
-		committed, err := commitLot.Call(ctx, f.control, c)
-		if err != nil {
-			return 0, err
-		}
-		if committed {
-			return n, f.tell(ctx, l.told)
-		}
 	}
 }
 

@@ -2,25 +2,15 @@ package twin
 
 import (
 	"context"
-	"errors"
-	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
-
-// A worker has the events of one partition: a feed in this process, or a proxy for one on the partition's leader.
-type worker interface {
-	// use has it work with another configuration.
-	use(ctx context.Context, c *configuration) error
-	// lost reports whether it must be replaced.
-	lost() bool
-	stop()
-}
 
 // orgFeeds are the workers of one organisation. Except for turn, they belong to Run.
 type orgFeeds struct {
@@ -31,30 +21,19 @@ type orgFeeds struct {
 	layout    engine.Layout
 	restored  time.Time
 	onLeaders bool
-	slots     []slot // by partition
+	slots     worklink.Slots
+	using     []*configuration // by partition; nil: its worker has none yet
 }
 
-// A slot has the worker of a partition, or nil.
-type slot struct {
-	worker worker
-	using  *configuration
-}
-
-func (o *orgFeeds) stop() {
-	var stopping sync.WaitGroup
-	for _, x := range o.slots {
-		if x.worker != nil {
-			stopping.Go(x.worker.stop)
-		}
-	}
-	stopping.Wait()
+func (o *orgFeeds) stop(ctx context.Context) {
+	o.slots.Stop(ctx, false)
 	o.slots = nil
 }
 
 // followOrg gives each partition a worker with the present configuration. One that fails holds up no other.
 func (s *Service) followOrg(ctx context.Context, o *orgFeeds, v version) error {
 	if restored := s.Restored(o.org); !restored.Equal(o.restored) {
-		o.stop()
+		o.stop(ctx)
 		o.restored, o.config = restored, nil
 	}
 	restoring, err := store.Read(store.ForOrg(ctx, string(o.org)), s.DB, func(tx *store.Tx) (bool, error) {
@@ -79,45 +58,47 @@ func (s *Service) followOrg(ctx context.Context, o *orgFeeds, v version) error {
 	n := layout.Partitions()
 	onLeaders := s.Dial != nil && n > 1 && config.suitsLeaders(n)
 	if o.slots == nil || layout != o.layout || onLeaders != o.onLeaders {
-		o.stop()
-		o.layout, o.onLeaders, o.slots = layout, onLeaders, make([]slot, n)
+		o.stop(ctx)
+		o.layout, o.onLeaders, o.using = layout, onLeaders, make([]*configuration, n)
+		for p := range n {
+			o.slots = append(o.slots, s.newSlot(o, p))
+		}
 	}
-	failed := make([]error, n)
-	var following sync.WaitGroup
-	for p := range n {
-		following.Go(func() { failed[p] = s.followPartition(ctx, o, p) })
-	}
-	following.Wait()
-	return errors.Join(failed...)
-}
-
-func (s *Service) followPartition(ctx context.Context, o *orgFeeds, p int) error {
-	x := &o.slots[p]
-	if x.worker != nil && x.worker.lost() {
-		x.worker.stop()
-		*x = slot{}
-	}
-	if x.worker == nil {
-		w, err := s.startWorker(ctx, o, cursor{Org: o.org, Layout: o.layout, Partition: p, Restored: o.restored})
-		if err != nil {
+	return o.slots.Each(func(p int, slot *worklink.Slot) error {
+		if err := slot.Start(ctx); err != nil {
 			return err
 		}
-		x.worker = w
-	}
-	if x.using == o.config {
-		return nil
-	}
-	if err := x.worker.use(ctx, o.config); err != nil {
-		return err
-	}
-	x.using = o.config
-	return nil
+		return o.configure(ctx, p)
+	})
 }
 
-func (s *Service) startWorker(ctx context.Context, o *orgFeeds, at cursor) (worker, error) {
+func (s *Service) newSlot(o *orgFeeds, p int) *worklink.Slot {
+	c := worklink.Config{Org: o.org, Partition: p, Local: &feed{s: s, turn: o.turn}, Lost: s.supervisor.Wake}
 	if o.onLeaders {
-		return s.startProxy(ctx, at)
+		c.Dial = s.Dial
 	}
-	f := &feed{s: s, turn: o.turn}
-	return f, f.open(ctx, func(restart bool) (cursor, error) { return s.openCursor(ctx, at, restart) })
+	c.Bind = func(mux *worklink.Mux) (fence func()) {
+		o.using[p] = nil
+		l := &ledger{s: s, exclusive: !o.onLeaders}
+		l.handle(mux, cursor{Org: o.org, Layout: o.layout, Partition: p, Restored: o.restored})
+		return nil
+	}
+	return worklink.NewSlot(c)
+}
+
+// configure gives the worker of a partition the present configuration, unless it has that.
+func (o *orgFeeds) configure(ctx context.Context, p int) (err error) {
+	switch worker := o.slots[p].Worker(); {
+	case o.using[p] == o.config:
+		return nil
+	case o.onLeaders:
+		_, err = useSources.Call(ctx, worker, o.config.sources)
+	default:
+		_, err = useModels.Call(ctx, worker, o.config)
+	}
+	if err != nil {
+		return err
+	}
+	o.using[p] = o.config
+	return nil
 }

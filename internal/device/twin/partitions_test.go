@@ -1,14 +1,13 @@
 package twin
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -41,7 +40,7 @@ func TestEventsCountOnceInPartitions(t *testing.T) {
 
 func countInPartitions(t *testing.T, inCluster bool) {
 	w, ctx := start(t), t.Context()
-	leaders := &linktest.Leaders{Serve: func(ctx context.Context, nc net.Conn) { New(Config{Engine: w.engine, Log: w.Log}).ServeLeader(ctx, nc) }}
+	leaders := &linktest.Leaders{Serve: linktest.Hosting(func() worklink.Worker { return New(Config{Engine: w.engine, Log: w.Log}).NewWorker() })}
 	if inCluster {
 		w.dial = leaders.Dial
 	}
@@ -104,7 +103,7 @@ func TestLeaderDoesNotUndoAReset(t *testing.T) {
 	w.drained()
 	at, err := w.openCursor(ctx, cursor{Org: ours, Restored: w.Restored(ours)}, false)
 	must(t, err)
-	p := &proxy{s: w.Service}
+	p := &ledger{s: w.Service}
 	p.cursor.Store(&at)
 	rows, err := p.load(ctx, lotQuery{Devices: [][2]string{{"t", "d"}}})
 	must(t, err)
@@ -126,7 +125,7 @@ func TestLotFromBeforeARestoreIsRefused(t *testing.T) {
 	w.supervisor.Await(ctx)
 	at, err := w.openCursor(ctx, cursor{Org: ours, Restored: w.Restored(ours)}, false)
 	must(t, err)
-	late := &proxy{s: w.Service}
+	late := &ledger{s: w.Service}
 	late.cursor.Store(&at)
 	w.restores.Add(1)
 	if _, err := late.commit(ctx, lotChange{To: 100}); !errors.Is(err, engine.ErrLost) {

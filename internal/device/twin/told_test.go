@@ -186,7 +186,7 @@ func TestToldAgain(t *testing.T) {
 	w.becomes(ours, "d", x.logical, `{"count":0,"last":[],"temperature":1}`)
 	w.settle()
 	w.heard()
-	f := w.feeds[ours].slots[0].worker.(*feed)
+	f := w.feeds[ours].slots[0].Local.(*feed)
 	n, err := f.apply(t.Context(), []arrived{{typ: "t", device: "d", event: "e", payload: []byte(`{"t":5}`), offset: 1}})
 	must(t, err)
 	if got := short(w.heard(), x); n != 1 || len(got) != 2 || !strings.Contains(got[0], `"temperature":1`) {
@@ -199,7 +199,7 @@ func TestLots(t *testing.T) {
 	w := start(t)
 	w.configure(ours, OnEvent, map[string]string{"any": `"` + strings.Repeat("x", 4000) + `"`, "temperature": "$event.t"})
 	w.activate(ours)
-	f := w.feeds[ours].slots[0].worker.(*feed)
+	f := w.feeds[ours].slots[0].Local.(*feed)
 	events := make([]arrived, 0, 10_000)
 	for i := range cap(events) {
 		events = append(events, arrived{typ: "t", device: "d", event: "e", payload: fmt.Appendf(nil, `{"t":%d}`, i)})

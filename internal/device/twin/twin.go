@@ -46,7 +46,7 @@ type Config struct {
 
 	// AwaitDevices waits until mappings have registered the devices of the events so far. It may be nil.
 	AwaitDevices func(context.Context, auth.OrgID)
-	// Dial, in a cluster, reaches ServeLeader. It may be nil.
+	// Dial, in a cluster, reaches the workers from NewWorker. It may be nil.
 	Dial worklink.Dial
 	// Restored returns when an organisation was last restored from a backup, or the zero time. nil: never.
 	Restored func(auth.OrgID) time.Time

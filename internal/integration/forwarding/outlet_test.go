@@ -117,7 +117,7 @@ func (w *world) open() {
 	guard := webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
 	runner := delivery.New(delivery.Config{DB: w.db, Dial: w.leaders.Dial, Engine: e, Ring: w.ring, Log: slog.New(slog.NewTextHandler(w.t.Output(), nil))})
 	w.Service = New(Config{DB: w.db, Devices: w.registry.Devices, Runner: runner, Guard: guard, Ring: w.ring, Web: safehttp.New(w.receiver.Client()), CheckURL: guard.CheckURL, Log: slog.New(slog.NewTextHandler(w.t.Output(), nil))})
-	w.leaders.Serve = delivery.Leader{Engine: e, Log: w.Log, Importers: []delivery.Importer{Ends{w.Web, guard}.Import}}.Serve
+	w.leaders.Serve = linktest.Hosting(delivery.Leader{Engine: e, Log: w.Log, Importers: []delivery.Importer{Ends{w.Web, guard}.Import}}.NewWorker)
 	var run sync.WaitGroup
 	run.Go(func() { runner.Run(ctx) })
 	w.settled() // it has begun

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
@@ -30,7 +31,8 @@ import (
 func (f *fixture) inCluster() {
 	f.stop()
 	ends := Ends{Engine: f.engine, Guard: f.cfg.Guard}
-	f.leaders.Serve = delivery.Leader{Engine: f.engine, Log: slog.New(slog.NewTextHandler(f, nil)), Importers: []delivery.Importer{ends.Import}}.Serve
+	leader := delivery.Leader{Engine: f.engine, Log: slog.New(slog.NewTextHandler(f, nil)), Importers: []delivery.Importer{ends.Import}}
+	f.leaders.Serve = linktest.Hosting(leader.NewWorker)
 	f.dial = f.leaders.Dial
 	f.run(f.cfg)
 }

@@ -139,21 +139,16 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	m.engine.Set(l.Group-1, host)
 	m.hosts.Store(l.Group, host)
 	var links remoteengine.Links
-	workers := &partitionWorkers{leading: ctx}
-	recorders := m.openRecorders(l)
-	withdraw := l.Offer(map[string]cluster.Handler{
+	services := map[string]cluster.Handler{
 		serviceSessions: host.Serve,
 		serviceEngine:   func(ctx context.Context, _ uint64, nc net.Conn) { _ = links.Serve(ctx, nc, host) }, // the caller redials
 		serviceClients:  func(_ context.Context, _ uint64, nc net.Conn) { streammux.New(nc).Run(b.ServeHandover) },
 
 		serviceBrokerSessions: host.ServeClients,
 		serviceBrokerRetained: func(ctx context.Context, _ uint64, nc net.Conn) { _ = remoteengine.ServeRetained(ctx, nc, host) },
-
-		serviceRecorder: workers.handler(recorders.Serve),
-		serviceRoutes:   workers.handler(m.serveRoute),
-		serviceLatest:   workers.handler(m.serveLatest),
-		serviceTwins:    workers.handler(m.twinServer()),
-	})
+	}
+	drainWorkers := m.hostWorkers(ctx, l, services)
+	withdraw := l.Offer(services)
 	ctx, stop := context.WithCancel(ctx)
 	var adopting sync.WaitGroup
 	adopting.Go(func() {
@@ -170,9 +165,8 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	case <-host.Done():
 	}
 	stop()
-	recorders.Close()
+	drainWorkers()
 	adopting.Wait()
-	workers.awaitFinish(l.Held())
 	m.hosts.Delete(l.Group)
 	m.engines.Delete(l.Group)
 	// Unless the leadership is lost already, messages with QoS 0 that are on their way arrive first.

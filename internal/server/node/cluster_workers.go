@@ -3,10 +3,8 @@ package node
 import (
 	"context"
 	"net"
-	"sync/atomic"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/device/lastevent"
@@ -36,44 +34,35 @@ func (n *Node) dialWorkers(service string) worklink.Dial {
 	}
 }
 
-// partitionWorkers are the workers that run during one leadership of a message group.
-type partitionWorkers struct {
-	leading context.Context // ends when the leadership is to be handed over
-	running atomic.Int64
-}
+// workerDrainTime is how long a handover waits for workers to save their messages with QoS 0.
+const workerDrainTime = 2 * time.Second
 
-func (w *partitionWorkers) handler(serve func(context.Context, net.Conn)) cluster.Handler {
-	return func(_ context.Context, _ uint64, nc net.Conn) {
-		w.running.Add(1)
-		defer w.running.Add(-1)
-		serve(w.leading, nc)
+// hostWorkers adds the services that run workers during one leadership of a message group. ctx ends when that
+// is to be handed over. Call drain while the engine and the links still work.
+func (m *Member) hostWorkers(ctx context.Context, l *cluster.Leader, services map[string]cluster.Handler) (drain func()) {
+	var host worklink.Host
+	recorders := m.openRecorders(l)
+	twins := twin.New(twin.Config{Engine: m.partitions, Log: m.log})
+	services[serviceRecorder] = func(_ context.Context, _ uint64, nc net.Conn) { recorders.Serve(ctx, nc) }
+	services[serviceTwins] = func(_ context.Context, _ uint64, nc net.Conn) { host.Serve(ctx, nc, twins.NewWorker()) }
+	services[serviceLatest] = func(_ context.Context, _ uint64, nc net.Conn) { host.Serve(ctx, nc, lastevent.NewWorker(m.partitions)) }
+	services[serviceRoutes] = func(_ context.Context, _ uint64, nc net.Conn) {
+		outlets, _, err := outletEnds(m.config)
+		if err != nil {
+			m.log.Error("cannot run routes on this node", "err", err)
+			return
+		}
+		routes := route.Ends{Engine: m.partitions, Guard: outlets.Guard}
+		leader := delivery.Leader{Engine: m.partitions, Log: m.log, Importers: []delivery.Importer{routes.Import, outlets.Import}}
+		host.Serve(ctx, nc, leader.NewWorker())
 	}
-}
-
-// awaitFinish gives the workers time to save their messages with QoS 0 before a handover, while the engine and their links still work.
-func (w *partitionWorkers) awaitFinish(held context.Context) {
-	const limit, poll = 2 * time.Second, 5 * time.Millisecond
-	ctx, cancel := context.WithTimeout(held, limit)
-	defer cancel()
-	for w.leading.Err() != nil && w.running.Load() > 0 && ctx.Err() == nil {
-		sleep.For(ctx, poll)
+	return func() {
+		recorders.Close()
+		if ctx.Err() == nil {
+			return // the engine has failed, and can save nothing
+		}
+		draining, cancel := context.WithTimeout(l.Held(), workerDrainTime)
+		defer cancel()
+		host.Drain(draining)
 	}
-}
-
-func (m *Member) serveRoute(ctx context.Context, nc net.Conn) {
-	outlets, _, err := outletEnds(m.config)
-	if err != nil {
-		m.log.Error("cannot run routes on this node", "err", err)
-		return
-	}
-	routes := route.Ends{Engine: m.partitions, Guard: outlets.Guard}
-	delivery.Leader{Engine: m.partitions, Log: m.log, Importers: []delivery.Importer{routes.Import, outlets.Import}}.Serve(ctx, nc)
-}
-
-func (m *Member) serveLatest(ctx context.Context, nc net.Conn) {
-	lastevent.ServeLeader(ctx, nc, m.partitions)
-}
-
-func (m *Member) twinServer() func(context.Context, net.Conn) {
-	return twin.New(twin.Config{Engine: m.partitions, Log: m.log}).ServeLeader
 }

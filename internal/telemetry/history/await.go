@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -46,22 +47,11 @@ func (s *Service) awaitRecorded(ctx context.Context, org auth.OrgID) bool {
 func (r *recorder) await(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, awaitFor)
 	defer cancel()
-	local := inParallel(r.local, func(in *intake) error { return in.await(ctx) })
-	remote := inParallel(r.remote, func(d *delegate) error { return d.await(ctx) })
-	return local == nil && remote == nil
-}
-
-func (d *delegate) await(ctx context.Context) error {
-	l := d.link.Load()
-	if l == nil {
-		return errNoWorker
-	}
-	conn := l.conn.Load()
-	if conn == nil {
-		return errNoWorker
-	}
-	_, err := callAwait.Call(ctx, conn, none{})
-	return err
+	err := inParallel(r.slots, func(slot *worklink.Slot) error {
+		_, err := callAwait.Call(ctx, slot.Worker(), none{})
+		return err
+	})
+	return err == nil
 }
 
 func (in *intake) await(ctx context.Context) error {

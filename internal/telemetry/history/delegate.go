@@ -2,17 +2,14 @@ package history
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
@@ -33,158 +30,59 @@ type Leaders struct {
 	Lend func(auth.OrgID, *rpc.Mux) Lender
 }
 
-// A delegate keeps a worker running on the leader of one partition.
+// A delegate is what control knows of the successive workers on the leaders of one partition.
 type delegate struct {
 	r         *recorder
 	partition int
 	tracker   tracker
 	settings  atomic.Pointer[workerSettings]
-	link      atomic.Pointer[workerLink] // the latest
-	first     chan error                 // the result of the first attempt
-	cancel    context.CancelFunc
-	loop      sync.WaitGroup
+	inBatch   atomic.Bool // from begin until the worker reports the step, begins another, or is fenced
 }
 
 // A workerLink is control's end of the link to one worker.
 type workerLink struct {
 	*delegate
-	conn      atomic.Pointer[rpc.Conn] // nil until the worker runs
-	abort     func()                   // breaks the link
 	lender    Lender
 	registrar *mapper.Registrar
-	started   chan struct{} // closed when conn is set, or the start has failed
-	fenced    chan struct{} // closed when the worker can store nothing more
-
-	since   atomic.Int64 // the last Progress.Since, by the worker's clock
-	inBatch atomic.Bool  // from begin until the worker reports the step, begins another, or is fenced
+	since     atomic.Int64 // the last Progress.Since, by the worker's clock
 
 	mu       sync.Mutex // guards what the worker was sent last
 	lineages uint64
 	meanings *reading.TypeMeanings
 }
 
-// startRemote starts the delegates, and waits for their first attempts.
+// startRemote starts a worker on each partition's leader.
 func (r *recorder) startRemote(ctx context.Context) error {
 	for p := range r.layout.Partitions() {
-		d := &delegate{r: r, partition: p, first: make(chan error, 1)}
+		d := &delegate{r: r, partition: p}
 		d.settings.Store(r.settings.forWorker())
 		r.remote = append(r.remote, d)
+		r.slots = append(r.slots, worklink.NewSlot(worklink.Config{Org: r.org, Partition: p, Dial: r.s.Leaders.Dial, Bind: d.bind}))
 	}
-	r.renewStream()
-	r.register()
-	return inParallel(r.remote, func(d *delegate) error {
-		running, cancel := context.WithCancel(life(r.org))
-		d.cancel = cancel
-		d.loop.Go(func() { d.run(running) })
-		select {
-		case err := <-d.first:
-			return err
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	})
+	return r.startWorkers(ctx)
 }
 
 // configureRemote returns when no worker is in a batch that began before the call, or with other settings.
 func (r *recorder) configureRemote() {
-	var all sync.WaitGroup
-	defer all.Wait()
-	for _, d := range r.remote {
-		all.Go(func() { d.configure(r.settings.forWorker()) })
-	}
-}
-
-// configure replaces a worker that does not take the settings.
-func (d *delegate) configure(set *workerSettings) {
-	d.settings.Store(set)
-	l := d.link.Load()
-	if l == nil {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), workerPatience)
 	defer cancel()
-	select {
-	case <-l.started:
-	case <-ctx.Done():
-	}
-	if conn := l.conn.Load(); conn != nil {
-		if _, err := callConfigure.Call(ctx, conn, *set); err == nil {
-			return
-		}
-	}
-	l.abort()
-	<-l.fenced
-}
-
-func (d *delegate) finish() {
-	d.cancel()
-	d.loop.Wait()
-}
-
-func (d *delegate) run(ctx context.Context) {
-	var away engine.Outage
-	for {
-		err := d.runWorker(ctx)
-		d.attempted(err)
-		if errors.Is(err, engine.ErrLayout) {
-			d.r.layoutChanged()
-		}
-		if away.Note(err) {
-			d.r.s.try(ctx, "record the events of "+string(d.r.org), err)
-		}
-		if !sleep.For(ctx, engine.RetryAfter) {
-			return
-		}
+	var all sync.WaitGroup
+	defer all.Wait()
+	for p, d := range r.remote {
+		set := r.settings.forWorker()
+		d.settings.Store(set)
+		all.Go(func() { worklink.Configure(ctx, r.slots[p], callConfigure, *set) })
 	}
 }
 
-func (d *delegate) attempted(err error) {
-	select {
-	case d.first <- err:
-	default:
-	}
-}
-
-// runWorker starts a worker, and returns when that has ended. The error is that of the start.
-func (d *delegate) runWorker(ctx context.Context) error {
-	r, leaders := d.r, d.r.s.Leaders
-	nc, err := leaders.Dial(ctx, r.org, d.partition)
-	if err != nil {
-		return err
-	}
-	mux := new(rpc.Mux)
-	l := &workerLink{delegate: d, lender: leaders.Lend(r.org, mux), started: make(chan struct{}), fenced: make(chan struct{})}
-	l.registrar = r.s.Mapper.Registrar()
-	l.handle(mux)
-	l.abort = func() { _ = nc.Close() } // it may be closed already
-	grant, revoke := leaders.Store.Grant(r.org, d.partition)
-	defer func() {
-		revoke()
-		l.lender.Close()
-		l.inBatch.Store(false)
-		close(l.fenced)
-	}()
-	callAssignment.Handle(mux, func(context.Context, none) (assignment, error) {
+// bind gives a worker a grant for the history's stores, and lends it the watches of the alarms. The fence takes both back.
+func (d *delegate) bind(mux *worklink.Mux) (fence func()) {
+	r, m := d.r, &mux.RPC
+	l := &workerLink{delegate: d, lender: r.s.Leaders.Lend(r.org, m), registrar: r.s.Mapper.Registrar()}
+	grant, revoke := r.s.Leaders.Store.Grant(r.org, d.partition)
+	callAssignment.Handle(m, func(context.Context, none) (assignment, error) {
 		return assignment{place{r.org, r.layout, d.partition}, *d.settings.Load(), grant}, nil
 	})
-	d.link.Store(l) // before the settings are read, so that configureRemote cannot miss both
-	ctx, ended := context.WithCancel(ctx)
-	defer ended()
-	link, err := worklink.Start(ctx, nc, mux, ended)
-	if err != nil {
-		close(l.started)
-		return err
-	}
-	l.conn.Store(link.Conn)
-	close(l.started)
-	d.attempted(nil)
-	<-ctx.Done()
-	link.Stop(false)
-	return nil
-}
-
-func (l *workerLink) handle(m *rpc.Mux) {
-	r := l.r
 	callBegin.Handle(m, l.begin)
 	callMention.Handle(m, l.mention)
 	callInputs.Handle(m, r.readInputs)
@@ -193,6 +91,11 @@ func (l *workerLink) handle(m *rpc.Mux) {
 	callGap.Handle(m, func(ctx context.Context, gap consumer.Gap) (none, error) { return none{}, r.reportGap(ctx, gap) })
 	noticeLayout.Handle(m, func(none) { r.layoutChanged() })
 	noticeProgress.Handle(m, l.noteProgress)
+	return func() {
+		revoke()
+		l.lender.Close()
+		d.inBatch.Store(false)
+	}
 }
 
 func (l *workerLink) noteProgress(p Progress) {

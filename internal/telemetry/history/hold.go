@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -48,13 +49,10 @@ func (s *Service) betweenBatches(ctx context.Context, org auth.OrgID, fn func() 
 	r.storing.Unlock()
 	waiting, cancel := context.WithTimeout(ctx, workerPatience)
 	defer cancel()
-	inBatch := func(d *delegate) bool {
-		l := d.link.Load()
-		return l != nil && l.inBatch.Load()
-	}
+	inBatch := func(d *delegate) bool { return d.inBatch.Load() }
 	for slices.ContainsFunc(r.remote, inBatch) {
 		if !sleep.For(waiting, 10*time.Millisecond) {
-			return errNoWorker
+			return worklink.ErrNoWorker
 		}
 	}
 	return fn()

@@ -3,18 +3,34 @@ package history
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A localHost is the intakeHost in the recorder's own process.
+// A localHost is the worker and the intakeHost in the recorder's own process. Those of an organisation
+// share its decoders and its formulas, and can buffer readings because queries can flush them.
 type localHost struct {
 	*recorder
 	in    *intake
 	queue int
 }
+
+// Handle implements worklink.Worker.
+func (h *localHost) Handle(mux *worklink.Mux) {
+	callAwait.Handle(mux, func(ctx context.Context, _ none) (none, error) { return none{}, h.in.await(ctx) })
+}
+
+// Start implements worklink.Worker.
+func (h *localHost) Start(context.Context, worklink.Peer) (lost <-chan struct{}, err error) {
+	h.in.start()
+	return nil, nil //nolint:nilnil // an intake reclaims a lost session
+}
+
+// Finish implements worklink.Worker.
+func (h *localHost) Finish(context.Context, bool) { h.in.finish() }
 
 func (h *localHost) position(ctx context.Context) (uint64, error) {
 	return h.s.Store.Position(ctx, h.org, h.queue)

@@ -3,10 +3,12 @@ package history
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -26,8 +28,9 @@ type recorder struct {
 	locks    *orgLocks
 	layout   engine.Layout
 	settings Settings // guarded by Service.following
-	local    []*intake
-	remote   []*delegate
+	slots    worklink.Slots
+	local    []*intake   // of the slots, if they run in this process
+	remote   []*delegate // otherwise
 	stop     func()
 	outdated atomic.Bool // the layout has changed, or the history has moved
 	moving   atomic.Bool // it is local only until the history has left the control group
@@ -61,7 +64,6 @@ func (s *Service) startRecorder(ctx context.Context, org auth.OrgID, set Setting
 	if err != nil {
 		return nil, err
 	}
-	r.stop = sync.OnceFunc(r.finish)
 	if r.delegates(set) {
 		return r, r.startRemote(ctx)
 	}
@@ -70,13 +72,13 @@ func (s *Service) startRecorder(ctx context.Context, org auth.OrgID, set Setting
 		host.in = newIntake(host, s.Engine, place{org, r.layout, p}, set, gatherFor, s.Log)
 		host.in.buffer = newWriteBuffer(host)
 		r.local = append(r.local, host.in)
+		r.slots = append(r.slots, worklink.NewSlot(worklink.Config{Local: host}))
 	}
 	err = inParallel(r.local, func(in *intake) error { return in.claim(ctx) })
 	if err != nil && len(r.local) == 1 {
 		return nil, err
 	}
-	r.register()
-	r.startLocal()
+	_ = r.startWorkers(context.WithoutCancel(ctx)) // in this process, a start neither waits nor fails
 	return r, err
 }
 
@@ -89,13 +91,49 @@ func (r *recorder) delegates(set Settings) bool {
 	return divisible && !moving
 }
 
-func (r *recorder) register() {
+// startWorkers keeps a worker in each slot until r.stop is called. It waits for their first starts, or until ctx ends.
+func (r *recorder) startWorkers(ctx context.Context) error {
+	r.renewStream()
+	running, cancel := context.WithCancel(life(r.org))
+	var keeping sync.WaitGroup
+	r.stop = func() {
+		r.s.running.CompareAndDelete(r.org, r)
+		cancel()
+		keeping.Wait()
+		r.s.tracked.CompareAndDelete(r.org, r)
+	}
 	r.s.running.Store(r.org, r)
 	if r.settings.Enabled {
 		r.s.tracked.Store(r.org, r)
 	}
+	return inParallel(r.slots, func(slot *worklink.Slot) error {
+		first := make(chan error, 1)
+		keeping.Go(func() { r.keepWorker(running, slot, first) })
+		select {
+		case err := <-first:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
 }
 
+// keepWorker runs the workers of a slot until ctx ends. It sends the result of the first start to first.
+func (r *recorder) keepWorker(ctx context.Context, slot *worklink.Slot, first chan<- error) {
+	var once sync.Once
+	var away engine.Outage
+	slot.Keep(ctx, func(err error) {
+		once.Do(func() { first <- err })
+		if errors.Is(err, engine.ErrLayout) {
+			r.layoutChanged()
+		}
+		if away.Note(err) {
+			r.s.try(ctx, "record the events of "+string(r.org), err)
+		}
+	})
+}
+
+// renewStream makes new decoders for the settings. The local intakes must be stopped.
 func (r *recorder) renewStream() {
 	var stream *mapper.Stream
 	if len(r.settings.Table.Mapped()) > 0 {
@@ -103,27 +141,9 @@ func (r *recorder) renewStream() {
 	}
 	r.stream.Store(stream)
 	r.replay.Store(stream != nil)
-}
-
-func (r *recorder) startLocal() {
-	r.renewStream()
 	for _, in := range r.local {
-		in.stream = r.stream.Load()
-		in.start()
+		in.stream = stream
 	}
-}
-
-func (r *recorder) finish() {
-	r.s.running.CompareAndDelete(r.org, r)
-	var all sync.WaitGroup
-	for _, in := range r.local {
-		all.Go(in.finish)
-	}
-	for _, d := range r.remote {
-		all.Go(d.finish)
-	}
-	all.Wait()
-	r.s.tracked.CompareAndDelete(r.org, r)
 }
 
 // change has a running recorder go on with other mappings and topics. It keeps its sessions,
@@ -151,7 +171,10 @@ func (r *recorder) change(ctx context.Context, set Settings) bool {
 	if err != nil {
 		return false
 	}
-	r.startLocal()
+	r.renewStream()
+	for _, in := range r.local {
+		in.start()
+	}
 	return true
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
@@ -45,46 +46,50 @@ type worker struct {
 	untold     bool              // control has missed a report of lost readings
 }
 
+// Handle implements worklink.Worker.
+func (w *worker) Handle(mux *worklink.Mux) {
+	callConfigure.Handle(mux, w.configure)
+	callAwait.Handle(mux, w.awaitDevices)
+}
+
 // Start implements worklink.Worker.
-func (w *worker) Start(ctx context.Context, control *rpc.Conn, _ func()) error {
+func (w *worker) Start(ctx context.Context, control worklink.Peer) (lost <-chan struct{}, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	linked, unlink := context.WithCancel(context.WithoutCancel(ctx))
-	w.conn, w.linked = control, linked
+	w.conn, w.linked = control.Conn, linked
 	w.polling.Go(func() {
 		defer unlink()
 		w.keepPolling()
 	})
 	defer context.AfterFunc(ctx, w.disconnect)() // so that a stop does not wait for a history that is away
-	a, err := callAssignment.Call(ctx, control, none{})
+	a, err := callAssignment.Call(ctx, w.conn, none{})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	set, err := a.Settings.settings()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	w.writer, w.borrower = w.all.Writers.For(a.Grant), w.all.Borrow(w.conn)
 	w.in = newIntake(w, w.all.Engine, a.Place, set, workerGathersFor, w.all.Log)
 	w.in.relay = mapper.NewRelay(a.Place.Org, set.Table)
 	w.in.lineages, w.units = new(devices.Lineages), map[uint64]uint64{}
-	if err := w.all.replace(engine.PartitionID(a.Place.Org, a.Place.Partition), w); err != nil {
-		return err
-	}
+	w.all.host.Supersede(control, sessionOf(a.Place.Org).In(a.Place.Partition))
 	if err := w.in.reclaim(ctx); err != nil {
-		return err
+		return nil, err
 	}
 	w.running = true
 	w.due.Store(true)
 	w.in.start()
-	return nil
+	return nil, nil //nolint:nilnil // an intake reclaims a lost session
 }
 
 func (w *worker) configure(ctx context.Context, sent workerSettings) (none, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.running {
-		return none{}, errNoWorker
+		return none{}, worklink.ErrNoWorker
 	}
 	set, err := sent.settings()
 	if err != nil {
@@ -108,15 +113,13 @@ func (w *worker) awaitDevices(ctx context.Context, _ none) (none, error) {
 	running := w.running
 	w.mu.Unlock()
 	if !running {
-		return none{}, errNoWorker
+		return none{}, worklink.ErrNoWorker
 	}
 	return none{}, w.in.await(ctx)
 }
 
 // Finish implements worklink.Worker.
-func (w *worker) Finish(context.Context, bool) { w.finish() }
-
-func (w *worker) finish() {
+func (w *worker) Finish(context.Context, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.running {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/decoder"
@@ -18,8 +19,8 @@ import (
 // In a cluster, the intake of a partition is in a worker on the partition's leader, which lives as long as its link to a delegate in
 // control. It makes two calls for each batch, however many events that has. docs/design/history-partitions.md gives the reasons.
 const (
-	callConfigure rpc.Method[workerSettings, none] = "recorder.configure" // it also waits for the current batch
-	callAwait     rpc.Method[none, none]           = "recorder.await"
+	callConfigure worklink.Method[workerSettings, none] = "recorder.configure" // it also waits for the current batch
+	callAwait     worklink.Method[none, none]           = "recorder.await"
 
 	// These go to control.
 	callAssignment rpc.Method[none, assignment]                   = "recorder.assignment"

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -69,4 +70,10 @@ func (l *Leaders) end(how func(worker)) int {
 		<-w.done
 	}
 	return len(all)
+}
+
+// Hosting returns a Leaders.Serve that runs a new worker on each link.
+func Hosting(newWorker func() worklink.Worker) func(context.Context, net.Conn) {
+	var host worklink.Host
+	return func(ctx context.Context, nc net.Conn) { host.Serve(ctx, nc, newWorker()) }
 }

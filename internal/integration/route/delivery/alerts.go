@@ -67,7 +67,7 @@ func (w *worker) reportLosses(ctx context.Context) {
 	}
 	own := now
 	if w.partitions > 1 && now.losses() != told.losses() { // alerts have the numbers of the whole job
-		others, err := countOthers.call(ctx, w.control, none{})
+		others, err := countOthers.Call(ctx, w.control, none{})
 		if err != nil {
 			return
 		}
@@ -136,7 +136,7 @@ func (w *worker) raise(ctx context.Context, rule, summary string) bool {
 	w.mu.Lock()
 	name := w.job.Name
 	w.mu.Unlock()
-	_, err := raiseAlert.call(ctx, w.control, alert.Alert{Rule: rule, Subject: "route " + name, Summary: summary})
+	_, err := raiseAlert.Call(ctx, w.control, alert.Alert{Rule: rule, Subject: "route " + name, Summary: summary})
 	if err != nil && ctx.Err() == nil {
 		w.log.Warn("cannot raise the alert about a route", "org", string(w.key.Org), "route", name, "err", err)
 	}

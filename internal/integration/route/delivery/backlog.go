@@ -75,7 +75,7 @@ func (w *worker) claim(ctx context.Context) error {
 	}
 	w.mark, w.epoch = m, m.random
 	// A restore sets the offsets back. No worker starts while one is under way.
-	restored, err := askRestored.call(ctx, w.control, none{})
+	restored, err := askRestored.Call(ctx, w.control, none{})
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ const writeInterval = 200 * time.Millisecond
 func (w *worker) awaitBatch(ctx context.Context) {
 	const look = 250 * time.Millisecond
 	kind := w.job.Kind
-	if w.control.link != nil || w.takesTurns.Load() {
+	if w.control.Remote() || w.takesTurns.Load() {
 		sleep.For(ctx, time.Until(w.permitted.Add(writeInterval)))
 	}
 	for left := max(kind.BatchWait, min(4*w.prepared, look)); left > 0 && ctx.Err() == nil; left -= look {

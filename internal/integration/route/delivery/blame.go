@@ -149,7 +149,7 @@ func (w *worker) tryOnceMore(ctx context.Context, ids []string) {
 	if len(ids) == 0 {
 		return
 	}
-	if _, err := markForRetry.call(ctx, w.control, ids); err != nil {
+	if _, err := markForRetry.Call(ctx, w.control, ids); err != nil {
 		return // they stay in the list, for their owner to retry
 	}
 	w.secondTry = map[string]bool{}

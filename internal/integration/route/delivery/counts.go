@@ -118,7 +118,7 @@ func (w *worker) saveCounts(ctx context.Context) error {
 	if unchanged {
 		return nil
 	}
-	if _, err := saveRecord.call(ctx, w.control, w.record(counts)); err != nil {
+	if _, err := saveRecord.Call(ctx, w.control, w.record(counts)); err != nil {
 		return err
 	}
 	w.mu.Lock()

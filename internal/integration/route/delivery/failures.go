@@ -45,7 +45,7 @@ func (w *worker) keepRejected(ctx context.Context, all []rejection) error {
 	if len(all) == 0 {
 		return nil
 	}
-	full, err := keepFailures.call(ctx, w.control, newFailures{Failed: all})
+	full, err := keepFailures.Call(ctx, w.control, newFailures{Failed: all})
 	if err != nil {
 		return err
 	}
@@ -58,24 +58,24 @@ func (w *worker) tagListed(ctx context.Context, ids []string, number uint64) err
 	if len(ids) == 0 {
 		return nil
 	}
-	_, err := tagFailures.call(ctx, w.control, tag{ids, number})
+	_, err := tagFailures.Call(ctx, w.control, tag{ids, number})
 	return err
 }
 
 // deleteTagged removes the messages that a committed write has delivered.
 func (w *worker) deleteTagged(ctx context.Context, number uint64) error {
-	_, err := deleteFailures.call(ctx, w.control, number)
+	_, err := deleteFailures.Call(ctx, w.control, number)
 	return err
 }
 
 // loadListed reads the IDs in the list, and deletes the messages of the destination's last commit from it.
 // It writes only if there are such, so that a job can empty its backlog on a full disk.
 func (w *worker) loadListed(ctx context.Context) error {
-	rows, err := listFailures.call(ctx, w.control, none{})
+	rows, err := listFailures.Call(ctx, w.control, none{})
 	if err != nil {
 		return err
 	}
-	full, err := measureList.call(ctx, w.control, none{})
+	full, err := measureList.Call(ctx, w.control, none{})
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (w *worker) retryAll(ctx context.Context) error {
 // retryFailed delivers one batch of the failed messages that wait for another attempt.
 func (w *worker) retryFailed(ctx context.Context, waiting bool) error {
 	w.retry.Store(false)
-	failures, err := dueFailures.call(ctx, w.control, w.job.Kind.BatchMessages)
+	failures, err := dueFailures.Call(ctx, w.control, w.job.Kind.BatchMessages)
 	if waiting && w.job.Kind.Transactional { // those beyond the position are still in the backlog too, and would be written twice
 		failures = slices.DeleteFunc(failures, func(f Failure) bool { return f.Offset > w.offset })
 	}
@@ -181,7 +181,7 @@ func (r *Runner) readFailures(ctx context.Context, key Key, where string, arg in
 func (r *Runner) Retry(ctx context.Context, tx *store.Tx, key Key, id string) (int64, error) {
 	tx.OnCommit(func() {
 		for _, p := range r.partsOf(key) {
-			p.wake()
+			wakeWorker.Send(p.slot.Worker())
 		}
 	})
 	return changeFailures(ctx, tx, `UPDATE route_failure SET retry = TRUE`, key, id)

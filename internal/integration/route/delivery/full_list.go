@@ -20,7 +20,7 @@ func (w *worker) awaitRoom(ctx context.Context) error {
 		if err := w.trimIfPressed(ctx); err != nil {
 			return err
 		}
-		full, err := measureList.call(ctx, w.control, none{})
+		full, err := measureList.Call(ctx, w.control, none{})
 		if err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func (w *worker) trimIfPressed(ctx context.Context) error {
 	if lag.Messages < int64(w.job.Queue-w.job.Queue/20) && lag.Bytes < w.job.QueueBytes-w.job.QueueBytes/20 {
 		return nil
 	}
-	dropped, err := trimList.call(ctx, w.control, w.record(w.currentCounts()))
+	dropped, err := trimList.Call(ctx, w.control, w.record(w.currentCounts()))
 	if err != nil {
 		return err
 	}

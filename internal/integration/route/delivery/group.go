@@ -6,38 +6,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
-)
-
-// A part runs a job in one partition: a worker in this process, or a proxy for one on another node.
-// Only the Runner calls assign, start and halt, one at a time.
-type part interface {
-	// assign gives a halted part a new definition of its job.
-	assign(job *Job, version string)
-	// start does nothing if the part runs.
-	start(ctx context.Context, limit size) error
-	// halt returns when the part writes nothing more.
-	halt(ctx context.Context, how halting)
-	// report includes at most head IDs.
-	report(ctx context.Context, head int) report
-	// tend does its share of Runner.Tend, and reports whether the destination has no connection left for it.
-	tend(ctx context.Context, t tending) (crowded bool)
-	// skipHead does its share of Runner.Skip.
-	skipHead(ctx context.Context, ids []string) (int, error)
-	// wake ends a pause, and has it look for messages to retry.
-	wake()
-}
-
-// halting says how a part stops.
-type halting int
-
-const (
-	abortWrite     halting = iota // at once
-	finishWrite                   // after the write that is under way
-	ifLost                        // likewise, but only if it needs a new session
-	releaseSession                // for good, leaving its messages to a successor
-	abandonSession                // for good, after abortWrite: the job is deleted
 )
 
 // A place says which messages a worker has.
@@ -62,15 +33,15 @@ type group struct {
 	// Of the Runner's goroutine.
 	version   string
 	placement placement
-	released  bool // the parts have ended for good, and must be replaced
-	limit     size // of each part's queue
+	slots     worklink.Slots // of the parts; nil: those have ended for good, and must be replaced
+	limit     size           // of each part's queue
 
 	mu    sync.Mutex // guards the fields below, which only the Runner's goroutine replaces
 	job   *Job
-	parts []part // by partition
+	parts []*part // by partition
 }
 
-func (g *group) current() (*Job, []part) {
+func (g *group) current() (*Job, []*part) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.job, g.parts
@@ -87,23 +58,24 @@ func inParallel[T, Result any](all []T, fn func(T) Result) []Result {
 	return results
 }
 
-func (g *group) halt(ctx context.Context, how halting) {
-	if g.released {
-		return
-	}
-	var stopping sync.WaitGroup
-	for _, p := range g.parts {
-		stopping.Go(func() { p.halt(ctx, how) })
-	}
-	stopping.Wait()
+// release ends the workers for good, and leaves their messages to their successors.
+func (g *group) release(ctx context.Context) {
+	_ = g.slots.Each(func(p int, slot *worklink.Slot) error { // it cannot fail
+		slot.Stop(ctx, false)
+		if !g.placement.onLeaders { // there, Finish has done it
+			g.parts[p].local.release(ctx)
+		}
+		return nil
+	})
+	g.slots = nil
 }
 
-// assign gives a halted group a new definition of its job.
+// assign gives a stopped group a new definition of its job.
 func (g *group) assign(job *Job, version string) {
 	g.version, g.limit = version, job.limit()
 	g.crowded.Store(false)
 	for _, p := range g.parts {
-		p.assign(job, version)
+		p.local.assign(job, version)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -132,24 +104,20 @@ func (r *Runner) placementOf(ctx context.Context, g *group) (placement, error) {
 
 // replaceParts gives a group the parts for another placement. Queues and positions stay as they are.
 func (r *Runner) replaceParts(ctx context.Context, g *group, to placement) error {
-	g.halt(ctx, releaseSession)
-	g.released = true
-	parts := make([]part, to.layout.Partitions())
+	g.release(ctx)
+	slots := make(worklink.Slots, to.layout.Partitions())
+	parts := make([]*part, len(slots))
 	for p := range parts {
 		l := &ledger{r, g.key, to.layout, p}
 		stored, err := l.load(ctx)
 		if err != nil {
 			return err
 		}
-		at := place{g.key, to.layout, p}
-		w := newWorker(&r.process, control{ledger: l}, at, stored)
-		parts[p] = w
-		if to.onLeaders {
-			parts[p] = &proxy{dial: r.cfg.Dial, place: at, local: w}
-		}
-		parts[p].assign(g.job, g.version)
+		parts[p] = r.newPart(place{g.key, to.layout, p}, to.onLeaders, stored)
+		parts[p].local.assign(g.job, g.version)
+		slots[p] = parts[p].slot
 	}
-	g.placement, g.released = to, false
+	g.placement, g.slots = to, slots
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.parts = parts
@@ -159,8 +127,8 @@ func (r *Runner) replaceParts(ctx context.Context, g *group, to placement) error
 // startParts starts those that do not run. One that fails keeps no other from starting.
 func (r *Runner) startParts(ctx context.Context, g *group) error {
 	if limit := r.nextLimit(ctx, g); limit != g.limit {
-		g.halt(ctx, finishWrite)
+		g.slots.Stop(ctx, false)
 		g.limit = limit
 	}
-	return errors.Join(inParallel(g.parts, func(p part) error { return p.start(ctx, g.limit) })...)
+	return errors.Join(inParallel(g.parts, func(p *part) error { return p.start(ctx, g.limit) })...)
 }

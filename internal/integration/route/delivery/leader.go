@@ -4,26 +4,23 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
-	"sync"
-	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 )
 
-// What a worker asks of control, besides the operations of its ledger.
+// What a worker asks of control, besides the methods of its ledger.
 const (
-	getOrder     rpc.Method[none, order]    = "job.order"
-	noteProgress rpc.Method[progress, none] = "job.progress"
+	getOrder     worklink.Method[none, order]    = "job.order"
+	noteProgress worklink.Method[progress, none] = "job.progress"
 )
 
 // What control asks of a worker that has started.
 const (
-	getReport    rpc.Method[int, report]   = "job.report"
-	tendWorker   rpc.Method[tending, bool] = "job.tend"
-	skipMessages rpc.Method[[]string, int] = "job.skip"
-	wakeWorker   rpc.Notice[none]          = "job.wake"
+	getReport    worklink.Method[int, report]   = "job.report"
+	tendWorker   worklink.Method[tending, bool] = "job.tend"
+	skipMessages worklink.Method[[]string, int] = "job.skip"
+	wakeWorker   worklink.Signal                = "job.wake"
 )
 
 // An order is what a worker starts from, besides its job.
@@ -49,19 +46,8 @@ type Leader struct {
 	Importers []Importer // one for each catalog
 }
 
-// Serve runs the worker that control orders on nc, until the link, the worker's session or ctx ends.
-func (l Leader) Serve(ctx context.Context, nc net.Conn) {
-	h := &hosted{leader: l}
-	mux := new(rpc.Mux)
-	getReport.Handle(mux, func(ctx context.Context, head int) (report, error) { return h.worker.Load().report(ctx, head), nil })
-	skipMessages.Handle(mux, func(ctx context.Context, ids []string) (int, error) { return h.worker.Load().skipHead(ctx, ids) })
-	wakeWorker.Handle(mux, func(none) { h.worker.Load().wake() })
-	tendWorker.Handle(mux, func(ctx context.Context, t tending) (bool, error) {
-		crowded := h.worker.Load().tend(ctx, t)
-		return crowded, h.sendProgress(ctx)
-	})
-	worklink.Serve(ctx, nc, mux, h)
-}
+// NewWorker returns a worker for the job that control will order.
+func (l Leader) NewWorker() worklink.Worker { return &leaderWorker{leader: l} }
 
 func (l Leader) importJob(ctx context.Context, link *rpc.Conn, key Key) (*Job, error) {
 	for _, importer := range l.Importers {
@@ -73,57 +59,55 @@ func (l Leader) importJob(ctx context.Context, link *rpc.Conn, key Key) (*Job, e
 	return nil, rpc.ErrUnknownMethod
 }
 
-// hosted is a worker as a worklink.Worker.
-type hosted struct {
-	leader   Leader
-	worker   atomic.Pointer[worker] // set by Start
-	watching sync.WaitGroup
+// A leaderWorker is a worker that gets its job over a link, and ends with that. So it keeps control informed of its counts.
+type leaderWorker struct {
+	worker // zero until Start has the job
+	leader Leader
+}
+
+// Handle implements worklink.Worker.
+func (w *leaderWorker) Handle(mux *worklink.Mux) {
+	w.worker.Handle(mux)
+	tendWorker.Handle(mux, func(ctx context.Context, t tending) (bool, error) {
+		crowded := w.tend(ctx, t)
+		return crowded, w.sendProgress(ctx)
+	})
 }
 
 // Start implements worklink.Worker.
-func (h *hosted) Start(ctx context.Context, link *rpc.Conn, end func()) error {
-	o, err := getOrder.Call(ctx, link, none{})
+func (w *leaderWorker) Start(ctx context.Context, control worklink.Peer) (<-chan struct{}, error) {
+	o, err := getOrder.Call(ctx, control, none{})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	job, err := h.leader.importJob(ctx, link, o.Place.Key)
+	job, err := w.leader.importJob(ctx, control.Conn, o.Place.Key)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	here := &process{engine: h.leader.Engine, log: h.leader.Log}
-	w := newWorker(here, control{link: link}, o.Place, o.Stored)
+	w.init(&process{engine: w.leader.Engine, log: w.leader.Log}, control, o.Place, o.Stored)
 	w.assign(job, o.Version)
+	w.limit = o.Limit
 	if o.Mark != nil {
 		w.mark.random = *o.Mark
 	}
-	err = w.start(ctx, o.Limit)
-	h.worker.Store(w)
+	lost, err := w.worker.Start(ctx, control)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	h.watching.Go(func() {
-		w.consumer.AwaitLoss(ctx)
-		end()
-	})
-	return h.sendProgress(ctx)
+	return lost, w.sendProgress(ctx)
 }
 
 // Finish implements worklink.Worker.
-func (h *hosted) Finish(ctx context.Context, abort bool) {
-	w := h.worker.Load()
-	if w == nil {
+func (w *leaderWorker) Finish(ctx context.Context, abort bool) {
+	if w.job == nil {
 		return
 	}
-	if abort {
-		w.stop()
-	}
-	h.watching.Wait()
+	w.worker.Finish(ctx, abort)
 	w.release(ctx)
-	_ = h.sendProgress(ctx) // the next worker starts from the stored counts
+	_ = w.sendProgress(ctx) // the next worker starts from the stored counts
 }
 
-func (h *hosted) sendProgress(ctx context.Context) error {
-	w := h.worker.Load()
-	_, err := noteProgress.Call(ctx, w.control.link, progress{Mark: w.mark.random, Counts: w.currentCounts(), Added: w.total.take()})
+func (w *leaderWorker) sendProgress(ctx context.Context) error {
+	_, err := noteProgress.Call(ctx, w.control, progress{Mark: w.mark.random, Counts: w.currentCounts(), Added: w.total.take()})
 	return err
 }

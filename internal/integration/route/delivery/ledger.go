@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -24,54 +24,43 @@ type ledger struct {
 	partition int
 }
 
-// control is how a worker reaches its ledger. One of the fields is set.
-type control struct {
-	ledger *ledger
-	link   *rpc.Conn
-}
-
-// An operation is a method of a ledger that a worker can call from any node.
-type operation[In, Out any] struct {
-	method rpc.Method[In, Out]
-	run    func(*ledger, context.Context, In) (Out, error)
-}
-
 type none = struct{}
 
-var (
-	keepFailures   = operation[newFailures, bool]{"failures.keep", (*ledger).keep}
-	tagFailures    = operation[tag, none]{"failures.tag", (*ledger).tag}
-	deleteFailures = operation[uint64, none]{"failures.delete", (*ledger).deleteTagged}
-	markForRetry   = operation[[]string, none]{"failures.retry", (*ledger).markForRetry}
-	listFailures   = operation[none, []listedFailure]{"failures.list", (*ledger).list}
-	dueFailures    = operation[int, []Failure]{"failures.due", (*ledger).due}
-	measureList    = operation[none, bool]{"failures.full", (*ledger).isFull}
-	trimList       = operation[record, int64]{"failures.trim", (*ledger).trim}
-	saveRecord     = operation[record, none]{"counts.save", (*ledger).save}
-	countOthers    = operation[none, Counts]{"counts.others", (*ledger).others}
-	raiseAlert     = operation[alert.Alert, none]{"alert.raise", (*ledger).raise}
-	askRestored    = operation[none, time.Time]{"org.restored", (*ledger).restored}
+// The methods of a ledger that its worker calls.
+const (
+	keepFailures   worklink.Method[newFailures, bool]     = "failures.keep"
+	tagFailures    worklink.Method[tag, none]             = "failures.tag"
+	deleteFailures worklink.Method[uint64, none]          = "failures.delete"
+	markForRetry   worklink.Method[[]string, none]        = "failures.retry"
+	listFailures   worklink.Method[none, []listedFailure] = "failures.list"
+	dueFailures    worklink.Method[int, []Failure]        = "failures.due"
+	measureList    worklink.Method[none, bool]            = "failures.full"
+	trimList       worklink.Method[record, int64]         = "failures.trim"
+	saveRecord     worklink.Method[record, none]          = "counts.save"
+	countOthers    worklink.Method[none, Counts]          = "counts.others"
+	raiseAlert     worklink.Method[alert.Alert, none]     = "alert.raise"
+	askRestored    worklink.Method[none, time.Time]       = "org.restored"
 )
 
-func (o operation[In, Out]) call(ctx context.Context, c control, in In) (Out, error) {
-	if c.link != nil {
-		return o.method.Call(ctx, c.link, in)
-	}
-	return o.run(c.ledger, c.ledger.key.context(ctx), in)
+// handle lets the peer of mux use this ledger, and no other.
+func (l *ledger) handle(mux *worklink.Mux) {
+	keepFailures.Handle(mux, inOrg(l.key, l.keep))
+	tagFailures.Handle(mux, inOrg(l.key, l.tag))
+	deleteFailures.Handle(mux, inOrg(l.key, l.deleteTagged))
+	markForRetry.Handle(mux, inOrg(l.key, l.markForRetry))
+	listFailures.Handle(mux, inOrg(l.key, l.list))
+	dueFailures.Handle(mux, inOrg(l.key, l.due))
+	measureList.Handle(mux, inOrg(l.key, l.isFull))
+	trimList.Handle(mux, inOrg(l.key, l.trim))
+	saveRecord.Handle(mux, inOrg(l.key, l.save))
+	countOthers.Handle(mux, inOrg(l.key, l.others))
+	raiseAlert.Handle(mux, inOrg(l.key, l.raise))
+	askRestored.Handle(mux, inOrg(l.key, l.restored))
 }
 
-func (o operation[In, Out]) handle(mux *rpc.Mux, l *ledger) {
-	o.method.Handle(mux, func(ctx context.Context, in In) (Out, error) { return o.call(ctx, control{ledger: l}, in) })
-}
-
-// export lets the peer of mux use this ledger, and no other.
-func (l *ledger) export(mux *rpc.Mux) {
-	for _, o := range []interface{ handle(*rpc.Mux, *ledger) }{
-		keepFailures, tagFailures, deleteFailures, markForRetry, listFailures, dueFailures, measureList, trimList,
-		saveRecord, countOthers, raiseAlert, askRestored,
-	} {
-		o.handle(mux, l)
-	}
+// inOrg limits a handler to the rows of a job's organisation.
+func inOrg[In, Out any](key Key, fn func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
+	return func(ctx context.Context, in In) (Out, error) { return fn(key.context(ctx), in) }
 }
 
 func (l *ledger) raise(ctx context.Context, a alert.Alert) (none, error) {

@@ -38,17 +38,18 @@ type Config struct {
 	Raise func(context.Context, alert.Alert) error
 	// Restored returns when an organisation was last restored from a backup, or the zero time.
 	Restored func(auth.OrgID) time.Time
-	// Dial, in a cluster, reaches Leader.Serve.
+	// Dial, in a cluster, reaches the workers of a Leader.
 	Dial worklink.Dial
 }
 
 // A Runner has the workers for each job of its catalogs. Its methods may be called from any goroutine.
 type Runner struct {
 	process
-	cfg       Config
-	catalogs  []Catalog
-	stopAfter <-chan struct{} // may be nil
-	swept     bool            // used by Run only
+	cfg        Config
+	supervisor *consumer.Supervisor
+	catalogs   []Catalog
+	stopAfter  <-chan struct{} // may be nil
+	swept      bool            // used by Run only
 
 	mu     sync.Mutex // guards groups
 	groups map[Key]*group
@@ -65,7 +66,7 @@ func New(c Config) *Runner {
 	if c.Restored == nil {
 		c.Restored = func(auth.OrgID) time.Time { return time.Time{} }
 	}
-	return &Runner{cfg: c, process: process{engine: c.Engine, log: c.Log, supervisor: consumer.NewSupervisor()}, groups: map[Key]*group{}}
+	return &Runner{cfg: c, process: process{engine: c.Engine, log: c.Log}, supervisor: consumer.NewSupervisor(), groups: map[Key]*group{}}
 }
 
 // Add adds a catalog. All of them must be added before Run, which deletes the backlogs that none has a job for.
@@ -92,7 +93,7 @@ func (r *Runner) Run(ctx context.Context) {
 	tending.Wait()
 	var releasing sync.WaitGroup
 	for _, g := range r.all() {
-		releasing.Go(func() { g.halt(ctx, releaseSession) })
+		releasing.Go(func() { g.release(ctx) })
 	}
 	releasing.Wait()
 }
@@ -109,7 +110,7 @@ func (r *Runner) group(key Key) *group {
 	return r.groups[key]
 }
 
-func (r *Runner) partsOf(key Key) []part {
+func (r *Runner) partsOf(key Key) []*part {
 	g := r.group(key)
 	if g == nil {
 		return nil
@@ -152,11 +153,11 @@ func (r *Runner) reconcile(ctx context.Context) error {
 			removed = append(removed, g)
 		}
 		if !ok || l.version != g.version {
-			g.halt(ctx, abortWrite)
+			g.slots.Stop(ctx, true)
 		}
 	}
 	for _, g := range r.all() {
-		g.halt(ctx, ifLost)
+		g.slots.StopLost(ctx)
 	}
 	failed := []error{r.ensureAll(ctx, wanted)}
 	for _, g := range removed {
@@ -192,7 +193,7 @@ func (r *Runner) ensureAll(ctx context.Context, wanted map[Key]listing) error {
 func (r *Runner) ensure(ctx context.Context, key Key, l listing) error {
 	g := r.group(key)
 	if g == nil {
-		g = &group{key: key, released: true}
+		g = &group{key: key}
 	}
 	if g.job == nil || g.version != l.version {
 		job, err := l.catalog.Load(ctx, key)
@@ -203,7 +204,7 @@ func (r *Runner) ensure(ctx context.Context, key Key, l listing) error {
 	}
 	// Without the layout it goes on as it is. The engine refuses claims with a wrong one, and the status then says so.
 	wanted, unknown := r.placementOf(ctx, g)
-	if g.released || wanted != g.placement {
+	if g.slots == nil || wanted != g.placement {
 		if err := r.replaceParts(ctx, g, wanted); err != nil {
 			return err
 		}
@@ -214,7 +215,7 @@ func (r *Runner) ensure(ctx context.Context, key Key, l listing) error {
 	return errors.Join(unknown, r.startParts(ctx, g))
 }
 
-// remove deletes all that a halted group has.
+// remove deletes all that a stopped group has.
 func (r *Runner) remove(ctx context.Context, g *group) error {
 	if err := r.discard(ctx, g.job.session(g.key)); err != nil {
 		return err
@@ -222,7 +223,9 @@ func (r *Runner) remove(ctx context.Context, g *group) error {
 	if err := r.deleteRows(ctx, g.key); err != nil {
 		return err
 	}
-	g.halt(ctx, abandonSession)
+	for _, p := range g.parts {
+		p.local.consumer.Abandon()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.groups, g.key)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 )
 
 // skipWait is how long Skip waits for the worker.
@@ -24,7 +25,7 @@ type skip struct {
 // Head returns the IDs of at most limit messages at which a job is stuck: the first of each worker's last write, if that has failed.
 // They are taken from the partitions in turn, because the first of each is the likeliest to be at fault.
 func (r *Runner) Head(ctx context.Context, key Key, limit int) (ids []string) {
-	reports := inParallel(r.partsOf(key), func(p part) report { return p.report(ctx, limit) })
+	reports := inParallel(r.partsOf(key), func(p *part) report { return p.report(ctx, limit) })
 	for i := range limit {
 		for p := range reports {
 			if head := reports[p].Head; i < len(head) && len(ids) < limit {
@@ -39,8 +40,11 @@ func (r *Runner) Head(ctx context.Context, key Key, limit int) (ids []string) {
 // number, without those that were delivered meanwhile.
 func (r *Runner) Skip(ctx context.Context, key Key, ids []string) (int, error) {
 	var moved atomic.Int64
-	failures := inParallel(r.partsOf(key), func(p part) error {
-		n, err := p.skipHead(ctx, ids)
+	failures := inParallel(r.partsOf(key), func(p *part) error {
+		n, err := skipMessages.Call(ctx, p.slot.Worker(), ids)
+		if errors.Is(err, worklink.ErrNoWorker) {
+			return nil
+		}
 		moved.Add(int64(n))
 		return err
 	})

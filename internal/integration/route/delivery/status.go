@@ -144,7 +144,7 @@ type report struct {
 	Head   []string // see Runner.Head
 }
 
-func (w *worker) report(_ context.Context, head int) report {
+func (w *worker) report(head int) report {
 	buffered, bufferedBytes := w.consumer.Buffered()
 	counts := w.currentCounts()
 	w.mu.Lock()
@@ -196,7 +196,7 @@ func (r *Runner) statusOf(ctx context.Context, g *group) (Status, error) {
 	// The queues come first, so that a message that has left them is in the counts.
 	queued, dropped, err := measureQueue(ctx, r.cfg.Engine, g.key, job)
 	s := Status{Lag: queued.Messages, LagBytes: queued.Bytes, DroppedFull: dropped, MaxLag: int64(job.Queue), MaxLagBytes: job.QueueBytes}
-	for _, one := range inParallel(parts, func(p part) report { return p.report(ctx, 0) }) {
+	for _, one := range inParallel(parts, func(p *part) report { return p.report(ctx, 0) }) {
 		s.merge(one.Status)
 	}
 	return s, err

@@ -33,7 +33,7 @@ func (r *Runner) prolong(ctx context.Context) (context.Context, context.CancelFu
 	return longer, cancel
 }
 
-// withGrace returns the context of a write. It ends writeGrace after ctx, or at once with stop.
+// withGrace returns the context of a write. It ends writeGrace after ctx, or at once if the worker is aborted.
 func (w *worker) withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	unwatchAbort := context.AfterFunc(w.writes, cancel)
@@ -48,32 +48,8 @@ func (w *worker) withGrace(ctx context.Context) (context.Context, context.Cancel
 	}
 }
 
-// finishAndStop is stop after the write that is under way, whose outcome would otherwise be unknown.
-func (w *worker) finishAndStop() {
-	w.consumer.Stop()
-	w.stop()
-}
-
-func (w *worker) halt(ctx context.Context, how halting) {
-	switch how {
-	case abortWrite:
-		w.stop()
-	case finishWrite:
-		w.finishAndStop()
-	case ifLost:
-		if w.lost() {
-			w.finishAndStop()
-		}
-	case releaseSession:
-		w.release(ctx)
-	case abandonSession:
-		w.consumer.Abandon()
-	}
-}
-
-// release ends a worker for good, and leaves its messages in the backlog.
+// release ends a finished worker for good, and leaves its messages in the backlog.
 func (w *worker) release(ctx context.Context) {
-	w.finishAndStop()
 	w.consumer.Release(ctx, func(lost int) bool {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTime)
 		defer cancel()
@@ -114,7 +90,7 @@ func (w *worker) setAsideDoubtful(ctx context.Context, left []Input) int {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTime)
 	defer cancel()
-	if _, err := keepFailures.call(ctx, w.control, newFailures{Failed: failed, Doubtful: doubtful, Number: b.upto.Retried}); err != nil {
+	if _, err := keepFailures.Call(ctx, w.control, newFailures{Failed: failed, Doubtful: doubtful, Number: b.upto.Retried}); err != nil {
 		w.count(Counts{DroppedQoS0: uint64(len(doubtful))})
 	}
 	return len(b.inputs)
@@ -125,6 +101,6 @@ func (w *worker) reportGap(ctx context.Context, gap consumer.Gap) error {
 	subject := "route " + w.job.Name + " (" + gap.Name() + ")"
 	w.mu.Unlock()
 	summary := "Messages with QoS 0 " + gap.String() + " may be missing, because a server failed or was cut off."
-	_, err := raiseAlert.call(ctx, w.control, alert.Alert{Rule: "route.gap", Subject: subject, Summary: summary})
+	_, err := raiseAlert.Call(ctx, w.control, alert.Alert{Rule: "route.gap", Subject: subject, Summary: summary})
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
@@ -20,10 +21,9 @@ const (
 
 // A process is what the workers in one process share.
 type process struct {
-	engine     Engine
-	log        *slog.Logger
-	supervisor *consumer.Supervisor // is woken when a session is lost; may be nil
-	total      sharedCounts         // of its workers
+	engine Engine
+	log    *slog.Logger
+	total  sharedCounts // of its workers
 }
 
 // A worker runs one job in one partition. It outlives changes of the job and of its session, and so do its buffer and its counts.
@@ -33,7 +33,7 @@ type worker struct {
 	partition  int
 	partitions int    // of the organisation
 	view       Engine // of its partition
-	control    control
+	control    worklink.Peer
 	takesTurns atomic.Bool // the destination has too few connections for all partitions
 	consumer   *consumer.Consumer
 	interrupt  chan struct{} // has room for one; ends a pause, or the wait for a Source
@@ -43,8 +43,7 @@ type worker struct {
 
 	// Of the Runner's goroutine. The worker's own may read them, because they change only while it is stopped.
 	version string
-	limit   size // of its queue
-	running bool
+	limit   size               // of its queue
 	cancel  context.CancelFunc // ends receiving
 	writes  context.Context    // ends when a write must not even be finished
 	abort   context.CancelFunc // ends writes
@@ -94,21 +93,23 @@ type worker struct {
 	savedUnsent bool // the database counts messages as lost that were still to be sent again
 }
 
-func newWorker(p *process, c control, at place, stored record) *worker {
-	w := &worker{process: p, control: c, key: at.Key, partition: at.Partition, interrupt: make(chan struct{}, 1), life: rand.Text()[:8]}
+// init prepares a zero worker.
+func (w *worker) init(p *process, control worklink.Peer, at place, stored record) {
+	w.process, w.control = p, control
+	w.key, w.partition = at.Key, at.Partition
+	w.interrupt, w.life = make(chan struct{}, 1), rand.Text()[:8]
 	w.partitions = at.Layout.Partitions()
 	w.view = partition.View(p.engine, at.Layout, at.Partition)
 	w.counts, w.saved, w.told = stored.Counts, stored.Counts, stored.Counts
 	w.commits = stored.Log
 	w.writes, w.abort = context.WithCancel(context.Background())
 	w.consumer = consumer.New(consumer.Config{
-		Engine: w.view, ReadSize: readSize, BufferBytes: maxWaiting, Ordered: true, RetryAfter: 5 * time.Second, Supervisor: p.supervisor,
+		Engine: w.view, ReadSize: readSize, BufferBytes: maxWaiting, Ordered: true, RetryAfter: 5 * time.Second,
 		Missed: w.reportGap,
 		Report: func(err error) {
 			p.log.Error("a route cannot read its backlog; retrying", "org", string(w.key.Org), "route", w.key.ID, "err", err)
 		},
 	})
-	return w
 }
 
 // assign gives a stopped worker a new definition of its job.
@@ -122,33 +123,35 @@ func (w *worker) assign(job *Job, version string) {
 	}
 }
 
-// lost reports whether the worker needs a new claim of its session.
-func (w *worker) lost() bool { return w.job.Source == nil && w.consumer.Lost() != nil }
+// Handle implements worklink.Worker.
+func (w *worker) Handle(mux *worklink.Mux) {
+	getReport.Handle(mux, func(_ context.Context, head int) (report, error) { return w.report(head), nil })
+	tendWorker.Handle(mux, func(ctx context.Context, t tending) (bool, error) { return w.tend(ctx, t), nil })
+	skipMessages.Handle(mux, w.skipHead)
+	wakeWorker.Handle(mux, w.wake)
+}
 
-func (w *worker) start(ctx context.Context, limit size) error {
-	if w.running {
-		return nil
-	}
-	w.limit = limit
+// Start implements worklink.Worker. The worker must have its job and its limit.
+func (w *worker) Start(ctx context.Context, _ worklink.Peer) (lost <-chan struct{}, err error) {
 	if w.job.Source != nil {
 		ctx, w.cancel = context.WithCancel(ctx)
-		w.running = true
 		if !w.job.Paused {
 			w.inbound.Go(func() { w.receive(ctx) })
 		}
-		return nil
+		return nil, nil //nolint:nilnil // it has no session to lose
 	}
 	if err := w.claim(ctx); err != nil {
-		w.failed(backlogUnavailable(err))
-		return err
+		return nil, err
 	}
-	w.running = true
 	w.consumer.Start(ctx, w.step)
-	return nil
+	return w.consumer.Done(), nil
 }
 
-// stop waits until the worker writes nothing more. Its session stays, and so do its messages with QoS 0.
-func (w *worker) stop() {
+// Finish implements worklink.Worker. The session stays until release, and so do the messages with QoS 0.
+func (w *worker) Finish(_ context.Context, abort bool) {
+	if !abort {
+		w.consumer.Stop() // waits for the write that is under way, whose outcome would otherwise be unknown
+	}
 	w.abort()
 	w.consumer.Stop()
 	if w.cancel != nil {
@@ -157,7 +160,7 @@ func (w *worker) stop() {
 	w.inbound.Wait()
 	w.disconnect()
 	w.closeSource()
-	w.running, w.doubt, w.shrunk = false, nil, 0
+	w.doubt, w.shrunk = nil, 0
 	w.writes, w.abort = context.WithCancel(context.Background())
 }
 

@@ -52,7 +52,7 @@ func TestBatchesShrinkForASlowDestination(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &slowDestination{slowUpto: 2000}
 		key := Key{Org: "ours00", ID: "slow"}
-		w := newWorker(&runner.process, control{ledger: &ledger{runner: runner, key: key}}, place{Key: key}, record{})
+		w := &runner.newPart(place{Key: key}, false, record{}).local
 		w.job = &Job{
 			Kind:    destination.Kind{Transactional: true, Shrinks: true, BatchMessages: 1000, BatchBytes: 1 << 20},
 			Connect: func(int) destination.Destination { return slow },

@@ -54,8 +54,6 @@ type Config struct {
 	// It must first check that the session is still wanted: a deleted organisation loses its sessions too.
 	// Without Reclaim, a loss ends the loop.
 	Reclaim func(context.Context) error
-	// Supervisor, if set, is woken when the session is lost.
-	Supervisor *Supervisor
 }
 
 // A Consumer holds one session at a time, and outlives it. Wake, Lost, Lag and TakeSkipped may be
@@ -120,9 +118,6 @@ func (s *session) Lost(why error) {
 	}
 	s.end(why)
 	s.Wake()
-	if supervisor := s.consumer.cfg.Supervisor; supervisor != nil {
-		supervisor.Wake()
-	}
 }
 
 func (s *session) setFilters(ctx context.Context, filters []string) error {
@@ -243,16 +238,13 @@ func (c *Consumer) Lost() error {
 	return context.Cause(s.life)
 }
 
-// AwaitLoss returns when the session is lost, or ctx ends. Any goroutine may call it.
-func (c *Consumer) AwaitLoss(ctx context.Context) {
+// Done returns a channel that is closed when the present session is lost, or nil if there is none.
+func (c *Consumer) Done() <-chan struct{} {
 	s := c.held.Load()
 	if s == nil {
-		return
+		return nil
 	}
-	select {
-	case <-s.life.Done():
-	case <-ctx.Done():
-	}
+	return s.life.Done()
 }
 
 // TakeSkipped returns how many messages with QoS 0 were dropped for lack of room since the last call.

@@ -200,7 +200,12 @@ func TestFullQueueEndsTheLoopAndWakesTheSupervisor(t *testing.T) {
 	e, supervisor := remotetest.Open(t), consumer.NewSupervisor()
 	claim := durable
 	claim.Queue, claim.EndWhenFull = 2, true
-	c := open(t, consumer.Config{Engine: e, Supervisor: supervisor}, claim)
+	c := open(t, consumer.Config{Engine: e}, claim)
+	lost := c.Done()
+	go func() {
+		<-lost
+		supervisor.Wake()
+	}()
 	var reconciled atomic.Bool
 	remotetest.Run(t, func(ctx context.Context) {
 		reconcile := func(context.Context) error {

@@ -1,11 +1,10 @@
 package lastevent
 
 import (
-	"context"
-	"net"
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
@@ -18,7 +17,7 @@ func TestEventsOutlastAChangeOfLayout(t *testing.T) {
 			t.Parallel()
 			w, ctx := start(t), t.Context()
 			w.Now = time.Now
-			leaders := &linktest.Leaders{Serve: func(ctx context.Context, nc net.Conn) { ServeLeader(ctx, nc, w.Engine) }}
+			leaders := &linktest.Leaders{Serve: linktest.Hosting(func() worklink.Worker { return NewWorker(w.Engine) })}
 			if collectors > 0 {
 				w.Dial = leaders.Dial
 			}
