@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb/remote"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
 
 const historyFolder = "history"
@@ -47,7 +47,7 @@ func (n *Node) typeChanged(ctx context.Context, c devices.TypeChange) {
 
 func (n *Node) openSeries() (tsdb.Database, error) {
 	if p := n.peer(config.RoleHistory); p != nil {
-		client := remote.NewClient(p.Dialer(linkSeries), n.ring, n.historyQuota)
+		client := partitioned.NewRoleClient(p.Dialer(linkSeries), n.ring, n.historyQuota)
 		client.MaxChannels = n.historyChannels
 		return client, nil
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
-	seriesremote "github.com/keepmq/keepmq/internal/telemetry/tsdb/remote"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
 
 // folderIDFile lets identity notice that a role has lost its data folder.
@@ -164,14 +164,14 @@ func (r *Role) openBroker(ctx context.Context) error {
 }
 
 func (r *Role) openHistory() error {
-	f, server := r.folder, new(seriesremote.Server)
-	db, err := tsdb.Open(tsdb.Options{Dir: f.join(historyFolder), Log: r.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
-		Sealer: server.Sealer, Quota: server.Quota, MaxChannels: server.MaxChannels})
+	f := r.folder
+	aside := f.join(f.found.Dir + "/" + historyFolder)
+	server, err := partitioned.OpenServer(tsdb.Options{Dir: f.join(historyFolder), Log: r.log, Damaged: f.report, Aside: aside})
 	if err != nil {
 		return err
 	}
-	r.closers = append(r.closers, db.Close)
-	r.identity.Offer(linkSeries, func(ctx context.Context, nc net.Conn) { server.Serve(ctx, nc, db) })
+	r.closers = append(r.closers, server.Close)
+	r.identity.Offer(linkSeries, server.ServeRole)
 	return nil
 }
 

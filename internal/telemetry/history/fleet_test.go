@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb/remote"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
 
 // describeFleet returns what each query of a fleet answers.
@@ -62,9 +62,9 @@ func TestFleetHasOnlyWhatTheCallerMayRead(t *testing.T) {
 	local := h.Store.(flushingStore).Database.(deviceStore).Database
 	near, far := net.Pipe()
 	var serving sync.WaitGroup
-	serving.Go(func() { new(remote.Server).Serve(ctx, far, local) })
+	serving.Go(func() { partitioned.NewServer(local.(*tsdb.Store)).ServeRole(ctx, far) })
 	defer serving.Wait()
-	client := remote.NewClient(func(context.Context) (net.Conn, error) { return near, nil }, h.base.Ring, nil)
+	client := partitioned.NewRoleClient(func(context.Context) (net.Conn, error) { return near, nil }, h.base.Ring, nil)
 	defer func() { _ = client.Close() }()
 
 	for _, db := range []tsdb.Database{client, local} {

@@ -45,12 +45,17 @@ func (s *Store) Append(ctx context.Context, id auth.OrgID, readings []Reading, a
 	if err != nil {
 		return nil, err
 	}
-	b := Batch{Readings: readings, Limit: Usage{Bytes: quota, Channels: maxChannels}}
+	return s.AppendBatch(ctx, id, NewBatch(readings, at, Usage{Bytes: quota, Channels: maxChannels}))
+}
+
+// NewBatch returns the Batch that Append stores.
+func NewBatch(readings []Reading, at *Position, limit Usage) Batch {
+	b := Batch{Readings: readings, Limit: limit}
 	if at != nil {
 		b.Queue, b.Progress = at.Queue, &Progress{Position: at.Offset}
 		b.Reset = len(readings) == 0
 	}
-	return s.AppendBatch(ctx, id, b)
+	return b
 }
 
 // A Batch is one commit of readings.

@@ -28,7 +28,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb/remote"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
 
 // midnight is ten days before now, in UTC.
@@ -269,11 +269,10 @@ func TestResetsReachAnotherProcess(t *testing.T) {
 	org := f.org(after(1, "kwh", 5, 900), after(1, "kwh", 25, 2), after(1, "kwh", 45, 1))
 	f.expire(org, resolutions[1].keep)
 	near, far := net.Pipe()
-	store := f.history.Store
 	var serving sync.WaitGroup
-	serving.Go(func() { new(remote.Server).Serve(t.Context(), far, store) })
+	serving.Go(func() { partitioned.NewServer(f.store).ServeRole(t.Context(), far) })
 	defer serving.Wait()
-	client := remote.NewClient(func(context.Context) (net.Conn, error) { return near, nil }, registrytest.New(t).Ring, nil)
+	client := partitioned.NewRoleClient(func(context.Context) (net.Conn, error) { return near, nil }, registrytest.New(t).Ring, nil)
 	defer func() { _ = client.Close() }()
 	f.history.Store = client
 	if _, got := f.draw(org, fromMidnight("resets(kwh[1h])", hour, 1)); !slices.Equal(got, []float64{2}) {

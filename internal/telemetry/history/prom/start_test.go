@@ -33,6 +33,7 @@ type fixture struct {
 	t        testing.TB
 	registry *registry.Registry
 	history  *history.Service
+	store    *tsdb.Store
 	orgs     int
 }
 
@@ -52,7 +53,7 @@ func start(t testing.TB) *fixture {
 	store := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
 	t.Cleanup(func() { store.Close() })
 	service := history.New(history.Config{DB: base.DB, Access: r.Access, Devices: r.Devices, Store: store, Log: log})
-	return &fixture{API: New(), t: t, registry: r, history: service}
+	return &fixture{API: New(), t: t, registry: r, history: service, store: store}
 }
 
 // org creates an organisation with the given readings.

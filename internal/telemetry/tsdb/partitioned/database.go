@@ -3,6 +3,7 @@
 // The leader of control has the one Database, and the leader of each history group a Server. History from
 // before the partitions is in control's own store, the old store, until it has been moved (move.go).
 // The leaders of an organisation's messages may append too, each with a Grant from the Database (writer.go).
+// With separate roles, one Server has the whole history, and control a RoleClient.
 // docs/design/history-partitions.md gives the reasons.
 package partitioned
 

@@ -151,6 +151,19 @@ func change[Out any](ctx context.Context, l *link, m rpc.Method[request, Out], q
 	return out, err
 }
 
+// receive makes one attempt at a call, and passes its items to fn.
+func receive[Item any](ctx context.Context, conn *rpc.Conn, m rpc.Stream[request, Item], q request, fn func(Item) error) error {
+	for item, err := range m.Call(ctx, conn, q) {
+		if err != nil {
+			return err
+		}
+		if err := fn(item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // stream passes the items of a call to fn. It calls begin before each attempt, and does not retry after an error of fn.
 func stream[Item any](ctx context.Context, l *link, m rpc.Stream[request, Item], begin func() request, fn func(Item) error) error {
 	var stopped error

@@ -29,6 +29,14 @@ type request struct {
 	Grant    Grant           `cbor:",omitzero"`
 	Sequence uint64          `cbor:",omitempty"` // rises with each operation of a Writer
 	Section  tsdb.Section    `cbor:",omitempty"`
+
+	// Only for a separate role.
+	Readings []tsdb.Reading `cbor:",omitempty"`
+	At       *uint64        `cbor:",omitzero"` // omitempty would also leave out the offset 0
+	Queue    int            `cbor:",omitempty"`
+	Quota    int64          `cbor:",omitempty"`
+	Channels int64          `cbor:",omitempty"` // the limit on them; 0 from an earlier release
+	Handle   uint64         `cbor:",omitempty"` // in place of Snapshot, and also of an import
 }
 
 // appended is the answer to a batch.

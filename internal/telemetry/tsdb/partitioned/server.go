@@ -18,7 +18,8 @@ const (
 	bytesPerMessage = 64 << 10
 )
 
-// A Server is one partition, on the node that leads its group. It borrows the keys of readings from its caller.
+// A Server is a store outside control's process: one partition, on the node that leads its group, or all of the history
+// in a separate role. It borrows the keys of readings from its caller.
 type Server struct {
 	store *tsdb.Store
 	keys  *keyremote.Borrower
@@ -28,10 +29,16 @@ type Server struct {
 	admitted  *admission
 }
 
-// OpenServer opens the store of a partition. The options need no Sealer and no limits.
-func OpenServer(o tsdb.Options) (*Server, error) {
-	s := &Server{}
+// NewServer returns the Server of a store that has its own keys.
+func NewServer(store *tsdb.Store) *Server {
+	s := &Server{store: store}
 	s.keys = keyremote.NewBorrower(s.caller)
+	return s
+}
+
+// OpenServer opens a store that borrows its keys. The options need no Sealer and no limits.
+func OpenServer(o tsdb.Options) (*Server, error) {
+	s := NewServer(nil)
 	o.Sealer = func(ctx context.Context, id auth.OrgID) (tsdb.Sealer, error) { return s.keys.Sealer(ctx, id) }
 	store, err := tsdb.Open(o)
 	if err != nil {
@@ -63,14 +70,17 @@ func (s *Server) Serve(ctx context.Context, nc net.Conn) {
 	var m rpc.Mux
 	a := &admission{}
 	a.handle(&m)
-	held := snapshots{store: s.store, writers: a, open: map[uint64]*heldSnapshot{}}
-	defer held.releaseAll()
-	held.handle(&m)
-	s.keys.Handle(&m)
+	s.handleSnapshots(&m, a)
 	s.handleChanges(&m)
 	s.handleChannel(&m)
 	s.handleFleet(&m)
-	if err := s.admit(a, nc, &m); err != nil {
+	s.serve(ctx, a, nc, &m, challenge)
+}
+
+func (s *Server) serve(ctx context.Context, a *admission, nc net.Conn, m *rpc.Mux, handshake func(net.Conn) error) {
+	defer a.snapshots.releaseAll()
+	s.keys.Handle(m)
+	if err := s.admit(a, nc, m, handshake); err != nil {
 		_ = nc.Close() // a caller who still leads dials again
 		return
 	}
@@ -79,10 +89,11 @@ func (s *Server) Serve(ctx context.Context, nc net.Conn) {
 	a.conn.Wait()
 }
 
-func (s *Server) admit(a *admission, nc net.Conn, m *rpc.Mux) error {
+// admit first ends the calls of the previous caller, so that no late batch changes a position that the new one has read.
+func (s *Server) admit(a *admission, nc net.Conn, m *rpc.Mux, handshake func(net.Conn) error) error {
 	s.admitting.Lock()
 	defer s.admitting.Unlock()
-	if err := challenge(nc); err != nil {
+	if err := handshake(nc); err != nil {
 		return err
 	}
 	if previous := s.current(); previous != nil {
@@ -108,11 +119,17 @@ func (s *Server) handleChanges(m *rpc.Mux) {
 	db := s.store
 	callAppend.Handle(m, s.appendBatch)
 	callCopyIn.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.CopyIn(ctx, q.Org, q.Shipment) })
-	callDelete.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Delete(ctx, q.Org, q.Name) })
 	callClear.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Clear(ctx, q.Org) })
-	callDrop.Handle(m, func(_ context.Context, q request) (none, error) { return none{}, db.Drop(q.Org) })
-	callFlush.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Flush(ctx, q.Org) })
-	callExpire.Handle(m, func(ctx context.Context, q request) (none, error) {
+	s.handleUpkeep(m, callDelete, callDrop, callFlush, callExpire)
+}
+
+// handleUpkeep adds the changes that differ between the two protocols only in their names.
+func (s *Server) handleUpkeep(m *rpc.Mux, remove, drop, flush, expire rpc.Method[request, none]) {
+	db := s.store
+	remove.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Delete(ctx, q.Org, q.Name) })
+	drop.Handle(m, func(_ context.Context, q request) (none, error) { return none{}, db.Drop(q.Org) })
+	flush.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Flush(ctx, q.Org) })
+	expire.Handle(m, func(ctx context.Context, q request) (none, error) {
 		return none{}, db.Expire(ctx, q.Org, q.Keep, q.Now)
 	})
 }
@@ -131,19 +148,23 @@ func (s *Server) handleChannel(m *rpc.Mux) {
 		})
 		return state, err
 	})
-	callAggregate.Handle(m, func(ctx context.Context, q request) (points tsdb.PackedPoints, err error) {
-		_, err = db.Read(ctx, q.Org, q.Name, func(v tsdb.View) (err error) {
-			points, err = v.Aggregate(q.From, q.To, q.Grid, q.Limit)
-			return err
-		})
-		return points, err
-	})
+	callAggregate.Handle(m, func(ctx context.Context, q request) (tsdb.PackedPoints, error) { return s.aggregate(ctx, q) })
 	callReadings.Handle(m, func(ctx context.Context, q request, send func(tsdb.PackedPoints) error) error {
-		_, err := db.Read(ctx, q.Org, q.Name, func(v tsdb.View) error {
-			return v.Readings(q.From, q.To, func(points []tsdb.Point) error { return send(points) })
-		})
+		return s.readings(ctx, q, func(points []tsdb.Point) error { return send(points) })
+	})
+}
+
+func (s *Server) aggregate(ctx context.Context, q request) (points []tsdb.Point, err error) {
+	_, err = s.store.Read(ctx, q.Org, q.Name, func(v tsdb.View) (err error) {
+		points, err = v.Aggregate(q.From, q.To, q.Grid, q.Limit)
 		return err
 	})
+	return points, err
+}
+
+func (s *Server) readings(ctx context.Context, q request, send func([]tsdb.Point) error) error {
+	_, err := s.store.Read(ctx, q.Org, q.Name, func(v tsdb.View) error { return v.Readings(q.From, q.To, send) })
+	return err
 }
 
 func (s *Server) handleFleet(m *rpc.Mux) {
@@ -153,18 +174,7 @@ func (s *Server) handleFleet(m *rpc.Mux) {
 		return journalSize{db.Unflushed(), db.FlushAt()}, nil
 	})
 	callStatus.Handle(m, func(ctx context.Context, q request) (tsdb.Status, error) { return db.Status(ctx, q.Org) })
-	callChannelNames.Handle(m, func(ctx context.Context, q request, send func([]tsdb.ChannelName) error) error {
-		all, err := db.ChannelNames(ctx, q.Org)
-		if err != nil {
-			return err
-		}
-		for some := range slices.Chunk(all, namesPerMessage) {
-			if err := send(some); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	callChannelNames.Handle(m, s.channelNames)
 	callLatest.Handle(m, func(ctx context.Context, q request, send func(tsdb.PackedLatest) error) error {
 		return db.Latest(ctx, q.Org, q.Name.Channel, func(some []tsdb.Latest) error { return send(some) })
 	})
@@ -190,4 +200,32 @@ func (s *Server) scan(ctx context.Context, q request, send func(tsdb.PackedSerie
 		return err
 	}
 	return send(message)
+}
+
+func (s *Server) channelNames(ctx context.Context, q request, send func([]tsdb.ChannelName) error) error {
+	all, err := s.store.ChannelNames(ctx, q.Org)
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(all, namesPerMessage) {
+		if err := send(some); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Server) handleSnapshots(m *rpc.Mux, a *admission) {
+	callSnapshot.Handle(m, func(_ context.Context, q request) (none, error) {
+		a.pause()
+		taken, err := s.store.Snapshot()
+		if err != nil {
+			return none{}, err
+		}
+		read := func(q request) tsdb.Records { return taken.(*tsdb.LocalSnapshot).ExportSection(q.Org, q.Section) }
+		a.snapshots.add(q.Snapshot, &export{read: read, free: taken.Close})
+		return none{}, nil
+	})
+	callExport.Handle(m, a.snapshots.send)
+	callRelease.Handle(m, func(_ context.Context, q request) (none, error) { return none{}, a.snapshots.release(q.Snapshot) })
 }

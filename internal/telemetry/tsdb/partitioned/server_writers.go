@@ -12,10 +12,11 @@ import (
 
 // An admission is one connection of control to a Server, and the grants that were checked over it.
 type admission struct {
-	conn   *rpc.Conn
-	inUse  sync.RWMutex                  // held for reading during each call of a Writer
-	grants sync.Map                      // Grant to *grantState
-	paused atomic.Pointer[chan struct{}] // set while the parts of a snapshot are taken, and closed afterwards
+	conn      *rpc.Conn
+	snapshots exports
+	inUse     sync.RWMutex                  // held for reading during each call of a Writer
+	grants    sync.Map                      // Grant to *grantState
+	paused    atomic.Pointer[chan struct{}] // set while the parts of a snapshot are taken, and closed afterwards
 }
 
 type grantState struct {

@@ -77,23 +77,9 @@ func (s *snapshot) Export(id auth.OrgID) tsdb.Records {
 			return err
 		}
 		merged := tsdb.MergeExports(id, sealer, len(s.conns), func(partition int, section tsdb.Section) tsdb.Records {
-			return s.records(partition, request{Org: id, Snapshot: s.handle, Section: section})
+			return receiveRecords(s.d.life, s.conns[partition], callExport, request{Org: id, Snapshot: s.handle, Section: section})
 		})
 		return merged(add)
-	}
-}
-
-func (s *snapshot) records(partition int, q request) tsdb.Records {
-	return func(add func(key, value []byte) error) error {
-		for r, err := range callExport.Call(s.d.life, s.conns[partition], q) {
-			if err != nil {
-				return err
-			}
-			if err := add(r.Key, r.Value); err != nil {
-				return err
-			}
-		}
-		return nil
 	}
 }
 
