@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/transfer"
@@ -56,11 +54,11 @@ func copyAnonymously(ctx context.Context, src *backup.Source, originalDir, copyD
 	if src.Rows("ca_link") > 0 {
 		original.config.Roles = []string{config.RoleServer}
 	}
-	for _, n := range []*Node{original, copied} {
+	for _, n := range []*single{original, copied} {
 		if err := n.openOffline(ctx); err != nil {
 			return nil, err
 		}
-		if err := n.openFaces(""); err != nil {
+		if err := n.openFaces(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -79,10 +77,10 @@ func copyAnonymously(ctx context.Context, src *backup.Source, originalDir, copyD
 }
 
 // silentNode returns a node that is never run, so that it opens no port and connects to nothing.
-func silentNode(dir string) *Node {
+func silentNode(dir string) *single {
 	c := config.Default()
 	c.Data, c.HTTPS.URL = dir, "https://localhost" // without a port, it cannot tell its address
-	return &Node{config: c, log: slog.New(slog.DiscardHandler), limitLog: quota.NewLog(nil), stopping: make(chan struct{})}
+	return newSingle(newNode(c, "", silentLog()))
 }
 
 // bootstrapCopy creates the administrator, and returns a client that acts as them. The first start shows how to sign in.

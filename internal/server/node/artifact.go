@@ -12,12 +12,21 @@ import (
 
 const artifactsFolder = "artifacts"
 
-// openBlobs opens the files of artifacts. It does not contact the bucket, whose outage
-// must not keep the broker from starting.
-func (n *Node) openBlobs(ctx context.Context) (err error) {
-	c := n.config.Artifacts
-	if n.blobs, err = n.openFiles(); err != nil || c.Bucket == "" {
+// openBlobs opens the files of artifacts in the data folder.
+func (s *stores) openBlobs(ctx context.Context) (err error) {
+	s.blobs, err = blob.Open(s.folder.join(artifactsFolder), s.ring)
+	if err != nil {
 		return err
+	}
+	return s.useBucket(ctx)
+}
+
+// useBucket has artifacts kept in the configured bucket, if any. It does not contact the bucket, whose outage
+// must not keep the broker from starting.
+func (s *stores) useBucket(ctx context.Context) error {
+	c := s.config.Artifacts
+	if c.Bucket == "" {
+		return nil
 	}
 	key, err := readSecret("artifacts.secret_key_file", c.SecretKeyFile)
 	if err != nil {
@@ -34,13 +43,5 @@ func (n *Node) openBlobs(ctx context.Context) (err error) {
 		return errs.While("artifacts", err)
 	}
 	bucket, prefix, _ := strings.Cut(c.Bucket[len("s3://"):], "/")
-	return n.blobs.UseBucket(ctx, client, bucket, strings.Trim(prefix, "/"))
-}
-
-func (n *Node) openFiles() (*blob.Store, error) {
-	if r := n.replicas(); r != nil {
-		files, err := r.Files()
-		return blob.NewReplicated(files, n.ring), err
-	}
-	return blob.Open(n.folder.join(artifactsFolder), n.ring)
+	return s.blobs.UseBucket(ctx, client, bucket, strings.Trim(prefix, "/"))
 }

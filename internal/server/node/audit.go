@@ -18,26 +18,26 @@ const checkAudit = 24 * time.Hour
 // keepAudit removes the texts of old audit records, soon after the start and
 // then every hour, until ctx ends. Then it looks whether the record is whole, if it has
 // not done so for a day, or was not content the last time.
-func (n *Node) keepAudit(ctx context.Context) {
+func (s *state) keepAudit(ctx context.Context) {
 	upkeep := func(ctx context.Context) error {
-		removed, err := n.audit.Prune(ctx, n.config.Audit.KeepDays)
+		removed, err := s.audit.Prune(ctx, s.config.Audit.KeepDays)
 		switch {
 		case errors.Is(err, audit.ErrReading):
-			n.log.Info("old audit records stay for now: the log is being exported", "removed", removed)
+			s.log.Info("old audit records stay for now: the log is being exported", "removed", removed)
 		case err != nil && ctx.Err() == nil:
-			n.log.Error("old audit records could not be removed", "removed", removed, "err", err)
+			s.log.Error("old audit records could not be removed", "removed", removed, "err", err)
 		case removed > 0:
-			n.log.Info("old audit records removed", "removed", removed)
+			s.log.Info("old audit records removed", "removed", removed)
 		}
-		if last := n.audit.Checked(); last == nil || last.Err != nil || time.Since(last.At) >= checkAudit {
-			if c := n.audit.Check(ctx); c.Err != nil && ctx.Err() == nil {
-				n.log.Error("the audit log is damaged, or could not be checked", "records", c.Records, "err", c.Err)
+		if last := s.audit.Checked(); last == nil || last.Err != nil || time.Since(last.At) >= checkAudit {
+			if c := s.audit.Check(ctx); c.Err != nil && ctx.Err() == nil {
+				s.log.Error("the audit log is damaged, or could not be checked", "records", c.Records, "err", c.Err)
 			}
 		}
 		return nil
 	}
 	sleep.For(ctx, time.Minute)
-	background.Run(ctx, n.log, background.Job{Do: upkeep, AtStart: true, Every: time.Hour})
+	background.Run(ctx, s.log, background.Job{Do: upkeep, AtStart: true, Every: time.Hour})
 }
 
 // noteRefused has a CONNECT that the broker refused counted for the audit record.

@@ -13,15 +13,13 @@ import (
 
 // openAuthority opens the certificate authority: our own, or the copy of one that
 // is another process.
-func (n *Node) openAuthority(ctx context.Context) error {
-	if err := n.pairWithCA(ctx); err != nil {
-		return err
-	}
-	link, copied, err := caremote.Open(ctx, n.db, n.ring, n.log)
-	apart := !n.config.Has(config.RoleCA)
+func (s *state) openAuthority(ctx context.Context) error {
+	link, copied, err := caremote.Open(ctx, s.db, s.ring, s.log)
+	apart := !s.config.Has(config.RoleCA)
 	switch {
 	case err == nil && apart:
-		n.link, n.ca = link, copied
+		s.link, s.ca = link, copied
+		s.onClose(link.Close)
 		return nil
 	case err == nil:
 		return errors.Join(link.Close(), errs.E(errs.Conflict, "the certificate authority of this data folder runs as a separate process at %s; start with --roles server", link.Address()))
@@ -30,29 +28,29 @@ func (n *Node) openAuthority(ctx context.Context) error {
 	case apart:
 		return errs.E(errs.Invalid, "this data folder is not paired with a certificate authority; run there: keepmq ca invite, and here: keepmq ca join")
 	}
-	return n.openCA(ctx)
+	return s.openCA(ctx)
 }
 
 // openCA opens the certificate authority of this process, with its keys where the
 // configuration says. A token that is away is no reason not to start.
-func (n *Node) openCA(ctx context.Context) (err error) {
-	held, err := n.folder.keys.openToken()
+func (s *state) openCA(ctx context.Context) (err error) {
+	held, err := s.folder.keys.openToken()
 	if err != nil {
 		return err
 	}
 	var places []ca.Keys
 	switch {
-	case n.config.CA.Keys == config.PKCS11:
+	case s.config.CA.Keys == config.PKCS11:
 		places = []ca.Keys{held}
 	case held != nil: // for the keys that are still there
-		places = []ca.Keys{ca.Sealed(n.ring), held}
+		places = []ca.Keys{ca.Sealed(s.ring), held}
 	}
 	if held != nil {
 		if err := held.Check(ctx); err != nil {
-			n.log.Error("the token with keys of the certificate authority cannot be used; nothing is signed with them until it can", "err", err)
+			s.log.Error("the token with keys of the certificate authority cannot be used; nothing is signed with them until it can", "err", err)
 		}
 	}
-	n.ca, err = ca.Open(ctx, n.db, n.ring, places...)
+	s.ca, err = ca.Open(ctx, s.db, s.ring, places...)
 	return err
 }
 

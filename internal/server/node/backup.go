@@ -9,9 +9,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/server/backup"
-	"github.com/keepmq/keepmq/internal/server/backup/place"
-	"github.com/keepmq/keepmq/internal/server/backup/remote"
-	"github.com/keepmq/keepmq/internal/server/config"
 )
 
 // notCopied is what a backup takes from a snapshot, or a restored server makes for itself.
@@ -21,22 +18,11 @@ var notCopied = []string{
 	"*.new", "lost+found", lockedFile, stampFile,
 }
 
-func (n *Node) stores() backup.Stores {
-	return backup.Stores{DB: n.db, Ring: n.ring, Engine: n.engine, Series: n.series, Blobs: n.blobs}
-}
-
 func (n *Node) openBackups(ctx context.Context) (err error) {
-	n.backups, err = backup.Open(ctx, backup.Config{Stores: n.stores(), Registry: n.registry, Alerts: n.alerts, Log: n.log,
+	n.backups, err = backup.Open(ctx, backup.Config{Stores: n.forBackup(), Registry: n.registry, Alerts: n.alerts, Log: n.log,
 		Dir: n.folder.path, Format: formatVersion, Skip: notCopied, Replacing: n.replacing, OpenPlace: n.openPlace})
 	n.ca.WhenVerified(n.readmit)
 	return err
-}
-
-func (n *Node) openPlace(ctx context.Context, a place.Access) (place.Place, error) {
-	if p := n.peer(config.RoleBackup); p != nil {
-		return remote.Open(ctx, p.Dialer(linkPlace), a)
-	}
-	return place.Open(ctx, a)
 }
 
 func (n *Node) replacing(ctx context.Context, org auth.OrgID, replace func() error) error {

@@ -2,22 +2,51 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"iter"
 	"log/slog"
 	"net"
+	"net/http"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/broker/admission"
-	"github.com/keepmq/keepmq/internal/broker/brokerlink"
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/integration/connevents"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
 	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/packettrace"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
+
+// frontPart is the front as control sees it: an ownFront in its process, or the linkedFronts of others.
+type frontPart interface {
+	frontClients
+	// open builds the front. c has control's hooks.
+	open(c broker.Config) (brokers, error)
+	// addr returns where MQTT is served.
+	addr() *net.TCPAddr
+	// run lets clients in. It may return at once, or only after drain.
+	run(context.Context) error
+	// ready returns why no client can be served, or nil.
+	ready() error
+	// refreshKeys returns when messages are sealed with the stored key of org or, for "", with all stored keys.
+	refreshKeys(ctx context.Context, org auth.OrgID) error
+	// drain calls Node.drain with the time that this front can afford.
+	drain(ctx context.Context, clientsGone func()) error
+}
+
+// frontClients are the ways in which control brings clients to a front, and watches them.
+type frontClients interface {
+	// serve takes the MQTT clients of the HTTPS port.
+	serve(context.Context, net.Listener) error
+	// serveBrowser takes a browser that speaks MQTT at the console's address.
+	serveBrowser(http.ResponseWriter, *http.Request)
+	// ownClient says how control connects, as any client does.
+	ownClient() client.Config
+	observe(*broker.Observer, packettrace.Watch) (stop func())
+}
 
 // brokers is what control needs of its own broker, or of all fronts together.
 type brokers interface {
@@ -70,12 +99,9 @@ func brokerConfig(c config.Config, e engine.Engine, log *slog.Logger) broker.Con
 	}
 }
 
-// openBroker builds the broker or, for a placed node, the hub that fronts link to.
+// openBroker connects the front to control's services.
 func (n *Node) openBroker() (err error) {
 	c := brokerConfig(n.config, n.engine, n.log)
-	if n.ownEngine != nil {
-		c.Engine = n.ownEngine // which also follows the rights of absent clients
-	}
 	c.Verifier, c.Registrar, c.Answerer = n.verifier(), n.registry.Verifier, n.registry.Verifier
 	c.Guard = n.services.Commands.Guard(n.services.Desired.Guard(guards{n.homes, n.manage}))
 	c.Budget = n.budget
@@ -85,30 +111,6 @@ func (n *Node) openBroker() (err error) {
 	c.Connected, c.Disconnected, c.Used, c.Gone = n.noteConnect, n.noteDisconnect, n.noteUse, n.monitor.Forget
 	c.Reported = func(r broker.Report) { n.presence.Reported(r.Org, r.Device, r.At) }
 	c.Refused, c.Failed, c.Answered = n.noteRefused, n.noteFailed, n.answered()
-	if p := n.placed; p != nil {
-		n.fronts = brokerlink.NewHub(brokerlink.HubConfig{Broker: c, Superseded: n.noteSuperseded, VerifyClient: n.verifyClient,
-			Warn: n.queues.Warnings.Add, Settings: n.frontSettings, Ring: n.ring, Leading: p.leading, Nearest: p.self,
-			Replaceable: p.replicas != nil, CatchUp: n.registry.CatchUp()})
-		n.broker = n.fronts
-		return nil
-	}
-	c.TLS = func() *tls.Config { return n.tlsConfig(&n.mqttTickets, nil) }
-	n.ownBroker, err = broker.New(c)
-	n.broker = n.ownBroker
+	n.broker, err = n.front.open(c)
 	return err
-}
-
-// serveMQTT starts the parts that take MQTT connections.
-func (n *Node) serveMQTT(ctx context.Context, part func(name string, run func() error)) {
-	serve := func(ln net.Listener) error { n.carry(ctx, ln); return nil }
-	if n.placed == nil {
-		serve = n.ownBroker.Serve
-		part("mqtt", func() error { return serve(n.mqttListener) })
-		part("memory", func() error { giveBack(ctx, n.engine.Pack); return nil })
-		part("garbage collector", func() error { tuneCollector(ctx); return nil })
-	}
-	if n.shared != nil {
-		part("shared port", func() error { n.shared.run(ctx); return nil })
-		part("mqtt on the port of https", func() error { return serve(n.mqttToo) })
-	}
 }

@@ -26,21 +26,26 @@ func connOf(r *http.Request) net.Conn {
 	return nc
 }
 
-// browserMQTT has the broker serve a browser that speaks MQTT at the console's address.
-func (n *Node) browserMQTT(w http.ResponseWriter, r *http.Request) {
-	nc, ok := r.Context().Value(connKey{}).(*tls.Conn)
-	if !ok && n.fronts == nil || r.ProtoMajor != 1 {
-		http.Error(w, "a WebSocket needs HTTP/1.1", http.StatusHTTPVersionNotSupported)
+const needsHTTP1 = "a WebSocket needs HTTP/1.1"
+
+func (f *ownFront) serveBrowser(w http.ResponseWriter, r *http.Request) {
+	nc, ok := connOf(r).(*tls.Conn)
+	if !ok || r.ProtoMajor != 1 {
+		http.Error(w, needsHTTP1, http.StatusHTTPVersionNotSupported)
 		return
 	}
-	if n.fronts == nil {
-		n.ownBroker.ServeWebSocket(w, r, nc)
+	f.broker.ServeWebSocket(w, r, nc)
+}
+
+func (f *linkedFronts) serveBrowser(w http.ResponseWriter, r *http.Request) {
+	if r.ProtoMajor != 1 {
+		http.Error(w, needsHTTP1, http.StatusHTTPVersionNotSupported)
 		return
 	}
 	browser, _ := netip.ParseAddrPort(r.RemoteAddr)
-	transport := &http.Transport{DialContext: n.dialFront(browser), TLSClientConfig: n.ownTLS("http/1.1"), TLSHandshakeTimeout: helloTime}
+	transport := &http.Transport{DialContext: f.dialer(browser), TLSClientConfig: f.n.tls.ownTLS("http/1.1"), TLSHandshakeTimeout: helloTime}
 	defer transport.CloseIdleConnections()
-	proxy := httputil.ReverseProxy{Transport: transport, ErrorLog: n.https.ErrorLog, Rewrite: func(p *httputil.ProxyRequest) {
+	proxy := httputil.ReverseProxy{Transport: transport, ErrorLog: f.n.https.ErrorLog, Rewrite: func(p *httputil.ProxyRequest) {
 		p.Out.URL = &url.URL{Scheme: "https", Host: "broker", Path: "/mqtt"}
 		// The broker must not see the person's session.
 		maps.DeleteFunc(p.Out.Header, func(name string, _ []string) bool {

@@ -12,30 +12,48 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
 	"github.com/keepmq/keepmq/internal/server/api"
+	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/console"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
-// names returns the host names and addresses under which this machine may be
-// reached, which the server certificate carries.
-func (n *Node) names() (hosts []string, ips []net.IP) {
-	domain := n.config.Domain
+// portTLS has the certificates and the ticket keys of the public ports, and checks the certificates of clients.
+type portTLS struct {
+	*state
+	registry     *registry.Registry
+	certificates *servercert.Server
+	mqttTickets  tickets
+	httpsTickets tickets
+	moreNames    func() []string // of other machines, which show the same certificate
+	onChange     []func()        // these pass new certificates and ticket keys to other processes; added before Run
+
+	renewing     sync.Mutex // one renewal of the server's certificate at a time; guards rootsWritten
+	rootsWritten []byte
+}
+
+func (p *portTLS) reconfigure() {
+	for _, send := range p.onChange {
+		send()
+	}
+}
+
+// certificateNames returns more, and the host names and addresses under which this machine may be reached.
+func certificateNames(c config.Config, more []string) (hosts []string, ips []net.IP) {
+	domain := c.Domain
 	hosts = []string{"localhost", domain, "*.messaging." + domain, "*." + domain}
 	if host, err := os.Hostname(); err == nil {
 		hosts = append(hosts, host)
 	}
 	ips = []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
-	more := n.config.Names
-	if p := n.placed; p != nil && p.names != nil {
-		more = slices.Concat(more, p.names())
-	}
-	for _, name := range more {
+	for _, name := range slices.Concat(c.Names, more) {
 		if ip := net.ParseIP(name); ip != nil {
 			ips = append(ips, ip)
 		} else {
@@ -58,22 +76,22 @@ func (n *Node) names() (hosts []string, ips []net.IP) {
 // renewCertificate takes the server certificate that fits the machine's names and
 // our authorities now: the one in use, or a new one. Before, it writes the roots
 // where clients of this machine find them.
-func (n *Node) renewCertificate(ctx context.Context) error {
-	n.renewing.Lock()
-	defer n.renewing.Unlock()
-	hosts, ips := n.names()
-	cert, err := n.ca.ServerCertificate(ctx, hosts, ips)
+func (p *portTLS) renewCertificate(ctx context.Context) error {
+	p.renewing.Lock()
+	defer p.renewing.Unlock()
+	hosts, ips := certificateNames(p.config, p.moreNames())
+	cert, err := p.ca.ServerCertificate(ctx, hosts, ips)
 	if err != nil {
 		return fmt.Errorf("server certificate: %w", err)
 	}
-	if roots := n.ca.RootPEM(); !bytes.Equal(roots, n.rootsWritten) {
-		if err := n.folder.write("ca.pem", roots, 0o644); err != nil {
+	if roots := p.ca.RootPEM(); !bytes.Equal(roots, p.rootsWritten) {
+		if err := p.folder.write("ca.pem", roots, 0o644); err != nil {
 			return err
 		}
-		n.rootsWritten = roots
+		p.rootsWritten = roots
 	}
-	n.certificates.SetOwn(&cert)
-	return n.writeTrust()
+	p.certificates.SetOwn(&cert)
+	return p.writeTrust()
 }
 
 // statusURL returns where others learn which of our certificates are revoked, or ""
@@ -100,7 +118,7 @@ func (a rollover) Rotate(ctx context.Context, by audit.Event, root bool) error {
 	if err := a.CA.Rotate(ctx, by, root); err != nil {
 		return err
 	}
-	return a.n.renewCertificate(ctx)
+	return a.n.tls.renewCertificate(ctx)
 }
 
 // RevokeAuthority ends what was connected with certificates below the authority.
@@ -114,28 +132,28 @@ func (a rollover) RevokeAuthority(ctx context.Context, by audit.Event, serial st
 	if err != nil {
 		return f, err
 	}
-	return f, a.n.renewCertificate(ctx)
+	return f, a.n.tls.renewCertificate(ctx)
 }
 
 func (a rollover) InstallIssuing(ctx context.Context, by audit.Event, text []byte) error {
 	if err := a.CA.InstallIssuing(ctx, by, text); err != nil {
 		return err
 	}
-	return a.n.renewCertificate(ctx)
+	return a.n.tls.renewCertificate(ctx)
 }
 
 func (a rollover) Retire(ctx context.Context, by audit.Event, serial string) error {
 	if err := a.CA.Retire(ctx, by, serial); err != nil {
 		return err
 	}
-	return a.n.renewCertificate(ctx)
+	return a.n.tls.renewCertificate(ctx)
 }
 
 // openCertificates opens what is shown beside the certificate of our own
 // authority.
-func (n *Node) openCertificates(ctx context.Context) (err error) {
-	t := n.config.TLS
-	c := servercert.Config{CertificateFile: t.Certificate, KeyFile: t.Key, DB: n.db, Ring: n.ring, Log: n.log, Organisations: n.registry.Hostnames.ShownCertificates, Chosen: n.reconfigure}
+func (p *portTLS) openCertificates(ctx context.Context) (err error) {
+	t := p.config.TLS
+	c := servercert.Config{CertificateFile: t.Certificate, KeyFile: t.Key, DB: p.db, Ring: p.ring, Log: p.log, Organisations: p.registry.Hostnames.ShownCertificates, Chosen: p.reconfigure}
 	if a := t.ACME; a.Directory != "" {
 		c.ACME = &servercert.ACME{Directory: a.Directory, Names: a.Names, Email: a.Email, KeyID: a.EABKeyID}
 		if c.ACME.Roots, err = authorities("tls.acme.ca", a.CA); err != nil {
@@ -147,31 +165,31 @@ func (n *Node) openCertificates(ctx context.Context) (err error) {
 			}
 		}
 	}
-	n.certificates, err = servercert.Open(ctx, c)
+	p.certificates, err = servercert.Open(ctx, c)
 	return err
 }
 
 // keepCertificate renews the server certificate in time, and when the
 // machine's names change, until ctx ends. Connections that are open keep theirs.
 // It renews the keys of session tickets too.
-func (n *Node) keepCertificate(ctx context.Context) {
+func (p *portTLS) keepCertificate(ctx context.Context) {
 	background.Every(ctx, 10*time.Minute, func() {
-		if err := n.renewCertificate(ctx); err != nil && ctx.Err() == nil {
-			n.log.Error("the server certificate could not be checked; the current one stays in use", "err", err)
+		if err := p.renewCertificate(ctx); err != nil && ctx.Err() == nil {
+			p.log.Error("the server certificate could not be checked; the current one stays in use", "err", err)
 		}
-		if err := n.renewTickets(ctx, time.Now()); err != nil && ctx.Err() == nil {
-			n.log.Error("the keys of session tickets could not be renewed; the current ones stay in use", "err", err)
+		if err := p.renewTickets(ctx, time.Now()); err != nil && ctx.Err() == nil {
+			p.log.Error("the keys of session tickets could not be renewed; the current ones stay in use", "err", err)
 		}
-		if _, err := n.ca.Prune(ctx); err != nil && ctx.Err() == nil {
-			n.log.Error("the ledger of certificates could not be pruned", "err", err)
+		if _, err := p.ca.Prune(ctx); err != nil && ctx.Err() == nil {
+			p.log.Error("the ledger of certificates could not be pruned", "err", err)
 		}
 	})
 }
 
-// tlsConfig is what both ports speak. A client certificate is asked for and,
+// forPort returns what both ports speak. A client certificate is asked for and,
 // if there is one, must be ours. names says whose; nil: that is not told.
-func (n *Node) tlsConfig(t *tickets, names *x509.CertPool, protocols ...string) *tls.Config {
-	c := serverTLS(t, n.certificates.Get, n.verifyClient)
+func (p *portTLS) forPort(t *tickets, names *x509.CertPool, protocols ...string) *tls.Config {
+	c := serverTLS(t, p.certificates.Get, p.verifyClient)
 	c.ClientCAs, c.NextProtos = names, protocols
 	return c
 }
@@ -201,8 +219,15 @@ func (n *Node) reached() console.Server {
 	if n.config.HTTPS.URL == "" {
 		at.URL = "https://" + net.JoinHostPort(n.hostOf(n.httpsListener.Addr()), strconv.Itoa(n.HTTPSPort()))
 	}
-	if anchor, own := n.certificates.Trust(at.Host); !own {
+	if anchor, own := n.tls.certificates.Trust(at.Host); !own {
 		at.Authority = anchor
 	}
 	return at
+}
+
+// ownTLS is the client's side of a connection to our own broker.
+func (p *portTLS) ownTLS(protocol string) *tls.Config {
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(p.ca.RootPEM())
+	return &tls.Config{RootCAs: roots, ServerName: "127.0.0.1", MinVersion: tls.VersionTLS12, NextProtos: []string{protocol, servercert.OwnProtocol}}
 }

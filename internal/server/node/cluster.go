@@ -81,20 +81,20 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	if c.ClusterBroker() {
 		m.dials = brokerServices
 	}
-	var undo []func() error
+	var opened closers
 	defer func() {
-		for i := len(undo) - 1; i >= 0 && err != nil; i-- {
-			_ = undo[i]() // err says what went wrong
+		if err != nil {
+			_ = opened.Close() // err says what went wrong
 		}
 	}()
 	if m.folder, err = openFolder(c.Data); err != nil {
 		return nil, err
 	}
-	undo = append(undo, m.folder.close)
+	opened.onClose(m.folder.close)
 	if err := m.openCluster(ctx); err != nil {
 		return nil, err
 	}
-	undo = append(undo, m.cluster.Close)
+	opened.onClose(m.cluster.Close)
 	if want := m.cluster.Store(); c.Store.Driver != want && !c.ClusterBroker() {
 		return nil, errs.E(errs.Invalid, "store.driver: the cluster uses %s; give this node the same store settings as the others", want)
 	}
@@ -102,13 +102,13 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		return nil, err
 	}
 	m.peers = tls.NewListener(bound(m.peers, 2*maxHTTPS()+maxPeerLinks), m.cluster.TLS())
-	undo = append(undo, m.peers.Close)
+	opened.onClose(m.peers.Close)
 	if m.web, err = httpsSocket(ctx, c, log); err != nil {
 		return nil, err
 	}
-	undo = append(undo, m.web.Close)
+	opened.onClose(m.web.Close)
 	m.engine = sharded.New(m.cluster.Groups(), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, m.dials.engine) })
-	undo = append(undo, m.engine.Close)
+	opened.onClose(m.engine.Close)
 	m.partitions = partition.New(m.engine)
 	m.partitions.Copied = m.awaitMovedRecords
 	m.links.forbid(errStarting) // until Run knows whether this is a standby
@@ -122,7 +122,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		Patience: broker.MaxPause,
 		Log:      log,
 	})
-	undo = append(undo, m.sessions.Close)
+	opened.onClose(m.sessions.Close)
 	m.clientEngine = partition.New(m.sessions)
 	m.front, err = openFront(ctx, c, log, frontConfig{
 		engine:  m.clientEngine,

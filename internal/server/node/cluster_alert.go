@@ -14,9 +14,9 @@ import (
 )
 
 // alertDifference says that the replicas of a group differ.
-func (n *Node) alertDifference(ctx context.Context, group int) {
+func (t *controlTerm) alertDifference(ctx context.Context, group int) {
 	summary := fmt.Sprintf("The replicas of group %d differ. If a majority of them agrees, the others are replaced.", group)
-	n.alertOperator(ctx, alert.Alert{Rule: "cluster.damaged", Subject: fmt.Sprint("group ", group), Summary: summary})
+	t.alertOperator(ctx, alert.Alert{Rule: "cluster.damaged", Subject: fmt.Sprint("group ", group), Summary: summary})
 }
 
 // alertUnaligned tells an organisation that it is served although alignOrg has not succeeded.
@@ -51,8 +51,8 @@ func watchStandby(ctx context.Context, status func() health.Cluster, raise func(
 	}
 }
 
-func (n *Node) resolveStandbyAlerts(ctx context.Context) error {
-	return n.alerts.ResolveRule(ctx, "cluster.standby")
+func (t *controlTerm) resolveStandbyAlerts(ctx context.Context) error {
+	return t.alerts.ResolveRule(ctx, "cluster.standby")
 }
 
 // alertOperator raises an alert in the server's first organisation. That may have

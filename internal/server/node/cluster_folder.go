@@ -79,16 +79,16 @@ func (f *folder) unused() bool {
 	return f.lacks(masterFile) || !f.lacks(clusterFolder)
 }
 
-func (n *Node) auditClusterEvent(ctx context.Context, node uint64) {
-	action, err := os.ReadFile(n.folder.join(clusterEventFile))
+func (t *controlTerm) auditClusterEvent(ctx context.Context, node uint64) {
+	action, err := os.ReadFile(t.folder.join(clusterEventFile))
 	if err == nil {
-		err = n.auditCluster(ctx, node, string(action), "cluster")
+		err = t.auditCluster(ctx, node, string(action), "cluster")
 	}
 	if err == nil {
-		err = os.Remove(n.folder.join(clusterEventFile))
+		err = os.Remove(t.folder.join(clusterEventFile))
 	}
 	if err != nil {
-		n.log.Error("cannot record a change of the cluster in the audit log; the next start tries again", "err", err)
+		t.log.Error("cannot record a change of the cluster in the audit log; the next start tries again", "err", err)
 	}
 }
 
@@ -137,7 +137,7 @@ func newcomer(c config.Config, address string) cluster.Newcomer {
 
 // machineNames returns what the server certificate would carry if this machine ran alone, and the host of cluster.client_address.
 func machineNames(c config.Config) []string {
-	names, ips := (&Node{config: c}).names()
+	names, ips := certificateNames(c, nil)
 	for _, ip := range ips {
 		names = append(names, ip.String())
 	}

@@ -46,22 +46,21 @@ func (m *Member) leadHistory(ctx context.Context, l *cluster.Leader) error {
 
 // openPartitions returns the history of a cluster. old is the control group's store, which has the
 // readings of an earlier release or of a single server until they are moved.
-func (n *Node) openPartitions(old *tsdb.Store) (tsdb.Database, error) {
-	r := n.replicas()
-	c := r.member.cluster
-	db, err := partitioned.Open(r.held, partitioned.Config{
+func (t *controlTerm) openPartitions(old *tsdb.Store) (tsdb.Database, error) {
+	c := t.member.cluster
+	db, err := partitioned.Open(t.leader.Held(), partitioned.Config{
 		Old:        old,
 		Partitions: c.HistoryGroups,
 		Dial: func(ctx context.Context, partition int) (net.Conn, error) {
 			return c.Dial(ctx, c.HistoryGroup(partition), serviceHistory)
 		},
-		Leading:     n.placed.leading,
-		Stopping:    n.stopping,
-		Quota:       n.historyQuota,
-		MaxChannels: n.historyChannels,
-		Scratch:     n.folder.join(historyScratch),
-		Ring:        n.ring,
-		Log:         n.log,
+		Leading:     t.leader.Valid,
+		Stopping:    t.stopping,
+		Quota:       t.historyQuota,
+		MaxChannels: t.historyChannels,
+		Scratch:     t.folder.join(historyScratch),
+		Ring:        t.ring,
+		Log:         t.log,
 		Copied:      c.NoteMove,
 	})
 	if err != nil {
@@ -71,16 +70,11 @@ func (n *Node) openPartitions(old *tsdb.Store) (tsdb.Database, error) {
 	return db, nil
 }
 
-// recordingLeaders returns nil unless n is the control of a cluster.
-func (n *Node) recordingLeaders() *history.Leaders {
-	db, ok := n.series.(*partitioned.Database)
-	if !ok {
-		return nil
-	}
+func (t *controlTerm) recordingLeaders() *history.Leaders {
 	return &history.Leaders{
-		Store: db,
-		Dial:  n.dialWorkers(serviceRecorder),
-		Lend:  func(org auth.OrgID, mux *rpc.Mux) history.Lender { return n.alarms.Lend(org, mux) },
+		Store: t.series.(*partitioned.Database),
+		Dial:  t.dialWorkers(serviceRecorder),
+		Lend:  func(org auth.OrgID, mux *rpc.Mux) history.Lender { return t.alarms.Lend(org, mux) },
 	}
 }
 

@@ -18,7 +18,6 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -88,16 +87,16 @@ func RequestCluster(ctx context.Context, data string, r InitRequest) (done bool,
 }
 
 // awaitInit returns ErrBecomingCluster once there is a request that can be carried out.
-func (n *Node) awaitInit(ctx context.Context) error {
-	for n.replicas() == nil && sleep.For(ctx, sleep.Aligned(requestPoll)) {
-		if n.folder.lacks(initFile) {
+func (s *state) awaitInit(ctx context.Context) error {
+	for sleep.For(ctx, sleep.Aligned(requestPoll)) {
+		if s.folder.lacks(initFile) {
 			continue
 		}
-		_, err := n.folder.readInit(ctx, n.config)
+		_, err := s.folder.readInit(ctx, s.config)
 		if err == nil {
 			return ErrBecomingCluster
 		}
-		n.folder.refuseInit(err, n.log)
+		s.folder.refuseInit(err, s.log)
 	}
 	return nil
 }
@@ -141,7 +140,7 @@ func InitIfRequested(ctx context.Context, c config.Config, log *slog.Logger) err
 			f.refuseInit(err, log)
 			return nil //nolint:nilerr // the server starts as it was
 		}
-		n := &Node{config: c, log: log, limitLog: quota.NewLog(nil)}
+		n := newSingle(newNode(c, "", log))
 		if err := n.openOffline(ctx); err != nil {
 			return errors.Join(err, n.Close())
 		}
@@ -154,11 +153,11 @@ func InitIfRequested(ctx context.Context, c config.Config, log *slog.Logger) err
 }
 
 // foundCluster copies the stores into the groups of a new cluster.
-func (n *Node) foundCluster(ctx context.Context) error {
-	f := n.folder
+func (s *single) foundCluster(ctx context.Context) error {
+	f := s.folder
 	next := f.join(clusterFolder + ".new")
 	defer os.RemoveAll(next)
-	r, err := f.readInit(ctx, n.config)
+	r, err := f.readInit(ctx, s.config)
 	if err != nil {
 		return err
 	}
@@ -168,19 +167,19 @@ func (n *Node) foundCluster(ctx context.Context) error {
 	if err := os.RemoveAll(f.join(clusterFolder)); err != nil {
 		return err
 	}
-	err = cluster.Found(next, newcomer(n.config, r.Address), r.Groups, func(kind cluster.Kind, partition int, dir string) error {
+	err = cluster.Found(next, newcomer(s.config, r.Address), r.Groups, func(kind cluster.Kind, partition int, dir string) error {
 		if kind == cluster.KindHistory {
 			return nil // control moves the readings there once it runs, as after an upgrade
 		}
 		if kind == cluster.KindMessages {
-			return n.ownEngine.Store.CopyTo(dir, func(org auth.OrgID) bool { return sharded.GroupOf(org, r.Groups) == partition })
+			return s.own.engine.Store.CopyTo(dir, func(org auth.OrgID) bool { return sharded.GroupOf(org, r.Groups) == partition })
 		}
-		if db, ok := n.db.(*sqlite.DB); ok {
+		if db, ok := s.db.(*sqlite.DB); ok {
 			if err := db.CopyTo(filepath.Join(dir, replica.DatabaseFile)); err != nil {
 				return err
 			}
 		}
-		if err := n.series.(*tsdb.Store).CopyTo(filepath.Join(dir, replica.HistoryFolder)); err != nil {
+		if err := s.series.(*tsdb.Store).CopyTo(filepath.Join(dir, replica.HistoryFolder)); err != nil {
 			return err
 		}
 		return replica.LinkTree(f.join(artifactsFolder), filepath.Join(dir, replica.FilesFolder))

@@ -43,14 +43,14 @@ func (f *folder) enterEpoch(epoch uint64) error {
 
 // recoverFromPromotion does what a restore does, and makes the groups fit each other. It runs before control
 // serves anybody, and can be repeated.
-func (n *Node) recoverFromPromotion(ctx context.Context, p cluster.Promotion) error {
+func (t *controlTerm) recoverFromPromotion(ctx context.Context, p cluster.Promotion) error {
 	if !p.Pending {
 		return nil
 	}
-	if err := n.backups.RecordPromotion(ctx, p.Complete(), p.At); err != nil {
+	if err := t.backups.RecordPromotion(ctx, p.Complete(), p.At); err != nil {
 		return errs.While("record the promotion", err)
 	}
-	return n.alignOrAlert(ctx, alignPatience)
+	return t.alignOrAlert(ctx, alignPatience)
 }
 
 // alignOrAlert retries alignGroups for a while. Then it alerts the organisations that are left, because one organisation or

@@ -31,7 +31,8 @@ func TestFailedAlignmentAlertsTheOwner(t *testing.T) {
 		t.Fatal("an aligned organisation got the alert")
 	}
 
-	failing := &Node{log: n.log, db: n.db, series: n.series, alerts: n.alerts, engine: partition.New(unreadableQueues{n.engine.Managed})}
+	failing := &Node{state: n.state, stores: n.stores, alerts: n.alerts}
+	failing.engine = partition.New(unreadableQueues{n.engine.Managed})
 	h.must(failing.alignOrAlert(h.ctx, 0))
 	if !alerted() {
 		t.Error("an unaligned organisation got no alert")

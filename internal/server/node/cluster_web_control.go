@@ -13,27 +13,26 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/httpproxy"
 )
 
-// openControlWeb prepares control, before it runs, for what the nodes' webPorts pass on.
-// raw is its listener for connections before TLS.
-func (m *Member) openControlWeb(n *Node, l *cluster.Leader, raw *inlet) cluster.Handler {
-	requests := newInlet(raw.Addr())
-	n.placed.requests = requests
-	n.https.Handler = m.answerProbes(whileLeading(l, n.fromConsole(n.https.Handler)))
+// acceptWeb prepares control, before it runs, for what the nodes' webPorts pass on.
+func (t *controlTerm) acceptWeb() cluster.Handler {
+	requests := newInlet(t.web.Addr())
+	t.serveHTTPS("https from other nodes", requests)
+	t.https.Handler = t.member.answerProbes(whileLeading(t.leader, t.tls.fromConsole(t.https.Handler)))
 	return func(ctx context.Context, _ uint64, link net.Conn) {
 		client, err := httpproxy.ReadAddress(link)
 		switch {
 		case err == nil:
-			giveLink(ctx, raw, link, client)
+			giveLink(ctx, t.web, link, client)
 		case errors.Is(err, httpproxy.ErrRequestLink):
-			n.serveRequestLink(ctx, link, requests)
+			t.serveRequestLink(ctx, link, requests)
 		}
 	}
 }
 
-func (n *Node) serveRequestLink(ctx context.Context, link net.Conn, requests *inlet) {
-	names, err := n.ca.ClientNames()
+func (t *controlTerm) serveRequestLink(ctx context.Context, link net.Conn, requests *inlet) {
+	names, err := t.ca.ClientNames()
 	if err != nil {
-		n.log.Warn("cannot tell a node which client certificates to ask for", "err", err)
+		t.log.Warn("cannot tell a node which client certificates to ask for", "err", err)
 		return
 	}
 	greeting := httpproxy.Greeting{ClientNames: names.Subjects()} //nolint:staticcheck // deprecated only for the system's pool

@@ -34,29 +34,29 @@ type clusterWelcome struct {
 
 var trustFiles = []string{"ca.pem", serverCAFile}
 
-func (n *Node) serveWelcome(_ context.Context, _ uint64, nc net.Conn) {
+func (t *controlTerm) serveWelcome(_ context.Context, _ uint64, nc net.Conn) {
 	var mux rpc.Mux
 	getWelcome.Handle(&mux, func(ctx context.Context, rescue bool) (clusterWelcome, error) {
-		w := clusterWelcome{Org: n.first.Org.ID, Files: map[string][]byte{}}
-		_, w.Trust = filepath.Split(n.TrustFile(n.Host()))
+		w := clusterWelcome{Org: t.first.Org.ID, Files: map[string][]byte{}}
+		_, w.Trust = filepath.Split(t.tls.trustFile(t.Host()))
 		for _, name := range trustFiles {
-			w.Files[name], _ = os.ReadFile(n.folder.join(name)) // the second is optional
+			w.Files[name], _ = os.ReadFile(t.folder.join(name)) // the second is optional
 		}
 		if !rescue {
 			return w, nil
 		}
-		defer n.firstCodes.forget() // a rescue voids them
-		first, err := n.registry.Rescue(ctx)
+		defer t.firstCodes.forget() // a rescue voids them
+		first, err := t.registry.Rescue(ctx)
 		w.ConsoleCode, w.CLICode = first.ConsoleCode.Reveal(), first.CLICode.Reveal()
 		return w, err
 	})
 	getCertificates.Handle(&mux, func(ctx context.Context, _ struct{}) ([]byte, error) {
-		if err := n.renewCertificate(ctx); err != nil { // the caller may have just joined, with new names
+		if err := t.tls.renewCertificate(ctx); err != nil { // the caller may have just joined, with new names
 			return nil, err
 		}
-		return n.certificates.Export()
+		return t.tls.certificates.Export()
 	})
-	getFirstCodes.Handle(&mux, func(ctx context.Context, _ struct{}) (FirstCodes, error) { return n.firstCodes.get(ctx, n.registry) })
+	getFirstCodes.Handle(&mux, func(ctx context.Context, _ struct{}) (FirstCodes, error) { return t.firstCodes.get(ctx, t.registry) })
 	rpc.Open(nc, &mux).Wait()
 }
 

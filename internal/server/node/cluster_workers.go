@@ -23,14 +23,9 @@ const (
 	serviceTwins    = "device-states"
 )
 
-// dialWorkers returns nil unless n is the control of a cluster.
-func (n *Node) dialWorkers(service string) worklink.Dial {
-	r := n.replicas()
-	if r == nil {
-		return nil
-	}
+func (t *controlTerm) dialWorkers(service string) worklink.Dial {
 	return func(ctx context.Context, org auth.OrgID, partition int) (net.Conn, error) {
-		return r.member.cluster.Dial(ctx, r.member.groupOf(engine.PartitionID(org, partition)), service)
+		return t.member.cluster.Dial(ctx, t.member.groupOf(engine.PartitionID(org, partition)), service)
 	}
 }
 

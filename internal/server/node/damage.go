@@ -79,14 +79,14 @@ func (f *folder) reportDatabase(v sqlite.Verdict) (err error) {
 }
 
 // checkState reports damage that the stores cannot see in their own files: a
-// shortened audit record, keys that do not open, and a missing store.
-func (n *Node) checkState(ctx context.Context) error {
-	f := n.folder
+// shortened audit record, and keys that do not open.
+func (s *state) checkState(ctx context.Context) error {
+	f := s.folder
 	saved, err := os.ReadFile(f.join(auditTailFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return folderError(f.path, err)
 	}
-	switch err = n.audit.CheckTail(ctx, string(saved)); {
+	switch err = s.audit.CheckTail(ctx, string(saved)); {
 	case errors.Is(err, audit.ErrTampered):
 		err = f.reportOnce(corruption.Report{File: "database", Problem: errs.Message(err) + "; restore a backup of the database if you have a newer one", To: time.Now(),
 			Losses: []corruption.Loss{{What: "possibly audit entries and the changes they record; check your latest revocations"}}})
@@ -96,84 +96,74 @@ func (n *Node) checkState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	orgs, err := n.ring.Unreadable(ctx, records.AllOrgs)
+	orgs, err := s.ring.Unreadable(ctx, records.AllOrgs)
 	for _, org := range orgs {
 		err = errors.Join(err, f.reportOnce(corruption.Report{File: "database", To: time.Now(),
 			Problem: "the data key of organisation " + string(org) + " is damaged or missing; restore its row of data_key from a backup",
 			Losses:  []corruption.Loss{{Org: string(org), What: "all stored messages and secrets, until the operator restores the organisation's key"}}}))
-	}
-	if n.replicas() != nil {
-		return err // the cluster has opened its stores already
-	}
-	for dir, what := range map[string]string{messagesFolder: "all sessions, queued messages and retained messages", historyFolder: "all recorded readings"} {
-		if names, _ := os.ReadDir(f.join(dir)); err == nil && len(names) == 0 && f.established() && n.peer(storeKeepers[dir]) == nil {
-			err = f.report(corruption.Report{File: dir, Problem: "the folder is missing or empty", To: time.Now(), Losses: []corruption.Loss{{What: what}}})
-		}
 	}
 	return err
 }
 
 // announceDamage logs every report in the data folder, and raises alerts for new
 // ones. What cannot be stored now is tried again at the next start.
-func (n *Node) announceDamage(ctx context.Context) error {
-	records, err := corruption.Records(n.folder.path)
+func (s *state) announceDamage(ctx context.Context) error {
+	records, err := corruption.Records(s.folder.path)
 	for _, record := range records {
 		var failed error
 		for _, r := range record.Reports {
-			n.log.Error("damage in the data folder: "+r.String(), "remove_when_handled", n.folder.join(record.Dir))
+			s.log.Error("damage in the data folder: "+r.String(), "remove_when_handled", s.folder.join(record.Dir))
 			if !record.Announced {
-				failed = errors.Join(failed, n.announce(ctx, r))
+				failed = errors.Join(failed, s.announce(ctx, r))
 			}
 		}
 		if !record.Announced && failed == nil {
 			record.Announced = true
-			failed = n.folder.save(record)
+			failed = s.folder.save(record)
 		}
 		if failed != nil {
-			n.log.Error("cannot raise the alerts about this damage", "err", failed)
+			s.log.Error("cannot raise the alerts about this damage", "err", failed)
 		}
 	}
 	return err
 }
 
-func (n *Node) announce(ctx context.Context, r corruption.Report) error {
-	err := n.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+func (s *state) announce(ctx context.Context, r corruption.Report) error {
+	err := s.db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		return audit.Append(ctx, tx, audit.Event{Actor: auth.Principal{Kind: auth.System, ID: "storage"}, Action: "storage.damage", Target: r.File,
 			Detail: map[string]any{"problem": r.Problem, "data_lost": len(r.Losses) > 0}})
 	})
-	if err != nil || n.alerts == nil { // a certificate authority has no organisations to alert
+	if err != nil || s.alertDamage == nil {
 		return err
 	}
-	return n.alerts.RaiseDamage(ctx, r)
+	return s.alertDamage(ctx, r)
 }
 
 // saveAuditTail keeps the audit record's hash outside the database, where it
 // shows a database that has lost its newest changes.
-func (n *Node) saveAuditTail(ctx context.Context) error {
-	now, err := n.audit.Checkpoint(ctx)
-	if err != nil || now == n.auditTail {
+func (s *state) saveAuditTail(ctx context.Context) error {
+	now, err := s.audit.Checkpoint(ctx)
+	if err != nil || now == s.auditTail {
 		return err
 	}
-	if err := n.folder.write(auditTailFile, []byte(now), 0o600); err != nil {
+	if err := s.folder.write(auditTailFile, []byte(now), 0o600); err != nil {
 		return err
 	}
-	n.auditTail = now
+	s.auditTail = now
 	return nil
 }
 
 // tendFolder refills the reserve and saves the audit checkpoint until ctx ends.
-func (n *Node) tendFolder(ctx context.Context) {
+func (s *state) tendFolder(ctx context.Context) {
 	const failure = "cannot save the audit checkpoint"
 	tend := func(ctx context.Context) error {
-		n.folder.reserve.Fill()
+		s.folder.reserve.Fill()
 		within, cancel := context.WithTimeout(context.WithoutCancel(ctx), tendEvery)
 		defer cancel()
-		return n.saveAuditTail(within)
+		return s.saveAuditTail(within)
 	}
-	background.Run(ctx, n.log,
-		background.Job{Do: tend, Every: tendEvery, Failure: failure, Warn: true},
-		background.Job{Do: n.saveStamp, Every: stampEvery, Failure: "cannot note the age of the data folder", Warn: true})
+	background.Run(ctx, s.log, background.Job{Do: tend, Every: tendEvery, Failure: failure, Warn: true})
 	if err := tend(ctx); err != nil {
-		n.log.Warn(failure, "err", err)
+		s.log.Warn(failure, "err", err)
 	}
 }

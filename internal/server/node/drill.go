@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -41,7 +40,7 @@ func Drill(ctx context.Context, dir string, src *backup.Source) (r DrillReport, 
 	if c.Data, err = os.MkdirTemp(dir, "keepmq-drill-"); err != nil {
 		return r, err
 	}
-	n := &Node{config: c, log: log, limitLog: quota.NewLog(nil)}
+	n := newSingle(newNode(c, "", log))
 	defer func() { err = errors.Join(err, n.Close(), os.RemoveAll(c.Data)) }()
 	err = Restore(ctx, c, src, log)
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, engine.ErrDiskFull) || sqlite.IsFull(err) {

@@ -65,7 +65,7 @@ func (n *Node) runEdge(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, program, "edge",
 		"--server", "https://"+n.loopback(n.HTTPSPort()),
 		"--broker", n.loopback(n.MQTTPort()),
-		"--ca", n.TrustFile("localhost"),
+		"--ca", n.tls.trustFile("localhost"),
 		"--dir", n.folder.join("edge"),
 		"--interval", n.config.Edge.Interval.String(),
 		"--no-remote-config", // or members of its organisation could probe the server's network

@@ -38,7 +38,7 @@ const retireTime = 5 * time.Second
 
 // A frontConfig says how a front reaches the rest of the server.
 type frontConfig struct {
-	dial    func(context.Context) (net.Conn, error) // reaches serveFront
+	dial    func(context.Context) (net.Conn, error) // reaches the hub of linkedFronts
 	engine  engine.Engine
 	engines func() []engine.Managed // those in this process now; nil: none
 	folder  *folder

@@ -31,6 +31,7 @@ type halves struct {
 	*testing.T
 	ctx     context.Context
 	control *Node
+	fronts  linkedFronts
 	front   *front
 	admin   iam.Actor
 	deposed atomic.Bool              // control grants no lease
@@ -54,7 +55,7 @@ func startHalves(t *testing.T) *halves {
 			}
 			near, far := net.Pipe()
 			h.link.Store(&near)
-			parts.Go(func() { _ = h.control.serveFront(ctx, "front", far) })
+			parts.Go(func() { _ = h.fronts.hub.Serve(ctx, "front", far) })
 			return near, nil
 		}})
 	h.must(err)
@@ -62,13 +63,13 @@ func startHalves(t *testing.T) *halves {
 	o.Dir = f.join(messagesFolder)
 	e.Engine, err = embedded.Open(ctx, o)
 	h.must(err)
-	h.control, err = openControl(ctx, c, "test", log, &placement{
-		folder:   f,
-		engine:   partition.New(e),
-		mqttPort: h.front.port,
-		leading:  func() bool { return !h.deposed.Load() },
-	})
-	h.must(err)
+	n := newNode(c, "test", log)
+	h.control = n
+	h.fronts = linkedFronts{n: n, port: h.front.port, leading: func() bool { return !h.deposed.Load() }}
+	n.front, n.folder, n.engine = &h.fronts, f, partition.New(e)
+	h.must(runSteps(ctx, n.openDatabase, n.unlock, n.openRegistry))
+	h.must(n.openSeries(n.seriesOptions()))
+	h.must(runSteps(ctx, n.openBlobs, n.openOnStores, n.prepareServing, n.listenHTTPS, n.bootstrap))
 	h.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: h.control.first.Administrator.ID}, Admin: true}
 	parts.Go(func() { _ = h.front.run(ctx) })
 	t.Cleanup(func() { parts.Wait(); h.must(errors.Join(e.Close(), f.close())) })
@@ -98,7 +99,7 @@ func (h *halves) until(what string, done func() bool) {
 
 func (h *halves) device(port int) client.Config {
 	first := h.control.first
-	return client.Config{Address: fmt.Sprint("127.0.0.1:", port), TLS: h.control.ownTLS("mqtt"), Username: "use-token-auth", Password: first.DeviceToken,
+	return client.Config{Address: fmt.Sprint("127.0.0.1:", port), TLS: h.control.tls.ownTLS("mqtt"), Username: "use-token-auth", Password: first.DeviceToken,
 		ClientID: fmt.Sprintf("d:%s:%s:%s", first.Org.ID, first.Device.Type, first.Device.ID)}
 }
 

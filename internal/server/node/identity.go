@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,14 +12,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
 	"github.com/keepmq/keepmq/internal/cluster/rolelink"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/server/backup/place"
+	"github.com/keepmq/keepmq/internal/server/backup/remote"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
 
 const (
@@ -30,71 +31,75 @@ const (
 	peerFilePrefix = "peer." // with a role's name: the id of its data folder
 )
 
-// satellites are the other roles, as identity sees them.
-type satellites struct {
-	peers               map[string]*rolelink.Peer
-	listener            net.Listener
-	engine              *remoteengine.Engine
-	web, raw            *inlet // from the console role
-	mqttPort, httpsPort atomic.Int64
-	console             atomic.Pointer[rpc.Conn]
-	configuring         sync.Mutex // keeps the console's settings in order
-	up                  sync.Map   // the names of the linked roles
-	stop                context.CancelFunc
-	parts               sync.WaitGroup
+// identity is control among separate roles. Its broker is in another process, and more roles may be.
+type identity struct {
+	*Node
+	fronts      linkedFronts
+	peers       map[string]*rolelink.Peer // the roles in other processes
+	listener    net.Listener              // for their links
+	mqttPort    atomic.Int64
+	web         *inlet // requests from the console role
+	raw         consolePort
+	console     atomic.Pointer[rpc.Conn]
+	configuring sync.Mutex // keeps the console's settings in order
+	up          sync.Map   // the names of the linked roles
 }
 
-// peer returns a role that runs in another process, or nil.
-func (n *Node) peer(name string) *rolelink.Peer {
-	if n.satellites == nil {
-		return nil
-	}
-	return n.satellites.peers[name]
+// openIdentity makes n the identity role.
+func openIdentity(ctx context.Context, n *Node) error {
+	id := &identity{Node: n, web: newInlet(&net.TCPAddr{}), raw: consolePort{inlet: newInlet(nil)}}
+	id.mqttPort.Store(configuredPort(n.config.MQTT.Listen)) // until the roles say
+	id.raw.port.Store(configuredPort(n.config.HTTPS.Listen))
+	id.fronts = linkedFronts{n: n, port: func() int { return int(id.mqttPort.Load()) }}
+	n.front = &id.fronts
+	openDatabase := func(ctx context.Context) error { return n.openOwnDatabase(ctx, id.peers) }
+	return runSteps(ctx,
+		id.findPeers, n.openFolder, id.listenForRoles, n.checkFolder,
+		openDatabase, id.pairWithCA, n.openRegistry,
+		id.openStores, n.openOnStores, n.prepareServing, n.checkRollback,
+		n.listenHTTPS, id.linkRoles,
+		n.bootstrap, n.reissueCodes,
+	)
 }
 
-// storeKeepers are the roles that keep each store.
-var storeKeepers = map[string]string{messagesFolder: config.RoleBroker, historyFolder: config.RoleHistory}
-
-// checkStores refuses to start while a store is with another process than the roles say.
-func (n *Node) checkStores() error {
-	f := n.folder
-	for dir, name := range storeKeepers {
-		switch names, _ := os.ReadDir(f.join(dir)); {
-		case n.peer(name) != nil && len(names) > 0:
-			return errs.E(errs.Conflict, "data folder %s: %s belongs to the %s role now; stop that role, and move the folder into its data folder", f.path, dir, name)
-		case n.peer(name) == nil && len(names) == 0 && !f.lacks(peerFilePrefix+name) && n.replicas() == nil:
-			return errs.E(errs.Conflict, "data folder %s: %s is with the %s role; move it back, or remove the file %s to start without it",
-				f.path, dir, name, peerFilePrefix+name)
+func (id *identity) findPeers(context.Context) (err error) {
+	id.peers, err = openPeers(id.config, config.RoleIdentity)
+	for name, p := range id.peers {
+		switch name {
+		case config.RoleConsole:
+			id.httpsListener = &id.raw
+		case config.RoleBackup:
+			id.openPlace = func(ctx context.Context, a place.Access) (place.Place, error) {
+				return remote.Open(ctx, p.Dialer(linkPlace), a)
+			}
+		default: // it has a data folder
+			p.Greet = id.greetRole
 		}
 	}
+	return err
+}
+
+func (id *identity) listenForRoles(ctx context.Context) (err error) {
+	id.listener, err = linkSocket(ctx, id.config)
+	if err != nil {
+		return err
+	}
+	id.onClose(id.listener.Close)
 	return nil
 }
 
-// placeIdentity makes n the identity role: control, with its broker and perhaps more in
-// other processes.
-func (n *Node) placeIdentity(ctx context.Context) (err error) {
-	c, s := n.config, &satellites{stop: func() {}, web: newInlet(&net.TCPAddr{}), raw: newInlet(&net.TCPAddr{IP: net.IPv6zero})}
-	if s.peers, err = openPeers(c, config.RoleIdentity); err != nil {
+func (id *identity) openStores(ctx context.Context) error {
+	messages := remoteengine.New(id.peers[config.RoleBroker].Dialer(linkEngine))
+	id.onClose(messages.Close)
+	id.engine = partition.New(messages)
+	if p := id.peers[config.RoleHistory]; p != nil {
+		readings := partitioned.NewRoleClient(p.Dialer(linkSeries), id.ring, id.historyQuota)
+		readings.MaxChannels = id.historyChannels
+		id.useSeries(readings)
+	} else if err := id.openSeries(id.seriesOptions()); err != nil {
 		return err
 	}
-	for name, p := range s.peers {
-		if name != config.RoleConsole && name != config.RoleBackup {
-			p.Greet = n.greetRole
-		}
-	}
-	s.engine = remoteengine.New(s.peers[config.RoleBroker].Dialer(linkEngine))
-	n.satellites = s
-	if n.folder, err = openFolder(c.Data); err != nil {
-		return err
-	}
-	s.mqttPort.Store(configuredPort(c.MQTT.Listen)) // until the roles say
-	s.httpsPort.Store(configuredPort(c.HTTPS.Listen))
-	n.placed = &placement{folder: n.folder, engine: partition.New(s.engine), mqttPort: func() int { return int(s.mqttPort.Load()) }}
-	if s.peers[config.RoleConsole] != nil {
-		n.httpsListener = s.raw
-	}
-	s.listener, err = linkSocket(ctx, c)
-	return err
+	return id.openBlobs(ctx)
 }
 
 func configuredPort(address string) int64 {
@@ -105,86 +110,85 @@ func configuredPort(address string) int64 {
 
 // linkRoles serves and watches the other roles until Close. It waits a while for them, so
 // that the services find their stores, but a role that is down does not keep identity down.
-func (n *Node) linkRoles(ctx context.Context) {
-	s := n.satellites
+func (id *identity) linkRoles(ctx context.Context) error {
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
-	s.stop = stop
-	s.peers[config.RoleBroker].Offer(linkFront, func(ctx context.Context, nc net.Conn) {
-		n.log.Debug("the broker's link has ended", "err", n.serveFront(ctx, config.RoleBroker, nc))
+	var parts sync.WaitGroup
+	id.onClose(func() error {
+		stop()
+		defer parts.Wait()
+		_ = id.listener.Close() // rolelink.Serve may have closed it
+		return errors.Join(id.web.Close(), id.raw.Close())
 	})
-	if p := s.peers[config.RoleConsole]; p != nil {
-		s.offerWeb(p)
-		n.https.Handler = n.fromConsole(n.https.Handler)
+	id.register(id.gauges)
+	id.peers[config.RoleBroker].Offer(linkFront, func(ctx context.Context, nc net.Conn) {
+		id.log.Debug("the broker's link has ended", "err", id.fronts.hub.Serve(ctx, config.RoleBroker, nc))
+	})
+	if p := id.peers[config.RoleConsole]; p != nil {
+		id.offerWeb(p)
+		id.https.Handler = id.tls.fromConsole(id.https.Handler)
+		id.serveHTTPS("https from the console role", id.web)
+		id.tls.onChange = append(id.tls.onChange, id.configureConsole)
 	}
-	s.parts.Go(func() { rolelink.Serve(life, s.listener, n.log, slices.Collect(maps.Values(s.peers))...) })
+	parts.Go(func() { rolelink.Serve(life, id.listener, id.log, slices.Collect(maps.Values(id.peers))...) })
 	wait, cancel := context.WithTimeout(ctx, roleWait)
 	defer cancel()
-	for _, name := range s.watched() {
-		s.parts.Go(func() { n.watchRole(life, name) })
+	for _, name := range id.watched() {
+		parts.Go(func() { id.watchRole(life, name) })
 	}
-	missing := func(name string) bool { return name != config.RoleBackup && !s.isUp(name) }
-	for (slices.ContainsFunc(s.watched(), missing) || !n.fronts.Prepared()) && wait.Err() == nil {
+	missing := func(name string) bool { return name != config.RoleBackup && !id.isUp(name) }
+	for (slices.ContainsFunc(id.watched(), missing) || !id.fronts.hub.Prepared()) && wait.Err() == nil {
 		sleep.For(wait, 5*time.Millisecond)
 	}
+	return nil
 }
 
 // watched leaves out ca, which has a link of its own.
-func (s *satellites) watched() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.peers)), func(name string) bool { return name == config.RoleCA })
+func (id *identity) watched() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(id.peers)), func(name string) bool { return name == config.RoleCA })
 }
 
-func (s *satellites) isUp(name string) bool {
-	_, up := s.up.Load(name)
+func (id *identity) isUp(name string) bool {
+	_, up := id.up.Load(name)
 	return up
 }
 
-func (s *satellites) close() error {
-	s.stop()
-	if s.listener != nil {
-		s.listener.Close()
-	}
-	defer s.parts.Wait()
-	return errors.Join(s.web.Close(), s.raw.Close(), s.engine.Close())
-}
-
-func (n *Node) watchRole(ctx context.Context, name string) {
+func (id *identity) watchRole(ctx context.Context, name string) {
 	var warned time.Time
-	for again, dial := true, n.peer(name).Dialer(linkStatus); again; again = sleep.For(ctx, roleRetry) {
+	for again, dial := true, id.peers[name].Dialer(linkStatus); again; again = sleep.For(ctx, roleRetry) {
 		nc, err := dial(ctx)
 		if err == nil {
-			err = n.followRole(ctx, name, rpc.Open(nc, nil))
+			err = id.followRole(ctx, name, rpc.Open(nc, nil))
 		}
 		if ctx.Err() == nil && time.Since(warned) > roleWait {
-			n.log.Warn("a role is not linked; retrying", "role", name, "err", err)
+			id.log.Warn("a role is not linked; retrying", "role", name, "err", err)
 			warned = time.Now()
 		}
 	}
 }
 
 // followRole takes a role's status, and returns when conn or ctx ends.
-func (n *Node) followRole(ctx context.Context, name string, conn *rpc.Conn) error {
+func (id *identity) followRole(ctx context.Context, name string, conn *rpc.Conn) error {
 	defer conn.Close()
-	s := n.satellites
 	status, err := getRoleStatus.Call(ctx, conn, struct{}{})
 	if err != nil {
 		return err
 	}
 	switch name {
 	case config.RoleBroker:
-		s.mqttPort.Store(int64(status.Port))
+		id.mqttPort.Store(int64(status.Port))
 	case config.RoleConsole:
-		s.httpsPort.Store(int64(status.Port))
-		s.console.Store(conn)
-		n.configureConsole()
+		id.raw.port.Store(int64(status.Port))
+		id.console.Store(conn)
+		id.configureConsole()
 	}
 	if name == config.RoleBroker || name == config.RoleHistory {
-		if err := n.announceRoleDamage(ctx, name, conn, status); err != nil {
-			n.log.Error("cannot check a role's data folder for damage, or raise the alerts", "role", name, "err", err)
+		if err := id.announceRoleDamage(ctx, name, conn, status); err != nil {
+			id.log.Error("cannot check a role's data folder for damage, or raise the alerts", "role", name, "err", err)
 		}
 	}
-	n.log.Info("linked to a role", "role", name)
-	s.up.Store(name, true)
-	defer s.up.Delete(name)
+	id.log.Info("linked to a role", "role", name)
+	id.up.Store(name, true)
+	defer id.up.Delete(name)
 	select {
 	case <-conn.Done():
 	case <-ctx.Done():
@@ -192,8 +196,8 @@ func (n *Node) followRole(ctx context.Context, name string, conn *rpc.Conn) erro
 	return conn.Err()
 }
 
-func (n *Node) announceRoleDamage(ctx context.Context, name string, conn *rpc.Conn, s roleStatus) error {
-	known, err := n.folder.readOrCreate(peerFilePrefix+name, s.Folder)
+func (id *identity) announceRoleDamage(ctx context.Context, name string, conn *rpc.Conn, s roleStatus) error {
+	known, err := id.folder.readOrCreate(peerFilePrefix+name, s.Folder)
 	if err != nil {
 		return err
 	}
@@ -202,13 +206,13 @@ func (n *Node) announceRoleDamage(ctx context.Context, name string, conn *rpc.Co
 			Losses: []corruption.Loss{{What: "everything that the " + name + " role had stored"}}})
 	}
 	for _, r := range s.Damage {
-		n.log.Error("damage in the data folder: "+r.String(), "role", name)
-		if err := n.announce(ctx, r); err != nil {
+		id.log.Error("damage in the data folder: "+r.String(), "role", name)
+		if err := id.announce(ctx, r); err != nil {
 			return err
 		}
 	}
 	if _, err := damageAnnounced.Call(ctx, conn, struct{}{}); err != nil || known == s.Folder {
 		return err
 	}
-	return n.folder.write(peerFilePrefix+name, []byte(s.Folder+"\n"), 0o600)
+	return id.folder.write(peerFilePrefix+name, []byte(s.Folder+"\n"), 0o600)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/httpproxy"
@@ -26,6 +27,16 @@ func (c *consoleConn) Close() error {
 	return c.Conn.Close()
 }
 
+// A consolePort stands for the HTTPS port of the console role. It has the connections that the role passes on before TLS.
+type consolePort struct {
+	*inlet
+	port atomic.Int64
+}
+
+func (p *consolePort) Addr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv6zero, Port: int(p.port.Load())}
+}
+
 // giveLink hands a link to an inlet, and waits until it is closed or ctx ends.
 func giveLink(ctx context.Context, to *inlet, link net.Conn, client net.Addr) {
 	ctx, closed := context.WithCancel(ctx)
@@ -35,22 +46,22 @@ func giveLink(ctx context.Context, to *inlet, link net.Conn, client net.Addr) {
 }
 
 // offerWeb lets the console role pass on requests and raw connections.
-func (s *satellites) offerWeb(peer *rolelink.Peer) {
-	peer.Offer(linkWeb, func(ctx context.Context, nc net.Conn) { giveLink(ctx, s.web, nc, nil) })
+func (id *identity) offerWeb(peer *rolelink.Peer) {
+	peer.Offer(linkWeb, func(ctx context.Context, nc net.Conn) { giveLink(ctx, id.web, nc, nil) })
 	peer.Offer(linkRaw, func(ctx context.Context, nc net.Conn) {
 		if client, err := httpproxy.ReadAddress(nc); err == nil {
-			giveLink(ctx, s.raw, nc, client)
+			giveLink(ctx, id.raw.inlet, nc, client)
 		}
 	})
 }
 
 // fromConsole believes what the console role or another node says about a request's client,
 // on their links only.
-func (n *Node) fromConsole(next http.Handler) http.Handler {
+func (p *portTLS) fromConsole(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var err error
 		if _, passed := r.Context().Value(connKey{}).(*consoleConn); passed {
-			r, err = httpproxy.Restore(r, n.verifyWebClient)
+			r, err = httpproxy.Restore(r, p.verifyWebClient)
 		}
 		switch {
 		case err == nil:
@@ -65,23 +76,22 @@ func (n *Node) fromConsole(next http.Handler) http.Handler {
 
 // configureConsole sends the certificates to the console role, if that is linked. If it
 // fails, the link ends, and the next one tries again.
-func (n *Node) configureConsole() {
-	s := n.satellites
-	s.configuring.Lock()
-	defer s.configuring.Unlock()
-	conn := s.console.Load()
+func (id *identity) configureConsole() {
+	id.configuring.Lock()
+	defer id.configuring.Unlock()
+	conn := id.console.Load()
 	if conn == nil || conn.Err() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), roleWait)
 	defer cancel()
-	certificates, err := n.certificates.Export()
-	names, noNames := n.ca.ClientNames()
+	certificates, err := id.tls.certificates.Export()
+	names, noNames := id.ca.ClientNames()
 	if err = errors.Join(err, noNames); err == nil {
 		_, err = configureWeb.Call(ctx, conn, webSettings{certificates, names.Subjects()}) //nolint:staticcheck // deprecated only for the system's pool
 	}
 	if err != nil {
-		n.log.Warn("cannot send the server certificates to the console role", "err", err)
+		id.log.Warn("cannot send the server certificates to the console role", "err", err)
 		conn.Close()
 	}
 }

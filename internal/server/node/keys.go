@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/cluster/keyremote"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca/token"
@@ -64,52 +63,21 @@ func (f *folder) master(c config.Config) *keyring.Master {
 	return f.keys.master
 }
 
-func (n *Node) openRing(ctx context.Context) (err error) {
-	n.ring, err = keyring.OpenWith(ctx, n.folder.master(n.config), n.db)
+func (s *state) openRing(ctx context.Context) (err error) {
+	s.ring, err = keyring.OpenWith(ctx, s.folder.master(s.config), s.db)
 	return err
 }
 
-// topology implements keys.Topology for a server.
-type topology struct{ n *Node }
-
-func (t topology) Nodes() []keys.Node {
-	r := t.n.replicas()
-	if r == nil {
-		return keys.Alone{Master: t.n.ring.Master()}.Nodes()
-	}
-	var all []keys.Node
-	for _, node := range r.nodes() {
-		all = append(all, keys.Node{Name: node.Name, Master: keyremote.Master{Dial: node.Dial}})
-	}
-	return all
-}
-
-func (t topology) HoldNodes() (func(), error) {
-	if r := t.n.replicas(); r != nil {
-		return r.holdNodes()
-	}
-	return func() {}, nil
-}
-
-func (t topology) HasStandby() bool {
-	r := t.n.replicas()
-	return r != nil && r.member.cluster.HasStandby()
-}
-
-func (t topology) AwaitStandby(ctx context.Context) error {
-	if err := t.awaitDatabaseReplica(ctx); err != nil {
-		return err
-	}
-	if r := t.n.replicas(); r != nil {
-		return r.member.cluster.AwaitStandby(ctx)
-	}
-	return nil
+// topology implements keys.Topology for a server. Its membership knows the nodes, and it adds the processes that borrow keys.
+type topology struct {
+	keyHolders
+	n *Node
 }
 
 func (t topology) Refresh(ctx context.Context, org auth.OrgID) error {
 	n := t.n
 	if org == "" {
-		if err := n.renewTickets(ctx, time.Now()); err != nil {
+		if err := n.tls.renewTickets(ctx, time.Now()); err != nil {
 			return err
 		}
 	}
@@ -118,19 +86,16 @@ func (t topology) Refresh(ctx context.Context, org auth.OrgID) error {
 			return errs.While("the history role", err)
 		}
 	}
-	if n.fronts == nil {
-		return nil
-	}
-	return n.fronts.RefreshKeys(ctx, org)
+	return n.front.refreshKeys(ctx, org)
 }
 
 // localAdministrator is whoever can open the data folder and unlock its master key.
 var localAdministrator = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "command-line"}, Admin: true}
 
 // localKeys manages the keys of a process that has no API.
-func (n *Node) localKeys(log *slog.Logger) *keys.Service {
+func (s *state) localKeys(log *slog.Logger) *keys.Service {
 	anybody := func(context.Context, iam.Actor) error { return nil }
-	return keys.New(keys.Config{DB: n.db, Ring: n.ring, Log: log, MayTakeKeys: anybody})
+	return keys.New(keys.Config{DB: s.db, Ring: s.ring, Log: log, MayTakeKeys: anybody})
 }
 
 // ManageAuthorityKeys calls do with the keys of the separate certificate authority that c
@@ -139,7 +104,7 @@ func ManageAuthorityKeys(ctx context.Context, c config.Config, do func(*keys.Ser
 	if err := checkAuthorityFolder(c.Data); err != nil {
 		return err
 	}
-	n, err := openState(ctx, c, true)
+	n, err := openState(ctx, c, silentLog(), config.RoleCA)
 	defer func() { err = errors.Join(err, n.Close()) }()
 	if err != nil {
 		return err

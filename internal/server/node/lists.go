@@ -33,27 +33,27 @@ func (n *Node) fetchLists(c *registry.Config) error {
 
 // verifyClient lets client certificates through the TLS handshake that one of our
 // authorities has signed, or one that an organisation has brought.
-func (n *Node) verifyClient(s tls.ConnectionState) error {
-	return n.orOutside(s, n.ca.VerifyConnection(s))
+func (p *portTLS) verifyClient(s tls.ConnectionState) error {
+	return p.orOutside(s, p.ca.VerifyConnection(s))
 }
 
 // verifyWebClient is verifyClient for the HTTPS port. It also lets a certificate of ours
 // through that has just expired, because it can be renewed there.
-func (n *Node) verifyWebClient(s tls.ConnectionState) error {
-	return n.orOutside(s, n.ca.VerifyRenewal(s))
+func (p *portTLS) verifyWebClient(s tls.ConnectionState) error {
+	return p.orOutside(s, p.ca.VerifyRenewal(s))
 }
 
 // orOutside asks the organisations' own authorities and registered certificates if ours refused a certificate with err.
-func (n *Node) orOutside(s tls.ConnectionState, err error) error {
+func (p *portTLS) orOutside(s tls.ConnectionState, err error) error {
 	if errs.CodeOf(err) != errs.Unauthenticated || len(s.PeerCertificates) == 0 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	if err := n.registry.Authorities.VerifyOutside(ctx, s.PeerCertificates[0], s.PeerCertificates[1:]...); !errors.Is(err, auth.ErrUnknownAuthority) {
+	if err := p.registry.Authorities.VerifyOutside(ctx, s.PeerCertificates[0], s.PeerCertificates[1:]...); !errors.Is(err, auth.ErrUnknownAuthority) {
 		return err
 	}
-	if registered, err := n.registry.Certificates.IsRegistered(ctx, s.PeerCertificates[0]); registered || err != nil {
+	if registered, err := p.registry.Certificates.IsRegistered(ctx, s.PeerCertificates[0]); registered || err != nil {
 		return err
 	}
 	return err // unknown to our authorities too, or theirs and not good

@@ -179,7 +179,7 @@ func (x counted) Collect(c chan<- prometheus.Metric) {
 	if err != nil {
 		stats.Err = err
 	}
-	m := moment{broker: x.n.broker.Snapshot(), engine: stats, cluster: x.n.clusterStatus()}
+	m := moment{broker: x.n.broker.Snapshot(), engine: stats, cluster: x.n.cluster.status()}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	m.shed = x.n.budget.Refused()
@@ -216,20 +216,18 @@ func (n *Node) metrics(version string) (answer http.Handler, count func(http.Han
 	})
 	requests := prometheus.NewHistogramVec(requestMetric, requestLabels)
 	all.MustRegister(counted{n}, build, ready, requests, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	if n.satellites != nil {
-		n.satellites.register(all)
-	}
+	n.gauges = all
 	return promhttp.HandlerFor(all, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelError), Timeout: 10 * time.Second}),
 		func(h http.Handler) http.Handler { return promhttp.InstrumentHandlerDuration(requests, h) }
 }
 
 // register adds a gauge for each role that runs in another process.
-func (s *satellites) register(all prometheus.Registerer) {
-	for _, name := range s.watched() {
+func (id *identity) register(all prometheus.Registerer) {
+	for _, name := range id.watched() {
 		o := roleMetric
 		o.ConstLabels = prometheus.Labels{"role": name}
 		all.MustRegister(prometheus.NewGaugeFunc(o, func() float64 {
-			if s.isUp(name) {
+			if id.isUp(name) {
 				return 1
 			}
 			return 0

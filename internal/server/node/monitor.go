@@ -16,7 +16,7 @@ import (
 // openMonitor builds what tells applications who is connected.
 func (n *Node) openMonitor() {
 	n.monitor = connevents.New(connevents.Config{Engine: n.engine, Log: n.log, Port: n.MQTTPort, Exists: n.registry.Access.Exists,
-		Settle: n.settle(),
+		Settle: n.cluster.settle(),
 		Orgs: func(ctx context.Context) ([]auth.OrgID, error) {
 			return n.registry.Orgs.OrgsWith(ctx, records.ProfileIoT2)
 		},
@@ -25,14 +25,6 @@ func (n *Node) openMonitor() {
 			return profile == records.ProfileIoT2, err
 		},
 	})
-}
-
-// settle returns what waits for the connections that have outlived a cluster's previous control, or nil.
-func (n *Node) settle() func(context.Context) {
-	if n.replicas() == nil {
-		return nil
-	}
-	return func(ctx context.Context) { n.fronts.Settle(ctx) }
 }
 
 // verifier returns what knows the clients.

@@ -19,14 +19,14 @@ func MoveAuthority(ctx context.Context, c config.Config, to, address string) (er
 	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
 		return errs.Wrap(errs.Conflict, err, to+" already exists; name a new folder")
 	}
-	server, err := openState(ctx, c, false)
+	server, err := openState(ctx, c, silentLog(), "")
 	defer func() { err = errors.Join(err, server.Close()) }()
 	if err != nil {
 		return err
 	}
 	there := config.Default()
 	there.Data = to
-	authority, err := openState(ctx, there, true)
+	authority, err := openState(ctx, there, silentLog(), config.RoleCA)
 	if err == nil {
 		err = caremote.Move(ctx, ca.Place{DB: server.db, Ring: server.ring}, ca.Place{DB: authority.db, Ring: authority.ring}, address)
 	}
@@ -39,7 +39,7 @@ func MoveAuthority(ctx context.Context, c config.Config, to, address string) (er
 }
 
 // gaveUp reports whether the keys of the authority are elsewhere, or may be.
-func (n *Node) gaveUp(ctx context.Context) bool {
-	linked, err := caremote.Linked(ctx, n.db)
+func (s *state) gaveUp(ctx context.Context) bool {
+	linked, err := caremote.Linked(ctx, s.db)
 	return err != nil || linked
 }

@@ -14,20 +14,15 @@ import (
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
-// openPorts opens the HTTPS port and, for a standalone server, the MQTT port.
-func (n *Node) openPorts(ctx context.Context) (err error) {
+// listenHTTPS opens the HTTPS port, unless httpsListener is set to another source of connections.
+func (n *Node) listenHTTPS(ctx context.Context) error {
 	c := n.config
-	if n.placed == nil {
-		if n.mqttListener, err = listenMQTT(ctx, c, n.ownBroker.TLS(), n.log); err != nil {
-			return err
-		}
-	}
 	names, err := n.ca.ClientNames()
 	if err != nil {
 		return err
 	}
-	https := n.tlsConfig(&n.httpsTickets, names, n.certificates.Protocols("h2", "http/1.1")...)
-	https.VerifyConnection = n.verifyWebClient
+	https := n.tls.forPort(&n.tls.httpsTickets, names, n.tls.certificates.Protocols("h2", "http/1.1")...)
+	https.VerifyConnection = n.tls.verifyWebClient
 	raw := n.httpsListener
 	if raw == nil {
 		if raw, err = httpsSocket(ctx, c, n.log); err != nil {
@@ -36,61 +31,37 @@ func (n *Node) openPorts(ctx context.Context) (err error) {
 	}
 	if c.HTTPS.MQTT {
 		n.shared = share(raw)
-		raw, n.mqttToo = n.shared.https, n.shared.mqtt // a broker always does its own handshake
+		raw = n.shared.https // a broker always does its own handshake
 	}
 	n.httpsListener = tls.NewListener(raw, https)
+	n.onClose(n.httpsListener.Close)
 	return nil
 }
 
-// serveHTTPS starts the parts that take requests.
-func (n *Node) serveHTTPS(part func(name string, run func() error)) {
-	serve := func(ln net.Listener) error {
+// serveHTTPS adds a task that takes the requests of ln.
+func (n *Node) serveHTTPS(name string, ln net.Listener) {
+	n.addTask(name, func(context.Context) error {
 		if err := n.https.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 			return err
 		}
 		return nil
-	}
-	part("https", func() error { return serve(n.httpsListener) })
-	if n.placed != nil && n.placed.requests != nil {
-		part("https from other nodes", func() error { return serve(n.placed.requests) })
-	}
-	if n.peer(config.RoleConsole) != nil {
-		part("https from the console role", func() error { return serve(n.satellites.web) })
-	}
+	})
 }
 
-// drain closes the ports, and waits for clients and then for requests. It calls clientsGone in between.
-func (n *Node) drain(ctx context.Context, clientsGone func()) error {
-	limit := drainTime
-	if n.placed != nil {
-		limit = placedDrainTime
-	}
+// drain closes the ports, and waits up to limit for clients and then for requests. It calls clientsGone in between.
+func (n *Node) drain(ctx context.Context, limit time.Duration, clientsGone func()) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	err := n.broker.Shutdown(ctx)
 	clientsGone()
-	err = errors.Join(err, n.https.Shutdown(ctx))
-	if err != nil && n.placed != nil {
-		return n.https.Close() // the process goes on, so its exit will not cut them
-	}
-	return err
+	return errors.Join(err, n.https.Shutdown(ctx))
 }
 
 // MQTTPort returns the port of MQTT, WebSocket and HTTPS messaging.
-func (n *Node) MQTTPort() int {
-	if n.placed != nil {
-		return n.placed.mqttPort()
-	}
-	return n.mqttListener.Addr().(*net.TCPAddr).Port
-}
+func (n *Node) MQTTPort() int { return n.front.addr().Port }
 
 // HTTPSPort returns the port of the console and the API.
-func (n *Node) HTTPSPort() int {
-	if n.peer(config.RoleConsole) != nil {
-		return int(n.satellites.httpsPort.Load())
-	}
-	return n.httpsListener.Addr().(*net.TCPAddr).Port
-}
+func (n *Node) HTTPSPort() int { return n.httpsListener.Addr().(*net.TCPAddr).Port }
 
 // maxConnections is how many clients may be connected: eight of ten files, so
 // that enough is left for HTTPS and for what is kept.

@@ -92,29 +92,27 @@ func restoreInto(ctx context.Context, f *folder, c config.Config, src *backup.So
 	if err := src.WriteFiles(ctx, f.path); err != nil {
 		return err
 	}
-	state, err := src.LoadState(ctx, file)
+	db, err := src.LoadState(ctx, file)
 	if err != nil {
 		return err
 	}
-	n := &Node{config: c, folder: f, db: state, log: log}
-	defer func() {
-		n.folder = nil // the caller closes it
-		err = errors.Join(err, n.Close())
-	}()
-	if err := n.openRing(ctx); err != nil {
+	s := stores{state: &state{config: c, folder: f, db: db, log: log}}
+	s.onClose(db.Close)
+	defer func() { err = errors.Join(err, s.Close()) }()
+	if err := s.openRing(ctx); err != nil {
 		return err
 	}
-	sealed.Use(state, n.ring)
-	if err := n.openOwnEngine(ctx, embedded.Options{Dir: f.join(messagesFolder), Log: log, Sealer: n.sealer}); err != nil {
+	sealed.Use(db, s.ring)
+	if _, err := s.openEngine(ctx, embedded.Options{Dir: f.join(messagesFolder)}); err != nil {
 		return err
 	}
-	if n.series, err = n.openSeries(); err != nil {
+	if err := s.openSeries(f.historyOptions(log)); err != nil {
 		return err
 	}
-	if err := n.openBlobs(ctx); err != nil {
+	if err := s.openBlobs(ctx); err != nil {
 		return err
 	}
-	if err := src.Finish(ctx, f.path, n.stores()); err != nil {
+	if err := src.Finish(ctx, f.path, s.forBackup()); err != nil {
 		return err
 	}
 	if report, lost := src.Report(); lost { // the first start raises the alerts
@@ -125,7 +123,7 @@ func restoreInto(ctx context.Context, f *folder, c config.Config, src *backup.So
 	if server == nil {
 		return nil
 	}
-	return src.CopyState(ctx, state, server)
+	return src.CopyState(ctx, db, server)
 }
 
 // openEmpty opens a PostgreSQL database that no server has used.

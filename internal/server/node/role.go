@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,7 +20,6 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
 
@@ -31,6 +29,7 @@ const folderIDFile = "id"
 // A Role is the process of broker, console, history or backup. It has no database and no
 // master key, and talks to identity only.
 type Role struct {
+	closers
 	config   config.Config
 	log      *slog.Logger
 	folder   *folder // nil: the role stores nothing
@@ -40,7 +39,6 @@ type Role struct {
 	calls    rpc.Mux                     // of linkStatus
 	watcher  atomic.Pointer[rpc.Conn]    // the latest connection to it
 	serve    func(context.Context) error // until the context ends
-	closers  []func() error
 }
 
 // OpenRole opens the data folder and the ports of the role that c names. It does not need
@@ -74,7 +72,7 @@ func OpenRole(ctx context.Context, c config.Config, log *slog.Logger) (_ *Role, 
 	if r.listener, err = linkSocket(ctx, c); err != nil {
 		return nil, err
 	}
-	r.closers = append(r.closers, r.listener.Close)
+	r.onClose(r.listener.Close)
 	return r, nil
 }
 
@@ -99,28 +97,17 @@ func (r *Role) Run(ctx context.Context) error {
 	return errors.Join(err, r.Close())
 }
 
-// Close closes what OpenRole opened. Run does it by itself.
-func (r *Role) Close() (err error) {
-	for _, closer := range slices.Backward(r.closers) {
-		if e := closer(); !errors.Is(e, net.ErrClosed) {
-			err = errors.Join(err, e)
-		}
-	}
-	r.closers = nil
-	return err
-}
-
 // openData opens the data folder, and runs open for the store in dir. An empty store gives the folder a new id.
 func (r *Role) openData(dir string, open func() error) (err error) {
 	if r.folder, err = openFolder(r.config.Data); err != nil {
 		return err
 	}
-	r.closers = append(r.closers, r.folder.close)
+	r.onClose(r.folder.close)
 	if err := r.folder.claim(r.config.Roles[0]); err != nil {
 		return err
 	}
 	r.identity.Greet = r.folder.greetIdentity
-	if names, _ := os.ReadDir(r.folder.join(dir)); len(names) == 0 {
+	if r.folder.isEmpty(dir) {
 		if err := r.folder.write(folderIDFile, []byte(emptyFolder+rand.Text()+"\n"), 0o600); err != nil {
 			return err
 		}
@@ -141,14 +128,14 @@ func (r *Role) openBroker(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.closers = append(r.closers, f.close)
-	o := f.engineOptions()
-	o.Dir, o.Aside, o.Damaged, o.MakeRoom = r.folder.join(messagesFolder), r.folder.join(r.folder.found.Dir), r.folder.report, r.folder.reserve.Release
+	r.onClose(f.close)
+	o := r.folder.engineOptions(f.engineOptions())
 	o.Pausing = func(id auth.OrgID, paused bool) { f.broker.Wills().Pausing(&e, id, paused) }
 	if e.Local, err = partition.OpenLocal(ctx, o); err != nil {
 		return err
 	}
-	r.closers, r.status.Port = append(r.closers, e.Close), f.port()
+	r.onClose(e.Close)
+	r.status.Port = f.port()
 	var links remoteengine.Links
 	r.serve = func(ctx context.Context) error {
 		err := f.run(ctx)
@@ -164,13 +151,11 @@ func (r *Role) openBroker(ctx context.Context) error {
 }
 
 func (r *Role) openHistory() error {
-	f := r.folder
-	aside := f.join(f.found.Dir + "/" + historyFolder)
-	server, err := partitioned.OpenServer(tsdb.Options{Dir: f.join(historyFolder), Log: r.log, Damaged: f.report, Aside: aside})
+	server, err := partitioned.OpenServer(r.folder.historyOptions(r.log))
 	if err != nil {
 		return err
 	}
-	r.closers = append(r.closers, server.Close)
+	r.onClose(server.Close)
 	r.identity.Offer(linkSeries, server.ServeRole)
 	return nil
 }

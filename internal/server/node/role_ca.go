@@ -16,44 +16,47 @@ import (
 
 // offerInvitations lets identity fetch the code that an operator would otherwise carry over.
 func (a *Authority) offerInvitations(ctx context.Context, who *caremote.Identity) error {
-	n := a.node
-	peers, err := openPeers(n.config, config.RoleCA)
+	peers, err := openPeers(a.config, config.RoleCA)
 	if a.identity = peers[config.RoleIdentity]; a.identity == nil {
 		return err
 	}
 	var m rpc.Mux
 	inviteToCA.Handle(&m, func(ctx context.Context, _ struct{}) (caInvitation, error) {
-		code, err := caremote.Invite(ctx, n.db, who)
+		code, err := caremote.Invite(ctx, a.db, who)
 		return caInvitation{code.Reveal(), a.Port()}, err
 	})
-	a.identity.Greet = n.folder.greetIdentity
+	a.identity.Greet = a.folder.greetIdentity
 	a.identity.Offer(linkInvite, func(_ context.Context, nc net.Conn) { rpc.Open(nc, &m).Wait() })
-	a.linkListener, err = linkSocket(ctx, n.config)
-	return err
+	a.linkListener, err = linkSocket(ctx, a.config)
+	if err != nil {
+		return err
+	}
+	a.onClose(a.linkListener.Close)
+	return nil
 }
 
 // pairWithCA pairs a new identity with the ca role, and waits for that as long as it takes.
-func (n *Node) pairWithCA(ctx context.Context) error {
-	if n.peer(config.RoleCA) == nil {
+func (id *identity) pairWithCA(ctx context.Context) error {
+	if id.peers[config.RoleCA] == nil {
 		return nil
 	}
 	for warned := (time.Time{}); ; {
-		if linked, err := caremote.Linked(ctx, n.db); linked || err != nil {
+		if linked, err := caremote.Linked(ctx, id.db); linked || err != nil {
 			return err
 		}
-		err := n.joinCA(ctx)
+		err := id.joinCA(ctx)
 		if errs.CodeOf(err) != errs.Unavailable || !sleep.For(ctx, time.Second) {
 			return err
 		}
 		if time.Since(warned) > roleWait {
-			n.log.Warn("waiting for the ca role", "err", err)
+			id.log.Warn("waiting for the ca role", "err", err)
 			warned = time.Now()
 		}
 	}
 }
 
-func (n *Node) joinCA(ctx context.Context) error {
-	nc, err := n.peer(config.RoleCA).Dialer(linkInvite)(ctx)
+func (id *identity) joinCA(ctx context.Context) error {
+	nc, err := id.peers[config.RoleCA].Dialer(linkInvite)(ctx)
 	if err != nil {
 		return err
 	}
@@ -63,6 +66,6 @@ func (n *Node) joinCA(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	host, _, _ := net.SplitHostPort(n.config.Link.Peers[config.RoleCA].Address)
-	return caremote.Join(ctx, n.db, n.ring, net.JoinHostPort(host, strconv.Itoa(x.Port)), secret.New(x.Code))
+	host, _, _ := net.SplitHostPort(id.config.Link.Peers[config.RoleCA].Address)
+	return caremote.Join(ctx, id.db, id.ring, net.JoinHostPort(host, strconv.Itoa(x.Port)), secret.New(x.Code))
 }

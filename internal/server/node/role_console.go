@@ -29,7 +29,8 @@ func (r *Role) openConsole(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.closers, r.status.Port = append(r.closers, ln.Close), ln.Addr().(*net.TCPAddr).Port
+	r.onClose(ln.Close)
+	r.status.Port = ln.Addr().(*net.TCPAddr).Port
 	port, server, settings := share(ln), httpsServer(handler, r.log), r.consoleTLS()
 	port.divert = func(h *tls.ClientHelloInfo) bool {
 		return r.config.HTTPS.MQTT && forMQTT(h) || r.config.TLS.ACME.Directory != "" && slices.Equal(h.SupportedProtos, []string{"acme-tls/1"})

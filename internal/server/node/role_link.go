@@ -98,8 +98,8 @@ const (
 )
 
 // greetRole is identity's side of the greeting.
-func (n *Node) greetRole(nc net.Conn) error {
-	if _, err := nc.Write(n.ring.MAC("role link")[:installationSize]); err != nil {
+func (s *state) greetRole(nc net.Conn) error {
+	if _, err := nc.Write(s.ring.MAC("role link")[:installationSize]); err != nil {
 		return err
 	}
 	var answer [1]byte

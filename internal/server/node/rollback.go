@@ -7,7 +7,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres"
 )
 
@@ -23,10 +25,6 @@ const (
 
 // checkRollback refuses to start a server that has gone back in time, unless its operator has accepted that.
 func (n *Node) checkRollback(ctx context.Context) error {
-	// A standby knows more than a backup, and an election in a running cluster must not wait for one.
-	if r := n.replicas(); r != nil && (r.member.started.Load() || r.member.cluster.HasStandby()) {
-		return nil
-	}
 	found, err := n.backups.FindRollback(ctx)
 	if err != nil {
 		return err
@@ -38,7 +36,7 @@ func (n *Node) checkRollback(ctx context.Context) error {
 			return err
 		}
 	}
-	return n.checkStamp(ctx)
+	return nil
 }
 
 // acceptRollback records a rollback if the configuration names it, and otherwise returns the error that says how.
@@ -52,21 +50,12 @@ func (n *Node) acceptRollback(ctx context.Context, complete time.Time, evidence 
 			"To go on with the older data, start it with --accept-rollback %s; see: keepmq manual guides/snapshots", evidence, name)
 	}
 	n.log.Warn("going on from an earlier state, as the operator has asked", "complete", complete)
-	if n.satellites == nil { // separate roles are not linked yet
+	if !n.config.Has(config.RoleIdentity) { // separate roles are not linked yet
 		if err := n.alignOrAlert(ctx, alignPatience); err != nil {
 			return err
 		}
 	}
 	return n.backups.RecordRollback(ctx, complete)
-}
-
-// stampedDatabase returns the database of a single server with PostgreSQL, or else nil.
-func (n *Node) stampedDatabase() *postgres.DB {
-	if n.placed != nil {
-		return nil
-	}
-	db, _ := n.db.(*postgres.DB)
-	return db
 }
 
 // stamp returns the number in stampFile, or 0.
@@ -76,32 +65,44 @@ func (f *folder) stamp() int64 {
 	return stamp
 }
 
-func (n *Node) checkStamp(ctx context.Context) error {
-	db := n.stampedDatabase()
-	if db == nil {
+// checkStamp compares the stamps of the folder and of PostgreSQL, and has them advanced until the server stops.
+func (s *single) checkStamp(ctx context.Context) error {
+	db, ok := s.db.(*postgres.DB)
+	if !ok {
 		return nil
 	}
 	known, err := db.FolderStamp(ctx)
 	if err != nil {
 		return err
 	}
-	if own := n.folder.stamp(); own != 0 && own < known {
+	if own := s.folder.stamp(); own != 0 && own < known {
 		const evidence = "its database has seen a newer data folder, with later messages and readings. Put that one back"
-		if err := n.acceptRollback(ctx, time.UnixMilli(own), evidence); err != nil {
+		if err := s.acceptRollback(ctx, time.UnixMilli(own), evidence); err != nil {
 			return err
 		}
 	}
-	_ = n.saveStamp(ctx) // tendFolder tries again, and logs why not
+	_ = s.saveStamp(ctx) // the job tries again, and logs why not
+	job := background.Job{Do: s.saveStamp, Every: stampEvery, Failure: "cannot note the age of the data folder", Warn: true}
+	s.loops = append(s.loops, func(ctx context.Context) { background.Run(ctx, s.log, job) })
+	s.drained = func() {
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		defer cancel()
+		if err := s.saveStamp(last); err != nil {
+			s.log.Warn(job.Failure, "err", err)
+		}
+	}
 	return nil
 }
 
-func (n *Node) saveStamp(ctx context.Context) error {
-	db := n.stampedDatabase()
-	if db == nil {
+func (s *single) saveStamp(ctx context.Context) error {
+	db, ok := s.db.(*postgres.DB)
+	if !ok {
 		return nil
 	}
-	stamp := max(time.Now().UnixMilli(), n.folder.stamp()+1)
-	if err := n.folder.write(stampFile, strconv.AppendInt(nil, stamp, 10), 0o600); err != nil {
+	s.stamping.Lock()
+	defer s.stamping.Unlock()
+	stamp := max(time.Now().UnixMilli(), s.folder.stamp()+1)
+	if err := s.folder.write(stampFile, strconv.AppendInt(nil, stamp, 10), 0o600); err != nil {
 		return err
 	}
 	return db.SetFolderStamp(ctx, stamp)

@@ -17,42 +17,42 @@ const sealAtStart = 10 * time.Second
 
 // sealOldData seals what an earlier release stored in the clear, and has SQLite forget the
 // clear text. A failure does not stop the start: what is not sealed yet can be read.
-func (n *Node) sealOldData(ctx context.Context) {
+func (s *state) sealOldData(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, sealAtStart)
 	defer cancel()
-	if err := n.sealOld(limited); err != nil {
-		n.log.Warn("personal data from an earlier release is not all sealed yet; sealing continues in the background", "reason", err)
-		n.sealing = true
+	if err := s.sealOld(limited); err != nil {
+		s.log.Warn("personal data from an earlier release is not all sealed yet; sealing continues in the background", "reason", err)
+		s.sealing = true
 		return
 	}
-	db, ok := n.db.(interface{ Scrub(context.Context) error })
+	db, ok := s.db.(interface{ Scrub(context.Context) error })
 	if !ok {
 		return
 	}
 	if err := db.Scrub(ctx); err != nil {
-		n.log.Warn("the database file may still hold clear text from an earlier release; free as much space as it takes, and restart", "err", err)
+		s.log.Warn("the database file may still hold clear text from an earlier release; free as much space as it takes, and restart", "err", err)
 	}
 }
 
 // keepSealing finishes what sealOldData left.
-func (n *Node) keepSealing(ctx context.Context) {
+func (s *state) keepSealing(ctx context.Context) {
 	seal := background.Job{
-		Do:      n.sealOld,
+		Do:      s.sealOld,
 		Retry:   sleep.Backoff{Min: time.Second, Max: 10 * time.Minute},
 		Failure: "cannot seal personal data from an earlier release; retrying",
 	}
-	if n.sealing && background.UntilDone(ctx, n.log, seal) {
-		n.log.Info("personal data from an earlier release is sealed; the next start removes the last clear text from the database file")
+	if s.sealing && background.UntilDone(ctx, s.log, seal) {
+		s.log.Info("personal data from an earlier release is sealed; the next start removes the last clear text from the database file")
 	}
 }
 
 // sealOld seals personal data and the URLs of webhooks. A failure with one does not hold up the other.
-func (n *Node) sealOld(ctx context.Context) error {
-	personal := n.audit.SealOld(ctx)
-	addresses := alert.MoveOldAddresses(context.WithoutCancel(ctx), n.db) // a start waits for it, or they would miss alerts
-	urls := sealed.UpgradeURLs(ctx, n.db, func() error {
-		stored := alert.SealOldURLs(ctx, n.db, n.ring)
-		return errors.Join(stored, alert.RedactOldURLs(ctx, n.audit))
+func (s *state) sealOld(ctx context.Context) error {
+	personal := s.audit.SealOld(ctx)
+	addresses := alert.MoveOldAddresses(context.WithoutCancel(ctx), s.db) // a start waits for it, or they would miss alerts
+	urls := sealed.UpgradeURLs(ctx, s.db, func() error {
+		stored := alert.SealOldURLs(ctx, s.db, s.ring)
+		return errors.Join(stored, alert.RedactOldURLs(ctx, s.audit))
 	})
 	return errors.Join(personal, addresses, urls)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
-	"github.com/keepmq/keepmq/internal/server/partitioning"
 	"github.com/keepmq/keepmq/internal/server/services"
 )
 
@@ -19,12 +18,8 @@ func (n *Node) openServices() error {
 		return err
 	}
 	n.activity = accesslog.New(accesslog.Config{DB: n.db, Ring: n.ring, Log: n.log, Now: time.Now})
-	var groups partitioning.Cluster
-	if r := n.replicas(); r != nil {
-		groups = r.member.cluster
-	}
 	n.services = services.New(services.Config{
-		Cluster:      groups,
+		Cluster:      n.cluster.groups(),
 		DB:           n.db,
 		Ring:         n.ring,
 		Registry:     n.registry,
@@ -49,8 +44,8 @@ func (n *Node) openServices() error {
 		MaxHTTPS:     maxHTTPS(),
 		RouteGuard:   routeGuard,
 		RouteSockets: n.config.Routes.Sockets,
-		RouteWorkers: n.dialWorkers(serviceRoutes),
-		Topology:     topology{n},
+		RouteWorkers: n.cluster.dialWorkers(serviceRoutes),
+		Topology:     topology{n.cluster, n},
 		ConsoleURL:   n.URL,
 		DeviceURL:    func() string { return strings.TrimSuffix(n.reached().URL, "/") },
 		Restored:     n.restoredAt,

@@ -14,7 +14,7 @@ import (
 
 // openSpans builds what tells a collector of OpenTelemetry how long things took, if one
 // is configured.
-func (n *Node) openSpans(ctx context.Context, version string) error {
+func (n *Node) openSpans(ctx context.Context) error {
 	c := n.config.Traces
 	if c.Endpoint == "" {
 		return nil
@@ -30,21 +30,22 @@ func (n *Node) openSpans(ctx context.Context, version string) error {
 		}
 	}
 	n.spans, err = tracing.Open(ctx, tracing.Config{Endpoint: c.Endpoint, TLS: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, Headers: headers,
-		Ratio: c.Ratio, Version: version, Log: n.log})
+		Ratio: c.Ratio, Version: n.version, Log: n.log})
 	if err != nil {
 		return fmt.Errorf("traces: %w", err)
 	}
+	n.onClose(n.closeSpans)
 	return nil
 }
 
 // closeSpans sends what is left.
-func (n *Node) closeSpans() {
+func (n *Node) closeSpans() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	if err := n.spans.Close(ctx); err != nil {
 		n.log.Warn("the last spans are lost", "err", err)
 	}
-	n.spans = nil
+	return nil
 }
 
 // answered returns what tells how long a CONNECT took, if somebody wants to know.

@@ -3,12 +3,10 @@ package node
 import (
 	"context"
 	"fmt"
-	"log/slog"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/standby"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -41,14 +39,8 @@ func (m *Member) checkCopy(ctx context.Context, db store.DB, control *replica.Co
 	if err != nil {
 		return err
 	}
-	err = n.openRegistry(ctx)
-	if n.countries != nil {
-		defer n.countries.Close()
-	}
-	if err != nil {
-		return err
-	}
-	if err := n.openCertificates(ctx); err != nil {
+	defer n.Close()
+	if err := runSteps(ctx, n.openRegistry, n.tls.openCertificates); err != nil {
 		return err
 	}
 	if err := m.checkToken(ctx); err != nil {
@@ -66,14 +58,15 @@ func (m *Member) checkToken(ctx context.Context) error {
 }
 
 // openCopy opens the keys and the audit log in db, and the artifacts of the control group's copy in dir.
-// The Node only borrows db and keys, so it must not be closed.
+// The Node only borrows db and keys.
 func openCopy(ctx context.Context, c config.Config, keys *folderKeys, db store.DB, dir string) (*Node, *standby.State, error) {
 	state, err := standby.Open(ctx, keys.master, db)
 	if err != nil {
 		return nil, nil, err
 	}
-	n := &Node{config: c, log: slog.New(slog.DiscardHandler), limitLog: quota.NewLog(nil),
-		folder: &folder{path: dir, keys: keys}, db: db, ring: state.Ring, audit: state.Audit}
+	n := newNode(c, "", silentLog())
+	n.folder, n.db = &folder{path: dir, keys: keys}, db
+	n.ring, n.audit = state.Ring, state.Audit
 	if err := n.openBlobs(ctx); err != nil {
 		return nil, nil, err
 	}

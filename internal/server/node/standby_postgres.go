@@ -116,11 +116,11 @@ func (m *Member) drillPostgres(ctx context.Context, r *cluster.DrillReport, chec
 
 // awaitDatabaseReplica keeps a rotation from using a key that a promoted database would lack. It cannot
 // wait for a replica that the URL does not name.
-func (t topology) awaitDatabaseReplica(ctx context.Context) error {
-	if t.n.config.Store.Driver != config.Postgres || !t.HasStandby() {
+func (t *controlTerm) awaitDatabaseReplica(ctx context.Context) error {
+	if t.config.Store.Driver != config.Postgres || !t.HasStandby() {
 		return nil
 	}
-	servers, err := findServers(ctx, t.n.config)
+	servers, err := findServers(ctx, t.config)
 	if err != nil {
 		return err
 	}
@@ -134,13 +134,13 @@ func (t topology) awaitDatabaseReplica(ctx context.Context) error {
 }
 
 // sendHeartbeats lets the database's replica tell up to when it is complete, while there is a standby and until ctx ends.
-func (n *Node) sendHeartbeats(ctx context.Context) {
-	db, ok := n.db.(*postgres.DB)
+func (t *controlTerm) sendHeartbeats(ctx context.Context) {
+	db, ok := t.db.(*postgres.DB)
 	if !ok {
 		return
 	}
 	background.Every(ctx, heartbeatEvery, func() {
-		if (topology{n}).HasStandby() {
+		if t.HasStandby() {
 			_ = db.Heartbeat(ctx) // without it, promote reports an earlier time
 		}
 	})

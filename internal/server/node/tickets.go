@@ -43,15 +43,15 @@ func (k *tickets) of(s tls.ConnectionState) *tls.Config {
 }
 
 // renewTickets takes the ticket keys that are in force at now.
-func (n *Node) renewTickets(ctx context.Context, now time.Time) error {
-	for _, k := range []*tickets{&n.mqttTickets, &n.httpsTickets} {
-		keys, err := n.ring.TicketKeys(ctx, k.purpose, now)
+func (p *portTLS) renewTickets(ctx context.Context, now time.Time) error {
+	for _, k := range []*tickets{&p.mqttTickets, &p.httpsTickets} {
+		keys, err := p.ring.TicketKeys(ctx, k.purpose, now)
 		if err != nil {
 			return err
 		}
 		k.kept.SetSessionTicketKeys(keys)
 		k.keys.Store(&keys)
 	}
-	n.reconfigure()
+	p.reconfigure()
 	return nil
 }

@@ -4,37 +4,29 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
-// state returns a node that has what it keeps, and no sockets.
-func state(t *testing.T, dir string) *Node {
+// offline returns a node that has what it keeps, and no sockets.
+func offline(t *testing.T, dir string) *Node {
 	t.Helper()
-	n := &Node{config: config.Default(), log: slog.New(slog.DiscardHandler), limitLog: quota.NewLog(nil)}
-	n.mqttTickets.purpose, n.httpsTickets.purpose = "mqtt", "https"
+	c := config.Default()
+	c.Data = dir
+	n := newNode(c, "test", silentLog())
 	t.Cleanup(func() {
 		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	var err error
-	if n.folder, err = openFolder(dir); err != nil {
+	if err := newSingle(n).openOffline(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.openState(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.openCertificates(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.renewCertificate(t.Context()); err != nil {
+	if err := n.tls.renewCertificate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return n
@@ -90,7 +82,7 @@ func TestTickets(t *testing.T) {
 	}
 	at := func(n *Node, later time.Duration) {
 		t.Helper()
-		if err := n.renewTickets(context.Background(), now.Add(later)); err != nil {
+		if err := n.tls.renewTickets(context.Background(), now.Add(later)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -100,9 +92,9 @@ func TestTickets(t *testing.T) {
 			t.Errorf("%s: resumed: %v, want %v", what, got, want)
 		}
 	}
-	n := state(t, dir)
+	n := offline(t, dir)
 	at(n, 0)
-	mqtt, https := n.tlsConfig(&n.mqttTickets, nil), n.tlsConfig(&n.httpsTickets, nil)
+	mqtt, https := n.tls.forPort(&n.tls.mqttTickets, nil), n.tls.forPort(&n.tls.httpsTickets, nil)
 	new13, old12 := client(n, tls.VersionTLS13), client(n, tls.VersionTLS12)
 	for _, c := range []*tls.Config{new13, old12} {
 		expect("the first", false, mqtt, c)
@@ -115,9 +107,9 @@ func TestTickets(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	n = state(t, dir)
+	n = offline(t, dir)
 	at(n, 0)
-	mqtt = n.tlsConfig(&n.mqttTickets, nil)
+	mqtt = n.tls.forPort(&n.tls.mqttTickets, nil)
 	expect("TLS 1.3 after a restart", true, mqtt, new13)
 	expect("TLS 1.2 after a restart", false, mqtt, old12)
 	at(n, 24*time.Hour)

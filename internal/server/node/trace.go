@@ -20,8 +20,5 @@ func (n *Node) observe(w packettrace.Watch) (stop func()) {
 				On: string(d.On), Refused: d.Refused, Rule: d.Rule, Code: d.Code, By: string(d.By), Reason: d.Reason})
 		},
 	}
-	if n.fronts != nil {
-		return n.fronts.Observe(o, w.Choice)
-	}
-	return n.ownBroker.Observe(o)
+	return n.front.observe(o, w)
 }

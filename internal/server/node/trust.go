@@ -9,23 +9,23 @@ import (
 // the names that the operator's certificate lacks.
 const serverCAFile = "server-ca.pem"
 
-// TrustFile returns the CA file for clients that reach the server as host, or "" if
+// trustFile returns the CA file for clients that reach the server as host, or "" if
 // the system's authorities will do.
-func (n *Node) TrustFile(host string) string {
-	switch anchor, own := n.certificates.Trust(host); {
+func (p *portTLS) trustFile(host string) string {
+	switch anchor, own := p.certificates.Trust(host); {
 	case own:
-		return n.CAFile()
+		return p.CAFile()
 	case anchor != nil:
-		return n.folder.join(serverCAFile)
+		return p.folder.join(serverCAFile)
 	}
 	return ""
 }
 
 // writeTrust writes serverCAFile, if the printed commands or the edge agent need it.
-func (n *Node) writeTrust() error {
-	for _, host := range []string{n.Host(), "localhost"} {
-		if anchor, _ := n.certificates.Trust(host); anchor != nil {
-			return n.folder.write(serverCAFile, append(anchor, n.ca.RootPEM()...), 0o644)
+func (p *portTLS) writeTrust() error {
+	for _, host := range []string{p.Host(), "localhost"} {
+		if anchor, _ := p.certificates.Trust(host); anchor != nil {
+			return p.folder.write(serverCAFile, append(anchor, p.ca.RootPEM()...), 0o644)
 		}
 	}
 	return nil

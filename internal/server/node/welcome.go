@@ -33,7 +33,7 @@ type Ready struct {
 
 // Ready returns how to reach the node.
 func (n *Node) Ready() Ready {
-	trust := n.TrustFile(n.Host())
+	trust := n.tls.trustFile(n.Host())
 	r := Ready{First: n.First(), Host: n.Host(), DeviceHost: n.DeviceHost(), MQTTPort: n.MQTTPort(), HTTPSPort: n.HTTPSPort(),
 		CAFile: cmp.Or(trust, n.CAFile()), Public: trust == "", Edge: n.HasEdge(), folder: n.folder}
 	r.MQTT, r.HTTPS = n.Listening()

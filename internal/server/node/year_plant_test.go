@@ -208,13 +208,13 @@ func (p *plant) startServer() (stop func()) {
 	p.must(err)
 	// Waiting on a real socket would stop the simulated clock.
 	p.must(n.httpsListener.Close())
-	p.must(n.mqttListener.Close())
+	front := n.front.(*ownFront)
+	p.must(front.listener.Close())
 	p.web.Store(nettest.Listen())
 	p.mqtt.Store(nettest.Listen())
 	n.httpsListener = p.web.Load()
-	p.must(n.openPorts(p.Context()))
-	p.must(n.mqttListener.Close())
-	n.mqttListener = tls.NewListener(p.mqtt.Load(), n.ownBroker.TLS())
+	p.must(n.listenHTTPS(p.Context()))
+	front.listener = tls.NewListener(p.mqtt.Load(), front.broker.TLS())
 	p.node = n
 	return p.run(n.Run)
 }

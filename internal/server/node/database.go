@@ -24,77 +24,68 @@ const (
 	maxSecretFile = 8192
 )
 
-// openStore opens the state where the configuration says it is. The messages and
+// openDatabase opens the state where the configuration says it is. The messages and
 // the master key in the data folder belong to one state only, so a folder that
 // has begun with one store does not go on with another.
-func (n *Node) openStore(ctx context.Context) error {
-	c := n.config.Store
-	if n.replicas() != nil {
-		return n.openClusterStore(ctx)
+func (s *state) openDatabase(ctx context.Context) error {
+	c := s.config.Store
+	if !s.folder.lacks(clusterFolder + "/0") {
+		return errs.E(errs.Conflict, "data folder %s belongs to a cluster, and cannot be used alone; if its join was interrupted, repeat keepmq serve --join", s.folder.path)
 	}
-	if !n.folder.lacks(clusterFolder + "/0") {
-		return errs.E(errs.Conflict, "data folder %s belongs to a cluster, and cannot be used alone; if its join was interrupted, repeat keepmq serve --join", n.folder.path)
-	}
-	file, other, begun := n.folder.join(sqliteFile), n.folder.join(storeMark), false
+	file, other, begun := s.folder.join(sqliteFile), s.folder.join(storeMark), false
 	if c.Driver == config.Postgres {
 		file, other = other, file
 	}
 	switch _, err := os.Stat(other); {
 	case err == nil:
-		return errs.E(errs.Invalid, "data folder %s: its state is not in the store %q; choose the one it began with, or another folder", n.folder.path, c.Driver)
+		return errs.E(errs.Invalid, "data folder %s: its state is not in the store %q; choose the one it began with, or another folder", s.folder.path, c.Driver)
 	case !errors.Is(err, fs.ErrNotExist):
-		return folderError(n.folder.path, err)
+		return folderError(s.folder.path, err)
 	}
 	if _, err := os.Stat(file); err == nil {
 		begun = true
 	}
 	if c.Driver != config.Postgres {
-		if !begun && n.folder.established() {
-			return errs.E(errs.Unavailable, "data folder %s: the database %s is missing; restore a backup", n.folder.path, sqliteFile)
+		if !begun && s.folder.established() {
+			return errs.E(errs.Unavailable, "data folder %s: the database %s is missing; restore a backup", s.folder.path, sqliteFile)
 		}
 		db, err := sqlite.Open(ctx, file)
 		if err != nil {
 			return err
 		}
-		n.db = db
-		db.UseReserve(n.folder.reserve)
-		return n.folder.reportDatabase(db.Verdict())
+		s.db = db
+		s.onClose(db.Close)
+		db.UseReserve(s.folder.reserve)
+		return s.folder.reportDatabase(db.Verdict())
 	}
-	if err := n.openPostgres(ctx); err != nil || begun {
+	if err := s.openPostgres(ctx, nil); err != nil || begun {
 		return err
 	}
-	return n.folder.write(storeMark, []byte(config.Postgres+"\n"), 0o600)
+	return s.folder.write(storeMark, []byte(config.Postgres+"\n"), 0o600)
 }
 
-func (n *Node) openClusterStore(ctx context.Context) (err error) {
-	if n.config.Store.Driver == config.Postgres {
-		return n.openPostgres(ctx)
-	}
-	n.db, err = n.replicas().Database(ctx)
-	return err
-}
-
-func (n *Node) openPostgres(ctx context.Context) error {
-	where, err := database(n.config.Store)
+// openPostgres opens the configured database. leads is as in postgres.Config, and nil outside a cluster.
+func (s *state) openPostgres(ctx context.Context, leads func() bool) error {
+	where, err := database(s.config.Store)
 	if err != nil {
 		return err
 	}
-	if n.replicas() != nil {
-		where.Leads = n.placed.leading
-	}
+	where.Leads = leads
 	db, err := postgres.Open(ctx, where)
-	if err == nil {
-		n.db, n.lost = db, db.Lost()
+	if err != nil {
+		return err
 	}
-	return err
+	s.db, s.lost = db, db.Lost()
+	s.onClose(db.Close)
+	return nil
 }
 
-// keepStore ends the node when its state was taken by another one.
-func (n *Node) keepStore(ctx context.Context) error {
+// keepDatabase ends the node when its state was taken by another one.
+func (s *state) keepDatabase(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-n.lost:
+	case <-s.lost:
 		return errs.E(errs.Conflict, "another KeepMQ has taken the database; this one stops, because its caches may be stale")
 	}
 }

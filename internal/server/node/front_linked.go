@@ -1,0 +1,99 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/broker/brokerlink"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/internal/server/packettrace"
+)
+
+// linkedDrainTime is how long a control with linked fronts waits for requests when it stops. No client is
+// served until its successor has started.
+const linkedDrainTime = time.Second
+
+// linkedFronts is the frontPart of a cluster or of separate roles: the fronts that have a link to control's hub.
+// A front gets the keys of messages at once, and a lease once Node.Run has started the services.
+type linkedFronts struct {
+	n    *Node
+	port func() int
+	hub  *brokerlink.Hub
+
+	// Only in a cluster, as in brokerlink.HubConfig.
+	leading     func() bool
+	nearest     string
+	replaceable bool
+}
+
+func (f *linkedFronts) open(c broker.Config) (brokers, error) {
+	n := f.n
+	f.hub = brokerlink.NewHub(brokerlink.HubConfig{
+		Broker: c, Superseded: n.noteSuperseded, VerifyClient: n.tls.verifyClient, Warn: n.warnings.Add, Settings: f.settings,
+		Ring: n.ring, Leading: f.leading, Nearest: f.nearest, Replaceable: f.replaceable, CatchUp: n.registry.CatchUp(),
+	})
+	n.tls.onChange = append(n.tls.onChange, f.hub.Reconfigure)
+	n.onClose(func() error { return f.hub.Shutdown(context.Background()) })
+	return f.hub, nil
+}
+
+func (f *linkedFronts) settings() (brokerlink.Settings, error) {
+	certificates, err := f.n.tls.certificates.Export()
+	return brokerlink.Settings{Certificates: certificates, Tickets: *f.n.tls.mqttTickets.keys.Load()}, err
+}
+
+// addr takes the host from the configuration, because a front tells only its port.
+func (f *linkedFronts) addr() *net.TCPAddr {
+	host, _, _ := net.SplitHostPort(f.n.config.MQTT.Listen)
+	return &net.TCPAddr{IP: net.ParseIP(cmp.Or(host, "::")), Port: f.port()}
+}
+
+func (f *linkedFronts) run(context.Context) error {
+	f.hub.Admit()
+	return nil
+}
+
+func (f *linkedFronts) ready() error { return f.hub.Ready() }
+
+func (f *linkedFronts) refreshKeys(ctx context.Context, org auth.OrgID) error {
+	return f.hub.RefreshKeys(ctx, org)
+}
+
+func (f *linkedFronts) drain(ctx context.Context, clientsGone func()) error {
+	if err := f.n.drain(ctx, linkedDrainTime, clientsGone); err != nil {
+		return f.n.https.Close() // the process goes on, so its exit will not cut the requests
+	}
+	return nil
+}
+
+func (f *linkedFronts) serve(ctx context.Context, ln net.Listener) error {
+	defer context.AfterFunc(ctx, func() { ln.Close() })()
+	for {
+		nc, err := ln.Accept()
+		if err != nil {
+			return nil //nolint:nilerr // the port is closed
+		}
+		from, _ := nc.RemoteAddr().(*net.TCPAddr)
+		if err := f.hub.Carry(ctx, nc, from.AddrPort()); err != nil {
+			f.n.log.Info("connection refused", "address", from, "err", err)
+		}
+	}
+}
+
+// dialer returns a function that reaches a front on behalf of a client.
+func (f *linkedFronts) dialer(from netip.AddrPort) func(ctx context.Context, network, address string) (net.Conn, error) {
+	return func(ctx context.Context, _, _ string) (net.Conn, error) { return f.hub.Dial(ctx, from) }
+}
+
+func (f *linkedFronts) ownClient() client.Config {
+	return client.Config{Address: f.addr().String(), TLS: f.n.tls.ownTLS("mqtt"), Dial: f.dialer(netip.MustParseAddrPort("127.0.0.1:0"))}
+}
+
+func (f *linkedFronts) observe(o *broker.Observer, w packettrace.Watch) (stop func()) {
+	return f.hub.Observe(o, w.Choice)
+}
