@@ -41,7 +41,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 		return err
 	}
 	n := newNode(m.config, m.version, m.log)
-	t := &controlTerm{Node: n, member: m, leader: l, replica: replica.WriteControl(l.Leader), web: newInlet(m.web.Addr())}
+	t := &controlTerm{Node: n, member: m, leader: l, replica: replica.WriteControl(l.Leader), web: newInlet(m.web.Addr)}
 	t.fronts = linkedFronts{n: n, port: m.front.port, leading: l.Valid, nearest: nodeName(m.cluster.ID()), replaceable: true}
 	n.front, n.cluster = &t.fronts, t
 	n.folder, n.engine, n.httpsListener = m.folder, m.partitions, t.web

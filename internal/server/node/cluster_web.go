@@ -39,7 +39,7 @@ type webPort struct {
 // startWeb serves the HTTPS port until stop is called.
 func (m *Member) startWeb(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	w := &webPort{m: m, own: newInlet(m.web.Addr())}
+	w := &webPort{m: m, own: newInlet(m.web.Addr)}
 	var parts sync.WaitGroup
 	var requests http.Handler = http.HandlerFunc(refuseRequest)
 	if m.cluster.IsBroker() {
@@ -55,7 +55,7 @@ func (m *Member) startWeb(ctx context.Context) (stop func()) {
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return w.tls.Load(), nil },
 	}
 	parts.Go(func() { _ = server.Serve(tls.NewListener(w.own, current)) }) // ends only when closed
-	parts.Go(func() { w.accept(ctx) })
+	parts.Go(func() { acceptEach(m.web, func(nc net.Conn) { w.route(ctx, nc) }) })
 	return func() {
 		cancel()
 		_ = m.web.Close()
@@ -67,19 +67,6 @@ func (m *Member) startWeb(ctx context.Context) (stop func()) {
 // configureTLS leaves the check of client certificates to control, which makes it for each request.
 func (w *webPort) configureTLS(greeting httpproxy.Greeting) {
 	w.tls.Store(relayedWebTLS(&w.tickets, &w.m.front.certificates, greeting.ClientNames))
-}
-
-func (w *webPort) accept(ctx context.Context) {
-	var conns sync.WaitGroup
-	defer conns.Wait()
-	for {
-		nc, err := w.m.web.Accept()
-		if err == nil {
-			conns.Go(func() { w.route(ctx, nc) })
-		} else if errors.Is(err, net.ErrClosed) || !sleep.For(ctx, 100*time.Millisecond) { // out of files, most likely
-			return
-		}
-	}
 }
 
 // route decides where a connection's TLS ends.

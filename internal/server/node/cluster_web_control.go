@@ -15,7 +15,7 @@ import (
 
 // acceptWeb prepares control, before it runs, for what the nodes' webPorts pass on.
 func (t *controlTerm) acceptWeb() cluster.Handler {
-	requests := newInlet(t.web.Addr())
+	requests := newInlet(t.web.Addr)
 	t.serveHTTPS("https from other nodes", requests)
 	t.https.Handler = t.member.answerProbes(whileLeading(t.leader, t.tls.fromConsole(t.https.Handler)))
 	return func(ctx context.Context, _ uint64, link net.Conn) {

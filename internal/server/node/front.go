@@ -67,7 +67,7 @@ type front struct {
 
 // openFront opens the MQTT port. It does not need control. Call run or close afterwards.
 func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontConfig) (_ *front, err error) {
-	f := &front{room: make([]byte, headroom), frontConfig: fc, log: log, carried: newInlet(&net.TCPAddr{})}
+	f := &front{room: make([]byte, headroom), frontConfig: fc, log: log, carried: newInlet(noAddr)}
 	f.master = fc.folder.master(c)
 	growsAt()
 	if fc.local == nil {

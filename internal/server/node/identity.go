@@ -39,7 +39,8 @@ type identity struct {
 	listener    net.Listener              // for their links
 	mqttPort    atomic.Int64
 	web         *inlet // requests from the console role
-	raw         consolePort
+	raw         *inlet // its connections before TLS; this stands for its port
+	httpsPort   atomic.Int64
 	console     atomic.Pointer[rpc.Conn]
 	configuring sync.Mutex // keeps the console's settings in order
 	up          sync.Map   // the names of the linked roles
@@ -47,9 +48,10 @@ type identity struct {
 
 // openIdentity makes n the identity role.
 func openIdentity(ctx context.Context, n *Node) error {
-	id := &identity{Node: n, web: newInlet(&net.TCPAddr{}), raw: consolePort{inlet: newInlet(nil)}}
+	id := &identity{Node: n, web: newInlet(noAddr)}
+	id.raw = newInlet(func() net.Addr { return &net.TCPAddr{IP: net.IPv6zero, Port: int(id.httpsPort.Load())} })
 	id.mqttPort.Store(configuredPort(n.config.MQTT.Listen)) // until the roles say
-	id.raw.port.Store(configuredPort(n.config.HTTPS.Listen))
+	id.httpsPort.Store(configuredPort(n.config.HTTPS.Listen))
 	id.fronts = linkedFronts{n: n, port: func() int { return int(id.mqttPort.Load()) }}
 	n.front = &id.fronts
 	openDatabase := func(ctx context.Context) error { return n.openOwnDatabase(ctx, id.peers) }
@@ -67,7 +69,7 @@ func (id *identity) findPeers(context.Context) (err error) {
 	for name, p := range id.peers {
 		switch name {
 		case config.RoleConsole:
-			id.httpsListener = &id.raw
+			id.httpsListener = id.raw
 		case config.RoleBackup:
 			id.openPlace = func(ctx context.Context, a place.Access) (place.Place, error) {
 				return remote.Open(ctx, p.Dialer(linkPlace), a)
@@ -177,7 +179,7 @@ func (id *identity) followRole(ctx context.Context, name string, conn *rpc.Conn)
 	case config.RoleBroker:
 		id.mqttPort.Store(int64(status.Port))
 	case config.RoleConsole:
-		id.raw.port.Store(int64(status.Port))
+		id.httpsPort.Store(int64(status.Port))
 		id.console.Store(conn)
 		id.configureConsole()
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/httpproxy"
@@ -27,16 +26,6 @@ func (c *consoleConn) Close() error {
 	return c.Conn.Close()
 }
 
-// A consolePort stands for the HTTPS port of the console role. It has the connections that the role passes on before TLS.
-type consolePort struct {
-	*inlet
-	port atomic.Int64
-}
-
-func (p *consolePort) Addr() net.Addr {
-	return &net.TCPAddr{IP: net.IPv6zero, Port: int(p.port.Load())}
-}
-
 // giveLink hands a link to an inlet, and waits until it is closed or ctx ends.
 func giveLink(ctx context.Context, to *inlet, link net.Conn, client net.Addr) {
 	ctx, closed := context.WithCancel(ctx)
@@ -50,7 +39,7 @@ func (id *identity) offerWeb(peer *rolelink.Peer) {
 	peer.Offer(linkWeb, func(ctx context.Context, nc net.Conn) { giveLink(ctx, id.web, nc, nil) })
 	peer.Offer(linkRaw, func(ctx context.Context, nc net.Conn) {
 		if client, err := httpproxy.ReadAddress(nc); err == nil {
-			giveLink(ctx, id.raw.inlet, nc, client)
+			giveLink(ctx, id.raw, nc, client)
 		}
 	})
 }

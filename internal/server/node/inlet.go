@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"net"
 	"sync"
 	"time"
@@ -8,13 +9,13 @@ import (
 
 // An inlet is a listener for connections that arrived some other way.
 type inlet struct {
-	addr   net.Addr
+	addr   func() net.Addr
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func newInlet(addr net.Addr) *inlet {
+func newInlet(addr func() net.Addr) *inlet {
 	return &inlet{addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
@@ -53,4 +54,24 @@ func (l *inlet) Close() error {
 	return nil
 }
 
-func (l *inlet) Addr() net.Addr { return l.addr }
+func (l *inlet) Addr() net.Addr { return l.addr() }
+
+// noAddr is the address of an inlet that stands for no port.
+func noAddr() net.Addr { return &net.TCPAddr{} }
+
+// acceptEach hands each connection of ln to take, on a goroutine of its own. It returns when ln is closed and all those have ended.
+func acceptEach(ln net.Listener, take func(net.Conn)) {
+	var taking sync.WaitGroup
+	defer taking.Wait()
+	for {
+		nc, err := ln.Accept()
+		switch {
+		case err == nil:
+			taking.Go(func() { take(nc) })
+		case errors.Is(err, net.ErrClosed):
+			return
+		default: // out of files, most likely: waiting helps, ending would not
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
+}

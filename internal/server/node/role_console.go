@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/httpproxy"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
 	"github.com/keepmq/keepmq/internal/server/console"
 )
@@ -95,20 +96,11 @@ func (r *Role) whileLinked(next http.Handler) http.Handler {
 
 // passRaw passes the connections of ln to identity, still encrypted, until ctx ends.
 func (r *Role) passRaw(ctx context.Context, ln net.Listener) {
-	defer context.AfterFunc(ctx, func() { ln.Close() })()
-	var clients sync.WaitGroup
-	defer clients.Wait()
-	for dial := r.identity.Dialer(linkRaw); ; {
-		nc, err := ln.Accept()
-		if err != nil {
-			return
+	dial := r.identity.Dialer(linkRaw)
+	rpc.Accept(ctx, ln, func(nc net.Conn) {
+		if onward, err := dial(ctx); err == nil {
+			defer context.AfterFunc(ctx, func() { nc.Close(); onward.Close() })()
+			httpproxy.Pass(nc, onward)
 		}
-		clients.Go(func() {
-			defer nc.Close()
-			if onward, err := dial(ctx); err == nil {
-				defer context.AfterFunc(ctx, func() { nc.Close(); onward.Close() })()
-				httpproxy.Pass(nc, onward)
-			}
-		})
-	}
+	})
 }

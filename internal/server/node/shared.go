@@ -22,56 +22,30 @@ const helloTime = 10 * time.Second
 // then: that handshake is between the client and whom it gets.
 type sharedPort struct {
 	net.Listener // below TLS
-	close        func() error
 	https, mqtt  *half
 	divert       func(*tls.ClientHelloInfo) bool // to the mqtt half
 }
 
 // A half is what one of the two accepts.
 type half struct {
-	*sharedPort
-	conns chan net.Conn
-	over  chan struct{}
-	once  sync.Once
+	*inlet
+	closePort func() error
 }
 
 func share(ln net.Listener) *sharedPort {
-	p := &sharedPort{Listener: ln, close: sync.OnceValue(ln.Close), divert: forMQTT}
-	p.https, p.mqtt = &half{sharedPort: p, conns: make(chan net.Conn), over: make(chan struct{})}, &half{sharedPort: p, conns: make(chan net.Conn), over: make(chan struct{})}
-	return p
-}
-
-// Accept implements net.Listener.
-func (h *half) Accept() (net.Conn, error) {
-	select {
-	case nc := <-h.conns:
-		return nc, nil
-	case <-h.over:
-		return nil, net.ErrClosed
-	}
+	closePort := sync.OnceValue(ln.Close)
+	newHalf := func() *half { return &half{newInlet(ln.Addr), closePort} }
+	return &sharedPort{Listener: ln, https: newHalf(), mqtt: newHalf(), divert: forMQTT}
 }
 
 // Close implements net.Listener. Neither half gets new connections then.
 func (h *half) Close() error {
-	h.once.Do(func() { close(h.over) })
-	return h.close()
+	return errors.Join(h.inlet.Close(), h.closePort())
 }
 
 // run hands connections over until the port is closed.
 func (p *sharedPort) run(ctx context.Context) {
-	var hellos sync.WaitGroup
-	defer hellos.Wait()
-	for {
-		nc, err := p.Listener.Accept()
-		switch {
-		case err == nil:
-			hellos.Go(func() { p.place(ctx, nc) })
-		case errors.Is(err, net.ErrClosed):
-			return
-		default: // out of files, most likely: waiting helps, ending would not
-			time.Sleep(100 * time.Millisecond)
-		}
-	}
+	acceptEach(p.Listener, func(nc net.Conn) { p.place(ctx, nc) })
 }
 
 // place finds out for whom a connection is, and hands it over as if nothing had been read.
@@ -84,11 +58,7 @@ func (p *sharedPort) place(ctx context.Context, raw net.Conn) {
 	if hello != nil && p.divert(hello) {
 		to = p.mqtt
 	}
-	select {
-	case to.conns <- nc:
-	case <-to.over:
-		nc.Close()
-	}
+	to.give(nc)
 }
 
 // awaitHello returns a client's ClientHello, or nil if it sends something else, and the
