@@ -126,7 +126,8 @@ func (s *session) claimPart(ctx context.Context, partition int, k engine.Claim) 
 	if err != nil {
 		return nil, found, err
 	}
-	p.Session, p.marks, p.resends, p.unread = found.Session, found.Part.Marks, found.Part.Resends, found.Part.Queued > 0
+	p.Session = found.Session
+	p.cursor = cursor{marks: found.Part.Marks, resends: found.Part.Resends, mayHaveMore: found.Part.Queued > 0}
 	return p, found, nil
 }
 

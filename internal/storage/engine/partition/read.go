@@ -7,61 +7,128 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/keepmq/keepmq/internal/base/invariant"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A queue merges the queues of a session's parts. Its offsets advance by as much as those of the part that is read.
-type queue struct {
-	// Of Read and Subscribe, which take turns.
-	last     engine.Offset // the latest that was given out
-	firstNew engine.Offset // entries with rankNew get offsets above it
-	turn     int           // the part that goes first among equals
+// A mergedQueue shows the queues of a session's parts as the one queue that a broker expects.
+//
+// # The idea
+//
+// It is a k-way merge with one cursor for each part. The parts share no clock and no sequence number, and need none:
+// MQTT orders messages by topic, and under one layout a topic has one partition. So most entries may be interleaved
+// in any way. The exceptions give each entry a rank, and the merge always takes an entry of the lowest rank:
+//
+//   - Entries of an earlier layout, the oldest layout first. Queued messages stay where they are when the layout
+//     changes, so a topic may have its older messages in one part and its newer ones in another.
+//   - rankResent: entries that an earlier connection may have sent. They get their packet identifiers back
+//     before a new entry can take one.
+//   - rankRetained: entries up to the last retained message that Subscribe has queued. The broker holds live
+//     messages back until it has read those, so a busy part must not delay them.
+//   - rankNew: all others.
+//
+// Parts of equal rank take turns, one Read each.
+//
+// # Offsets
+//
+// The broker knows an entry by a merged offset, which is not stored and holds for one Claim. The merged offset advances
+// by as much as the cursor that has moved. So it is the sum of all cursors, and with one part it is that part's offset.
+//
+// Subscribe must name the merged offset of its last retained message before the merge has reached it. It names a
+// barrier: the present offset, plus the distance that each cursor may move before it has rankNew. That is an upper
+// bound, since entries may be gone. The first entry of rankNew jumps over what is left of the distance.
+//
+// # Invariants
+//
+//  1. Each part's entries are taken once and in their order. So merged offsets rise.
+//  2. An entry is taken only if no other part can have one of a lower rank. Ranks never fall along a part's queue, so
+//     the rank of the offset after a cursor is a lower bound for all that the part has not fetched yet.
+//  3. While a retained message of a Subscribe is still to be taken, merged offsets are below the barrier. An entry of
+//     rankNew is above it.
+//  4. No two entries in flight have the same packet identifier, and one with QoS 2 has the same on every connection.
+//     See packet_id.go.
+//
+// The order of a topic follows from 1 within a layout, and from 2 across layouts.
+//
+// # An example
+//
+// A change of layout has moved topic t from part A to part B. The client returns, and subscribes to r.
+//
+//	A:  7 t=1, 8 t=2 | 9 u=1     entries 1 to 6 were acknowledged; the earlier layout ends at 8
+//	B:  1 t=3, 2 r, 3 t=4        Subscribe has queued the retained message r
+//
+// Both cursors are at 0. That of A may move by 8 before it has rankNew, and that of B by 2, so the barrier is 10.
+//
+//	entry   rank             cursors   merged offset
+//	A7 t=1  earlier layout   7, 0       7
+//	A8 t=2  earlier layout   8, 0       8
+//	B1 t=3  rankRetained     8, 1       9
+//	B2 r    rankRetained     8, 2      10   the broker lets live messages pass
+//	A9 u=1  rankNew          9, 2      11   or B3 first
+//	B3 t=4  rankNew          9, 3      12
+//
+// Had r expired in the queue, A9 would have jumped from 9 to the barrier, and got 11 all the same.
+type mergedQueue struct {
+	// Read and Subscribe own these fields and the cursors. They are never called at the same time.
+	last      engine.Offset // the merged offset of the entry that was taken last
+	barrier   engine.Offset // the highest that Subscribe has named
+	firstPart int           // among those of equal rank; it rotates
 
-	mu      sync.Mutex               // guards the fields below
-	open    map[engine.Offset]source // entries that were read and not acknowledged
-	inUse   map[uint16]bool          // the identifiers of open entries, and of those with QoS 2 whose removal is not durable yet
-	blocked bool                     // a part waits for one of them
+	mu        sync.Mutex               // guards the fields below
+	inFlight  map[engine.Offset]source // entries that were taken and not acknowledged, by merged offset
+	usedIDs   map[uint16]bool          // their packet identifiers, and those with QoS 2 whose removal is not durable yet
+	waitsOnID bool                     // a part waits for one of those
 }
 
-// A source is where an entry is stored.
+// A source says where an entry in flight is stored.
 type source struct {
 	part     *part
-	offset   engine.Offset
+	offset   engine.Offset // in that part
 	packetID uint16
 	qos      byte
 }
 
-// reading is the place of a part in the merged queue.
-type reading struct {
-	marks    []engine.Mark
-	resends  int64         // so many of the next entries may have been sent on an earlier connection
-	retained engine.Offset // the last that Subscribe has queued
-	taken    engine.Offset // the last that was given out
-	ahead    []engine.Entry
-	unread   bool // there may be entries after those
-}
+// A rank orders the entries of different parts. That of an entry of an earlier layout is the layout's version.
+type rank uint64
 
-// Entries of earlier layouts go first, ranked by their versions. These ranks follow.
+// These ranks follow all versions.
 const (
-	rankResent uint64 = math.MaxUint64 - 2 + iota
+	rankResent rank = math.MaxUint64 - 2 + iota
 	rankRetained
 	rankNew
 )
 
-// rank returns when the part's next entry is due, and an offset up to which entries have that rank.
-func (r *reading) rank() (rank uint64, last engine.Offset) {
-	next := r.taken + 1
-	if len(r.ahead) > 0 {
-		next = r.ahead[0].Offset
+// A cursor is the position of the merge in one part. Its offsets are the part's own.
+type cursor struct {
+	marks        []engine.Mark  // where earlier layouts end, the oldest first
+	resends      int64          // so many of the next entries have rankResent, or a lower one
+	lastRetained engine.Offset  // the last entry that Subscribe has queued; 0: none
+	taken        engine.Offset  // the last entry that the merge has taken
+	buffer       []engine.Entry // the entries after that which are fetched already
+	mayHaveMore  bool           // than are in the buffer
+}
+
+// exhausted reports whether the part has nothing to take until it is woken.
+func (c *cursor) exhausted() bool { return len(c.buffer) == 0 && !c.mayHaveMore }
+
+// nextRank returns the rank of the next entry, or a lower bound if that is not fetched yet.
+// It also returns how many entries at most have that rank.
+func (c *cursor) nextRank() (_ rank, most uint64) {
+	next := c.taken + 1
+	if len(c.buffer) > 0 {
+		next = c.buffer[0].Offset
 	}
-	if m, ok := markOf(r.marks, next); ok {
-		return m.Version, m.Last
+	if m, ok := markOf(c.marks, next); ok {
+		return rank(m.Version), uint64(m.Last - c.taken)
 	}
 	switch {
-	case r.resends > 0:
-		return rankResent, r.taken + engine.Offset(r.resends)
-	case next <= r.retained:
-		return rankRetained, r.retained
+	case c.lastRetained != 0 && next > c.lastRetained:
+		// It was queued during this Claim. If resends is not 0 yet, it has counted entries that are gone.
+		return rankNew, math.MaxUint64
+	case c.resends > 0:
+		return rankResent, uint64(c.resends)
+	case next <= c.lastRetained:
+		return rankRetained, uint64(c.lastRetained - c.taken)
 	}
 	return rankNew, math.MaxUint64
 }
@@ -76,158 +143,186 @@ func markOf(marks []engine.Mark, offset engine.Offset) (engine.Mark, bool) {
 	return engine.Mark{}, false
 }
 
-// packetID derives an entry's identifier within the range that its partition had when the entry was written.
-func (p *part) packetID(offset engine.Offset) uint16 {
-	count := p.of.layout.Count
-	if m, ok := markOf(p.marks, offset); ok {
-		count = m.Count
+// maxPartOffset is above every offset of a part: a million messages a second would take nine years to reach it.
+// Merged offsets cannot overflow by it, because a cursor has no resends left once the merge has passed a barrier.
+const maxPartOffset = 1 << 48
+
+// distanceToNew returns how far the cursor can move at most before its entries have rankNew.
+func (c *cursor) distanceToNew() engine.Offset {
+	var end engine.Offset
+	switch {
+	case c.lastRetained != 0:
+		end = c.lastRetained // it was queued after all entries of lower ranks
+	case c.resends > 0:
+		end = maxPartOffset // only their number is known, and acknowledged entries leave gaps between them
+	case len(c.marks) > 0:
+		end = c.marks[len(c.marks)-1].Last
 	}
-	size := engine.Offset(math.MaxUint16 / count)
-	return uint16(engine.Offset(p.partition)*size + (offset-1)%size + 1)
+	return max(end, c.taken) - c.taken
 }
 
-// unknownOffsets is room for the entries of a part that go before retained messages, and whose last offset is not known.
-const unknownOffsets = 1 << 40
-
-// readFirst has a part's entries up to last read before new ones. It returns the offset by which all such entries are read.
-func (s *session) readFirst(p *part, last engine.Offset) engine.Offset {
-	p.retained, p.unread = max(p.retained, last), true
+// raiseBarrier notes that Subscribe has queued retained messages in a part, up to last. It returns the barrier.
+func (s *session) raiseBarrier(p *part, last engine.Offset) engine.Offset {
+	p.lastRetained = max(p.lastRetained, last)
+	p.mayHaveMore = true
 	q := &s.queue
-	sum := q.last
+	end := q.last
 	for _, one := range s.allParts() {
-		sum += max(one.taken, one.retained) - one.taken
-		if rank, _ := one.rank(); rank < rankRetained && one.retained <= one.taken && (one.unread || len(one.ahead) > 0) {
-			sum += unknownOffsets
-		}
+		end += one.distanceToNew()
 	}
-	q.firstNew = max(q.firstNew, sum)
-	return sum
+	q.barrier = max(q.barrier, end)
+	return q.barrier
 }
 
-// Read implements engine.Session.
-func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.Entry) (_ []engine.Entry, err error) {
+// Read implements engine.Session. It also stops early while the next entry waits for its packet identifier,
+// and the sink is woken when one is free.
+func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.Entry) ([]engine.Entry, error) {
 	if s.over.Load() {
 		return dst, engine.ErrLost
 	}
 	q := &s.queue
-	if after < q.last {
-		dst, err = q.readAgain(ctx, after, dst)
+	dst, err := s.readAgain(ctx, after, dst)
+	if err != nil {
+		return dst, err
 	}
 	parts := s.allParts()
 	for _, p := range parts {
-		p.unread = p.woken.Swap(false) || p.unread
+		if p.woken.Swap(false) {
+			p.mayHaveMore = true
+		}
 	}
-	q.turn++
-	var waiting engine.PartitionSet // for an identifier
-	for err == nil && len(dst) < cap(dst) {
-		p := q.nextPart(parts, waiting)
-		if p == nil || waiting.Has(p.partition) {
+	q.firstPart++
+	var blocked engine.PartitionSet // the parts that wait for a packet identifier
+	for len(dst) < cap(dst) {
+		p := q.nextPart(parts, blocked)
+		if p == nil {
 			break
 		}
-		if len(p.ahead) == 0 {
-			err = p.readAhead(ctx, cap(dst)-len(dst))
-			continue
+		if len(p.buffer) == 0 {
+			if err := p.fetch(ctx, cap(dst)-len(dst)); err != nil {
+				return dst, err
+			}
+			continue // its rank was only a lower bound
 		}
 		entry, ok := q.take(p)
 		if !ok {
-			waiting |= engine.Only(p.partition)
+			blocked |= engine.Only(p.partition)
 			continue
 		}
 		if entry.Offset > after {
 			dst = append(dst, entry)
 		}
 	}
-	return dst, err
+	return dst, nil
 }
 
-// nextPart returns the part whose entry is due, or nil if none has one. A part that is
-// waiting lets others of its rank pass, but not those of a later one.
-func (q *queue) nextPart(parts []*part, waiting engine.PartitionSet) (best *part) {
-	var bestRank uint64
+// nextPart returns a part of the lowest rank, or nil if there is none to go on with.
+// A blocked part lets others of its rank pass, but not those of a higher one.
+func (q *mergedQueue) nextPart(parts []*part, blocked engine.PartitionSet) *part {
+	var next *part
+	lowest := rankNew
 	for i := range parts {
-		p := parts[(q.turn+i)%len(parts)]
-		if !p.unread && len(p.ahead) == 0 {
+		p := parts[(q.firstPart+i)%len(parts)]
+		if p.exhausted() {
 			continue
 		}
-		if rank, _ := p.rank(); best == nil || rank < bestRank || rank == bestRank && waiting.Has(best.partition) {
-			best, bestRank = p, rank
+		r, _ := p.nextRank()
+		if r < lowest {
+			lowest, next = r, nil
+		}
+		if r == lowest && next == nil && !blocked.Has(p.partition) {
+			next = p
 		}
 	}
-	return best
+	return next
 }
 
-// readAhead reads no further than the present rank if it can, because what is read counts as sent.
-func (p *part) readAhead(ctx context.Context, room int) error {
-	_, last := p.rank()
-	count := int(min(engine.Offset(room), last-p.taken))
+// fetch fills the empty buffer with up to room entries. It avoids those of a higher rank,
+// which may have to wait, because the part counts all that is read as sent.
+func (p *part) fetch(ctx context.Context, room int) error {
+	_, most := p.nextRank()
+	count := int(min(uint64(room), most))
 	entries, err := p.Read(ctx, p.taken, make([]engine.Entry, 0, count))
 	if len(entries) > 0 {
-		p.ahead = entries
+		p.buffer = entries
 	}
-	p.unread = err != nil || len(entries) == count
-	return err
+	if err != nil {
+		return err
+	}
+	if len(entries) < count {
+		p.mayHaveMore = false
+		p.resends = min(p.resends, int64(len(entries))) // the others are gone
+	}
+	return nil
 }
 
-// freeID returns the packet identifier for an entry, or 0 if it must wait. The caller holds q.mu.
-//
-// With 64 partitions, an entry's own identifier is that of the 1,023rd before it. If that is still open, an entry with
-// QoS 1 borrows the same place in another partition's range, and may so be resent under another identifier. One
-// with QoS 2 waits, because the client recognises a repeat by nothing else.
-func (q *queue) freeID(p *part, entry engine.Entry) uint16 {
-	own, count := int(p.packetID(entry.Offset)), p.of.layout.Count
-	for i := range count {
-		id := uint16((own-1+i*(math.MaxUint16/count))%math.MaxUint16 + 1)
-		if !q.inUse[id] {
-			return id
-		}
-		if entry.Delivery.QoS == 2 {
-			break
-		}
-	}
-	return 0
-}
-
-// take gives out the next entry of a part, unless it has no packet identifier.
-func (q *queue) take(p *part) (engine.Entry, bool) {
-	entry := p.ahead[0]
+// take moves a part's cursor over its first buffered entry, and returns that with its merged offset and packet identifier.
+// It reports false, and moves nothing, if no identifier is free.
+func (q *mergedQueue) take(p *part) (engine.Entry, bool) {
+	entry := p.buffer[0]
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	from := source{part: p, offset: entry.Offset, packetID: q.freeID(p, entry), qos: entry.Delivery.QoS}
-	if from.packetID == 0 {
-		q.blocked = true
-		return entry, false
+	id := q.chooseID(p, entry)
+	if id == 0 {
+		q.waitsOnID = true
+		return engine.Entry{}, false
 	}
-	if q.open == nil {
-		q.open, q.inUse = map[engine.Offset]source{}, map[uint16]bool{}
+	if invariant.Enabled {
+		q.checkTake(p, entry, id)
 	}
-	q.inUse[from.packetID] = true
-	if rank, _ := p.rank(); rank == rankNew {
-		q.last = max(q.last, q.firstNew)
+	if r, _ := p.nextRank(); r == rankNew {
+		q.last = max(q.last, q.barrier)
 	}
 	q.last += entry.Offset - p.taken
-	q.open[q.last] = from
+
+	p.taken = entry.Offset
 	p.resends = max(p.resends-1, 0)
-	p.taken, p.ahead = entry.Offset, p.ahead[1:]
-	if len(p.ahead) == 0 {
-		p.ahead = nil
+	p.buffer = p.buffer[1:]
+	if len(p.buffer) == 0 {
+		p.buffer = nil // an idle session keeps no messages in memory
 	}
-	entry.Offset, entry.PacketID = q.last, from.packetID
+
+	if q.inFlight == nil {
+		q.inFlight, q.usedIDs = map[engine.Offset]source{}, map[uint16]bool{}
+	}
+	q.usedIDs[id] = true
+	q.inFlight[q.last] = source{part: p, offset: entry.Offset, packetID: id, qos: entry.Delivery.QoS}
+	entry.Offset, entry.PacketID = q.last, id
 	return entry, true
 }
 
-// readAgain appends the entries after an offset that were given out before and are still open.
-func (q *queue) readAgain(ctx context.Context, after engine.Offset, dst []engine.Entry) ([]engine.Entry, error) {
+// checkTake asserts the invariants for an entry that is about to be taken. The caller holds q.mu.
+func (q *mergedQueue) checkTake(p *part, entry engine.Entry, id uint16) {
+	invariant.Check(entry.Offset > p.taken, "partition %d: entry %d follows %d", p.partition, entry.Offset, p.taken)
+	own, _ := p.nextRank()
+	for _, other := range p.of.allParts() {
+		r, _ := other.nextRank()
+		invariant.Check(other.exhausted() || r >= own, "rank %d overtakes rank %d of partition %d", own, r, other.partition)
+	}
+	if entry.Offset <= p.lastRetained {
+		invariant.Check(q.last < q.barrier, "offset %d has reached barrier %d before a retained message", q.last, q.barrier)
+	}
+	invariant.Check(!q.usedIDs[id], "packet identifier %d is in use", id)
+	invariant.Check(entry.Delivery.QoS != 2 || id == p.ownID(entry.Offset), "an entry with QoS 2 borrows identifier %d", id)
+}
+
+// readAgain appends the entries in flight after a merged offset. A broker asks for those that it has read, and could not send.
+func (s *session) readAgain(ctx context.Context, after engine.Offset, dst []engine.Entry) ([]engine.Entry, error) {
+	q := &s.queue
+	if after >= q.last {
+		return dst, nil
+	}
 	q.mu.Lock()
-	open := maps.Clone(q.open)
+	inFlight := maps.Clone(q.inFlight)
 	q.mu.Unlock()
-	read := map[*part][]engine.Entry{}
-	for _, offset := range slices.Sorted(maps.Keys(open)) {
+	fetched := map[*part][]engine.Entry{}
+	for _, offset := range slices.Sorted(maps.Keys(inFlight)) {
 		if offset <= after || len(dst) == cap(dst) {
 			continue
 		}
-		from := open[offset]
-		entries := read[from.part]
-		if len(entries) == 0 || entries[0].Offset != from.offset {
+		from := inFlight[offset]
+		entries := fetched[from.part]
+		if !startsAt(entries, from.offset) {
 			count := min(engine.Offset(cap(dst)-len(dst)), from.part.taken-from.offset+1)
 			var err error
 			entries, err = from.part.Read(ctx, from.offset-1, make([]engine.Entry, 0, count))
@@ -235,64 +330,18 @@ func (q *queue) readAgain(ctx context.Context, after engine.Offset, dst []engine
 				return dst, err
 			}
 		}
-		if len(entries) > 0 && entries[0].Offset == from.offset {
-			entry := entries[0]
-			entry.Offset, entry.PacketID = offset, from.packetID
-			dst, read[from.part] = append(dst, entry), entries[1:]
+		if !startsAt(entries, from.offset) {
+			s.forget(offset)
+			continue
 		}
+		entry := entries[0]
+		entry.Offset, entry.PacketID = offset, from.packetID
+		dst = append(dst, entry)
+		fetched[from.part] = entries[1:]
 	}
 	return dst, nil
 }
 
-// Ack implements engine.Session.
-func (s *session) Ack(offset engine.Offset) {
-	if !s.persistent { // it is a ticket, which names its partition
-		if p := s.partIn(engine.QueuePartition(uint64(offset))); p != nil {
-			p.Ack(offset)
-		}
-		return
-	}
-	q := &s.queue
-	q.mu.Lock()
-	from, ok := q.open[offset]
-	delete(q.open, offset)
-	q.mu.Unlock()
-	if !ok || s.over.Load() {
-		return
-	}
-	from.part.Ack(from.offset)
-	if from.qos != 2 {
-		s.releaseID(from.packetID)
-		return
-	}
-	// If a crash brought the entry back, its PUBREL would release the next message with that identifier.
-	// Releasing an entry that is gone only waits for the commit.
-	from.part.Release(from.offset, func(error) { s.releaseID(from.packetID) })
-}
-
-func (s *session) releaseID(id uint16) {
-	q := &s.queue
-	q.mu.Lock()
-	delete(q.inUse, id)
-	blocked := q.blocked
-	q.blocked = false
-	q.mu.Unlock()
-	if blocked {
-		s.claim.Sink.Wake()
-	}
-}
-
-// Release implements engine.Session.
-func (s *session) Release(offset engine.Offset, done func(error)) {
-	s.queue.mu.Lock()
-	from, ok := s.queue.open[offset]
-	s.queue.mu.Unlock()
-	switch {
-	case s.over.Load():
-		tell(done, engine.ErrLost)
-	case ok:
-		from.part.Release(from.offset, done)
-	default:
-		tell(done, nil)
-	}
+func startsAt(entries []engine.Entry, offset engine.Offset) bool {
+	return len(entries) > 0 && entries[0].Offset == offset
 }

@@ -25,7 +25,7 @@ type session struct {
 	joining sync.Mutex  // held while parts are added or closed
 	over    atomic.Bool // it is lost or closed
 	closing sync.Once
-	queue   queue
+	queue   mergedQueue
 
 	recipient *engine.Recipient // for new parts; nil: there is none. Guarded by joining
 
@@ -45,7 +45,7 @@ type part struct {
 	of        *session
 	partition int
 	woken     atomic.Bool
-	reading
+	cursor
 }
 
 // Deliver implements engine.Sink.

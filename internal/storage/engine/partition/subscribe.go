@@ -59,7 +59,7 @@ func (s *session) Subscribe(ctx context.Context, subs []engine.Subscription) ([]
 			sum.Queued = sum.Queued || r.Queued
 			sum.Direct += r.Direct
 			if r.Last != 0 {
-				sum.Last = s.readFirst(s.partIn(partition), r.Last)
+				sum.Last = s.raiseBarrier(s.partIn(partition), r.Last)
 			}
 		}
 	}
