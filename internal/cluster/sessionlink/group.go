@@ -140,7 +140,7 @@ func (g *group) resume(old *stream) (dropped []*request) {
 	g.writeValue(kindResumed, 0, g.requests.next()-1)
 	for _, r := range g.requests.open {
 		switch {
-		case r == nil:
+		case r == nil: // it is answered
 		case r.atMostOnce && !g.retired && old.wasTransmitted(r.chunk):
 			dropped = append(dropped, r)
 		default:

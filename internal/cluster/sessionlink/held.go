@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/invariant"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -22,6 +23,8 @@ type held struct {
 	waking atomic.Bool // the node has been woken, and has not read since
 	lost   atomic.Bool // the node has been told so, or has closed it
 	ended  atomic.Bool // by the engine, because its queue was full
+
+	telling sync.Once // see tellLost
 
 	// Of the tenant's worker.
 	busy    chan struct{}  // closed when its latest request that may block is done; nil: there was none
@@ -66,10 +69,15 @@ func (s *held) Lost(why error) {
 }
 
 // tellLost tells the node, once. No other node gets the session until this one has confirmed that.
+// A second caller waits for the first, or it could look for the confirmation before one is due.
 func (s *held) tellLost(why error) {
-	if !s.lost.Swap(true) && s.holder.host.ctx.Err() == nil {
-		s.tenant.mark(s.holder, s.holder.stream.write(frame{kind: kindLost, handle: s.handle, body: errorBody(why)}, true))
-	}
+	s.telling.Do(func() {
+		if s.lost.Swap(true) || s.holder.host.ctx.Err() != nil {
+			return
+		}
+		chunk := s.holder.stream.write(frame{kind: kindLost, handle: s.handle, body: errorBody(why)}, true)
+		s.tenant.mark(s.holder, chunk)
+	})
 }
 
 // take claims the session for a new connection. A former one is ended first, on whatever node it is.
@@ -82,33 +90,15 @@ func (s *held) take() (engine.Claimed, error) {
 	}
 	// A claim that the engine will refuse must not end another connection first.
 	layout, err := host.Layout(host.ctx, s.claim.ID.PartitionID())
-	if err == nil {
-		err = layout.Check(s.claim.Part.Version)
-	}
 	if err != nil {
 		return engine.Claimed{}, err
 	}
-	tookOver := false
-	for {
-		other, err := s.tenant.enter(s, true)
-		if err != nil {
-			return engine.Claimed{}, err
-		}
-		if other != nil && s.claim.Part.Role == engine.Member && s.claim.Part.Term < other.claim.Part.Term {
-			return engine.Claimed{}, engine.ErrTakenOver
-		}
-		connected := other != nil && !other.lost.Load()
-		if other != nil {
-			other.tellLost(engine.ErrTakenOver)
-		}
-		if err := s.tenant.awaitConfirmed(s.holder); err != nil {
-			return engine.Claimed{}, err
-		}
-		if other == nil {
-			break
-		}
-		tookOver = tookOver || connected && other.holder != s.holder && !other.holder.expelled.Load()
-		other.abandon()
+	if err := layout.Check(s.claim.Part.Version); err != nil {
+		return engine.Claimed{}, err
+	}
+	tookOver, err := s.takeOver()
+	if err != nil {
+		return engine.Claimed{}, err
 	}
 	k := s.claim.with(s)
 	k.Bounds = s.tenant.willBounds(k)
@@ -120,6 +110,33 @@ func (s *held) take() (engine.Claimed, error) {
 	found.TookOver = tookOver
 	s.session.Store(&found.Session)
 	return found, nil
+}
+
+// takeOver makes s the holder of its session, once no other node can believe that it has it (invariant 3).
+// It reports whether that has ended a connection on another node.
+func (s *held) takeOver() (endedElsewhere bool, _ error) {
+	for {
+		other, err := s.tenant.enter(s, true)
+		if err != nil {
+			return false, err
+		}
+		if other == nil {
+			// The last holder may have closed the session, and would resume it until it has the answer.
+			return endedElsewhere, s.tenant.awaitConfirmed(s.holder)
+		}
+		if s.claim.Part.Role == engine.Member && s.claim.Part.Term < other.claim.Part.Term {
+			return false, engine.ErrTakenOver // the session's home has ordered the two claims the other way
+		}
+		connected := !other.lost.Load()
+		other.tellLost(engine.ErrTakenOver)
+		if err := s.tenant.awaitConfirmed(s.holder); err != nil {
+			return false, err
+		}
+		if connected && other.holder != s.holder && !other.holder.expelled.Load() {
+			endedElsewhere = true
+		}
+		other.abandon()
+	}
 }
 
 var errDeleted = errors.New("the session was deleted, or has expired")
@@ -155,6 +172,8 @@ func (s *held) reclaim(r resumption) error {
 		return engine.ErrLost
 	}
 	if other, _ := s.tenant.enter(s, false); other != nil {
+		invariant.Check(other.holder == s.holder || other.holder.ctx.Err() != nil || s.holder.ctx.Err() != nil,
+			"nodes %d and %d both resume a session", other.holder.node, s.holder.node)
 		return engine.ErrTakenOver
 	}
 	k := s.claim.with(s)

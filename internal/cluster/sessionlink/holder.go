@@ -90,7 +90,7 @@ func (n *holder) expel(why string) {
 			h.stop() // nobody may go on without the node
 			return
 		}
-		n.expelled.Store(true)
+		n.expelled.Store(true) // commit point: from here on, nobody waits for the node
 		h.mu.Lock()
 		if h.holders[n.node] == n {
 			delete(h.holders, n.node)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/invariant"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -102,6 +103,7 @@ func NewHost(ctx context.Context, cfg HostConfig) (*Host, error) {
 	}
 	h.ctx, h.stop = context.WithCancel(context.Background())
 	for _, s := range senders {
+		invariant.Check(h.holders[s.Node] == nil, "node %d has two tokens in the store", s.Node)
 		h.holders[s.Node] = newHolder(h, s)
 	}
 	h.openIfResumed()
@@ -245,12 +247,16 @@ func (h *Host) attach(node uint64, before attachment) (*holder, error) {
 		old.expel("it has started again, or given up its sessions")
 	}
 	n := newHolder(h, engine.Sender{Token: newToken(), Node: node})
-	n.resumed.Store(true)
-	if err := h.cfg.Store.AddSender(h.ctx, n.token, node); h.failed(err) || err != nil {
+	n.resumed.Store(true) // a new token has no sessions
+	if err := h.cfg.Store.AddSender(h.ctx, n.token, node); err != nil {
+		h.stop() // the token may be stored, and only the next Host can tell
+	}
+	if h.ctx.Err() != nil {
 		return nil, errMoved
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	invariant.Check(h.holders[node] == nil, "node %d gets a second token", node)
 	h.holders[node] = n
 	return n, nil
 }

@@ -1,20 +1,3 @@
-// Package sessionlink lets a node keep its clients' sessions while the leader of their group changes.
-//
-// A Host runs beside the engine on the leader. A Client runs on every node, the leader included, and
-// looks like an engine whose sessions only pause when the link breaks or another node takes over.
-//
-// The Host gives each node a token, which it records in the replicated store. As long as the token
-// is valid, no other node has taken one of that node's sessions without its knowing, and no message
-// was acknowledged that its sessions without a queue have missed. Three rules keep this true:
-//
-//   - A publisher gets its answer only when the other nodes have confirmed the deliveries.
-//   - A new Host serves nothing until every node with a token has claimed its sessions again.
-//   - A node that does not answer is expelled: its token is removed before anybody goes on without it.
-//
-// After a change of leader, a Client repeats every request that has no answer. The engine knows
-// which publications it has stored, and each Client which it has delivered, so none is doubled.
-//
-// The package neither opens nor authenticates connections.
 package sessionlink
 
 import (

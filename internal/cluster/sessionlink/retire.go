@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/invariant"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
@@ -11,6 +12,11 @@ const retirePoll = 2 * time.Millisecond
 
 // serveJobs carries out requests until the Host retires. The nodes repeat the others to the next leader.
 func (h *Host) serveJobs(jobs []job) {
+	if invariant.Enabled {
+		for _, n := range h.allHolders() {
+			invariant.Check(n.resumed.Load(), "requests are served before node %d has resumed its sessions", n.node)
+		}
+	}
 	h.serving.Add(1)
 	defer h.serving.Add(-1)
 	for _, j := range jobs {

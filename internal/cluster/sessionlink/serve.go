@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/keepmq/keepmq/internal/base/invariant"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -61,6 +62,9 @@ func (s *held) publish(f frame, to func(context.Context, *engine.Message, uint16
 	n, d := s.holder, decoder{rest: f.body}
 	p := &publication{session: s}
 	p.origin = engine.Origin{Sender: n.token, Number: f.number, Settled: d.number(), Stored: n.stored[f.number]}
+	if invariant.Enabled {
+		invariant.Check(!p.origin.Stored || f.number <= n.repeats.Load(), "request %d is stored, and not a repeat", f.number)
+	}
 	packetID := uint16(d.number())
 	m := &s.message
 	d.message(m, s.claim.ID.Owner)

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/keepmq/keepmq/internal/base/invariant"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
@@ -124,6 +125,9 @@ func (s *stream) next(sent uint64) (c chunk, more bool) {
 	}
 	if number >= s.open.Number {
 		return chunk{}, false
+	}
+	if invariant.Enabled {
+		invariant.Check(number <= s.transmitted+1, "chunk %d is sent after %d", number, s.transmitted)
 	}
 	s.transmitted = max(s.transmitted, number)
 	return s.sealed[number-s.sealed[0].Number], number+1 < s.open.Number || len(s.open.Frames) > 0
