@@ -45,7 +45,7 @@ func (e *Engine) DeleteOffline(ctx context.Context, org auth.OrgID, queues []uin
 	for chunk := range slices.Chunk(queues, queuesPerCall) {
 		ended, err := call(ctx, e, callDeleteOffline, org, offline{Queues: chunk, Since: since})
 		if err != nil {
-			return deleted, explainUnknown(err)
+			return deleted, err
 		}
 		deleted = append(deleted, ended...)
 	}

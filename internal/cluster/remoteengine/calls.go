@@ -62,13 +62,17 @@ func (e *Engine) Retained(ctx context.Context, org auth.OrgID, f topic.Filter) i
 
 // ListRetained implements engine.RetainedLister.
 func (e *Engine) ListRetained(ctx context.Context, org auth.OrgID, f topic.Filter, after string) iter.Seq2[*engine.RetainedInfo, error] {
-	return func(yield func(*engine.RetainedInfo, error) bool) {
-		for info, err := range stream(ctx, e, callListRetained, org, listing{f, after}) {
-			if !yield(info, explainUnknown(err)) {
-				return
-			}
-		}
-	}
+	return stream(ctx, e, callListRetained, org, listing{f, after})
+}
+
+// Inspect implements engine.Inspector.
+func (e *Engine) Inspect(ctx context.Context, id engine.SessionID) (engine.SessionInfo, error) {
+	return call(ctx, e, callInspect, id.Owner.Org, id)
+}
+
+// Subscribers implements engine.Inspector.
+func (e *Engine) Subscribers(ctx context.Context, org auth.OrgID, name topic.Name) iter.Seq2[*engine.Subscriber, error] {
+	return stream(ctx, e, callSubscribers, org, name)
 }
 
 // Wills implements engine.Engine.

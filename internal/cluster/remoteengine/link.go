@@ -5,17 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"sync"
 	"sync/atomic"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
-
-// maxUnanswered bounds the bytes of one organisation's publishes that await an answer.
-const maxUnanswered = 4 << 20
 
 // A link is the client's end of one connection.
 type link struct {
@@ -24,7 +21,7 @@ type link struct {
 	sessions  table[uint64, session]
 	callbacks table[uint64, func(error)]
 	imports   table[uint64, importer]
-	windows   table[auth.OrgID, window]
+	windows   table[auth.OrgID, rpc.Window] // of publications
 }
 
 func openLink(nc net.Conn) *link {
@@ -78,9 +75,13 @@ func (l *link) watch(ctx context.Context) {
 }
 
 // translate gives a broken link the engine's terms: sessions are lost, outcomes in doubt.
+// It also explains a method that the other end does not have.
 func translate(err error) error {
 	if errors.Is(err, rpc.ErrBroken) {
 		return fmt.Errorf("%w (%w, %w)", err, engine.ErrClosed, engine.ErrLost)
+	}
+	if errors.Is(err, rpc.ErrUnknownMethod) {
+		return errs.Wrap(errs.Unavailable, err, "the organisation's message store runs an older release that cannot do this; finish the upgrade")
 	}
 	return err
 }
@@ -116,52 +117,18 @@ func (l *link) limit(org auth.OrgID, limits quota.Limits) {
 func (l *link) free(handle uint64) { _ = noteFree.Send(l.conn, handle) }
 
 func (l *link) publish(ctx context.Context, r request[publication], done func(error)) {
-	w, cost := l.windows.ensure(r.Org), costOf(&r.Arg.Message)
-	if err := w.take(ctx, cost); err != nil {
+	w, cost := l.windows.ensure(r.Org), int(costOf(&r.Arg.Message))
+	if err := w.Await(ctx, nil); err != nil {
 		tell(done, err)
 		return
 	}
+	w.Take(cost)
 	answered := func(err error) {
-		w.give(cost)
+		w.Give(cost)
 		tell(done, err)
 	}
 	l.expect(answered, func(n uint64) error {
 		r.Done = n
 		return notePublish.SendWait(ctx, l.conn, r)
 	})
-}
-
-// A window holds publishers back while maxUnanswered bytes are under way.
-type window struct {
-	mu   sync.Mutex // guards the fields below
-	used int64
-	room chan struct{} // nil unless the window is full
-}
-
-func (w *window) take(ctx context.Context, n int64) error {
-	w.mu.Lock()
-	for w.room != nil {
-		room := w.room
-		w.mu.Unlock()
-		select {
-		case <-room:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		w.mu.Lock()
-	}
-	defer w.mu.Unlock()
-	if w.used += n; w.used >= maxUnanswered {
-		w.room = make(chan struct{})
-	}
-	return nil
-}
-
-func (w *window) give(n int64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.used -= n; w.room != nil && w.used <= maxUnanswered/2 {
-		close(w.room)
-		w.room = nil
-	}
 }

@@ -38,8 +38,7 @@ func (e *Engine) Layout(ctx context.Context, id auth.OrgID) (engine.Layout, erro
 
 // SetLayout implements engine.Partitions.
 func (e *Engine) SetLayout(ctx context.Context, id auth.OrgID, l engine.Layout) (engine.Layout, error) {
-	layout, err := call(ctx, e, callSetLayout, id, l)
-	return layout, explainUnknown(err)
+	return call(ctx, e, callSetLayout, id, l)
 }
 
 // Transfers implements engine.Partitions.
@@ -67,8 +66,7 @@ func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
 
 // Loads implements engine.Partitions.
 func (e *Engine) Loads(ctx context.Context) ([]engine.Load, error) {
-	loads, err := call(ctx, e, callLoads, "", none{})
-	return loads, explainUnknown(err)
+	return call(ctx, e, callLoads, "", none{})
 }
 
 func (s *server) handleParts(clientsOnly bool) {
@@ -88,15 +86,7 @@ func (s *server) handleLayoutChanges() {
 		return s.engine.SetLayout(ctx, r.Org, r.Arg)
 	})
 	items(s, callTransfers, func(ctx context.Context, r request[uint64], send func(engine.Transfer) error) error {
-		for t, err := range s.engine.Transfers(ctx, r.Org, r.Arg) {
-			if err != nil {
-				return err
-			}
-			if err := send(*t); err != nil {
-				return err
-			}
-		}
-		return nil
+		return sendEach(s.engine.Transfers(ctx, r.Org, r.Arg), send)
 	})
 	method(s, callAccept, func(ctx context.Context, r request[accepted]) (none, error) {
 		return none{}, s.engine.Accept(ctx, r.Org, r.Arg.Version, r.Arg.Transfers)

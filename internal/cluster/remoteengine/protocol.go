@@ -23,7 +23,7 @@ const (
 	noteFree rpc.Notice[uint64] = "free"
 
 	// From the client, run after the organisation's earlier notices.
-	callClaim        rpc.Method[request[claim], claimed]                       = "claim"
+	callClaim        rpc.Method[request[engine.Claim], engine.Claimed]         = "claim"
 	callSubscribe    rpc.Method[request[[]engine.Subscription], subscribed]    = "subscribe"
 	callUnsubscribe  rpc.Method[request[engine.Subscription], bool]            = "unsubscribe"
 	callRecipient    rpc.Method[request[engine.Recipient], none]               = "recipient"
@@ -92,25 +92,6 @@ type (
 	delivery struct {
 		Message engine.Message
 		How     engine.Delivery
-	}
-	claim struct {
-		ID                             engine.SessionID
-		UID                            string
-		Expiry                         time.Duration
-		Queue                          int
-		QueueBytes                     int64
-		Clean, EndWhenFull, DropOldest bool
-		KeepQoS0                       bool `cbor:",omitempty"`
-		Will                           *engine.Will
-		Part                           engine.Part `cbor:",omitzero"`
-	}
-	claimed struct {
-		Present       bool
-		Subscriptions []engine.Subscription
-		Received      []uint16
-		Unsaved       time.Time
-		Part          *engine.PartState `cbor:",omitempty"`
-		LeftGroup     bool              `cbor:",omitempty"`
 	}
 	requeued struct {
 		ID       engine.SessionID

@@ -6,7 +6,8 @@
 //
 // When the link breaks, its sessions are lost and the server lets go of them, keeping
 // the persistent ones. Whatever was under way fails as engine.InDoubt and is never
-// repeated. The next call dials again.
+// repeated. The next call dials again. The server's own consumers rely on that, to report gaps.
+// The sessions of a cluster's clients must outlive a link instead, and use package sessionlink.
 package remoteengine
 
 import (

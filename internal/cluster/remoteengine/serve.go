@@ -2,6 +2,7 @@ package remoteengine
 
 import (
 	"context"
+	"iter"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -64,7 +65,6 @@ func (s *server) handleAll() {
 	s.handleRetained()
 	s.handleEngine()
 	s.handleQueues()
-	s.handleInspector()
 	s.handleBackups()
 	s.handleParts(false)
 	s.handleLayoutChanges()
@@ -197,6 +197,19 @@ func emit[T any](s *server, n rpc.Notice[event[T]], to uint64, arg T) {
 func sendAll[T any](all []T, send func(T) error) error {
 	for _, item := range all {
 		if err := send(item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendEach sends the items of a sequence, up to its first error.
+func sendEach[T any](all iter.Seq2[*T, error], send func(T) error) error {
+	for item, err := range all {
+		if err != nil {
+			return err
+		}
+		if err := send(*item); err != nil {
 			return err
 		}
 	}

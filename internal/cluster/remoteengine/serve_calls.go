@@ -11,29 +11,19 @@ import (
 
 func (s *server) handleRetained() {
 	items(s, callRetained, func(ctx context.Context, r request[topic.Filter], send func(engine.Message) error) error {
-		for m, err := range s.engine.Retained(ctx, r.Org, r.Arg) {
-			if err == nil {
-				err = send(*m)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+		return sendEach(s.engine.Retained(ctx, r.Org, r.Arg), send)
 	})
 }
 
 func (s *server) handleEngine() {
 	items(s, callListRetained, func(ctx context.Context, r request[listing], send func(engine.RetainedInfo) error) error {
-		for info, err := range s.engine.ListRetained(ctx, r.Org, r.Arg.Filter, r.Arg.After) {
-			if err != nil {
-				return err
-			}
-			if err := send(*info); err != nil {
-				return err
-			}
-		}
-		return nil
+		return sendEach(s.engine.ListRetained(ctx, r.Org, r.Arg.Filter, r.Arg.After), send)
+	})
+	method(s, callInspect, func(ctx context.Context, r request[engine.SessionID]) (engine.SessionInfo, error) {
+		return s.engine.Inspect(ctx, r.Arg)
+	})
+	items(s, callSubscribers, func(ctx context.Context, r request[topic.Name], send func(engine.Subscriber) error) error {
+		return sendEach(s.engine.Subscribers(ctx, r.Org, r.Arg), send)
 	})
 	items(s, callWills, func(ctx context.Context, _ request[none], send func(will) error) error {
 		for w, unreadable := range s.engine.Wills(ctx) {

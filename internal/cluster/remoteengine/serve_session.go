@@ -77,9 +77,11 @@ func (h *held) Lost(why error) {
 	}
 }
 
-func (s *server) claim(ctx context.Context, r request[claim]) (claimed, error) {
+func (s *server) claim(ctx context.Context, r request[engine.Claim]) (engine.Claimed, error) {
 	life, free := context.WithCancel(s.ctx)
-	c, h := r.Arg, &held{s: s, t: s.tenants.ensure(r.Org), handle: r.Handle, free: free, system: r.Arg.ID.Owner.Kind == auth.System}
+	c := r.Arg
+	h := &held{s: s, t: s.tenantOf(r.Org), handle: r.Handle, free: free, system: c.ID.Owner.Kind == auth.System}
+	c.Sink = h
 	h.turn.Lock()
 	defer h.turn.Unlock()
 	s.sessions.put(h.handle, h)
@@ -90,16 +92,15 @@ func (s *server) claim(ctx context.Context, r request[claim]) (claimed, error) {
 	// A client that gives up cancels ctx and then frees the handle: we see one or the other.
 	if err := ctx.Err(); err != nil {
 		free()
-		return claimed{}, err
+		return engine.Claimed{}, err
 	}
 	if s.links.retired.Load() {
 		free()
-		return claimed{}, errRetired
+		return engine.Claimed{}, errRetired
 	}
-	got, err := s.engine.Claim(ctx, engine.Claim{ID: c.ID, UID: c.UID, Expiry: c.Expiry, Queue: c.Queue, QueueBytes: c.QueueBytes,
-		Clean: c.Clean, EndWhenFull: c.EndWhenFull, DropOldest: c.DropOldest, KeepQoS0: c.KeepQoS0, Will: c.Will, Part: c.Part, Sink: h})
+	got, err := s.engine.Claim(ctx, c)
 	h.session = got.Session
-	return claimed{got.Present, got.Subscriptions, got.Received, got.Unsaved, got.Part, got.LeftGroup}, err
+	return got, err
 }
 
 // letGo closes a session that its client has not closed, keeping it if it is persistent.

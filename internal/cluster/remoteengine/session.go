@@ -34,16 +34,13 @@ func (e *Engine) Claim(ctx context.Context, c engine.Claim) (engine.Claimed, err
 	}
 	s := &session{link: l, handle: l.numbers.Add(1), org: c.ID.Owner.Org, sink: c.Sink, mayWait: c.MayWait}
 	l.sessions.put(s.handle, s)
-	got, err := callClaim.Call(ctx, l.conn, about(s, 0, claim{ID: c.ID, UID: c.UID, Expiry: c.Expiry, Queue: c.Queue, QueueBytes: c.QueueBytes,
-		Clean: c.Clean, EndWhenFull: c.EndWhenFull, DropOldest: c.DropOldest, KeepQoS0: c.KeepQoS0, Will: c.Will, Part: c.Part}))
+	got, err := callClaim.Call(ctx, l.conn, about(s, 0, c))
 	if err != nil {
 		s.free() // the claim may have succeeded just as ctx ended
 		return engine.Claimed{}, translate(err)
 	}
-	return engine.Claimed{
-		Session: s, Present: got.Present, Subscriptions: got.Subscriptions, Received: got.Received, Unsaved: got.Unsaved, Part: got.Part,
-		LeftGroup: got.LeftGroup,
-	}, nil
+	got.Session = s
+	return got, nil
 }
 
 func (s *session) free() {

@@ -23,7 +23,7 @@ type group struct {
 
 	cfg     *ClientConfig
 	number  int
-	windows sync.Map // auth.OrgID → *window
+	windows sync.Map // auth.OrgID → *rpc.Window
 	inbox   inbox    // of the goroutine that reads the link
 
 	mu       sync.Mutex // guards the fields below, and the sessions
@@ -225,7 +225,7 @@ func (g *group) loseAll(why error) {
 			"group", g.number+1, "clients", len(sessions))
 	}
 	for _, s := range sessions {
-		s.sink.Lost(why)
+		s.claim.Sink.Lost(why)
 	}
 	for _, r := range open {
 		if r != nil {

@@ -18,7 +18,7 @@ type held struct {
 	holder *holder
 	tenant *tenant
 	handle uint64
-	claim  claim
+	claim  engine.Claim // its Sink is this
 
 	waking atomic.Bool // the node has been woken, and has not read since
 	lost   atomic.Bool // the node has been told so, or has closed it
@@ -100,7 +100,7 @@ func (s *held) take() (engine.Claimed, error) {
 	if err != nil {
 		return engine.Claimed{}, err
 	}
-	k := s.claim.with(s)
+	k := s.claim
 	k.Bounds = s.tenant.willBounds(k)
 	found, err := host.cfg.Wills.Claim(host.ctx, host.cfg.Store, k)
 	if err != nil {
@@ -176,7 +176,7 @@ func (s *held) reclaim(r resumption) error {
 			"nodes %d and %d both resume a session", other.holder.node, s.holder.node)
 		return engine.ErrTakenOver
 	}
-	k := s.claim.with(s)
+	k := s.claim
 	k.Clean = !r.Persistent
 	var found engine.Claimed
 	err := host.insist(func() (err error) {

@@ -148,12 +148,13 @@ func (n *holder) dispatch(f frame) error {
 	case kindPost, kindSync:
 		d := decoder{rest: f.body}
 		org, partition := engine.SplitID(auth.OrgID(d.bytes()))
-		nobody := &held{holder: n, tenant: n.host.tenantOf(org), claim: claim{ID: engine.SessionID{Owner: auth.Principal{Org: org}}.In(partition)}}
+		nobody := &held{holder: n, tenant: n.host.tenantOf(org)}
+		nobody.claim.ID = engine.SessionID{Owner: auth.Principal{Org: org}}.In(partition)
 		f.body = d.rest
 		nobody.tenant.queue(job{nobody, f})
 		return d.err
 	case kindClaim:
-		c, err := rpc.Unmarshal[claim](f.body)
+		c, err := rpc.Unmarshal[engine.Claim](f.body)
 		if err != nil {
 			return err
 		}
@@ -178,11 +179,13 @@ var (
 )
 
 // add makes the record of a session that is about to be claimed.
-func (n *holder) add(handle uint64, c claim) (*held, error) {
+func (n *holder) add(handle uint64, c engine.Claim) (*held, error) {
 	if c.ID.Owner.Kind == auth.System && n.clientsOnly.Load() {
 		return nil, errNoClient
 	}
 	s := &held{holder: n, tenant: n.host.tenantOf(c.ID.Owner.Org), handle: handle, claim: c}
+	s.claim.Sink = s
+	s.claim.KeepQoS0 = false // it is for consumers, which use remoteengine
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.sessions[handle] != nil {

@@ -106,17 +106,17 @@ func (g *group) receive(f frame) error {
 		switch {
 		case d.err != nil:
 		case g.inbox.isNew(f.handle):
-			s.sink.Deliver(&g.inbox.message, how)
+			s.claim.Sink.Deliver(&g.inbox.message, how)
 		case how.Ticket != 0: // the sink has the message under an earlier leader's ticket
 			s.Ack(how.Ticket)
 		}
 		return d.err
 	case kindWake:
-		s.sink.Wake()
+		s.claim.Sink.Wake()
 	case kindLost:
-		s.sink.Lost(errorIn(f.body))
+		s.claim.Sink.Lost(errorIn(f.body))
 	case kindSkipped:
-		if sink, ok := s.sink.(engine.Skipper); ok {
+		if sink, ok := s.claim.Sink.(engine.Skipper); ok {
 			sink.Skipped(1)
 		}
 	}

@@ -2,7 +2,6 @@ package sessionlink
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
@@ -26,7 +25,7 @@ type attachment struct {
 
 // Frames from a Client. Those with a number are answered.
 const (
-	kindClaim       byte = iota + 1 // claim → claimed
+	kindClaim       byte = iota + 1 // engine.Claim → engine.Claimed
 	kindPublish                     // see appendPublication
 	kindSubscribe                   // []engine.Subscription → subscribed
 	kindUnsubscribe                 // engine.Subscription → bool
@@ -56,25 +55,6 @@ const (
 )
 
 type (
-	claim struct {
-		ID                             engine.SessionID
-		UID                            string
-		Expiry                         time.Duration
-		Queue                          int
-		QueueBytes                     int64
-		Clean, EndWhenFull, DropOldest bool
-		Will                           *engine.Will
-		Bounds                         *engine.Bounds
-		Part                           engine.Part `cbor:",omitzero"`
-	}
-	claimed struct {
-		Present       bool
-		Subscriptions []engine.Subscription
-		Received      []uint16
-		TookOver      bool
-		Part          *engine.PartState `cbor:",omitempty"`
-		LeftGroup     bool              `cbor:",omitempty"`
-	}
 	subscribed struct {
 		Results []engine.Subscribed
 		Error   rpc.Error
@@ -85,7 +65,7 @@ type (
 	}
 	// A resumption has what a new leader cannot find in its store.
 	resumption struct {
-		Claim         claim
+		Claim         engine.Claim
 		Persistent    bool
 		Subscriptions []engine.Subscription // unless it is persistent
 		Read          engine.Offset         // the last entry that the node has read
@@ -93,20 +73,6 @@ type (
 		Recipient     *engine.Recipient     `cbor:",omitempty"`
 	}
 )
-
-func claimOf(c engine.Claim) claim {
-	return claim{
-		ID: c.ID, UID: c.UID, Expiry: c.Expiry, Queue: c.Queue, QueueBytes: c.QueueBytes,
-		Clean: c.Clean, EndWhenFull: c.EndWhenFull, DropOldest: c.DropOldest, Will: c.Will, Bounds: c.Bounds, Part: c.Part,
-	}
-}
-
-func (c claim) with(sink engine.Sink) engine.Claim {
-	return engine.Claim{
-		ID: c.ID, UID: c.UID, Expiry: c.Expiry, Queue: c.Queue, QueueBytes: c.QueueBytes,
-		Clean: c.Clean, EndWhenFull: c.EndWhenFull, DropOldest: c.DropOldest, Will: c.Will, Bounds: c.Bounds, Part: c.Part, Sink: sink,
-	}
-}
 
 // lostBy returns an error by which a session is lost and the outcome of its requests is in doubt.
 func lostBy(why string) error {

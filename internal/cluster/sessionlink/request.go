@@ -3,8 +3,8 @@ package sessionlink
 import (
 	"bytes"
 	"context"
-	"sync"
 
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -14,7 +14,7 @@ type request struct {
 	frame
 	chunk      uint64 // of the stream that it was last written to
 	atMostOnce bool
-	window     *window // that its body counts for; nil: none
+	window     *rpc.Window // that its body counts for; nil: none
 
 	// apply, if not nil, updates the session with a result. It runs with the group's lock held, so
 	// that a resumption has either the request or its effect. An error is that of a malformed result.
@@ -25,7 +25,7 @@ type request struct {
 // finish tells the outcome. The group's lock is not held.
 func (r *request) finish(err error) {
 	if r.window != nil {
-		r.window.give(costOf(r.body))
+		r.window.Give(costOf(r.body))
 	}
 	if r.done != nil {
 		r.done(err)
@@ -66,19 +66,19 @@ func (g *group) send(r *request) {
 }
 
 // fill makes r the publication of a message, after what is in scratch. mu is held.
-func (g *group) fill(r *request, w *window, m *engine.Message, packetID uint16, owner auth.Principal) {
+func (g *group) fill(r *request, w *rpc.Window, m *engine.Message, packetID uint16, owner auth.Principal) {
 	g.scratch = appendPublication(g.scratch, g.requests.first, packetID, m, owner)
 	r.body, r.window, r.atMostOnce = bytes.Clone(g.scratch), w, m.QoS == 0
 	if cap(g.scratch) > chunkSize {
 		g.scratch = nil
 	}
-	w.take(costOf(r.body))
+	w.Take(costOf(r.body))
 }
 
 // post publishes a message of a sender without a session.
 func (g *group) post(ctx context.Context, m *engine.Message, done func(error)) {
 	r, w := &request{frame: frame{kind: kindPost}, done: done}, g.windowOf(m.Org)
-	if err := w.await(ctx, nil); err != nil {
+	if err := w.Await(ctx, nil); err != nil {
 		r.finish(err)
 		return
 	}
@@ -100,7 +100,7 @@ func (g *group) sync(ctx context.Context, id auth.OrgID) error {
 	org, _ := engine.SplitID(id)
 	done := make(chan error, 1)
 	g.mu.Lock()
-	if g.stream == nil || g.windowOf(org).isEmpty() {
+	if g.stream == nil || g.windowOf(org).IsEmpty() {
 		g.mu.Unlock()
 		return nil
 	}
@@ -114,68 +114,14 @@ func (g *group) sync(ctx context.Context, id auth.OrgID) error {
 	}
 }
 
-// maxUnanswered bounds the bytes of one organisation's publications that await an answer.
-const maxUnanswered = 4 << 20
-
 // costOf estimates the memory that a waiting publication takes.
 func costOf(body []byte) int { return len(body) + 256 }
 
-// A window holds an organisation's publishers back while maxUnanswered bytes are under way.
-type window struct {
-	mu   sync.Mutex // guards the fields below
-	used int
-	room chan struct{} // nil unless the window is full
-}
-
-func (g *group) windowOf(org auth.OrgID) *window {
+// windowOf returns the window of an organisation's publications.
+func (g *group) windowOf(org auth.OrgID) *rpc.Window {
 	w, ok := g.windows.Load(org)
 	if !ok {
-		w, _ = g.windows.LoadOrStore(org, new(window))
+		w, _ = g.windows.LoadOrStore(org, new(rpc.Window))
 	}
-	return w.(*window)
-}
-
-// await waits until the window is not full. It calls mayWait first, unless that is nil.
-func (w *window) await(ctx context.Context, mayWait func()) error {
-	for {
-		w.mu.Lock()
-		room := w.room
-		w.mu.Unlock()
-		if room == nil {
-			return nil
-		}
-		if mayWait != nil {
-			mayWait()
-		}
-		select {
-		case <-room:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-func (w *window) isEmpty() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.used == 0
-}
-
-func (w *window) take(n int) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.used += n
-	if w.room == nil && w.used >= maxUnanswered {
-		w.room = make(chan struct{})
-	}
-}
-
-func (w *window) give(n int) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.used -= n
-	if w.room != nil && w.used <= maxUnanswered/2 {
-		close(w.room)
-		w.room = nil
-	}
+	return w.(*rpc.Window)
 }

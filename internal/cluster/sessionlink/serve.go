@@ -116,7 +116,7 @@ func (s *held) call(f frame) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return rpc.Marshal(claimed{found.Present, found.Subscriptions, found.Received, found.TookOver, found.Part, found.LeftGroup})
+		return rpc.Marshal(found)
 	}
 	session := s.session.Load()
 	if session == nil {

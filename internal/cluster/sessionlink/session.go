@@ -14,12 +14,10 @@ import (
 
 // A session is a Client's end of a held session. It knows enough to claim it again.
 type session struct {
-	group   *group
-	handle  uint64
-	claim   claim
-	sink    engine.Sink
-	mayWait func()
-	window  *window
+	group  *group
+	handle uint64
+	claim  engine.Claim
+	window *rpc.Window
 
 	// Guarded by the group's lock.
 	established   bool // the claim has succeeded
@@ -38,7 +36,7 @@ type subscriptionName struct {
 var _ engine.Session = (*session)(nil)
 
 func (g *group) claim(ctx context.Context, k engine.Claim) (engine.Claimed, error) {
-	s := &session{group: g, claim: claimOf(k), sink: k.Sink, mayWait: k.MayWait, window: g.windowOf(k.ID.Owner.Org)}
+	s := &session{group: g, claim: k, window: g.windowOf(k.ID.Owner.Org)}
 	g.mu.Lock()
 	err := g.awaitLink(ctx)
 	if err == nil {
@@ -50,7 +48,7 @@ func (g *group) claim(ctx context.Context, k engine.Claim) (engine.Claimed, erro
 	if err != nil {
 		return engine.Claimed{}, err
 	}
-	got, err := call(ctx, s, kindClaim, s.claim, func(got claimed) {
+	got, err := call(ctx, s, kindClaim, s.claim, func(got engine.Claimed) {
 		s.established, s.persistent = true, k.Expiry > 0 || got.Present
 		if got.Part != nil {
 			s.claim.Part = got.Part.Part // the next leader must keep its term
@@ -61,10 +59,8 @@ func (g *group) claim(ctx context.Context, k engine.Claim) (engine.Claimed, erro
 		s.close(engine.Close{Expiry: k.Expiry}, nil) // the claim may still succeed
 		return engine.Claimed{}, err
 	}
-	return engine.Claimed{
-		Session: s, Present: got.Present, Subscriptions: got.Subscriptions, Received: got.Received, TookOver: got.TookOver, Part: got.Part,
-		LeftGroup: got.LeftGroup,
-	}, nil
+	got.Session = s
+	return got, nil
 }
 
 // resumption describes the session to a new leader. The group's lock is held.
@@ -162,7 +158,7 @@ func (s *session) Unsubscribe(ctx context.Context, f topic.Filter, group string)
 	})
 }
 
-// SetRecipient implements engine.Session. A leader of an earlier release goes on without, and the next one is told.
+// SetRecipient implements engine.Session. A leader of cluster version 1 goes on without, and the next one is told.
 func (s *session) SetRecipient(ctx context.Context, r engine.Recipient) error {
 	body, err := rpc.Marshal(r)
 	if err != nil {
@@ -181,7 +177,7 @@ func (s *session) SetRecipient(ctx context.Context, r engine.Recipient) error {
 // Publish implements engine.Session.
 func (s *session) Publish(ctx context.Context, m *engine.Message, packetID uint16, done func(error)) {
 	r := &request{frame: frame{kind: kindPublish}, done: done}
-	if err := s.window.await(ctx, s.mayWait); err != nil {
+	if err := s.window.Await(ctx, s.claim.MayWait); err != nil {
 		r.finish(err)
 		return
 	}
@@ -217,7 +213,7 @@ func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.En
 func (s *session) readSome(ctx context.Context, after engine.Offset, count int) (_ []engine.Entry, more bool, _ error) {
 	body := binary.AppendUvarint(nil, uint64(after))
 	body = binary.AppendUvarint(body, uint64(count))
-	body = append(body, flagReceived) // an earlier release ignores it
+	body = append(body, flagReceived)
 	var entries []engine.Entry
 	var stopped bool
 	err := s.exchange(ctx, kindRead, body, func(result []byte) error {

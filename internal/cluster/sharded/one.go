@@ -20,6 +20,18 @@ func (e *Engine) with(ctx context.Context, org auth.OrgID, fn func(engine.Manage
 	return fn(to)
 }
 
+// readFrom is with for a sequence. It reaches the engine when the loop starts.
+func readFrom[T any](ctx context.Context, e *Engine, org auth.OrgID, read func(engine.Managed) iter.Seq2[*T, error]) iter.Seq2[*T, error] {
+	return func(yield func(*T, error) bool) {
+		to, err := e.reach(ctx, e.groupOf(org))
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		read(to)(yield)
+	}
+}
+
 // Claim implements engine.Engine.
 func (e *Engine) Claim(ctx context.Context, c engine.Claim) (engine.Claimed, error) {
 	to, err := e.reach(ctx, e.groupOf(c.ID.PartitionID()))
@@ -40,26 +52,14 @@ func (e *Engine) Publish(ctx context.Context, m *engine.Message, done func(error
 
 // Retained implements engine.Engine.
 func (e *Engine) Retained(ctx context.Context, org auth.OrgID, f topic.Filter) iter.Seq2[*engine.Message, error] {
-	return func(yield func(*engine.Message, error) bool) {
-		to, err := e.reach(ctx, e.groupOf(org))
-		if err != nil {
-			yield(nil, err)
-			return
-		}
-		to.Retained(ctx, org, f)(yield)
-	}
+	return readFrom(ctx, e, org, func(to engine.Managed) iter.Seq2[*engine.Message, error] { return to.Retained(ctx, org, f) })
 }
 
 // ListRetained implements engine.RetainedLister.
 func (e *Engine) ListRetained(ctx context.Context, org auth.OrgID, f topic.Filter, after string) iter.Seq2[*engine.RetainedInfo, error] {
-	return func(yield func(*engine.RetainedInfo, error) bool) {
-		to, err := e.reach(ctx, e.groupOf(org))
-		if err != nil {
-			yield(nil, err)
-			return
-		}
-		to.ListRetained(ctx, org, f, after)(yield)
-	}
+	return readFrom(ctx, e, org, func(to engine.Managed) iter.Seq2[*engine.RetainedInfo, error] {
+		return to.ListRetained(ctx, org, f, after)
+	})
 }
 
 // Limit implements engine.Engine. Limits do not follow a group to its next engine.
@@ -105,13 +105,11 @@ func (e *Engine) ApplyRules(ctx context.Context, org auth.OrgID, rules engine.Se
 
 // DeleteOffline implements engine.Queues.
 func (e *Engine) DeleteOffline(ctx context.Context, org auth.OrgID, queues []uint64, since time.Time) ([]uint64, error) {
-	var deleted []uint64
-	err := e.with(ctx, org, func(to engine.Managed) error {
-		ended, err := to.DeleteOffline(ctx, org, queues, since)
-		deleted = append(deleted, ended...)
-		return err
-	})
-	return deleted, err
+	to, err := e.reach(ctx, e.groupOf(org))
+	if err != nil {
+		return nil, err
+	}
+	return to.DeleteOffline(ctx, org, queues, since)
 }
 
 // SetDropOldest implements engine.Queues.
@@ -145,12 +143,5 @@ func (e *Engine) Inspect(ctx context.Context, id engine.SessionID) (engine.Sessi
 
 // Subscribers implements engine.Inspector.
 func (e *Engine) Subscribers(ctx context.Context, org auth.OrgID, name topic.Name) iter.Seq2[*engine.Subscriber, error] {
-	return func(yield func(*engine.Subscriber, error) bool) {
-		to, err := e.reach(ctx, e.groupOf(org))
-		if err != nil {
-			yield(nil, err)
-			return
-		}
-		to.Subscribers(ctx, org, name)(yield)
-	}
+	return readFrom(ctx, e, org, func(to engine.Managed) iter.Seq2[*engine.Subscriber, error] { return to.Subscribers(ctx, org, name) })
 }

@@ -29,14 +29,7 @@ func (e *Engine) SetLayout(ctx context.Context, id auth.OrgID, l engine.Layout) 
 
 // Transfers implements engine.Partitions.
 func (e *Engine) Transfers(ctx context.Context, id auth.OrgID, version uint64) iter.Seq2[*engine.Transfer, error] {
-	return func(yield func(*engine.Transfer, error) bool) {
-		to, err := e.reach(ctx, e.groupOf(id))
-		if err != nil {
-			yield(nil, err)
-			return
-		}
-		to.Transfers(ctx, id, version)(yield)
-	}
+	return readFrom(ctx, e, id, func(to engine.Managed) iter.Seq2[*engine.Transfer, error] { return to.Transfers(ctx, id, version) })
 }
 
 // Accept implements engine.Partitions.

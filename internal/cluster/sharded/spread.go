@@ -1,6 +1,6 @@
 // Package sharded joins several engines into one. Every partition of an organisation belongs to one
 // group, and each group's engine is either in this process or reached through package
-// remote.
+// remoteengine.
 //
 // It does not decide where an engine runs, and does not move sessions: they are lost
 // when their engine or its link closes, and their holders claim them again. Package sessionlink

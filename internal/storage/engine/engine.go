@@ -191,7 +191,7 @@ type Will struct {
 	Closed  time.Time     // when the connection ended; zero: it was cut by a crash
 }
 
-// A Claim asks for a session.
+// A Claim asks for a session. It crosses links as it is, and so does Claimed: never rename their fields.
 type Claim struct {
 	ID     SessionID
 	Clean  bool          // discard what is there first
@@ -209,18 +209,18 @@ type Claim struct {
 	// A client's queue then also gives way at the limits of its organisation, the longest first.
 	DropOldest bool
 	// KeepQoS0 has messages with QoS 0 queued while nobody holds the session. It is for parts of the server.
-	KeepQoS0 bool
+	KeepQoS0 bool  `cbor:",omitempty"`
 	Will     *Will // nil: none
-	Sink     Sink
+	Sink     Sink  `cbor:"-"`
 	// MayWait, unless it is nil, is called by Publish, on the goroutine of its caller,
 	// before it waits: for room to commit the message, a key, or the store. When it is
 	// not called, Publish has not waited.
-	MayWait func()
+	MayWait func() `cbor:"-"`
 	// Bounds, unless nil, are checked by an engine that several brokers share.
 	Bounds *Bounds
 
 	// Part is set by package partition.
-	Part Part
+	Part Part `cbor:",omitzero"`
 }
 
 // Forever is the expiry of a session that does not expire.
@@ -228,16 +228,16 @@ const Forever = time.Duration(1<<63 - 1)
 
 // Claimed is what a Claim found.
 type Claimed struct {
-	Session       Session
+	Session       Session        `cbor:"-"`
 	Present       bool           // there was a session, and it goes on
 	Subscriptions []Subscription // of the session that goes on
 	Received      []uint16       // packet identifiers of QoS 2 messages received and not yet released
 	TookOver      bool           // another broker's connection held the session, and was ended
-	Unsaved       time.Time      // as last given to MarkUnsaved
-	Part          *PartState     // nil: the organisation has no partitions
+	Unsaved       time.Time      `cbor:",omitzero"`  // as last given to MarkUnsaved
+	Part          *PartState     `cbor:",omitempty"` // nil: the organisation has no partitions
 	// LeftGroup says that the queue may have messages of a shared subscription that the session no longer has.
 	// If its holder sets Recipient.Rights, those that it may not receive go to another member.
-	LeftGroup bool
+	LeftGroup bool `cbor:",omitempty"`
 }
 
 // An Engine keeps and routes messages.
