@@ -61,7 +61,7 @@ func JoinAsBroker(ctx context.Context, dir string, seeds *Seeds, n Newcomer, wai
 	if err != nil {
 		return err
 	}
-	app := application{Newcomer: n, Key: self.public(), Broker: true}
+	app := application{Newcomer: n, Key: self.public(), versionStamp: ownStamp, Broker: true}
 	var reason string
 	for pause := time.Duration(0); sleep.For(ctx, pause); pause = min(pause+minSurveyPause, maxSurveyPause) {
 		a, err := seeds.applyAsBroker(ctx, app)

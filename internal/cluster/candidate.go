@@ -239,7 +239,7 @@ func (c *Candidate) join(ctx context.Context, p plan) error {
 	if err != nil {
 		return err
 	}
-	app := application{Newcomer: c.Newcomer, Key: self.public(), Process: c.process, Places: true, Regions: true}
+	app := application{Newcomer: c.Newcomer, Key: self.public(), Process: c.process, versionStamp: ownStamp}
 	app.Address = p.address
 	var refusals error
 	for _, seed := range p.joinThrough {

@@ -47,12 +47,11 @@ func hashToken(token []byte) []byte {
 }
 
 type application struct {
+	versionStamp
 	Newcomer
 	Key     ed25519.PublicKey // with an invitation, from the TLS handshake
 	Token   []byte            // of an invitation
 	Process string            // of a candidate, as in seedState
-	Places  bool              // its release follows roster.Placement
-	Regions bool              // its release knows regions
 	Broker  bool
 }
 
@@ -85,7 +84,7 @@ func Join(ctx context.Context, dir, address string, code secret.String, n Newcom
 		n.Address = net.JoinHostPort(nc.LocalAddr().(*net.TCPAddr).IP.String(), port)
 	}
 	_ = nc.SetDeadline(time.Now().Add(joinTimeout))
-	a, err := exchange[admission](nc, application{Newcomer: n, Token: token, Places: true, Regions: true, Broker: IsBrokerCode(code)})
+	a, err := exchange[admission](nc, application{Newcomer: n, Token: token, versionStamp: ownStamp, Broker: IsBrokerCode(code)})
 	if err != nil {
 		return err
 	}
@@ -169,9 +168,6 @@ func (a admin) admit(ctx context.Context, app application) ([]byte, error) {
 		invited, err := r.useInvite(app.Token, false)
 		if err != nil {
 			return err
-		}
-		if invited.Region != "" && !app.Regions {
-			return errOlderApplicant
 		}
 		if err := r.checkApplicant(app); err != nil {
 			return err

@@ -30,7 +30,7 @@ const (
 )
 
 const (
-	// protocol is raised when nodes must talk differently. A release speaks its own and the one before.
+	// protocol is that of the hello itself, and must be the same on both nodes. For all that follows, see clusterVersion.
 	protocol     = 1
 	helloTimeout = 2 * time.Second
 	maxHello     = 256 << 10
@@ -43,7 +43,7 @@ type hello struct {
 	Protocol int
 	Service  string
 	Group    int
-	Address  string // see Cluster.claimedAddress; earlier releases send none
+	Address  string // see Cluster.claimedAddress
 	Broker   uint64 // the number of a broker that calls
 	Epoch    uint64 // as in Promotion
 }

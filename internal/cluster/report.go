@@ -14,26 +14,23 @@ const unknownFree = 1 << 40
 
 // A report is what a node says about itself.
 type report struct {
-	Version  string
+	versionStamp
+	Version  string   // of its release
 	Clock    int64    // Unix milliseconds
 	Agreed   int64    // the same of Cluster.Now; 0: not known yet
 	Reaches  []uint64 // the nodes that it is in contact with
 	CutOff   bool     // see Cluster.missesControl
 	Stopping bool     // see Cluster.Retire
-	// Sessions says that its clients' sessions outlive a change of leader. Earlier releases relay clients to the leader.
-	Sessions bool
-	Free     uint64 // bytes of disk
+	Free     uint64   // bytes of disk
 	Names    []string
 	Address  string // see Cluster.claimedAddress
 	Groups   []groupReport
 	Roster   []byte // if it is newer than the asker's
-	// RosterVersion is 0 from a release that puts every group on every node.
+
 	RosterVersion uint64
 	Zone          string
 	CPU           int // as in health.Node
 
-	Heartbeats    bool   // its release takes coalesced ones
-	Regions       bool   // its release knows regions
 	Checked       bool   // see epochCheck
 	HasFormer     bool   // see hasFormerData
 	ClientAddress string // as in Config
@@ -76,8 +73,8 @@ func (c *Cluster) report() report {
 	r.Address = c.claimedAddress()
 	roster := c.roster.get()
 	r.RosterVersion, r.Zone, r.CPU = roster.Version, c.cfg.Zone, int(c.cpu.Load())
-	r.Stopping, r.Sessions, r.Heartbeats = c.stopping.Load(), true, true
-	r.Regions, r.Checked, r.HasFormer = true, c.check.holds(), c.hasFormer.Load()
+	r.versionStamp, r.Stopping = ownStamp, c.stopping.Load()
+	r.Checked, r.HasFormer = c.check.holds(), c.hasFormer.Load()
 	r.TimelineVersion = c.timelineVersion()
 	r.ComingEpoch, r.Promoting = c.promises.coming(), c.promises.promoting.Load() != 0
 	if c.cfg.ClientAddress != nil {

@@ -60,6 +60,7 @@ func (c *Cluster) nodeStatus(m member, s *sighting, clock reading, groups []heal
 	switch {
 	case s.err != nil:
 		n.State, n.Error = health.Unreachable, s.err.Error()
+		n.Outdated = s.isTooOld()
 		return n
 	case m.Leaving:
 		n.State = health.Leaving
@@ -67,7 +68,7 @@ func (c *Cluster) nodeStatus(m member, s *sighting, clock reading, groups []heal
 		n.State = health.Joining
 	}
 	n.Version, n.Zone, n.FreeBytes, n.CPU = s.Version, s.Zone, int64(s.Free), s.CPU
-	n.CutOff, n.Stopping, n.Outdated = s.CutOff, s.Stopping, !s.Sessions
+	n.CutOff, n.Stopping = s.CutOff, s.Stopping
 	n.FormerData = s.HasFormer
 	n.ClockOffset = s.clock.now().Sub(clock.now()).Milliseconds()
 	for i := range groups {
