@@ -37,7 +37,6 @@ const (
 	serviceWelcome  = "welcome"
 	serviceEngine   = "engine" // message groups
 	serviceSessions = "sessions"
-	serviceClients  = "clients" // for nodes of earlier releases
 )
 
 // groupCache is the block cache of one message group, in bytes.
