@@ -29,6 +29,7 @@ var allRoles = []string{"ca", "broker", "history", "backup", "console", "identit
 // separate is an installation with each role in its own process.
 type separate struct {
 	*installation
+	program   string // with which roles are started
 	root      string
 	args      map[string][]string
 	processes map[string]*server.Server
@@ -36,8 +37,9 @@ type separate struct {
 	password  string // the administrator's
 }
 
-func startSeparate(t *testing.T) *separate {
+func startSeparate(t *testing.T, program string) *separate {
 	s := &separate{installation: &installation{t: t}, root: t.TempDir(), args: map[string][]string{}, processes: map[string]*server.Server{}}
+	s.program = program
 	const peer = "%s: {address: %q, secret_file: %q},"
 	identity, peers := freeAddress(t), ""
 	for _, name := range allRoles {
@@ -60,7 +62,9 @@ func startSeparate(t *testing.T) *separate {
 func (s *separate) dir(name string) string { return filepath.Join(s.root, name) }
 
 func (s *separate) start(name string) {
-	s.processes[name] = server.Start(s.t, s.dir(name), s.args[name]...)
+	process, err := server.TryProgram(s.t, s.program, s.dir(name), s.args[name]...)
+	must(s.t, err)
+	s.processes[name] = process
 }
 
 // cli runs a command as the administrator.
@@ -102,13 +106,35 @@ func (s *separate) recorded(n int) {
 	})
 }
 
-func TestSeparateRoles(t *testing.T) {
-	t.Parallel()
-	s := startSeparate(t)
+// logIn signs the command line in.
+func (s *separate) logIn() {
 	s.password = rand.Text()
 	s.api.Call(http.MethodPatch, "/me", map[string]string{"email": "ann@example.com"}, nil)
 	s.api.Call(http.MethodPost, "/me/password", map[string]string{"password": s.password}, nil)
 	s.do("login", "--server", s.first.ConsoleURL, "--ca", s.first.CAFile, "--email", "ann@example.com")
+}
+
+// The roles of the last release are upgraded one at a time, with identity first or last.
+func TestUpgradeOfSeparateRoles(t *testing.T) {
+	t.Parallel()
+	old := server.Release(t, server.LastRelease)
+	for _, order := range []string{"ca identity broker history backup console", "ca console backup history broker identity"} {
+		s := startSeparate(t, old)
+		s.logIn()
+		s.program = server.Program(t)
+		for i, name := range strings.Fields(order) {
+			s.processes[name].Stop()
+			s.start(name)
+			s.send(i + 1)
+			s.recorded(i + 1)
+		}
+	}
+}
+
+func TestSeparateRoles(t *testing.T) {
+	t.Parallel()
+	s := startSeparate(t, server.Program(t))
+	s.logIn()
 	s.send(1)
 	s.recorded(1)
 	if out := s.do("history", "query", s.first.Device.ID, "n", "--step", "1h") + s.do("history", "list", s.first.Device.ID); strings.Count(out, "1.125") < 2 {

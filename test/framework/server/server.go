@@ -149,9 +149,15 @@ func Start(t T, dir string, args ...string) *Server {
 // to standard error.
 func Try(t T, dir string, args ...string) (*Server, error) {
 	t.Helper()
+	return TryProgram(t, Program(t), dir, args...)
+}
+
+// TryProgram is Try for another program, such as that of a Release.
+func TryProgram(t T, program, dir string, args ...string) (*Server, error) {
+	t.Helper()
 	s := &Server{Dir: dir, t: t, stderr: new(lockedBuffer), done: make(chan error, 1)}
 	args = append([]string{"serve", "--json", "--data", dir, "--mqtt", "127.0.0.1:0", "--https", "127.0.0.1:0"}, args...)
-	s.cmd = exec.Command(Program(t), args...)
+	s.cmd = exec.Command(program, args...)
 	s.cmd.Stderr = s.stderr
 	s.cmd.WaitDelay = 10 * time.Second
 	stdout, err := s.cmd.StdoutPipe()

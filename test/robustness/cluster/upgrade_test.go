@@ -2,63 +2,99 @@ package cluster
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
+	"slices"
 	"testing"
+
+	"github.com/keepmq/keepmq/test/framework/routedb"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
-// relayingRelease is the last release whose nodes relay their clients to a group's leader.
-const relayingRelease = "f921f4f"
-
-// release returns the program of an earlier commit of this repository. It is built once, and
-// kept in the user's cache folder. Its own packages are not optimised, which halves the time for that.
-func release(t *testing.T, commit string) string {
-	cache, err := os.UserCacheDir()
-	must(t, err)
-	program := filepath.Join(cache, "keepmq-test", commit, "keepmq")
-	if _, err := os.Stat(program); err == nil {
-		return program
-	}
-	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		t.Skipf("needs commit %s; fetch the repository's whole history", commit)
-	}
-	const script = `git -C ../../.. archive "$1" | tar -x -C "$2"
-		cd "$2"
-		go build -trimpath -buildvcs=false -gcflags="./...=-dwarf=false -N -l" -ldflags="-s -w -X main.version=$1" -o "$3.$$" ./cmd/keepmq
-		mv "$3.$$" "$3"`
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", commit, t.TempDir(), program)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=300")
-	out, err := cmd.CombinedOutput()
-	must(t, expect(err == nil, "build %s: %v\n%s", commit, err, out))
-	return program
+// A mixedCluster is a site that is being upgraded, with all its kinds of work.
+type mixedCluster struct {
+	*site
+	residents *neighbourhood // clean sessions with wildcards and wills
+	meters    *meters        // history and alarms
+	plant     *plant         // a route, device states and latest events
 }
 
-// A cluster of an earlier release is upgraded under load, one node after the other. Every node serves at every stage.
+// A cluster of the last release is upgraded under load, one process after the other. Each release meets the other as
+// control, as the leader of messages and of history, and as a broker. Clients of the other processes stay connected.
 func TestRollingUpgrade(t *testing.T) {
-	old := release(t, relayingRelease) // before the parallel tests, whose times a compiler would spoil
+	old := server.Release(t, server.LastRelease) // before the parallel tests, whose times a compiler would spoil
 	t.Parallel()
-	s := newCluster(t, options{firstProgram: old, config: "{}"})
+	db := routedb.Start(t)
+	s := newIdleCluster(t, options{firstProgram: old, admitBrokers: true, config: routedb.Allow + "mqtt: {will_grace: 1h}"})
+	s.addBrokers(2)
+	control := s.leader(0)
+	others := s.except(control)
+	c := &mixedCluster{site: s, meters: control.newMeters(), plant: newPlant(s, db)}
 	verifyAudit := s.watchAudit()
-	s.nodes[0].storeData()
-	s.nodes[1].storeVersion("2")
-	var upgraded *neighbourhood
-	for _, n := range s.nodes {
-		n.program = nextProgram(t)
-		if upgraded == nil {
-			s.restart(n)
-			upgraded = &neighbourhood{site: s}
-			t.Cleanup(upgraded.tasks.Wait)
-		} else {
-			upgraded.disturb(fmt.Sprint(n, " upgraded"), n, n.stop)
-			n.start()
-		}
-		s.healthy()
-		s.load.flows()
-		upgraded.settle(n)
-	}
-	s.nodes[2].checkData()
-	upgraded.disturb("balance", nil, func() { s.nodes[0].cluster("balance") })
+	control.storeData()
+	control.keepmq("org", "set", c.meters.user.org, "--partitions", "3", "--partition-by", "+/{key}/#", "--yes")
+	control.keepmq("org", "set", "plant0", "--partitions", "2", "--yes")
+	s.startLoad()
+	c.residents = s.populate()
+
+	c.upgrade(s.brokers[0])
+	c.upgrade(others[0])
+	s.balanceLeaders()
+	c.check(old)
+	control.keepmq("org", "set", "plant0", "--partitions", "3", "--yes")
+
+	c.upgrade(control) // it hands control to the first of the others
+	c.check(server.Program(t))
+	control.storeVersion("2")
+	control.keepmq("org", "set", "plant0", "--partitions", "4", "--yes")
+	s.balanceLeaders()
+	control.cluster("verify")
+
+	c.upgrade(others[1])
+	c.upgrade(s.brokers[1])
+	c.residents.disturb("balance", nil, s.balanceLeaders)
+	c.checkWork()
+	others[1].checkData()
 	s.finish()
+	control.cluster("verify")
 	verifyAudit()
+}
+
+// upgrade restarts a storing node or a broker with this release, while readings arrive through another.
+func (c *mixedCluster) upgrade(n *node) {
+	other := c.except(n)[0]
+	c.meters.during(other, 1, func() {
+		c.plant.sendRound(other)
+		c.residents.disturb(fmt.Sprint(n, " upgraded"), n, n.stop)
+		n.program = server.Program(c.t)
+		n.start()
+		c.healthy()
+	})
+	c.load.flows()
+	c.residents.resettle(n)
+}
+
+// check is checkWork for a cluster in which a program leads control, and both releases lead messages.
+func (c *mixedCluster) check(control string) {
+	c.t.Helper()
+	must(c.t, expect(c.leader(0).program == control, "control is not led by %s", control))
+	must(c.t, expect(c.leader(1).program != c.leader(2).program, "one release leads all messages"))
+	c.checkWork()
+}
+
+// checkWork sends through every process, and checks that all since the start is recorded, judged and routed once.
+func (c *mixedCluster) checkWork() {
+	c.t.Helper()
+	all := slices.Concat(c.nodes, c.brokers)
+	first, org, rule := c.leader(0), c.meters.user.org, c.name()
+	const alarms = 3
+	last := c.meters.sent + len(all)**historyDevices - 1
+	first.call("POST", "/orgs/"+org+"/alarm-rules", object{"name": rule, "channel": "value", "above": last - alarms}, nil)
+	for _, n := range all {
+		c.meters.report(n)
+		c.plant.sendRound(n)
+	}
+	c.meters.recorded(first, org)
+	first.awaitAlarms(org, rule, "active", alarms)
+	c.plant.arrived(first)
+	c.plant.keepsLatest(first, c.name())
+	c.residents.disturb("no fault", nil, func() {})
 }

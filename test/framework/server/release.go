@@ -1,0 +1,38 @@
+package server
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+// LastRelease is the commit of the release whose processes must work together with this one's.
+const LastRelease = "2164bd56"
+
+// Release returns the program of an earlier commit of this repository. It is built once, and
+// kept in the user's cache folder. Its own packages are not optimised, which halves the time for that.
+func Release(t *testing.T, commit string) string {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := filepath.Join(cache, "keepmq-test", commit, "keepmq")
+	if _, err := os.Stat(program); err == nil {
+		return program
+	}
+	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
+		t.Skipf("needs commit %s; fetch the repository's whole history", commit)
+	}
+	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"
+		cd "$2"
+		go build -trimpath -buildvcs=false -gcflags="./...=-dwarf=false -N -l" -ldflags="-s -w -X main.version=$1" -o "$3.$$" ./cmd/keepmq
+		mv "$3.$$" "$3"`
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", commit, t.TempDir(), program)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=300")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v\n%s", commit, err, out)
+	}
+	return program
+}
