@@ -77,7 +77,7 @@ func (d design) simulate(sizes []float64, nodes int) outcome {
 	for org, size := range sizes {
 		partitions := min(int(math.Ceil(size/cmp.Or(d.shard, size))), engine.MaxPartitions)
 		for p := range partitions {
-			id := engine.PartitionID(auth.OrgID(fmt.Sprintf("%06d", org)), p)
+			id := engine.PartitionOf(auth.OrgID(fmt.Sprintf("%06d", org)), p)
 			groups[sharded.GroupOf(id, d.groups)] += size / float64(partitions)
 		}
 	}

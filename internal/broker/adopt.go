@@ -10,27 +10,32 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
+// A LocalEngine keeps messages in this process: all of Config.Engine, or one group of a cluster.
+type LocalEngine interface {
+	engine.Router
+	engine.Upkeep
+	engine.Partitions
+	// Stored returns the partitions that may have sessions or retained messages.
+	Stored() []engine.PartitionID
+}
+
 // Adopt takes charge of an engine that has become local, or catches up after changes may
 // have been missed; clients may be connected. It schedules the engine's wills. In the
 // background it sets the limits again and drops the sessions of deleted principals.
 // Whatever needs the Verifier is retried until that answers.
-func (b *Broker) Adopt(ctx context.Context, e engine.Managed) error {
+func (b *Broker) Adopt(ctx context.Context, e LocalEngine) error {
 	for _, t := range b.allTenants() {
 		t.forgetTold()
 	}
 	b.followRights(e)
-	list := e.QueueOrgs
-	if all, ok := e.(interface{ Orgs() []auth.OrgID }); ok {
-		list = all.Orgs // includes those that have only retained messages
-	}
-	for _, org := range list() {
-		b.insist(org, "set the limits of organisation "+string(org), func(ctx context.Context) error { return b.adoptOrg(ctx, e, org) })
+	for _, id := range e.Stored() {
+		b.insist(id, "set the limits of organisation "+string(id), func(ctx context.Context) error { return b.adoptOrg(ctx, id) })
 	}
 	return b.adoptWills(ctx, e)
 }
 
 // adoptWills schedules the wills of e, and keeps trying for those that it cannot schedule yet.
-func (b *Broker) adoptWills(ctx context.Context, e engine.Engine) error {
+func (b *Broker) adoptWills(ctx context.Context, e engine.Router) error {
 	left, err := b.recoverWills(ctx, e, nil)
 	if err != nil || len(left) > 0 {
 		b.insist(e, "recover wills", func(ctx context.Context) error {
@@ -51,11 +56,11 @@ func (b *Broker) adoptWills(ctx context.Context, e engine.Engine) error {
 type sweep auth.OrgID
 
 // adoptOrg sets an organisation's limits. The broker with its first partition then starts the sweep of all.
-func (b *Broker) adoptOrg(ctx context.Context, e engine.Queues, id auth.OrgID) error {
-	if !b.owns(id) {
+func (b *Broker) adoptOrg(ctx context.Context, id engine.PartitionID) error {
+	if !b.stores(id) {
 		return nil
 	}
-	org, _ := engine.SplitID(id)
+	org, partition := id.Split()
 	ctx, cancel := context.WithTimeout(ctx, dropTimeout)
 	defer cancel()
 	seen := b.changes.Load()
@@ -67,14 +72,12 @@ func (b *Broker) adoptOrg(ctx context.Context, e engine.Queues, id auth.OrgID) e
 	if !b.limitOrg(t, limits.Over(b.cfg.Limits), seen) {
 		return errors.New("the limits may have changed meanwhile")
 	}
-	if id != org {
+	queues, ok := b.cfg.Engine.(engine.Queues)
+	if partition != 0 || !ok {
 		return nil
 	}
-	if all, ok := b.cfg.Engine.(engine.Queues); ok && b.cfg.Shared {
-		e = all
-	}
 	owners := map[auth.Principal]bool{{Org: org}: true}
-	err = e.EachQueue(ctx, org, func(q engine.Queue) {
+	err = queues.EachQueue(ctx, org, func(q engine.Queue) {
 		if who := q.Session.Owner; !q.Connected && who.Kind != auth.System && who.Kind != auth.Anonymous {
 			owners[who] = true
 		}
@@ -105,7 +108,7 @@ func (b *Broker) touch(id engine.SessionID) {
 
 // recoverWills schedules the wills that e keeps: all of them if only is nil. It returns
 // the sessions to look at again, which after an error is only.
-func (b *Broker) recoverWills(ctx context.Context, e engine.Engine, only sessionSet) (sessionSet, error) {
+func (b *Broker) recoverWills(ctx context.Context, e engine.Router, only sessionSet) (sessionSet, error) {
 	touched, again := sessionSet{}, sessionSet{}
 	b.mu.Lock()
 	b.recoveries[&touched] = true

@@ -37,7 +37,7 @@ func movably(t *testing.T, run func(*testing.T, *movable)) {
 	m := new(movable)
 	durably(t, func(c *Config) {
 		m.Verifier, c.Verifier = c.Verifier, m
-		c.Local = func(auth.OrgID) bool { return !m.left.Load() }
+		c.Local = func(engine.PartitionID) bool { return !m.left.Load() }
 	}, func(t *testing.T, s *stable) {
 		m.stable = s
 		run(t, m)
@@ -69,7 +69,7 @@ func TestReleaseLeavesWillsToAdopt(t *testing.T) {
 		c := m.connect(mqtt.V5, "c", willed(0))
 		m.connect(mqtt.V5, "delayed", willed(3)).cut()
 		m.after(time.Second, 0, 2)
-		m.b.Release(func(auth.OrgID) bool { return true })
+		m.b.Release(func(engine.PartitionID) bool { return true })
 		m.after(5*time.Second, 0, 2)
 		c.ping()
 		m.adopt()
@@ -125,7 +125,7 @@ func TestCommandWaitOnARemoteEngine(t *testing.T) {
 	movably(t, func(t *testing.T, m *movable) {
 		host, other := remotetest.Serve(t, m.open), newBubble(t)
 		other.eng = host.Client(t)
-		other.serve(func(c *Config) { c.Local = func(auth.OrgID) bool { return false } })
+		other.serve(func(c *Config) { c.Local = func(engine.PartitionID) bool { return false } })
 		for want, happen := range map[string]func(){
 			"200": func() { m.connect(mqtt.V5, "app", nil).publish("iot-2/type/t/id/d/cmd/c/fmt/json", "1") },
 			"409": func() { m.await(`{}`).status() },

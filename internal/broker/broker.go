@@ -99,7 +99,7 @@ type Config struct {
 	// Local reports, without blocking, whether an organisation's messages are stored in this process;
 	// nil: all are. Only that broker publishes its wills and drops the sessions of deleted clients.
 	// If it is set, Adopt recovers wills instead of Serve.
-	Local func(auth.OrgID) bool
+	Local func(engine.PartitionID) bool
 	// Shared says that other brokers serve the same organisations. The engine then calls Wills of the
 	// broker for which Local is true, and checks engine.Claim.Bounds.
 	Shared bool

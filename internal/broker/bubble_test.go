@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // What the clock decides is tested in bubbles of testing/synctest: the whole
@@ -51,7 +52,7 @@ type stable struct {
 	*world
 	fs     *vfs.MemFS
 	seal   testSealer
-	open   *embedded.Engine
+	open   *partition.Local
 	config func(*Config)
 }
 
@@ -67,7 +68,7 @@ func durably(t *testing.T, f func(*Config), run func(t *testing.T, s *stable)) {
 
 func (s *stable) begin() {
 	s.t.Helper()
-	e, err := embedded.Open(context.Background(), embedded.Options{
+	e, err := partition.OpenLocal(context.Background(), embedded.Options{
 		Dir: "data", FS: s.fs, Log: slog.New(slog.DiscardHandler),
 		Sealer: func(context.Context, auth.OrgID) (embedded.Sealer, error) { return s.seal, nil },
 	})

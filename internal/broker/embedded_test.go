@@ -19,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // testSealer seals under a key that lives as long as the test.
@@ -60,9 +61,9 @@ func sealed(t *testing.T, sealer func(context.Context, auth.OrgID) (embedded.Sea
 	w = &world{t: t, dir: newDirectory(), pki: sharedPKI(), seen: quota.NewLog(nil)}
 	w.dir.add(testOrg, "u", nil)
 	w.dir.add(testOrg, "v", nil)
-	var open *embedded.Engine
+	var open *partition.Local
 	begin := func() {
-		e, err := embedded.Open(context.Background(), embedded.Options{
+		e, err := partition.OpenLocal(context.Background(), embedded.Options{
 			Dir: dir, Log: slog.New(slog.DiscardHandler), LimitLog: w.seen,
 			Ended:  func(id engine.SessionID) { w.b.SessionEnded(id) },
 			Sealer: sealer,

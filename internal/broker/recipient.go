@@ -112,7 +112,7 @@ func (c *conn) tellStall() {
 
 // followRights has an engine in this process keep the rights of its absent clients up to date. If it did
 // so before, changes may have been missed.
-func (b *Broker) followRights(e engine.Engine) {
+func (b *Broker) followRights(e engine.Router) {
 	follower, ok := e.(engine.RightsFollower)
 	if !ok || b.cfg.AbsentRights == nil {
 		return

@@ -6,14 +6,18 @@ import (
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// owns reports whether the engine of org is in this process. b.mu is not held.
-func (b *Broker) owns(org auth.OrgID) bool { return b.cfg.Local == nil || b.cfg.Local(org) }
+// stores reports whether a partition is in this process. b.mu is not held.
+func (b *Broker) stores(id engine.PartitionID) bool { return b.cfg.Local == nil || b.cfg.Local(id) }
+
+// owns reports whether this broker does the work that concerns a whole organisation: it has partition 0.
+func (b *Broker) owns(org auth.OrgID) bool { return b.stores(engine.PartitionOf(org, 0)) }
 
 // Release is the opposite of Adopt, for the organisations whose engine has left. Their wills stay in
 // it, for the broker that adopts it next.
-func (b *Broker) Release(left func(auth.OrgID) bool) {
+func (b *Broker) Release(left func(engine.PartitionID) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id := range b.wills {

@@ -13,20 +13,20 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
 	"github.com/keepmq/keepmq/internal/mqtt"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // sharing runs a test with two brokers of a cluster. The first has the engine.
 func sharing(t *testing.T, run func(t *testing.T, leader, other *world)) {
-	sharingThrough(t, func(e engine.Managed) engine.Managed { return e }, run)
+	sharingThrough(t, partition.New, run)
 }
 
 // sharingThrough is sharing with a layer between each broker and its link to the engine.
-func sharingThrough(t *testing.T, layer func(engine.Managed) engine.Managed, run func(t *testing.T, leader, other *world)) {
+func sharingThrough(t *testing.T, layer func(engine.Store) *partition.Engine, run func(t *testing.T, leader, other *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		store, log := remotetest.Open(t), slog.New(slog.DiscardHandler)
+		store, log := remotetest.Open(t).Store, slog.New(slog.DiscardHandler)
 		var host *sessionlink.Host
 		var links sync.WaitGroup
 		hosted := make(chan struct{})
@@ -37,7 +37,7 @@ func sharingThrough(t *testing.T, layer func(engine.Managed) engine.Managed, run
 		nodes := []*world{newBubble(t), newBubble(t)}
 		for i, w := range nodes {
 			sessions := sessionlink.NewClient(sessionlink.ClientConfig{
-				Engine: store, Groups: 1, GroupOf: func(auth.OrgID) int { return 0 }, Patience: MaxPause, Log: log,
+				Engine: store, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Patience: MaxPause, Log: log,
 				Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 					<-hosted
 					near, far := nettest.Pipe()
@@ -48,7 +48,7 @@ func sharingThrough(t *testing.T, layer func(engine.Managed) engine.Managed, run
 			w.dir, w.eng = nodes[0].dir, layer(sessions)
 			w.serve(func(c *Config) {
 				graceful(c)
-				c.Shared, c.Local = true, func(auth.OrgID) bool { return i == 0 }
+				c.Shared, c.Local = true, func(engine.PartitionID) bool { return i == 0 }
 			})
 		}
 		var err error

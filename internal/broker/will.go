@@ -120,7 +120,7 @@ func (c *conn) lastWords(ctx context.Context) {
 // publishWillOnce publishes a will if it is still allowed. It reports false if
 // it should be tried again; one that goes beyond a limit should not.
 func (b *Broker) publishWillOnce(ctx context.Context, w *engine.Will) bool {
-	if !b.owns(w.Session.PartitionID()) {
+	if !b.stores(w.Session.PartitionID()) {
 		return false // the new owner finds it in the engine
 	}
 	log := b.log.With("org", w.Message.Org, "session", w.Session.Client, "topic", topic.Clip(w.Message.Topic.String()))

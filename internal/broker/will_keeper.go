@@ -18,7 +18,7 @@ func (b *Broker) Wills() Wills { return Wills{b} }
 // Claim is e.Claim for a new connection. The will that an earlier connection left is not published
 // if the session goes on in time, and at once if it ends here [MQTT-3.1.3-9]. Within its grace
 // period it is dropped either way.
-func (w Wills) Claim(ctx context.Context, e engine.Engine, k engine.Claim) (engine.Claimed, error) {
+func (w Wills) Claim(ctx context.Context, e engine.Router, k engine.Claim) (engine.Claimed, error) {
 	b := w.b
 	if k.Bounds != nil && k.Will != nil && min(k.Will.Delay, k.Expiry) > 0 {
 		if err := b.mayLeave(k.Will, k.Bounds.WillBytes); err != nil {
@@ -84,16 +84,16 @@ func (w Wills) Waiting(org auth.OrgID, partition int) int64 {
 }
 
 // Pausing is to be called when the pause of a partition in e has begun or ended. Wills move in between.
-func (w Wills) Pausing(e engine.Engine, id auth.OrgID, paused bool) {
-	w.b.Release(func(other auth.OrgID) bool { return other == id })
+func (w Wills) Pausing(e engine.Router, id engine.PartitionID, paused bool) {
+	w.b.Release(func(other engine.PartitionID) bool { return other == id })
 	if !paused && (w.b.cfg.Shared || !isFurtherPartition(id)) {
 		_ = w.b.adoptWills(w.b.life, e) // it retries by itself
 	}
 }
 
 // isFurtherPartition reports whether id names a partition other than 0, whose pause ends last.
-func isFurtherPartition(id auth.OrgID) bool {
-	_, partition := engine.SplitID(id)
+func isFurtherPartition(id engine.PartitionID) bool {
+	_, partition := id.Split()
 	return partition != 0
 }
 

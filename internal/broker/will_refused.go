@@ -10,7 +10,7 @@ import (
 // The connection can still be refused by another partition, and must then leave that will as it was.
 type replacing struct {
 	engine.Session
-	engine  engine.Engine
+	engine  engine.Router
 	claim   engine.Claim
 	earlier *delayedWill
 }

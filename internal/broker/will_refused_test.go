@@ -14,7 +14,7 @@ import (
 
 // onlyHomes refuses the claims of all parts but the home while down is set, as partitions without a majority do.
 type onlyHomes struct {
-	engine.Managed
+	engine.Store
 	down *atomic.Bool
 }
 
@@ -22,13 +22,13 @@ func (e onlyHomes) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, e
 	if e.down.Load() && k.Part.Role == engine.Member {
 		return engine.Claimed{}, errs.E(errs.Unavailable, "no majority")
 	}
-	return e.Managed.Claim(ctx, k)
+	return e.Store.Claim(ctx, k)
 }
 
 func TestRefusedConnectLeavesTheEarlierWill(t *testing.T) {
 	var down atomic.Bool
 	var divided *partition.Engine
-	layer := func(e engine.Managed) engine.Managed {
+	layer := func(e engine.Store) *partition.Engine {
 		divided = partition.New(onlyHomes{e, &down})
 		return divided
 	}

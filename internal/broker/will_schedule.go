@@ -77,7 +77,7 @@ func (b *Broker) willDue(d *delayedWill) {
 	ctx, cancel := context.WithTimeout(b.life, willTimeout)
 	defer cancel()
 	settled = settled || b.publishWillOnce(ctx, d.will)
-	done := !b.owns(id.PartitionID()) || settled && b.dropWill(ctx, id)
+	done := !b.stores(id.PartitionID()) || settled && b.dropWill(ctx, id)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()

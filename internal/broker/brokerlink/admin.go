@@ -29,7 +29,9 @@ const (
 
 var errOldFront = errs.E(errs.Unavailable, "a broker runs an older release that cannot do this; finish the upgrade")
 
-func (f *Front) stores(org auth.OrgID) bool { return f.cfg.Local == nil || f.cfg.Local(org) }
+func (f *Front) stores(org auth.OrgID) bool {
+	return f.cfg.Local == nil || f.cfg.Local(engine.PartitionOf(org, 0))
+}
 
 func (f *Front) handleAdmin(m *rpc.Mux) {
 	listClients.Handle(m, func(ctx context.Context, org auth.OrgID, send func(served[*broker.Client]) error) error {

@@ -25,7 +25,7 @@ import (
 type FrontConfig struct {
 	Dial  func(context.Context) (net.Conn, error) // reaches Hub.Serve
 	Log   *slog.Logger
-	Local func(auth.OrgID) bool // as in broker.Config
+	Local func(engine.PartitionID) bool // as in broker.Config
 	// Configure puts new settings to use.
 	Configure func(Settings) error
 	// Picker reads the choice that was given to Hub.Observe.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -25,13 +24,13 @@ type offline struct {
 // queuesPerCall keeps a call of DeleteOffline short and its frame small.
 const queuesPerCall = 4096
 
-// ApplyRules implements engine.Queues. An engine of an earlier release follows only DropOldest.
-func (e *Engine) ApplyRules(ctx context.Context, org auth.OrgID, rules engine.SessionRules) error {
-	_, err := call(ctx, e, callApplyRules, org, rules)
+// ApplyRules implements engine.Store. An engine of an earlier release follows only DropOldest.
+func (e *Engine) ApplyRules(ctx context.Context, id engine.PartitionID, rules engine.SessionRules) error {
+	_, err := call(ctx, e, callApplyRules, id, rules)
 	if !errors.Is(err, rpc.ErrUnknownMethod) {
 		return err
 	}
-	return e.SetDropOldest(ctx, org, func(q engine.Queue) bool {
+	return e.SetDropOldest(ctx, id, func(q engine.Queue) bool {
 		if rule, ok := rules.For(q.Session.Owner); ok {
 			return rule.DropOldest
 		}
@@ -39,11 +38,11 @@ func (e *Engine) ApplyRules(ctx context.Context, org auth.OrgID, rules engine.Se
 	})
 }
 
-// DeleteOffline implements engine.Queues.
-func (e *Engine) DeleteOffline(ctx context.Context, org auth.OrgID, queues []uint64, since time.Time) ([]uint64, error) {
+// DeleteOffline implements engine.Store.
+func (e *Engine) DeleteOffline(ctx context.Context, id engine.PartitionID, queues []uint64, since time.Time) ([]uint64, error) {
 	var deleted []uint64
 	for chunk := range slices.Chunk(queues, queuesPerCall) {
-		ended, err := call(ctx, e, callDeleteOffline, org, offline{Queues: chunk, Since: since})
+		ended, err := call(ctx, e, callDeleteOffline, id, offline{Queues: chunk, Since: since})
 		if err != nil {
 			return deleted, err
 		}
@@ -54,9 +53,9 @@ func (e *Engine) DeleteOffline(ctx context.Context, org auth.OrgID, queues []uin
 
 func (s *server) handleAdministration() {
 	method(s, callApplyRules, func(ctx context.Context, r request[engine.SessionRules]) (none, error) {
-		return none{}, s.engine.ApplyRules(ctx, r.Org, r.Arg)
+		return none{}, s.engine.ApplyRules(ctx, r.Partition, r.Arg)
 	})
 	method(s, callDeleteOffline, func(ctx context.Context, r request[offline]) ([]uint64, error) {
-		return s.engine.DeleteOffline(ctx, r.Org, r.Arg.Queues, r.Arg.Since)
+		return s.engine.DeleteOffline(ctx, r.Partition, r.Arg.Queues, r.Arg.Since)
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -17,8 +16,8 @@ type snapshot struct {
 	handle uint64
 }
 
-// Snapshot implements engine.Backups.
-func (e *Engine) Snapshot() (engine.Snapshot, func() bool, error) {
+// Snapshot implements engine.Store.
+func (e *Engine) Snapshot() (engine.StoreSnapshot, func() bool, error) {
 	l, err := e.connect(e.ctx)
 	if err != nil {
 		return nil, nil, err
@@ -36,16 +35,16 @@ func (e *Engine) Snapshot() (engine.Snapshot, func() bool, error) {
 	}, nil
 }
 
-func (s snapshot) Export(ctx context.Context, org auth.OrgID) engine.Records {
-	return recordsOf(callExport.Call(ctx, s.link.conn, request[none]{Org: org, Handle: s.handle}))
+func (s snapshot) Export(ctx context.Context, id engine.PartitionID) engine.Records {
+	return recordsOf(callExport.Call(ctx, s.link.conn, request[none]{Partition: id, Handle: s.handle}))
 }
 
-func (s snapshot) Outline(ctx context.Context, org auth.OrgID) engine.Records {
-	return recordsOf(callOutline.Call(ctx, s.link.conn, request[none]{Org: org, Handle: s.handle}))
+func (s snapshot) Outline(ctx context.Context, id engine.PartitionID) engine.Records {
+	return recordsOf(callOutline.Call(ctx, s.link.conn, request[none]{Partition: id, Handle: s.handle}))
 }
 
-func (s snapshot) Check(ctx context.Context, org auth.OrgID) (queued, retained int64, err error) {
-	got, err := callCheck.Call(ctx, s.link.conn, request[none]{Org: org, Handle: s.handle})
+func (s snapshot) Check(ctx context.Context, id engine.PartitionID) (queued, retained int64, err error) {
+	got, err := callCheck.Call(ctx, s.link.conn, request[none]{Partition: id, Handle: s.handle})
 	return got.Queued, got.Retained, translate(err)
 }
 
@@ -80,8 +79,8 @@ type importer struct {
 
 var errImportOver = errors.New("the import has ended")
 
-// Import implements engine.Backups.
-func (e *Engine) Import(ctx context.Context, org auth.OrgID, records engine.Records, before func() error) error {
+// Import implements engine.Store.
+func (e *Engine) Import(ctx context.Context, id engine.PartitionID, records engine.Records, before func() error) error {
 	l, err := e.connect(ctx)
 	if err != nil {
 		return err
@@ -89,7 +88,7 @@ func (e *Engine) Import(ctx context.Context, org auth.OrgID, records engine.Reco
 	handle, im := l.numbers.Add(1), &importer{records: records, before: before}
 	l.imports.put(handle, im)
 	defer l.imports.take(handle)
-	_, err = callImport.Call(ctx, l.conn, request[none]{Org: org, Handle: handle})
+	_, err = callImport.Call(ctx, l.conn, request[none]{Partition: id, Handle: handle})
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	im.over = true

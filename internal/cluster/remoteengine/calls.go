@@ -12,10 +12,10 @@ import (
 )
 
 // call connects and makes one call.
-func call[In, Out any](ctx context.Context, e *Engine, m rpc.Method[request[In], Out], org auth.OrgID, in In) (out Out, err error) {
+func call[In, Out any](ctx context.Context, e *Engine, m rpc.Method[request[In], Out], id engine.PartitionID, in In) (out Out, err error) {
 	l, err := e.connect(ctx)
 	if err == nil {
-		out, err = m.Call(ctx, l.conn, request[In]{Org: org, Arg: in})
+		out, err = m.Call(ctx, l.conn, request[In]{Partition: id, Arg: in})
 	}
 	return out, translate(err)
 }
@@ -28,14 +28,14 @@ func ask[Out any](e *Engine, m rpc.Method[request[none], Out]) (Out, error) {
 }
 
 // stream connects and yields the items of one call.
-func stream[In, Item any](ctx context.Context, e *Engine, s rpc.Stream[request[In], Item], org auth.OrgID, in In) iter.Seq2[*Item, error] {
+func stream[In, Item any](ctx context.Context, e *Engine, s rpc.Stream[request[In], Item], id engine.PartitionID, in In) iter.Seq2[*Item, error] {
 	return func(yield func(*Item, error) bool) {
 		l, err := e.connect(ctx)
 		if err != nil {
 			yield(nil, err)
 			return
 		}
-		for item, err := range s.Call(ctx, l.conn, request[In]{Org: org, Arg: in}) {
+		for item, err := range s.Call(ctx, l.conn, request[In]{Partition: id, Arg: in}) {
 			if err != nil {
 				yield(nil, translate(err))
 			} else if !yield(&item, nil) {
@@ -45,37 +45,37 @@ func stream[In, Item any](ctx context.Context, e *Engine, s rpc.Stream[request[I
 	}
 }
 
-// Publish implements engine.Engine.
+// Publish implements engine.Store.
 func (e *Engine) Publish(ctx context.Context, m *engine.Message, done func(error)) {
 	l, err := e.connect(ctx)
 	if err != nil {
 		tell(done, err)
 		return
 	}
-	l.publish(ctx, request[publication]{Org: m.Org, Arg: publication{Message: *m}}, done)
+	l.publish(ctx, request[publication]{Partition: m.PartitionID(), Arg: publication{Message: *m}}, done)
 }
 
-// Retained implements engine.Engine.
-func (e *Engine) Retained(ctx context.Context, org auth.OrgID, f topic.Filter) iter.Seq2[*engine.Message, error] {
-	return stream(ctx, e, callRetained, org, f)
+// Retained implements engine.Store.
+func (e *Engine) Retained(ctx context.Context, id engine.PartitionID, f topic.Filter) iter.Seq2[*engine.Message, error] {
+	return stream(ctx, e, callRetained, id, f)
 }
 
-// ListRetained implements engine.RetainedLister.
-func (e *Engine) ListRetained(ctx context.Context, org auth.OrgID, f topic.Filter, after string) iter.Seq2[*engine.RetainedInfo, error] {
-	return stream(ctx, e, callListRetained, org, listing{f, after})
+// ListRetained implements engine.Store.
+func (e *Engine) ListRetained(ctx context.Context, id engine.PartitionID, f topic.Filter, after string) iter.Seq2[*engine.RetainedInfo, error] {
+	return stream(ctx, e, callListRetained, id, listing{f, after})
 }
 
-// Inspect implements engine.Inspector.
+// Inspect implements engine.Store.
 func (e *Engine) Inspect(ctx context.Context, id engine.SessionID) (engine.SessionInfo, error) {
-	return call(ctx, e, callInspect, id.Owner.Org, id)
+	return call(ctx, e, callInspect, id.PartitionID(), id)
 }
 
-// Subscribers implements engine.Inspector.
-func (e *Engine) Subscribers(ctx context.Context, org auth.OrgID, name topic.Name) iter.Seq2[*engine.Subscriber, error] {
-	return stream(ctx, e, callSubscribers, org, name)
+// Subscribers implements engine.Store.
+func (e *Engine) Subscribers(ctx context.Context, id engine.PartitionID, name topic.Name) iter.Seq2[*engine.Subscriber, error] {
+	return stream(ctx, e, callSubscribers, id, name)
 }
 
-// Wills implements engine.Engine.
+// Wills implements engine.Store.
 func (e *Engine) Wills(ctx context.Context) iter.Seq2[*engine.Will, error] {
 	return func(yield func(*engine.Will, error) bool) {
 		for w, err := range stream(ctx, e, callWills, "", none{}) {
@@ -88,21 +88,23 @@ func (e *Engine) Wills(ctx context.Context) iter.Seq2[*engine.Will, error] {
 	}
 }
 
-// DropWill implements engine.Engine.
+// DropWill implements engine.Store.
 func (e *Engine) DropWill(ctx context.Context, id engine.SessionID) error {
-	_, err := call(ctx, e, callDropWill, id.Owner.Org, id)
+	_, err := call(ctx, e, callDropWill, id.PartitionID(), id)
 	return err
 }
 
-// Drop implements engine.Engine.
-func (e *Engine) Drop(ctx context.Context, owner auth.Principal) error {
-	_, err := call(ctx, e, callDrop, owner.Org, owner)
+// DropIn implements engine.Store.
+func (e *Engine) DropIn(ctx context.Context, partition int, owner auth.Principal) error {
+	id := engine.PartitionOf(owner.Org, partition)
+	_, err := call(ctx, e, callDrop, id, ownerIn{id, owner.Kind, owner.ID})
 	return err
 }
 
-// Stats implements engine.Engine.
-func (e *Engine) Stats(ctx context.Context, who auth.Principal) (engine.Stats, error) {
-	got, err := call(ctx, e, callStats, who.Org, who)
+// StatsIn implements engine.Store.
+func (e *Engine) StatsIn(ctx context.Context, partition int, who auth.Principal) (engine.Stats, error) {
+	id := engine.PartitionOf(who.Org, partition)
+	got, err := call(ctx, e, callStats, id, ownerIn{id, who.Kind, who.ID})
 	got.Stats.Err = got.Health.Err()
 	return got.Stats, err
 }
@@ -127,15 +129,15 @@ func (e *Engine) Synced() engine.Tally {
 // Pack does nothing: the engine's own process knows when it is quiet.
 func (*Engine) Pack() {}
 
-// QueueOrgs implements engine.Queues. It returns nothing if the engine cannot be reached.
-func (e *Engine) QueueOrgs() []auth.OrgID {
+// QueueOrgs implements engine.Store. It returns nothing if the engine cannot be reached.
+func (e *Engine) QueueOrgs() []engine.PartitionID {
 	orgs, _ := ask(e, callQueueOrgs)
 	return orgs
 }
 
-// EachQueue implements engine.Queues.
-func (e *Engine) EachQueue(ctx context.Context, org auth.OrgID, fn func(engine.Queue)) error {
-	for q, err := range stream(ctx, e, callQueues, org, none{}) {
+// EachQueue implements engine.Store.
+func (e *Engine) EachQueue(ctx context.Context, id engine.PartitionID, fn func(engine.Queue)) error {
+	for q, err := range stream(ctx, e, callQueues, id, none{}) {
 		if err != nil {
 			return err
 		}
@@ -144,39 +146,39 @@ func (e *Engine) EachQueue(ctx context.Context, org auth.OrgID, fn func(engine.Q
 	return nil
 }
 
-// ClearQueue implements engine.Queues.
-func (e *Engine) ClearQueue(ctx context.Context, org auth.OrgID, queue uint64) (int64, error) {
-	return call(ctx, e, callClearQueue, org, queue)
+// ClearQueue implements engine.Store.
+func (e *Engine) ClearQueue(ctx context.Context, id engine.PartitionID, queue uint64) (int64, error) {
+	return call(ctx, e, callClearQueue, id, queue)
 }
 
-// DeleteQueue implements engine.Queues.
-func (e *Engine) DeleteQueue(ctx context.Context, org auth.OrgID, queue uint64) error {
-	_, err := call(ctx, e, callDeleteQueue, org, queue)
+// DeleteQueue implements engine.Store.
+func (e *Engine) DeleteQueue(ctx context.Context, id engine.PartitionID, queue uint64) error {
+	_, err := call(ctx, e, callDeleteQueue, id, queue)
 	return err
 }
 
-// SetDropOldest implements engine.Queues. Sessions created meanwhile keep their own setting.
-func (e *Engine) SetDropOldest(ctx context.Context, org auth.OrgID, drops func(engine.Queue) bool) error {
+// SetDropOldest implements engine.Store. Sessions created meanwhile keep their own setting.
+func (e *Engine) SetDropOldest(ctx context.Context, id engine.PartitionID, drops func(engine.Queue) bool) error {
 	changes := map[uint64]bool{}
-	err := e.EachQueue(ctx, org, func(q engine.Queue) {
+	err := e.EachQueue(ctx, id, func(q engine.Queue) {
 		if drop := drops(q); drop != q.DropOldest {
 			changes[q.ID] = drop
 		}
 	})
 	if err == nil && len(changes) > 0 {
-		_, err = call(ctx, e, callDropOldest, org, changes)
+		_, err = call(ctx, e, callDropOldest, id, changes)
 	}
 	return err
 }
 
 // Requeue implements engine.Keeper.
 func (e *Engine) Requeue(ctx context.Context, id engine.SessionID, messages []engine.Message) error {
-	_, err := call(ctx, e, callRequeue, id.Owner.Org, requeued{id, messages})
+	_, err := call(ctx, e, callRequeue, id.PartitionID(), requeued{id, messages})
 	return err
 }
 
 // MarkUnsaved implements engine.Keeper.
 func (e *Engine) MarkUnsaved(ctx context.Context, id engine.SessionID, since time.Time) error {
-	_, err := call(ctx, e, callMarkUnsaved, id.Owner.Org, unsaved{id, since})
+	_, err := call(ctx, e, callMarkUnsaved, id.PartitionID(), unsaved{id, since})
 	return err
 }

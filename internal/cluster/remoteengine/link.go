@@ -110,14 +110,15 @@ func tell(done func(error), err error) {
 }
 
 func (l *link) limit(org auth.OrgID, limits quota.Limits) {
-	_ = noteLimit.Send(l.conn, request[quota.Limits]{Org: org, Arg: limits}) // see Engine.Limit
+	_ = noteLimit.Send(l.conn, request[quota.Limits]{Partition: engine.PartitionOf(org, 0), Arg: limits}) // see Engine.Limit
 }
 
 // free gives up a handle. If the link is broken, the server has freed it already.
 func (l *link) free(handle uint64) { _ = noteFree.Send(l.conn, handle) }
 
 func (l *link) publish(ctx context.Context, r request[publication], done func(error)) {
-	w, cost := l.windows.ensure(r.Org), int(costOf(&r.Arg.Message))
+	org, _ := r.Partition.Split()
+	w, cost := l.windows.ensure(org), int(costOf(&r.Arg.Message))
 	if err := w.Await(ctx, nil); err != nil {
 		tell(done, err)
 		return

@@ -28,7 +28,7 @@ type accepted struct {
 }
 
 // Layout implements engine.Partitions.
-func (e *Engine) Layout(ctx context.Context, id auth.OrgID) (engine.Layout, error) {
+func (e *Engine) Layout(ctx context.Context, id engine.PartitionID) (engine.Layout, error) {
 	layout, err := call(ctx, e, callLayout, id, none{})
 	if errors.Is(err, rpc.ErrUnknownMethod) {
 		return engine.Layout{}, nil // an earlier release has no partitions
@@ -37,30 +37,30 @@ func (e *Engine) Layout(ctx context.Context, id auth.OrgID) (engine.Layout, erro
 }
 
 // SetLayout implements engine.Partitions.
-func (e *Engine) SetLayout(ctx context.Context, id auth.OrgID, l engine.Layout) (engine.Layout, error) {
+func (e *Engine) SetLayout(ctx context.Context, id engine.PartitionID, l engine.Layout) (engine.Layout, error) {
 	return call(ctx, e, callSetLayout, id, l)
 }
 
 // Transfers implements engine.Partitions.
-func (e *Engine) Transfers(ctx context.Context, id auth.OrgID, version uint64) iter.Seq2[*engine.Transfer, error] {
+func (e *Engine) Transfers(ctx context.Context, id engine.PartitionID, version uint64) iter.Seq2[*engine.Transfer, error] {
 	return stream(ctx, e, callTransfers, id, version)
 }
 
 // Accept implements engine.Partitions.
-func (e *Engine) Accept(ctx context.Context, id auth.OrgID, version uint64, transfers []engine.Transfer) error {
+func (e *Engine) Accept(ctx context.Context, id engine.PartitionID, version uint64, transfers []engine.Transfer) error {
 	_, err := call(ctx, e, callAccept, id, accepted{version, transfers})
 	return err
 }
 
 // Prune implements engine.Partitions.
-func (e *Engine) Prune(ctx context.Context, id auth.OrgID, version uint64) error {
+func (e *Engine) Prune(ctx context.Context, id engine.PartitionID, version uint64) error {
 	_, err := call(ctx, e, callPrune, id, version)
 	return err
 }
 
 // ChangePart implements engine.Partitions.
 func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
-	_, err := call(ctx, e, callChangePart, c.ID.Owner.Org, c)
+	_, err := call(ctx, e, callChangePart, c.ID.PartitionID(), c)
 	return err
 }
 
@@ -71,7 +71,7 @@ func (e *Engine) Loads(ctx context.Context) ([]engine.Load, error) {
 
 func (s *server) handleParts(clientsOnly bool) {
 	callLayout.Handle(&s.mux, func(ctx context.Context, r request[none]) (engine.Layout, error) {
-		return s.engine.Layout(ctx, r.Org)
+		return s.engine.Layout(ctx, r.Partition)
 	})
 	method(s, callChangePart, func(ctx context.Context, r request[engine.PartChange]) (none, error) {
 		if clientsOnly && r.Arg.ID.Owner.Kind == auth.System {
@@ -83,16 +83,16 @@ func (s *server) handleParts(clientsOnly bool) {
 
 func (s *server) handleLayoutChanges() {
 	method(s, callSetLayout, func(ctx context.Context, r request[engine.Layout]) (engine.Layout, error) {
-		return s.engine.SetLayout(ctx, r.Org, r.Arg)
+		return s.engine.SetLayout(ctx, r.Partition, r.Arg)
 	})
 	items(s, callTransfers, func(ctx context.Context, r request[uint64], send func(engine.Transfer) error) error {
-		return sendEach(s.engine.Transfers(ctx, r.Org, r.Arg), send)
+		return sendEach(s.engine.Transfers(ctx, r.Partition, r.Arg), send)
 	})
 	method(s, callAccept, func(ctx context.Context, r request[accepted]) (none, error) {
-		return none{}, s.engine.Accept(ctx, r.Org, r.Arg.Version, r.Arg.Transfers)
+		return none{}, s.engine.Accept(ctx, r.Partition, r.Arg.Version, r.Arg.Transfers)
 	})
 	method(s, callPrune, func(ctx context.Context, r request[uint64]) (none, error) {
-		return none{}, s.engine.Prune(ctx, r.Org, r.Arg)
+		return none{}, s.engine.Prune(ctx, r.Partition, r.Arg)
 	})
 	callLoads.Handle(&s.mux, func(ctx context.Context, _ request[none]) ([]engine.Load, error) { return s.engine.Loads(ctx) })
 }

@@ -33,13 +33,13 @@ const (
 	callListRetained rpc.Stream[request[listing], engine.RetainedInfo]         = "list-retained"
 	callWills        rpc.Stream[request[none], will]                           = "wills"
 	callDropWill     rpc.Method[request[engine.SessionID], none]               = "drop-will"
-	callDrop         rpc.Method[request[auth.Principal], none]                 = "drop"
+	callDrop         rpc.Method[request[ownerIn], none]                        = "drop"
 	callRequeue      rpc.Method[request[requeued], none]                       = "requeue"
 	callMarkUnsaved  rpc.Method[request[unsaved], none]                        = "mark-unsaved"
-	callStats        rpc.Method[request[auth.Principal], stats]                = "stats"
+	callStats        rpc.Method[request[ownerIn], stats]                       = "stats"
 	callHealth       rpc.Method[request[none], none]                           = "health"
 	callSynced       rpc.Method[request[none], engine.Tally]                   = "synced"
-	callQueueOrgs    rpc.Method[request[none], []auth.OrgID]                   = "queue-orgs"
+	callQueueOrgs    rpc.Method[request[none], []engine.PartitionID]           = "queue-orgs"
 	callQueues       rpc.Stream[request[none], engine.Queue]                   = "queues"
 	callInspect      rpc.Method[request[engine.SessionID], engine.SessionInfo] = "inspect"
 	callSubscribers  rpc.Stream[request[topic.Name], engine.Subscriber]        = "subscribers"
@@ -70,10 +70,11 @@ const (
 
 // A request is the envelope of everything that a client sends. The client picks the numbers.
 type request[T any] struct {
-	Org    auth.OrgID
-	Handle uint64 `cbor:",omitempty"` // of a session, a snapshot or an import
-	Done   uint64 `cbor:",omitempty"` // of the callback that noteDone answers
-	Arg    T
+	// Partition also selects the lanes of its organisation. It may be partition 0 if Arg or Handle names another.
+	Partition engine.PartitionID `cbor:"Org"`
+	Handle    uint64             `cbor:",omitempty"` // of a session, a snapshot or an import
+	Done      uint64             `cbor:",omitempty"` // of the callback that noteDone answers
+	Arg       T
 }
 
 // An event is addressed to a session or a callback.
@@ -124,6 +125,18 @@ type (
 	record  struct{ Key, Value []byte }
 	checked struct{ Queued, Retained int64 }
 )
+
+// An ownerIn is an owner of sessions in one partition. It has the field names of auth.Principal.
+type ownerIn struct {
+	Org  engine.PartitionID
+	Kind auth.Kind
+	ID   string
+}
+
+func (o ownerIn) split() (partition int, owner auth.Principal) {
+	org, partition := o.Org.Split()
+	return partition, auth.Principal{Org: org, Kind: o.Kind, ID: o.ID}
+}
 
 // costOf estimates the memory that a waiting message takes.
 func costOf(m *engine.Message) int64 {

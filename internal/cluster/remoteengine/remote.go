@@ -56,7 +56,7 @@ type Engine struct {
 	synced, last engine.Tally
 }
 
-var _ engine.Managed = (*Engine)(nil)
+var _ engine.Store = (*Engine)(nil)
 
 // An attempt is one dial, shared by all who wait for it.
 type attempt struct {
@@ -157,7 +157,7 @@ func unreachable(err error) error {
 	return errs.Wrap(errs.Unavailable, err, cmp.Or(errs.Message(err), "the message store cannot be reached; try again"))
 }
 
-// Limit implements engine.Engine. If the engine cannot be reached the limits are
+// Limit implements engine.Store. If the engine cannot be reached the limits are
 // dropped, because sending them later could overwrite newer ones.
 func (e *Engine) Limit(org auth.OrgID, limits quota.Limits) {
 	e.mu.Lock()

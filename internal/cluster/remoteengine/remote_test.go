@@ -17,12 +17,13 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded/embeddedtest"
 	"github.com/keepmq/keepmq/internal/storage/engine/enginetest"
 )
 
 func TestContract(t *testing.T) {
-	enginetest.Test(t, remotetest.Stores(1, func(t *testing.T, all []engine.Managed) engine.Engine {
-		return remotetest.Serve(t, all[0]).Client(t)
+	enginetest.Test(t, embeddedtest.Stores(1, func(t *testing.T, all []engine.Store) engine.Engine {
+		return remotetest.ServeStore(t, all[0]).Client(t)
 	}))
 }
 
@@ -50,14 +51,14 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func subscribe(t *testing.T, e engine.Engine, org auth.OrgID, client string, expiry time.Duration, s *sink) engine.Session {
+func subscribe(t *testing.T, e engine.Router, org auth.OrgID, client string, expiry time.Duration, s *sink) engine.Session {
 	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User}, Client: client}
 	c := must(e.Claim(t.Context(), engine.Claim{ID: id, Expiry: expiry, Sink: s}))
 	must(c.Session.Subscribe(t.Context(), []engine.Subscription{{Filter: must(topic.ParseFilter(client)), QoS: 1}}))
 	return c.Session
 }
 
-func publish(t *testing.T, e engine.Engine, org auth.OrgID, name string, qos byte, payload []byte) <-chan error {
+func publish(t *testing.T, e engine.Router, org auth.OrgID, name string, qos byte, payload []byte) <-chan error {
 	done := make(chan error, 1)
 	e.Publish(t.Context(), &engine.Message{Org: org, Topic: must(topic.ParseName(name)), QoS: qos, Payload: payload}, func(err error) { done <- err })
 	return done

@@ -14,7 +14,7 @@ import (
 
 // A server is the engine's end of one connection.
 type server struct {
-	engine engine.Managed
+	engine engine.Store
 	links  *Links
 	ctx    context.Context // ends with the connection
 	mux    rpc.Mux
@@ -34,25 +34,25 @@ type tenant struct {
 	undelivered atomic.Int64 // bytes of messages in out
 }
 
-// tenantOf takes an engine.PartitionID. The partitions of an organisation share its lanes.
-func (s *server) tenantOf(id auth.OrgID) *tenant {
-	org, _ := engine.SplitID(id)
+// tenantOf returns the lanes that the partitions of an organisation share.
+func (s *server) tenantOf(id engine.PartitionID) *tenant {
+	org, _ := id.Split()
 	return s.tenants.ensure(org)
 }
 
 // Serve offers e on nc until ctx ends, when it returns nil, or the connection does. It
 // closes nc, and lets go of the client's sessions and snapshots before it returns.
-func Serve(ctx context.Context, nc net.Conn, e engine.Managed) error {
+func Serve(ctx context.Context, nc net.Conn, e engine.Store) error {
 	return new(Links).Serve(ctx, nc, e)
 }
 
 // Serve is the function Serve for a link that Retire is to reach.
-func (l *Links) Serve(ctx context.Context, nc net.Conn, e engine.Managed) error {
+func (l *Links) Serve(ctx context.Context, nc net.Conn, e engine.Store) error {
 	return l.serve(ctx, nc, e, (*server).handleAll)
 }
 
 // ServeRetained is Serve for a client that may only read retained messages, and join the parts of its clients' sessions.
-func ServeRetained(ctx context.Context, nc net.Conn, e engine.Managed) error {
+func ServeRetained(ctx context.Context, nc net.Conn, e engine.Store) error {
 	return new(Links).serve(ctx, nc, e, func(s *server) {
 		s.handleRetained()
 		s.handleParts(true)
@@ -71,7 +71,7 @@ func (s *server) handleAll() {
 }
 
 // serve answers the calls that handle registers.
-func (l *Links) serve(ctx context.Context, nc net.Conn, e engine.Managed, handle func(*server)) error {
+func (l *Links) serve(ctx context.Context, nc net.Conn, e engine.Store, handle func(*server)) error {
 	life, cancel := context.WithCancel(ctx)
 	s := &server{engine: e, links: l, ctx: life}
 	handle(s)
@@ -155,7 +155,7 @@ func (s *server) flush(ctx context.Context, l *lane) error {
 // method serves m after the organisation's earlier notices, and answers after the events it caused.
 func method[In, Out any](s *server, m rpc.Method[request[In], Out], fn func(context.Context, request[In]) (Out, error)) {
 	m.Handle(&s.mux, func(ctx context.Context, r request[In]) (out Out, err error) {
-		t := s.tenantOf(r.Org)
+		t := s.tenantOf(r.Partition)
 		if err = s.flush(ctx, &t.in); err == nil {
 			out, err = fn(ctx, r)
 		}
@@ -170,7 +170,7 @@ func method[In, Out any](s *server, m rpc.Method[request[In], Out], fn func(cont
 // items serves m after the organisation's earlier notices.
 func items[In, Item any](s *server, m rpc.Stream[request[In], Item], fn func(context.Context, request[In], func(Item) error) error) {
 	m.Handle(&s.mux, func(ctx context.Context, r request[In], send func(Item) error) error {
-		if err := s.flush(ctx, &s.tenantOf(r.Org).in); err != nil {
+		if err := s.flush(ctx, &s.tenantOf(r.Partition).in); err != nil {
 			return err
 		}
 		return fn(ctx, r, send)
@@ -180,7 +180,7 @@ func items[In, Item any](s *server, m rpc.Stream[request[In], Item], fn func(con
 // notice serves n in its organisation's lane. done answers the client's callback.
 func notice[T any](s *server, n rpc.Notice[request[T]], fn func(r request[T], done func(error))) {
 	n.Handle(&s.mux, func(r request[T]) {
-		t, number := s.tenantOf(r.Org), r.Done
+		t, number := s.tenantOf(r.Partition), r.Done
 		s.queue(&t.in, func() {
 			fn(r, func(err error) { s.queue(&t.out, func() { emit(s, noteDone, number, rpc.ErrorOf(err)) }) })
 		})

@@ -10,7 +10,7 @@ import (
 
 // A taken is a snapshot that the server holds for its client.
 type taken struct {
-	engine.Snapshot
+	engine.StoreSnapshot
 	resume func() bool
 	free   context.CancelFunc
 }
@@ -48,25 +48,25 @@ func (s *server) handleBackups() {
 		if t == nil {
 			return errNoSnapshot
 		}
-		return t.Export(ctx, r.Org)(func(key, value []byte) error { return send(record{key, value}) })
+		return t.Export(ctx, r.Partition)(func(key, value []byte) error { return send(record{key, value}) })
 	})
 	items(s, callOutline, func(ctx context.Context, r request[none], send func(record) error) error {
 		t := s.snapshots.get(r.Handle)
 		if t == nil {
 			return errNoSnapshot
 		}
-		return t.Outline(ctx, r.Org)(func(key, value []byte) error { return send(record{key, value}) })
+		return t.Outline(ctx, r.Partition)(func(key, value []byte) error { return send(record{key, value}) })
 	})
 	method(s, callCheck, func(ctx context.Context, r request[none]) (out checked, err error) {
 		t := s.snapshots.get(r.Handle)
 		if t == nil {
 			return out, errNoSnapshot
 		}
-		out.Queued, out.Retained, err = t.Check(ctx, r.Org)
+		out.Queued, out.Retained, err = t.Check(ctx, r.Partition)
 		return out, err
 	})
 	method(s, callImport, func(ctx context.Context, r request[none]) (none, error) {
-		return none{}, s.engine.Import(ctx, r.Org, recordsOf(callRecords.Call(ctx, s.conn, r.Handle)), func() error {
+		return none{}, s.engine.Import(ctx, r.Partition, recordsOf(callRecords.Call(ctx, s.conn, r.Handle)), func() error {
 			_, err := callBefore.Call(ctx, s.conn, r.Handle)
 			return err
 		})

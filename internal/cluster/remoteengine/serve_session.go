@@ -80,7 +80,7 @@ func (h *held) Lost(why error) {
 func (s *server) claim(ctx context.Context, r request[engine.Claim]) (engine.Claimed, error) {
 	life, free := context.WithCancel(s.ctx)
 	c := r.Arg
-	h := &held{s: s, t: s.tenantOf(r.Org), handle: r.Handle, free: free, system: c.ID.Owner.Kind == auth.System}
+	h := &held{s: s, t: s.tenantOf(r.Partition), handle: r.Handle, free: free, system: c.ID.Owner.Kind == auth.System}
 	c.Sink = h
 	h.turn.Lock()
 	defer h.turn.Unlock()
@@ -197,7 +197,10 @@ func (s *server) handleNotices() {
 	notice(s, noteForget, func(r request[uint16], done func(error)) {
 		s.start(r.Handle, done, func(x engine.Session) { x.Forget(r.Arg, done) })
 	})
-	notice(s, noteLimit, func(r request[quota.Limits], _ func(error)) { s.engine.Limit(r.Org, r.Arg) })
+	notice(s, noteLimit, func(r request[quota.Limits], _ func(error)) {
+		org, _ := r.Partition.Split()
+		s.engine.Limit(org, r.Arg)
+	})
 	noteFree.Handle(&s.mux, func(handle uint64) {
 		if h := s.sessions.get(handle); h != nil {
 			s.queue(&h.t.in, h.free) // after its acknowledgements

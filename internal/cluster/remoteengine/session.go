@@ -5,7 +5,6 @@ import (
 	"math"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -14,16 +13,16 @@ import (
 type session struct {
 	link    *link
 	handle  uint64
-	org     auth.OrgID
+	org     engine.PartitionID // partition 0, under which cluster version 1 looks for the lanes of a claim
 	sink    engine.Sink
 	mayWait func()
 }
 
 func about[T any](s *session, done uint64, arg T) request[T] {
-	return request[T]{Org: s.org, Handle: s.handle, Done: done, Arg: arg}
+	return request[T]{Partition: s.org, Handle: s.handle, Done: done, Arg: arg}
 }
 
-// Claim implements engine.Engine.
+// Claim implements engine.Store.
 func (e *Engine) Claim(ctx context.Context, c engine.Claim) (engine.Claimed, error) {
 	if c.Sink == nil {
 		return engine.Claimed{}, errs.E(errs.Invalid, "a claim needs a sink")
@@ -32,7 +31,7 @@ func (e *Engine) Claim(ctx context.Context, c engine.Claim) (engine.Claimed, err
 	if err != nil {
 		return engine.Claimed{}, err
 	}
-	s := &session{link: l, handle: l.numbers.Add(1), org: c.ID.Owner.Org, sink: c.Sink, mayWait: c.MayWait}
+	s := &session{link: l, handle: l.numbers.Add(1), org: engine.PartitionOf(c.ID.Owner.Org, 0), sink: c.Sink, mayWait: c.MayWait}
 	l.sessions.put(s.handle, s)
 	got, err := callClaim.Call(ctx, l.conn, about(s, 0, c))
 	if err != nil {

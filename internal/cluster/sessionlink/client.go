@@ -22,10 +22,10 @@ const retryPause = 25 * time.Millisecond
 // A ClientConfig is what a Client is made of. All fields are required.
 type ClientConfig struct {
 	// Engine serves all that neither publishes nor needs a session.
-	Engine engine.Managed
+	Engine engine.Store
 	Groups int
-	// GroupOf returns the group of an engine.PartitionID, from 0.
-	GroupOf func(auth.OrgID) int
+	// GroupOf returns the group of a partition, from 0.
+	GroupOf func(engine.PartitionID) int
 	// Dial connects to Host.Serve on the leader of a group. It should wait out an election.
 	Dial func(ctx context.Context, group int) (net.Conn, error)
 	// Patience is how long sessions wait for a leader before they are lost.
@@ -35,7 +35,7 @@ type ClientConfig struct {
 
 // A Client is an engine whose sessions outlive a change of leader.
 type Client struct {
-	engine.Managed
+	engine.Store
 	cfg    ClientConfig
 	groups []*group
 	stop   context.CancelFunc
@@ -45,7 +45,7 @@ type Client struct {
 // NewClient returns a Client that keeps a link to each group until Close.
 func NewClient(cfg ClientConfig) *Client {
 	ctx, stop := context.WithCancel(context.Background())
-	c := &Client{Managed: cfg.Engine, cfg: cfg, stop: stop}
+	c := &Client{Store: cfg.Engine, cfg: cfg, stop: stop}
 	for number := range cfg.Groups {
 		g := newGroup(&c.cfg, number)
 		c.groups = append(c.groups, g)
@@ -61,7 +61,7 @@ func (c *Client) Close() error {
 	return nil
 }
 
-func (c *Client) groupOf(org auth.OrgID) *group { return c.groups[c.cfg.GroupOf(org)] }
+func (c *Client) groupOf(id engine.PartitionID) *group { return c.groups[c.cfg.GroupOf(id)] }
 
 // Linked returns nil if there is a link to the leader of every group, and otherwise why not.
 func (c *Client) Linked() error {
@@ -73,7 +73,7 @@ func (c *Client) Linked() error {
 	return nil
 }
 
-// Claim implements engine.Engine. It waits out an election.
+// Claim implements engine.Store. It waits out an election.
 func (c *Client) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, error) {
 	if k.Sink == nil {
 		return engine.Claimed{}, errs.E(errs.Invalid, "a claim needs a sink")
@@ -81,12 +81,12 @@ func (c *Client) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, err
 	return c.groupOf(k.ID.PartitionID()).claim(ctx, k)
 }
 
-// Publish implements engine.Engine.
+// Publish implements engine.Store.
 func (c *Client) Publish(ctx context.Context, m *engine.Message, done func(error)) {
 	c.groupOf(m.PartitionID()).post(ctx, m, done)
 }
 
-// Limit implements engine.Engine. Each new leader is told again.
+// Limit implements engine.Store. Each new leader is told again.
 func (c *Client) Limit(org auth.OrgID, l quota.Limits) {
 	for _, g := range c.groups { // any may have a partition
 		g.limit(org, l)
@@ -94,9 +94,9 @@ func (c *Client) Limit(org auth.OrgID, l quota.Limits) {
 }
 
 // Layout implements engine.Partitions. It waits out an election.
-func (c *Client) Layout(ctx context.Context, id auth.OrgID) (layout engine.Layout, err error) {
+func (c *Client) Layout(ctx context.Context, id engine.PartitionID) (layout engine.Layout, err error) {
 	err = c.patiently(ctx, func() (err error) {
-		layout, err = c.Managed.Layout(ctx, id)
+		layout, err = c.Store.Layout(ctx, id)
 		return err
 	})
 	return layout, err
@@ -104,7 +104,7 @@ func (c *Client) Layout(ctx context.Context, id auth.OrgID) (layout engine.Layou
 
 // ChangePart implements engine.Partitions. It waits out an election.
 func (c *Client) ChangePart(ctx context.Context, change engine.PartChange) error {
-	return c.patiently(ctx, func() error { return c.Managed.ChangePart(ctx, change) })
+	return c.patiently(ctx, func() error { return c.Store.ChangePart(ctx, change) })
 }
 
 // patiently repeats a call while its group has no leader.
@@ -119,10 +119,10 @@ func (c *Client) patiently(ctx context.Context, call func() error) error {
 	}
 }
 
-// Retained implements engine.Engine. After a change of leader it goes on with the topics that it has not yielded.
-func (c *Client) Retained(ctx context.Context, org auth.OrgID, f topic.Filter) iter.Seq2[*engine.Message, error] {
+// Retained implements engine.Store. After a change of leader it goes on with the topics that it has not yielded.
+func (c *Client) Retained(ctx context.Context, id engine.PartitionID, f topic.Filter) iter.Seq2[*engine.Message, error] {
 	return func(yield func(*engine.Message, error) bool) {
-		if err := c.groupOf(org).sync(ctx, org); err != nil {
+		if err := c.groupOf(id).sync(ctx, id); err != nil {
 			yield(nil, err)
 			return
 		}
@@ -130,7 +130,7 @@ func (c *Client) Retained(ctx context.Context, org auth.OrgID, f topic.Filter) i
 		progress := time.Now()
 		for {
 			var failure error
-			for m, err := range c.Managed.Retained(ctx, org, f) {
+			for m, err := range c.Store.Retained(ctx, id, f) {
 				if err != nil {
 					failure = err
 					break

@@ -137,7 +137,7 @@ func exerciseFailovers(t *testing.T, r *rig, random *rand.Rand) {
 			}
 		}
 	}
-	if stats := must(r.engine.Stats(t.Context(), auth.Principal{})); stats.Queued != 0 {
+	if stats := must(r.engine.StatsIn(t.Context(), 0, auth.Principal{})); stats.Queued != 0 {
 		t.Errorf("%d acknowledged messages are still queued", stats.Queued)
 	}
 }
@@ -284,7 +284,7 @@ func TestEndsDuringAnElection(t *testing.T) {
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
 		_ = leaving.Session.Close(gone, engine.Close{})
-		if err := r.engine.Drop(t.Context(), deleted.id.Owner); err != nil {
+		if err := r.engine.DropIn(t.Context(), 0, deleted.id.Owner); err != nil {
 			t.Fatal(err)
 		}
 		r.failOver()
@@ -295,7 +295,7 @@ func TestEndsDuringAnElection(t *testing.T) {
 		for will := range r.engine.Wills(t.Context()) {
 			t.Errorf("a will is left: %+v", will)
 		}
-		if stats := must(r.engine.Stats(t.Context(), auth.Principal{})); stats.Sessions != 0 {
+		if stats := must(r.engine.StatsIn(t.Context(), 0, auth.Principal{})); stats.Sessions != 0 {
 			t.Errorf("%d sessions are left", stats.Sessions)
 		}
 	})

@@ -147,7 +147,7 @@ func (n *holder) dispatch(f frame) error {
 		return err
 	case kindPost, kindSync:
 		d := decoder{rest: f.body}
-		org, partition := engine.SplitID(auth.OrgID(d.bytes()))
+		org, partition := engine.PartitionID(d.bytes()).Split()
 		nobody := &held{holder: n, tenant: n.host.tenantOf(org)}
 		nobody.claim.ID = engine.SessionID{Owner: auth.Principal{Org: org}}.In(partition)
 		f.body = d.rest

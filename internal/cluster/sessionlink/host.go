@@ -38,7 +38,7 @@ const maxTransitions = 2048
 
 // Store is the engine of a group's leader.
 type Store interface {
-	engine.Managed
+	engine.Store
 	engine.Senders
 	// SetElsewhere tells it what the partitions in other groups use.
 	SetElsewhere(map[auth.OrgID]engine.Usage)
@@ -47,7 +47,7 @@ type Store interface {
 // Wills publishes the wills of a Host's sessions. It sees every new connection and every close.
 type Wills interface {
 	// Claim is e.Claim. It first publishes or drops the will that the session has left.
-	Claim(ctx context.Context, e engine.Engine, k engine.Claim) (engine.Claimed, error)
+	Claim(ctx context.Context, e engine.Router, k engine.Claim) (engine.Claimed, error)
 	// Close is s.Close. It then schedules the will, which may be nil, if c keeps it.
 	Close(ctx context.Context, s engine.Session, will *engine.Will, c engine.Close) error
 	// Ended publishes the will of a session that the engine has ended.
@@ -70,7 +70,7 @@ type HostConfig struct {
 // A Host holds sessions in an engine for the Clients of all nodes. It is also the engine for
 // everybody else, whose messages must wait for the same confirmations.
 type Host struct {
-	engine.Managed
+	engine.Store
 	cfg         HostConfig
 	id          uint64
 	began       time.Time
@@ -98,7 +98,7 @@ func NewHost(ctx context.Context, cfg HostConfig) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{
-		Managed: cfg.Store, cfg: cfg, id: newToken(), began: time.Now(), open: make(chan struct{}),
+		Store: cfg.Store, cfg: cfg, id: newToken(), began: time.Now(), open: make(chan struct{}),
 		transitions: make(chan struct{}, maxTransitions), holders: map[uint64]*holder{},
 	}
 	h.ctx, h.stop = context.WithCancel(context.Background())

@@ -17,7 +17,7 @@ type otherPartitions struct {
 
 // Loads implements engine.Partitions.
 func (h *Host) Loads(ctx context.Context) ([]engine.Load, error) {
-	loads, err := h.Managed.Loads(ctx)
+	loads, err := h.Store.Loads(ctx)
 	counted := map[auth.OrgID]bool{}
 	for i := range loads {
 		load := &loads[i]

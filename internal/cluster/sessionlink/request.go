@@ -96,8 +96,8 @@ func (g *group) post(ctx context.Context, m *engine.Message, done func(error)) {
 }
 
 // sync waits until the engine has been given the publications of an organisation that were sent so far.
-func (g *group) sync(ctx context.Context, id auth.OrgID) error {
-	org, _ := engine.SplitID(id)
+func (g *group) sync(ctx context.Context, id engine.PartitionID) error {
+	org, _ := id.Split()
 	done := make(chan error, 1)
 	g.mu.Lock()
 	if g.stream == nil || g.windowOf(org).IsEmpty() {

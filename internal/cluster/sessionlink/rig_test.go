@@ -44,7 +44,7 @@ func (unsealed) Open(dst, sealed, _ []byte) ([]byte, error) { return append(dst,
 // A closeLog is Wills that publish nothing, and remember how each client's session was closed.
 type closeLog struct{ closes sync.Map }
 
-func (*closeLog) Claim(ctx context.Context, e engine.Engine, k engine.Claim) (engine.Claimed, error) {
+func (*closeLog) Claim(ctx context.Context, e engine.Router, k engine.Claim) (engine.Claimed, error) {
 	return e.Claim(ctx, k)
 }
 
@@ -84,7 +84,7 @@ func inRig(t *testing.T, run func(*testing.T, *rig)) {
 			})
 			defer plain.Close()
 			r.nodes[node] = NewClient(ClientConfig{
-				Engine: plain, Groups: 1, GroupOf: func(auth.OrgID) int { return 0 }, Patience: patience, Log: discard,
+				Engine: plain, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Patience: patience, Log: discard,
 				Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 					return r.dial(node, func(h *Host, nc net.Conn) { h.Serve(ctx, uint64(node), nc) })
 				},

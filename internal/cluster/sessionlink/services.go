@@ -13,9 +13,9 @@ import (
 
 var errMoved = errs.Wrap(errs.Unavailable, fmt.Errorf("the leader has stopped: %w", engine.ErrClosed), "another node is taking over; try again")
 
-// Publish implements engine.Engine.
+// Publish implements engine.Store.
 func (h *Host) Publish(ctx context.Context, m *engine.Message, done func(error)) {
-	h.publishWith(ctx, m, done, func(m *engine.Message, done func(error)) { h.Managed.Publish(ctx, m, done) })
+	h.publishWith(ctx, m, done, func(m *engine.Message, done func(error)) { h.Store.Publish(ctx, m, done) })
 }
 
 // publishWith calls publish once the Host is open, and done once the nodes have the message.
@@ -38,9 +38,9 @@ func (h *Host) publishWith(ctx context.Context, m *engine.Message, done func(err
 	})
 }
 
-// Claim implements engine.Engine.
+// Claim implements engine.Store.
 func (h *Host) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, error) {
-	found, err := h.Managed.Claim(ctx, k)
+	found, err := h.Store.Claim(ctx, k)
 	if err == nil {
 		found.Session = serviceSession{found.Session, h}
 	}

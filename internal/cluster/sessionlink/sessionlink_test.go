@@ -13,16 +13,17 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/nettest"
-	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded/embeddedtest"
 	"github.com/keepmq/keepmq/internal/storage/engine/enginetest"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 func TestContract(t *testing.T) {
-	enginetest.Test(t, remotetest.Stores(1, func(t *testing.T, all []engine.Managed) engine.Engine {
+	enginetest.Test(t, embeddedtest.Stores(1, func(t *testing.T, all []engine.Store) engine.Engine {
 		if strings.HasSuffix(t.Name(), "/OrgSessions") {
 			t.Skip("like a broker, a Host ends the older connection before it knows whether the engine refuses the newer one")
 		}
@@ -31,7 +32,7 @@ func TestContract(t *testing.T) {
 			Store: all[0].(Store), Wills: new(closeLog), Running: func(uint64) bool { return false }, Leading: yes, Log: discard,
 		}))
 		var links sync.WaitGroup
-		c := NewClient(ClientConfig{Engine: host, Groups: 1, GroupOf: func(auth.OrgID) int { return 0 }, Log: discard,
+		c := NewClient(ClientConfig{Engine: host, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Log: discard,
 			Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 				if host.ctx.Err() != nil {
 					return nil, errMoved
@@ -45,7 +46,7 @@ func TestContract(t *testing.T) {
 			host.Close()
 			links.Wait()
 		})
-		return c
+		return partition.New(c)
 	}))
 }
 
@@ -203,7 +204,7 @@ func TestRetainedGoesOnAtTheNextLeader(t *testing.T) {
 			<-done
 		}
 		seen := map[topic.Name]int{}
-		for m, err := range r.nodes[1].Retained(t.Context(), testOrg, must(topic.ParseFilter("#"))) {
+		for m, err := range r.nodes[1].Retained(t.Context(), engine.PartitionOf(testOrg, 0), must(topic.ParseFilter("#"))) {
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -26,7 +26,7 @@ func gather[T any](e *Engine, fn func(group int, r *route) (T, error)) ([]T, err
 	return results, nil
 }
 
-// Wills implements engine.Engine.
+// Wills implements engine.Store.
 func (e *Engine) Wills(ctx context.Context) iter.Seq2[*engine.Will, error] {
 	return func(yield func(*engine.Will, error) bool) {
 		for group := range e.routes {
@@ -39,17 +39,17 @@ func (e *Engine) Wills(ctx context.Context) iter.Seq2[*engine.Will, error] {
 	}
 }
 
-// Stats implements engine.Engine. The total of all organisations needs every group.
-func (e *Engine) Stats(ctx context.Context, who auth.Principal) (sum engine.Stats, err error) {
+// StatsIn implements engine.Store. The total of all organisations needs every group.
+func (e *Engine) StatsIn(ctx context.Context, partition int, who auth.Principal) (sum engine.Stats, err error) {
 	of := func(group int, _ *route) (engine.Stats, error) {
 		to, err := e.reach(ctx, group)
 		if err != nil {
 			return engine.Stats{}, err
 		}
-		return to.Stats(ctx, who)
+		return to.StatsIn(ctx, partition, who)
 	}
 	if who.Org != "" {
-		return of(e.groupOf(who.Org), nil)
+		return of(e.groupOf(engine.PartitionOf(who.Org, partition)), nil)
 	}
 	all, err := gather(e, of)
 	for _, s := range all {
@@ -58,9 +58,9 @@ func (e *Engine) Stats(ctx context.Context, who auth.Principal) (sum engine.Stat
 	return sum, err
 }
 
-// QueueOrgs implements engine.Queues. It leaves out groups that cannot be reached.
-func (e *Engine) QueueOrgs() []auth.OrgID {
-	all, _ := gather(e, func(_ int, r *route) ([]auth.OrgID, error) { return r.QueueOrgs(), nil })
+// QueueOrgs implements engine.Store. It leaves out groups that cannot be reached.
+func (e *Engine) QueueOrgs() []engine.PartitionID {
+	all, _ := gather(e, func(_ int, r *route) ([]engine.PartitionID, error) { return r.QueueOrgs(), nil })
 	return slices.Concat(all...)
 }
 

@@ -5,12 +5,11 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // Layout implements engine.Partitions.
-func (e *Engine) Layout(ctx context.Context, id auth.OrgID) (engine.Layout, error) {
+func (e *Engine) Layout(ctx context.Context, id engine.PartitionID) (engine.Layout, error) {
 	to, err := e.reach(ctx, e.groupOf(id))
 	if err != nil {
 		return engine.Layout{}, err
@@ -19,7 +18,7 @@ func (e *Engine) Layout(ctx context.Context, id auth.OrgID) (engine.Layout, erro
 }
 
 // SetLayout implements engine.Partitions.
-func (e *Engine) SetLayout(ctx context.Context, id auth.OrgID, l engine.Layout) (engine.Layout, error) {
+func (e *Engine) SetLayout(ctx context.Context, id engine.PartitionID, l engine.Layout) (engine.Layout, error) {
 	to, err := e.reach(ctx, e.groupOf(id))
 	if err != nil {
 		return engine.Layout{}, err
@@ -28,23 +27,23 @@ func (e *Engine) SetLayout(ctx context.Context, id auth.OrgID, l engine.Layout) 
 }
 
 // Transfers implements engine.Partitions.
-func (e *Engine) Transfers(ctx context.Context, id auth.OrgID, version uint64) iter.Seq2[*engine.Transfer, error] {
-	return readFrom(ctx, e, id, func(to engine.Managed) iter.Seq2[*engine.Transfer, error] { return to.Transfers(ctx, id, version) })
+func (e *Engine) Transfers(ctx context.Context, id engine.PartitionID, version uint64) iter.Seq2[*engine.Transfer, error] {
+	return readFrom(ctx, e, id, func(to engine.Store) iter.Seq2[*engine.Transfer, error] { return to.Transfers(ctx, id, version) })
 }
 
 // Accept implements engine.Partitions.
-func (e *Engine) Accept(ctx context.Context, id auth.OrgID, version uint64, transfers []engine.Transfer) error {
-	return e.with(ctx, id, func(to engine.Managed) error { return to.Accept(ctx, id, version, transfers) })
+func (e *Engine) Accept(ctx context.Context, id engine.PartitionID, version uint64, transfers []engine.Transfer) error {
+	return e.with(ctx, id, func(to engine.Store) error { return to.Accept(ctx, id, version, transfers) })
 }
 
 // Prune implements engine.Partitions.
-func (e *Engine) Prune(ctx context.Context, id auth.OrgID, version uint64) error {
-	return e.with(ctx, id, func(to engine.Managed) error { return to.Prune(ctx, id, version) })
+func (e *Engine) Prune(ctx context.Context, id engine.PartitionID, version uint64) error {
+	return e.with(ctx, id, func(to engine.Store) error { return to.Prune(ctx, id, version) })
 }
 
 // ChangePart implements engine.Partitions.
 func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
-	return e.with(ctx, c.ID.PartitionID(), func(to engine.Managed) error { return to.ChangePart(ctx, c) })
+	return e.with(ctx, c.ID.PartitionID(), func(to engine.Store) error { return to.ChangePart(ctx, c) })
 }
 
 // Loads implements engine.Partitions.

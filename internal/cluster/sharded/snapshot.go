@@ -5,17 +5,16 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A snapshot has one part for each group.
-type snapshot []engine.Snapshot
+type snapshot []engine.StoreSnapshot
 
-// Snapshot implements engine.Backups. It needs every group.
-func (e *Engine) Snapshot() (engine.Snapshot, func() bool, error) {
+// Snapshot implements engine.Store. It needs every group.
+func (e *Engine) Snapshot() (engine.StoreSnapshot, func() bool, error) {
 	// Connect first, so that no engine is paused while another is being dialled.
-	engines, err := gather(e, func(group int, _ *route) (engine.Managed, error) { return e.reach(context.Background(), group) })
+	engines, err := gather(e, func(group int, _ *route) (engine.Store, error) { return e.reach(context.Background(), group) })
 	if err != nil {
 		return nil, nil, err
 	}
@@ -35,16 +34,16 @@ func (e *Engine) Snapshot() (engine.Snapshot, func() bool, error) {
 	return parts, resume, nil
 }
 
-func (s snapshot) Export(ctx context.Context, org auth.OrgID) engine.Records {
-	return s[GroupOf(org, len(s))].Export(ctx, org)
+func (s snapshot) Export(ctx context.Context, id engine.PartitionID) engine.Records {
+	return s[GroupOf(id, len(s))].Export(ctx, id)
 }
 
-func (s snapshot) Outline(ctx context.Context, org auth.OrgID) engine.Records {
-	return s[GroupOf(org, len(s))].Outline(ctx, org)
+func (s snapshot) Outline(ctx context.Context, id engine.PartitionID) engine.Records {
+	return s[GroupOf(id, len(s))].Outline(ctx, id)
 }
 
-func (s snapshot) Check(ctx context.Context, org auth.OrgID) (queued, retained int64, err error) {
-	return s[GroupOf(org, len(s))].Check(ctx, org)
+func (s snapshot) Check(ctx context.Context, id engine.PartitionID) (queued, retained int64, err error) {
+	return s[GroupOf(id, len(s))].Check(ctx, id)
 }
 
 func (s snapshot) Close() (err error) {

@@ -16,14 +16,13 @@ import (
 	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// GroupOf returns the group of an engine.PartitionID, from 0 to groups-1. Stored data depends
+// GroupOf returns the group of a partition, from 0 to groups-1. Stored data depends
 // on the result, so it must never change.
-func GroupOf(id auth.OrgID, groups int) int {
-	org, partition := engine.SplitID(id)
+func GroupOf(id engine.PartitionID, groups int) int {
+	org, partition := id.Split()
 	sum := sha256.Sum256([]byte(org))
 	first := int(binary.BigEndian.Uint64(sum[:]) % uint64(groups))
 	return (first + partition) % groups
@@ -41,11 +40,11 @@ type Engine struct {
 	synced   engine.Tally
 }
 
-var _ engine.Managed = (*Engine)(nil)
+var _ engine.Store = (*Engine)(nil)
 
 // A route leads to the engine of one group.
 type route struct {
-	engine.Managed
+	engine.Store
 	client *remoteengine.Engine // the same engine; nil if it is local
 	synced engine.Tally         // as last seen
 }
@@ -62,17 +61,17 @@ func New(groups int, dial func(ctx context.Context, group int) (net.Conn, error)
 
 // Set makes local the engine of a group or, with nil, makes the group remote. The caller
 // remains responsible for closing local.
-func (e *Engine) Set(group int, local engine.Managed) {
+func (e *Engine) Set(group int, local engine.Store) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	old, next := e.routes[group].Load(), &route{Managed: local}
+	old, next := e.routes[group].Load(), &route{Store: local}
 	wasRemote := old != nil && old.client != nil
 	if local == nil {
 		if wasRemote {
 			return
 		}
 		next.client = remoteengine.New(func(ctx context.Context) (net.Conn, error) { return e.dial(ctx, group) })
-		next.Managed = next.client
+		next.Store = next.client
 	}
 	if e.closed {
 		next.close()
@@ -89,8 +88,10 @@ func (r *route) close() {
 	}
 }
 
-// Local reports whether the engine of org is in this process.
-func (e *Engine) Local(org auth.OrgID) bool { return e.routes[e.groupOf(org)].Load().client == nil }
+// Local reports whether the engine of id is in this process.
+func (e *Engine) Local(id engine.PartitionID) bool {
+	return e.routes[e.groupOf(id)].Load().client == nil
+}
 
 // Close ends the links to remote engines.
 func (e *Engine) Close() error {
@@ -103,18 +104,18 @@ func (e *Engine) Close() error {
 	return nil
 }
 
-func (e *Engine) groupOf(org auth.OrgID) int { return GroupOf(org, len(e.routes)) }
+func (e *Engine) groupOf(id engine.PartitionID) int { return GroupOf(id, len(e.routes)) }
 
 // reach returns the engine of a group, which may become local while we are dialling.
-func (e *Engine) reach(ctx context.Context, group int) (engine.Managed, error) {
+func (e *Engine) reach(ctx context.Context, group int) (engine.Store, error) {
 	for {
 		r := e.routes[group].Load()
 		if r.client == nil {
-			return r.Managed, nil
+			return r.Store, nil
 		}
 		err := r.client.Connect(ctx)
 		if e.routes[group].Load() == r {
-			return r.Managed, err
+			return r.Store, err
 		}
 	}
 }

@@ -14,30 +14,32 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded/embeddedtest"
 	"github.com/keepmq/keepmq/internal/storage/engine/enginetest"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // join makes the first group local and the others remote.
-func join(t *testing.T, all ...engine.Managed) *sharded.Engine {
+func join(t *testing.T, all ...engine.Store) *partition.Engine {
 	var hosts []*remotetest.Host
 	for _, e := range all {
-		hosts = append(hosts, remotetest.Serve(t, e))
+		hosts = append(hosts, remotetest.ServeStore(t, e))
 	}
 	e := sharded.New(len(all), func(ctx context.Context, group int) (net.Conn, error) { return hosts[group].Dial(ctx) })
 	t.Cleanup(func() { e.Close() })
 	e.Set(0, all[0])
-	return e
+	return partition.New(e)
 }
 
 func TestContract(t *testing.T) {
-	enginetest.Test(t, remotetest.Stores(2, func(t *testing.T, all []engine.Managed) engine.Engine { return join(t, all...) }))
+	enginetest.Test(t, embeddedtest.Stores(2, func(t *testing.T, all []engine.Store) engine.Engine { return join(t, all...) }))
 }
 
 var orgs = []auth.OrgID{"abc123", "other1", "aaaaaa", "zzzzzz", "000000", "keepmq"}
 
 func TestGroupsNeverChange(t *testing.T) {
 	for i, want := range []int{1, 0, 2, 2, 2, 1} {
-		if got := sharded.GroupOf(orgs[i], 6); got != want {
+		if got := sharded.GroupOf(engine.PartitionOf(orgs[i], 0), 6); got != want {
 			t.Errorf("%s is in group %d, want %d", orgs[i], got, want)
 		}
 	}
@@ -55,7 +57,7 @@ type sink struct{ *engine.Signals }
 func (sink) Deliver(*engine.Message, engine.Delivery) {}
 
 // fill gives org three queued messages and a retained one.
-func fill(t *testing.T, e engine.Engine, org auth.OrgID) {
+func fill(t *testing.T, e engine.Router, org auth.OrgID) {
 	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User}}
 	c := must(e.Claim(t.Context(), engine.Claim{ID: id, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
 	must(c.Session.Subscribe(t.Context(), []engine.Subscription{{Filter: must(topic.ParseFilter("t")), QoS: 1}}))
@@ -78,7 +80,8 @@ func snapshot(t *testing.T, e engine.Backups) engine.Snapshot {
 }
 
 func TestRestoreIntoOtherGroups(t *testing.T) {
-	from, to := join(t, remotetest.Open(t), remotetest.Open(t)), join(t, remotetest.Open(t), remotetest.Open(t), remotetest.Open(t))
+	from := join(t, remotetest.Open(t).Store, remotetest.Open(t).Store)
+	to := join(t, remotetest.Open(t).Store, remotetest.Open(t).Store, remotetest.Open(t).Store)
 	for _, org := range orgs {
 		fill(t, from, org)
 	}
@@ -97,7 +100,7 @@ func TestRestoreIntoOtherGroups(t *testing.T) {
 }
 
 func TestEngineClosesDuringExport(t *testing.T) {
-	local := remotetest.Open(t)
+	local := remotetest.Open(t).Store
 	fill(t, local, "a")
 	err := snapshot(t, join(t, local)).Export(t.Context(), "a")(func(_, _ []byte) error { return local.Close() })
 	if !errors.Is(err, engine.ErrClosed) {
@@ -106,7 +109,7 @@ func TestEngineClosesDuringExport(t *testing.T) {
 }
 
 func TestQueues(t *testing.T) {
-	e, ctx := join(t, remotetest.Open(t), remotetest.Open(t)), t.Context()
+	e, ctx := join(t, remotetest.Open(t).Store, remotetest.Open(t).Store), t.Context()
 	for _, org := range orgs {
 		fill(t, e, org)
 		must(0, e.SetDropOldest(ctx, org, func(engine.Queue) bool { return true }))
@@ -123,7 +126,7 @@ func TestGroupMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := sharded.New(1, func(ctx context.Context, _ int) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() })
 		defer e.Close()
-		local := remotetest.Open(t)
+		local := remotetest.Open(t).Store
 		time.AfterFunc(time.Second, func() { e.Set(0, local) })
 		fill(t, e, "a") // starts while the group has no engine
 		synced := e.Synced()

@@ -28,7 +28,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -79,7 +79,7 @@ func start(t *testing.T, m *mapping.Mapping) *fixture {
 	f.db = base.DB
 	r := base.Registry
 	f.registry = r
-	engine, err := embedded.Open(context.Background(), base.EngineOptions())
+	engine, err := partition.OpenLocal(context.Background(), base.EngineOptions())
 	f.must(err)
 	var b *broker.Broker
 	dispatcher := downlink.New(downlink.Config{Brokers: func() downlink.Brokers { return b }, Recipients: downlink.Recipients(f.db), Log: log})

@@ -7,12 +7,13 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 func TestEngineOutage(t *testing.T) {
 	w := start(t)
 	must(t, w.Choose(t.Context(), root, ours, Choice{Kept: true, Days: 1}))
-	host, client := remotetest.Away(t, w.Engine.(engine.Managed))
+	host, client := remotetest.Away(t, w.Engine.(*partition.Local))
 	w.Engine, w.Now = client, time.Now
 	remotetest.Run(t, w.Run)
 	for _, event := range []string{"a", "b"} {

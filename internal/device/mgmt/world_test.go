@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -30,7 +30,7 @@ type world struct {
 	*Service
 	dir    string
 	db     *breakable
-	engine *embedded.Engine
+	engine *partition.Local
 	stop   func() // what Run does; nil: it does not run
 	audit  *audit.Log
 	admin  iam.Actor
@@ -77,7 +77,7 @@ func (w *world) open(t *testing.T) {
 	r := base.Registry
 	w.Registry = r
 	var err error
-	w.engine, err = embedded.Open(t.Context(), base.EngineOptions())
+	w.engine, err = partition.OpenLocal(t.Context(), base.EngineOptions())
 	must(t, err)
 	w.Service = New(Config{DB: w.db, Devices: r.Devices, Engine: w.engine, Log: base.Log, Now: w.time})
 }

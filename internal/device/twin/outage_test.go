@@ -6,7 +6,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -53,7 +52,7 @@ func TestRewindCountsNewEvents(t *testing.T) {
 	w.becomes(ours, "d", x.logical, `{"count":1,"last":[],"temperature":0}`)
 	w.stop()
 	must(t, w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, `UPDATE twin_position SET position = 100`) }))
-	ends, err := partition.New(w.engine).ConsumerEnds(ctx, ours)
+	ends, err := w.engine.ConsumerEnds(ctx, ours)
 	must(t, err)
 	w.Service = New(w.Config)
 	must(t, w.Rewind(ctx, ours, ends))

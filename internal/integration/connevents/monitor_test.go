@@ -22,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -41,7 +42,7 @@ const (
 type world struct {
 	t      testing.TB
 	dir    string
-	engine *embedded.Engine
+	engine *partition.Local
 	*connevents.Service
 	stop func()
 
@@ -62,7 +63,7 @@ func (w *world) open() {
 	w.t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	var err error
-	w.engine, err = embedded.Open(context.Background(), embedded.Options{Dir: w.dir, Log: log,
+	w.engine, err = partition.OpenLocal(context.Background(), embedded.Options{Dir: w.dir, Log: log,
 		Sealer: func(context.Context, auth.OrgID) (embedded.Sealer, error) { return plain{}, nil }})
 	if err != nil {
 		w.t.Fatal(err)

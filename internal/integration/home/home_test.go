@@ -22,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -56,7 +57,7 @@ func sealer(_ context.Context, org auth.OrgID) (embedded.Sealer, error) {
 type house struct {
 	t      *testing.T
 	dir    string
-	engine *embedded.Engine
+	engine *partition.Local
 	keeper *home.Keeper
 	stop   func()
 
@@ -76,7 +77,7 @@ func newHouse(t *testing.T) *house {
 func (h *house) open() {
 	h.t.Helper()
 	var err error
-	if h.engine, err = embedded.Open(context.Background(), embedded.Options{Dir: h.dir, Log: slog.New(slog.DiscardHandler), Sealer: sealer}); err != nil {
+	if h.engine, err = partition.OpenLocal(context.Background(), embedded.Options{Dir: h.dir, Log: slog.New(slog.DiscardHandler), Sealer: sealer}); err != nil {
 		h.t.Fatal(err)
 	}
 	h.keeper = home.New(home.Config{Engine: h.engine, Log: slog.New(slog.DiscardHandler), Orgs: h.homes})

@@ -35,7 +35,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/services"
 	"github.com/keepmq/keepmq/internal/server/usage"
 	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -46,7 +46,7 @@ import (
 // A fixture is a real server: the API over TLS, on a registry, an authority and
 // an audit record in a SQLite file.
 type fixture struct {
-	engine   *embedded.Engine
+	engine   *partition.Local
 	fleet    *bulk.Service
 	url      string
 	handler  http.Handler

@@ -29,17 +29,17 @@ type partStreams struct {
 }
 
 func (p *partStreams) addMessages(ctx context.Context, messages engine.Snapshot, org auth.OrgID) {
-	messages = partition.Unwrap(ctx, messages, org)
 	p.whole[streamMessagesOutline] = messages.Outline(ctx, org)
-	local, ok := messages.(*embedded.Snapshot)
+	local, ok := partition.Unwrap(ctx, messages, org).(*embedded.Snapshot)
 	if !ok {
 		p.whole[streamMessages] = messages.Export(ctx, org)
 		return
 	}
+	id := engine.PartitionOf(org, 0)
 	p.incremental = append(p.incremental, &archive.Incremental{
 		Stream:  streamMessages,
-		After:   func(key []byte) archive.Records { return local.ExportAfter(ctx, org, key) },
-		Version: func(after, through []byte) ([]byte, error) { return local.Version(ctx, org, after, through) },
+		After:   func(key []byte) archive.Records { return local.ExportAfter(ctx, id, key) },
+		Version: func(after, through []byte) ([]byte, error) { return local.Version(ctx, id, after, through) },
 	})
 }
 

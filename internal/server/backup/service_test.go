@@ -27,6 +27,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -51,7 +52,7 @@ func openStores(t *testing.T, dir string, log *slog.Logger) Stores {
 	noError(t, err)
 	blobs, err := blob.Open(t.TempDir(), ring)
 	noError(t, err)
-	messages, err := embedded.Open(t.Context(), embedded.Options{Dir: t.TempDir(), Log: log,
+	messages, err := partition.OpenLocal(t.Context(), embedded.Options{Dir: t.TempDir(), Log: log,
 		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
 	noError(t, err)
 	t.Cleanup(func() { noError(t, messages.Close()) })

@@ -21,7 +21,6 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/partitioning"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -114,7 +113,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	m.sessions = sessionlink.NewClient(sessionlink.ClientConfig{
 		Engine:  m.engine,
 		Groups:  m.cluster.Groups(),
-		GroupOf: func(org auth.OrgID) int { return m.groupOf(org) - 1 },
+		GroupOf: func(id engine.PartitionID) int { return m.groupOf(id) - 1 },
 		Dial: func(ctx context.Context, group int) (net.Conn, error) {
 			return m.links.dial(group+1, func() (net.Conn, error) { return m.dialSessions(ctx, group) })
 		},
@@ -256,18 +255,20 @@ func (m *Member) clients() map[int]int {
 	for org, n := range m.front.broker.Clients() {
 		partitions := m.clientEngine.KnownPartitions(org)
 		for p := range partitions {
-			counts[m.groupOf(engine.PartitionID(org, p))] += (n + p) / partitions
+			counts[m.groupOf(engine.PartitionOf(org, p))] += (n + p) / partitions
 		}
 	}
 	return counts
 }
 
-func (m *Member) localEngines() (all []engine.Managed) {
+func (m *Member) localEngines() (all []broker.LocalEngine) {
 	for _, e := range m.engines.Range {
 		all = append(all, e.(*embedded.Engine))
 	}
 	return all
 }
 
-// groupOf returns the group of an engine.PartitionID. Message groups are numbered from 1.
-func (m *Member) groupOf(org auth.OrgID) int { return sharded.GroupOf(org, m.cluster.Groups()) + 1 }
+// groupOf returns the group of a partition. Message groups are numbered from 1.
+func (m *Member) groupOf(id engine.PartitionID) int {
+	return sharded.GroupOf(id, m.cluster.Groups()) + 1
+}

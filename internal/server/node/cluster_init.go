@@ -17,8 +17,8 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -172,7 +172,7 @@ func (s *single) foundCluster(ctx context.Context) error {
 			return nil // control moves the readings there once it runs, as after an upgrade
 		}
 		if kind == cluster.KindMessages {
-			return s.own.engine.Store.CopyTo(dir, func(org auth.OrgID) bool { return sharded.GroupOf(org, r.Groups) == partition })
+			return s.own.engine.Store.CopyTo(dir, func(id engine.PartitionID) bool { return sharded.GroupOf(id, r.Groups) == partition })
 		}
 		if db, ok := s.db.(*sqlite.DB); ok {
 			if err := db.CopyTo(filepath.Join(dir, replica.DatabaseFile)); err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
@@ -24,9 +23,9 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	o, b := m.front.engineOptions(), m.front.broker
 	o.Dir, o.Replica, o.Log = m.folder.path, replica.WriteKV(l.Leader), m.log.With("group", l.Group)
 	o.Now, o.ChangePart = m.cluster.Now, m.engine.ChangePart
-	o.Pausing = func(id auth.OrgID, paused bool) {
+	o.Pausing = func(id engine.PartitionID, paused bool) {
 		if e, adopted := m.engines.Load(l.Group); adopted {
-			b.Wills().Pausing(e.(engine.Engine), id, paused)
+			b.Wills().Pausing(e.(engine.Router), id, paused)
 		}
 	}
 	e, err := embedded.Open(ctx, o)
@@ -78,7 +77,7 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 		links.Retire(flushing)
 	}
 	m.engine.Set(l.Group-1, nil)
-	b.Release(func(org auth.OrgID) bool { return m.groupOf(org) == l.Group })
+	b.Release(func(id engine.PartitionID) bool { return m.groupOf(id) == l.Group })
 	withdraw()
 	return e.Close()
 }

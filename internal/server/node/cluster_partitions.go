@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -17,7 +17,7 @@ const shareEvery = 500 * time.Millisecond
 
 // shareLimits tells the groups that this node leads what their organisations use in others, until ctx ends.
 func (m *Member) shareLimits(ctx context.Context) {
-	known := map[auth.OrgID]engine.Load{}
+	known := map[engine.PartitionID]engine.Load{}
 	for sleep.For(ctx, sleep.Aligned(shareEvery)) {
 		var loads []engine.Load
 		var err error
@@ -33,18 +33,18 @@ func (m *Member) shareLimits(ctx context.Context) {
 			clear(known)
 		}
 		for _, load := range loads {
-			known[engine.PartitionID(load.Org, load.Partition)] = load
+			known[engine.PartitionOf(load.Org, load.Partition)] = load
 		}
 		loads = slices.Collect(maps.Values(known))
 		for group, host := range m.hosts.Range {
-			here := func(load engine.Load) bool { return m.groupOf(engine.PartitionID(load.Org, load.Partition)) == group }
+			here := func(load engine.Load) bool { return m.groupOf(engine.PartitionOf(load.Org, load.Partition)) == group }
 			host.(*sessionlink.Host).ShareLimits(loads, here)
 		}
 	}
 }
 
 func (m *Member) leadsPartitions(ctx context.Context) bool {
-	return slices.ContainsFunc(m.localEngines(), func(e engine.Managed) bool {
+	return slices.ContainsFunc(m.localEngines(), func(e broker.LocalEngine) bool {
 		loads, _ := e.Loads(ctx) // never fails in this process
 		return len(loads) > 0
 	})

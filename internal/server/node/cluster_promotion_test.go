@@ -5,16 +5,15 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // unreadableQueues is an engine that fails to list queues.
-type unreadableQueues struct{ engine.Managed }
+type unreadableQueues struct{ engine.Store }
 
-func (unreadableQueues) EachQueue(context.Context, auth.OrgID, func(engine.Queue)) error {
+func (unreadableQueues) EachQueue(context.Context, engine.PartitionID, func(engine.Queue)) error {
 	return engine.ErrFailed
 }
 
@@ -32,7 +31,7 @@ func TestFailedAlignmentAlertsTheOwner(t *testing.T) {
 	}
 
 	failing := &Node{state: n.state, stores: n.stores, alerts: n.alerts}
-	failing.engine = partition.New(unreadableQueues{n.engine.Managed})
+	failing.engine = partition.New(unreadableQueues{n.engine.Store})
 	h.must(failing.alignOrAlert(h.ctx, 0))
 	if !alerted() {
 		t.Error("an unaligned organisation got no alert")

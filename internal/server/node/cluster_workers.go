@@ -25,7 +25,7 @@ const (
 
 func (t *controlTerm) dialWorkers(service string) worklink.Dial {
 	return func(ctx context.Context, org auth.OrgID, partition int) (net.Conn, error) {
-		return t.member.cluster.Dial(ctx, t.member.groupOf(engine.PartitionID(org, partition)), service)
+		return t.member.cluster.Dial(ctx, t.member.groupOf(engine.PartitionOf(org, partition)), service)
 	}
 }
 

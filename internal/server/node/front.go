@@ -40,11 +40,11 @@ const retireTime = 5 * time.Second
 type frontConfig struct {
 	dial    func(context.Context) (net.Conn, error) // reaches the hub of linkedFronts
 	engine  engine.Engine
-	engines func() []engine.Managed // those in this process now; nil: none
+	engines func() []broker.LocalEngine // those in this process now; nil: none
 	folder  *folder
-	member  *Member               // nil: it is no node of a cluster
-	now     func() time.Time      // as in broker.Config
-	local   func(auth.OrgID) bool // as in broker.Config
+	member  *Member                       // nil: it is no node of a cluster
+	now     func() time.Time              // as in broker.Config
+	local   func(engine.PartitionID) bool // as in broker.Config
 }
 
 // A front is the half of the server that has the MQTT port, and no store.
@@ -71,10 +71,10 @@ func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontC
 	f.master = fc.folder.master(c)
 	growsAt()
 	if fc.local == nil {
-		fc.local = func(auth.OrgID) bool { return true } // with nil, the broker would look for wills before it has a link
+		fc.local = func(engine.PartitionID) bool { return true } // with nil, the broker would look for wills before it has a link
 	}
 	if f.engines == nil {
-		f.engines = func() []engine.Managed { return nil }
+		f.engines = func() []broker.LocalEngine { return nil }
 	}
 	if err := f.loadCertificates(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the saved server certificates; waiting for new ones", "err", err)

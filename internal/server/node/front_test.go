@@ -15,14 +15,13 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
-	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
@@ -47,8 +46,8 @@ func startHalves(t *testing.T) *halves {
 	f, err := openFolder(t.TempDir() + "/data")
 	h.must(err)
 	var parts sync.WaitGroup
-	var e struct{ *embedded.Engine }
-	h.front, err = openFront(ctx, c, log, frontConfig{engine: &e, folder: f, engines: func() []engine.Managed { return []engine.Managed{e} },
+	var e struct{ *partition.Local }
+	h.front, err = openFront(ctx, c, log, frontConfig{engine: &e, folder: f, engines: func() []broker.LocalEngine { return []broker.LocalEngine{e} },
 		dial: func(context.Context) (net.Conn, error) {
 			if h.cutOff.Load() {
 				return nil, errs.E(errs.Unavailable, "no majority")
@@ -61,12 +60,12 @@ func startHalves(t *testing.T) *halves {
 	h.must(err)
 	o := h.front.engineOptions()
 	o.Dir = f.join(messagesFolder)
-	e.Engine, err = embedded.Open(ctx, o)
+	e.Local, err = partition.OpenLocal(ctx, o)
 	h.must(err)
 	n := newNode(c, "test", log)
 	h.control = n
 	h.fronts = linkedFronts{n: n, port: h.front.port, leading: func() bool { return !h.deposed.Load() }}
-	n.front, n.folder, n.engine = &h.fronts, f, partition.New(e)
+	n.front, n.folder, n.engine = &h.fronts, f, partition.New(e.Store)
 	h.must(runSteps(ctx, n.openDatabase, n.unlock, n.openRegistry))
 	h.must(n.openSeries(n.seriesOptions()))
 	h.must(runSteps(ctx, n.openBlobs, n.openOnStores, n.prepareServing, n.listenHTTPS, n.bootstrap))

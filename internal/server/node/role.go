@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
 	"github.com/keepmq/keepmq/internal/cluster/rolelink"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	backupremote "github.com/keepmq/keepmq/internal/server/backup/remote"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
@@ -124,13 +124,13 @@ const emptyFolder = "empty-"
 func (r *Role) openBroker(ctx context.Context) error {
 	var e struct{ *partition.Local } // the front and the engine refer to each other
 	f, err := openFront(ctx, r.config, r.log, frontConfig{dial: r.identity.Dialer(linkFront), engine: &e, folder: r.folder,
-		engines: func() []engine.Managed { return []engine.Managed{e.Local} }})
+		engines: func() []broker.LocalEngine { return []broker.LocalEngine{e.Local} }})
 	if err != nil {
 		return err
 	}
 	r.onClose(f.close)
 	o := r.folder.engineOptions(f.engineOptions())
-	o.Pausing = func(id auth.OrgID, paused bool) { f.broker.Wills().Pausing(&e, id, paused) }
+	o.Pausing = func(id engine.PartitionID, paused bool) { f.broker.Wills().Pausing(&e, id, paused) }
 	if e.Local, err = partition.OpenLocal(ctx, o); err != nil {
 		return err
 	}

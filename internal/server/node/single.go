@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
@@ -45,7 +44,7 @@ func (s *single) openStores(ctx context.Context) (err error) {
 		LimitLog: s.limitLog,
 		Warn:     s.warnings.Add,
 		Ended:    func(id engine.SessionID) { s.own.broker.SessionEnded(id) },
-		Pausing:  func(id auth.OrgID, paused bool) { s.own.broker.Wills().Pausing(s.engine, id, paused) },
+		Pausing:  func(id engine.PartitionID, paused bool) { s.own.broker.Wills().Pausing(s.engine, id, paused) },
 	}))
 	if err != nil {
 		return err

@@ -34,15 +34,15 @@ func Describe(ctx context.Context, e engine.Partitions, groups int) []health.Par
 }
 
 func describe(loads []engine.Load, groups int) (all []health.Partition) {
-	counts, rates, byID := map[auth.OrgID]int{}, map[auth.OrgID]float64{}, map[auth.OrgID]engine.Load{}
+	counts, rates, byID := map[auth.OrgID]int{}, map[auth.OrgID]float64{}, map[engine.PartitionID]engine.Load{}
 	for _, load := range loads {
 		counts[load.Org] = max(counts[load.Org], load.Layout.Count)
 		rates[load.Org] += load.Traffic.Messages
-		byID[engine.PartitionID(load.Org, load.Partition)] = load
+		byID[engine.PartitionOf(load.Org, load.Partition)] = load
 	}
 	for _, org := range slices.Sorted(maps.Keys(counts)) {
 		for number := range counts[org] {
-			id := engine.PartitionID(org, number)
+			id := engine.PartitionOf(org, number)
 			load, reached := byID[id]
 			traffic := load.Traffic
 			p := health.Partition{

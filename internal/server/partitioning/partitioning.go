@@ -156,7 +156,7 @@ func (s *Service) reconcile(ctx context.Context) error {
 }
 
 func (s *Service) change(ctx context.Context, o records.Org) error {
-	layout, err := s.engine.Layout(ctx, o.ID)
+	layout, err := s.engine.Layout(ctx, engine.PartitionOf(o.ID, 0))
 	if err != nil || o.Restoring || !isDue(o, layout) {
 		return err
 	}
@@ -215,7 +215,7 @@ func (s *Service) State(ctx context.Context, actor iam.Actor, org auth.OrgID) (S
 	if s.engine == nil {
 		return state, nil
 	}
-	layout, err := s.engine.Layout(ctx, org)
+	layout, err := s.engine.Layout(ctx, engine.PartitionOf(org, 0))
 	if err != nil {
 		return State{}, err
 	}

@@ -87,7 +87,7 @@ func (s *State) notes() (all []string) {
 func (s *State) eachMessage(ctx context.Context, from *replica.Copy, visit func(*engine.SessionID, *engine.Message) error) error {
 	partitions, failures := embedded.StoredPartitions(from.DB())
 	for _, id := range partitions {
-		org, _ := engine.SplitID(id)
+		org, _ := id.Split()
 		if !s.knows(org) || ctx.Err() != nil {
 			continue
 		}

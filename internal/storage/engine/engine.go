@@ -240,19 +240,33 @@ type Claimed struct {
 	LeftGroup bool `cbor:",omitempty"`
 }
 
-// An Engine keeps and routes messages.
+// An Engine keeps and routes the messages of whole organisations.
 type Engine interface {
+	Router
+
+	// Retained yields the retained messages of an organisation that match f and
+	// have not expired. It sees every retained message whose Publish was called
+	// before.
+	Retained(ctx context.Context, org auth.OrgID, f topic.Filter) iter.Seq2[*Message, error]
+
+	// Drop ends every session of owner, or of its organisation if its kind is
+	// AnyKind, with queues, subscriptions and wills. Holders are told by Lost.
+	// What an organisation has under way is refused with ErrDropped.
+	Drop(ctx context.Context, owner auth.Principal) error
+
+	// Stats counts what who has now: an owner of sessions, its organisation if the kind
+	// is AnyKind, and with no organisation all of them.
+	Stats(ctx context.Context, who auth.Principal) (Stats, error)
+}
+
+// A Router has the methods that an Engine and a Store share. For a Store, sessions and messages name their partitions.
+type Router interface {
 	// Claim takes hold of a session, of which there is one holder at a time: a
 	// former one is told by Lost. It returns when what it changed is durable.
 	Claim(ctx context.Context, c Claim) (Claimed, error)
 
 	// Publish is Session.Publish for a sender without a session.
 	Publish(ctx context.Context, m *Message, done func(error))
-
-	// Retained yields the retained messages of an organisation that match f and
-	// have not expired. It sees every retained message whose Publish was called
-	// before.
-	Retained(ctx context.Context, org auth.OrgID, f topic.Filter) iter.Seq2[*Message, error]
 
 	// Wills yields the wills of sessions that nobody holds. One that cannot be read
 	// comes as an error and nothing but its Session; others may follow.
@@ -264,11 +278,6 @@ type Engine interface {
 	// DropWill forgets the will of a session: it was published, or must not be.
 	DropWill(ctx context.Context, id SessionID) error
 
-	// Drop ends every session of owner, or of its organisation if its kind is
-	// AnyKind, with queues, subscriptions and wills. Holders are told by Lost.
-	// What an organisation has under way is refused with ErrDropped.
-	Drop(ctx context.Context, owner auth.Principal) error
-
 	// Limit sets what an organisation may have: those limits of quota that are of
 	// an organisation and of sessions, subscriptions, queues and retained messages.
 	// Until it is called the defaults hold. What is over a limit already stays. What
@@ -276,9 +285,6 @@ type Engine interface {
 	// Claim, a Subscribe, or a message, which then goes to nobody who would queue it
 	// and, if it is to be retained, to nobody at all. But see Claim.DropOldest.
 	Limit(org auth.OrgID, l quota.Limits)
-	// Stats counts what who has now: an owner of sessions, its organisation if the kind
-	// is AnyKind, and with no organisation all of them.
-	Stats(ctx context.Context, who auth.Principal) (Stats, error)
 }
 
 // A Selector is the part of a Session that chooses which messages it gets.

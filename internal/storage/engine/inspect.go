@@ -5,18 +5,17 @@ import (
 	"iter"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// An Inspector shows sessions and subscriptions to their organisation's owners. It changes nothing.
-type Inspector interface {
+// An InspectorOf shows sessions and subscriptions to their organisation's owners. It changes nothing.
+type InspectorOf[ID Scope] interface {
 	// Inspect describes a session, persistent or not. The error is errs.NotFound if there is none.
 	Inspect(ctx context.Context, id SessionID) (SessionInfo, error)
 
 	// Subscribers yields the subscriptions that match a topic, in no order. Routing does not
 	// wait for it, however slowly the caller reads.
-	Subscribers(ctx context.Context, org auth.OrgID, name topic.Name) iter.Seq2[*Subscriber, error]
+	Subscribers(ctx context.Context, org ID, name topic.Name) iter.Seq2[*Subscriber, error]
 }
 
 // SessionInfo is the state of one session.

@@ -174,30 +174,33 @@ func (s PartitionSet) Each(yield func(int) bool) {
 	}
 }
 
-// PartitionID returns the name under which engines store a partition, and which their methods take in place
-// of an organisation. Messages and principals never have it. Partition 0 has the organisation's own id.
-func PartitionID(org auth.OrgID, partition int) auth.OrgID {
+// A PartitionID names one partition of an organisation in a Store. Keys on disk and requests on links have it as it is:
+// the organisation's id for partition 0, and otherwise that id, a tilde and the number.
+type PartitionID string
+
+// PartitionOf returns the id of an organisation's partition.
+func PartitionOf(org auth.OrgID, partition int) PartitionID {
 	if partition == 0 {
-		return org
+		return PartitionID(org)
 	}
-	return org + "~" + auth.OrgID(strconv.Itoa(partition))
+	return PartitionID(string(org) + "~" + strconv.Itoa(partition))
 }
 
-// SplitID is the opposite of PartitionID.
-func SplitID(id auth.OrgID) (org auth.OrgID, partition int) {
+// Split is the opposite of PartitionOf.
+func (id PartitionID) Split() (org auth.OrgID, partition int) {
 	name, number, found := strings.Cut(string(id), "~")
 	if !found {
-		return id, 0
+		return auth.OrgID(id), 0
 	}
 	partition, err := strconv.Atoi(number)
 	if err != nil || partition < 1 || partition >= MaxPartitions {
-		return id, 0
+		return auth.OrgID(id), 0
 	}
 	return auth.OrgID(name), partition
 }
 
 // PartitionID returns where this part of a session is stored.
-func (id SessionID) PartitionID() auth.OrgID { return PartitionID(id.Owner.Org, int(id.Partition)) }
+func (id SessionID) PartitionID() PartitionID { return PartitionOf(id.Owner.Org, int(id.Partition)) }
 
 // In returns the name of the session's part in a partition.
 func (id SessionID) In(partition int) SessionID {
@@ -206,4 +209,4 @@ func (id SessionID) In(partition int) SessionID {
 }
 
 // PartitionID returns where a message of a sender without a session goes.
-func (m *Message) PartitionID() auth.OrgID { return PartitionID(m.Org, int(m.Partition)) }
+func (m *Message) PartitionID() PartitionID { return PartitionOf(m.Org, int(m.Partition)) }

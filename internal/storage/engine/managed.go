@@ -2,23 +2,58 @@ package engine
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 // Managed is an Engine with everything that a server needs to operate it. Closing it
 // is left to whoever opened it.
 type Managed interface {
 	Engine
-	Keeper
-	Queues
-	Inspector
-	RetainedLister
-	Backups
-	Upkeep
-	Partitions
+	Administration[auth.OrgID]
 }
+
+// Administration is all that a server needs of an Engine or a Store, and a broker does not.
+type Administration[ID Scope] interface {
+	Keeper
+	QueuesOf[ID]
+	InspectorOf[ID]
+	RetainedLister[ID]
+	BackupsOf[ID]
+	Upkeep
+}
+
+// A Store keeps partitions, each by itself, in this process or in others. Package partition makes a Managed of it.
+// Neither implements the other, so no caller can take partition 0 for the whole organisation.
+type Store interface {
+	Router
+	Administration[PartitionID]
+	Partitions
+
+	// Retained is Engine.Retained for one partition.
+	Retained(ctx context.Context, id PartitionID, f topic.Filter) iter.Seq2[*Message, error]
+	// DropIn is Engine.Drop for one partition of the owner's organisation.
+	DropIn(ctx context.Context, partition int, owner auth.Principal) error
+	// StatsIn is Engine.Stats for one partition of the organisation. Without an organisation, it counts all in the Store.
+	StatsIn(ctx context.Context, partition int, who auth.Principal) (Stats, error)
+}
+
+// A Scope is the extent of a call: a whole organisation in an Engine, and one partition in a Store.
+type Scope interface{ auth.OrgID | PartitionID }
+
+// The interfaces for whole organisations.
+type (
+	Queues    = QueuesOf[auth.OrgID]
+	Inspector = InspectorOf[auth.OrgID]
+	Backups   = BackupsOf[auth.OrgID]
+	Snapshot  = SnapshotOf[auth.OrgID]
+)
+
+// A StoreSnapshot is the snapshot of a Store.
+type StoreSnapshot = SnapshotOf[PartitionID]
 
 // A Keeper saves messages with QoS 0 for the parts of the server; see Claim.KeepQoS0.
 type Keeper interface {
@@ -34,28 +69,28 @@ type Keeper interface {
 // Records passes stored records to add, which must not keep the slices.
 type Records = func(add func(key, value []byte) error) error
 
-// Backups copies organisations out of and into an engine.
-type Backups interface {
+// BackupsOf copies organisations out of and into an engine.
+type BackupsOf[ID Scope] interface {
 	// Snapshot takes a snapshot, and hands out no later message until resume is called.
 	// Meanwhile the caller takes snapshots of whatever stores its place in a queue, so
 	// that none of them is ahead. resume reports whether it came in time.
-	Snapshot() (s Snapshot, resume func() bool, err error)
+	Snapshot() (s SnapshotOf[ID], resume func() bool, err error)
 
 	// Import replaces an organisation's data with the records of an Export. It
 	// disconnects the organisation's clients and keeps them out until it returns. Once
 	// they are out it calls before; if that fails, nothing is replaced.
-	Import(ctx context.Context, org auth.OrgID, records Records, before func() error) error
+	Import(ctx context.Context, org ID, records Records, before func() error) error
 }
 
-// A Snapshot is everything that an engine keeps at one moment.
-type Snapshot interface {
+// A SnapshotOf is everything that an engine keeps at one moment.
+type SnapshotOf[ID Scope] interface {
 	// Export returns the records of an organisation, for Import.
-	Export(ctx context.Context, org auth.OrgID) Records
+	Export(ctx context.Context, org ID) Records
 	// Outline returns the small records of Export: sessions with their subscriptions, cursors
 	// and wills, and the totals. It reads no message.
-	Outline(ctx context.Context, org auth.OrgID) Records
+	Outline(ctx context.Context, org ID) Records
 	// Check decrypts and counts the queued and retained messages of an organisation.
-	Check(ctx context.Context, org auth.OrgID) (queued, retained int64, err error)
+	Check(ctx context.Context, org ID) (queued, retained int64, err error)
 	// Close frees the snapshot.
 	Close() error
 }

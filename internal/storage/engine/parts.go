@@ -115,19 +115,19 @@ type Traffic struct {
 	TopShare        float64 // of the sample, from 0 to 1
 }
 
-// Partitions is what package partition needs of the engines below it. Each id is a PartitionID.
+// Partitions is what package partition needs of a Store to change a layout.
 type Partitions interface {
 	// Layout returns the Layout as one partition has stored it.
-	Layout(ctx context.Context, id auth.OrgID) (Layout, error)
+	Layout(ctx context.Context, id PartitionID) (Layout, error)
 	// SetLayout pauses a partition for a newer Layout, which ends its connections, or ends that pause.
 	// It returns the Layout that the partition has then: a pause that has ended does not begin again.
-	SetLayout(ctx context.Context, id auth.OrgID, l Layout) (Layout, error)
+	SetLayout(ctx context.Context, id PartitionID, l Layout) (Layout, error)
 	// Transfers yields what a paused partition has that others need under its new Layout.
-	Transfers(ctx context.Context, id auth.OrgID, version uint64) iter.Seq2[*Transfer, error]
+	Transfers(ctx context.Context, id PartitionID, version uint64) iter.Seq2[*Transfer, error]
 	// Accept stores transfers in a paused partition. It may be repeated.
-	Accept(ctx context.Context, id auth.OrgID, version uint64, transfers []Transfer) error
+	Accept(ctx context.Context, id PartitionID, version uint64, transfers []Transfer) error
 	// Prune deletes from a paused partition what belongs to others.
-	Prune(ctx context.Context, id auth.OrgID, version uint64) error
+	Prune(ctx context.Context, id PartitionID, version uint64) error
 	// ChangePart returns when the change is durable.
 	ChangePart(ctx context.Context, c PartChange) error
 	// Loads describes all partitions. With an error, it may still return some.

@@ -3,8 +3,6 @@ package engine
 import (
 	"context"
 	"time"
-
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A Queue describes the messages that wait in one persistent session.
@@ -58,29 +56,29 @@ const (
 	Dropping           // it is full and has dropped messages
 )
 
-// Queues is how the owners of an organisation manage its queues. The functions
+// QueuesOf is how the owners of an organisation manage its queues. The functions
 // passed in run inside the engine: they must return at once and not call it.
-type Queues interface {
+type QueuesOf[ID Scope] interface {
 	// QueueOrgs returns the organisations that have persistent sessions.
-	QueueOrgs() []auth.OrgID
+	QueueOrgs() []ID
 
 	// EachQueue calls fn for every persistent session of org.
-	EachQueue(ctx context.Context, org auth.OrgID, fn func(Queue)) error
+	EachQueue(ctx context.Context, org ID, fn func(Queue)) error
 
 	// ClearQueue drops the waiting messages and returns how many. Subscriptions
 	// stay, and so do messages whose delivery has to finish.
-	ClearQueue(ctx context.Context, org auth.OrgID, queue uint64) (int64, error)
+	ClearQueue(ctx context.Context, org ID, queue uint64) (int64, error)
 
 	// DeleteQueue ends the session with all it holds, and disconnects its client.
-	DeleteQueue(ctx context.Context, org auth.OrgID, queue uint64) error
+	DeleteQueue(ctx context.Context, org ID, queue uint64) error
 
 	// SetDropOldest changes Claim.DropOldest of existing sessions.
-	SetDropOldest(ctx context.Context, org auth.OrgID, drops func(Queue) bool) error
+	SetDropOldest(ctx context.Context, org ID, drops func(Queue) bool) error
 
 	// ApplyRules brings the existing sessions of clients under the rules, whether they are connected or not.
-	ApplyRules(ctx context.Context, org auth.OrgID, rules SessionRules) error
+	ApplyRules(ctx context.Context, org ID, rules SessionRules) error
 
 	// DeleteOffline is DeleteQueue for those of the queues whose clients have been offline since a time or
 	// longer. It returns the ones that it has deleted. After an error, others may be deleted too.
-	DeleteOffline(ctx context.Context, org auth.OrgID, queues []uint64, since time.Time) ([]uint64, error)
+	DeleteOffline(ctx context.Context, org ID, queues []uint64, since time.Time) ([]uint64, error)
 }

@@ -29,8 +29,8 @@ func (m *Message) Info() RetainedInfo {
 }
 
 // A RetainedLister lists retained messages for an organisation's owners.
-type RetainedLister interface {
+type RetainedLister[ID Scope] interface {
 	// ListRetained describes the messages of Engine.Retained whose topics sort after the
 	// given text, in the byte order of their topics. It does not read those before.
-	ListRetained(ctx context.Context, org auth.OrgID, f topic.Filter, after string) iter.Seq2[*RetainedInfo, error]
+	ListRetained(ctx context.Context, org ID, f topic.Filter, after string) iter.Seq2[*RetainedInfo, error]
 }

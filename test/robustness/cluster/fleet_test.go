@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 var (
@@ -50,7 +51,7 @@ func TestFleetOnBrokers(t *testing.T) {
 		s.logGrowth(f)
 	}
 
-	leader, broker := s.leader(1+sharded.GroupOf(auth.OrgID(s.welcome.Org), groups)), s.brokers[0]
+	leader, broker := s.leader(1+sharded.GroupOf(engine.PartitionOf(auth.OrgID(s.welcome.Org), 0), groups)), s.brokers[0]
 	s.brokers = s.brokers[1:]
 	killed := f.killDuring("first_fault", broker, leader)
 	back := f.await("all are back", func(t tally) bool { return t.Cuts[broker.mqtt] >= f.size/(len(s.brokers)+2) && t.Connected == f.size })

@@ -18,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/server/keys/keyservice/vaulttest"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 	"github.com/keepmq/keepmq/test/framework/server"
@@ -242,7 +243,7 @@ func (n *node) checkOpensNothingNew(data string) {
 		for ring, want := range map[*keyring.Ring]string{current: "kept before,kept after", old: "kept before"} {
 			dir := t.TempDir()
 			must(t, os.CopyFS(dir, os.DirFS(filepath.Join(data, "messages"))))
-			messages, err := embedded.Open(ctx, embedded.Options{Dir: dir, Log: slog.New(slog.DiscardHandler),
+			messages, err := partition.OpenLocal(ctx, embedded.Options{Dir: dir, Log: slog.New(slog.DiscardHandler),
 				Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
 			must(t, err)
 			var opened []string

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/keyhash"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -84,7 +85,7 @@ func (s *site) measureControl(logins []deviceLogin, groupCount int) {
 	all, control := s.healthy().Groups, s.leader(0)
 	logins = slices.DeleteFunc(logins, func(l deviceLogin) bool {
 		key := strings.TrimPrefix(l.ClientID, "d:"+s.welcome.Org+":")
-		messages := (sharded.GroupOf(auth.OrgID(s.welcome.Org), groupCount) + keyhash.Of(key, partitions)) % groupCount
+		messages := (sharded.GroupOf(engine.PartitionOf(auth.OrgID(s.welcome.Org), 0), groupCount) + keyhash.Of(key, partitions)) % groupCount
 		readings := groupCount + keyhash.Of(key, groupCount)
 		return slices.Contains(all[1+messages].Nodes, control.id) || slices.Contains(all[1+readings].Nodes, control.id)
 	})

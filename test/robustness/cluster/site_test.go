@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -100,7 +101,7 @@ func newServer(t *testing.T, o options) *site {
 	s.trust(s.welcome.CAFile)
 	s.token = n.signIn(s.welcome.LoginCode)
 	for i := 0; len(s.users) < groups; i++ {
-		if org := fmt.Sprint("plain", i); sharded.GroupOf(auth.OrgID(org), groups) == len(s.users) {
+		if org := fmt.Sprint("plain", i); sharded.GroupOf(engine.PartitionOf(auth.OrgID(org), 0), groups) == len(s.users) {
 			n.call("POST", "/orgs", object{"id": org, "profile": "plain"}, nil)
 			n.keepmq("limit", "preset", "installation", "--org", org)
 			s.users = append(s.users, n.newUser(org))

@@ -14,11 +14,13 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded/embeddedtest"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // A Host serves an engine.
 type Host struct {
-	engine  engine.Managed
+	engine  engine.Store
 	refused atomic.Int64
 
 	mu    sync.Mutex // guards the fields below
@@ -27,8 +29,22 @@ type Host struct {
 	links sync.WaitGroup
 }
 
-// Serve serves e until the test ends.
-func Serve(t testing.TB, e engine.Managed) *Host {
+// Open opens an empty engine in memory until the test ends.
+func Open(t testing.TB) *partition.Local {
+	t.Helper()
+	e, err := partition.OpenLocal(context.Background(), embeddedtest.Options())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = e.Close() })
+	return e
+}
+
+// Serve serves the store of e until the test ends.
+func Serve(t testing.TB, e *partition.Local) *Host { return ServeStore(t, e.Store) }
+
+// ServeStore serves a store until the test ends.
+func ServeStore(t testing.TB, e engine.Store) *Host {
 	h := &Host{engine: e}
 	h.Up()
 	t.Cleanup(h.Down)
@@ -36,17 +52,17 @@ func Serve(t testing.TB, e engine.Managed) *Host {
 }
 
 // Away returns a host for e that is down, and a client of it.
-func Away(t testing.TB, e engine.Managed) (*Host, *remoteengine.Engine) {
+func Away(t testing.TB, e *partition.Local) (*Host, *partition.Engine) {
 	h := Serve(t, e)
 	h.Down()
 	return h, h.Client(t)
 }
 
 // Client returns a client that is closed when the test ends.
-func (h *Host) Client(t testing.TB) *remoteengine.Engine {
+func (h *Host) Client(t testing.TB) *partition.Engine {
 	e := remoteengine.New(h.Dial)
 	t.Cleanup(func() { _ = e.Close() })
-	return e
+	return partition.New(e)
 }
 
 // Dial opens a link, unless the host is down.
@@ -107,7 +123,7 @@ func Run(t testing.TB, run func(context.Context)) {
 func (h *Host) Await(t testing.TB, what string, who auth.Principal, ok func(engine.Stats) bool) {
 	t.Helper()
 	Soon(t, what, func() bool {
-		s, err := h.engine.Stats(t.Context(), who)
+		s, err := partition.New(h.engine).Stats(t.Context(), who)
 		return err == nil && ok(s)
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -65,9 +66,9 @@ func Open(t testing.TB, dir string, config registry.Config) *Fixture {
 }
 
 // OpenEngine opens the folder's message store until the test ends.
-func (f *Fixture) OpenEngine(t testing.TB) *embedded.Engine {
+func (f *Fixture) OpenEngine(t testing.TB) *partition.Local {
 	t.Helper()
-	engine, err := embedded.Open(context.Background(), f.EngineOptions())
+	engine, err := partition.OpenLocal(context.Background(), f.EngineOptions())
 	if err != nil {
 		t.Fatal(err)
 	}

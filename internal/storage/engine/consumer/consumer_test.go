@@ -17,6 +17,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded/embeddedtest"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 var (
@@ -148,7 +150,7 @@ func TestWhatIsNotCommittedComesAgain(t *testing.T) {
 
 // The messages come again under the same offsets, so a handler that stored the last one can skip them.
 func TestCrashBeforeTheAcknowledgement(t *testing.T) {
-	store := remotetest.Stores(1, func(_ *testing.T, all []engine.Managed) engine.Engine { return all[0] })(t)
+	store := embeddedtest.Stores(1, func(_ *testing.T, all []engine.Store) engine.Engine { return partition.New(all[0]) })(t)
 	e := store.Open(t)
 	c := open(t, consumer.Config{Engine: e, Ordered: true}, durable)
 	publish(t, e, 1, "1 2 3")

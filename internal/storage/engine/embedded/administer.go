@@ -6,12 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// ApplyRules implements engine.Queues. It works in steps, between which the loop goes on with messages.
-func (e *Engine) ApplyRules(ctx context.Context, id auth.OrgID, rules engine.SessionRules) error {
+// ApplyRules implements engine.Store. It works in steps, between which the loop goes on with messages.
+func (e *Engine) ApplyRules(ctx context.Context, id engine.PartitionID, rules engine.SessionRules) error {
 	var left []*session
 	step := func(l *loop, o *org) error {
 		if left == nil {
@@ -52,8 +51,8 @@ func (l *loop) applyRule(s *session, rule engine.SessionRule) {
 	l.store(s)
 }
 
-// DeleteOffline implements engine.Queues.
-func (e *Engine) DeleteOffline(ctx context.Context, id auth.OrgID, queues []uint64, since time.Time) ([]uint64, error) {
+// DeleteOffline implements engine.Store.
+func (e *Engine) DeleteOffline(ctx context.Context, id engine.PartitionID, queues []uint64, since time.Time) ([]uint64, error) {
 	e.deleting.Add(1)
 	defer e.deleting.Add(-1)
 	var deleted []uint64

@@ -110,7 +110,7 @@ func TestLongQueueByPieces(t *testing.T) {
 		t.Errorf("read up to %d", want-1)
 	}
 	subscribe(t, second, "other", 1) // the loop has done all before it then
-	if s, err := e.Stats(context.Background(), auth.Principal{Org: "a"}); err != nil || s.Queued != 0 || s.QueuedBytes != 0 {
+	if s, err := e.StatsIn(context.Background(), 0, auth.Principal{Org: "a"}); err != nil || s.Queued != 0 || s.QueuedBytes != 0 {
 		t.Errorf("left in the queue: %+v, %v", s, err)
 	}
 	if n := e.Recent(); n != 0 {

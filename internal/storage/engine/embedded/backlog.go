@@ -6,11 +6,8 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
-
-var _ engine.Queues = (*Engine)(nil)
 
 // rearm is how many percentage points a queue must fall below a warning level
 // before it warns at that level again.
@@ -62,7 +59,7 @@ func (t *task) run(l *loop) {
 }
 
 // inOrg runs fn in the loop.
-func (e *Engine) inOrg(ctx context.Context, id auth.OrgID, fn func(*loop, *org) error) error {
+func (e *Engine) inOrg(ctx context.Context, id engine.PartitionID, fn func(*loop, *org) error) error {
 	o, err := e.org(id)
 	if err != nil {
 		return err
@@ -72,7 +69,7 @@ func (e *Engine) inOrg(ctx context.Context, id auth.OrgID, fn func(*loop, *org) 
 }
 
 // inQueue runs fn in the loop to delete from the session that has a queue.
-func (e *Engine) inQueue(ctx context.Context, id auth.OrgID, queue uint64, fn func(*loop, *session) error) error {
+func (e *Engine) inQueue(ctx context.Context, id engine.PartitionID, queue uint64, fn func(*loop, *session) error) error {
 	e.deleting.Add(1)
 	defer e.deleting.Add(-1)
 	return e.inOrg(ctx, id, func(l *loop, o *org) error {
@@ -90,8 +87,8 @@ func (e *Engine) inQueue(ctx context.Context, id auth.OrgID, queue uint64, fn fu
 	})
 }
 
-// Orgs returns the organisations that have sessions or retained messages, and all partitions.
-func (e *Engine) Orgs() (all []auth.OrgID) {
+// Stored returns the partitions that have sessions or retained messages, and all partitions.
+func (e *Engine) Stored() (all []engine.PartitionID) {
 	for _, v := range e.orgs.Range {
 		var s engine.Stats
 		o := v.(*org)
@@ -102,8 +99,8 @@ func (e *Engine) Orgs() (all []auth.OrgID) {
 	return all
 }
 
-// QueueOrgs implements engine.Queues.
-func (e *Engine) QueueOrgs() (all []auth.OrgID) {
+// QueueOrgs implements engine.Store.
+func (e *Engine) QueueOrgs() (all []engine.PartitionID) {
 	for _, v := range e.orgs.Range {
 		if o := v.(*org); o.persistent.Load() > 0 {
 			all = append(all, o.id)
@@ -115,8 +112,8 @@ func (e *Engine) QueueOrgs() (all []auth.OrgID) {
 // queuesPerStep is how many sessions EachQueue describes before the loop goes on with messages.
 const queuesPerStep = 4096
 
-// EachQueue implements engine.Queues.
-func (e *Engine) EachQueue(ctx context.Context, id auth.OrgID, fn func(engine.Queue)) error {
+// EachQueue implements engine.Store.
+func (e *Engine) EachQueue(ctx context.Context, id engine.PartitionID, fn func(engine.Queue)) error {
 	var left []*session
 	step := func(_ *loop, o *org) error {
 		if left == nil {
@@ -139,8 +136,8 @@ func (e *Engine) EachQueue(ctx context.Context, id auth.OrgID, fn func(engine.Qu
 	}
 }
 
-// ClearQueue implements engine.Queues.
-func (e *Engine) ClearQueue(ctx context.Context, id auth.OrgID, queue uint64) (int64, error) {
+// ClearQueue implements engine.Store.
+func (e *Engine) ClearQueue(ctx context.Context, id engine.PartitionID, queue uint64) (int64, error) {
 	var total int64
 	upto := ^engine.Offset(0)
 	for more := true; more; {
@@ -158,16 +155,16 @@ func (e *Engine) ClearQueue(ctx context.Context, id auth.OrgID, queue uint64) (i
 	return total, nil
 }
 
-// DeleteQueue implements engine.Queues.
-func (e *Engine) DeleteQueue(ctx context.Context, id auth.OrgID, queue uint64) error {
+// DeleteQueue implements engine.Store.
+func (e *Engine) DeleteQueue(ctx context.Context, id engine.PartitionID, queue uint64) error {
 	return e.inQueue(ctx, id, queue, func(l *loop, s *session) error {
 		l.deleteQueue(s)
 		return nil
 	})
 }
 
-// SetDropOldest implements engine.Queues.
-func (e *Engine) SetDropOldest(ctx context.Context, id auth.OrgID, drops func(engine.Queue) bool) error {
+// SetDropOldest implements engine.Store.
+func (e *Engine) SetDropOldest(ctx context.Context, id engine.PartitionID, drops func(engine.Queue) bool) error {
 	return e.inOrg(ctx, id, func(l *loop, o *org) error {
 		for _, s := range o.numbered {
 			if drop := drops(s.describe()); s.dropOldest.Swap(drop) != drop {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A batch is what is committed together.
@@ -166,7 +166,7 @@ func (l *loop) touch(s *session) {
 
 // A refKey names a message that several entries need.
 type refKey struct {
-	org     auth.OrgID
+	org     engine.PartitionID
 	message uint64
 }
 

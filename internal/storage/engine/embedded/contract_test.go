@@ -21,6 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/engine/enginetest"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 // aead seals with AES-GCM under a key of the organisation. A nonce is drawn in
@@ -98,7 +99,7 @@ func (m *memory) Open(t *testing.T) engine.Engine {
 		t.Fatal(err)
 	}
 	m.open = e
-	return e
+	return partition.New(e)
 }
 
 func (m *memory) Close(t *testing.T) {

@@ -165,7 +165,7 @@ func (s specimen) open(t *testing.T, fs *vfs.MemFS) (reports []corruption.Report
 				got[promise{org, client, payload}]++
 			}
 		}
-		for m, err := range e.Retained(t.Context(), org, everything) {
+		for m, err := range e.Retained(t.Context(), engine.PartitionOf(org, 0), everything) {
 			must(t, err)
 			got[promise{org, "", string(m.Payload)}]++
 		}

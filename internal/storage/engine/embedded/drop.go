@@ -14,15 +14,14 @@ type drop struct {
 	owner auth.Principal
 }
 
-// Drop ends every session of owner.
-func (e *Engine) Drop(ctx context.Context, owner auth.Principal) error {
-	o, err := e.org(owner.Org)
+// DropIn ends every session of owner.
+func (e *Engine) DropIn(ctx context.Context, partition int, owner auth.Principal) error {
+	o, err := e.org(engine.PartitionOf(owner.Org, partition))
 	if err != nil {
 		return err
 	}
 	e.deleting.Add(1)
 	defer e.deleting.Add(-1)
-	owner.Org = o.name
 	op := &drop{waiter: newWaiter(), o: o, owner: owner}
 	return e.loop.do(ctx, op, op.waiter)
 }
@@ -86,7 +85,7 @@ func (l *loop) drop(s *session) {
 }
 
 // forget forgets all counts of an organisation, whose messages are removed.
-func (r *refs) forget(id auth.OrgID) {
+func (r *refs) forget(id engine.PartitionID) {
 	for k := range r.counts {
 		if k.org == id {
 			delete(r.counts, k)

@@ -86,7 +86,7 @@ type Options struct {
 	ChangePart func(context.Context, engine.PartChange) error
 	// Pausing is told when the pause of a partition has begun, and when it has ended. Wills
 	// move in between. It may be nil.
-	Pausing func(id auth.OrgID, paused bool)
+	Pausing func(id engine.PartitionID, paused bool)
 
 	Limits Limits
 }
@@ -132,7 +132,7 @@ type Engine struct {
 	now      func() time.Time
 	ended    func(engine.SessionID)
 	warn     func(engine.Queue, engine.Warning)
-	pausing  func(id auth.OrgID, paused bool)
+	pausing  func(id engine.PartitionID, paused bool)
 	limits   Limits
 	defaults quota.Limits // of an organisation that Limit was not called for
 
@@ -150,7 +150,7 @@ type Engine struct {
 	firstNumber uint64       // numbers up to this one are from before this start
 	ticketBytes atomic.Int64 // see Limits.Shared
 
-	orgs     sync.Map // auth.OrgID → *org
+	orgs     sync.Map // engine.PartitionID → *org
 	numbers  atomic.Uint64
 	recent   atomic.Int64 // bytes in all tails
 	deleting atomic.Int64 // calls that wait for a deletion to be durable
@@ -162,7 +162,7 @@ type Engine struct {
 	closed  error
 }
 
-var _ engine.Engine = (*Engine)(nil)
+var _ engine.Store = (*Engine)(nil)
 
 // Open opens the store in o.Dir, or makes one. It fails if another process has
 // it open, or if a newer version of the format is in it.
@@ -287,7 +287,7 @@ func (r *readers) stop(failing <-chan struct{}) {
 func (e *Engine) number() uint64 { return e.numbers.Add(1) }
 
 // org returns the state of an organisation or of one of its partitions, which is made when first needed.
-func (e *Engine) org(id auth.OrgID) (*org, error) {
+func (e *Engine) org(id engine.PartitionID) (*org, error) {
 	if o, ok := e.orgs.Load(id); ok {
 		return o.(*org), nil
 	}
@@ -296,7 +296,7 @@ func (e *Engine) org(id auth.OrgID) (*org, error) {
 	}
 	made := newOrg(e, id)
 	if made.partition != 0 {
-		first, err := e.org(made.name)
+		first, err := e.org(engine.PartitionOf(made.name, 0))
 		if err != nil {
 			return nil, err
 		}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -111,7 +110,7 @@ func (w *endings) run(ctx context.Context) {
 }
 
 // step carries out some endings of a partition once they are durable, and then deletes them.
-func (w *endings) step(ctx context.Context, id auth.OrgID) error {
+func (w *endings) step(ctx context.Context, id engine.PartitionID) error {
 	var numbers []uint64
 	var due []ending
 	err := w.e.inOrg(ctx, id, func(_ *loop, o *org) error {

@@ -8,7 +8,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -32,7 +31,7 @@ func CheckStore(fs vfs.FS, dir string) error {
 	stored, counted := map[uint64]bool{}, map[uint64]uint64{}
 	needed := map[uint64]uint64{}
 	noted := map[gapsAt]*gaps{}
-	retained, totals := map[auth.OrgID]retainedTotals{}, map[auth.OrgID]retainedTotals{}
+	retained, totals := map[engine.PartitionID]retainedTotals{}, map[engine.PartitionID]retainedTotals{}
 	for it.First(); it.Valid(); it.Next() {
 		if it.Key()[1] == keyMeta || it.Key()[1] == keyExpiry {
 			continue

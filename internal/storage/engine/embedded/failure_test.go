@@ -199,14 +199,14 @@ func checkFailed(t *testing.T, e *embedded.Engine, live *quiet) {
 	if _, err := e.Claim(context.Background(), engine.Claim{ID: id("new"), Expiry: time.Hour, Sink: &quiet{}}); !errors.Is(err, engine.ErrFailed) {
 		t.Errorf("claim: %v", err)
 	}
-	st, err := e.Stats(context.Background(), auth.Principal{})
+	st, err := e.StatsIn(context.Background(), 0, auth.Principal{})
 	if err != nil || !errors.Is(st.Err, engine.ErrFailed) {
 		t.Errorf("stats: %+v, %v", st, err)
 	}
 	// What is revoked goes at once, even if that cannot be kept.
 	gone := &quiet{}
 	subscribe(t, claim(t, e, "gone", 0, gone), "u", 0)
-	if err := e.Drop(context.Background(), id("gone").Owner); !errors.Is(err, engine.ErrFailed) {
+	if err := e.DropIn(context.Background(), 0, id("gone").Owner); !errors.Is(err, engine.ErrFailed) {
 		t.Errorf("drop: %v", err)
 	}
 	if publishWait(e, msg(t, "u", "x", 0)); gone.delivered.Load() != 0 || gone.lost.Load() != 1 {
@@ -257,13 +257,13 @@ func TestDiskFull(t *testing.T) {
 	if retained.Payload = nil; publishWait(e, retained) != nil {
 		t.Error("a retained message is not removed")
 	}
-	if st, err := e.Stats(context.Background(), auth.Principal{Org: "a"}); err != nil || st.Retained != 0 {
+	if st, err := e.StatsIn(context.Background(), 0, auth.Principal{Org: "a"}); err != nil || st.Retained != 0 {
 		t.Errorf("stats %+v, %v", st, err)
 	}
 	if err := kept.Close(context.Background(), engine.Close{Expiry: time.Hour}); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if err := e.Drop(context.Background(), id("nobody").Owner); err != nil {
+	if err := e.DropIn(context.Background(), 0, id("nobody").Owner); err != nil {
 		t.Errorf("drop: %v", err)
 	}
 	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 40, TotalBytes: 1 << 41})
@@ -378,7 +378,7 @@ func TestSlowDisk(t *testing.T) {
 	}
 	// The claim that was given up does not hold the session.
 	until(t, func() bool {
-		st, err := e.Stats(context.Background(), auth.Principal{})
+		st, err := e.StatsIn(context.Background(), 0, auth.Principal{})
 		return err == nil && st.Held == 1
 	})
 }

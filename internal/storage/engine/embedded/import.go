@@ -23,7 +23,7 @@ func errImporting() error {
 // Import replaces all that an organisation has by the records of an Export. It
 // disconnects the organisation's clients, and keeps them out until it returns. Once
 // they are out it calls before; if that fails, nothing is replaced.
-func (e *Engine) Import(ctx context.Context, id auth.OrgID, records func(func(key, value []byte) error) error, before func() error) error {
+func (e *Engine) Import(ctx context.Context, id engine.PartitionID, records func(func(key, value []byte) error) error, before func() error) error {
 	o, err := e.org(id)
 	if err = errors.Join(err, e.Health()); err != nil {
 		return err
@@ -57,8 +57,9 @@ func (e *Engine) Import(ctx context.Context, id auth.OrgID, records func(func(ke
 }
 
 // empty removes all that an organisation or partition has, including its layout.
-func (e *Engine) empty(ctx context.Context, id auth.OrgID) error {
-	if err := e.Drop(ctx, auth.Principal{Org: id}); err != nil {
+func (e *Engine) empty(ctx context.Context, id engine.PartitionID) error {
+	name, partition := id.Split()
+	if err := e.DropIn(ctx, partition, auth.Principal{Org: name}); err != nil {
 		return err
 	}
 	return e.inOrg(ctx, id, func(l *loop, o *org) error {
@@ -76,7 +77,7 @@ func (l *loop) skipNumbers(highest uint64) {
 	}
 }
 
-func (e *Engine) importRecords(ctx context.Context, id auth.OrgID, records func(func(key, value []byte) error) error) error {
+func (e *Engine) importRecords(ctx context.Context, id engine.PartitionID, records func(func(key, value []byte) error) error) error {
 	b, mark := batch{writes: e.db.NewBatch()}, numberKey(nil, keyImport, id, 0)
 	defer b.writes.Close()
 	write := func(l *loop, _ *org) error {
@@ -131,7 +132,7 @@ func expiryOf(kind byte, value []byte) int64 {
 // undoImports empties the organisations whose Import a crash interrupted, and reports them.
 func (e *Engine) undoImports(ctx context.Context, report func(corruption.Report) error) error {
 	return e.each(ctx, keyImport, func(k parsedKey, _ []byte) error {
-		org, _ := engine.SplitID(k.org)
+		org, _ := k.org.Split()
 		err := report(corruption.Report{File: e.fs.PathBase(e.dir), Problem: "the restore of an organisation was interrupted; run it again", To: e.now(),
 			Losses: []corruption.Loss{{Org: string(org), What: "all sessions and messages, until the restore is repeated"}}})
 		if err != nil {

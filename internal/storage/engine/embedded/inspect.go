@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// Inspect implements engine.Inspector.
+// Inspect implements engine.Store.
 func (e *Engine) Inspect(ctx context.Context, id engine.SessionID) (engine.SessionInfo, error) {
 	var info engine.SessionInfo
 	var s *session
@@ -77,8 +77,8 @@ func (s *session) stillQueued(w *walk) bool {
 	return !s.cuts.has(w.offset) && len(s.there([]stored{entry})) > 0
 }
 
-// Subscribers implements engine.Inspector. It reads the immutable lists that publishers read, so it needs no lock.
-func (e *Engine) Subscribers(_ context.Context, id auth.OrgID, name topic.Name) iter.Seq2[*engine.Subscriber, error] {
+// Subscribers implements engine.Store. It reads the immutable lists that publishers read, so it needs no lock.
+func (e *Engine) Subscribers(_ context.Context, id engine.PartitionID, name topic.Name) iter.Seq2[*engine.Subscriber, error] {
 	return func(yield func(*engine.Subscriber, error) bool) {
 		o, err := e.org(id)
 		if err != nil {

@@ -49,35 +49,35 @@ func metaKey(name string) []byte {
 
 func kindKey(dst []byte, kind byte) []byte { return append(dst, keyVersion, kind) }
 
-func orgKey(dst []byte, kind byte, org auth.OrgID) []byte {
+func orgKey(dst []byte, kind byte, org engine.PartitionID) []byte {
 	dst = append(dst, keyVersion, kind, byte(len(org)))
 	return append(dst, org...)
 }
 
 // numberKey is the key of a session or a message.
-func numberKey(dst []byte, kind byte, org auth.OrgID, n uint64) []byte {
+func numberKey(dst []byte, kind byte, org engine.PartitionID, n uint64) []byte {
 	return binary.BigEndian.AppendUint64(orgKey(dst, kind, org), n)
 }
 
-func queueKey(dst []byte, org auth.OrgID, sid uint64, o engine.Offset) []byte {
+func queueKey(dst []byte, org engine.PartitionID, sid uint64, o engine.Offset) []byte {
 	return binary.BigEndian.AppendUint64(numberKey(dst, keyQueue, org, sid), uint64(o))
 }
 
 // gapsKey is the key of the gaps of the pack that begins at an offset.
-func gapsKey(dst []byte, org auth.OrgID, sid uint64, o engine.Offset) []byte {
+func gapsKey(dst []byte, org engine.PartitionID, sid uint64, o engine.Offset) []byte {
 	return binary.BigEndian.AppendUint64(numberKey(dst, keyGaps, org, sid), uint64(o))
 }
 
-func receivedKey(dst []byte, org auth.OrgID, sid uint64, packetID uint16) []byte {
+func receivedKey(dst []byte, org engine.PartitionID, sid uint64, packetID uint16) []byte {
 	return binary.BigEndian.AppendUint16(numberKey(dst, keyReceived, org, sid), packetID)
 }
 
-func subKey(dst []byte, org auth.OrgID, sid uint64, n subName) []byte {
+func subKey(dst []byte, org engine.PartitionID, sid uint64, n subName) []byte {
 	dst = appendText(numberKey(dst, keySub, org, sid), n.group)
 	return append(dst, n.filter...)
 }
 
-func retainedKey(dst []byte, org auth.OrgID, topic string) []byte {
+func retainedKey(dst []byte, org engine.PartitionID, topic string) []byte {
 	return append(orgKey(dst, keyRetained, org), topic...)
 }
 
@@ -109,7 +109,7 @@ func prefixEnd(prefix []byte) []byte {
 type parsedKey struct {
 	whole  []byte
 	kind   byte
-	org    auth.OrgID
+	org    engine.PartitionID
 	number uint64 // of keys of a session or message
 	rest   []byte // what follows
 }
@@ -121,7 +121,7 @@ func parseKey(key []byte) (parsedKey, error) {
 		r.fail("unknown key version")
 	}
 	k := parsedKey{whole: key, kind: r.byte()}
-	k.org = auth.OrgID(r.take(int(r.byte())))
+	k.org = engine.PartitionID(r.take(int(r.byte())))
 	switch k.kind {
 	case keyRetained, keyTotals, keyClosed, keyWill:
 	default:
@@ -152,7 +152,7 @@ func parseExpiryKey(key []byte) (millis int64, about []byte, err error) {
 // parseWillID returns the session whose will or end stands at a key.
 func parseWillID(k parsedKey) (engine.SessionID, error) {
 	r := reader{b: k.rest}
-	org, partition := engine.SplitID(k.org)
+	org, partition := k.org.Split()
 	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.Kind(r.byte())}}.In(partition)
 	id.Owner.ID = r.text()
 	id.Client = string(r.b)

@@ -63,7 +63,7 @@ func checkKey(t *testing.T, key []byte) {
 		if err != nil {
 			return
 		}
-		if id2, err := parseWillID(again(t, willKey(nil, k.kind, id))); err != nil || id2 != id || id.Owner.Org != k.org {
+		if id2, err := parseWillID(again(t, willKey(nil, k.kind, id))); err != nil || id2 != id || id.PartitionID() != k.org {
 			t.Fatalf("will: % x is of %+v, then of %+v, %v", key, id, id2, err)
 		}
 	case keySub:

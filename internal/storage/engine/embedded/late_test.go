@@ -95,7 +95,7 @@ func TestRefusedLate(t *testing.T) {
 	if err := <-publish("x", "again"); err != nil {
 		t.Fatal(err)
 	}
-	if st, err := e.Stats(ctx, auth.Principal{Org: "a"}); err != nil || st.Queued != 3 {
+	if st, err := e.StatsIn(ctx, 0, auth.Principal{Org: "a"}); err != nil || st.Queued != 3 {
 		t.Errorf("stats %+v, %v", st, err)
 	}
 }
@@ -112,21 +112,21 @@ func TestDropUnderWay(t *testing.T) {
 	got := make(chan error, 1)
 	go e.Publish(ctx, m, func(err error) { got <- err })
 	<-g.stopped
-	if err := e.Drop(ctx, auth.Principal{Org: "a", Kind: auth.AnyKind}); err != nil {
+	if err := e.DropIn(ctx, 0, auth.Principal{Org: "a", Kind: auth.AnyKind}); err != nil {
 		t.Fatal(err)
 	}
 	close(g.open)
 	if err := <-got; !errors.Is(err, engine.ErrDropped) {
 		t.Errorf("publish: %v", err)
 	}
-	if st, err := e.Stats(ctx, auth.Principal{Org: "a"}); err != nil || st != (engine.Stats{}) {
+	if st, err := e.StatsIn(ctx, 0, auth.Principal{Org: "a"}); err != nil || st != (engine.Stats{}) {
 		t.Errorf("stats %+v, %v", st, err)
 	}
 	m.Payload = []byte("later")
 	if err := publishWait(e, m); err != nil {
 		t.Error(err)
 	}
-	if st, err := e.Stats(ctx, auth.Principal{Org: "a"}); err != nil || st.Retained != 1 {
+	if st, err := e.StatsIn(ctx, 0, auth.Principal{Org: "a"}); err != nil || st.Retained != 1 {
 		t.Errorf("stats %+v, %v", st, err)
 	}
 	if err := e.Close(); err != nil {

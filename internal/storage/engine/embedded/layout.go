@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -45,7 +44,7 @@ func (l *loop) storeLayout(o *org, layout engine.Layout) {
 }
 
 // PartitionOfRecord returns the engine.PartitionID in the key of an exported record.
-func PartitionOfRecord(key []byte) auth.OrgID { return auth.OrgID(orgOfKey(key)) }
+func PartitionOfRecord(key []byte) engine.PartitionID { return engine.PartitionID(orgOfKey(key)) }
 
 // LayoutOfExport returns the layout in a partition's records. It reads only the first of them.
 func LayoutOfExport(records engine.Records) (layout engine.Layout, _ error) {
@@ -65,7 +64,7 @@ func LayoutOfExport(records engine.Records) (layout engine.Layout, _ error) {
 }
 
 // Layout implements engine.Partitions.
-func (e *Engine) Layout(_ context.Context, id auth.OrgID) (engine.Layout, error) {
+func (e *Engine) Layout(_ context.Context, id engine.PartitionID) (engine.Layout, error) {
 	o, ok := e.orgs.Load(id)
 	if !ok {
 		return engine.Layout{}, nil
@@ -83,7 +82,7 @@ func (o *org) refuseTopic(name topic.Name) error {
 }
 
 // SetLayout implements engine.Partitions.
-func (e *Engine) SetLayout(ctx context.Context, id auth.OrgID, next engine.Layout) (engine.Layout, error) {
+func (e *Engine) SetLayout(ctx context.Context, id engine.PartitionID, next engine.Layout) (engine.Layout, error) {
 	e.checkSpace()
 	changed := false
 	// Whatever becomes of the caller, Options.Pausing must hear of a change.

@@ -93,7 +93,7 @@ func TestFormat1(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want, err := e.Stats(context.Background(), auth.Principal{Org: "a"})
+	want, err := e.StatsIn(context.Background(), 0, auth.Principal{Org: "a"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestFormat1(t *testing.T) {
 	}
 	o.Limits.QueueBytes = 200
 	e = open(t, o)
-	got, err := e.Stats(context.Background(), auth.Principal{Org: "a"})
+	got, err := e.StatsIn(context.Background(), 0, auth.Principal{Org: "a"})
 	if want.Held = 0; err != nil || got != want {
 		t.Errorf("stats %+v, %v, want %+v", got, err, want)
 	}

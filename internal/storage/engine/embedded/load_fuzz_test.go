@@ -106,7 +106,7 @@ func use(t *testing.T, e *Engine, id engine.SessionID) {
 		}
 		c.Session.Ack(n.Offset)
 	}
-	_, _ = e.Stats(t.Context(), auth.Principal{Org: id.Owner.Org})
+	_, _ = e.StatsIn(t.Context(), 0, auth.Principal{Org: id.Owner.Org})
 	_ = c.Session.Close(t.Context(), engine.Close{Expiry: time.Hour})
 }
 

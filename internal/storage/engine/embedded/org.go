@@ -14,7 +14,7 @@ import (
 // An org is all of one organisation, or of one of its partitions. Nothing in it points to another organisation.
 type org struct {
 	e  *Engine
-	id auth.OrgID // an engine.PartitionID
+	id engine.PartitionID
 
 	*tenant
 	name        auth.OrgID // of the organisation
@@ -64,7 +64,7 @@ type audience struct {
 	groups []*group
 }
 
-func newOrg(e *Engine, id auth.OrgID) *org {
+func newOrg(e *Engine, id engine.PartitionID) *org {
 	o := &org{
 		e: e, id: id, tenant: new(tenant),
 		endings:  map[uint64]ending{},
@@ -76,7 +76,7 @@ func newOrg(e *Engine, id auth.OrgID) *org {
 		wills:    map[engine.SessionID]will{},
 		retained: overlay{pending: map[string]*publication{}, slots: map[string]*slot{}},
 	}
-	o.name, o.partition = engine.SplitID(id)
+	o.name, o.partition = id.Split()
 	o.layout.Store(new(engine.Layout))
 	o.limits.Store(&e.defaults)
 	return o

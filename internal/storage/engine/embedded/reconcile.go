@@ -7,7 +7,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -18,19 +17,19 @@ import (
 type reconciler struct {
 	e        *Engine
 	b        batch
-	affected map[auth.OrgID]bool
-	missing  map[auth.OrgID]missing
+	affected map[engine.PartitionID]bool
+	missing  map[engine.PartitionID]missing
 
 	latest   map[engine.SessionID]uint64
 	queues   map[refKey]*foundQueue // by session number; nil for a session that is gone
 	shared   map[refKey]uint64      // entries that need each shared message
-	retained map[auth.OrgID]retainedTotals
+	retained map[engine.PartitionID]retainedTotals
 	highest  uint64 // of all session and message numbers
 }
 
 // A foundQueue is a queue as its cursor describes it and as its entries do.
 type foundQueue struct {
-	org           auth.OrgID
+	org           engine.PartitionID
 	stored, found cursor
 	gaps          map[engine.Offset]*gaps // those whose pack was not seen yet
 }
@@ -39,8 +38,8 @@ type foundQueue struct {
 const reconcileBatch = 1 << 20
 
 func newReconciler(e *Engine) *reconciler {
-	return &reconciler{e: e, affected: map[auth.OrgID]bool{}, missing: map[auth.OrgID]missing{}, latest: map[engine.SessionID]uint64{},
-		queues: map[refKey]*foundQueue{}, shared: map[refKey]uint64{}, retained: map[auth.OrgID]retainedTotals{}}
+	return &reconciler{e: e, affected: map[engine.PartitionID]bool{}, missing: map[engine.PartitionID]missing{}, latest: map[engine.SessionID]uint64{},
+		queues: map[refKey]*foundQueue{}, shared: map[refKey]uint64{}, retained: map[engine.PartitionID]retainedTotals{}}
 }
 
 func (r *reconciler) run(ctx context.Context) error {
@@ -79,7 +78,7 @@ func (r *reconciler) commit(size int) error {
 	return errors.Join(r.e.commit(b, pebble.Sync), b.Close())
 }
 
-func (r *reconciler) lose(org auth.OrgID, m missing) {
+func (r *reconciler) lose(org engine.PartitionID, m missing) {
 	if old := r.missing[org]; m != (missing{}) {
 		r.missing[org] = missing{old.queued + m.queued, old.retained + m.retained, old.sessions + m.sessions}
 	}
@@ -87,7 +86,7 @@ func (r *reconciler) lose(org auth.OrgID, m missing) {
 
 func (r *reconciler) session(k parsedKey, v []byte) bool {
 	s, err := parseSession(v)
-	_, partition := engine.SplitID(k.org)
+	_, partition := k.org.Split()
 	s.id = s.id.In(partition)
 	if err != nil || s.id.PartitionID() != k.org {
 		return false

@@ -50,12 +50,13 @@ func ReconcileExport(ctx context.Context, dir string, id auth.OrgID, records eng
 	}
 	view := &Snapshot{data: db.NewSnapshot()}
 	defer view.data.Close()
+	first := engine.PartitionOf(id, 0)
 	for partition := 1; partition < engine.MaxPartitions; partition++ {
-		r.lose(id, r.missing[engine.PartitionID(id, partition)])
+		r.lose(first, r.missing[engine.PartitionOf(id, partition)])
 	}
-	return r.missing[id].describe(false), use(func(add func(key, value []byte) error) error {
+	return r.missing[first].describe(false), use(func(add func(key, value []byte) error) error {
 		for partition := range engine.MaxPartitions {
-			if err := view.Export(ctx, engine.PartitionID(id, partition))(add); err != nil {
+			if err := view.Export(ctx, engine.PartitionOf(id, partition))(add); err != nil {
 				return err
 			}
 		}

@@ -14,7 +14,7 @@ import (
 // Whichever run of an export is lost, the rest imports, and all of it can be read.
 func TestRepairOfAnExport(t *testing.T) {
 	ctx, r := t.Context(), rand.New(rand.NewPCG(*damageSeed, 7))
-	check := func(e *embedded.Engine, use func(engine.Snapshot)) int64 {
+	check := func(e *embedded.Engine, use func(engine.StoreSnapshot)) int64 {
 		snapshot, resume, err := e.Snapshot()
 		must(t, err)
 		resume()
@@ -28,7 +28,7 @@ func TestRepairOfAnExport(t *testing.T) {
 	must(t, err)
 	defer original.Close()
 	var export [][2][]byte
-	whole := check(original, func(s engine.Snapshot) {
+	whole := check(original, func(s engine.StoreSnapshot) {
 		must(t, s.Export(ctx, "a")(func(k, v []byte) error {
 			export = append(export, [2][]byte{bytes.Clone(k), bytes.Clone(v)})
 			return nil
@@ -51,7 +51,7 @@ func TestRepairOfAnExport(t *testing.T) {
 			return e.Import(ctx, "a", records, func() error { return nil })
 		})
 		must(t, err)
-		if left := check(e, func(engine.Snapshot) {}); left == 0 || left > whole || round == 0 && left != whole {
+		if left := check(e, func(engine.StoreSnapshot) {}); left == 0 || left > whole || round == 0 && left != whole {
 			t.Errorf("without records %d to %d, %d of %d messages are left", first, end, left, whole)
 		}
 		must(t, e.Close())

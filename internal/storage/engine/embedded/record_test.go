@@ -166,7 +166,7 @@ func parseWillKey(t *testing.T, id engine.SessionID) (engine.SessionID, error) {
 
 // One organisation's keys are never among another's.
 func TestKeyRanges(t *testing.T) {
-	orgs := []auth.OrgID{"a", "ab", "b", "aa", "abc123", "abc124"}
+	orgs := []engine.PartitionID{"a", "ab", "b", "aa", "abc123", "abc124"}
 	for _, in := range orgs {
 		prefix := orgKey(nil, keyQueue, in)
 		end := prefixEnd(prefix)

@@ -7,14 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/dbrepair"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // anyOrg stands for every organisation where damage cannot be attributed.
-const anyOrg auth.OrgID = ""
+const anyOrg engine.PartitionID = ""
 
 // finishRepair makes the data consistent after a loss, and reports the damage.
 func (e *Engine) finishRepair(ctx context.Context, plan *dbrepair.Plan, report func(corruption.Report) error) error {
@@ -40,7 +39,7 @@ func (e *Engine) finishRepair(ctx context.Context, plan *dbrepair.Plan, report f
 		}
 		slices.Sort(orgs)
 		for _, org := range slices.Compact(orgs) {
-			name, _ := engine.SplitID(org)
+			name, _ := org.Split()
 			found.Losses = append(found.Losses, corruption.Loss{Org: string(name), What: r.missing[org].describe(org == anyOrg)})
 		}
 		if err := report(found); err != nil {
@@ -51,13 +50,13 @@ func (e *Engine) finishRepair(ctx context.Context, plan *dbrepair.Plan, report f
 }
 
 // affectedBy returns the organisations that lost data to f.
-func affectedBy(f dbrepair.Finding) (orgs []auth.OrgID) {
+func affectedBy(f dbrepair.Finding) (orgs []engine.PartitionID) {
 	for _, owner := range f.Owners {
-		orgs = append(orgs, auth.OrgID(owner))
+		orgs = append(orgs, engine.PartitionID(owner))
 	}
 	for _, s := range f.Keys {
-		org := auth.OrgID(orgOfKey(s.First))
-		if org == anyOrg || org != auth.OrgID(orgOfKey(s.Last)) || s.First[1] != s.Last[1] {
+		org := engine.PartitionID(orgOfKey(s.First))
+		if org == anyOrg || org != engine.PartitionID(orgOfKey(s.Last)) || s.First[1] != s.Last[1] {
 			org = anyOrg
 		}
 		orgs = append(orgs, org)

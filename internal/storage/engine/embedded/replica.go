@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A Replica is a store that a cluster replicates and this node leads.
@@ -51,7 +51,7 @@ func (e *Engine) stuck() <-chan struct{} {
 func (e *Engine) Failed() <-chan struct{} { return e.health.failing() }
 
 // CopyTo writes the organisations that pick chooses to a new store in dir.
-func (e *Engine) CopyTo(dir string, pick func(auth.OrgID) bool) (err error) {
+func (e *Engine) CopyTo(dir string, pick func(engine.PartitionID) bool) (err error) {
 	o := StoreOptions(1 << 20)
 	o.DisableWAL, o.Logger = true, pebbleLogger{e.health}
 	to, err := pebble.Open(dir, o)
@@ -68,7 +68,7 @@ func (e *Engine) CopyTo(dir string, pick func(auth.OrgID) bool) (err error) {
 		if key[1] == keyExpiry {
 			_, key, _ = parseExpiryKey(key)
 		}
-		switch org := auth.OrgID(orgOfKey(key)); {
+		switch org := engine.PartitionID(orgOfKey(key)); {
 		case org == "" || pick(org):
 			err = to.Set(it.Key(), it.Value(), pebble.NoSync)
 			ok = it.Next()

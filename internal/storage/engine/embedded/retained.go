@@ -11,13 +11,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // Retained yields the retained messages that match f.
-func (e *Engine) Retained(ctx context.Context, id auth.OrgID, f topic.Filter) iter.Seq2[*engine.Message, error] {
+func (e *Engine) Retained(ctx context.Context, id engine.PartitionID, f topic.Filter) iter.Seq2[*engine.Message, error] {
 	return func(yield func(*engine.Message, error) bool) {
 		o, err := e.org(id)
 		if err != nil {
@@ -154,7 +153,7 @@ func (o *org) readRetained(ctx context.Context, it *pebble.Iterator, f topic.Fil
 }
 
 // retainedRange returns the keys among which the topics that f matches are.
-func retainedRange(id auth.OrgID, f topic.Filter) (lower, upper []byte) {
+func retainedRange(id engine.PartitionID, f topic.Filter) (lower, upper []byte) {
 	s := f.String()
 	i := strings.IndexAny(s, "+#")
 	if i < 0 {

@@ -7,13 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// ListRetained implements engine.RetainedLister.
-func (e *Engine) ListRetained(ctx context.Context, id auth.OrgID, f topic.Filter, after string) iter.Seq2[*engine.RetainedInfo, error] {
+// ListRetained implements engine.Store.
+func (e *Engine) ListRetained(ctx context.Context, id engine.PartitionID, f topic.Filter, after string) iter.Seq2[*engine.RetainedInfo, error] {
 	return func(yield func(*engine.RetainedInfo, error) bool) {
 		err := e.listRetained(ctx, id, f, after, func(m *engine.Message) error {
 			if !yield(new(m.Info()), nil) {
@@ -28,7 +27,7 @@ func (e *Engine) ListRetained(ctx context.Context, id auth.OrgID, f topic.Filter
 }
 
 // listRetained merges the messages that are not committed yet into the stored ones.
-func (e *Engine) listRetained(ctx context.Context, id auth.OrgID, f topic.Filter, after string, visit func(*engine.Message) error) error {
+func (e *Engine) listRetained(ctx context.Context, id engine.PartitionID, f topic.Filter, after string, visit func(*engine.Message) error) error {
 	o, err := e.org(id)
 	if err != nil {
 		return err

@@ -189,7 +189,7 @@ func TestShareAlike(t *testing.T) {
 		total := int64(0)
 		got := map[auth.OrgID]int64{}
 		for _, o := range orgs {
-			st, err := e.Stats(context.Background(), auth.Principal{Org: o.id})
+			st, err := e.StatsIn(context.Background(), 0, auth.Principal{Org: o.id})
 			if err != nil {
 				t.Fatal(err)
 			}

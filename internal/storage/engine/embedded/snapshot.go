@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -23,7 +22,7 @@ type Snapshot struct {
 	closed chan struct{}
 	leave  func() // lets the engine close
 
-	generations map[auth.OrgID]int64 // for Version
+	generations map[engine.PartitionID]int64 // for Version
 
 	mu   sync.Mutex       // held while data is read or closed
 	data *pebble.Snapshot // nil once closed
@@ -32,7 +31,7 @@ type Snapshot struct {
 // Snapshot takes a snapshot, and hands out no later message until resume is called.
 // Meanwhile the caller takes snapshots of whatever stores its place in a queue, so
 // that none of them is ahead. resume reports whether it came in time.
-func (e *Engine) Snapshot() (s engine.Snapshot, resume func() bool, err error) {
+func (e *Engine) Snapshot() (s engine.StoreSnapshot, resume func() bool, err error) {
 	leave, err := e.read()
 	if err != nil {
 		return nil, nil, err
@@ -74,17 +73,17 @@ func (s *Snapshot) closeWithEngine() {
 }
 
 // Export returns the records of an organisation, for Import.
-func (s *Snapshot) Export(ctx context.Context, id auth.OrgID) engine.Records {
+func (s *Snapshot) Export(ctx context.Context, id engine.PartitionID) engine.Records {
 	return s.export(ctx, id, orgKinds[:])
 }
 
-// Outline implements engine.Snapshot. With its records, ReconcileExport keeps every intact
+// Outline implements engine.StoreSnapshot. With its records, ReconcileExport keeps every intact
 // queue and can count the lost messages.
-func (s *Snapshot) Outline(ctx context.Context, id auth.OrgID) engine.Records {
+func (s *Snapshot) Outline(ctx context.Context, id engine.PartitionID) engine.Records {
 	return s.export(ctx, id, []byte{keyLayout, keyImport, keyCursor, keyEnding, keyGaps, keySession, keySub, keyTotals, keyClosed, keyWill, keyGarbage})
 }
 
-func (s *Snapshot) export(ctx context.Context, id auth.OrgID, kinds []byte) engine.Records {
+func (s *Snapshot) export(ctx context.Context, id engine.PartitionID, kinds []byte) engine.Records {
 	return func(add func(key, value []byte) error) error {
 		for _, kind := range kinds {
 			prefix := orgKey(nil, kind, id)
@@ -145,14 +144,14 @@ func (s *Snapshot) page(ctx context.Context, from, to []byte) (records [][2][]by
 
 // Check decrypts every queued and retained message of an organisation, and compares
 // their numbers with the stored counts.
-func (s *Snapshot) Check(ctx context.Context, id auth.OrgID) (queued, retained int64, err error) {
+func (s *Snapshot) Check(ctx context.Context, id engine.PartitionID) (queued, retained int64, err error) {
 	return s.check(ctx, id, func(*session, *engine.Message) error { return nil })
 }
 
 // A messageVisitor gets a stored message. of is nil if it is retained.
 type messageVisitor func(of *session, m *engine.Message) error
 
-func (s *Snapshot) check(ctx context.Context, id auth.OrgID, visit messageVisitor) (queued, retained int64, err error) {
+func (s *Snapshot) check(ctx context.Context, id engine.PartitionID, visit messageVisitor) (queued, retained int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.data == nil {

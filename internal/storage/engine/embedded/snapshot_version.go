@@ -7,14 +7,13 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // generations returns how often each organisation's data was replaced as a whole. It leaves
 // out those that are being imported. The caller has the loop's turn.
-func (e *Engine) generations() map[auth.OrgID]int64 {
-	all := map[auth.OrgID]int64{}
+func (e *Engine) generations() map[engine.PartitionID]int64 {
+	all := map[engine.PartitionID]int64{}
 	e.orgs.Range(func(_, value any) bool {
 		o := value.(*org)
 		if !o.importing.Load() {
@@ -26,7 +25,7 @@ func (e *Engine) generations() map[auth.OrgID]int64 {
 }
 
 // ExportAfter returns the records of Export that follow one of its keys, or with nil all.
-func (s *Snapshot) ExportAfter(ctx context.Context, id auth.OrgID, after []byte) engine.Records {
+func (s *Snapshot) ExportAfter(ctx context.Context, id engine.PartitionID, after []byte) engine.Records {
 	if after == nil {
 		return s.Export(ctx, id)
 	}
@@ -51,7 +50,7 @@ func (s *Snapshot) ExportAfter(ctx context.Context, id auth.OrgID, after []byte)
 // It relies on three things. Whatever changes a queue changes its cursor in the same batch,
 // and a cursor never returns to an earlier value. A shared message is never rewritten, and
 // exists as long as its reference count. Only Import uses a number or an offset again.
-func (s *Snapshot) Version(ctx context.Context, id auth.OrgID, after, through []byte) ([]byte, error) {
+func (s *Snapshot) Version(ctx context.Context, id engine.PartitionID, after, through []byte) ([]byte, error) {
 	generation, known := s.generations[id]
 	if !known || after == nil {
 		return nil, nil

@@ -11,8 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/dbrepair"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/pebblefs"
 )
 
@@ -171,7 +171,7 @@ func (e *Engine) beginEpoch() error {
 
 // countRetained counts the retained messages of a folder that has them uncounted.
 func (e *Engine) countRetained(b *pebble.Batch) error {
-	totals := map[auth.OrgID]retainedTotals{}
+	totals := map[engine.PartitionID]retainedTotals{}
 	err := e.each(context.Background(), keyRetained, func(k parsedKey, v []byte) error {
 		rec, err := parseSealed(v)
 		t := totals[k.org]

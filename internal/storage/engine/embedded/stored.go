@@ -13,17 +13,17 @@ import (
 )
 
 // StoredPartitions returns the engine.PartitionID of all that have queues or retained messages in db.
-func StoredPartitions(db *pebble.DB) ([]auth.OrgID, error) {
+func StoredPartitions(db *pebble.DB) ([]engine.PartitionID, error) {
 	it, err := db.NewIter(nil)
 	if err != nil {
 		return nil, err
 	}
-	var all []auth.OrgID
+	var all []engine.PartitionID
 	for _, kind := range []byte{keyCursor, keyRetained, keyTotals} {
 		prefix := kindKey(nil, kind)
 		it.SetBounds(prefix, prefixEnd(prefix))
 		for ok := it.First(); ok; {
-			id := auth.OrgID(orgOfKey(it.Key()))
+			id := engine.PartitionID(orgOfKey(it.Key()))
 			if id == "" {
 				return nil, errors.Join(errRecord, it.Close())
 			}
@@ -40,7 +40,7 @@ func StoredPartitions(db *pebble.DB) ([]auth.OrgID, error) {
 
 // ReadStored is Snapshot.Check for a store on which no engine runs, so nothing expires meanwhile. It
 // passes each message to visit, with the session whose queue has it, or with nil if it is retained.
-func ReadStored(ctx context.Context, db *pebble.DB, id auth.OrgID, sealer Sealer, visit func(*engine.SessionID, *engine.Message) error) error {
+func ReadStored(ctx context.Context, db *pebble.DB, id engine.PartitionID, sealer Sealer, visit func(*engine.SessionID, *engine.Message) error) error {
 	e := &Engine{sealer: func(context.Context, auth.OrgID) (Sealer, error) { return sealer, nil }}
 	s := &Snapshot{e: e, data: db.NewSnapshot()}
 	defer s.data.Close()

@@ -105,7 +105,7 @@ func (s *session) countedSubs() (n int64) {
 // SetElsewhere tells the engine what the partitions in other engines use, by organisation.
 func (e *Engine) SetElsewhere(usage map[auth.OrgID]engine.Usage) {
 	for id, u := range usage {
-		found, ok := e.orgs.Load(id)
+		found, ok := e.orgs.Load(engine.PartitionOf(id, 0))
 		if !ok {
 			continue
 		}

@@ -141,7 +141,7 @@ func full(count, bytes *atomic.Int64, n, size, most, mostBytes int64) fullness {
 
 // Limit sets what an organisation may have.
 func (e *Engine) Limit(id auth.OrgID, l quota.Limits) {
-	if o, err := e.org(id); err == nil {
+	if o, err := e.org(engine.PartitionOf(id, 0)); err == nil {
 		l = l.Over(e.defaults)
 		o.limits.Store(&l)
 		for _, partition := range o.partitions() {
@@ -152,17 +152,16 @@ func (e *Engine) Limit(id auth.OrgID, l quota.Limits) {
 	}
 }
 
-// Stats counts what who has now.
-func (e *Engine) Stats(ctx context.Context, who auth.Principal) (engine.Stats, error) {
+// StatsIn counts what who has now.
+func (e *Engine) StatsIn(ctx context.Context, partition int, who auth.Principal) (engine.Stats, error) {
 	s := engine.Stats{Err: e.Health()}
 	if who.Org != "" {
-		o, ok := e.orgs.Load(who.Org)
+		o, ok := e.orgs.Load(engine.PartitionOf(who.Org, partition))
 		switch {
 		case !ok:
 		case who.Kind == auth.AnyKind:
 			o.(*org).count(&s)
 		default:
-			who.Org = o.(*org).name
 			op := &counting{waiter: newWaiter(), o: o.(*org), owner: who, stats: s}
 			if err := e.loop.do(ctx, op, op.waiter); err != nil {
 				return engine.Stats{}, err

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -19,7 +18,7 @@ import (
 const transferStep = 1024
 
 // whilePaused runs fn in the loop, if the partition is paused for that version of the layout.
-func (e *Engine) whilePaused(ctx context.Context, id auth.OrgID, version uint64, fn func(*loop, *org) error) error {
+func (e *Engine) whilePaused(ctx context.Context, id engine.PartitionID, version uint64, fn func(*loop, *org) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -92,7 +91,7 @@ func (o *org) eachPaused(ctx context.Context, version uint64, visit func(*loop, 
 }
 
 // Transfers implements engine.Partitions.
-func (e *Engine) Transfers(ctx context.Context, id auth.OrgID, version uint64) iter.Seq2[*engine.Transfer, error] {
+func (e *Engine) Transfers(ctx context.Context, id engine.PartitionID, version uint64) iter.Seq2[*engine.Transfer, error] {
 	return func(yield func(*engine.Transfer, error) bool) {
 		o, err := e.org(id)
 		if err == nil {
@@ -120,14 +119,14 @@ func (o *org) yieldTransfers(ctx context.Context, version uint64, yield func(*en
 		return err
 	}
 	return o.eachMisplaced(ctx, func(to int, k parsedKey, value []byte) error {
-		key := append(orgKey(nil, k.kind, engine.PartitionID(o.name, to)), k.rest...)
+		key := append(orgKey(nil, k.kind, engine.PartitionOf(o.name, to)), k.rest...)
 		found = append(found, engine.Transfer{To: to, Key: key, Value: bytes.Clone(value)})
 		return flush()
 	})
 }
 
 // Accept implements engine.Partitions.
-func (e *Engine) Accept(ctx context.Context, id auth.OrgID, version uint64, transfers []engine.Transfer) error {
+func (e *Engine) Accept(ctx context.Context, id engine.PartitionID, version uint64, transfers []engine.Transfer) error {
 	o, err := e.org(id)
 	if err != nil {
 		return err
@@ -139,7 +138,7 @@ func (e *Engine) Accept(ctx context.Context, id auth.OrgID, version uint64, tran
 }
 
 // Prune implements engine.Partitions.
-func (e *Engine) Prune(ctx context.Context, id auth.OrgID, version uint64) error {
+func (e *Engine) Prune(ctx context.Context, id engine.PartitionID, version uint64) error {
 	o, err := e.org(id)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ func (e *Engine) ApplyRules(ctx context.Context, org auth.OrgID, rules engine.Se
 		return err
 	}
 	for partition := range layout.Partitions() {
-		if err := e.Managed.ApplyRules(ctx, engine.PartitionID(org, partition), rules); err != nil {
+		if err := e.Store.ApplyRules(ctx, engine.PartitionOf(org, partition), rules); err != nil {
 			return err
 		}
 	}
@@ -39,7 +39,7 @@ func (e *Engine) DeleteOffline(ctx context.Context, org auth.OrgID, queues []uin
 		if len(byPartition[partition]) == 0 {
 			continue
 		}
-		ended, err := e.Managed.DeleteOffline(ctx, engine.PartitionID(org, partition), byPartition[partition], since)
+		ended, err := e.Store.DeleteOffline(ctx, engine.PartitionOf(org, partition), byPartition[partition], since)
 		deleted = append(deleted, ended...)
 		if err != nil {
 			return deleted, err

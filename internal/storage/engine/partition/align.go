@@ -32,11 +32,11 @@ func (e *Engine) AlignLayouts(ctx context.Context, org auth.OrgID, loads []engin
 	next := engine.Layout{Version: max(newest.Version+1, uint64(time.Now().UnixMilli())), Count: max(newest.Count, first.Count), Key: newest.Key, Paused: true}
 	if first.Paused {
 		// Partition 0 takes no new layout during a pause. Another one gets it first, so that they still differ after a crash.
-		if _, err := e.SetLayout(ctx, engine.PartitionID(org, 1), next); err != nil {
+		if _, err := e.SetLayout(ctx, engine.PartitionOf(org, 1), next); err != nil {
 			return err
 		}
 		first.Paused = false
-		if _, err := e.SetLayout(ctx, org, first); err != nil {
+		if _, err := e.SetLayout(ctx, engine.PartitionOf(org, 0), first); err != nil {
 			return err
 		}
 	}
@@ -51,7 +51,7 @@ func (e *Engine) ConsumerEnds(ctx context.Context, org auth.OrgID) (map[engine.S
 	}
 	ends := map[engine.SessionID]engine.Offset{}
 	for partition := range layout.Partitions() {
-		err := e.Managed.EachQueue(ctx, engine.PartitionID(org, partition), func(q engine.Queue) {
+		err := e.Store.EachQueue(ctx, engine.PartitionOf(org, partition), func(q engine.Queue) {
 			if q.Session.Owner.Kind == auth.System {
 				ends[q.Session] = q.Last
 			}

@@ -11,39 +11,39 @@ import (
 )
 
 // A snapshot exports the partitions of an organisation one after the other.
-type snapshot struct{ engine.Snapshot }
+type snapshot struct{ engine.StoreSnapshot }
 
 // Snapshot implements engine.Backups.
 func (e *Engine) Snapshot() (engine.Snapshot, func() bool, error) {
-	below, resume, err := e.Managed.Snapshot()
+	below, resume, err := e.Store.Snapshot()
 	if err != nil {
 		return nil, nil, err
 	}
 	return snapshot{below}, resume, nil
 }
 
-// Unwrap returns the snapshot of the engine below if that has the organisation in one piece, and otherwise s.
-func Unwrap(ctx context.Context, s engine.Snapshot, org auth.OrgID) engine.Snapshot {
+// Unwrap returns the snapshot of the Store if partition 0 is the whole organisation, and otherwise nil.
+func Unwrap(ctx context.Context, s engine.Snapshot, org auth.OrgID) engine.StoreSnapshot {
 	wrapped, ok := s.(snapshot)
 	if !ok {
-		return s
+		return nil
 	}
 	layout, err := wrapped.layout(ctx, org)
 	if err != nil || layout.Count > 1 {
-		return s
+		return nil
 	}
-	return wrapped.Snapshot
+	return wrapped.StoreSnapshot
 }
 
 func (s snapshot) layout(ctx context.Context, org auth.OrgID) (engine.Layout, error) {
-	return embedded.LayoutOfExport(s.Snapshot.Outline(ctx, org))
+	return embedded.LayoutOfExport(s.StoreSnapshot.Outline(ctx, engine.PartitionOf(org, 0)))
 }
 
 // eachPartition works during a change of layout too: a restore completes that, as a start after a crash does.
-func (s snapshot) eachPartition(ctx context.Context, org auth.OrgID, fn func(id auth.OrgID) error) error {
+func (s snapshot) eachPartition(ctx context.Context, org auth.OrgID, fn func(id engine.PartitionID) error) error {
 	layout, err := s.layout(ctx, org)
 	for partition := 0; partition < layout.Partitions() && err == nil; partition++ {
-		err = fn(engine.PartitionID(org, partition))
+		err = fn(engine.PartitionOf(org, partition))
 	}
 	return err
 }
@@ -51,21 +51,21 @@ func (s snapshot) eachPartition(ctx context.Context, org auth.OrgID, fn func(id 
 // Export implements engine.Snapshot.
 func (s snapshot) Export(ctx context.Context, org auth.OrgID) engine.Records {
 	return func(add func(key, value []byte) error) error {
-		return s.eachPartition(ctx, org, func(id auth.OrgID) error { return s.Snapshot.Export(ctx, id)(add) })
+		return s.eachPartition(ctx, org, func(id engine.PartitionID) error { return s.StoreSnapshot.Export(ctx, id)(add) })
 	}
 }
 
 // Outline implements engine.Snapshot.
 func (s snapshot) Outline(ctx context.Context, org auth.OrgID) engine.Records {
 	return func(add func(key, value []byte) error) error {
-		return s.eachPartition(ctx, org, func(id auth.OrgID) error { return s.Snapshot.Outline(ctx, id)(add) })
+		return s.eachPartition(ctx, org, func(id engine.PartitionID) error { return s.StoreSnapshot.Outline(ctx, id)(add) })
 	}
 }
 
 // Check implements engine.Snapshot.
 func (s snapshot) Check(ctx context.Context, org auth.OrgID) (queued, retained int64, err error) {
-	err = s.eachPartition(ctx, org, func(id auth.OrgID) error {
-		q, r, err := s.Snapshot.Check(ctx, id)
+	err = s.eachPartition(ctx, org, func(id engine.PartitionID) error {
+		q, r, err := s.StoreSnapshot.Check(ctx, id)
 		queued += q
 		retained += r
 		return err
@@ -81,7 +81,7 @@ func nothing() error { return nil }
 // are replaced within the import of partition 0, which keeps clients out and reports an interruption.
 func (e *Engine) Import(ctx context.Context, org auth.OrgID, records engine.Records, before func() error) error {
 	defer e.layouts.Delete(org)
-	old, err := e.Managed.Layout(ctx, org)
+	old, err := e.Store.Layout(ctx, engine.PartitionOf(org, 0))
 	if err != nil {
 		return err
 	}
@@ -90,19 +90,19 @@ func (e *Engine) Import(ctx context.Context, org auth.OrgID, records engine.Reco
 	last := 0
 	importAll := func(add func(key, value []byte) error) error {
 		in.advance()
-		err := in.recordsOf(org)(add)
+		err := in.recordsOf(engine.PartitionOf(org, 0))(add)
 		for err == nil && in.more {
 			id := embedded.PartitionOfRecord(in.key)
-			owner, partition := engine.SplitID(id)
+			owner, partition := id.Split()
 			if owner != org || partition <= last {
 				return errors.New("a stored record is not of this organisation")
 			}
 			last = partition
-			err = e.Managed.Import(ctx, id, in.recordsOf(id), nothing)
+			err = e.Store.Import(ctx, id, in.recordsOf(id), nothing)
 		}
 		return err
 	}
-	err = e.Managed.Import(ctx, org, importAll, func() error { return e.emptyUpTo(ctx, org, old.Partitions()-1, before) })
+	err = e.Store.Import(ctx, engine.PartitionOf(org, 0), importAll, func() error { return e.emptyUpTo(ctx, org, old.Partitions()-1, before) })
 	if err == nil {
 		return nil
 	}
@@ -120,13 +120,13 @@ func (e *Engine) emptyUpTo(ctx context.Context, org auth.OrgID, last int, before
 	if last == 0 {
 		return before()
 	}
-	return e.Managed.Import(ctx, engine.PartitionID(org, last), noRecords, func() error { return e.emptyUpTo(ctx, org, last-1, before) })
+	return e.Store.Import(ctx, engine.PartitionOf(org, last), noRecords, func() error { return e.emptyUpTo(ctx, org, last-1, before) })
 }
 
 // Remove deletes one partition with its layout, if check succeeds once nobody can use it.
 func (e *Engine) Remove(ctx context.Context, org auth.OrgID, partition int, check func() error) error {
 	defer e.layouts.Delete(org)
-	return e.Managed.Import(ctx, engine.PartitionID(org, partition), noRecords, check)
+	return e.Store.Import(ctx, engine.PartitionOf(org, partition), noRecords, check)
 }
 
 // A splitter divides an export into the runs of its partitions.
@@ -154,7 +154,7 @@ func newSplitter(records engine.Records) *splitter {
 
 func (s *splitter) advance() { s.key, s.value, s.more = s.next() }
 
-func (s *splitter) recordsOf(id auth.OrgID) engine.Records {
+func (s *splitter) recordsOf(id engine.PartitionID) engine.Records {
 	return func(add func(key, value []byte) error) error {
 		for s.more && embedded.PartitionOfRecord(s.key) == id {
 			if err := add(s.key, s.value); err != nil {

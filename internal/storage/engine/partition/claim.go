@@ -56,12 +56,12 @@ func (e *Engine) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, err
 
 func (e *Engine) claimIn(ctx context.Context, layout engine.Layout, k engine.Claim) (engine.Claimed, error) {
 	if layout.Count <= 1 || k.Sink == nil {
-		return e.Managed.Claim(ctx, k)
+		return e.Store.Claim(ctx, k)
 	}
 	if k.ID.Owner.Kind == auth.System && k.Expiry > 0 {
 		return engine.Claimed{}, fmt.Errorf("a consumer must claim each partition by itself: %w", engine.LayoutError())
 	}
-	s := &session{below: e.Managed, layout: layout, claim: k, home: layout.Home(k.ID.Owner), gate: e.gateOf(k.ID.Owner.Org)}
+	s := &session{below: e.Store, layout: layout, claim: k, home: layout.Home(k.ID.Owner), gate: e.gateOf(k.ID.Owner.Org)}
 	found, err := s.open(ctx)
 	if err == nil {
 		err = s.establish()

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded/embeddedtest"
 	"github.com/keepmq/keepmq/internal/storage/engine/enginetest"
 )
 
@@ -71,8 +71,8 @@ func (s eager) Read(ctx context.Context, after engine.Offset, dst []engine.Entry
 }
 
 func stores(key string) func(*testing.T) enginetest.Store {
-	return remotetest.Stores(1, func(_ *testing.T, all []engine.Managed) engine.Engine {
-		return &divided{Engine: &Engine{Managed: all[0]}, key: key}
+	return embeddedtest.Stores(1, func(_ *testing.T, all []engine.Store) engine.Engine {
+		return &divided{Engine: &Engine{Store: all[0]}, key: key}
 	})
 }
 

@@ -71,7 +71,7 @@ func (e *Engine) layoutNear(ctx context.Context, org auth.OrgID, near func(engin
 		return k.layout, k.layout.Check(k.layout.Version)
 	}
 	if partition := near(k.layout); partition != 0 && !k.layout.Paused {
-		layout, err := e.Managed.Layout(ctx, engine.PartitionID(org, partition))
+		layout, err := e.Store.Layout(ctx, engine.PartitionOf(org, partition))
 		if err != nil {
 			return engine.Layout{}, err
 		}
@@ -86,7 +86,7 @@ func (e *Engine) layoutNear(ctx context.Context, org auth.OrgID, near func(engin
 // fetchLayout asks partition 0, which is the first to be paused and the last to go on.
 func (e *Engine) fetchLayout(ctx context.Context, org auth.OrgID) (engine.Layout, error) {
 	now := time.Now()
-	layout, err := e.Managed.Layout(ctx, org)
+	layout, err := e.Store.Layout(ctx, engine.PartitionOf(org, 0))
 	if err != nil {
 		return engine.Layout{}, err
 	}

@@ -9,7 +9,6 @@ import (
 	"context"
 	"iter"
 	"math/bits"
-	"slices"
 	"sync"
 	"time"
 
@@ -20,7 +19,7 @@ import (
 
 // An Engine takes ordinary organisation ids, and never shows a partition in a SessionID.
 type Engine struct {
-	engine.Managed // below; it serves what concerns no single organisation
+	engine.Store // below; it serves what concerns no single organisation
 
 	// Copied, if it is set before any use, is called when a change of layout has copied its records, and not yet deleted any.
 	Copied func(context.Context) error
@@ -30,8 +29,10 @@ type Engine struct {
 	gates   sync.Map      // organisation to *subscribeGate
 }
 
+var _ engine.Managed = (*Engine)(nil)
+
 // New returns an Engine over one that other processes use too.
-func New(below engine.Managed) *Engine { return &Engine{Managed: below, lease: layoutLease} }
+func New(below engine.Store) *Engine { return &Engine{Store: below, lease: layoutLease} }
 
 // A Local is an Engine whose partitions are all in one store in this process.
 type Local struct {
@@ -48,7 +49,7 @@ func OpenLocal(ctx context.Context, o embedded.Options) (*Local, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Local{Engine: &Engine{Managed: store}, Store: store}, nil
+	return &Local{Engine: &Engine{Store: store}, Store: store}, nil
 }
 
 // Close closes the store.
@@ -60,17 +61,8 @@ func (l *Local) FollowRights(source engine.RightsSource) { l.Store.FollowRights(
 // RightsChanged implements engine.RightsFollower.
 func (l *Local) RightsChanged(who auth.Principal) error { return l.Store.RightsChanged(who) }
 
-// Orgs returns the organisations that may have sessions or retained messages.
-func (l *Local) Orgs() []auth.OrgID { return orgsOf(l.Store.Orgs()) }
-
-// orgsOf returns the organisations of some partitions, each once.
-func orgsOf(ids []auth.OrgID) []auth.OrgID {
-	for i, id := range ids {
-		ids[i], _ = engine.SplitID(id)
-	}
-	slices.Sort(ids)
-	return slices.Compact(ids)
-}
+// Stored returns the partitions that may have sessions or retained messages.
+func (l *Local) Stored() []engine.PartitionID { return l.Store.Stored() }
 
 // each runs fn for some partitions at once, and waits for all. Of the errors it returns one that
 // leaves the outcome in doubt, or else that of the lowest partition.
@@ -106,13 +98,13 @@ func (e *Engine) Publish(ctx context.Context, m *engine.Message, done func(error
 		m = new(*m)
 		m.Partition = partition
 	}
-	e.Managed.Publish(ctx, m, done)
+	e.Store.Publish(ctx, m, done)
 }
 
 // Wills implements engine.Engine.
 func (e *Engine) Wills(ctx context.Context) iter.Seq2[*engine.Will, error] {
 	return func(yield func(*engine.Will, error) bool) {
-		for w, err := range e.Managed.Wills(ctx) {
+		for w, err := range e.Store.Wills(ctx) {
 			if w != nil {
 				w.Session = w.Session.In(0)
 			}
@@ -129,13 +121,7 @@ func (e *Engine) DropWill(ctx context.Context, id engine.SessionID) error {
 	if err != nil {
 		return err
 	}
-	return e.Managed.DropWill(ctx, id.In(layout.Home(id.Owner)))
-}
-
-// in returns a principal as Drop and Stats take it for one partition.
-func in(who auth.Principal, partition int) auth.Principal {
-	who.Org = engine.PartitionID(who.Org, partition)
-	return who
+	return e.Store.DropWill(ctx, id.In(layout.Home(id.Owner)))
 }
 
 // Drop implements engine.Engine. An organisation keeps its partitions.
@@ -144,7 +130,7 @@ func (e *Engine) Drop(ctx context.Context, owner auth.Principal) error {
 	if err != nil {
 		return err
 	}
-	drop := func(partition int) error { return e.Managed.Drop(ctx, in(owner, partition)) }
+	drop := func(partition int) error { return e.Store.DropIn(ctx, partition, owner) }
 	home := layout.Home(owner)
 	if err := drop(home); err != nil { // first, so that no will is left
 		return err
@@ -158,7 +144,7 @@ func (e *Engine) Drop(ctx context.Context, owner auth.Principal) error {
 // Stats implements engine.Engine. During a pause, what is being moved may count twice.
 func (e *Engine) Stats(ctx context.Context, who auth.Principal) (sum engine.Stats, _ error) {
 	if who.Org == "" {
-		return e.Managed.Stats(ctx, who)
+		return e.Store.StatsIn(ctx, 0, who)
 	}
 	layout, err := e.layout(ctx, who.Org)
 	if err != nil && !layout.Paused {
@@ -166,7 +152,7 @@ func (e *Engine) Stats(ctx context.Context, who auth.Principal) (sum engine.Stat
 	}
 	all := make([]engine.Stats, layout.Partitions())
 	err = each(layout.All(), func(partition int) (err error) {
-		all[partition], err = e.Managed.Stats(ctx, in(who, partition))
+		all[partition], err = e.Store.StatsIn(ctx, partition, who)
 		return err
 	})
 	for _, one := range all {

@@ -12,7 +12,15 @@ import (
 )
 
 // QueueOrgs implements engine.Queues.
-func (e *Engine) QueueOrgs() []auth.OrgID { return orgsOf(e.Managed.QueueOrgs()) }
+func (e *Engine) QueueOrgs() []auth.OrgID {
+	var orgs []auth.OrgID
+	for _, id := range e.Store.QueueOrgs() {
+		org, _ := id.Split()
+		orgs = append(orgs, org)
+	}
+	slices.Sort(orgs)
+	return slices.Compact(orgs)
+}
 
 // addQueue adds a part's queue to the sum of a session's other parts, which may be empty. The home describes the session.
 func addQueue(sum, q engine.Queue, layout engine.Layout) engine.Queue {
@@ -46,7 +54,7 @@ func (e *Engine) EachQueue(ctx context.Context, org auth.OrgID, fn func(engine.Q
 	}
 	divided := map[engine.SessionID]engine.Queue{}
 	for partition := range layout.Partitions() {
-		err := e.Managed.EachQueue(ctx, engine.PartitionID(org, partition), func(q engine.Queue) {
+		err := e.Store.EachQueue(ctx, engine.PartitionOf(org, partition), func(q engine.Queue) {
 			id := q.Session.In(0)
 			if q.Divided {
 				divided[id] = addQueue(divided[id], q, layout)
@@ -69,7 +77,7 @@ func (e *Engine) EachQueue(ctx context.Context, org auth.OrgID, fn func(engine.Q
 func (e *Engine) inspectParts(ctx context.Context, layout engine.Layout, id engine.SessionID) ([]engine.SessionInfo, error) {
 	parts := make([]engine.SessionInfo, layout.Partitions())
 	err := each(layout.All(), func(partition int) (err error) {
-		parts[partition], err = e.Managed.Inspect(ctx, id.In(partition))
+		parts[partition], err = e.Store.Inspect(ctx, id.In(partition))
 		if errs.CodeOf(err) == errs.NotFound {
 			return nil
 		}
@@ -117,7 +125,7 @@ func (e *Engine) Subscribers(ctx context.Context, org auth.OrgID, name topic.Nam
 			yield(nil, err)
 			return
 		}
-		for one, err := range e.Managed.Subscribers(ctx, engine.PartitionID(org, layout.Of(name.String())), name) {
+		for one, err := range e.Store.Subscribers(ctx, engine.PartitionOf(org, layout.Of(name.String())), name) {
 			if one != nil {
 				one.Session = one.Session.In(0)
 			}
@@ -129,17 +137,17 @@ func (e *Engine) Subscribers(ctx context.Context, org auth.OrgID, name topic.Nam
 }
 
 // eachPartOf calls fn with the queue of each part of the session that has a queue, the home first.
-func (e *Engine) eachPartOf(ctx context.Context, org auth.OrgID, queue uint64, fn func(id auth.OrgID, queue uint64) error) error {
+func (e *Engine) eachPartOf(ctx context.Context, org auth.OrgID, queue uint64, fn func(id engine.PartitionID, queue uint64) error) error {
 	layout, err := e.layout(ctx, org)
 	if err != nil {
 		return err
 	}
 	if layout.Count <= 1 {
-		return fn(org, queue)
+		return fn(engine.PartitionOf(org, 0), queue)
 	}
-	id := engine.PartitionID(org, engine.QueuePartition(queue))
+	id := engine.PartitionOf(org, engine.QueuePartition(queue))
 	var found engine.Queue
-	err = e.Managed.EachQueue(ctx, id, func(q engine.Queue) {
+	err = e.Store.EachQueue(ctx, id, func(q engine.Queue) {
 		if q.ID == queue {
 			found = q
 		}
@@ -166,8 +174,8 @@ func (e *Engine) eachPartOf(ctx context.Context, org auth.OrgID, queue uint64, f
 // ClearQueue implements engine.Queues.
 func (e *Engine) ClearQueue(ctx context.Context, org auth.OrgID, queue uint64) (int64, error) {
 	var total int64
-	err := e.eachPartOf(ctx, org, queue, func(id auth.OrgID, queue uint64) error {
-		n, err := e.Managed.ClearQueue(ctx, id, queue)
+	err := e.eachPartOf(ctx, org, queue, func(id engine.PartitionID, queue uint64) error {
+		n, err := e.Store.ClearQueue(ctx, id, queue)
 		total += n
 		return err
 	})
@@ -176,7 +184,7 @@ func (e *Engine) ClearQueue(ctx context.Context, org auth.OrgID, queue uint64) (
 
 // DeleteQueue implements engine.Queues.
 func (e *Engine) DeleteQueue(ctx context.Context, org auth.OrgID, queue uint64) error {
-	return e.eachPartOf(ctx, org, queue, func(id auth.OrgID, queue uint64) error { return e.Managed.DeleteQueue(ctx, id, queue) })
+	return e.eachPartOf(ctx, org, queue, func(id engine.PartitionID, queue uint64) error { return e.Store.DeleteQueue(ctx, id, queue) })
 }
 
 // SetDropOldest implements engine.Queues. drops is asked about each part.

@@ -23,7 +23,7 @@ const (
 // keeps them out until it succeeds. After an error, call it again: it first completes a change that has begun.
 func (e *Engine) Repartition(ctx context.Context, org auth.OrgID, count int, key string) error {
 	defer e.layouts.Delete(org)
-	now, err := e.Managed.Layout(ctx, org)
+	now, err := e.Store.Layout(ctx, engine.PartitionOf(org, 0))
 	if err == nil && now.Paused {
 		err = e.change(ctx, org, now)
 	}
@@ -47,7 +47,7 @@ func (e *Engine) Repartition(ctx context.Context, org auth.OrgID, count int, key
 func (e *Engine) change(ctx context.Context, org auth.OrgID, layout engine.Layout) error {
 	var moved atomic.Bool // some partition's pause has ended, so all data is in place
 	set := func(partition int) error {
-		stored, err := e.SetLayout(ctx, engine.PartitionID(org, partition), layout)
+		stored, err := e.SetLayout(ctx, engine.PartitionOf(org, partition), layout)
 		if err == nil && !stored.Paused {
 			moved.Store(true)
 		}
@@ -94,7 +94,7 @@ func (e *Engine) move(ctx context.Context, org auth.OrgID, layout engine.Layout)
 	if !sleep.For(ctx, time.Until(leaseEnd)) {
 		return ctx.Err()
 	}
-	return each(layout.All(), func(partition int) error { return e.Prune(ctx, engine.PartitionID(org, partition), layout.Version) })
+	return each(layout.All(), func(partition int) error { return e.Prune(ctx, engine.PartitionOf(org, partition), layout.Version) })
 }
 
 // awaitEndings waits until no part of an ended session is left, which a move would bring back.
@@ -121,12 +121,12 @@ func (e *Engine) copyFrom(ctx context.Context, org auth.OrgID, from int, layout 
 	var targets engine.PartitionSet
 	var count, size int
 	send := func() error {
-		err := each(targets, func(to int) error { return e.Accept(ctx, engine.PartitionID(org, to), layout.Version, waiting[to]) })
+		err := each(targets, func(to int) error { return e.Accept(ctx, engine.PartitionOf(org, to), layout.Version, waiting[to]) })
 		clear(waiting)
 		targets, count, size = 0, 0, 0
 		return err
 	}
-	for t, err := range e.Transfers(ctx, engine.PartitionID(org, from), layout.Version) {
+	for t, err := range e.Transfers(ctx, engine.PartitionOf(org, from), layout.Version) {
 		if err != nil {
 			return err
 		}

@@ -11,21 +11,21 @@ import (
 
 // Retained implements engine.Engine.
 func (e *Engine) Retained(ctx context.Context, org auth.OrgID, f topic.Filter) iter.Seq2[*engine.Message, error] {
-	read := func(id auth.OrgID) iter.Seq2[*engine.Message, error] { return e.Managed.Retained(ctx, id, f) }
+	read := func(id engine.PartitionID) iter.Seq2[*engine.Message, error] { return e.Store.Retained(ctx, id, f) }
 	return gather(ctx, e, org, f, read, func(m *engine.Message) string { return m.Topic.String() })
 }
 
 // ListRetained implements engine.RetainedLister.
 func (e *Engine) ListRetained(ctx context.Context, org auth.OrgID, f topic.Filter, after string) iter.Seq2[*engine.RetainedInfo, error] {
-	read := func(id auth.OrgID) iter.Seq2[*engine.RetainedInfo, error] {
-		return e.Managed.ListRetained(ctx, id, f, after)
+	read := func(id engine.PartitionID) iter.Seq2[*engine.RetainedInfo, error] {
+		return e.Store.ListRetained(ctx, id, f, after)
 	}
 	return gather(ctx, e, org, f, read, func(m *engine.RetainedInfo) string { return m.Topic.String() })
 }
 
 // gather yields what read finds in the partitions that match a filter.
 func gather[T any](ctx context.Context, e *Engine, org auth.OrgID, f topic.Filter,
-	read func(auth.OrgID) iter.Seq2[*T, error], topicOf func(*T) string,
+	read func(engine.PartitionID) iter.Seq2[*T, error], topicOf func(*T) string,
 ) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		layout, err := e.layoutNear(ctx, org, func(l engine.Layout) int { return l.Matching(f).First() })
@@ -36,7 +36,7 @@ func gather[T any](ctx context.Context, e *Engine, org auth.OrgID, f topic.Filte
 		matching := layout.Matching(f)
 		var sources []iter.Seq2[*T, error]
 		for partition := range matching.Each {
-			sources = append(sources, read(engine.PartitionID(org, partition)))
+			sources = append(sources, read(engine.PartitionOf(org, partition)))
 		}
 		for item, err := range merge(sources, topicOf) {
 			if !yield(item, err) || err != nil {

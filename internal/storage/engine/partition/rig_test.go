@@ -71,18 +71,18 @@ func (f *faulty) step(do func() error) error {
 	return do()
 }
 
-func (f *faulty) SetLayout(ctx context.Context, id auth.OrgID, l engine.Layout) (engine.Layout, error) {
+func (f *faulty) SetLayout(ctx context.Context, id engine.PartitionID, l engine.Layout) (engine.Layout, error) {
 	if err := f.step(nothing); err != nil {
 		return l, err
 	}
 	return f.Engine.SetLayout(ctx, id, l)
 }
 
-func (f *faulty) Accept(ctx context.Context, id auth.OrgID, version uint64, all []engine.Transfer) error {
+func (f *faulty) Accept(ctx context.Context, id engine.PartitionID, version uint64, all []engine.Transfer) error {
 	return f.step(func() error { return f.Engine.Accept(ctx, id, version, all) })
 }
 
-func (f *faulty) Prune(ctx context.Context, id auth.OrgID, version uint64) error {
+func (f *faulty) Prune(ctx context.Context, id engine.PartitionID, version uint64) error {
 	return f.step(func() error { return f.Engine.Prune(ctx, id, version) })
 }
 
@@ -108,7 +108,7 @@ func (r *rig) open() {
 		}))
 		r.below.Set(group, r.stores[group])
 	}
-	r.Engine = &Engine{Managed: r.below}
+	r.Engine = &Engine{Store: r.below}
 }
 
 func (r *rig) close() {
@@ -156,7 +156,7 @@ func claimOf(name string) engine.Claim {
 	return engine.Claim{ID: engine.SessionID{Owner: auth.Principal{Org: testOrg, Kind: auth.User, ID: name}, Client: name}, Expiry: time.Hour}
 }
 
-func tryConnect(e engine.Engine, k engine.Claim) (*client, error) {
+func tryConnect(e engine.Router, k engine.Claim) (*client, error) {
 	c := &client{Signals: engine.NewSignals()}
 	k.Sink = c
 	var err error

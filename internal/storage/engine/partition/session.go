@@ -15,7 +15,7 @@ const closeTime = 10 * time.Second
 
 // A session is the parts of one session, as one.
 type session struct {
-	below      engine.Managed
+	below      engine.Store
 	layout     engine.Layout
 	claim      engine.Claim // with the Part that the home has given it
 	home       int

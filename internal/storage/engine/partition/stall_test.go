@@ -41,13 +41,13 @@ func TestUnacknowledgedMessagesStallNoOtherPartition(t *testing.T) {
 
 // slowClaims makes a new part of a session take time.
 type slowClaims struct {
-	engine.Managed
+	engine.Store
 	delay time.Duration
 }
 
 func (s slowClaims) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, error) {
 	time.Sleep(s.delay)
-	return s.Managed.Claim(ctx, k)
+	return s.Store.Claim(ctx, k)
 }
 
 func TestMessageDoesNotOvertakeASubscription(t *testing.T) {
@@ -55,7 +55,7 @@ func TestMessageDoesNotOvertakeASubscription(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 1, 4)
 			publisher := connect(r, claimOf("publisher"), "site/1/other")
-			r.Managed = slowClaims{r.below, delay}
+			r.Store = slowClaims{r.below, delay}
 			subscriber := connect(r, claimOf("subscriber"))
 			subscribed := make(chan error)
 			go func() {

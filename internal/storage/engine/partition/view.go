@@ -35,7 +35,7 @@ func (v *view) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, error
 	if v.assumed.Count > 1 {
 		k.Part = engine.Part{Version: v.assumed.Version, Role: engine.Independent}
 	}
-	found, err := v.Managed.Claim(ctx, k)
+	found, err := v.Store.Claim(ctx, k)
 	if errors.Is(err, engine.ErrLayout) {
 		v.layouts.Delete(k.ID.Owner.Org)
 	}
@@ -47,36 +47,36 @@ func (v *view) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, error
 
 // Drop implements engine.Engine.
 func (v *view) Drop(ctx context.Context, owner auth.Principal) error {
-	return v.Managed.Drop(ctx, in(owner, v.partition))
+	return v.Store.DropIn(ctx, v.partition, owner)
 }
 
 // Stats implements engine.Engine.
 func (v *view) Stats(ctx context.Context, who auth.Principal) (engine.Stats, error) {
-	stats, err := v.Managed.Stats(ctx, in(who, v.partition))
+	stats, err := v.Store.StatsIn(ctx, v.partition, who)
 	stats.Sessions += stats.Parts
 	return stats, err
 }
 
 // Requeue implements engine.Keeper.
 func (v *view) Requeue(ctx context.Context, id engine.SessionID, messages []engine.Message) error {
-	return v.Managed.Requeue(ctx, id.In(v.partition), messages)
+	return v.Store.Requeue(ctx, id.In(v.partition), messages)
 }
 
 // MarkUnsaved implements engine.Keeper.
 func (v *view) MarkUnsaved(ctx context.Context, id engine.SessionID, since time.Time) error {
-	return v.Managed.MarkUnsaved(ctx, id.In(v.partition), since)
+	return v.Store.MarkUnsaved(ctx, id.In(v.partition), since)
 }
 
 // Inspect implements engine.Inspector.
 func (v *view) Inspect(ctx context.Context, id engine.SessionID) (engine.SessionInfo, error) {
-	info, err := v.Managed.Inspect(ctx, id.In(v.partition))
+	info, err := v.Store.Inspect(ctx, id.In(v.partition))
 	info.Queue.Session = id
 	return info, err
 }
 
 // EachQueue implements engine.Queues.
 func (v *view) EachQueue(ctx context.Context, org auth.OrgID, fn func(engine.Queue)) error {
-	return v.Managed.EachQueue(ctx, engine.PartitionID(org, v.partition), func(q engine.Queue) {
+	return v.Store.EachQueue(ctx, engine.PartitionOf(org, v.partition), func(q engine.Queue) {
 		q.Session = q.Session.In(0)
 		fn(q)
 	})
@@ -84,17 +84,17 @@ func (v *view) EachQueue(ctx context.Context, org auth.OrgID, fn func(engine.Que
 
 // ClearQueue implements engine.Queues.
 func (v *view) ClearQueue(ctx context.Context, org auth.OrgID, queue uint64) (int64, error) {
-	return v.Managed.ClearQueue(ctx, engine.PartitionID(org, v.partition), queue)
+	return v.Store.ClearQueue(ctx, engine.PartitionOf(org, v.partition), queue)
 }
 
 // DeleteQueue implements engine.Queues.
 func (v *view) DeleteQueue(ctx context.Context, org auth.OrgID, queue uint64) error {
-	return v.Managed.DeleteQueue(ctx, engine.PartitionID(org, v.partition), queue)
+	return v.Store.DeleteQueue(ctx, engine.PartitionOf(org, v.partition), queue)
 }
 
 // SetDropOldest implements engine.Queues.
 func (v *view) SetDropOldest(ctx context.Context, org auth.OrgID, drops func(engine.Queue) bool) error {
-	return v.Managed.SetDropOldest(ctx, engine.PartitionID(org, v.partition), func(q engine.Queue) bool {
+	return v.Store.SetDropOldest(ctx, engine.PartitionOf(org, v.partition), func(q engine.Queue) bool {
 		q.Session = q.Session.In(0)
 		return drops(q)
 	})

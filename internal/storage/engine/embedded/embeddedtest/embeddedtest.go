@@ -1,4 +1,5 @@
-package remotetest
+// Package embeddedtest opens stores in memory.
+package embeddedtest
 
 import (
 	"context"
@@ -20,15 +21,19 @@ type unsealed struct{}
 func (unsealed) Seal(dst, plain, _ []byte) []byte           { return append(dst, plain...) }
 func (unsealed) Open(dst, sealed, _ []byte) ([]byte, error) { return append(dst, sealed...), nil }
 
-// Open opens an empty engine in memory until the test ends.
-func Open(t testing.TB) *embedded.Engine { return open(t, vfs.NewMem(), 0) }
+// Options returns the options of an empty store in memory.
+func Options() embedded.Options {
+	return embedded.Options{
+		Dir: "0", FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler), Limits: embedded.Limits{Queue: enginetest.Limits.Queue},
+		Sealer: func(context.Context, auth.OrgID) (embedded.Sealer, error) { return unsealed{}, nil },
+	}
+}
 
 func open(t testing.TB, fs vfs.FS, n int) *embedded.Engine {
 	t.Helper()
-	e, err := embedded.Open(context.Background(), embedded.Options{
-		Dir: strconv.Itoa(n), FS: fs, Log: slog.New(slog.DiscardHandler), Limits: embedded.Limits{Queue: enginetest.Limits.Queue},
-		Sealer: func(context.Context, auth.OrgID) (embedded.Sealer, error) { return unsealed{}, nil },
-	})
+	o := Options()
+	o.Dir, o.FS = strconv.Itoa(n), fs
+	e, err := embedded.Open(context.Background(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +42,7 @@ func open(t testing.TB, fs vfs.FS, n int) *embedded.Engine {
 }
 
 // A Join builds the engine under test from embedded ones.
-type Join func(*testing.T, []engine.Managed) engine.Engine
+type Join func(*testing.T, []engine.Store) engine.Engine
 
 // Stores returns stores for the contract test, each with n embedded engines.
 func Stores(n int, join Join) func(*testing.T) enginetest.Store {
@@ -53,7 +58,7 @@ type store struct {
 
 func (s *store) Open(t *testing.T) engine.Engine {
 	s.Close(t)
-	var all []engine.Managed
+	var all []engine.Store
 	for i := range s.n {
 		e := open(t, s.fs, i)
 		s.open, all = append(s.open, e), append(all, e)
