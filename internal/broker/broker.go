@@ -99,7 +99,7 @@ type Config struct {
 	// Local reports, without blocking, whether an organisation's messages are stored in this process;
 	// nil: all are. Only that broker publishes its wills and drops the sessions of deleted clients.
 	// If it is set, Adopt recovers wills instead of Serve.
-	Local func(auth.OrgID) bool
+	Local func(engine.PartitionID) bool
 	// Shared says that other brokers serve the same organisations. The engine then calls Wills of the
 	// broker for which Local is true, and checks engine.Claim.Bounds.
 	Shared bool
@@ -136,7 +136,6 @@ type Broker struct {
 	spenders spenders
 	sysID    string // the ID of the System principal that publishes $SYS here
 
-	watching    atomic.Bool   // changes of grants are being followed
 	sweeps      chan struct{} // holds one for each large change that is being applied
 	asking      sync.RWMutex  // see countChange
 	revocations quota.Bucket  // see revokedInACrowd
@@ -280,7 +279,6 @@ func (b *Broker) start(ln net.Listener) error {
 	if b.cfg.Local == nil {
 		b.followRights(b.cfg.Engine)
 	}
-	b.watching.Store(true)
 	b.spawn(func() { b.watchChanges(seq) })
 	if b.cfg.Lease != nil {
 		b.spawn(b.resumePaused)

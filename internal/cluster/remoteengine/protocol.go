@@ -23,7 +23,7 @@ const (
 	noteFree rpc.Notice[uint64] = "free"
 
 	// From the client, run after the organisation's earlier notices.
-	callClaim        rpc.Method[request[claim], claimed]                       = "claim"
+	callClaim        rpc.Method[request[engine.Claim], engine.Claimed]         = "claim"
 	callSubscribe    rpc.Method[request[[]engine.Subscription], subscribed]    = "subscribe"
 	callUnsubscribe  rpc.Method[request[engine.Subscription], bool]            = "unsubscribe"
 	callRecipient    rpc.Method[request[engine.Recipient], none]               = "recipient"
@@ -33,13 +33,13 @@ const (
 	callListRetained rpc.Stream[request[listing], engine.RetainedInfo]         = "list-retained"
 	callWills        rpc.Stream[request[none], will]                           = "wills"
 	callDropWill     rpc.Method[request[engine.SessionID], none]               = "drop-will"
-	callDrop         rpc.Method[request[auth.Principal], none]                 = "drop"
+	callDrop         rpc.Method[request[ownerIn], none]                        = "drop"
 	callRequeue      rpc.Method[request[requeued], none]                       = "requeue"
 	callMarkUnsaved  rpc.Method[request[unsaved], none]                        = "mark-unsaved"
-	callStats        rpc.Method[request[auth.Principal], stats]                = "stats"
+	callStats        rpc.Method[request[ownerIn], stats]                       = "stats"
 	callHealth       rpc.Method[request[none], none]                           = "health"
 	callSynced       rpc.Method[request[none], engine.Tally]                   = "synced"
-	callQueueOrgs    rpc.Method[request[none], []auth.OrgID]                   = "queue-orgs"
+	callQueueOrgs    rpc.Method[request[none], []engine.PartitionID]           = "queue-orgs"
 	callQueues       rpc.Stream[request[none], engine.Queue]                   = "queues"
 	callInspect      rpc.Method[request[engine.SessionID], engine.SessionInfo] = "inspect"
 	callSubscribers  rpc.Stream[request[topic.Name], engine.Subscriber]        = "subscribers"
@@ -70,10 +70,11 @@ const (
 
 // A request is the envelope of everything that a client sends. The client picks the numbers.
 type request[T any] struct {
-	Org    auth.OrgID
-	Handle uint64 `cbor:",omitempty"` // of a session, a snapshot or an import
-	Done   uint64 `cbor:",omitempty"` // of the callback that noteDone answers
-	Arg    T
+	// Partition also selects the lanes of its organisation. It may be partition 0 if Arg or Handle names another.
+	Partition engine.PartitionID `cbor:"Org"`
+	Handle    uint64             `cbor:",omitempty"` // of a session, a snapshot or an import
+	Done      uint64             `cbor:",omitempty"` // of the callback that noteDone answers
+	Arg       T
 }
 
 // An event is addressed to a session or a callback.
@@ -92,25 +93,6 @@ type (
 	delivery struct {
 		Message engine.Message
 		How     engine.Delivery
-	}
-	claim struct {
-		ID                             engine.SessionID
-		UID                            string
-		Expiry                         time.Duration
-		Queue                          int
-		QueueBytes                     int64
-		Clean, EndWhenFull, DropOldest bool
-		KeepQoS0                       bool `cbor:",omitempty"`
-		Will                           *engine.Will
-		Part                           engine.Part `cbor:",omitzero"`
-	}
-	claimed struct {
-		Present       bool
-		Subscriptions []engine.Subscription
-		Received      []uint16
-		Unsaved       time.Time
-		Part          *engine.PartState `cbor:",omitempty"`
-		LeftGroup     bool              `cbor:",omitempty"`
 	}
 	requeued struct {
 		ID       engine.SessionID
@@ -143,6 +125,18 @@ type (
 	record  struct{ Key, Value []byte }
 	checked struct{ Queued, Retained int64 }
 )
+
+// An ownerIn is an owner of sessions in one partition. It has the field names of auth.Principal.
+type ownerIn struct {
+	Org  engine.PartitionID
+	Kind auth.Kind
+	ID   string
+}
+
+func (o ownerIn) split() (partition int, owner auth.Principal) {
+	org, partition := o.Org.Split()
+	return partition, auth.Principal{Org: org, Kind: o.Kind, ID: o.ID}
+}
 
 // costOf estimates the memory that a waiting message takes.
 func costOf(m *engine.Message) int64 {

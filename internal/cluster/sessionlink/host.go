@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/invariant"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -37,7 +38,7 @@ const maxTransitions = 2048
 
 // Store is the engine of a group's leader.
 type Store interface {
-	engine.Managed
+	engine.Store
 	engine.Senders
 	// SetElsewhere tells it what the partitions in other groups use.
 	SetElsewhere(map[auth.OrgID]engine.Usage)
@@ -46,7 +47,7 @@ type Store interface {
 // Wills publishes the wills of a Host's sessions. It sees every new connection and every close.
 type Wills interface {
 	// Claim is e.Claim. It first publishes or drops the will that the session has left.
-	Claim(ctx context.Context, e engine.Engine, k engine.Claim) (engine.Claimed, error)
+	Claim(ctx context.Context, e engine.Router, k engine.Claim) (engine.Claimed, error)
 	// Close is s.Close. It then schedules the will, which may be nil, if c keeps it.
 	Close(ctx context.Context, s engine.Session, will *engine.Will, c engine.Close) error
 	// Ended publishes the will of a session that the engine has ended.
@@ -69,7 +70,7 @@ type HostConfig struct {
 // A Host holds sessions in an engine for the Clients of all nodes. It is also the engine for
 // everybody else, whose messages must wait for the same confirmations.
 type Host struct {
-	engine.Managed
+	engine.Store
 	cfg         HostConfig
 	id          uint64
 	began       time.Time
@@ -97,11 +98,12 @@ func NewHost(ctx context.Context, cfg HostConfig) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{
-		Managed: cfg.Store, cfg: cfg, id: newToken(), began: time.Now(), open: make(chan struct{}),
+		Store: cfg.Store, cfg: cfg, id: newToken(), began: time.Now(), open: make(chan struct{}),
 		transitions: make(chan struct{}, maxTransitions), holders: map[uint64]*holder{},
 	}
 	h.ctx, h.stop = context.WithCancel(context.Background())
 	for _, s := range senders {
+		invariant.Check(h.holders[s.Node] == nil, "node %d has two tokens in the store", s.Node)
 		h.holders[s.Node] = newHolder(h, s)
 	}
 	h.openIfResumed()
@@ -245,12 +247,16 @@ func (h *Host) attach(node uint64, before attachment) (*holder, error) {
 		old.expel("it has started again, or given up its sessions")
 	}
 	n := newHolder(h, engine.Sender{Token: newToken(), Node: node})
-	n.resumed.Store(true)
-	if err := h.cfg.Store.AddSender(h.ctx, n.token, node); h.failed(err) || err != nil {
+	n.resumed.Store(true) // a new token has no sessions
+	if err := h.cfg.Store.AddSender(h.ctx, n.token, node); err != nil {
+		h.stop() // the token may be stored, and only the next Host can tell
+	}
+	if h.ctx.Err() != nil {
 		return nil, errMoved
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	invariant.Check(h.holders[node] == nil, "node %d gets a second token", node)
 	h.holders[node] = n
 	return n, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/keepmq/keepmq/internal/base/invariant"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -61,6 +62,9 @@ func (s *held) publish(f frame, to func(context.Context, *engine.Message, uint16
 	n, d := s.holder, decoder{rest: f.body}
 	p := &publication{session: s}
 	p.origin = engine.Origin{Sender: n.token, Number: f.number, Settled: d.number(), Stored: n.stored[f.number]}
+	if invariant.Enabled {
+		invariant.Check(!p.origin.Stored || f.number <= n.repeats.Load(), "request %d is stored, and not a repeat", f.number)
+	}
 	packetID := uint16(d.number())
 	m := &s.message
 	d.message(m, s.claim.ID.Owner)
@@ -112,7 +116,7 @@ func (s *held) call(f frame) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return rpc.Marshal(claimed{found.Present, found.Subscriptions, found.Received, found.TookOver, found.Part, found.LeftGroup})
+		return rpc.Marshal(found)
 	}
 	session := s.session.Load()
 	if session == nil {
@@ -171,7 +175,6 @@ func (s *held) unsubscribe(session engine.Session, f frame) ([]byte, error) {
 func (s *held) read(session engine.Session, f frame) ([]byte, error) {
 	d := decoder{rest: f.body}
 	after, count := engine.Offset(d.number()), d.number()
-	withTime := d.byte()&flagReceived != 0 // an earlier release sends no flags
 	s.waking.Store(false)
 	host := s.holder.host
 	result := []byte{0}
@@ -194,7 +197,7 @@ func (s *held) read(session engine.Session, f frame) ([]byte, error) {
 				result[0] = 1
 				return result, nil
 			}
-			result = appendEntry(result, &entries[i], withTime)
+			result = appendEntry(result, &entries[i])
 		}
 		if len(entries) < want {
 			break

@@ -13,16 +13,17 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/nettest"
-	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/engine/embedded/embeddedtest"
 	"github.com/keepmq/keepmq/internal/storage/engine/enginetest"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
 func TestContract(t *testing.T) {
-	enginetest.Test(t, remotetest.Stores(1, func(t *testing.T, all []engine.Managed) engine.Engine {
+	enginetest.Test(t, embeddedtest.Stores(1, func(t *testing.T, all []engine.Store) engine.Engine {
 		if strings.HasSuffix(t.Name(), "/OrgSessions") {
 			t.Skip("like a broker, a Host ends the older connection before it knows whether the engine refuses the newer one")
 		}
@@ -31,7 +32,7 @@ func TestContract(t *testing.T) {
 			Store: all[0].(Store), Wills: new(closeLog), Running: func(uint64) bool { return false }, Leading: yes, Log: discard,
 		}))
 		var links sync.WaitGroup
-		c := NewClient(ClientConfig{Engine: host, Groups: 1, GroupOf: func(auth.OrgID) int { return 0 }, Log: discard,
+		c := NewClient(ClientConfig{Engine: host, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Log: discard,
 			Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 				if host.ctx.Err() != nil {
 					return nil, errMoved
@@ -45,7 +46,7 @@ func TestContract(t *testing.T) {
 			host.Close()
 			links.Wait()
 		})
-		return c
+		return partition.New(c)
 	}))
 }
 
@@ -203,7 +204,7 @@ func TestRetainedGoesOnAtTheNextLeader(t *testing.T) {
 			<-done
 		}
 		seen := map[topic.Name]int{}
-		for m, err := range r.nodes[1].Retained(t.Context(), testOrg, must(topic.ParseFilter("#"))) {
+		for m, err := range r.nodes[1].Retained(t.Context(), engine.PartitionOf(testOrg, 0), must(topic.ParseFilter("#"))) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -223,7 +224,7 @@ func TestRetainedGoesOnAtTheNextLeader(t *testing.T) {
 func FuzzFrames(f *testing.F) {
 	owner := auth.Principal{Org: testOrg, Kind: auth.User, ID: "u"}
 	m := &engine.Message{Org: testOrg, From: owner, Topic: must(topic.ParseName("a/b")), QoS: 1, Payload: []byte("x"), Expires: time.Unix(1, 2)}
-	f.Add(appendEntry(nil, &engine.Entry{Offset: 1, Message: m, Delivery: engine.Delivery{QoS: 1, IDs: []uint32{7}}}, true))
+	f.Add(appendEntry(nil, &engine.Entry{Offset: 1, Message: m, Delivery: engine.Delivery{QoS: 1, IDs: []uint32{7}}}))
 	f.Add(frame{kind: kindMessage, body: appendMessage(appendOrigin(nil, engine.Origin{Number: 1}), m, auth.Principal{})}.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_ = newStream().receive(chunk{Number: 1, Confirmed: 9, Frames: b}, newGroup(&ClientConfig{}, 0).receive)
@@ -234,19 +235,10 @@ func FuzzFrames(f *testing.F) {
 		}
 		var again decoder
 		for i := range entries {
-			again.rest = appendEntry(again.rest, &entries[i], true)
+			again.rest = appendEntry(again.rest, &entries[i])
 		}
 		if got := again.entries(); again.err != nil || !reflect.DeepEqual(got, entries) {
 			t.Errorf("%+v became %+v: %v", entries, got, again.err)
 		}
 	})
-}
-
-func TestEntriesStayTheSameForEarlierReleases(t *testing.T) {
-	e := &engine.Entry{Offset: 1, Message: &engine.Message{}}
-	want := string(appendEntry(nil, e, true))
-	e.Message.Received = 5
-	if got := string(appendEntry(nil, e, false)); got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
 }

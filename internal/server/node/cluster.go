@@ -21,7 +21,6 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/partitioning"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -37,7 +36,6 @@ const (
 	serviceWelcome  = "welcome"
 	serviceEngine   = "engine" // message groups
 	serviceSessions = "sessions"
-	serviceClients  = "clients" // for nodes of earlier releases
 )
 
 // groupCache is the block cache of one message group, in bytes.
@@ -81,20 +79,20 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	if c.ClusterBroker() {
 		m.dials = brokerServices
 	}
-	var undo []func() error
+	var opened closers
 	defer func() {
-		for i := len(undo) - 1; i >= 0 && err != nil; i-- {
-			_ = undo[i]() // err says what went wrong
+		if err != nil {
+			_ = opened.Close() // err says what went wrong
 		}
 	}()
 	if m.folder, err = openFolder(c.Data); err != nil {
 		return nil, err
 	}
-	undo = append(undo, m.folder.close)
+	opened.onClose(m.folder.close)
 	if err := m.openCluster(ctx); err != nil {
 		return nil, err
 	}
-	undo = append(undo, m.cluster.Close)
+	opened.onClose(m.cluster.Close)
 	if want := m.cluster.Store(); c.Store.Driver != want && !c.ClusterBroker() {
 		return nil, errs.E(errs.Invalid, "store.driver: the cluster uses %s; give this node the same store settings as the others", want)
 	}
@@ -102,27 +100,27 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		return nil, err
 	}
 	m.peers = tls.NewListener(bound(m.peers, 2*maxHTTPS()+maxPeerLinks), m.cluster.TLS())
-	undo = append(undo, m.peers.Close)
+	opened.onClose(m.peers.Close)
 	if m.web, err = httpsSocket(ctx, c, log); err != nil {
 		return nil, err
 	}
-	undo = append(undo, m.web.Close)
+	opened.onClose(m.web.Close)
 	m.engine = sharded.New(m.cluster.Groups(), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, m.dials.engine) })
-	undo = append(undo, m.engine.Close)
+	opened.onClose(m.engine.Close)
 	m.partitions = partition.New(m.engine)
 	m.partitions.Copied = m.awaitMovedRecords
 	m.links.forbid(errStarting) // until Run knows whether this is a standby
 	m.sessions = sessionlink.NewClient(sessionlink.ClientConfig{
 		Engine:  m.engine,
 		Groups:  m.cluster.Groups(),
-		GroupOf: func(org auth.OrgID) int { return m.groupOf(org) - 1 },
+		GroupOf: func(id engine.PartitionID) int { return m.groupOf(id) - 1 },
 		Dial: func(ctx context.Context, group int) (net.Conn, error) {
 			return m.links.dial(group+1, func() (net.Conn, error) { return m.dialSessions(ctx, group) })
 		},
 		Patience: broker.MaxPause,
 		Log:      log,
 	})
-	undo = append(undo, m.sessions.Close)
+	opened.onClose(m.sessions.Close)
 	m.clientEngine = partition.New(m.sessions)
 	m.front, err = openFront(ctx, c, log, frontConfig{
 		engine:  m.clientEngine,
@@ -257,18 +255,20 @@ func (m *Member) clients() map[int]int {
 	for org, n := range m.front.broker.Clients() {
 		partitions := m.clientEngine.KnownPartitions(org)
 		for p := range partitions {
-			counts[m.groupOf(engine.PartitionID(org, p))] += (n + p) / partitions
+			counts[m.groupOf(engine.PartitionOf(org, p))] += (n + p) / partitions
 		}
 	}
 	return counts
 }
 
-func (m *Member) localEngines() (all []engine.Managed) {
+func (m *Member) localEngines() (all []broker.LocalEngine) {
 	for _, e := range m.engines.Range {
 		all = append(all, e.(*embedded.Engine))
 	}
 	return all
 }
 
-// groupOf returns the group of an engine.PartitionID. Message groups are numbered from 1.
-func (m *Member) groupOf(org auth.OrgID) int { return sharded.GroupOf(org, m.cluster.Groups()) + 1 }
+// groupOf returns the group of a partition. Message groups are numbered from 1.
+func (m *Member) groupOf(id engine.PartitionID) int {
+	return sharded.GroupOf(id, m.cluster.Groups()) + 1
+}

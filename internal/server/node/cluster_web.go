@@ -33,13 +33,13 @@ type webPort struct {
 	own     *inlet // connections whose TLS ends here, although control runs elsewhere
 	tickets tickets
 	tls     atomic.Pointer[tls.Config]
-	greeted atomic.Bool // the last control that answered accepts requests
+	greeted atomic.Bool // control has said which client certificates to ask for
 }
 
 // startWeb serves the HTTPS port until stop is called.
 func (m *Member) startWeb(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	w := &webPort{m: m, own: newInlet(m.web.Addr())}
+	w := &webPort{m: m, own: newInlet(m.web.Addr)}
 	var parts sync.WaitGroup
 	var requests http.Handler = http.HandlerFunc(refuseRequest)
 	if m.cluster.IsBroker() {
@@ -55,7 +55,7 @@ func (m *Member) startWeb(ctx context.Context) (stop func()) {
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return w.tls.Load(), nil },
 	}
 	parts.Go(func() { _ = server.Serve(tls.NewListener(w.own, current)) }) // ends only when closed
-	parts.Go(func() { w.accept(ctx) })
+	parts.Go(func() { acceptEach(m.web, func(nc net.Conn) { w.route(ctx, nc) }) })
 	return func() {
 		cancel()
 		_ = m.web.Close()
@@ -67,19 +67,6 @@ func (m *Member) startWeb(ctx context.Context) (stop func()) {
 // configureTLS leaves the check of client certificates to control, which makes it for each request.
 func (w *webPort) configureTLS(greeting httpproxy.Greeting) {
 	w.tls.Store(relayedWebTLS(&w.tickets, &w.m.front.certificates, greeting.ClientNames))
-}
-
-func (w *webPort) accept(ctx context.Context) {
-	var conns sync.WaitGroup
-	defer conns.Wait()
-	for {
-		nc, err := w.m.web.Accept()
-		if err == nil {
-			conns.Go(func() { w.route(ctx, nc) })
-		} else if errors.Is(err, net.ErrClosed) || !sleep.For(ctx, 100*time.Millisecond) { // out of files, most likely
-			return
-		}
-	}
 }
 
 // route decides where a connection's TLS ends.
@@ -102,9 +89,10 @@ func (w *webPort) route(ctx context.Context, raw net.Conn) {
 	}
 	// Only control has the certificate for an ACME challenge.
 	challenge := hello != nil && m.config.TLS.ACME.Directory != "" && slices.Equal(hello.SupportedProtos, []string{"acme-tls/1"})
-	// An older control answers probes for itself, so it gets none while this node must fail them.
-	olderControl := !w.greeted.Load() && m.front.ready() == nil
-	if (challenge || olderControl) && w.passRaw(ctx, nc) {
+	// Until its greeting, only control can ask for client certificates. It would answer probes for itself,
+	// so it gets none while this node must fail them.
+	early := !w.greeted.Load() && m.front.ready() == nil
+	if (challenge || early) && w.passRaw(ctx, nc) {
 		return
 	}
 	w.own.give(nc)
@@ -140,9 +128,6 @@ func (w *webPort) dialRequests(ctx context.Context) (net.Conn, error) {
 	defer stop()
 	greeting, err := httpproxy.RequestLink(link)
 	if err != nil {
-		if errors.Is(err, httpproxy.ErrRawOnly) {
-			w.greeted.Store(false)
-		}
 		_ = link.Close()
 		return nil, err
 	}

@@ -15,14 +15,13 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
-	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
@@ -31,6 +30,7 @@ type halves struct {
 	*testing.T
 	ctx     context.Context
 	control *Node
+	fronts  linkedFronts
 	front   *front
 	admin   iam.Actor
 	deposed atomic.Bool              // control grants no lease
@@ -46,29 +46,29 @@ func startHalves(t *testing.T) *halves {
 	f, err := openFolder(t.TempDir() + "/data")
 	h.must(err)
 	var parts sync.WaitGroup
-	var e struct{ *embedded.Engine }
-	h.front, err = openFront(ctx, c, log, frontConfig{engine: &e, folder: f, engines: func() []engine.Managed { return []engine.Managed{e} },
+	var e struct{ *partition.Local }
+	h.front, err = openFront(ctx, c, log, frontConfig{engine: &e, folder: f, engines: func() []broker.LocalEngine { return []broker.LocalEngine{e} },
 		dial: func(context.Context) (net.Conn, error) {
 			if h.cutOff.Load() {
 				return nil, errs.E(errs.Unavailable, "no majority")
 			}
 			near, far := net.Pipe()
 			h.link.Store(&near)
-			parts.Go(func() { _ = h.control.serveFront(ctx, "front", far) })
+			parts.Go(func() { _ = h.fronts.hub.Serve(ctx, "front", far) })
 			return near, nil
 		}})
 	h.must(err)
 	o := h.front.engineOptions()
 	o.Dir = f.join(messagesFolder)
-	e.Engine, err = embedded.Open(ctx, o)
+	e.Local, err = partition.OpenLocal(ctx, o)
 	h.must(err)
-	h.control, err = openControl(ctx, c, "test", log, &placement{
-		folder:   f,
-		engine:   partition.New(e),
-		mqttPort: h.front.port,
-		leading:  func() bool { return !h.deposed.Load() },
-	})
-	h.must(err)
+	n := newNode(c, "test", log)
+	h.control = n
+	h.fronts = linkedFronts{n: n, port: h.front.port, leading: func() bool { return !h.deposed.Load() }}
+	n.front, n.folder, n.engine = &h.fronts, f, partition.New(e.Store)
+	h.must(runSteps(ctx, n.openDatabase, n.unlock, n.openRegistry))
+	h.must(n.openSeries(n.seriesOptions()))
+	h.must(runSteps(ctx, n.openBlobs, n.openOnStores, n.prepareServing, n.listenHTTPS, n.bootstrap))
 	h.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: h.control.first.Administrator.ID}, Admin: true}
 	parts.Go(func() { _ = h.front.run(ctx) })
 	t.Cleanup(func() { parts.Wait(); h.must(errors.Join(e.Close(), f.close())) })
@@ -98,7 +98,7 @@ func (h *halves) until(what string, done func() bool) {
 
 func (h *halves) device(port int) client.Config {
 	first := h.control.first
-	return client.Config{Address: fmt.Sprint("127.0.0.1:", port), TLS: h.control.ownTLS("mqtt"), Username: "use-token-auth", Password: first.DeviceToken,
+	return client.Config{Address: fmt.Sprint("127.0.0.1:", port), TLS: h.control.tls.ownTLS("mqtt"), Username: "use-token-auth", Password: first.DeviceToken,
 		ClientID: fmt.Sprintf("d:%s:%s:%s", first.Org.ID, first.Device.Type, first.Device.ID)}
 }
 

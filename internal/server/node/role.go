@@ -6,23 +6,21 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
 	"github.com/keepmq/keepmq/internal/cluster/rolelink"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	backupremote "github.com/keepmq/keepmq/internal/server/backup/remote"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
-	seriesremote "github.com/keepmq/keepmq/internal/telemetry/tsdb/remote"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
 
 // folderIDFile lets identity notice that a role has lost its data folder.
@@ -31,6 +29,7 @@ const folderIDFile = "id"
 // A Role is the process of broker, console, history or backup. It has no database and no
 // master key, and talks to identity only.
 type Role struct {
+	closers
 	config   config.Config
 	log      *slog.Logger
 	folder   *folder // nil: the role stores nothing
@@ -40,7 +39,6 @@ type Role struct {
 	calls    rpc.Mux                     // of linkStatus
 	watcher  atomic.Pointer[rpc.Conn]    // the latest connection to it
 	serve    func(context.Context) error // until the context ends
-	closers  []func() error
 }
 
 // OpenRole opens the data folder and the ports of the role that c names. It does not need
@@ -74,7 +72,7 @@ func OpenRole(ctx context.Context, c config.Config, log *slog.Logger) (_ *Role, 
 	if r.listener, err = linkSocket(ctx, c); err != nil {
 		return nil, err
 	}
-	r.closers = append(r.closers, r.listener.Close)
+	r.onClose(r.listener.Close)
 	return r, nil
 }
 
@@ -99,28 +97,17 @@ func (r *Role) Run(ctx context.Context) error {
 	return errors.Join(err, r.Close())
 }
 
-// Close closes what OpenRole opened. Run does it by itself.
-func (r *Role) Close() (err error) {
-	for _, closer := range slices.Backward(r.closers) {
-		if e := closer(); !errors.Is(e, net.ErrClosed) {
-			err = errors.Join(err, e)
-		}
-	}
-	r.closers = nil
-	return err
-}
-
 // openData opens the data folder, and runs open for the store in dir. An empty store gives the folder a new id.
 func (r *Role) openData(dir string, open func() error) (err error) {
 	if r.folder, err = openFolder(r.config.Data); err != nil {
 		return err
 	}
-	r.closers = append(r.closers, r.folder.close)
+	r.onClose(r.folder.close)
 	if err := r.folder.claim(r.config.Roles[0]); err != nil {
 		return err
 	}
 	r.identity.Greet = r.folder.greetIdentity
-	if names, _ := os.ReadDir(r.folder.join(dir)); len(names) == 0 {
+	if r.folder.isEmpty(dir) {
 		if err := r.folder.write(folderIDFile, []byte(emptyFolder+rand.Text()+"\n"), 0o600); err != nil {
 			return err
 		}
@@ -137,18 +124,18 @@ const emptyFolder = "empty-"
 func (r *Role) openBroker(ctx context.Context) error {
 	var e struct{ *partition.Local } // the front and the engine refer to each other
 	f, err := openFront(ctx, r.config, r.log, frontConfig{dial: r.identity.Dialer(linkFront), engine: &e, folder: r.folder,
-		engines: func() []engine.Managed { return []engine.Managed{e.Local} }})
+		engines: func() []broker.LocalEngine { return []broker.LocalEngine{e.Local} }})
 	if err != nil {
 		return err
 	}
-	r.closers = append(r.closers, f.close)
-	o := f.engineOptions()
-	o.Dir, o.Aside, o.Damaged, o.MakeRoom = r.folder.join(messagesFolder), r.folder.join(r.folder.found.Dir), r.folder.report, r.folder.reserve.Release
-	o.Pausing = func(id auth.OrgID, paused bool) { f.broker.Wills().Pausing(&e, id, paused) }
+	r.onClose(f.close)
+	o := r.folder.engineOptions(f.engineOptions())
+	o.Pausing = func(id engine.PartitionID, paused bool) { f.broker.Wills().Pausing(&e, id, paused) }
 	if e.Local, err = partition.OpenLocal(ctx, o); err != nil {
 		return err
 	}
-	r.closers, r.status.Port = append(r.closers, e.Close), f.port()
+	r.onClose(e.Close)
+	r.status.Port = f.port()
 	var links remoteengine.Links
 	r.serve = func(ctx context.Context) error {
 		err := f.run(ctx)
@@ -164,14 +151,12 @@ func (r *Role) openBroker(ctx context.Context) error {
 }
 
 func (r *Role) openHistory() error {
-	f, server := r.folder, new(seriesremote.Server)
-	db, err := tsdb.Open(tsdb.Options{Dir: f.join(historyFolder), Log: r.log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
-		Sealer: server.Sealer, Quota: server.Quota, MaxChannels: server.MaxChannels})
+	server, err := partitioned.OpenServer(r.folder.historyOptions(r.log))
 	if err != nil {
 		return err
 	}
-	r.closers = append(r.closers, db.Close)
-	r.identity.Offer(linkSeries, func(ctx context.Context, nc net.Conn) { server.Serve(ctx, nc, db) })
+	r.onClose(server.Close)
+	r.identity.Offer(linkSeries, server.ServeRole)
 	return nil
 }
 

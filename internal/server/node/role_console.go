@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/httpproxy"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
 	"github.com/keepmq/keepmq/internal/server/console"
 )
@@ -29,7 +30,8 @@ func (r *Role) openConsole(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.closers, r.status.Port = append(r.closers, ln.Close), ln.Addr().(*net.TCPAddr).Port
+	r.onClose(ln.Close)
+	r.status.Port = ln.Addr().(*net.TCPAddr).Port
 	port, server, settings := share(ln), httpsServer(handler, r.log), r.consoleTLS()
 	port.divert = func(h *tls.ClientHelloInfo) bool {
 		return r.config.HTTPS.MQTT && forMQTT(h) || r.config.TLS.ACME.Directory != "" && slices.Equal(h.SupportedProtos, []string{"acme-tls/1"})
@@ -94,20 +96,11 @@ func (r *Role) whileLinked(next http.Handler) http.Handler {
 
 // passRaw passes the connections of ln to identity, still encrypted, until ctx ends.
 func (r *Role) passRaw(ctx context.Context, ln net.Listener) {
-	defer context.AfterFunc(ctx, func() { ln.Close() })()
-	var clients sync.WaitGroup
-	defer clients.Wait()
-	for dial := r.identity.Dialer(linkRaw); ; {
-		nc, err := ln.Accept()
-		if err != nil {
-			return
+	dial := r.identity.Dialer(linkRaw)
+	rpc.Accept(ctx, ln, func(nc net.Conn) {
+		if onward, err := dial(ctx); err == nil {
+			defer context.AfterFunc(ctx, func() { nc.Close(); onward.Close() })()
+			httpproxy.Pass(nc, onward)
 		}
-		clients.Go(func() {
-			defer nc.Close()
-			if onward, err := dial(ctx); err == nil {
-				defer context.AfterFunc(ctx, func() { nc.Close(); onward.Close() })()
-				httpproxy.Pass(nc, onward)
-			}
-		})
-	}
+	})
 }

@@ -193,7 +193,7 @@ type Will struct {
 	Closed  time.Time     // when the connection ended; zero: it was cut by a crash
 }
 
-// A Claim asks for a session.
+// A Claim asks for a session. It crosses links as it is, and so does Claimed: never rename their fields.
 type Claim struct {
 	ID     SessionID
 	Clean  bool          // discard what is there first
@@ -211,18 +211,18 @@ type Claim struct {
 	// A client's queue then also gives way at the limits of its organisation, the longest first.
 	DropOldest bool
 	// KeepQoS0 has messages with QoS 0 queued while nobody holds the session. It is for parts of the server.
-	KeepQoS0 bool
+	KeepQoS0 bool  `cbor:",omitempty"`
 	Will     *Will // nil: none
-	Sink     Sink
+	Sink     Sink  `cbor:"-"`
 	// MayWait, unless it is nil, is called by Publish, on the goroutine of its caller,
 	// before it waits: for room to commit the message, a key, or the store. When it is
 	// not called, Publish has not waited.
-	MayWait func()
+	MayWait func() `cbor:"-"`
 	// Bounds, unless nil, are checked by an engine that several brokers share.
 	Bounds *Bounds
 
 	// Part is set by package partition.
-	Part Part
+	Part Part `cbor:",omitzero"`
 }
 
 // Forever is the expiry of a session that does not expire.
@@ -230,31 +230,45 @@ const Forever = time.Duration(1<<63 - 1)
 
 // Claimed is what a Claim found.
 type Claimed struct {
-	Session       Session
+	Session       Session        `cbor:"-"`
 	Present       bool           // there was a session, and it goes on
 	Subscriptions []Subscription // of the session that goes on
 	Received      []uint16       // packet identifiers of QoS 2 messages received and not yet released
 	TookOver      bool           // another broker's connection held the session, and was ended
-	Unsaved       time.Time      // as last given to MarkUnsaved
-	Part          *PartState     // nil: the organisation has no partitions
+	Unsaved       time.Time      `cbor:",omitzero"`  // as last given to MarkUnsaved
+	Part          *PartState     `cbor:",omitempty"` // nil: the organisation has no partitions
 	// LeftGroup says that the queue may have messages of a shared subscription that the session no longer has.
 	// If its holder sets Recipient.Rights, those that it may not receive go to another member.
-	LeftGroup bool
+	LeftGroup bool `cbor:",omitempty"`
 }
 
-// An Engine keeps and routes messages.
+// An Engine keeps and routes the messages of whole organisations.
 type Engine interface {
+	Router
+
+	// Retained yields the retained messages of an organisation that match f and
+	// have not expired. It sees every retained message whose Publish was called
+	// before.
+	Retained(ctx context.Context, org auth.OrgID, f topic.Filter) iter.Seq2[*Message, error]
+
+	// Drop ends every session of owner, or of its organisation if its kind is
+	// AnyKind, with queues, subscriptions and wills. Holders are told by Lost.
+	// What an organisation has under way is refused with ErrDropped.
+	Drop(ctx context.Context, owner auth.Principal) error
+
+	// Stats counts what who has now: an owner of sessions, its organisation if the kind
+	// is AnyKind, and with no organisation all of them.
+	Stats(ctx context.Context, who auth.Principal) (Stats, error)
+}
+
+// A Router has the methods that an Engine and a Store share. For a Store, sessions and messages name their partitions.
+type Router interface {
 	// Claim takes hold of a session, of which there is one holder at a time: a
 	// former one is told by Lost. It returns when what it changed is durable.
 	Claim(ctx context.Context, c Claim) (Claimed, error)
 
 	// Publish is Session.Publish for a sender without a session.
 	Publish(ctx context.Context, m *Message, done func(error))
-
-	// Retained yields the retained messages of an organisation that match f and
-	// have not expired. It sees every retained message whose Publish was called
-	// before.
-	Retained(ctx context.Context, org auth.OrgID, f topic.Filter) iter.Seq2[*Message, error]
 
 	// Wills yields the wills of sessions that nobody holds. One that cannot be read
 	// comes as an error and nothing but its Session; others may follow.
@@ -266,11 +280,6 @@ type Engine interface {
 	// DropWill forgets the will of a session: it was published, or must not be.
 	DropWill(ctx context.Context, id SessionID) error
 
-	// Drop ends every session of owner, or of its organisation if its kind is
-	// AnyKind, with queues, subscriptions and wills. Holders are told by Lost.
-	// What an organisation has under way is refused with ErrDropped.
-	Drop(ctx context.Context, owner auth.Principal) error
-
 	// Limit sets what an organisation may have: those limits of quota that are of
 	// an organisation and of sessions, subscriptions, queues and retained messages.
 	// Until it is called the defaults hold. What is over a limit already stays. What
@@ -278,9 +287,6 @@ type Engine interface {
 	// Claim, a Subscribe, or a message, which then goes to nobody who would queue it
 	// and, if it is to be retained, to nobody at all. But see Claim.DropOldest.
 	Limit(org auth.OrgID, l quota.Limits)
-	// Stats counts what who has now: an owner of sessions, its organisation if the kind
-	// is AnyKind, and with no organisation all of them.
-	Stats(ctx context.Context, who auth.Principal) (Stats, error)
 }
 
 // A Selector is the part of a Session that chooses which messages it gets.

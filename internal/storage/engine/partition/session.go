@@ -15,7 +15,7 @@ const closeTime = 10 * time.Second
 
 // A session is the parts of one session, as one.
 type session struct {
-	below      engine.Managed
+	below      engine.Store
 	layout     engine.Layout
 	claim      engine.Claim // with the Part that the home has given it
 	home       int
@@ -25,7 +25,7 @@ type session struct {
 	joining sync.Mutex  // held while parts are added or closed
 	over    atomic.Bool // it is lost or closed
 	closing sync.Once
-	queue   queue
+	queue   mergedQueue
 
 	recipient *engine.Recipient // for new parts; nil: there is none. Guarded by joining
 
@@ -45,7 +45,7 @@ type part struct {
 	of        *session
 	partition int
 	woken     atomic.Bool
-	reading
+	cursor
 }
 
 // Deliver implements engine.Sink.
