@@ -57,7 +57,7 @@ func drawPlan() plan {
 		groups:       pick(2, 2, 3),
 		partitions:   pick(2, 3, 4),
 		faults:       someOf(slices.Sorted(maps.Keys(faultKinds))...),
-		faultSpacing: pick(4*time.Second, 10*time.Second, 20*time.Second),
+		faultSpacing: pick(3*time.Second, 6*time.Second, 12*time.Second),
 	}
 	impossible := func(name string) bool { return operationKinds[name].needsStandby && p.standbys == 0 }
 	p.operations = someOf(slices.DeleteFunc(slices.Sorted(maps.Keys(operationKinds)), impossible)...)

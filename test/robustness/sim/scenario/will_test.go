@@ -14,6 +14,8 @@ import (
 const (
 	// withinGrace is well within the default of mqtt.will_grace.
 	withinGrace = 20 * time.Second
+	// clockError is how far the time that the nodes agree on may be off.
+	clockError = 2 * time.Second
 	// settled is how long after a fault its effects may last.
 	settled = 5 * time.Second
 )
@@ -22,6 +24,7 @@ const (
 type will struct {
 	name     string
 	next     *will // of the same client's next attempt
+	delay    time.Duration
 	began    time.Duration
 	accepted time.Duration // or never
 	alive    time.Duration // the connection still worked after this
@@ -39,12 +42,13 @@ func (u *user) leaveWills() {
 		previous := &will{}
 		for range 1 + rand.N(4) {
 			w := &will{name: fmt.Sprint(u.id, "-", len(u.wills)), began: u.now(), accepted: never, nodeKilled: never}
+			w.delay = pick(0, 15*time.Second)
 			u.wills = append(u.wills, w)
 			previous.next, previous = w, w
-			u.record("has the will #%s", w.name)
+			u.record("has the will #%s, with a delay of %v", w.name, w.delay)
 			c := u.connect(mqtt.Connect{
 				ClientID: fmt.Sprint(u.name, "-", device),
-				Will:     &mqtt.Will{Topic: fmt.Sprintf("d/%d/will", device), Payload: []byte(w.name), QoS: 2},
+				Will:     &mqtt.Will{Topic: fmt.Sprintf("d/%d/will", device), Payload: []byte(w.name), QoS: 2, Delay: uint32(w.delay.Seconds())},
 			})
 			if c != nil {
 				w.use(c)
@@ -58,7 +62,7 @@ func (u *user) leaveWills() {
 func (w *will) use(c *conn) {
 	defer c.close()
 	w.accepted = c.now()
-	if !w.stay(c, c.now()+pick(rand.N(40*time.Second), c.pause(20*time.Second))) {
+	if !w.stay(c, c.now()+pick(rand.N(3*time.Second), rand.N(40*time.Second), c.pause(20*time.Second))) {
 		if at, killed := c.node.killedAt[c.process]; killed && at-w.alive < 1100*time.Millisecond {
 			w.nodeKilled = at
 		}
@@ -121,6 +125,10 @@ func (w *will) problem() string {
 	switch {
 	case w.published[0] < w.alive:
 		return "was published while its client was connected"
+	case w.published[0] < w.alive+w.delay-clockError:
+		return "was published before the end of its delay"
+	case w.next != nil && w.next.accepted < w.alive+w.delay-clockError:
+		return "was published although its client returned within the delay"
 	case w.undisturbed:
 		return "was published after DISCONNECT"
 	case w.nodeKilled != never && w.next != nil && w.next.accepted-w.nodeKilled < withinGrace:
