@@ -136,6 +136,7 @@ type Broker struct {
 	spenders spenders
 	sysID    string // the ID of the System principal that publishes $SYS here
 
+	watching    atomic.Bool   // changes of grants are being followed
 	sweeps      chan struct{} // holds one for each large change that is being applied
 	asking      sync.RWMutex  // see countChange
 	revocations quota.Bucket  // see revokedInACrowd
@@ -279,6 +280,7 @@ func (b *Broker) start(ln net.Listener) error {
 	if b.cfg.Local == nil {
 		b.followRights(b.cfg.Engine)
 	}
+	b.watching.Store(true)
 	b.spawn(func() { b.watchChanges(seq) })
 	if b.cfg.Lease != nil {
 		b.spawn(b.resumePaused)

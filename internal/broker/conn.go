@@ -108,7 +108,7 @@ var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
 // transport returns what carries MQTT.
 func (c *conn) transport() string {
-	if c.nc == net.Conn(c.peer) {
+	if c.nc == net.Conn(c.peer) && !c.peer.webSocket {
 		return "tls"
 	}
 	return "websocket"

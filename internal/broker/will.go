@@ -89,7 +89,9 @@ func (c *conn) closing(keepWill, cut bool) engine.Close {
 
 // leaveWill closes a session whose will is left to the broker that has the engine.
 func (c *conn) leaveWill(ctx context.Context, e ending, keep bool) {
-	err := c.sess.Close(ctx, c.closing(keep, e.cut))
+	// A node of cluster.versionRelay that relays a client does not say whether it is stopping.
+	cut := e.cut || c.peer.relayed && e.quiet && e.err != nil
+	err := c.sess.Close(ctx, c.closing(keep, cut))
 	if err != nil && !engine.Away(err) && ctx.Err() == nil {
 		c.log().Error("cannot release the session", "err", err)
 	}

@@ -37,7 +37,7 @@ const (
 // serveNode answers another storing node, or a command on this node's machine.
 func (c *Cluster) serveNode(_ context.Context, from uint64, nc net.Conn) {
 	var m rpc.Mux
-	getReport.Handle(&m, func(_ context.Context, version uint64) (report, error) { return c.answerReport(from, version) })
+	getReport.Handle(&m, func(_ context.Context, version uint64) (report, error) { return c.reportFor(version), nil })
 	noteHeartbeats.Handle(&m, func(all []heartbeat) { c.receiveHeartbeats(from, all) })
 	getStatus.Handle(&m, func(ctx context.Context, _ none) (health.Cluster, error) {
 		if c.isBroker {
@@ -97,7 +97,11 @@ func toControl[In, Out any](c *Cluster, m rpc.Method[In, Out]) func(context.Cont
 		}
 		link := rpc.Open(nc, nil)
 		defer link.Close()
-		return m.Call(ctx, link, in)
+		out, err = m.Call(ctx, link, in)
+		if errors.Is(err, rpc.ErrUnknownMethod) {
+			return out, errs.E(errs.Unavailable, "the cluster's leader runs an older release; finish the upgrade")
+		}
+		return out, err
 	}
 }
 

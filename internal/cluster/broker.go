@@ -68,9 +68,6 @@ func (c *Cluster) serveBroker(membership context.Context, from uint64, nc net.Co
 	offers, roster := noContact.Done(), noContact.Done()
 	m := rpc.Mux{MaxBody: maxHello}
 	swapReports.Handle(&m, func(ctx context.Context, theirs report) (report, error) {
-		if theirs.negotiated() < minVersion {
-			return report{}, errReleasesApart
-		}
 		turn.Lock()
 		defer turn.Unlock()
 		p.seen.Store(&sighting{report: theirs, contact: contact, clock: readingOf(theirs)})

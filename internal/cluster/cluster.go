@@ -194,6 +194,7 @@ func (c *Cluster) Run(ctx context.Context, ln net.Listener) error {
 func (c *Cluster) runStore(ctx context.Context) {
 	c.tasks.Go(func() { c.tend(ctx) })
 	c.tasks.Go(func() { c.watchSeeds(ctx) })
+	c.tasks.Go(func() { c.relieveOutdated(ctx) })
 	// Control stops first: it uses the other groups until it has closed.
 	afterControl, controlStopped := context.WithCancel(c.life)
 	var others sync.WaitGroup

@@ -38,14 +38,13 @@ type fileCopier struct {
 	life context.Context // of the replica
 }
 
+func (f fileCopier) Enabled() bool { return f.c.roster.get().placed() }
+
 func (f fileCopier) Stage() replica.Stage { return f.c.stage() }
 
 func (c *Cluster) stage() replica.Stage { return replica.Stage(filepath.Join(c.cfg.Dir, stageName)) }
 
 func (f fileCopier) Distribute(ctx context.Context, file replica.File) error {
-	if !f.c.roster.get().placed() {
-		return errNotUpgraded // such a node would take the change for a removal
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	voters := f.c.localStatus(Control).Voters

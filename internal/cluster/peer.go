@@ -131,8 +131,6 @@ func (c *Cluster) watch(p *peer) {
 				c.cfg.Log.Error("two nodes have different histories", "err", c.view(c.roster.get()).checkNoRollback(c.id))
 			}
 			sleep.For(p.membership, rollbackPause)
-		} else if errors.Is(err, errReleasesApart) && !before.isTooOld() {
-			c.cfg.Log.Error("cannot work with a node", "node", p.id, "err", err)
 		} else if before.err == nil && p.membership.Err() == nil {
 			c.cfg.Log.Warn("lost contact with a node", "node", p.id, "err", err)
 		}
@@ -160,13 +158,8 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 		if err != nil {
 			return err
 		}
-		if r.negotiated() < minVersion {
-			return errReleasesApart
-		}
 		clock := readingOf(r)
-		if r.negotiated() < version2 {
-			theirs = timelines{} // it keeps none
-		} else if versions := [2]uint64{c.timelineVersion(), r.TimelineVersion}; versions != compared && !c.isBroker {
+		if versions := [2]uint64{c.timelineVersion(), r.TimelineVersion}; versions != compared && !c.isBroker {
 			theirs, err = c.fetchTimelines(contact, p.id, link)
 			compared = versions
 		}

@@ -110,11 +110,10 @@ func (l *Leader) editVersion(version uint64, change func(*roster) error) error {
 	})
 }
 
-// beginPlacement converts a roster from before format 17.
-// Once all nodes are in contact, it records where the groups are, and adds those of history.
+// beginPlacement ends an upgrade. Once all nodes can follow a placement, it records where the groups are, and adds those of history.
 func (l *Leader) beginPlacement(ctx context.Context, v view) error {
 	for _, m := range v.Members {
-		if s := v.seen[m.ID]; s.negotiated() < minVersion || s.Stopping || m.Leaving {
+		if s := v.seen[m.ID]; s.negotiated() < versionPlacement || s.Stopping || m.Leaving {
 			return nil
 		}
 	}

@@ -43,7 +43,7 @@ type hello struct {
 	Protocol int
 	Service  string
 	Group    int
-	Address  string // see Cluster.claimedAddress
+	Address  string // see Cluster.claimedAddress; earlier releases send none
 	Broker   uint64 // the number of a broker that calls
 	Epoch    uint64 // as in Promotion
 }

@@ -26,7 +26,7 @@ type roster struct {
 	Removed []member `json:"removed,omitempty"` // see barred for their addresses
 	Invites []invite `json:"invites,omitempty"`
 
-	// The fields below are empty in a roster from before format 17, which has every group on every node. See beginPlacement.
+	// The fields below are empty while the cluster has nodes below versionPlacement. See beginPlacement.
 	Placement []placedGroup `json:"placement,omitempty"`
 	Settings  Settings      `json:"settings,omitzero"`
 	Brokers   []member      `json:"brokers,omitempty"`
@@ -186,9 +186,11 @@ func (r *roster) add(app application, region string) member {
 	return m
 }
 
+var errOlderApplicant = errs.E(errs.Invalid, "this node runs an older release than the cluster; upgrade it first")
+
 // checkApplicant refuses a node that could not store the cluster's data.
 func (r *roster) checkApplicant(app application) error {
-	if app.negotiated() < minVersion {
+	if app.negotiated() < r.requiredVersion() {
 		return errOlderApplicant
 	}
 	if r.identify(app.Key).ID != 0 {

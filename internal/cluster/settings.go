@@ -20,6 +20,8 @@ const (
 
 const changeSettings rpc.Method[Settings, Settings] = "settings"
 
+var errNotUpgraded = errs.E(errs.Conflict, "the cluster still has nodes of an earlier release; upgrade or remove them first")
+
 // Settings hold for the whole cluster.
 type Settings struct {
 	// Replicas is the number of replicas of each group.

@@ -60,7 +60,6 @@ func (c *Cluster) nodeStatus(m member, s *sighting, clock reading, groups []heal
 	switch {
 	case s.err != nil:
 		n.State, n.Error = health.Unreachable, s.err.Error()
-		n.Outdated = s.isTooOld()
 		return n
 	case m.Leaving:
 		n.State = health.Leaving
@@ -69,6 +68,7 @@ func (c *Cluster) nodeStatus(m member, s *sighting, clock reading, groups []heal
 	}
 	n.Version, n.Zone, n.FreeBytes, n.CPU = s.Version, s.Zone, int64(s.Free), s.CPU
 	n.CutOff, n.Stopping = s.CutOff, s.Stopping
+	n.Outdated = s.negotiated() < versionSessions
 	n.FormerData = s.HasFormer
 	n.ClockOffset = s.clock.now().Sub(clock.now()).Milliseconds()
 	for i := range groups {

@@ -1,67 +1,75 @@
 package cluster
 
-import (
-	"errors"
-
-	"github.com/keepmq/keepmq/internal/base/errs"
-)
-
-// A clusterVersion numbers what the nodes of a cluster can say to each other.
+// A clusterVersion numbers what the nodes of a cluster can say to each other. Each version includes all lower ones.
 //
-// Each node states its own when it applies to join, and in each report. Two nodes speak the lower of theirs, as in TLS.
-// A release speaks its own version and the one before, so a running cluster is upgraded one release at a time. Stored
-// data is another matter: every release reads that of all earlier ones.
+// Each node states its own when it applies to join, and in each report. Two nodes speak the lower of theirs, as in TLS,
+// so a running cluster can be upgraded one node at a time. A node that is out of contact counts as the lowest version.
 //
 // A new field that an older node may ignore needs no new version, and neither does a call whose caller handles
 // rpc.ErrUnknownMethod. Links that separate roles use too, such as brokerlink and remoteengine, have only those two ways.
-// For anything else, add a version here, and compare versionStamp.negotiated with it. When minVersion has
-// reached that version, delete the comparison.
+// For anything else, add a version at the end of this list, and compare the negotiated one with it.
 type clusterVersion int
 
+// The numbers are sent to other nodes, and must not change.
 const (
-	// version1 is that of release 2164bd56. It has sessions that outlive their leader, placement, brokers and regions.
-	version1 clusterVersion = iota + 1
-	// version2 adds coalesced heartbeats, timelines, and the promises before a promotion.
-	version2
+	// versionRelay is that of release f921f4f. A node relays its clients to the leader of their group.
+	versionRelay clusterVersion = iota
+	// versionSessions keeps clients on the node that accepted them. Their sessions outlive a change of leader.
+	versionSessions
+	// versionPlacement follows roster.Placement. Below it, every node has every group, and files travel in the log.
+	versionPlacement
+	// versionRegions is that of release 2164bd56. It adds the standby region.
+	versionRegions
+	// versionHeartbeats accepts coalesced heartbeats.
+	versionHeartbeats
 
-	minVersion = version1
-	ownVersion = version2
+	ownVersion = versionHeartbeats
 )
 
 // A versionStamp is the part of a report or an application that states its sender's version.
 type versionStamp struct {
 	ClusterVersion clusterVersion
-	// Version 1 has no number. It sets these flags instead, and expects them of others.
-	Sessions, Places, Regions bool
+	// Earlier releases send no number. They set these flags instead, and look for them in what they receive.
+	// Only this file uses them, and a new version gets none.
+	Sessions, Places, Regions, Heartbeats bool
 }
 
-var ownStamp = versionStamp{ClusterVersion: ownVersion, Sessions: true, Places: true, Regions: true}
+var ownStamp = versionStamp{ClusterVersion: ownVersion, Sessions: true, Places: true, Regions: true, Heartbeats: true}
 
 // negotiated returns the version that this node speaks with the stamp's sender.
-// It is below minVersion if there is none, and also for a node that is out of contact.
 func (s versionStamp) negotiated() clusterVersion {
-	if s.ClusterVersion == 0 && s.Regions { // the last flag that was added
-		return version1
+	switch {
+	case s.ClusterVersion != 0:
+		return min(s.ClusterVersion, ownVersion)
+	case s.Heartbeats:
+		return versionHeartbeats
+	case s.Regions:
+		return versionRegions
+	case s.Places:
+		return versionPlacement
+	case s.Sessions:
+		return versionSessions
+	default:
+		return versionRelay
 	}
-	return min(s.ClusterVersion, ownVersion)
 }
 
-var (
-	// errReleasesApart is shown on both nodes, as the reason why the other is unreachable.
-	errReleasesApart = errs.E(errs.Conflict, "the two nodes' releases are too far apart; "+
-		"upgrade the older node to release 2164bd56 or later, and see: keepmq manual guides/upgrade")
-	errOlderApplicant = errs.E(errs.Invalid, "this node runs an older release than the cluster; upgrade it first")
-	// errNotUpgraded is for a cluster from before version 1, until each of its nodes has come back. See beginPlacement.
-	errNotUpgraded = errs.E(errs.Conflict, "the cluster still has nodes of an earlier release; upgrade or remove them first")
-)
+// negotiated returns the version that this node speaks with the report's sender.
+// Earlier releases set Places only in applications. In their reports, a RosterVersion says the same.
+func (r *report) negotiated() clusterVersion {
+	stamp := r.versionStamp
+	stamp.Places = r.RosterVersion != 0
+	return stamp.negotiated()
+}
 
-// isTooOld reports whether the node was last seen with a version below minVersion.
-func (s *sighting) isTooOld() bool { return errors.Is(s.err, errReleasesApart) }
-
-// answerReport answers getReport. Nodes are in contact only while reports arrive, so a refusal ends all other traffic too.
-func (c *Cluster) answerReport(from, rosterVersion uint64) (report, error) {
-	if p := c.peer(from); p != nil && p.seen.Load().isTooOld() {
-		return report{}, errReleasesApart
+// requiredVersion returns the lowest version of a node that can store this cluster's data.
+func (r *roster) requiredVersion() clusterVersion {
+	switch {
+	case r.hasRegions():
+		return versionRegions
+	case r.placed():
+		return versionPlacement
+	default:
+		return versionRelay
 	}
-	return c.reportFor(rosterVersion), nil
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
@@ -21,25 +22,34 @@ func TestVersionIsNegotiated(t *testing.T) {
 		sent any
 		want clusterVersion
 	}{
-		"format 16":    {fields{"Sessions": true}, 0},
-		"2164bd56":     {fields{"Sessions": true, "Places": true, "Regions": true}, version1},
+		"f921f4f":      {fields{}, versionRelay},
+		"sessions":     {fields{"Sessions": true}, versionSessions},
+		"placement":    {fields{"Sessions": true, "RosterVersion": 7}, versionPlacement},
+		"2164bd56":     {fields{"Sessions": true, "RosterVersion": 7, "Regions": true}, versionRegions},
+		"heartbeats":   {fields{"Sessions": true, "RosterVersion": 7, "Regions": true, "Heartbeats": true}, versionHeartbeats},
 		"this release": {ownStamp, ownVersion},
 		"the next one": {fields{"ClusterVersion": ownVersion + 1}, ownVersion},
 	} {
-		if got := recode[report](t, tc.sent).negotiated(); got != tc.want {
+		r := recode[report](t, tc.sent)
+		if got := r.negotiated(); got != tc.want {
 			t.Errorf("%s: version %d, want %d", name, got, tc.want)
-		}
-		err := new(roster).checkApplicant(recode[application](t, tc.sent))
-		if admitted := err == nil; admitted != (tc.want >= minVersion) {
-			t.Errorf("%s applies: %v", name, err)
 		}
 	}
 }
 
-func TestVersion1FindsItsFlags(t *testing.T) {
-	type flags struct{ Sessions, Places, Regions bool }
+func TestApplicantNeedsOnlyTheVersionInUse(t *testing.T) {
+	placed := &roster{Placement: make([]placedGroup, 1)}
+	must(t, new(roster).checkApplicant(application{}))
+	must(t, placed.checkApplicant(recode[application](t, map[string]bool{"Places": true})))
+	if err := placed.checkApplicant(application{}); !errors.Is(err, errOlderApplicant) {
+		t.Errorf("a node without placement applies to a cluster with one: %v", err)
+	}
+}
+
+func TestEarlierReleasesFindTheirFlags(t *testing.T) {
+	type flags struct{ Sessions, Places, Regions, Heartbeats bool }
 	for _, sent := range []any{report{versionStamp: ownStamp}, application{versionStamp: ownStamp}} {
-		if got := recode[flags](t, sent); got != (flags{true, true, true}) {
+		if got := recode[flags](t, sent); got != (flags{true, true, true, true}) {
 			t.Errorf("%T has %+v", sent, got)
 		}
 	}

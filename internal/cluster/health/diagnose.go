@@ -65,9 +65,6 @@ func (c *Cluster) diagnoseNode(n Node, majority bool) {
 	switch n.State {
 	case Unreachable:
 		remedy := "start it and check its firewall"
-		if n.Outdated {
-			remedy = "upgrade it"
-		}
 		if majority {
 			remedy += fmt.Sprintf(", or remove it: keepmq cluster remove %d", n.ID)
 		}

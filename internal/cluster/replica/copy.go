@@ -130,6 +130,7 @@ func copyFile(from, to string) error {
 // A localCopier is the Copier of a Copy. A file that the node has not staged stays missing.
 type localCopier struct{ from, to Stage }
 
+func (localCopier) Enabled() bool                          { return true }
 func (c localCopier) Stage() Stage                         { return c.to }
 func (localCopier) Distribute(context.Context, File) error { return errors.ErrUnsupported }
 

@@ -17,13 +17,13 @@ import (
 )
 
 const (
+	chunkSize     = 1 << 20
 	unfinished    = "incoming" // the folder of files that are being written
 	appliedSuffix = ".applied"
 )
 
 // A fileChange adds the file Staged, writes Data, renames to To, or else removes. Each can be
 // repeated, because a crash may come between the change and its index.
-// Data and To occur only in logs from before format 17.
 type fileChange struct {
 	Name, To     string
 	Offset, Size int64
@@ -177,6 +177,9 @@ func (w FileWriter) Dir() string { return w.dir }
 
 // Put stores size bytes, at least one, under name. The file appears whole or not at all.
 func (w FileWriter) Put(name string, size int64, r io.Reader) error {
+	if !w.copier.Enabled() {
+		return w.putThroughLog(name, size, r)
+	}
 	stage := w.copier.Stage()
 	file, err := stage.Write(File{ID: rand.Text(), Name: name, Size: size}, r)
 	if err != nil {
@@ -186,6 +189,21 @@ func (w FileWriter) Put(name string, size int64, r io.Reader) error {
 		return errors.Join(err, os.Remove(stage.path(file)))
 	}
 	return w.propose(fileChange{Name: name, Staged: &file})
+}
+
+// putThroughLog is Put for a cluster with nodes below cluster.versionPlacement.
+func (w FileWriter) putThroughLog(name string, size int64, r io.Reader) error {
+	c, buffer := fileChange{Name: filepath.Join(unfinished, rand.Text()), Size: size}, make([]byte, min(size, chunkSize))
+	for ; c.Offset < size; c.Offset += chunkSize {
+		c.Data = buffer[:min(size-c.Offset, chunkSize)]
+		if _, err := io.ReadFull(r, c.Data); err != nil {
+			return errors.Join(err, w.Remove(c.Name))
+		}
+		if err := w.propose(c); err != nil {
+			return err // the next leader removes the file
+		}
+	}
+	return w.propose(fileChange{Name: c.Name, To: name})
 }
 
 // Remove removes a file or folder, if it exists.

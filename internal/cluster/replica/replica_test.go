@@ -30,6 +30,7 @@ func (r *testRoster) Encoded() []byte      { return r.text }
 // A noCopier is the Copier of a node that is alone.
 type noCopier Stage
 
+func (noCopier) Enabled() bool                          { return true }
 func (c noCopier) Stage() Stage                         { return Stage(c) }
 func (noCopier) Distribute(context.Context, File) error { return nil }
 func (noCopier) Fetch(uint64, File) (uint64, error)     { return 0, nil }

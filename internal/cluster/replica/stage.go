@@ -35,6 +35,8 @@ type File struct {
 
 // A Copier moves the content of files between the replicas of the control group.
 type Copier interface {
+	// Enabled reports whether all nodes can take part.
+	Enabled() bool
 	// Stage returns this node's Stage.
 	Stage() Stage
 	// Distribute returns once a majority has staged a file that this node has staged.

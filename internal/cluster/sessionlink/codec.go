@@ -91,7 +91,7 @@ const (
 	flagSender   = 16 // the message names its organisation and sender
 	flagSent     = 32
 	flagReleased = 64
-	flagReceived = 128 // the entry has its message's time; a leader of cluster version 1 must be asked for it
+	flagReceived = 128 // the entry has its message's time; in a read request, the node understands that
 
 	flagNeverRefused = 32 // of a message; earlier releases ignore it
 	flagPaced        = 64 // likewise
@@ -209,8 +209,9 @@ func (d *decoder) ticket() engine.Offset {
 	return engine.Offset(d.number())
 }
 
-func appendEntry(dst []byte, e *engine.Entry) []byte {
-	withTime := !e.Released && e.Message.Received != 0
+// appendEntry includes Message.Received only if withTime is set, because a node of cluster.versionSessions may not know it.
+func appendEntry(dst []byte, e *engine.Entry, withTime bool) []byte {
+	withTime = withTime && !e.Released && e.Message.Received != 0
 	dst = binary.AppendUvarint(dst, uint64(e.Offset))
 	dst = appendDelivery(dst, e.Delivery, flag(e.Sent, flagSent)|flag(e.Released, flagReleased)|flag(withTime, flagReceived))
 	if e.Released {

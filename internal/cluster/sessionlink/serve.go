@@ -175,6 +175,7 @@ func (s *held) unsubscribe(session engine.Session, f frame) ([]byte, error) {
 func (s *held) read(session engine.Session, f frame) ([]byte, error) {
 	d := decoder{rest: f.body}
 	after, count := engine.Offset(d.number()), d.number()
+	withTime := d.byte()&flagReceived != 0 // a node of cluster.versionSessions may send no flags
 	s.waking.Store(false)
 	host := s.holder.host
 	result := []byte{0}
@@ -197,7 +198,7 @@ func (s *held) read(session engine.Session, f frame) ([]byte, error) {
 				result[0] = 1
 				return result, nil
 			}
-			result = appendEntry(result, &entries[i])
+			result = appendEntry(result, &entries[i], withTime)
 		}
 		if len(entries) < want {
 			break

@@ -36,6 +36,7 @@ const (
 	serviceWelcome  = "welcome"
 	serviceEngine   = "engine" // message groups
 	serviceSessions = "sessions"
+	serviceClients  = "clients" // for nodes of cluster.versionRelay
 )
 
 // groupCache is the block cache of one message group, in bytes.

@@ -33,7 +33,7 @@ type webPort struct {
 	own     *inlet // connections whose TLS ends here, although control runs elsewhere
 	tickets tickets
 	tls     atomic.Pointer[tls.Config]
-	greeted atomic.Bool // control has said which client certificates to ask for
+	greeted atomic.Bool // the last control that answered accepts requests
 }
 
 // startWeb serves the HTTPS port until stop is called.
@@ -89,10 +89,9 @@ func (w *webPort) route(ctx context.Context, raw net.Conn) {
 	}
 	// Only control has the certificate for an ACME challenge.
 	challenge := hello != nil && m.config.TLS.ACME.Directory != "" && slices.Equal(hello.SupportedProtos, []string{"acme-tls/1"})
-	// Until its greeting, only control can ask for client certificates. It would answer probes for itself,
-	// so it gets none while this node must fail them.
-	early := !w.greeted.Load() && m.front.ready() == nil
-	if (challenge || early) && w.passRaw(ctx, nc) {
+	// A control of cluster.versionRelay answers probes for itself, so it gets none while this node must fail them.
+	olderControl := !w.greeted.Load() && m.front.ready() == nil
+	if (challenge || olderControl) && w.passRaw(ctx, nc) {
 		return
 	}
 	w.own.give(nc)
@@ -128,6 +127,9 @@ func (w *webPort) dialRequests(ctx context.Context) (net.Conn, error) {
 	defer stop()
 	greeting, err := httpproxy.RequestLink(link)
 	if err != nil {
+		if errors.Is(err, httpproxy.ErrRawOnly) {
+			w.greeted.Store(false)
+		}
 		_ = link.Close()
 		return nil, err
 	}

@@ -21,7 +21,7 @@ import (
 var (
 	historyDevices = flag.Int("history.devices", 120, "how many sources report in the tests of history groups")
 	historyTime    = flag.Duration("history.time", 0, "how long the large form of TestHistorySpreads measures each size")
-	historyFrom    = flag.String("history.from", "f921f4f", "the commit, or the absolute path of a program, that TestHistoryMoves upgrades")
+	historyFrom    = flag.String("history.from", relayingRelease, "the commit, or the absolute path of a program, that TestHistoryMoves upgrades")
 )
 
 // meters are the sources of one organisation. They send each number once and without a time, so a repeat would show.
@@ -185,8 +185,7 @@ func TestHistoryAcrossFaultsAndRestores(t *testing.T) {
 	m.recorded(alone, org)
 }
 
-// A release from before format 17 does not work together with this one, and both say so.
-// Its history leaves the control group when the last node is upgraded.
+// The history of an earlier release leaves the control group when the last node is upgraded.
 func TestHistoryMoves(t *testing.T) {
 	old := *historyFrom
 	if !filepath.IsAbs(old) {
@@ -198,37 +197,21 @@ func TestHistoryMoves(t *testing.T) {
 	m := first.newMeters()
 	org := m.user.org
 	m.report(first)
-	verifyAudit := s.watchAudit()
-	first.storeData()
-	first.storeVersion("2")
 	first.backUpTo(place)
 	backedUp := *m
-	upgrade := func(nodes ...*node) {
-		for _, n := range nodes {
-			n.stop()
-		}
-		for _, n := range nodes {
-			n.program = server.Program(t)
-			n.start()
-		}
-	}
-	upgrade(first)
 	for _, n := range s.nodes {
-		await(t, fmt.Sprint(n, " names the remedy"), func() error {
-			out, _ := n.run("cluster", "status", "--data", n.data) // it fails in a minority
-			return matches("upgrade the older node to release "+server.LastRelease, out)
-		})
+		n.stop()
+		n.program = server.Program(t)
+		s.served(s.except(n)...)
+		m.report(s.except(n)[0])
+		n.start()
+		s.served(s.nodes...)
+		m.recorded(n, org)
 	}
-	s.served(s.except(first)...)
-	m.report(s.nodes[1])
-	upgrade(s.except(first)...)
-	s.served(s.nodes...)
 	m.during(first, 0, func() { s.moved(org, s.nodes...) })
 	s.balanceLeaders()
 	m.report(first)
 	m.recorded(first, org)
-	first.checkData()
-	verifyAudit()
 	first.keepmq("restore", "--from", place, "--org", org, "--yes")
 	backedUp.recorded(first, org)
 	first.cluster("verify")

@@ -98,3 +98,35 @@ func (c *mixedCluster) checkWork() {
 	c.plant.keepsLatest(first, c.name())
 	c.residents.disturb("no fault", nil, func() {})
 }
+
+// relayingRelease is the last release whose nodes relay their clients to a group's leader.
+const relayingRelease = "f921f4f"
+
+// A cluster of relayingRelease is upgraded under load, one node after the other. Every node serves at every stage.
+func TestRollingUpgradeFromRelay(t *testing.T) {
+	old := server.Release(t, relayingRelease) // before the parallel tests, whose times a compiler would spoil
+	t.Parallel()
+	s := newCluster(t, options{firstProgram: old, config: "{}"})
+	verifyAudit := s.watchAudit()
+	s.nodes[0].storeData()
+	s.nodes[1].storeVersion("2")
+	var upgraded *neighbourhood
+	for _, n := range s.nodes {
+		n.program = nextProgram(t)
+		if upgraded == nil {
+			s.restart(n)
+			upgraded = &neighbourhood{site: s}
+			t.Cleanup(upgraded.tasks.Wait)
+		} else {
+			upgraded.disturb(fmt.Sprint(n, " upgraded"), n, n.stop)
+			n.start()
+		}
+		s.healthy()
+		s.load.flows()
+		upgraded.settle(n)
+	}
+	s.nodes[2].checkData()
+	upgraded.disturb("balance", nil, func() { s.nodes[0].cluster("balance") })
+	s.finish()
+	verifyAudit()
+}
