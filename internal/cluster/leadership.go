@@ -96,7 +96,7 @@ func (c *Cluster) missesControl(v view) bool {
 			return false
 		}
 		leader := s.group(Control).Leader
-		return slices.Contains(s.Reaches, leader) && c.reachable([]uint64{leader}) == 0
+		return slices.Contains(s.Reaches, leader) && !c.Answers(leader)
 	})
 }
 
@@ -163,7 +163,7 @@ func (c *Cluster) relief(s health.Cluster, group int) uint64 {
 	}
 	own := c.roster.get().replicaOn(group, c.id)
 	mustGo := own == nil || own.State == placement.Removing || own.Damaged
-	if !mustGo && slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.Self && n.Fit() }) {
+	if !mustGo && selfIsFit(s) {
 		return 0
 	}
 	if to := home(s, group); to != 0 || !mustGo {
@@ -203,7 +203,7 @@ func (c *Cluster) relieveOutdated(ctx context.Context) {
 	for !c.roster.get().placed() && sleep.For(ctx, tendEvery) {
 		var moves sync.WaitGroup
 		for n := Control + 1; n <= c.Groups(); n++ {
-			if c.isOutdated(c.localStatus(n).Leader) && c.isFit() {
+			if c.isOutdated(c.localStatus(n).Leader) && selfIsFit(c.Status()) {
 				moves.Go(func() { c.askToMove(ctx, n, c.id) })
 			}
 		}
@@ -220,9 +220,9 @@ func (c *Cluster) isOutdated(id uint64) bool {
 	return s.err == nil && s.negotiated() < versionSessions
 }
 
-func (c *Cluster) isFit() bool {
-	return slices.ContainsFunc(c.Status().Nodes, func(n health.Node) bool { return n.Self && n.Fit() })
+func selfIsFit(s health.Cluster) bool {
+	return slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.Self && n.Fit() })
 }
 
 // Answers reports whether a node is in contact with this one, or is this one.
-func (c *Cluster) Answers(id uint64) bool { return c.reachable([]uint64{id}) > 0 }
+func (c *Cluster) Answers(id uint64) bool { return id == c.id || c.peer(id).contact().Err() == nil }

@@ -84,7 +84,7 @@ func (c *Cluster) report() report {
 		r.Agreed = c.Now().UnixMilli()
 	}
 	for _, m := range roster.Members {
-		if c.reachable([]uint64{m.ID}) > 0 {
+		if c.Answers(m.ID) {
 			r.Reaches = append(r.Reaches, m.ID)
 		}
 	}
@@ -169,7 +169,7 @@ func (c *Cluster) minority() error {
 
 func (c *Cluster) reachable(ids []uint64) (n int) {
 	for _, id := range ids {
-		if id == c.id || c.peer(id).contact().Err() == nil {
+		if c.Answers(id) {
 			n++
 		}
 	}

@@ -72,7 +72,7 @@ func (a admin) admitCandidate(ctx context.Context, app application) ([]byte, err
 			}
 			return a.Audit(ctx, a.from, "cluster.join", r.add(app, r.byID(a.from).Region).String())
 		}
-		if a.c.reachable([]uint64{former.ID}) > 0 {
+		if a.c.Answers(former.ID) {
 			return errs.E(errs.Conflict, "%v has this address and still answers", former)
 		}
 		former.Leaving = true
@@ -124,7 +124,7 @@ func (c *Cluster) seedsOutOfContact() []string {
 	members := c.roster.get().Members
 	return slices.DeleteFunc(slices.Clone(c.cfg.Seeds.addresses), func(seed string) bool {
 		m := find(members, at(seed))
-		return m.ID != 0 && c.reachable([]uint64{m.ID}) > 0
+		return m.ID != 0 && c.Answers(m.ID)
 	})
 }
 

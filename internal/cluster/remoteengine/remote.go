@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -131,10 +132,7 @@ func (e *Engine) current() (*link, *attempt) {
 
 func (e *Engine) redial(a *attempt, pause time.Duration) {
 	defer close(a.done)
-	select {
-	case <-time.After(pause):
-	case <-e.ctx.Done():
-	}
+	sleep.For(e.ctx, pause)
 	ctx, cancel := context.WithTimeout(e.ctx, dialTimeout)
 	defer cancel()
 	nc, err := e.dial(ctx)
