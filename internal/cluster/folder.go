@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/cluster/group"
 	"github.com/keepmq/keepmq/internal/cluster/placement"
 )
@@ -75,7 +76,7 @@ func makeKey(dir string) (*identity, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	if err := syncDir(filepath.Dir(dir)); err != nil {
+	if err := durable.Sync(filepath.Dir(dir)); err != nil {
 		return nil, err
 	}
 	if err := writeFile(filepath.Join(dir, keyName), seed); err != nil {
@@ -131,26 +132,11 @@ func writeFile(path string, b []byte) error {
 		return err
 	}
 	_, err = f.Write(b)
-	if err == nil {
-		err = f.Sync()
-	}
-	closeErr := f.Close()
-	if err != nil {
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
-	}
-	if closeErr != nil {
-		return closeErr
 	}
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
-}
-
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return durable.Sync(filepath.Dir(path))
 }

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/group"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
@@ -125,7 +126,7 @@ func (f FormerData) Discard() error {
 	if err := os.RemoveAll(f.Folder); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(f.Folder))
+	return durable.Sync(filepath.Dir(f.Folder))
 }
 
 // AuditExport records that the node's FormerData of an epoch is about to be exported.

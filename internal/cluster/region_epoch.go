@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
@@ -112,7 +113,7 @@ func setAside(dir string, groups int, p Promotion) error {
 		return err
 	}
 	text, _ := json.Marshal(p) // plain data
-	if err := errors.Join(writeFile(filepath.Join(former, promotionName), text), syncDir(filepath.Dir(former)), syncDir(dir)); err != nil {
+	if err := errors.Join(writeFile(filepath.Join(former, promotionName), text), durable.Sync(filepath.Dir(former), dir)); err != nil {
 		return err
 	}
 	for _, n := range present {
@@ -120,7 +121,7 @@ func setAside(dir string, groups int, p Promotion) error {
 			return err
 		}
 	}
-	return errors.Join(syncDir(former), syncDir(dir))
+	return durable.Sync(former, dir)
 }
 
 // hasFormerData reports whether a node keeps something that setAside has moved.

@@ -33,7 +33,7 @@ var agentMayLink = []string{
 // who may do what, read what strangers send, or define what others implement.
 var withoutLibraries = strings.Fields(`
 	base/arch base/csvcell base/errs base/nettest base/pinnedtls base/regexcost base/safehttp base/safetext base/secret
-	base/sleep broker/admission broker/wsframe
+	base/durable base/sleep broker/admission broker/wsframe
 	cluster/health cluster/httpproxy cluster/remoteengine cluster/sharded cluster/streammux
 	device/jsonata device/lastevent device/presence edge/agent iam/profile iam/rbac integration/bridge
 	integration/compat/cloudmqtt integration/compat/watson integration/connevents integration/forwarding

@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
@@ -190,7 +191,7 @@ func (g *Group) install(rd raft.Ready) bool {
 	g.unsynced = time.Time{} // the new commit index must not reach the old log
 	base := rd.Snapshot.GetMetadata()
 	from, to := stateDir(g.cfg.Dir, g.stored.Generation), stateDir(g.cfg.Dir, base.GetIndex())
-	if err := errors.Join(os.Rename(g.incoming(), to), syncPath(g.cfg.Dir), g.memory.ApplySnapshot(rd.Snapshot), g.memory.Append(rd.Entries)); err != nil {
+	if err := errors.Join(os.Rename(g.incoming(), to), durable.Sync(g.cfg.Dir), g.memory.ApplySnapshot(rd.Snapshot), g.memory.Append(rd.Entries)); err != nil {
 		g.stop(err)
 		return false
 	}

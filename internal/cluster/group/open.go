@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/cluster/raftlog"
 )
 
@@ -144,17 +145,9 @@ func keepOnly(dir, state string) error {
 
 // syncTree makes dir and everything in it durable.
 func syncTree(dir string) error {
-	return errors.Join(syncPath(filepath.Dir(dir)), filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, syncPath(path))
+	return errors.Join(durable.Sync(filepath.Dir(dir)), filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		return errors.Join(err, durable.Sync(path))
 	}))
-}
-
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 // Size returns the bytes in the replica's files, without the links of a snapshot that is being sent.

@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
@@ -21,7 +22,6 @@ const (
 	// ahead of: the state keeps changing while it is copied.
 	reachFile      = "reach"
 	outgoingPrefix = "outgoing-"
-	syncEvery      = 8 << 20 // one sync of gigabytes would stall the logs of other groups
 )
 
 // storage offers Raft the applied state as its snapshot.
@@ -136,15 +136,6 @@ func receiveFile(path string, r io.Reader, size int64) error {
 	if err != nil {
 		return err
 	}
-	for ; size > 0 && err == nil; size -= syncEvery {
-		_, err = io.CopyN(f, r, min(size, syncEvery))
-		if err == nil {
-			err = f.Sync()
-		}
-	}
-	closeErr := f.Close()
-	if err != nil {
-		return err
-	}
-	return closeErr
+	err = durable.CopyN(f, r, size)
+	return errors.Join(err, f.Close())
 }

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/cluster/group"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
@@ -88,10 +89,7 @@ func (f *files) apply(index uint64, change []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := syncPath(folder); err != nil {
-		return err
-	}
-	if err := syncPath(f.dir); err != nil {
+	if err := durable.Sync(folder, f.dir); err != nil {
 		return err
 	}
 	if err = saveApplied(f.dir, index); err == nil {
@@ -113,7 +111,7 @@ func saveApplied(dir string, index uint64) error {
 	if err := writeAt(dir+appliedSuffix, binary.BigEndian.AppendUint64(nil, index), 0, 8); err != nil {
 		return err
 	}
-	return syncPath(filepath.Dir(dir))
+	return durable.Sync(filepath.Dir(dir))
 }
 
 // writeAt gives the file its final size at once, so that it does not grow while a
@@ -148,14 +146,6 @@ func LinkTree(from, to string) error {
 		}
 		return os.Link(filepath.Join(from, name), filepath.Join(to, name))
 	})
-}
-
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 func unlessMissing(err error) error {

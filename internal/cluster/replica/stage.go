@@ -10,17 +10,15 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/durable"
 )
 
 // The content of a file does not pass through the log. A majority of the replicas first stages a copy,
 // and then a small change names the file by its digest. A replica without a copy fetches one.
 
-const (
-	// stageLife is how long a staged file waits for its change.
-	stageLife = 24 * time.Hour
-	// syncEvery keeps one sync of gigabytes from stalling the logs.
-	syncEvery = 8 << 20
-)
+// stageLife is how long a staged file waits for its change.
+const stageLife = 24 * time.Hour
 
 // ErrWrongDigest says that a copy does not have the expected content.
 var ErrWrongDigest = errors.New("the copy has another digest")
@@ -66,13 +64,8 @@ func (s Stage) Write(f File, r io.Reader) (File, error) {
 	defer os.Remove(out.Name())
 	defer out.Close()
 	h := sha256.New()
-	for left := f.Size; left > 0; left -= syncEvery {
-		if _, err := io.CopyN(io.MultiWriter(out, h), r, min(left, syncEvery)); err != nil {
-			return f, err
-		}
-		if err := out.Sync(); err != nil {
-			return f, err
-		}
+	if err := durable.CopyN(out, io.TeeReader(r, h), f.Size); err != nil {
+		return f, err
 	}
 	if f.Digest != nil && !bytes.Equal(f.Digest, h.Sum(nil)) {
 		return f, ErrWrongDigest
@@ -81,7 +74,7 @@ func (s Stage) Write(f File, r io.Reader) (File, error) {
 	if err := os.Rename(out.Name(), s.path(f)); err != nil {
 		return f, err
 	}
-	return f, errors.Join(syncPath(string(s)), syncPath(filepath.Dir(string(s))))
+	return f, durable.Sync(string(s), filepath.Dir(string(s)))
 }
 
 // Sweep removes what failed uploads have left.

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"syscall"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -86,21 +87,7 @@ func (d *disk) put(_ context.Context, name string, size int64, r io.Reader) erro
 	if err := os.Rename(f.Name(), d.path(name)); err != nil {
 		return err
 	}
-	if err := syncFolder(folder); err != nil {
-		return err
-	}
-	if err := syncFolder(d.dir); err != nil {
-		return err
-	}
-	return syncFolder(filepath.Dir(d.dir))
-}
-
-func syncFolder(name string) error {
-	f, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return durable.Sync(folder, d.dir, filepath.Dir(d.dir))
 }
 
 func (d *disk) open(_ context.Context, name string, offset int64) (io.ReadCloser, int64, error) {
