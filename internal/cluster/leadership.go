@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
@@ -95,7 +96,7 @@ func (c *Cluster) missesControl(v view) bool {
 			return false
 		}
 		leader := s.group(Control).Leader
-		return slices.Contains(s.Reaches, leader) && c.reachable([]uint64{leader}) == 0
+		return slices.Contains(s.Reaches, leader) && !c.Answers(leader)
 	})
 }
 
@@ -144,7 +145,7 @@ func home(s health.Cluster, group int) (best uint64) {
 
 func fitLeaders(s health.Cluster, g health.Group) (nodes []uint64) {
 	for _, n := range s.Nodes {
-		if n.Fit() && canLead(g.On(n.ID)) {
+		if n.Fit() && (!n.Outdated || g.ID == Control) && canLead(g.On(n.ID)) {
 			nodes = append(nodes, n.ID)
 		}
 	}
@@ -162,7 +163,7 @@ func (c *Cluster) relief(s health.Cluster, group int) uint64 {
 	}
 	own := c.roster.get().replicaOn(group, c.id)
 	mustGo := own == nil || own.State == placement.Removing || own.Damaged
-	if !mustGo && slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.Self && n.Fit() }) {
+	if !mustGo && selfIsFit(s) {
 		return 0
 	}
 	if to := home(s, group); to != 0 || !mustGo {
@@ -196,5 +197,32 @@ func (c *Cluster) Retire(ctx context.Context) bool {
 	}
 }
 
+// relieveOutdated takes over the message groups that a node of versionRelay leads. That cannot
+// hold the sessions of this node's clients, while this node can serve the clients that it relays.
+func (c *Cluster) relieveOutdated(ctx context.Context) {
+	for !c.roster.get().placed() && sleep.For(ctx, tendEvery) {
+		var moves sync.WaitGroup
+		for n := Control + 1; n <= c.Groups(); n++ {
+			if c.isOutdated(c.localStatus(n).Leader) && selfIsFit(c.Status()) {
+				moves.Go(func() { c.askToMove(ctx, n, c.id) })
+			}
+		}
+		moves.Wait()
+	}
+}
+
+func (c *Cluster) isOutdated(id uint64) bool {
+	p := c.peer(id)
+	if p == nil {
+		return false
+	}
+	s := p.seen.Load()
+	return s.err == nil && s.negotiated() < versionSessions
+}
+
+func selfIsFit(s health.Cluster) bool {
+	return slices.ContainsFunc(s.Nodes, func(n health.Node) bool { return n.Self && n.Fit() })
+}
+
 // Answers reports whether a node is in contact with this one, or is this one.
-func (c *Cluster) Answers(id uint64) bool { return c.reachable([]uint64{id}) > 0 }
+func (c *Cluster) Answers(id uint64) bool { return id == c.id || c.peer(id).contact().Err() == nil }
