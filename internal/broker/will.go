@@ -91,7 +91,9 @@ func (c *conn) closing(keepWill, cut bool) engine.Close {
 func (c *conn) leaveWill(ctx context.Context, e ending, keep bool) {
 	// A node of cluster.versionRelay that relays a client does not say whether it is stopping.
 	cut := e.cut || c.peer.relayed && e.quiet && e.err != nil
-	err := c.sess.Close(ctx, c.closing(keep, cut))
+	how := c.closing(keep, cut)
+	how.Refused = !c.wasAccepted()
+	err := c.sess.Close(ctx, how)
 	if err != nil && !engine.Away(err) && ctx.Err() == nil {
 		c.log().Error("cannot release the session", "err", err)
 	}

@@ -33,10 +33,13 @@ func (w Wills) Claim(ctx context.Context, e engine.Router, k engine.Claim) (engi
 		old.settled = b.publishWillOnce(ctx, old.will) // the claim drops it
 	}
 	claimed, err := e.Claim(ctx, k)
-	if err != nil && old != nil {
+	switch {
+	case old == nil:
+	case err != nil:
 		b.schedule(old)
-	}
-	if err == nil && old != nil && !old.settled && mayStillFail(claimed) {
+	case old.settled:
+		claimed.ReplacedWill = false
+	case b.cfg.Shared:
 		claimed.Session = &replacing{Session: claimed.Session, engine: e, claim: k, earlier: old}
 	}
 	return claimed, err

@@ -6,18 +6,13 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A replacing is the home of a session in several partitions, whose claim has replaced a will that was waiting.
-// The connection can still be refused by another partition, and must then leave that will as it was.
+// A replacing is a session of a cluster whose claim has replaced a will that was waiting. Another partition can
+// still refuse the connection, or its client can give up during a pause. It must then leave that will as it was.
 type replacing struct {
 	engine.Session
 	engine  engine.Router
 	claim   engine.Claim
 	earlier *delayedWill
-}
-
-// mayStillFail reports whether a claim has other partitions to visit.
-func mayStillFail(claimed engine.Claimed) bool {
-	return claimed.Part != nil && claimed.Part.Members|claimed.Part.Discarded != 0
 }
 
 // closeRefused closes s, and gives the session its earlier will again. Only a claim can store a will.

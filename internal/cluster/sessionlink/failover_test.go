@@ -300,3 +300,26 @@ func TestEndsDuringAnElection(t *testing.T) {
 		}
 	})
 }
+
+// A client that is not let in has no will, unless its claim has replaced one that was waiting.
+func TestRefusalAfterAnElectionLeavesAWill(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		if err := r.connect(0, "returning", lasting).Session.Close(t.Context(), engine.Close{Expiry: time.Hour, KeepWill: true}); err != nil {
+			t.Fatal(err)
+		}
+		clients := []*client{r.connect(0, "returning", lasting), r.connect(0, "new", lasting)}
+		r.failOver()
+		for _, c := range clients {
+			if err := c.Session.Close(t.Context(), engine.Close{Expiry: time.Hour, Refused: true}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var left []string
+		for will := range r.engine.Wills(t.Context()) {
+			left = append(left, will.Session.Client)
+		}
+		if !slices.Equal(left, []string{"returning"}) {
+			t.Errorf("these have wills: %v", left)
+		}
+	})
+}

@@ -30,9 +30,10 @@ type held struct {
 	busy    chan struct{}  // closed when its latest request that may block is done; nil: there was none
 	message engine.Message // the latest that it has published
 
-	mu      sync.Mutex // held while it is claimed or let go; guards closed
-	closed  bool
-	session atomic.Pointer[engine.Session] // nil: it is not claimed
+	mu           sync.Mutex // held while it is claimed or let go; guards closed and replacedWill
+	closed       bool
+	replacedWill bool
+	session      atomic.Pointer[engine.Session] // nil: it is not claimed
 }
 
 // Deliver implements engine.Sink.
@@ -108,6 +109,7 @@ func (s *held) take() (engine.Claimed, error) {
 		return found, err
 	}
 	found.TookOver = tookOver
+	s.replacedWill = found.ReplacedWill
 	s.session.Store(&found.Session)
 	return found, nil
 }
@@ -178,6 +180,7 @@ func (s *held) reclaim(r resumption) error {
 	}
 	k := s.claim
 	k.Clean = !r.Persistent
+	s.replacedWill = r.ReplacedWill
 	var found engine.Claimed
 	err := host.insist(func() (err error) {
 		found, err = host.cfg.Store.Claim(host.ctx, k)
@@ -250,6 +253,10 @@ func (s *held) letGo(c engine.Close) error {
 		return engine.ErrLost
 	}
 	s.closed = true
+	if c.Refused && s.replacedWill {
+		// Wills puts the earlier will back if it has it. Around an election it may not, and then this one must stand for it.
+		c.KeepWill, c.Cut = true, true
+	}
 	host, err := s.holder.host, engine.ErrLost
 	if session := s.session.Load(); session != nil {
 		err = host.cfg.Wills.Close(host.ctx, *session, s.claim.Will, c)

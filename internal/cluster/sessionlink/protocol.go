@@ -71,6 +71,7 @@ type (
 		Read          engine.Offset         // the last entry that the node has read
 		Open          []engine.Offset       // those up to Read that it has not acknowledged
 		Recipient     *engine.Recipient     `cbor:",omitempty"`
+		ReplacedWill  bool                  `cbor:",omitempty"` // as in engine.Claimed
 	}
 )
 

@@ -22,6 +22,7 @@ type session struct {
 	// Guarded by the group's lock.
 	established   bool // the claim has succeeded
 	persistent    bool
+	replacedWill  bool
 	subscriptions map[subscriptionName]engine.Subscription // unless it is persistent
 	read          engine.Offset                            // the last entry that Read has returned
 	open          map[engine.Offset]struct{}               // entries that were read and not acknowledged
@@ -50,13 +51,14 @@ func (g *group) claim(ctx context.Context, k engine.Claim) (engine.Claimed, erro
 	}
 	got, err := call(ctx, s, kindClaim, s.claim, func(got engine.Claimed) {
 		s.established, s.persistent = true, k.Expiry > 0 || got.Present
+		s.replacedWill = got.ReplacedWill
 		if got.Part != nil {
 			s.claim.Part = got.Part.Part // the next leader must keep its term
 			s.claim.Part.Listed = s.persistent
 		}
 	})
 	if err != nil {
-		s.close(engine.Close{Expiry: k.Expiry}, nil) // the claim may still succeed
+		s.close(engine.Close{Expiry: k.Expiry, Refused: true}, nil) // the claim may still succeed
 		return engine.Claimed{}, err
 	}
 	got.Session = s
@@ -72,6 +74,7 @@ func (s *session) resumption() resumption {
 		Read:          s.read,
 		Open:          slices.Collect(maps.Keys(s.open)),
 		Recipient:     s.recipient,
+		ReplacedWill:  s.replacedWill,
 	}
 }
 
@@ -266,7 +269,7 @@ func (s *session) Close(ctx context.Context, c engine.Close) error {
 }
 
 func (s *session) close(c engine.Close, done func(error)) {
-	if !c.KeepWill {
+	if !c.KeepWill && !c.Refused {
 		s.group.mu.Lock()
 		s.claim.Will = nil // a resumption must not bring it back
 		s.group.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster"
@@ -198,7 +199,7 @@ func (f *folder) finishInit() error {
 	if f.lacks(initFile) {
 		return nil
 	}
-	err := syncFolder(f.path)
+	err := durable.Sync(f.path)
 	moved := []string{
 		messagesFolder, historyFolder, artifactsFolder, sqliteFile, sqliteFile + "-wal", sqliteFile + "-shm",
 		sqliteFile + sqlite.SumsSuffix, initFile,

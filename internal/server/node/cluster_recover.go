@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/cluster"
@@ -88,7 +89,7 @@ func recoverIfRequested(data string, log *slog.Logger) error {
 	if err := os.Remove(f.join(recoverFile)); err != nil {
 		return err
 	}
-	return syncFolder(f.path) // a second recovery would drop the nodes that join now
+	return durable.Sync(f.path) // a second recovery would drop the nodes that join now
 }
 
 // isOwnFile reports whether a file belongs to the user of this process.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -52,7 +53,7 @@ func (f *folder) save(r corruption.Record) error {
 		return err
 	}
 	dir := folder{path: f.join(r.Dir)}
-	if err := errors.Join(os.MkdirAll(dir.path, 0o700), syncFolder(filepath.Dir(dir.path)), syncFolder(f.path)); err != nil {
+	if err := errors.Join(os.MkdirAll(dir.path, 0o700), durable.Sync(filepath.Dir(dir.path)), durable.Sync(f.path)); err != nil {
 		return folderError(f.path, err)
 	}
 	return dir.write(corruption.RecordFile, append(text, '\n'), 0o600)

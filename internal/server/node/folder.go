@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/storage/ballast"
@@ -119,7 +120,7 @@ func (f *folder) write(name string, b []byte, mode os.FileMode) error {
 		err = os.Rename(tmp.Name(), f.join(name))
 	}
 	if err == nil {
-		err = syncFolder(f.path)
+		err = durable.Sync(f.path)
 	}
 	if err != nil {
 		return folderError(f.path, err)
@@ -131,16 +132,8 @@ func (f *folder) write(name string, b []byte, mode os.FileMode) error {
 // Without that, a power cut may take the folder away with all that was synced in it.
 func syncParents(path string) {
 	for parent := filepath.Dir(path); parent != path; path, parent = parent, filepath.Dir(parent) {
-		_ = syncFolder(parent) // one that this user cannot open or sync was there before
+		_ = durable.Sync(parent) // one that this user cannot open or sync was there before
 	}
-}
-
-func syncFolder(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // folderError says what the operator can do about an error of the data folder.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/config"
@@ -51,7 +52,7 @@ func fillFolder(dir string, fill func(*folder) error) error {
 			return errors.Join(err, failed, f.close())
 		}
 	}
-	return errors.Join(err, syncFolder(f.path), os.Remove(f.join(restoreMark)), syncFolder(f.path), f.close())
+	return errors.Join(err, durable.Sync(f.path), os.Remove(f.join(restoreMark)), durable.Sync(f.path), f.close())
 }
 
 // contents lists the folder, except for what holds no data.

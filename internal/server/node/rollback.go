@@ -50,6 +50,11 @@ func (n *Node) acceptRollback(ctx context.Context, complete time.Time, evidence 
 			"To go on with the older data, start it with --accept-rollback %s; see: keepmq manual guides/snapshots", evidence, name)
 	}
 	n.log.Warn("going on from an earlier state, as the operator has asked", "complete", complete)
+	if own, single := n.front.(*ownFront); single {
+		if err := own.engine.Store.NoteRollback(ctx); err != nil {
+			return err
+		}
+	}
 	if !n.config.Has(config.RoleIdentity) { // separate roles are not linked yet
 		if err := n.alignOrAlert(ctx, alignPatience); err != nil {
 			return err

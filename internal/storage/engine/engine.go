@@ -240,6 +240,8 @@ type Claimed struct {
 	// LeftGroup says that the queue may have messages of a shared subscription that the session no longer has.
 	// If its holder sets Recipient.Rights, those that it may not receive go to another member.
 	LeftGroup bool `cbor:",omitempty"`
+	// ReplacedWill says that an earlier connection's will was waiting, which the claim has dropped. See Close.Refused.
+	ReplacedWill bool `cbor:",omitempty"`
 }
 
 // An Engine keeps and routes the messages of whole organisations.
@@ -343,7 +345,7 @@ type Close struct {
 	KeepWill bool // the connection ended without DISCONNECT 0x00: the will is still to be published
 	// Cut says that the server ended the connection by stopping or failing. Its will is kept as after a crash.
 	Cut bool `cbor:",omitempty"`
-	// Refused says that the claim has failed in another partition. The will that it has replaced is to be kept.
+	// Refused says that the client was not let in after all. The will that its claim has replaced is to be kept.
 	Refused bool `cbor:",omitempty"`
 	// Requeues announces calls of Requeue, and then one of MarkUnsaved. New messages with QoS 0 wait
 	// for that, up to a second, so that the queue has them in order. Nothing is delivered after Close.

@@ -4,9 +4,10 @@ package sim
 
 import (
 	"flag"
-	"path/filepath"
+	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,71 +16,104 @@ import (
 
 var bugSeeds = flag.Uint64("bugs", 0, "how many seeds TestFindsBugs may try for each bug")
 
-// bugs are put back one at a time, to show that the simulator finds them. KeepMQ has had all but the first.
-var bugs = []struct {
+// A bug is put into KeepMQ to show that the simulator finds it.
+type bug struct {
 	name    string
 	symptom string // a pattern for the output
-	plan    string // a pattern for the plans that can show it; other seeds are skipped
-	edit    edit
-}{
-	{
-		"log-not-synced", `loss:|history:|has stopped by itself`, `blackout|power-cut`,
-		edit{"internal/cluster/raftlog/raftlog.go", "return l.file.SyncData()", "if at > 0 { return nil }; return l.file.SyncData()"},
-	},
+	plans   string // a pattern for the plans that can show it; other seeds are skipped
+	edit    edit   // in which BUG is true while this bug is switched on
+}
+
+const promotions = `disaster|interrupted-promotion|primary-snapshot`
+
+var bugs = []bug{
+	// KeepMQ has had these.
 	{
 		"data-folder-not-synced", `has stopped by itself`, `blackout|power-cut`,
-		edit{"internal/server/node/folder.go", "syncParents(f.path)", ""},
+		insert("internal/server/node/folder.go", "func syncParents(path string) {", "if BUG { return }"),
 	},
 	{
 		"promotion-on-one-node", `loss:|history:`, `3 in the standby.*interrupted-promotion`,
-		edit{"internal/cluster/region_promise.go", "c.collectPromises(ctx, before, next.Promotion)", "error(nil)"},
+		insert("internal/cluster/region_promise.go", "var failures []error", "if BUG { return nil }"),
 	},
 	{
 		"primary-from-snapshot", `rollback:|loss:`, `primary-snapshot`,
-		edit{"internal/cluster/rollback.go", "found != group.NoRollback", "false"},
+		edit{"internal/cluster/rollback.go", "found != group.NoRollback", "found != group.NoRollback && !BUG"},
 	},
 	{
-		"will-lost-by-refused-connect", `will: .* is lost`, ``,
-		edit{"internal/broker/will_keeper.go", "&& mayStillFail(claimed)", "&& false"},
+		"will-lost-by-refused-connect", `will: .* is lost`, `[345] nodes`,
+		insert("internal/cluster/sessionlink/held.go", "s.closed = true", "c.Refused = c.Refused && !BUG"),
 	},
 	{
-		"identifier-kept-by-promotion", `loss:`, `disaster|interrupted-promotion|primary-snapshot`,
-		edit{"internal/storage/engine/embedded/rollback.go", "l.noteRollback(o.(*org))", "_ = o"},
+		"stale-identifier-of-publisher", `loss:`, promotions,
+		edit{"internal/storage/engine/embedded/rollback.go", "len(s.received) > 0", "len(s.received) > 0 && !BUG"},
 	},
+	{
+		"stale-identifier-of-subscriber", `loss:`, promotions,
+		edit{"internal/storage/engine/embedded/rollback.go", "if s.takesQoS2()", "if s.takesQoS2() && !BUG"},
+	},
+
+	// These are made up, to try further checks.
+	{
+		"log-not-synced", `loss:|history:|has stopped by itself`, `blackout|power-cut`,
+		edit{"internal/cluster/raftlog/raftlog.go", "return l.file.SyncData()", "if at > 0 && BUG { return nil }; return l.file.SyncData()"},
+	},
+	{
+		"repeat-stored-again", `duplicate:|history:`, `[345] nodes`,
+		edit{"internal/cluster/sessionlink/serve.go", "n.stored[f.number]", "n.stored[f.number] && !BUG"},
+	},
+}
+
+// bugEdits puts all bugs into one build. The environment variable BUG switches one of them on.
+func bugEdits() []edit {
+	edits := slices.Clone(productEdits)
+	for i, b := range bugs {
+		e := b.edit
+		e.after = strings.ReplaceAll(e.after, "BUG", fmt.Sprintf(`(os%d.Getenv("BUG") == %q)`, i, b.name))
+		edits = append(edits, e, insert(e.file, "import (", fmt.Sprintf(`os%d "os"`, i)))
+	}
+	return edits
 }
 
 // The edits are checked without a build, so that a change of their lines shows at once.
 func TestEditsApply(t *testing.T) {
-	for _, bug := range bugs {
-		must(t, applyEdits(map[string]string{}, moduleRoot(t), append(slices.Clone(productEdits), bug.edit)))
-	}
+	must(t, applyEdits(map[string]string{}, moduleRoot(t), bugEdits()))
 }
 
 func TestFindsBugs(t *testing.T) {
 	testtier.Mark(t, testtier.Slow, testtier.NoRace)
 	if *bugSeeds == 0 {
-		t.Skip("needs -bugs, and a build for each")
+		t.Skip("needs -bugs")
 	}
-	for _, bug := range bugs {
-		t.Run(bug.name, func(t *testing.T) {
-			program := filepath.Join(t.TempDir(), "simulator")
-			build(t, program, append(slices.Clone(productEdits), bug.edit)...)
-			runs, cpu := 0, time.Duration(0)
-			for seed := *firstSeed; seed < *firstSeed+*bugSeeds; seed++ {
-				o := simulate(t, program, seed, resultsOf(t, bug.name), bug.plan)
-				if o.output == "" {
-					continue
-				}
-				runs, cpu = runs+1, cpu+o.cpu
-				if o.failed && regexp.MustCompile(bug.symptom).MatchString(o.output) {
-					t.Logf("seed %d finds it, after %d runs and %.0f s of CPU:\n%s", seed, runs, cpu.Seconds(), o.output)
-					return
-				}
-				if o.failed {
-					t.Logf("seed %d fails in another way:\n%s", seed, o.output)
-				}
-			}
-			t.Errorf("%d runs have not found it", runs)
+	program := simulator(t)
+	for _, b := range bugs {
+		t.Run(b.name, func(t *testing.T) {
+			t.Parallel()
+			b.search(t, program)
 		})
 	}
+}
+
+func (b bug) search(t *testing.T, program string) {
+	runs, cpu := 0, time.Duration(0)
+	for seed := *firstSeed; seed < *firstSeed+*bugSeeds; seed++ {
+		o := simulate(t, program, seed, resultsOf(t, b.name, fmt.Sprint(seed)), b)
+		if o.output == "" {
+			continue
+		}
+		runs, cpu = runs+1, cpu+o.cpu
+		if !o.failed {
+			continue
+		}
+		if !regexp.MustCompile(b.symptom).MatchString(o.output) {
+			t.Errorf("seed %d fails in another way:\n%s", seed, o.output)
+			continue
+		}
+		t.Logf("seed %d finds it, after %d runs and %.0f s of CPU:\n%s", seed, runs, cpu.Seconds(), o.output)
+		if without := simulate(t, program, seed, resultsOf(t, b.name, "without"), bug{}); without.failed {
+			t.Errorf("it also fails without the bug:\n%s", without.output)
+		}
+		return
+	}
+	t.Errorf("%d runs have not found it", runs)
 }

@@ -41,7 +41,7 @@ var (
 // hung is the real time after which a run counts as an endless loop.
 const hung = 5 * time.Minute
 
-// productEdits are all that the simulator changes in KeepMQ.
+// productEdits are all that the simulator changes in KeepMQ, unless a bug is switched on.
 var productEdits = []edit{
 	// The runtime's cleanups run outside the bubble, and so cannot wake the tuning of the garbage collector.
 	insert("internal/server/node/collector.go", "func nextCollection() <-chan struct{} {", "if true { return nil }"),
@@ -67,7 +67,7 @@ func simulator(t *testing.T) string {
 		must(t, filepath.WalkDir(source, func(_ string, _ fs.DirEntry, err error) error { return err }))
 	}
 	program := filepath.Join(resultsOf(t), "simulator")
-	build(t, program, productEdits...)
+	build(t, program, bugEdits()...)
 	return program
 }
 
@@ -79,8 +79,8 @@ type outcome struct {
 }
 
 // simulate runs one seed in a process of its own, and leaves its files in the folder results.
-// If its plan does not match the pattern plans, it does nothing and has no output.
-func simulate(t *testing.T, program string, seed uint64, results, plans string) outcome {
+// If its plan does not match b.plans, it does nothing and has no output.
+func simulate(t *testing.T, program string, seed uint64, results string, b bug) outcome {
 	// Paths appear in errors, and so in messages. A constant length keeps the runs equal.
 	scratch := filepath.Join(os.TempDir(), "keepmq-sim-"+rand.Text())
 	if err := os.Mkdir(scratch, 0o700); err != nil {
@@ -90,8 +90,9 @@ func simulate(t *testing.T, program string, seed uint64, results, plans string) 
 
 	ctx, cancel := context.WithTimeout(t.Context(), hung)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, "-test.run=^TestRun$", fmt.Sprint("-seed=", seed), "-results", results, "-disks", scratch, "-plans", plans)
+	cmd := exec.CommandContext(ctx, program, "-test.run=^TestRun$", fmt.Sprint("-seed=", seed), "-results", results, "-disks", scratch, "-plans", b.plans)
 	cmd.Env = []string{"GOMAXPROCS=1", "TZ=UTC", "TMPDIR=" + scratch, "KEEPMQ_CONFIG_DIR=" + scratch, "KEEPMQ_CA=" + scratch + "/ca.pem"}
+	cmd.Env = append(cmd.Env, "BUG="+b.name)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // it prints where it loops
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
@@ -116,7 +117,7 @@ func TestSeeds(t *testing.T) {
 	for seed := *firstSeed; more(seed - *firstSeed); seed++ {
 		results := resultsOf(t, fmt.Sprint(seed))
 		runs.Go(func() error {
-			o := simulate(t, program, seed, results, *onlyPlans)
+			o := simulate(t, program, seed, results, bug{plans: *onlyPlans})
 			if o.failed {
 				t.Errorf("seed %d has failed; see %s\n%s", seed, results, o.output)
 				return nil
@@ -143,7 +144,7 @@ func TestRepeats(t *testing.T) {
 		for i := range histories {
 			results := resultsOf(t, fmt.Sprint(seed, "-", i))
 			runs.Go(func() (err error) {
-				t.Logf("seed %d: %s", seed, simulate(t, program, seed, results, "").output)
+				t.Logf("seed %d: %s", seed, simulate(t, program, seed, results, bug{}).output)
 				histories[i], err = os.ReadFile(filepath.Join(results, "history.txt"))
 				return err
 			})

@@ -34,6 +34,7 @@ func (c *claim) sealWill(ctx context.Context) error {
 // keepWill keeps the will of a claim, in place of a former one. Nobody waits
 // for it: it matters only if the connection outlives the commit.
 func (c *claim) keepWill(l *loop) {
+	_, c.found.ReplacedWill = c.o.wills[c.ID]
 	l.dropWill(c.o, c.ID)
 	if c.Will == nil {
 		return

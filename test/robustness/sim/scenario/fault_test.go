@@ -15,8 +15,7 @@ import (
 func (r *run) injectFaults(end time.Duration) {
 	var faults sync.WaitGroup
 	for r.now() < end {
-		r.nextFault = r.now() + rand.N(r.plan.faultSpacing)
-		time.Sleep(r.nextFault - r.now())
+		r.awaitRush(rand.N(r.plan.faultSpacing))
 		if r.calm {
 			continue
 		}
@@ -32,9 +31,17 @@ func (r *run) injectFaults(end time.Duration) {
 // rush is the time before a fault into which clients crowd their actions, so that it meets them half done.
 const rush = 40 * time.Millisecond
 
+// awaitRush waits before a fault or an operation, and lets the clients know when that comes.
+func (r *run) awaitRush(wait time.Duration) {
+	at := r.now() + wait
+	r.coming = append(r.coming, at)
+	time.Sleep(wait)
+	r.coming = slices.DeleteFunc(r.coming, func(other time.Duration) bool { return other == at })
+}
+
 // pause draws the time until a client's next action.
 func (r *run) pause(longest time.Duration) time.Duration {
-	pause, toFault := rand.N(longest), r.nextFault-r.now()
+	pause, toFault := rand.N(longest), slices.Min(r.coming)-r.now()
 	if toFault <= time.Millisecond || pause < toFault || oneIn(4) {
 		return pause
 	}

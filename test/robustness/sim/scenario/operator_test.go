@@ -18,7 +18,7 @@ import (
 // operate makes one change after the other until end, as an operator who follows the manual. Faults go on meanwhile.
 func (r *run) operate(end time.Duration) {
 	for {
-		time.Sleep(rand.N(20 * time.Second))
+		r.awaitRush(rand.N(15 * time.Second))
 		if r.now() >= end {
 			return
 		}
@@ -139,7 +139,7 @@ func (r *run) goBackInTime(nodes ...*node) (stopped time.Duration) {
 	for _, n := range nodes {
 		images = append(images, n.Disk.Snapshot())
 	}
-	time.Sleep(3*time.Second + rand.N(5*time.Second))
+	r.awaitRush(3*time.Second + rand.N(5*time.Second))
 	r.announce("%v lose power, and go back to their snapshots", nodes)
 	for i, n := range nodes {
 		n.kill(n.CutPower)
@@ -174,8 +174,8 @@ func (r *run) disaster() {
 	last()
 	heal := func() {}
 	if oneIn(2) {
+		r.awaitRush(2 * time.Second)
 		heal = r.cut(primary, standby)
-		time.Sleep(rand.N(3 * time.Second))
 	}
 	stopped, bringBack := r.loseRegion(primary)
 	heal()
@@ -209,6 +209,7 @@ func (r *run) loseRegion(nodes []*node) (stopped time.Duration, bringBack func()
 		}
 		n.busy = true
 	}
+	r.awaitRush(2 * time.Second)
 	r.announce("%v are lost", nodes)
 	for _, n := range nodes {
 		n.kill(n.CutPower)

@@ -54,11 +54,11 @@ type run struct {
 	token string // the administrator's
 	orgs  []*org
 
-	faults    int           // that are in effect
-	lastFault time.Duration // when one last ended
-	nextFault time.Duration // when the next one begins
-	calm      bool          // no new fault may begin
-	skewed    bool          // a clock is wrong
+	faults    int             // that are in effect
+	lastFault time.Duration   // when one last ended
+	coming    []time.Duration // when the next ones begin, and never
+	calm      bool            // no new fault may begin
+	skewed    bool            // a clock is wrong
 	gaps      []gap
 	ending    bool // clients begin nothing new
 	clients   sync.WaitGroup
@@ -71,7 +71,7 @@ func TestRun(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, *seed)
 	synctest.Test(t, func(*testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 1, 5, 0, 0, 0, 0, time.UTC)))
-		r := &run{began: time.Now(), network: machine.NewNetwork(*seed)}
+		r := &run{began: time.Now(), network: machine.NewNetwork(*seed), coming: []time.Duration{never}}
 		r.plan = drawPlan()
 		if !regexp.MustCompile(*plans).MatchString(r.plan.String()) {
 			os.Exit(0)
