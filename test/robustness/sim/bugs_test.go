@@ -33,7 +33,7 @@ var bugs = []bug{
 		insert("internal/server/node/folder.go", "func syncParents(path string) {", "if BUG { return }"),
 	},
 	{
-		"promotion-on-one-node", `loss:|history:`, `3 in the standby.*interrupted-promotion`,
+		"promotion-on-one-node", `loss:|history:|duplicate:`, `3 in the standby.*interrupted-promotion`,
 		insert("internal/cluster/region_promise.go", "var failures []error", "if BUG { return nil }"),
 	},
 	{
@@ -41,7 +41,7 @@ var bugs = []bug{
 		edit{"internal/cluster/rollback.go", "found != group.NoRollback", "found != group.NoRollback && !BUG"},
 	},
 	{
-		"will-lost-by-refused-connect", `will: .* is lost`, `[345] nodes`,
+		"will-lost-by-refused-connect", `will: .* is lost`, `[45] nodes.*two-down`,
 		insert("internal/cluster/sessionlink/held.go", "s.closed = true", "c.Refused = c.Refused && !BUG"),
 	},
 	{

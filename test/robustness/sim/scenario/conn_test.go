@@ -51,7 +51,7 @@ func (o *org) startClients() {
 		p := &publisher{user: o.newUser(fmt.Sprint("sensor", i)), qos: byte(1 + i), firstTopic: i * topicsPerPublisher, reuseIDs: oneIn(2)}
 		o.startClient(p.publish)
 	}
-	for i := range 1 + o.partitions {
+	for i := range 2 * o.partitions {
 		o.startClient(o.newUser(fmt.Sprint("device", i)).leaveWills)
 	}
 	var victims []*user

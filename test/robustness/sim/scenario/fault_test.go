@@ -130,6 +130,24 @@ func (r *run) blackout(n *node) {
 	cuts.Wait()
 }
 
+// loseTwo keeps two nodes down for long. In a grown cluster, some groups then have a majority and others do not.
+func (r *run) loseTwo(*node) {
+	nodes := r.primary()
+	var cuts sync.WaitGroup
+	for _, i := range rand.Perm(len(nodes))[:min(len(nodes), 2)] {
+		n := nodes[i]
+		cuts.Go(func() {
+			n.own(func() {
+				r.announce("%v loses power", n)
+				n.kill(n.CutPower)
+				time.Sleep(12 * time.Second)
+				n.startLater()
+			})
+		})
+	}
+	cuts.Wait()
+}
+
 func (r *run) crash(n *node) {
 	n.own(func() {
 		r.announce("%v is killed", n)

@@ -22,6 +22,7 @@ var faultKinds = map[string]func(*run, *node){
 	"power-cut":         (*run).powerCut,
 	"power-cut-at-sync": (*run).powerCutAtSync,
 	"blackout":          (*run).blackout,
+	"two-down":          (*run).loseTwo,
 	"crash":             (*run).crash,
 	"restart":           (*run).restart,
 	"freeze":            (*run).freeze,

@@ -40,7 +40,7 @@ type will struct {
 func (u *user) leaveWills() {
 	for device := 0; !u.ending; device++ {
 		previous := &will{}
-		for range 1 + rand.N(4) {
+		for range 1 + rand.N(8) {
 			w := &will{name: fmt.Sprint(u.id, "-", len(u.wills)), began: u.now(), accepted: never, nodeKilled: never}
 			w.delay = pick(0, 15*time.Second)
 			u.wills = append(u.wills, w)
@@ -55,6 +55,9 @@ func (u *user) leaveWills() {
 			}
 			w.ended = u.now()
 			u.backOff()
+			if c == nil && oneIn(2) {
+				break
+			}
 		}
 	}
 }
