@@ -30,15 +30,17 @@ import (
 //     with ErrNewEpoch. The epoch on a node's disk never falls.
 //  2. Nodes of different epochs exchange nothing but the later roster. Every connection names its epoch; see route.
 //  3. A node opens only replicas of its epoch. If it had no part in the promotion, enterEpoch first sets its own aside.
-//  4. A region that was down leads nothing until more than half of the other region confirm its epoch; see epochCheck.
-//  5. Before a new epoch is stored anywhere, at least half of the promoting region have promised on disk not
-//     to confirm the old one; see promises.
+//  4. A node that has started, or was frozen or in a minority for checkAfter, leads nothing until its epoch is confirmed:
+//     by more than half of the other region, or by a node of the primary that has passed this epochCheck.
+//  5. Before a new epoch is stored anywhere, at least half of the promoting region have promised not to confirm the
+//     old one; see promises. The others promise on disk. The promoting node need not, since a crash ends its attempt.
 //
-// The two halves in 4 and 5 share a node. So a primary that was down during a promotion never serves in the old epoch again.
+// The two halves in 4 and 5 share a node. So a primary that was stopped during a promotion does not serve in the old
+// epoch again, unless its operator skips the check with keepmq cluster resume.
 // One that runs on behind a cut link does, until the link returns: stopping it would need a lease from the standby, and
 // then a cut link alone would end the service.
 //
-// For example, P is the primary, and A, B and C are the standby, all in epoch 0:
+// For example, P is the primary, and A, B and C are the standby, all in epoch 0. A new epoch is a time, here 7:
 //
 //	P loses power.
 //	A is told to promote. B promises epoch 7; C is restarting, and misses that.

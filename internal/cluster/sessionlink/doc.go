@@ -14,7 +14,7 @@
 // commits to the store when the node first attaches. The nodes with tokens are like Kafka's in-sync replicas. The leader
 // waits for each of them, and to go on without one it must first expel it, by committing the removal of its token. A node that
 // attaches and gets another token than it had disconnects its clients of that group. Timeouts decide only when to expel,
-// so a wrong one costs connections and no messages.
+// so a wrong one ends connections and their clean sessions, but leaves no gap in a session that goes on.
 //
 // # Invariants
 //

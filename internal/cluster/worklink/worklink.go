@@ -20,14 +20,15 @@
 //
 // # Invariants
 //
-//  1. The link is the worker's lease. It breaks when either end loses its leadership or falls silent, and is never
+//  1. The link is a remote worker's lease. It breaks when either end loses its leadership or falls silent, and is never
 //     resumed. The worker finishes then, and control starts a new one from what is stored.
 //  2. A Slot fences a worker before it starts the next: the link is closed, all of its calls to control have
 //     returned, and the service has revoked whatever lets the worker write elsewhere.
 //  3. Each Start of a Worker is followed by exactly one Finish, also if it has failed.
 //
 // The runtime does not promise that a fenced worker has stopped, because its node may be frozen. So whatever must
-// happen once is committed together with the queue's offset, in a place that refuses a fenced worker.
+// happen once is committed together with the queue's offset, in a place that refuses a fenced worker. On one node,
+// Host.Supersede keeps a fenced worker from claiming the session back from its successor.
 //
 // # Example
 //

@@ -116,7 +116,9 @@ func (c *collector) Finish(ctx context.Context, _ bool) {
 	// The waiting events outlast an outage and a change of layout. After any other loss, as by a restore, they must not be written.
 	lost := c.feed.consumer.Lost()
 	if lost != nil && !engine.InDoubt(lost) && !errors.Is(lost, engine.ErrLayout) {
+		c.feed.writing.Lock()
 		c.feed.take()
+		c.feed.writing.Unlock()
 	}
 	_ = c.feed.consumer.Discard(ctx) // otherwise the next collector takes the session over
 	if c.control.Remote() {

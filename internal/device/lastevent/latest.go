@@ -105,6 +105,8 @@ type feed struct {
 	layout     engine.Layout // that the collectors follow; zero outside a cluster, where one reads all partitions
 	collectors worklink.Slots
 
+	writing sync.Mutex // held while events are out of waiting that may be put back
+
 	mu      sync.Mutex // guards the fields below
 	waiting map[name]arrived
 	size    int
@@ -280,6 +282,7 @@ func (s *Service) wanted(ctx context.Context) (map[auth.OrgID]*mapping.Table, er
 func (s *Service) Write(ctx context.Context) error {
 	var failed []error
 	for org, f := range s.allFeeds() {
+		f.writing.Lock()
 		all, skipped := f.take()
 		skipped += f.consumer.TakeSkipped()
 		if skipped > 0 {
@@ -292,6 +295,7 @@ func (s *Service) Write(ctx context.Context) error {
 			f.back(all)
 			failed = append(failed, err)
 		}
+		f.writing.Unlock()
 	}
 	return errors.Join(failed...)
 }

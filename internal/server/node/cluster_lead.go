@@ -33,7 +33,8 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	if err != nil {
 		return err
 	}
-	if m.cluster.Promotion().Pending {
+	rolledBack := m.config.AcceptRollback != "" && !m.started.Load()
+	if rolledBack || m.cluster.Promotion().Pending {
 		if err := e.NoteRollback(ctx); err != nil {
 			return errors.Join(err, e.Close())
 		}

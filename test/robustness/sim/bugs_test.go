@@ -97,10 +97,10 @@ func TestFindsBugs(t *testing.T) {
 func (b bug) search(t *testing.T, program string) {
 	runs, cpu := 0, time.Duration(0)
 	for seed := *firstSeed; seed < *firstSeed+*bugSeeds; seed++ {
-		o := simulate(t, program, seed, resultsOf(t, b.name, fmt.Sprint(seed)), b)
-		if o.output == "" {
+		if !planMatches(t, program, seed, b.plans) {
 			continue
 		}
+		o := simulate(t, program, seed, resultsOf(t, b.name, fmt.Sprint(seed)), b.name)
 		runs, cpu = runs+1, cpu+o.cpu
 		if !o.failed {
 			continue
@@ -109,8 +109,8 @@ func (b bug) search(t *testing.T, program string) {
 			t.Errorf("seed %d fails in another way:\n%s", seed, o.output)
 			continue
 		}
-		t.Logf("seed %d finds it, after %d runs and %.0f s of CPU:\n%s", seed, runs, cpu.Seconds(), o.output)
-		if without := simulate(t, program, seed, resultsOf(t, b.name, "without"), bug{}); without.failed {
+		t.Logf("seed %d finds it, after %d runs and %.0f s of CPU; see bin/sim/%s\n%s", seed, runs, cpu.Seconds(), b.name, o.output)
+		if without := simulate(t, program, seed, resultsOf(t, b.name, "without"), ""); without.failed {
 			t.Errorf("it also fails without the bug:\n%s", without.output)
 		}
 		return

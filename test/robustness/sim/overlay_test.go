@@ -43,6 +43,13 @@ var goEdits = []edit{
 	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(simRand())"},
 	{"runtime/proc.go", "randomizeScheduler && next && randn(2) == 0", "gp.bubble == nil || next && simRand()%2 == 0"},
 
+	// Addresses do not decide the order of maps. See also hashingFiles.
+	insert("runtime/alg.go", "func typehash(t *_type, p unsafe.Pointer, h uintptr) uintptr {", "if simIsPointer(t) { return simHashPointer(p, h) }"),
+	insert("internal/runtime/maps/runtime.go", "func rand() uint64",
+		"//go:linkname simHashKey\nfunc simHashKey(t *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr"),
+	// Nor does the real file system decide that of a folder.
+	{"os/dir.go", "if names == nil {", "slices.Sort(names); if names == nil {"},
+
 	// Real time decides nothing: no goroutine is preempted, and garbage is collected only on request.
 	insert("runtime/proc.go", "func retake(now int64) uint32 {", "if true { return 0 }"),
 	{"runtime/proc.go", "mp.p.ptr().schedtick++", "if gp.bubble != nil { mp.p.ptr().schedtick++ }"},
@@ -67,16 +74,25 @@ var goEdits = []edit{
 	insert("os/sys.go", "func Hostname() (name string, err error) {", `if true { return "simulated", nil }`),
 }
 
+// hashingFiles are those of Go's maps that may hash a pointer.
+var hashingFiles = []string{"map.go", "table.go", "runtime.go", "runtime_fast64.go"}
+
+// load adds a file to sources, unless it is there.
+func load(sources map[string]string, path string) error {
+	if sources[path] != "" {
+		return nil
+	}
+	text, err := os.ReadFile(path)
+	sources[path] = string(text)
+	return err
+}
+
 // applyEdits adds the edited files below root to sources.
 func applyEdits(sources map[string]string, root string, edits []edit) error {
 	for _, e := range edits {
 		path := filepath.Join(root, e.file)
-		if sources[path] == "" {
-			text, err := os.ReadFile(path)
-			if err != nil {
-				return err
-			}
-			sources[path] = string(text)
+		if err := load(sources, path); err != nil {
+			return err
 		}
 		if count := strings.Count(sources[path], e.before); count != 1 {
 			return fmt.Errorf("%s has %q %d times, not once; update the edit", path, e.before, count)
@@ -99,6 +115,11 @@ func build(t *testing.T, program string, edits ...edit) {
 	sources := map[string]string{}
 	must(t, applyEdits(sources, filepath.Join(goRoot, "src"), goEdits))
 	must(t, applyEdits(sources, moduleRoot(t), edits))
+	for _, name := range hashingFiles {
+		path := filepath.Join(goRoot, "src/internal/runtime/maps", name)
+		must(t, load(sources, path))
+		sources[path] = strings.ReplaceAll(sources[path], "typ.Hasher(", "simHashKey(typ, ")
+	}
 	for _, pkg := range []string{"runtime", "syscall", "net"} {
 		text, err := os.ReadFile(filepath.Join("testdata", pkg+".go"))
 		must(t, err)

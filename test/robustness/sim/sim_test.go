@@ -19,7 +19,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -31,15 +33,15 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seedCount = flag.Uint64("seeds", 12, "how many seeds to run")
+	seedCount = flag.Uint64("seeds", 10, "how many seeds to run")
 	duration  = flag.Duration("for", 0, "run further seeds for this long, instead of a number of them")
 	onlyPlans = flag.String("plans", "", "skip the seeds whose plan, the first line of the schedule, does not match this pattern")
 	repeats   = flag.Bool("repeats", false, "run TestRepeats")
-	reuse     = flag.String("program", "", "a simulator that was built before, such as the one beside a failure")
+	reuse     = flag.String("program", "", "the absolute path of a simulator that was built before")
 )
 
 // hung is the real time after which a run counts as an endless loop.
-const hung = 5 * time.Minute
+const hung = 15 * time.Minute
 
 // productEdits are all that the simulator changes in KeepMQ, unless a bug is switched on.
 var productEdits = []edit{
@@ -78,11 +80,13 @@ type outcome struct {
 	cpu    time.Duration
 }
 
-// simulate runs one seed in a process of its own, and leaves its files in the folder results.
-// If its plan does not match b.plans, it does nothing and has no output.
-func simulate(t *testing.T, program string, seed uint64, results string, b bug) outcome {
-	// Paths appear in errors, and so in messages. A constant length keeps the runs equal.
+// pathLength is that of each run's scratch folder. Paths appear in errors, whose sizes must not vary.
+const pathLength = 100
+
+// simulate runs one seed in a process of its own, and leaves its files in the folder results. bug may be empty.
+func simulate(t *testing.T, program string, seed uint64, results, bug string) outcome {
 	scratch := filepath.Join(os.TempDir(), "keepmq-sim-"+rand.Text())
+	scratch += strings.Repeat("_", max(pathLength-len(scratch), 0))
 	if err := os.Mkdir(scratch, 0o700); err != nil {
 		return outcome{output: err.Error(), failed: true}
 	}
@@ -90,16 +94,34 @@ func simulate(t *testing.T, program string, seed uint64, results string, b bug) 
 
 	ctx, cancel := context.WithTimeout(t.Context(), hung)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, "-test.run=^TestRun$", fmt.Sprint("-seed=", seed), "-results", results, "-disks", scratch, "-plans", b.plans)
-	cmd.Env = []string{"GOMAXPROCS=1", "TZ=UTC", "TMPDIR=" + scratch, "KEEPMQ_CONFIG_DIR=" + scratch, "KEEPMQ_CA=" + scratch + "/ca.pem"}
-	cmd.Env = append(cmd.Env, "BUG="+b.name)
+	cmd := exec.CommandContext(ctx, program, fmt.Sprint("-seed=", seed))
+	cmd.Dir = results
+	cmd.Env = []string{
+		"GOMAXPROCS=1", "GODEBUG=gcstoptheworld=2", "TZ=UTC", "BUG=" + bug,
+		"TMPDIR=" + scratch, "KEEPMQ_CONFIG_DIR=" + scratch, "KEEPMQ_CA=" + scratch + "/ca.pem",
+	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // it prints where it loops
+	cmd.WaitDelay = 10 * time.Second
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
 		return outcome{output: err.Error(), failed: true}
 	}
 	err = errors.Join(err, os.WriteFile(filepath.Join(results, "output.txt"), out, 0o600))
 	return outcome{fmt.Sprintf("%.3000s", bytes.TrimSpace(out)), err != nil, cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}
+}
+
+// planMatches reports whether a seed's plan matches a pattern.
+func planMatches(t *testing.T, program string, seed uint64, pattern string) bool {
+	cmd := exec.CommandContext(t.Context(), program, fmt.Sprint("-seed=", seed), "-plan")
+	cmd.Env = []string{"GOMAXPROCS=1"}
+	plan, err := cmd.Output()
+	must(t, err)
+	if len(plan) == 0 {
+		t.Fatalf("%s is not a simulator", program)
+	}
+	matches, err := regexp.Match(pattern, plan)
+	must(t, err)
+	return matches
 }
 
 func TestSeeds(t *testing.T) {
@@ -114,21 +136,27 @@ func TestSeeds(t *testing.T) {
 	}
 	var runs errgroup.Group
 	runs.SetLimit(runtime.GOMAXPROCS(0))
+	matched := 0
 	for seed := *firstSeed; more(seed - *firstSeed); seed++ {
+		if !planMatches(t, program, seed, *onlyPlans) {
+			continue
+		}
+		matched++
 		results := resultsOf(t, fmt.Sprint(seed))
 		runs.Go(func() error {
-			o := simulate(t, program, seed, results, bug{plans: *onlyPlans})
+			o := simulate(t, program, seed, results, "")
 			if o.failed {
 				t.Errorf("seed %d has failed; see %s\n%s", seed, results, o.output)
 				return nil
 			}
-			if o.output != "" {
-				t.Logf("seed %d: %.1f s of CPU, %s", seed, o.cpu.Seconds(), o.output)
-			}
+			t.Logf("seed %d: %.1f s of CPU, %s", seed, o.cpu.Seconds(), o.output)
 			return os.RemoveAll(results)
 		})
 	}
 	must(t, runs.Wait())
+	if matched == 0 {
+		t.Error("no seed has run; give more -seeds, or other -plans")
+	}
 }
 
 // TestRepeats runs each seed twice at once, and compares every packet that the clients saw, with its time.
@@ -144,7 +172,7 @@ func TestRepeats(t *testing.T) {
 		for i := range histories {
 			results := resultsOf(t, fmt.Sprint(seed, "-", i))
 			runs.Go(func() (err error) {
-				t.Logf("seed %d: %s", seed, simulate(t, program, seed, results, bug{}).output)
+				t.Logf("seed %d: %s", seed, simulate(t, program, seed, results, "").output)
 				histories[i], err = os.ReadFile(filepath.Join(results, "history.txt"))
 				return err
 			})

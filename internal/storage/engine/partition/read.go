@@ -32,19 +32,20 @@ import (
 // # Offsets
 //
 // The broker knows an entry by a merged offset, which is not stored and holds for one Claim. The merged offset advances
-// by as much as the cursor that has moved. So it is the sum of all cursors, and with one part it is that part's offset.
+// by as much as the cursor that has moved. So it is the sum of all cursors, plus the jumps described next.
 //
 // Subscribe must name the merged offset of its last retained message before the merge has reached it. It names a
 // barrier: the present offset, plus the distance that each cursor may move before it has rankNew. That is an upper
-// bound, since entries may be gone. The first entry of rankNew jumps over what is left of the distance.
+// bound, since entries may be gone. The first entry of rankNew jumps over what is left of the distance. A part knows only
+// how many resends it has, and not where they end, so it counts with the largest distance there is: maxPartOffset.
 //
 // # Invariants
 //
 //  1. Each part's entries are taken once and in their order. So merged offsets rise.
 //  2. An entry is taken only if no other part can have one of a lower rank. Ranks never fall along a part's queue, so
 //     the rank of the offset after a cursor is a lower bound for all that the part has not fetched yet.
-//  3. While a retained message of a Subscribe is still to be taken, merged offsets are below the barrier. An entry of
-//     rankNew is above it.
+//  3. While a retained message of a Subscribe is still to be taken, merged offsets are below the barrier. The last such
+//     message may reach it, and an entry of rankNew is above it.
 //  4. No two entries in flight have the same packet identifier, and one with QoS 2 has the same on every connection.
 //     See packet_id.go.
 //
@@ -144,7 +145,7 @@ func markOf(marks []engine.Mark, offset engine.Offset) (engine.Mark, bool) {
 }
 
 // maxPartOffset is above every offset of a part: a million messages a second would take nine years to reach it.
-// Merged offsets cannot overflow by it, because a cursor has no resends left once the merge has passed a barrier.
+// Merged offsets cannot overflow by it: the merge jumps only when no resends are left, so it does so once for each of at most 64 parts.
 const maxPartOffset = 1 << 48
 
 // distanceToNew returns how far the cursor can move at most before its entries have rankNew.

@@ -147,6 +147,14 @@ func (d *Disk) Snapshot() Image {
 	return d.image(d.list, func(n *inode) []byte { return n.overlay(nil, extent{0, n.size()}) })
 }
 
+// Paths lists all files and folders.
+func (d *Disk) Paths() (paths []string) {
+	for _, file := range d.image(d.list, func(*inode) []byte { return nil }) {
+		paths = append(paths, file.path)
+	}
+	return paths
+}
+
 // afterPowerCut draws one of the states that a power cut may leave. The folders have either their synced
 // entries or their present ones. A file has its synced content, and sometimes its next writes, the last one torn.
 func (d *Disk) afterPowerCut() Image {

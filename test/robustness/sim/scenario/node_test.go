@@ -35,6 +35,7 @@ type node struct {
 	join    []string
 	process *machine.Process
 	welcome bytes.Buffer
+	failure string // its last error message
 
 	busy     bool // a fault or an operation decides whether it runs
 	held     bool // the service manager must not start it
@@ -61,6 +62,9 @@ func (n *node) clusterAddress() string { return n.Address + ":8447" }
 // Write takes the node's log.
 func (n *node) Write(b []byte) (int, error) {
 	n.r.write(n.r.log, "%v %s", n, bytes.TrimSpace(b))
+	if bytes.HasPrefix(b, []byte("keepmq: ")) {
+		n.failure = string(bytes.TrimSpace(b))
+	}
 	return len(b), nil
 }
 
@@ -78,9 +82,9 @@ func (n *node) start() {
 		if status < 0 || n.held || n.removed {
 			return
 		}
-		n.r.announce("%v has exited with status %d", n, status)
+		n.r.announce("%v has exited with status %d: %s", n, status, n.failure)
 		if !n.mayExit && !fullDisk && !n.Disk.Full {
-			n.r.abort("%v has stopped by itself", n)
+			n.r.abort("%v has stopped by itself: %s", n, n.failure)
 		}
 		time.Sleep(2 * time.Second)
 		if n.process == p && !n.held && !n.removed {
@@ -96,7 +100,12 @@ func (n *node) kill(how func()) {
 	if n.process.Running() {
 		n.killedAt[n.process] = n.r.now()
 	}
+	before := n.Disk.Paths()
 	how()
+	after := n.Disk.Paths()
+	if lost := slices.DeleteFunc(before, func(path string) bool { return slices.Contains(after, path) }); len(lost) > 0 {
+		n.r.write(n.r.log, "== %v has lost the files %v", n, lost)
+	}
 }
 
 // keepmq runs a command in the caller's process.

@@ -12,8 +12,8 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime/pprof"
+	"strings"
 	"sync"
 	"testing"
 	"testing/cryptotest"
@@ -24,10 +24,8 @@ import (
 )
 
 var (
-	seed    = flag.Uint64("seed", 1, "chooses everything")
-	results = flag.String("results", "", "the folder for the schedule, the history and the log")
-	plans   = flag.String("plans", "", "a pattern that the plan must match")
-	disks   = flag.String("disks", "", "the folder for the machines' disks")
+	seed     = flag.Uint64("seed", 1, "chooses everything")
+	onlyPlan = flag.Bool("plan", false, "only print the plan")
 )
 
 const (
@@ -64,6 +62,7 @@ type run struct {
 	clients   sync.WaitGroup
 }
 
+// TestRun writes its results to the working directory, and has its disks in the temporary one.
 func TestRun(t *testing.T) {
 	if !machine.Available {
 		t.Skip("go test ./test/robustness/sim runs this")
@@ -73,7 +72,8 @@ func TestRun(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 1, 5, 0, 0, 0, 0, time.UTC)))
 		r := &run{began: time.Now(), network: machine.NewNetwork(*seed), coming: []time.Duration{never}}
 		r.plan = drawPlan()
-		if !regexp.MustCompile(*plans).MatchString(r.plan.String()) {
+		if *onlyPlan {
+			fmt.Println(r.plan)
 			os.Exit(0)
 		}
 		r.schedule, r.history, r.log = create("schedule.txt"), create("history.txt"), create("log.txt")
@@ -108,7 +108,7 @@ func (r *run) play() {
 }
 
 func create(name string) *os.File {
-	f, err := os.Create(filepath.Join(*results, name))
+	f, err := os.Create(name)
 	if err != nil {
 		panic(err)
 	}
@@ -118,13 +118,14 @@ func create(name string) *os.File {
 func (r *run) newMachine(site string) *machine.Machine {
 	r.hosts++
 	address := fmt.Sprintf("10.0.%d.%d", r.hosts/256, r.hosts%256)
-	return r.network.Add(address, site, filepath.Join(*disks, address))
+	return r.network.Add(address, site, filepath.Join(os.TempDir(), address))
 }
 
 func (r *run) now() time.Duration { return time.Since(r.began) }
 
 func (r *run) write(to *os.File, format string, args ...any) {
-	fmt.Fprintf(to, "%8.3f %s\n", r.now().Seconds(), fmt.Sprintf(format, args...))
+	line := strings.ReplaceAll(fmt.Sprintf(format, args...), os.TempDir(), "") // that path differs from run to run
+	fmt.Fprintf(to, "%8.3f %s\n", r.now().Seconds(), line)
 }
 
 // announce adds a fault or an operation to the schedule, and to the other files for orientation.

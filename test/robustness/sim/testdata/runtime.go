@@ -2,6 +2,11 @@
 
 package runtime
 
+import (
+	"internal/abi"
+	"unsafe"
+)
+
 // A SimProcess is a set of goroutines that share a wall clock, and that stop and continue together.
 // A goroutine belongs to the process of the one that started it.
 type SimProcess struct {
@@ -77,4 +82,47 @@ func simRand() uint64 {
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
 	z = (z ^ z>>27) * 0x94d049bb133111eb
 	return z ^ z>>31
+}
+
+// Addresses differ from run to run, and would decide the order of a map whose keys are pointers. So such a key is
+// hashed by its serial number. This table, with linear probing, has the numbers. It also keeps the objects alive,
+// so that no address is used twice.
+const simTableSize = 1 << 22
+
+var (
+	simPointers [simTableSize]unsafe.Pointer
+	simSerials  [simTableSize]uint32
+	simSerial   uint32
+)
+
+func simIsPointer(t *_type) bool { return t.Kind() == abi.Pointer || t.Kind() == abi.Chan }
+
+// simHashPointer hashes the pointer at key.
+func simHashPointer(key unsafe.Pointer, seed uintptr) uintptr {
+	p := *(*unsafe.Pointer)(key)
+	if spanOfHeap(uintptr(p)) == nil { // a global has a fixed address, and a variable on a stack is rarely a key
+		return memhash64(key, seed)
+	}
+	i := memhash64(key, 0) % simTableSize
+	for simPointers[i] != nil && simPointers[i] != p {
+		i = (i + 1) % simTableSize
+	}
+	if simPointers[i] == nil {
+		simSerial++
+		if simSerial == simTableSize {
+			throw("simulator: too many pointers were keys of maps")
+		}
+		simPointers[i], simSerials[i] = p, simSerial
+	}
+	return memhash32(unsafe.Pointer(&simSerials[i]), seed)
+}
+
+// simHashKey replaces the hash function of every map.
+//
+//go:linkname simHashKey internal/runtime/maps.simHashKey
+func simHashKey(t *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr {
+	if simIsPointer(t.Key) {
+		return simHashPointer(key, seed)
+	}
+	return t.Hasher(key, seed)
 }
