@@ -121,7 +121,7 @@ func build(t *testing.T, program string, edits ...edit) {
 		sources[path] = strings.ReplaceAll(sources[path], "typ.Hasher(", "simHashKey(typ, ")
 	}
 	for _, pkg := range []string{"runtime", "syscall", "net"} {
-		text, err := os.ReadFile(filepath.Join("testdata", pkg+".go"))
+		text, err := os.ReadFile(filepath.Join("testdata", pkg+".go.txt"))
 		must(t, err)
 		sources[filepath.Join(goRoot, "src", pkg, "simulator.go")] = string(text)
 	}

@@ -183,7 +183,8 @@ func (d *Disk) Restore(image Image) {
 	d.inodes, d.index = nil, map[uint64]*inode{}
 	check(os.MkdirAll(d.Dir(), 0o700))
 	for _, file := range image {
-		if path := filepath.Join(d.Dir(), file.path); file.mode.IsDir() {
+		path := filepath.Join(d.Dir(), file.path)
+		if file.mode.IsDir() {
 			check(os.Mkdir(path, file.mode.Perm()))
 		} else {
 			check(os.WriteFile(path, file.content, file.mode.Perm()))

@@ -229,7 +229,8 @@ func (r *run) promote(standby []*node) error {
 	before := r.roster().Promotion.Epoch
 	return retry(20*time.Second, func() error {
 		n := pick(standby...)
-		if err := r.command(n, "promote", n.region, "--yes"); r.roster().Promotion.Epoch == before {
+		err := r.command(n, "promote", n.region, "--yes")
+		if r.roster().Promotion.Epoch == before {
 			return err
 		}
 		return nil
