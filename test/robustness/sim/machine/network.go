@@ -238,8 +238,8 @@ func splitAddress(address string) (host string, port int, err error) {
 	return host, port, err
 }
 
-// listen replaces net.Listen.
-func listen(address string) (net.Listener, error) {
+// Listen replaces net.Listen.
+func Listen(address string) (net.Listener, error) {
 	p := current()
 	_, port, err := splitAddress(address)
 	if err != nil {
@@ -281,8 +281,8 @@ func (l *listener) Close() error {
 	return nil
 }
 
-// dial replaces net.Dial. It knows no names but the machines' addresses.
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
+// Dial replaces net.Dial. It knows no names but the machines' addresses.
+func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	p := current()
 	host, port, err := splitAddress(address)
 	if err != nil {

@@ -14,9 +14,9 @@ func init() {
 	seedRuntime = runtime.SimSeed
 	newGoroutines = func(p *Process) goroutines { return &runtime.SimProcess{Owner: p} }
 	current = func() *Process { return runtime.SimCurrent().Owner.(*Process) }
-	net.SimDial, net.SimListen = dial, listen
-	syscall.SimCall = systemCall
-	for trap, hasBuffer := range replacedCalls {
+	net.SimDial, net.SimListen = Dial, Listen
+	syscall.SimCall = SystemCall
+	for trap, hasBuffer := range ReplacedCalls {
 		syscall.SimReplaced[trap], syscall.SimHasBuffer[trap] = true, hasBuffer
 	}
 }

@@ -20,8 +20,8 @@ const (
 	diskBlocks = 100 << 30 / blockSize
 )
 
-// replacedCalls are the system calls of processes that go to systemCall. The value says whether the second argument is a pointer.
-var replacedCalls = map[uintptr]bool{
+// ReplacedCalls are the system calls of processes that go to SystemCall. The value says whether the second argument is a pointer.
+var ReplacedCalls = map[uintptr]bool{
 	unix.SYS_WRITE:           true,
 	unix.SYS_PWRITE64:        true,
 	unix.SYS_STATFS:          true,
@@ -34,7 +34,8 @@ var replacedCalls = map[uintptr]bool{
 	unix.SYS_CLOCK_NANOSLEEP: false,
 }
 
-func systemCall(trap uintptr, args [4]uintptr, buffer unsafe.Pointer) (uintptr, syscall.Errno) {
+// SystemCall carries out one of the ReplacedCalls on the caller's machine.
+func SystemCall(trap uintptr, args [4]uintptr, buffer unsafe.Pointer) (uintptr, syscall.Errno) {
 	d := current().machine.Disk
 	switch trap {
 	case unix.SYS_WRITE, unix.SYS_PWRITE64:

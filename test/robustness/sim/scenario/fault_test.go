@@ -232,7 +232,8 @@ func (r *run) skewClock(n *node) {
 	if r.skewed || n.region != "" && len(r.nodesIn(n.region)) < 3 {
 		return
 	}
-	skew := pick[time.Duration](-1, 1) * rand.N(pick(2*time.Second, 30*time.Second, 3*time.Hour))
+	skew := rand.N(pick(2*time.Second, 30*time.Second, 3*time.Hour))
+	skew = pick(skew, -skew)
 	r.announce("the clock of %v is %v ahead", n, skew)
 	r.skewed = true
 	n.SetClock(skew)
