@@ -14,7 +14,7 @@ BUILD = $(GO) build -buildvcs=auto -ldflags '-s -w'
 RUN = KEEPMQ_TEST_PROGRAM="$(CURDIR)/bin/keepmq" KEEPMQ_TEST_POSTGRES="$(CURDIR)/bin/test/postgres.tar" RAPID_SEED=$(or $(RAPID_SEED),1) $(GO) run ./test/framework/run
 MAKEFLAGS += --no-print-directory
 
-.PHONY: help build build-pkcs11 edge run check test test-all test-rest test-suites setup-test test-lint test-timed test-program test-race test-slow
+.PHONY: help build build-pkcs11 edge run check test test-all test-rest test-suites setup-test test-tools test-lint test-timed test-program test-race test-slow
 .PHONY: times cover reference screenshots packages wine lint fuzz damage soak bench clean
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -48,7 +48,8 @@ test-rest: setup-test ## install the test tools, and run the five parts below, w
 test-suites:
 	@$(MAKE) -o setup-test test-timed; timed=$$?; $(MAKE) -o setup-test test-program test-race test-slow && exit $$timed
 
-setup-test: build
+setup-test: build test-tools
+test-tools:
 	@scripts/setup-test
 
 # The linters run at the lowest priority, so they get only the time that the tests leave.
@@ -58,14 +59,14 @@ test-lint: ## part: the format, go vet and golangci-lint
 	nice -n 19 $(GO) run ./test/framework/run vet
 	for module in . bench/consensus deploy/packager; do (cd $$module && nice -n 19 "$(CURDIR)/scripts/golangci-lint" run ./...) || exit; done
 
-test-timed test-program test-slow: test-%: setup-test
+test-program test-race test-slow: test-%: setup-test
 	@$(RUN) $* $(PKG)
-test-timed: ## part: the tests of promised times, the cluster's among them; run nothing else beside it
+test-timed: setup-test ## part: the tests of promised times, and the program with the race detector; run nothing else beside it
+	@$(RUN) timed $(PKG)
+	@$(if $(PKG),,$(RUN) race-program)
 test-program: ## part: the built program, with real clients, a browser, Kubernetes and crashes
 test-slow: ## part: the packages' slow tests, and those that need a tool
-test-race: setup-test ## part: the packages on PostgreSQL, and the program, with the race detector
-	@$(RUN) race $(PKG)
-	@$(if $(PKG),,$(RUN) race-program)
+test-race: ## part: the packages on PostgreSQL, with the race detector
 
 times: ## run make test, or the target OF, and report the wall and CPU time of each part and package
 	@MAKE="$(MAKE)" scripts/times $(or $(OF),test)

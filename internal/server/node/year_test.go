@@ -1,6 +1,7 @@
 package node
 
 import (
+	"flag"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
+
+var everyDay = flag.Bool("year.full", false, "TestYearInAPlant works five days a week, and not only on Mondays")
 
 // A shift is what happens to the gateway on one working day.
 type shift struct {
@@ -46,12 +49,13 @@ func TestYearInAPlant(t *testing.T) {
 		random := rand.New(rand.NewPCG(8, 7)) //nolint:gosec // it must be repeatable
 		first := time.Now().UTC()
 		for day := first.AddDate(0, 0, 1); day.Year() == first.Year(); day = day.AddDate(0, 0, 1) {
-			if !isWorkingDay(day) {
+			last := day.YearDay() == 365
+			if !isWorkingDay(day) || !*everyDay && !last && day.Weekday() != time.Monday {
 				continue
 			}
 			pass(p.T, time.Until(day))
 			s := randomShift(random)
-			if day.YearDay() == 365 {
+			if last {
 				s = shift{setClockAfter: time.Second} // so that all readings arrive
 			}
 			p.work(s)

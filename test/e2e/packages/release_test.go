@@ -48,7 +48,7 @@ func must(t *testing.T, err error) {
 func TestRelease(t *testing.T) {
 	work := t.TempDir()
 	// The second build has another folder, other file times and modes, and another time zone.
-	sh(t, "../../..", `go build -C deploy/packager -trimpath -o "$1/packager" .
+	sh(t, "../../..", `GOGC=300 go build -C deploy/packager -trimpath -o "$1/packager" .
 		"$1/packager" -version 1.2.3 -time 1800000000 -out "$1/first" "$2"
 		umask 077
 		cp -r deploy docs LICENSE "$1" && cp "$2" "$1/copy" && cd "$1"

@@ -136,9 +136,10 @@ func build(t *testing.T, program string, edits ...edit) {
 	overlayFile := filepath.Join(dir, "overlay.json")
 	must(t, os.WriteFile(overlayFile, overlay, 0o600))
 
-	cmd := exec.CommandContext(t.Context(), filepath.Join(goRoot, "bin", "go"), "test", "-c", "-trimpath", "-vet=off", "-ldflags=-w",
-		"-tags=simulator", "-overlay", overlayFile, "-o", program, "./scenario")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOTOOLCHAIN=local", "GOROOT="+goRoot)
+	args := []string{"test", "-c", "-trimpath", "-vet=off", "-ldflags=-w", "-tags=simulator", "-overlay", overlayFile, "-o", program}
+	args = append(args, compilerFlags...)
+	cmd := exec.CommandContext(t.Context(), filepath.Join(goRoot, "bin", "go"), append(args, "./scenario")...)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=300", "GOTOOLCHAIN=local", "GOROOT="+goRoot)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("building the simulator: %v\n%s", err, out)
 	}
@@ -155,4 +156,13 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// compilerFlags optimise only the libraries in which a run spends most of its time. With a changed runtime,
+// every package is compiled again, and that takes longer than the seeds of CI.
+var compilerFlags = []string{
+	"-gcflags=all=-dwarf=false -N -l",
+	"-gcflags=std=-dwarf=false",
+	"-gcflags=modernc.org/...=-dwarf=false",
+	"-gcflags=golang.org/x/...=-dwarf=false",
 }

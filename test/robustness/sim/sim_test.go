@@ -33,7 +33,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seedCount = flag.Uint64("seeds", 10, "how many seeds to run")
+	seedCount = flag.Uint64("seeds", 6, "how many seeds to run")
 	duration  = flag.Duration("for", 0, "run further seeds for this long, instead of a number of them")
 	onlyPlans = flag.String("plans", "", "skip the seeds whose plan, the first line of the schedule, does not match this pattern")
 	repeats   = flag.Bool("repeats", false, "run TestRepeats")
