@@ -16,9 +16,7 @@ func TestStaleIdentifiersSwallowNothing(t *testing.T) {
 		p.send(pub("b", "before", 2, 7))
 		p.expectAck(mqtt.PUBREC, 7, 0)
 		restart()
-		if err := w.eng.(*partition.Local).Store.NoteRollback(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		acceptRollback(t, w)
 		restart()
 
 		s := w.resume(v, "subscriber", true, lasting)
@@ -36,5 +34,32 @@ func TestStaleIdentifiersSwallowNothing(t *testing.T) {
 		s.receive("a", "after")
 		s.send(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: 1})
 		s.expectAck(mqtt.PUBREL, 1, 0)
+	})
+}
+
+func acceptRollback(t *testing.T, w *world) {
+	t.Helper()
+	if err := w.eng.(*partition.Local).Store.AcceptRollback(t.Context(), "20270104T093012Z"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// An operator has left accept_rollback in the configuration.
+func TestAcceptedRollbackCountsOnce(t *testing.T) {
+	both(t, func(t *testing.T, v mqtt.Version) {
+		w, restart := durable(t)
+		acceptRollback(t, w)
+		p := w.resume(v, "publisher", false, lasting)
+		p.send(pub("a", "first", 2, 7))
+		p.expectAck(mqtt.PUBREC, 7, 0)
+		restart()
+		acceptRollback(t, w)
+
+		s := w.resume(v, "subscriber", false, lasting)
+		s.sub("a", 1)
+		p = w.resume(v, "publisher", true, lasting)
+		p.send(pub("a", "first", 2, 7))
+		p.send(pub("a", "second", 2, 8))
+		s.receive("a", "second")
 	})
 }

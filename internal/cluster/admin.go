@@ -247,9 +247,6 @@ func (l *Leader) tendRoster(ctx context.Context) {
 		l.forgetSilentBrokers(ctx)
 		l.tellOfRollback(ctx)
 		r := l.c.roster.get()
-		if r.Recovery != "" {
-			_ = l.auditRecovery(ctx) // the next round tries again
-		}
 		seen := l.c.sightings(r)
 		for i, m := range r.Members {
 			is := func(x member) bool { return x.ID == m.ID }

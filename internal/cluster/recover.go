@@ -65,6 +65,7 @@ func Recover(dir string) error {
 			r.Placement[n].Replicas = []placement.Replica{{Node: id, Since: g.Replicas[0].Since}}
 		}
 		r.Members[0].Leaving, r.Members[0].Joining = false, false
+		r.Recovery = "all groups without the other nodes"
 		return writeFile(f.path, r.encode())
 	})
 }

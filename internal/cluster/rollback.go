@@ -126,15 +126,29 @@ func (c *Cluster) noteRollback(v view) {
 		c.untoldRollback.Store(true)
 		c.resignAll()
 	}
-	if leader, _ := v.leader(Control); !rolledBack && leader != 0 && leader != c.id {
+	if leader, _ := v.leader(Control); !rolledBack && leader != c.id && v.allLed() {
 		c.untoldRollback.Store(false)
 	}
 }
 
-// tellOfRollback calls Leader.RolledBack if that is due. After a failure, it still is.
+// WentBack reports whether the groups may have lost changes that clients have seen: in a promotion, a recovery,
+// or a start from a snapshot. Each of these counts until all groups have been served, so that every one learns of it.
+func (c *Cluster) WentBack() bool {
+	r := c.roster.get()
+	return r.Promotion.Pending || r.Recovery != "" || c.untoldRollback.Load()
+}
+
+// tellOfRollback records a rollback or a recovery if that is due. After a failure, it still is.
 func (l *Leader) tellOfRollback(ctx context.Context) {
+	r := l.c.roster.get()
+	if !l.c.WentBack() || !l.c.view(r).allLed() {
+		return
+	}
 	if l.c.untoldRollback.Load() && l.c.unchecked() == nil && l.RolledBack(ctx) == nil {
 		l.c.untoldRollback.Store(false)
+	}
+	if r.Recovery != "" {
+		_ = l.auditRecovery(ctx) // the next round tries again
 	}
 }
 

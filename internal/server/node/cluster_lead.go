@@ -33,11 +33,12 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	if err != nil {
 		return err
 	}
-	rolledBack := m.config.AcceptRollback != "" && !m.started.Load()
-	if rolledBack || m.cluster.Promotion().Pending {
-		if err := e.NoteRollback(ctx); err != nil {
-			return errors.Join(err, e.Close())
-		}
+	err = e.AcceptRollback(ctx, m.config.AcceptRollback)
+	if err == nil && m.cluster.WentBack() {
+		err = e.NoteRollback(ctx)
+	}
+	if err != nil {
+		return errors.Join(err, e.Close())
 	}
 	host, err := sessionlink.NewHost(ctx, sessionlink.HostConfig{Store: e, Wills: b.Wills(), Running: m.cluster.MayHaveClients, Leading: l.Valid, Log: o.Log})
 	if err != nil {

@@ -35,10 +35,7 @@ func RecoverCluster(data string) error {
 		return err
 	}
 	defer f.close()
-	if err := cluster.Recover(f.join(clusterFolder)); err != nil {
-		return err
-	}
-	return f.write(clusterEventFile, []byte("cluster.recover"), 0o600)
+	return cluster.Recover(f.join(clusterFolder))
 }
 
 // RequestRecovery has the running node of a data folder recover when it next starts. That is

@@ -135,6 +135,9 @@ func (r *Role) openBroker(ctx context.Context) error {
 		return err
 	}
 	r.onClose(e.Close)
+	if err := e.Store.AcceptRollback(ctx, r.config.AcceptRollback); err != nil {
+		return err
+	}
 	r.status.Port = f.port()
 	var links remoteengine.Links
 	r.serve = func(ctx context.Context) error {

@@ -51,7 +51,7 @@ func (n *Node) acceptRollback(ctx context.Context, complete time.Time, evidence 
 	}
 	n.log.Warn("going on from an earlier state, as the operator has asked", "complete", complete)
 	if own, single := n.front.(*ownFront); single {
-		if err := own.engine.Store.NoteRollback(ctx); err != nil {
+		if err := own.engine.Store.AcceptRollback(ctx, name); err != nil {
 			return err
 		}
 	}

@@ -199,7 +199,7 @@ func (s *session) record() sessionRecord {
 		id: s.id, uid: s.uid, expiry: s.expiry, queue: s.most.Load(), queueBytes: s.mostBytes.Load(),
 		endWhenFull: s.endWhenFull.Load(), held: s.holder.Load() != nil, closed: s.closed, sent: sent,
 		dropOldest: s.dropOldest.Load(), dropped: s.dropped, keepQoS0: s.keepQoS0.Load(), part: s.part,
-		orgGroups: s.orgGroups, barred: s.isBarred(), staleIDsUpTo: s.staleIDsUpTo,
+		orgGroups: s.orgGroups, barred: s.isBarred(), staleIDs: s.staleIDsUpTo != 0,
 	}
 }
 
@@ -243,6 +243,9 @@ func (l *loop) endWith(s *session, c engine.Close) {
 	}
 	if s.dropped > 0 {
 		l.building.delete(dropTimesKey(s))
+	}
+	if s.staleIDsUpTo != 0 {
+		l.building.delete(metaKey(staleIDsName(s)))
 	}
 	o.persistent.Add(-s.weight())
 	if s.part != nil && s.part.members != 0 {

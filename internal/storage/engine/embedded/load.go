@@ -119,7 +119,11 @@ func (l *loop) loadSession(k parsedKey, v []byte) error {
 	}
 	s.limit(r.queue, r.queueBytes, r.endWhenFull, r.dropOldest)
 	s.dropped, s.part, s.orgGroups = r.dropped, r.part, r.orgGroups
-	s.staleIDsUpTo = r.staleIDsUpTo
+	if r.staleIDs {
+		if err := l.loadStaleIDs(s); err != nil {
+			return err
+		}
+	}
 	if r.barred {
 		s.recipient.Store(barredOnLoad)
 	}

@@ -159,10 +159,9 @@ type sessionRecord struct {
 	keepQoS0          bool
 	orgGroups         bool
 	barred            bool // its owner was not allowed to connect
+	staleIDs          bool // see staleIDsName
 	dropped           int64
 	part              *part // nil: the organisation has no partitions
-
-	staleIDsUpTo engine.Offset // as in session
 }
 
 const (
@@ -171,9 +170,9 @@ const (
 	sessionDropOldest  = 4
 	sessionKeepQoS0    = 8 // earlier releases ignore it
 	sessionPart        = 16
-	sessionOrgGroups   = 32 // earlier releases ignore it
-	sessionBarred      = 64 // and this
-	sessionStaleIDs    = 128
+	sessionOrgGroups   = 32  // earlier releases ignore it
+	sessionBarred      = 64  // and this
+	sessionStaleIDs    = 128 // and this
 )
 
 func (s *sessionRecord) append(dst []byte) []byte {
@@ -185,16 +184,13 @@ func (s *sessionRecord) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(s.queue))
 	dst = append(dst, flag(s.held, sessionHeld)|flag(s.endWhenFull, sessionEndWhenFull)|
 		flag(s.dropOldest, sessionDropOldest)|flag(s.keepQoS0, sessionKeepQoS0)|flag(s.part != nil, sessionPart)|
-		flag(s.orgGroups, sessionOrgGroups)|flag(s.barred, sessionBarred)|flag(s.staleIDsUpTo != 0, sessionStaleIDs))
+		flag(s.orgGroups, sessionOrgGroups)|flag(s.barred, sessionBarred)|flag(s.staleIDs, sessionStaleIDs))
 	dst = binary.AppendUvarint(dst, uint64(millis(s.closed)))
 	dst = binary.AppendUvarint(dst, uint64(s.sent))
 	dst = binary.AppendUvarint(dst, uint64(s.queueBytes))
 	dst = binary.AppendUvarint(dst, uint64(s.dropped))
 	if s.part != nil {
 		dst = s.part.append(dst)
-	}
-	if s.staleIDsUpTo != 0 {
-		dst = binary.AppendUvarint(dst, uint64(s.staleIDsUpTo))
 	}
 	return dst
 }
@@ -222,9 +218,7 @@ func parseSession(b []byte) (s sessionRecord, err error) {
 		if f&sessionPart != 0 {
 			s.part = r.part()
 		}
-		if f&sessionStaleIDs != 0 {
-			s.staleIDsUpTo = engine.Offset(r.uvarint())
-		}
+		s.staleIDs = f&sessionStaleIDs != 0
 	}
 	return s, r.end()
 }

@@ -2,9 +2,12 @@ package embedded
 
 import (
 	"context"
+	"encoding/binary"
+	"fmt"
 	"math"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // After a promotion or a restore, sessions are older than their clients remember. That breaks QoS 2, where a receiver
@@ -30,6 +33,34 @@ func (e *Engine) NoteRollback(ctx context.Context) error {
 	return e.loop.do(ctx, t, t.waiter)
 }
 
+// AcceptRollback calls NoteRollback once for each name, so that the name may stay in a configuration. It ignores "".
+func (e *Engine) AcceptRollback(ctx context.Context, name string) error {
+	if name == "" {
+		return nil
+	}
+	name = "rollback/" + name
+	if noted, err := e.metaNumber(name); noted != 0 || err != nil {
+		return err
+	}
+	if err := e.NoteRollback(ctx); err != nil {
+		return err
+	}
+	t := &task{newWaiter(), func(l *loop) error {
+		l.building.set(metaKey(name), binary.BigEndian.AppendUint64(nil, 1))
+		return nil
+	}}
+	return e.loop.do(ctx, t, t.waiter)
+}
+
+// staleIDsName names the meta key with a session's staleIDsUpTo. Earlier releases would refuse a longer sessionRecord.
+func staleIDsName(s *session) string { return fmt.Sprintf("stale/%s/%d", s.o.id, s.number) }
+
+func (l *loop) loadStaleIDs(s *session) error {
+	upTo, err := l.e.metaNumber(staleIDsName(s))
+	s.staleIDsUpTo = engine.Offset(upTo)
+	return err
+}
+
 func (l *loop) noteRollback(o *org) {
 	for _, s := range o.numbered {
 		if len(s.received) > 0 {
@@ -40,6 +71,7 @@ func (l *loop) noteRollback(o *org) {
 		}
 		if s.takesQoS2() {
 			s.staleIDsUpTo = s.durable + math.MaxUint16
+			l.building.set(metaKey(staleIDsName(s)), binary.BigEndian.AppendUint64(nil, uint64(s.staleIDsUpTo)))
 			l.store(s)
 		}
 	}
