@@ -17,6 +17,7 @@ type terms struct {
 	version     mqtt.Version
 	bridge      bool // CONNECT had the bridge bit
 	persistent  bool
+	lasting     bool // its session outlasts reconnectTime
 	problemInfo bool
 	clientMax   uint32 // largest packet the client accepts
 	maxPacket   uint32 // largest packet from the client

@@ -194,6 +194,7 @@ func (c *conn) take(grant *auth.Grant, p *mqtt.Connect, seen uint64) error {
 		c.expiry = c.maxSessionExpiry()
 	}
 	c.persistent = c.expiry > 0
+	c.lasting = c.expiry >= reconnectTime
 	c.keepAlive = time.Duration(p.KeepAlive) * time.Second
 	if most := c.b.cfg.MaxKeepAlive.Truncate(time.Second); p.Version >= mqtt.V5 && most > 0 && (c.keepAlive == 0 || c.keepAlive > most) {
 		c.keepAlive = min(most, 65535*time.Second)

@@ -57,6 +57,8 @@ type Config struct {
 	Drill func(context.Context, Copies, *DrillReport) error
 	// Clients counts this node's clients, by group.
 	Clients func() map[int]int
+	// Shed disconnects some of them, and returns how many.
+	Shed func(context.Context, Shedding) int
 	// Partitions describes the partitions of all organisations. It may be nil.
 	Partitions func(context.Context) []health.Partition
 	// ClientAddress returns where a standby sends clients while this node's region is the primary. It may be nil.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -25,6 +26,8 @@ type Leader struct {
 	Group     int
 	Kind      Kind
 	Partition int // its number among the groups of its kind, from 0
+	// Loaded counts the records that it reads before Offer. Clients wait as long as it grows.
+	Loaded *atomic.Uint64
 	// Audit records a change of the cluster. The leader of the control group must
 	// set it before it calls Offer.
 	Audit func(ctx context.Context, from uint64, action, target string) error
@@ -54,7 +57,18 @@ func (c *Cluster) lead(ctx context.Context, n int, l *group.Leader) error {
 		defer c.controls.Store(false)
 	}
 	kind, partition := c.roster.get().kind(n)
-	return c.cfg.Lead(ctx, &Leader{Leader: l, Group: n, Kind: kind, Partition: partition, c: c})
+	loaded := &c.replicas[n].Load().loaded
+	defer loaded.Store(0)
+	return c.cfg.Lead(ctx, &Leader{Leader: l, Group: n, Kind: kind, Partition: partition, Loaded: loaded, c: c})
+}
+
+// Loaded returns the Leader.Loaded of a group whose leader does not serve yet, and otherwise 0.
+func (c *Cluster) Loaded(group int) uint64 {
+	leader, _ := c.findLeader(group)
+	if s := c.sighting(leader); s.err == nil {
+		return s.group(group).Loaded
+	}
+	return 0
 }
 
 // Offer makes the group's services reachable by Dial. withdraw closes their

@@ -35,6 +35,9 @@ func listen(t *testing.T) net.Listener {
 func leadForTests(ctx context.Context, l *Leader) error {
 	l.Audit = func(context.Context, uint64, string, string) error { return nil }
 	l.RolledBack = func(context.Context) error { return nil }
+	if l.c.WentBack() {
+		ledAfterLoss.Store(groupOfNode{l.c, l.Group}, nil)
+	}
 	withdraw := l.Offer(map[string]Handler{
 		"echo": func(_ context.Context, _ uint64, nc net.Conn) { _, _ = io.Copy(nc, nc) },
 		"name": func(_ context.Context, _ uint64, nc net.Conn) { _ = writeValue(nc, l.c.ID()) },
@@ -42,6 +45,14 @@ func leadForTests(ctx context.Context, l *Leader) error {
 	defer withdraw()
 	<-ctx.Done()
 	return nil
+}
+
+// ledAfterLoss has the groupOfNode values whose leader knew at its start that changes may be lost.
+var ledAfterLoss sync.Map
+
+type groupOfNode struct {
+	node  *Cluster
+	group int
 }
 
 // runNode runs the node in dir until it is stopped or the test ends.

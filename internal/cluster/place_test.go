@@ -211,6 +211,13 @@ func TestRecoveryWithoutLostNodes(t *testing.T) {
 			})
 			expectKeys(t, nodes, 1, "kept")
 			awaitHealthy(t, append(nodes, left.invite(t)))
+			knew := func(n *testNode) bool {
+				_, found := ledAfterLoss.Load(groupOfNode{n.Cluster, 1})
+				return found
+			}
+			if !slices.ContainsFunc(nodes, knew) {
+				t.Error("the group's leader has not learnt of the recovery")
+			}
 			left.awaitEqual(t, 1)
 		})
 	}

@@ -26,10 +26,11 @@ const sinceName = "since"
 // A localReplica is an open replica on this node.
 type localReplica struct {
 	*group.Group
-	since uint64
-	life  context.Context // ends when it is to stop
-	stop  context.CancelFunc
-	load  atomic.Pointer[replicaLoad]
+	since  uint64
+	life   context.Context // ends when it is to stop
+	stop   context.CancelFunc
+	load   atomic.Pointer[replicaLoad]
+	loaded atomic.Uint64 // see Leader.Loaded
 }
 
 // localStatus returns the status of this node's replica of a group, which is zero if there is none.

@@ -43,6 +43,7 @@ type report struct {
 type groupReport struct {
 	group.Status
 	Serving  bool        `cbor:",omitempty"`
+	Loaded   uint64      `cbor:",omitempty"` // see Leader.Loaded; 0 once it serves
 	Clients  int         `cbor:",omitempty"`
 	Absent   bool        `cbor:",omitempty"` // the node has no replica, and only Clients is set
 	Since    uint64      `cbor:",omitempty"` // as in placement.Replica
@@ -105,6 +106,8 @@ func (c *Cluster) report() report {
 		}
 		if l := c.leader(n); l != nil {
 			g.End = l.End()
+		} else if local != nil {
+			g.Loaded = local.loaded.Load()
 		}
 	}
 	return r

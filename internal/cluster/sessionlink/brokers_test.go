@@ -22,6 +22,7 @@ func (idleSink) Lost(error)                               {}
 func (r *rig) visit(node uint64, owner auth.Kind) error {
 	c := NewClient(ClientConfig{
 		Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Patience: patience, Log: discard,
+		Loaded: func(int) uint64 { return 0 },
 		Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 			return r.dial(0, func(h *Host, nc net.Conn) { h.ServeClients(ctx, node, nc) })
 		},

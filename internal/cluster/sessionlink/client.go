@@ -28,7 +28,9 @@ type ClientConfig struct {
 	GroupOf func(engine.PartitionID) int
 	// Dial connects to Host.Serve on the leader of a group. It should wait out an election.
 	Dial func(ctx context.Context, group int) (net.Conn, error)
-	// Patience is how long sessions wait for a leader before they are lost.
+	// Loaded returns how many records the leader of a group has loaded, while it does not serve yet.
+	Loaded func(group int) uint64
+	// Patience is how long sessions wait for a leader that makes no progress, before they are lost.
 	Patience time.Duration
 	Log      *slog.Logger
 }
@@ -66,7 +68,7 @@ func (c *Client) groupOf(id engine.PartitionID) *group { return c.groups[c.cfg.G
 // Linked returns nil if there is a link to the leader of every group, and otherwise why not.
 func (c *Client) Linked() error {
 	for _, g := range c.groups {
-		if _, err := g.unlinked(); err != nil {
+		if err := g.unlinked(); err != nil {
 			return err
 		}
 	}
@@ -95,7 +97,7 @@ func (c *Client) Limit(org auth.OrgID, l quota.Limits) {
 
 // Layout implements engine.Partitions. It waits out an election.
 func (c *Client) Layout(ctx context.Context, id engine.PartitionID) (layout engine.Layout, err error) {
-	err = c.patiently(ctx, func() (err error) {
+	err = c.groupOf(id).patiently(ctx, func() (err error) {
 		layout, err = c.Store.Layout(ctx, id)
 		return err
 	})
@@ -104,16 +106,16 @@ func (c *Client) Layout(ctx context.Context, id engine.PartitionID) (layout engi
 
 // ChangePart implements engine.Partitions. It waits out an election.
 func (c *Client) ChangePart(ctx context.Context, change engine.PartChange) error {
-	return c.patiently(ctx, func() error { return c.Store.ChangePart(ctx, change) })
+	return c.groupOf(change.ID.PartitionID()).patiently(ctx, func() error { return c.Store.ChangePart(ctx, change) })
 }
 
-// patiently repeats a call while its group has no leader.
-func (c *Client) patiently(ctx context.Context, call func() error) error {
+// patiently repeats a call while the group has no leader.
+func (g *group) patiently(ctx context.Context, call func() error) error {
 	began := time.Now()
 	for {
 		err := call()
 		answered := !engine.Away(err) || errors.Is(err, engine.ErrLayout) || errors.Is(err, engine.ErrTakenOver)
-		if answered || time.Since(began) > c.cfg.Patience || !sleep.For(ctx, 2*retryPause) {
+		if answered || g.outOfPatience(began) || !sleep.For(ctx, 2*retryPause) {
 			return err
 		}
 	}
@@ -147,7 +149,7 @@ func (c *Client) Retained(ctx context.Context, id engine.PartitionID, f topic.Fi
 			if failure == nil {
 				return
 			}
-			if !engine.Away(failure) || time.Since(progress) > c.cfg.Patience || !sleep.For(ctx, 2*retryPause) {
+			if !engine.Away(failure) || c.groupOf(id).outOfPatience(progress) || !sleep.For(ctx, 2*retryPause) {
 				yield(nil, failure)
 				return
 			}
@@ -160,4 +162,20 @@ func (c *Client) SetStopping(stopping bool) {
 	for _, g := range c.groups {
 		g.stopping.Store(stopping)
 	}
+}
+
+// sheddingTime outlasts the disconnecting of some clients, and the closing of their sessions.
+const sheddingTime = 10 * time.Second
+
+// NoteShedding has the effect of SetStopping for a while, in which this node sends only some clients away.
+func (c *Client) NoteShedding() {
+	now := time.Now()
+	for _, g := range c.groups {
+		g.shedAt.Store(&now)
+	}
+}
+
+func (g *group) sendsClientsAway() bool {
+	at := g.shedAt.Load()
+	return g.stopping.Load() || at != nil && time.Since(*at) < sheddingTime
 }

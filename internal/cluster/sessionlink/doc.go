@@ -23,7 +23,7 @@
 //     expelled (tenant.whenConfirmed). The publisher's node need not confirm: its stream has the delivery before the answer.
 //  3. A node gets a session only when the node that had it has confirmed the loss or the close, or is expelled
 //     (held.take). So two nodes with tokens never resume the same session.
-//  4. A Host carries out no request until each node with a token has resumed its sessions, or is expelled (Host.awaitTurn).
+//  4. Nothing depends on a session until the node that has it has resumed it, or is expelled (resume.go).
 //     So no message passes a subscription that is not back yet, and no will of a connected client looks due.
 //  5. A node counts as expelled only when the removal of its token is committed (holder.expel). So every later
 //     leader knows, and a deposed one cannot expel.

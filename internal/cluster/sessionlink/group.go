@@ -13,13 +13,15 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 var errNoLink = errs.E(errs.Unavailable, "the message store cannot be reached; try again")
 
 // A group is a Client's part in one group: its sessions there, and their link to the leader.
 type group struct {
-	stopping atomic.Bool // see Client.SetStopping
+	stopping atomic.Bool               // see Client.SetStopping
+	shedAt   atomic.Pointer[time.Time] // see Client.NoteShedding
 
 	cfg     *ClientConfig
 	number  int
@@ -31,12 +33,16 @@ type group struct {
 	stream   *stream    // to the Host in attached
 	retired  bool       // that Host has sent kindRetired
 	sessions map[uint64]*session
-	handles  uint64 // the latest
+	deferred map[engine.SessionID]*session // those that the Host has not been given yet
+	repeats  uint64                        // the latest request that an earlier Host may have had
+	handles  uint64                        // the latest
 	requests requests
 	limits   map[auth.OrgID]quota.Limits
 	scratch  []byte
 
 	downSince time.Time     // zero: there is a link
+	loaded    uint64        // the highest ClientConfig.Loaded since then
+	loadedAt  time.Time     // when that last grew
 	failure   error         // of the latest attempt to get one
 	failures  int           // counts the attempts that failed
 	changed   chan struct{} // closed and replaced after each attempt
@@ -59,7 +65,7 @@ func (g *group) run(ctx context.Context) {
 			reason := cmp.Or(errs.Message(err), errs.Message(errNoLink))
 			g.noteFailure(errs.Wrap(errs.Unavailable, err, reason))
 		}
-		if since, _ := g.unlinked(); since > g.cfg.Patience {
+		if g.isStalled() {
 			g.loseAll(errExpelled)
 		}
 		if !sleep.For(ctx, retryPause) {
@@ -93,7 +99,7 @@ func (g *group) serve(ctx context.Context, nc net.Conn) {
 			g.loseAll(errExpelled)
 		}
 		current.Store(g.attach(now))
-		err = current.Load().send(ctx, link, g.stopping.Load)
+		err = current.Load().send(ctx, link, g.sendsClientsAway)
 	}
 	g.detach()
 	_ = link.Close() // never fails
@@ -132,18 +138,14 @@ func (g *group) resume(old *stream) (dropped []*request) {
 	for org, limits := range g.limits {
 		g.writeValue(kindLimit, 0, limit{org, limits})
 	}
-	for handle, s := range g.sessions {
-		if s.established {
-			g.writeValue(kindResume, handle, s.resumption())
-		}
-	}
-	g.writeValue(kindResumed, 0, g.requests.next()-1)
+	g.writeFirstRound()
 	for _, r := range g.requests.open {
 		switch {
 		case r == nil: // it is answered
 		case r.atMostOnce && !g.retired && old.wasTransmitted(r.chunk):
 			dropped = append(dropped, r)
 		default:
+			g.resumeIfDeferred(g.sessions[r.handle])
 			r.chunk = g.stream.write(r.frame, false)
 		}
 	}
@@ -168,6 +170,7 @@ func (g *group) detach() {
 	defer g.mu.Unlock()
 	if g.downSince.IsZero() {
 		g.downSince, g.failure = time.Now(), errNoLink
+		g.loaded = 0
 	}
 }
 
@@ -185,14 +188,34 @@ func (g *group) announce() {
 	g.changed = make(chan struct{})
 }
 
-// unlinked returns for how long there has been no link, and why. It returns 0 and nil while there is one.
-func (g *group) unlinked() (time.Duration, error) {
+// unlinked returns nil while there is a link, and otherwise why not.
+func (g *group) unlinked() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.downSince.IsZero() {
-		return 0, nil
+		return nil
 	}
-	return time.Since(g.downSince), g.failure
+	return g.failure
+}
+
+// isStalled reports whether the sessions have waited too long for a link.
+func (g *group) isStalled() bool {
+	g.mu.Lock()
+	since := g.downSince
+	g.mu.Unlock()
+	return !since.IsZero() && g.outOfPatience(since)
+}
+
+// outOfPatience reports whether a wait that began at some time should end. It goes on while a new leader
+// gets further with loading the group. One that fails and starts again does not get further.
+func (g *group) outOfPatience(began time.Time) bool {
+	loaded := g.cfg.Loaded(g.number)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if loaded > g.loaded {
+		g.loaded, g.loadedAt = loaded, time.Now()
+	}
+	return min(time.Since(began), time.Since(g.loadedAt)) > g.cfg.Patience
 }
 
 // awaitLink waits for a link, or until the next attempt to get one has failed. mu is held.
@@ -218,6 +241,7 @@ func (g *group) loseAll(why error) {
 	g.mu.Lock()
 	sessions, open := g.sessions, g.requests.open
 	g.attached, g.stream, g.inbox = attachment{}, nil, inbox{}
+	g.deferred = nil
 	g.sessions, g.requests = map[uint64]*session{}, requests{first: g.requests.next()}
 	g.mu.Unlock()
 	if len(sessions) > 0 && why != errStopped {

@@ -15,10 +15,11 @@ import (
 
 // A held is a session that a Host holds for a node, and that session's sink.
 type held struct {
-	holder *holder
-	tenant *tenant
-	handle uint64
-	claim  engine.Claim // its Sink is this
+	holder  *holder
+	tenant  *tenant
+	handle  uint64
+	claim   engine.Claim  // its Sink is this
+	resumed chan struct{} // closed when its resumption is done; nil: it is of a new connection
 
 	waking atomic.Bool // the node has been woken, and has not read since
 	lost   atomic.Bool // the node has been told so, or has closed it
@@ -38,7 +39,7 @@ type held struct {
 
 // Deliver implements engine.Sink.
 func (s *held) Deliver(m *engine.Message, how engine.Delivery) {
-	if s.lost.Load() || s.holder.expelled.Load() {
+	if s.lost.Load() || isClosed(s.holder.expelled) {
 		return
 	}
 	chunk, ok := s.holder.deliver(s.handle, m, how)
@@ -83,9 +84,12 @@ func (s *held) tellLost(why error) {
 
 // take claims the session for a new connection. A former one is ended first, on whatever node it is.
 func (s *held) take() (engine.Claimed, error) {
+	host := s.holder.host
+	if !host.await(host.resumed) {
+		return engine.Claimed{}, errMoved
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	host := s.holder.host
 	if s.closed {
 		return engine.Claimed{}, engine.ErrLost
 	}
@@ -134,7 +138,7 @@ func (s *held) takeOver() (endedElsewhere bool, _ error) {
 		if err := s.tenant.awaitConfirmed(s.holder); err != nil {
 			return false, err
 		}
-		if connected && other.holder != s.holder && !other.holder.expelled.Load() {
+		if connected && other.holder != s.holder && !isClosed(other.holder.expelled) {
 			endedElsewhere = true
 		}
 		other.abandon()
@@ -159,10 +163,6 @@ func (s *held) resume(r resumption) {
 		}
 		_ = s.letGo(engine.Close{Expiry: expiry, KeepWill: true, Cut: true}) // it is lost either way
 		s.tenant.leave(s)
-		return
-	}
-	if r.Persistent {
-		s.Wake()
 	}
 }
 
@@ -179,7 +179,7 @@ func (s *held) reclaim(r resumption) error {
 		return engine.ErrTakenOver
 	}
 	k := s.claim
-	k.Clean = !r.Persistent
+	k.Clean, k.Resumes = !r.Persistent, true
 	s.replacedWill = r.ReplacedWill
 	var found engine.Claimed
 	err := host.insist(func() (err error) {
@@ -240,7 +240,7 @@ func restorePlace(ctx context.Context, session engine.Session, r resumption) err
 // abandon lets go of a session that its node has not closed. A client that a stopping node has sent away
 // may arrive at another node before its session is closed, and keeps its grace period then.
 func (s *held) abandon() {
-	cut := s.holder.expelled.Load() || s.holder.stopping.Load()
+	cut := isClosed(s.holder.expelled) || s.holder.stopping.Load()
 	_ = s.letGo(engine.Close{Expiry: s.claim.Expiry, KeepWill: true, Cut: cut}) // it may be lost already
 	s.tenant.leave(s)
 }

@@ -24,10 +24,15 @@ type holder struct {
 	cancel      context.CancelFunc
 	expelling   sync.Once
 
-	resuming atomic.Int64  // sessions that are being claimed again, plus one until the last has come
-	resumed  atomic.Bool   // all of its sessions are held again
+	// See resume.go.
+	arriving []*held // in the round that is being received
+	rounds   chan round
+	recalls  chan recall
+	ready    chan struct{} // closed after its first round
+	resumed  chan struct{} // closed after its last
+
 	repeats  atomic.Uint64 // requests up to this number may have reached an earlier leader
-	expelled atomic.Bool   // its token is removed from the store
+	expelled chan struct{} // closed when its token is removed from the store
 	stopping atomic.Bool   // it sends its clients away
 
 	clientsOnly atomic.Bool // see Host.ServeClients
@@ -41,9 +46,12 @@ type holder struct {
 }
 
 func newHolder(h *Host, s engine.Sender) *holder {
-	n := &holder{host: h, node: s.Node, token: s.Token, stored: s.Stored, stream: newStream(), sessions: map[uint64]*held{}, downSince: time.Now()}
+	n := &holder{
+		host: h, node: s.Node, token: s.Token, stored: s.Stored, stream: newStream(), sessions: map[uint64]*held{}, downSince: time.Now(),
+		rounds: make(chan round, 1), recalls: make(chan recall),
+		ready: make(chan struct{}), resumed: make(chan struct{}), expelled: make(chan struct{}),
+	}
 	n.ctx, n.cancel = context.WithCancel(h.ctx)
-	n.resuming.Store(1)
 	return n
 }
 
@@ -72,9 +80,9 @@ func (n *holder) overdue() bool {
 	switch {
 	case up, n.ctx.Err() != nil:
 		return false
-	case !linked && !n.resumed.Load():
+	case !linked && !isClosed(n.resumed):
 		return absent > attachTime || !n.host.cfg.Running(n.node)
-	case !n.resumed.Load() || n.host.awaits(n):
+	case !isClosed(n.resumed) || n.host.awaits(n):
 		return absent > awaitedTime
 	}
 	return absent > absentTime
@@ -90,7 +98,7 @@ func (n *holder) expel(why string) {
 			h.stop() // nobody may go on without the node
 			return
 		}
-		n.expelled.Store(true) // commit point: from here on, nobody waits for the node
+		close(n.expelled) // commit point: from here on, nobody waits for the node
 		h.mu.Lock()
 		if h.holders[n.node] == n {
 			delete(h.holders, n.node)
@@ -102,7 +110,6 @@ func (n *holder) expel(why string) {
 		if len(sessions) > 0 {
 			h.cfg.Log.Info("the clients of a node count as disconnected", "node", n.node, "clients", len(sessions), "reason", why)
 		}
-		h.openIfResumed()
 		h.releaseWaiters()
 		h.spawn(func() {
 			for _, s := range sessions {
@@ -139,12 +146,9 @@ func (n *holder) dispatch(f frame) error {
 		}
 		return err
 	case kindResume:
-		return n.resume(f)
+		return n.receiveResumption(f)
 	case kindResumed:
-		latest, err := rpc.Unmarshal[uint64](f.body)
-		n.repeats.Store(latest)
-		n.oneResumed()
-		return err
+		return n.receiveRound(f)
 	case kindPost, kindSync:
 		d := decoder{rest: f.body}
 		org, partition := engine.PartitionID(d.bytes()).Split()
@@ -196,30 +200,6 @@ func (n *holder) add(handle uint64, c engine.Claim) (*held, error) {
 	}
 	n.sessions[handle] = s
 	return s, nil
-}
-
-func (n *holder) resume(f frame) error {
-	r, err := rpc.Unmarshal[resumption](f.body)
-	if err != nil {
-		return err
-	}
-	s, err := n.add(f.handle, r.Claim)
-	if err != nil {
-		return err
-	}
-	n.resuming.Add(1)
-	s.tenant.queueResumption(func() {
-		s.resume(r)
-		n.oneResumed()
-	})
-	return nil
-}
-
-func (n *holder) oneResumed() {
-	if n.resuming.Add(-1) == 0 {
-		n.resumed.Store(true)
-		n.host.openIfResumed()
-	}
 }
 
 // answer sends the outcome of a request, unless the next leader has to.

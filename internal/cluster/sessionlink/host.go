@@ -40,6 +40,10 @@ const maxTransitions = 2048
 type Store interface {
 	engine.Store
 	engine.Senders
+	// Matching returns the persistent sessions of clients that have their own subscription to a message.
+	Matching(*engine.Message) []engine.SessionID
+	// EndResuming says that the sessions which nobody has claimed so far have no connection.
+	EndResuming(context.Context) error
 	// SetElsewhere tells it what the partitions in other groups use.
 	SetElsewhere(map[auth.OrgID]engine.Usage)
 }
@@ -76,7 +80,9 @@ type Host struct {
 	began       time.Time
 	ctx         context.Context // ends when the engine fails, or with Close
 	stop        context.CancelFunc
-	open        chan struct{} // closed when every node has resumed its sessions or is expelled
+	open        chan struct{} // closed when every node has sent its first round, or is expelled
+	resumed     chan struct{} // closed after their last rounds
+	recalled    sync.Map      // until then, the engine.SessionID values that all nodes were asked for
 	transitions chan struct{} // holds one for each
 	numbers     atomic.Uint64 // of the publications that come from no Client
 	tenants     sync.Map      // auth.OrgID → *tenant
@@ -98,7 +104,7 @@ func NewHost(ctx context.Context, cfg HostConfig) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{
-		Store: cfg.Store, cfg: cfg, id: newToken(), began: time.Now(), open: make(chan struct{}),
+		Store: cfg.Store, cfg: cfg, id: newToken(), began: time.Now(), open: make(chan struct{}), resumed: make(chan struct{}),
 		transitions: make(chan struct{}, maxTransitions), holders: map[uint64]*holder{},
 	}
 	h.ctx, h.stop = context.WithCancel(context.Background())
@@ -106,7 +112,8 @@ func NewHost(ctx context.Context, cfg HostConfig) (*Host, error) {
 		invariant.Check(h.holders[s.Node] == nil, "node %d has two tokens in the store", s.Node)
 		h.holders[s.Node] = newHolder(h, s)
 	}
-	h.openIfResumed()
+	nodes := h.allHolders()
+	h.spawn(func() { h.resumeAll(nodes) })
 	h.spawn(h.watch)
 	return h, nil
 }
@@ -114,8 +121,8 @@ func NewHost(ctx context.Context, cfg HostConfig) (*Host, error) {
 // newToken returns a random number that is not 0. It is no secret: only members reach a Host.
 func newToken() uint64 { return rand.Uint64()>>16 | 1 }
 
-// Opened is closed when the Host begins to serve: the sessions of the nodes that are left are held again.
-func (h *Host) Opened() <-chan struct{} { return h.open }
+// Resumed is closed when the sessions of all nodes that are left are held again.
+func (h *Host) Resumed() <-chan struct{} { return h.resumed }
 
 // Done is closed when the Host has stopped, which it does by itself if the engine fails.
 func (h *Host) Done() <-chan struct{} { return h.ctx.Done() }
@@ -212,7 +219,7 @@ func (h *Host) serve(ctx context.Context, node uint64, nc net.Conn, clientsOnly 
 		}
 		n.clientsOnly.Store(clientsOnly)
 		attached.Store(n)
-		return attachment{n.token, h.id}, nil
+		return attachment{Token: n.token, Host: h.id, Recalls: true}, nil
 	})
 	noteChunk.Handle(&mux, func(c chunk) {
 		if n := attached.Load(); n != nil {
@@ -247,7 +254,8 @@ func (h *Host) attach(node uint64, before attachment) (*holder, error) {
 		old.expel("it has started again, or given up its sessions")
 	}
 	n := newHolder(h, engine.Sender{Token: newToken(), Node: node})
-	n.resumed.Store(true) // a new token has no sessions
+	close(n.ready) // a new token has no sessions
+	close(n.resumed)
 	if err := h.cfg.Store.AddSender(h.ctx, n.token, node); err != nil {
 		h.stop() // the token may be stored, and only the next Host can tell
 	}
@@ -280,28 +288,5 @@ func (h *Host) watch() {
 				h.spawn(func() { n.expel("it does not answer") })
 			}
 		}
-	}
-}
-
-func (h *Host) isOpen() bool {
-	select {
-	case <-h.open:
-		return true
-	default:
-		return false
-	}
-}
-
-// openIfResumed opens the Host once it waits for no node.
-func (h *Host) openIfResumed() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, n := range h.holders {
-		if !n.resumed.Load() {
-			return
-		}
-	}
-	if !h.isOpen() {
-		close(h.open)
 	}
 }

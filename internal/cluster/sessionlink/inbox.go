@@ -77,6 +77,8 @@ func (g *group) receive(f frame) error {
 	switch f.kind {
 	case kindDone, kindFailed:
 		return g.answered(f)
+	case kindRecall:
+		return g.writeRound(f)
 	case kindRetired:
 		g.mu.Lock()
 		defer g.mu.Unlock()

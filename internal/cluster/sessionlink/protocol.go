@@ -21,6 +21,8 @@ const (
 type attachment struct {
 	Token uint64 // of the node; another one means that its sessions are lost
 	Host  uint64 // random; another one means that the leader has changed
+	// Recalls lets the Client defer sessions. Hosts of earlier releases need all in the first round.
+	Recalls bool `cbor:",omitempty"`
 }
 
 // Frames from a Client. Those with a number are answered.
@@ -36,7 +38,7 @@ const (
 	kindClose                       // engine.Close
 	kindLimit                       // limit; has no number
 	kindResume                      // resumption; has no number
-	kindResumed                     // follows the last kindResume; the number of the latest request
+	kindResumed                     // ends a round; the latest request of an earlier leader; its handle counts the deferred sessions
 	kindPost                        // an organisation, and then as kindPublish; has no session
 	kindSync                        // an organisation; answered when the engine has its earlier publications
 	kindRecipient                   // engine.Recipient
@@ -52,6 +54,7 @@ const (
 	kindLost    // rpc.Error
 	kindSkipped // a message with QoS 0 was dropped
 	kindRetired // no open publication with QoS 0 was carried out, or will be; has no session
+	kindRecall  // []engine.SessionID; asks for a round of resumptions; has no session
 )
 
 type (

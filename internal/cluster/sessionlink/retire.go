@@ -14,7 +14,7 @@ const retirePoll = 2 * time.Millisecond
 func (h *Host) serveJobs(jobs []job) {
 	if invariant.Enabled {
 		for _, n := range h.allHolders() {
-			invariant.Check(n.resumed.Load(), "requests are served before node %d has resumed its sessions", n.node)
+			invariant.Check(isClosed(n.ready), "requests are served before the first round of node %d", n.node)
 		}
 	}
 	h.serving.Add(1)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,9 +63,11 @@ func (*closeLog) Waiting(auth.OrgID, int) int64 { return 0 }
 // A rig is one group with three nodes. Its leader runs a real engine, and a new leader finds what that has synced.
 type rig struct {
 	closeLog
-	t     *testing.T
-	nodes [3]*Client
-	links sync.WaitGroup
+	t      *testing.T
+	nodes  [3]*Client
+	links  sync.WaitGroup
+	slow   *slowStore    // for the next leader; may be nil
+	loaded atomic.Uint64 // by a leader that does not serve yet
 
 	mu     sync.Mutex // guards the fields below
 	fs     *vfs.MemFS
@@ -85,6 +88,7 @@ func inRig(t *testing.T, run func(*testing.T, *rig)) {
 			defer plain.Close()
 			r.nodes[node] = NewClient(ClientConfig{
 				Engine: plain, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Patience: patience, Log: discard,
+				Loaded: func(int) uint64 { return r.loaded.Load() },
 				Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 					return r.dial(node, func(h *Host, nc net.Conn) { h.Serve(ctx, uint64(node), nc) })
 				},
@@ -125,10 +129,14 @@ func (r *rig) cut(node int, away bool) {
 }
 
 func (r *rig) lead() {
-	e := must(embedded.Open(context.Background(), embedded.Options{Dir: "data", FS: r.fs, Log: discard,
+	e := must(embedded.Open(context.Background(), embedded.Options{Dir: "data", FS: r.fs, Log: discard, Resuming: true,
 		Sealer: func(context.Context, auth.OrgID) (embedded.Sealer, error) { return unsealed{}, nil }}))
 	running := func(uint64) bool { return true }
-	host := must(NewHost(r.t.Context(), HostConfig{Store: e, Wills: r, Running: running, Leading: func() bool { return true }, Log: discard}))
+	var store Store = e
+	if r.slow != nil {
+		r.slow.Store, store = e, r.slow
+	}
+	host := must(NewHost(r.t.Context(), HostConfig{Store: store, Wills: r, Running: running, Leading: func() bool { return true }, Log: discard}))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.engine, r.host = e, host

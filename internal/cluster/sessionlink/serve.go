@@ -13,8 +13,11 @@ import (
 const readStep = 32
 
 // serve carries out a request of the node. It runs in the tenant's worker, and blocks only where
-// the engine holds a publisher back.
+// the engine holds a publisher back, or a session is being resumed.
 func (s *held) serve(f frame) {
+	if s.resumed != nil && !isClosed(s.resumed) && !s.holder.host.await(s.resumed) {
+		return
+	}
 	if s.holder.ctx.Err() != nil {
 		return // it is expelled, and nobody would get the answer
 	}
@@ -73,7 +76,9 @@ func (s *held) publish(f frame, to func(context.Context, *engine.Message, uint16
 		return
 	}
 	p.qos, m.Origin, m.Partition = m.QoS, &p.origin, s.claim.ID.Partition
-	to(n.host.ctx, m, packetID, p.published)
+	if n.host.recallSubscribers(m) == nil { // otherwise the node repeats it to the next leader
+		to(n.host.ctx, m, packetID, p.published)
+	}
 	m.Payload, m.Properties, m.Origin = nil, nil, nil
 }
 

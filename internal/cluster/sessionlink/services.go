@@ -27,6 +27,10 @@ func (h *Host) publishWith(ctx context.Context, m *engine.Message, done func(err
 		done(err)
 		return
 	}
+	if err := h.recallSubscribers(m); err != nil {
+		done(err)
+		return
+	}
 	named := *m
 	named.Origin = &engine.Origin{Number: h.numbers.Add(1)}
 	publish(&named, func(err error) {

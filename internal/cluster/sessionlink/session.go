@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
@@ -65,19 +64,6 @@ func (g *group) claim(ctx context.Context, k engine.Claim) (engine.Claimed, erro
 	return got, nil
 }
 
-// resumption describes the session to a new leader. The group's lock is held.
-func (s *session) resumption() resumption {
-	return resumption{
-		Claim:         s.claim,
-		Persistent:    s.persistent,
-		Subscriptions: slices.Collect(maps.Values(s.subscriptions)),
-		Read:          s.read,
-		Open:          slices.Collect(maps.Keys(s.open)),
-		Recipient:     s.recipient,
-		ReplacedWill:  s.replacedWill,
-	}
-}
-
 // start sends a request without waiting.
 func (s *session) start(r *request) {
 	s.group.mu.Lock()
@@ -94,6 +80,7 @@ func (s *session) send(r *request) bool {
 	if g.sessions[s.handle] != s {
 		return false
 	}
+	g.resumeIfDeferred(s)
 	r.handle = s.handle
 	g.send(r)
 	return true
@@ -246,6 +233,7 @@ func (s *session) Ack(o engine.Offset) {
 	if g.sessions[s.handle] != s {
 		return
 	}
+	g.resumeIfDeferred(s)
 	delete(s.open, o)
 	var body [binary.MaxVarintLen64]byte
 	g.stream.write(frame{kind: kindAck, handle: s.handle, body: binary.AppendUvarint(body[:0], uint64(o))}, false)

@@ -33,6 +33,7 @@ func TestContract(t *testing.T) {
 		}))
 		var links sync.WaitGroup
 		c := NewClient(ClientConfig{Engine: host, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Log: discard,
+			Loaded: func(int) uint64 { return 0 },
 			Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 				if host.ctx.Err() != nil {
 					return nil, errMoved

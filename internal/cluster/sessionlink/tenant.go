@@ -160,7 +160,7 @@ type mark struct {
 }
 
 func (m mark) met() bool {
-	return m.holder.stream.confirmed.Load() >= m.chunk || m.holder.expelled.Load()
+	return m.holder.stream.confirmed.Load() >= m.chunk || isClosed(m.holder.expelled)
 }
 
 // A waiter is told when the nodes have all frames that were marked before it came.

@@ -145,19 +145,6 @@ func (x *clusterCommands) invite() *cobra.Command {
 	return c
 }
 
-func (x *clusterCommands) balance() *cobra.Command {
-	return &cobra.Command{
-		Use: "balance", Short: "Spread the groups' leaders evenly over the nodes; clients stay connected", Args: args(0, 0),
-		RunE: x.connected(func(ctx context.Context, c *cluster.Client, _ []string) error {
-			moved, err := c.Balance(ctx)
-			if err != nil {
-				return err
-			}
-			return x.answer(map[string]any{"moved": moved}, "The cluster is balanced. Groups moved: %d.", moved)
-		}),
-	}
-}
-
 func (x *clusterCommands) remove() *cobra.Command {
 	c := &cobra.Command{
 		Use: "remove NODE", Aliases: []string{"delete"}, Short: "Remove a node for good, by its number or address", Args: args(1, 1),

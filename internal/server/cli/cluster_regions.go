@@ -47,6 +47,9 @@ func (x *clusterCommands) printStandby(s health.Cluster) {
 		bytes = bytesOf(float64(*s.Standby.LagBytes))
 	}
 	fmt.Fprintf(x.out, "\nPrimary: %s\nStandby: %s, lag %s, still to copy %s\n", s.Region, s.Standby.Region, s.Standby.Lag(), bytes)
+	if len(s.Problems) == 0 {
+		fmt.Fprintln(x.out, "The standby is healthy.")
+	}
 }
 
 func (x *clusterCommands) switchRegion() *cobra.Command {

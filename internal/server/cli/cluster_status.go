@@ -14,28 +14,37 @@ import (
 )
 
 func (x *clusterCommands) status() *cobra.Command {
-	return &cobra.Command{
-		Use: "status", Aliases: []string{"show"}, Short: "Show each node's role, zone, groups, bytes and load, and what is wrong", Args: args(0, 0),
-		RunE: x.connected(func(ctx context.Context, c *cluster.Client, _ []string) error {
-			s, err := c.Status(ctx)
-			if err != nil {
-				return err
-			}
-			return x.result(s, func() error {
-				if err := x.printNodes(s); err != nil {
-					return err
-				}
-				if err := x.printGroups(s); err != nil {
-					return err
-				}
-				if err := x.printPartitions(s); err != nil {
-					return err
-				}
-				x.printStandby(s)
-				return x.printProblems(s)
-			})
-		}),
+	c := &cobra.Command{
+		Use: "status", Aliases: []string{"show"}, Short: "Show what is wrong, and each node's role, zone, groups, bytes and load", Args: args(0, 0),
 	}
+	partitions := c.Flags().Bool("partitions", false, "also list the organisations' partitions, as --json always does")
+	c.RunE = x.connected(func(ctx context.Context, node *cluster.Client, _ []string) error {
+		s, err := node.Status(ctx)
+		if err != nil {
+			return err
+		}
+		return x.result(s, func() error { return x.printStatus(s, *partitions) })
+	})
+	return c
+}
+
+func (x *clusterCommands) printStatus(s health.Cluster, partitions bool) error {
+	x.printVerdict(s)
+	x.printStandby(s)
+	fmt.Fprintln(x.out)
+	if err := x.printNodes(s); err != nil {
+		return err
+	}
+	if err := x.printGroups(s); err != nil {
+		return err
+	}
+	if partitions {
+		return x.printPartitions(s)
+	}
+	if slices.ContainsFunc(s.Partitions, func(p health.Partition) bool { return p.Hot() != "" }) {
+		fmt.Fprintln(x.out, "\nA partition is hot. To see which, add --partitions.")
+	}
+	return nil
 }
 
 func (x *clusterCommands) printNodes(s health.Cluster) error {
@@ -87,7 +96,8 @@ func (x *clusterCommands) printGroups(s health.Cluster) error {
 
 func (x *clusterCommands) printPartitions(s health.Cluster) error {
 	if len(s.Partitions) == 0 {
-		return nil
+		_, err := fmt.Fprintln(x.out, "\nThis node knows of no organisation with partitions.")
+		return err
 	}
 	var rows [][]string
 	for _, p := range s.Partitions {
@@ -108,16 +118,20 @@ func (x *clusterCommands) printPartitions(s health.Cluster) error {
 	return x.table([]string{"ORG", "PARTITION", "GROUP", "LEADER", "MESSAGES/S", "BYTES/S", "SESSIONS", "QUEUED", "RETAINED", "STATE"}, rows)
 }
 
-func (x *clusterCommands) printProblems(s health.Cluster) (err error) {
-	if len(s.Problems) == 0 {
-		_, err = fmt.Fprintln(x.out, "\nThe cluster is healthy.")
+func (x *clusterCommands) printVerdict(s health.Cluster) {
+	switch {
+	case len(s.Problems) == 0:
+		fmt.Fprintln(x.out, "The cluster is healthy.")
+	case slices.ContainsFunc(s.Problems, func(p health.Problem) bool { return p.Outage }):
+		fmt.Fprintln(x.out, "The cluster has an outage, as this node sees it.")
+	default:
+		fmt.Fprintln(x.out, "The cluster needs attention.")
 	}
 	for _, p := range s.Problems {
 		grade := "Warning:"
 		if p.Outage {
 			grade = "Outage:"
 		}
-		_, err = fmt.Fprintf(x.out, "\n%-8s %s\nTo do:   %s\n", grade, printable(p.What), p.Remedy)
+		fmt.Fprintf(x.out, "\n%-8s %s\nTo do:   %s\n", grade, printable(p.What), p.Remedy)
 	}
-	return err
 }

@@ -118,6 +118,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		Dial: func(ctx context.Context, group int) (net.Conn, error) {
 			return m.links.dial(group+1, func() (net.Conn, error) { return m.dialSessions(ctx, group) })
 		},
+		Loaded:   func(group int) uint64 { return m.cluster.Loaded(group + 1) },
 		Patience: broker.MaxPause,
 		Log:      log,
 	})
@@ -166,6 +167,7 @@ func (m *Member) openCluster(ctx context.Context) error {
 		Names:     machineNames(m.config),
 		Secret:    master.Share,
 		Clients:   m.clients,
+		Shed:      m.shed,
 		NodeCalls: func(mux *rpc.Mux) { keyremote.HandleMaster(mux, master) },
 		StoreOptions: func(kind cluster.Kind) *pebble.Options {
 			if kind != cluster.KindMessages {
@@ -272,4 +274,14 @@ func (m *Member) localEngines() (all []broker.LocalEngine) {
 // groupOf returns the group of a partition. Message groups are numbered from 1.
 func (m *Member) groupOf(id engine.PartitionID) int {
 	return sharded.GroupOf(id, m.cluster.Groups()) + 1
+}
+
+// shed disconnects clients for keepmq cluster balance.
+func (m *Member) shed(ctx context.Context, s cluster.Shedding) int {
+	spare := -s.Keep
+	for _, count := range m.front.broker.Clients() {
+		spare += count
+	}
+	m.sessions.NoteShedding()
+	return m.front.broker.Shed(ctx, min(s.Most, spare), time.Now().Add(-s.MinAge), s.Gap)
 }

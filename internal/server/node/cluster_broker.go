@@ -170,6 +170,7 @@ func (m *Member) openAsBroker() (err error) {
 		Log:     m.log,
 		Zone:    m.config.Cluster.Zone,
 		Clients: m.clients,
+		Shed:    m.shed,
 	})
 	return err
 }

@@ -24,6 +24,7 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	o, b := m.front.engineOptions(), m.front.broker
 	o.Dir, o.Replica, o.Log = m.folder.path, replica.WriteKV(l.Leader), m.log.With("group", l.Group)
 	o.Now, o.ChangePart = m.cluster.Now, m.engine.ChangePart
+	o.Resuming, o.Loaded = true, l.Loaded
 	o.Pausing = func(id engine.PartitionID, paused bool) {
 		if e, adopted := m.engines.Load(l.Group); adopted {
 			b.Wills().Pausing(e.(engine.Router), id, paused)
@@ -61,7 +62,7 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	var adopting sync.WaitGroup
 	adopting.Go(func() {
 		select {
-		case <-host.Opened(): // before that, the wills of connected clients would look due
+		case <-host.Resumed(): // before that, the wills of connected clients would look due
 			m.engines.Store(l.Group, e)
 			_ = b.Adopt(ctx, e) // it retries by itself
 		case <-ctx.Done():

@@ -20,6 +20,8 @@ const generatorSize = 12_500
 // A fleet is devices of the first organisation, each with its own token and TLS connection.
 type fleet struct {
 	*site
+	persistent bool
+	next       string // as in fleetPart
 	size       int
 	sent       int // events that the devices were told to send
 	generators []generatorProcess
@@ -53,18 +55,29 @@ func (s *site) registerFleet(size int) (logins []deviceLogin) {
 
 // connectFleet returns when all devices are connected.
 func (s *site) connectFleet(logins []deviceLogin, brokers ...*node) *fleet {
-	f := &fleet{site: s, size: len(logins)}
+	f := s.newFleet(*fleetPartitions > 1)
+	f.add(logins, brokers...)
+	return f
+}
+
+func (s *site) newFleet(persistent bool) *fleet {
+	f := &fleet{site: s, persistent: persistent}
 	s.t.Cleanup(f.disconnect)
-	part := fleetPart{CAFile: s.welcome.CAFile, Persistent: *fleetPartitions > 1}
+	return f
+}
+
+// add returns when more devices are connected.
+func (f *fleet) add(logins []deviceLogin, brokers ...*node) {
+	f.size += len(logins)
+	part := fleetPart{CAFile: f.welcome.CAFile, Persistent: f.persistent, Next: f.next}
 	for _, b := range brokers {
 		part.Brokers = append(part.Brokers, b.mqtt)
 	}
 	for some := range slices.Chunk(logins, generatorSize) {
 		part.Logins, part.Source = some, fmt.Sprint("127.0.1.", 1+len(f.generators))
-		f.generators = append(f.generators, s.startGenerator(part))
+		f.generators = append(f.generators, f.startGenerator(part))
 	}
 	f.await("all are connected", func(t tally) bool { return t.Connected == f.size })
-	return f
 }
 
 func (s *site) startGenerator(part fleetPart) generatorProcess {
@@ -92,16 +105,20 @@ func (f *fleet) disconnect() {
 
 // start starts a round in all generators, and adds up their tallies.
 func (f *fleet) start(r round) tally {
-	f.sent += r.Times * f.size
 	sum := tally{Cuts: map[string]int{}}
 	for _, g := range f.generators {
-		must(f.t, g.in.Encode(round{r.Channel, r.Times, r.Rate * float64(g.size) / float64(f.size), r.Batch}))
+		part := r
+		part.Rate = r.Rate * float64(g.size) / float64(f.size)
+		part.Events = r.Times*g.size + r.Events*g.size/f.size
+		f.sent += part.Events
+		must(f.t, g.in.Encode(part))
 		var t tally
 		must(f.t, g.out.Decode(&t))
 		sum.Connected += t.Connected
 		sum.Acknowledged += t.Acknowledged
 		sum.Forgotten += t.Forgotten
 		sum.Refused += t.Refused
+		sum.LongestWait = max(sum.LongestWait, t.LongestWait)
 		sum.Problem = cmp.Or(t.Problem, sum.Problem)
 		for broker, count := range t.Cuts {
 			sum.Cuts[broker] += count

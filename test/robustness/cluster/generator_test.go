@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -30,6 +31,7 @@ type fleetPart struct {
 	CAFile     string
 	Source     string // its loopback address
 	Brokers    []string
+	Next       string // where the devices reconnect; "": at any of Brokers
 	Logins     []deviceLogin
 	Persistent bool // the devices keep their sessions
 }
@@ -41,6 +43,7 @@ type deviceLogin struct{ ClientID, Token string }
 type round struct {
 	Channel string
 	Times   int
+	Events  int     // of all devices together, in place of Times
 	Rate    float64 // events a second
 	Batch   int     // how many events a device sends in one write; 0: one
 }
@@ -50,6 +53,7 @@ type tally struct {
 	Connected, Acknowledged, Refused int
 	Forgotten                        int            // reconnects that found no session
 	Cuts                             map[string]int // connections that have ended, by broker
+	LongestWait                      time.Duration  // for an acknowledgement, in the latest round
 	Problem                          string         // the latest
 }
 
@@ -74,6 +78,7 @@ type meter struct {
 type meterEvent struct {
 	id      uint16
 	channel string
+	sent    time.Time
 }
 
 // runGenerator runs until its input ends. The process then exits, which ends the goroutines.
@@ -93,6 +98,9 @@ func runGenerator(input io.Reader, output io.Writer) {
 		go g.keepConnected(i)
 	}
 	for r := (round{}); in.Decode(&r) == nil; {
+		if r.Events > 0 {
+			g.note(func(t *tally) { t.LongestWait = 0 })
+		}
 		go g.report(r)
 		g.note(func(t *tally) { _ = out.Encode(t) }) // the test notices
 	}
@@ -108,7 +116,7 @@ func (g *generator) note(change func(*tally)) {
 func (g *generator) keepConnected(i int) {
 	m := &g.meters[i]
 	known := false
-	for broker := g.Brokers[i%len(g.Brokers)]; ; broker = g.Brokers[rand.N(len(g.Brokers))] {
+	for broker := g.Brokers[i%len(g.Brokers)]; ; broker = cmp.Or(g.Next, g.Brokers[rand.N(len(g.Brokers))]) {
 		c, err := g.connect(broker, g.Logins[i])
 		if err == nil {
 			if known && !c.resumed {
@@ -164,10 +172,13 @@ func (g *generator) serve(m *meter, c *conn) error {
 		case ack.Code >= 0x80:
 			g.note(func(t *tally) { t.Refused++ })
 			time.Sleep(5 * generatorPause)
-			m.publish(m.answered(ack.PacketID), 1)
+			m.publish(m.answered(ack.PacketID).channel, 1)
 		default:
-			g.note(func(t *tally) { t.Acknowledged++ })
-			m.answered(ack.PacketID)
+			waited := time.Since(m.answered(ack.PacketID).sent)
+			g.note(func(t *tally) {
+				t.Acknowledged++
+				t.LongestWait = max(t.LongestWait, waited)
+			})
 		}
 	}
 }
@@ -180,14 +191,14 @@ func (m *meter) use(c *conn) {
 	m.write(m.waiting)
 }
 
-// answered forgets an event, and returns its channel.
-func (m *meter) answered(id uint16) string {
+// answered forgets an event, and returns it.
+func (m *meter) answered(id uint16) meterEvent {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	i := slices.IndexFunc(m.waiting, func(e meterEvent) bool { return e.id == id })
-	channel := m.waiting[i].channel
+	event := m.waiting[i]
 	m.waiting = slices.Delete(m.waiting, i, i+1)
-	return channel
+	return event
 }
 
 func (m *meter) publish(channel string, count int) {
@@ -195,7 +206,7 @@ func (m *meter) publish(channel string, count int) {
 	defer m.mu.Unlock()
 	for range count {
 		m.lastID = max(m.lastID+1, 1)
-		m.waiting = append(m.waiting, meterEvent{m.lastID, channel})
+		m.waiting = append(m.waiting, meterEvent{m.lastID, channel, time.Now()})
 	}
 	m.write(m.waiting[len(m.waiting)-count:])
 }
@@ -217,7 +228,7 @@ func (m *meter) write(events []meterEvent) {
 func (g *generator) report(r round) {
 	began := time.Now()
 	batch := max(r.Batch, 1)
-	for i := range r.Times / batch * len(g.meters) {
+	for i := range r.Events / batch {
 		due := time.Duration(float64(i*batch) / r.Rate * float64(time.Second))
 		time.Sleep(time.Until(began.Add(due)))
 		g.meters[i%len(g.meters)].publish(r.Channel, batch)

@@ -128,7 +128,7 @@ func (s *site) grow() {
 	for _, n := range s.healthy().Nodes {
 		must(s.t, expect(len(n.Leads) == 1 || len(n.Leads) == 2, "after balance, node %d leads %v", n.ID, n.Leads))
 	}
-	must(s.t, matches("is healthy", first.cluster("status")))
+	must(s.t, matches("^The cluster is healthy", first.cluster("status")))
 }
 
 func (n *node) checkRemoved() {

@@ -101,7 +101,7 @@ func (n *node) checkHotKey(user account) {
 		for range 100 {
 			c.send(&mqtt.Publish{Topic: []byte("chatty/noise")})
 		}
-		return matches(`key "chatty"`, n.nodes[0].cluster("status"))
+		return matches(`key "chatty"`, n.nodes[0].cluster("status", "--partitions"))
 	})
 }
 

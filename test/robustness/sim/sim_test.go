@@ -47,6 +47,10 @@ const hung = 15 * time.Minute
 var productEdits = []edit{
 	// The runtime's cleanups run outside the bubble, and so cannot wake the tuning of the garbage collector.
 	insert("internal/server/node/collector.go", "func nextCollection() <-chan struct{} {", "if true { return nil }"),
+	// A few dozen sessions take many rounds to resume.
+	{"internal/cluster/sessionlink/resume.go", "roundSize = 256", "roundSize = 1"},
+	// A few dozen clients are never balanced well enough.
+	{"internal/cluster/balance_clients.go", "max(mean/10, 2)", "0"},
 	// A run of minutes compacts its logs and needs snapshots, as a real cluster does in hours.
 	{"internal/cluster/group/compact.go", "5 * time.Minute", "20 * time.Second"},
 	{"internal/cluster/group/compact.go", "= 1 << 20", "= 4 << 10"},

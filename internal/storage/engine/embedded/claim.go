@@ -123,6 +123,16 @@ func (c *claim) run(l *loop) {
 	}
 	s.holder.Store(h)
 	c.o.held.Add(s.weight())
+	if c.Resumes && (s.cursor.count > 0 || s.backfill != nil) {
+		h.sink.Wake()
+	}
+	if c.isStored(s) {
+		if c.Will != nil {
+			c.o.wills[c.ID] = will{held: true}
+		}
+		c.result <- nil
+		return
+	}
 	c.keepWill(l)
 	if s.persistent {
 		l.store(s)
@@ -186,6 +196,7 @@ func (l *loop) add(s *session) {
 func (l *loop) store(s *session) {
 	s.recount() // its policy may have changed
 	r := s.record()
+	s.storedAsHeld = r.held
 	l.key = numberKey(l.key[:0], keySession, s.o.id, s.number)
 	l.value = r.append(l.value[:0])
 	l.building.set(l.key, l.value)

@@ -26,6 +26,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +54,11 @@ type Options struct {
 
 	// Replica, if not nil, is used instead of a store in Dir, and stays open after Close.
 	Replica Replica
+
+	// Resuming says that connections may have outlived the previous engine. Call EndResuming when they are back.
+	Resuming bool
+	// Loaded, if not nil, counts the records that Open reads.
+	Loaded *atomic.Uint64
 
 	// Sealer returns what encrypts the messages of an organisation. An error is
 	// a refusal of whatever needs it. It is asked once per organisation, and
@@ -147,6 +153,7 @@ type Engine struct {
 	health  *health
 
 	opened      time.Time
+	loaded      *atomic.Uint64
 	firstNumber uint64       // numbers up to this one are from before this start
 	ticketBytes atomic.Int64 // see Limits.Shared
 
@@ -199,6 +206,8 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	}
 	e.opened, e.firstNumber = e.now(), e.numbers.Load()
 	e.loop = newLoop(e)
+	e.loop.resuming = o.Resuming
+	e.loaded = cmp.Or(o.Loaded, new(atomic.Uint64))
 	if err := e.load(ctx, nil); err != nil {
 		return nil, errors.Join(fmt.Errorf("open message store in %s: %w", o.Dir, err), e.closeStore())
 	}

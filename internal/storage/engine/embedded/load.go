@@ -35,7 +35,11 @@ func (e *Engine) load(ctx context.Context, only *org) error {
 		if only != nil {
 			prefix = orgKey(nil, s.kind, only.id)
 		}
-		if err := eachIn(ctx, e.db, prefix, s.load); err != nil {
+		err := eachIn(ctx, e.db, prefix, func(k parsedKey, v []byte) error {
+			e.loaded.Add(1)
+			return s.load(k, v)
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -138,6 +142,7 @@ func (l *loop) loadSession(k parsedKey, v []byte) error {
 	if r.held {
 		// It was cut by the crash. Whatever is in its queue may have been sent.
 		s.closed, s.sent = l.e.now(), ^engine.Offset(0)
+		s.storedAsHeld = true
 	}
 	l.add(s)
 	if !r.keepQoS0 {
@@ -233,7 +238,6 @@ func (l *loop) loadClosed(k parsedKey, v []byte) error {
 
 // resume lets a loaded session go on, or end if its connection was all it had.
 func (l *loop) resume(s *session) {
-	cut := s.sent == ^engine.Offset(0)
 	s.durable = s.cursor.next - 1
 	s.sent = min(s.sent, s.durable)
 	s.low = s.cursor.low
@@ -244,11 +248,8 @@ func (l *loop) resume(s *session) {
 		l.end(s)
 		return
 	}
-	if cut {
-		l.store(s)
-		l.building.sync = true // so that another crash does not begin the count again
-	}
-	l.expire(s)
 	s.recount()
-	l.doubtRights(s)
+	if !l.resuming {
+		l.noteAbsent(s)
+	}
 }

@@ -53,6 +53,7 @@ type loop struct {
 	deadlines deadlines
 	timer     *time.Timer
 	stopping  bool
+	resuming  bool   // see resume.go
 	key, key2 []byte // scratch
 	value     []byte // scratch
 

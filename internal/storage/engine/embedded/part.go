@@ -80,7 +80,7 @@ func (s *session) expires() bool {
 	if s.role() == engine.Member && (s.hasMessages() || s.subs.len() > 0) {
 		return false
 	}
-	return s.expiry != engine.Forever && !s.o.layout.Load().Paused
+	return s.expiry != engine.Forever && !s.o.layout.Load().Paused && !s.o.e.loop.resuming
 }
 
 // nextTerm returns a term above all that were given before. It follows the clock, so that this

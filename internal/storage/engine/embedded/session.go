@@ -35,28 +35,29 @@ type session struct {
 	backfillDue     atomic.Bool               // the next Read queues more retained messages
 
 	// Of the loop.
-	uid        string // of the owner that claimed it
-	expiry     time.Duration
-	closed     time.Time
-	subs       subSet
-	part       *part // nil: the organisation has no partitions
-	received   map[uint16]struct{}
-	cursor     cursor
-	removed    map[engine.Offset]struct{} // of those from cursor.low on
-	backfill   *backfill                  // nil: no retained messages are on their way
-	nextSeek   int                        // size of removed at which low is looked up
-	packing    *packing                   // of the batch being built; nil: none
-	wasted     int64                      // bytes of removed entries in packs that are there still
-	unpacked   uint64                     // the last batch that took one of its packs apart
-	trimmed    engine.Offset              // nothing up to here is left to drop
-	dropped    int64                      // messages, because the queue was full
-	dropTimes  dropTimes                  // of those
-	warned     engine.Warning             // the level that its owner knows of
-	gone       bool
-	waking     bool // it is among those to be woken
-	dirty      bool // the cursor is to be written with the batch
-	next, prev *session
-	deadline   int // place in the heap of deadlines; -1: none
+	uid          string // of the owner that claimed it
+	expiry       time.Duration
+	closed       time.Time
+	subs         subSet
+	part         *part // nil: the organisation has no partitions
+	received     map[uint16]struct{}
+	cursor       cursor
+	removed      map[engine.Offset]struct{} // of those from cursor.low on
+	backfill     *backfill                  // nil: no retained messages are on their way
+	nextSeek     int                        // size of removed at which low is looked up
+	packing      *packing                   // of the batch being built; nil: none
+	wasted       int64                      // bytes of removed entries in packs that are there still
+	unpacked     uint64                     // the last batch that took one of its packs apart
+	trimmed      engine.Offset              // nothing up to here is left to drop
+	dropped      int64                      // messages, because the queue was full
+	dropTimes    dropTimes                  // of those
+	warned       engine.Warning             // the level that its owner knows of
+	gone         bool
+	storedAsHeld bool // by its latest record
+	waking       bool // it is among those to be woken
+	dirty        bool // the cursor is to be written with the batch
+	next, prev   *session
+	deadline     int // place in the heap of deadlines; -1: none
 
 	yielded         struct{ count, bytes int64 } // its part of org.yielding
 	groups          map[groupKey]struct{}        // that it is in, or has left with messages

@@ -12,6 +12,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -99,6 +100,7 @@ type conn struct {
 	packets chan mqtt.Packet // closed when the connection has ended
 	heard   time.Duration
 	pinged  bool
+	shed    bool // by keepmq cluster balance
 }
 
 // connect tries once, on a random node. Unless p asks for a clean start, the session is persistent.
@@ -212,6 +214,7 @@ func (c *conn) recordPacket(direction string, p mqtt.Packet) {
 		c.record("%s CONNACK code=%#x present=%t %s", direction, byte(p.Code), p.SessionPresent, reason)
 	case *mqtt.Disconnect:
 		reason, _ := p.Properties.ReasonString.Get()
+		c.shed = strings.Contains(reason, "spreading the clients")
 		c.record("%s DISCONNECT code=%#x %s", direction, byte(p.Code), reason)
 	}
 }

@@ -172,6 +172,9 @@ func (o *org) addSubscriber(s subscriber) {
 			connect.Properties.ReceiveMaximum = mqtt.Some(pick[uint16](2, 20, 500))
 			if c := s.user.connect(connect); c != nil {
 				s.use(c)
+				if c.shed && s.clean && s.subscriptions[len(s.subscriptions)-1].granted != never {
+					c.violate("loss: %v was moved, although it has no queue", s.user)
+				}
 				c.close()
 			}
 			if !o.ending && oneIn(4) {

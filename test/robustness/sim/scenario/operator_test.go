@@ -48,7 +48,12 @@ func (r *run) pauseFaults() (resume func()) {
 	}
 }
 
-func (r *run) balance() { _ = r.command(pick(r.primary()...), "balance") } // a fault may prevent it
+// balance moves leaders and clients, unless a fault prevents it.
+func (r *run) balance() {
+	_ = r.command(pick(r.primary()...), "balance")
+	defer r.beginFault()() // a DISCONNECT may cross the server's
+	_ = r.command(pick(r.primary()...), "balance", "--clients", "--rate", "5")
+}
 
 func (r *run) join() {
 	if region := pick(r.members()...).region; len(r.nodesIn(region)) < 5 {

@@ -32,7 +32,7 @@ type will struct {
 
 	disconnected bool          // the client sent DISCONNECT
 	undisturbed  bool          // no fault came near that
-	nodeKilled   time.Duration // when that ended the connection, or never
+	cut          time.Duration // when its node was killed or sent it elsewhere, or never
 	published    []time.Duration
 }
 
@@ -41,7 +41,7 @@ func (u *user) leaveWills() {
 	for device := 0; !u.ending; device++ {
 		previous := &will{}
 		for range 1 + rand.N(8) {
-			w := &will{name: fmt.Sprint(u.id, "-", len(u.wills)), began: u.now(), accepted: never, nodeKilled: never}
+			w := &will{name: fmt.Sprint(u.id, "-", len(u.wills)), began: u.now(), accepted: never, cut: never}
 			w.delay = pick(0, 15*time.Second)
 			u.wills = append(u.wills, w)
 			previous.next, previous = w, w
@@ -67,7 +67,9 @@ func (w *will) use(c *conn) {
 	w.accepted = c.now()
 	if !w.stay(c, c.now()+pick(rand.N(3*time.Second), rand.N(40*time.Second), c.pause(20*time.Second))) {
 		if at, killed := c.node.killedAt[c.process]; killed && at-w.alive < 1100*time.Millisecond {
-			w.nodeKilled = at
+			w.cut = at
+		} else if c.shed {
+			w.cut = w.alive
 		}
 		return
 	}
@@ -134,7 +136,7 @@ func (w *will) problem() string {
 		return "was published although its client returned within the delay"
 	case w.undisturbed:
 		return "was published after DISCONNECT"
-	case w.nodeKilled != never && w.next != nil && w.next.accepted-w.nodeKilled < withinGrace:
+	case w.cut != never && w.next != nil && w.next.accepted-w.cut < withinGrace:
 		return "was published although its client returned within the grace period"
 	}
 	return ""

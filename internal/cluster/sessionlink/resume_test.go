@@ -1,0 +1,192 @@
+package sessionlink
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// roundTime is below awaitedTime: an expulsion would wait for a claim's lock, which stops the virtual time.
+const roundTime = 100 * time.Millisecond
+
+// A slowStore takes roundTime for each claim, and so for each round.
+type slowStore struct {
+	Store
+	claims atomic.Int64
+}
+
+func (s *slowStore) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, error) {
+	time.Sleep(roundTime)
+	s.claims.Add(1)
+	return s.Store.Claim(ctx, k)
+}
+
+// failOverSlowly returns when the next leader is open.
+func (r *rig) failOverSlowly() *slowStore {
+	r.slow = new(slowStore)
+	r.failOver()
+	<-r.host.open
+	return r.slow
+}
+
+// connectFleet connects the persistent sessions of some rounds to node 1. Each subscribes to its name.
+func (r *rig) connectFleet(rounds int, expiry time.Duration) (fleet []*client) {
+	for i := range rounds * roundSize {
+		name := fmt.Sprint("d", i)
+		fleet = append(fleet, r.connect(1, name, func(k *engine.Claim) { k.Expiry = expiry }, name))
+	}
+	return fleet
+}
+
+// anyDeferred returns a client that node 1 has not resumed yet.
+func (r *rig) anyDeferred() *client {
+	synctest.Wait()
+	g := r.nodes[1].groups[0]
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, s := range g.deferred {
+		return s.claim.Sink.(*client)
+	}
+	panic("no session is deferred")
+}
+
+func TestWorkBeforeAnAnswerDoesNotGrow(t *testing.T) {
+	for _, rounds := range []int{2, 8} {
+		inRig(t, func(t *testing.T, r *rig) {
+			fleet := r.connectFleet(rounds, time.Hour)
+			store := r.failOverSlowly()
+			if err := <-r.anyDeferred().publish("event", 1, "x"); err != nil || store.claims.Load() > roundSize+1 {
+				t.Errorf("answered after %d of %d claims: %v", store.claims.Load(), len(fleet), err)
+			}
+			<-r.host.Resumed()
+			if int(store.claims.Load()) != len(fleet) {
+				t.Errorf("%d claims for %d sessions", store.claims.Load(), len(fleet))
+			}
+		})
+	}
+}
+
+// A message with QoS 0 is not queued, so it reaches only a session that is held.
+func TestDeferredSubscriberMissesNothing(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		publisher := r.connect(0, "p", nil)
+		r.connectFleet(6, time.Hour)
+		r.failOverSlowly()
+		first := r.anyDeferred()
+		<-publisher.publish(first.id.Client, 0, "of a client")
+		second := r.anyDeferred()
+		r.host.Publish(t.Context(), publisher.message(second.id.Client, 0, "of the server"), nil)
+		synctest.Wait()
+		if got := slices.Concat(first.received(), second.received()); len(got) != 2 || isClosed(r.host.resumed) {
+			t.Errorf("received %q; all are resumed: %t", got, isClosed(r.host.resumed))
+		}
+	})
+}
+
+func TestDeferredSessionsKeepWillsAndDoNotExpire(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		fleet := r.connectFleet(4, roundTime)
+		r.connect(2, "gone", func(k *engine.Claim) { k.Expiry = roundTime })
+		r.failOverSlowly()
+		time.Sleep(roundTime * 3 / 2)
+		r.cut(2, true)
+		r.failOverSlowly() // in the middle of the rounds
+		<-r.host.Resumed()
+		synctest.Wait()
+		if slices.ContainsFunc(fleet, func(c *client) bool { return c.IsLost() }) {
+			t.Error("a connected client has lost its session")
+		}
+		var due []string
+		for w, err := range r.engine.Wills(t.Context()) {
+			due = append(due, must(w, err).Session.Client)
+		}
+		if !slices.Equal(due, []string{"gone"}) {
+			t.Errorf("the wills of %q are due", due)
+		}
+		if r.connect(0, "gone", lasting).Present {
+			t.Error("the session of the absent node has not expired")
+		}
+	})
+}
+
+func TestNewClientsMeetDeferredSessions(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		const most = 2 * roundSize
+		bounded := func(k *engine.Claim) {
+			k.Expiry, k.Bounds = time.Hour, &engine.Bounds{Org: most, Type: 2 * most, Client: 2 * most}
+		}
+		for i := range most {
+			r.connect(1, fmt.Sprint(i), bounded)
+		}
+		r.failOverSlowly()
+		_, err := r.try(0, "one too many", bounded)
+		if limit, _, _ := quota.ExceededBy(err); err == nil || limit != quota.OrgConnections {
+			t.Errorf("beyond the limit: %v", err)
+		}
+		r.failOverSlowly()
+		old := r.anyDeferred()
+		if c := r.connect(0, old.id.Client, bounded); !c.Present || !c.TookOver || !old.IsLost() {
+			t.Errorf("a takeover: %+v", c.Claimed)
+		}
+	})
+}
+
+func TestNodeFailsBetweenRounds(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		publisher := r.connect(0, "p", nil)
+		r.connectFleet(2, time.Hour)
+		r.failOverSlowly()
+		name := r.anyDeferred().id.Client
+		r.cut(1, true)
+		if err := <-publisher.publish(name, 1, "meanwhile"); err != nil {
+			t.Fatal(err)
+		}
+		back := r.connect(2, name, lasting)
+		if got := must(back.Session.Read(t.Context(), 0, make([]engine.Entry, 0, 2))); len(got) != 1 {
+			t.Errorf("its queue has %d messages", len(got))
+		}
+	})
+}
+
+func TestPatienceFollowsProgress(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		c := r.connect(0, "c", lasting)
+		load := func(steps ...uint64) {
+			r.crash()
+			for _, records := range steps {
+				r.loaded.Store(records)
+				time.Sleep(patience / 2)
+			}
+			r.lead()
+		}
+		load(1, 2, 3, 4, 5, 6)
+		if err := <-c.publish("a", 1, "x"); err != nil {
+			t.Fatalf("after a slow start: %v", err)
+		}
+		load(1, 2, 1, 2, 1, 2)
+		if !c.IsLost() {
+			t.Error("it waits for a leader that starts again and again")
+		}
+	})
+}
+
+func TestResumingWritesNothing(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		fleet := r.connectFleet(2, time.Hour)
+		r.failOver()
+		<-r.host.Resumed()
+		time.Sleep(time.Second)
+		logs := slices.DeleteFunc(must(r.fs.List("data")), func(name string) bool { return !strings.HasSuffix(name, ".log") })
+		if size := must(r.fs.Stat("data/" + slices.Max(logs))).Size(); size > int64(len(fleet)) {
+			t.Errorf("the new leader has logged %d bytes for %d sessions", size, len(fleet))
+		}
+	})
+}
