@@ -30,10 +30,12 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 			b.Wills().Pausing(e.(engine.Router), id, paused)
 		}
 	}
+	began := time.Now()
 	e, err := embedded.Open(ctx, o)
 	if err != nil {
 		return err
 	}
+	o.Log.Info("the sessions are loaded", "records", l.Loaded.Load(), "took", time.Since(began))
 	err = e.AcceptRollback(ctx, m.config.AcceptRollback)
 	if err == nil && m.cluster.WentBack() {
 		err = e.NoteRollback(ctx)

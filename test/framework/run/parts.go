@@ -99,8 +99,10 @@ func (t *test) quick() bool {
 
 // raced reports whether the test runs with the race detector. That has nothing to watch in a package
 // without concurrency, and little but the test itself if the code runs in the built program.
+// A timed test is raced even in a package marked NoRace, since no other step runs it alone on PostgreSQL.
 func (t *test) raced() bool {
-	return t.pkg.concurrent && !t.pkg.onProgram && !t.checksTools() && !t.has(testtier.NoRace)
+	exempt := t.has(testtier.NoRace) && !t.has(testtier.Timed)
+	return t.pkg.concurrent && !t.pkg.onProgram && !t.checksTools() && !exempt
 }
 
 // needsPlainRun reports whether a run in the plain build, on SQLite, shows more than the test's run with the race detector.
