@@ -3650,6 +3650,7 @@ type OrgPartitions struct {
 	Changing     bool        `json:"changing"`         // A change is not complete.
 	Groups       int64       `json:"groups"`           // The cluster's message groups, and so the most nodes that can lead partitions; 0 on a single server.
 	Loads        []Partition `json:"loads"`            // Empty with one partition.
+	OnlineUpTo   int64       `json:"online_up_to"`     // With the same key, clients stay connected during a change to at most so many partitions; 0: during none.
 	Partitions   int64       `json:"partitions"`       // In effect, or being put into effect.
 	PauseSeconds int64       `json:"pause_seconds"`    // An estimate of how long a change keeps clients out.
 	Paused       bool        `json:"paused"`           // That change has begun, and keeps clients out.

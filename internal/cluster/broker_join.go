@@ -129,6 +129,8 @@ func (a admin) admitBroker(transient bool) func(context.Context, application) ([
 			switch {
 			case !r.placed():
 				return errNotUpgraded
+			case app.negotiated() < r.MinVersion:
+				return errOlderApplicant
 			case len(app.Key) != ed25519.PublicKeySize || len(app.Address) > maxLabel:
 				return errs.E(errs.Invalid, "the broker's key or address is malformed")
 			case r.wasRemoved(app.Key):

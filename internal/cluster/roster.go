@@ -36,6 +36,8 @@ type roster struct {
 	Switching bool      `json:"switching,omitempty"` // nodes of the other region may still vote
 	Promotion Promotion `json:"promotion,omitzero"`  // the latest
 	Moved     time.Time `json:"moved,omitzero"`      // see NoteMove
+
+	MinVersion clusterVersion `json:"min_version,omitempty"` // of a node that joins; see RequireHomes
 }
 
 type member struct {

@@ -22,8 +22,10 @@ const (
 	versionRegions
 	// versionHeartbeats accepts coalesced heartbeats.
 	versionHeartbeats
+	// versionHomes understands engine.Layout.Homes: homes by client identifier, and partitions that are added under connected clients.
+	versionHomes
 
-	ownVersion = versionHeartbeats
+	ownVersion = versionHomes
 )
 
 // A versionStamp is the part of a report or an application that states its sender's version.
@@ -65,6 +67,8 @@ func (r *report) negotiated() clusterVersion {
 // requiredVersion returns the lowest version of a node that can store this cluster's data.
 func (r *roster) requiredVersion() clusterVersion {
 	switch {
+	case r.MinVersion != 0:
+		return r.MinVersion
 	case r.hasRegions():
 		return versionRegions
 	case r.placed():
@@ -72,4 +76,28 @@ func (r *roster) requiredVersion() clusterVersion {
 	default:
 		return versionRelay
 	}
+}
+
+// RequireHomes reports whether all nodes, including brokers and the standby, have versionHomes.
+// Once they have, it keeps older ones from joining. Only the leader of control can call it.
+func (c *Cluster) RequireHomes() (bool, error) {
+	l := c.leader(Control)
+	if l == nil {
+		return false, errNoLeader
+	}
+	upgraded := true
+	err := l.edit(func(r *roster) error {
+		if r.MinVersion >= versionHomes {
+			return errNoChange
+		}
+		for _, m := range r.everybody() {
+			if c.sighting(m.ID).negotiated() < versionHomes {
+				upgraded = false
+				return errNoChange
+			}
+		}
+		r.MinVersion = versionHomes
+		return nil
+	})
+	return upgraded, err
 }

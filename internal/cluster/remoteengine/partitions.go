@@ -73,6 +73,12 @@ func (s *server) handleParts(clientsOnly bool) {
 	callLayout.Handle(&s.mux, func(ctx context.Context, r request[none]) (engine.Layout, error) {
 		return s.engine.Layout(ctx, r.Partition)
 	})
+	method(s, callInspect, func(ctx context.Context, r request[engine.SessionID]) (engine.SessionInfo, error) {
+		if clientsOnly && r.Arg.Owner.Kind == auth.System {
+			return engine.SessionInfo{}, errs.E(errs.Denied, "a broker may not inspect the server's own sessions")
+		}
+		return s.engine.Inspect(ctx, r.Arg)
+	})
 	method(s, callChangePart, func(ctx context.Context, r request[engine.PartChange]) (none, error) {
 		if clientsOnly && r.Arg.ID.Owner.Kind == auth.System {
 			return none{}, errs.E(errs.Denied, "a broker may not change the server's own sessions")

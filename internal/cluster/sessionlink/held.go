@@ -179,7 +179,7 @@ func (s *held) reclaim(r resumption) error {
 		return engine.ErrTakenOver
 	}
 	k := s.claim
-	k.Clean = !r.Persistent
+	k.Clean, k.Resumes = !r.Persistent, true
 	s.replacedWill = r.ReplacedWill
 	var found engine.Claimed
 	err := host.insist(func() (err error) {

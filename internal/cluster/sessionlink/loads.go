@@ -8,10 +8,15 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
+// minSharedCount is how many connections an owner needs in a group before the other groups hear of them.
+// So a fleet whose devices have their own logins adds nothing to the exchange.
+const minSharedCount = 2
+
 // otherPartitions is what a tenant has last heard of its organisation.
 type otherPartitions struct {
 	total     int64 // connections in other groups
 	byType    map[string]int64
+	byOwner   map[auth.Principal]int64
 	willBytes map[int]int64 // by partition, including those here
 }
 
@@ -27,6 +32,9 @@ func (h *Host) Loads(ctx context.Context) ([]engine.Load, error) {
 			t := h.tenantOf(load.Org)
 			t.mu.Lock()
 			load.Connections = maps.Clone(t.byType)
+			for owner := range t.sharedOwners {
+				load.Owners = append(load.Owners, engine.OwnerLoad{Owner: owner, Connections: t.byOwner[owner]})
+			}
 			t.mu.Unlock()
 		}
 	}
@@ -41,7 +49,7 @@ func (h *Host) ShareLimits(loads []engine.Load, here func(engine.Load) bool) {
 		u := usage[load.Org]
 		o, seen := others[load.Org]
 		if !seen {
-			o = otherPartitions{byType: map[string]int64{}, willBytes: map[int]int64{}}
+			o = otherPartitions{byType: map[string]int64{}, byOwner: map[auth.Principal]int64{}, willBytes: map[int]int64{}}
 		}
 		o.willBytes[load.Partition] = load.WillBytes
 		if !here(load) {
@@ -49,6 +57,9 @@ func (h *Host) ShareLimits(loads []engine.Load, here func(engine.Load) bool) {
 			for typ, n := range load.Connections {
 				o.total += n
 				o.byType[typ] += n
+			}
+			for _, one := range load.Owners {
+				o.byOwner[one.Owner] += one.Connections
 			}
 		}
 		usage[load.Org], others[load.Org] = u, o

@@ -27,6 +27,8 @@ type tenant struct {
 	byType   map[string]int64
 	byOwner  map[auth.Principal]int64
 	others   otherPartitions
+
+	sharedOwners map[auth.Principal]struct{} // those with at least minSharedCount in byOwner
 }
 
 // A job is a request of a session.
@@ -36,7 +38,10 @@ type job struct {
 }
 
 func newTenant(h *Host) *tenant {
-	return &tenant{host: h, sessions: map[engine.SessionID]*held{}, byType: map[string]int64{}, byOwner: map[auth.Principal]int64{}}
+	return &tenant{
+		host: h, sessions: map[engine.SessionID]*held{},
+		byType: map[string]int64{}, byOwner: map[auth.Principal]int64{}, sharedOwners: map[auth.Principal]struct{}{},
+	}
 }
 
 // queue adds a job without blocking. A goroutine runs only while there are jobs.
@@ -114,7 +119,7 @@ func (t *tenant) checkBounds(owner auth.Principal, most engine.Bounds) error {
 	switch typ := owner.LimitGroup(); {
 	case t.total+t.others.total >= most.Org:
 		return quota.Exceeded(quota.OrgConnections, most.Org)
-	case t.byOwner[owner] >= most.Client:
+	case t.byOwner[owner]+t.others.byOwner[owner] >= most.Client:
 		return quota.Exceeded(quota.ClientConnections, most.Client)
 	case typ != "" && t.byType[typ]+t.others.byType[typ] >= most.Type:
 		return quota.Exceeded(quota.TypeConnections, most.Type)
@@ -138,9 +143,19 @@ func (t *tenant) count(s *held, n int64) {
 		return
 	}
 	owner := s.claim.ID.Owner
-	t.total += n
-	t.byType[owner.LimitGroup()] += n
+	if s.claim.Bounds.Org != engine.Uncounted {
+		t.total += n
+		t.byType[owner.LimitGroup()] += n
+	}
+	if s.claim.Bounds.Client == engine.Uncounted {
+		return
+	}
 	t.byOwner[owner] += n
+	if t.byOwner[owner] >= minSharedCount {
+		t.sharedOwners[owner] = struct{}{}
+	} else {
+		delete(t.sharedOwners, owner)
+	}
 	if t.byOwner[owner] == 0 {
 		delete(t.byOwner, owner)
 	}

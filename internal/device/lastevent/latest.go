@@ -243,9 +243,10 @@ func (s *Service) followOrg(ctx context.Context, org auth.OrgID, topics *mapping
 	var layout engine.Layout
 	if s.Dial != nil {
 		layout, err = partition.LayoutOf(ctx, s.Engine, org)
-		if err != nil {
+		if err != nil && !layout.Grown() {
 			return err
 		}
+		layout.Paused = false // connected devices go on the moment that the pause ends, so the collectors start during it
 	}
 	if f.collectors == nil || f.layout != layout || !topics.Equal(f.topics.Load()) {
 		f.collectors.Stop(ctx, false)

@@ -26,9 +26,14 @@ func (e *env) repartition(ctx context.Context, r *remote, change client.OrgChang
 	if err != nil {
 		return o, err
 	}
-	differs := change.PartitionBy != nil && *change.PartitionBy != o.PartitionBy || change.Partitions != nil && *change.Partitions > now.Partitions
+	newKey := change.PartitionBy != nil && *change.PartitionBy != o.PartitionBy
+	differs := newKey || change.Partitions != nil && *change.Partitions > now.Partitions
 	if differs && o.Profile != "home" { // the server refuses a home
-		e.note("A change disconnects the organisation's clients for an estimated %d seconds. Sessions and messages are kept.", now.PauseSeconds)
+		if !newKey && *change.Partitions <= now.OnlineUpTo {
+			e.note("The organisation's clients stay connected. Their messages wait for a few seconds.")
+		} else {
+			e.note("A change disconnects the organisation's clients for an estimated %d seconds. Sessions and messages are kept.", now.PauseSeconds)
+		}
 		if e.asks(yes) {
 			if err := e.agreed("Partitions cannot be removed later. Go on?", "nothing was changed"); err != nil {
 				return client.Org{}, err
@@ -76,7 +81,7 @@ func (e *env) noteRepartition(ctx context.Context, r *remote, o client.Org) {
 	if now.Paused {
 		e.note("The organisation is paused while its partitions change. Clients cannot connect.")
 	} else {
-		e.note("A change of its partitions has not begun yet.")
+		e.note("A change of its partitions is being prepared.")
 	}
 	if now.Problem != "" {
 		e.note("The server keeps trying: %s", printable(now.Problem))

@@ -110,6 +110,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	opened.onClose(m.engine.Close)
 	m.partitions = partition.New(m.engine)
 	m.partitions.Copied = m.awaitMovedRecords
+	m.partitions.Upgraded = m.cluster.RequireHomes
 	m.links.forbid(errStarting) // until Run knows whether this is a standby
 	m.sessions = sessionlink.NewClient(sessionlink.ClientConfig{
 		Engine:  m.engine,

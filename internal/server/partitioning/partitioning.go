@@ -128,7 +128,7 @@ func (s *Service) Apply(ctx context.Context) {
 
 // isDue reports whether a layout is not yet what an organisation should have.
 func isDue(o records.Org, layout engine.Layout) bool {
-	return layout.Paused || o.Partitions > layout.Partitions() || o.Partitions == layout.Count && o.PartitionBy != layout.Key
+	return layout.Paused || layout.Next > 0 || o.Partitions > layout.Partitions() || o.Partitions == layout.Count && o.PartitionBy != layout.Key
 }
 
 func (s *Service) reconcile(ctx context.Context) error {
@@ -160,14 +160,18 @@ func (s *Service) change(ctx context.Context, o records.Org) error {
 	if err != nil || o.Restoring || !isDue(o, layout) {
 		return err
 	}
-	began := time.Now()
-	if layout.Paused {
-		began = time.UnixMilli(int64(layout.Version))
-	}
 	if err := s.engine.Repartition(ctx, o.ID, o.Partitions, o.PartitionBy); err != nil {
 		return err
 	}
-	s.log.Info("the organisation's partitions have changed", "org", o.ID, "partitions", o.Partitions, "pause", time.Since(began).Round(time.Millisecond))
+	layout, err = s.engine.Layout(ctx, engine.PartitionOf(o.ID, 0))
+	if err != nil {
+		return err
+	}
+	pause := time.Since(time.UnixMilli(int64(layout.Version))).Round(time.Millisecond)
+	s.log.Info("the organisation's partitions have changed", "org", o.ID, "partitions", o.Partitions, "pause", pause)
+	if layout.Homes == 0 {
+		s.log.Warn("a node is away or not upgraded, so clients that share a user have one home until the next change of partitions", "org", o.ID)
+	}
 	return nil
 }
 
@@ -198,6 +202,7 @@ type State struct {
 	Paused       bool               `json:"paused" doc:"That change has begun, and keeps clients out."`
 	Problem      string             `json:"problem,omitempty" doc:"Why the last attempt at the change failed. It is repeated."`
 	PauseSeconds int64              `json:"pause_seconds" doc:"An estimate of how long a change keeps clients out."`
+	OnlineUpTo   int                `json:"online_up_to" doc:"With the same key, clients stay connected during a change to at most so many partitions; 0: during none."`
 	Groups       int                `json:"groups" doc:"The cluster's message groups, and so the most nodes that can lead partitions; 0 on a single server."`
 	Loads        []health.Partition `json:"loads" doc:"Empty with one partition."`
 }
@@ -227,6 +232,7 @@ func (s *Service) State(ctx context.Context, actor iam.Actor, org auth.OrgID) (S
 	pause := basePause + time.Duration(moved)*pausePerRecord + time.Duration(stats.RetainedBytes)*pausePerByte
 	pause += time.Duration(stats.Held) * pausePerClient
 	state.Partitions, state.Changing, state.Paused = layout.Partitions(), isDue(o, layout), layout.Paused
+	state.OnlineUpTo = layout.MaxGrowth()
 	state.PauseSeconds = int64(math.Round(pause.Seconds()))
 	if problem, ok := s.problems.Load(org); ok && state.Changing {
 		state.Problem = problem.(string)

@@ -218,6 +218,8 @@ type Claim struct {
 	// before it waits: for room to commit the message, a key, or the store. When it is
 	// not called, Publish has not waited.
 	MayWait func() `cbor:"-"`
+	// Resumes says that the same connection has made this claim before, of an earlier leader. The Sink is woken if messages wait.
+	Resumes bool `cbor:"-"`
 	// Bounds, unless nil, are checked by an engine that several brokers share.
 	Bounds *Bounds
 

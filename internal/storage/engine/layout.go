@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/bits"
@@ -38,7 +39,27 @@ type Layout struct {
 	Count   int
 	Key     string // a topic filter that ends with #, and in which some levels are {key}
 	Paused  bool   // data is still being moved to where this Layout has it
+
+	// Homes is how many partitions, the first ones, are homes of sessions. It is 0 in the layouts of release 2164bd56:
+	// there all partitions are, and each has all sessions of its owners. Such a Layout cannot grow.
+	Homes int `cbor:",omitempty" json:",omitempty"`
+	// HomesVersion is the Version that has chosen the Homes. Connections outlive a change that keeps it.
+	HomesVersion uint64 `cbor:",omitempty" json:",omitempty"`
+	// Next, unless it is 0, announces the Count of the next Version. The added partitions take subscriptions, and have no topics yet.
+	Next int `cbor:",omitempty" json:",omitempty"`
 }
+
+// MaxGrowth returns the highest Count, or 0, to which l can change with the same Key and keep its homes, and so its connections.
+// A step beyond doubling moves the homes, which would otherwise stay in a small share of the partitions.
+func (l Layout) MaxGrowth() int {
+	if l.Homes == 0 {
+		return 0
+	}
+	return min(2*l.Count, MaxPartitions)
+}
+
+// Grown reports whether l has kept the homes of the Layout before it.
+func (l Layout) Grown() bool { return l.Homes > 0 && l.HomesVersion != l.Version }
 
 // CheckKey returns why a text cannot be a Layout.Key, or nil.
 func CheckKey(key string) error {
@@ -59,8 +80,8 @@ func CheckKey(key string) error {
 	return nil
 }
 
-// Partitions returns how many there are, which is at least one.
-func (l Layout) Partitions() int { return max(l.Count, 1) }
+// Partitions returns how many there are, including announced ones. That is at least one.
+func (l Layout) Partitions() int { return max(l.Count, l.Next, 1) }
 
 // All returns every partition.
 func (l Layout) All() PartitionSet { return 1<<l.Partitions() - 1 }
@@ -132,7 +153,7 @@ func (l Layout) Matching(f topic.Filter) PartitionSet {
 		wildcard := level == "+" || level == "#"
 		switch {
 		case want == keyLevel && wildcard:
-			set = l.All()
+			set = 1<<l.Count - 1
 		case want == keyLevel:
 			key = append(key, level)
 		case want == level, want == "+" && level != "#":
@@ -145,14 +166,32 @@ func (l Layout) Matching(f topic.Filter) PartitionSet {
 	return set | Only(keyhash.Of(strings.Join(key, ":"), l.Count))
 }
 
-// Home returns the partition that decides about an owner's sessions. If the owner's name is
-// the key of its topics, that is their partition.
-func (l Layout) Home(owner auth.Principal) int {
+// Subscribed returns the partitions that need a subscription to f: those that match it now, or will under the announced Count.
+func (l Layout) Subscribed(f topic.Filter) PartitionSet {
+	if l.Next == 0 {
+		return l.Matching(f)
+	}
+	next := Layout{Count: l.Next, Key: l.Key}
+	return l.Matching(f) | next.Matching(f)
+}
+
+// Home returns the partition that decides about a session. It follows from a device's name, and otherwise from the
+// client identifier, because a whole fleet may share one user. Either is often the key of the client's topics too.
+func (l Layout) Home(id SessionID) int {
+	kind := id.Owner.Kind
+	if l.Homes == 0 || kind == auth.Device || kind == auth.Gateway || kind == auth.System {
+		return l.OfOwner(id.Owner)
+	}
+	return keyhash.Of(id.Client, l.Homes)
+}
+
+// OfOwner returns the partition of an owner's name, which counts its connections.
+func (l Layout) OfOwner(owner auth.Principal) int {
 	name := owner.ID
 	if (owner.Kind == auth.Device || owner.Kind == auth.Gateway) && strings.Count(l.Key, keyLevel) == 1 {
 		_, name = owner.TypeAndID()
 	}
-	return keyhash.Of(name, l.Partitions())
+	return keyhash.Of(name, cmp.Or(l.Homes, l.Partitions()))
 }
 
 // A PartitionSet has one bit for each partition.

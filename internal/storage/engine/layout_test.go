@@ -53,8 +53,8 @@ func FuzzLayout(f *testing.F) {
 }
 
 func TestDeviceHasOnePartition(t *testing.T) {
-	layout := engine.Layout{Count: 12, Key: engine.DeviceKey}
-	home := layout.Home(auth.Principal{Kind: auth.Device, ID: "meter:m1"})
+	layout := engine.Layout{Count: 12, Homes: 12, Key: engine.DeviceKey}
+	home := layout.Home(engine.SessionID{Owner: auth.Principal{Kind: auth.Device, ID: "meter:m1"}})
 	commands, _ := topic.ParseFilter("iot-2/type/meter/id/m1/cmd/+/fmt/+")
 	if layout.Of("iotdevice-1/type/meter/id/m1/response") != home || layout.Matching(commands) != engine.Only(home) {
 		t.Errorf("its home is %d, and its commands are in %b", home, layout.Matching(commands))

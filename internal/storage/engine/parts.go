@@ -25,6 +25,8 @@ type Part struct {
 	Born, Term uint64
 	// Listed refuses the Claim with ErrEnded unless the part exists. Creating it would hide that the session has ended.
 	Listed bool `cbor:",omitempty"`
+	// HomesVersion is that of the Layout. A node of an earlier release, which would choose another home, omits it and is refused.
+	HomesVersion uint64 `cbor:",omitempty"`
 }
 
 // A Mark says that a queue's entries up to an offset were written under an earlier Layout.
@@ -51,6 +53,9 @@ type PartState struct {
 // A PartChange changes one part of a persistent session.
 type PartChange struct {
 	ID SessionID
+
+	// Preparing changes no part, and only counts in Load.Preparing.
+	Preparing bool `cbor:",omitempty"`
 
 	// End ends the part, if there is one with that Born.
 	End  bool
@@ -102,10 +107,19 @@ type Load struct {
 	Usage     Usage
 	Endings   int64 // sessions that have ended here, and whose other parts do not know yet
 	Traffic   Traffic
+	// Preparing rises while nodes report that they are still subscribing in the partitions of Layout.Next.
+	Preparing uint64 `cbor:",omitempty"`
 
 	// Only in a cluster. Connections are by auth.Principal.LimitGroup; one partition reports those of all in its group.
 	Connections map[string]int64 `cbor:",omitempty"`
 	WillBytes   int64            `cbor:",omitempty"`
+	Owners      []OwnerLoad      `cbor:",omitempty"` // those with several of the Connections
+}
+
+// An OwnerLoad is the number of an owner's connections in one group.
+type OwnerLoad struct {
+	Owner       auth.Principal
+	Connections int64
 }
 
 // Traffic is what was published to a partition in the last few seconds.
@@ -119,7 +133,8 @@ type Traffic struct {
 type Partitions interface {
 	// Layout returns the Layout as one partition has stored it.
 	Layout(ctx context.Context, id PartitionID) (Layout, error)
-	// SetLayout pauses a partition for a newer Layout, which ends its connections, or ends that pause.
+	// SetLayout announces Layout.Next, pauses a partition for a newer Layout, or ends that pause. A pause ends
+	// the partition's connections; if the Layout is Grown, only those of Independent parts.
 	// It returns the Layout that the partition has then: a pause that has ended does not begin again.
 	SetLayout(ctx context.Context, id PartitionID, l Layout) (Layout, error)
 	// Transfers yields what a paused partition has that others need under its new Layout.

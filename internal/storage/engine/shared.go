@@ -34,3 +34,6 @@ type Bounds struct {
 	Org, Type, Client int64 // connections
 	WillBytes         int64 // of the organisation's wills that wait
 }
+
+// Uncounted, as Bounds.Org or Bounds.Client, says that another Claim of the same connection counts against that limit.
+const Uncounted = 1<<63 - 1

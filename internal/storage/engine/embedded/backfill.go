@@ -206,6 +206,9 @@ func (h *handle) backfill(ctx context.Context) error {
 func (h *handle) continueBackfill(ctx context.Context) error {
 	s := h.s
 	s.backfillDue.Store(false)
+	if s.o.layout.Load().Paused {
+		return nil // retained messages are moving; see endPause
+	}
 	if !errors.Is(s.o.e.health.refusal(), engine.ErrDiskFull) {
 		if err := h.backfill(ctx); !errors.Is(err, engine.ErrDiskFull) {
 			return err

@@ -57,7 +57,7 @@ func (p *publication) crowd(l *loop) error {
 func (l *loop) endFull(s *session, why fullness) {
 	s.note(why, quota.Ended, 1)
 	if s.role() == engine.Member {
-		l.endOthers(s, engine.Only(s.o.layout.Load().Home(s.id.Owner)))
+		l.endOthers(s, engine.Only(s.o.layout.Load().Home(s.id)))
 	}
 	limit, value := s.limitOf(why)
 	l.endEarly(s, errs.Wrap(errs.Exhausted, fmt.Errorf("%w: %w", engine.ErrEnded, quota.Exceeded(limit, value)), "the queue of the session is full"))

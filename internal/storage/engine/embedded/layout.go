@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -15,6 +16,12 @@ func parseLayout(b []byte) (engine.Layout, error) {
 	r := reader{b: b}
 	r.version()
 	layout := engine.Layout{Version: r.uvarint(), Count: r.partitions(), Paused: r.byte() != 0, Key: r.text()}
+	if len(r.b) > 0 {
+		layout.Homes, layout.HomesVersion = r.partitions(), r.uvarint()
+	}
+	if len(r.b) > 0 {
+		layout.Next = r.partitions()
+	}
 	return layout, r.end()
 }
 
@@ -40,7 +47,15 @@ func (l *loop) storeLayout(o *org, layout engine.Layout) {
 	}
 	value := binary.AppendUvarint([]byte{recordVersion}, layout.Version)
 	value = append(value, byte(layout.Count), flag(layout.Paused, 1))
-	l.building.set(key, appendText(value, layout.Key))
+	value = appendText(value, layout.Key)
+	if layout.Homes > 0 { // otherwise release 2164bd56 can read the record
+		value = append(value, byte(layout.Homes))
+		value = binary.AppendUvarint(value, layout.HomesVersion)
+	}
+	if layout.Next > 0 {
+		value = append(value, byte(layout.Next))
+	}
+	l.building.set(key, value)
 }
 
 // PartitionOfRecord returns the engine.PartitionID in the key of an exported record.
@@ -81,6 +96,43 @@ func (o *org) refuseTopic(name topic.Name) error {
 	return nil
 }
 
+// publishOwn is org.publish for a session, whose node may not know yet that the topic has moved to another partition.
+// The node then publishes the message there. That keeps the order, because all later messages on the topic are refused too.
+func (h *handle) publishOwn(ctx context.Context, m *engine.Message, packetID uint16, done func(error)) {
+	o := h.s.o
+	if o.layout.Load().Homes > 0 {
+		o.publishing.RLock()
+		defer o.publishing.RUnlock()
+	}
+	layout := o.layout.Load()
+	if layout.Grown() && layout.Of(m.Topic.String()) != o.partition && !isStored(m) {
+		// The layout must be durable first, or the next leader could accept a later message.
+		o.e.loop.barrier(func(err error) { tell(done, cmp.Or(err, engine.LayoutError())) })
+		return
+	}
+	o.publish(ctx, h, h.match(m.Topic), m, packetID, done)
+}
+
+// awaitPublishers returns when the loop has every message that publishOwn has accepted under an earlier layout.
+func (o *org) awaitPublishers() {
+	o.publishing.Lock()
+	defer o.publishing.Unlock()
+}
+
+// announce stores a layout that has a Next. A partition without topics may have any layout from an attempt that was given up.
+func (l *loop) announce(o *org, next engine.Layout) error {
+	now := o.layout.Load()
+	added := o.partition >= next.Count && o.partition >= now.Count
+	if err := now.Check(next.Version); err != nil && !added {
+		return err
+	}
+	if err := l.e.Health(); err != nil {
+		return err
+	}
+	l.storeLayout(o, next)
+	return nil
+}
+
 // SetLayout implements engine.Partitions.
 func (e *Engine) SetLayout(ctx context.Context, id engine.PartitionID, next engine.Layout) (engine.Layout, error) {
 	e.checkSpace()
@@ -91,6 +143,8 @@ func (e *Engine) SetLayout(ctx context.Context, id engine.PartitionID, next engi
 		switch {
 		case o.importing.Load():
 			return errImporting()
+		case next.Next > 0:
+			return l.announce(o, next)
 		case next.Version == now.Version:
 			changed = now.Paused && !next.Paused
 			if changed {
@@ -117,11 +171,14 @@ func (e *Engine) SetLayout(ctx context.Context, id engine.PartitionID, next engi
 	return e.Layout(ctx, id)
 }
 
-// beginPause disconnects a partition's clients, as a server does that stops.
+// beginPause stops expiry. If homes move, it disconnects the partition's clients, as a server does that stops.
 func (l *loop) beginPause(o *org) {
 	why := fmt.Errorf("%w: %w", engine.LayoutError(), engine.ErrLost)
 	for _, s := range o.sessions {
 		l.deadlines.remove(s)
+		if o.layout.Load().Grown() && s.role() != engine.Independent {
+			continue
+		}
 		if h := s.holder.Load(); h != nil {
 			h.sink.Lost(why)
 			l.let(h, engine.Close{Expiry: s.expiry, KeepWill: true, Cut: true})
@@ -131,13 +188,20 @@ func (l *loop) beginPause(o *org) {
 
 // endPause counts the sessions and subscriptions under the new layout, and lets them expire again.
 func (l *loop) endPause(o *org) {
-	var sessions, subs int64
+	var sessions, persistent, subs int64
 	for _, s := range o.sessions {
 		sessions += s.weight()
 		subs += s.countedSubs()
-		l.expire(s)
+		if s.persistent {
+			persistent += s.weight()
+		}
+		if s.holder.Load() == nil {
+			l.expire(s)
+		} else if s.backfill != nil {
+			l.touch(s) // its retained messages go on
+		}
 	}
 	o.total.Store(sessions)
-	o.persistent.Store(sessions)
+	o.persistent.Store(persistent)
 	o.subs.Store(subs)
 }

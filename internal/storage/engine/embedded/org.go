@@ -22,6 +22,8 @@ type org struct {
 	layout      atomic.Pointer[engine.Layout]
 	meter       meter
 	endingCount atomic.Int64
+	preparing   atomic.Uint64 // see engine.Load
+	publishing  sync.RWMutex  // read-locked from the check of a message's topic until the loop has the message
 
 	tree      topic.Tree[interest]
 	sealer    atomic.Pointer[Sealer]

@@ -90,9 +90,25 @@ func (l *loop) nextTerm() uint64 {
 	return l.term
 }
 
+// layoutRefusal returns an error unless the claim was made under the layout in effect, or is of a connection that has outlived a change.
+func (c *claim) layoutRefusal() error {
+	layout := *c.o.layout.Load()
+	switch {
+	case c.Part.Role == engine.Independent:
+		if c.Expiry == 0 && layout.Grown() {
+			layout.Paused = false // a consumer without a queue must be there before messages flow again
+		}
+	case c.Part.HomesVersion != layout.HomesVersion:
+		return engine.LayoutError()
+	case c.Resumes && layout.Grown():
+		return nil
+	}
+	return layout.Check(c.Part.Version)
+}
+
 // partRefusal returns why the claim does not fit the layout or the part that is there, or nil.
 func (c *claim) partRefusal(s *session) error {
-	if err := c.o.layout.Load().Check(c.Part.Version); err != nil {
+	if err := c.layoutRefusal(); err != nil {
 		return err
 	}
 	if s != nil && s.part != nil && c.Part.Role == engine.Member && c.Part.Term < s.part.Term {
@@ -124,6 +140,7 @@ func (c *claim) notePart(l *loop, s *session, before *part) {
 	}
 	s.part.Term = c.Part.Term
 	c.found.Part = s.partState()
+	c.found.Part.HomesVersion = c.Part.HomesVersion // it is not stored
 	if before != nil && before != s.part {
 		c.found.Part.Discarded, c.found.Part.DiscardedBorn = before.members, before.Born
 	}
@@ -132,8 +149,14 @@ func (c *claim) notePart(l *loop, s *session, before *part) {
 // ChangePart implements engine.Partitions.
 func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
 	return e.inOrg(ctx, c.ID.PartitionID(), func(l *loop, o *org) error {
+		if c.Preparing {
+			o.preparing.Add(1)
+			return nil
+		}
 		layout := o.layout.Load()
-		if o.importing.Load() || layout.Version == 0 || layout.Paused && !c.End {
+		// A transfer would bring an ended part back. So ends come before the copying if homes move, and otherwise after it.
+		endsFirst := c.End && !layout.Grown()
+		if o.importing.Load() || layout.Version == 0 || layout.Paused && !endsFirst {
 			return engine.LayoutError()
 		}
 		s := o.sessions[c.ID]

@@ -85,7 +85,7 @@ func (h *handle) Publish(ctx context.Context, m *engine.Message, packetID uint16
 		if !h.s.persistent {
 			packetID = 0
 		}
-		o.publish(ctx, h, h.match(m.Topic), m, packetID, done)
+		h.publishOwn(ctx, m, packetID, done)
 	}
 }
 

@@ -126,7 +126,7 @@ func (e *Engine) Loads(context.Context) (all []engine.Load, _ error) {
 		layout := *o.layout.Load()
 		if layout.Count > 1 {
 			all = append(all, engine.Load{
-				Org: o.name, Partition: o.partition, Layout: layout,
+				Org: o.name, Partition: o.partition, Layout: layout, Preparing: o.preparing.Load(),
 				Usage: o.usage(), Endings: o.endingCount.Load(), Traffic: o.meter.read(layout, time.Now()),
 			})
 		}

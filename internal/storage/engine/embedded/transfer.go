@@ -46,7 +46,7 @@ func (o *org) eachMisplaced(ctx context.Context, fn func(to int, k parsedKey, va
 			if err != nil {
 				return err
 			}
-			to = layout.Home(id.Owner)
+			to = layout.Home(id)
 		}
 		if to == o.partition {
 			return nil
@@ -104,6 +104,7 @@ func (e *Engine) Transfers(ctx context.Context, id engine.PartitionID, version u
 }
 
 func (o *org) yieldTransfers(ctx context.Context, version uint64, yield func(*engine.Transfer, error) bool) error {
+	o.awaitPublishers()
 	var found []engine.Transfer
 	flush := func() error {
 		for _, t := range found {

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// followLayout notes where the session's queue ended under its former layout. A home forgets its
+// followLayout notes where the session's queue ended under its former layout. If homes move, a home forgets its
 // members, which report again. Only the first call for a layout counts. It stores nothing.
 func (s *session) followLayout(layout *engine.Layout) {
 	if s.part == nil {
@@ -24,7 +24,10 @@ func (s *session) followLayout(layout *engine.Layout) {
 	p.marks = slices.DeleteFunc(p.marks, func(m engine.Mark) bool { return m.Last < s.cursor.low })
 	p.marks = append(p.marks, engine.Mark{Version: p.Version, Count: p.count, Last: s.cursor.next - 1})
 	p.Version, p.count = layout.Version, layout.Count
-	p.members, p.waits = 0, p.Role == engine.Independent
+	p.waits = p.Role == engine.Independent
+	if !layout.Grown() {
+		p.members = 0
+	}
 }
 
 // appendTransfers adds what the session's parts under the new layout need of this one.
@@ -50,8 +53,10 @@ func (s *session) appendTransfers(dst []engine.Transfer) []engine.Transfer {
 	switch {
 	case independent:
 		needed = layout.All()
+	case layout.Grown() && needed&^engine.Only(s.o.partition) == 0:
+		return dst
 	case needed != 0 || s.role() == engine.Home:
-		needed |= engine.Only(layout.Home(s.id.Owner))
+		needed |= engine.Only(layout.Home(s.id))
 	}
 
 	record := s.record()
@@ -76,8 +81,12 @@ func (l *loop) acceptSession(o *org, t engine.Transfer) error {
 	independent := r.part.Role == engine.Independent
 	id := r.id.In(o.partition)
 	s := o.sessions[id]
+	inUse := layout.Grown() && !independent // clients are connected, so the session may have ended since it was read
+	if inUse && l.rejectEnded(o, id, r.part) {
+		return nil
+	}
 	if s != nil && s.role() == engine.Member && s.part.Born != r.part.Born {
-		l.end(s) // an earlier session has left it
+		l.endPart(s) // an earlier session has left it
 		s = nil
 	}
 	created := s == nil
@@ -90,13 +99,16 @@ func (l *loop) acceptSession(o *org, t engine.Transfer) error {
 		l.add(s)
 	}
 	s.followLayout(layout)
-	if created || r.part.Role == engine.Home {
+	if created || r.part.Role == engine.Home && !inUse {
 		s.uid, s.expiry, s.closed = r.uid, r.expiry, r.closed
+		if r.held {
+			s.closed = l.e.now()
+		}
 		s.limit(r.queue, r.queueBytes, r.endWhenFull, r.dropOldest)
 		s.keepQoS0.Store(r.keepQoS0)
 		l.regroup(s, r.orgGroups)
 	}
-	if !independent && layout.Home(id.Owner) == o.partition {
+	if !independent && layout.Home(id) == o.partition {
 		s.part.members |= r.part.members &^ engine.Only(o.partition)
 		if r.part.Role == engine.Home {
 			s.part.Role = engine.Home
@@ -111,6 +123,21 @@ func (l *loop) acceptSession(o *org, t engine.Transfer) error {
 	l.store(s)
 	l.doubtRights(s)
 	return nil
+}
+
+// rejectEnded reports whether a transferred part is of a session that this partition knows to have ended.
+// The home then has the other copies of that part ended too.
+func (l *loop) rejectEnded(o *org, id engine.SessionID, transferred *part) bool {
+	s := o.sessions[id]
+	if o.layout.Load().Home(id) != o.partition {
+		return s != nil && s.part.Born > transferred.Born
+	}
+	if s != nil && s.part.Born == transferred.Born {
+		return false
+	}
+	ended := &session{o: o, id: id, number: l.e.number(), part: transferred}
+	l.endOthers(ended, transferred.members)
+	return true
 }
 
 // acceptSubscription adds a transferred subscription. If it was still getting its retained messages,
@@ -138,7 +165,9 @@ func (l *loop) pruneSession(s *session) {
 	}
 	wasHome := s.role() == engine.Home
 	switch {
-	case layout.Home(s.id.Owner) == s.o.partition && wasHome:
+	case layout.Grown():
+		l.store(s) // with its mark; the next claim removes an empty member
+	case layout.Home(s.id) == s.o.partition && wasHome:
 	case s.subs.len() == 0 && !s.hasMessages():
 		l.end(s)
 	case wasHome:

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"context"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -12,12 +11,14 @@ import (
 // standby do. It then changes once more to the newest layout. loads is the result of Loads. Nobody may use the organisation meanwhile.
 func (e *Engine) AlignLayouts(ctx context.Context, org auth.OrgID, loads []engine.Load) error {
 	var first, newest engine.Layout
+	count := 0
 	partitions := map[engine.Layout]int{}
 	for _, load := range loads {
 		if load.Org != org {
 			continue
 		}
 		partitions[load.Layout]++
+		count = max(count, load.Layout.Partitions())
 		if load.Partition == 0 {
 			first = load.Layout
 		}
@@ -25,11 +26,11 @@ func (e *Engine) AlignLayouts(ctx context.Context, org auth.OrgID, loads []engin
 			newest = load.Layout
 		}
 	}
-	if !newest.Paused && partitions[newest] == newest.Count {
+	if !newest.Paused && partitions[newest] == newest.Count && count == newest.Count {
 		return nil
 	}
 	defer e.layouts.Delete(org)
-	next := engine.Layout{Version: max(newest.Version+1, uint64(time.Now().UnixMilli())), Count: max(newest.Count, first.Count), Key: newest.Key, Paused: true}
+	next := rehomed(newest, count, newest.Key, newest.Homes > 0)
 	if first.Paused {
 		// Partition 0 takes no new layout during a pause. Another one gets it first, so that they still differ after a crash.
 		if _, err := e.SetLayout(ctx, engine.PartitionOf(org, 1), next); err != nil {

@@ -61,13 +61,15 @@ func (e *Engine) claimIn(ctx context.Context, layout engine.Layout, k engine.Cla
 	if k.ID.Owner.Kind == auth.System && k.Expiry > 0 {
 		return engine.Claimed{}, fmt.Errorf("a consumer must claim each partition by itself: %w", engine.LayoutError())
 	}
-	s := &session{below: e.Store, layout: layout, claim: k, home: layout.Home(k.ID.Owner), gate: e.gateOf(k.ID.Owner.Org)}
+	s := &session{below: e.Store, layout: layout, claim: k, home: layout.Home(k.ID), turn: make(chan struct{}, 1)}
+	s.gate, s.watcher = e.gateOf(k.ID.Owner.Org), e.watcherOf(k.ID.Owner.Org)
 	found, err := s.open(ctx)
 	if err == nil {
 		err = s.establish()
 	}
 	switch {
 	case err == nil:
+		s.watcher.add(s)
 		return found, nil
 	case errors.Is(err, errIncomplete):
 		_ = s.closeParts(ctx, engine.Close{}) // if that fails, the next claim finds the same
@@ -84,7 +86,11 @@ func (e *Engine) claimIn(ctx context.Context, layout engine.Layout, k engine.Cla
 // open claims the home, and then the members that it lists.
 func (s *session) open(ctx context.Context) (engine.Claimed, error) {
 	k := s.claim
-	k.Part = engine.Part{Version: s.layout.Version}
+	k.Part = engine.Part{Version: s.layout.Version, HomesVersion: s.layout.HomesVersion}
+	tookOver, err := s.claimCounter(ctx, &k)
+	if err != nil {
+		return engine.Claimed{}, err
+	}
 	if k.Will != nil {
 		k.Will = new(*k.Will)
 		k.Will.Session = k.ID.In(s.home)
@@ -93,6 +99,7 @@ func (s *session) open(ctx context.Context) (engine.Claimed, error) {
 	if err != nil {
 		return found, err
 	}
+	found.TookOver = found.TookOver || tookOver
 	state := found.Part
 	s.claim.Part, s.persistent = state.Part, k.Expiry > 0 || found.Present
 	s.add(home, found)
@@ -104,7 +111,10 @@ func (s *session) open(ctx context.Context) (engine.Claimed, error) {
 	if err != nil {
 		return found, err
 	}
-	subs := make([][]engine.Subscription, s.layout.Count)
+	if state.Members&^s.layout.All() != 0 {
+		return found, engine.LayoutError() // an earlier connection knew of announced partitions
+	}
+	subs := make([][]engine.Subscription, s.layout.Partitions())
 	subs[s.home] = found.Subscriptions
 	err = each(state.Members, func(partition int) (err error) {
 		subs[partition], err = s.resumeMember(ctx, partition)
@@ -119,9 +129,35 @@ func (s *session) open(ctx context.Context) (engine.Claimed, error) {
 	return found, err
 }
 
+// maxExactConnections is the highest limit of an owner's connections that one partition counts. A higher one is
+// checked like the organisation's, against totals that leaders exchange, so that a large fleet needs no common partition.
+const maxExactConnections = 10_000
+
+// claimCounter counts the connection in its owner's partition, if that is not the home, and takes that limit out of the home's claim.
+// The counter is an empty clean session, so it costs no commit, and follows takeovers and failovers like any other.
+// It is claimed first, because a refused connection must not change the session.
+func (s *session) claimCounter(ctx context.Context, home *engine.Claim) (tookOver bool, _ error) {
+	partition := s.layout.OfOwner(home.ID.Owner)
+	if home.Bounds == nil || home.Bounds.Client > maxExactConnections || partition == s.home {
+		return false, nil
+	}
+	k := engine.Claim{ID: home.ID, Clean: true, Part: home.Part}
+	k.ID.Client += "\x00"                       // no client identifier has that character
+	k.Part.Role, k.Part.Term = engine.Member, 1 // among equal terms, the later claim wins
+	k.Bounds = &engine.Bounds{Org: engine.Uncounted, Type: engine.Uncounted, Client: home.Bounds.Client}
+	counter, found, err := s.claimPart(ctx, partition, k)
+	if err != nil {
+		return false, err
+	}
+	s.counter = counter
+	home.Bounds = new(*home.Bounds)
+	home.Bounds.Client = engine.Uncounted
+	return found.TookOver, nil
+}
+
 func (s *session) claimPart(ctx context.Context, partition int, k engine.Claim) (*part, engine.Claimed, error) {
 	p := &part{of: s, partition: partition}
-	k.ID, k.Sink = k.ID.In(partition), p
+	k.ID, k.Sink, k.MayWait = k.ID.In(partition), p, s.mayWait
 	found, err := s.below.Claim(ctx, k)
 	if err != nil {
 		return nil, found, err
@@ -135,6 +171,7 @@ func (s *session) claimPart(ctx context.Context, partition int, k engine.Claim) 
 func (s *session) memberClaim() engine.Claim {
 	k := s.claim
 	k.Part.Role, k.Clean, k.Will, k.Bounds = engine.Member, false, nil, nil
+	k.Part.Version = s.layout.Version
 	if s.persistent && k.Expiry == 0 {
 		k.Expiry = time.Second // the part needs a queue, and ends with its home
 	}
@@ -178,7 +215,7 @@ func (s *session) join(ctx context.Context, wanted engine.PartitionSet) error {
 	if missing == 0 {
 		return nil
 	}
-	made := make([]*part, s.layout.Count)
+	made := make([]*part, s.layout.Partitions())
 	k := s.memberClaim()
 	err := each(missing, func(partition int) (err error) {
 		made[partition], _, err = s.claimPart(ctx, partition, k)

@@ -215,8 +215,8 @@ func TestFullDiskBeginsNoPause(t *testing.T) {
 func TestClaimInALongPauseIsRefusedLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 2)
-		r.below.steps.Store(4) // enough to pause all partitions
-		if err := r.Repartition(t.Context(), testOrg, 4, siteKey); !errors.Is(err, errCrash) {
+		r.below.steps.Store(5) // enough to pause all partitions
+		if err := r.Repartition(t.Context(), testOrg, 5, siteKey); !errors.Is(err, errCrash) {
 			t.Fatalf("got %v", err)
 		}
 		time.Sleep(2 * pausePatience)

@@ -51,7 +51,9 @@ func LayoutOf(ctx context.Context, e engine.Engine, org auth.OrgID) (engine.Layo
 	if !ok {
 		return engine.Layout{}, nil
 	}
-	return r.router().layout(ctx, org)
+	layout, err := r.router().layout(ctx, org)
+	layout.Next = 0 // announced partitions have nothing to consume yet
+	return layout, err
 }
 
 func (e *Engine) layout(ctx context.Context, org auth.OrgID) (engine.Layout, error) {

@@ -91,6 +91,10 @@ func exactlyOnce(t *testing.T, random *rand.Rand) {
 				}
 			}
 			continue
+		case n < 58 && partitions > 1 && partitions < 12: // the connections go on
+			partitions += 1 + random.IntN(2)
+			must(0, r.Repartition(ctx, testOrg, partitions, must(r.layout(ctx, testOrg)).Key))
+			continue
 		case n < 90:
 			one.receive(t, r, 1+random.IntN(6), random.IntN(5))
 			continue

@@ -23,10 +23,13 @@ type Engine struct {
 
 	// Copied, if it is set before any use, is called when a change of layout has copied its records, and not yet deleted any.
 	Copied func(context.Context) error
+	// Upgraded, if it is set before any use, reports whether every node understands engine.Layout.Homes from now on.
+	Upgraded func() (bool, error)
 
-	lease   time.Duration // for which a cached layout is trusted; 0: there is no cache
-	layouts sync.Map      // auth.OrgID → known
-	gates   sync.Map      // organisation to *subscribeGate
+	lease    time.Duration // for which a cached layout is trusted; 0: there is no cache
+	layouts  sync.Map      // auth.OrgID → known
+	gates    sync.Map      // organisation to *subscribeGate
+	watchers sync.Map      // organisation to *watcher
 }
 
 var _ engine.Managed = (*Engine)(nil)
@@ -117,22 +120,22 @@ func (e *Engine) Wills(ctx context.Context) iter.Seq2[*engine.Will, error] {
 
 // DropWill implements engine.Engine.
 func (e *Engine) DropWill(ctx context.Context, id engine.SessionID) error {
-	layout, err := e.layoutNear(ctx, id.Owner.Org, func(l engine.Layout) int { return l.Home(id.Owner) })
+	layout, err := e.layoutNear(ctx, id.Owner.Org, func(l engine.Layout) int { return l.Home(id) })
 	if err != nil {
 		return err
 	}
-	return e.Store.DropWill(ctx, id.In(layout.Home(id.Owner)))
+	return e.Store.DropWill(ctx, id.In(layout.Home(id)))
 }
 
 // Drop implements engine.Engine. An organisation keeps its partitions.
 func (e *Engine) Drop(ctx context.Context, owner auth.Principal) error {
-	layout, err := e.layout(ctx, owner.Org)
+	layout, err := e.fetchLayout(ctx, owner.Org) // a cached one may lack announced partitions
 	if err != nil {
 		return err
 	}
 	drop := func(partition int) error { return e.Store.DropIn(ctx, partition, owner) }
-	home := layout.Home(owner)
-	if err := drop(home); err != nil { // first, so that no will is left
+	home := layout.OfOwner(owner)
+	if err := drop(home); err != nil { // a device's home goes first, so that no will is left
 		return err
 	}
 	if err := each(layout.All()&^engine.Only(home), drop); err != nil {

@@ -24,7 +24,7 @@ func (e *Engine) QueueOrgs() []auth.OrgID {
 
 // addQueue adds a part's queue to the sum of a session's other parts, which may be empty. The home describes the session.
 func addQueue(sum, q engine.Queue, layout engine.Layout) engine.Queue {
-	isHome := int(q.Session.Partition) == layout.Home(q.Session.Owner)
+	isHome := int(q.Session.Partition) == layout.Home(q.Session)
 	q.Session = q.Session.In(0)
 	if sum.ID == 0 {
 		return q
@@ -86,7 +86,7 @@ func (e *Engine) inspectParts(ctx context.Context, layout engine.Layout, id engi
 	if err != nil {
 		return nil, err
 	}
-	home := layout.Home(id.Owner)
+	home := layout.Home(id)
 	parts[0], parts[home] = parts[home], parts[0]
 	parts = slices.DeleteFunc(parts, func(info engine.SessionInfo) bool { return info.Queue.ID == 0 })
 	if len(parts) == 0 {

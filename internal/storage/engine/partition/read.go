@@ -70,7 +70,7 @@ import (
 //
 // Had r expired in the queue, A9 would have jumped from 9 to the barrier, and got 11 all the same.
 type mergedQueue struct {
-	// Read and Subscribe own these fields and the cursors. They are never called at the same time.
+	// The session's turn guards these fields and the cursors.
 	last      engine.Offset // the merged offset of the entry that was taken last
 	barrier   engine.Offset // the highest that Subscribe has named
 	firstPart int           // among those of equal rank; it rotates
@@ -181,13 +181,16 @@ func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.En
 	if s.over.Load() {
 		return dst, engine.ErrLost
 	}
+	if err := s.lock(ctx); err != nil {
+		return dst, err
+	}
+	defer s.unlock()
 	q := &s.queue
 	dst, err := s.readAgain(ctx, after, dst)
 	if err != nil {
 		return dst, err
 	}
-	parts := s.allParts()
-	for _, p := range parts {
+	for _, p := range s.allParts() {
 		if p.woken.Swap(false) {
 			p.mayHaveMore = true
 		}
@@ -195,7 +198,7 @@ func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.En
 	q.firstPart++
 	var blocked engine.PartitionSet // the parts that wait for a packet identifier
 	for len(dst) < cap(dst) {
-		p := q.nextPart(parts, blocked)
+		p := q.nextPart(s.allParts(), blocked)
 		if p == nil {
 			break
 		}
@@ -204,6 +207,12 @@ func (s *session) Read(ctx context.Context, after engine.Offset, dst []engine.En
 				return dst, err
 			}
 			continue // its rank was only a lower bound
+		}
+		if s.staleMarks {
+			if err := s.loadMarks(ctx); err != nil {
+				return dst, err
+			}
+			continue // the ranks have changed
 		}
 		entry, ok := q.take(p)
 		if !ok {
@@ -254,7 +263,10 @@ func (p *part) fetch(ctx context.Context, room int) error {
 		p.mayHaveMore = false
 		p.resends = min(p.resends, int64(len(entries))) // the others are gone
 	}
-	return nil
+	if len(entries) == 0 {
+		return nil
+	}
+	return p.of.follow(ctx, p.partition) // they may be of a newer layout
 }
 
 // take moves a part's cursor over its first buffered entry, and returns that with its merged offset and packet identifier.

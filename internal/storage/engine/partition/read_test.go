@@ -28,7 +28,7 @@ func (f *fixedQueue) Read(_ context.Context, after engine.Offset, dst []engine.E
 
 // sessionOf returns a session with the parts A, B and so on, in an organisation with 64 partitions.
 func sessionOf(queues ...[]engine.Offset) *session {
-	s := &session{layout: engine.Layout{Count: engine.MaxPartitions}, persistent: true}
+	s := &session{layout: engine.Layout{Count: engine.MaxPartitions}, persistent: true, turn: make(chan struct{}, 1)}
 	for i, offsets := range queues {
 		stored := &fixedQueue{name: string(rune('A' + i)), offsets: offsets}
 		s.parts = append(s.parts, &part{Session: stored, of: s, partition: i, cursor: cursor{mayHaveMore: true}})

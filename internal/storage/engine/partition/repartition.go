@@ -19,13 +19,19 @@ const (
 	batchBytes     = 4 << 20
 )
 
-// Repartition gives an organisation a number of partitions and a key. It disconnects the clients and
-// keeps them out until it succeeds. After an error, call it again: it first completes a change that has begun.
+// Repartition gives an organisation a number of partitions and a key. Its clients stay connected up to the layout's
+// MaxGrowth, and are otherwise kept out until it succeeds. After an error, call it again: it first completes a change that has begun.
 func (e *Engine) Repartition(ctx context.Context, org auth.OrgID, count int, key string) error {
 	defer e.layouts.Delete(org)
 	now, err := e.Store.Layout(ctx, engine.PartitionOf(org, 0))
-	if err == nil && now.Paused {
+	switch {
+	case err != nil:
+		return err
+	case now.Paused:
 		err = e.change(ctx, org, now)
+		now.Paused = false
+	case now.Next > 0:
+		now, err = e.grow(ctx, org, now)
 	}
 	if err != nil || count == now.Partitions() && (key == now.Key || count == 1) {
 		return err
@@ -39,8 +45,30 @@ func (e *Engine) Repartition(ctx context.Context, org auth.OrgID, count int, key
 	if err := e.Health(); err != nil { // a pause must not begin that cannot end
 		return err
 	}
-	version := max(now.Version+1, uint64(time.Now().UnixMilli()))
-	return e.change(ctx, org, engine.Layout{Version: version, Count: count, Key: key, Paused: true})
+	if key == now.Key && count <= now.MaxGrowth() {
+		now.Next = count
+		_, err = e.grow(ctx, org, now)
+		return err
+	}
+	upgraded := true
+	if now.Homes == 0 && e.Upgraded != nil {
+		upgraded, err = e.Upgraded()
+		if err != nil {
+			return err
+		}
+	}
+	return e.change(ctx, org, rehomed(now, count, key, upgraded))
+}
+
+func nextVersion(now engine.Layout) uint64 { return max(now.Version+1, uint64(time.Now().UnixMilli())) }
+
+// rehomed returns a paused layout in which all partitions are homes. Unless all nodes are upgraded, it is one of release 2164bd56.
+func rehomed(now engine.Layout, count int, key string, upgraded bool) engine.Layout {
+	next := engine.Layout{Version: nextVersion(now), Count: count, Key: key, Paused: true}
+	if upgraded {
+		next.Homes, next.HomesVersion = count, next.Version
+	}
+	return next
 }
 
 // change brings an organisation to a layout, from wherever an earlier attempt has stopped.
@@ -76,9 +104,13 @@ func (e *Engine) change(ctx context.Context, org auth.OrgID, layout engine.Layou
 
 // move puts the data of paused partitions where the layout has it.
 func (e *Engine) move(ctx context.Context, org auth.OrgID, layout engine.Layout) error {
-	leaseEnd := time.Now().Add(e.lease + e.lease/10)
-	if err := e.awaitEndings(ctx, org); err != nil {
-		return err
+	if !sleep.For(ctx, e.lease+e.lease/10) { // until no node trusts the earlier layout
+		return ctx.Err()
+	}
+	if !layout.Grown() {
+		if err := e.awaitEndings(ctx, org); err != nil {
+			return err
+		}
 	}
 	// From the last one down, so that new partitions are read while they are empty.
 	for partition := layout.Count - 1; partition >= 0; partition-- {
@@ -90,9 +122,6 @@ func (e *Engine) move(ctx context.Context, org auth.OrgID, layout engine.Layout)
 		if err := e.Copied(ctx); err != nil {
 			return err
 		}
-	}
-	if !sleep.For(ctx, time.Until(leaseEnd)) {
-		return ctx.Err()
 	}
 	return each(layout.All(), func(partition int) error { return e.Prune(ctx, engine.PartitionOf(org, partition), layout.Version) })
 }

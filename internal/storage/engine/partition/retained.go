@@ -29,6 +29,9 @@ func gather[T any](ctx context.Context, e *Engine, org auth.OrgID, f topic.Filte
 ) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		layout, err := e.layoutNear(ctx, org, func(l engine.Layout) int { return l.Matching(f).First() })
+		if layout.Paused && layout.Grown() { // the caller may be a client, which stays connected
+			layout, err = e.awaitLayout(ctx, org, layout)
+		}
 		if err != nil {
 			yield(nil, err)
 			return

@@ -60,15 +60,24 @@ type rig struct {
 type faulty struct {
 	*sharded.Engine
 	steps atomic.Int64 // that succeed
+
+	calls        atomic.Int64 // steps and claims
+	beforeAccept func()       // may be nil
 }
 
 var errCrash = errors.New("crash")
 
 func (f *faulty) step(do func() error) error {
+	f.calls.Add(1)
 	if f.steps.Add(-1) < 0 {
 		return errCrash
 	}
 	return do()
+}
+
+func (f *faulty) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, error) {
+	f.calls.Add(1)
+	return f.Engine.Claim(ctx, k)
 }
 
 func (f *faulty) SetLayout(ctx context.Context, id engine.PartitionID, l engine.Layout) (engine.Layout, error) {
@@ -79,6 +88,9 @@ func (f *faulty) SetLayout(ctx context.Context, id engine.PartitionID, l engine.
 }
 
 func (f *faulty) Accept(ctx context.Context, id engine.PartitionID, version uint64, all []engine.Transfer) error {
+	if f.beforeAccept != nil {
+		f.beforeAccept()
+	}
 	return f.step(func() error { return f.Engine.Accept(ctx, id, version, all) })
 }
 

@@ -16,11 +16,23 @@ const closeTime = 10 * time.Second
 // A session is the parts of one session, as one.
 type session struct {
 	below      engine.Store
-	layout     engine.Layout
 	claim      engine.Claim // with the Part that the home has given it
 	home       int
 	persistent bool
 	gate       *subscribeGate // of its organisation
+	watcher    *watcher       // likewise
+	counter    *part          // see claimCounter; nil: there is none
+
+	// turn is a lock for the calls that depend on the layout. Besides the holder, the watcher and republish make such calls.
+	// It guards the five fields below, and is taken before joining.
+	turn       chan struct{}
+	layout     engine.Layout  // written with mu held too
+	subs       []subscription // sorted by name
+	staleMarks bool           // the cursors have the marks of an earlier layout
+	published  uint64         // numbers the publications
+	inPublish  bool           // the holder has the turn, in Publish
+
+	unanswered sync.WaitGroup // publications that a part has
 
 	joining sync.Mutex  // held while parts are added or closed
 	over    atomic.Bool // it is lost or closed
@@ -35,9 +47,34 @@ type session struct {
 	received    map[uint16]*part // where the identifiers of QoS 2 messages are recorded
 	established bool             // Claim has succeeded
 	lost        error
+	postponed   []*publication // until the layout has changed
 }
 
 var _ engine.Session = (*session)(nil)
+
+// lock waits for the turn.
+func (s *session) lock(ctx context.Context) error {
+	if s.tryLock() {
+		return nil
+	}
+	select {
+	case s.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s *session) tryLock() bool {
+	select {
+	case s.turn <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+func (s *session) unlock() { <-s.turn }
 
 // A part is the session in one partition, and its engine.Sink.
 type part struct {
@@ -133,37 +170,6 @@ func (s *session) SetRecipient(ctx context.Context, r engine.Recipient) error {
 	return each(s.partitions(), func(partition int) error { return s.partIn(partition).SetRecipient(ctx, r) })
 }
 
-// Publish implements engine.Session.
-func (s *session) Publish(ctx context.Context, m *engine.Message, packetID uint16, done func(error)) {
-	s.gate.pass(m, s.claim.MayWait)
-	partition := s.layout.Of(m.Topic.String())
-	p := s.partIn(partition)
-	if p == nil || s.over.Load() {
-		if s.claim.MayWait != nil {
-			s.claim.MayWait()
-		}
-		if err := s.join(ctx, engine.Only(partition)); err != nil {
-			tell(done, err)
-			return
-		}
-		p = s.partIn(partition)
-	}
-	if packetID == 0 || !s.persistent {
-		p.Publish(ctx, m, packetID, done)
-		return
-	}
-	if before := s.noteReceived(packetID, p); before != nil {
-		before.Publish(ctx, m, packetID, done) // which knows it for a repeat
-		return
-	}
-	p.Publish(ctx, m, packetID, func(err error) {
-		if err != nil {
-			s.takeReceived(packetID)
-		}
-		tell(done, err)
-	})
-}
-
 // noteReceived notes that p records an identifier, unless some part does already. It returns that part, or nil.
 func (s *session) noteReceived(packetID uint16, p *part) *part {
 	s.mu.Lock()
@@ -188,6 +194,19 @@ func (s *session) takeReceived(packetID uint16) *part {
 
 // Forget implements engine.Session.
 func (s *session) Forget(packetID uint16, done func(error)) {
+	if s.tryLock() {
+		defer s.unlock()
+		s.forgetReceived(packetID, done)
+		return
+	}
+	go func() { // the caller must not block; it waits for done
+		s.turn <- struct{}{}
+		defer s.unlock()
+		s.forgetReceived(packetID, done)
+	}()
+}
+
+func (s *session) forgetReceived(packetID uint16, done func(error)) {
 	if s.over.Load() {
 		tell(done, engine.ErrLost)
 		return
@@ -215,6 +234,7 @@ func (s *session) Forget(packetID uint16, done func(error)) {
 
 // Close implements engine.Session.
 func (s *session) Close(ctx context.Context, c engine.Close) error {
+	s.flush(ctx)
 	s.mu.Lock()
 	lost := s.lost != nil
 	s.mu.Unlock()
@@ -249,8 +269,15 @@ func (s *session) closeParts(ctx context.Context, c engine.Close) error {
 	err := engine.ErrLost
 	s.closing.Do(func() {
 		s.over.Store(true)
+		s.watcher.remove(s)
 		s.joining.Lock()
 		defer s.joining.Unlock()
+		if s.counter != nil {
+			// The home does not wait for it: until that is closed, a takeover would publish the will.
+			var counting sync.WaitGroup
+			defer counting.Wait()
+			counting.Go(func() { _ = s.counter.Close(ctx, engine.Close{}) }) // it fails only if it is lost
+		}
 		// A member that cannot be closed is let go by its engine, and follows its home.
 		_ = each(s.partitions()&^engine.Only(s.home), func(partition int) error {
 			return s.partIn(partition).Close(ctx, engine.Close{Expiry: c.Expiry, ListsSent: c.ListsSent, Sent: c.Sent})

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -18,12 +19,74 @@ type share struct {
 	results []engine.Subscribed
 }
 
+// A subscription is one of the session's, and the partitions that are known to have it.
+type subscription struct {
+	engine.Subscription
+	in engine.PartitionSet
+}
+
+// findSub returns the place in s.subs that a subscription has, or would have.
+func (s *session) findSub(f topic.Filter, group string) (place int, found bool) {
+	return slices.BinarySearchFunc(s.subs, f.String(), func(sub subscription, filter string) int {
+		return cmp.Or(cmp.Compare(sub.Filter.String(), filter), cmp.Compare(sub.Group, group))
+	})
+}
+
+// noteSubs records subscriptions that are complete under the session's layout.
+func (s *session) noteSubs(subs []engine.Subscription) {
+	for _, sub := range subs {
+		sub.Retained = engine.RetainedNever
+		place, found := s.findSub(sub.Filter, sub.Group)
+		if !found {
+			s.subs = slices.Insert(s.subs, place, subscription{})
+		}
+		s.subs[place] = subscription{sub, s.layout.Subscribed(sub.Filter)}
+	}
+}
+
 // Subscribe implements engine.Session.
 func (s *session) Subscribe(ctx context.Context, subs []engine.Subscription) ([]engine.Subscribed, error) {
-	shares := make([]share, s.layout.Count)
+	if err := s.lock(ctx); err != nil {
+		return nil, err
+	}
+	defer s.unlock()
+	var first, results []engine.Subscribed
+	err := s.underOneLayout(ctx, func() (err error) {
+		if err := s.loadMarks(ctx); err != nil {
+			return err
+		}
+		results, err = s.subscribe(ctx, asRepeated(subs, first))
+		if first == nil {
+			first = results
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i := range results {
+		results[i].Existed = first[i].Existed
+	}
+	s.noteSubs(subs)
+	return results, nil
+}
+
+// asRepeated returns subs so that those which a first attempt has created still get their retained messages. first may be nil.
+func asRepeated(subs []engine.Subscription, first []engine.Subscribed) []engine.Subscription {
+	subs = slices.Clone(subs)
+	for i, result := range first {
+		if !result.Existed && subs[i].Retained == engine.RetainedIfNew {
+			subs[i].Retained = engine.RetainedAlways
+		}
+	}
+	return subs
+}
+
+func (s *session) subscribe(ctx context.Context, subs []engine.Subscription) ([]engine.Subscribed, error) {
+	shares := make([]share, s.layout.Partitions())
 	var needed engine.PartitionSet
 	for i, sub := range subs {
-		matching := s.layout.Matching(sub.Filter)
+		matching := s.layout.Subscribed(sub.Filter)
 		needed |= matching
 		for partition := range matching.Each {
 			shares[partition].subs = append(shares[partition].subs, sub)
@@ -77,7 +140,7 @@ func (s *session) takeBack(ctx context.Context, shares []share, refusal error) e
 				continue
 			}
 			if _, err := s.partIn(partition).Unsubscribe(ctx, one.subs[i].Filter, one.subs[i].Group); err != nil {
-				return s.giveUp(err)
+				return s.giveUp(ctx, err)
 			}
 		}
 	}
@@ -85,7 +148,13 @@ func (s *session) takeBack(ctx context.Context, shares []share, refusal error) e
 }
 
 // giveUp loses a session whose parts disagree about a subscription. The next claim mends that.
-func (s *session) giveUp(cause error) error {
+func (s *session) giveUp(ctx context.Context, cause error) error {
+	if ctx.Err() != nil {
+		return ctx.Err() // the holder is leaving, and its Close must decide about the will
+	}
+	if s.over.Load() {
+		return engine.ErrLost
+	}
 	if !errors.Is(cause, engine.ErrLost) {
 		cause = errs.Wrap(errs.Unavailable, errors.Join(cause, engine.ErrClosed, engine.ErrLost), "a subscription could not be changed; connect again")
 	}
@@ -95,19 +164,40 @@ func (s *session) giveUp(cause error) error {
 
 // Unsubscribe implements engine.Session.
 func (s *session) Unsubscribe(ctx context.Context, f topic.Filter, group string) (bool, error) {
+	if err := s.lock(ctx); err != nil {
+		return false, err
+	}
+	defer s.unlock()
+	existed := false
+	err := s.underOneLayout(ctx, func() error {
+		found, err := s.unsubscribe(ctx, f, group)
+		existed = existed || found
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	if place, found := s.findSub(f, group); found {
+		s.subs = slices.Delete(s.subs, place, place+1)
+	}
+	return existed, nil
+}
+
+// unsubscribe asks all parts, because a clean session keeps a subscription in the partition that its topics have left.
+func (s *session) unsubscribe(ctx context.Context, f topic.Filter, group string) (bool, error) {
 	if s.over.Load() {
 		return false, engine.ErrLost
 	}
 	var existed atomic.Bool
-	err := each(s.layout.Matching(f)&s.partitions(), func(partition int) error {
+	err := each(s.partitions(), func(partition int) error {
 		here, err := s.partIn(partition).Unsubscribe(ctx, f, group)
 		if here {
 			existed.Store(true)
 		}
 		return err
 	})
-	if err != nil && existed.Load() && ctx.Err() == nil {
-		return false, s.giveUp(err)
+	if err != nil && existed.Load() {
+		return false, s.giveUp(ctx, err)
 	}
 	return existed.Load(), err
 }
@@ -141,11 +231,11 @@ func (s *session) completeSubscriptions(ctx context.Context, byPartition [][]eng
 	var all []engine.Subscription
 	for _, sub := range distinct(slices.Concat(byPartition...)) {
 		var err error
-		if s.layout.Matching(sub.Filter)&^where[sub] != 0 {
-			_, err = s.Subscribe(ctx, []engine.Subscription{sub})
+		if s.layout.Subscribed(sub.Filter)&^where[sub] != 0 {
+			_, err = s.subscribe(ctx, []engine.Subscription{sub})
 		}
 		if errs.CodeOf(err) == errs.Exhausted || errors.Is(err, engine.ErrDiskFull) {
-			_, err = s.Unsubscribe(ctx, sub.Filter, sub.Group)
+			_, err = s.unsubscribe(ctx, sub.Filter, sub.Group)
 		} else {
 			all = append(all, sub)
 		}
@@ -153,5 +243,6 @@ func (s *session) completeSubscriptions(ctx context.Context, byPartition [][]eng
 			return nil, err
 		}
 	}
+	s.noteSubs(all)
 	return all, nil
 }
