@@ -99,6 +99,7 @@ func (l *loop) acceptSession(o *org, t engine.Transfer) error {
 		l.add(s)
 	}
 	s.followLayout(layout)
+	listed := s.part.members
 	if created || r.part.Role == engine.Home && !inUse {
 		s.uid, s.expiry, s.closed = r.uid, r.expiry, r.closed
 		if r.held {
@@ -120,7 +121,9 @@ func (l *loop) acceptSession(o *org, t engine.Transfer) error {
 			l.acceptSubscription(s, sub)
 		}
 	}
-	l.store(s)
+	if !inUse || created || s.part.members != listed { // otherwise its node has done the same before the pause
+		l.store(s)
+	}
 	l.doubtRights(s)
 	return nil
 }

@@ -59,7 +59,7 @@ func TestPauseMakesNoCallPerSession(t *testing.T) {
 			for site := range size {
 				connect(r, claimOf(strconv.Itoa(site)), fmt.Sprint("site/", site, "/cmd"))
 			}
-			r.below.beforeAccept = sync.OnceFunc(func() { r.below.calls.Store(0) })
+			r.below.beforePause = sync.OnceFunc(func() { r.below.calls.Store(0) })
 			r.double(nil)
 			time.Sleep(time.Second)
 			calls = append(calls, r.below.calls.Load())
@@ -221,5 +221,24 @@ func TestSessionsOfOneUserSpread(t *testing.T) {
 	must(0, r.Drop(ctx, k.ID.Owner))
 	if s := r.stats(); s.Sessions+s.Queued != 0 || wills() != 0 {
 		t.Errorf("a deleted user has %d wills, and %+v", wills(), s)
+	}
+}
+
+// BenchmarkGrowth doubles six partitions under 40,000 connected sessions with a subscription each. It times the pause, without the lease.
+func BenchmarkGrowth(b *testing.B) {
+	for b.Loop() {
+		b.StopTimer()
+		r := newRig(b, 6, 6)
+		var clients sync.WaitGroup
+		for worker := range 1000 {
+			clients.Go(func() {
+				for site := worker; site < 40_000; site += 1000 {
+					connect(r, claimOf(strconv.Itoa(site)), fmt.Sprint("site/", site, "/cmd"))
+				}
+			})
+		}
+		clients.Wait()
+		r.below.beforePause = sync.OnceFunc(b.StartTimer)
+		must(0, r.Repartition(b.Context(), testOrg, 12, siteKey))
 	}
 }

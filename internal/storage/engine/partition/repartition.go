@@ -107,16 +107,8 @@ func (e *Engine) move(ctx context.Context, org auth.OrgID, layout engine.Layout)
 	if !sleep.For(ctx, e.lease+e.lease/10) { // until no node trusts the earlier layout
 		return ctx.Err()
 	}
-	if !layout.Grown() {
-		if err := e.awaitEndings(ctx, org); err != nil {
-			return err
-		}
-	}
-	// From the last one down, so that new partitions are read while they are empty.
-	for partition := layout.Count - 1; partition >= 0; partition-- {
-		if err := e.copyFrom(ctx, org, partition, layout); err != nil {
-			return fmt.Errorf("copy from partition %d: %w", partition, err)
-		}
+	if err := e.copyAll(ctx, org, layout); err != nil {
+		return fmt.Errorf("copy between partitions: %w", err)
 	}
 	if e.Copied != nil {
 		if err := e.Copied(ctx); err != nil {
@@ -124,6 +116,22 @@ func (e *Engine) move(ctx context.Context, org auth.OrgID, layout engine.Layout)
 		}
 	}
 	return each(layout.All(), func(partition int) error { return e.Prune(ctx, engine.PartitionOf(org, partition), layout.Version) })
+}
+
+func (e *Engine) copyAll(ctx context.Context, org auth.OrgID, layout engine.Layout) error {
+	if layout.Grown() {
+		return each(layout.All(), func(partition int) error { return e.copyFrom(ctx, org, partition, layout) })
+	}
+	if err := e.awaitEndings(ctx, org); err != nil {
+		return err
+	}
+	// From the last one down, so that new partitions are read while they are empty.
+	for partition := layout.Count - 1; partition >= 0; partition-- {
+		if err := e.copyFrom(ctx, org, partition, layout); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // awaitEndings waits until no part of an ended session is left, which a move would bring back.

@@ -61,8 +61,8 @@ type faulty struct {
 	*sharded.Engine
 	steps atomic.Int64 // that succeed
 
-	calls        atomic.Int64 // steps and claims
-	beforeAccept func()       // may be nil
+	calls                     atomic.Int64 // steps and claims
+	beforePause, beforeAccept func()       // may be nil
 }
 
 var errCrash = errors.New("crash")
@@ -81,6 +81,9 @@ func (f *faulty) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, err
 }
 
 func (f *faulty) SetLayout(ctx context.Context, id engine.PartitionID, l engine.Layout) (engine.Layout, error) {
+	if l.Paused && f.beforePause != nil {
+		f.beforePause()
+	}
 	if err := f.step(nothing); err != nil {
 		return l, err
 	}
