@@ -93,7 +93,7 @@ func (f *fleet) disconnect() {
 // start starts a round in all generators, and adds up their tallies.
 func (f *fleet) start(r round) tally {
 	f.sent += r.Times * f.size
-	sum := tally{Cuts: map[string]int{}}
+	sum := tally{Cuts: map[string]int{}, LongestWait: map[string]time.Duration{}}
 	for _, g := range f.generators {
 		must(f.t, g.in.Encode(round{r.Channel, r.Times, r.Rate * float64(g.size) / float64(f.size), r.Batch}))
 		var t tally
@@ -103,6 +103,9 @@ func (f *fleet) start(r round) tally {
 		sum.Forgotten += t.Forgotten
 		sum.Refused += t.Refused
 		sum.Problem = cmp.Or(t.Problem, sum.Problem)
+		for channel, wait := range t.LongestWait {
+			sum.LongestWait[channel] = max(sum.LongestWait[channel], wait)
+		}
 		for broker, count := range t.Cuts {
 			sum.Cuts[broker] += count
 		}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -72,25 +74,58 @@ func TestFleetOnBrokers(t *testing.T) {
 	}
 }
 
-// doublePartitions changes the layout in the middle of a round, which must be recorded whole.
+// This is the last step of TestFleetOnBrokers by itself.
+func TestFleetDoublesPartitions(t *testing.T) {
+	if *fleetSize == 0 || *fleetPartitions == 1 {
+		t.Skip("needs -connections and -partitions")
+	}
+	s := newFleetCluster(t, max(*brokerCount, 4))
+	logins := s.registerFleet(*fleetSize)
+	s.nodes[0].keepmq("org", "set", s.welcome.Org, "--partitions", fmt.Sprint(*fleetPartitions), "--yes")
+	f := s.connectFleet(logins, s.brokers...)
+	f.start(round{Channel: "calm", Times: 1, Rate: *fleetRate})
+	f.awaitAcknowledged()
+	f.awaitRecorded(s.nodes[0], "calm")
+	f.doublePartitions()
+}
+
+// doublePartitions changes the layout while round follows round. All must be recorded whole, and no device may be disconnected.
 func (f *fleet) doublePartitions() {
 	f.healthy()
 	path := "/orgs/" + f.welcome.Org
-	var before client.OrgPartitions
-	f.nodes[0].call("GET", path+"/partitions", nil, &before)
-	f.start(round{Channel: "repartition", Times: 1, Rate: *fleetRate})
+	roundTime := time.Duration(float64(f.size) / *fleetRate * float64(time.Second))
+	before := f.await("all are connected", func(t tally) bool { return t.Connected == f.size })
 	began := time.Now()
-	f.nodes[0].call("PATCH", path, object{"partitions": *fleetPartitions * 2}, nil)
+	patched := make(chan error, 1)
+	go func() {
+		patched <- f.nodes[0].do(f.token, "PATCH", path, object{"partitions": *fleetPartitions * 2}, nil)
+	}()
+	var channels []string
 	f.poll("the change is complete", time.Second/4, func() error {
+		if time.Since(began) >= time.Duration(len(channels))*roundTime {
+			channel := fmt.Sprint("repartition", len(channels))
+			channels = append(channels, channel)
+			f.start(round{Channel: channel, Times: 1, Rate: *fleetRate})
+		}
 		var now client.OrgPartitions
 		err := f.nodes[0].do(f.token, "GET", path+"/partitions", nil, &now)
-		return expect(err == nil && !now.Changing, "%+v, %v", now, err)
+		return expect(err == nil && !now.Changing && now.Partitions > int64(*fleetPartitions), "%+v, %v", now, err)
 	})
-	f.t.Logf("the change took %v; the estimate was %d s", time.Since(began), before.PauseSeconds)
-	back := f.await("all are back", func(t tally) bool { return t.Connected == f.size && t.Acknowledged == f.sent })
-	f.t.Logf("all devices were back after %v", time.Since(began))
-	must(f.t, expect(back.Forgotten == 0, "%d sessions were lost", back.Forgotten))
-	f.awaitRecorded(f.nodes[0], "repartition")
+	took := time.Since(began)
+	must(f.t, <-patched)
+	after := f.await("all is acknowledged", func(t tally) bool { return t.Acknowledged == f.sent })
+	var waits []time.Duration
+	for _, channel := range channels {
+		waits = append(waits, after.LongestWait[channel].Round(time.Millisecond))
+	}
+	f.t.Logf("the change took %v; the longest wait for a PUBACK was %v; by round: %v", took, slices.Max(waits), waits)
+	for _, channel := range channels {
+		f.awaitRecorded(f.nodes[0], channel)
+	}
+	f.t.Logf("the changes in control's log: %s", regexp.MustCompile(`partitions=\d+ pause=\S+`).FindAllString(f.leader(0).read("log"), -1))
+	after = f.await("all are connected", func(t tally) bool { return t.Connected == f.size })
+	undisturbed := maps.Equal(before.Cuts, after.Cuts) && after.Refused == before.Refused && after.Forgotten == 0
+	must(f.t, expect(undisturbed, "before the change: %+v; after it: %+v", before, after))
 }
 
 // logGrowth reports how the logs grow in a minute of reporting.

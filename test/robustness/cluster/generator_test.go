@@ -48,9 +48,10 @@ type round struct {
 // A tally is what has happened to devices so far.
 type tally struct {
 	Connected, Acknowledged, Refused int
-	Forgotten                        int            // reconnects that found no session
-	Cuts                             map[string]int // connections that have ended, by broker
-	Problem                          string         // the latest
+	Forgotten                        int                      // reconnects that found no session
+	Cuts                             map[string]int           // connections that have ended, by broker
+	Problem                          string                   // the latest
+	LongestWait                      map[string]time.Duration // for an acknowledgement, by channel
 }
 
 type generator struct {
@@ -74,11 +75,12 @@ type meter struct {
 type meterEvent struct {
 	id      uint16
 	channel string
+	sent    time.Time
 }
 
 // runGenerator runs until its input ends. The process then exits, which ends the goroutines.
 func runGenerator(input io.Reader, output io.Writer) {
-	g := &generator{dialing: make(chan struct{}, generatorDials), tally: tally{Cuts: map[string]int{}}}
+	g := &generator{dialing: make(chan struct{}, generatorDials), tally: tally{Cuts: map[string]int{}, LongestWait: map[string]time.Duration{}}}
 	in, out := json.NewDecoder(input), json.NewEncoder(output)
 	if err := in.Decode(&g.fleetPart); err != nil {
 		panic(err)
@@ -164,10 +166,13 @@ func (g *generator) serve(m *meter, c *conn) error {
 		case ack.Code >= 0x80:
 			g.note(func(t *tally) { t.Refused++ })
 			time.Sleep(5 * generatorPause)
-			m.publish(m.answered(ack.PacketID), 1)
+			m.publish(m.answered(ack.PacketID).channel, 1)
 		default:
-			g.note(func(t *tally) { t.Acknowledged++ })
-			m.answered(ack.PacketID)
+			e := m.answered(ack.PacketID)
+			g.note(func(t *tally) {
+				t.Acknowledged++
+				t.LongestWait[e.channel] = max(t.LongestWait[e.channel], time.Since(e.sent))
+			})
 		}
 	}
 }
@@ -180,14 +185,14 @@ func (m *meter) use(c *conn) {
 	m.write(m.waiting)
 }
 
-// answered forgets an event, and returns its channel.
-func (m *meter) answered(id uint16) string {
+// answered forgets an event, and returns it.
+func (m *meter) answered(id uint16) meterEvent {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	i := slices.IndexFunc(m.waiting, func(e meterEvent) bool { return e.id == id })
-	channel := m.waiting[i].channel
+	e := m.waiting[i]
 	m.waiting = slices.Delete(m.waiting, i, i+1)
-	return channel
+	return e
 }
 
 func (m *meter) publish(channel string, count int) {
@@ -195,7 +200,7 @@ func (m *meter) publish(channel string, count int) {
 	defer m.mu.Unlock()
 	for range count {
 		m.lastID = max(m.lastID+1, 1)
-		m.waiting = append(m.waiting, meterEvent{m.lastID, channel})
+		m.waiting = append(m.waiting, meterEvent{m.lastID, channel, time.Now()})
 	}
 	m.write(m.waiting[len(m.waiting)-count:])
 }

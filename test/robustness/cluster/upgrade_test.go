@@ -50,6 +50,7 @@ func TestRollingUpgrade(t *testing.T) {
 
 	c.upgrade(others[1])
 	c.upgrade(s.brokers[1])
+	control.keepmq("org", "set", "plant0", "--partitions", "5", "--yes") // the first layout that the last release could not read
 	c.residents.disturb("balance", nil, s.balanceLeaders)
 	c.checkWork()
 	others[1].checkData()

@@ -51,9 +51,7 @@ func (o *org) startClients() {
 		p := &publisher{user: o.newUser(fmt.Sprint("sensor", i)), qos: byte(1 + i), firstTopic: i * topicsPerPublisher, reuseIDs: oneIn(2)}
 		o.startClient(p.publish)
 	}
-	for i := range 2 * o.partitions {
-		o.startClient(o.newUser(fmt.Sprint("device", i)).leaveWills)
-	}
+	o.startFleets()
 	var victims []*user
 	for i := range 4 {
 		victims = append(victims, o.newUser(fmt.Sprint("victim", i)))

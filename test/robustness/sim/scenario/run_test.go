@@ -97,6 +97,7 @@ func (r *run) play() {
 	troubles.Wait()
 
 	r.awaitHealthy()
+	r.orgs[0].growUnderClient()
 	r.ending = true
 	stuck := time.AfterFunc(recoveryTime, func() { r.abort("the clients cannot finish on a healthy cluster") })
 	r.clients.Wait()
