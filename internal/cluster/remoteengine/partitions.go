@@ -13,13 +13,14 @@ import (
 
 // The protocol of engine.Partitions.
 const (
-	callLayout     rpc.Method[request[none], engine.Layout]          = "layout"
-	callSetLayout  rpc.Method[request[engine.Layout], engine.Layout] = "set-layout"
-	callTransfers  rpc.Stream[request[uint64], engine.Transfer]      = "transfers"
-	callAccept     rpc.Method[request[accepted], none]               = "accept"
-	callPrune      rpc.Method[request[uint64], none]                 = "prune"
-	callChangePart rpc.Method[request[engine.PartChange], none]      = "change-part"
-	callLoads      rpc.Method[request[none], []engine.Load]          = "loads"
+	callLayout     rpc.Method[request[none], engine.Layout]                = "layout"
+	callSetLayout  rpc.Method[request[engine.Layout], engine.Layout]       = "set-layout"
+	callTransfers  rpc.Stream[request[uint64], engine.Transfer]            = "transfers"
+	callAccept     rpc.Method[request[accepted], none]                     = "accept"
+	callPrune      rpc.Method[request[uint64], none]                       = "prune"
+	callChangePart rpc.Method[request[engine.PartChange], none]            = "change-part"
+	callPartState  rpc.Method[request[engine.SessionID], engine.PartState] = "part-state"
+	callLoads      rpc.Method[request[none], []engine.Load]                = "loads"
 )
 
 type accepted struct {
@@ -64,6 +65,11 @@ func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
 	return err
 }
 
+// PartState implements engine.Partitions.
+func (e *Engine) PartState(ctx context.Context, id engine.SessionID) (engine.PartState, error) {
+	return call(ctx, e, callPartState, id.PartitionID(), id)
+}
+
 // Loads implements engine.Partitions.
 func (e *Engine) Loads(ctx context.Context) ([]engine.Load, error) {
 	return call(ctx, e, callLoads, "", none{})
@@ -73,11 +79,11 @@ func (s *server) handleParts(clientsOnly bool) {
 	callLayout.Handle(&s.mux, func(ctx context.Context, r request[none]) (engine.Layout, error) {
 		return s.engine.Layout(ctx, r.Partition)
 	})
-	method(s, callInspect, func(ctx context.Context, r request[engine.SessionID]) (engine.SessionInfo, error) {
+	method(s, callPartState, func(ctx context.Context, r request[engine.SessionID]) (engine.PartState, error) {
 		if clientsOnly && r.Arg.Owner.Kind == auth.System {
-			return engine.SessionInfo{}, errs.E(errs.Denied, "a broker may not inspect the server's own sessions")
+			return engine.PartState{}, errs.E(errs.Denied, "a broker may not see the server's own sessions")
 		}
-		return s.engine.Inspect(ctx, r.Arg)
+		return s.engine.PartState(ctx, r.Arg) // no more than a claim tells it
 	})
 	method(s, callChangePart, func(ctx context.Context, r request[engine.PartChange]) (none, error) {
 		if clientsOnly && r.Arg.ID.Owner.Kind == auth.System {

@@ -18,6 +18,9 @@ func (s *server) handleEngine() {
 	items(s, callListRetained, func(ctx context.Context, r request[listing], send func(engine.RetainedInfo) error) error {
 		return sendEach(s.engine.ListRetained(ctx, r.Partition, r.Arg.Filter, r.Arg.After), send)
 	})
+	method(s, callInspect, func(ctx context.Context, r request[engine.SessionID]) (engine.SessionInfo, error) {
+		return s.engine.Inspect(ctx, r.Arg)
+	})
 	items(s, callSubscribers, func(ctx context.Context, r request[topic.Name], send func(engine.Subscriber) error) error {
 		return sendEach(s.engine.Subscribers(ctx, r.Partition, r.Arg), send)
 	})

@@ -46,6 +46,15 @@ func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
 	return e.with(ctx, c.ID.PartitionID(), func(to engine.Store) error { return to.ChangePart(ctx, c) })
 }
 
+// PartState implements engine.Partitions.
+func (e *Engine) PartState(ctx context.Context, id engine.SessionID) (engine.PartState, error) {
+	to, err := e.reach(ctx, e.groupOf(id.PartitionID()))
+	if err != nil {
+		return engine.PartState{}, err
+	}
+	return to.PartState(ctx, id)
+}
+
 // Loads implements engine.Partitions.
 func (e *Engine) Loads(ctx context.Context) ([]engine.Load, error) {
 	all, err := gather(e, func(_ int, r *route) ([]engine.Load, error) { return r.Loads(ctx) })

@@ -19,7 +19,7 @@ func TestOnlyAnAdministratorAddsPartitions(t *testing.T) {
 	change("x", "{key}/#").is(t, http.StatusUnprocessableEntity).says(t, "from 1 to 64")
 	change("4", "<b>/#").is(t, http.StatusUnprocessableEntity).says(t, "has no level").says(t, "&lt;b&gt;/#")
 	change("4", "{key}/#").is(t, http.StatusSeeOther)
-	f.do(t, "GET", page).says(t, "has not begun")
+	f.do(t, "GET", page).says(t, "is being prepared")
 
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)

@@ -145,6 +145,8 @@ type Partitions interface {
 	Prune(ctx context.Context, id PartitionID, version uint64) error
 	// ChangePart returns when the change is durable.
 	ChangePart(ctx context.Context, c PartChange) error
+	// PartState describes a part of a session. The error is errs.NotFound if there is none.
+	PartState(ctx context.Context, id SessionID) (PartState, error)
 	// Loads describes all partitions. With an error, it may still return some.
 	Loads(ctx context.Context) ([]Load, error)
 }

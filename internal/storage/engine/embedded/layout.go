@@ -2,7 +2,6 @@ package embedded
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -107,7 +106,13 @@ func (h *handle) publishOwn(ctx context.Context, m *engine.Message, packetID uin
 	layout := o.layout.Load()
 	if layout.Grown() && layout.Of(m.Topic.String()) != o.partition && !isStored(m) {
 		// The layout must be durable first, or the next leader could accept a later message.
-		o.e.loop.barrier(func(err error) { tell(done, cmp.Or(err, engine.LayoutError())) })
+		o.e.loop.barrier(func(err error) {
+			if err != nil {
+				tell(done, err)
+				return
+			}
+			tell(done, engine.LayoutError())
+		})
 		return
 	}
 	o.publish(ctx, h, h.match(m.Topic), m, packetID, done)

@@ -146,6 +146,23 @@ func (c *claim) notePart(l *loop, s *session, before *part) {
 	}
 }
 
+// PartState implements engine.Partitions.
+func (e *Engine) PartState(ctx context.Context, id engine.SessionID) (engine.PartState, error) {
+	var state *engine.PartState
+	err := e.inOrg(ctx, id.PartitionID(), func(_ *loop, o *org) error {
+		s := o.sessions[id]
+		if s == nil || s.part == nil {
+			return errs.E(errs.NotFound, "the session has no part in this partition")
+		}
+		state = s.partState()
+		return nil
+	})
+	if err != nil {
+		return engine.PartState{}, err
+	}
+	return *state, nil
+}
+
 // ChangePart implements engine.Partitions.
 func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
 	return e.inOrg(ctx, c.ID.PartitionID(), func(l *loop, o *org) error {

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -121,7 +120,10 @@ func (s *session) retry(ctx context.Context, call func() error) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.lost, engine.ErrLost)
+	if s.lost != nil {
+		return s.lost
+	}
+	return engine.ErrLost
 }
 
 // The callers of the methods below have the session's turn.
@@ -248,19 +250,19 @@ func (s *session) loadMarks(ctx context.Context) error {
 	}
 	held := s.partitions()
 	err := each(held, func(partition int) error {
-		var info engine.SessionInfo
+		var state engine.PartState
 		err := s.retry(ctx, func() (err error) {
-			info, err = s.below.Inspect(ctx, s.claim.ID.In(partition))
+			state, err = s.below.PartState(ctx, s.claim.ID.In(partition))
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		if info.Part == nil || info.Part.Members&^held != 0 { // the node has missed a whole layout
+		if state.Members&^held != 0 { // the node has missed a whole layout
 			return errLeftBehind
 		}
 		p := s.partIn(partition)
-		p.marks, p.mayHaveMore = info.Part.Marks, true
+		p.marks, p.mayHaveMore = state.Marks, true
 		p.resends, p.lastRetained = 0, 0 // those entries have the rank of their mark now
 		return nil
 	})
