@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/invariant"
@@ -85,7 +86,7 @@ func (s *held) tellLost(why error) {
 // take claims the session for a new connection. A former one is ended first, on whatever node it is.
 func (s *held) take() (engine.Claimed, error) {
 	host := s.holder.host
-	if !host.await(host.resumed) {
+	if !host.awaitRivals(s.claim) {
 		return engine.Claimed{}, errMoved
 	}
 	s.mu.Lock()
@@ -101,7 +102,7 @@ func (s *held) take() (engine.Claimed, error) {
 	if err := layout.Check(s.claim.Part.Version); err != nil {
 		return engine.Claimed{}, err
 	}
-	tookOver, err := s.takeOver()
+	tookOver, err := s.takeOver(hasJustGrown(layout))
 	if err != nil {
 		return engine.Claimed{}, err
 	}
@@ -118,9 +119,15 @@ func (s *held) take() (engine.Claimed, error) {
 	return found, nil
 }
 
+// hasJustGrown reports whether partitions were added a moment ago. A node holds a client's DISCONNECT back then, behind
+// the messages that wait for the pause. So the client's next connection may find the former one, whose will is not due.
+func hasJustGrown(layout engine.Layout) bool {
+	return layout.Grown() && time.Since(time.UnixMilli(int64(layout.Version))) < time.Minute
+}
+
 // takeOver makes s the holder of its session, once no other node can believe that it has it (invariant 3).
-// It reports whether that has ended a connection on another node.
-func (s *held) takeOver() (endedElsewhere bool, _ error) {
+// It reports whether that has ended a connection on another node. With grace, the former one's will has a grace period.
+func (s *held) takeOver(grace bool) (endedElsewhere bool, _ error) {
 	for {
 		other, err := s.tenant.enter(s, true)
 		if err != nil {
@@ -141,7 +148,7 @@ func (s *held) takeOver() (endedElsewhere bool, _ error) {
 		if connected && other.holder != s.holder && !isClosed(other.holder.expelled) {
 			endedElsewhere = true
 		}
-		other.abandon()
+		other.abandonWith(grace)
 	}
 }
 
@@ -239,8 +246,10 @@ func restorePlace(ctx context.Context, session engine.Session, r resumption) err
 
 // abandon lets go of a session that its node has not closed. A client that a stopping node has sent away
 // may arrive at another node before its session is closed, and keeps its grace period then.
-func (s *held) abandon() {
-	cut := isClosed(s.holder.expelled) || s.holder.stopping.Load()
+func (s *held) abandon() { s.abandonWith(false) }
+
+func (s *held) abandonWith(grace bool) {
+	cut := grace || isClosed(s.holder.expelled) || s.holder.stopping.Load()
 	_ = s.letGo(engine.Close{Expiry: s.claim.Expiry, KeepWill: true, Cut: cut}) // it may be lost already
 	s.tenant.leave(s)
 }

@@ -134,3 +134,22 @@ func TestConnectionsOfAUserInOtherGroupsCount(t *testing.T) {
 		}
 	})
 }
+
+// The former connection may have said DISCONNECT during the pause, and still wait for its last messages.
+func TestTakeoverAfterGrowthHasGrace(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		one, other := partition.New(r.nodes[0]), partition.New(r.nodes[1])
+		must(0, one.Repartition(t.Context(), testOrg, 2, siteKey))
+		c := must(claimDivided(one, "c", engine.Claim{}))
+		k := engine.Claim{Will: &engine.Will{Session: c.id, Message: *c.message("will", 1, "gone")}}
+		must(claimDivided(one, "c", k))
+		must(0, one.Repartition(t.Context(), testOrg, 4, siteKey))
+		for _, grace := range []bool{true, false} {
+			must(claimDivided(other, "c", k))
+			if how, _ := r.closes.Load("c"); how.(engine.Close).Cut != grace {
+				t.Errorf("closed with %+v; want a grace period: %t", how, grace)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}

@@ -238,6 +238,15 @@ func (h *Host) recallSubscribers(m *engine.Message) error {
 	return nil
 }
 
+// awaitRivals returns when all sessions that matter to a new claim are resumed. It reports false if the Host has stopped.
+// A further part of a connected session, which a publisher may wait for, has no will and counts against no limit.
+func (h *Host) awaitRivals(k engine.Claim) bool {
+	if k.Part.Role == engine.Member && k.Bounds == nil && !isClosed(h.resumed) {
+		return h.recall([]engine.SessionID{k.ID})
+	}
+	return h.await(h.resumed)
+}
+
 // hasResumed reports whether a session is held again, with its rights and its place in the queue.
 func (t *tenant) hasResumed(id engine.SessionID) bool {
 	t.mu.Lock()

@@ -56,7 +56,7 @@ func TestFailoverPause(t *testing.T) {
 // longestWait kills the leader of a group while the devices report in turn for twelve seconds.
 func (f *fleet) longestWait(leader *node, group int) time.Duration {
 	ledControl := f.leader(0) == leader
-	before := f.start(round{Channel: "n", Events: int(12 * *fleetRate), Rate: *fleetRate})
+	before := f.start(round{Channel: "n", Events: int(12 * *fleetRate), Rate: *fleetRate, ResetWait: true})
 	f.await("events flow", func(t tally) bool { return t.Acknowledged > before.Acknowledged+int(*fleetRate) })
 	leader.kill()
 	after := f.awaitAcknowledged()

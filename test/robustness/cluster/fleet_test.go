@@ -95,6 +95,7 @@ func (f *fleet) doublePartitions() {
 	path := "/orgs/" + f.welcome.Org
 	roundTime := time.Duration(float64(f.size) / *fleetRate * float64(time.Second))
 	before := f.await("all are connected", func(t tally) bool { return t.Connected == f.size })
+	f.start(round{ResetWait: true})
 	began := time.Now()
 	patched := make(chan error, 1)
 	go func() {
@@ -114,11 +115,7 @@ func (f *fleet) doublePartitions() {
 	took := time.Since(began)
 	must(f.t, <-patched)
 	after := f.await("all is acknowledged", func(t tally) bool { return t.Acknowledged == f.sent })
-	var waits []time.Duration
-	for _, channel := range channels {
-		waits = append(waits, after.LongestWait.Round(time.Millisecond))
-	}
-	f.t.Logf("the change took %v; the longest wait for a PUBACK was %v; by round: %v", took, slices.Max(waits), waits)
+	f.t.Logf("the change took %v; the longest wait for a PUBACK was %v", took, after.LongestWait)
 	for _, channel := range channels {
 		f.awaitRecorded(f.nodes[0], channel)
 	}

@@ -46,6 +46,8 @@ type round struct {
 	Events  int     // of all devices together, in place of Times
 	Rate    float64 // events a second
 	Batch   int     // how many events a device sends in one write; 0: one
+
+	ResetWait bool // of the tally
 }
 
 // A tally is what has happened to devices so far.
@@ -53,7 +55,7 @@ type tally struct {
 	Connected, Acknowledged, Refused int
 	Forgotten                        int            // reconnects that found no session
 	Cuts                             map[string]int // connections that have ended, by broker
-	LongestWait                      time.Duration  // for an acknowledgement, in the latest round
+	LongestWait                      time.Duration  // for an acknowledgement
 	Problem                          string         // the latest
 }
 
@@ -98,7 +100,7 @@ func runGenerator(input io.Reader, output io.Writer) {
 		go g.keepConnected(i)
 	}
 	for r := (round{}); in.Decode(&r) == nil; {
-		if r.Events > 0 {
+		if r.ResetWait {
 			g.note(func(t *tally) { t.LongestWait = 0 })
 		}
 		go g.report(r)
