@@ -29,6 +29,7 @@ import (
 const (
 	maxWaiting = 50_000 // events that wait before all but the last of each client are left out
 	maxFailed  = 1000   // waiting events of refused clients, which anybody can cause
+	maxBatch   = 256    // events that are published before the first is confirmed
 	// pause lets events gather between two rounds, so that they share a commit, and a device
 	// that connects and leaves costs one retained message.
 	pause      = 25 * time.Millisecond
@@ -217,62 +218,107 @@ func (s *Service) Run(ctx context.Context) {
 
 // tellAll publishes the waiting events, except those of held organisations. It adds to
 // held those whose engine is away.
+//
+// The events of a batch are all started before any is awaited, so that they share a commit. A batch has
+// one event of a client at most. Otherwise the second could succeed, and the first be repeated after it.
 func (s *Service) tellAll(ctx context.Context, held map[auth.OrgID]error) {
 	all := s.take()
 	last := lasts(all)
 	var later []Event
-	for i := 0; i < len(all) && ctx.Err() == nil; i++ {
-		e := &all[i]
-		if held[e.Who.Org] == nil {
-			at, ok := last[e.about()]
-			if err := s.tell(ctx, e, ok && at == i); engine.Away(err) && !errors.Is(err, engine.ErrDropped) {
-				held[e.Who.Org] = err
-			} else if err != nil && ctx.Err() == nil {
-				s.cfg.Log.Info("cannot publish a connection event", "org", e.Who.Org, "client", e.Client, "err", err)
+	for first := 0; first < len(all) && ctx.Err() == nil; {
+		batch := nextBatch(all[first:])
+		waits := make([]func() error, len(batch)) // nil for a held organisation
+		for i := range batch {
+			if e := &batch[i]; held[e.Who.Org] == nil {
+				at, ok := last[e.about()]
+				waits[i] = s.tell(ctx, e, ok && at == first+i)
 			}
 		}
-		if held[e.Who.Org] != nil && e.Action != Failed { // anybody can cause refusals, so they do not pile up
-			later = append(later, *e)
+		for i, e := range batch {
+			if waits[i] != nil && s.finish(ctx, &e, waits[i], held) {
+				continue
+			}
+			if e.Action != Failed { // anybody can cause refusals, so they do not pile up
+				later = append(later, e)
+			}
 		}
+		first += len(batch)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiting = append(later, s.waiting...)
 }
 
-// tell publishes what is to be said of e. last says that it is the last word about the
-// client until now; what is retained of others would be written for nothing.
-func (s *Service) tell(ctx context.Context, e *Event, last bool) error {
-	if has, err := s.hasTopics(ctx, e.Who.Org); err != nil || !has {
+// nextBatch returns the first events, up to maxBatch, that are about different clients.
+func nextBatch(events []Event) []Event {
+	clients := map[auth.Principal]bool{}
+	for i := range events {
+		client := events[i].about()
+		if i == maxBatch || clients[client] {
+			return events[:i]
+		}
+		clients[client] = true
+	}
+	return events
+}
+
+// finish waits for the messages of e. If their engine is away, it adds the organisation to held and returns false.
+func (s *Service) finish(ctx context.Context, e *Event, wait func() error, held map[auth.OrgID]error) bool {
+	err := wait()
+	if engine.Away(err) && !errors.Is(err, engine.ErrDropped) {
+		held[e.Who.Org] = err
+		return false
+	}
+	if err != nil && ctx.Err() == nil {
+		s.cfg.Log.Info("cannot publish a connection event", "org", e.Who.Org, "client", e.Client, "err", err)
+	}
+	return true
+}
+
+// tell starts to publish the messages of e. wait completes that.
+func (s *Service) tell(ctx context.Context, e *Event, last bool) (wait func() error) {
+	messages, err := s.messagesOf(ctx, e, last)
+	var waits []func() error
+	for _, m := range messages {
+		waits = append(waits, s.startPublish(ctx, m))
+	}
+	return func() error {
+		for _, wait := range waits {
+			err = cmp.Or(err, wait())
+		}
 		return err
+	}
+}
+
+// messagesOf returns what is to be said of e. last says that it is the last word about the
+// client until now; what is retained of others would be written for nothing.
+func (s *Service) messagesOf(ctx context.Context, e *Event, last bool) ([]*engine.Message, error) {
+	if has, err := s.hasTopics(ctx, e.Who.Org); err != nil || !has {
+		return nil, err
 	}
 	n, err := e.topic()
 	if err != nil {
-		return nil // an application that does not call itself one has no topic
+		return nil, nil // an application that does not call itself one has no topic
 	}
 	exists := true
 	if e.Who.Kind != auth.Application && (e.Action == Failed || e.Action == gone || e.revoked()) {
 		// A stranger must not make up devices, and nothing is left of one that was deleted.
 		if exists, err = s.cfg.Exists(ctx, e.Who); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	retain := last && exists && (e.Action == Connected || e.Action == Disconnected && e.Who.Kind != auth.Application)
 	switch {
 	case e.Action == gone && exists, e.Action == Failed && !exists: // it is there again; it was made up
-		return nil
+		return nil, nil
 	case e.Action == gone:
-		return s.publish(ctx, removal(e.Who.Org, n))
+		return []*engine.Message{removal(e.Who.Org, n)}, nil
 	}
 	m := message(e.Who.Org, n, e.body(s.cfg.Port()))
-	m.Retain = retain
-	if err := s.publish(ctx, m); err != nil {
-		return err
+	m.Retain = last && exists && (e.Action == Connected || e.Action == Disconnected && e.Who.Kind != auth.Application)
+	if last && !m.Retain {
+		return []*engine.Message{m, removal(e.Who.Org, n)}, nil
 	}
-	if last && !retain {
-		return s.publish(ctx, removal(e.Who.Org, n))
-	}
-	return nil
+	return []*engine.Message{m}, nil
 }
 
 func (s *Service) hasTopics(ctx context.Context, org auth.OrgID) (bool, error) {
@@ -289,19 +335,25 @@ func (s *Service) hasTopics(ctx context.Context, org auth.OrgID) (bool, error) {
 	return has, err
 }
 
-// publish has the engine pass m on. An organisation that may have no more retained
-// messages hears of its clients nevertheless.
 func (s *Service) publish(ctx context.Context, m *engine.Message) error {
+	wait := s.startPublish(ctx, m)
+	return wait()
+}
+
+// startPublish has the engine pass m on. An organisation that may have no more retained
+// messages hears of its clients nevertheless, during wait.
+func (s *Service) startPublish(ctx context.Context, m *engine.Message) (wait func() error) {
 	m.NeverRefused = true
-	for {
-		done := make(chan error, 1)
-		s.cfg.Engine.Publish(ctx, m, func(err error) { done <- err })
+	done := make(chan error, 1)
+	s.cfg.Engine.Publish(ctx, m, func(err error) { done <- err })
+	return func() error {
 		select {
 		case err := <-done:
 			if errs.CodeOf(err) != errs.Exhausted || !m.Retain {
 				return err
 			}
 			m.Retain = false
+			return s.publish(ctx, m)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
