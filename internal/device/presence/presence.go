@@ -338,6 +338,7 @@ func (s *Service) back(all map[key]*news) {
 
 func (s *Service) writeSome(ctx context.Context, batch map[key]*news) error {
 	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		ctx := context.WithoutCancel(ctx) // saves each statement a goroutine; tx ends with ctx anyway
 		reused, err := reusedIDs(ctx, tx, batch)
 		if err != nil {
 			return err

@@ -124,6 +124,7 @@ func (r *Service) StoreUses(ctx context.Context) error {
 
 func (r *Service) storeUses(ctx context.Context, batch map[useKey]use) error {
 	return r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		ctx := context.WithoutCancel(ctx) // saves each statement a goroutine; tx ends with ctx anyway
 		for k, x := range batch {
 			// Who was deleted meanwhile has used nothing.
 			table, where, args := records.TokenRow(x.holder)
