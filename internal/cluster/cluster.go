@@ -49,6 +49,8 @@ type Config struct {
 	Secret func() ([]byte, error)
 	// NodeCalls adds calls that every node answers for the others; see Nodes.
 	NodeCalls func(*rpc.Mux)
+	// ServeLogins checks logins for brokers and other nodes; see DialLogins. It may be nil.
+	ServeLogins Handler
 	// StoreOptions returns the settings of a group's Pebble store.
 	StoreOptions func(Kind) *pebble.Options
 	// Lead serves a group until ctx ends. It calls Offer when it is ready.

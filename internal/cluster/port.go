@@ -27,7 +27,8 @@ const (
 	serviceNode     = "node"
 	serviceJoin     = "join" // the only one that strangers may use
 	serviceAdmin    = "admin"
-	serviceRelay    = "relay" // for commands on the node's own machine
+	serviceRelay    = "relay"  // for commands on the node's own machine
+	serviceLogins   = "logins" // see Config.ServeLogins
 )
 
 const (
@@ -131,7 +132,7 @@ func (c *Cluster) route(h hello, key ed25519.PublicKey) (func(net.Conn), error) 
 		return nil, r.refuseEarlierEpoch(h, from)
 	case membership == nil:
 		return nil, errs.E(errs.Denied, "not a member of this cluster")
-	case fromBroker && h.Service != serviceNode && !slices.Contains(c.cfg.BrokerServices, h.Service):
+	case fromBroker && h.Service != serviceNode && h.Service != serviceLogins && !slices.Contains(c.cfg.BrokerServices, h.Service):
 		return nil, errNotForBrokers
 	case h.Group < 0 || h.Group >= r.mostGroups():
 		return nil, errs.E(errs.Invalid, "there is no group %d", h.Group)
@@ -149,6 +150,11 @@ func (c *Cluster) route(h hello, key ed25519.PublicKey) (func(net.Conn), error) 
 		if fromBroker && !c.isBroker {
 			run = c.serveBroker
 		}
+	case serviceLogins:
+		if c.cfg.ServeLogins == nil {
+			return nil, errNoControlReplica
+		}
+		run = c.cfg.ServeLogins
 	case serviceRelay:
 		if from != c.id {
 			return nil, errs.E(errs.Denied, "a node relays only for its own commands")

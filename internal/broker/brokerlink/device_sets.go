@@ -79,8 +79,8 @@ func appendRecent(sets []numberedSet, set numberedSet, limit int) []numberedSet 
 
 const getDeviceSet rpc.Method[int, nameset.Set] = "control.device-set"
 
-func (p *peer) deviceSet(_ context.Context, number int) (nameset.Set, error) {
-	set, found := p.sets.find(number)
+func (e *grantEncoder) deviceSet(_ context.Context, number int) (nameset.Set, error) {
+	set, found := e.sets.find(number)
 	if !found {
 		return set, errNoLease
 	}
@@ -88,8 +88,8 @@ func (p *peer) deviceSet(_ context.Context, number int) (nameset.Set, error) {
 }
 
 // packDeviceRules puts the DeviceRules of a verdict into the form in which they cross the link.
-func (p *peer) packDeviceRules(v *verdict) {
-	if !p.knowsDeviceRules.Load() {
+func (e *grantEncoder) packDeviceRules(v *verdict) {
+	if !e.knowsDeviceRules.Load() {
 		*v.Grant = v.Grant.Expanded()
 		return
 	}
@@ -99,7 +99,7 @@ func (p *peer) packDeviceRules(v *verdict) {
 		rules.Devices = slices.Clone(rules.Devices)
 		for j, set := range rules.Devices {
 			if set.Len() >= largeSet {
-				v.Sets = append(v.Sets, setNumber{Rules: i, Set: j, Number: p.sets.offer(set)})
+				v.Sets = append(v.Sets, setNumber{Rules: i, Set: j, Number: e.sets.offer(set)})
 				rules.Devices[j] = nameset.Set{}
 			}
 		}
@@ -107,19 +107,19 @@ func (p *peer) packDeviceRules(v *verdict) {
 }
 
 // unpackDeviceRules undoes packDeviceRules.
-func (u *uplink) unpackDeviceRules(ctx context.Context, v verdict) error {
+func (d *grantDecoder) unpackDeviceRules(ctx context.Context, conn *rpc.Conn, v verdict) error {
 	for _, n := range v.Sets {
 		if n.Rules >= len(v.Grant.PerDevice) || n.Set >= len(v.Grant.PerDevice[n.Rules].Devices) {
 			return errGrant
 		}
-		set, found := u.sets.find(n.Number)
+		set, found := d.sets.find(n.Number)
 		if !found {
 			var err error
-			set, err = getDeviceSet.Call(ctx, u.conn, n.Number)
+			set, err = getDeviceSet.Call(ctx, conn, n.Number)
 			if err != nil {
 				return err
 			}
-			u.sets.remember(numberedSet{n.Number, set})
+			d.sets.remember(numberedSet{n.Number, set})
 		}
 		v.Grant.PerDevice[n.Rules].Devices[n.Set] = set
 	}

@@ -27,7 +27,7 @@ func TestDeviceRulesCrossTheLink(t *testing.T) {
 	rules.Devices = nameset.Union{nameset.Of("t:a:b"), nameset.Of(names...)}
 	original := auth.NewGrant(auth.Spec{PerDevice: []auth.DeviceRules{rules}})
 	for _, current := range []bool{true, false} {
-		var p peer
+		var p grantEncoder
 		p.knowsDeviceRules.Store(current)
 		sent := verdict{Grant: new(original.Spec())}
 		p.packDeviceRules(&sent)
@@ -41,9 +41,9 @@ func TestDeviceRulesCrossTheLink(t *testing.T) {
 		if !current {
 			got.Grant.PerDevice = nil
 		}
-		var u uplink
+		var u grantDecoder
 		u.sets.sets = p.sets.sets // as if fetched
-		must(u.unpackDeviceRules(t.Context(), got))
+		must(u.unpackDeviceRules(t.Context(), nil, got))
 		grant := auth.NewGrant(*got.Grant)
 		for device, want := range map[string]bool{"t/id/4999": true, "t/id/a:b": true, "t/id/5000": false, "t:a/id/b": false, "u/id/1": false} {
 			name, err := topic.ParseName("iot-2/type/" + device + "/mon")

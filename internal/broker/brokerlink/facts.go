@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
@@ -23,6 +25,12 @@ const (
 	maxQueue = 512 << 20
 )
 
+// A front's reports are rate-limited, so that the facts of a busy front share a call. A quiet one sends each at once.
+const (
+	reportEvery = 25 * time.Millisecond
+	reportBurst = 40
+)
+
 // A fact is something that a front tells control afterwards. One field is set.
 type fact struct {
 	Connected    *broker.Connect  `cbor:",omitempty"`
@@ -37,6 +45,7 @@ type fact struct {
 	Limit        *quota.Event     `cbor:",omitempty"`
 	Warning      *warning         `cbor:",omitempty"`
 	Usage        []increase       `cbor:",omitempty"`
+	Admitted     *auth.Ref        `cbor:",omitempty"` // by a replica
 }
 
 type ending struct {
@@ -70,6 +79,8 @@ func (x *fact) size() int {
 		return rest + len(e.Event.Client) + len(e.Event.Certificate) + 3*len(e.Event.Reason)
 	case x.Connected != nil:
 		return rest + len(x.Connected.Client) + len(x.Connected.Certificate)
+	case x.Admitted != nil:
+		return rest + len(x.Admitted.Client)
 	case x.Refused != nil:
 		return rest + len(x.Refused.Client)
 	case x.Used != nil:
@@ -98,7 +109,7 @@ type factQueue struct {
 
 func (q *factQueue) add(x fact) {
 	most := maxMinor
-	if x.Connected != nil || x.Disconnected != nil || x.Gone != nil || x.Usage != nil {
+	if x.Connected != nil || x.Admitted != nil || x.Disconnected != nil || x.Gone != nil || x.Usage != nil {
 		most = maxQueue
 	}
 	if x.Reported != nil {
@@ -112,7 +123,7 @@ func (q *factQueue) add(x fact) {
 	}
 }
 
-func (q *factQueue) take() []fact {
+func (q *factQueue) take() (_ []fact, more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n, size := 0, 0
@@ -125,13 +136,19 @@ func (q *factQueue) take() []fact {
 	if len(q.facts) == 0 {
 		q.facts = nil
 	}
-	return batch
+	return batch, len(q.facts) > 0
 }
 
+// flush sends the facts that are queued. Those that arrive during its last call wait for the next flush.
 func (q *factQueue) flush(ctx context.Context, conn *rpc.Conn) error {
 	q.sending.Lock()
 	defer q.sending.Unlock()
-	for batch := q.take(); len(batch) > 0; batch = q.take() {
+	for more := true; more; {
+		var batch []fact
+		batch, more = q.take()
+		if len(batch) == 0 {
+			break
+		}
 		if _, err := report.Call(ctx, conn, batch); err != nil {
 			return err
 		}
@@ -143,7 +160,11 @@ func (q *factQueue) flush(ctx context.Context, conn *rpc.Conn) error {
 // gets a fresh list of clients.
 func (q *factQueue) run(ctx context.Context, conn *rpc.Conn) {
 	defer conn.Close()
-	for q.flush(ctx, conn) == nil {
+	limit := rate.NewLimiter(rate.Every(reportEvery), reportBurst)
+	for limit.Wait(ctx) == nil {
+		if q.flush(ctx, conn) != nil {
+			return
+		}
 		select {
 		case <-ctx.Done():
 			return
@@ -223,6 +244,8 @@ func (p *peer) report(_ context.Context, facts []fact) (none, error) {
 			c.LimitLog.Add(*x.Limit)
 		case x.Warning != nil:
 			h.cfg.Warn(x.Warning.Queue, x.Warning.Kind)
+		case x.Admitted != nil && h.cfg.Admitted != nil:
+			h.cfg.Admitted(*x.Admitted)
 		case x.Usage != nil:
 			h.ledger.add(x.Usage)
 		}

@@ -21,7 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 
-// A FrontConfig is what a Front is made of. All fields are required except Local.
+// A FrontConfig is what a Front is made of. All fields are required except Local, CheckReplica and DialReplica.
 type FrontConfig struct {
 	Dial  func(context.Context) (net.Conn, error) // reaches Hub.Serve
 	Log   *slog.Logger
@@ -38,6 +38,11 @@ type FrontConfig struct {
 	// Unlogged reports whether a grant can change without an entry in HubConfig.CatchUp.
 	// Such clients are checked with every new link.
 	Unlogged func(auth.Ref) bool
+
+	// In a cluster, CheckReplica checks logins on this node. DialReplica reaches ServeReplica on another,
+	// and fails if this node has a replica itself.
+	CheckReplica ReplicaCheck
+	DialReplica  func(context.Context) (net.Conn, error)
 }
 
 // A Front is the broker's end of the link.
@@ -72,13 +77,15 @@ type Front struct {
 
 // An uplink is one connection to control.
 type uplink struct {
-	conn    *rpc.Conn
-	leased  atomic.Bool // control has granted a lease on it
-	commons sync.Map    // number → *auth.Common
-	sets    recentSets
-	cursor  linkCursor
+	conn   *rpc.Conn
+	leased atomic.Bool // control has granted a lease on it
+	grants grantDecoder
+	cursor linkCursor
 
 	unbatched atomic.Bool // control is of a release without renewSome
+
+	readIndex atomic.Uint64               // of the latest lease; 0: control checks all logins
+	replica   atomic.Pointer[replicaLink] // nil: there is none
 }
 
 // NewFront returns a Front. Build its broker with Fill, then call Run.
@@ -150,6 +157,9 @@ func (f *Front) serve(ctx context.Context, nc net.Conn) error {
 	var sender sync.WaitGroup
 	sender.Go(func() { f.facts.run(ctx, u.conn) })
 	sender.Go(func() { f.refreshKeys(ctx) })
+	if f.cfg.DialReplica != nil {
+		sender.Go(func() { f.keepReplicaLink(ctx, u) })
+	}
 	err := f.keepLease(ctx, u)
 
 	f.update(func() { f.link = nil })

@@ -39,6 +39,10 @@ type HubConfig struct {
 	Replaceable bool
 	// CatchUp is the log of Broker.Verifier's changes. nil: a front checks all its clients with every new link.
 	CatchUp catchup.Log
+	// Applied returns the Raft index of the database's latest commit, without waiting. nil: replicas check no logins.
+	Applied func() uint64
+	// Admitted is told of each login that a replica has checked. It may be nil.
+	Admitted func(auth.Ref)
 }
 
 // A Hub is control's end of the links to all fronts. It has the methods of broker.Broker
@@ -71,19 +75,18 @@ type peer struct {
 	prepared  atomic.Bool // it has its settings
 	admitted  atomic.Bool
 	wake      chan none // answers the waiting ping
-
-	knowsDeviceRules atomic.Bool
-	sets             recentSets
+	grants    grantEncoder
 
 	configuring sync.Mutex // guards settings
 	settings    Settings
 
-	mu      sync.Mutex // guards the fields below
-	next    pong
-	told    catchup.Position // every change up to here is in next, or was sent
-	spent   map[sharedRate]broker.Spending
-	granted time.Time
-	commons []*auth.Common
+	mu        sync.Mutex // guards the fields below
+	next      pong
+	told      catchup.Position // every change up to here is in next, or was sent
+	spent     map[sharedRate]broker.Spending
+	granted   time.Time
+	readIndex uint64         // of the latest pong
+	indexed   catchup.Cursor // of the pong at which readIndex was taken
 }
 
 // NewHub returns a Hub that grants no lease before Admit.
@@ -235,7 +238,7 @@ func (p *peer) configure(ctx context.Context) error {
 	p.settings = s
 	able, err := configure.Call(ctx, p.conn, s)
 	if able.DeviceRules {
-		p.knowsDeviceRules.Store(true)
+		p.grants.knowsDeviceRules.Store(true)
 	}
 	return err
 }

@@ -32,6 +32,8 @@ type pong struct {
 
 	Cursor  catchup.Cursor `cbor:",omitzero"`  // the front's, once it has this pong
 	Backlog *backlog       `cbor:",omitempty"` // answers pingOf.Since
+
+	ReadIndex uint64 `cbor:",omitempty"` // see replica.go; 0: control checks all logins
 }
 
 // A pingOf has what a front's clients have spent since its previous ping.
@@ -82,6 +84,7 @@ func (f *Front) extend(u *uplink, p pong, until time.Duration) {
 	f.leasing.Lock()
 	defer f.leasing.Unlock()
 	f.expire()
+	u.readIndex.Store(p.ReadIndex) // before the broker learns of any change
 	now, lapsedAt := time.Since(f.epoch), time.Duration(f.until.Load())
 	if len(p.Changes) > 0 {
 		f.changedAt = now
@@ -260,6 +263,7 @@ func (p *peer) ping(ctx context.Context, from pingOf) (answer pong, _ error) {
 	answer, p.next = p.next, pong{}
 	answer.Backlog = missed
 	answer.Cursor = catchup.Cursor{Told: p.told, Newest: p.hub.newest()}
+	answer.ReadIndex = p.readIndexFor(answer)
 	answer.Granted, p.granted = true, time.Now()
 	answer.Spent, p.spent = slices.Collect(maps.Values(p.spent)), nil
 	return answer, nil

@@ -79,6 +79,9 @@ func (f *Front) VerifyClient(s tls.ConnectionState) error {
 
 // Verify implements auth.Verifier.
 func (f *Front) Verify(ctx context.Context, c auth.Credentials) (*auth.Grant, error) {
+	if g, err := f.askReplica(ctx, c); err == nil {
+		return g, nil
+	}
 	v, u, err := ask(ctx, f, verify, loginOf(c, ""))
 	if err != nil {
 		return nil, err
@@ -135,8 +138,7 @@ func (x *exchange) Step(ctx context.Context, data []byte) ([]byte, *auth.Grant, 
 
 func (p *peer) handleVerifier(m *rpc.Mux) {
 	verifier := p.hub.cfg.Broker.Verifier
-	getCommon.Handle(m, p.common)
-	getDeviceSet.Handle(m, p.deviceSet)
+	p.grants.handle(m)
 	nextStep.Handle(m, p.step)
 	renewSome.Handle(m, p.renewSome)
 	absentRights.Handle(m, p.absentRights)
@@ -182,9 +184,13 @@ func (p *peer) step(ctx context.Context, s step) (verdict, error) {
 	return v, err
 }
 
-func (h *Hub) credentials(l login) (auth.Credentials, error) {
-	c := auth.Credentials{ClientID: l.ClientID, Username: l.Username, ServerName: l.ServerName, HasUsername: l.HasUsername,
+func (l login) withoutCertificate() auth.Credentials {
+	return auth.Credentials{ClientID: l.ClientID, Username: l.Username, ServerName: l.ServerName, HasUsername: l.HasUsername,
 		HasPassword: l.HasPassword, UnknownCertificate: l.UnknownCertificate, Password: secret.New(string(l.Password)), Remote: l.Remote}
+}
+
+func (h *Hub) credentials(l login) (auth.Credentials, error) {
+	c := l.withoutCertificate()
 	if len(l.Certificate) == 0 {
 		return c, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -42,7 +43,8 @@ type Roster interface {
 // Control is the state of the control group: the database, the files of artifacts, and the history
 // of a cluster that has no groups for it yet.
 type Control struct {
-	database *sqlite.DB // stays empty with PostgreSQL
+	database *sqlite.DB    // stays empty with PostgreSQL
+	applied  atomic.Uint64 // see DatabaseApplied
 	history  *KV
 	files    *files
 	roster   Roster
@@ -64,6 +66,11 @@ func OpenControl(dir string, history *pebble.Options, roster Roster, copier Copi
 	if c.database, err = sqlite.OpenReplica(context.Background(), filepath.Join(dir, DatabaseFile)); err != nil {
 		return nil, err
 	}
+	applied, err := c.database.Applied(context.Background())
+	if err != nil {
+		return nil, errors.Join(err, c.database.Close())
+	}
+	c.applied.Store(applied)
 	if c.history, err = OpenKV(filepath.Join(dir, HistoryFolder), history, log); err != nil {
 		return nil, errors.Join(err, c.database.Close())
 	}
@@ -74,11 +81,7 @@ func OpenControl(dir string, history *pebble.Options, roster Roster, copier Copi
 func (c *Control) Apply(index uint64, change []byte) error {
 	switch change[0] {
 	case partDatabase:
-		err := c.database.Replay(index, change[1:])
-		if errors.Is(err, sqlite.ErrDiffers) {
-			return fmt.Errorf("%w (%w)", err, group.ErrDiffers)
-		}
-		return err
+		return c.replay(index, change[1:])
 	case partHistory:
 		return c.history.Apply(index, change[1:])
 	case partFiles:
@@ -88,6 +91,24 @@ func (c *Control) Apply(index uint64, change []byte) error {
 	}
 	return fmt.Errorf("unknown kind of change %q; upgrade this node", change[0])
 }
+
+func (c *Control) replay(index uint64, change []byte) error {
+	err := c.database.Replay(index, change)
+	if errors.Is(err, sqlite.ErrDiffers) {
+		return fmt.Errorf("%w (%w)", err, group.ErrDiffers)
+	}
+	if err != nil {
+		return err
+	}
+	c.applied.Store(max(index, c.applied.Load())) // a restart repeats earlier changes
+	return nil
+}
+
+// Database returns the database for reading. On a follower it may be behind, and have the schema of another release.
+func (c *Control) Database() store.Viewer { return c.database }
+
+// DatabaseApplied returns the index of the latest change that readers of Database see. It is 0 with PostgreSQL.
+func (c *Control) DatabaseApplied() uint64 { return c.applied.Load() }
 
 // Sync implements group.Machine. The other parts sync every change.
 func (c *Control) Sync() error { return c.history.Sync() }
@@ -124,9 +145,19 @@ func WriteControl(l *group.Leader) ControlWriter { return ControlWriter{l.Machin
 // Database brings the schema up to date on all nodes, and returns the database.
 func (w ControlWriter) Database(ctx context.Context) (store.DB, error) {
 	return w.state.database.Lead(ctx, func(change []byte, commit func(uint64) error) error {
-		return w.leader.Propose(commit, []byte{partDatabase}, change)
+		apply := func(index uint64) error {
+			if err := commit(index); err != nil {
+				return err
+			}
+			w.state.applied.Store(index)
+			return nil
+		}
+		return w.leader.Propose(apply, []byte{partDatabase}, change)
 	})
 }
+
+// DatabaseApplied is that of the Control. It includes every update that has returned.
+func (w ControlWriter) DatabaseApplied() uint64 { return w.state.DatabaseApplied() }
 
 // History returns the store of readings.
 func (w ControlWriter) History() KVWriter {

@@ -62,12 +62,7 @@ func (l *Log) Start(ctx context.Context) error {
 }
 
 func (l *Log) start(ctx context.Context) error {
-	var last catchup.Position
-	var setup string
-	err := l.db.View(ctx, func(tx *store.Tx) (err error) {
-		last, setup, err = readLast(ctx, tx)
-		return err
-	})
+	last, setup, err := Last(ctx, l.db)
 	if err != nil {
 		return err
 	}
@@ -86,6 +81,15 @@ func (l *Log) start(ctx context.Context) error {
 		tx.OnCommit(announced)
 		return nil
 	})
+}
+
+// Last returns the position and the setup of the newest entry in db, which may be a replica. Both are zero if there is none.
+func Last(ctx context.Context, db store.Viewer) (at catchup.Position, setup string, err error) {
+	err = db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+		at, setup, err = readLast(ctx, tx)
+		return err
+	})
+	return at, setup, err
 }
 
 func readLast(ctx context.Context, tx *store.Tx) (at catchup.Position, setup string, err error) {

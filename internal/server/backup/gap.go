@@ -42,16 +42,30 @@ func (g Gap) record(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.Org
 }
 
 func (s *Service) loadGaps(ctx context.Context) error {
+	gaps, err := ReadGaps(ctx, s.DB)
+	if err != nil {
+		return err
+	}
+	for org, gap := range gaps {
+		s.gaps.Store(org, gap)
+	}
+	return nil
+}
+
+// ReadGaps returns the stored gap of each organisation that has one.
+func ReadGaps(ctx context.Context, db store.Viewer) (map[auth.OrgID]Gap, error) {
 	const q = `SELECT org, backup_at, restored_at FROM restore_gap`
-	return store.Each(store.ForAll(ctx), s.DB, func(rows *sql.Rows) error {
+	gaps := map[auth.OrgID]Gap{}
+	err := store.Each(store.ForAll(ctx), db, func(rows *sql.Rows) error {
 		var org auth.OrgID
 		var from, to int64
 		if err := rows.Scan(&org, &from, &to); err != nil {
 			return err
 		}
-		s.gaps.Store(org, Gap{time.UnixMicro(from), time.UnixMicro(to)})
+		gaps[org] = Gap{time.UnixMicro(from), time.UnixMicro(to)}
 		return nil
 	}, q)
+	return gaps, err
 }
 
 // Gap returns the gap of an organisation's last restore or promotion, if it had one.

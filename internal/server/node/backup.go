@@ -55,8 +55,11 @@ func (n *Node) readmit(ctx context.Context, org auth.OrgID, cert *x509.Certifica
 
 // lastRestore returns the value of mqtt.RestoredProperty.
 func (n *Node) lastRestore(org auth.OrgID) string {
-	gap, ok := n.backups.Gap(org)
-	if !ok {
+	return restoreText(n.backups.Gap(org))
+}
+
+func restoreText(gap backup.Gap, restored bool) string {
+	if !restored {
 		return "0 0"
 	}
 	return fmt.Sprint(gap.To.UnixMilli(), int64(time.Since(gap.From).Seconds())+1)

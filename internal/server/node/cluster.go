@@ -15,12 +15,15 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/broker"
+	"github.com/keepmq/keepmq/internal/broker/brokerlink"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/keyremote"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
+	"github.com/keepmq/keepmq/internal/iam/geoip"
+	"github.com/keepmq/keepmq/internal/iam/replicalogin"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/partitioning"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -62,8 +65,10 @@ type Member struct {
 	partitions   *partition.Engine // over engine
 	front        *front
 	sessions     *sessionlink.Client
-	clientEngine *partition.Engine // over sessions
-	links        frontLinks        // of front and sessions
+	clientEngine *partition.Engine     // over sessions
+	links        frontLinks            // of front and sessions
+	logins       *replicalogin.Checker // nil on a broker
+	countries    *geoip.Database       // of logins; nil: there is none
 	peers, web   net.Listener
 	engines      sync.Map    // group number to *embedded.Engine
 	hosts        sync.Map    // group number to *sessionlink.Host
@@ -94,6 +99,10 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		return nil, err
 	}
 	opened.onClose(m.cluster.Close)
+	if !c.ClusterBroker() {
+		m.openLogins()
+		opened.onClose(m.closeLogins)
+	}
 	if want := m.cluster.Store(); c.Store.Driver != want && !c.ClusterBroker() {
 		return nil, errs.E(errs.Invalid, "store.driver: the cluster uses %s; give this node the same store settings as the others", want)
 	}
@@ -190,6 +199,7 @@ func (m *Member) openCluster(ctx context.Context) error {
 		CheckTakeover:  m.checkTakeover,
 		BrokerSeeds:    brokerSeeds,
 		BrokerServices: brokerServices.all(),
+		ServeLogins:    func(_ context.Context, _ uint64, nc net.Conn) { brokerlink.ServeReplica(nc, m.checkLogin) },
 	})
 	return err
 }
@@ -222,7 +232,7 @@ func (m *Member) Run(ctx context.Context, rescue bool, ready func(Ready) error) 
 	leave()
 	parts.Wait()
 	stopWeb() // last, so that probes are answered until now
-	return errors.Join(errors.Join(failed[:]...), m.engine.Close(), m.folder.close())
+	return errors.Join(errors.Join(failed[:]...), m.closeLogins(), m.engine.Close(), m.folder.close())
 }
 
 // dialSessions connects to the leader of a message group, counted from 0.

@@ -75,6 +75,7 @@ func (t *controlTerm) openReplicatedDatabase(ctx context.Context) (err error) {
 		return err
 	}
 	t.onClose(t.db.Close)
+	t.fronts.applied = t.replica.DatabaseApplied
 	return nil
 }
 

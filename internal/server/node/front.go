@@ -79,8 +79,12 @@ func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontC
 	if err := f.loadCertificates(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the saved server certificates; waiting for new ones", "err", err)
 	}
-	f.link = brokerlink.NewFront(brokerlink.FrontConfig{Dial: fc.dial, Log: log, Local: fc.local, Configure: f.configure,
-		Picker: packettrace.Picker, Accept: f.carried.give, Resumed: f.adopt, Unlogged: records.HasOutsideStatus})
+	link := brokerlink.FrontConfig{Dial: fc.dial, Log: log, Local: fc.local, Configure: f.configure,
+		Picker: packettrace.Picker, Accept: f.carried.give, Resumed: f.adopt, Unlogged: records.HasOutsideStatus}
+	if m := fc.member; m != nil {
+		link.CheckReplica, link.DialReplica = m.checkLogin, m.cluster.DialLogins
+	}
+	f.link = brokerlink.NewFront(link)
 	b := brokerConfig(c, fc.engine, log)
 	b.Budget = newBudget(c)
 	b.TLS, b.Local, b.Now, b.Shared = f.tlsConfig, fc.local, fc.now, fc.member != nil

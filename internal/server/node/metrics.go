@@ -40,6 +40,9 @@ type moment struct {
 	cluster health.Cluster
 	routes  delivery.Totals
 	shed    uint64 // HTTP requests over the budget
+
+	replicaLogins uint64
+
 	// certificates is nil while they cannot be counted: then there are no numbers.
 	certificates *certificates.CertificateTotals
 }
@@ -145,6 +148,7 @@ var numbers = []number{
 	gauge("cluster_nodes", "Storing nodes of the cluster; 0 on a single server.", func(m moment) int64 { return int64(len(m.cluster.Nodes)) }),
 	gauge("cluster_brokers", "Brokers of the cluster.", func(m moment) int64 { return int64(len(m.cluster.Brokers)) }),
 	gauge("cluster_problems", "Problems that keepmq cluster status names.", func(m moment) int64 { return int64(len(m.cluster.Problems)) }),
+	counter("cluster_replica_logins_total", "Logins that a replica has checked in place of the leader of control.", func(m moment) uint64 { return m.replicaLogins }),
 	describe("standby_lag_seconds", "How far the standby region is behind, if known.", "", prometheus.GaugeValue, nil, func(m moment) []uint64 {
 		if s := m.cluster.Standby; s != nil && s.LagSeconds != nil {
 			return []uint64{uint64(math.Ceil(*s.LagSeconds))}
@@ -183,6 +187,7 @@ func (x counted) Collect(c chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	m.shed = x.n.budget.Refused()
+	m.replicaLogins = x.n.replicaLogins.Load()
 	m.routes = x.n.services.Deliveries.Totals(ctx)
 	if t, err := x.n.registry.Certificates.CertificateTotals(ctx); err == nil {
 		m.certificates = &t

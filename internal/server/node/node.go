@@ -34,6 +34,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -131,6 +132,8 @@ type Node struct {
 	services services.Set
 
 	countries *geoip.Database // nil: there is none
+
+	replicaLogins atomic.Uint64 // see noteAdmitted
 
 	httpsListener net.Listener
 	shared        *sharedPort   // that httpsListener is a half of; nil: it is all of its port

@@ -100,6 +100,12 @@ func (db *DB) Replay(index uint64, change []byte) error {
 	})
 }
 
+// Applied returns the index of the latest change that the replica includes.
+func (db *DB) Applied(ctx context.Context) (index uint64, err error) {
+	err = store.Row(ctx, db, getApplied).Scan(&index)
+	return index, err
+}
+
 // CopyTo writes a consistent copy to a new file, without blocking updates.
 func (db *DB) CopyTo(path string) error {
 	if err := prepareFile(path); err != nil {

@@ -1,0 +1,161 @@
+package brokerlink
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
+)
+
+// In a cluster, a front first has a login checked on a replica of control's database: on its own, or else on
+// that of another node. A replica can only admit a client. In every other case the front asks control.
+//
+// Changes of rights reach the front with its lease, and the replica through Raft, so either may be first. A client
+// must not be admitted by rights whose revocation the front has already dealt with, because nothing would check
+// it again. A read index prevents that, as for Raft's reads on followers (Raft thesis, 6.4):
+//
+//   - Each lease has a Raft index at which all changes in it, and all earlier ones, were committed.
+//   - The front notes that index before it passes the changes to the broker.
+//   - A replica answers only from a state at that index or later.
+//
+// For example, a device is disabled at index 70, while the replica is at 65. A login before the front hears of
+// that is admitted. The change then cuts it off like any other client; if the login is still under way, the broker
+// sees that a change came between, and asks control. A login after the front has heard of it has the read index 70,
+// and goes to control. And if the front never hears of it, its lease ends.
+
+const (
+	replicaTimeout = time.Second // for the answer of another node
+	// maxUnanswered is how many logins in a row another node may pass on, before the front chooses anew.
+	maxUnanswered = 100
+)
+
+var errNoReplica = errors.New("no replica can check this login")
+
+// An Admission is the answer about a client that may connect.
+type Admission struct {
+	Grant    *auth.Grant
+	Restored string           // see broker.Config.Restored
+	Newest   catchup.Position // the latest change that Grant may depend on
+}
+
+// A ReplicaCheck checks a login on this node's replica, in a state at readIndex or later. After an error, control decides.
+type ReplicaCheck func(ctx context.Context, readIndex uint64, c auth.Credentials) (Admission, error)
+
+type replicaLogin struct {
+	Login     login
+	ReadIndex uint64
+}
+
+// verifyOnReplica answers without a grant if control must decide.
+const verifyOnReplica rpc.Method[replicaLogin, verdict] = "replica.verify"
+
+// ServeReplica checks the logins of a front that has no replica, until nc closes.
+func ServeReplica(nc net.Conn, check ReplicaCheck) {
+	var m rpc.Mux
+	var grants grantEncoder
+	grants.knowsDeviceRules.Store(true)
+	grants.handle(&m)
+	verifyOnReplica.Handle(&m, func(ctx context.Context, l replicaLogin) (verdict, error) {
+		a, err := check(ctx, l.ReadIndex, l.Login.withoutCertificate())
+		if err != nil {
+			return verdict{}, nil //nolint:nilerr // the reason would tell the caller which names exist
+		}
+		return grants.encode(a), nil
+	})
+	rpc.Open(nc, &m).Wait()
+}
+
+// A replicaLink is a connection to ServeReplica.
+type replicaLink struct {
+	conn       *rpc.Conn
+	grants     grantDecoder
+	unanswered atomic.Int32 // logins in a row
+}
+
+// check is a ReplicaCheck. It closes the link if that is of no use, so that the front tries another node.
+func (r *replicaLink) check(ctx context.Context, readIndex uint64, c auth.Credentials) (Admission, error) {
+	timeout := time.AfterFunc(replicaTimeout, func() { r.conn.Close() })
+	defer timeout.Stop()
+	v, err := verifyOnReplica.Call(ctx, r.conn, replicaLogin{loginOf(c, ""), readIndex})
+	if err != nil || v.Grant == nil {
+		if r.unanswered.Add(1) == maxUnanswered {
+			r.conn.Close()
+		}
+		return Admission{}, errNoReplica
+	}
+	r.unanswered.Store(0)
+	return r.grants.decode(ctx, r.conn, v)
+}
+
+// keepReplicaLink keeps u supplied with a link to another node's replica, until ctx ends.
+func (f *Front) keepReplicaLink(ctx context.Context, u *uplink) {
+	if _, err := f.await(ctx, func(*uplink) bool { return u.readIndex.Load() != 0 }); err != nil {
+		return
+	}
+	for again := true; again; again = sleep.For(ctx, sleep.Aligned(time.Second)) {
+		nc, err := f.cfg.DialReplica(ctx)
+		if err != nil {
+			continue
+		}
+		r := &replicaLink{conn: rpc.Open(nc, nil)}
+		u.replica.Store(r)
+		select {
+		case <-r.conn.Done():
+		case <-ctx.Done():
+		}
+		u.replica.Store(nil)
+		r.conn.Close()
+		r.conn.Wait()
+	}
+}
+
+// askReplica returns the grant of a client that a replica admits. After an error, control decides.
+func (f *Front) askReplica(ctx context.Context, c auth.Credentials) (*auth.Grant, error) {
+	if f.cfg.CheckReplica == nil || !c.HasPassword || c.Certificate != nil {
+		return nil, errNoReplica
+	}
+	// The lease comes first: extend stores a read index before the lease that it belongs to.
+	if err := f.Lease(); err != nil {
+		return nil, err
+	}
+	f.mu.Lock()
+	u := f.link
+	f.mu.Unlock()
+	if u == nil {
+		return nil, errNoLease
+	}
+	readIndex := u.readIndex.Load()
+	if readIndex == 0 {
+		return nil, errNoReplica
+	}
+	check := f.cfg.CheckReplica
+	if r := u.replica.Load(); r != nil {
+		check = r.check
+	}
+	a, err := check(ctx, readIndex, c)
+	if err != nil {
+		return nil, err
+	}
+	f.facts.add(fact{Admitted: new(a.Grant.Ref())})
+	return f.accept(u, a), nil
+}
+
+// readIndexFor returns the read index of a pong, whose changes and cursor must be set. mu is held.
+//
+// The index moves only with rights. Other writes, such as presence, so neither leave a replica behind nor empty its caches.
+func (p *peer) readIndexFor(answer pong) uint64 {
+	if p.hub.cfg.Applied == nil || answer.Cursor.Told == (catchup.Position{}) {
+		return 0 // there are no replicas, or the outcome of a change is unknown
+	}
+	if answer.Missed || len(answer.Changes) > 0 || answer.Cursor != p.indexed {
+		p.indexed = answer.Cursor
+		p.readIndex = p.hub.cfg.Applied()
+	}
+	return p.readIndex
+}
