@@ -1,0 +1,58 @@
+package cluster
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// Replicas check the ordinary logins of all nodes and brokers, and the leader of control decides the rest.
+func TestReplicasCheckLogins(t *testing.T) {
+	t.Parallel()
+	s := newIdleCluster(t, options{admitBrokers: true})
+	s.addBrokers(1)
+	control := s.leader(0)
+	for _, n := range slices.Concat(s.nodes, s.brokers) {
+		user := control.newUser(s.users[0].org)
+		n.client(user.as(s.name())) // whether or not the replica has it yet
+
+		var last *conn
+		await(t, fmt.Sprint("replicas check all logins of ", n), func() error {
+			const logins = 10
+			before := control.replicaLogins()
+			for range logins {
+				last = n.client(user.as(s.name()))
+			}
+			checked := control.replicaLogins() - before
+			return expect(checked >= logins, "they checked %d of %d", checked, logins)
+		})
+
+		control.call("PATCH", "/orgs/"+user.org+"/users/"+user.name, object{"disabled": true}, nil)
+		must(t, matches("DISCONNECT", last.receives("nothing")))
+		_, err := n.connect(user.as(s.name()), patience)
+		must(t, matches(`CONNACK.*\(refusal `, err)) // only the leader numbers refusals
+	}
+}
+
+// replicaLogins returns how many logins replicas have checked since the leader of control was elected.
+func (n *node) replicaLogins() int { return n.metric("keepmq_cluster_replica_logins_total") }
+
+// metric returns the value of a metric without labels.
+func (n *node) metric(name string) int {
+	req, err := http.NewRequestWithContext(n.t.Context(), "GET", "https://"+n.https+"/metrics", nil)
+	must(n.t, err)
+	req.Header.Set("Authorization", "Bearer "+n.token)
+	res, err := web(n.tls).Do(req)
+	must(n.t, err)
+	defer res.Body.Close()
+	body, err := io.ReadAll(res.Body)
+	must(n.t, err)
+	_, text, _ := strings.Cut(string(body), "\n"+name+" ")
+	var value float64
+	_, err = fmt.Sscan(text, &value)
+	must(n.t, expect(err == nil, "no %s in: %.300s", name, body))
+	return int(value)
+}
