@@ -62,6 +62,14 @@ var bugs = []bug{
 		"repeat-stored-again", `duplicate:|history:`, `[345] nodes`,
 		edit{"internal/cluster/sessionlink/serve.go", "n.stored[f.number]", "n.stored[f.number] && !BUG"},
 	},
+	{
+		"login-on-stale-replica", `revocation:`, `[345] nodes`,
+		insert("internal/broker/brokerlink/replica.go", "check := f.cfg.CheckReplica", "if BUG && u.replica.Load() == nil { readIndex = 1 }"),
+	},
+	{
+		"broker-asks-stale-replica", `revocation:`, `[345] nodes.*[12] brokers`,
+		insert("internal/broker/brokerlink/replica.go", "check = r.check", "if BUG { readIndex = 1 }"),
+	},
 }
 
 // bugEdits puts all bugs into one build. The environment variable BUG switches one of them on.

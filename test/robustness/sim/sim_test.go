@@ -51,6 +51,10 @@ var productEdits = []edit{
 	{"internal/cluster/group/compact.go", "5 * time.Minute", "20 * time.Second"},
 	{"internal/cluster/group/compact.go", "= 1 << 20", "= 4 << 10"},
 	{"internal/cluster/group/compact.go", "= 64 << 20", "= 32 << 10"},
+	// Replicas apply half of the revocations late, so that a node has heard of one while its replica would still admit the client.
+	insert("internal/cluster/replica/control.go", "import (", `simbytes "bytes"; simtime "time"`),
+	insert("internal/cluster/replica/control.go", "func (c *Control) replay(index uint64, change []byte) error {",
+		`if index%2 == 0 && index > c.applied.Load() && simbytes.Contains(change, []byte("mqtt_user SET disabled")) { simtime.Sleep(2 * simtime.Second) }`),
 }
 
 // resultsOf returns a folder that outlasts the test.

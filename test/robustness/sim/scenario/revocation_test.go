@@ -44,7 +44,7 @@ func (o *org) revokeInTurn(victims []*user) {
 }
 
 func (v *revocation) keepTrying(id string) {
-	for u := v.user; !v.over; time.Sleep(rand.N(4 * time.Second)) {
+	for u := v.user; !v.over; time.Sleep(v.retryPause()) {
 		began := u.now()
 		if c := u.connect(mqtt.Connect{ClientID: id, CleanStart: true}); c != nil {
 			v.served = max(v.served, began)
@@ -52,6 +52,14 @@ func (v *revocation) keepTrying(id string) {
 			c.close()
 		}
 	}
+}
+
+// retryPause is short just after the revocation, when replicas may not have it yet.
+func (v *revocation) retryPause() time.Duration {
+	if v.asked != 0 && v.user.now() < v.asked+2*time.Second {
+		return rand.N(time.Second)
+	}
+	return rand.N(4 * time.Second)
 }
 
 func (v *revocation) use(c *conn) {
