@@ -21,7 +21,7 @@ import (
 // The bounds of the queue of facts, in estimated bytes.
 const (
 	maxBatch = 512 << 10
-	maxMinor = 32 << 20 // beyond it, only connects, disconnects, deletions and usage are queued
+	maxMinor = 32 << 20 // beyond it, only logins, connects, disconnects, deletions and usage are queued
 	maxQueue = 512 << 20
 )
 
