@@ -109,6 +109,7 @@ bench: build ## measure beside Mosquitto on this machine, and print ratios
 	$(GO) run ./bench
 	$(GO) run ./bench -peers cluster,keepmq -rows fan-in-0.,fan-out-0.,pairs-0.,steady-fan-in,hops,durable-200,lone
 	$(GO) test ./test/robustness/cluster -v -count 1 -run BrokersShareTheWork -connections 1000 -rate 10000
+	$(GO) test ./test/robustness/cluster -v -count 1 -run FailoverPause -failover.sessions 2000,16000 -rate 500
 	$(GO) test ./test/robustness/cluster -v -count 1 -run StandbyRate -wan
 	$(GO) test ./internal/automation -run NONE -bench Evening -benchtime 1x -timeout 30m
 

@@ -66,10 +66,12 @@ func needsRehash(a *access.Account) bool {
 }
 
 // NoteTokenUse records the last use of a token that VerifyStoredToken has accepted on a replica.
+// It also caches the account, because a lock has every connected client checked here within a second.
 func (r *Service) NoteTokenUse(ref auth.Ref) {
 	version, err := strconv.Atoi(strings.TrimPrefix(ref.Credential, "token:"))
 	if err != nil {
 		return // a later release may accept other credentials there
 	}
+	_, _ = r.access.Account(context.Background(), ref.Principal, func(*access.Account) bool { return true }) // or Renew reads it
 	r.uses.Note(&access.Account{Principal: ref.Principal, UID: ref.UID}, version, r.core.Now(), iam.AddressText(ref.Address))
 }

@@ -27,6 +27,7 @@ func TestFailoverPause(t *testing.T) {
 		t.Skip("needs -failover.sessions")
 	}
 	s := newFleetCluster(t, *brokerCount)
+	s.partitionFleet()
 	group := 1 + sharded.GroupOf(engine.PartitionOf(auth.OrgID(s.welcome.Org), 0), groups)
 	leader, fronts := s.leader(group), s.brokers
 	if len(fronts) == 0 {

@@ -28,6 +28,12 @@ func newFleetCluster(t *testing.T, brokers int) *site {
 	return s
 }
 
+func (s *site) partitionFleet() {
+	if *fleetPartitions > 1 {
+		s.nodes[0].keepmq("org", "set", s.welcome.Org, "--partitions", fmt.Sprint(*fleetPartitions), "--yes")
+	}
+}
+
 // One organisation's devices report into history while a broker and the leader of their messages
 // are killed, and then while the leader of control is.
 func TestFleetOnBrokers(t *testing.T) {
@@ -37,9 +43,7 @@ func TestFleetOnBrokers(t *testing.T) {
 	if *fleetSize == 0 { // the short form of TestBrokersShareTheWork counts bytes: so little CPU time is mostly noise
 		s.checkShare(logins, round{Channel: "n", Times: 20, Rate: 100_000, Batch: 2}, bytesMoved)
 	}
-	if *fleetPartitions > 1 {
-		s.nodes[0].keepmq("org", "set", s.welcome.Org, "--partitions", fmt.Sprint(*fleetPartitions), "--yes")
-	}
+	s.partitionFleet()
 	began := time.Now()
 	f := s.connectFleet(logins, s.brokers...)
 	t.Logf("%d devices connected to %d brokers in %v", f.size, len(s.brokers), time.Since(began))
@@ -81,7 +85,7 @@ func TestFleetDoublesPartitions(t *testing.T) {
 	}
 	s := newFleetCluster(t, max(*brokerCount, 4))
 	logins := s.registerFleet(*fleetSize)
-	s.nodes[0].keepmq("org", "set", s.welcome.Org, "--partitions", fmt.Sprint(*fleetPartitions), "--yes")
+	s.partitionFleet()
 	f := s.connectFleet(logins, s.brokers...)
 	f.start(round{Channel: "calm", Times: 1, Rate: *fleetRate})
 	f.awaitAcknowledged()

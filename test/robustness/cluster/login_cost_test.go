@@ -95,3 +95,19 @@ func (s *site) processorTimes(do func()) map[*node]time.Duration {
 	}
 	return used
 }
+
+// TestLockOfAFleet logs how soon a lock cuts off devices that the leader of control has not checked itself.
+func TestLockOfAFleet(t *testing.T) {
+	if *measuredLogins == 0 {
+		t.Skip("a measurement; run it with -logins 5000")
+	}
+	s := newIdleCluster(t, options{config: "mqtt: {address: {rate: 100000, burst: 100000}}", noProxy: true})
+	f := s.newFleet(false)
+	f.next = "127.0.0.1:0" // their reconnects would take the CPU time of the nodes
+	f.add(s.registerFleet(*measuredLogins), s.nodes...)
+	time.Sleep(3 * time.Second) // for the deferred writes
+	s.nodes[0].keepmq("lock", "create", "type", "sensor", "--reason", "recalled", "--org", s.welcome.Org)
+	locked := time.Now()
+	f.await("all are cut off", func(t tally) bool { return t.Connected == 0 })
+	t.Logf("%d devices were cut off in %v", f.size, time.Since(locked))
+}
