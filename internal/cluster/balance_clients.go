@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +42,8 @@ type Shedding struct {
 // A ClientBalance is how far BalanceClients has come.
 type ClientBalance struct {
 	Disconnected int            `json:"disconnected"`
-	Clients      map[uint64]int `json:"clients"` // by node
+	Clients      map[uint64]int `json:"clients"`            // by node
+	LeftOut      []uint64       `json:"left_out,omitempty"` // the nodes that cannot take clients now
 }
 
 // BalanceClients evens out the clients of the storing nodes, and then those of the brokers, which may be
@@ -54,11 +54,12 @@ func (c *Client) BalanceClients(ctx context.Context, rate int, progress func(Cli
 	}
 	b := &clientBalancer{rate: rate, began: time.Now(), status: c.Status, progress: progress}
 	b.shed = func(ctx context.Context, s Shedding) (int, error) { return shedClients.Call(ctx, c.link, s) }
-	err := b.even(ctx, health.RoleStore)
-	if ctx.Err() == nil {
-		err = cmp.Or(err, b.even(ctx, health.RoleBroker))
+	storing := b.even(ctx, health.RoleStore)
+	brokers := b.even(ctx, health.RoleBroker) // also if the storing nodes stay uneven
+	if storing != nil {
+		return b.ClientBalance, storing
 	}
-	return b.ClientBalance, err
+	return b.ClientBalance, brokers
 }
 
 // A clientBalancer is one run of BalanceClients.
@@ -116,9 +117,10 @@ func (b *clientBalancer) count(ctx context.Context, role string) (nodes []health
 			return nil, errs.E(errs.Unavailable, "clients might not get back in, so no more are moved: %s; see keepmq cluster status", p.What)
 		}
 	}
-	b.Clients = map[uint64]int{}
+	b.Clients, b.LeftOut = map[uint64]int{}, nil
 	for _, n := range slices.Concat(s.Nodes, s.Brokers) {
 		if !n.Fit() {
+			b.LeftOut = append(b.LeftOut, n.ID)
 			continue
 		}
 		b.Clients[n.ID] = n.Clients
@@ -155,7 +157,8 @@ func (b *clientBalancer) whyUneven(nodes []health.Node, unreturned int) error {
 	}
 	why := "the other clients have been disconnected once already, or would miss messages"
 	if unreturned > 0 {
-		why = fmt.Sprintf("none of the last %d has reached an emptier node in %v. Check that the load balancer or the DNS name has all nodes", unreturned, returnTime)
+		why = fmt.Sprintf("none of the last %d has reached an emptier node in %v. "+
+			"Check that the clients use a load balancer or DNS name, and that this has all nodes", unreturned, returnTime)
 	}
 	return errs.E(errs.Conflict, "the nodes still have %d to %d clients after %d were disconnected: %s; see: keepmq manual guides/cluster",
 		nodes[len(nodes)-1].Clients, nodes[0].Clients, b.Disconnected, why)

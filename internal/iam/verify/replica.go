@@ -66,12 +66,16 @@ func needsRehash(a *access.Account) bool {
 }
 
 // NoteTokenUse records the last use of a token that VerifyStoredToken has accepted on a replica.
-// It also caches the account, because a lock has every connected client checked here within a second.
 func (r *Service) NoteTokenUse(ref auth.Ref) {
 	version, err := strconv.Atoi(strings.TrimPrefix(ref.Credential, "token:"))
 	if err != nil {
 		return // a later release may accept other credentials there
 	}
-	_, _ = r.access.Account(context.Background(), ref.Principal, func(*access.Account) bool { return true }) // or Renew reads it
 	r.uses.Note(&access.Account{Principal: ref.Principal, UID: ref.UID}, version, r.core.Now(), iam.AddressText(ref.Address))
 }
+
+// NoteConnected has the account of a client cached, which a replica or an earlier leader may have admitted. It does not block.
+func (r *Service) NoteConnected(p auth.Principal) { r.access.Preload(p) }
+
+// CacheConnected does the work for NoteConnected, until ctx ends.
+func (r *Service) CacheConnected(ctx context.Context) { r.access.RunPreloads(ctx) }

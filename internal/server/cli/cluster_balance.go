@@ -45,10 +45,19 @@ func (x *clusterCommands) balance() *cobra.Command {
 func (x *clusterCommands) balanceClients(ctx context.Context, node *cluster.Client, perSecond int) error {
 	notes := rate.Sometimes{Interval: 5 * time.Second}
 	done, err := node.BalanceClients(ctx, perSecond, func(now cluster.ClientBalance) {
-		notes.Do(func() { x.note("Moving up to %d clients a second. %s", perSecond, describeBalance(now)) })
+		notes.Do(func() { x.note("Balancing, at up to %d a second. %s", perSecond, describeBalance(now)) })
 	})
+	for _, id := range done.LeftOut {
+		x.note("Node %d cannot take clients now, and was left out; see keepmq cluster status.", id)
+	}
+	if ctx.Err() != nil {
+		x.note("Disconnected so far: at least %d.", done.Disconnected)
+	}
 	if err != nil {
 		return err
+	}
+	if done.Disconnected > 0 {
+		x.note("Clients that are still reconnecting are not counted.")
 	}
 	return x.result(done, func() error {
 		_, err := fmt.Fprintln(x.out, "The clients are balanced.", describeBalance(done))
