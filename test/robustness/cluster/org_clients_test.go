@@ -8,6 +8,7 @@ import (
 
 	paho "github.com/eclipse/paho.mqtt.golang"
 
+	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/keyhash"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -39,7 +40,8 @@ func TestClientsInPartitions(t *testing.T) {
 			writer.wait(writer.Publish(fmt.Sprint(meter, "/reading"), 2, false, fmt.Sprint(round)))
 		}
 		if round == 0 {
-			s.crashWhilePartitioning(user)
+			s.crashWhilePartitioning(user, orgPartitions+1)   // clients stay connected
+			s.crashWhilePartitioning(user, 2*orgPartitions+3) // homes move
 		}
 	}
 	reader = broker.paho(user, "reader")
@@ -57,24 +59,23 @@ func TestClientsInPartitions(t *testing.T) {
 }
 
 // crashWhilePartitioning kills control as soon as the pause has begun, and waits until the change is complete.
-func (s *site) crashWhilePartitioning(user account) {
-	const count = 7
-	control, witness := s.leader(0), s.brokers[0].paho(user, "witness")
+func (s *site) crashWhilePartitioning(user account, count int64) {
+	control := s.leader(0)
+	awaitState := func(what string, reached func(client.OrgPartitions) bool) {
+		await(s.t, what, func() error {
+			var state client.OrgPartitions
+			err := control.do(s.token, "GET", "/orgs/"+user.org+"/partitions", nil, &state)
+			return expect(state.Partitions == count && reached(state), "%+v, %v", state, err)
+		})
+	}
 	s.load.rush()
 	var command sync.WaitGroup
 	defer command.Wait()
 	command.Go(func() { _, _ = control.run("org", "set", user.org, "--partitions", fmt.Sprint(count), "--yes") })
-	awaitValue(s.t, "the pause", witness.lost)
+	awaitState("the pause has begun", func(state client.OrgPartitions) bool { return state.Paused || !state.Changing })
 	control.kill()
 	control.start()
-	await(s.t, "the change is complete", func() error {
-		var state struct {
-			Partitions int
-			Changing   bool
-		}
-		err := control.do(s.token, "GET", "/orgs/"+user.org+"/partitions", nil, &state)
-		return expect(state.Partitions == count && !state.Changing, "%+v, %v", state, err)
-	})
+	awaitState("the change is complete", func(state client.OrgPartitions) bool { return !state.Changing })
 	s.healthy()
 }
 
@@ -112,7 +113,7 @@ func (s *site) checkConnectionsInPartitions() {
 	n.call("POST", "/orgs", object{"id": org, "profile": "plain"}, nil)
 	n.keepmq("limit", "set", fmt.Sprint("org.connections=", orgPartitions-1), "--org", org)
 	s.partition(org)
-	var users []account // by the partition of their sessions
+	var users []account // by the partition of their names, which are their client identifiers too
 	for len(users) < orgPartitions {
 		if a := (account{name: s.name()}); keyhash.Of(a.name, orgPartitions) == len(users) {
 			n.call("POST", "/orgs/"+org+"/users", object{"name": a.name}, &a)
@@ -121,7 +122,7 @@ func (s *site) checkConnectionsInPartitions() {
 	}
 	var admitted []*pahoClient
 	for i, user := range users[1:] {
-		admitted = append(admitted, s.nodes[i%len(s.nodes)].paho(user, "admitted"))
+		admitted = append(admitted, s.nodes[i%len(s.nodes)].paho(user, user.name))
 	}
 	oneMore := func() error { return s.brokers[0].probe(users[0]) }
 	await(s.t, "one more client is refused", func() error { return matches("CONNACK 0x97", oneMore()) })
