@@ -35,5 +35,5 @@ type Bounds struct {
 	WillBytes         int64 // of the organisation's wills that wait
 }
 
-// Uncounted, as Bounds.Org or Bounds.Client, says that another Claim of the same connection counts against that limit.
+// Uncounted in Bounds.Org or Bounds.Client says that another Claim of the same connection counts against that limit.
 const Uncounted = 1<<63 - 1

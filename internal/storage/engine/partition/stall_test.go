@@ -54,8 +54,8 @@ func TestMessageDoesNotOvertakeASubscription(t *testing.T) {
 	for delay, want := range map[time.Duration]int{maxGateTime / 2: 1, time.Second: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 1, 4)
-			publisher := connect(r, claimOf("publisher"), "site/1/other")
 			r.Store = slowClaims{r.below, delay}
+			publisher := connect(r, claimOf("publisher"), "site/1/other")
 			subscriber := connect(r, claimOf("subscriber"))
 			subscribed := make(chan error)
 			go func() {
