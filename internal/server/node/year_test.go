@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
-var everyDay = flag.Bool("year.full", false, "TestYearInAPlant works five days a week, and not only on Mondays")
+var everyDay = flag.Bool("year.full", false, "TestYearInAPlant works five days a week, and not only on Mondays and Fridays")
 
 // A shift is what happens to the gateway on one working day.
 type shift struct {
@@ -49,8 +49,9 @@ func TestYearInAPlant(t *testing.T) {
 		random := rand.New(rand.NewPCG(8, 7)) //nolint:gosec // it must be repeatable
 		first := time.Now().UTC()
 		for day := first.AddDate(0, 0, 1); day.Year() == first.Year(); day = day.AddDate(0, 0, 1) {
+			midweek := day.Weekday() != time.Monday && day.Weekday() != time.Friday
 			last := day.YearDay() == 365
-			if !isWorkingDay(day) || !*everyDay && !last && day.Weekday() != time.Monday {
+			if !isWorkingDay(day) || midweek && !last && !*everyDay {
 				continue
 			}
 			pass(p.T, time.Until(day))
