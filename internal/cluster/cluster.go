@@ -16,6 +16,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/health"
+	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
@@ -53,6 +54,8 @@ type Config struct {
 	ServeLogins Handler
 	// StoreOptions returns the settings of a group's Pebble store.
 	StoreOptions func(Kind) *pebble.Options
+	// FollowMessages starts to keep the store of a message group ready for Lead. It may be nil.
+	FollowMessages func(*pebble.DB) replica.Follower
 	// Lead serves a group until ctx ends. It calls Offer when it is ready.
 	Lead func(ctx context.Context, l *Leader) error
 	// Drill checks copies of a standby's groups, and completes the report. A node of a standby needs it.

@@ -158,7 +158,11 @@ func (c *Cluster) openReplica(n int, since uint64) (err error) {
 			if n == Control {
 				return replica.OpenControl(dir, c.cfg.StoreOptions(kind), c.roster, fileCopier{c, local.life}, log)
 			}
-			return replica.OpenKV(dir, c.cfg.StoreOptions(kind), log)
+			kv, err := replica.OpenKV(dir, c.cfg.StoreOptions(kind), log)
+			if err == nil && kind == KindMessages && c.cfg.FollowMessages != nil {
+				kv.Follow(c.cfg.FollowMessages)
+			}
+			return kv, err
 		},
 		Send: func(m *pb.Message) bool { return c.send(n, m) },
 		SendSnapshot: func(ctx context.Context, m *pb.Message, write func(io.Writer) error) error {

@@ -30,8 +30,26 @@ const (
 
 // KV is a Pebble store whose changes are batches. The Raft log is its write-ahead log.
 type KV struct {
-	db      *pebble.DB
-	applied uint64
+	db       *pebble.DB
+	applied  uint64
+	follower Follower // nil: none
+}
+
+// A Follower keeps a part of a KV in memory while another node leads. It hears of every change, before the next is made.
+type Follower interface {
+	// Applied follows a batch of another leader.
+	Applied(*pebble.Batch)
+	// Reset precedes a batch of this node's leader, and Close. The Follower drops what it has, and stops reading the store.
+	Reset()
+}
+
+// Follow gives the KV a Follower. Call it before the first change.
+func (k *KV) Follow(start func(*pebble.DB) Follower) { k.follower = start(k.db) }
+
+func (k *KV) resetFollower() {
+	if k.follower != nil {
+		k.follower.Reset()
+	}
 }
 
 // OpenKV opens or creates the store in dir, and takes over o.
@@ -64,7 +82,7 @@ func newKV(db *pebble.DB) (*KV, error) {
 		return nil, errors.Join(err, db.Close())
 	}
 	defer closer.Close()
-	return &KV{db, binary.BigEndian.Uint64(v)}, nil
+	return &KV{db: db, applied: binary.BigEndian.Uint64(v)}, nil
 }
 
 // Apply implements group.Machine.
@@ -81,7 +99,13 @@ func (k *KV) Apply(index uint64, change []byte) error {
 	if err := b.Apply(&received, nil); err != nil {
 		return err
 	}
-	return k.commit(index, b)
+	if err := k.commit(index, b); err != nil {
+		return err
+	}
+	if k.follower != nil {
+		k.follower.Applied(&received)
+	}
+	return nil
 }
 
 func (k *KV) commit(index uint64, b *pebble.Batch) error {
@@ -116,7 +140,10 @@ func (k *KV) Checkpoint(dir string) error {
 }
 
 // Close implements group.Machine.
-func (k *KV) Close() error { return k.db.Close() }
+func (k *KV) Close() error {
+	k.resetFollower()
+	return k.db.Close()
+}
 
 // A KVWriter is the leader's access to a KV.
 type KVWriter struct {
@@ -131,9 +158,16 @@ func WriteKV(l *group.Leader) KVWriter { return KVWriter{kv: l.Machine.(*KV), le
 // DB returns the store, for reading and for making batches.
 func (w KVWriter) DB() *pebble.DB { return w.kv.db }
 
+// Follower returns that of the KV, or nil.
+func (w KVWriter) Follower() Follower { return w.kv.follower }
+
 // Commit writes b once a majority has it on disk.
 func (w KVWriter) Commit(b *pebble.Batch) error {
-	return w.leader.Propose(func(index uint64) error { return w.kv.commit(index, b) }, w.prefix, b.Repr())
+	apply := func(index uint64) error {
+		w.kv.resetFollower()
+		return w.kv.commit(index, b)
+	}
+	return w.leader.Propose(apply, w.prefix, b.Repr())
 }
 
 type pebbleLogger struct {

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/keyremote"
+	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
@@ -185,6 +186,7 @@ func (m *Member) openCluster(ctx context.Context) error {
 			}
 			return embedded.StoreOptions(groupCache)
 		},
+		FollowMessages: func(db *pebble.DB) replica.Follower { return embedded.NewFollower(db, m.log) },
 		Lead: func(ctx context.Context, l *cluster.Leader) error {
 			if l.Group == cluster.Control {
 				return m.leadControl(ctx, l)

@@ -22,7 +22,9 @@ const flushTime = time.Second
 // leadMessages runs the engine of a message group until ctx ends.
 func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	o, b := m.front.engineOptions(), m.front.broker
-	o.Dir, o.Replica, o.Log = m.folder.path, replica.WriteKV(l.Leader), m.log.With("group", l.Group)
+	store := replica.WriteKV(l.Leader)
+	o.Dir, o.Replica, o.Log = m.folder.path, store, m.log.With("group", l.Group)
+	o.Follower = store.Follower().(*embedded.Follower)
 	o.Now, o.ChangePart = m.cluster.Now, m.engine.ChangePart
 	o.Resuming, o.Loaded = true, l.Loaded
 	o.Pausing = func(id engine.PartitionID, paused bool) {

@@ -63,6 +63,10 @@ var bugs = []bug{
 		edit{"internal/cluster/sessionlink/serve.go", "n.stored[f.number]", "n.stored[f.number] && !BUG"},
 	},
 	{
+		"follower-misses-subscription", `loss:|history:`, `[345] nodes`,
+		insert("internal/storage/engine/embedded/follower.go", "k, err := parseKey(c.key)", "if BUG && k.kind == keySub { return nil }"),
+	},
+	{
 		"login-on-stale-replica", `revocation:`, `[345] nodes`,
 		insert("internal/broker/brokerlink/replica.go", "check := f.cfg.CheckReplica", "if BUG && u.replica.Load() == nil { readIndex = 1 }"),
 	},

@@ -192,6 +192,28 @@ func (l *loop) add(s *session) {
 	o.total.Add(s.weight())
 }
 
+// unlink takes a session and its subscriptions from where they are found.
+func (l *loop) unlink(s *session) {
+	o := s.o
+	for sub := range s.subs.all {
+		o.removeSub(sub)
+	}
+	delete(o.sessions, s.id)
+	delete(o.numbered, s.number)
+	switch {
+	case s.prev != nil:
+		s.prev.next = s.next
+	case s.next != nil:
+		o.owners[s.id.Owner] = s.next
+	default:
+		delete(o.owners, s.id.Owner)
+	}
+	if s.next != nil {
+		s.next.prev = s.prev
+	}
+	s.next, s.prev = nil, nil
+}
+
 // store writes the record of a session.
 func (l *loop) store(s *session) {
 	s.recount() // its policy may have changed
@@ -210,7 +232,7 @@ func (s *session) record() sessionRecord {
 		id: s.id, uid: s.uid, expiry: s.expiry, queue: s.most.Load(), queueBytes: s.mostBytes.Load(),
 		endWhenFull: s.endWhenFull.Load(), held: s.holder.Load() != nil, closed: s.closed, sent: sent,
 		dropOldest: s.dropOldest.Load(), dropped: s.dropped, keepQoS0: s.keepQoS0.Load(), part: s.part,
-		orgGroups: s.orgGroups, barred: s.isBarred(), staleIDs: s.staleIDsUpTo != 0,
+		orgGroups: s.orgGroups, barred: s.isBarred(), staleIDs: s.hasStaleIDs,
 	}
 }
 
@@ -220,27 +242,11 @@ func (l *loop) end(s *session) { l.endWith(s, engine.Close{}) }
 // endWith is end for a session that its holder has closed.
 func (l *loop) endWith(s *session, c engine.Close) {
 	o := s.o
-	for sub := range s.subs.all {
-		o.removeSub(sub)
-	}
+	l.unlink(s)
 	s.noteRefusals()
 	o.subs.Add(-s.countedSubs())
 	o.total.Add(-s.weight())
 	s.totals().add(-s.cursor.count, -s.cursor.bytes)
-	delete(o.sessions, s.id)
-	delete(o.numbered, s.number)
-	switch {
-	case s.prev != nil:
-		s.prev.next = s.next
-	case s.next != nil:
-		o.owners[s.id.Owner] = s.next
-	default:
-		delete(o.owners, s.id.Owner)
-	}
-	if s.next != nil {
-		s.next.prev = s.prev
-	}
-	s.next, s.prev = nil, nil
 	s.gone = true
 	l.deadlines.remove(s)
 	s.release()
@@ -255,7 +261,7 @@ func (l *loop) endWith(s *session, c engine.Close) {
 	if s.dropped > 0 {
 		l.building.delete(dropTimesKey(s))
 	}
-	if s.staleIDsUpTo != 0 {
+	if s.hasStaleIDs {
 		l.building.delete(metaKey(staleIDsName(s)))
 	}
 	o.persistent.Add(-s.weight())
@@ -356,7 +362,7 @@ func (l *loop) letGo() {
 			}
 			s.o.held.Add(-s.weight())
 			s.release()
-			if s.persistent {
+			if s.persistent && !s.mayStayHeld() {
 				s.closed = l.e.now()
 				l.store(s)
 			}

@@ -54,6 +54,8 @@ type Options struct {
 
 	// Replica, if not nil, is used instead of a store in Dir, and stays open after Close.
 	Replica Replica
+	// Follower, if not nil, has followed that Replica. Open takes over the sessions that it has in memory.
+	Follower *Follower
 
 	// Resuming says that connections may have outlived the previous engine. Call EndResuming when they are back.
 	Resuming bool
@@ -201,6 +203,10 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	e.sweeper = newSweeper(e)
 	e.endings = newEndings(e, o.ChangePart)
 	e.rights = &rightsFollower{e: e, wake: background.NewSignal()}
+	load := e.load
+	if o.Follower != nil && o.Follower.handOver(e) {
+		load = e.finishLoad
+	}
 	if err := e.openStore(ctx, o); err != nil {
 		return nil, fmt.Errorf("open message store in %s: %w", o.Dir, err)
 	}
@@ -208,7 +214,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	e.loop = newLoop(e)
 	e.loop.resuming = o.Resuming
 	e.loaded = cmp.Or(o.Loaded, new(atomic.Uint64))
-	if err := e.load(ctx, nil); err != nil {
+	if err := load(ctx, nil); err != nil {
 		return nil, errors.Join(fmt.Errorf("open message store in %s: %w", o.Dir, err), e.closeStore())
 	}
 	e.loop.start()

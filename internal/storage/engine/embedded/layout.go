@@ -193,20 +193,12 @@ func (l *loop) beginPause(o *org) {
 
 // endPause counts the sessions and subscriptions under the new layout, and lets them expire again.
 func (l *loop) endPause(o *org) {
-	var sessions, persistent, subs int64
+	o.countSessions()
 	for _, s := range o.sessions {
-		sessions += s.weight()
-		subs += s.countedSubs()
-		if s.persistent {
-			persistent += s.weight()
-		}
 		if s.holder.Load() == nil {
 			l.expire(s)
 		} else if s.backfill != nil {
 			l.touch(s) // its retained messages go on
 		}
 	}
-	o.total.Store(sessions)
-	o.persistent.Store(persistent)
-	o.subs.Store(subs)
 }

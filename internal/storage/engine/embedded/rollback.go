@@ -70,6 +70,7 @@ func (l *loop) noteRollback(o *org) {
 			l.expire(s) // a part may be empty now
 		}
 		if s.takesQoS2() {
+			s.hasStaleIDs = true
 			s.staleIDsUpTo = s.durable + math.MaxUint16
 			l.building.set(metaKey(staleIDsName(s)), binary.BigEndian.AppendUint64(nil, uint64(s.staleIDsUpTo)))
 			l.store(s)

@@ -54,6 +54,7 @@ type session struct {
 	warned       engine.Warning             // the level that its owner knows of
 	gone         bool
 	storedAsHeld bool // by its latest record
+	hasStaleIDs  bool // see staleIDsName
 	waking       bool // it is among those to be woken
 	dirty        bool // the cursor is to be written with the batch
 	next, prev   *session

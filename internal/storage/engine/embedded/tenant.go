@@ -102,6 +102,21 @@ func (s *session) countedSubs() (n int64) {
 	return n
 }
 
+// countSessions counts the sessions and subscriptions anew, since their weights depend on the layout.
+func (o *org) countSessions() {
+	var sessions, persistent, subs int64
+	for _, s := range o.sessions {
+		sessions += s.weight()
+		subs += s.countedSubs()
+		if s.persistent {
+			persistent += s.weight()
+		}
+	}
+	o.total.Store(sessions)
+	o.persistent.Store(persistent)
+	o.subs.Store(subs)
+}
+
 // SetElsewhere tells the engine what the partitions in other engines use, by organisation.
 func (e *Engine) SetElsewhere(usage map[auth.OrgID]engine.Usage) {
 	for id, u := range usage {

@@ -116,13 +116,13 @@ func (l *loop) acceptSession(o *org, t engine.Transfer) error {
 		}
 	}
 	l.term = max(l.term, r.part.Term)
+	if !inUse || created || s.part.members != listed { // otherwise its node has done the same before the pause
+		l.store(s) // a Follower needs it before the subscriptions
+	}
 	if !independent || len(slices.Collect(s.subs.all)) == 0 { // an independent session keeps its own
 		for _, sub := range t.Subscriptions {
 			l.acceptSubscription(s, sub)
 		}
-	}
-	if !inUse || created || s.part.members != listed { // otherwise its node has done the same before the pause
-		l.store(s)
 	}
 	l.doubtRights(s)
 	return nil
