@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -28,17 +29,18 @@ type group struct {
 	windows sync.Map // auth.OrgID → *rpc.Window
 	inbox   inbox    // of the goroutine that reads the link
 
-	mu       sync.Mutex // guards the fields below, and the sessions
-	attached attachment // zero: there are no sessions
-	stream   *stream    // to the Host in attached
-	retired  bool       // that Host has sent kindRetired
-	sessions map[uint64]*session
-	deferred map[engine.SessionID]*session // those that the Host has not been given yet
-	repeats  uint64                        // the latest request that an earlier Host may have had
-	handles  uint64                        // the latest
-	requests requests
-	limits   map[auth.OrgID]quota.Limits
-	scratch  []byte
+	mu            sync.Mutex // guards the fields below, and the sessions
+	attached      attachment // zero: there are no sessions
+	stream        *stream    // to the Host in attached
+	retired       bool       // that Host has sent kindRetired
+	sessions      map[uint64]*session
+	deferred      map[engine.SessionID]*session          // those that the Host has not been given yet
+	deferredClean map[auth.OrgID]*topic.Tree[[]*session] // the clean subscribers that are or were among them
+	repeats       uint64                                 // the latest request that an earlier Host may have had
+	handles       uint64                                 // the latest
+	requests      requests
+	limits        map[auth.OrgID]quota.Limits
+	scratch       []byte
 
 	downSince time.Time     // zero: there is a link
 	loaded    uint64        // the highest ClientConfig.Loaded since then
@@ -241,7 +243,7 @@ func (g *group) loseAll(why error) {
 	g.mu.Lock()
 	sessions, open := g.sessions, g.requests.open
 	g.attached, g.stream, g.inbox = attachment{}, nil, inbox{}
-	g.deferred = nil
+	g.deferred, g.deferredClean = nil, nil
 	g.sessions, g.requests = map[uint64]*session{}, requests{first: g.requests.next()}
 	g.mu.Unlock()
 	if len(sessions) > 0 && why != errStopped {

@@ -147,6 +147,9 @@ func (n *holder) dispatch(f frame) error {
 		return err
 	case kindResume:
 		return n.receiveResumption(f)
+	case kindDefersClean:
+		n.host.tenantOf(auth.OrgID(f.body)).recallsTopics.Store(true)
+		return nil
 	case kindResumed:
 		return n.receiveRound(f)
 	case kindPost, kindSync:

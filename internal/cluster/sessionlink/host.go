@@ -82,7 +82,7 @@ type Host struct {
 	stop        context.CancelFunc
 	open        chan struct{} // closed when every node has sent its first round, or is expelled
 	resumed     chan struct{} // closed after their last rounds
-	recalled    sync.Map      // until then, the engine.SessionID values that all nodes were asked for
+	recalled    sync.Map      // until then, the needs that all nodes were asked for
 	transitions chan struct{} // holds one for each
 	numbers     atomic.Uint64 // of the publications that come from no Client
 	tenants     sync.Map      // auth.OrgID → *tenant
@@ -219,7 +219,7 @@ func (h *Host) serve(ctx context.Context, node uint64, nc net.Conn, clientsOnly 
 		}
 		n.clientsOnly.Store(clientsOnly)
 		attached.Store(n)
-		return attachment{Token: n.token, Host: h.id, Recalls: true}, nil
+		return attachment{Token: n.token, Host: h.id, MayDefer: true}, nil
 	})
 	noteChunk.Handle(&mux, func(c chunk) {
 		if n := attached.Load(); n != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -21,8 +22,8 @@ const (
 type attachment struct {
 	Token uint64 // of the node; another one means that its sessions are lost
 	Host  uint64 // random; another one means that the leader has changed
-	// Recalls lets the Client defer sessions. Hosts of earlier releases need all in the first round.
-	Recalls bool `cbor:",omitempty"`
+	// MayDefer lets the Client defer sessions. Hosts of earlier releases need all in the first round.
+	MayDefer bool `cbor:",omitempty"`
 }
 
 // Frames from a Client. Those with a number are answered.
@@ -42,6 +43,7 @@ const (
 	kindPost                        // an organisation, and then as kindPublish; has no session
 	kindSync                        // an organisation; answered when the engine has its earlier publications
 	kindRecipient                   // engine.Recipient
+	kindDefersClean                 // an organisation with deferred clean subscribers, in the first round; has no number
 )
 
 // Frames from a Host.
@@ -54,7 +56,7 @@ const (
 	kindLost    // rpc.Error
 	kindSkipped // a message with QoS 0 was dropped
 	kindRetired // no open publication with QoS 0 was carried out, or will be; has no session
-	kindRecall  // []engine.SessionID; asks for a round of resumptions; has no session
+	kindRecall  // []need; asks for a round of resumptions; has no session
 )
 
 type (
@@ -65,6 +67,12 @@ type (
 	limit struct {
 		Org    auth.OrgID
 		Limits quota.Limits
+	}
+	// A need names a session, or else the clean sessions of an organisation that subscribe to a topic.
+	need struct {
+		Session engine.SessionID `cbor:",omitzero"`
+		Org     auth.OrgID       `cbor:",omitempty"`
+		Topic   topic.Name       `cbor:",omitzero"`
 	}
 	// A resumption has what a new leader cannot find in its store.
 	resumption struct {

@@ -3,11 +3,10 @@ package sessionlink
 import (
 	"maps"
 	"slices"
-	"time"
 
-	"github.com/keepmq/keepmq/internal/base/invariant"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -18,7 +17,8 @@ import (
 // A deferred session is resumed before anything depends on it:
 //
 //	its client sends something   the node writes the resumption ahead of the request
-//	a message matches it         the publication waits for a round that names the session (Host.recallSubscribers)
+//	a message matches it         the publication waits for a round that names the session or, if that is clean and so
+//	                             not in the store, the topic (Host.recallSubscribers)
 //	anybody connects             the claim waits for the last round, since takeovers and limits need all sessions
 //	its will or expiry is due    neither is looked at before the last round (Host.Resumed)
 //
@@ -36,21 +36,30 @@ import (
 // It is small, because a publication may have to wait for two rounds.
 const roundSize = 256
 
-// mayDefer reports whether the leader can tell from its store which messages concern the session.
-// It has no subscriptions of a clean one, and chooses among the members of a shared subscription by their holders.
+// mayDefer is false for the members of a shared subscription, among which the leader chooses by their holders.
 func (s *session) mayDefer() bool {
+	for _, sub := range s.subscriptions {
+		if sub.Group != "" {
+			return false
+		}
+	}
 	shares := s.recipient != nil && s.recipient.Window > 0
-	return len(s.subscriptions) == 0 && !shares && s.claim.ID.Owner.Kind != auth.System
+	return !shares && s.claim.ID.Owner.Kind != auth.System
 }
 
 // writeFirstRound begins a new stream. mu is held.
 func (g *group) writeFirstRound() {
 	g.deferred = make(map[engine.SessionID]*session, len(g.sessions))
+	g.deferredClean = map[auth.OrgID]*topic.Tree[[]*session]{}
+	room := roundSize // for clean subscribers: a few cost less than asking about every topic
 	for handle, s := range g.sessions {
 		switch {
 		case !s.established:
-		case g.attached.Recalls && s.mayDefer() && g.deferred[s.claim.ID] == nil:
-			g.deferred[s.claim.ID] = s
+		case len(s.subscriptions) > 0 && room > 0:
+			room--
+			g.writeValue(kindResume, handle, s.resumption())
+		case g.attached.MayDefer && s.mayDefer() && g.deferred[s.claim.ID] == nil:
+			g.deferSession(s)
 		default:
 			g.writeValue(kindResume, handle, s.resumption())
 		}
@@ -59,16 +68,31 @@ func (g *group) writeFirstRound() {
 	g.endRound()
 }
 
+// deferSession leaves a session for a later round. Its subscriptions cannot change until then. mu is held.
+func (g *group) deferSession(s *session) {
+	g.deferred[s.claim.ID] = s
+	org := s.claim.ID.Owner.Org
+	for _, sub := range s.subscriptions {
+		if g.deferredClean[org] == nil {
+			g.deferredClean[org] = new(topic.Tree[[]*session])
+			g.stream.write(frame{kind: kindDefersClean, body: []byte(org)}, false)
+		}
+		g.deferredClean[org].Update(sub.Filter, func(others []*session, _ bool) ([]*session, bool) {
+			return append(others, s), true
+		})
+	}
+}
+
 // writeRound answers a kindRecall.
 func (g *group) writeRound(f frame) error {
-	named, err := rpc.Unmarshal[[]engine.SessionID](f.body)
+	needs, err := rpc.Unmarshal[[]need](f.body)
 	if err != nil {
 		return err
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, id := range named {
-		g.resumeIfDeferred(g.deferred[id])
+	for _, n := range needs {
+		g.resumeNeeded(n)
 	}
 	left := len(g.deferred) - roundSize
 	for _, s := range g.deferred {
@@ -81,11 +105,23 @@ func (g *group) writeRound(f frame) error {
 	return nil
 }
 
+// resumeNeeded resumes those of the sessions that the node has. mu is held.
+func (g *group) resumeNeeded(n need) {
+	g.resumeIfDeferred(g.deferred[n.Session])
+	if tree := g.deferredClean[n.Org]; tree != nil {
+		tree.Match(n.Topic, func(subscribers []*session) {
+			for _, s := range subscribers {
+				g.resumeIfDeferred(s)
+			}
+		})
+	}
+}
+
 // endRound writes a kindResumed. mu is held.
 func (g *group) endRound() {
 	g.writeValue(kindResumed, uint64(len(g.deferred)), g.repeats)
 	if len(g.deferred) == 0 {
-		g.deferred = nil
+		g.deferred, g.deferredClean = nil, nil
 	}
 }
 
@@ -107,192 +143,5 @@ func (s *session) resumption() resumption {
 		Open:          slices.Collect(maps.Keys(s.open)),
 		Recipient:     s.recipient,
 		ReplacedWill:  s.replacedWill,
-	}
-}
-
-// A round is what a Host has received up to a kindResumed.
-type round struct {
-	sessions []*held
-	last     bool
-}
-
-// A recall asks a node for sessions, which it may not have.
-type recall struct {
-	named []engine.SessionID
-	done  chan struct{} // closed when the node has resumed those that it has, or is expelled
-}
-
-// receiveResumption starts to claim a session again.
-func (n *holder) receiveResumption(f frame) error {
-	r, err := rpc.Unmarshal[resumption](f.body)
-	if err != nil {
-		return err
-	}
-	s, err := n.add(f.handle, r.Claim)
-	if err != nil {
-		return err
-	}
-	if invariant.Enabled {
-		_, asked := n.host.recalled.Load(r.Claim.ID)
-		invariant.Check(!asked || n.ctx.Err() != nil, "node %d resumes a session that a message has passed", n.node)
-	}
-	s.resumed = make(chan struct{})
-	n.arriving = append(n.arriving, s)
-	s.tenant.queueResumption(func() {
-		s.resume(r)
-		close(s.resumed)
-	})
-	return nil
-}
-
-// receiveRound handles a kindResumed.
-func (n *holder) receiveRound(f frame) error {
-	latest, err := rpc.Unmarshal[uint64](f.body)
-	if err != nil {
-		return err
-	}
-	n.repeats.Store(latest)
-	select {
-	case n.rounds <- round{sessions: n.arriving, last: f.handle == 0}:
-		n.arriving = nil
-		return nil
-	default:
-		return errMalformed // nobody has asked for it
-	}
-}
-
-// resumeAll asks for rounds until the node has no more, or is expelled, or the Host stops.
-func (n *holder) resumeAll() {
-	defer close(n.resumed)
-	more := n.awaitRound()
-	close(n.ready)
-	for more {
-		next := recall{done: make(chan struct{})}
-		select {
-		case next = <-n.recalls:
-		default:
-		}
-		body, _ := rpc.Marshal(next.named) // a round of names always encodes
-		n.stream.write(frame{kind: kindRecall, body: body}, false)
-		more = n.awaitRound()
-		close(next.done)
-	}
-}
-
-// awaitRound waits until the sessions of the next round are held, and reports whether another may follow.
-func (n *holder) awaitRound() bool {
-	select {
-	case r := <-n.rounds:
-		for _, s := range r.sessions {
-			if !n.host.await(s.resumed) {
-				return false
-			}
-		}
-		return !r.last
-	case <-n.expelled:
-	case <-n.host.ctx.Done():
-	}
-	return false
-}
-
-// resumeAll opens the Host after each node's first round, and ends the recovery after their last.
-func (h *Host) resumeAll(nodes []*holder) {
-	for _, n := range nodes {
-		h.spawn(n.resumeAll)
-	}
-	for _, n := range nodes {
-		if !h.await(n.ready) {
-			return
-		}
-	}
-	close(h.open)
-	opened := time.Since(h.began)
-	for _, n := range nodes {
-		if !h.await(n.resumed) {
-			return
-		}
-	}
-	if h.failed(h.cfg.Store.EndResuming(h.ctx)) {
-		return
-	}
-	close(h.resumed)
-	h.recalled.Clear()
-	h.cfg.Log.Info("all sessions are resumed", "serving_after", opened, "took", time.Since(h.began))
-}
-
-// recallSubscribers returns when no node defers a session that subscribes to a message.
-func (h *Host) recallSubscribers(m *engine.Message) error {
-	if isClosed(h.resumed) {
-		return nil
-	}
-	t := h.tenantOf(m.Org)
-	unknown := slices.DeleteFunc(h.cfg.Store.Matching(m), func(id engine.SessionID) bool {
-		_, asked := h.recalled.Load(id)
-		return asked || t.hasResumed(id)
-	})
-	for named := range slices.Chunk(unknown, roundSize) {
-		if !h.recall(named) {
-			return errMoved
-		}
-	}
-	return nil
-}
-
-// awaitRivals returns when all sessions that matter to a new claim are resumed. It reports false if the Host has stopped.
-// A further part of a connected session, which a publisher may wait for, has no will and counts against no limit.
-func (h *Host) awaitRivals(k engine.Claim) bool {
-	if k.Part.Role == engine.Member && k.Bounds == nil && !isClosed(h.resumed) {
-		return h.recall([]engine.SessionID{k.ID})
-	}
-	return h.await(h.resumed)
-}
-
-// hasResumed reports whether a session is held again, with its rights and its place in the queue.
-func (t *tenant) hasResumed(id engine.SessionID) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s := t.sessions[id]
-	return s != nil && isClosed(s.resumed)
-}
-
-// recall asks all nodes for sessions. It reports false if the Host has stopped.
-func (h *Host) recall(named []engine.SessionID) bool {
-	var asked []recall
-	for _, n := range h.allHolders() {
-		r := recall{named: named, done: make(chan struct{})}
-		select {
-		case n.recalls <- r:
-			asked = append(asked, r)
-		case <-n.resumed:
-		case <-h.ctx.Done():
-		}
-	}
-	for _, r := range asked {
-		h.await(r.done)
-	}
-	if h.ctx.Err() != nil {
-		return false
-	}
-	for _, id := range named {
-		h.recalled.Store(id, nil)
-	}
-	return true
-}
-
-// await waits until an event has happened. It reports false if the Host has stopped.
-func (h *Host) await(event <-chan struct{}) bool {
-	select {
-	case <-event:
-	case <-h.ctx.Done():
-	}
-	return h.ctx.Err() == nil
-}
-
-func isClosed(event <-chan struct{}) bool {
-	select {
-	case <-event:
-		return true
-	default:
-		return false
 	}
 }

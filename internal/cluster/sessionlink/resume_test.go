@@ -37,7 +37,7 @@ func (r *rig) failOverSlowly() *slowStore {
 	return r.slow
 }
 
-// connectFleet connects the persistent sessions of some rounds to node 1. Each subscribes to its name.
+// connectFleet connects the sessions of some rounds to node 1. Each subscribes to its name.
 func (r *rig) connectFleet(rounds int, expiry time.Duration) (fleet []*client) {
 	for i := range rounds * roundSize {
 		name := fmt.Sprint("d", i)
@@ -74,11 +74,21 @@ func TestWorkBeforeAnAnswerDoesNotGrow(t *testing.T) {
 	}
 }
 
+// withBothKindsOfSession runs a test with the expiry of a persistent session, and with that of a clean one.
+func withBothKindsOfSession(t *testing.T, run func(*testing.T, *rig, time.Duration)) {
+	for name, expiry := range map[string]time.Duration{"persistent": time.Hour, "clean": 0} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) { run(t, r, expiry) })
+		})
+	}
+}
+
 // A message with QoS 0 is not queued, so it reaches only a session that is held.
+// Peers lose what is published during a failover (emqx 874 and 3674, vernemq 1577).
 func TestDeferredSubscriberMissesNothing(t *testing.T) {
-	inRig(t, func(t *testing.T, r *rig) {
+	withBothKindsOfSession(t, func(t *testing.T, r *rig, expiry time.Duration) {
 		publisher := r.connect(0, "p", nil)
-		r.connectFleet(6, time.Hour)
+		r.connectFleet(8, expiry)
 		r.failOverSlowly()
 		first := r.anyDeferred()
 		<-publisher.publish(first.id.Client, 0, "of a client")
@@ -87,6 +97,46 @@ func TestDeferredSubscriberMissesNothing(t *testing.T) {
 		synctest.Wait()
 		if got := slices.Concat(first.received(), second.received()); len(got) != 2 || isClosed(r.host.resumed) {
 			t.Errorf("received %q; all are resumed: %t", got, isClosed(r.host.resumed))
+		}
+	})
+}
+
+func TestBroadcastReachesAllDeferredSubscribers(t *testing.T) {
+	withBothKindsOfSession(t, func(t *testing.T, r *rig, expiry time.Duration) {
+		publisher := r.connect(0, "p", nil)
+		var fleet []*client
+		for i := range 5 * roundSize {
+			fleet = append(fleet, r.connect(1, fmt.Sprint(i), func(k *engine.Claim) { k.Expiry = expiry }, "all/+"))
+		}
+		r.failOverSlowly()
+		<-publisher.publish("all/stop", 0, "x")
+		synctest.Wait()
+		for _, c := range fleet {
+			if got := c.received(); len(got) != 1 {
+				t.Fatalf("%s has received %q", c.id.Client, got)
+			}
+		}
+	})
+}
+
+// At worst, the first command waits for two rounds, and the others together for two more.
+func TestWorkBeforeCommandsDoesNotGrow(t *testing.T) {
+	const commands = 50
+	withBothKindsOfSession(t, func(t *testing.T, r *rig, expiry time.Duration) {
+		publisher := r.connect(0, "p", nil)
+		fleet := r.connectFleet(12, expiry)
+		store := r.failOverSlowly()
+		var answers []<-chan error
+		for _, c := range fleet[:commands] {
+			answers = append(answers, publisher.publish(c.id.Client, 1, "x"))
+		}
+		for _, answer := range answers {
+			if err := <-answer; err != nil {
+				t.Fatal(err)
+			}
+		}
+		if claims := store.claims.Load(); claims > 6*roundSize+commands {
+			t.Errorf("answered after %d of %d claims", claims, len(fleet))
 		}
 	})
 }

@@ -17,6 +17,7 @@ func (h *Host) serveJobs(jobs []job) {
 			invariant.Check(isClosed(n.ready), "requests are served before the first round of node %d", n.node)
 		}
 	}
+	h.recallFor(jobs)
 	h.serving.Add(1)
 	defer h.serving.Add(-1)
 	for _, j := range jobs {

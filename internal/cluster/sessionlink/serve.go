@@ -62,24 +62,32 @@ type publication struct {
 }
 
 func (s *held) publish(f frame, to func(context.Context, *engine.Message, uint16, func(error))) {
-	n, d := s.holder, decoder{rest: f.body}
+	n, m := s.holder, &s.message
+	settled, packetID, err := s.decodePublication(f, m)
+	if err != nil {
+		n.answer(f.number, nil, err)
+		return
+	}
 	p := &publication{session: s}
-	p.origin = engine.Origin{Sender: n.token, Number: f.number, Settled: d.number(), Stored: n.stored[f.number]}
+	p.origin = engine.Origin{Sender: n.token, Number: f.number, Settled: settled, Stored: n.stored[f.number]}
 	if invariant.Enabled {
 		invariant.Check(!p.origin.Stored || f.number <= n.repeats.Load(), "request %d is stored, and not a repeat", f.number)
 	}
-	packetID := uint16(d.number())
-	m := &s.message
-	d.message(m, s.claim.ID.Owner)
-	if d.err != nil {
-		n.answer(f.number, nil, d.err)
-		return
-	}
-	p.qos, m.Origin, m.Partition = m.QoS, &p.origin, s.claim.ID.Partition
+	p.qos, m.Origin = m.QoS, &p.origin
 	if n.host.recallSubscribers(m) == nil { // otherwise the node repeats it to the next leader
 		to(n.host.ctx, m, packetID, p.published)
 	}
 	m.Payload, m.Properties, m.Origin = nil, nil, nil
+}
+
+// decodePublication reads the message of a kindPublish or kindPost into m.
+func (s *held) decodePublication(f frame, m *engine.Message) (settled uint64, packetID uint16, _ error) {
+	d := decoder{rest: f.body}
+	settled = d.number()
+	packetID = uint16(d.number())
+	d.message(m, s.claim.ID.Owner)
+	m.Partition = s.claim.ID.Partition
+	return settled, packetID, d.err
 }
 
 func (p *publication) published(err error) {

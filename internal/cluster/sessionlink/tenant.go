@@ -3,6 +3,7 @@ package sessionlink
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -14,6 +15,7 @@ import (
 type tenant struct {
 	host          *Host
 	confirmations confirmations
+	recallsTopics atomic.Bool // a node has deferred clean subscribers; it is set before the Host opens
 
 	jobsMu      sync.Mutex // guards the four fields below
 	jobs        []job

@@ -17,10 +17,11 @@ import (
 
 var (
 	failoverSizes = flag.String("failover.sessions", "", "the growing sizes of the fleet in TestFailoverPause, with commas between them")
+	failoverClean = flag.Bool("failover.clean", false, "gives its devices clean sessions instead of persistent ones")
 	failoverKills = flag.Int("failover.kills", 3, "how often it kills the leader at each size")
 )
 
-// TestFailoverPause measures the longest wait for a PUBACK while the leader of persistent sessions is killed.
+// TestFailoverPause measures the longest wait for a PUBACK while the leader of a fleet's sessions is killed.
 // They are connected to the other two nodes, or with -brokers to those.
 func TestFailoverPause(t *testing.T) {
 	if *failoverSizes == "" {
@@ -33,7 +34,7 @@ func TestFailoverPause(t *testing.T) {
 	if len(fronts) == 0 {
 		fronts = s.except(leader)
 	}
-	f := s.newFleet(true)
+	f := s.newFleet(!*failoverClean)
 	var first time.Duration
 	for text := range strings.SplitSeq(*failoverSizes, ",") {
 		size, err := strconv.Atoi(text)

@@ -67,6 +67,10 @@ var bugs = []bug{
 		insert("internal/storage/engine/embedded/follower.go", "k, err := parseKey(c.key)", "if BUG && k.kind == keySub { return nil }"),
 	},
 	{
+		"clean-subscriber-not-recalled", `loss:|history:`, `[345] nodes`,
+		edit{"internal/cluster/sessionlink/recall.go", "t.recallsTopics.Load()", "t.recallsTopics.Load() && !BUG"},
+	},
+	{
 		"login-on-stale-replica", `revocation:`, `[345] nodes`,
 		insert("internal/broker/brokerlink/replica.go", "check := f.cfg.CheckReplica", "if BUG && u.replica.Load() == nil { readIndex = 1 }"),
 	},

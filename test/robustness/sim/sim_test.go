@@ -50,6 +50,7 @@ var productEdits = []edit{
 	insert("internal/server/node/collector.go", "func nextCollection() <-chan struct{} {", "if true { return nil }"),
 	// A few dozen sessions take many rounds to resume.
 	{"internal/cluster/sessionlink/resume.go", "roundSize = 256", "roundSize = 1"},
+	{"internal/cluster/sessionlink/resume.go", "room := roundSize", "room := 0"},
 	// A few dozen clients are never balanced well enough.
 	{"internal/cluster/balance_clients.go", "max(mean/10, 2)", "0"},
 	// A run of minutes compacts its logs and needs snapshots, as a real cluster does in hours.
