@@ -65,6 +65,9 @@ type PartChange struct {
 	Term        uint64
 	Add, Remove PartitionSet // of PartState.Members
 	StopWaiting bool
+	// SubscribedFor, unless it is 0, is the only change. It is a Layout.Next for which the session has its subscriptions in all
+	// partitions that will need them, so that Transfers can leave the part out. It is not stored, and the next Claim cancels it.
+	SubscribedFor int `cbor:",omitempty"`
 }
 
 // A Transfer is a stored record on its way to another partition. Only engines read more of it than To.

@@ -16,6 +16,8 @@ type part struct {
 	members engine.PartitionSet
 	marks   []engine.Mark
 	waits   bool
+
+	subscribedFor int // see engine.PartChange
 }
 
 func (p *part) append(dst []byte) []byte {
@@ -139,6 +141,7 @@ func (c *claim) notePart(l *loop, s *session, before *part) {
 		s.part = &part{Part: c.Part, count: c.o.layout.Load().Count}
 	}
 	s.part.Term = c.Part.Term
+	s.part.subscribedFor = 0 // this holder may not know the announcement
 	c.found.Part = s.partState()
 	c.found.Part.HomesVersion = c.Part.HomesVersion // it is not stored
 	if before != nil && before != s.part {
@@ -186,6 +189,10 @@ func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
 		}
 		if !exists || s.part.Term != c.Term {
 			return engine.ErrTakenOver
+		}
+		if c.SubscribedFor > 0 {
+			s.part.subscribedFor = c.SubscribedFor
+			return nil
 		}
 		s.part.members = (s.part.members | c.Add&layout.All()) &^ c.Remove
 		s.part.waits = s.part.waits && !c.StopWaiting

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +15,8 @@ import (
 
 // This file moves records between partitions. Sealed messages move as they are, because their seal names no partition.
 
-// transferStep is how many records are handled before the loop goes on with other organisations.
-const transferStep = 1024
+// transferStep is how many records are handled before the loop goes on with other organisations. Each step waits for a commit.
+const transferStep = 4096
 
 // whilePaused runs fn in the loop, if the partition is paused for that version of the layout.
 func (e *Engine) whilePaused(ctx context.Context, id engine.PartitionID, version uint64, fn func(*loop, *org) error) error {
@@ -71,6 +72,8 @@ func (o *org) eachPaused(ctx context.Context, version uint64, visit func(*loop, 
 	if err != nil {
 		return err
 	}
+	// The store inserts records fastest in the order of their keys.
+	slices.SortFunc(all, func(a, b *session) int { return cmp.Compare(a.number, b.number) })
 	for some := range slices.Chunk(all, transferStep) {
 		err := o.e.whilePaused(ctx, o.id, version, func(l *loop, _ *org) error {
 			for _, s := range some {
@@ -135,6 +138,7 @@ func (e *Engine) Accept(ctx context.Context, id engine.PartitionID, version uint
 	if err := e.Health(); err != nil {
 		return err
 	}
+	o.awaitPublishers() // a transfer marks the end of its session's queue
 	return o.applyTransfers(ctx, version, transfers)
 }
 

@@ -30,10 +30,29 @@ func (s *session) followLayout(layout *engine.Layout) {
 	}
 }
 
+// needsCopying reports whether another partition of a grown layout may lack something that this part has.
+func (s *session) needsCopying(layout *engine.Layout) bool {
+	if s.role() == engine.Independent {
+		return true
+	}
+	if s.part.subscribedFor == layout.Count && s.backfill == nil { // only a transfer passes on that retained messages are owed
+		return false
+	}
+	for sub := range s.subs.all {
+		if layout.Matching(sub.filter) != engine.Only(s.o.partition) {
+			return true
+		}
+	}
+	return false
+}
+
 // appendTransfers adds what the session's parts under the new layout need of this one.
 func (s *session) appendTransfers(dst []engine.Transfer) []engine.Transfer {
 	layout := s.o.layout.Load()
 	s.followLayout(layout)
+	if layout.Grown() && !s.needsCopying(layout) {
+		return dst
+	}
 	independent := s.role() == engine.Independent
 	var needed engine.PartitionSet
 	subs := map[int][]engine.Subscription{}
@@ -53,8 +72,6 @@ func (s *session) appendTransfers(dst []engine.Transfer) []engine.Transfer {
 	switch {
 	case independent:
 		needed = layout.All()
-	case layout.Grown() && needed&^engine.Only(s.o.partition) == 0:
-		return dst
 	case needed != 0 || s.role() == engine.Home:
 		needed |= engine.Only(layout.Home(s.id))
 	}

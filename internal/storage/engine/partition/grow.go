@@ -27,7 +27,8 @@ import (
 //  2. Nothing is copied or marked until the lease on the earlier layout has ended (Engine.move). So if a node finds its layout
 //     unchanged after a call, the call came before all that. Otherwise a change of subscriptions is repeated (underOneLayout),
 //     and a read gets the marks before it takes an entry (loadMarks).
-//  3. The pause copies the subscriptions of all persistent sessions, whatever their nodes have done. So their queues miss nothing.
+//  3. The pause copies the subscriptions of each persistent session, unless its latest holder has reported that they are in
+//     place (reportSubscribed). That holder knows the announcement, so its later ones are in place too. No queue misses anything.
 //  4. A clean session ends unless it has subscribed in a partition before that got its topics (extendSubscriptions).
 //
 // By 3 and 4, the wait for the nodes needs no list of them, and may end too early: that costs connections, and no stored message.
@@ -37,7 +38,7 @@ import (
 // Two partitions become four, and topic t moves from 1 to 3. S subscribes to t, and P publishes on it.
 //
 //	control   announces Next = 4, and waits until no node reports that it is preparing
-//	S         joins partition 3, and subscribes there too
+//	S         joins partition 3, subscribes there too, and reports that to partition 1
 //	P → 1     t=1 is queued for S in partition 1
 //	control   pauses
 //	P → 1     t=2 is refused, and postponed; t=3 waits behind it (1)
@@ -46,6 +47,7 @@ import (
 //	S         fetches t=2, finds the new layout, loads the marks, and so takes t=1 first (2)
 
 // quietLeases is for how many leases no node must have been preparing, before the pause begins.
+// It must be above one, so that the leases from before the announcement have ended by then.
 const quietLeases = 3
 
 // grow brings an organisation to the count that a layout announces, and returns the layout that it has then.
@@ -180,7 +182,7 @@ var errLeftBehind = errs.Wrap(errs.Unavailable, errors.Join(engine.ErrLayout, en
 // extendSubscriptions adds the session's subscriptions to the partitions that need them under its layout.
 func (s *session) extendSubscriptions(ctx context.Context) error {
 	missing := map[int][]engine.Subscription{}
-	var needed engine.PartitionSet
+	var needed, sources engine.PartitionSet
 	late := false // some of those have their topics already
 	for _, sub := range s.subs {
 		late = late || s.layout.Matching(sub.Filter)&^sub.in != 0
@@ -188,6 +190,7 @@ func (s *session) extendSubscriptions(ctx context.Context) error {
 		needed |= lacking
 		for partition := range lacking.Each {
 			missing[partition] = append(missing[partition], sub.Subscription)
+			sources |= sub.in
 		}
 	}
 	switch {
@@ -213,7 +216,20 @@ func (s *session) extendSubscriptions(ctx context.Context) error {
 	for i := range s.subs {
 		s.subs[i].in = s.layout.Subscribed(s.subs[i].Filter)
 	}
+	s.reportSubscribed(ctx, sources)
 	return nil
+}
+
+// reportSubscribed tells some parts that the coming pause need not copy their subscriptions.
+func (s *session) reportSubscribed(ctx context.Context, parts engine.PartitionSet) {
+	if !s.persistent || s.layout.Next == 0 {
+		return
+	}
+	// A part that does not get the report copies them.
+	_ = each(parts, func(partition int) error {
+		report := engine.PartChange{ID: s.claim.ID.In(partition), Term: s.claim.Part.Term, SubscribedFor: s.layout.Next}
+		return s.below.ChangePart(ctx, report)
+	})
 }
 
 // beforePause makes a call, and returns engine.ErrLayout unless it has ended while the session's layout was in effect.

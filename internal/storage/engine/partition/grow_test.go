@@ -61,6 +61,10 @@ func TestPauseMakesNoCallPerSession(t *testing.T) {
 			}
 			r.below.beforePause = sync.OnceFunc(func() { r.below.calls.Store(0) })
 			r.double(nil)
+			began := must(r.fetchLayout(t.Context(), testOrg)).Version
+			if pause := time.Since(time.UnixMilli(int64(began))); pause > 2*pausePoll || r.below.transfers.Load() != 0 {
+				t.Errorf("the pause has waited for %v, and copied %d records", pause, r.below.transfers.Load())
+			}
 			time.Sleep(time.Second)
 			calls = append(calls, r.below.calls.Load())
 			if s := r.stats(); s.Held != int64(size) || s.Subscriptions != int64(size) {
@@ -73,7 +77,7 @@ func TestPauseMakesNoCallPerSession(t *testing.T) {
 	}
 }
 
-// A slowNode takes some time for each claim in an added partition, or hears of no announcement.
+// A slowNode takes some time for each claim in an added partition, or is out of contact during an announcement.
 type slowNode struct {
 	engine.Store
 	claimTime time.Duration
@@ -89,8 +93,8 @@ func (n slowNode) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, er
 
 func (n slowNode) Layout(ctx context.Context, id engine.PartitionID) (engine.Layout, error) {
 	layout, err := n.Store.Layout(ctx, id)
-	if n.deaf {
-		layout.Next = 0
+	if n.deaf && layout.Next > 0 {
+		return engine.Layout{}, errCrash
 	}
 	return layout, err
 }
@@ -120,9 +124,26 @@ func TestNodeMissesTheAnnouncement(t *testing.T) {
 	})
 }
 
+// A later holder may subscribe without knowing the announcement, so its predecessor's report must not count.
+func TestClaimCancelsTheReportOfSubscriptions(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *rig) {
+		k := claimOf("a")
+		first := connect(r, k, "#").Session.(*session)
+		for partition := range first.partitions().Each {
+			must(0, r.ChangePart(t.Context(), engine.PartChange{ID: k.ID.In(partition), Term: first.claim.Part.Term, SubscribedFor: 4}))
+		}
+		must(0, connect(r, k).Session.Close(t.Context(), engine.Close{Expiry: k.Expiry}))
+		r.double(nil)
+		fill(r)
+		if got := connect(r, k).read(50); len(got) != 20 {
+			t.Errorf("%d of 20 messages", len(got))
+		}
+	})
+}
+
 func TestSessionThatEndsWhileItIsCopiedLeavesNoPart(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
-		c := connect(r, claimOf("a"), "#")
+		c := connect(New(slowNode{Store: r.below, deaf: true}), claimOf("a"), "#")
 		r.below.beforeAccept = sync.OnceFunc(func() { must(0, c.Session.Close(t.Context(), engine.Close{})) })
 		r.double(nil)
 		r.stats() // it waits for the ends
@@ -240,5 +261,6 @@ func BenchmarkGrowth(b *testing.B) {
 		clients.Wait()
 		r.below.beforePause = sync.OnceFunc(b.StartTimer)
 		must(0, r.Repartition(b.Context(), testOrg, 12, siteKey))
+		b.ReportMetric(float64(r.below.transfers.Load()), "copies")
 	}
 }

@@ -36,6 +36,17 @@ func (e *Engine) cached(org auth.OrgID) known {
 	return k
 }
 
+// leaseOn returns for how long a cached layout is trusted.
+func (e *Engine) leaseOn(layout engine.Layout) time.Duration {
+	if layout.Paused || layout.Next > 0 {
+		return e.shortLease()
+	}
+	return e.lease
+}
+
+// shortLease is the lease on a layout that is about to change. A pause that was announced waits only for this one.
+func (e *Engine) shortLease() time.Duration { return min(e.lease, pausePoll) }
+
 // KnownPartitions returns how many partitions an organisation had when it was last used here. It does not wait.
 func (e *Engine) KnownPartitions(org auth.OrgID) int { return e.cached(org).layout.Partitions() }
 
@@ -64,12 +75,8 @@ func (e *Engine) layout(ctx context.Context, org auth.OrgID) (engine.Layout, err
 // the caller does not depend on partition 0.
 func (e *Engine) layoutNear(ctx context.Context, org auth.OrgID, near func(engine.Layout) int) (engine.Layout, error) {
 	k := e.cached(org)
-	trusted := e.lease
-	if k.layout.Paused {
-		trusted = pausePoll
-	}
 	now := time.Now()
-	if now.Sub(k.confirmed) < trusted {
+	if now.Sub(k.confirmed) < e.leaseOn(k.layout) {
 		return k.layout, k.layout.Check(k.layout.Version)
 	}
 	if partition := near(k.layout); partition != 0 && !k.layout.Paused {
@@ -126,7 +133,7 @@ func (e *Engine) awaitLayout(ctx context.Context, org auth.OrgID, layout engine.
 // layoutForPublish returns the best layout to be had quickly. If that is wrong, the partition refuses the message.
 func (e *Engine) layoutForPublish(ctx context.Context, m *engine.Message) engine.Layout {
 	k := e.cached(m.Org)
-	if !k.layout.Paused && (time.Since(k.confirmed) < e.lease || time.Since(k.failed) < e.lease) {
+	if !k.layout.Paused && (time.Since(k.confirmed) < e.leaseOn(k.layout) || time.Since(k.failed) < e.lease) {
 		return k.layout
 	}
 	patience := publishPatience

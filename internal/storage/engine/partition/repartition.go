@@ -104,7 +104,11 @@ func (e *Engine) change(ctx context.Context, org auth.OrgID, layout engine.Layou
 
 // move puts the data of paused partitions where the layout has it.
 func (e *Engine) move(ctx context.Context, org auth.OrgID, layout engine.Layout) error {
-	if !sleep.For(ctx, e.lease+e.lease/10) { // until no node trusts the earlier layout
+	lease := e.lease
+	if layout.Grown() {
+		lease = e.shortLease() // the full ones have ended during awaitPrepared
+	}
+	if !sleep.For(ctx, lease+lease/10) { // until no node trusts the earlier layout
 		return ctx.Err()
 	}
 	if err := e.copyAll(ctx, org, layout); err != nil {

@@ -62,6 +62,7 @@ type faulty struct {
 	steps atomic.Int64 // that succeed
 
 	calls                     atomic.Int64 // steps and claims
+	transfers                 atomic.Int64 // records given to Accept
 	beforePause, beforeAccept func()       // may be nil
 }
 
@@ -94,6 +95,7 @@ func (f *faulty) Accept(ctx context.Context, id engine.PartitionID, version uint
 	if f.beforeAccept != nil {
 		f.beforeAccept()
 	}
+	f.transfers.Add(int64(len(all)))
 	return f.step(func() error { return f.Engine.Accept(ctx, id, version, all) })
 }
 

@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// watchPoll is how often a watcher asks for the layout, which also renews the lease. growthPoll is the same during a change.
-	watchPoll  = layoutLease / 2
+	// watchPoll is how often a watcher asks for the layout, which also renews the lease. During a change, it is pausePoll.
+	watchPoll = layoutLease / 2
+	// growthPoll is how often control looks for the nodes' reports, and a waiting session for the end of the pause.
 	growthPoll = layoutLease / 4
 	// updateWorkers is how many sessions of an organisation adopt a layout at a time. They share commits.
 	updateWorkers = 128
@@ -78,7 +79,7 @@ func (w *watcher) run(ctx context.Context) {
 		}
 		interval = watchPoll
 		if layout.Paused || layout.Next > 0 {
-			interval = growthPoll
+			interval = pausePoll
 		}
 		if w.note(ctx, layout) {
 			updating.Add(1)
