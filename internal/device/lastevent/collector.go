@@ -17,6 +17,8 @@ import (
 const (
 	getOrder   worklink.Method[struct{}, order]  = "latest.order"
 	sendEvents worklink.Method[digest, struct{}] = "latest.events"
+	// flushEvents returns when a collector has sent the events that it holds. Every release whose layouts can grow has it.
+	flushEvents worklink.Method[struct{}, struct{}] = "latest.flush"
 )
 
 // An order says what a collector subscribes to.
@@ -78,7 +80,12 @@ type collector struct {
 func NewWorker(e engine.Engine) worklink.Worker { return &collector{engine: e} }
 
 // Handle implements worklink.Worker. Control changes the topics by replacing the collector.
-func (*collector) Handle(*worklink.Mux) {}
+func (c *collector) Handle(mux *worklink.Mux) {
+	flushEvents.Handle(mux, func(ctx context.Context, _ struct{}) (struct{}, error) {
+		c.send(ctx)
+		return struct{}{}, nil
+	})
+}
 
 // Start implements worklink.Worker.
 func (c *collector) Start(ctx context.Context, control worklink.Peer) (<-chan struct{}, error) {
@@ -127,6 +134,8 @@ func (c *collector) Finish(ctx context.Context, _ bool) {
 }
 
 func (c *collector) send(ctx context.Context) {
+	c.feed.writing.Lock() // digests must not overtake each other
+	defer c.feed.writing.Unlock()
 	all, skipped := c.feed.take()
 	d := digest{Skipped: skipped + c.feed.consumer.TakeSkipped()}
 	for n, e := range all {

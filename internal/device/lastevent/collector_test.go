@@ -1,6 +1,7 @@
 package lastevent
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 
 func TestEventsOutlastAChangeOfLayout(t *testing.T) {
 	t.Parallel()
-	for where, collectors := range map[string]int{"server": 0, "cluster": 2 + 3} {
+	for where, collectors := range map[string]int{"server": 0, "cluster": 2 + 5} {
 		t.Run(where, func(t *testing.T) {
 			t.Parallel()
 			w, ctx := start(t), t.Context()
@@ -24,7 +25,7 @@ func TestEventsOutlastAChangeOfLayout(t *testing.T) {
 			must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
 			for i, event := range []string{"a", "b", "c"} {
 				if i > 0 {
-					must(t, w.Engine.(*partition.Local).Repartition(ctx, ours, i+1, engine.DeviceKey))
+					must(t, w.Engine.(*partition.Local).Repartition(ctx, ours, 3*i-1, engine.DeviceKey))
 				}
 				must(t, w.follow(ctx))
 				w.send(t, ours, event, "1")
@@ -38,6 +39,31 @@ func TestEventsOutlastAChangeOfLayout(t *testing.T) {
 				t.Errorf("events: %s", got)
 			}
 		})
+	}
+}
+
+// The device's topics stay in their partition in some of these steps, and move in others.
+func TestGrowthSkipsNoEvent(t *testing.T) {
+	t.Parallel()
+	w, ctx := start(t), t.Context()
+	leaders := &linktest.Leaders{Serve: linktest.Hosting(func() worklink.Worker { return NewWorker(w.Engine) })}
+	w.Now, w.Dial = time.Now, leaders.Dial
+	e := w.Engine.(*partition.Local)
+	must(t, e.Repartition(ctx, ours, 2, engine.DeviceKey))
+	must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
+	must(t, w.follow(ctx))
+	e.Copied = w.follow
+	for count := 3; count <= 8; count++ {
+		payload := strconv.Itoa(count)
+		w.send(t, ours, "a", payload)
+		must(t, e.Repartition(ctx, ours, count, engine.DeviceKey))
+		must(t, w.Write(ctx))
+		if got := w.events(t, ours); got != "a="+payload+" " {
+			t.Errorf("when the pause for %d partitions has ended: %s", count, got)
+		}
+	}
+	if n := leaders.HandOver(); n != 8 {
+		t.Errorf("%d collectors were started for 8 partitions, so some were interrupted", n)
 	}
 }
 

@@ -164,6 +164,10 @@ func formatOf(payload []byte) string {
 // TypeChanged has the service follow a change of a device type's topics.
 func (s *Service) TypeChanged(ctx context.Context) { s.supervisor.Sync(ctx) }
 
+// FollowPartitions starts collectors in the partitions that are being added. A cluster calls it during
+// the pause, because connected devices go on the moment that it ends.
+func (s *Service) FollowPartitions(ctx context.Context) { s.supervisor.Sync(ctx) }
+
 // take returns what waits to be written.
 func (f *feed) take() (all map[name]arrived, skipped int) {
 	f.mu.Lock()
@@ -246,17 +250,40 @@ func (s *Service) followOrg(ctx context.Context, org auth.OrgID, topics *mapping
 		if err != nil && !layout.Grown() {
 			return err
 		}
-		layout.Paused = false // connected devices go on the moment that the pause ends, so the collectors start during it
 	}
-	if f.collectors == nil || f.layout != layout || !topics.Equal(f.topics.Load()) {
+	growing := layout.Paused
+	layout.Paused = false
+	if !collectorsOutlive(f.layout, layout) || f.collectors == nil || !topics.Equal(f.topics.Load()) {
 		f.collectors.Stop(ctx, false)
-		f.layout, f.collectors = layout, nil
+		f.collectors = nil
 		f.topics.Store(topics)
-		for p := range layout.Partitions() {
-			f.collectors = append(f.collectors, s.newSlot(f, order{org, layout, p, topics.Spec()}))
-		}
 	}
-	return f.collectors.Each(func(_ int, slot *worklink.Slot) error { return slot.Start(ctx) })
+	f.layout = layout
+	added := make(worklink.Slots, layout.Partitions()-len(f.collectors))
+	f.collectors = append(f.collectors, added...)
+	return f.collectors.Each(func(p int, slot *worklink.Slot) error {
+		switch {
+		case slot == nil:
+		case !slot.Running():
+			slot.Stop(ctx, false) // its order may have an earlier layout
+		case growing:
+			// An event that it still holds would replace a later one from the topic's next partition.
+			_, err := flushEvents.Call(ctx, slot.Worker(), struct{}{})
+			return err
+		default:
+			return nil
+		}
+		f.collectors[p] = s.newSlot(f, order{org, layout, p, topics.Spec()})
+		return f.collectors[p].Start(ctx)
+	})
+}
+
+// collectorsOutlive reports whether the collectors of one layout keep their sessions under another.
+func collectorsOutlive(before, now engine.Layout) bool {
+	if now == before {
+		return true
+	}
+	return now.Grown() && now.HomesVersion == before.HomesVersion && now.Count > before.Count
 }
 
 // wanted returns the organisations that keep their latest events, with their topics.

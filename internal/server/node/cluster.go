@@ -23,6 +23,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
+	"github.com/keepmq/keepmq/internal/device/lastevent"
 	"github.com/keepmq/keepmq/internal/iam/geoip"
 	"github.com/keepmq/keepmq/internal/iam/replicalogin"
 	"github.com/keepmq/keepmq/internal/server/config"
@@ -75,6 +76,7 @@ type Member struct {
 	hosts        sync.Map    // group number to *sessionlink.Host
 	started      atomic.Bool // it has been ready
 	controlWeb   atomic.Pointer[inlet]
+	latest       atomic.Pointer[lastevent.Service] // nil unless control runs here
 }
 
 // OpenMember opens the cluster node in the data folder that c names, and its three ports.
@@ -119,7 +121,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	m.engine = sharded.New(m.cluster.Groups(), func(ctx context.Context, g int) (net.Conn, error) { return m.cluster.Dial(ctx, g+1, m.dials.engine) })
 	opened.onClose(m.engine.Close)
 	m.partitions = partition.New(m.engine)
-	m.partitions.Copied = m.awaitMovedRecords
+	m.partitions.Copied = m.partitionsCopied
 	m.partitions.Upgraded = m.cluster.RequireHomes
 	m.links.forbid(errStarting) // until Run knows whether this is a standby
 	m.sessions = sessionlink.NewClient(sessionlink.ClientConfig{

@@ -63,7 +63,17 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 		func(ctx context.Context) { watchStandby(ctx, t.status, n.alertOperator, t.resolveStandbyAlerts) },
 	)
 	n.drained = t.offer()
+	m.latest.Store(n.latest)
+	defer m.latest.Store(nil)
 	return n.Run(ctx)
+}
+
+// partitionsCopied is partition.Engine.Copied.
+func (m *Member) partitionsCopied(ctx context.Context) error {
+	if latest := m.latest.Load(); latest != nil {
+		latest.FollowPartitions(ctx)
+	}
+	return m.awaitMovedRecords(ctx)
 }
 
 func (t *controlTerm) openReplicatedDatabase(ctx context.Context) (err error) {

@@ -137,7 +137,7 @@ type Partitions interface {
 	// Layout returns the Layout as one partition has stored it.
 	Layout(ctx context.Context, id PartitionID) (Layout, error)
 	// SetLayout announces Layout.Next, pauses a partition for a newer Layout, or ends that pause. A pause ends
-	// the partition's connections; if the Layout is Grown, only those of Independent parts.
+	// the partition's connections; if the Layout is Grown, only those of persistent Independent parts.
 	// It returns the Layout that the partition has then: a pause that has ended does not begin again.
 	SetLayout(ctx context.Context, id PartitionID, l Layout) (Layout, error)
 	// Transfers yields what a paused partition has that others need under its new Layout.

@@ -181,7 +181,8 @@ func (l *loop) beginPause(o *org) {
 	why := fmt.Errorf("%w: %w", engine.LayoutError(), engine.ErrLost)
 	for _, s := range o.sessions {
 		l.deadlines.remove(s)
-		if o.layout.Load().Grown() && s.role() != engine.Independent {
+		queuedConsumer := s.role() == engine.Independent && s.persistent // it learns its marks from its next claim
+		if o.layout.Load().Grown() && !queuedConsumer {
 			continue
 		}
 		if h := s.holder.Load(); h != nil {
