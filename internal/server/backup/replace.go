@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
+	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dump"
@@ -40,6 +41,9 @@ type replacement struct {
 func (r *replacement) run(ctx context.Context) error {
 	ctx = store.ForAll(ctx)
 	if err := r.plan(ctx); err != nil {
+		return err
+	}
+	if err := partition.CheckImport(ctx, r.Engine, r.org, r.messages); err != nil {
 		return err
 	}
 	replace := r.atOnce

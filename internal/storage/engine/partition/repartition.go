@@ -50,14 +50,19 @@ func (e *Engine) Repartition(ctx context.Context, org auth.OrgID, count int, key
 		_, err = e.grow(ctx, org, now)
 		return err
 	}
-	upgraded := true
-	if now.Homes == 0 && e.Upgraded != nil {
-		upgraded, err = e.Upgraded()
-		if err != nil {
-			return err
-		}
+	upgraded, err := e.allowsHomes(now)
+	if err != nil {
+		return err
 	}
 	return e.change(ctx, org, rehomed(now, count, key, upgraded))
+}
+
+// allowsHomes reports whether a layout may be replaced by one with engine.Layout.Homes.
+func (e *Engine) allowsHomes(now engine.Layout) (bool, error) {
+	if now.Homes > 0 || e.Upgraded == nil {
+		return true, nil
+	}
+	return e.Upgraded()
 }
 
 func nextVersion(now engine.Layout) uint64 { return max(now.Version+1, uint64(time.Now().UnixMilli())) }
