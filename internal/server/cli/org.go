@@ -66,8 +66,8 @@ func orgCreate(e *env) *cobra.Command {
 	c.Flags().BoolVar(&in.Home.V0, "v0", false, "in a home: the topics of Hemtjänst version 0 too")
 	return e.withServer(c, func(ctx context.Context, r *remote, a []string) error {
 		in.Name = a[0]
-		if c.Flags().Changed("partitions") && in.Partitions < 1 {
-			return usage(c, "--partitions must be from 1 to 64")
+		if err := checkPartitions(c, in.Partitions); err != nil {
+			return err
 		}
 		e.keepDefaultOrg(ctx, r)
 		return answerOf(r.apiWith(explicit{"profile": ""}).CreateOrg(ctx, in)).print(e, func(o client.Org) error {

@@ -9,11 +9,20 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 func partitionFlags(c *cobra.Command, count *int64, key *string) {
 	c.Flags().Int64Var(count, "partitions", 0, "divide its messages among so many partitions, up to 64; this cannot be lowered later")
 	c.Flags().StringVar(key, "partition-by", "", "with the profile plain: the topic levels that decide the partition, as in 'site/{key}/#'")
+}
+
+// checkPartitions refuses a --partitions that no organisation can have.
+func checkPartitions(c *cobra.Command, count int64) error {
+	if c.Flags().Changed("partitions") && (count < 1 || count > engine.MaxPartitions) {
+		return usage(c, "--partitions must be from 1 to %d, not %d", engine.MaxPartitions, count)
+	}
+	return nil
 }
 
 // repartition announces the pause, makes a change that includes partitions, and waits for its end.

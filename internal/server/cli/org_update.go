@@ -23,6 +23,9 @@ func orgSet(e *env) *cobra.Command {
 		if isZero(change) {
 			return usage(c, "give --name, --second-factor, --partitions or --partition-by")
 		}
+		if err := checkPartitions(c, partitions); err != nil {
+			return err
+		}
 		r, err := e.namedOrg(ctx, a)
 		if err != nil {
 			return err
