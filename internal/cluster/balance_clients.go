@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,8 +20,8 @@ import (
 // the loop and the nodes keep no state, so nothing goes on after the command has ended.
 
 const (
-	auditClientBalance rpc.Method[int, none]     = "audit-client-balance" // takes the rate
-	shedClients        rpc.Method[Shedding, int] = "shed-clients"         // returns how many were disconnected
+	auditClientBalance rpc.Method[balanceRecord, none] = "audit-client-balance"
+	shedClients        rpc.Method[Shedding, int]       = "shed-clients" // returns how many were disconnected
 )
 
 const (
@@ -28,7 +29,30 @@ const (
 	returnTime = 20 * time.Second
 	// minUnreturned is how many clients it may disconnect meanwhile, unless those of two seconds are more.
 	minUnreturned = 30
+	// outcomeTime bounds the wait for the audit record of a run's end, which an interrupt does not cancel.
+	outcomeTime = 5 * time.Second
 )
+
+// A balanceRecord describes the start or the end of a run for the audit log. The start has a record
+// of its own, because a command that is killed cannot write the second.
+type balanceRecord struct {
+	Rate         int
+	Ended        bool // the fields below are set
+	Disconnected int
+	Balanced     bool
+}
+
+// String returns the target of the audit record.
+func (r balanceRecord) String() string {
+	switch {
+	case !r.Ended:
+		return fmt.Sprintf("clients, %d a second", r.Rate)
+	case r.Balanced:
+		return fmt.Sprintf("clients, balanced after %d were disconnected", r.Disconnected)
+	default: // a node may have disconnected some without answering
+		return fmt.Sprintf("clients, stopped after at least %d were disconnected", r.Disconnected)
+	}
+}
 
 // A Shedding asks a node to disconnect some of its clients, so that they connect again.
 type Shedding struct {
@@ -49,17 +73,13 @@ type ClientBalance struct {
 // BalanceClients evens out the clients of the storing nodes, and then those of the brokers, which may be
 // behind another load balancer. It disconnects at most rate clients a second, and calls progress after each.
 func (c *Client) BalanceClients(ctx context.Context, rate int, progress func(ClientBalance)) (ClientBalance, error) {
-	if _, err := auditClientBalance.Call(ctx, c.link, rate); err != nil {
-		return ClientBalance{}, err
-	}
 	b := &clientBalancer{rate: rate, began: time.Now(), status: c.Status, progress: progress}
 	b.shed = func(ctx context.Context, s Shedding) (int, error) { return shedClients.Call(ctx, c.link, s) }
-	storing := b.even(ctx, health.RoleStore)
-	brokers := b.even(ctx, health.RoleBroker) // also if the storing nodes stay uneven
-	if storing != nil {
-		return b.ClientBalance, storing
+	b.audit = func(ctx context.Context, r balanceRecord) (none, error) {
+		return auditClientBalance.Call(ctx, c.link, r)
 	}
-	return b.ClientBalance, brokers
+	err := b.run(ctx)
+	return b.ClientBalance, err
 }
 
 // A clientBalancer is one run of BalanceClients.
@@ -69,7 +89,26 @@ type clientBalancer struct {
 	began    time.Time
 	status   func(context.Context) (health.Cluster, error)
 	shed     func(context.Context, Shedding) (int, error)
+	audit    func(context.Context, balanceRecord) (none, error)
 	progress func(ClientBalance)
+}
+
+// run balances both kinds of nodes, between two audit records.
+func (b *clientBalancer) run(ctx context.Context) error {
+	if _, err := b.audit(ctx, balanceRecord{Rate: b.rate}); err != nil {
+		return err
+	}
+	storing := b.even(ctx, health.RoleStore)
+	brokers := b.even(ctx, health.RoleBroker) // also if the storing nodes stay uneven
+	failure := cmp.Or(storing, brokers)
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), outcomeTime)
+	defer cancel()
+	_, err := b.audit(ctx, balanceRecord{Ended: true, Disconnected: b.Disconnected, Balanced: failure == nil})
+	if failure != nil {
+		return failure
+	}
+	return errs.While("the clients are balanced, but the audit log may lack the outcome", err)
 }
 
 // even returns nil once the nodes with a role have about as many clients each.
@@ -185,8 +224,8 @@ func isEven(nodes []health.Node, mean int) bool {
 	return !slices.ContainsFunc(nodes, func(n health.Node) bool { return n.Clients < mean-tolerance || n.Clients > mean+tolerance })
 }
 
-func (a admin) auditClientBalance(ctx context.Context, rate int) (none, error) {
-	return none{}, a.Audit(ctx, a.from, "cluster.balance", fmt.Sprintf("clients, %d a second", rate))
+func (a admin) auditClientBalance(ctx context.Context, r balanceRecord) (none, error) {
+	return none{}, a.Audit(ctx, a.from, "cluster.balance", r.String())
 }
 
 // shedClients carries out a Shedding for a storing node, or passes it on.

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -71,6 +73,33 @@ func TestClientBalanceEnds(t *testing.T) {
 					t.Errorf("%d were disconnected in %v, and %d counted", c.moves, took, b.Disconnected)
 				}
 			})
+		})
+	}
+}
+
+// An operator must be able to abort a run, as emqx/eip 60 asks of an evacuation. Its outcome is recorded then too.
+func TestClientBalanceIsAudited(t *testing.T) {
+	for interruptAfter, outcome := range map[time.Duration]string{
+		time.Hour:       "clients, balanced after 100 were disconnected",
+		time.Second / 2: "clients, stopped after at least 50 were disconnected",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			all := [3]int{150, 150}
+			c := &crowd{clients: all, movable: all, route: func(*crowd, int) int { return 2 }}
+			b := &clientBalancer{rate: 50, began: time.Now(), status: c.status, shed: c.shed, progress: func(ClientBalance) {}}
+			var records []string
+			b.audit = func(ctx context.Context, r balanceRecord) (none, error) {
+				if ctx.Err() == nil {
+					records = append(records, r.String())
+				}
+				return none{}, ctx.Err()
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), interruptAfter)
+			defer cancel()
+			err := b.run(ctx)
+			if !errors.Is(err, ctx.Err()) || !slices.Equal(records, []string{"clients, 50 a second", outcome}) {
+				t.Errorf("%v, and the audit log has %q", err, records)
+			}
 		})
 	}
 }
