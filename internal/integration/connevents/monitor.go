@@ -284,7 +284,8 @@ func (s *Service) tell(ctx context.Context, e *Event, last bool) (wait func() er
 	}
 	return func() error {
 		for _, wait := range waits {
-			err = cmp.Or(err, wait())
+			failure := wait() // also after an error, so that no message is left in flight
+			err = cmp.Or(err, failure)
 		}
 		return err
 	}
