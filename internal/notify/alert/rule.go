@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -52,8 +53,16 @@ func byWho(f Fact) string     { return f.Who }
 func byClient(f Fact) string  { return f.Who + " as " + f.Client }
 func byAddress(f Fact) string { return "address:" + f.Address }
 
+// byWhoOrUserClient counts each client id of an MQTT user separately, because a whole fleet may share one user.
+func byWhoOrUserClient(f Fact) string {
+	if strings.HasPrefix(f.Who, "user:") {
+		return byClient(f)
+	}
+	return byWho(f)
+}
+
 var thresholds = map[FactKind]threshold{
-	Connected:         {"connect.frequency", 60, time.Minute, byWho, "It connected %d times within %v."},
+	Connected:         {"connect.frequency", 60, time.Minute, byWhoOrUserClient, "It connected %d times within %v."},
 	TakenOver:         {"client.takeover", 6, 2 * time.Minute, byClient, "Two clients with the same id keep disconnecting each other: %d times within %v."},
 	ConnectRefused:    {"connect.refused", 20, 5 * time.Minute, byAddress, "Its credentials were refused %d times within %v."},
 	PermissionRefused: {"permission.refused", 20, time.Minute, byWho, "It was denied permission %d times within %v."},

@@ -2,6 +2,7 @@ package alert
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -115,5 +116,20 @@ func TestNewPlace(t *testing.T) {
 		if got := NewPlace(tt.now, tt.before); len(got) != tt.want {
 			t.Errorf("%s: %+v", name, got)
 		}
+	}
+}
+
+func TestFleetThatSharesAUser(t *testing.T) {
+	d, now := NewDetector(), time.Unix(1_700_000_000, 0)
+	var subjects []string
+	for i := range 100 {
+		for _, client := range []string{fmt.Sprint(i), "flapping"} {
+			if a, raised := d.Observe(Fact{Kind: Connected, Org: "abc123", Who: "user:fleet", Client: client}, now); raised {
+				subjects = append(subjects, a.Subject)
+			}
+		}
+	}
+	if !slices.Equal(subjects, []string{"user:fleet as flapping"}) {
+		t.Errorf("got alerts about %q", subjects)
 	}
 }
