@@ -15,6 +15,8 @@ type Authority interface {
 	// Revoked reports whether the certificate with this serial number is revoked
 	// or was never issued.
 	Revoked(ctx context.Context, serial *big.Int) (bool, error)
+	// Preload caches the answers of Revoked for many serial numbers, in hexadecimal digits.
+	Preload(ctx context.Context, serials []string) error
 	// VerifyRenewing checks the certificates that a client has sent, its own first: an
 	// authority that is trusted now has signed it for a client, and it is in time or
 	// has ended not long ago.

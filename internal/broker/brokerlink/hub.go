@@ -43,6 +43,8 @@ type HubConfig struct {
 	Applied func() uint64
 	// Admitted is told of each login that a replica has checked. It may be nil.
 	Admitted func(auth.Ref)
+	// Preload fills the caches of Broker.Verifier for clients that are about to be renewed. It may be nil.
+	Preload func(context.Context, []auth.Ref) error
 }
 
 // A Hub is control's end of the links to all fronts. It has the methods of broker.Broker

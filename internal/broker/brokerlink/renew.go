@@ -14,6 +14,9 @@ import (
 // database must not make a whole batch miss the broker's deadline.
 const batchTime = 50 * time.Millisecond
 
+// preloadTime bounds HubConfig.Preload for the same reason. It is half of that deadline.
+const preloadTime = 250 * time.Millisecond
+
 type renewal struct {
 	Verdict verdict   `cbor:",omitzero"`
 	Err     rpc.Error `cbor:",omitzero"`
@@ -57,6 +60,7 @@ func (f *Front) renewSome(ctx context.Context, refs []auth.Ref) ([]broker.Renewa
 const batchRules = 4096
 
 func (p *peer) renewSome(ctx context.Context, refs []auth.Ref) (answers []renewal, _ error) {
+	p.hub.preload(ctx, refs)
 	began, rules := time.Now(), 0
 	for _, r := range refs {
 		v, err := p.verdict(p.hub.cfg.Broker.Verifier.Renew(ctx, r))
@@ -69,4 +73,13 @@ func (p *peer) renewSome(ctx context.Context, refs []auth.Ref) (answers []renewa
 		}
 	}
 	return answers, nil
+}
+
+func (h *Hub) preload(ctx context.Context, refs []auth.Ref) {
+	if h.cfg.Preload == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, preloadTime)
+	defer cancel()
+	_ = h.cfg.Preload(ctx, refs) // Renew reads the rows that are still missing, and reports its own errors
 }

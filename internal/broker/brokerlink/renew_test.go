@@ -3,6 +3,7 @@ package brokerlink
 import (
 	"context"
 	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,4 +59,22 @@ func TestRenewSome(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBatchIsPreloadedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sizes []int
+		p := &peer{hub: NewHub(HubConfig{
+			Broker: broker.Config{Verifier: byName{}, Restored: func(auth.OrgID) string { return "" }},
+			Preload: func(ctx context.Context, refs []auth.Ref) error {
+				sizes = append(sizes, len(refs))
+				<-ctx.Done() // a slow database must not fail the batch
+				return ctx.Err()
+			},
+		})}
+		answers, err := p.renewSome(t.Context(), make([]auth.Ref, 64))
+		if len(answers) != 64 || !slices.Equal(sizes, []int{64}) {
+			t.Errorf("%d answers after preloads of %v: %v", len(answers), sizes, err)
+		}
+	})
 }

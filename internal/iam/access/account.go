@@ -83,33 +83,41 @@ func (r *Guard) Account(ctx context.Context, p auth.Principal, accept func(*Acco
 		if !accept(a) {
 			return refusals.ErrWrong
 		}
-		a.topics = topics
-		if topics == nil && a.Profile != records.ProfileIoT2 {
-			a.topics, err = r.readTopics(ctx, tx, p.Org, topicsGeneration)
-			if err != nil {
-				return err
-			}
-		}
-		switch p.Kind {
-		case auth.Gateway:
-			a.Attached, err = readAttached(ctx, tx, p)
-		case auth.User:
-			a.Clients, err = records.ReadClients(ctx, tx, p.Org, p.ID)
-			if err == nil {
-				err = readOwnDevices(ctx, tx, a)
-			}
-		case auth.External:
-			err = readExternalDevices(ctx, tx, a)
-		case auth.Application:
-			err = r.readHolder(ctx, tx, a)
-		}
-		return err
+		return r.complete(ctx, tx, a, topics, topicsGeneration)
 	})
 	if err != nil {
 		return nil, err
 	}
 	r.known.put(a, generation)
 	return a, nil
+}
+
+// complete adds the parts of an account that are not in its own row. topics and topicsGeneration
+// are the results of r.topics.Get from before tx began.
+func (r *Guard) complete(ctx context.Context, tx *store.Tx, a *Account, topics *mapping.Table, topicsGeneration uint64) (err error) {
+	p := a.Principal
+	a.topics = topics
+	if topics == nil && a.Profile != records.ProfileIoT2 {
+		a.topics, err = r.readTopics(ctx, tx, p.Org, topicsGeneration)
+		if err != nil {
+			return err
+		}
+	}
+	switch p.Kind {
+	case auth.Gateway:
+		a.Attached, err = readAttached(ctx, tx, p)
+	case auth.User:
+		a.Clients, err = records.ReadClients(ctx, tx, p.Org, p.ID)
+		if err != nil {
+			return err
+		}
+		err = readOwnDevices(ctx, tx, a)
+	case auth.External:
+		err = readExternalDevices(ctx, tx, a)
+	case auth.Application:
+		err = r.readHolder(ctx, tx, a)
+	}
+	return err
 }
 
 // Exists reports whether there is a client of that name, which may be one that is
@@ -137,15 +145,17 @@ func (r *Guard) readHolder(ctx context.Context, tx *store.Tx, a *Account) error 
 }
 
 const (
-	deviceAccount = `SELECT d.uid, d.class, d.disabled OR o.disabled, o.profile, d.token_hash, d.scram, d.token_version, d.token_until, d.old_hash, d.old_scram, d.old_until, '', o.rules, '', FALSE, FALSE, FALSE, d.registers,
+	deviceAccount = `SELECT ` + deviceRows + ` AND d.id = $3`
+	deviceRows    = `d.uid, d.class, d.disabled OR o.disabled, o.profile, d.token_hash, d.scram, d.token_version, d.token_until, d.old_hash, d.old_scram, d.old_until, '', o.rules, '', FALSE, FALSE, FALSE, d.registers,
 		o.any_client, FALSE, 0
-		FROM device d JOIN org o ON o.id = d.org WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
+		FROM device d JOIN org o ON o.id = d.org WHERE d.org = $1 AND d.type = $2`
 	applicationAccount = `SELECT a.uid, '', a.disabled OR o.disabled, o.profile, a.token_hash, a.scram, a.token_version, a.token_until, a.old_hash, a.old_scram, a.old_until, '', '', '', FALSE, FALSE, FALSE, FALSE,
 		FALSE, FALSE, a.queue_full
 		FROM application a JOIN org o ON o.id = a.org WHERE a.org = $1 AND a.key = $2`
-	userAccount = `SELECT u.uid, '', u.disabled OR o.disabled, o.profile, u.token_hash, u.scram, u.token_version, u.token_until, u.old_hash, u.old_scram, u.old_until, u.rules, o.rules,
+	userAccount = `SELECT ` + userRows + ` AND u.name = $2`
+	userRows    = `u.uid, '', u.disabled OR o.disabled, o.profile, u.token_hash, u.scram, u.token_version, u.token_until, u.old_hash, u.old_scram, u.old_until, u.rules, o.rules,
 		u.role, o.home_anonymous, o.home_prefix, o.home_v0, FALSE, o.any_client, u.require_certificate, u.queue_full
-		FROM mqtt_user u JOIN org o ON o.id = u.org WHERE u.org = $1 AND u.name = $2`
+		FROM mqtt_user u JOIN org o ON o.id = u.org WHERE u.org = $1`
 )
 
 func readAccount(ctx context.Context, tx *store.Tx, p auth.Principal) (*Account, error) {
@@ -166,7 +176,7 @@ func readAccount(ctx context.Context, tx *store.Tx, p auth.Principal) (*Account,
 	return scanAccount(row, p)
 }
 
-func scanAccount(row *sql.Row, p auth.Principal) (*Account, error) {
+func scanAccount(row store.Scanner, p auth.Principal) (*Account, error) {
 	a := &Account{Principal: p, Presented: new(atomic.Pointer[HeldCertificate])}
 	var class, rules, patterns string
 	var until, oldUntil int64

@@ -3,7 +3,6 @@
 package access
 
 import (
-	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/eventschema"
@@ -21,14 +20,11 @@ type Guard struct {
 	topics  iam.OrgCache[mapping.Table]
 
 	schemas iam.OrgCache[eventschema.Spec]
-
-	preloads preloads
 }
 
 // New returns a Guard that works on the store of c.
 func New(c *iam.Core, refusals *refusals.Service) *Guard {
 	r := &Guard{core: c, refusals: refusals}
-	r.preloads.wake = background.NewSignal()
 	c.OnChange(r.forget)
 	return r
 }

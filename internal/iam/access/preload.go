@@ -2,62 +2,100 @@ package access
 
 import (
 	"context"
-	"sync"
+	"database/sql"
+	"errors"
+	"fmt"
 
-	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A lock has all connected clients of an organisation checked again, and a second is enough for that only if their
-// accounts are cached. In a cluster they may not be, because a replica or an earlier leader has admitted them.
-
-// preloads are the accounts that wait to be cached.
-type preloads struct {
-	wake background.Signal
-
-	mu      sync.Mutex // guards waiting
-	waiting []auth.Principal
+// An accountGroup is the accounts that one query can read.
+type accountGroup struct {
+	org  auth.OrgID
+	kind auth.Kind
+	typ  string // of devices and gateways
 }
 
-// Preload has RunPreloads cache the account of a connected client. It does not block.
-func (r *Guard) Preload(p auth.Principal) {
-	switch p.Kind {
-	case auth.Device, auth.Gateway, auth.Application, auth.User:
-	default:
-		return
-	}
-	if a, _ := r.known.get(p); a != nil {
-		return
-	}
-	r.preloads.mu.Lock()
-	defer r.preloads.mu.Unlock()
-	if len(r.preloads.waiting) < cacheSize {
-		r.preloads.waiting = append(r.preloads.waiting, p)
-		r.preloads.wake.Notify()
-	}
+// Cached returns the account of p if it is in the cache, or nil.
+func (r *Guard) Cached(p auth.Principal) *Account {
+	a, _ := r.known.get(p)
+	return a
 }
 
-// RunPreloads reads one account after the other, until ctx ends.
-func (r *Guard) RunPreloads(ctx context.Context) {
-	for {
-		select {
-		case <-r.preloads.wake:
-		case <-ctx.Done():
-			return
+// Preload caches the accounts of the devices, gateways and MQTT users among refs. It takes one
+// transaction for each device type, and one for the users of each organisation.
+func (r *Guard) Preload(ctx context.Context, refs []auth.Ref) error {
+	missing := map[accountGroup][]string{}
+	for _, ref := range refs {
+		p := ref.Principal
+		if r.Cached(p) != nil {
+			continue
 		}
-		for _, p := range r.preloads.take() {
-			if ctx.Err() != nil {
-				return
+		group, name := accountGroup{org: p.Org, kind: p.Kind}, p.ID
+		switch p.Kind {
+		case auth.Device, auth.Gateway:
+			group.typ, name = p.TypeAndID()
+		case auth.User:
+		default:
+			continue
+		}
+		missing[group] = append(missing[group], name)
+	}
+	for group, names := range missing {
+		if len(names) == 1 {
+			continue // Account reads it with a cheaper query
+		}
+		if err := r.preloadGroup(ctx, group, names); err != nil {
+			return fmt.Errorf("preload accounts: %w", err)
+		}
+	}
+	return nil
+}
+
+func (r *Guard) preloadGroup(ctx context.Context, group accountGroup, names []string) error {
+	// The generations come before the transaction, so that no row is cached after a change has made it stale.
+	_, generation := r.known.get(auth.Principal{})
+	topics, topicsGeneration := r.topics.Get(group.org)
+	return r.core.DB.View(iam.ForOrg(ctx, group.org), func(tx *store.Tx) error {
+		accounts, err := group.read(ctx, tx, names)
+		if err != nil {
+			return err
+		}
+		ctx := context.WithoutCancel(ctx) // saves each statement a goroutine; tx ends with ctx anyway
+		for _, a := range accounts {
+			if err := r.complete(ctx, tx, a, topics, topicsGeneration); err != nil {
+				return err
 			}
-			_, _ = r.Account(ctx, p, func(*Account) bool { return true }) // after a failure, the check reads it
+			topics = a.topics
+			r.known.put(a, generation)
 		}
-	}
+		return nil
+	})
 }
 
-func (q *preloads) take() []auth.Principal {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	all := q.waiting
-	q.waiting = nil
-	return all
+// read is readAccount for many names. It leaves out those that do not exist.
+func (g accountGroup) read(ctx context.Context, tx *store.Tx, names []string) ([]*Account, error) {
+	query, args := `SELECT d.type || ':' || d.id, `+deviceRows+` AND d.id IN`, []any{g.org, g.typ}
+	if g.kind == auth.User {
+		query, args = `SELECT u.name, `+userRows+` AND u.name IN`, []any{g.org}
+	}
+	var accounts []*Account
+	err := store.EachIn(ctx, tx, func(rows *sql.Rows) error {
+		var id string
+		afterID := store.ScanFunc(func(dest ...any) error { return rows.Scan(append([]any{&id}, dest...)...) })
+		a, err := scanAccount(afterID, auth.Principal{Org: g.org, Kind: g.kind})
+		if errors.Is(err, refusals.ErrNobody) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		a.Principal.ID = id
+		accounts = append(accounts, a)
+		return nil
+	}, query, names, args...)
+	return accounts, err
 }

@@ -3,12 +3,16 @@ package certificates
 import (
 	"context"
 	"crypto/x509"
+	"database/sql"
 	"fmt"
+	"maps"
 	"math/big"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -64,6 +68,36 @@ func CheckCertificate(ctx context.Context, r *Service, p auth.Principal, serial 
 		return false, ends, err
 	}
 	return known, store.FromMicros(end), Unrevoked(ctx, r, serial)
+}
+
+// Preload caches the results of CheckCertificate for many certificates: in Account.Presented, and in the
+// authority. holders has the account that claims each serial number.
+func Preload(ctx context.Context, r *Service, holders map[string]*access.Account) error {
+	missing := map[auth.OrgID][]string{}
+	for serial, a := range holders {
+		if c := a.Presented.Load(); c == nil || c.Serial != serial {
+			missing[a.Principal.Org] = append(missing[a.Principal.Org], serial)
+		}
+	}
+	cache := func(rows *sql.Rows) error {
+		var holder auth.Principal
+		var c access.HeldCertificate
+		if err := rows.Scan(&holder.Org, &holder.ID, &c.Serial, store.UnixTime(&c.Ends)); err != nil {
+			return err
+		}
+		if a := holders[c.Serial]; a.Principal.Org == holder.Org && a.Principal.ID == holder.ID {
+			a.Presented.Store(&c)
+		}
+		return nil
+	}
+	// With a condition on org, SQLite might read all the organisation's certificates.
+	const q = `SELECT org, type || ':' || device, serial, not_after FROM device_certificate WHERE used_at <> 0 AND serial IN`
+	for org, serials := range missing {
+		if err := store.EachIn(iam.ForOrg(ctx, org), r.core.DB, cache, q, serials); err != nil {
+			return fmt.Errorf("preload certificates: %w", err)
+		}
+	}
+	return r.core.Issuer.Preload(ctx, slices.Collect(maps.Keys(holders)))
 }
 
 // Unrevoked asks the authority about a certificate.

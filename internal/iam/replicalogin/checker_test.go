@@ -2,21 +2,17 @@ package replicalogin_test
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"path/filepath"
 	"reflect"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/replicalogin"
 	"github.com/keepmq/keepmq/internal/iam/rightslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -167,32 +163,5 @@ func TestLeaderStoresTheUseOfAToken(t *testing.T) {
 	iamtest.Check(t, w.Credentials.StoreUses(t.Context()))
 	if got := w.Count(t, "credential_use"); got != 1 {
 		t.Errorf("%d uses are stored", got)
-	}
-}
-
-// A lock must find the accounts of connected clients in the leader's cache.
-func TestLeaderPreloadsWhomAReplicaHasAdmitted(t *testing.T) {
-	w := iamtest.NewWorld(t)
-	f := follow(t, w, "leader")
-	org, token := w.Simple(t)
-	who := f.expect(t, true, 1, iamtest.DeviceLogin(org, "t:d", token)).Grant.Principal()
-	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-	var loading sync.WaitGroup
-	defer loading.Wait()
-	defer stop()
-	loading.Go(func() { w.Verifier.CacheConnected(ctx) })
-	w.Verifier.NoteConnected(who)
-
-	// Only the cache can answer with this context. The question is whether the device exists.
-	canceled, cancel := context.WithCancel(ctx)
-	cancel()
-	for {
-		_, err := w.Verifier.Renew(canceled, auth.Ref{Principal: who})
-		if errors.Is(err, refusals.ErrRefused) {
-			return
-		}
-		if !sleep.For(ctx, time.Millisecond) {
-			t.Fatalf("the account is not cached: %v", err)
-		}
 	}
 }

@@ -73,9 +73,3 @@ func (r *Service) NoteTokenUse(ref auth.Ref) {
 	}
 	r.uses.Note(&access.Account{Principal: ref.Principal, UID: ref.UID}, version, r.core.Now(), iam.AddressText(ref.Address))
 }
-
-// NoteConnected has the account of a client cached, which a replica or an earlier leader may have admitted. It does not block.
-func (r *Service) NoteConnected(p auth.Principal) { r.access.Preload(p) }
-
-// CacheConnected does the work for NoteConnected, until ctx ends.
-func (r *Service) CacheConnected(ctx context.Context) { r.access.RunPreloads(ctx) }

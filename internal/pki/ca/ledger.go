@@ -7,10 +7,12 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"database/sql"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
 	"math/big"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -191,6 +193,34 @@ func (c *CA) Revoked(ctx context.Context, serial *big.Int) (bool, error) {
 	}
 	c.good.add(id, seen)
 	return false, nil
+}
+
+// Preload caches the answers of Revoked for those of the serial numbers, in hexadecimal digits, that are good.
+func (c *CA) Preload(ctx context.Context, serials []string) error {
+	seen := c.public.changes.Load() // before reading, as in Revoked
+	missing := map[string][serialBits / 8]byte{}
+	for _, serial := range serials {
+		raw, err := hex.DecodeString(serial)
+		if err != nil || len(raw) != serialBits/8 {
+			continue // Revoked refuses it
+		}
+		if id := [serialBits / 8]byte(raw); !c.good.has(id, seen) {
+			missing[serial] = id
+		}
+	}
+	const q = `SELECT serial, state = 'issued' AND revoked_at IS NULL FROM ca_certificate WHERE serial IN`
+	err := store.EachIn(store.ForAll(ctx), c.db, func(rows *sql.Rows) error {
+		var serial string
+		var good bool
+		if err := rows.Scan(&serial, &good); err != nil {
+			return err
+		}
+		if good {
+			c.good.add(missing[serial], seen)
+		}
+		return nil
+	}, q, slices.Collect(maps.Keys(missing)))
+	return errs.While("look for revocations", err)
 }
 
 // A Certificate is an entry of the ledger.

@@ -37,7 +37,7 @@ func (f *linkedFronts) open(c broker.Config) (brokers, error) {
 	f.hub = brokerlink.NewHub(brokerlink.HubConfig{
 		Broker: c, Superseded: n.noteSuperseded, VerifyClient: n.tls.verifyClient, Warn: n.warnings.Add, Settings: f.settings,
 		Ring: n.ring, Leading: f.leading, Nearest: f.nearest, Replaceable: f.replaceable, CatchUp: n.registry.CatchUp(),
-		Applied: f.applied, Admitted: n.noteAdmitted,
+		Applied: f.applied, Admitted: n.noteAdmitted, Preload: n.registry.Verifier.Preload,
 	})
 	n.tls.onChange = append(n.tls.onChange, f.hub.Reconfigure)
 	n.onClose(func() error { return f.hub.Shutdown(context.Background()) })

@@ -38,7 +38,6 @@ func (n *Node) verifier() auth.Verifier {
 
 // noteConnect has it looked at that a client connected.
 func (n *Node) noteConnect(c broker.Connect) {
-	n.registry.Verifier.NoteConnected(c.Who)
 	if c.Who.Org == quickstart.Org {
 		return // of strangers nothing is remembered
 	}

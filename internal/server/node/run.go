@@ -40,7 +40,6 @@ func (n *Node) addCommonWork() {
 		n.trace.Run,
 		n.registry.Refusals.KeepRefusals,
 		n.registry.Credentials.KeepUses,
-		n.registry.Verifier.CacheConnected,
 		n.registry.Credentials.KeepKeys,
 		n.registry.Logins.Run,
 		n.registry.Authorities.KeepLists,

@@ -4,6 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
@@ -73,4 +76,24 @@ func Each(ctx context.Context, from Viewer, do func(*sql.Rows) error, query stri
 		}
 		return rows.Err()
 	})
+}
+
+// keysAtOnce is the length of the lists that EachIn sends.
+const keysAtOnce = 64
+
+// EachIn is Each for a query that ends with IN, to which it adds a list of keys. The lists are split and
+// padded to one length, so that one prepared statement serves them all. A repeated key may repeat its rows.
+func EachIn(ctx context.Context, from Viewer, do func(*sql.Rows) error, query string, keys []string, args ...any) error {
+	for some := range slices.Chunk(keys, keysAtOnce) {
+		values := slices.Clone(args)
+		placeholders := make([]string, keysAtOnce)
+		for i := range placeholders {
+			values = append(values, some[i%len(some)])
+			placeholders[i] = "$" + strconv.Itoa(len(values))
+		}
+		if err := Each(ctx, from, do, query+" ("+strings.Join(placeholders, ", ")+")", values...); err != nil {
+			return err
+		}
+	}
+	return nil
 }

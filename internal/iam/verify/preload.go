@@ -1,0 +1,30 @@
+package verify
+
+import (
+	"context"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// Preload caches the rows that Renew will read for refs, with a few queries for all of them. It decides nothing.
+//
+// A lock has all connected clients of an organisation renewed within a second, which is too short for a query
+// each. And in a cluster the caches are usually cold, because a replica or an earlier leader has admitted the clients.
+func (r *Service) Preload(ctx context.Context, refs []auth.Ref) error {
+	if err := r.access.Preload(ctx, refs); err != nil {
+		return err
+	}
+	holders := map[string]*access.Account{}
+	for _, ref := range refs {
+		a := r.access.Cached(ref.Principal)
+		for proof := range strings.SplitSeq(ref.Credential, ",") {
+			if shown, ok := parseShown(proof); ok && a != nil {
+				holders[shown.Serial] = a
+			}
+		}
+	}
+	return certificates.Preload(ctx, r.certificates, holders)
+}
