@@ -21,7 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 
-// A FrontConfig is what a Front is made of. All fields are required except Local, CheckReplica and DialReplica.
+// A FrontConfig is what a Front is made of. All fields are required except Local and those for replicas.
 type FrontConfig struct {
 	Dial  func(context.Context) (net.Conn, error) // reaches Hub.Serve
 	Log   *slog.Logger
@@ -39,9 +39,10 @@ type FrontConfig struct {
 	// Such clients are checked with every new link.
 	Unlogged func(auth.Ref) bool
 
-	// In a cluster, CheckReplica checks logins on this node. DialReplica reaches ServeReplica on another,
+	// In a cluster, CheckReplica and CheckChain ask this node's replica. DialReplica reaches ServeReplica on another,
 	// and fails if this node has a replica itself.
 	CheckReplica ReplicaCheck
+	CheckChain   ChainCheck
 	DialReplica  func(context.Context) (net.Conn, error)
 }
 
@@ -56,6 +57,7 @@ type Front struct {
 	meter    meter
 	restored sync.Map // auth.OrgID → string; arrives with each grant
 	resume   chan none
+	checking chan none    // a semaphore for the logins of other fronts
 	failFast atomic.Int64 // until then, Sealer does not wait for a link; in nanoseconds since epoch
 
 	epoch      time.Time
@@ -92,6 +94,7 @@ type uplink struct {
 func NewFront(c FrontConfig) *Front {
 	f := &Front{cfg: c, epoch: time.Now(), why: errNoLease, changed: make(chan none), resume: make(chan none, 1),
 		listeners: map[chan auth.Change]*atomic.Int64{}, facts: factQueue{wake: make(chan none, 1)}}
+	f.checking = make(chan none, maxChecking)
 	f.limitLog = quota.NewRelay(func(e quota.Event) { f.facts.add(fact{Limit: &e}) })
 	f.keys = keyremote.NewBorrower(f.keyLink)
 	return f

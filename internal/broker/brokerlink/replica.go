@@ -2,11 +2,13 @@ package brokerlink
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"net"
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -33,6 +35,10 @@ const (
 	replicaTimeout = time.Second // for the answer of another node
 	// maxUnanswered is how many logins in a row another node may pass on, before the front chooses anew.
 	maxUnanswered = 100
+
+	// These bound the load that other fronts can put on this one's link to control.
+	maxChecking   = 64 // logins at a time
+	maxLoginBytes = 512 << 10
 )
 
 var errNoReplica = errors.New("no replica can check this login")
@@ -47,28 +53,90 @@ type Admission struct {
 // A ReplicaCheck checks a login on this node's replica, in a state at readIndex or later. After an error, control decides.
 type ReplicaCheck func(ctx context.Context, readIndex uint64, c auth.Credentials) (Admission, error)
 
+// A ChainCheck is the same for the certificates of a TLS handshake. A ReplicaCheck must not rely on it.
+type ChainCheck func(ctx context.Context, readIndex uint64, chain []*x509.Certificate) error
+
+type replicaChain struct {
+	Chain     [][]byte
+	ReadIndex uint64
+}
+
 type replicaLogin struct {
 	Login     login
 	ReadIndex uint64
 }
 
-// verifyOnReplica answers without a grant if control must decide.
-const verifyOnReplica rpc.Method[replicaLogin, verdict] = "replica.verify"
+const (
+	// verifyOnReplica answers with a grant, with control's refusal, or with neither if the caller must ask control.
+	verifyOnReplica rpc.Method[replicaLogin, verdict] = "replica.verify"
+	chainOnReplica  rpc.Method[replicaChain, none]    = "replica.chain"
+)
+
+// refusedByControl is a refusal that another node has passed on. Asking control again would count it twice.
+type refusedByControl struct{ error }
+
+func isRefusal(err error) bool {
+	code := errs.CodeOf(err)
+	return code == errs.Unauthenticated || code == errs.Denied
+}
 
 // ServeReplica checks the logins of a front that has no replica, until nc closes.
-func ServeReplica(nc net.Conn, check ReplicaCheck) {
-	var m rpc.Mux
+func (f *Front) ServeReplica(nc net.Conn) {
+	m := rpc.Mux{MaxBody: maxLoginBytes}
 	var grants grantEncoder
 	grants.knowsDeviceRules.Store(true)
 	grants.handle(&m)
 	verifyOnReplica.Handle(&m, func(ctx context.Context, l replicaLogin) (verdict, error) {
-		a, err := check(ctx, l.ReadIndex, l.Login.withoutCertificate())
-		if err != nil {
-			return verdict{}, nil //nolint:nilerr // the reason would tell the caller which names exist
+		a, err := f.checkForOther(ctx, l)
+		if err == nil {
+			return grants.encode(a), nil
 		}
-		return grants.encode(a), nil
+		if refused, ok := errors.AsType[refusedByControl](err); ok {
+			return verdict{}, refused.error
+		}
+		return verdict{}, nil // the replica's reason would tell the caller which names exist
+	})
+	chainOnReplica.Handle(&m, func(ctx context.Context, c replicaChain) (none, error) {
+		chain, err := parseChain(c.Chain)
+		if err != nil {
+			return none{}, err
+		}
+		return none{}, f.cfg.CheckChain(ctx, c.ReadIndex, chain)
 	})
 	rpc.Open(nc, &m).Wait()
+}
+
+// checkForOther checks another front's login on this node's replica.
+//
+// That front may be a broker that was taken over, which would never tell control of its wrong guesses. So this node
+// sends each failed password to control itself. It compares none while control is away, or faster than control answers.
+func (f *Front) checkForOther(ctx context.Context, l replicaLogin) (Admission, error) {
+	select {
+	case f.checking <- none{}:
+		defer func() { <-f.checking }()
+	case <-ctx.Done():
+		return Admission{}, ctx.Err()
+	}
+	if _, _, err := f.leasedReadIndex(); err != nil {
+		return Admission{}, err
+	}
+	c, err := l.Login.parse()
+	if err != nil {
+		return Admission{}, err
+	}
+	a, err := f.cfg.CheckReplica(ctx, l.ReadIndex, c)
+	if !errors.Is(err, auth.ErrPasswordTried) {
+		return a, err
+	}
+	// Hanging up must not prevent the record.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	_, _, err = ask(ctx, f, verify, l.Login)
+	if isRefusal(err) {
+		return Admission{}, refusedByControl{err}
+	}
+	// A grant is not passed on: it may be from an earlier leader than the one that the other front has heard.
+	return Admission{}, errNoReplica
 }
 
 // A replicaLink is a connection to ServeReplica.
@@ -83,6 +151,9 @@ func (r *replicaLink) check(ctx context.Context, readIndex uint64, c auth.Creden
 	timeout := time.AfterFunc(replicaTimeout, func() { r.conn.Close() })
 	defer timeout.Stop()
 	v, err := verifyOnReplica.Call(ctx, r.conn, replicaLogin{loginOf(c, ""), readIndex})
+	if isRefusal(err) {
+		return Admission{}, refusedByControl{err}
+	}
 	if err != nil || v.Grant == nil {
 		if r.unanswered.Add(1) == maxUnanswered {
 			r.conn.Close()
@@ -91,6 +162,14 @@ func (r *replicaLink) check(ctx context.Context, readIndex uint64, c auth.Creden
 	}
 	r.unanswered.Store(0)
 	return r.grants.decode(ctx, r.conn, v)
+}
+
+// checkChain is a ChainCheck.
+func (r *replicaLink) checkChain(ctx context.Context, readIndex uint64, chain []*x509.Certificate) error {
+	timeout := time.AfterFunc(replicaTimeout, func() { r.conn.Close() })
+	defer timeout.Stop()
+	_, err := chainOnReplica.Call(ctx, r.conn, replicaChain{rawChain(chain), readIndex})
+	return err
 }
 
 // keepReplicaLink keeps u supplied with a link to another node's replica, until ctx ends.
@@ -115,24 +194,45 @@ func (f *Front) keepReplicaLink(ctx context.Context, u *uplink) {
 	}
 }
 
-// askReplica returns the grant of a client that a replica admits. After an error, control decides.
-func (f *Front) askReplica(ctx context.Context, c auth.Credentials) (*auth.Grant, error) {
-	if f.cfg.CheckReplica == nil || !c.HasPassword || c.Certificate != nil {
-		return nil, errNoReplica
-	}
+// leasedReadIndex returns the link to control, and the read index of its lease. It fails if replicas may not answer now.
+func (f *Front) leasedReadIndex() (*uplink, uint64, error) {
 	// The lease comes first: extend stores a read index before the lease that it belongs to.
 	if err := f.Lease(); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	f.mu.Lock()
 	u := f.link
 	f.mu.Unlock()
 	if u == nil {
-		return nil, errNoLease
+		return nil, 0, errNoLease
 	}
 	readIndex := u.readIndex.Load()
-	if readIndex == 0 {
+	if readIndex == 0 || f.cfg.CheckReplica == nil {
+		return nil, 0, errNoReplica
+	}
+	return u, readIndex, nil
+}
+
+// askReplicaForChain returns nil if a replica lets a chain through the TLS handshake. After an error, control decides.
+func (f *Front) askReplicaForChain(ctx context.Context, chain []*x509.Certificate) error {
+	u, readIndex, err := f.leasedReadIndex()
+	if err != nil {
+		return err
+	}
+	if r := u.replica.Load(); r != nil {
+		return r.checkChain(ctx, readIndex, chain)
+	}
+	return f.cfg.CheckChain(ctx, readIndex, chain)
+}
+
+// askReplica returns the grant of a client that a replica admits. After an error other than refusedByControl, control decides.
+func (f *Front) askReplica(ctx context.Context, c auth.Credentials) (*auth.Grant, error) {
+	if !c.HasPassword && c.Certificate == nil {
 		return nil, errNoReplica
+	}
+	u, readIndex, err := f.leasedReadIndex()
+	if err != nil {
+		return nil, err
 	}
 	check := f.cfg.CheckReplica
 	if r := u.replica.Load(); r != nil {

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -19,10 +21,70 @@ func replicaAt65(ctx context.Context, readIndex uint64, c auth.Credentials) (Adm
 	if c.ClientID == "frozen" {
 		<-ctx.Done()
 	}
-	if readIndex > 65 || c.ClientID == "new" {
+	if c.ClientID == "new" {
+		return Admission{}, auth.ErrPasswordTried
+	}
+	if readIndex > 65 {
 		return Admission{}, errNoReplica
 	}
 	return Admission{Grant: auth.NewGrant(auth.Spec{Ref: auth.Ref{Credential: "replica"}}), Newest: catchup.Position{Seq: 9}}, nil
+}
+
+// leasedFront returns a front with replicaAt65, and with a lease for a minute.
+func leasedFront(t *testing.T, control *rpc.Mux) *Front {
+	near, far := net.Pipe()
+	conn := rpc.Open(far, control)
+	t.Cleanup(func() { conn.Close() })
+	f := NewFront(FrontConfig{CheckReplica: replicaAt65})
+	f.link, f.broker = &uplink{conn: rpc.Open(near, nil)}, new(broker.Broker)
+	f.extend(f.link, pong{ReadIndex: 65}, time.Minute)
+	return f
+}
+
+func TestControlSeesEachFailedPasswordOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var compared, recorded atomic.Int64
+		var control rpc.Mux
+		verify.Handle(&control, func(ctx context.Context, _ login) (verdict, error) {
+			if sleep.For(ctx, 100*time.Millisecond) {
+				recorded.Add(1)
+			}
+			return verdict{}, errs.E(errs.Unauthenticated, "refusal 7")
+		})
+		storing, f := leasedFront(t, &control), leasedFront(t, &control)
+		storing.cfg.CheckReplica = func(context.Context, uint64, auth.Credentials) (Admission, error) {
+			compared.Add(1)
+			return Admission{}, auth.ErrPasswordTried
+		}
+		near, far := net.Pipe()
+		go storing.ServeReplica(far)
+		link := &replicaLink{conn: rpc.Open(near, nil)}
+		defer link.conn.Close()
+		f.link.replica.Store(link)
+		wrong := auth.Credentials{HasPassword: true}
+		expect := func(name string, want int64) {
+			time.Sleep(time.Second)
+			if c, r := compared.Swap(0), recorded.Swap(0); c != want || r != want {
+				t.Errorf("%s: %d passwords were compared and %d recorded, want %d", name, c, r, want)
+			}
+		}
+
+		if _, err := f.Verify(t.Context(), wrong); errs.Message(err) != "refusal 7" {
+			t.Errorf("got %v, want control's refusal", err)
+		}
+		expect("an ordinary broker", 1)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		for range 3 * maxChecking {
+			go func() { _, _ = link.check(ctx, 65, wrong) }()
+		}
+		expect("a broker that hangs up, and never asks control", maxChecking)
+
+		time.Sleep(time.Minute)
+		_, _ = link.check(t.Context(), 65, wrong)
+		expect("a replica without a lease", 0)
+	})
 }
 
 // A replica that is behind must not refuse a new client. Compare hashicorp/consul#23732 and hashicorp/nomad#17834.
@@ -33,14 +95,12 @@ func TestWhoChecksALogin(t *testing.T) {
 	})
 	for _, remote := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			near, far := net.Pipe()
-			defer rpc.Open(far, &control).Close()
-			f := NewFront(FrontConfig{CheckReplica: replicaAt65})
-			f.link, f.broker = &uplink{conn: rpc.Open(near, nil)}, new(broker.Broker)
+			f := leasedFront(t, &control)
 			if remote {
+				storing := leasedFront(t, &control)
 				f.cfg.DialReplica = func(context.Context) (net.Conn, error) {
 					near, far := net.Pipe()
-					go ServeReplica(far, replicaAt65)
+					go storing.ServeReplica(far)
 					return near, nil
 				}
 				f.cfg.CheckReplica = func(context.Context, uint64, auth.Credentials) (Admission, error) { return Admission{}, errNoReplica }

@@ -52,26 +52,23 @@ func loginOf(c auth.Credentials, method string) login {
 	if c.Certificate != nil {
 		l.Certificate = c.Certificate.Raw
 	}
-	for _, sent := range c.Intermediates {
-		l.Intermediates = append(l.Intermediates, sent.Raw)
-	}
+	l.Intermediates = rawChain(c.Intermediates)
 	return l
 }
 
 // VerifyClient is a tls.Config's VerifyConnection. While control is away it lets the
 // handshake finish, so that the client learns the reason in CONNACK. That is safe because
-// control checks the certificate again with the credentials.
+// the certificate is checked again with the credentials.
 func (f *Front) VerifyClient(s tls.ConnectionState) error {
 	if len(s.PeerCertificates) == 0 {
 		return nil
 	}
-	var chain [][]byte
-	for _, c := range s.PeerCertificates {
-		chain = append(chain, c.Raw)
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
-	if _, _, err := ask(ctx, f, verifyChain, chain); errs.CodeOf(err) != errs.Unavailable {
+	if f.askReplicaForChain(ctx, s.PeerCertificates) == nil {
+		return nil
+	}
+	if _, _, err := ask(ctx, f, verifyChain, rawChain(s.PeerCertificates)); errs.CodeOf(err) != errs.Unavailable {
 		return err
 	}
 	return nil
@@ -79,8 +76,12 @@ func (f *Front) VerifyClient(s tls.ConnectionState) error {
 
 // Verify implements auth.Verifier.
 func (f *Front) Verify(ctx context.Context, c auth.Credentials) (*auth.Grant, error) {
-	if g, err := f.askReplica(ctx, c); err == nil {
+	g, err := f.askReplica(ctx, c)
+	if err == nil {
 		return g, nil
+	}
+	if refused, ok := errors.AsType[refusedByControl](err); ok {
+		return nil, refused.error
 	}
 	v, u, err := ask(ctx, f, verify, loginOf(c, ""))
 	if err != nil {
@@ -143,8 +144,11 @@ func (p *peer) handleVerifier(m *rpc.Mux) {
 	renewSome.Handle(m, p.renewSome)
 	absentRights.Handle(m, p.absentRights)
 	verifyChain.Handle(m, func(_ context.Context, chain [][]byte) (none, error) {
-		_, err := p.hub.checkChain(chain...)
-		return none{}, err
+		parsed, err := parseChain(chain)
+		if err != nil {
+			return none{}, err
+		}
+		return none{}, p.hub.cfg.VerifyClient(tls.ConnectionState{PeerCertificates: parsed})
 	})
 	verify.Handle(m, func(ctx context.Context, l login) (verdict, error) {
 		c, err := p.hub.credentials(l)
@@ -184,28 +188,44 @@ func (p *peer) step(ctx context.Context, s step) (verdict, error) {
 	return v, err
 }
 
-func (l login) withoutCertificate() auth.Credentials {
-	return auth.Credentials{ClientID: l.ClientID, Username: l.Username, ServerName: l.ServerName, HasUsername: l.HasUsername,
+// parse is the reverse of loginOf. It does not verify the certificates.
+func (l login) parse() (auth.Credentials, error) {
+	c := auth.Credentials{ClientID: l.ClientID, Username: l.Username, ServerName: l.ServerName, HasUsername: l.HasUsername,
 		HasPassword: l.HasPassword, UnknownCertificate: l.UnknownCertificate, Password: secret.New(string(l.Password)), Remote: l.Remote}
-}
-
-func (h *Hub) credentials(l login) (auth.Credentials, error) {
-	c := l.withoutCertificate()
 	if len(l.Certificate) == 0 {
 		return c, nil
 	}
-	switch chain, err := h.checkChain(append([][]byte{l.Certificate}, l.Intermediates...)...); {
-	case errors.Is(err, auth.ErrUnknownAuthority):
-		c.UnknownCertificate = true
-	case err != nil:
+	chain, err := parseChain(append([][]byte{l.Certificate}, l.Intermediates...))
+	if err != nil {
 		return c, err
-	default:
-		c.Certificate, c.Intermediates = chain[0], chain[1:]
 	}
+	c.Certificate, c.Intermediates = chain[0], chain[1:]
 	return c, nil
 }
 
-func (h *Hub) checkChain(raw ...[]byte) (chain []*x509.Certificate, _ error) {
+// credentials parses a login, and verifies its certificates. Those of an unknown authority are left out.
+func (h *Hub) credentials(l login) (auth.Credentials, error) {
+	c, err := l.parse()
+	if err != nil || c.Certificate == nil {
+		return c, err
+	}
+	chain := append([]*x509.Certificate{c.Certificate}, c.Intermediates...)
+	err = h.cfg.VerifyClient(tls.ConnectionState{PeerCertificates: chain})
+	if errors.Is(err, auth.ErrUnknownAuthority) {
+		c.Certificate, c.Intermediates, c.UnknownCertificate = nil, nil, true
+		return c, nil
+	}
+	return c, err
+}
+
+func rawChain(chain []*x509.Certificate) (raw [][]byte) {
+	for _, c := range chain {
+		raw = append(raw, c.Raw)
+	}
+	return raw
+}
+
+func parseChain(raw [][]byte) (chain []*x509.Certificate, _ error) {
 	for _, der := range raw {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
@@ -213,5 +233,5 @@ func (h *Hub) checkChain(raw ...[]byte) (chain []*x509.Certificate, _ error) {
 		}
 		chain = append(chain, c)
 	}
-	return chain, h.cfg.VerifyClient(tls.ConnectionState{PeerCertificates: chain})
+	return chain, nil
 }

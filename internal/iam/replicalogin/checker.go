@@ -13,6 +13,7 @@ package replicalogin
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -27,6 +28,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -92,15 +94,12 @@ func New(c Config) *Checker { return &Checker{cfg: c} }
 
 // Check admits a client by the rights as of readIndex or later. It does not wait for a replica that is behind.
 func (c *Checker) Check(ctx context.Context, r Replica, readIndex uint64, login auth.Credentials) (Result, error) {
-	if r.Applied < readIndex {
-		return Result{}, errBehind
-	}
 	ctx = context.WithoutCancel(ctx) // the queries are short, and watching a context costs each of them goroutines
 	v, err := c.viewAt(ctx, r, readIndex)
 	if err != nil {
 		return Result{}, err
 	}
-	grant, err := v.verifier.VerifyStoredToken(ctx, login)
+	grant, err := v.verifier.VerifyOnReplica(ctx, login)
 	if err != nil {
 		return Result{}, err
 	}
@@ -115,8 +114,21 @@ func (c *Checker) Check(ctx context.Context, r Replica, readIndex uint64, login 
 	return Result{Grant: grant, Restored: v.restored(grant.Principal().Org), Newest: last}, nil
 }
 
-// viewAt returns a view of r that was opened at readIndex or later. r has applied that index.
+// CheckChain lets a client's certificates through the TLS handshake. That admits nobody: Check verifies them again.
+func (c *Checker) CheckChain(ctx context.Context, r Replica, readIndex uint64, chain []*x509.Certificate) error {
+	ctx = context.WithoutCancel(ctx) // as in Check
+	v, err := c.viewAt(ctx, r, readIndex)
+	if err != nil {
+		return err
+	}
+	return v.verifier.VerifyChain(ctx, chain)
+}
+
+// viewAt returns a view of r that was opened at readIndex or later.
 func (c *Checker) viewAt(ctx context.Context, r Replica, readIndex uint64) (*view, error) {
+	if r.Applied < readIndex {
+		return nil, errBehind
+	}
 	if v := c.current.Load(); v != nil && v.DB == r.DB && v.Applied >= readIndex {
 		return v, nil
 	}
@@ -156,7 +168,13 @@ func (c *Checker) open(ctx context.Context, r Replica) (*view, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the last restores: %w", err)
 	}
-	services := registry.New(registry.Config{DB: db, Ring: ring, Log: c.cfg.Log, Now: c.cfg.Now, Limits: c.cfg.Limits, Country: c.cfg.Country})
+	authority, err := ca.OpenReadOnly(ctx, db, c.cfg.Now)
+	if err != nil {
+		return nil, err
+	}
+	services := registry.New(registry.Config{
+		DB: db, Ring: ring, Issuer: authority, Log: c.cfg.Log, Now: c.cfg.Now, Limits: c.cfg.Limits, Country: c.cfg.Country,
+	})
 	// Otherwise each of the first logins would read the directory for itself.
 	if _, err := services.Hostnames.Directory(ctx); err != nil {
 		return nil, err

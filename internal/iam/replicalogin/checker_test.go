@@ -2,6 +2,7 @@ package replicalogin_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"reflect"
@@ -55,7 +56,7 @@ func TestGrantsAreThoseOfTheLeader(t *testing.T) {
 	for name, login := range s.Good() {
 		want, err := s.Verifier.Verify(t.Context(), login.C)
 		iamtest.Check(t, err)
-		ordinary := login.C.Certificate == nil && login.Want.Kind != auth.Person
+		ordinary := login.Want.Kind != auth.Person
 		got := f.expect(t, ordinary, 1, login.C)
 		if !ordinary {
 			continue
@@ -63,9 +64,14 @@ func TestGrantsAreThoseOfTheLeader(t *testing.T) {
 		if !reflect.DeepEqual(got.Grant.Spec(), want.Spec()) || got.Newest != s.CatchUp().Newest() || got.Restored != string(login.Want.Org) {
 			t.Errorf("%s: got %+v with %+v, want %+v", name, got, got.Grant.Spec(), want.Spec())
 		}
+		if login.C.Certificate != nil {
+			continue
+		}
 		for _, wrong := range []string{"", "wrong-token"} {
 			login.C.Password = secret.New(wrong)
-			f.expect(t, false, 1, login.C)
+			if _, err := f.Check(t.Context(), f.Replica, 1, login.C); !errors.Is(err, auth.ErrPasswordTried) {
+				t.Errorf("%s with the password %q: %v", name, wrong, err)
+			}
 		}
 	}
 }
@@ -159,9 +165,21 @@ func TestLeaderStoresTheUseOfAToken(t *testing.T) {
 	w := iamtest.NewWorld(t)
 	f := follow(t, w, "leader")
 	org, token := w.Simple(t)
-	w.Verifier.NoteTokenUse(f.expect(t, true, 1, iamtest.DeviceLogin(org, "t:d", token)).Grant.Ref())
+	w.Verifier.NoteUse(f.expect(t, true, 1, iamtest.DeviceLogin(org, "t:d", token)).Grant.Ref())
 	iamtest.Check(t, w.Credentials.StoreUses(t.Context()))
 	if got := w.Count(t, "credential_use"); got != 1 {
 		t.Errorf("%d uses are stored", got)
+	}
+}
+
+// The leader must see a bridge's pass only once.
+func TestPassIsNotTried(t *testing.T) {
+	w := iamtest.NewWorld(t)
+	f := follow(t, w, "leader")
+	org, _ := w.Simple(t)
+	key, _ := w.NewApplication(t, org)
+	login := iamtest.ApplicationLogin(key, w.Verifier.BridgePass(iamtest.Bridge(org, "b")))
+	if _, err := f.Check(t.Context(), f.Replica, 1, login); err == nil || errors.Is(err, auth.ErrPasswordTried) {
+		t.Errorf("got %v", err)
 	}
 }

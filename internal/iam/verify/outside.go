@@ -2,8 +2,11 @@ package verify
 
 import (
 	"context"
+	"crypto/x509"
+	"errors"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -38,4 +41,25 @@ func (r *Service) renewOutside(ctx context.Context, ref auth.Ref, proof records.
 		return err
 	}
 	return certificates.RecordOutside(ctx, r.certificates, c)
+}
+
+// VerifyChain checks the certificates of a TLS handshake, the client's own first. One of our authorities or of an
+// organisation's must have signed it, or it must be registered. Verify decides whose it is, and whether it is revoked.
+func (r *Service) VerifyChain(ctx context.Context, chain []*x509.Certificate) error {
+	err := r.core.Issuer.VerifyClient(ctx, chain)
+	return r.OrOutside(ctx, chain, err)
+}
+
+// OrOutside asks the organisations' own authorities and registered certificates if ours refused a chain with err.
+func (r *Service) OrOutside(ctx context.Context, chain []*x509.Certificate, err error) error {
+	if errs.CodeOf(err) != errs.Unauthenticated || len(chain) == 0 {
+		return err
+	}
+	if err := r.authorities.VerifyOutside(ctx, chain[0], chain[1:]...); !errors.Is(err, auth.ErrUnknownAuthority) {
+		return err
+	}
+	if registered, err := r.certificates.IsRegistered(ctx, chain[0]); registered || err != nil {
+		return err
+	}
+	return err // unknown to our authorities too, or theirs and not good
 }

@@ -25,6 +25,9 @@ const PassLife = time.Minute
 // bridgeProof is how a Ref calls what a bridge came in with, before its name.
 const bridgeProof = "bridge:"
 
+// passPrefix begins every pass. A replica must not take one for a wrong token: having that recorded would use it up.
+const passPrefix = "keepmq-pass-"
+
 // passes let somebody whom this process knows connect to it. Each is good once.
 type passes struct {
 	mu sync.Mutex // guards of
@@ -48,7 +51,7 @@ func (r *Service) BridgePass(b applications.Bridge) secret.String {
 
 // give returns a password that is good for x.
 func (p *passes) give(x pass, now time.Time) secret.String {
-	token := tokens.NewToken()
+	token := secret.New(passPrefix + tokens.NewToken().Reveal())
 	x.ends = now.Add(PassLife)
 	p.mu.Lock()
 	defer p.mu.Unlock()

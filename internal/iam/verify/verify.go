@@ -169,28 +169,35 @@ func (r *Service) verify(ctx context.Context, cl records.Claim) (*auth.Grant, er
 	case auth.Application:
 		return r.verifyApplication(ctx, cl)
 	}
-	g, err := r.verifyToken(ctx, cl)
-	unusable := errors.Is(err, refusals.ErrWrong) || errors.Is(err, refusals.ErrEnded) || errors.Is(err, refusals.ErrNobody)
-	if unusable && cl.HasToken && cl.TokenOptional {
-		cl.HasToken = false
-		return r.verifyToken(ctx, cl)
-	}
-	return g, err
+	return r.verifyToken(ctx, cl)
 }
 
 // verifyToken lets in who has the token, the certificate or both.
 func (r *Service) verifyToken(ctx context.Context, cl records.Claim) (*auth.Grant, error) {
-	return r.admit(ctx, cl, proof{
+	return r.admitOrFallBack(ctx, cl, proof{
 		accept: func(a *access.Account) (access.Accepted, bool) {
 			return credentials.ByToken(r.credentials, a, cl.Token)
 		},
 	})
 }
 
+// admitOrFallBack is admit, but falls back to the certificate alone if the claim's token is optional and unusable.
+func (r *Service) admitOrFallBack(ctx context.Context, cl records.Claim, p proof) (*auth.Grant, error) {
+	g, err := r.admit(ctx, cl, p)
+	unusable := errors.Is(err, refusals.ErrWrong) || errors.Is(err, refusals.ErrEnded) || errors.Is(err, refusals.ErrNobody)
+	if unusable && cl.HasToken && cl.TokenOptional {
+		cl.HasToken = false
+		return r.admit(ctx, cl, p)
+	}
+	return g, err
+}
+
 // A proof is what a client presents beside a certificate: a token, or what an
 // authentication method makes of one.
 type proof struct {
 	accept func(*access.Account) (access.Accepted, bool) // what it is, if it is good for the account
+
+	onReplica bool // nobody is registered, and the use is not noted
 }
 
 // admit lets in who is as claimed: by the proof, the certificate or both.
@@ -216,7 +223,7 @@ func (r *Service) admit(ctx context.Context, cl records.Claim, p proof) (*auth.G
 		return ok
 	}
 	a, err := r.access.Account(ctx, cl.Principal, accept)
-	if errors.Is(err, refusals.ErrNobody) && brought.Authority != nil && !cl.HasToken {
+	if errors.Is(err, refusals.ErrNobody) && brought.Authority != nil && !cl.HasToken && !p.onReplica {
 		if err = authorities.Provision(ctx, r.authorities, cl, brought.Authority); err == nil {
 			a, err = r.access.Account(ctx, cl.Principal, accept)
 		}
@@ -261,7 +268,9 @@ func (r *Service) admit(ctx context.Context, cl records.Claim, p proof) (*auth.G
 	if err != nil {
 		return nil, err
 	}
-	r.uses.Note(a, with.Version, r.core.Now(), iam.AddressText(cl.Address))
+	if !p.onReplica {
+		r.uses.Note(a, with.Version, r.core.Now(), iam.AddressText(cl.Address))
+	}
 	return g, nil
 }
 

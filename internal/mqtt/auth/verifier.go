@@ -48,6 +48,9 @@ type Credentials struct {
 	UnknownCertificate bool
 }
 
+// ErrPasswordTried says that a cluster's replica has compared a client's password, and has not admitted the client.
+var ErrPasswordTried = errs.E(errs.Unavailable, "the leader must check this password")
+
 // ErrUnknownAuthority says that no authority trusted here has signed a client certificate.
 var ErrUnknownAuthority = errs.E(errs.Unauthenticated, "the certificate comes from an unknown authority")
 

@@ -173,6 +173,18 @@ func open(ctx context.Context, db store.DB, ring *keyring.Ring, clock func() tim
 	return c, nil
 }
 
+// OpenReadOnly returns the authority in db without its keys, to check clients on a cluster's replica.
+// It learns of no change, so the caller must replace it after every revocation.
+func OpenReadOnly(ctx context.Context, db store.DB, clock func() time.Time) (*CA, error) {
+	c := &CA{db: db, clock: clock}
+	s, err := store.Read(store.ForAll(ctx), db, func(tx *store.Tx) (*state, error) { return c.read(ctx, tx) })
+	if err != nil {
+		return nil, fmt.Errorf("open certificate authority: %w", err)
+	}
+	c.state.Store(s)
+	return c, nil
+}
+
 // Roots returns what a client needs to verify the server: the roots, of which there
 // are two while one replaces the other.
 func (c *CA) Roots() *x509.CertPool {

@@ -143,7 +143,9 @@ func (a rollover) InstallIssuing(ctx context.Context, by audit.Event, text []byt
 }
 
 func (a rollover) Retire(ctx context.Context, by audit.Event, serial string) error {
-	if err := a.CA.Retire(ctx, by, serial); err != nil {
+	// Without an entry in the log of rights, replicas would go on trusting the root.
+	err := a.n.registry.ChangeOutside(ctx, func() error { return a.CA.Retire(ctx, by, serial) })
+	if err != nil {
 		return err
 	}
 	return a.n.tls.renewCertificate(ctx)

@@ -15,7 +15,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/broker"
-	"github.com/keepmq/keepmq/internal/broker/brokerlink"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/keyremote"
@@ -206,7 +205,7 @@ func (m *Member) openCluster(ctx context.Context) error {
 		CheckTakeover:  m.checkTakeover,
 		BrokerSeeds:    brokerSeeds,
 		BrokerServices: brokerServices.all(),
-		ServeLogins:    func(_ context.Context, _ uint64, nc net.Conn) { brokerlink.ServeReplica(nc, m.checkLogin) },
+		ServeLogins:    func(_ context.Context, _ uint64, nc net.Conn) { m.front.link.ServeReplica(nc) },
 	})
 	return err
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"strings"
 
@@ -60,6 +61,14 @@ func (m *Member) checkLogin(ctx context.Context, readIndex uint64, c auth.Creden
 	return brokerlink.Admission(result), err
 }
 
+// checkChain is a brokerlink.ChainCheck.
+func (m *Member) checkChain(ctx context.Context, readIndex uint64, chain []*x509.Certificate) error {
+	return m.cluster.ReadControl(func(control *replica.Control) error {
+		r := replicalogin.Replica{DB: control.Database(), Applied: control.DatabaseApplied()}
+		return m.logins.CheckChain(ctx, r, readIndex, chain)
+	})
+}
+
 // readRestores returns Node.lastRestore for a replica.
 func readRestores(ctx context.Context, db store.Viewer) (func(auth.OrgID) string, error) {
 	gaps, err := backup.ReadGaps(ctx, db)
@@ -75,5 +84,5 @@ func readRestores(ctx context.Context, db store.Viewer) (func(auth.OrgID) string
 // noteAdmitted keeps the records of a login that a replica has checked.
 func (n *Node) noteAdmitted(ref auth.Ref) {
 	n.replicaLogins.Add(1)
-	n.registry.Verifier.NoteTokenUse(ref)
+	n.registry.Verifier.NoteUse(ref)
 }

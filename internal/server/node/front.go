@@ -82,7 +82,7 @@ func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontC
 	link := brokerlink.FrontConfig{Dial: fc.dial, Log: log, Local: fc.local, Configure: f.configure,
 		Picker: packettrace.Picker, Accept: f.carried.give, Resumed: f.adopt, Unlogged: records.HasOutsideStatus}
 	if m := fc.member; m != nil {
-		link.CheckReplica, link.DialReplica = m.checkLogin, m.cluster.DialLogins
+		link.CheckReplica, link.CheckChain, link.DialReplica = m.checkLogin, m.checkChain, m.cluster.DialLogins
 	}
 	f.link = brokerlink.NewFront(link)
 	b := brokerConfig(c, fc.engine, log)

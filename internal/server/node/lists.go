@@ -3,14 +3,11 @@ package node
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 	iamauthorities "github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/registry"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/pki/ca/ocsp"
 )
@@ -45,16 +42,10 @@ func (p *portTLS) verifyWebClient(s tls.ConnectionState) error {
 
 // orOutside asks the organisations' own authorities and registered certificates if ours refused a certificate with err.
 func (p *portTLS) orOutside(s tls.ConnectionState, err error) error {
-	if errs.CodeOf(err) != errs.Unauthenticated || len(s.PeerCertificates) == 0 {
-		return err
+	if err == nil {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	if err := p.registry.Authorities.VerifyOutside(ctx, s.PeerCertificates[0], s.PeerCertificates[1:]...); !errors.Is(err, auth.ErrUnknownAuthority) {
-		return err
-	}
-	if registered, err := p.registry.Certificates.IsRegistered(ctx, s.PeerCertificates[0]); registered || err != nil {
-		return err
-	}
-	return err // unknown to our authorities too, or theirs and not good
+	return p.registry.Verifier.OrOutside(ctx, s.PeerCertificates, err)
 }

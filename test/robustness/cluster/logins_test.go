@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
 // Replicas check the ordinary logins of all nodes and brokers, and the leader of control decides the rest.
@@ -34,7 +37,32 @@ func TestReplicasCheckLogins(t *testing.T) {
 		must(t, matches("DISCONNECT", last.receives("nothing")))
 		_, err := n.connect(user.as(s.name()), patience)
 		must(t, matches(`CONNACK.*\(refusal `, err)) // only the leader numbers refusals
+
+		n.checkCertificateOnReplica(control)
 	}
+}
+
+// checkCertificateOnReplica connects with a certificate until a replica admits it, and then revokes it.
+func (n *node) checkCertificateOnReplica(control *node) {
+	org, name := n.users[0].org, n.name()
+	config := n.ownCertificate(org, name)
+	connect := func() (*conn, error) {
+		nc, err := tls.DialWithDialer(dialer(patience), "tcp", n.mqtt, config)
+		must(n.t, err)
+		n.t.Cleanup(func() { _ = nc.Close() })
+		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: n.name()}, patience)
+	}
+	var last *conn
+	before := control.replicaLogins()
+	await(n.t, fmt.Sprint("a replica checks a certificate for ", n), func() (err error) {
+		last, err = connect()
+		must(n.t, err)
+		return expect(control.replicaLogins() > before, "the leader has checked it")
+	})
+	control.call("POST", "/orgs/"+org+"/revocations", object{"user": name, "reason": "key-compromise"}, nil)
+	must(n.t, matches("DISCONNECT", last.receives("nothing")))
+	_, err := connect()
+	must(n.t, matches(`CONNACK.*\(refusal `, err))
 }
 
 // replicaLogins returns how many logins replicas have checked since the leader of control was elected.
