@@ -8,11 +8,14 @@
 package presence
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -94,6 +97,10 @@ type Service struct {
 type key struct {
 	org    auth.OrgID
 	client string
+}
+
+func (k key) compare(other key) int {
+	return cmp.Or(cmp.Compare(k.org, other.org), cmp.Compare(k.client, other.client))
 }
 
 // news is what has not been written yet about a client.
@@ -297,20 +304,15 @@ func (s *Service) Write(ctx context.Context) error {
 	all := s.pending
 	s.pending = make(map[key]*news, min(len(all), atOnce))
 	s.mu.Unlock()
-	batch := make(map[key]*news, min(len(all), atOnce))
-	for k, n := range all {
-		batch[k] = n
-		if len(batch) < atOnce && len(batch) < len(all) {
-			continue
-		}
-		if err := s.writeSome(ctx, batch); err != nil {
+	// In the order of the indexes, each transaction touches few of their pages.
+	for batch := range slices.Chunk(slices.SortedFunc(maps.Keys(all), key.compare), atOnce) {
+		if err := s.writeSome(ctx, batch, all); err != nil {
 			s.back(all)
 			return err
 		}
-		for k := range batch {
+		for _, k := range batch {
 			delete(all, k)
 		}
-		clear(batch)
 	}
 	return s.writeReports(ctx)
 }
@@ -336,14 +338,15 @@ func (s *Service) back(all map[key]*news) {
 	}
 }
 
-func (s *Service) writeSome(ctx context.Context, batch map[key]*news) error {
+func (s *Service) writeSome(ctx context.Context, batch []key, all map[key]*news) error {
 	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		ctx := context.WithoutCancel(ctx) // saves each statement a goroutine; tx ends with ctx anyway
-		reused, err := reusedIDs(ctx, tx, batch)
+		reused, err := reusedIDs(ctx, tx, batch, all)
 		if err != nil {
 			return err
 		}
-		for k, n := range batch {
+		for _, k := range batch {
+			n := all[k]
 			if err := writeSince(ctx, tx, k, n, reused[k.org][n.Who.ID]); err != nil {
 				return err
 			}

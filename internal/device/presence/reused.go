@@ -11,9 +11,10 @@ import (
 )
 
 // reusedIDs returns, for each organisation, the ids that have passed to another device while a batch waited.
-func reusedIDs(ctx context.Context, tx *store.Tx, batch map[key]*news) (map[auth.OrgID]map[string]int64, error) {
+func reusedIDs(ctx context.Context, tx *store.Tx, batch []key, pending map[key]*news) (map[auth.OrgID]map[string]int64, error) {
 	oldest := map[auth.OrgID]int64{}
-	for k, n := range batch {
+	for _, k := range batch {
+		n := pending[k]
 		if at, seen := oldest[k.org]; !seen || n.noted < at {
 			oldest[k.org] = n.noted
 		}

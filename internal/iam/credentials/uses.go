@@ -1,9 +1,12 @@
 package credentials
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,6 +30,10 @@ type useKey struct {
 	org     auth.OrgID
 	uid     string
 	version int
+}
+
+func (k useKey) compare(other useKey) int {
+	return cmp.Or(cmp.Compare(k.org, other.org), cmp.Compare(k.uid, other.uid), cmp.Compare(k.version, other.version))
 }
 
 // A use is when, and from where, a token was last used.
@@ -104,28 +111,24 @@ func (r *Service) KeepUses(ctx context.Context) {
 // remembered.
 func (r *Service) StoreUses(ctx context.Context) error {
 	all := r.uses.take()
-	batch := make(map[useKey]use, min(len(all), UsesAtOnce))
-	for k, x := range all {
-		batch[k] = x
-		if len(batch) < UsesAtOnce && len(batch) < len(all) {
-			continue
-		}
-		if err := r.storeUses(ctx, batch); err != nil {
+	// In the order of the primary key, each transaction touches few of its pages.
+	for batch := range slices.Chunk(slices.SortedFunc(maps.Keys(all), useKey.compare), UsesAtOnce) {
+		if err := r.storeUses(ctx, batch, all); err != nil {
 			r.uses.back(all)
 			return err
 		}
-		for k := range batch {
+		for _, k := range batch {
 			delete(all, k)
 		}
-		clear(batch)
 	}
 	return r.storeRehashes(ctx)
 }
 
-func (r *Service) storeUses(ctx context.Context, batch map[useKey]use) error {
+func (r *Service) storeUses(ctx context.Context, batch []useKey, all map[useKey]use) error {
 	return r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		ctx := context.WithoutCancel(ctx) // saves each statement a goroutine; tx ends with ctx anyway
-		for k, x := range batch {
+		for _, k := range batch {
+			x := all[k]
 			// Who was deleted meanwhile has used nothing.
 			table, where, args := records.TokenRow(x.holder)
 			q := `INSERT INTO credential_use (org, uid, version, used_at, address)
