@@ -35,10 +35,13 @@ func (c *Cluster) ReadControl(fn func(*replica.Control) error) error {
 	return err
 }
 
+// HasControlReplica reports whether this node has a replica of control.
+func (c *Cluster) HasControlReplica() bool { return c.replicas[Control].Load() != nil }
+
 // DialLogins connects a node without a replica of control to Config.ServeLogins of a random follower of that group.
 // Nodes of earlier releases refuse the connection.
 func (c *Cluster) DialLogins(ctx context.Context) (net.Conn, error) {
-	if c.replicas[Control].Load() != nil {
+	if c.HasControlReplica() {
 		return nil, errHasControlReplica
 	}
 	leader, _ := c.findLeader(Control)

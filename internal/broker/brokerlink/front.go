@@ -40,9 +40,10 @@ type FrontConfig struct {
 	Unlogged func(auth.Ref) bool
 
 	// In a cluster, CheckReplica and CheckChain ask this node's replica. DialReplica reaches ServeReplica on another,
-	// and fails if this node has a replica itself.
+	// and fails if this node has a replica itself, which HasReplica reports.
 	CheckReplica ReplicaCheck
 	CheckChain   ChainCheck
+	HasReplica   func() bool
 	DialReplica  func(context.Context) (net.Conn, error)
 }
 

@@ -194,6 +194,17 @@ func (f *Front) keepReplicaLink(ctx context.Context, u *uplink) {
 	}
 }
 
+// otherReplica returns the link to another node's replica, or nil. It closes that link once this node
+// has a replica of its own, as it does soon after it has joined.
+func (f *Front) otherReplica(u *uplink) *replicaLink {
+	r := u.replica.Load()
+	if r != nil && f.cfg.HasReplica() {
+		r.conn.Close()
+		return nil
+	}
+	return r
+}
+
 // leasedReadIndex returns the link to control, and the read index of its lease. It fails if replicas may not answer now.
 func (f *Front) leasedReadIndex() (*uplink, uint64, error) {
 	// The lease comes first: extend stores a read index before the lease that it belongs to.
@@ -219,7 +230,7 @@ func (f *Front) askReplicaForChain(ctx context.Context, chain []*x509.Certificat
 	if err != nil {
 		return err
 	}
-	if r := u.replica.Load(); r != nil {
+	if r := f.otherReplica(u); r != nil {
 		return r.checkChain(ctx, readIndex, chain)
 	}
 	return f.cfg.CheckChain(ctx, readIndex, chain)
@@ -235,7 +246,7 @@ func (f *Front) askReplica(ctx context.Context, c auth.Credentials) (*auth.Grant
 		return nil, err
 	}
 	check := f.cfg.CheckReplica
-	if r := u.replica.Load(); r != nil {
+	if r := f.otherReplica(u); r != nil {
 		check = r.check
 	}
 	a, err := check(ctx, readIndex, c)

@@ -35,7 +35,7 @@ func leasedFront(t *testing.T, control *rpc.Mux) *Front {
 	near, far := net.Pipe()
 	conn := rpc.Open(far, control)
 	t.Cleanup(func() { conn.Close() })
-	f := NewFront(FrontConfig{CheckReplica: replicaAt65})
+	f := NewFront(FrontConfig{CheckReplica: replicaAt65, HasReplica: func() bool { return false }})
 	f.link, f.broker = &uplink{conn: rpc.Open(near, nil)}, new(broker.Broker)
 	f.extend(f.link, pong{ReadIndex: 65}, time.Minute)
 	return f
@@ -126,6 +126,8 @@ func TestWhoChecksALogin(t *testing.T) {
 				expect(65, "frozen", "control")
 				time.Sleep(5 * time.Second)
 				expect(65, "known", "replica")
+				f.cfg.HasReplica = func() bool { return true }
+				expect(65, "known", "control") // it asks its own replica now, which admits nobody
 			}
 			time.Sleep(time.Minute)
 			if _, err := f.Verify(t.Context(), auth.Credentials{HasPassword: true}); err == nil {

@@ -82,7 +82,8 @@ func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontC
 	link := brokerlink.FrontConfig{Dial: fc.dial, Log: log, Local: fc.local, Configure: f.configure,
 		Picker: packettrace.Picker, Accept: f.carried.give, Resumed: f.adopt, Unlogged: records.HasOutsideStatus}
 	if m := fc.member; m != nil {
-		link.CheckReplica, link.CheckChain, link.DialReplica = m.checkLogin, m.checkChain, m.cluster.DialLogins
+		link.CheckReplica, link.CheckChain = m.checkLogin, m.checkChain
+		link.HasReplica, link.DialReplica = m.cluster.HasControlReplica, m.cluster.DialLogins
 	}
 	f.link = brokerlink.NewFront(link)
 	b := brokerConfig(c, fc.engine, log)
