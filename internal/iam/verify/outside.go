@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -28,10 +27,6 @@ func outsideCertificate(p auth.Principal, proof records.OutsideProof, ends time.
 
 // renewOutside checks such a certificate of an open connection. It also records one that an earlier release let in.
 func (r *Service) renewOutside(ctx context.Context, ref auth.Ref, proof records.OutsideProof) error {
-	// Locks are cached, and the rows below are not. So a locked fleet is cut off without a query for each client.
-	if err := r.access.Unlocked(ctx, access.LockedRef(ref)); err != nil {
-		return err
-	}
 	if err := r.stillTrusted(ctx, ref.Principal, proof); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package verify
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/access"
@@ -14,6 +15,9 @@ import (
 // A lock has all connected clients of an organisation renewed within a second, which is too short for a query
 // each. And in a cluster the caches are usually cold, because a replica or an earlier leader has admitted the clients.
 func (r *Service) Preload(ctx context.Context, refs []auth.Ref) error {
+	refs = slices.DeleteFunc(slices.Clone(refs), func(ref auth.Ref) bool {
+		return r.access.Unlocked(ctx, access.LockedRef(ref)) != nil // Renew reads nothing for these
+	})
 	if err := r.access.Preload(ctx, refs); err != nil {
 		return err
 	}

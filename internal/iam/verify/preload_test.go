@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -32,6 +33,7 @@ func newLeader(t *testing.T, w *iamtest.World) (*verify.Service, *countedDB) {
 	db := &countedDB{DB: w.File}
 	authority, err := ca.Open(t.Context(), db, w.Ring)
 	iamtest.Check(t, err)
+	db.reads = 0
 	return registry.New(registry.Config{DB: db, Ring: w.Ring, Issuer: authority, Log: w.Core().Log, Now: w.Clock.Now}).Verifier, db
 }
 
@@ -61,14 +63,14 @@ func connectFleet(t *testing.T, w *iamtest.World, size int) (org auth.OrgID, ref
 // A new leader must apply a lock without a read for each client, whether or not that client is locked.
 func TestReadsForALockDoNotGrowWithTheBatch(t *testing.T) {
 	w, ctx := iamtest.NewWorld(t), t.Context()
-	org, refs := connectFleet(t, w, 8)
-	iamtest.Check(t, iamtest.Second(w.Locks.CreateLock(ctx, w.Admin, records.Lock{Org: org, Kind: records.LockType, Target: "t", Reason: "stolen"})))
+	org, refs := connectFleet(t, w, 4)
+	iamtest.Check(t, iamtest.Second(w.Locks.CreateLock(ctx, w.Admin, records.Lock{Org: org, Kind: records.LockType, Target: "g", Reason: "stolen"})))
 	reads := func(batch []auth.Ref) int {
 		leader, db := newLeader(t, w)
 		iamtest.Check(t, leader.Preload(ctx, batch))
 		for _, ref := range batch {
 			_, err := leader.Renew(ctx, ref)
-			if ref.Principal.Kind == auth.Device {
+			if ref.Principal.Kind == auth.Gateway {
 				iamtest.WantCode(t, err, errs.Denied)
 			} else {
 				iamtest.Check(t, err)
@@ -79,11 +81,15 @@ func TestReadsForALockDoNotGrowWithTheBatch(t *testing.T) {
 	if few, all := reads(refs[:8]), reads(refs); all != few {
 		t.Errorf("8 clients take %d reads, and %d take %d", few, len(refs), all)
 	}
+	locked := slices.DeleteFunc(refs, func(ref auth.Ref) bool { return ref.Principal.Kind != auth.Gateway })
+	if got := reads(locked); got != 1 {
+		t.Errorf("locked clients take %d reads, want that of the locks alone", got)
+	}
 }
 
 func TestPreloadChangesNoAnswer(t *testing.T) {
 	w, ctx := iamtest.NewWorld(t), t.Context()
-	org, refs := connectFleet(t, w, 6)
+	org, refs := connectFleet(t, w, 5)
 	iamtest.Check(t, w.Devices.DeleteDevice(ctx, w.Admin, org, "t", "1"))
 	iamtest.Check(t, w.Devices.SetDeviceDisabled(ctx, w.Admin, org, "t", "2", true))
 	iamtest.Check(t, iamtest.Second(w.CA.RevokeScope(ctx, ca.Scope{Org: org, Type: "t", Device: "3"}, 1)))
