@@ -359,12 +359,31 @@ func (s *Service) writeSome(ctx context.Context, batch []key, all map[key]*news)
 	}))
 }
 
+// The statements of write are long, so they are built once.
+var (
+	writeDevice           = upsertState(`uid` + records.FromDevices + `AND type = $4 AND id = $5`)
+	writeKnownApplication = upsertState(`''` + records.FromOrg + `AND $4 = '' AND $5 = ''`)
+	writeNewApplication   = upsertState(`''` + records.FromOrg + `AND $4 = '' AND $5 = ''
+		AND (SELECT COUNT(*) FROM client_state WHERE org = $1 AND kind = 3) < ` + fmt.Sprint(maxApps))
+)
+
+// upsertState returns a statement that stores a client's state. from selects its uid, or no row if it must not be stored.
+func upsertState(from string) string {
+	return `INSERT INTO client_state (org, client, kind, type, device, connected, connected_at, disconnected_at, cause, reason, protocol, address, log, uid)
+		SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, ` + from + `
+		ON CONFLICT (org, client) DO UPDATE SET uid = excluded.uid, kind = excluded.kind, connected = excluded.connected, cause = excluded.cause, reason = excluded.reason,
+			protocol = excluded.protocol, address = excluded.address,
+			connected_at = CASE WHEN excluded.connected_at > 0 OR client_state.uid <> excluded.uid THEN excluded.connected_at ELSE client_state.connected_at END,
+			disconnected_at = CASE WHEN excluded.disconnected_at > 0 OR client_state.uid <> excluded.uid THEN excluded.disconnected_at ELSE client_state.disconnected_at END,
+			log = CASE WHEN client_state.uid <> excluded.uid THEN excluded.log ELSE substr(excluded.log || client_state.log, 1, ` + fmt.Sprint(maxLog) + `) END`
+}
+
 // write writes what is new about one client. Who was deleted meanwhile is nowhere.
 func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
 	typ, id := n.Who.TypeAndID()
-	from := `''` + records.FromOrg + `AND $4 = '' AND $5 = ''
-		AND (SELECT COUNT(*) FROM client_state WHERE org = $1 AND kind = 3) < ` + fmt.Sprint(maxApps)
+	q := writeDevice
 	if n.Who.Kind == auth.Application {
+		q = writeNewApplication
 		typ, id = "", ""
 		const known = `SELECT COUNT(*) FROM client_state WHERE org = $1 AND client = $2`
 		var there int
@@ -372,18 +391,9 @@ func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
 			return fmt.Errorf("look for client: %w", err)
 		}
 		if there > 0 {
-			from = `''` + records.FromOrg + `AND $4 = '' AND $5 = ''`
+			q = writeKnownApplication
 		}
-	} else {
-		from = `uid` + records.FromDevices + `AND type = $4 AND id = $5`
 	}
-	q := `INSERT INTO client_state (org, client, kind, type, device, connected, connected_at, disconnected_at, cause, reason, protocol, address, log, uid)
-		SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, ` + from + `
-		ON CONFLICT (org, client) DO UPDATE SET uid = excluded.uid, kind = excluded.kind, connected = excluded.connected, cause = excluded.cause, reason = excluded.reason,
-			protocol = excluded.protocol, address = excluded.address,
-			connected_at = CASE WHEN excluded.connected_at > 0 OR client_state.uid <> excluded.uid THEN excluded.connected_at ELSE client_state.connected_at END,
-			disconnected_at = CASE WHEN excluded.disconnected_at > 0 OR client_state.uid <> excluded.uid THEN excluded.disconnected_at ELSE client_state.disconnected_at END,
-			log = CASE WHEN client_state.uid <> excluded.uid THEN excluded.log ELSE substr(excluded.log || client_state.log, 1, ` + fmt.Sprint(maxLog) + `) END`
 	written, err := store.Affected(ctx, tx, q, k.org, k.client, int64(n.Who.Kind), typ, id, n.Connected, n.connected, n.disconnected,
 		n.Cause, printable(n.Reason), n.Protocol, n.Address, n.log)
 	if err != nil || written > 0 {
