@@ -83,6 +83,7 @@ type Host struct {
 	open        chan struct{} // closed when every node has sent its first round, or is expelled
 	resumed     chan struct{} // closed after their last rounds
 	recalled    sync.Map      // until then, the needs that all nodes were asked for
+	spareTurn   chan struct{} // holds one during a round that no request needs
 	transitions chan struct{} // holds one for each
 	numbers     atomic.Uint64 // of the publications that come from no Client
 	tenants     sync.Map      // auth.OrgID → *tenant
@@ -105,7 +106,7 @@ func NewHost(ctx context.Context, cfg HostConfig) (*Host, error) {
 	}
 	h := &Host{
 		Store: cfg.Store, cfg: cfg, id: newToken(), began: time.Now(), open: make(chan struct{}), resumed: make(chan struct{}),
-		transitions: make(chan struct{}, maxTransitions), holders: map[uint64]*holder{},
+		spareTurn: make(chan struct{}, 1), transitions: make(chan struct{}, maxTransitions), holders: map[uint64]*holder{},
 	}
 	h.ctx, h.stop = context.WithCancel(context.Background())
 	for _, s := range senders {

@@ -67,21 +67,45 @@ func (n *holder) receiveRound(f frame) error {
 }
 
 // resumeAll asks for rounds until the node has no more, or is expelled, or the Host stops.
+// The nodes take turns with the rounds that nobody waits for. All at once, they can keep the leader from its Raft heartbeats.
 func (n *holder) resumeAll() {
 	defer close(n.resumed)
 	more := n.awaitRound()
 	close(n.ready)
 	for more {
-		next := recall{done: make(chan struct{})}
 		select {
-		case next = <-n.recalls:
-		default:
+		case next := <-n.recalls:
+			more = n.serveRecall(next)
+		case n.host.spareTurn <- struct{}{}:
+			more = n.askForRound(nil)
+			<-n.host.spareTurn
+			if more {
+				more = n.serveWaitingRecall()
+			}
 		}
-		body, _ := rpc.Marshal(next.needs) // up to recallSize always encode
-		n.stream.write(frame{kind: kindRecall, body: body}, false)
-		more = n.awaitRound()
-		close(next.done)
 	}
+}
+
+// serveWaitingRecall keeps a request from waiting for two spare rounds in a row. It reports whether more rounds may follow.
+func (n *holder) serveWaitingRecall() bool {
+	select {
+	case next := <-n.recalls:
+		return n.serveRecall(next)
+	default:
+		return true
+	}
+}
+
+func (n *holder) serveRecall(r recall) (more bool) {
+	defer close(r.done)
+	return n.askForRound(r.needs)
+}
+
+// askForRound sends a kindRecall, and is otherwise awaitRound.
+func (n *holder) askForRound(needs []need) bool {
+	body, _ := rpc.Marshal(needs) // up to recallSize always encode
+	n.stream.write(frame{kind: kindRecall, body: body}, false)
+	return n.awaitRound()
 }
 
 // awaitRound waits until the sessions of the next round are held, and reports whether another may follow.

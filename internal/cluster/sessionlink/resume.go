@@ -29,11 +29,11 @@ import (
 //	leader       gets the message, and finds in its store that d900 subscribes
 //	A → leader   d1 to d256; resumed, 744 left
 //	leader → A   recall d900
-//	A → leader   d900, and d257 to d512; resumed, 487 left
+//	A → leader   d900; resumed, 743 left
 //	leader       publishes the message
 
-// roundSize is how many sessions a node adds to those that a recall names.
-// It is small, because a publication may have to wait for two rounds.
+// roundSize is how many sessions a node resumes for a recall that names nothing.
+// It is small, because a publication may have to wait for such a round before its own.
 const roundSize = 256
 
 // mayDefer is false for the members of a shared subscription, among which the leader chooses by their holders.
@@ -94,15 +94,22 @@ func (g *group) writeRound(f frame) error {
 	for _, n := range needs {
 		g.resumeNeeded(n)
 	}
-	left := len(g.deferred) - roundSize
-	for _, s := range g.deferred {
-		if len(g.deferred) == left {
-			break
-		}
-		g.resumeIfDeferred(s)
+	if len(needs) == 0 {
+		g.resumeAny()
 	}
 	g.endRound()
 	return nil
+}
+
+// resumeAny resumes up to roundSize sessions. mu is held.
+func (g *group) resumeAny() {
+	left := len(g.deferred) - roundSize
+	for _, s := range g.deferred {
+		if len(g.deferred) == left {
+			return
+		}
+		g.resumeIfDeferred(s)
+	}
 }
 
 // resumeNeeded resumes those of the sessions that the node has. mu is held.

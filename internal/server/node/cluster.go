@@ -43,8 +43,8 @@ const (
 	serviceClients  = "clients" // for nodes of cluster.versionRelay
 )
 
-// groupCache is the block cache of one message group, in bytes.
-const groupCache = 16 << 20
+// groupCache is the block cache of one message group, in bytes. Pebble counts its memtables against it, which take half.
+const groupCache = 32 << 20
 
 // maxPeerLinks bounds the connections of other nodes, apart from those for HTTPS. Each needs a few for every group here.
 const maxPeerLinks = 8192
