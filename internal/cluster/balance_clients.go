@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,9 +97,11 @@ func (b *clientBalancer) run(ctx context.Context) error {
 	if _, err := b.audit(ctx, balanceRecord{Rate: b.rate}); err != nil {
 		return err
 	}
-	storing := b.even(ctx, health.RoleStore)
-	brokers := b.even(ctx, health.RoleBroker) // also if the storing nodes stay uneven
-	failure := cmp.Or(storing, brokers)
+	failure := b.even(ctx, health.RoleStore)
+	ofBrokers := b.even(ctx, health.RoleBroker) // also if the storing nodes stay uneven
+	if failure == nil {
+		failure = ofBrokers
+	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), outcomeTime)
 	defer cancel()
