@@ -66,7 +66,8 @@ func (f *Follower) Applied(b *pebble.Batch) {
 		if err == nil {
 			return
 		}
-		f.log.Info("a replica loads its sessions again", "why", err)
+		// This is no sign of damage: release 2164bd56 writes a moved subscription before its session. Loading finds real damage.
+		f.log.Info("a replica loads its sessions again")
 		f.drop()
 	}
 	f.start()
@@ -148,8 +149,8 @@ func (m *mirror) follow(b *pebble.Batch) error {
 			return nil
 		})
 	}
-	if failed := m.err != nil; failed {
-		return nil // loading again for every batch would fail the same way
+	if m.err != nil {
+		return nil //nolint:nilerr // loading again for every batch would fail the same way
 	}
 	if err := m.catchUp(); err != nil {
 		return err
