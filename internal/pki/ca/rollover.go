@@ -108,6 +108,7 @@ func (c *CA) Rotate(ctx context.Context, by audit.Event, root bool) error {
 // Retire trusts a former root no more, and destroys its key and those of its
 // issuing authorities. It refuses as long as a device has no newer certificate.
 func (c *CA) Retire(ctx context.Context, by audit.Event, serial string) error {
+	defer c.known.clear() // the authorities below that root may be cached
 	if c.from != nil {
 		_, err := c.from.Order(ctx, Order{Do: OrderRetire, By: by, Serial: serial})
 		return err

@@ -113,7 +113,6 @@ func TestRollover(t *testing.T) {
 	if err := knows(t, c, old); err == nil {
 		t.Error("the server is still of the former root")
 	}
-	now = now.Add(anchorsFor)
 	if err := c.VerifyClient(t.Context(), device[:1]); errs.CodeOf(err) != errs.Unauthenticated {
 		t.Errorf("a certificate below the former root: %v", err)
 	}
