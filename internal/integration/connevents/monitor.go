@@ -285,7 +285,9 @@ func (s *Service) tell(ctx context.Context, e *Event, last bool) (wait func() er
 	return func() error {
 		for _, wait := range waits {
 			failure := wait() // also after an error, so that no message is left in flight
-			err = cmp.Or(err, failure)
+			if err == nil {
+				err = failure
+			}
 		}
 		return err
 	}
