@@ -67,7 +67,7 @@ func (n *holder) receiveRound(f frame) error {
 }
 
 // resumeAll asks for rounds until the node has no more, or is expelled, or the Host stops.
-// The nodes take turns with the rounds that nobody waits for. All at once, they can keep the leader from its Raft heartbeats.
+// The nodes take turns with the rounds that nobody waits for, which bounds the work that competes with requests.
 func (n *holder) resumeAll() {
 	defer close(n.resumed)
 	more := n.awaitRound()
