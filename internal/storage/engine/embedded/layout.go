@@ -118,8 +118,12 @@ func (h *handle) publishOwn(ctx context.Context, m *engine.Message, packetID uin
 	o.publish(ctx, h, h.match(m.Topic), m, packetID, done)
 }
 
-// awaitPublishers returns when the loop has every message that publishOwn has accepted under an earlier layout.
-func (o *org) awaitPublishers() {
+// awaitPublishers returns when the loop has every message of an earlier layout: those that publishOwn
+// has accepted, and those that consumers requeue within gateTime.
+func (o *org) awaitPublishers(ctx context.Context) {
+	for s := range o.gates.Range {
+		s.(*session).awaitGate(ctx)
+	}
 	o.publishing.Lock()
 	defer o.publishing.Unlock()
 }
@@ -187,7 +191,8 @@ func (l *loop) beginPause(o *org) {
 		}
 		if h := s.holder.Load(); h != nil {
 			h.sink.Lost(why)
-			l.let(h, engine.Close{Expiry: s.expiry, KeepWill: true, Cut: true})
+			requeues := o.unsaved[s.number] != 0
+			l.let(h, engine.Close{Expiry: s.expiry, KeepWill: true, Cut: true, Requeues: requeues})
 		}
 	}
 }

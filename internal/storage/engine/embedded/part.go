@@ -190,6 +190,9 @@ func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
 		if !exists || s.part.Term != c.Term {
 			return engine.ErrTakenOver
 		}
+		if c.StopWaiting && s.holder.Load() == nil {
+			return engine.ErrLost // a pause may have taken the session, and begun a new wait
+		}
 		if c.SubscribedFor > 0 {
 			s.part.subscribedFor = c.SubscribedFor
 			return nil

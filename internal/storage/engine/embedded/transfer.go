@@ -107,7 +107,7 @@ func (e *Engine) Transfers(ctx context.Context, id engine.PartitionID, version u
 }
 
 func (o *org) yieldTransfers(ctx context.Context, version uint64, yield func(*engine.Transfer, error) bool) error {
-	o.awaitPublishers()
+	o.awaitPublishers(ctx)
 	var found []engine.Transfer
 	flush := func() error {
 		for _, t := range found {
@@ -138,7 +138,7 @@ func (e *Engine) Accept(ctx context.Context, id engine.PartitionID, version uint
 	if err := e.Health(); err != nil {
 		return err
 	}
-	o.awaitPublishers() // a transfer marks the end of its session's queue
+	o.awaitPublishers(ctx) // a transfer marks the end of its session's queue
 	return o.applyTransfers(ctx, version, transfers)
 }
 
