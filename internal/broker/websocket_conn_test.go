@@ -204,16 +204,17 @@ func TestWebSocketPongs(t *testing.T) {
 	}
 }
 
-// stuckWebSocket returns the WebSocket whose flusher waits for its client, or nil.
-func (w *world) stuckWebSocket() *webSocket {
+// webSocketConn returns the broker's only connection over a WebSocket.
+func (w *world) webSocketConn() (*conn, *webSocket) {
 	w.b.mu.Lock()
 	defer w.b.mu.Unlock()
 	for c := range w.b.conns {
-		if ws, ok := c.nc.(*webSocket); ok && c.out.stuck.Load() {
-			return ws
+		if ws, ok := c.nc.(*webSocket); ok {
+			return c, ws
 		}
 	}
-	return nil
+	w.t.Fatal("there is no WebSocket")
+	return nil, nil
 }
 
 // A client that stops reading in the middle of a frame holds up nobody, and its Pings take
@@ -227,23 +228,19 @@ func TestWebSocketSlowReader(t *testing.T) {
 	other.sub("marker", 0)
 	payload := func(i int) string { return strings.Repeat(fmt.Sprintf("%04d", i), 25_000) }
 	sent := 0
-	for ; w.stuckWebSocket() == nil; sent++ {
-		if sent == 200 {
-			t.Fatal("the socket never fills")
-		}
+	server, ws := w.webSocketConn()
+	// A flusher that waits from its first write does not set stuck. No socket takes 100 of these messages.
+	for ; sent < 100 && !server.out.stuck.Load(); sent++ {
 		other.publish("a", payload(sent))
 	}
-	ws := w.stuckWebSocket()
 	pings := bytes.Repeat(pingFrame(strings.Repeat("p", 125)), 100)
 	c.raw(slices.Concat(pings, pingFrame("last"), framed(pub("marker", "", 0, 0))))
 	other.receive("marker", "")
-	if ws != nil { // nil: the system has made room meanwhile
-		ws.mu.Lock()
-		waiting := len(ws.pongs)
-		ws.mu.Unlock()
-		if waiting > maxPongs+127 {
-			t.Errorf("%d bytes of Pongs wait", waiting)
-		}
+	ws.mu.Lock()
+	waiting := len(ws.pongs)
+	ws.mu.Unlock()
+	if waiting > maxPongs+127 {
+		t.Errorf("%d bytes of Pongs wait", waiting)
 	}
 	for i := range sent {
 		p := expect[*mqtt.Publish](c)
