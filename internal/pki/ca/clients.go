@@ -34,8 +34,9 @@ type anchor struct {
 // anchors remembers authorities by their key identifier. There is one for each
 // organisation, too many to have all at hand.
 type anchors struct {
-	mu   sync.Mutex // guards what follows
-	seen map[string]remembered
+	mu         sync.Mutex // guards what follows
+	seen       map[string]remembered
+	generation uint64 // counts the calls of clear
 }
 
 type remembered struct {
@@ -43,11 +44,12 @@ type remembered struct {
 	at time.Time
 }
 
-func (k *anchors) get(id string, now time.Time) (anchor, bool) {
+// get returns a cached anchor, or else the generation to pass to put.
+func (k *anchors) get(id string, now time.Time) (_ anchor, generation uint64, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r, ok := k.seen[id]
-	return r.anchor, ok && now.Sub(r.at).Abs() < anchorsFor
+	return r.anchor, k.generation, ok && now.Sub(r.at).Abs() < anchorsFor
 }
 
 // clear forgets all, when one may have been revoked.
@@ -55,11 +57,16 @@ func (k *anchors) clear() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	clear(k.seen)
+	k.generation++
 }
 
-func (k *anchors) put(id string, a anchor, now time.Time) {
+// put caches an anchor, unless it was read before the latest clear.
+func (k *anchors) put(id string, a anchor, generation uint64, now time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if generation != k.generation {
+		return
+	}
 	if k.seen == nil {
 		k.seen = map[string]remembered{}
 	}
@@ -164,7 +171,8 @@ func (c *CA) anchorOf(ctx context.Context, keyID []byte) (anchor, error) {
 		return anchor{}, auth.ErrUnknownAuthority
 	}
 	now, id := c.clock(), hex.EncodeToString(keyID)
-	if a, ok := c.known.get(id, now); ok {
+	a, generation, ok := c.known.get(id, now)
+	if ok {
 		return a, nil
 	}
 	a, err := c.findAnchor(ctx, id)
@@ -174,7 +182,7 @@ func (c *CA) anchorOf(ctx context.Context, keyID []byte) (anchor, error) {
 	if a.cert == nil {
 		return anchor{}, auth.ErrUnknownAuthority // and not remembered: it may be made in a moment
 	}
-	c.known.put(id, a, now)
+	c.known.put(id, a, generation, now)
 	return a, nil
 }
 

@@ -253,7 +253,7 @@ func TestVerifyClientRefuses(t *testing.T) {
 		t.Error(err)
 	}
 	for range 2 * anchorsMost { // strangers' numbers are not remembered, ours within bounds
-		c.known.put(hexSerial(newSerial()), anchor{}, now)
+		c.known.put(hexSerial(newSerial()), anchor{}, c.known.generation, now)
 	}
 	if n := len(c.known.seen); n > anchorsMost {
 		t.Errorf("%d authorities are remembered", n)

@@ -106,9 +106,11 @@ func (c *CA) Rotate(ctx context.Context, by audit.Event, root bool) error {
 }
 
 // Retire trusts a former root no more, and destroys its key and those of its
-// issuing authorities. It refuses as long as a device has no newer certificate.
+// issuing authorities. It refuses as long as a device has no newer certificate,
+// and revokes the older ones, so that connections with them fail their next check.
 func (c *CA) Retire(ctx context.Context, by audit.Event, serial string) error {
 	defer c.known.clear() // the authorities below that root may be cached
+	defer c.public.changes.Add(1)
 	if c.from != nil {
 		_, err := c.from.Order(ctx, Order{Do: OrderRetire, By: by, Serial: serial})
 		return err
@@ -129,6 +131,9 @@ func (c *CA) Retire(ctx context.Context, by audit.Event, serial string) error {
 			return errs.E(errs.Conflict, "%d devices would be cut off, such as %s, whose certificate ends on %s; "+
 				"wait until they have renewed, or revoke their certificates with keepmq cert revoke --device",
 				d.count, d.last, d.ends.UTC().Format(time.DateTime))
+		}
+		if err := store.Exec(ctx, tx, supersedeBelowRoot, serial, c.clock().UnixMicro()); err != nil {
+			return err
 		}
 		if err := c.drop(ctx, tx, `serial IN `+ofRoot, serial); err != nil {
 			return err
@@ -151,6 +156,13 @@ func (c *CA) Retire(ctx context.Context, by audit.Event, serial string) error {
 
 // ofRoot are a root and what it has certified, by the serial number of the root.
 const ofRoot = `(SELECT serial FROM ca_certificate WHERE serial = $1 OR issuer = $1 AND profile IN ('issuing', 'cross'))`
+
+// belowRoot is true for a certificate d whose chain ends in the root $1.
+const belowRoot = `(d.issuer IN ` + ofRoot + ` OR d.issuer IN (SELECT serial FROM ca_certificate WHERE profile = 'organisation' AND issuer IN ` + ofRoot + `))`
+
+// supersedeBelowRoot revokes the device certificates below the root $1 at the time $2. Reason 4 is "superseded".
+const supersedeBelowRoot = `UPDATE ca_certificate AS d SET revoked_at = $2, reason = 4
+	WHERE d.profile = 'device' AND d.revoked_at IS NULL AND d.not_after > $2 AND ` + belowRoot
 
 // drop deletes authorities that condition, which has one parameter, chooses. When
 // that is committed, their keys are destroyed.
@@ -193,7 +205,7 @@ type dependent struct {
 func (c *CA) dependents(ctx context.Context, tx *store.Tx, root string, days int) (dependent, error) {
 	const from = ` FROM ca_certificate d WHERE d.profile = 'device' AND d.state = 'issued' AND d.revoked_at IS NULL AND d.not_after > $3
 		AND d.issuer NOT IN (SELECT serial FROM ca_certificate WHERE profile IN ('issuing', 'organisation') AND revoked_at IS NOT NULL)
-		AND (d.issuer IN ` + ofRoot + ` OR d.issuer IN (SELECT serial FROM ca_certificate WHERE profile = 'organisation' AND issuer IN ` + ofRoot + `))
+		AND ` + belowRoot + `
 		AND EXISTS (SELECT 1 FROM org WHERE org.id = d.org)
 		AND NOT EXISTS (SELECT 1 FROM ca_certificate n WHERE n.org = d.org AND n.kind = d.kind AND n.name = d.name AND n.reserved_at > d.reserved_at
 			AND n.profile = 'device' AND n.state = 'issued' AND (d.not_after <= $2 OR n.revoked_at IS NULL AND n.not_after > $2))`

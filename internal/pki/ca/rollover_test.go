@@ -119,6 +119,11 @@ func TestRollover(t *testing.T) {
 	if err := c.VerifyClient(t.Context(), renewed[:1]); err != nil {
 		t.Error(err)
 	}
+	for cert, want := range map[*x509.Certificate]bool{device[0]: true, renewed[0]: false, other[0]: false} {
+		if got, err := c.Revoked(t.Context(), cert.SerialNumber); err != nil || got != want {
+			t.Errorf("%s: revoked is %v, want %v: %v", cert.Subject, got, want, err)
+		}
+	}
 	if err := c.Retire(t.Context(), ann, former); errs.CodeOf(err) != errs.NotFound {
 		t.Errorf("retired twice: %v", err)
 	}
@@ -161,5 +166,16 @@ func TestRotateInterrupted(t *testing.T) {
 	}
 	if err := knows(t, c, []byte(before)); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestLookupAcrossRetirementIsNotCached(t *testing.T) {
+	var cache anchors
+	now := time.Now()
+	_, generation, _ := cache.get("id", now)
+	cache.clear()
+	cache.put("id", anchor{}, generation, now)
+	if _, _, ok := cache.get("id", now); ok {
+		t.Error("an authority that was read before the retirement is cached")
 	}
 }

@@ -144,7 +144,10 @@ func (a rollover) InstallIssuing(ctx context.Context, by audit.Event, text []byt
 
 func (a rollover) Retire(ctx context.Context, by audit.Event, serial string) error {
 	// Without an entry in the log of rights, replicas would go on trusting the root.
-	err := a.n.registry.ChangeOutside(ctx, func() error { return a.CA.Retire(ctx, by, serial) })
+	err := a.n.registry.ChangeOutside(ctx, func() error {
+		defer a.n.registry.Verifier.VerifyAgain() // after an error too: the commit may have happened
+		return a.CA.Retire(ctx, by, serial)
+	})
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/broker/brokerlink"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
@@ -39,9 +38,11 @@ func (t *controlTerm) serveWelcome(_ context.Context, _ uint64, nc net.Conn) {
 	getWelcome.Handle(&mux, func(ctx context.Context, rescue bool) (clusterWelcome, error) {
 		w := clusterWelcome{Org: t.first.Org.ID, Files: map[string][]byte{}}
 		_, w.Trust = filepath.Split(t.tls.trustFile(t.Host()))
+		t.tls.renewing.Lock() // a renewal tells the nodes before it has written both files
 		for _, name := range trustFiles {
 			w.Files[name], _ = os.ReadFile(t.folder.join(name)) // the second is optional
 		}
+		t.tls.renewing.Unlock()
 		if !rescue {
 			return w, nil
 		}
@@ -65,7 +66,7 @@ func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) err
 	if m.cluster.IsBroker() {
 		return m.announceBroker(ctx, ready)
 	}
-	for wait, warned := time.Duration(0), time.Now(); sleep.For(ctx, wait); {
+	for wait, warned := time.Duration(0), time.Now(); m.front.awaitSettings(ctx, wait); {
 		if rescue && m.checkPrimary() != nil {
 			m.log.Error("--rescue is ignored on a standby; use it on a node of the primary region")
 			rescue = false

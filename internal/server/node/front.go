@@ -63,11 +63,12 @@ type front struct {
 	master       *keyring.Master // seals certificatesFile
 	configuring  sync.Mutex      // one configure at a time; guards saved
 	saved        []byte          // what certificatesFile holds
+	configured   chan struct{}   // signalled when control has sent settings
 }
 
 // openFront opens the MQTT port. It does not need control. Call run or close afterwards.
 func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontConfig) (_ *front, err error) {
-	f := &front{room: make([]byte, headroom), frontConfig: fc, log: log, carried: newInlet(noAddr)}
+	f := &front{room: make([]byte, headroom), frontConfig: fc, log: log, carried: newInlet(noAddr), configured: make(chan struct{}, 1)}
 	f.master = fc.folder.master(c)
 	growsAt()
 	if fc.local == nil {
@@ -79,7 +80,7 @@ func openFront(ctx context.Context, c config.Config, log *slog.Logger, fc frontC
 	if err := f.loadCertificates(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the saved server certificates; waiting for new ones", "err", err)
 	}
-	link := brokerlink.FrontConfig{Dial: fc.dial, Log: log, Local: fc.local, Configure: f.configure,
+	link := brokerlink.FrontConfig{Dial: fc.dial, Log: log, Local: fc.local, Configure: f.configureFromControl,
 		Picker: packettrace.Picker, Accept: f.carried.give, Resumed: f.adopt, Unlogged: records.HasOutsideStatus}
 	if m := fc.member; m != nil {
 		link.CheckReplica, link.CheckChain = m.checkLogin, m.checkChain
@@ -178,6 +179,25 @@ func (f *front) adopt(ctx context.Context) (err error) {
 		err = errors.Join(err, f.broker.Adopt(ctx, e))
 	}
 	return err
+}
+
+func (f *front) configureFromControl(s brokerlink.Settings) error {
+	select {
+	case f.configured <- struct{}{}:
+	default:
+	}
+	return f.configure(s)
+}
+
+// awaitSettings waits until control sends settings, as it does after a change of roots, or for the timeout.
+// It reports false if ctx has ended.
+func (f *front) awaitSettings(ctx context.Context, timeout time.Duration) bool {
+	select {
+	case <-f.configured:
+	case <-time.After(timeout):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }
 
 func (f *front) configure(s brokerlink.Settings) error {

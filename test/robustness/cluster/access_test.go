@@ -164,16 +164,14 @@ func (s *site) checkJWT(org string) {
 	must(s.t, matches("CONNACK 0x86", err))
 }
 
-// checkDevice enrols a device, and uses its certificate on both ports.
-func (n *node) checkDevice() {
-	t, org, id := n.t, "/orgs/"+n.welcome.Org, n.name()
-	device := org + "/devices/sensor/" + id
+// enrolSensor gives a registered sensor a certificate, and also returns the request for it.
+func (n *node) enrolSensor(id string) (*tls.Config, []byte) {
+	t, device := n.t, "/orgs/"+n.welcome.Org+"/devices/sensor/"+id
 	key, err := ecdsa.GenerateKey(elliptic.P256(), crand.Reader)
 	must(t, err)
 	csr, err := x509.CreateCertificateRequest(crand.Reader, &x509.CertificateRequest{}, key)
 	must(t, err)
 	var out struct{ Token, Chain string }
-	n.call("POST", org+"/devices", object{"type": "sensor", "id": id}, nil)
 	n.call("POST", device+"/enrolments", object{}, &out)
 	request := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr})
 	must(t, n.do("", "POST", "/enrol", object{"token": out.Token, "csr": string(request)}, &out))
@@ -182,6 +180,15 @@ func (n *node) checkDevice() {
 	for b, rest := pem.Decode([]byte(out.Chain)); b != nil; b, rest = pem.Decode(rest) {
 		config.Certificates[0].Certificate = append(config.Certificates[0].Certificate, b.Bytes)
 	}
+	return config, csr
+}
+
+// checkDevice enrols a device, and uses its certificate on both ports.
+func (n *node) checkDevice() {
+	t, org, id := n.t, "/orgs/"+n.welcome.Org, n.name()
+	device := org + "/devices/sensor/" + id
+	n.call("POST", org+"/devices", object{"type": "sensor", "id": id}, nil)
+	config, csr := n.enrolSensor(id)
 
 	direct, err := tls.DialWithDialer(dialer(patience), "tcp", n.mqtt, config)
 	must(t, err)

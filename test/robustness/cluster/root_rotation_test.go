@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"bytes"
+	"crypto/tls"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/mqtt"
+)
+
+// A follower gets a new root at once, and cuts off whoever has a certificate below a retired one.
+func TestRootRotation(t *testing.T) {
+	t.Parallel()
+	s := newIdleCluster(t, options{})
+	control := s.leader(0)
+	follower := s.except(control)[0]
+	org, id := s.welcome.Org, s.name()
+	control.call("POST", "/orgs/"+org+"/devices", object{"type": "sensor", "id": id}, nil)
+	connect := func(config *tls.Config) (*conn, error) {
+		config.RootCAs = s.tls.RootCAs
+		nc, err := tls.DialWithDialer(dialer(patience), "tcp", follower.mqtt, config)
+		if err != nil {
+			return nil, err
+		}
+		t.Cleanup(func() { _ = nc.Close() })
+		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: "d:" + org + ":sensor:" + id}, patience)
+	}
+	former, _ := control.enrolSensor(id)
+	var held *conn
+	before := control.replicaLogins()
+	await(t, "a replica checks the certificate", func() (err error) {
+		held, err = connect(former)
+		must(t, err)
+		return expect(control.replicaLogins() > before, "the leader has checked it")
+	})
+
+	var authorities struct{ Items []struct{ Serial string } } // roots first, and of those the newest
+	control.call("POST", "/server/authorities", object{"role": "root"}, &authorities)
+	file := filepath.Join(follower.data, "ca.pem")
+	await(t, "the follower has both roots", func() error {
+		roots, err := os.ReadFile(file)
+		return expect(bytes.Count(roots, []byte("BEGIN")) == 2, "it has not: %v", err)
+	})
+	s.trust(file)
+	renewed, _ := control.enrolSensor(id)
+	must(t, held.publish("iot-2/evt/status/fmt/json", "{}", false))
+
+	control.call("DELETE", "/server/authorities/"+authorities.Items[1].Serial, nil, nil)
+	must(t, matches("DISCONNECT", held.receives("nothing")))
+	_, err := connect(former)
+	must(t, expect(err != nil, "a certificate below the retired root is admitted"))
+	_, err = connect(renewed)
+	must(t, err)
+}
