@@ -10,6 +10,9 @@ import (
 
 var measuredLogins = flag.Int("logins", 0, "how many devices TestLoginCost connects")
 
+// writeTime is how long it takes until presence and the last uses of tokens are stored.
+const writeTime = 21 * time.Second
+
 // TestLoginCost logs the CPU time of a login in a cluster, relative to that on a single server.
 func TestLoginCost(t *testing.T) {
 	if *measuredLogins == 0 {
@@ -39,7 +42,6 @@ func (s *site) loginCost(through []*node) map[*node]time.Duration {
 	const (
 		atOnce    = 64
 		idleTime  = 15 * time.Second
-		writeTime = 21 * time.Second // until presence and the last uses of tokens are stored
 		auditTime = 65 * time.Second // until a new server has verified its audit log
 	)
 	s.nodes[0].keepmq("limit", "preset", "installation", "--org", s.welcome.Org)
@@ -105,7 +107,7 @@ func TestLockOfAFleet(t *testing.T) {
 	f := s.newFleet(false)
 	f.next = "127.0.0.1:0" // their reconnects would take the CPU time of the nodes
 	f.add(s.registerFleet(*measuredLogins), s.nodes...)
-	time.Sleep(3 * time.Second) // for the deferred writes
+	time.Sleep(writeTime)
 	s.nodes[0].keepmq("lock", "create", "type", "sensor", "--reason", "recalled", "--org", s.welcome.Org)
 	locked := time.Now()
 	f.await("all are cut off", func(t tally) bool { return t.Connected == 0 })
