@@ -35,6 +35,8 @@ func now() int64 { return int64(time.Since(epoch)) }
 type history struct {
 	mu  sync.Mutex // guards ops
 	ops []porcupine.Operation
+
+	recovered int64 // when cluster recover was run; 0: never
 }
 
 func (h *history) add(began int64, v verb, number int) {
@@ -67,7 +69,15 @@ func (h *history) settled() (ops []porcupine.Operation, stored []int) {
 	return ops, stored
 }
 
-// checkQueue checks that every stored message arrived, in order. Only QoS 1 may repeat one.
+// spansRecovery reports whether a message was sent before the recovery, and acknowledged after it. A survivor cannot
+// tell that it has lost nothing, so it forgets the publishers' packet identifiers, and stores such a message again.
+func (h *history) spansRecovery(number int) bool {
+	return slices.ContainsFunc(h.ops, func(op porcupine.Operation) bool {
+		return op.Input == event{put, number} && op.Call < h.recovered && h.recovered < op.Return
+	})
+}
+
+// checkQueue checks that every stored message arrived, in order. Only QoS 1 or a recovery may repeat one.
 func (h *history) checkQueue(qos byte) error {
 	type queue struct{ in, out int }
 	ops, stored := h.settled()
@@ -78,7 +88,7 @@ func (h *history) checkQueue(qos byte) error {
 		case e.verb == put:
 			return place == q.in, queue{q.in + 1, q.out}
 		case place < q.out:
-			return known && qos == 1, q
+			return known && (qos == 1 || h.spansRecovery(e.number)), q
 		default:
 			return known && place == q.out && place < q.in, queue{q.in, q.out + 1}
 		}

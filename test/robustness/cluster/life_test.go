@@ -198,6 +198,7 @@ func (s *site) recoverAlone() {
 	last.stop()
 	last.refuses("confirm with", "recover")
 	last.cluster("recover", "--others-are-gone")
+	s.load.noteRecovery()
 	last.start()
 	s.setNodes(s.except(lost))
 	last.checkData()

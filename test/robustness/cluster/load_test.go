@@ -264,6 +264,13 @@ func (l *load) rush() {
 	}
 }
 
+// noteRecovery is called while the cluster is down for cluster recover.
+func (l *load) noteRecovery() {
+	for _, x := range l.streams {
+		x.recovered = now()
+	}
+}
+
 // finish ends the load and checks its history.
 func (l *load) finish() {
 	l.t.Helper()
