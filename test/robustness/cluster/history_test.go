@@ -151,3 +151,16 @@ func TestChecker(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckerAllowsRepeatOnlyAcrossRecovery(t *testing.T) {
+	for recovered, want := range map[int64]bool{5: false, 15: true, 25: false} {
+		h := history{recovered: recovered, ops: []porcupine.Operation{
+			{Input: event{put, 1}, Call: 10, Return: 20},
+			{Input: event{got, 1}, Call: 30, Return: 31},
+			{Input: event{got, 1}, Call: 32, Return: 33},
+		}}
+		if accepted := h.checkQueue(2) == nil; accepted != want {
+			t.Errorf("with a recovery at %d, accepted is %v", recovered, accepted)
+		}
+	}
+}
