@@ -197,6 +197,7 @@ func TestTakeoverTime(t *testing.T) {
 						for range 10 {
 							sub.publish("a", string(make([]byte, 16<<10)))
 						}
+						synctest.Wait() // until the broker's write blocks; a takeover discards what it has not begun to write
 					} else {
 						old.listen()
 					}

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
@@ -217,6 +219,38 @@ func (w *world) webSocketConn() (*conn, *webSocket) {
 	return nil, nil
 }
 
+// onSocket calls f with the descriptor of a connection's socket.
+func onSocket(t *testing.T, c *conn, f func(fd int) error) {
+	t.Helper()
+	var failure error
+	err := c.wire.Control(func(fd uintptr) { failure = f(int(fd)) })
+	if err := errors.Join(err, failure); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func setSendBuffer(t *testing.T, c *conn, size int) {
+	t.Helper()
+	onSocket(t, c, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, size) })
+}
+
+// waitsForFullSocket reports whether the flusher is in a write, and the system has no room for it.
+func waitsForFullSocket(t *testing.T, c *conn) bool {
+	t.Helper()
+	full := false
+	onSocket(t, c, func(fd int) error {
+		ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
+		full = err == nil && ready == 0
+		if errors.Is(err, unix.EINTR) {
+			return nil
+		}
+		return err
+	})
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	return full && c.out.writing > 0
+}
+
 // A client that stops reading in the middle of a frame holds up nobody, and its Pings take
 // little memory. When it reads again, no Pong has landed inside a frame.
 func TestWebSocketSlowReader(t *testing.T) {
@@ -226,13 +260,17 @@ func TestWebSocketSlowReader(t *testing.T) {
 	expect[*mqtt.Suback](c)
 	other := w.connect(mqtt.V5, "other", nil)
 	other.sub("marker", 0)
-	payload := func(i int) string { return strings.Repeat(fmt.Sprintf("%04d", i), 25_000) }
-	sent := 0
 	server, ws := w.webSocketConn()
-	// A flusher that waits from its first write does not set stuck. No socket takes 100 of these messages.
-	for ; sent < 100 && !server.out.stuck.Load(); sent++ {
-		other.publish("a", payload(sent))
+	eventually(t, "both clients are polled", func() bool { return w.polled() == 2 })
+
+	// A buffer whose size is set does not grow, so the socket stays full until the client reads.
+	setSendBuffer(t, server, 4<<10)
+	const sent = 3
+	payload := func(i int) string { return strings.Repeat(fmt.Sprintf("%04d", i), 25_000) }
+	for i := range sent {
+		other.publish("a", payload(i))
 	}
+	eventually(t, "the socket fills", func() bool { return waitsForFullSocket(t, server) })
 	pings := bytes.Repeat(pingFrame(strings.Repeat("p", 125)), 100)
 	c.raw(slices.Concat(pings, pingFrame("last"), framed(pub("marker", "", 0, 0))))
 	other.receive("marker", "")
@@ -242,6 +280,8 @@ func TestWebSocketSlowReader(t *testing.T) {
 	if waiting > maxPongs+127 {
 		t.Errorf("%d bytes of Pongs wait", waiting)
 	}
+	eventually(t, "the socket is still full", func() bool { return waitsForFullSocket(t, server) })
+	setSendBuffer(t, server, 128<<10)
 	for i := range sent {
 		p := expect[*mqtt.Publish](c)
 		if string(p.Payload) != payload(i) {
