@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// awaitFor bounds the wait for a recorder that is behind.
-	awaitFor = 2 * time.Second
+	// defaultAwaitFor bounds the wait for a recorder that is behind.
+	defaultAwaitFor = 2 * time.Second
 	// maxWaiters is how many callers an intake holds. There is one for each partition and each service that reads events.
 	maxWaiters = 256
 )
@@ -43,9 +43,9 @@ func (s *Service) awaitRecorded(ctx context.Context, org auth.OrgID) bool {
 	return complete
 }
 
-// await reports whether all intakes have caught up within awaitFor.
+// await reports whether all intakes have caught up within Service.awaitFor.
 func (r *recorder) await(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, awaitFor)
+	ctx, cancel := context.WithTimeout(ctx, r.s.awaitFor)
 	defer cancel()
 	err := inParallel(r.slots, func(slot *worklink.Slot) error {
 		_, err := callAwait.Call(ctx, slot.Worker(), none{})

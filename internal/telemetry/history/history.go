@@ -61,6 +61,8 @@ type Service struct {
 	exports *fairqueue.Queue
 	uploads fairqueue.Queue // files that are being imported
 
+	awaitFor time.Duration // defaultAwaitFor, except in tests
+
 	onReadings atomic.Pointer[func(auth.OrgID, []tsdb.Reading)]
 	onDigest   atomic.Pointer[func(auth.OrgID, *Digest)]
 
@@ -84,7 +86,7 @@ func New(c Config) *Service {
 		c.MaxChannels = func(context.Context, auth.OrgID) (int64, error) { return tsdb.MaxPerOrg, nil }
 	}
 	c.Devices.OnSetAside(setAsideUnits)
-	s := &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{},
+	s := &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{}, awaitFor: defaultAwaitFor,
 		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}, backfillDue: background.NewSignal()}
 	c.Devices.Watch(deviceWatcher{s})
 	s.Store = flushingStore{deviceStore{c.Store, c.Devices}, s.flushBuffers}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -169,24 +170,43 @@ func TestBufferedEventsAreRecordedOnceDespiteFailures(t *testing.T) {
 	h.wantValues(sent...)
 }
 
-func TestDeletionCoversAcknowledgedEventsOrWarns(t *testing.T) {
-	t.Parallel()
-	for _, stalled := range []bool{false, true} {
-		h := newBuffering(t)
-		h.check(h.send(1, "1"))
-		h.publish("hall", 1, "2")
+// deleteHall deletes the source hall while one of its events is buffered and another is still queued.
+// It returns the warnings. The intake runs only if running is set.
+func (h *buffering) deleteHall(running bool) []string {
+	h.check(h.send(1, "1"))
+	h.publish("hall", 1, "2")
+	h.acks.Wait()
+	if running {
+		h.in.start()
+		h.publish("hall", 1, "3")
 		h.acks.Wait()
-		if !stalled {
-			h.in.start()
-			h.publish("hall", 1, "3")
-			h.acks.Wait()
-		}
-		ctx, warnings := warning.Collect(t.Context())
-		h.check(h.Delete(ctx, administrator, recordedOrg, "hall", ""))
-		h.stop()
-		left := h.values("hall")
-		if len(warnings.Texts()) == 0 && (stalled || len(left) > 0) { // on a busy machine, a running recorder may be late too
-			t.Errorf("stalled %v: no warning, and %v are left", stalled, left)
-		}
 	}
+	ctx, warnings := warning.Collect(h.t.Context())
+	h.check(h.Delete(ctx, administrator, recordedOrg, "hall", ""))
+	return warnings.Texts()
+}
+
+func TestDeletionCoversAcknowledgedEvents(t *testing.T) {
+	t.Parallel()
+	h := newBuffering(t)
+	h.awaitFor = time.Minute // so that no machine is too slow
+	if warnings := h.deleteHall(true); len(warnings) > 0 {
+		t.Errorf("with a recorder that keeps up, the deletion warns: %q", warnings)
+	}
+	h.finish()
+	h.wantValues()
+}
+
+func TestDeletionWarnsOfEventsThatAreStillQueued(t *testing.T) {
+	t.Parallel()
+	h := newBuffering(t)
+	h.awaitFor = 100 * time.Millisecond
+	warnings := h.deleteHall(false)
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "may appear later") {
+		t.Errorf("with a stalled recorder, the warnings are %q", warnings)
+	}
+	h.wantValues() // the buffered event is gone
+	h.in.start()
+	h.finish()
+	h.wantValues("2") // as the warning says
 }
