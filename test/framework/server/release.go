@@ -12,7 +12,8 @@ const LastRelease = "2164bd56"
 
 // Release returns the program of an earlier commit of this repository. It is built once, and
 // kept in the user's cache folder. Its own packages are not optimised, which halves the time for that.
-func Release(t *testing.T, commit string) string {
+// Without the commit, the test is skipped, but fails in CI: there a skip would hide that no upgrade was tested.
+func Release(t testing.TB, commit string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -23,7 +24,11 @@ func Release(t *testing.T, commit string) string {
 		return program
 	}
 	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		t.Skipf("needs commit %s; fetch the repository's whole history", commit)
+		const missing = "needs commit %s; fetch the repository's whole history with: git fetch --unshallow"
+		if os.Getenv("CI") == "true" {
+			t.Fatalf(missing, commit)
+		}
+		t.Skipf(missing, commit)
 	}
 	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"
 		cd "$2"
