@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -89,7 +88,6 @@ func withBudget(bytes int64, log *quota.Log) func(*Config) {
 }
 
 func TestReadingSubscriberSurvivesBurst(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	for _, burst := range []struct{ count, size int }{{pictures, pictureSize}, {20_000, 100}} {
 		for _, tt := range []struct {
 			name    string
@@ -136,7 +134,6 @@ func TestBurstWaitsBehindRetainedMessages(t *testing.T) {
 
 // Stalled clients hold less each than the reader needs, and more than the budget together.
 func TestStalledSubscribersGiveWay(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	const budget, stalled, each = 16 << 20, 30, 3
 	for _, org := range []auth.OrgID{testOrg, "other1"} {
 		for qos := range byte(2) {

@@ -57,12 +57,3 @@ func MarkPackage(traits ...Trait) {
 		os.Exit(0)
 	}
 }
-
-// Rounds returns how many seeds or rounds a test should run: n or, under go test -short, a quarter of them.
-// make test-all gives that flag when it repeats tests with the race detector or on PostgreSQL.
-func Rounds(n uint64) uint64 {
-	if testing.Short() {
-		return (n + 3) / 4
-	}
-	return n
-}

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -103,7 +102,6 @@ func heavy(n int) map[string]string {
 }
 
 func TestActiveTypesAreBoundedInMemory(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	w := start(t)
 	ctx := t.Context()
 	refused := func(err error, want string) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
@@ -410,7 +409,7 @@ func TestNothingOldIsRemembered(t *testing.T) {
 			}
 		})
 	}
-	for i := range testtier.Rounds(60) {
+	for i := range 60 {
 		disabled := i%2 == 0
 		iamtest.Check(t, s.Devices.SetDeviceDisabled(t.Context(), s.Admin, s.IoT, "t", "d", disabled))
 		for range 20 {

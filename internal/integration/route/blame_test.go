@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
@@ -178,7 +177,6 @@ func TestSkip(t *testing.T) {
 }
 
 func TestFullListDropsNothingWhileTheBacklogHasRoom(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	f.limits.Store(new(quota.Defaults().With(quota.OrgQueue, 10*minBacklogShares)))
 	f.create("out", Spec{From: "site/#", Where: "true", To: "topic:out"})

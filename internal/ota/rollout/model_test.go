@@ -214,7 +214,7 @@ func TestModelInBulk(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace, testtier.Slow)
 	t.Parallel()
 	w := newWorld(t)
-	for seed := range testtier.Rounds(uint64(*modelSeeds)) { //nolint:gosec // a count
+	for seed := range uint64(*modelSeeds) { //nolint:gosec // a count
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w.t = t
 			m := &model{world: w, random: rand.New(rand.NewPCG(seed, 1)), broken: seed%4 == 3} //nolint:gosec // it must be repeatable

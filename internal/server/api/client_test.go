@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 var writeClient = flag.Bool("write-client", false, "write the operations and types of package client")
@@ -23,7 +21,6 @@ const clientHead = "// Code generated from the API's document by: go test ./inte
 // Whatever the Go client asks for, and every field of its types, is in the document. It
 // may lack what is newer than it: -write-client adds that.
 func TestClient(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	g := clientGenerator{t: t, changes: map[string]bool{}}
 	f.ask(t, anonymous, "GET", "/api/v1/openapi.json", nil).is(t, 200).into(t, &g.doc)

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 type schema struct {
@@ -131,7 +129,6 @@ func TestDocument(t *testing.T) {
 // Every route but those that are meant for everyone refuses whoever is nobody,
 // and hides one organisation from another's API key.
 func TestEveryRouteRefusesStrangers(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	f.ask(t, f.admin, "POST", "/api/v1/orgs", map[string]any{"name": "Other", "id": "other1"}).is(t, 201)
 	f.ask(t, f.admin, "POST", "/api/v1/orgs/other1/types", map[string]any{"id": "x"}).is(t, 201)

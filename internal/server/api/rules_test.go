@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/client"
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/server/api"
 )
 
@@ -36,7 +35,6 @@ func (f *fixture) eachOperation(t *testing.T, visit func(method, route, address 
 }
 
 func TestEveryChangeHonoursIfMatchOrRefusesIt(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	// These paths are no items with a version: secrets, whole collections, and what has only a name.
 	noItem := regexp.MustCompile(`/(token|password|before|request|artifact-roots|sessions|readings|devices|members|queues/\{id\}|server-names/\{name\})$`)
@@ -81,7 +79,6 @@ func TestItemOfAListHasAVersion(t *testing.T) {
 }
 
 func TestEveryEmptyParameterIsRefused(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	f.eachOperation(t, func(method, route, address string, all map[string]clientOperation) {
 		for _, p := range all[method].Parameters {
@@ -133,7 +130,6 @@ func TestNoPartOfARequestIsDropped(t *testing.T) {
 }
 
 func TestNoListIsNull(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	if doc := f.ask(t, anonymous, "GET", "/api/v1/openapi.json", nil).body; bytes.Contains(doc, []byte(`["array","null"]`)) {
 		t.Error("the document has a list that may be null")

@@ -16,7 +16,6 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/inflight"
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
@@ -64,10 +63,7 @@ type fixture struct {
 	spans    sync.Map               // route → status of the answer to the last request
 }
 
-func TestMain(m *testing.M) {
-	testtier.MarkPackage(testtier.NoRace) // most tests send one request after the other; make soak runs them with the detector
-	os.Exit(dbtest.Main(m))
-}
+func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
 func start(t testing.TB) *fixture {
 	t.Helper()

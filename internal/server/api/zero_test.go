@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 // A zeroSchema is what decides the fate of a field's zero value.
@@ -67,7 +65,6 @@ var releasedZeros = []string{
 
 // No request has a field or parameter whose explicit 0, false or "" becomes something else in silence.
 func TestExplicitZerosSurvive(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	var doc struct {
 		Paths map[string]map[string]struct {
 			OperationID string

@@ -12,7 +12,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -46,7 +45,6 @@ func (in *installation) countReadings(org auth.OrgID) (n int) {
 
 func TestIncrementalHistoryRestoresWholeInBulk(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace, testtier.Slow)
-	dbtest.OnlySQLite(t, "the history is not in the database")
 	const days = 100
 	in, random := newInstallation(t), rand.New(rand.NewPCG(1, 1))
 	org := in.newOrg("water")

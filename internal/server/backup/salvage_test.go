@@ -22,7 +22,6 @@ import (
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
-	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -147,7 +146,6 @@ func backUpHistory(t *testing.T, s *tsdb.Store, outlines ...bool) (*Source, []st
 // Each chunk of a history is damaged in turn, and what is restored must be what the restore says.
 func TestDamagedHistoryChunksInBulk(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace, testtier.Slow)
-	dbtest.OnlySQLite(t, "the history is not in the database")
 	for _, c := range []struct {
 		name             string
 		batches, flushed int

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -155,7 +154,6 @@ func (f *fixture) reads(t *testing.T, id, channel string, value any) {
 }
 
 func TestValueColumns(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	f.signIn(t)
 	f.withReading(t)

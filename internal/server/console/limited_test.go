@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -29,7 +28,6 @@ func (f *fixture) joinHall(t *testing.T, role string) {
 
 // The navigation of a member who is limited to a group has exactly the pages that open.
 func TestNavigationWithinGroup(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	f.signIn(t)
 	all := f.navigable(t)

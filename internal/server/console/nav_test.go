@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
@@ -57,7 +56,6 @@ func (f *fixture) navigable(t *testing.T) map[string]string {
 // Every link leads to a page, which says in the navigation where it is; and nobody is
 // led to what they may not see.
 func TestNavigation(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	f := start(t)
 	f.signIn(t)
 	org := string(f.first.Org.ID)

@@ -21,7 +21,6 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/inflight"
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/lastevent"
@@ -92,10 +91,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func TestMain(m *testing.M) {
-	testtier.MarkPackage(testtier.NoRace) // most tests send one request after the other; make soak runs them with the detector
-	os.Exit(dbtest.Main(m))
-}
+func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
 func start(t testing.TB) *fixture { return startWith(t, console.StreamTimes{}) }
 

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"flag"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -12,8 +11,6 @@ import (
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
-
-var everyDay = flag.Bool("year.full", false, "TestYearInAPlant works five days a week, and not only on Mondays and Fridays")
 
 // A shift is what happens to the gateway on one working day.
 type shift struct {
@@ -49,14 +46,12 @@ func TestYearInAPlant(t *testing.T) {
 		random := rand.New(rand.NewPCG(8, 7)) //nolint:gosec // it must be repeatable
 		first := time.Now().UTC()
 		for day := first.AddDate(0, 0, 1); day.Year() == first.Year(); day = day.AddDate(0, 0, 1) {
-			midweek := day.Weekday() != time.Monday && day.Weekday() != time.Friday
-			last := day.YearDay() == 365
-			if !isWorkingDay(day) || midweek && !last && !*everyDay {
+			if !isWorkingDay(day) {
 				continue
 			}
 			pass(p.T, time.Until(day))
 			s := randomShift(random)
-			if last {
+			if day.YearDay() == 365 {
 				s = shift{setClockAfter: time.Second} // so that all readings arrive
 			}
 			p.work(s)

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -231,7 +230,6 @@ func TestABarIsRightOrMarked(t *testing.T) {
 }
 
 func TestAPanelsBarIsRightOrMarked(t *testing.T) {
-	dbtest.OnlySQLite(t, "it checks a calculation on the history")
 	w := newWorld(t)
 	for seed := range uint64(45) {
 		meter, _ := randomFaultyMeter(seed)

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -107,7 +106,6 @@ func plainCombination(how string, values []float64) float64 {
 }
 
 func TestCombinedValuesAgainstAReference(t *testing.T) {
-	dbtest.OnlySQLite(t, "it checks a calculation on the history")
 	for seed := range uint64(4) {
 		w := newWorld(t)
 		fleet := w.randomPowerFleet(rand.New(rand.NewPCG(70, seed)))
@@ -173,7 +171,6 @@ func totalAt(fleet []modelDevice, at int64) (total float64) {
 }
 
 func TestConsumptionAgainstAReference(t *testing.T) {
-	dbtest.OnlySQLite(t, "it checks a calculation on the history")
 	for seed, name := range []string{"Europe/Berlin", "Asia/Kolkata", "America/New_York"} {
 		w, zone := newWorld(t), must(time.LoadLocation(name))
 		period := Period{From: time.Date(2025, 10, 24, 0, 0, 0, 0, zone), To: time.Date(2025, 11, 4, 0, 0, 0, 0, zone)}

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 type exported struct{ key, value string }
@@ -120,7 +118,7 @@ func TestExportResumesAfterAnyKey(t *testing.T) {
 
 // If a version stayed the same although its records changed, a backup would lack them.
 func TestEqualVersionsMeanEqualRecords(t *testing.T) {
-	for seed := range testtier.Rounds(3) {
+	for seed := range uint64(3) {
 		h := &changingHistory{open(t, vfs.NewMem()), t, rand.New(rand.NewPCG(seed, 2)), 100 * day}
 		earlier, reused := takeSnapshot(t, h.Store), 0
 		for range 40 {

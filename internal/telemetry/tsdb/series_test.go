@@ -21,7 +21,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 )
@@ -115,7 +114,7 @@ func (m model) points() []Point {
 func TestAgainstModel(t *testing.T) {
 	r, fs := rand.New(rand.NewPCG(1, 1)), vfs.NewCrashableMem()
 	s, sent := open(t, fs), model{}
-	for round := range testtier.Rounds(40) {
+	for round := range uint64(40) {
 		var flush sync.WaitGroup
 		if s := s; r.IntN(6) == 0 {
 			flush.Go(func() {

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"net/http"
@@ -46,7 +45,6 @@ func (s *site) discover(owner *account) []string {
 	var requests []string
 	shown := map[[2]string]bool{} // by path and body
 	tried, alike := map[string]bool{}, map[string]int{}
-	views := viewSet{}
 	for i := 0; i < len(addresses); i++ {
 		address := addresses[i]
 		shape := generatedID.ReplaceAllString(address, "ID")
@@ -54,9 +52,6 @@ func (s *site) discover(owner *account) []string {
 			continue
 		}
 		tried[address] = true
-		if isPage(address) && !views.add(address) {
-			continue
-		}
 		alike[shape]++
 		answer := s.send(owner.newRequest(http.MethodGet, address, nil))
 		path, _, _ := strings.Cut(address, "?")
@@ -68,29 +63,6 @@ func (s *site) discover(owner *account) []string {
 		addresses = append(addresses, answer.links()...)
 	}
 	return requests
-}
-
-// viewParams say how a page shows its items. Links multiply them with each other and with every filter.
-var viewParams = []string{"sort", "range", "decimal"}
-
-// A viewSet has the selections and views of pages that have been requested.
-type viewSet map[string]bool
-
-// add reports whether an address has a new selection of items, or a view that is new for its page and device.
-func (v viewSet) add(address string) bool {
-	path, rawQuery, _ := strings.Cut(address, "?")
-	q, err := url.ParseQuery(rawQuery)
-	if err != nil {
-		return true
-	}
-	before := len(v)
-	device := cmp.Or(q.Get("id"), q.Get("device"))
-	for _, name := range viewParams {
-		v[strings.Join([]string{path, device, name, q.Get(name)}, " ")] = true
-		q.Del(name)
-	}
-	v[path+"?"+q.Encode()] = true
-	return len(v) > before
 }
 
 // maxAlike bounds the items of one list that are requested. It has room for all deliveries

@@ -1,5 +1,5 @@
 // Every page that somebody can come to by links is looked at: on a phone, a tablet and a
-// wide screen. axe-core checks it on the wide screen in light colours, and on the phone in dark ones.
+// wide screen, light and dark, with axe-core.
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { params, report, step } from "../clients/lib.mjs";
@@ -23,11 +23,13 @@ const kind = (url) => {
 // file names the pictures of a kind of page.
 const file = (name) => name.replace(/[^a-z]+/g, "-").replace(/^-|-$/g, "") || "overview";
 
-// violations returns what axe-core finds wrong with the page that is shown.
-const violations = (page) => page.evaluate(async () => {
-  const found = await window.axe.run(document, { resultTypes: ["violations"] });
+// A look is what a browser finds wrong with the page that it shows.
+const look = (only) => (page) => page.evaluate(async (rules) => {
+  const found = await window.axe.run(document, { resultTypes: ["violations"], ...(rules ? { runOnly: rules } : {}) });
   return found.violations.flatMap((v) => v.nodes.slice(0, 3).map((n) => `${v.id}: ${n.target.join(" ")}: ${n.failureSummary.split("\n")[1]?.trim()}`));
-});
+}, only);
+const everything = look();
+const colours = look(["color-contrast"]);
 
 // collisions returns what sticks out of its box, and a sidebar that needs scrolling.
 const collisions = (page) => page.evaluate(() => [
@@ -52,11 +54,11 @@ async function check(page, name, status) {
     if (wide > 0) note(`${wide} px wider than a screen of ${width}`);
     (await collisions(page)).forEach(note);
     if (!title) note("no title");
-    if (width === widths[0]) (await violations(page)).forEach((v) => note(`at ${width}: ${v}`));
+    if (width !== 820) (await everything(page)).forEach((v) => note(`at ${width}: ${v}`));
     await shot(page, `${file(name)}-${width}`);
   }
   await page.emulateMedia({ colorScheme: "dark" });
-  (await violations(page)).forEach((v) => note(`dark, at ${widths.at(-1)}: ${v}`));
+  (await colours(page)).forEach((v) => note(`dark: ${v}`));
   await shot(page, `${file(name)}-dark`);
   await page.emulateMedia({ colorScheme: "light" });
   [...page.complaints, ...(await page.evaluate(() => window.violations))].forEach(note);

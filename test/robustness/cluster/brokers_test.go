@@ -99,9 +99,7 @@ func TestBrokers(t *testing.T) {
 
 // A broker that was silent for so long that the cluster has forgotten it joins again.
 func TestForgottenBroker(t *testing.T) {
-	if *long == 0 {
-		t.Skip("needs -long")
-	}
+	t.Parallel()
 	s := newIdleCluster(t, options{admitBrokers: true})
 	s.addBrokers(1)
 	b := s.brokers[0]

@@ -67,9 +67,6 @@ func TestPostgreSQL(t *testing.T) {
 }
 
 func TestRandomFaults(t *testing.T) {
-	if *long == 0 {
-		t.Skip("needs -long")
-	}
 	s, random := newFragileCluster(t, *storingCount, *brokerCount), rand.New(rand.NewPCG(*seed, 0))
 	s.partition(s.users[1].org)
 	verifyAudit := s.watchAudit()

@@ -77,20 +77,25 @@ func (h *history) spansRecovery(number int) bool {
 	})
 }
 
-// checkQueue checks that every stored message arrived, in order. Only QoS 1 or a recovery may repeat one.
+// checkQueue checks that every stored message arrived, in order. QoS 1 may repeat any, and a recovery repeats one once.
 func (h *history) checkQueue(qos byte) error {
-	type queue struct{ in, out int }
+	type queue struct {
+		in, out  int
+		repeated int // the number of the last message that was repeated
+	}
 	ops, stored := h.settled()
-	return check(ops, queue{}, func(q queue, e event) (bool, queue) {
+	return check(ops, queue{repeated: -1}, func(q queue, e event) (bool, queue) {
 		switch place, known := slices.BinarySearch(stored, e.number); {
 		case e.verb == drained:
 			return q.in == q.out, q
 		case e.verb == put:
-			return place == q.in, queue{q.in + 1, q.out}
+			return place == q.in, queue{q.in + 1, q.out, q.repeated}
+		case place < q.out && qos == 1:
+			return known, q
 		case place < q.out:
-			return known && (qos == 1 || h.spansRecovery(e.number)), q
+			return known && h.spansRecovery(e.number) && e.number > q.repeated, queue{q.in, q.out, e.number}
 		default:
-			return known && place == q.out && place < q.in, queue{q.in, q.out + 1}
+			return known && place == q.out && place < q.in, queue{q.in, q.out + 1, q.repeated}
 		}
 	})
 }
@@ -161,6 +166,10 @@ func TestCheckerAllowsRepeatOnlyAcrossRecovery(t *testing.T) {
 		}}
 		if accepted := h.checkQueue(2) == nil; accepted != want {
 			t.Errorf("with a recovery at %d, accepted is %v", recovered, accepted)
+		}
+		h.ops = append(h.ops, porcupine.Operation{Input: event{got, 1}, Call: 34, Return: 35})
+		if h.checkQueue(2) == nil {
+			t.Errorf("with a recovery at %d, a third copy is accepted", recovered)
 		}
 	}
 }

@@ -26,7 +26,7 @@ import (
 )
 
 var (
-	long = flag.Duration("long", 0, "how long TestRandomFaults runs")
+	long = flag.Duration("long", time.Minute, "how long TestRandomFaults runs")
 	logs = flag.String("logs", "", "a folder that gets the whole log of every node")
 	seed = flag.Uint64("seed", 1, "the seed of TestRandomFaults")
 

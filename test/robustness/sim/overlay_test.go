@@ -159,7 +159,7 @@ func must(t *testing.T, err error) {
 }
 
 // compilerFlags optimise only the libraries in which a run spends most of its time. With a changed runtime,
-// every package is compiled again, and that takes longer than the seeds of CI.
+// every package is compiled again, and that takes longer than the ten seeds of make test-all.
 var compilerFlags = []string{
 	"-gcflags=all=-dwarf=false -N -l",
 	"-gcflags=std=-dwarf=false",

@@ -32,9 +32,8 @@ import (
 )
 
 var (
-	// The plans of seeds 4 to 7 have every kind of operation between them.
-	firstSeed = flag.Uint64("seed", 4, "the first seed")
-	seedCount = flag.Uint64("seeds", 4, "how many seeds to run")
+	firstSeed = flag.Uint64("seed", 1, "the first seed")
+	seedCount = flag.Uint64("seeds", 10, "how many seeds to run")
 	duration  = flag.Duration("for", 0, "run further seeds for this long, instead of a number of them")
 	onlyPlans = flag.String("plans", "", "skip the seeds whose plan, the first line of the schedule, does not match this pattern")
 	repeats   = flag.Bool("repeats", false, "run TestRepeats")

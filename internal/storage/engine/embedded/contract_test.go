@@ -15,7 +15,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -143,5 +142,5 @@ func TestTime(t *testing.T) { enginetest.TestTime(t, newMemory) }
 
 func TestRandom(t *testing.T) {
 	seeds := []uint64{1, 2, 3, 4, 5, 6, 7, 8}
-	enginetest.TestRandom(t, newMemory, seeds[:testtier.Rounds(8)], 400)
+	enginetest.TestRandom(t, newMemory, seeds, 400)
 }

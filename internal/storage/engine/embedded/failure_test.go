@@ -15,7 +15,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -94,7 +93,7 @@ func payloads(t testing.TB, s engine.Session) (all []string) {
 
 // Whatever disk error comes, and whenever: nothing that was acknowledged is lost.
 func TestDiskErrors(t *testing.T) {
-	for seed := range testtier.Rounds(24) {
+	for seed := range uint64(24) {
 		for _, what := range []error{syscall.EIO, syscall.ENOSPC, syscall.EROFS} {
 			t.Run(fmt.Sprintf("%v/%d", what, seed), func(t *testing.T) {
 				diskErrors(t, rand.New(rand.NewPCG(seed, 1)), what)

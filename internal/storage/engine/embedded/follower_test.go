@@ -17,7 +17,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
@@ -152,7 +151,7 @@ func TestContractAfterFollowing(t *testing.T) { enginetest.Test(t, followedStore
 
 func TestRandomAfterFollowing(t *testing.T) {
 	seeds := []uint64{11, 12, 13, 14}
-	enginetest.TestRandom(t, followedStore, seeds[:testtier.Rounds(4)], 400)
+	enginetest.TestRandom(t, followedStore, seeds, 400)
 }
 
 // A new leader that reads everything takes minutes in a large group (fluss 1456).

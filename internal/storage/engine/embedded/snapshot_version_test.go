@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
@@ -25,7 +24,6 @@ func collectRecords(t *testing.T, records engine.Records) (all [][2][]byte) {
 
 // Whatever is done to the queues, a range of an export whose version is the same has the same records.
 func TestVersionChangesWithTheRecords(t *testing.T) {
-	testtier.Mark(t, testtier.NoRace)
 	ctx, random := t.Context(), rand.New(rand.NewPCG(1, 2))
 	var ahead atomic.Int64 // of the engine's clock
 	o := options(vfs.NewMem())

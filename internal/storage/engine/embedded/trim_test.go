@@ -15,7 +15,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -130,7 +129,7 @@ func TestLastDropIsTold(t *testing.T) {
 // While a slow client reads, acknowledges out of order and reconnects, every
 // message is either acknowledged once or counted as dropped.
 func TestDropOldestWhileReading(t *testing.T) {
-	for seed := range testtier.Rounds(6) {
+	for seed := range uint64(6) {
 		r, fs := rand.New(rand.NewPCG(seed, 0)), vfs.NewCrashableMem()
 		e, err := embedded.Open(t.Context(), options(fs))
 		must(t, err)

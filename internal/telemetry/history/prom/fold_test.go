@@ -16,7 +16,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -59,7 +58,6 @@ func (f *fixture) compareWithEngine(t *testing.T, org *history.Reader, form url.
 }
 
 func TestFoldsAgreeWithTheEngine(t *testing.T) {
-	dbtest.OnlySQLite(t, "it checks a calculation on the history")
 	f := start(t)
 	random := rand.New(rand.NewPCG(1, 69))
 	some := func() (all []tsdb.Reading) {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/testtier"
-	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -163,7 +162,6 @@ func TestMonthOfAnHourlySensor(t *testing.T) {
 // of the year has expired into minutes and hours.
 func TestYearOfAFastChannelInBulk(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
-	dbtest.OnlySQLite(t, "it checks a calculation on the history")
 	f := start(t)
 	org := f.org()
 	peaks := map[int]float64{300*day + 1800: 97, 100*day + 1800: 98, 5*day + 1801: 99}
