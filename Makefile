@@ -14,7 +14,7 @@ BUILD = $(GO) build -buildvcs=auto -ldflags '-s -w'
 RUN = KEEPMQ_TEST_PROGRAM="$(CURDIR)/bin/keepmq" KEEPMQ_TEST_POSTGRES="$(CURDIR)/bin/test/postgres.tar" RAPID_SEED=$(or $(RAPID_SEED),1) $(GO) run ./test/framework/run
 MAKEFLAGS += --no-print-directory
 
-.PHONY: help build build-pkcs11 edge run check test test-all test-rest test-suites setup-test test-tools test-lint test-timed test-program test-race test-slow
+.PHONY: help build build-pkcs11 edge run check test test-all parts test-lint slice gate setup-test setup-tools
 .PHONY: times cover reference screenshots packages wine lint fuzz damage soak bench clean
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -38,35 +38,31 @@ check: ## test and lint the packages that you changed, or those in the folders P
 test: build ## test every package on SQLite, and take a tour of the program; needs only Go
 	@$(RUN) quick $(PKG)
 
-test-all: test ## make test, then make test-rest
-	@$(MAKE) test-rest
+test-all: setup-test ## every test at its full strength, for hours; PKG limits it to some folders
+	@$(RUN) all $(PKG)
 
-test-rest: setup-test ## install the test tools, and run the five parts below, which also run as separate jobs
-	@$(MAKE) -k -j 4 -o setup-test test-lint test-suites
+parts: ## list the parts of make test-all and make soak, each of which is a target
+	@$(RUN) parts
 
-# A failure among the timed tests does not keep the others from running.
-test-suites:
-	@$(MAKE) -o setup-test test-timed; timed=$$?; $(MAKE) -o setup-test test-program test-race test-slow && exit $$timed
+test-lint: ## the format, go vet and golangci-lint
+	@$(RUN) lint
 
-setup-test: build test-tools
-test-tools:
-	@scripts/setup-test
-
-# The linters run at the lowest priority, so they get only the time that the tests leave.
-test-lint: export GOGC = 300
-test-lint: ## part: the format, go vet and golangci-lint
-	@scripts/check-format
-	nice -n 19 $(GO) run ./test/framework/run vet
-	for module in . bench/consensus deploy/packager; do (cd $$module && nice -n 19 "$(CURDIR)/scripts/golangci-lint" run ./...) || exit; done
-
-test-program test-race test-slow: test-%: setup-test
+# One part, such as test-race-api, or all whose names begin alike, such as test-race. A wrong name is refused before anything is built.
+test-%:
+	@$(RUN) targets $* >/dev/null
+	@$(MAKE) setup-test
 	@$(RUN) $* $(PKG)
-test-timed: setup-test ## part: the tests of promised times, and the program with the race detector; run nothing else beside it
-	@$(RUN) timed $(PKG)
-	@$(if $(PKG),,$(RUN) race-program)
-test-program: ## part: the built program, with real clients, a browser, Kubernetes and crashes
-test-slow: ## part: the packages' slow tests, and those that need a tool
-test-race: ## part: the packages on PostgreSQL, with the race detector
+
+slice: ## print the slice of the tests that .ci/run takes for this commit
+	@$(RUN) slice
+
+# What .ci/run does after make setup-test and make test.
+gate:
+	@$(RUN) gate
+
+setup-test: build setup-tools
+setup-tools:
+	@scripts/setup-test
 
 times: ## run make test, or the target OF, and report the wall and CPU time of each part and package
 	@MAKE="$(MAKE)" scripts/times $(or $(OF),test)
@@ -101,8 +97,15 @@ damage: ## damage every stored file in 200 places, and each file of a backup in 
 	$(GO) test ./internal/storage/engine/embedded ./internal/storage/store/sqlite -run 'Damage|Repair' -timeout 60m -damage.places 200 -damage.seed $(or $(SEED),1)
 	$(GO) test ./test/e2e/backup -run DamagedBackup -timeout 60m -damage.places 20 -damage.seed $(or $(SEED),1)
 
-soak: ## the long forms of the random tests, and 10,000 clients under attack; SOAK, SIMULATE and KILLS set the length, SEED repeats a run
-	@scripts/soak
+soak: ## the long forms of the random tests, and make test many times; SOAK, SIMULATE, KILLS and REPEATS set the length, SEED repeats a run
+	@$(RUN) targets soak >/dev/null
+	@$(MAKE) setup-test
+	@$(RUN) soak $(PKG)
+
+soak-%:
+	@$(RUN) targets $@ >/dev/null
+	@$(MAKE) setup-test
+	@$(RUN) $@ $(PKG)
 
 bench: build ## measure beside Mosquitto on this machine, and print ratios
 	@scripts/setup-bench

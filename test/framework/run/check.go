@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
@@ -16,7 +17,7 @@ import (
 const rulesPackage = "internal/base/arch"
 
 // checkStep includes the timed tests, since little runs beside them.
-var checkStep = step{
+var checkStep = &step{
 	title: "The chosen or changed packages, on SQLite, and " + rulesPackage,
 	store: sqlite,
 	chooses: func(t *test) bool {
@@ -35,7 +36,8 @@ func check(folders []string) error {
 	if err != nil {
 		return err
 	}
-	if len(folders) > 0 && !hasTests([]step{checkStep}, chosen) {
+	checked := &part{name: "check", shares: []share{{step: checkStep}}}
+	if len(folders) > 0 && !checked.hasTests(chosen) {
 		return nothingToRun(chosen)
 	}
 	for _, p := range chosen {
@@ -46,7 +48,7 @@ func check(folders []string) error {
 	linted := make(chan error, 1)
 	go func() { linted <- lint(chosen) }()
 	tested := slices.DeleteFunc(all, func(p *testPackage) bool { return p.dir != rulesPackage && !slices.Contains(chosen, p) })
-	err = runSteps("check", []step{checkStep}, tested)
+	err = checked.run(os.Stdout, tested).err()
 	return errors.Join(err, <-linted)
 }
 
@@ -124,7 +126,10 @@ func lint(packages []*testPackage) error {
 	for _, p := range packages {
 		args = append(args, "./"+p.dir)
 	}
-	if err := command("nice", args...).Run(); err != nil {
+	cmd := exec.Command("nice", args...)
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
+	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("lint failed: %w", err)
 	}
 	return nil

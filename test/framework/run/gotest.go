@@ -6,37 +6,21 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
-// resultsFolder gets a file for each part, with a line for each test.
-const resultsFolder = "bin/results"
-
 func goProgram() string { return cmp.Or(os.Getenv("GO"), "go") }
 
-// runSteps runs all steps of a part, also after one has failed, and prints the sums.
-func runSteps(part string, steps []step, packages []*testPackage) error {
-	r := &report{out: os.Stdout, part: part}
-	var failures []error
-	for _, s := range steps {
-		failures = append(failures, s.run(packages, r))
-	}
-	failures = append(failures, r.save(filepath.Join(resultsFolder, part+".txt")))
-	r.printSums()
-	return errors.Join(failures...)
-}
-
-// run runs the step's tests among packages.
-func (s step) run(packages []*testPackage, r *report) error {
-	calls := s.calls(packages)
+// run runs the calls of a step, also after one has failed. The report gets the failed tests; the error is any other failure.
+func (s *step) run(calls []call, r *report) error {
 	total := 0
 	for _, c := range calls {
-		total += len(c.dirs)
+		total += len(c.packages)
 	}
 	if total == 0 {
 		return nil
@@ -44,14 +28,13 @@ func (s step) run(packages []*testPackage, r *report) error {
 	r.begin(s.title, s.way(), total)
 	var failures []error
 	for _, c := range calls {
-		failed, err := s.goTest(c, r)
+		failed, err := s.goTest(c.dirs(), c.names, r)
 		if err != nil && r.onlyDetectorFailed(failed) {
 			r.retry(failed)
-			c.dirs = failed
-			failed, err = s.goTest(c, r)
+			failed, err = s.goTest(failed, c.names, r)
 		}
-		if err != nil {
-			failures = append(failures, fmt.Errorf("%s failed (%w): %s", r.part, err, strings.Join(failed, " ")))
+		if err != nil && len(failed) == 0 {
+			failures = append(failures, fmt.Errorf("go test: %w", err))
 		}
 	}
 	return errors.Join(failures...)
@@ -59,37 +42,79 @@ func (s step) run(packages []*testPackage, r *report) error {
 
 // A call is what one go test runs.
 type call struct {
-	dirs  []string
-	names []string // for -run; nil is all tests
+	packages []*testPackage
+	names    []string // for -run; nil is all tests
 }
 
-// calls returns one call for all chosen packages if the other tests skip themselves.
-// Otherwise each package gets its own, since a name may recur in other packages.
-func (s step) calls(packages []*testPackage) []call {
-	var each []call
+func (c call) dirs() []string {
 	var dirs []string
-	for _, p := range packages {
-		var names []string
+	for _, p := range c.packages {
+		dirs = append(dirs, p.dir)
+	}
+	return dirs
+}
+
+// started returns the tests that run in a call, which are those that do not skip themselves.
+func (s *step) started(c call) []*test {
+	var started []*test
+	for _, p := range c.packages {
 		for _, t := range p.tests {
-			if s.chooses(t) {
-				names = append(names, t.name)
+			named := c.names == nil || slices.Contains(c.names, t.name)
+			if named && !slices.ContainsFunc(s.skips, t.has) {
+				started = append(started, t)
 			}
 		}
-		if len(names) > 0 {
-			each = append(each, call{dirs: []string{p.dir}, names: names})
-			dirs = append(dirs, p.dir)
+	}
+	return started
+}
+
+// calls returns the calls of go test that run exactly the wanted tests.
+//
+// Packages run side by side only within a call, so they share one where they can. Those that run whole share
+// a call without names. The others need -run, which applies to all packages of a call. So if TestA is wanted
+// in one package and not in another, these two get separate calls.
+func (s *step) calls(packages []*testPackage, wanted func(*test) bool) []call {
+	unwanted := func(t *test) bool { return !wanted(t) }
+	exact := func(c call) bool { return !slices.ContainsFunc(s.started(c), unwanted) }
+	var whole call
+	var named []call
+	for _, p := range packages {
+		own := call{packages: []*testPackage{p}}
+		if !slices.ContainsFunc(p.tests, wanted) {
+			continue
 		}
+		if !s.alone && exact(own) {
+			whole.packages = append(whole.packages, p)
+			continue
+		}
+		for _, t := range p.tests {
+			if wanted(t) {
+				own.names = append(own.names, t.name)
+			}
+		}
+		i := slices.IndexFunc(named, func(c call) bool { return !s.alone && exact(c.with(own)) })
+		if i < 0 {
+			named = append(named, own)
+			continue
+		}
+		named[i] = named[i].with(own)
 	}
-	if len(s.skips) > 0 {
-		return []call{{dirs: dirs}}
+	if len(whole.packages) == 0 {
+		return named
 	}
-	return each
+	return append([]call{whole}, named...)
+}
+
+// with returns a call with the packages and the names of both.
+func (c call) with(other call) call {
+	return call{packages: slices.Concat(c.packages, other.packages), names: slices.Concat(c.names, other.names)}
 }
 
 // goTest runs go test once, and returns the folders whose tests failed.
-func (s step) goTest(c call, r *report) (failed []string, err error) {
-	cmd := exec.Command(goProgram(), s.arguments(c)...)
+func (s *step) goTest(dirs, names []string, r *report) (failed []string, err error) {
+	cmd := exec.Command(goProgram(), s.arguments(dirs, names)...)
 	cmd.Env = append(os.Environ(), s.environment()...)
+	cmd.Env = append(cmd.Env, phaseVariable+"="+r.part)
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()
 	if err != nil {
@@ -102,31 +127,61 @@ func (s step) goTest(c call, r *report) (failed []string, err error) {
 	return failed, errors.Join(err, cmd.Wait())
 }
 
-func (s step) arguments(c call) []string {
+// phaseVariable tells scripts/record-time which part is running.
+const phaseVariable = "KEEPMQ_PHASE"
+
+func (s *step) arguments(dirs, names []string) []string {
 	// One more package than there are cores, because most tests also wait for clocks and disks.
 	parallel := cmp.Or(s.parallel, runtime.GOMAXPROCS(0)+1)
-	args := []string{"test", "-json", "-vet=off", "-timeout=60m", "-p=" + strconv.Itoa(parallel)}
+	args := []string{"test", "-json", "-vet=off", "-p=" + strconv.Itoa(parallel)}
 
 	// The compiler and the linker give way to running tests. So the next package starts when there is
-	// CPU time for it, and does not make the others miss their timeouts. scripts/times sets TOOLEXEC.
+	// CPU time for it, and does not make the others miss their timeouts. scripts/times sets TOOLEXEC and TESTEXEC.
 	args = append(args, "-toolexec=env GOGC=300 nice -n 10 "+os.Getenv("TOOLEXEC"))
+	args = append(args, "-exec=bash -c '"+s.script()+"' test "+os.Getenv("TESTEXEC"))
 
+	if s.repeats > 0 {
+		args = append(args, "-count=1", "-timeout=0") // the script gives each run its own limit
+	} else {
+		args = append(args, "-timeout=60m")
+	}
 	if s.race {
 		args = append(args, raceFlags...)
 	}
-	if s.store == postgres {
-		args = append(args, "-short") // a random test has had all its rounds on SQLite
+	if names != nil {
+		args = append(args, "-run=^("+strings.Join(names, "|")+")$")
 	}
-	if c.names != nil {
-		args = append(args, "-run=^("+strings.Join(c.names, "|")+")$")
-	}
-	for _, dir := range c.dirs {
+	for _, dir := range dirs {
 		args = append(args, "./"+dir)
 	}
 	return args
 }
 
-func (s step) environment() []string {
+// cpuLabel precedes the user and system seconds in the last line of a test program's output.
+const cpuLabel = "CPU seconds of the tests:"
+
+// repeatScript runs a test program once for each value of GOMAXPROCS in %s, and fails if any run has failed.
+// So a package is linked once, and yet each run is a new process.
+const repeatScript = `code=0
+	for procs in %s; do
+		GOMAXPROCS=$procs "$@" -test.timeout=30m || { code=1; echo "That run had GOMAXPROCS=$procs."; }
+	done
+	(exit $code)`
+
+// script returns the shell script through which go test starts each test program. It reports the program's CPU time.
+func (s *step) script() string {
+	body := `"$@"`
+	if s.repeats > 0 {
+		var procs []string
+		for i := range s.repeats {
+			procs = append(procs, strconv.Itoa(1<<(i%4))) // 1, 2, 4, 8, and again
+		}
+		body = fmt.Sprintf(repeatScript, strings.Join(procs, " "))
+	}
+	return `TIMEFORMAT="` + cpuLabel + ` %U %S"; time { ` + body + `; }`
+}
+
+func (s *step) environment() []string {
 	var skips []string
 	for _, trait := range s.skips {
 		skips = append(skips, string(trait))
@@ -136,13 +191,13 @@ func (s step) environment() []string {
 		env = append(env, "GOGC=300") // fewer collections save CPU time
 	}
 	if s.race {
-		env = append(env, raceEnvironment()...)
+		env = append(env, raceEnvironment...)
 	}
 	return env
 }
 
 // way names the step's build and store.
-func (s step) way() string {
+func (s *step) way() string {
 	if s.race {
 		return "race/" + s.store
 	}

@@ -28,6 +28,7 @@ type testPackage struct {
 	concurrent bool // it or its tests use goroutines, channels or locks
 	onStores   bool // its tests run on each store: TestMain calls dbtest.Main
 	onProgram  bool // its tests start the built program
+	properties bool // it has property tests, written with rapid
 }
 
 // A test is a top-level test, fuzz target or example.
@@ -136,6 +137,8 @@ func (p *testPackage) noteUses(file *ast.File) {
 			switch path.Base(strings.Trim(node.Path.Value, `"`)) {
 			case "sync", "atomic", "httptest", "dbtest", "pgtest":
 				p.concurrent = true
+			case "rapid":
+				p.properties = true
 			case "server", "fixture":
 				p.onProgram = p.onProgram || below(p.dir, "test")
 			}

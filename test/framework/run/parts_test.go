@@ -1,17 +1,21 @@
 package main
 
 import (
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
 const repository = "../../.."
+
+var repositoryPackages = sync.OnceValues(func() ([]*testPackage, error) { return readPackages(repository) })
 
 // writeFiles creates files in a new folder, and returns that.
 func writeFiles(t *testing.T, files map[string]string) string {
@@ -37,38 +41,20 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// runsOf returns the part, the build and the store of each run that make test-all gives a test.
-// It judges as go test does: by the packages and names of a step, and by the traits that it skips.
-func runsOf(packages []*testPackage) map[*test][]string {
+// runsOf returns the part, the build and the store of each run that the parts give a test.
+// It judges as go test does: by the packages and names of a call, and by the traits that its step skips.
+func runsOf(parts []*part, packages []*testPackage) map[*test][]string {
 	runs := map[*test][]string{}
-	for _, part := range []string{"quick", "timed", "program", "race", "slow"} {
-		for _, s := range parts[part] {
-			for _, c := range s.calls(packages) {
-				for _, t := range testsOf(c, packages) {
-					if !slices.ContainsFunc(s.skips, t.has) {
-						runs[t] = append(runs[t], part+" "+s.way())
-					}
+	for _, p := range parts {
+		for _, s := range p.shares {
+			for _, c := range s.step.calls(packages, s.wants) {
+				for _, t := range s.step.started(c) {
+					runs[t] = append(runs[t], p.name+" "+s.step.way())
 				}
 			}
 		}
 	}
 	return runs
-}
-
-// testsOf returns the tests that go test starts for a call.
-func testsOf(c call, packages []*testPackage) []*test {
-	var started []*test
-	for _, p := range packages {
-		if !slices.Contains(c.dirs, p.dir) {
-			continue
-		}
-		for _, t := range p.tests {
-			if c.names == nil || slices.Contains(c.names, t.name) {
-				started = append(started, t)
-			}
-		}
-	}
-	return started
 }
 
 func TestWhereTestsRun(t *testing.T) {
@@ -88,6 +74,9 @@ func TestWhereTestsRun(t *testing.T) {
 		"internal/concurrent/a_test.go":       "package p" + marked,
 		"internal/stores/a_test.go":           onStores + marked,
 		"internal/stores/testdata/a_test.go":  "not Go",
+		"internal/broker/a_test.go":           "package p; var c chan int" + marked,
+		"internal/server/api/a_test.go":       onStores + marked,
+		"test/compat/new/a_test.go":           onProgram + "func TestOrdinary(t *testing.T) {}",
 		"bench/other/go.mod":                  "module other",
 		"bench/other/a_test.go":               "package p" + marked,
 		"test/smoke/a_test.go":                onProgram + "func TestOrdinary(t *testing.T) {}",
@@ -98,30 +87,41 @@ func TestWhereTestsRun(t *testing.T) {
 	packages, err := readPackages(root)
 	must(t, err)
 	got := map[string]string{}
-	for test, runs := range runsOf(packages) {
+	for test, runs := range runsOf(suite, packages) {
 		got[test.pkg.dir+" "+test.name] = strings.Join(runs, ", ")
 	}
 	want := map[string]string{
 		"internal/sequential TestOrdinary":     "quick plain/SQLite",
 		"internal/sequential TestSlow":         "slow plain/SQLite",
-		"internal/sequential TestTimed":        "timed plain/SQLite",
+		"internal/sequential TestTimed":        "timed-rest plain/SQLite",
 		"internal/sequential TestNoRace":       "quick plain/SQLite",
 		"internal/sequential TestSlowNoRace":   "slow plain/SQLite",
-		"internal/concurrent TestOrdinary":     "quick plain/SQLite, race race/PostgreSQL",
-		"internal/concurrent TestSlow":         "race race/PostgreSQL",
-		"internal/concurrent TestTimed":        "timed race/PostgreSQL",
+		"internal/concurrent TestOrdinary":     "quick plain/SQLite, race-rest race/PostgreSQL",
+		"internal/concurrent TestSlow":         "race-rest race/PostgreSQL",
+		"internal/concurrent TestTimed":        "timed-rest race/PostgreSQL",
 		"internal/concurrent TestNoRace":       "quick plain/SQLite",
 		"internal/concurrent TestSlowNoRace":   "slow plain/SQLite",
-		"internal/stores TestOrdinary":         "quick plain/SQLite, race race/PostgreSQL",
-		"internal/stores TestSlow":             "race race/PostgreSQL, slow plain/SQLite",
-		"internal/stores TestTimed":            "timed plain/SQLite, timed race/PostgreSQL",
+		"internal/stores TestOrdinary":         "quick plain/SQLite, race-rest race/PostgreSQL",
+		"internal/stores TestSlow":             "race-rest race/PostgreSQL, slow plain/SQLite",
+		"internal/stores TestTimed":            "timed-rest plain/SQLite, timed-rest race/PostgreSQL",
 		"internal/stores TestNoRace":           "quick plain/SQLite, slow plain/PostgreSQL",
 		"internal/stores TestSlowNoRace":       "slow plain/SQLite, slow plain/PostgreSQL",
+		"internal/broker TestOrdinary":         "quick plain/SQLite, race-core race/SQLite",
+		"internal/broker TestSlow":             "race-rest race/PostgreSQL",
+		"internal/broker TestTimed":            "timed-rest race/PostgreSQL",
+		"internal/broker TestNoRace":           "quick plain/SQLite",
+		"internal/broker TestSlowNoRace":       "slow plain/SQLite",
+		"internal/server/api TestOrdinary":     "quick plain/SQLite, race-core race/SQLite, race-api race/PostgreSQL",
+		"internal/server/api TestSlow":         "race-api race/PostgreSQL, slow plain/SQLite",
+		"internal/server/api TestTimed":        "timed-rest plain/SQLite, timed-rest race/PostgreSQL",
+		"internal/server/api TestNoRace":       "quick plain/SQLite, slow plain/PostgreSQL",
+		"internal/server/api TestSlowNoRace":   "slow plain/SQLite, slow plain/PostgreSQL",
+		"test/compat/new TestOrdinary":         "program-core plain/SQLite",
 		"test/smoke TestOrdinary":              "quick plain/SQLite",
-		"test/e2e/feature TestOrdinary":        "program plain/SQLite",
-		"test/e2e/feature TestTimed":           "timed plain/SQLite",
-		"test/robustness/cluster TestFailover": "timed plain/SQLite",
-		"test/robustness/inprocess FuzzModel":  "program plain/SQLite, race race/PostgreSQL",
+		"test/e2e/feature TestOrdinary":        "program-rest plain/SQLite",
+		"test/e2e/feature TestTimed":           "timed-rest plain/SQLite",
+		"test/robustness/cluster TestFailover": "timed-cluster-1 plain/SQLite",
+		"test/robustness/inprocess FuzzModel":  "race-rest race/PostgreSQL, program-rest plain/SQLite",
 	}
 	for name, runs := range want {
 		if got[name] != runs {
@@ -136,9 +136,9 @@ func TestWhereTestsRun(t *testing.T) {
 // make test-all loses none of the repository's tests, and repeats none.
 func TestEachTestRunsOnceInEachWay(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
-	packages, err := readPackages(repository)
+	packages, err := repositoryPackages()
 	must(t, err)
-	runs := runsOf(packages)
+	runs := runsOf(suite, packages)
 	for _, p := range packages {
 		for _, test := range p.tests {
 			var ways []string
@@ -162,7 +162,7 @@ func TestEachTestRunsOnceInEachWay(t *testing.T) {
 
 func TestAllPackagesOfTheModuleAreFound(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
-	packages, err := readPackages(repository)
+	packages, err := repositoryPackages()
 	must(t, err)
 	out, err := exec.Command("go", "list", "-find", repository+"/...").Output()
 	must(t, err)
@@ -207,8 +207,8 @@ func TestFoldersLimitAPart(t *testing.T) {
 func TestAFolderOfAnotherPartIsRefused(t *testing.T) {
 	t.Chdir(writeFiles(t, map[string]string{"test/e2e/backup/a_test.go": "package p; func TestA(t *testing.T) {}"}))
 	for _, part := range []string{"quick", "check"} {
-		err := run([]string{part, "test/e2e/backup"})
-		if err == nil || !strings.Contains(err.Error(), "give the same PKG to: make test-program") {
+		err := run(io.Discard, []string{part, "test/e2e/backup"})
+		if err == nil || !strings.Contains(err.Error(), "give the same PKG to make test-all, or to: make test-program-") {
 			t.Errorf("%s: %v", part, err)
 		}
 	}

@@ -1,12 +1,5 @@
 package main
 
-import (
-	"os"
-	"os/exec"
-	"regexp"
-	"slices"
-)
-
 // raceFlags are those of the one build that vet and all tests with the race detector share.
 // For each package, only the last -gcflags that matches applies.
 var raceFlags = []string{
@@ -29,33 +22,9 @@ var raceFlags = []string{
 	"-gcflags=modernc.org/sqlite/lib=-dwarf=false -race=false",
 }
 
-// packageFlags matches the -gcflags for some packages in the output of scripts/goflags.
-var packageFlags = regexp.MustCompile(`'-gcflags=[^=' ]*/[^']*'|-gcflags=[^=' ]*/\S*`)
-
-// raceEnvironment goes with raceFlags. Those override the -gcflags in GOFLAGS, whose patterns would only slow the go command down.
-func raceEnvironment() []string {
-	flags := packageFlags.ReplaceAllString(os.Getenv("GOFLAGS"), "")
-	return []string{"CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0", "GOFLAGS=" + flags}
-}
+// raceEnvironment goes with raceFlags.
+var raceEnvironment = []string{"CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0"}
 
 // detectorFailure is in the output when the race detector stops a test program because a check of its
 // own state fails. That happens very rarely, and says nothing about the code under test.
 const detectorFailure = "ThreadSanitizer: CHECK failed"
-
-// vet checks all code, tests too, in the build that includes PKCS#11.
-func vet() error {
-	cmd := command(goProgram(), slices.Concat([]string{"vet"}, raceFlags, []string{"./..."})...)
-	cmd.Env = append(os.Environ(), raceEnvironment()...)
-	return cmd.Run()
-}
-
-// raceProgram runs a short scenario on a program that is built with the race detector.
-func raceProgram() error { return command("scripts/test-race-program", raceFlags...).Run() }
-
-// command returns a command that writes to this program's output.
-func command(name string, args ...string) *exec.Cmd {
-	cmd := exec.Command(name, args...)
-	cmd.Stdout = os.Stdout
-	cmd.Stderr = os.Stderr
-	return cmd
-}

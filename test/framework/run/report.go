@@ -38,6 +38,7 @@ type report struct {
 	out     io.Writer
 	part    string
 	results []result
+	cpu     time.Duration // of the test programs that have run, and of the processes that they have waited for
 
 	// The fields below describe the current step.
 	way         string
@@ -131,6 +132,12 @@ func (r *report) endTest(dir string, e event) {
 	}
 	if e.Action != "fail" {
 		r.output[dir] = slices.DeleteFunc(r.output[dir], own)
+		return
+	}
+	for i, line := range r.output[dir] {
+		if own(line) {
+			r.output[dir][i].Test = "" // the package keeps it, even if a repeat of the test passes
+		}
 	}
 }
 
@@ -138,9 +145,11 @@ func (r *report) endTest(dir string, e event) {
 func (r *report) endPackage(dir string, e event) {
 	r.done++
 	delete(r.running, dir)
-	took := fmt.Sprintf("%.1fs", e.Elapsed)
-	if r.says(dir, "\t(cached)") {
-		took = "(cached)"
+	took := "(cached)"
+	if !r.says(dir, "\t(cached)") {
+		cpu := cpuTime(r.output[dir])
+		r.cpu += cpu
+		took = fmt.Sprintf("%.1fs, CPU %.1fs", e.Elapsed, cpu.Seconds())
 	}
 	outcome := "ok  "
 	if e.Action == "fail" {
@@ -148,7 +157,7 @@ func (r *report) endPackage(dir string, e event) {
 		r.failed = append(r.failed, dir)
 		r.countPackageFailure(dir)
 		for _, line := range r.output[dir] {
-			if !strings.HasPrefix(line.Output, "=== ") {
+			if !strings.HasPrefix(line.Output, "=== ") && !strings.HasPrefix(line.Output, cpuLabel) {
 				fmt.Fprint(r.out, line.Output)
 			}
 		}
@@ -156,6 +165,22 @@ func (r *report) endPackage(dir string, e event) {
 		delete(r.output, dir)
 	}
 	fmt.Fprintf(r.out, "%s %s %d/%d  %s  %s\n", outcome, r.part, r.done, r.total, dir, took)
+}
+
+// cpuTime returns the CPU time that the script around a test program has reported in its output.
+func cpuTime(output []event) time.Duration {
+	for _, line := range slices.Backward(output) {
+		_, figures, found := strings.Cut(line.Output, cpuLabel)
+		if !found {
+			continue
+		}
+		figures = strings.ReplaceAll(figures, ",", ".") // the shell follows the locale
+		var user, system float64
+		if _, err := fmt.Sscan(figures, &user, &system); err == nil {
+			return time.Duration((user + system) * float64(time.Second))
+		}
+	}
+	return 0
 }
 
 // countPackageFailure records a failure for a package that has no failed test, such as one that does not compile.
@@ -193,18 +218,6 @@ func (r *report) retry(dirs []string) {
 		delete(r.output, dir)
 	}
 	r.results = slices.DeleteFunc(r.results, func(x result) bool { return x.way == r.way && slices.Contains(dirs, x.dir) })
-}
-
-// printSums names the tests that failed, and counts all.
-func (r *report) printSums() {
-	count := map[string]int{}
-	for _, x := range r.results {
-		count[x.outcome]++
-		if x.outcome == "fail" {
-			fmt.Fprintf(r.out, "FAIL %s %s (%s)\n", x.dir, x.test, x.way)
-		}
-	}
-	fmt.Fprintf(r.out, "%s: %d passed, %d failed, %d skipped\n", r.part, count["pass"], count["fail"], count["skip"])
 }
 
 // save writes the results, sorted, so that diff can compare two runs.

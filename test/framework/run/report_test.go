@@ -1,24 +1,27 @@
 package main
 
 import (
-	"os"
 	"strings"
 	"testing"
 )
 
-// runQuick runs the part quick with the real go command in a module with these files.
-func runQuick(t *testing.T, files map[string]string) (output string, err error) {
+// inModule changes to a new module with these files.
+func inModule(t *testing.T, files map[string]string) []*testPackage {
 	t.Helper()
 	files["go.mod"] = "module " + strings.TrimSuffix(modulePath, "/") + "\n\ngo 1.26\n"
 	t.Chdir(writeFiles(t, files))
-	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -exec=env") // whatever wraps this test does not wrap those
+	t.Setenv("TESTEXEC", "") // whatever wraps this test does not wrap those
 	packages, err := readPackages(".")
 	must(t, err)
+	return packages
+}
+
+// runQuick runs the part quick with the real go command in a module with these files.
+func runQuick(t *testing.T, files map[string]string) (output string, err error) {
+	t.Helper()
 	var out strings.Builder
-	r := &report{out: &out, part: "quick"}
-	err = parts["quick"][0].run(packages, r)
-	r.printSums()
-	return out.String(), err
+	o := quickPart.run(&out, inModule(t, files))
+	return out.String(), o.err()
 }
 
 func TestReport(t *testing.T) {
@@ -30,8 +33,8 @@ func TestReport(t *testing.T) {
 		"broken/a_test.go": head + `func TestBroken(t *testing.T) { missing() }`,
 	})
 	for _, dir := range []string{"bad", "dies", "broken"} {
-		if err == nil || !strings.Contains(err.Error(), " "+dir) {
-			t.Errorf("the error does not name %s: %v", dir, err)
+		if err == nil || !strings.Contains(output, "\nFAIL "+dir+" ") {
+			t.Errorf("the failure of %s is not named: %v", dir, err)
 		}
 	}
 	for _, want := range []string{

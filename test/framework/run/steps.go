@@ -11,77 +11,92 @@ const (
 	postgres = "PostgreSQL"
 )
 
-// A step runs some tests in one build, on one store.
+// A step is a way to run tests: in one build, on one store. The parts of the suite divide its tests among them.
 type step struct {
 	title     string
 	store     string
 	race      bool
 	defaultGC bool             // keep Go's default GOGC, with which the server tunes its own collector
+	alone     bool             // one package after the other, with no compiler beside it
 	parallel  int              // packages at a time; 0 is one more than there are cores
+	repeats   int              // how often each package runs, with varying GOMAXPROCS; 0 is once, with the default
 	chooses   func(*test) bool // the tests that it runs
-
-	// skips are the traits with which the other tests of the chosen packages skip themselves.
-	// If there are none, the step names its tests with -run, and runs one package after the other.
-	skips []testtier.Trait
+	skips     []testtier.Trait // the traits with which tests skip themselves
 }
 
-// parts are the steps of the suite, by the name of their part. Together they run a test at most
-// once in each of these ways, which TestEachTestRunsOnceInEachWay checks:
+// Together, these steps run a test at most once in each of the following ways, which TestEachTestRunsOnceInEachWay checks:
 //
 //	plain build, SQLite         if it is quick, keeps state, or is not raced
-//	race detector, PostgreSQL   if it is raced
+//	race detector, SQLite       if it is raced in the core
+//	race detector, PostgreSQL   if it is raced, unless the core has done that and it keeps no state
 //	plain build, PostgreSQL     if it keeps state and is not raced
-var parts = map[string][]step{
-	"quick": {{
+var (
+	quickStep = &step{
 		title:   "The quick tests, on SQLite",
 		store:   sqlite,
 		chooses: (*test).quick,
 		skips:   []testtier.Trait{testtier.Slow, testtier.Timed},
-	}},
-	"timed": {{
+	}
+	timedStep = &step{
 		title:     "The tests of promised times, alone",
 		store:     sqlite,
 		defaultGC: true,
+		alone:     true,
 		chooses:   func(t *test) bool { return t.has(testtier.Timed) && t.needsPlainRun() },
-	}, {
+	}
+	timedRaceStep = &step{
 		title:     "The tests of promised times, alone, with the race detector, on PostgreSQL",
 		store:     postgres,
 		race:      true,
 		defaultGC: true,
+		alone:     true,
 		chooses:   func(t *test) bool { return t.has(testtier.Timed) && t.raced() },
-	}},
-	"program": {{
-		title:     "The built program, with real clients, a browser and crashes",
+	}
+	programStep = &step{
+		title:     "The built program",
 		store:     sqlite,
 		defaultGC: true,
 		parallel:  2,
 		chooses:   func(t *test) bool { return t.inProgramTier() && !t.has(testtier.Timed) },
 		skips:     []testtier.Trait{testtier.Timed},
-	}},
-	"race": {{
+	}
+	coreRaceStep = &step{
+		title:    "The packages with the race detector, on SQLite",
+		store:    sqlite,
+		race:     true,
+		parallel: 2,
+		chooses:  (*test).racedInCore,
+		skips:    []testtier.Trait{testtier.Slow, testtier.Timed, testtier.NoRace},
+	}
+	raceStep = &step{
 		title:    "The packages with the race detector, on PostgreSQL",
 		store:    postgres,
 		race:     true,
 		parallel: 2,
-		chooses:  func(t *test) bool { return t.raced() && !t.has(testtier.Timed) },
+		chooses:  func(t *test) bool { return t.raced() && !t.has(testtier.Timed) && (t.pkg.onStores || !t.racedInCore()) },
 		skips:    []testtier.Trait{testtier.Timed, testtier.NoRace},
-	}},
-	"slow": {{
-		title: "The slow tests of packages, on SQLite",
-		store: sqlite,
+	}
+	slowStep = &step{
+		title:    "The slow tests of packages, on SQLite",
+		store:    sqlite,
+		parallel: 2,
 		chooses: func(t *test) bool {
 			return t.has(testtier.Slow) && !t.has(testtier.Timed) && !t.inProgramTier() && t.needsPlainRun()
 		},
-	}, {
-		title:   "The tests that the race detector skips, on PostgreSQL",
-		store:   postgres,
-		chooses: func(t *test) bool { return t.pkg.onStores && !t.raced() },
-	}},
-	"reference": {{ // not part of the suite: make reference runs these tests to write their pages
-		title:   "The generated pages of the manual",
-		store:   sqlite,
-		chooses: func(t *test) bool { return t.name == "TestReference" },
-	}},
+	}
+	unracedPostgresStep = &step{
+		title:    "The tests that the race detector skips, on PostgreSQL",
+		store:    postgres,
+		parallel: 2,
+		chooses:  func(t *test) bool { return t.pkg.onStores && !t.raced() },
+	}
+)
+
+// referenceStep is not part of the suite: make reference runs these tests to write their pages.
+var referenceStep = &step{
+	title:   "The generated pages of the manual",
+	store:   sqlite,
+	chooses: func(t *test) bool { return t.name == "TestReference" },
 }
 
 // inProgramTier reports whether the test is in one of the folders that make test leaves out.
@@ -99,11 +114,12 @@ func (t *test) quick() bool {
 
 // raced reports whether the test runs with the race detector. That has nothing to watch in a package
 // without concurrency, and little but the test itself if the code runs in the built program.
-// A timed test is raced even in a package marked NoRace, since no other step runs it alone on PostgreSQL.
 func (t *test) raced() bool {
-	exempt := t.has(testtier.NoRace) && !t.has(testtier.Timed)
-	return t.pkg.concurrent && !t.pkg.onProgram && !t.checksTools() && !exempt
+	return t.pkg.concurrent && !t.pkg.onProgram && !t.checksTools() && !t.has(testtier.NoRace)
 }
+
+// racedInCore reports whether every run of the gate has the test with the race detector.
+func (t *test) racedInCore() bool { return t.raced() && t.quick() && coreRace.has(t) }
 
 // needsPlainRun reports whether a run in the plain build, on SQLite, shows more than the test's run with the race detector.
 func (t *test) needsPlainRun() bool { return t.pkg.onStores || !t.raced() }

@@ -1,0 +1,183 @@
+package main
+
+import (
+	"slices"
+	"strings"
+)
+
+// coreRace has the packages whose goroutines share the most state. The core runs their quick tests with the race detector.
+var coreRace = selection{
+	"internal/base", "internal/broker", "internal/cluster", "internal/mqtt",
+	"internal/storage/engine", "internal/server/api", "internal/server/console",
+}
+
+// coreTests are the tests of the program that guard the promises in every run of the gate.
+var coreTests = selection{
+	// TLS 1.2 or newer.
+	"test/e2e/operations TestEveryPortIsTLS",
+	"test/e2e/security TestWeakTLSIsRefused",
+
+	// Acknowledged means kept, on one server and in a cluster.
+	"test/robustness/crash",
+	"test/robustness/cluster TestCrashes",
+	"test/robustness/cluster TestPartitions",
+	"test/robustness/cluster TestFailuresStayLocal",
+	"test/e2e/backup TestBackupAndRestore",
+
+	// Identity decides.
+	"test/e2e/access TestCustomersStayApart",
+	"test/e2e/security TestTopicsDoNotCrossOrganisations",
+	"test/e2e/security TestAPIKeyOpensOnlyItsOrganisation",
+	"test/e2e/security TestCertificateIsItsDeviceOnly",
+	"test/e2e/security TestClientIDHijackAcrossIdentities",
+	"test/e2e/security TestPlainUsersAreApart",
+	"test/robustness/cluster TestLimitedGatewayOnEveryNode",
+
+	// Revoked means cut off.
+	"test/e2e/security TestRevocationEndsEverything",
+	"test/e2e/security TestRevokedAuthorityEndsEverything",
+	"test/robustness/cluster TestDisabledSubscriberAfterFailover",
+	"test/robustness/cluster TestReplicasCheckLogins",
+
+	// In doubt, refuse.
+	"test/e2e/operations TestRefusedStarts",
+	"test/e2e/backup TestBackupRefusals",
+
+	// No secret is stored in the clear. The tests of crashes also check that, and the audit log.
+	"test/e2e/privacy TestPlantedValuesAreNotInTheDataFolder",
+
+	// Released means kept: old formats, conformance, and the program on PostgreSQL.
+	"test/compat",
+	"test/e2e/operations TestPostgreSQL",
+
+	// A few pages in the browser.
+	"test/e2e/browser TestFirstRun",
+	"test/e2e/browser TestConsole",
+	"test/e2e/browser TestPageOfAnotherSite",
+}
+
+// upgradeTests build earlier releases. They share a slice, so that only that one pays for it.
+var upgradeTests = selection{
+	"test/robustness/cluster TestRollingUpgrade",
+	"test/robustness/cluster TestRollingUpgradeFromRelay",
+	"test/robustness/cluster TestHistoryMoves",
+	"test/e2e/operations TestUpgradeOfSeparateRoles",
+}
+
+var quickPart = &part{name: "quick", about: "make test", budget: 13, shares: []share{{step: quickStep}}}
+
+// lintPart gets only the time that the tests leave. go vet comes last, when the tests have compiled its build, which includes PKCS#11.
+var lintPart = &part{
+	name: "lint", about: "the format, golangci-lint and go vet; the budget is for empty caches", budget: 25, background: true,
+	commands: []command{
+		"scripts/check-format",
+		"GOGC=300 nice -n 19 scripts/golangci-lint run ./...",
+		"cd bench/consensus && GOGC=300 nice -n 19 ../../scripts/golangci-lint run ./...",
+		"cd deploy/packager && GOGC=300 nice -n 19 ../../scripts/golangci-lint run ./...",
+		command("CGO_ENABLED=1 GOGC=300 nice -n 19 " + goProgram() + " vet " + quoted(raceFlags) + " ./..."),
+	},
+}
+
+// coreParts run for every change.
+var coreParts = []*part{
+	{
+		name: "race-core", about: "the broker, the engine, the cluster, the API and the console, on SQLite", budget: 18,
+		shares: []share{{step: coreRaceStep}},
+	},
+	{
+		name: "program-core", about: "conformance, old formats, crashes, tenants' borders and a few pages", budget: 10,
+		shares: []share{{programStep, coreTests.has}},
+	},
+	{
+		name: "timed-core", about: "revocation, and faults in a cluster", budget: 3,
+		shares: []share{{timedStep, coreTests.has}},
+	},
+}
+
+// sliceParts are all the rest; each run of the gate takes one. A test belongs to the first part that takes it,
+// and the last part of each step takes all that is left. Keep each below ten minutes on two cores.
+var sliceParts = []*part{
+	{
+		name: "program-simulator", about: "ten seeds of the cluster simulator", budget: 16,
+		shares: []share{{programStep, in("test/robustness/sim")}},
+	},
+	{
+		name: "timed-upgrades", about: "rolling upgrades from earlier releases, which it builds", budget: 12,
+		shares: []share{{timedStep, upgradeTests.has}, {programStep, upgradeTests.has}},
+	},
+	{
+		name: "race-api", about: "the API", budget: 12,
+		shares: []share{{raceStep, in("internal/server/api")}},
+	},
+	{
+		name: "race-console", about: "the console", budget: 12,
+		shares: []share{{raceStep, in("internal/server/console")}},
+	},
+	{
+		name: "race-server", about: "the rest of internal/server", budget: 12,
+		shares: []share{{raceStep, in("internal/server")}},
+	},
+	{
+		name: "race-iam", about: "identity and access", budget: 12,
+		shares: []share{{raceStep, in("internal/iam", "internal/pki", "internal/incident")}},
+	},
+	{
+		name: "race-telemetry", about: "history, alarms and dashboards", budget: 12,
+		shares: []share{{raceStep, in("internal/telemetry")}},
+	},
+	{
+		name: "race-devices", about: "devices, the edge and updates", budget: 12,
+		shares: []share{{raceStep, in("internal/device", "internal/edge", "internal/ota")}},
+	},
+	{
+		name: "race-rest", about: "all other packages", budget: 12,
+		shares: []share{{step: raceStep}},
+	},
+	{
+		name: "program-access", about: "permissions, security and privacy", budget: 12,
+		shares: []share{{programStep, in("test/e2e/access", "test/e2e/security", "test/e2e/privacy")}},
+	},
+	{
+		name: "program-browser", about: "the console in a browser", budget: 12,
+		shares: []share{{programStep, in("test/e2e/browser")}},
+	},
+	{
+		name: "program-clients", about: "other people's clients, the edge agent, updates and the manual", budget: 12,
+		shares: []share{{programStep, in("test/e2e/clients", "test/e2e/edge", "test/e2e/ota", "test/e2e/manual")}},
+	},
+	{
+		name: "program-rest", about: "all other tests of the program", budget: 12,
+		shares: []share{{step: programStep}},
+	},
+	{
+		name: "slow", about: "the packages' slow tests, and on PostgreSQL those that the race detector skips", budget: 12,
+		shares: []share{{step: slowStep}, {step: unracedPostgresStep}},
+	},
+	{
+		name: "timed-cluster-1", about: "half of the cluster's tests", budget: 8,
+		shares: []share{{timedStep, oneOf(2, "test/robustness/cluster")}},
+	},
+	{
+		name: "timed-cluster-2", about: "the other half", budget: 8,
+		shares: []share{{timedStep, in("test/robustness/cluster")}},
+	},
+	{
+		name: "timed-rest", about: "all other promised times, and the whole program with the race detector", budget: 8,
+		shares:   []share{{step: timedStep}, {step: timedRaceStep}},
+		commands: []command{command("scripts/test-race-program " + quoted(raceFlags))},
+	},
+}
+
+// suite is make test-all.
+var suite = divide(slices.Concat([]*part{quickPart, lintPart}, coreParts, sliceParts)...)
+
+// target returns the make target that runs a part.
+func target(part string) string {
+	if part == quickPart.name {
+		return "test"
+	}
+	if strings.HasPrefix(part, "soak") {
+		return part
+	}
+	return "test-" + part
+}

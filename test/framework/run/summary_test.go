@@ -1,0 +1,95 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func wantLines(t *testing.T, output string, patterns ...string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		if !regexp.MustCompile("(?m)" + pattern).MatchString(output) {
+			t.Errorf("the output lacks %s:\n%s", pattern, output)
+		}
+	}
+}
+
+func TestPartsGoOnAfterAFailure(t *testing.T) {
+	t.Chdir(t.TempDir())
+	parts := []*part{
+		{name: "soak-first", commands: []command{"exit 3", "echo second $((1+1))"}},
+		{name: "soak-last", commands: []command{"true"}},
+	}
+	var out strings.Builder
+	err := summarise(&out, "soak", runParts(&out, parts, nil))
+	if err == nil || err.Error() != "soak-first has failed; to repeat it: make soak-first" {
+		t.Errorf("the error is %v", err)
+	}
+	wantLines(t, out.String(), `^second 2$`, `^FAIL soak-first +0`, `^ok +soak-last`, `^FAIL soak-first: exit 3 `, `^soak: 2 passed, 1 failed, 0 skipped\n\z`)
+}
+
+func TestTimeIsReportedAndNeverFails(t *testing.T) {
+	packages := inModule(t, map[string]string{"p/a_test.go": `package p
+		import ("syscall"; "testing")
+		func TestWorks(t *testing.T) {
+			for used := new(syscall.Rusage); used.Utime.Nano()+used.Stime.Nano() < 100e6; {
+				syscall.Getrusage(syscall.RUSAGE_SELF, used)
+			}
+		}`})
+	parts := []*part{
+		{name: "small", budget: 0.001, shares: []share{{step: repeatStep(1)}}},
+		{name: "large", budget: 10, shares: []share{{step: repeatStep(1)}}},
+	}
+	var out strings.Builder
+	must(t, summarise(&out, "all", runParts(&out, parts, packages)))
+	wantLines(t, out.String(), `^small: .* of a budget of 0.001: over budget$`, `^ok +large .* of a budget of 10$`, `^small has outgrown its budget`)
+	if strings.Contains(out.String(), "large has outgrown") {
+		t.Errorf("a part within its budget is named:\n%s", &out)
+	}
+	saved, err := loadOutcome("small")
+	if err != nil || saved.Passed != 1 || !saved.overBudget() {
+		t.Errorf("the gate would read %+v: %v", saved, err)
+	}
+}
+
+// One failure among many runs fails the part, and its output is shown though later runs pass.
+func TestRepeatsFindARareFailure(t *testing.T) {
+	packages := inModule(t, map[string]string{"p/a_test.go": `package p
+		import ("fmt"; "os"; "runtime"; "testing")
+		func TestRare(t *testing.T) {
+			before, _ := os.ReadFile("runs")
+			os.WriteFile("runs", fmt.Appendf(before, "%d ", runtime.GOMAXPROCS(0)), 0o600)
+			if string(before) == "1 " {
+				t.Error("the second run fails")
+			}
+		}`})
+	var out strings.Builder
+	o := (&part{name: "soak-repeat", shares: []share{{step: repeatStep(5)}}}).run(&out, packages)
+	if o.err() == nil {
+		t.Error("the part has passed")
+	}
+	wantLines(t, out.String(), `the second run fails`, `That run had GOMAXPROCS=2`, `4 passed, 1 failed`)
+	runs, err := os.ReadFile("p/runs")
+	if err != nil || string(runs) != "1 2 4 8 1 " {
+		t.Errorf("the runs had GOMAXPROCS %s: %v", runs, err)
+	}
+}
+
+func TestSoakCommandsCanBePasted(t *testing.T) {
+	t.Setenv("SEED", "77")
+	parts, err := partsNamed("soak", []*testPackage{{dir: "internal/a", properties: true}, {dir: "internal/b"}})
+	must(t, err)
+	var all strings.Builder
+	for _, p := range parts {
+		for _, c := range p.commands {
+			fmt.Fprintln(&all, c)
+		}
+	}
+	wantLines(t, all.String(), ` -timeout 0 ./internal/a -rapid.checks 2000 -rapid.seed 77$`, `-run '\^TestModel\$' -model.seeds`)
+	if unknown := regexp.MustCompile(`<nil>|\$\w`).FindString(all.String()); unknown != "" {
+		t.Errorf("a variable has no value (%s):\n%s", unknown, &all)
+	}
+}
