@@ -4,7 +4,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -41,6 +43,37 @@ func TestSuiteNamesWhatExists(t *testing.T) {
 		isWeb := test.pkg.dir == "internal/server/api" || test.pkg.dir == "internal/server/console"
 		if isWeb && test.quick() && !test.has(testtier.NoRace) && inCore[test] == nil {
 			t.Errorf("the core does not run %s %s with the race detector", test.pkg.dir, test.name)
+		}
+	}
+}
+
+// go test passes if -run matches nothing (golang/go#64500), so a renamed test would leave these commands in silence.
+func TestCommandsNameTestsThatExist(t *testing.T) {
+	testtier.Mark(t, testtier.NoRace)
+	packages, err := repositoryPackages()
+	must(t, err)
+	script, err := os.ReadFile(repository + "/scripts/test-race-program")
+	must(t, err)
+	lines := string(script)
+	for _, p := range soakParts(soakOptions{}, packages) {
+		for _, c := range p.commands {
+			lines += string(c) + "\n"
+		}
+	}
+	runs := regexp.MustCompile(` \./(\S+) .*-run '?([^' \n]+)`).FindAllStringSubmatch(lines, -1)
+	if len(runs) != strings.Count(lines, " -run ") {
+		t.Fatalf("only %d of the commands with -run are understood:\n%s", len(runs), lines)
+	}
+	for _, run := range runs {
+		dir := run[1]
+		i := slices.IndexFunc(packages, func(p *testPackage) bool { return p.dir == dir })
+		if i < 0 {
+			t.Fatalf("there is no package %s", dir)
+		}
+		for _, name := range regexp.MustCompile(`\w+`).FindAllString(run[2], -1) {
+			if !slices.ContainsFunc(packages[i].tests, func(t *test) bool { return strings.Contains(t.name, name) }) {
+				t.Errorf("%s has no test with %s in its name", dir, name)
+			}
 		}
 	}
 }
