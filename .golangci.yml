@@ -1,4 +1,4 @@
-# `make test-all` and `make lint` run this on all code, tests too; see scripts/golangci-lint.
+# `.ci/run`, `make test-all` and `make lint` run this on all code, tests too; see scripts/golangci-lint.
 version: "2"
 run:
   timeout: 0 # none: beside the tests it runs at the lowest priority, and may wait until they end
