@@ -16,14 +16,23 @@ func TestIncident(t *testing.T) {
 	if out, err := thief.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	key := "application:" + s.Application.Key
+	const planted = "device:sensor:planted"
 	compare(t, run(t, s, "incident.mjs", map[string]any{"stolen": s.Application.Key, "org": s.Org}), map[string]string{
-		"credentials": `2`,
-		"request":     `1`,
-		"planned":     `6`,
-		"secrets":     `1`,
-		"undone":      `1`,
-		"report":      `null`,
-		"status":      `["The incident is resolved.","<b>Replaced</b>","The affected credentials have been shut out."]`,
-		"complaints":  `[]`,
+		"credentials": text(t, []string{key, planted + " made by " + key + " (device.create)"}),
+		"request":     `["device:write"]`,
+		"planned": text(t, []string{
+			"Lock " + key + " and end its connections. Undo lifts the lock.",
+			"Disable " + planted + ". Undo enables it.",
+			"Revoke the token of " + key + ". Undo makes the old token valid again.",
+			"Revoke the token of " + planted + ". Undo makes the old token valid again.",
+			"Issue a new token for " + key + ". Undo revokes it.",
+			"Lift the lock on " + key + ". Undo locks it again.",
+		}),
+		"secrets":    `["New token, shown once"]`,
+		"undone":     text(t, []string{"6. Lift the lock on " + key}),
+		"report":     `null`,
+		"status":     `["The incident is resolved.","<b>Replaced</b>","The affected credentials have been shut out."]`,
+		"complaints": `[]`,
 	})
 }
