@@ -17,7 +17,7 @@ MAKEFLAGS += --no-print-directory
 .PHONY: help build build-pkcs11 edge run check test test-all parts test-lint slice gate setup-test setup-tools
 .PHONY: times cover reference screenshots packages wine lint fuzz damage soak bench clean
 help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
+	@grep -hE '^[a-z0-9%-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/; s/^([a-z]+)-%/\1-NAME/' | expand -t 14
 
 build: ## build bin/keepmq
 	@scripts/build
@@ -47,13 +47,13 @@ parts: ## list the parts of make test-all and make soak, each of which is a targ
 test-lint: ## the format, go vet and golangci-lint
 	@$(RUN) lint
 
-# One part, such as test-race-api, or all whose names begin alike, such as test-race. A wrong name is refused before anything is built.
-test-%:
+# A wrong name is refused before anything is built.
+test-%: ## one part, such as test-race-api, or all whose names begin alike, such as test-race
 	@$(RUN) targets $* >/dev/null
 	@$(MAKE) setup-test
 	@$(RUN) $* $(PKG)
 
-slice: ## print the slice of the tests that .ci/run takes for this commit
+slice: ## print the slice of the tests that .ci/run, the gate for each change, takes for this commit
 	@$(RUN) slice
 
 # What .ci/run does after make setup-test and make test.
@@ -102,7 +102,7 @@ soak: ## the long forms of the random tests, and make test many times; SOAK, SIM
 	@$(MAKE) setup-test
 	@$(RUN) soak $(PKG)
 
-soak-%:
+soak-%: ## one part of it, such as soak-repeat
 	@$(RUN) targets $@ >/dev/null
 	@$(MAKE) setup-test
 	@$(RUN) $@ $(PKG)

@@ -30,7 +30,7 @@ func sliceOf(commit string) *part { return sliceParts[int(hash(commit)/256)%len(
 
 func printSlice(out io.Writer, slice *part) {
 	fmt.Fprintf(out, "The slice is %s, one of %d: %s.\n", slice.name, len(sliceParts), slice.about)
-	fmt.Fprintf(out, "To repeat the slice: make %s\n", target(slice.name))
+	fmt.Fprintf(out, "To repeat the slice: %s\n", repeatCommand(slice.name))
 	fmt.Fprintf(out, "To repeat the gate:  SLICE=%s .ci/run\n", slice.name)
 }
 

@@ -26,6 +26,7 @@ func (s *step) run(calls []call, r *report) error {
 		return nil
 	}
 	r.begin(s.title, s.way(), total)
+	earlier := len(r.results)
 	var failures []error
 	for _, c := range calls {
 		failed, err := s.goTest(c.dirs(), c.names, r)
@@ -36,6 +37,9 @@ func (s *step) run(calls []call, r *report) error {
 		if err != nil && len(failed) == 0 {
 			failures = append(failures, fmt.Errorf("go test: %w", err))
 		}
+	}
+	if len(failures) == 0 && len(r.results) == earlier {
+		return fmt.Errorf("no test has run in the step %q; look for -run or -skip in GOFLAGS, and for build tags", s.title)
 	}
 	return errors.Join(failures...)
 }
@@ -160,23 +164,29 @@ func (s *step) arguments(dirs, names []string) []string {
 // cpuLabel precedes the user and system seconds in the last line of a test program's output.
 const cpuLabel = "CPU seconds of the tests:"
 
-// repeatScript runs a test program once for each value of GOMAXPROCS in %s, and fails if any run has failed.
-// So a package is linked once, and yet each run is a new process.
-const repeatScript = `code=0
-	for procs in %s; do
-		GOMAXPROCS=$procs "$@" -test.timeout=30m || { code=1; echo "That run had GOMAXPROCS=$procs."; }
+// repeatScript runs a test program %d times, and fails if any run has failed. So a package is linked once, and yet
+// each run is a new process. Four run at once, which keeps the machine busy, with GOMAXPROCS 1, 2, 4 and 8.
+// The shell would have them ignore Ctrl-C, which trap undoes.
+const repeatScript = `left=%d code=0 outputs=$(mktemp -d)
+	while ((left > 0)); do
+		runs=()
+		for ((procs = 1; procs <= 8 && left > 0; procs *= 2, left--)); do
+			(trap - INT QUIT; GOMAXPROCS=$procs exec "$@" -test.timeout=30m) >"$outputs/$procs" 2>&1 &
+			runs[procs]=$!
+		done
+		for procs in "${!runs[@]}"; do
+			wait "${runs[procs]}" || { code=1; echo "That run had GOMAXPROCS=$procs." >>"$outputs/$procs"; }
+			cat "$outputs/$procs"
+		done
 	done
+	rm -r "$outputs"
 	(exit $code)`
 
 // script returns the shell script through which go test starts each test program. It reports the program's CPU time.
 func (s *step) script() string {
 	body := `"$@"`
 	if s.repeats > 0 {
-		var procs []string
-		for i := range s.repeats {
-			procs = append(procs, strconv.Itoa(1<<(i%4))) // 1, 2, 4, 8, and again
-		}
-		body = fmt.Sprintf(repeatScript, strings.Join(procs, " "))
+		body = fmt.Sprintf(repeatScript, s.repeats)
 	}
 	return `TIMEFORMAT="` + cpuLabel + ` %U %S"; time { ` + body + `; }`
 }

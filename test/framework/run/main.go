@@ -71,6 +71,9 @@ func runNamed(out io.Writer, name string, folders []string) error {
 		return err
 	}
 	if len(folders) > 0 {
+		if strings.HasPrefix(name, "soak") && name != "soak-repeat" {
+			return errors.New("of make soak, PKG can limit only make soak-repeat")
+		}
 		parts = withTestsOf(parts, packages)
 	}
 	if len(parts) == 0 {
@@ -201,6 +204,6 @@ func printParts(out io.Writer) {
 		}
 	}
 	printGroup("In every run of the gate, with their budgets of CPU time:", append([]*part{quickPart, lintPart}, coreParts...)...)
-	printGroup("The slices, of which the gate runs one, and make test-all each:", sliceParts...)
+	printGroup("The slices. The gate runs one of them, and make test-all runs all:", sliceParts...)
 	printGroup("make soak:", soakParts(soakOptions{}, nil)...)
 }

@@ -104,9 +104,7 @@ func (p *part) run(out io.Writer, packages []*testPackage) outcome {
 	o.addResults(r.results)
 	o.CPU = r.cpu
 	for _, c := range p.commands {
-		cpu, err := c.run(out, p.name)
-		o.CPU += cpu
-		o.addCommand(c, err)
+		c.run(out, &o)
 	}
 	o.Wall = time.Since(began)
 	o.addError(r.save(filepath.Join(resultsFolder, p.name+".txt")))
@@ -118,18 +116,24 @@ func (p *part) run(out io.Writer, packages []*testPackage) outcome {
 // A command is a line for the shell that a part runs.
 type command string
 
-// run returns the CPU time of the command and of the processes that it has waited for.
-func (c command) run(out io.Writer, part string) (time.Duration, error) {
-	fmt.Fprintf(out, "%s: %s\n", part, c)
+// run adds the command's result to an outcome, with the tests that it has skipped, and its CPU time and that of the processes that it has waited for.
+func (c command) run(out io.Writer, o *outcome) {
+	fmt.Fprintf(out, "%s: %s\n", o.Part, c)
+	var output strings.Builder
 	cmd := exec.Command("bash", "-c", string(c))
-	cmd.Env = append(os.Environ(), phaseVariable+"="+part)
-	cmd.Stdout = out
-	cmd.Stderr = out
+	cmd.Env = append(os.Environ(), phaseVariable+"="+o.Part)
+	cmd.Stdout = io.MultiWriter(out, &output)
+	cmd.Stderr = cmd.Stdout
 	err := cmd.Run()
-	if cmd.ProcessState == nil {
-		return 0, err
+	if cmd.ProcessState != nil {
+		o.CPU += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	}
-	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), err
+	o.Skipped += strings.Count(output.String(), "--- SKIP: ")
+	if err != nil {
+		o.addError(fmt.Errorf("%s (%w)", c, err))
+		return
+	}
+	o.Passed++
 }
 
 // quoted returns arguments as the shell needs them. They must not contain a single quote.

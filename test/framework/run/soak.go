@@ -47,15 +47,19 @@ func readSoakOptions() (soakOptions, error) {
 		repeats:  number("REPEATS", 20),
 		seed:     number("SEED", int(time.Now().Unix())),
 	}
-	return o, errors.Join(mistakes...)
+	if len(mistakes) > 0 {
+		return o, errors.Join(mistakes...)
+	}
+	return o, os.Setenv("SEED", strconv.Itoa(o.seed)) // for repeatCommand
 }
 
 // commands returns the lines with the options in place of their variables, so that a failed one can be pasted into a shell.
-// $TEST is go test without a time limit, and $PROPERTIES are the packages under internal that have property tests.
+// $TEST is go test with a time limit that only a hung test reaches, and $PROPERTIES are the packages under internal that have property tests.
 func (o soakOptions) commands(packages []*testPackage, lines ...string) []command {
+	hung := 2*time.Hour + o.simulate + 4*o.load
 	values := map[string]any{
-		"TEST": goProgram() + " test -count 1 -timeout 0", "SOAK": o.load, "SIMULATE": o.simulate, "KILLS": o.kills, "SEED": o.seed,
-		"PROPERTIES": propertyFolders(packages),
+		"TEST": fmt.Sprintf("%s test -v -count 1 -timeout %v", goProgram(), hung), "PROPERTIES": propertyFolders(packages),
+		"SOAK": o.load, "SIMULATE": o.simulate, "KILLS": o.kills, "SEED": o.seed,
 	}
 	var commands []command
 	for _, line := range lines {
@@ -74,12 +78,12 @@ func propertyFolders(packages []*testPackage) (folders string) {
 	return folders
 }
 
-// repeatStep looks for tests of make test that fail only now and then. Three packages for each core keep the machine busy.
+// repeatStep looks for tests of make test that fail only now and then. It has four test programs for each core.
 func repeatStep(repeats int) *step {
 	return &step{
-		title:    fmt.Sprintf("The quick tests of packages, %d times, on a busy machine", repeats),
+		title:    fmt.Sprintf("The quick tests, repeated on a busy machine (REPEATS=%d)", repeats),
 		store:    sqlite,
-		parallel: 3 * runtime.GOMAXPROCS(0),
+		parallel: runtime.GOMAXPROCS(0),
 		repeats:  repeats,
 		chooses:  (*test).quick,
 		skips:    []testtier.Trait{testtier.Slow, testtier.Timed},
@@ -88,7 +92,7 @@ func repeatStep(repeats int) *step {
 
 // soakParts returns the parts of make soak. They have no budgets, since the options set their lengths.
 func soakParts(o soakOptions, packages []*testPackage) []*part {
-	const cluster = "$TEST ./test/robustness/cluster -v "
+	const cluster = "$TEST ./test/robustness/cluster "
 	return []*part{{
 		name: "soak-repeat", about: "the tests of make test, many times",
 		shares: []share{{step: repeatStep(o.repeats)}},
@@ -108,8 +112,8 @@ func soakParts(o soakOptions, packages []*testPackage) []*part {
 	}, {
 		name: "soak-faults", about: "attacks, crashes, and random faults in clusters and regions",
 		commands: o.commands(packages,
-			"$TEST ./test/robustness/soak -v -soak.clients 10000 -soak.rate 1000 -soak.phase $SOAK -soak.seed $SEED",
-			"KEEPMQ_CRASH_KILLS=$KILLS KEEPMQ_CRASH_SEED=$SEED $TEST ./test/robustness/crash -v",
+			"$TEST ./test/robustness/soak -soak.clients 10000 -soak.rate 1000 -soak.phase $SOAK -soak.seed $SEED",
+			"KEEPMQ_CRASH_KILLS=$KILLS KEEPMQ_CRASH_SEED=$SEED $TEST ./test/robustness/crash",
 			cluster+"-run RandomFaults -long $SOAK -seed $SEED",
 			cluster+"-run 'RandomFaults|BrokerFailures|ForgottenBroker' -long $SOAK -seed $SEED -nodes 6 -brokers 12",
 			cluster+"-run '^TestRegions' -wan -switches 20",
@@ -131,6 +135,6 @@ func soakParts(o soakOptions, packages []*testPackage) []*part {
 		),
 	}, {
 		name: "soak-simulator", about: "the cluster simulator, with new seeds",
-		commands: o.commands(packages, "$TEST ./test/robustness/sim -v -run Seeds -for $SIMULATE -seed $SEED"),
+		commands: o.commands(packages, "$TEST ./test/robustness/sim -run Seeds -for $SIMULATE -seed $SEED"),
 	}}
 }

@@ -125,11 +125,12 @@ func TestCommitsChooseEachSliceAboutEqually(t *testing.T) {
 
 func TestSliceCanBeRepeated(t *testing.T) {
 	t.Chdir(t.TempDir())
+	setRunSettings(t, map[string]string{"CI": "true"})
 	for _, p := range sliceParts {
 		t.Setenv("SLICE", p.name)
 		var out strings.Builder
 		must(t, run(&out, []string{"slice"}))
-		if !strings.Contains(out.String(), "make test-"+p.name+"\n") || !strings.Contains(out.String(), "SLICE="+p.name+" .ci/run") {
+		if !strings.Contains(out.String(), "make test-"+p.name+" CI=true\n") || !strings.Contains(out.String(), "SLICE="+p.name+" .ci/run") {
 			t.Errorf("for %s it prints:\n%s", p.name, &out)
 		}
 		named, err := partsNamed(p.name, nil)
@@ -140,7 +141,8 @@ func TestSliceCanBeRepeated(t *testing.T) {
 }
 
 func TestWrongNamesAndOptionsAreRefused(t *testing.T) {
-	t.Chdir(t.TempDir())
+	t.Chdir(writeFiles(t, map[string]string{"p/a_test.go": "package p"}))
+	setRunSettings(t, nil)
 	for _, c := range []struct{ variable, value, args, want string }{
 		{"SLICE", "race-core", "slice", "choose one of program-simulator"},
 		{"SLICE", "", "slice", "set SLICE to one of"}, // this is no repository
@@ -149,6 +151,7 @@ func TestWrongNamesAndOptionsAreRefused(t *testing.T) {
 		{"SOAK", "2", "targets soak", `SOAK is "2"; give a length of time`},
 		{"SIMULATE", "-1h", "targets soak-simulator", `SIMULATE is "-1h"`},
 		{"REPEATS", "0", "soak-repeat", `REPEATS is "0"; give a whole number above 0`},
+		{"SEED", "1", "soak .", "PKG can limit only make soak-repeat"},
 		{"SEED", "1; true", "soak", `SEED is "1; true"`},
 	} {
 		t.Run(c.args, func(t *testing.T) {

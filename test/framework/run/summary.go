@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// An outcome is how a part has ended. A command counts as one test.
+// An outcome is how a part has ended. A command that passes or fails counts as one test.
 type outcome struct {
 	Part            string
 	Passed, Skipped int
@@ -31,14 +31,6 @@ func (o *outcome) addResults(results []result) {
 			o.Failures = append(o.Failures, fmt.Sprintf("%s %s (%s)", x.dir, x.test, x.way))
 		}
 	}
-}
-
-func (o *outcome) addCommand(c command, err error) {
-	if err != nil {
-		o.addError(fmt.Errorf("%s (%w)", c, err))
-		return
-	}
-	o.Passed++
 }
 
 func (o *outcome) addError(err error) {
@@ -109,6 +101,24 @@ func loadOutcome(part string) (outcome, error) {
 	return o, err
 }
 
+// runSettings are the variables that change what a part runs, or whether it fails.
+var runSettings = []string{"CI", "PKG", "SEED", "REPEATS", "SOAK", "SIMULATE", "KILLS"}
+
+// repeatCommand returns the command that runs a part again, with the settings of this run.
+func repeatCommand(part string) string {
+	text := "make " + target(part)
+	for _, name := range runSettings {
+		value := os.Getenv(name)
+		if strings.Contains(value, " ") {
+			value = quoted([]string{value})
+		}
+		if value != "" {
+			text += " " + name + "=" + value
+		}
+	}
+	return text
+}
+
 // summarise prints a line for each part, each failure and each part that has outgrown its budget. It returns the parts' errors.
 func summarise(out io.Writer, name string, outcomes []outcome) error {
 	fmt.Fprintln(out, "\nSummary:")
@@ -117,7 +127,7 @@ func summarise(out io.Writer, name string, outcomes []outcome) error {
 		verdict := "ok  "
 		if err := o.err(); err != nil {
 			verdict = "FAIL"
-			failures = append(failures, fmt.Errorf("%w; to repeat it: make %s", err, target(o.Part)))
+			failures = append(failures, fmt.Errorf("%w; to repeat it: %s", err, repeatCommand(o.Part)))
 		}
 		fmt.Fprintf(out, "%s %-20s %s\n", verdict, o.Part, o.times())
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -17,18 +18,34 @@ func wantLines(t *testing.T, output string, patterns ...string) {
 	}
 }
 
+// setRunSettings replaces the settings of the run that this test is a part of.
+func setRunSettings(t *testing.T, values map[string]string) {
+	for _, name := range runSettings {
+		t.Setenv(name, values[name])
+	}
+}
+
+func TestStepThatRunsNoTestFails(t *testing.T) {
+	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -run=Nothing")
+	output, err := runQuick(t, map[string]string{"p/a_test.go": `package p; import "testing"; func TestA(t *testing.T) {}`})
+	if err == nil || !strings.Contains(output, "no test has run") {
+		t.Errorf("%v:\n%s", err, output)
+	}
+}
+
 func TestPartsGoOnAfterAFailure(t *testing.T) {
 	t.Chdir(t.TempDir())
+	setRunSettings(t, map[string]string{"CI": "true", "PKG": "a b", "SEED": "7"})
 	parts := []*part{
 		{name: "soak-first", commands: []command{"exit 3", "echo second $((1+1))"}},
-		{name: "soak-last", commands: []command{"true"}},
+		{name: "soak-last", commands: []command{"echo --- SKIP: TestWAN >&2"}},
 	}
 	var out strings.Builder
 	err := summarise(&out, "soak", runParts(&out, parts, nil))
-	if err == nil || err.Error() != "soak-first has failed; to repeat it: make soak-first" {
+	if err == nil || err.Error() != "soak-first has failed; to repeat it: make soak-first CI=true PKG='a b' SEED=7" {
 		t.Errorf("the error is %v", err)
 	}
-	wantLines(t, out.String(), `^second 2$`, `^FAIL soak-first +0`, `^ok +soak-last`, `^FAIL soak-first: exit 3 `, `^soak: 2 passed, 1 failed, 0 skipped\n\z`)
+	wantLines(t, out.String(), `^second 2$`, `^FAIL soak-first +0`, `^ok +soak-last`, `^FAIL soak-first: exit 3 `, `^soak: 2 passed, 1 failed, 1 skipped\n\z`)
 }
 
 func TestTimeIsReportedAndNeverFails(t *testing.T) {
@@ -60,9 +77,8 @@ func TestRepeatsFindARareFailure(t *testing.T) {
 	packages := inModule(t, map[string]string{"p/a_test.go": `package p
 		import ("fmt"; "os"; "runtime"; "testing")
 		func TestRare(t *testing.T) {
-			before, _ := os.ReadFile("runs")
-			os.WriteFile("runs", fmt.Appendf(before, "%d ", runtime.GOMAXPROCS(0)), 0o600)
-			if string(before) == "1 " {
+			os.MkdirTemp(".", fmt.Sprint("ran", runtime.GOMAXPROCS(0), "-"))
+			if runtime.GOMAXPROCS(0) == 2 {
 				t.Error("the second run fails")
 			}
 		}`})
@@ -72,10 +88,9 @@ func TestRepeatsFindARareFailure(t *testing.T) {
 		t.Error("the part has passed")
 	}
 	wantLines(t, out.String(), `the second run fails`, `That run had GOMAXPROCS=2`, `4 passed, 1 failed`)
-	runs, err := os.ReadFile("p/runs")
-	if err != nil || string(runs) != "1 2 4 8 1 " {
-		t.Errorf("the runs had GOMAXPROCS %s: %v", runs, err)
-	}
+	runs, err := filepath.Glob("p/ran*")
+	must(t, err)
+	wantLines(t, strings.Join(runs, " "), `^p/ran1-\d+ p/ran1-\d+ p/ran2-\d+ p/ran4-\d+ p/ran8-\d+$`)
 }
 
 func TestSoakCommandsCanBePasted(t *testing.T) {
@@ -88,7 +103,7 @@ func TestSoakCommandsCanBePasted(t *testing.T) {
 			fmt.Fprintln(&all, c)
 		}
 	}
-	wantLines(t, all.String(), ` -timeout 0 ./internal/a -rapid.checks 2000 -rapid.seed 77$`, `-run '\^TestModel\$' -model.seeds`)
+	wantLines(t, all.String(), ` -timeout \w+ ./internal/a -rapid.checks 2000 -rapid.seed 77$`, `-run '\^TestModel\$' -model.seeds`)
 	if unknown := regexp.MustCompile(`<nil>|\$\w`).FindString(all.String()); unknown != "" {
 		t.Errorf("a variable has no value (%s):\n%s", unknown, &all)
 	}
