@@ -23,36 +23,38 @@ import (
 
 func TestMain(m *testing.M) { server.Main(m) }
 
-func TestPermissionsCoverTheirData(t *testing.T) {
-	for _, name := range []string{profile.IoT2, profile.Plain} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newSite(t, name)
-			accounts := s.newAccounts()
-			owner := accounts[0]
-			owner.makeOwnKey() // one that outlasts the operator's membership
-			for _, a := range accounts {
-				a.listen()
-			}
-			s.plant(owner)
-			requests := s.discover(owner)
-			t.Logf("%d accounts, %d markers, %d requests", len(accounts), len(s.markers), len(requests))
+func TestPermissionsCoverTheirData(t *testing.T) { searchForLeaks(t, profile.IoT2) }
 
-			// Collect first: the refusals of the sweep raise more alerts.
-			for _, a := range accounts {
-				a.collect()
-			}
-			owner.check(requests)
-			// No more readings come, and the server checks the reader of each stream twice a second.
-			for _, a := range accounts {
-				a.closeStream()
-			}
-			for _, a := range accounts[1:] {
-				a.check(requests)
-			}
-			s.checkOperator(owner, requests)
-		})
+// It is a test of its own so that another slice can run it.
+func TestPermissionsCoverTheirDataOnPlainTopics(t *testing.T) { searchForLeaks(t, profile.Plain) }
+
+// searchForLeaks plants markers in an organisation with the named profile, and looks for them with each account.
+func searchForLeaks(t *testing.T, name string) {
+	t.Parallel()
+	s := newSite(t, name)
+	accounts := s.newAccounts()
+	owner := accounts[0]
+	owner.makeOwnKey() // one that outlasts the operator's membership
+	for _, a := range accounts {
+		a.listen()
 	}
+	s.plant(owner)
+	requests := s.discover(owner)
+	t.Logf("%d accounts, %d markers, %d requests", len(accounts), len(s.markers), len(requests))
+
+	// Collect first: the refusals of the sweep raise more alerts.
+	for _, a := range accounts {
+		a.collect()
+	}
+	owner.check(requests)
+	// No more readings come, and the server checks the reader of each stream twice a second.
+	for _, a := range accounts {
+		a.closeStream()
+	}
+	for _, a := range accounts[1:] {
+		a.check(requests)
+	}
+	s.checkOperator(owner, requests)
 }
 
 // check makes all requests, and compares what the account has seen with its rights.

@@ -158,7 +158,7 @@ func (s *step) arguments(dirs, names []string) []string {
 	for _, dir := range dirs {
 		args = append(args, "./"+dir)
 	}
-	return args
+	return append(args, s.flags...)
 }
 
 // cpuLabel precedes the user and system seconds in the last line of a test program's output.

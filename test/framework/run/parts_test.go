@@ -49,7 +49,7 @@ func runsOf(parts []*part, packages []*testPackage) map[*test][]string {
 		for _, s := range p.shares {
 			for _, c := range s.step.calls(packages, s.wants) {
 				for _, t := range s.step.started(c) {
-					runs[t] = append(runs[t], p.name+" "+s.step.way())
+					runs[t] = append(runs[t], p.name+" "+s.step.way()+strings.Join(s.step.flags, ""))
 				}
 			}
 		}

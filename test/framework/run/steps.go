@@ -20,6 +20,7 @@ type step struct {
 	alone     bool             // one package after the other, with no compiler beside it
 	parallel  int              // packages at a time; 0 is one more than there are cores
 	repeats   int              // how often each package runs, with varying GOMAXPROCS; 0 is once, with the default
+	flags     []string         // for the test programs
 	chooses   func(*test) bool // the tests that it runs
 	skips     []testtier.Trait // the traits with which tests skip themselves
 }
@@ -57,7 +58,7 @@ var (
 		store:     sqlite,
 		defaultGC: true,
 		parallel:  2,
-		chooses:   func(t *test) bool { return t.inProgramTier() && !t.has(testtier.Timed) },
+		chooses:   func(t *test) bool { return t.inProgramTier() && !t.has(testtier.Timed) && !t.simulates() },
 		skips:     []testtier.Trait{testtier.Timed},
 	}
 	coreRaceStep = &step{
@@ -91,6 +92,19 @@ var (
 		chooses:  func(t *test) bool { return t.pkg.onStores && !t.raced() },
 	}
 )
+
+// simulatorStep runs five seeds of the cluster simulator.
+func simulatorStep(firstSeed int) *step {
+	return &step{
+		title:   fmt.Sprintf("The cluster simulator, seeds %d to %d", firstSeed, firstSeed+4),
+		store:   sqlite,
+		flags:   []string{fmt.Sprint("-seed=", firstSeed), "-seeds=5"},
+		chooses: (*test).simulates,
+	}
+}
+
+// simulates reports whether the test is the one that runs the simulator's seeds.
+func (t *test) simulates() bool { return t.pkg.dir == "test/robustness/sim" && t.name == "TestSeeds" }
 
 // referenceStep is not part of the suite: make reference runs these tests to write their pages.
 var referenceStep = &step{

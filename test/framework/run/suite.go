@@ -56,19 +56,23 @@ var coreTests = selection{
 	"test/e2e/browser TestPageOfAnotherSite",
 }
 
-// upgradeTests build earlier releases. They share a slice, so that only that one pays for it.
-var upgradeTests = selection{
-	"test/robustness/cluster TestRollingUpgrade",
-	"test/robustness/cluster TestRollingUpgradeFromRelay",
-	"test/robustness/cluster TestHistoryMoves",
-	"test/e2e/operations TestUpgradeOfSeparateRoles",
-}
+// These tests build an earlier release. Those of one release share a slice, so that no other pays for that.
+var (
+	lastReleaseTests  = selection{"test/robustness/cluster TestRollingUpgrade", "test/e2e/operations TestUpgradeOfSeparateRoles"}
+	relayReleaseTests = selection{"test/robustness/cluster TestRollingUpgradeFromRelay", "test/robustness/cluster TestHistoryMoves"}
+)
 
-var quickPart = &part{name: "quick", about: "make test", budget: 13, shares: []share{{step: quickStep}}}
+// These tests fill a slice each.
+var (
+	permissionsTest = selection{"test/e2e/access TestPermissionsCoverTheirData"}
+	everyPageTest   = selection{"test/e2e/browser TestEveryPage"}
+)
+
+var quickPart = &part{name: "quick", about: "make test", budget: 14, shares: []share{{step: quickStep}}}
 
 // lintPart gets only the time that the tests leave. go vet comes last, when the tests have compiled its build, which includes PKCS#11.
 var lintPart = &part{
-	name: "lint", about: "the format, golangci-lint and go vet; the budget is for empty caches", budget: 25, background: true,
+	name: "lint", about: "the format, golangci-lint and go vet; the budget is for empty caches", budget: 21, background: true,
 	commands: []command{
 		"scripts/check-format",
 		"GOGC=300 nice -n 19 scripts/golangci-lint run ./...",
@@ -81,44 +85,53 @@ var lintPart = &part{
 // coreParts run for every change.
 var coreParts = []*part{
 	{
-		name: "race-core", about: "the broker, the engine, the cluster, the API and the console, on SQLite", budget: 18,
+		name: "race-core", about: "the broker, the engine, the cluster, the API and the console, on SQLite", budget: 16,
 		shares: []share{{step: coreRaceStep}},
 	},
 	{
-		name: "program-core", about: "conformance, old formats, crashes, tenants' borders and a few pages", budget: 10,
+		name: "program-core", about: "conformance, old formats, crashes, tenants' borders and a few pages", budget: 7,
 		shares: []share{{programStep, coreTests.has}},
 	},
 	{
-		name: "timed-core", about: "revocation, and faults in a cluster", budget: 3,
+		name: "timed-core", about: "revocation, and faults in a cluster", budget: 2,
 		shares: []share{{timedStep, coreTests.has}},
 	},
 }
 
 // sliceParts are all the rest; each run of the gate takes one. A test belongs to the first part that takes it,
-// and the last part of each step takes all that is left. Keep each below ten minutes on two cores.
+// and the last part of each step takes all that is left. With its compiling, a slice should
+// cost about ten minutes of CPU time at most, or the gate misses its 55 minutes.
 var sliceParts = []*part{
 	{
-		name: "program-simulator", about: "ten seeds of the cluster simulator", budget: 16,
-		shares: []share{{programStep, in("test/robustness/sim")}},
+		name: "program-simulator-1", about: "seeds 1 to 5 of the cluster simulator, which it builds", budget: 11,
+		shares: []share{{step: simulatorStep(1)}},
 	},
 	{
-		name: "timed-upgrades", about: "rolling upgrades from earlier releases, which it builds", budget: 12,
-		shares: []share{{timedStep, upgradeTests.has}, {programStep, upgradeTests.has}},
+		name: "program-simulator-2", about: "seeds 6 to 10 of the cluster simulator, which it builds", budget: 11,
+		shares: []share{{step: simulatorStep(6)}},
 	},
 	{
-		name: "race-api", about: "the API", budget: 12,
+		name: "timed-upgrade-last", about: "rolling upgrades from a recent release, which it builds", budget: 8,
+		shares: []share{{timedStep, lastReleaseTests.has}, {programStep, lastReleaseTests.has}},
+	},
+	{
+		name: "timed-upgrade-relay", about: "rolling upgrades from the last release that relayed clients, which it builds", budget: 8,
+		shares: []share{{timedStep, relayReleaseTests.has}},
+	},
+	{
+		name: "race-api", about: "the API", budget: 4,
 		shares: []share{{raceStep, in("internal/server/api")}},
 	},
 	{
-		name: "race-console", about: "the console", budget: 12,
+		name: "race-console", about: "the console", budget: 5,
 		shares: []share{{raceStep, in("internal/server/console")}},
 	},
 	{
-		name: "race-server", about: "the rest of internal/server", budget: 12,
+		name: "race-server", about: "the rest of internal/server", budget: 4,
 		shares: []share{{raceStep, in("internal/server")}},
 	},
 	{
-		name: "race-iam", about: "identity and access", budget: 12,
+		name: "race-iam", about: "identity and access", budget: 7,
 		shares: []share{{raceStep, in("internal/iam", "internal/pki", "internal/incident")}},
 	},
 	{
@@ -134,11 +147,23 @@ var sliceParts = []*part{
 		shares: []share{{step: raceStep}},
 	},
 	{
-		name: "program-access", about: "permissions, security and privacy", budget: 12,
-		shares: []share{{programStep, in("test/e2e/access", "test/e2e/security", "test/e2e/privacy")}},
+		name: "program-permissions", about: "the search for leaks, with every role on every page and route", budget: 8,
+		shares: []share{{programStep, permissionsTest.has}},
 	},
 	{
-		name: "program-browser", about: "the console in a browser", budget: 12,
+		name: "program-access", about: "the search for leaks on plain topics, and customers' borders", budget: 9,
+		shares: []share{{programStep, in("test/e2e/access")}},
+	},
+	{
+		name: "program-security", about: "attacks, and privacy", budget: 7,
+		shares: []share{{programStep, in("test/e2e/security", "test/e2e/privacy")}},
+	},
+	{
+		name: "program-pages", about: "every page of the console in a browser, at three widths", budget: 3,
+		shares: []share{{programStep, everyPageTest.has}},
+	},
+	{
+		name: "program-browser", about: "people's tasks in a browser", budget: 4,
 		shares: []share{{programStep, in("test/e2e/browser")}},
 	},
 	{

@@ -23,7 +23,7 @@ func TestSuiteNamesWhatExists(t *testing.T) {
 	for _, p := range packages {
 		tests = append(tests, p.tests...)
 	}
-	for _, entry := range slices.Concat(coreRace, coreTests, upgradeTests) {
+	for _, entry := range slices.Concat(coreRace, coreTests, lastReleaseTests, relayReleaseTests, permissionsTest, everyPageTest) {
 		if !slices.ContainsFunc(tests, in(entry)) {
 			t.Errorf("suite.go names %s, which has no test", entry)
 		}
@@ -144,7 +144,7 @@ func TestWrongNamesAndOptionsAreRefused(t *testing.T) {
 	t.Chdir(writeFiles(t, map[string]string{"p/a_test.go": "package p"}))
 	setRunSettings(t, nil)
 	for _, c := range []struct{ variable, value, args, want string }{
-		{"SLICE", "race-core", "slice", "choose one of program-simulator"},
+		{"SLICE", "race-core", "slice", "choose one of program-simulator-1"},
 		{"SLICE", "", "slice", "set SLICE to one of"}, // this is no repository
 		{"SLICE", "slow", "gate", "run make test first"},
 		{"SLICE", "", "targets rac", `there is no part "rac"`},
