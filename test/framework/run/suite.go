@@ -135,15 +135,15 @@ var sliceParts = []*part{
 		shares: []share{{raceStep, in("internal/iam", "internal/pki", "internal/incident")}},
 	},
 	{
-		name: "race-telemetry", about: "history, alarms and dashboards", budget: 12,
+		name: "race-telemetry", about: "history, alarms and dashboards", budget: 9,
 		shares: []share{{raceStep, in("internal/telemetry")}},
 	},
 	{
-		name: "race-devices", about: "devices, the edge and updates", budget: 12,
+		name: "race-devices", about: "devices, the edge and updates", budget: 5,
 		shares: []share{{raceStep, in("internal/device", "internal/edge", "internal/ota")}},
 	},
 	{
-		name: "race-rest", about: "all other packages", budget: 12,
+		name: "race-rest", about: "all other packages", budget: 8,
 		shares: []share{{step: raceStep}},
 	},
 	{
@@ -167,23 +167,23 @@ var sliceParts = []*part{
 		shares: []share{{programStep, in("test/e2e/browser")}},
 	},
 	{
-		name: "program-clients", about: "other people's clients, the edge agent, updates and the manual", budget: 12,
+		name: "program-clients", about: "other people's clients, the edge agent, updates and the manual", budget: 10,
 		shares: []share{{programStep, in("test/e2e/clients", "test/e2e/edge", "test/e2e/ota", "test/e2e/manual")}},
 	},
 	{
-		name: "program-rest", about: "all other tests of the program", budget: 12,
+		name: "program-rest", about: "all other tests of the program", budget: 10,
 		shares: []share{{step: programStep}},
 	},
 	{
-		name: "slow", about: "the packages' slow tests, and on PostgreSQL those that the race detector skips", budget: 12,
+		name: "slow", about: "the packages' slow tests, and on PostgreSQL those that the race detector skips", budget: 7,
 		shares: []share{{step: slowStep}, {step: unracedPostgresStep}},
 	},
 	{
-		name: "timed-cluster-1", about: "half of the cluster's tests", budget: 8,
+		name: "timed-cluster-1", about: "about half of the cluster's tests", budget: 5,
 		shares: []share{{timedStep, oneOf(2, "test/robustness/cluster")}},
 	},
 	{
-		name: "timed-cluster-2", about: "the other half", budget: 8,
+		name: "timed-cluster-2", about: "the cluster's other tests", budget: 10,
 		shares: []share{{timedStep, in("test/robustness/cluster")}},
 	},
 	{
