@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -32,10 +33,9 @@ func eachKindOfPair(t *testing.T, s Store, run func(t *testing.T, e engine.Engin
 			t.Run(fmt.Sprint(first, " and ", second), func(t *testing.T) {
 				e := s.Open(t)
 				run(t, e, first, second)
-				for _, name := range []string{"first", "second"} {
-					if err := e.Drop(context.Background(), sid("a", name).Owner); err != nil {
-						t.Fatal(err)
-					}
+				// Dropping only the members would hand their jobs on, and those could reach the next pair.
+				if err := e.Drop(context.Background(), auth.Principal{Org: "a"}); err != nil {
+					t.Fatal(err)
 				}
 			})
 		}
