@@ -196,9 +196,11 @@ func faultAtEveryStep(direction faultproxy.Direction, hang bool) func(*testing.T
 			cancel()
 			wasStruck := struck.Load()
 			f.close(d)
+			t.Logf("step %d: the write ends with %v", step, err)
 			if err != nil {
 				f.wantError(err, "")
 				successor, position := f.open()
+				t.Logf("its successor finds the position %d", position.Offset)
 				if position != at(last) {
 					f.write(successor, last, batch...)
 				}
@@ -206,6 +208,7 @@ func faultAtEveryStep(direction faultproxy.Direction, hang bool) func(*testing.T
 			}
 			proxy.Resume()
 			proxy.Drain()
+			f.wantPosition(at(last))
 			if !wasStruck {
 				if step == 1 || err != nil {
 					t.Fatalf("step %d had no fault: %v", step, err)

@@ -36,6 +36,17 @@ type writer struct {
 	*connection
 	limit    atomic.Int32 // the topic's max.message.bytes
 	producer producer     // under which Open read the position
+	commits  commitHook
+}
+
+// A commitHook notes that Kafka has answered a request to end a transaction.
+type commitHook struct{ answered atomic.Bool }
+
+// OnBrokerRead implements kgo.HookBrokerRead.
+func (h *commitHook) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
+	if key == kmsg.EndTxn.Int16() && err == nil {
+		h.answered.Store(true)
+	}
 }
 
 type producer struct {
@@ -67,7 +78,7 @@ func (w *writer) options() []kgo.Opt {
 		kgo.StopProducerOnDataLossDetected(), kgo.ProducerBatchMaxBytesFn(func(string) int32 { return w.limit.Load() }),
 	}
 	if w.isTransactional() {
-		return append(options, kgo.TransactionalID(w.id), kgo.TransactionTimeout(transactionTime))
+		return append(options, kgo.TransactionalID(w.id), kgo.TransactionTimeout(transactionTime), kgo.WithHooks(&w.commits))
 	}
 	// Services without transactions tend to lack producer ids and compression too, as Azure Event Hubs does.
 	// The client still waits for all in-sync replicas, and keeps the order with one request at a time.
@@ -162,8 +173,7 @@ func (w *writer) Write(ctx context.Context, b destination.Batch) error {
 
 func (w *writer) write(ctx context.Context, b destination.Batch) error {
 	if !w.isTransactional() {
-		_, err := w.writeRecords(ctx, b)
-		return err
+		return w.writeRecords(ctx, b)
 	}
 	if err := w.client.BeginTransaction(); err != nil {
 		return err
@@ -172,24 +182,23 @@ func (w *writer) write(ctx context.Context, b destination.Batch) error {
 	if err := w.addPosition(ctx, b.Upto); err != nil {
 		return err
 	}
-	taken, err := w.writeRecords(ctx, b)
-	if err != nil {
+	if err := w.writeRecords(ctx, b); err != nil {
 		return err
 	}
-	return w.commit(ctx, taken > 0)
+	return w.commit(ctx)
 }
 
-// writeRecords sends the messages, reports the rejections, and returns how many Kafka has taken.
-func (w *writer) writeRecords(ctx context.Context, b destination.Batch) (int, error) {
+// writeRecords sends the messages, and reports the rejections.
+func (w *writer) writeRecords(ctx context.Context, b destination.Batch) error {
 	t := transaction{writer: w, messages: b.Messages}
 	fitting, err := t.leaveOutLarge(ctx)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	if err := t.send(ctx, fitting); err != nil {
-		return 0, err
+		return err
 	}
-	return len(b.Messages) - len(t.rejections), b.Report(ctx, t.rejections)
+	return b.Report(ctx, t.rejections)
 }
 
 func (w *writer) addPosition(ctx context.Context, position destination.Position) error {
@@ -229,7 +238,7 @@ func (w *writer) addPosition(ctx context.Context, position destination.Position)
 }
 
 // commit is the commit point.
-func (w *writer) commit(ctx context.Context, hasRecords bool) error {
+func (w *writer) commit(ctx context.Context) error {
 	// After some errors the client takes a new epoch, which aborts the position and the records before it.
 	id, epoch, err := w.client.ProducerID(ctx)
 	if err != nil {
@@ -238,13 +247,14 @@ func (w *writer) commit(ctx context.Context, hasRecords bool) error {
 	if (producer{id, epoch}) != w.producer {
 		return kerr.InvalidProducerEpoch
 	}
+	w.commits.answered.Store(false)
 	if err := w.client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return err
 	}
-	if hasRecords {
+	if w.commits.answered.Load() {
 		return nil
 	}
-	// The client does not end a transaction in which it has sent nothing. If it did, a repeat is harmless.
+	// The client succeeds without asking Kafka if it knows of no partition in the transaction, as when all records were rejected.
 	return w.retry(ctx, func() error {
 		request := kmsg.NewPtrEndTxnRequest()
 		request.TransactionalID, request.Commit = w.id, true
