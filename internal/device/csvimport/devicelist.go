@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -82,6 +83,9 @@ func Parse(file []byte, defaultType string) (List, error) {
 		}
 		d.Line = row.Line
 		name := d.Type + ":" + d.ID
+		if err == nil && isSum(d, row.Cells, len(l.Devices)) {
+			err = fmt.Errorf("the row %q seems to count the others; remove it, or create that device with keepmq device create", d.ID)
+		}
 		if err == nil && seen[name] > 0 {
 			err = fmt.Errorf("%s is already in line %d", name, seen[name])
 		}
@@ -107,6 +111,15 @@ func Parse(file []byte, defaultType string) (List, error) {
 		return List{}, fmt.Errorf("there are no devices below the header in line %d", h.Line)
 	}
 	return l, nil
+}
+
+// isSum reports whether a row has the label of a sum as its id, and otherwise only the number of devices above it.
+func isSum(d Device, cells []string, above int) bool {
+	other := func(cell string) bool {
+		cell = strings.TrimSpace(cell)
+		return cell != "" && cell != d.ID && cell != strconv.Itoa(above)
+	}
+	return above > 0 && sumLabel.MatchString(d.ID) && !slices.ContainsFunc(cells, other)
 }
 
 func tooManyColumns(line, columns int) error {
@@ -174,6 +187,9 @@ func readText(cell string) (string, error) {
 	if textfile.Rounded.MatchString(cell) {
 		return "", errors.New("was rounded by the spreadsheet; format the column as text and enter it again")
 	}
+	if formulaError.MatchString(cell) {
+		return "", fmt.Errorf("is the spreadsheet's error %s; correct its formula, or empty the cell", cell)
+	}
 	text := csvsheet.ReadText(cell)
 	if utf8.RuneCountInString(text) > maxInfo {
 		return "", fmt.Errorf("has more than %d characters", maxInfo)
@@ -186,6 +202,13 @@ func readText(cell string) (string, error) {
 	}
 	return text, nil
 }
+
+// formulaError matches what spreadsheets save for a formula that has failed: in English, German, French, Spanish and Dutch, and LibreOffice's codes.
+var formulaError = regexp.MustCompile(`^(#(N/[ABD]|NV|¡?(DIV/0|DEEL/0|VALUE|VALOR|VALEUR|WERT|WAARDE|REF|BEZUG|VERW|NUM|ZAHL|NULL|SPILL|CALC|ERROR)!|` +
+	`¿?(NAME|NAAM|NOM|NOMBRE)\?)|Err:5\d\d)$`)
+
+// sumLabel matches the label of a row in which a spreadsheet adds up the others.
+var sumLabel = regexp.MustCompile(`^(?i:totals?|subtotal|sum|summe|gesamt|totaal|totale|totalt|summa|somme|suma)$`)
 
 var tokenForm = regexp.MustCompile(`^[!-~]{8,36}$`)
 

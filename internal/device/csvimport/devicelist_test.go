@@ -35,11 +35,22 @@ func TestMistakes(t *testing.T) {
 		"type,id\nt,a,b":             "more cells",
 		"type,id\nt,\"a\nt,b":        "line 2: ",
 		"type;id\nt;8,61E+14":        "rounded",
+		"type,id,serial\nt,a,#N/A":   "the spreadsheet's error #N/A",
+		"type;id;model\nt;a;#WERT!":  "the spreadsheet's error",
 		"type,id,token\nt,a,short":   "8 to 36",
 		"type,id,gateway\nt,a,hub":   "TYPE:ID",
 	} {
 		if _, err := Parse([]byte(file), ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", file, err, want)
+		}
+	}
+}
+
+func TestSumRow(t *testing.T) {
+	for last, isSum := range map[string]bool{"Total,2": true, "SUMME,": true, "Total,77": false, "c,2": false} {
+		_, err := Parse([]byte("id,serial\na,10\nb,11\n"+last), "pump")
+		if (err != nil) != isSum {
+			t.Errorf("%s: %v", last, err)
 		}
 	}
 }
