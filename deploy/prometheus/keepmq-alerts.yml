@@ -14,13 +14,47 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: KeepMQ at {{ $labels.instance }} cannot do its work
-          description: Its log says why. It needs its database and its data folder.
+          description: /readyz and keepmq doctor say why. It needs its database and its data folder.
       - alert: KeepMQStorage
         expr: keepmq_storage_ok == 0
         labels: {severity: critical}
         annotations:
           summary: KeepMQ at {{ $labels.instance }} takes no message that must be kept
           description: The disk is full or fails. Nothing acknowledged is lost; publishers wait or are refused.
+      - alert: KeepMQDiskFilling
+        expr: keepmq_disk_free_bytes < 512 * 1024 * 1024 or predict_linear(keepmq_disk_free_bytes[6h], 24 * 3600) < 128 * 1024 * 1024 and keepmq_disk_free_bytes offset 6h
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of KeepMQ at {{ $labels.instance }} is nearly full, or may be full within a day
+          description: Free some space or enlarge the disk. Below 128 MiB, messages are refused.
+      - alert: KeepMQHistoryStalled
+        expr: keepmq_history_ok == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: KeepMQ at {{ $labels.instance }} does not record all events, or does not judge all alarms
+          description: Run keepmq doctor for the cause. Check the disk and the database.
+      - alert: KeepMQPartFailed
+        expr: keepmq_parts_in_trouble{state="failed"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A part of KeepMQ at {{ $labels.instance }} has failed
+          description: The console and keepmq doctor name the part, the cause and the remedy.
+      - alert: KeepMQBackupOverdue
+        expr: time() - (keepmq_backup_last_timestamp_seconds > 0) > 26 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup of KeepMQ at {{ $labels.instance }} is {{ $value | humanizeDuration }} old
+          description: keepmq backup list shows the last error of each place.
+      - alert: KeepMQMailFails
+        expr: increase(keepmq_mail_attempts_total{result="failed"}[1h]) > 0 unless ignoring (result) increase(keepmq_mail_attempts_total{result="sent"}[1h]) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: KeepMQ at {{ $labels.instance }} cannot send e-mail
+          description: Alarms and alerts do not reach their people. keepmq letter list and the contacts' pages show the mail server's answer.
       - alert: KeepMQConnectionsFull
         expr: rate(keepmq_connections_refused_total{reason="full"}[5m]) > 0
         for: 5m

@@ -207,6 +207,9 @@ func (b *Broker) postMessage(w http.ResponseWriter, r *http.Request, kind string
 	if l, value, ok := ownLimit(err); ok {
 		b.notePost(grant, l, value, quota.Refused)
 	}
+	if errors.Is(err, engine.ErrDiskFull) {
+		b.noteDiskFull(grant.Principal(), "")
+	}
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/broker/admission"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 )
 
@@ -129,4 +130,9 @@ func failedHandshake(address string, err error) refusal.Refusal {
 		x.Class, x.Reason = refusal.Distrust, "it has broken off the TLS handshake, probably because it does not trust the server's certificate"
 	}
 	return x
+}
+
+// noteDiskFull lets an organisation know that the server's full disk has refused one of its clients.
+func (b *Broker) noteDiskFull(who auth.Principal, client string) {
+	b.cfg.LimitLog.Add(quota.Event{Org: string(who.Org), Principal: who.String(), Client: client, DiskFull: true})
 }

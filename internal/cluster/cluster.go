@@ -52,6 +52,10 @@ type Config struct {
 	NodeCalls func(*rpc.Mux)
 	// ServeLogins checks logins for brokers and other nodes; see DialLogins. It may be nil.
 	ServeLogins Handler
+	// Trouble returns the parts of this process that need attention. It may be nil.
+	Trouble func() []PartReport
+	// StoreFailed must end the process, since a replica's store cannot be used any more. If it is nil, that is a panic.
+	StoreFailed func(error)
 	// StoreOptions returns the settings of a group's Pebble store.
 	StoreOptions func(Kind) *pebble.Options
 	// FollowMessages starts to keep the store of a message group ready for Lead. It may be nil.

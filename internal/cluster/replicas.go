@@ -12,7 +12,6 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-	"golang.org/x/time/rate"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/group"
@@ -43,7 +42,6 @@ func (c *Cluster) localStatus(n int) (s group.Status) {
 
 // host makes, runs and deletes this node's replica of a group as the roster says, until ctx ends.
 func (c *Cluster) host(ctx context.Context, n int) {
-	warnings := rate.Sometimes{Interval: repeatWarning}
 	for {
 		if local := c.replicas[n].Load(); local != nil {
 			c.runReplica(ctx, n, local)
@@ -53,7 +51,7 @@ func (c *Cluster) host(ctx context.Context, n int) {
 		}
 		changed := c.roster.changed.wait()
 		if err := c.followPlacement(n); err != nil {
-			warnings.Do(func() { c.cfg.Log.Error("cannot make or delete a replica; retrying", "group", n, "err", err) })
+			c.cfg.Log.Error("cannot make or delete a replica; retrying", "group", n, "err", err)
 			sleep.For(ctx, time.Second)
 		} else if c.replicas[n].Load() == nil {
 			select {
@@ -156,9 +154,9 @@ func (c *Cluster) openReplica(n int, since uint64) (err error) {
 		Log:  log,
 		Open: func(dir string) (group.Machine, error) {
 			if n == Control {
-				return replica.OpenControl(dir, c.cfg.StoreOptions(kind), c.roster, fileCopier{c, local.life}, log)
+				return replica.OpenControl(dir, c.cfg.StoreOptions(kind), c.roster, fileCopier{c, local.life}, log, c.storeFailed)
 			}
-			kv, err := replica.OpenKV(dir, c.cfg.StoreOptions(kind), log)
+			kv, err := replica.OpenKV(dir, c.cfg.StoreOptions(kind), log, c.storeFailed)
 			if err == nil && kind == KindMessages && c.cfg.FollowMessages != nil {
 				kv.Follow(c.cfg.FollowMessages)
 			}

@@ -38,6 +38,8 @@ type report struct {
 	TimelineVersion uint64 // see Cluster.timelineVersion
 	ComingEpoch     uint64 `cbor:",omitempty"` // see promises.coming
 	Promoting       bool   `cbor:",omitempty"`
+
+	Trouble []PartReport `cbor:",omitempty"` // as in Config
 }
 
 type groupReport struct {
@@ -78,6 +80,9 @@ func (c *Cluster) report() report {
 	r.Checked, r.HasFormer = c.check.holds(), c.hasFormer.Load()
 	r.TimelineVersion = c.timelineVersion()
 	r.ComingEpoch, r.Promoting = c.promises.coming(), c.promises.promoting.Load() != 0
+	if c.cfg.Trouble != nil {
+		r.Trouble = c.cfg.Trouble()
+	}
 	if c.cfg.ClientAddress != nil {
 		r.ClientAddress = c.cfg.ClientAddress()
 	}

@@ -47,6 +47,7 @@ func (c *Cluster) status(v view) health.Cluster {
 		}
 	}
 	all.Diagnose(c.minority())
+	all.Problems = append(all.Problems, c.partProblems(all)...)
 	all.Problems = c.diagnoseRollback(v, all.Problems)
 	if problems := c.seedProblems.Load(); problems != nil {
 		all.Problems = append(all.Problems, *problems...)

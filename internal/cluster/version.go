@@ -1,5 +1,9 @@
 package cluster
 
+import (
+	"github.com/keepmq/keepmq/internal/base/errs"
+)
+
 // A clusterVersion numbers what the nodes of a cluster can say to each other. Each version includes all lower ones.
 //
 // Each node states its own when it applies to join, and in each report. Two nodes speak the lower of theirs, as in TLS,
@@ -100,4 +104,34 @@ func (c *Cluster) RequireHomes() (bool, error) {
 		return nil
 	})
 	return upgraded, err
+}
+
+// A Release is the oldest kind of node that handles some change correctly.
+type Release clusterVersion
+
+// The releases, by their stored formats. Nodes of a format that are older than its last clusterVersion count as the format before.
+const (
+	Format17 = Release(versionRegions)
+	Format18 = Release(versionHomes)
+)
+
+// CheckUpgraded refuses what a node before some release would get wrong, and names that node. what is the subject of a sentence.
+// It changes nothing and never waits, so it may be called in a transaction.
+func (c *Cluster) CheckUpgraded(least Release, what string) error {
+	r := c.roster.get()
+	if r.requiredVersion() >= clusterVersion(least) {
+		return nil
+	}
+	for _, m := range r.everybody() {
+		s := c.sighting(m.ID)
+		if s.negotiated() >= clusterVersion(least) {
+			continue
+		}
+		if s.err != nil {
+			return errs.E(errs.Conflict, "%s must wait until all nodes are upgraded, and node %d is unreachable and may be too old; "+
+				"start it with this release, or remove it", what, m.ID)
+		}
+		return errs.E(errs.Conflict, "%s must wait until all nodes are upgraded, and node %d is too old; upgrade it", what, m.ID)
+	}
+	return nil
 }

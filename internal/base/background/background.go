@@ -2,6 +2,7 @@
 //
 // A job runs when it is due or woken, never beside itself, and never after its context has ended.
 // A job that only the leader may do is given the context that ends with the leadership.
+// Every job reports to the health.Tracker of its context.
 // The runner stores nothing: each run finds its work in the service's own state.
 package background
 
@@ -11,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
@@ -41,6 +43,8 @@ type Job struct {
 	Failure string
 	// Warn logs it as a warning, for failures on which nobody has to act.
 	Warn bool
+	// Waits says that Do also waits for work or for clients, so that a long run is no sign of trouble.
+	Waits bool
 }
 
 // A Result describes a finished run.
@@ -80,6 +84,8 @@ func Every(ctx context.Context, interval time.Duration, do func()) {
 // UntilDone runs a job at once, and again as its Retry says, until it succeeds. It reports false if ctx ended first.
 func UntilDone(ctx context.Context, log *slog.Logger, job Job) bool {
 	r := &runner{Job: job, log: log, turn: make(chan struct{}, 1)}
+	ctx = r.startReporting(ctx)
+	defer r.health.Stop()
 	for r.run(ctx).Err != nil {
 		if !sleep.For(ctx, max(r.Retry.Next(), minRetry)) {
 			return false
@@ -93,10 +99,13 @@ type runner struct {
 	Job
 	log      *slog.Logger
 	turn     chan struct{} // full during a run of any job of the same call
-	failures failures
+	health   *health.Loop
+	failures int // runs since the last success
 }
 
 func (r *runner) loop(ctx context.Context) {
+	ctx = r.startReporting(ctx)
+	defer r.health.Stop()
 	ticks := time.Tick(r.Every) // nil without a rate
 	var last Result
 	if r.AtStart {
@@ -139,7 +148,7 @@ func (r *runner) run(ctx context.Context) Result {
 		return Result{Err: err}
 	}
 	began := time.Now()
-	err := r.Do(ctx)
+	err := r.health.Round(func() error { return r.Do(ctx) })
 	switch {
 	case ctx.Err() != nil: // stopping is not a failure
 	case err != nil:

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
@@ -150,23 +151,49 @@ func TestReports(t *testing.T) {
 		other := errors.New("other")
 		results := []error{nil, errBroken, errBroken, errBroken, other, nil, nil, other}
 		var log strings.Builder
-		job := Job{Every: remindAfter / 2, Failure: "stuck", Do: func(context.Context) error {
+		job := Job{Every: time.Second, Failure: "stuck", Do: func(context.Context) error {
 			err := results[0]
 			results = results[1:]
 			return err
 		}}
-		Run(within(t, 4*remindAfter+ms), slog.New(slog.NewTextHandler(&log, nil)), job)
+		Run(within(t, 8*time.Second+ms), slog.New(slog.NewTextHandler(&log, nil)), job)
 		var got []string
 		for line := range strings.Lines(log.String()) {
 			_, text, _ := strings.Cut(strings.TrimSpace(line), " level=")
 			got = append(got, text)
 		}
 		want := []string{
-			"ERROR msg=stuck err=broken", "ERROR msg=stuck err=broken", "ERROR msg=stuck err=other",
+			"ERROR msg=stuck err=broken", "ERROR msg=stuck err=broken", "ERROR msg=stuck err=broken", "ERROR msg=stuck err=other",
 			`INFO msg="a background job works again" after=stuck failures=4`, "ERROR msg=stuck err=other",
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	})
+}
+
+func TestJobsReportTheirHealth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var tracker health.Tracker
+		ctx := health.NewContext(within(t, time.Hour), &tracker)
+		fail := func(context.Context) error { return errBroken }
+		hang := func(ctx context.Context) error {
+			<-ctx.Done()
+			return nil
+		}
+		for part, job := range map[string]Job{
+			"failing":  {Do: fail, Every: time.Minute},
+			"harmless": {Do: fail, Every: time.Minute, Warn: true},
+			"stuck":    {Do: hang, AtStart: true},
+			"waiting":  {Do: hang, AtStart: true, Waits: true},
+		} {
+			go Run(health.Named(ctx, part), slog.New(slog.DiscardHandler), job)
+		}
+		time.Sleep(health.DefaultStall)
+		trouble := tracker.Trouble()
+		if len(trouble) != 2 || trouble[0].Part != "failing" || trouble[1].Part != "stuck" {
+			t.Errorf("the trouble is %+v", trouble)
+		}
+		<-ctx.Done()
 	})
 }

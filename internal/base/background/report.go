@@ -3,26 +3,23 @@ package background
 import (
 	"context"
 	"log/slog"
-	"time"
+
+	"github.com/keepmq/keepmq/internal/base/health"
 )
 
-// remindAfter is how long a job may repeat the same error before that is logged again.
-const remindAfter = time.Minute
-
-// failures are a job's failed runs since its last success.
-type failures struct {
-	count    int
-	logged   string // the error that was logged last
-	loggedAt time.Time
+// startReporting returns the context for the job's runs.
+func (r *runner) startReporting(ctx context.Context) context.Context {
+	options := health.LoopOptions{Harmless: r.Warn}
+	if r.Waits {
+		options.Stall = -1
+	}
+	ctx, r.health = health.StartLoop(ctx, options)
+	return ctx
 }
 
+// reportFailure logs every failure. Package loglimit folds the repeats.
 func (r *runner) reportFailure(ctx context.Context, err error) {
-	f := &r.failures
-	f.count++
-	if err.Error() == f.logged && time.Since(f.loggedAt) < remindAfter {
-		return
-	}
-	f.logged, f.loggedAt = err.Error(), time.Now()
+	r.failures++
 	level := slog.LevelError
 	if r.Warn {
 		level = slog.LevelWarn
@@ -31,8 +28,8 @@ func (r *runner) reportFailure(ctx context.Context, err error) {
 }
 
 func (r *runner) reportSuccess(ctx context.Context) {
-	if r.failures.count > 0 {
-		r.log.InfoContext(ctx, "a background job works again", "after", r.Failure, "failures", r.failures.count)
+	if r.failures > 0 {
+		r.log.InfoContext(ctx, "a background job works again", "after", r.Failure, "failures", r.failures)
 	}
-	r.failures = failures{}
+	r.failures = 0
 }

@@ -42,6 +42,8 @@ type Config struct {
 // A Sender sends. It may be used from any goroutine. The zero Sender has no mail server yet.
 type Sender struct {
 	current atomic.Pointer[relay]
+
+	sent, failed atomic.Uint64
 }
 
 // Ready reports whether s has a mail server. A nil Sender has none.
@@ -131,8 +133,16 @@ func (s *Sender) Deliver(ctx context.Context, to string, e Email) error {
 	if r == nil {
 		return errs.E(errs.NotFound, "this server sends no e-mail")
 	}
-	return r.deliver(ctx, to, e)
+	if err := r.deliver(ctx, to, e); err != nil {
+		s.failed.Add(1)
+		return err
+	}
+	s.sent.Add(1)
+	return nil
 }
+
+// Attempts returns how many calls of Deliver have succeeded and failed.
+func (s *Sender) Attempts() (sent, failed uint64) { return s.sent.Load(), s.failed.Load() }
 
 func (s *relay) deliver(ctx context.Context, to string, e Email) error {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)

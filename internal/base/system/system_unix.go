@@ -45,6 +45,13 @@ func Owner(info fs.FileInfo) (uid, gid int, err error) {
 	return int(s.Uid), int(s.Gid), nil
 }
 
+// SameDisk reports whether two files are on one file system.
+func SameDisk(a, b fs.FileInfo) bool {
+	x, knowsA := a.Sys().(*syscall.Stat_t)
+	y, knowsB := b.Sys().(*syscall.Stat_t)
+	return knowsA && knowsB && x.Dev == y.Dev
+}
+
 // Limit returns the process's soft limit for a resource.
 func Limit(r Resource) (uint64, error) {
 	numbers := [...]int{OpenFiles: unix.RLIMIT_NOFILE, DataBytes: unix.RLIMIT_DATA, AddressBytes: unix.RLIMIT_AS}

@@ -33,3 +33,6 @@ func CPUTime() (time.Duration, error) { return 0, errors.ErrUnsupported }
 
 // Peek is unsupported.
 func Peek(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
+
+// SameDisk is unsupported, and reports false.
+func SameDisk(_, _ fs.FileInfo) bool { return false }

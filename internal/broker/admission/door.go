@@ -215,10 +215,10 @@ func (d *Door) Arrive(nc net.Conn) *Guest {
 		refused = "closed"
 	case (a.open >= lim.MaxConnections || a.pending >= lim.MaxPending) && !d.evict(a, now, grace):
 		d.counts.RefusedAddress++
-		refused = "the address has too many connections"
+		refused = "the address has too many connections; see mqtt.address.max_connections, whose default follows the limit of open files"
 	case d.counts.Open >= int64(d.cfg.MaxConnections) && !d.makeWay(a, now):
 		d.counts.RefusedFull++
-		refused = "all connections are taken"
+		refused = "all connections are taken; see mqtt.max_connections, whose default follows the limit of open files"
 	}
 	if refused != "" {
 		report := !d.closed && d.mayLog(a, now)

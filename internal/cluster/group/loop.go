@@ -20,6 +20,8 @@ import (
 // maxBacklog is how many bytes may wait for the applier before a follower stops accepting entries.
 const maxBacklog = 128 << 20
 
+const cannotWriteLog = "cannot write the replication log"
+
 // ErrForgot says that this replica lacks entries that it once confirmed.
 var ErrForgot = errors.New("this node has lost changes that it had confirmed; its disk is damaged or its data folder is an old copy")
 
@@ -173,7 +175,8 @@ func (g *Group) persist(rd raft.Ready) bool {
 func (g *Group) appendLog(entries []*pb.Entry) bool {
 	g.unsynced = time.Time{}
 	if err := g.log.Append(g.stored.State, entries); err != nil {
-		return g.rewriteLog()
+		g.report(cannotWriteLog, err)
+		return g.rewriteLog() // into a new file: a second sync of this one could skip what the first has lost
 	}
 	return true
 }
@@ -210,7 +213,7 @@ func (g *Group) rewriteLog() bool {
 	c := g.stored
 	c.Timeline = g.timeline.encodeUpTo(c.Base.GetIndex())
 	c.Entries = g.entriesAfter(c.Base.GetIndex())
-	return g.insist("cannot write the replication log", func() error { return g.log.Rewrite(c) })
+	return g.insist(cannotWriteLog, func() error { return g.log.Rewrite(c) })
 }
 
 // entriesAfter returns the entries that follow index, which must still be in memory.

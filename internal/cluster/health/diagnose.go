@@ -54,14 +54,22 @@ func (c *Cluster) Diagnose(minority error) {
 	}
 }
 
+// Name returns how people are told of a node, as in "node 2 (10.0.0.2:7883)".
+func (n Node) Name() string { return n.ShortName() + " (" + n.Address + ")" }
+
+// ShortName is Name without the address.
+func (n Node) ShortName() string {
+	switch n.Role {
+	case RoleBroker:
+		return fmt.Sprint("broker ", n.ID)
+	case RoleStandby:
+		return fmt.Sprint("standby node ", n.ID)
+	}
+	return fmt.Sprint("node ", n.ID)
+}
+
 func (c *Cluster) diagnoseNode(n Node, majority bool) {
-	name := fmt.Sprintf("node %d (%s)", n.ID, n.Address)
-	if n.Role == RoleBroker {
-		name = fmt.Sprintf("broker %d (%s)", n.ID, n.Address)
-	}
-	if n.Role == RoleStandby {
-		name = "standby " + name
-	}
+	name := n.Name()
 	switch n.State {
 	case Unreachable:
 		remedy := "start it and check its firewall"

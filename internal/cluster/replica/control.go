@@ -50,8 +50,8 @@ type Control struct {
 	roster   Roster
 }
 
-// OpenControl opens or creates the state in dir.
-func OpenControl(dir string, history *pebble.Options, roster Roster, copier Copier, log *slog.Logger) (*Control, error) {
+// OpenControl opens or creates the state in dir. failed is as for OpenKV.
+func OpenControl(dir string, history *pebble.Options, roster Roster, copier Copier, log *slog.Logger, failed func(error)) (*Control, error) {
 	copied, err := os.ReadFile(filepath.Join(dir, rosterFile))
 	if err == nil {
 		err = roster.Adopt(copied)
@@ -71,7 +71,7 @@ func OpenControl(dir string, history *pebble.Options, roster Roster, copier Copi
 		return nil, errors.Join(err, c.database.Close())
 	}
 	c.applied.Store(applied)
-	if c.history, err = OpenKV(filepath.Join(dir, HistoryFolder), history, log); err != nil {
+	if c.history, err = OpenKV(filepath.Join(dir, HistoryFolder), history, log, failed); err != nil {
 		return nil, errors.Join(err, c.database.Close())
 	}
 	return c, nil

@@ -18,7 +18,7 @@ func TestDamageInACopyIsAnError(t *testing.T) {
 		}
 	}
 	dir, copied := t.TempDir(), t.TempDir()
-	kv, err := OpenKV(dir, &pebble.Options{}, slog.New(slog.DiscardHandler))
+	kv, err := OpenKV(dir, &pebble.Options{}, slog.New(slog.DiscardHandler), func(err error) { t.Error(err) })
 	check(err)
 	check(kv.db.Set([]byte("key"), []byte("value"), pebble.NoSync))
 	check(kv.Sync())

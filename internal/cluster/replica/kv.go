@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/cluster/group"
 	"github.com/keepmq/keepmq/internal/storage/pebblefs"
 )
@@ -32,7 +33,8 @@ const (
 type KV struct {
 	db       *pebble.DB
 	applied  uint64
-	follower Follower // nil: none
+	follower Follower          // nil: none
+	noRoom   background.Signal // notified whenever a write finds the disk full
 }
 
 // A Follower keeps a part of a KV in memory while another node leads. It hears of every change, before the next is made.
@@ -52,14 +54,25 @@ func (k *KV) resetFollower() {
 	}
 }
 
-// OpenKV opens or creates the store in dir, and takes over o.
-func OpenKV(dir string, o *pebble.Options, log *slog.Logger) (*KV, error) {
-	l := pebbleLogger{log, dir}
-	waitForRoom := func() bool { time.Sleep(diskPause); return true }
-	guard := pebblefs.New(vfs.Default, func(err error) { l.Fatalf("%v", err) }, waitForRoom)
+// OpenKV opens or creates the store in dir, and takes over o. If its disk fails, it calls failed, which must end the process:
+// a local repair would make this copy differ from the others. A full disk only makes its writes wait.
+func OpenKV(dir string, o *pebble.Options, log *slog.Logger, failed func(error)) (*KV, error) {
+	l := pebbleLogger{log, dir, failed}
+	noRoom := background.NewSignal()
+	waitForRoom := func() bool {
+		noRoom.Notify()
+		time.Sleep(diskPause)
+		return true
+	}
+	guard := pebblefs.New(vfs.Default, l.fail, waitForRoom)
 	o.FS, o.DisableWAL, o.Logger = guard, true, l
 	o.EventListener = &pebble.EventListener{BackgroundError: func(err error) {
-		if !pebblefs.NoSpace(err) { // the node reports a full disk
+		switch {
+		case pebblefs.NoSpace(err): // the node reports a full disk
+			noRoom.Notify()
+		case pebblefs.Broken(err):
+			l.fail(err)
+		default:
 			l.Errorf("%v", err)
 		}
 		time.Sleep(diskPause) // Pebble retries without a pause of its own
@@ -69,7 +82,12 @@ func OpenKV(dir string, o *pebble.Options, log *slog.Logger) (*KV, error) {
 		return nil, fmt.Errorf("open %s: %w", dir, err)
 	}
 	guard.Arm()
-	return newKV(db)
+	kv, err := newKV(db)
+	if err != nil {
+		return nil, err
+	}
+	kv.noRoom = noRoom
+	return kv, nil
 }
 
 // newKV takes over db, and closes it if it fails.
@@ -139,10 +157,22 @@ func (k *KV) Checkpoint(dir string) error {
 	return k.db.Checkpoint(dir)
 }
 
-// Close implements group.Machine.
+// Close implements group.Machine. It does not wait for room on a full disk, since the log has all that the store lacks.
+// The store then closes once there is room, or with the process.
 func (k *KV) Close() error {
 	k.resetFollower()
-	return k.db.Close()
+	select {
+	case <-k.noRoom: // that may be long ago
+	default:
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- k.db.Close() }()
+	select {
+	case err := <-closed:
+		return err
+	case <-k.noRoom:
+		return nil
+	}
 }
 
 // A KVWriter is the leader's access to a KV.
@@ -171,8 +201,9 @@ func (w KVWriter) Commit(b *pebble.Batch) error {
 }
 
 type pebbleLogger struct {
-	log *slog.Logger
-	dir string
+	log    *slog.Logger
+	dir    string
+	failed func(error)
 }
 
 func (pebbleLogger) Infof(string, ...any) {}
@@ -181,10 +212,10 @@ func (l pebbleLogger) Errorf(format string, a ...any) {
 	l.log.Warn(fmt.Sprintf(format, a...), "store", l.dir)
 }
 
-// Fatalf ends the process. A local repair would make this copy differ from the others.
+func (l pebbleLogger) fail(err error) { l.failed(fmt.Errorf("%s: %w", l.dir, err)) }
+
+// Fatalf never returns, as Pebble expects.
 func (l pebbleLogger) Fatalf(format string, a ...any) {
-	text := fmt.Sprintf("the store %s has failed; check the disk, and replace this node if it happens again: %s", l.dir, fmt.Sprintf(format, a...))
-	l.log.Error(text)
-	go panic(text) // where no caller can recover it
+	l.fail(fmt.Errorf(format, a...))
 	select {}
 }

@@ -55,7 +55,7 @@ func TestCheckpointAndReplay(t *testing.T) {
 		reading,
 	}
 	open := func(dir string) *Control {
-		c, err := OpenControl(dir, &pebble.Options{}, &testRoster{}, nil, slog.New(slog.DiscardHandler))
+		c, err := OpenControl(dir, &pebble.Options{}, &testRoster{}, nil, slog.New(slog.DiscardHandler), func(err error) { t.Error(err) })
 		must(t, err)
 		t.Cleanup(func() { must(t, c.Close()) })
 		return c

@@ -43,6 +43,7 @@ func (s *Service) serveSubscriptions(ctx context.Context) {
 		Retry:   background.RetryAfter(retryPause),
 		Failure: cannotFindDevices,
 		Warn:    true,
+		Waits:   true,
 	})
 }
 

@@ -105,9 +105,9 @@ func New(c Config) *Dispatcher {
 func (d *Dispatcher) Run(ctx context.Context) {
 	close(d.started)
 	d.workers.Go(func() {
-		background.Run(ctx, d.cfg.Log, background.Job{Do: d.recheck, Next: background.After(minIdlePause)})
+		background.Run(ctx, d.cfg.Log, background.Job{Do: d.recheck, Next: background.After(minIdlePause), Waits: true})
 	})
-	background.Run(ctx, d.cfg.Log, background.Job{Do: d.wakeRelayed, Wake: d.relayDue})
+	background.Run(ctx, d.cfg.Log, background.Job{Do: d.wakeRelayed, Wake: d.relayDue, Waits: true})
 	d.mu.Lock()
 	d.stop()
 	d.mu.Unlock()

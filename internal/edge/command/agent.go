@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/base/duration"
+	"github.com/keepmq/keepmq/internal/base/loglimit"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/edge/agent"
@@ -80,7 +81,9 @@ All connections to the server go through $HTTPS_PROXY, if that is set.`,
 			}
 			return given()
 		}
-		c.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+		limited := loglimit.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+		defer limited.Flush()
+		c.Log = slog.New(limited)
 		c.Enrolled = func(id agent.Identity, interval time.Duration) {
 			fmt.Fprintf(cmd.OutOrStdout(), "This is %s. Its sensors are read every %v; Ctrl-C stops.\n", id.ClientID(), interval)
 		}

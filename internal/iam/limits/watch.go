@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -40,18 +41,12 @@ type warning struct {
 
 // Run checks every few minutes until ctx ends.
 func (w *Watch) Run(ctx context.Context, log *slog.Logger) {
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			if err := w.Check(ctx, now); err != nil && ctx.Err() == nil {
-				log.Warn("cannot compare the usage with the limits; will retry", "err", err)
-			}
-		}
-	}
+	background.Run(ctx, log, background.Job{
+		Do:      func(ctx context.Context) error { return w.Check(ctx, time.Now()) },
+		Every:   watchEvery,
+		Failure: "cannot compare the usage with the limits; will retry",
+		Warn:    true,
+	})
 }
 
 // Check looks at every organisation once. It repeats a warning after a day.

@@ -10,6 +10,8 @@ const (
 	FromOrg = ` FROM org WHERE id = $1 `
 	// AllOrgs selects the id of every organisation.
 	AllOrgs = `SELECT id FROM org`
+	// Administrators selects the id of each person who administers the server.
+	Administrators = `SELECT id FROM person WHERE admin`
 	// LargeOrgs selects the ids of the organisations with more than $1 devices.
 	LargeOrgs = `SELECT o.id FROM org o WHERE (SELECT 1 FROM device d WHERE d.org = o.id LIMIT 1 OFFSET $1) = 1`
 	// EnabledOrgs selects the ids of the organisations that are not disabled.

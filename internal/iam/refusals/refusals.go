@@ -207,6 +207,9 @@ func (r *Service) NoteRefusal(n NotedRefusal) {
 // noted counts what a client may not do with a topic. Refused connections are
 // counted where the reason is known. Another's full queue is no matter of rights.
 func (r *Service) noted(n refusal.Refusal) {
+	if n.DiskFull {
+		return
+	}
 	class, ok := map[string]RefusalClass{auth.Publish.String(): RefusedPublish, auth.Receive.String(): RefusedReceive}[n.Action]
 	if ok && !n.Accepted && n.FullOwner == "" {
 		r.NoteRefusal(NotedRefusal{Org: auth.OrgID(n.Org), Class: class, Who: n.Principal})

@@ -18,10 +18,13 @@ func (r *Service) NoteFullQueue(e quota.Event) {
 	if e.Limit.OfOrg() {
 		reason = fmt.Sprintf("queues that drop nothing have filled the organisation's limit (%s is %d); the longest is that of one receiver", e.Limit, e.Value)
 	}
+	if e.DiskFull {
+		reason = "the server's disk is full; its administrator must free some space"
+	}
 	r.core.Refusals.NoteTimes(refusal.Refusal{
 		Org: e.Org, Principal: e.Principal, Client: e.Client, Action: auth.Publish.String(),
 		Reason:    reason,
-		FullOwner: e.FullOwner, FullClient: e.FullClient,
+		FullOwner: e.FullOwner, FullClient: e.FullClient, DiskFull: e.DiskFull,
 	}, max(e.Count, 1))
 }
 

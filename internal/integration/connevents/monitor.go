@@ -21,6 +21,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -181,10 +182,13 @@ func (s *Service) Run(ctx context.Context) {
 		case <-time.After(s.retry):
 		}
 	}
+	ctx, loop := health.StartLoop(ctx, health.LoopOptions{})
+	defer loop.Stop()
 	var away engine.Outage
 	var retry <-chan time.Time
 	held := map[auth.OrgID]error{} // whose events wait for retry, and why
 	for ctx.Err() == nil {
+		loop.Begin()
 		stale = slices.DeleteFunc(stale, func(org auth.OrgID) bool {
 			if held[org] == nil {
 				held[org] = s.recall(ctx, org, continued)
@@ -193,8 +197,9 @@ func (s *Service) Run(ctx context.Context) {
 		})
 		s.tellAll(ctx, held)
 		maps.DeleteFunc(held, func(_ auth.OrgID, err error) bool { return err == nil })
+		err := cmp.Or(slices.Collect(maps.Values(held))...)
+		loop.End(err)
 		if retry == nil {
-			err := cmp.Or(slices.Collect(maps.Values(held))...)
 			if away.Note(err) && ctx.Err() == nil {
 				s.cfg.Log.Error("cannot publish connection events; retrying", "err", err)
 			}

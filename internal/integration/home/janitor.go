@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -55,6 +56,8 @@ func (k *Keeper) Run(ctx context.Context) {
 	retry := time.NewTimer(0)
 	defer retry.Stop()
 	known := false
+	ctx, loop := health.StartLoop(ctx, health.LoopOptions{})
+	defer loop.Stop()
 	var away engine.Outage
 	for {
 		select {
@@ -64,6 +67,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		case <-retry.C:
 		case <-away.Retry():
 		}
+		loop.Begin()
 		if !known {
 			orgs, err := k.cfg.Orgs(ctx)
 			if ctx.Err() != nil {
@@ -93,6 +97,7 @@ func (k *Keeper) Run(ctx context.Context) {
 				again = append(again, org)
 			}
 		}
+		loop.End(failed)
 		if away.Note(failed) {
 			k.cfg.Log.Error("janitor: devices of a provider that is gone may seem reachable", "err", failed)
 		}

@@ -36,6 +36,8 @@ type Event struct {
 	// form of Principal and Client. They are empty if the client reached a limit of its own.
 	FullOwner  string `cbor:",omitempty"`
 	FullClient string `cbor:",omitempty"`
+	// DiskFull says that the server's disk refused it, and no limit. Only WatchBlocked is told of that.
+	DiskFull bool `cbor:",omitempty"`
 }
 
 type eventKey struct {
@@ -90,6 +92,10 @@ func (g *Log) Add(e Event) {
 	}
 	if g.relay != nil {
 		g.relay(e)
+		return
+	}
+	if e.DiskFull {
+		g.tellBlocked(e)
 		return
 	}
 	if watch := g.add(e); watch != nil {

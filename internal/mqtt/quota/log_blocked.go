@@ -2,7 +2,7 @@ package quota
 
 import "maps"
 
-// WatchBlocked has fn told each time that an event with a FullOwner is added, also if it
+// WatchBlocked has fn told each time that an event with a FullOwner or DiskFull is added, also if it
 // was there before. It must return at once.
 func (g *Log) WatchBlocked(fn func(Event)) {
 	g.mu.Lock()

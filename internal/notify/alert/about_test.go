@@ -8,11 +8,11 @@ import (
 
 // Whatever is noticed is explained: a rule that is raised somewhere is in the table.
 func TestEveryRuleIsExplained(t *testing.T) {
-	raised := regexp.MustCompile(`Rule(?::| =) "([a-z._]+)"|: +\{"([a-z]+\.[a-z]+)", \d|"(route\.[a-z]+|automation\.failed)"`)
+	raised := regexp.MustCompile(`Rule(?::|(?:[A-Z]\w+)? +=) "([a-z._]+)"|: +\{"([a-z]+\.[a-z]+)", \d|"(route\.[a-z]+|automation\.failed)"`)
 	seen := map[string]bool{}
 	for _, file := range []string{"failure.go", "../../incident/updates.go", "rule.go", "certificates.go", "storage.go", "alarm.go", "hourly_limit.go", "../../ota/artifact/state.go", "../../ota/artifact/root_status.go", "../../ota/rollout/advance.go", "../../server/backup/alerts.go", "../../edge/hub/alerts.go", "../../telemetry/history/notices.go", "../../server/queueadmin/warn.go",
 		"../../automation/alarms.go", "../../automation/run.go",
-		"clones.go", "../../server/node/bridge.go", "../../server/node/usage.go", "../../server/node/cluster_alert.go",
+		"clones.go", "trouble.go", "../../server/node/bridge.go", "../../server/node/usage.go", "../../server/node/cluster_alert.go",
 		"../../integration/route/delivery/alerts.go", "../../server/keys/watch.go", "../../telemetry/history/recorder.go",
 		"../../integration/route/delivery/stop.go", "../../integration/route/delivery/commits.go"} {
 		b, err := os.ReadFile(file)

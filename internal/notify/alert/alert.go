@@ -15,6 +15,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -148,6 +149,9 @@ func (s *Service) RaiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
 	most := maxText
 	// Alerts about input and about queues end in a command, which must stay whole.
 	if a.Rule == incidentUpdate || a.Rule == "history.input" || a.Rule == "device.unmapped" || strings.HasPrefix(a.Rule, "queue.") {
+		most = maxUpdate
+	}
+	if slices.Contains(troubleRules, a.Rule) { // it may name several parts and periods
 		most = maxUpdate
 	}
 	a.ID, a.Subject, a.Summary = "", safetext.Printable(a.Subject, maxText), safetext.Printable(a.Summary, most)

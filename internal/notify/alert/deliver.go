@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -149,7 +150,7 @@ func (s *Service) tidy(ctx context.Context, now time.Time) error {
 // dueQuery selects the next few deliveries of each receiver, and of those a bounded number for each organisation.
 // First attempts come before retries. A follow-up waits for the delivery that it follows.
 const dueQuery = `WITH ready AS (
-		SELECT d.org, d.id, d.target, d.attempts, d.next_at, d.kind = 'webhook' AS post, COALESCE(c.format, '') AS format,
+		SELECT d.org, d.id, d.alert, d.target, d.attempts, d.next_at, d.kind = 'webhook' AS post, COALESCE(c.format, '') AS format,
 			d.alert = '` + reportMark + `' AS report,
 			ROW_NUMBER() OVER (PARTITION BY d.org, d.target, d.alert = '` + reportMark + `'
 				ORDER BY d.alert LIKE '` + eventMark + `%', d.next_at, d.id) AS turn
@@ -157,18 +158,19 @@ const dueQuery = `WITH ready AS (
 		WHERE ` + outbox.IsDue + ` AND COALESCE(c.paused_until, 0) <= $1 AND (d.follow_up = FALSE OR NOT EXISTS (
 			SELECT 1 FROM alert_delivery e WHERE e.org = d.org AND e.target = d.target
 				AND e.alert || '' = d.alert AND e.follow_up = FALSE AND e.state || '' = 'waiting')))
-	SELECT org, id, target, attempts, format, post, report FROM (
+	SELECT org, id, target, attempts, format, post, report, COALESCE((SELECT a.rule FROM alert a WHERE a.org = due.org AND a.id = due.alert), '') FROM (
 		SELECT ready.*, ROW_NUMBER() OVER (PARTITION BY org, post, report ORDER BY turn, attempts, next_at) AS place FROM ready WHERE turn <= $2) AS due
 	WHERE place <= $3 ORDER BY report, place, next_at LIMIT $4`
 
 // due returns what is to be sent next.
 func (s *Service) due(ctx context.Context, now time.Time) ([]outbox.Row, error) {
 	scan := func(r *outbox.Row, row store.Scanner) error {
-		var target, format string
+		var target, format, rule string
 		var post, report bool
-		if err := row.Scan(&r.Org, &r.ID, &target, &r.Attempts, &format, &post, &report); err != nil {
+		if err := row.Scan(&r.Org, &r.ID, &target, &r.Attempts, &format, &post, &report, &rule); err != nil {
 			return err
 		}
+		r.Urgent = slices.Contains(administratorRules, rule)
 		own := outbox.Limit{Key: r.Org + " " + target, Max: 1}
 		if isWebhookFormat(format) {
 			own.Max = perWebhook

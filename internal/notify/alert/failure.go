@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,7 +17,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -103,9 +103,13 @@ func resumeWebhook(ctx context.Context, tx *store.Tx, org auth.OrgID, id string)
 	return store.Exec(ctx, tx, `UPDATE contact SET paused_until = 0 WHERE org = $1 AND id = $2`, org, id)
 }
 
-type personID string
-
-func (p *personID) scan(row store.Scanner) error { return row.Scan((*string)(p)) }
+// peopleToTell returns the administrators if a is for them, and otherwise the owners.
+func peopleToTell(ctx context.Context, tx *store.Tx, a Alert) ([]string, error) {
+	if slices.Contains(administratorRules, a.Rule) {
+		return store.Column[string](ctx, tx, records.Administrators)
+	}
+	return store.Column[string](ctx, tx, records.MembersWithRole, a.Org, rbac.Owner)
+}
 
 // incidentUpdate is the rule whose alerts always reach the owners in full.
 const incidentUpdate = "incident.update"
@@ -113,28 +117,33 @@ const incidentUpdate = "incident.update"
 // enqueueOwners e-mails an alert about a broken contact to the organisation's owners,
 // since that contact may be the only place where alerts go. It skips owners who get
 // this alert anyway, or were told the same within a day. Updates on incidents go to all owners.
+// Alerts about the server's trouble go out in the same way, some to its administrators instead.
 func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now time.Time) error {
-	if !s.Mail.Ready() || !aboutContact(a.Rule) && a.Rule != incidentUpdate {
+	toOwners := aboutContact(a.Rule) || a.Rule == incidentUpdate || slices.Contains(troubleRules, a.Rule)
+	if !s.Mail.Ready() || !toOwners {
 		return nil
 	}
 	since := now.Add(-day)
 	if a.Rule == incidentUpdate {
 		since = now
 	}
-	const q = records.MembersWithRole + `AND person NOT IN (
-		SELECT d.target FROM alert_delivery d JOIN alert a ON a.org = d.org AND a.id = d.alert
-		WHERE d.org = $1 AND a.rule = $3 AND a.subject IN ($4, $6) AND d.created_at > $5 AND a.all_clear_at = 0)`
-	owners, err := sealed.List(ctx, tx, (*personID).scan, q, a.Org, rbac.Owner, a.Rule,
-		a.Subject, since.UnixMicro(), sealed.AlertSubject.Hash(tx, a.Subject))
+	people, err := peopleToTell(ctx, tx, a)
 	if err != nil {
 		return err
 	}
+	const q = `SELECT d.target FROM alert_delivery d JOIN alert a ON a.org = d.org AND a.id = d.alert
+		WHERE d.org = $1 AND a.rule = $2 AND a.subject IN ($3, $4) AND d.created_at > $5 AND a.all_clear_at = 0`
+	told, err := store.Column[string](ctx, tx, q, a.sameArgs(tx, since.UnixMicro())...)
+	if err != nil {
+		return err
+	}
+	owners := slices.DeleteFunc(people, func(p string) bool { return slices.Contains(told, p) })
 	body, err := json.Marshal(payload{Type: typeOpened, Timestamp: now, Data: a.data()})
 	if err != nil {
 		return err
 	}
 	for _, p := range owners {
-		if _, err := insertDelivery(ctx, tx, Delivery{Org: a.Org, Kind: kindOwner, Target: string(p), Alert: a.ID, body: string(body), Created: now}); err != nil {
+		if _, err := insertDelivery(ctx, tx, Delivery{Org: a.Org, Kind: kindOwner, Target: p, Alert: a.ID, body: string(body), Created: now}); err != nil {
 			return err
 		}
 	}

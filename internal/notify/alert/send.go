@@ -112,6 +112,9 @@ func (s *Service) send(ctx context.Context, d Delivery) (none webhook.Answer, er
 // addressee returns the contact that d is for.
 func (s *Service) addressee(ctx context.Context, d Delivery) (Contact, error) {
 	if d.Kind == kindOwner {
+		if c, found, err := s.administrator(ctx, d); found || err != nil {
+			return c, err
+		}
 		return Contact{Org: d.Org, Format: Email, Person: d.Target}, nil
 	}
 	if d.Contact == "" && slices.Contains(s.Operators, d.Target) { // it was queued before format 18

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -237,6 +238,8 @@ func (l *Link) alone(ctx context.Context, fn func() error) error {
 func (l *Link) Run(ctx context.Context) {
 	tick := time.NewTicker(followEvery)
 	defer tick.Stop()
+	ctx, loop := health.StartLoop(ctx, health.LoopOptions{})
+	defer loop.Stop()
 	var away error
 	for {
 		select {
@@ -244,7 +247,7 @@ func (l *Link) Run(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		err := l.follow(ctx)
+		err := loop.Round(func() error { return l.follow(ctx) })
 		switch {
 		case ctx.Err() != nil:
 			return

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -9,10 +10,14 @@ import (
 // healthz says that the process answers.
 func (s *server) healthz(w http.ResponseWriter, _ *http.Request) { text(w, "ok\n") }
 
-// readyz says that the server can do its work; why not is in its log only.
+// readyz says that the server can do its work, or the reason that anybody may read. Its log has the cause.
 func (s *server) readyz(w http.ResponseWriter, r *http.Request) {
 	if err := s.ready(r.Context()); err != nil {
-		s.problem(r.Context(), errs.Wrap(errs.Unavailable, err, "the server is not ready")).write(w)
+		detail, cause := "the server is not ready", err
+		if reason := errs.Message(err); reason != "" {
+			detail, cause = detail+": "+reason, errors.Unwrap(err)
+		}
+		s.problem(r.Context(), errs.Wrap(errs.Unavailable, cause, detail)).write(w)
 		return
 	}
 	text(w, "ready\n")

@@ -208,6 +208,9 @@ func (s *Service) enter(ctx context.Context, t *target, takeOver bool, do func(a
 		return err
 	}
 	defer p.Close()
+	if s.onDataDisk(t.Address) {
+		p = dataDiskPlace{p, s.Dir}
+	}
 	in := archive.Archive{Place: p}
 	if err := s.claim(ctx, t, in, takeOver); err != nil {
 		return err

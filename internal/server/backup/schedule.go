@@ -42,6 +42,9 @@ func (p Place) Warnings() []string {
 	if len(p.Damaged) > 0 {
 		all = append(all, fmt.Sprintf("Backups that cannot be restored whole: %d of %d. Run keepmq backup verify for details.", len(p.Damaged), len(p.Backups)))
 	}
+	if p.OnDataDisk {
+		all = append(all, "This place is on the disk of the data folder, so its backups are lost with that disk. Add a place elsewhere.")
+	}
 	if p.PruneError != "" {
 		all = append(all, pruneFailed.Summary+" "+p.PruneError)
 	}

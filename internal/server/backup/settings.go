@@ -42,6 +42,8 @@ type Place struct {
 	Verified   time.Time   // when the last check of everything in the place ended
 	PruneError string      // why the last backup could not delete old ones
 	Locked     int         // objects that the last backup would have deleted but for Object Lock
+
+	OnDataDisk bool `json:"-"` // only Status sets it
 }
 
 // setBackups replaces the list of backups.
@@ -167,9 +169,23 @@ func (s *Service) Status(ctx context.Context, a iam.Actor) (Status, error) {
 	}
 	out := Status{Recipient: set.Recipient, Keep: set.Keep}
 	for _, t := range set.Targets {
+		t.OnDataDisk = s.onDataDisk(t.Address)
 		out.Places = append(out.Places, t.Place)
 	}
 	return out, nil
+}
+
+// LastBackups returns the time of the last backup in each place, which is zero if it has none. It checks no permission.
+func (s *Service) LastBackups(ctx context.Context) ([]time.Time, error) {
+	set, err := s.settings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []time.Time
+	for _, t := range set.Targets {
+		all = append(all, t.Last())
+	}
+	return all, nil
 }
 
 // SetKey sets the public key for later backups. Its owner can read every key of the server.

@@ -102,9 +102,30 @@ func openParts(b archive.Backup, keys map[string]string) (src *Source, err error
 // Check refuses a backup that is too new for a program with this format of the data folder.
 func (src *Source) Check(format int) error {
 	if a := src.parts[archive.Installation].about; a.Format > format || a.Schema > sqlite.Version() {
-		return fmt.Errorf("the backup was made by a newer KeepMQ (format %d.%d, this program knows %d.%d); use that version", a.Format, a.Schema, format, sqlite.Version())
+		return fmt.Errorf("%w (format %d.%d, this program knows %d.%d); use that version", ErrTooNew, a.Format, a.Schema, format, sqlite.Version())
 	}
 	return nil
+}
+
+// ErrTooNew says that this program cannot read a backup.
+var ErrTooNew = errors.New("the backup was made by a newer KeepMQ")
+
+// NewestReadable returns the time of the newest backup that passes Check, or zero. It skips those that cannot be opened.
+func NewestReadable(ctx context.Context, in archive.Archive, operator []age.Identity, format int) (time.Time, error) {
+	times, err := in.Times(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+	for _, taken := range slices.Backward(times) {
+		b, err := in.At(ctx, taken)
+		if err != nil {
+			continue
+		}
+		if src, err := Unlock(ctx, b, operator); err == nil && src.Check(format) == nil {
+			return taken, nil
+		}
+	}
+	return time.Time{}, ctx.Err()
 }
 
 // Orgs returns the organisations that will be restored.

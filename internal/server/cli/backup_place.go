@@ -22,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
+	"github.com/keepmq/keepmq/internal/server/node"
 )
 
 const placeHelp = `A place is a folder, s3://BUCKET/PATH or sftp://USER@HOST/PATH.
@@ -159,7 +160,24 @@ func (e *env) readBackup(ctx context.Context, from *sourceFlags, in archive.Arch
 	if err != nil {
 		return b.Time, err
 	}
-	return b.Time, use(src)
+	err = use(src)
+	if errors.Is(err, backup.ErrTooNew) {
+		err = adviseOlder(ctx, from, in, err)
+	}
+	return b.Time, err
+}
+
+// adviseOlder adds the backup that this release can read to the refusal of one that is too new.
+func adviseOlder(ctx context.Context, from *sourceFlags, in archive.Archive, tooNew error) error {
+	taken, err := backup.NewestReadable(ctx, in, from.keys, node.Format())
+	if err != nil {
+		return errors.Join(tooNew, err)
+	}
+	if taken.IsZero() {
+		return &hintError{tooNew, "this place has no backup that this version can read"}
+	}
+	at := taken.Local().Format(archive.TimeFormat)
+	return &hintError{tooNew, "to take the newest backup that this version can read, add --at " + at}
 }
 
 func (e *env) markFaults(ctx context.Context, in archive.Archive) {

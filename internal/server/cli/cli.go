@@ -16,6 +16,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/keepmq/keepmq/internal/base/loglimit"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/terminal"
 )
@@ -27,7 +28,8 @@ type env struct {
 	errw   *terminal.Writer
 	getenv func(string) string
 
-	interrupted <-chan struct{} // closed by Ctrl-C
+	interrupted <-chan struct{}   // closed by Ctrl-C
+	serverLog   *loglimit.Handler // nil until logger is called
 
 	// Flags that every command has.
 	json       bool

@@ -159,6 +159,9 @@ func remoteAdvice(e *client.Error) string {
 	if e.Detail == "" {
 		return "is it a KeepMQ server? The API is on port 8443"
 	}
+	if strings.Contains(e.Detail, "there is nothing at this path") || hasUnknownField(e) {
+		return "the server may be older than this command; upgrade it or, in a cluster, finish the upgrade"
+	}
 	switch e.Status {
 	case 401:
 		return signInAgain
@@ -180,6 +183,15 @@ func remoteAdvice(e *client.Error) string {
 		return "the server's log says more under request " + strings.TrimPrefix(printable(e.Instance), "urn:uuid:")
 	}
 	return ""
+}
+
+func hasUnknownField(e *client.Error) bool {
+	for _, field := range e.Errors {
+		if strings.Contains(field.Message, "unexpected property") {
+			return true
+		}
+	}
+	return false
 }
 
 // after returns the cause at the end of a chain of messages.

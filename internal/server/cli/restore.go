@@ -100,7 +100,7 @@ func (e *env) restoreFolder(ctx context.Context, src *backup.Source, data, file 
 	if err != nil {
 		return mistakes(err)
 	}
-	return node.Restore(ctx, c, src, logger(e.errw, c.Log))
+	return node.Restore(ctx, c, src, e.logger(c.Log))
 }
 
 func (e *env) restoreAnonymously(ctx context.Context, src *backup.Source, data string) error {

@@ -20,6 +20,9 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) 
 	cmd.SetOut(e.out)
 	cmd.SetErr(e.errw)
 	err := cmd.ExecuteContext(ctx)
+	if e.serverLog != nil {
+		e.serverLog.Flush()
+	}
 	if err == nil {
 		return 0
 	}

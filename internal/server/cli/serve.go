@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/internal/base/duration"
+	"github.com/keepmq/keepmq/internal/base/loglimit"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/sleep"
@@ -170,7 +170,7 @@ func serve(ctx context.Context, e *env, c config.Config, rescue, service bool) e
 }
 
 func serveUnlocked(ctx context.Context, e *env, c config.Config, rescue, service bool) error {
-	log := logger(e.errw, c.Log)
+	log := e.logger(c.Log)
 	announce := func(r node.Ready) error {
 		node.MarkFolder(c.Data)
 		if service {
@@ -247,7 +247,7 @@ func joinCluster(ctx context.Context, c config.Config, address, code string) err
 
 // serveBroker runs a broker of a cluster.
 func serveBroker(ctx context.Context, e *env, c config.Config) error {
-	log := logger(e.errw, c.Log)
+	log := e.logger(c.Log)
 	notifyReady("A broker of a cluster; see keepmq cluster status.", log) // systemd must not time out while the nodes are away
 	return node.RunBroker(ctx, c, version(), log, func(r node.Ready) error {
 		if e.json {
@@ -260,7 +260,7 @@ func serveBroker(ctx context.Context, e *env, c config.Config) error {
 
 // serveCA runs the certificate authority as a process of its own.
 func serveCA(ctx context.Context, e *env, c config.Config) error {
-	a, err := node.OpenAuthority(ctx, c, logger(e.errw, c.Log))
+	a, err := node.OpenAuthority(ctx, c, e.logger(c.Log))
 	if err != nil {
 		return err
 	}
@@ -272,13 +272,13 @@ func serveCA(ctx context.Context, e *env, c config.Config) error {
 	if err != nil {
 		return errors.Join(err, a.Close())
 	}
-	notifyReady(fmt.Sprintf("Certificate authority on port %d.", a.Port()), logger(e.errw, c.Log))
+	notifyReady(fmt.Sprintf("Certificate authority on port %d.", a.Port()), e.logger(c.Log))
 	return a.Run(ctx)
 }
 
 // serveRole runs broker, console, history or backup as a process of its own.
 func serveRole(ctx context.Context, e *env, c config.Config) error {
-	log := logger(e.errw, c.Log)
+	log := e.logger(c.Log)
 	r, err := node.OpenRole(ctx, c, log)
 	if err != nil {
 		return err
@@ -307,10 +307,18 @@ func mistakes(err error) error {
 	return &usageError{message: "the configuration has mistakes:\n  " + lines, hint: "keepmq serve --help lists every key"}
 }
 
-func logger(w io.Writer, c config.Log) *slog.Logger {
-	o := &slog.HandlerOptions{Level: c.Level}
+// logger returns the log of a server. All calls share one, so that its repeats are counted together.
+func (e *env) logger(c config.Log) *slog.Logger {
+	options := &slog.HandlerOptions{Level: c.Level}
+	var handler slog.Handler = slog.NewTextHandler(e.errw, options)
 	if c.Format == "json" {
-		return slog.New(slog.NewJSONHandler(w, o))
+		handler = slog.NewJSONHandler(e.errw, options)
 	}
-	return slog.New(slog.NewTextHandler(w, o))
+	if c.Level <= slog.LevelDebug { // somebody wants to see everything
+		return slog.New(handler)
+	}
+	if e.serverLog == nil {
+		e.serverLog = loglimit.New(handler)
+	}
+	return slog.New(e.serverLog)
 }

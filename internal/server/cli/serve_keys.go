@@ -14,7 +14,7 @@ import (
 
 // whenUnlocked calls run once the key service, if there is one, unlocks the master key.
 func whenUnlocked(ctx context.Context, e *env, c config.Config, run func() error) error {
-	log := logger(e.errw, c.Log)
+	log := e.logger(c.Log)
 	for {
 		err := node.AwaitKeyService(ctx, c, log, notifyWaiting)
 		if errors.Is(err, context.Canceled) { // stopped while it was waiting

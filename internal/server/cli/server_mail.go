@@ -55,7 +55,13 @@ func serverMailSet(e *env) *cobra.Command {
 			}
 			in.Password = password.Reveal()
 		}
-		return answerOf(r.api().SetMailServer(ctx, in)).print(e, e.printMailServer)
+		if err := answerOf(r.api().SetMailServer(ctx, in)).print(e, e.printMailServer); err != nil {
+			return err
+		}
+		if me, err := r.api().GetMe(ctx); err == nil && !me.EmailConfirmed { // the mail server is set up in any case
+			e.note("Warning: you have no confirmed address, so you are not told when this server is in trouble; see: keepmq me --help")
+		}
+		return nil
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/mail"
 	"net/netip"
+	"net/url"
 )
 
 // Alerts configures how alerts are delivered.
@@ -16,6 +17,11 @@ type Alerts struct {
 	WebhookAllow []string `yaml:"webhook_allow"`
 	// WebhookCA is a PEM file with the CAs that are trusted for webhooks, instead of the system's.
 	WebhookCA string `yaml:"webhook_ca"`
+	// HeartbeatURL is an HTTPS address that the server calls every minute for as long as it is healthy, as Healthchecks.io and
+	// Uptime Kuma expect. In a cluster, give all nodes the same.
+	HeartbeatURL string `yaml:"heartbeat_url"`
+	// HeartbeatCA is a PEM file with the CAs that are trusted for that address, instead of the system's.
+	HeartbeatCA string `yaml:"heartbeat_ca"`
 }
 
 // Mail configures the SMTP server. Without one here, an administrator can set one up in the console.
@@ -51,6 +57,9 @@ func (a Alerts) validate(fail func(format string, args ...any)) {
 			fail("alerts.webhook_allow: %q is not a range such as 10.1.0.0/16", s)
 		}
 	}
+	if a.HeartbeatURL != "" && !isHTTPS(a.HeartbeatURL) { // the message does not quote it, since its path is a key
+		fail("alerts.heartbeat_url: must be an address such as https://monitor.example.com/ping/KEY; put a monitor without TLS behind a proxy that has it")
+	}
 	if a.Mail.TLS != "starttls" && a.Mail.TLS != "implicit" {
 		fail("alerts.mail.tls: %q is neither starttls nor implicit", a.Mail.TLS)
 	}
@@ -66,4 +75,9 @@ func (a Alerts) validate(fail func(format string, args ...any)) {
 	if a.Mail.TokenFile != "" && (a.Mail.Username == "" || a.Mail.PasswordFile != "") {
 		fail("alerts.mail.token_file: needs alerts.mail.username, and no password_file")
 	}
+}
+
+func isHTTPS(address string) bool {
+	u, err := url.Parse(address)
+	return err == nil && u.Scheme == "https" && u.Hostname() != ""
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/device/bulk"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/oidc"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/bridge"
@@ -56,6 +57,8 @@ type Config struct {
 	Alarms  *alarm.Service
 	// Cluster returns the state of the cluster. It may be nil.
 	Cluster func() health.Cluster
+	// Banner returns the server's own trouble, as far as somebody who looks at an organisation should know it. It may be nil.
+	Banner func(iam.Actor, auth.OrgID) []string
 	// Backups is the backups of the whole server.
 	Backups *backup.Service
 	// UsageLog is what organisations have used. nil: the statistics have no plots.
@@ -100,6 +103,7 @@ type server struct {
 	history  *history.Service
 	alarms   *alarm.Service
 	cluster  func() health.Cluster
+	banner   func(iam.Actor, auth.OrgID) []string
 	backups  *backup.Service
 	registry *registry.Registry
 	engine   engine.Engine
@@ -160,7 +164,7 @@ func newServer(c Config) (*server, error) {
 	if c.Reached == nil {
 		c.Reached = func() Server { return Server{Host: "localhost", MQTTPort: 8883, URL: "https://localhost:8443"} }
 	}
-	return &server{Set: c.Services, history: c.History, alarms: c.Alarms, backups: c.Backups, cluster: c.Cluster,
+	return &server{Set: c.Services, history: c.History, alarms: c.Alarms, backups: c.Backups, cluster: c.Cluster, banner: c.Banner,
 		registry: c.Registry, engine: c.Engine, alerts: c.Alerts, bridges: c.Bridges, traces: c.Trace, mqtt: c.MQTT, fleet: c.Fleet, record: c.Audit, usageLog: c.UsageLog, reached: c.Reached, domain: cmp.Or(c.Domain, "localhost"), oidc: c.OIDC, seal: c.Seal, log: c.Log, stop: c.Stop,
 		tiles: c.Tiles, pages: pages, assets: assets, manual: manual.New(docs.Files), streams: streams{person: map[string]int{}},
 		writeIn: writeIn, checkEvery: checkEvery, boardReads: &fairqueue.Queue{Total: 16, PerOrg: 4},

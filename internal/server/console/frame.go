@@ -32,6 +32,7 @@ type frame struct {
 	Brand    string // the digest of Org's logo and colour; "": it has none
 
 	ServerNotices []incident.ServerNotice
+	ServerTrouble []string // in sentences
 
 	may       rbac.Set       // in Org, with some devices at least
 	mayForAll rbac.Set       // in Org, without a limit to resource groups
@@ -103,6 +104,9 @@ func (s *server) frame(r *http.Request, actor iam.Actor) (frame, error) {
 		if err != nil && errs.CodeOf(err) != errs.Denied {
 			return frame{}, err
 		}
+	}
+	if s.banner != nil {
+		f.ServerTrouble = s.banner(actor, f.Org.ID)
 	}
 	f.Nav = f.navigate(id != "")
 	return f, s.foldUnused(ctx, f)

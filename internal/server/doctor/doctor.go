@@ -56,6 +56,7 @@ func Examine(ctx context.Context, c config.Config) []Finding {
 	all = append(all, store(ctx, c)...)
 	all = append(all, keyService(c.Data)...)
 	all = append(all, cluster(ctx, c.Data)...)
+	all = append(all, parts(c.Data)...)
 	all = append(all, machine(c)...)
 	all = append(all, proxies(c.Proxy)...)
 	return append(all, ports(ctx, c)...)

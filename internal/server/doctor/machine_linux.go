@@ -12,10 +12,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
+	"github.com/keepmq/keepmq/internal/server/selfcheck"
 )
 
 const (
-	leastFree   = 2 << 30               // bytes of disk
 	slowSync    = 20 * time.Millisecond // what a publisher waits for, at least
 	fewFiles    = 16 << 10
 	syncsToTime = 15
@@ -55,11 +55,9 @@ func folder(path string) []Finding {
 		all = append(all, warn("disk", "the data folder is on "+name+", where locks and syncing depend on the other end", "use a local disk"))
 	}
 	free, size := s.Bavail*uint64(s.Bsize), s.Blocks*uint64(s.Bsize)
-	if said := fmt.Sprintf("%.1f of %.1f GiB are free", float64(free)/(1<<30), float64(size)/(1<<30)); free < leastFree {
-		all = append(all, warn("disk", said, "make room: when the disk is full, messages that must be kept are refused"))
-	} else {
-		all = append(all, good("disk", said))
-	}
+	said := fmt.Sprintf("%.1f of %.1f GiB are free", float64(free)/(1<<30), float64(size)/(1<<30))
+	disk := selfcheck.DiskStatus(int64(free), int64(size))
+	all = append(all, graded("disk", disk.State, said, disk.Remedy))
 	return append(all, syncing(path))
 }
 

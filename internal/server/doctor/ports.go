@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -76,7 +78,7 @@ func port(ctx context.Context, about, listen string, t *tls.Config) (Finding, bo
 	case errors.As(err, &wrong):
 		return bad(about, fmt.Sprintf("clients refuse the certificate at %s: %v", at, wrong.Err), "see keepmq server certificates, and domain and names in the configuration"), true
 	case err != nil:
-		return bad(about, err.Error(), "check whether another program uses that port"), false
+		return bad(about, err.Error(), "if the server runs, it may have reached its limit of open files; otherwise another program may use that port"), false
 	}
 	defer c.Close()
 	seen := c.(*tls.Conn).ConnectionState()
@@ -108,9 +110,21 @@ func ready(ctx context.Context, listen string, t *tls.Config) Finding {
 		return good(about, "is a standby, and so serves no clients")
 	}
 	if res.StatusCode != http.StatusOK {
-		return bad(about, "is not ready", "its log says why: it needs its database, its data folder and, in a cluster, the other nodes")
+		return bad(about, notReady(reason), "its log has the cause: it needs its database, its data folder and, in a cluster, the other nodes")
 	}
 	return good(about, "is ready")
+}
+
+// notReady returns the finding for the body of a refusal by /readyz.
+func notReady(body []byte) string {
+	var problem struct{ Detail string }
+	if json.Unmarshal(body, &problem) != nil || problem.Detail == "" {
+		return "is not ready"
+	}
+	if rest, found := strings.CutPrefix(problem.Detail, "the server "); found {
+		return rest
+	}
+	return "is not ready: " + problem.Detail
 }
 
 // name looks the installation's name up, as devices do.

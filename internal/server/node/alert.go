@@ -48,7 +48,13 @@ func (n *Node) openAlerts() error {
 	n.limitLog.Watch(func(e quota.Event) {
 		n.alerts.Note(alert.Fact{Kind: alert.LimitReached, Org: auth.OrgID(e.Org), Who: "limit:" + e.Limit.String(), Client: e.Client})
 	})
-	n.limitLog.WatchBlocked(n.registry.Verifier.NoteFullQueue)
+	n.openReporter()
+	n.limitLog.WatchBlocked(func(e quota.Event) {
+		n.registry.Verifier.NoteFullQueue(e)
+		if e.DiskFull {
+			n.control.reporter.NoteRefused(auth.OrgID(e.Org))
+		}
+	})
 	n.registry.Devices.OnSetAside(n.forgetLimitEvents)
 	return nil
 }
@@ -88,8 +94,11 @@ func (n *Node) loadMailServer(ctx context.Context) error {
 	return nil
 }
 
-// CheckMail reads the files of the mail server's settings, as a start does. It does not connect.
+// CheckMail reads the files of the mail server and the heartbeat, as a start does. It does not connect.
 func CheckMail(c config.Config) error {
+	if _, err := authorities("alerts.heartbeat_ca", c.Alerts.HeartbeatCA); err != nil {
+		return err
+	}
 	if c.Alerts.Mail.Server == "" {
 		return nil
 	}

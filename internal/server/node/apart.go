@@ -82,6 +82,11 @@ func (a *Authority) Port() int { return a.listener.Addr().(*net.TCPAddr).Port }
 
 // Run answers until ctx ends, and then finishes what was begun. It is called once.
 func (a *Authority) Run(ctx context.Context) error {
+	watchFolder(a.health, a.folder, true)
+	return runWatched(ctx, a.health, a.folder, a.run)
+}
+
+func (a *Authority) run(ctx context.Context) error {
 	var parts sync.WaitGroup
 	parts.Go(func() { a.server.Serve(ctx, a.listener) })
 	parts.Go(func() { a.keepAudit(ctx) })

@@ -27,6 +27,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/replicalogin"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/partitioning"
+	"github.com/keepmq/keepmq/internal/server/selfcheck"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
@@ -58,6 +59,7 @@ type Member struct {
 	config  config.Config
 	version string
 	log     *slog.Logger
+	health  *selfcheck.Monitor
 	dials   frontServices
 
 	folder       *folder
@@ -83,7 +85,7 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 	if err := c.CheckClusterRoles(); err != nil && !c.ClusterBroker() {
 		return nil, err
 	}
-	m := &Member{config: c, version: version, log: log, dials: storingServices}
+	m := &Member{config: c, version: version, log: log, health: selfcheck.NewMonitor(log), dials: storingServices}
 	if c.ClusterBroker() {
 		m.dials = brokerServices
 	}
@@ -97,11 +99,13 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		return nil, err
 	}
 	opened.onClose(m.folder.close)
+	watchFolder(m.health, m.folder, !c.ClusterBroker())
 	if err := m.openCluster(ctx); err != nil {
 		return nil, err
 	}
 	opened.onClose(m.cluster.Close)
 	if !c.ClusterBroker() {
+		m.watchReplicas()
 		m.openLogins()
 		opened.onClose(m.closeLogins)
 	}
@@ -170,17 +174,19 @@ func (m *Member) openCluster(ctx context.Context) error {
 		return err
 	}
 	m.cluster, err = cluster.Open(cluster.Config{
-		Address:   m.config.Cluster.OwnAddress(),
-		Seeds:     seeds,
-		Zone:      m.config.Cluster.Zone,
-		Dir:       m.folder.join(clusterFolder),
-		Version:   m.version,
-		Log:       m.log,
-		Names:     machineNames(m.config),
-		Secret:    master.Share,
-		Clients:   m.clients,
-		Shed:      m.shed,
-		NodeCalls: func(mux *rpc.Mux) { keyremote.HandleMaster(mux, master) },
+		Address:     m.config.Cluster.OwnAddress(),
+		Seeds:       seeds,
+		Zone:        m.config.Cluster.Zone,
+		Dir:         m.folder.join(clusterFolder),
+		Version:     m.version,
+		Log:         m.log,
+		Names:       machineNames(m.config),
+		Secret:      master.Share,
+		Clients:     m.clients,
+		Shed:        m.shed,
+		Trouble:     m.health.Trouble,
+		StoreFailed: func(err error) { m.health.Abort("replicated store", err) },
+		NodeCalls:   func(mux *rpc.Mux) { keyremote.HandleMaster(mux, master) },
 		StoreOptions: func(kind cluster.Kind) *pebble.Options {
 			if kind != cluster.KindMessages {
 				return tsdb.StoreOptions()
@@ -214,6 +220,10 @@ func (m *Member) openCluster(ctx context.Context) error {
 // clients, and closes. It calls ready once, when it first serves clients or stands by. With rescue, it
 // first does what Node.Rescue does.
 func (m *Member) Run(ctx context.Context, rescue bool, ready func(Ready) error) error {
+	return runWatched(ctx, m.health, m.folder, func(ctx context.Context) error { return m.run(ctx, rescue, ready) })
+}
+
+func (m *Member) run(ctx context.Context, rescue bool, ready func(Ready) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	member, leave := context.WithCancel(context.WithoutCancel(ctx))

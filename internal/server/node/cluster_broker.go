@@ -171,6 +171,7 @@ func (m *Member) openAsBroker() (err error) {
 		Zone:    m.config.Cluster.Zone,
 		Clients: m.clients,
 		Shed:    m.shed,
+		Trouble: m.health.Trouble,
 	})
 	return err
 }

@@ -44,6 +44,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 	t := &controlTerm{Node: n, member: m, leader: l, replica: replica.WriteControl(l.Leader), web: newInlet(m.web.Addr)}
 	t.fronts = linkedFronts{n: n, port: m.front.port, leading: l.Valid, nearest: nodeName(m.cluster.ID()), replaceable: true}
 	n.front, n.cluster = &t.fronts, t
+	n.health, n.control.name, n.control.peers = m.health, fmt.Sprint("node ", m.cluster.ID()), t.peers
 	n.folder, n.engine, n.httpsListener = m.folder, m.partitions, t.web
 	err := runSteps(ctx,
 		n.checkFolder, t.openReplicatedDatabase, n.unlock, n.openRegistry,
@@ -57,15 +58,14 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 	if !m.folder.lacks(clusterEventFile) {
 		t.auditClusterEvent(ctx, m.cluster.ID())
 	}
-	n.loops = append(n.loops,
-		t.sendHeartbeats,
-		func(ctx context.Context) { t.followNames(ctx, names) },
-		func(ctx context.Context) { watchStandby(ctx, t.status, n.alertOperator, t.resolveStandbyAlerts) },
-	)
+	n.addLoop("the standby", t.sendHeartbeats)
+	n.addLoop("the standby", func(ctx context.Context) { watchStandby(ctx, t.status, n.alertOperator, t.resolveStandbyAlerts) })
+	n.addLoop("server certificates", func(ctx context.Context) { t.followNames(ctx, names) })
+	n.addLoop("the upgrade", t.noteUpgrade)
 	n.drained = t.offer()
 	m.latest.Store(n.latest)
 	defer m.latest.Store(nil)
-	return n.Run(ctx)
+	return n.run(ctx)
 }
 
 // partitionsCopied is partition.Engine.Copied.

@@ -30,6 +30,7 @@ func (m *Member) leadHistory(ctx context.Context, l *cluster.Leader) error {
 		Replica:   replica.WriteKV(l.Leader),
 		Partition: tsdb.Partition{Index: l.Partition, Of: m.cluster.HistoryGroups()},
 		Leading:   l.Valid,
+		KeepRoom:  true,
 		Log:       m.log.With("group", l.Group),
 	})
 	if err != nil {

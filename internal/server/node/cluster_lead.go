@@ -27,6 +27,7 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	o.Follower = store.Follower().(*embedded.Follower)
 	o.Now, o.ChangePart = m.cluster.Now, m.engine.ChangePart
 	o.Resuming, o.Loaded = true, l.Loaded
+	o.Relieved = func() bool { return m.cluster.Relieved(l.Group) }
 	o.Pausing = func(id engine.PartitionID, paused bool) {
 		if e, adopted := m.engines.Load(l.Group); adopted {
 			b.Wills().Pausing(e.(engine.Router), id, paused)

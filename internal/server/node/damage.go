@@ -163,7 +163,7 @@ func (s *state) tendFolder(ctx context.Context) {
 		defer cancel()
 		return s.saveAuditTail(within)
 	}
-	background.Run(ctx, s.log, background.Job{Do: tend, Every: tendEvery, Failure: failure, Warn: true})
+	background.Run(ctx, s.log, background.Job{Do: tend, Every: tendEvery, Failure: failure})
 	if err := tend(ctx); err != nil {
 		s.log.Warn(failure, "err", err)
 	}

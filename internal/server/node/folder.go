@@ -26,9 +26,10 @@ const formatVersion = 18
 // A folder is the data folder, held by this process alone.
 type folder struct {
 	path    string
-	lock    *os.File
+	lock    *os.File // it also holds the record of selfcheck
 	reserve *ballast.Reserve
 	found   corruption.Record // by this start
+	owner   *owner            // to whom root gives its files; nil: they are this user's to keep
 
 	keysOnce sync.Once
 	keys     *folderKeys // see master
@@ -55,7 +56,7 @@ func openFolder(path string) (*folder, error) {
 	if err != nil {
 		return nil, folderError(path, err)
 	}
-	f := &folder{path: path, lock: lock, found: corruption.NewRecord(time.Now())}
+	f := &folder{path: path, lock: lock, found: corruption.NewRecord(time.Now()), owner: foreignOwner(path)}
 	if system.TryLock(lock) != nil {
 		time.Sleep(100 * time.Millisecond) // inUse holds the lock for a moment
 	}
@@ -77,7 +78,11 @@ func openFolder(path string) (*folder, error) {
 	return f, nil
 }
 
-func (f *folder) close() error { return errors.Join(f.keys.close(), f.reserve.Close(), f.lock.Close()) }
+func (f *folder) close() error {
+	err := errors.Join(f.keys.close(), f.reserve.Close())
+	f.restoreOwner()
+	return errors.Join(err, f.lock.Close())
+}
 
 func (f *folder) join(name string) string { return filepath.Join(f.path, name) }
 
@@ -113,7 +118,10 @@ func (f *folder) write(name string, b []byte, mode os.FileMode) error {
 	if err != nil {
 		return folderError(f.path, err)
 	}
-	defer os.Remove(tmp.Name()) // does nothing once it is renamed
+	defer os.Remove(tmp.Name())              // does nothing once it is renamed
+	if o := foreignOwner(f.path); o != nil { // the service may be running, and read it at once
+		_ = tmp.Chown(o.uid, o.gid) // as in restoreOwner
+	}
 	_, err = tmp.Write(b)
 	err = errors.Join(err, tmp.Chmod(mode), tmp.Sync(), tmp.Close())
 	if err == nil {
@@ -144,7 +152,8 @@ func folderError(path string, err error) error {
 	case errors.Is(err, syscall.EROFS):
 		return errs.Wrap(errs.Unavailable, err, fmt.Sprintf("data folder %s: the file system is read-only; mount it writable, or name another folder with --data", path))
 	case errors.Is(err, fs.ErrPermission):
-		return errs.Wrap(errs.Denied, err, fmt.Sprintf("data folder %s: not allowed to write there; change its owner, or name another folder with --data", path))
+		return errs.Wrap(errs.Denied, err, fmt.Sprintf("data folder %s: not allowed to write there; "+
+			"change its owner with: sudo chown -R USER: %[1]s, or name another folder with --data", path))
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, fs.ErrExist):
 		return errs.Wrap(errs.Invalid, err, fmt.Sprintf("data folder %s: there is a file of that name", path))
 	}

@@ -60,7 +60,12 @@ func (f *linkedFronts) run(context.Context) error {
 	return nil
 }
 
-func (f *linkedFronts) ready() error { return f.hub.Ready() }
+func (f *linkedFronts) ready() error {
+	if err := f.n.engine.Health(); err != nil { // its stores are in other processes too
+		return err
+	}
+	return f.hub.Ready()
+}
 
 func (f *linkedFronts) refreshKeys(ctx context.Context, org auth.OrgID) error {
 	return f.hub.RefreshKeys(ctx, org)

@@ -20,6 +20,7 @@ const historyFolder = "history"
 func (n *Node) seriesOptions() tsdb.Options {
 	o := n.folder.historyOptions(n.log)
 	o.Quota, o.MaxChannels = n.historyQuota, n.historyChannels
+	o.KeepRoom = true
 	return o
 }
 

@@ -43,7 +43,7 @@ type identity struct {
 	httpsPort   atomic.Int64
 	console     atomic.Pointer[rpc.Conn]
 	configuring sync.Mutex // keeps the console's settings in order
-	up          sync.Map   // the names of the linked roles
+	up          sync.Map   // the name of each linked role to its *rpc.Conn
 }
 
 // openIdentity makes n the identity role.
@@ -53,7 +53,7 @@ func openIdentity(ctx context.Context, n *Node) error {
 	id.mqttPort.Store(configuredPort(n.config.MQTT.Listen)) // until the roles say
 	id.httpsPort.Store(configuredPort(n.config.HTTPS.Listen))
 	id.fronts = linkedFronts{n: n, port: func() int { return int(id.mqttPort.Load()) }}
-	n.front = &id.fronts
+	n.front, n.control.peers = &id.fronts, id.askRoles
 	openDatabase := func(ctx context.Context) error { return n.openOwnDatabase(ctx, id.peers) }
 	return runSteps(ctx,
 		id.findPeers, n.openFolder, id.listenForRoles, n.checkFolder,
@@ -189,7 +189,7 @@ func (id *identity) followRole(ctx context.Context, name string, conn *rpc.Conn)
 		}
 	}
 	id.log.Info("linked to a role", "role", name)
-	id.up.Store(name, true)
+	id.up.Store(name, conn)
 	defer id.up.Delete(name)
 	select {
 	case <-conn.Done():

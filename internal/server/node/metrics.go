@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	parts "github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
@@ -42,6 +43,11 @@ type moment struct {
 	shed    uint64 // HTTP requests over the budget
 
 	replicaLogins uint64
+
+	trouble     []parts.Report // of all processes
+	freeBytes   []uint64       // one number, or none if it is not known
+	lastBackup  []uint64       // likewise
+	mailResults []uint64
 
 	// certificates is nil while they cannot be counted: then there are no numbers.
 	certificates *certificates.CertificateTotals
@@ -167,6 +173,15 @@ var numbers = []number{
 		}
 		return 1
 	}),
+	gauge("history_ok", "1 while the events of all organisations are being recorded, and their alarms judged.", historyOK),
+	describe("parts_in_trouble", "Parts of the server that need a person. keepmq doctor and the console name them.", "state", prometheus.GaugeValue,
+		[]string{string(parts.Warning), string(parts.Failed)}, countTrouble),
+	describe("disk_free_bytes", "Free space on the disk of the data folder; in a cluster, the least of any storing node.", "", prometheus.GaugeValue, nil,
+		func(m moment) []uint64 { return m.freeBytes }),
+	describe("backup_last_timestamp_seconds", "When the last backup was made, in the place where that is longest ago; 0 if there is none.", "",
+		prometheus.GaugeValue, nil, func(m moment) []uint64 { return m.lastBackup }),
+	counters("mail_attempts_total", "Attempts to hand an e-mail to the mail server.", "result", []string{"sent", "failed"},
+		func(m moment) []uint64 { return m.mailResults }),
 }
 
 // A counted is what the metrics are read from.
@@ -186,6 +201,7 @@ func (x counted) Collect(c chan<- prometheus.Metric) {
 	m := moment{broker: x.n.broker.Snapshot(), engine: stats, cluster: x.n.cluster.status()}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
+	x.n.readHealth(ctx, &m)
 	m.shed = x.n.budget.Refused()
 	m.replicaLogins = x.n.replicaLogins.Load()
 	m.routes = x.n.services.Deliveries.Totals(ctx)

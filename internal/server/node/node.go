@@ -71,11 +71,11 @@ import (
 	"github.com/keepmq/keepmq/internal/server/console"
 	"github.com/keepmq/keepmq/internal/server/packettrace"
 	"github.com/keepmq/keepmq/internal/server/queueadmin"
+	"github.com/keepmq/keepmq/internal/server/selfcheck"
 	"github.com/keepmq/keepmq/internal/server/services"
 	"github.com/keepmq/keepmq/internal/server/tracing"
 	"github.com/keepmq/keepmq/internal/server/usage"
 	"github.com/keepmq/keepmq/internal/storage/engine"
-	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
@@ -90,13 +90,14 @@ type Node struct {
 	front   frontPart
 	cluster membership
 	tls     portTLS
+	control controlHealth
 	version string // the program's
 	room    []byte // see headroom
 
 	// A constructor may set these.
 	tasks     []task
-	loops     []func(context.Context) // like tasks, but they cannot fail
-	drained   func()                  // called by Run when clients and requests have gone
+	loops     []loop
+	drained   func() // called by Run when clients and requests have gone
 	openPlace func(context.Context, place.Access) (place.Place, error)
 
 	registry *registry.Registry
@@ -154,13 +155,14 @@ func Open(ctx context.Context, c config.Config, version string, log *slog.Logger
 	if err := open(ctx, n); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
+	watchFolder(n.health, n.folder, true)
 	n.addTask("cluster", n.awaitInit)
 	return n, nil
 }
 
 // newNode returns a Node outside a cluster, which has opened nothing yet.
 func newNode(c config.Config, version string, log *slog.Logger) *Node {
-	s := &state{config: c, log: log}
+	s := &state{config: c, log: log, health: selfcheck.NewMonitor(log)}
 	return &Node{
 		state:     s,
 		stores:    stores{state: s},
@@ -195,7 +197,7 @@ func (n *Node) openOnStores(ctx context.Context) error {
 // prepareServing builds all that is left before the ports open.
 func (n *Node) prepareServing(ctx context.Context) error {
 	renewTickets := func(ctx context.Context) error { return n.tls.renewTickets(ctx, time.Now()) }
-	return runSteps(ctx, n.tls.renewCertificate, renewTickets, n.openSpans, n.openFaces)
+	return runSteps(ctx, n.tls.renewCertificate, renewTickets, n.openSpans, n.openFaces, n.openHeartbeat)
 }
 
 // bootstrap creates what a new installation needs. It comes last, so that nothing can fail between
@@ -295,7 +297,7 @@ func (n *Node) openFaces(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	pages, err := console.New(console.Config{Cluster: n.cluster.status, Services: n.services, Backups: n.backups, History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.front.serveBrowser, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
+	pages, err := console.New(console.Config{Cluster: n.cluster.status, Banner: n.banner, Services: n.services, Backups: n.backups, History: n.history, Alarms: n.alarms, Standings: n.ca.Standings, Trace: n.trace, MQTT: n.front.serveBrowser, Alerts: n.alerts, Bridges: n.bridges, OIDC: through, Seal: n.ring, Domain: n.config.Domain, Registry: n.registry, Engine: n.engine, Audit: n.audit, UsageLog: n.usageLog, Fleet: n.fleet, Reached: n.reached, Log: n.log, Stop: n.stopping,
 		Tiles:  console.Tiles{URL: n.config.Map.Tiles, Attribution: n.config.Map.Attribution},
 		Queues: n.queues, Limits: n.config.Limits, Usage: n.usage, ClientUsage: n.clientUsage, LimitEvents: n.limitEvents})
 	if err != nil {
@@ -352,19 +354,4 @@ func (n *Node) URL() string {
 		return u
 	}
 	return "https://" + net.JoinHostPort(n.Host(), strconv.Itoa(n.HTTPSPort()))
-}
-
-// ready reports whether the node can do its work: keep messages, and know who
-// may send them.
-func (n *Node) ready(ctx context.Context) error {
-	if err := n.engine.Health(); err != nil {
-		return err
-	}
-	if err := n.front.ready(); err != nil {
-		return err
-	}
-	return n.db.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		var one int
-		return tx.QueryRowContext(ctx, `SELECT 1`).Scan(&one)
-	})
 }

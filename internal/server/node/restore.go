@@ -13,12 +13,16 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/server/backup"
 	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/selfcheck"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres"
 )
+
+// Format returns the number of the newest stored format that this program reads.
+func Format() int { return formatVersion }
 
 // restoreMark is in a data folder while a restore fills it. No server starts there.
 const restoreMark = "restoring"
@@ -97,7 +101,7 @@ func restoreInto(ctx context.Context, f *folder, c config.Config, src *backup.So
 	if err != nil {
 		return err
 	}
-	s := stores{state: &state{config: c, folder: f, db: db, log: log}}
+	s := stores{state: &state{config: c, folder: f, db: db, log: log, health: selfcheck.NewMonitor(log)}}
 	s.onClose(db.Close)
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if err := s.openRing(ctx); err != nil {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
@@ -17,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	backupremote "github.com/keepmq/keepmq/internal/server/backup/remote"
 	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/selfcheck"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
@@ -32,6 +34,7 @@ type Role struct {
 	closers
 	config   config.Config
 	log      *slog.Logger
+	health   *selfcheck.Monitor
 	folder   *folder // nil: the role stores nothing
 	identity *rolelink.Peer
 	listener net.Listener
@@ -44,7 +47,8 @@ type Role struct {
 // OpenRole opens the data folder and the ports of the role that c names. It does not need
 // identity to be running.
 func OpenRole(ctx context.Context, c config.Config, log *slog.Logger) (_ *Role, err error) {
-	r, name := &Role{config: c, log: log, serve: func(ctx context.Context) error { <-ctx.Done(); return nil }}, c.Roles[0]
+	r, name := &Role{config: c, log: log, health: selfcheck.NewMonitor(log)}, c.Roles[0]
+	r.serve = func(ctx context.Context) error { <-ctx.Done(); return nil }
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.Close())
@@ -81,13 +85,15 @@ func (r *Role) Ports() (link, public int) {
 	return r.listener.Addr().(*net.TCPAddr).Port, r.status.Port
 }
 
-// Run serves until ctx ends, drains, and closes the role.
-func (r *Role) Run(ctx context.Context) error {
+// Run serves until ctx ends or its store fails, drains, and closes the role.
+func (r *Role) Run(ctx context.Context) error { return runWatched(ctx, r.health, r.folder, r.run) }
+
+func (r *Role) run(ctx context.Context) error {
 	linked, unlink := context.WithCancel(context.WithoutCancel(ctx)) // draining needs identity
 	var parts sync.WaitGroup
 	parts.Go(func() { rolelink.Serve(linked, r.listener, r.log, r.identity) })
 	parts.Go(func() {
-		for again := r.config.Only(config.RoleBroker); again; again = sleep.For(linked, tendEvery) {
+		for again := r.folder != nil; again; again = sleep.For(linked, tendEvery) {
 			r.folder.reserve.Fill()
 		}
 	})
@@ -103,6 +109,7 @@ func (r *Role) openData(dir string, open func() error) (err error) {
 		return err
 	}
 	r.onClose(r.folder.close)
+	watchFolder(r.health, r.folder, true)
 	if err := r.folder.claim(r.config.Roles[0]); err != nil {
 		return err
 	}
@@ -135,6 +142,7 @@ func (r *Role) openBroker(ctx context.Context) error {
 		return err
 	}
 	r.onClose(e.Close)
+	watchMessages(r.health, e.Store)
 	if err := e.Store.AcceptRollback(ctx, r.config.AcceptRollback); err != nil {
 		return err
 	}
@@ -159,6 +167,7 @@ func (r *Role) openHistory() error {
 		return err
 	}
 	r.onClose(server.Close)
+	watchHistory(r.health, server.Failure)
 	r.identity.Offer(linkSeries, server.ServeRole)
 	return nil
 }
@@ -180,6 +189,7 @@ func (r *Role) offerStatus() {
 		}
 		return s, err
 	})
+	getRoleTrouble.Handle(&r.calls, func(context.Context, struct{}) ([]health.Report, error) { return r.health.Trouble(), nil })
 	damageAnnounced.Handle(&r.calls, func(context.Context, struct{}) (struct{}, error) {
 		records, err := unannounced()
 		for _, x := range records {

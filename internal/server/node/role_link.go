@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/cluster/rolelink"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/server/config"
@@ -49,10 +50,11 @@ type caInvitation struct {
 }
 
 const (
-	getRoleStatus   rpc.Method[struct{}, roleStatus]   = "role.status"
-	damageAnnounced rpc.Method[struct{}, struct{}]     = "role.announced"
-	configureWeb    rpc.Method[webSettings, struct{}]  = "console.configure"
-	inviteToCA      rpc.Method[struct{}, caInvitation] = "ca.invite"
+	getRoleStatus   rpc.Method[struct{}, roleStatus]      = "role.status"
+	getRoleTrouble  rpc.Method[struct{}, []health.Report] = "role.trouble"
+	damageAnnounced rpc.Method[struct{}, struct{}]        = "role.announced"
+	configureWeb    rpc.Method[webSettings, struct{}]     = "console.configure"
+	inviteToCA      rpc.Method[struct{}, caInvitation]    = "ca.invite"
 )
 
 // openPeers reads the secrets that the role self shares with others.

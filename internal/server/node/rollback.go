@@ -88,7 +88,7 @@ func (s *single) checkStamp(ctx context.Context) error {
 	}
 	_ = s.saveStamp(ctx) // the job tries again, and logs why not
 	job := background.Job{Do: s.saveStamp, Every: stampEvery, Failure: "cannot note the age of the data folder", Warn: true}
-	s.loops = append(s.loops, func(ctx context.Context) { background.Run(ctx, s.log, job) })
+	s.addLoop("the data folder", func(ctx context.Context) { background.Run(ctx, s.log, job) })
 	s.drained = func() {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()

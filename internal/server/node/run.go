@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/health"
 )
 
 // A task runs while a Node does. If it fails, the Node stops.
@@ -18,76 +20,92 @@ func (n *Node) addTask(name string, run func(context.Context) error) {
 	n.tasks = append(n.tasks, task{name, run})
 }
 
+// A loop is like a task, but cannot fail the Node. Its jobs report their health under its part.
+type loop struct {
+	part string // completes "the work on …"
+	run  func(context.Context)
+}
+
+func (n *Node) addLoop(part string, run func(context.Context)) {
+	n.loops = append(n.loops, loop{part, run})
+}
+
 // addCommonWork adds the tasks and the loops that control has in every way of running.
 func (n *Node) addCommonWork() {
 	n.addTask("state", n.keepDatabase)
 	n.addTask("mqtt", n.front.run)
 	n.serveHTTPS("https", n.httpsListener)
-	n.loops = append(n.loops,
-		n.tls.keepCertificate,
-		n.tls.certificates.Run,
-		n.watchLimits,
-		n.homes.Run,
-		n.manage.Run,
-		n.services.Run,
-		n.bridges.Run,
-		n.presence.Run,
-		n.usageLog.Run,
-		n.monitor.Run,
-		n.fleet.Run,
-		n.latest.Run,
-		n.twin.Run,
-		n.trace.Run,
-		n.registry.Refusals.KeepRefusals,
-		n.registry.Credentials.KeepUses,
-		n.registry.Credentials.KeepKeys,
-		n.registry.Logins.Run,
-		n.registry.Authorities.KeepLists,
-		n.registry.Authorities.KeepStatuses,
-		n.registry.Locks.EndLocks,
-		n.alerts.WatchCertificates,
-		n.alerts.Run,
-		n.resolveAlerts,
-		n.post.Run,
-		n.registry.People.AnswerForgotten,
-		n.tendFolder,
-		n.backups.Run,
-		n.queues.Warn,
-		n.queues.FollowPolicy,
-		n.activity.Run,
-		n.keepEvidence,
-		n.keepSealing,
-		n.keepAudit,
-		func(ctx context.Context) { n.alerts.Watch(ctx, n.broker.Traffic) },
-	)
+	n.loops = append(n.loops, []loop{
+		{"health checks", n.keepChecking},
+		{"health checks", n.control.reporter.Run},
+		{"server certificates", n.tls.keepCertificate},
+		{"server certificates", n.tls.certificates.Run},
+		{"limits", n.watchLimits},
+		{"homes", n.homes.Run},
+		{"device management", n.manage.Run},
+		{"services", n.services.Run}, // it names each
+		{"bridges", n.bridges.Run},
+		{"presence", n.presence.Run},
+		{"usage", n.usageLog.Run},
+		{"connection events", n.monitor.Run},
+		{"device jobs", n.fleet.Run},
+		{"latest events", n.latest.Run},
+		{"device state", n.twin.Run},
+		{"traces", n.trace.Run},
+		{"refusals", n.registry.Refusals.KeepRefusals},
+		{"credentials", n.registry.Credentials.KeepUses},
+		{"token issuers", n.registry.Credentials.KeepKeys},
+		{"login services", n.registry.Logins.Run},
+		{"revocation lists", n.registry.Authorities.KeepLists},
+		{"revocation lists", n.registry.Authorities.KeepStatuses},
+		{"locks", n.registry.Locks.EndLocks},
+		{"alerts", n.alerts.WatchCertificates},
+		{"alerts", n.alerts.Run},
+		{"alerts", n.resolveAlerts},
+		{"alerts", func(ctx context.Context) { n.alerts.Watch(ctx, n.broker.Traffic) }},
+		{"e-mail", n.post.Run},
+		{"e-mail", n.registry.People.AnswerForgotten},
+		{"the data folder", n.tendFolder},
+		{"backups", n.backups.Run},
+		{"queues", n.queues.Warn},
+		{"queues", n.queues.FollowPolicy},
+		{"the activity log", n.activity.Run},
+		{"the activity log", n.keepEvidence},
+		{"encryption", n.keepSealing},
+		{"the audit log", n.keepAudit},
+	}...)
 	if n.shared != nil {
-		n.loops = append(n.loops, n.shared.run)
+		n.addLoop("the shared port", n.shared.run)
 		n.addTask("mqtt on the port of https", func(ctx context.Context) error { return n.front.serve(ctx, n.shared.mqtt) })
 	}
 	if n.link != nil {
-		n.loops = append(n.loops, n.link.Run)
+		n.addLoop("the link to the certificate authority", n.link.Run)
 	}
 	if n.config.Edge.Enabled {
-		n.loops = append(n.loops, n.keepEdge)
+		n.addLoop("this machine's sensors", n.keepEdge)
 	}
 }
 
-// Run serves until ctx ends, then drains: it stops accepting, tells every
-// client, and returns when all is written and closed. It is called once.
-func (n *Node) Run(ctx context.Context) error {
-	ctx, stop := context.WithCancelCause(ctx)
+// Run serves until ctx ends or a store fails, then drains: it stops accepting, tells every client,
+// and returns when all is written and closed, or the disk does not allow that. It is called once.
+func (n *Node) Run(ctx context.Context) error { return runWatched(ctx, n.health, n.folder, n.run) }
+
+// run is Run in a process that is being watched already.
+func (n *Node) run(ctx context.Context) error {
+	ctx, stop := context.WithCancelCause(health.NewContext(ctx, &n.health.Tracker))
 	defer stop(nil)
+	defer n.endParts()
 	var parts sync.WaitGroup
 	// History and routes go on until the clients have gone.
 	consuming, stopConsuming := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopConsuming()
 	n.services.Deliveries.StopAfter(consuming.Done())
 	n.history.Start(ctx)
-	parts.Go(func() { n.history.Run(consuming) })
-	parts.Go(func() { n.alarms.Run(consuming) })
+	parts.Go(func() { n.history.Run(health.Named(consuming, "the history")) })
+	parts.Go(func() { n.alarms.Run(health.Named(consuming, "alarms")) })
 	n.addCommonWork()
-	for _, loop := range n.loops {
-		parts.Go(func() { loop(ctx) })
+	for _, l := range n.loops {
+		parts.Go(func() { l.run(health.Named(ctx, l.part)) })
 	}
 	for _, t := range n.tasks {
 		parts.Go(func() {

@@ -24,7 +24,8 @@ func newSingle(n *Node) *single {
 // openSingle makes n a single server.
 func openSingle(ctx context.Context, n *Node) error {
 	s := newSingle(n)
-	n.loops = append(n.loops, tuneCollector, func(ctx context.Context) { giveBack(ctx, n.engine.Pack) })
+	n.addLoop("memory", tuneCollector)
+	n.addLoop("memory", func(ctx context.Context) { giveBack(ctx, n.engine.Pack) })
 	return runSteps(ctx,
 		s.openOffline, n.prepareServing,
 		n.checkRollback, s.checkStamp,

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/pki/caremote"
 	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/server/selfcheck"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -20,6 +21,7 @@ type state struct {
 	closers
 	config config.Config
 	log    *slog.Logger
+	health *selfcheck.Monitor // of the whole process
 
 	folder *folder
 	db     store.DB
@@ -37,7 +39,7 @@ type state struct {
 // openState opens a data folder that no process uses, up to its audit log. role is as for folder.claim.
 // The result must be closed, also after an error.
 func openState(ctx context.Context, c config.Config, log *slog.Logger, role string) (*state, error) {
-	s := &state{config: c, log: log}
+	s := &state{config: c, log: log, health: selfcheck.NewMonitor(log)}
 	claim := func(context.Context) error { return s.folder.claim(role) }
 	return s, runSteps(ctx, s.openFolder, claim, s.openDatabase, s.openRing, s.openAudit)
 }

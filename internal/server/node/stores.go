@@ -77,7 +77,8 @@ func (f *folder) engineOptions(o embedded.Options) embedded.Options {
 
 // historyOptions are those for the readings in this folder.
 func (f *folder) historyOptions(log *slog.Logger) tsdb.Options {
-	return tsdb.Options{Dir: f.join(historyFolder), Log: log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder)}
+	return tsdb.Options{Dir: f.join(historyFolder), Log: log, Damaged: f.report, Aside: f.join(f.found.Dir + "/" + historyFolder),
+		MakeRoom: f.reserve.Release}
 }
 
 func (s *stores) openEngine(ctx context.Context, o embedded.Options) (*partition.Local, error) {
@@ -88,6 +89,7 @@ func (s *stores) openEngine(ctx context.Context, o embedded.Options) (*partition
 		return nil, err
 	}
 	s.engine = e.Engine
+	watchMessages(s.health, e.Store)
 	s.onClose(e.Close)
 	return e, nil
 }
@@ -99,6 +101,7 @@ func (s *stores) openSeries(o tsdb.Options) error {
 		return err
 	}
 	s.useSeries(db)
+	watchHistory(s.health, db.Failure)
 	return nil
 }
 

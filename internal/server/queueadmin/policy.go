@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -28,6 +29,8 @@ func (s *Service) FollowPolicy(ctx context.Context) {
 	due := map[auth.OrgID]bool{}
 	recent := map[auth.OrgID]bool{}
 	var recheck <-chan time.Time
+	ctx, loop := health.StartLoop(ctx, health.LoopOptions{})
+	defer loop.Stop()
 	var away engine.Outage
 	for {
 		select {
@@ -44,7 +47,8 @@ func (s *Service) FollowPolicy(ctx context.Context) {
 			clear(recent)
 		case <-away.Retry():
 		}
-		if err := s.applyDue(ctx, due); away.Note(err) && ctx.Err() == nil {
+		err := loop.Round(func() error { return s.applyDue(ctx, due) })
+		if away.Note(err) && ctx.Err() == nil {
 			s.Log.Warn("cannot apply changed limits to existing sessions", "err", err)
 		}
 	}

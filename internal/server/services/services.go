@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/automation"
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
@@ -364,22 +365,25 @@ func newRoutes(c Config) (*delivery.Runner, *route.Service) {
 // Run does the services' background work. It returns when ctx has ended and all of them have stopped.
 func (s Set) Run(ctx context.Context) {
 	var workers sync.WaitGroup
-	workers.Go(func() { s.Artifacts.Run(ctx) })
-	workers.Go(func() { s.Rollouts.Run(ctx) })
-	workers.Go(func() { s.Edge.Run(ctx) })
-	workers.Go(func() { s.Edge.RunFleets(ctx) })
-	workers.Go(func() { s.Incidents.Run(ctx) })
-	workers.Go(func() { s.Personal.Run(ctx) })
-	workers.Go(func() { s.Erasure.Run(ctx) })
-	workers.Go(func() { s.Inventory.Run(ctx) })
-	workers.Go(func() { s.registry.Devices.Run(ctx) })
-	workers.Go(func() { s.registry.Orgs.Run(ctx, catalog.LargeTables()) })
-	workers.Go(func() { s.Deliveries.Run(ctx) })
-	workers.Go(func() { s.Downlink.Run(ctx) })
-	workers.Go(func() { s.Commands.Run(ctx) })
-	workers.Go(func() { s.Desired.Run(ctx) })
-	workers.Go(func() { s.Automations.Run(ctx) })
-	workers.Go(func() { s.Keys.Run(ctx) })
-	workers.Go(func() { s.Partitioning.Run(ctx) })
+	start := func(part string, run func(context.Context)) {
+		workers.Go(func() { run(health.Named(ctx, part)) })
+	}
+	start("artifacts", s.Artifacts.Run)
+	start("rollouts", s.Rollouts.Run)
+	start("edge devices", s.Edge.Run)
+	start("edge fleets", s.Edge.RunFleets)
+	start("incidents", s.Incidents.Run)
+	start("personal data", s.Personal.Run)
+	start("erasure", s.Erasure.Run)
+	start("device search", s.Inventory.Run)
+	start("groups", s.registry.Devices.Run)
+	start("organisations", func(ctx context.Context) { s.registry.Orgs.Run(ctx, catalog.LargeTables()) })
+	start("routes", s.Deliveries.Run)
+	start("messages to devices", s.Downlink.Run)
+	start("commands", s.Commands.Run)
+	start("desired state", s.Desired.Run)
+	start("automations", s.Automations.Run)
+	start("keys", s.Keys.Run)
+	start("partitions", s.Partitioning.Run)
 	workers.Wait()
 }

@@ -60,6 +60,7 @@ type Row struct {
 	Attempts int64     // so far
 	Deadline time.Time // unless it is zero, the last pause repeats until then
 	Limits   []Limit   // the row starts only when all of them have room
+	Urgent   bool      // it is sent even when the disk is so full that only store.Urgent changes are made
 	// Send makes one attempt. If last is true, no other follows.
 	Send func(ctx context.Context, last bool) Result
 }
@@ -250,6 +251,9 @@ func (o *Outbox) update(ctx context.Context, row Row, then func(*store.Tx) error
 		scope = store.ForOrg(ctx, row.Org)
 	}
 	return o.cfg.DB.Update(scope, func(tx *store.Tx) error {
+		if row.Urgent {
+			tx.Raise(store.Urgent)
+		}
 		if err := sealed.Exec(ctx, tx, query, args...); err != nil || then == nil {
 			return err
 		}

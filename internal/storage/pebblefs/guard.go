@@ -22,6 +22,9 @@ import (
 //
 // Errors of other files do reach Pebble, which knows how to try again.
 type Guard struct {
+	// TableRoom, unless it is nil, is like makeRoom for the writes of tables. Set it before the store is opened.
+	TableRoom func() bool
+
 	fs       vfs.FS
 	fail     func(error)
 	makeRoom func() bool // frees space on a full disk, and reports whether it did
@@ -41,6 +44,11 @@ func (g *Guard) Arm() { g.armed.Store(true) }
 
 // NoSpace reports whether err means that the disk is full.
 func NoSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+
+// Broken reports whether err means that the disk or its file system does not work.
+func Broken(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EFBIG)
+}
 
 // critical reports whether Pebble does not survive an error of a file.
 func (g *Guard) critical(name string) bool {
@@ -67,7 +75,7 @@ func (g *Guard) file(f vfs.File, name string, critical bool, what string, err er
 func (g *Guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := g.fs.Create(name, c)
 	if err == nil && strings.HasSuffix(name, ".sst") {
-		return newTableFile(f), nil
+		return newTableFile(f, g.TableRoom), nil
 	}
 	return g.file(f, name, g.critical(name), "create", err)
 }
@@ -110,6 +118,22 @@ func (g *Guard) PathDir(path string) string                      { return g.fs.P
 func (g *Guard) GetDiskUsage(path string) (vfs.DiskUsage, error) { return g.fs.GetDiskUsage(path) }
 func (g *Guard) Unwrap() vfs.FS                                  { return g.fs }
 
+// A roomWriter goes on writing to a full disk for as long as makeRoom, which may be nil, frees space.
+type roomWriter struct {
+	to       io.Writer
+	makeRoom func() bool
+}
+
+func (w roomWriter) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	for NoSpace(err) && w.makeRoom != nil && w.makeRoom() {
+		var more int
+		more, err = w.to.Write(p[n:])
+		n += more
+	}
+	return n, err
+}
+
 // A guardedFile is a file whose errors Pebble does not survive.
 type guardedFile struct {
 	f    vfs.File
@@ -122,12 +146,7 @@ func (f *guardedFile) check(what string, err error) error {
 }
 
 func (f *guardedFile) Write(p []byte) (int, error) {
-	n, err := f.f.Write(p)
-	for NoSpace(err) && f.g.makeRoom() {
-		var more int
-		more, err = f.f.Write(p[n:])
-		n += more
-	}
+	n, err := roomWriter{f.f, f.g.makeRoom}.Write(p)
 	return n, f.check("write", err)
 }
 

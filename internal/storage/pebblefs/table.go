@@ -22,9 +22,9 @@ var _ vfs.File = (*tableFile)(nil)
 // Space to write tables is lent: there are as many as flushes and compactions at a time.
 var tableWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 256<<10) }}
 
-func newTableFile(f vfs.File) *tableFile {
+func newTableFile(f vfs.File, makeRoom func() bool) *tableFile {
 	w := tableWriters.Get().(*bufio.Writer)
-	w.Reset(f)
+	w.Reset(roomWriter{f, makeRoom})
 	return &tableFile{f, w}
 }
 

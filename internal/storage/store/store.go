@@ -16,6 +16,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/health"
 )
 
 // A DB is a database of the control plane. Its methods may be called from any
@@ -126,6 +128,7 @@ func Transact(ctx context.Context, b Beginner, opts *sql.TxOptions, fn func(*Tx)
 	}
 	// Commit point: the change is on disk.
 	done = true
+	health.Progress(ctx)
 	for _, f := range tx.committed {
 		f()
 	}

@@ -24,8 +24,9 @@ type board struct {
 	standing   standingCache
 	upkeep     upkeep
 	dispatcher dispatcher
-	catchingUp atomic.Bool // a worker ticks it until it is no longer behind
-	paused     atomic.Bool // see Pause
+	catchingUp atomic.Bool  // a worker ticks it until it is no longer behind
+	paused     atomic.Bool  // see Pause
+	ticked     atomic.Int64 // when a tick last succeeded, in Unix milliseconds; 0: it had no rules then
 
 	mu       sync.Mutex            // guards the fields below, and is held while changes are stored
 	loaded   bool                  // rules has the stored rules

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -69,6 +70,9 @@ func (s *Service) tickBoard(ctx context.Context, b *board, workers *sync.WaitGro
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		behind, inUse = err == nil && b.behind, len(b.rules)+len(b.cleanups) > 0
+		if err == nil {
+			b.noteTick(s.now())
+		}
 	}
 	tick()
 	workers.Go(func() { s.logDelay(ctx, s.dispatch(ctx, b)) })
@@ -86,6 +90,28 @@ func (s *Service) tickBoard(ctx context.Context, b *board, workers *sync.WaitGro
 	})
 }
 
+// noteTick needs mu.
+func (b *board) noteTick(now time.Time) {
+	if len(b.rules) == 0 {
+		b.ticked.Store(0)
+		return
+	}
+	b.ticked.Store(now.UnixMilli())
+}
+
+// Ticked returns when the rules of each organisation that has any were last applied, in Unix milliseconds.
+// That is every second while all is well. It does not wait for a board that hangs.
+func (s *Service) Ticked() map[auth.OrgID]int64 {
+	all := map[auth.OrgID]int64{}
+	for _, value := range s.boards.Range {
+		b := value.(*board)
+		if at := b.ticked.Load(); at != 0 && !b.paused.Load() {
+			all[b.org] = at
+		}
+	}
+	return all
+}
+
 func (s *Service) logDelay(ctx context.Context, err error) {
 	if err != nil && ctx.Err() == nil {
 		s.Log.Warn("alarms are delayed; will retry", "err", err)
@@ -101,6 +127,8 @@ func (s *Service) noteSuspension(waitingSince int64) {
 }
 
 func (s *Service) runPublisher(ctx context.Context) {
+	ctx, loop := health.StartLoop(ctx, health.LoopOptions{})
+	defer loop.Stop()
 	var away engine.Outage
 	for {
 		select {
@@ -109,7 +137,8 @@ func (s *Service) runPublisher(ctx context.Context) {
 		case <-away.Retry():
 		case <-s.changed:
 		}
-		if err := s.publishRound(ctx); away.Note(err) {
+		err := loop.Round(func() error { return s.publishRound(ctx) })
+		if away.Note(err) {
 			s.logDelay(ctx, err)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -136,9 +137,15 @@ func (s *Service) Run(ctx context.Context) {
 	defer follow.Stop()
 	defer expire.Stop()
 	unflushed, changed := s.Store.Unflushed(), time.Now()
+	recordCtx, recording := health.StartLoop(ctx, health.LoopOptions{})
+	defer recording.Stop()
+	tendCtx, tending := health.StartLoop(ctx, health.LoopOptions{})
+	defer tending.Stop()
+	tend := func(expire bool) error { return tending.Round(func() error { return s.tend(tendCtx, expire) }) }
 	var away engine.Outage
 	catchUp := func() {
-		if err := s.reconcile(store.ForAll(ctx), ""); away.Note(err) {
+		err := recording.Round(func() error { return s.reconcile(store.ForAll(recordCtx), "") })
+		if away.Note(err) {
 			s.try(ctx, "start recording", err)
 		}
 	}
@@ -160,10 +167,10 @@ func (s *Service) Run(ctx context.Context) {
 			lull := time.Since(changed) > 15*time.Second
 			if unflushed > leastFlush && (lull || unflushed > s.Store.FlushAt()) {
 				changed = time.Now()
-				s.try(ctx, "flush readings", s.tend(ctx, false))
+				s.try(ctx, "flush readings", tend(false))
 			}
 		case <-expire.C:
-			s.try(ctx, "expire readings", s.tend(ctx, true))
+			s.try(ctx, "expire readings", tend(true))
 			expire.Reset(time.Hour)
 		}
 	}

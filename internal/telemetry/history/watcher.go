@@ -123,6 +123,18 @@ func (s *Service) Progress(org auth.OrgID) (whole Progress, running bool) {
 	return whole, whole.Since != 0
 }
 
+// PollAll returns the Progress.Through of every organisation that is being recorded, and polls each for the next call.
+func (s *Service) PollAll() map[auth.OrgID]int64 {
+	all := map[auth.OrgID]int64{}
+	for key := range s.tracked.Range {
+		org := key.(auth.OrgID)
+		progress, _ := s.Progress(org) // one that has not begun stays at 0
+		all[org] = progress.Through
+		s.Poll(org)
+	}
+	return all
+}
+
 // Poll has an idle recorder look at its queues, so that its Progress advances. It does not wait.
 func (s *Service) Poll(org auth.OrgID) {
 	if found, running := s.tracked.Load(org); running {

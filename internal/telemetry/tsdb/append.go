@@ -81,7 +81,11 @@ func CheckTimes(readings []Reading) error {
 
 // AppendBatch is Append for a caller who divides readings and limits among several stores.
 func (s *Store) AppendBatch(ctx context.Context, id auth.OrgID, b Batch) (outcomes []Outcome, err error) {
-	if err := s.needRoom(); err != nil && len(b.Readings) > 0 {
+	needRoom := s.needRoom
+	if b.Progress == nil {
+		needRoom = s.needRoomToImport
+	}
+	if err := needRoom(); err != nil && len(b.Readings) > 0 {
 		return nil, err
 	}
 	if err := CheckTimes(b.Readings); err != nil {

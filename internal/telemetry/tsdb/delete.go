@@ -13,7 +13,12 @@ import (
 // The journal keeps its latest readings until the next Flush.
 func (s *Store) Delete(ctx context.Context, id auth.OrgID, name Name) error {
 	return s.with(ctx, id, func(o *org) error {
-		return o.change(ctx, pebble.Sync, func(e *edit) error { return e.removeAll(name) })
+		had := o.size()
+		err := o.change(ctx, pebble.Sync, func(e *edit) error { return e.removeAll(name) })
+		if s.free() < reclaimBelow { // otherwise Pebble sees to it
+			s.reclaimIfWorthwhile(id, had, o.size())
+		}
+		return err
 	})
 }
 

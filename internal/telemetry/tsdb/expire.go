@@ -34,13 +34,17 @@ func (s *Store) Expire(ctx context.Context, id auth.OrgID, keep Retention, now t
 	return s.with(ctx, id, func(o *org) error {
 		o.tending.Lock()
 		defer o.tending.Unlock()
-		if err := o.flush(ctx); err != nil {
+		// On a full disk the journal stays as it is, and expiring the rest is what makes room.
+		if err := o.flush(ctx); err != nil && !errors.Is(err, errNoRoom) {
 			return err
 		}
 		if err := o.advanceHorizon(before[minutes]); err != nil {
 			return err
 		}
-		return o.expire(ctx, before)
+		had := o.size()
+		err := o.expire(ctx, before)
+		s.reclaimIfWorthwhile(id, had, o.size())
+		return err
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -126,6 +127,7 @@ func (o *org) locked(ctx context.Context, fn func() error) error {
 		return err
 	}
 	defer o.trimCache()
+	health.Progress(ctx)
 	return fn()
 }
 

@@ -74,7 +74,7 @@ func (s *Store) replace(id auth.OrgID, records Records, rebuild map[int64]bool) 
 		}
 		full := b
 		b = s.db.NewBatch()
-		return errors.Join(s.needRoom(), s.commit(full, pebble.Sync))
+		return errors.Join(s.needRoomToImport(), s.commit(full, pebble.Sync))
 	})
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/ballast"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/dbrepair"
 	"github.com/keepmq/keepmq/internal/storage/pebblefs"
@@ -40,6 +41,12 @@ type Options struct {
 	Aside   string                        // the folder that damaged files are moved to
 	Damaged func(corruption.Report) error // is told of each during Open
 	Replica Replica                       // if not nil, it is used instead of a store in Dir
+
+	// MakeRoom is called when a write finds the disk full, and reports whether it freed some space.
+	// The write is urgent if it frees the space of deleted readings. It may be nil.
+	MakeRoom func(urgent bool) bool
+	// KeepRoom says that messages are stored on the same disk, so that imports must leave ballast.KeepFree.
+	KeepRoom bool
 
 	// MaxChannels returns how many channels an organisation may have. If it is nil, that is MaxPerOrg.
 	MaxChannels func(context.Context, auth.OrgID) (int64, error)
@@ -70,6 +77,8 @@ type Store struct {
 	life context.Context // ends when the store fails
 	stop context.CancelCauseFunc
 
+	reclaimer reclaimer
+
 	users  sync.WaitGroup
 	opened uint64 // a stamp
 
@@ -93,6 +102,9 @@ func Open(o Options) (*Store, error) {
 	if o.MaxChannels == nil {
 		o.MaxChannels = func(context.Context, auth.OrgID) (int64, error) { return MaxPerOrg, nil }
 	}
+	if o.MakeRoom == nil {
+		o.MakeRoom = func(bool) bool { return false }
+	}
 	s := &Store{options: o, orgs: map[auth.OrgID]*org{}, opened: stamps.Add(1), changed: map[auth.OrgID]dayStamps{}}
 	s.cacheSize, s.stageFrom = o.Partition.share(defaultCache), o.Partition.share(defaultStageFrom)
 	s.life, s.stop = context.WithCancelCause(context.Background())
@@ -100,10 +112,12 @@ func Open(o Options) (*Store, error) {
 		s.db = o.Replica.DB()
 		return s, nil
 	}
-	guard := pebblefs.New(o.FS, s.fail, func() bool { return false })
+	guard := pebblefs.New(o.FS, s.fail, func() bool { return o.MakeRoom(s.isReclaiming()) })
+	guard.TableRoom = func() bool { return s.isReclaiming() && o.MakeRoom(true) }
 	s.witness = dbrepair.NewWitness(guard, o.Dir, orgOfKey)
 	options := StoreOptions()
 	options.FS, options.Logger = s.witness, logger{s}
+	options.EventListener = &pebble.EventListener{BackgroundError: s.failedInBackground}
 	plan, err := repair(o)
 	if err == nil {
 		s.db, err = pebblefs.OpenStore(o.Dir, options)
@@ -168,6 +182,22 @@ func (s *Store) fail(cause error) {
 	s.stop(errs.Wrap(errs.Unavailable, cause, "the history store has failed; the server must be restarted"))
 }
 
+// Failure returns why the store has failed for good, or nil.
+func (s *Store) Failure() error { return context.Cause(s.life) }
+
+// failedInBackground takes the error of a flush or a compaction, which Pebble tries again without a pause.
+func (s *Store) failedInBackground(err error) {
+	switch {
+	case pebblefs.Broken(err):
+		s.fail(err)
+	case errors.Is(err, context.Canceled):
+		return
+	case !pebblefs.NoSpace(err):
+		s.options.Log.Warn("the history store cannot tidy its files; retrying", "err", err.Error())
+	}
+	time.Sleep(100 * time.Millisecond)
+}
+
 // await runs fn, unless the store fails: then Pebble may never return.
 func (s *Store) await(fn func() error) error {
 	done := make(chan error, 1)
@@ -205,17 +235,39 @@ func (s *Store) commitGrowth(b *pebble.Batch, o *pebble.WriteOptions, g *growth)
 	})
 }
 
+var errNoRoom = errs.E(errs.Unavailable, "the disk of the history is almost full; free some space")
+
+// free returns the free bytes on the disk. Not every file system can tell.
+func (s *Store) free() int64 {
+	u, err := s.options.FS.GetDiskUsage(s.options.Dir)
+	if err != nil {
+		return math.MaxInt64
+	}
+	return int64(min(u.AvailBytes, math.MaxInt64))
+}
+
 func (s *Store) needRoom() error {
-	if u, err := s.options.FS.GetDiskUsage(s.options.Dir); err == nil && u.AvailBytes < leastFree {
-		return errs.E(errs.Unavailable, "the disk of the history is almost full; free some space")
+	if s.free() < leastFree {
+		return errNoRoom
 	}
 	return nil
+}
+
+// needRoomToImport is needRoom for readings that have not been acknowledged to a device.
+func (s *Store) needRoomToImport() error {
+	if err := s.needRoom(); err != nil || !s.options.KeepRoom {
+		return err
+	}
+	return ballast.CheckRoom(s.free(), 0, "these readings")
 }
 
 // Close waits for running calls and closes the store.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	s.closed = true
+	if s.reclaimer.stop != nil {
+		s.reclaimer.stop()
+	}
 	s.mu.Unlock()
 	return s.await(func() error {
 		s.users.Wait()
@@ -258,7 +310,13 @@ func (s *Store) Drop(id auth.OrgID) error {
 		s.cached.Add(-o.cached.Swap(0))
 	}
 	b := s.db.NewBatch()
-	return errors.Join(b.DeleteRange(key(id, 0), key(id, keyEnd), nil), s.commit(b, pebble.Sync))
+	if err := errors.Join(b.DeleteRange(key(id, 0), key(id, keyEnd), nil), s.commit(b, pebble.Sync)); err != nil {
+		return err
+	}
+	if s.free() < reclaimBelow {
+		s.reclaim(id)
+	}
+	return nil
 }
 
 // logger fails the store where Pebble would end the process.
@@ -267,7 +325,5 @@ type logger struct{ s *Store }
 func (logger) Infof(string, ...any)             {}
 func (l logger) Fatalf(format string, a ...any) { l.s.fail(fmt.Errorf(format, a...)) }
 func (l logger) Errorf(format string, a ...any) {
-	if l.s.needRoom() == nil { // on a full disk Pebble retries without pause
-		l.s.options.Log.Warn("history store: " + fmt.Sprintf(format, a...))
-	}
+	l.s.options.Log.Warn("history store: " + fmt.Sprintf(format, a...))
 }

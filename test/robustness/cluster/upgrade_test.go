@@ -44,6 +44,8 @@ func TestRollingUpgrade(t *testing.T) {
 	c.upgrade(control) // it hands control to the first of the others
 	c.check(server.Program(t))
 	control.storeVersion("2")
+	newOrg := func() error { return control.do(s.token, "POST", "/orgs", object{"id": "newer0"}, nil) }
+	must(t, matches(fmt.Sprint("409 .*a new organisation must wait .*", others[1], " is too old"), newOrg()))
 	control.keepmq("org", "set", "plant0", "--partitions", "4", "--yes")
 	s.balanceLeaders()
 	control.cluster("verify")
@@ -51,6 +53,7 @@ func TestRollingUpgrade(t *testing.T) {
 	c.upgrade(others[1])
 	c.upgrade(s.brokers[1])
 	control.keepmq("org", "set", "plant0", "--partitions", "5", "--yes") // the first layout that the last release could not read
+	must(t, newOrg())
 	c.residents.disturb("balance", nil, s.balanceLeaders)
 	c.checkWork()
 	others[1].checkData()

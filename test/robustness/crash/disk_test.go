@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -174,8 +175,12 @@ func TestDiskFillsAtOnce(t *testing.T) {
 			}
 			return nil
 		})
-		b.check(l)
-		l.kill()
+		if strings.Contains(l.log.String(), "has failed") {
+			w.awaitFailure(l)
+		} else {
+			b.check(l)
+			l.kill()
+		}
 		wait()
 		free()
 		w.check(l)
@@ -218,6 +223,19 @@ func (b bystander) check(l *life) {
 	}
 }
 
+// awaitFailure checks that a server whose store has failed ends by itself, so that its service manager starts it again.
+func (w *world) awaitFailure(l *life) {
+	w.T.Helper()
+	select {
+	case <-l.exited:
+	case <-time.After(fixture.Patience):
+		w.T.Fatalf("the server stays up with a failed store:\n%s", l.tail())
+	}
+	if status := l.cmd.ProcessState.ExitCode(); status != 1 {
+		w.T.Errorf("the server ended with status %d:\n%s", status, l.tail())
+	}
+}
+
 // check looks for a panic in the log of a server whose errors are expected.
 func (w *world) check(l *life) {
 	w.T.Helper()
@@ -240,7 +258,6 @@ func TestDiskTurnsReadOnly(t *testing.T) {
 	for range 2 {
 		l, wait := w.begin(0)
 		l.stopping.Store(true)
-		b := w.bystander()
 		w.until(l, fixture.Patience, l.more(100+w.rng.Int64N(300)))
 		// Nothing may be under way: the kernel says that a sync succeeded if the
 		// journal is aborted at the wrong moment, which no program can help.
@@ -254,8 +271,7 @@ func TestDiskTurnsReadOnly(t *testing.T) {
 			}
 			return nil
 		})
-		b.check(l)
-		l.kill()
+		w.awaitFailure(l)
 		wait()
 		w.check(l)
 		d.again()
@@ -274,7 +290,6 @@ func TestWritesFail(t *testing.T) {
 	for range 3 {
 		l, wait := w.begin(0)
 		l.stopping.Store(true)
-		b := w.bystander()
 		w.until(l, fixture.Patience, l.more(100+w.rng.Int64N(300)))
 		limit := unix.Rlimit{Cur: 128 << 10, Max: unix.RLIM_INFINITY}
 		if err := unix.Prlimit(l.cmd.Process.Pid, unix.RLIMIT_FSIZE, &limit, nil); err != nil {
@@ -286,8 +301,7 @@ func TestWritesFail(t *testing.T) {
 			}
 			return nil
 		})
-		b.check(l)
-		l.kill()
+		w.awaitFailure(l)
 		wait()
 		w.check(l)
 	}

@@ -33,6 +33,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/server/backup/place"
 )
 
@@ -113,6 +114,7 @@ func checksum(name string, data []byte) []byte {
 }
 
 func (a Archive) get(ctx context.Context, name string) ([]byte, error) {
+	health.Progress(ctx)
 	b, err := a.Get(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s %w", name, errMissing)
@@ -147,6 +149,7 @@ func (a Archive) putJSON(ctx context.Context, name string, v any) error {
 }
 
 func (a Archive) put(ctx context.Context, name string, data []byte) error {
+	health.Progress(ctx)
 	return a.Put(ctx, name, append(slices.Clip(data), checksum(name, data)...))
 }
 

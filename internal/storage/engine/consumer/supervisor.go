@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -32,10 +33,12 @@ func NewSupervisor() *Supervisor {
 func (s *Supervisor) Run(ctx context.Context, reconcile func(context.Context) error, report func(error)) {
 	tick := time.NewTicker(reconcileEvery)
 	defer tick.Stop()
+	ctx, loop := health.StartLoop(ctx, health.LoopOptions{})
+	defer loop.Stop()
 	var outage engine.Outage
 	var done chan struct{}
 	for {
-		err := reconcile(ctx)
+		err := loop.Round(func() error { return reconcile(ctx) })
 		if outage.Note(err) && ctx.Err() == nil {
 			report(err)
 		}

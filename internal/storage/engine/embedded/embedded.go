@@ -42,6 +42,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/ballast"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 	"github.com/keepmq/keepmq/internal/storage/dbrepair"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -89,6 +90,9 @@ type Options struct {
 	// freed some space. The write is urgent if it deletes what an owner asked to
 	// delete. It may be nil.
 	MakeRoom func(urgent bool) bool
+	// Relieved reports whether another node is about to take over from this Replica. A nearly full disk
+	// then refuses nothing, and clients see an ordinary change of leader. It may be nil.
+	Relieved func() bool
 
 	// ChangePart reaches the engine of any partition. nil: all are in this one.
 	ChangePart func(context.Context, engine.PartChange) error
@@ -125,7 +129,7 @@ func (l Limits) orDefault() Limits {
 	set(&l.QueueBytes, 64<<20)
 	set(&l.Cache, 64<<20)
 	set(&l.Recent, 64<<20)
-	set(&l.Reserve, 128<<20)
+	set(&l.Reserve, ballast.RefuseBelow)
 	set(&l.Shared, 128<<20)
 	return l
 }
@@ -144,15 +148,16 @@ type Engine struct {
 	limits   Limits
 	defaults quota.Limits // of an organisation that Limit was not called for
 
-	db      *pebble.DB
-	replica Replica // nil: lock and witness are set
-	lock    *pebble.Lock
-	witness *dbrepair.Witness
-	loop    *loop
-	sweeper *sweeper
-	endings *endings
-	rights  *rightsFollower
-	health  *health
+	db       *pebble.DB
+	replica  Replica     // nil: lock and witness are set
+	relieved func() bool // as in Options
+	lock     *pebble.Lock
+	witness  *dbrepair.Witness
+	loop     *loop
+	sweeper  *sweeper
+	endings  *endings
+	rights   *rightsFollower
+	health   *health
 
 	opened      time.Time
 	loaded      *atomic.Uint64
@@ -180,7 +185,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		return nil, errors.New("open message store: a folder, a sealer and a log are needed")
 	}
 	e := &Engine{sealer: o.Sealer, dir: o.Dir, fs: o.FS, log: o.Log, limitLog: o.LimitLog, now: o.Now, ended: o.Ended,
-		pausing: o.Pausing, replica: o.Replica, limits: o.Limits.orDefault(), defaults: quota.Defaults()}
+		pausing: o.Pausing, replica: o.Replica, relieved: o.Relieved, limits: o.Limits.orDefault(), defaults: quota.Defaults()}
 	if e.fs == nil {
 		e.fs = vfs.Default
 	}
@@ -241,6 +246,12 @@ func (e *Engine) Close() error {
 // Health returns nil, or why the engine refuses to keep anything now: an error
 // that is ErrDiskFull or ErrFailed.
 func (e *Engine) Health() error { return e.health.refusal() }
+
+// CheckHealth is Health after a look at the disk, which an idle engine does not take by itself.
+func (e *Engine) CheckHealth() error {
+	e.checkSpace()
+	return e.Health()
+}
 
 // read begins reading the store, which is not closed until done is called.
 func (e *Engine) read() (done func(), err error) {

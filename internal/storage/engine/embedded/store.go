@@ -231,7 +231,11 @@ func (e *Engine) checkSpace() {
 	if e.health.full.Load() {
 		reserve += reserve / 4 // so that it does not go to and fro
 	}
-	if full := u.AvailBytes < reserve; e.health.setFull(full, u.AvailBytes) && full {
+	full := u.AvailBytes < reserve
+	if full && e.relieved != nil && e.relieved() {
+		full = false
+	}
+	if e.health.setFull(full, u.AvailBytes) && full {
 		e.sweeper.collect() // it looks again from time to time
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"modernc.org/sqlite"
@@ -49,7 +50,8 @@ type DB struct {
 	verdict  Verdict
 	reserve  *ballast.Reserve // nil: there is none
 	sums     *os.File
-	followed position // guarded by turn
+	followed position                     // guarded by turn
+	failed   atomic.Pointer[writeFailure] // see CheckWrites
 	closing  sync.Once
 }
 
@@ -213,9 +215,12 @@ func (db *DB) Update(ctx context.Context, fn func(*store.Tx) error) error {
 	}
 	defer db.unlock()
 	if err := db.updateWithReserve(ctx, store.WithDryRun(ctx, fn)); err != nil {
+		if c := code(err); c == codeIO || c == codeReadOnly {
+			db.noteFailure(err)
+		}
 		return err
 	}
-	_ = db.checkpoint(checkpointFrames) // the commit stands, and the next one catches up
+	db.noteFailure(db.checkpoint(checkpointFrames)) // the commit stands, and the next one catches up
 	return nil
 }
 

@@ -133,6 +133,7 @@ func (db *DB) checkpoint(least uint32) error {
 		return err
 	}
 	if err := db.sums.Sync(); err != nil {
+		db.followed = position{} // a second sync may skip what this one has lost, so follow writes it all again
 		return err
 	}
 	_, err = db.write.Exec(`PRAGMA wal_checkpoint(PASSIVE)`)

@@ -48,6 +48,9 @@ func OpenServer(o tsdb.Options) (*Server, error) {
 	return s, nil
 }
 
+// Failure is that of its store.
+func (s *Server) Failure() error { return s.store.Failure() }
+
 // Close closes the store, after all calls of Serve have returned.
 func (s *Server) Close() error { return s.store.Close() }
 

@@ -1,0 +1,33 @@
+package doctor
+
+import (
+	"github.com/keepmq/keepmq/internal/base/health"
+	"github.com/keepmq/keepmq/internal/server/node"
+)
+
+// parts returns what the server that runs in a data folder says about its own parts.
+// For a node of a cluster, that is among the cluster's problems.
+func parts(data string) []Finding {
+	trouble, running := node.Trouble(data)
+	if !running || node.IsMember(data) {
+		return nil
+	}
+	if len(trouble) == 0 {
+		return []Finding{good("health", "the server reports no trouble")}
+	}
+	var all []Finding
+	for _, r := range trouble {
+		all = append(all, graded("health", r.State, r.Describe(), r.Remedy))
+	}
+	return all
+}
+
+func graded(about string, state health.State, said, fix string) Finding {
+	switch state {
+	case health.Failed:
+		return bad(about, said, fix)
+	case health.Working:
+		return good(about, said)
+	}
+	return warn(about, said, fix)
+}

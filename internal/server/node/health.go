@@ -1,0 +1,240 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/base/health"
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/server/selfcheck"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
+)
+
+const (
+	checkEvery   = 2 * time.Second // of the parts that control must ask
+	checkTimeout = 5 * time.Second
+)
+
+// controlHealth is what control adds to the health of its process, which in a cluster outlives it.
+type controlHealth struct {
+	reporter *selfcheck.Reporter
+	name     string                              // of this process; empty outside a cluster
+	others   atomic.Pointer[[]selfcheck.Process] // as checkPeers last found them
+	peers    func(context.Context) []peer        // nil: there is no other process
+
+	mu    sync.Mutex // guards the fields below
+	parts map[string]bool
+	ended bool
+}
+
+// A peer is another process of the installation.
+type peer struct {
+	selfcheck.Process
+	down error // why it does not answer; nil: it does
+}
+
+// setPart states the health of a part that ends with control.
+func (n *Node) setPart(part string, s health.Status) {
+	c := &n.control
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended {
+		return
+	}
+	if c.parts == nil {
+		c.parts = map[string]bool{}
+	}
+	c.parts[part] = true
+	n.health.Set(part, s)
+}
+
+// endParts removes control's parts from the health of its process.
+func (n *Node) endParts() {
+	c := &n.control
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ended = true
+	for part := range c.parts {
+		n.health.Remove(part)
+	}
+}
+
+// openReporter builds what tells people of the server's own trouble.
+func (n *Node) openReporter() {
+	n.control.reporter = selfcheck.NewReporter(selfcheck.ReporterConfig{
+		Monitor: n.health, Alerts: n.alerts, Log: n.log, Processes: n.processes, Progress: n.progress,
+	})
+}
+
+// openHeartbeat adds the calls to an outside monitor, if the configuration names one.
+func (n *Node) openHeartbeat(context.Context) error {
+	c := n.config.Alerts
+	if c.HeartbeatURL == "" {
+		return nil
+	}
+	roots, err := authorities("alerts.heartbeat_ca", c.HeartbeatCA)
+	if err != nil {
+		return err
+	}
+	beat := selfcheck.Heartbeat{URL: c.HeartbeatURL, Client: selfcheck.HeartbeatClient(roots), Healthy: n.control.reporter.Healthy, Tracker: &n.health.Tracker}
+	n.addLoop("heartbeat", beat.Run)
+	return nil
+}
+
+// ready reports whether the node can do its work: keep messages, and know who may send them.
+func (n *Node) ready(ctx context.Context) error {
+	n.health.Probe()
+	n.checkStores(ctx)
+	return n.health.Ready()
+}
+
+// keepChecking asks the database and the other processes how they are, until ctx ends.
+func (n *Node) keepChecking(ctx context.Context) {
+	var peers sync.WaitGroup // they must not wait for a store, which may be with one that is down
+	defer peers.Wait()
+	if n.control.peers != nil {
+		peers.Go(func() { background.Every(ctx, checkEvery, func() { n.checkPeers(ctx) }) })
+	}
+	background.Every(ctx, checkEvery, func() { n.checkStores(ctx) })
+}
+
+// checkStores updates the health of the parts that a probe cannot look at, because it would have to wait for them.
+func (n *Node) checkStores(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout) // a caller who gives up is no trouble of the database
+	defer cancel()
+	n.setPart("database", n.databaseStatus(ctx))
+	messaging := health.Status{Kind: health.Store, State: health.Working}
+	if err := n.front.ready(); err != nil {
+		messaging.State, messaging.Unready = health.Waiting, true
+		messaging.Reason, messaging.Cause = "messages cannot be stored or delivered", err.Error()
+		messaging.Remedy = "check the other processes, and their disks"
+	}
+	n.setPart("messaging", messaging)
+}
+
+func (n *Node) databaseStatus(ctx context.Context) health.Status {
+	if file, isFile := n.db.(*sqlite.DB); isFile {
+		if err := file.CheckWrites(ctx); err != nil {
+			return health.Status{Kind: health.Store, State: health.Failed, Unready: true,
+				Reason: "the database cannot be written", Cause: err.Error(), Remedy: "check the disk, and the kernel's log"}
+		}
+	}
+	if _, err := store.Value[int](store.ForAll(ctx), n.db, `SELECT 1`); err != nil {
+		return health.Status{Kind: health.Store, State: health.Waiting, Unready: true,
+			Reason: "the database does not answer", Cause: err.Error(), Remedy: "check the database, and the way to it"}
+	}
+	return health.Status{Kind: health.Store, State: health.Working}
+}
+
+// checkPeers updates what is known of the other processes. Of one that is down, the trouble that outlasts a restart stays.
+func (n *Node) checkPeers(ctx context.Context) {
+	earlier := map[string][]health.Report{}
+	if known := n.control.others.Load(); known != nil {
+		for _, p := range *known {
+			earlier[p.Name] = p.Trouble
+		}
+	}
+	var others []selfcheck.Process
+	for _, p := range n.control.peers(ctx) {
+		status := health.Status{Kind: health.Peer, State: health.Working}
+		if p.down != nil {
+			status.State, status.Reason, status.Cause = health.Waiting, p.Name+" does not answer", p.down.Error()
+			status.Remedy = "start it, and check its network"
+			p.Trouble = slices.DeleteFunc(slices.Clone(earlier[p.Name]), func(r health.Report) bool { return r.Kind != health.Disk })
+		}
+		n.setPart(p.Name, status)
+		others = append(others, p.Process)
+		delete(earlier, p.Name)
+	}
+	for removed := range earlier {
+		n.health.Remove(removed)
+	}
+	n.control.others.Store(&others)
+}
+
+// processes returns the trouble of the whole installation.
+func (n *Node) processes() []selfcheck.Process {
+	all := []selfcheck.Process{{Name: n.control.name, Trouble: n.health.Trouble()}}
+	if others := n.control.others.Load(); others != nil {
+		all = append(all, *others...)
+	}
+	return all
+}
+
+// progress is ReporterConfig.Progress.
+func (n *Node) progress() map[auth.OrgID]selfcheck.Progress {
+	all := map[auth.OrgID]selfcheck.Progress{}
+	recorded := n.history.PollAll()
+	for org, through := range recorded {
+		all[org] = selfcheck.Progress{Through: time.UnixMilli(through)}
+	}
+	for org, judged := range n.alarms.Ticked() {
+		if through, records := recorded[org]; records {
+			judged = min(judged, through)
+		}
+		all[org] = selfcheck.Progress{Through: time.UnixMilli(judged), HasRules: true}
+	}
+	return all
+}
+
+// banner returns what the console says on every page: to an administrator all trouble, and to a member that of the organisation.
+func (n *Node) banner(a iam.Actor, org auth.OrgID) []string {
+	sentences := n.control.reporter.Concerning(org)
+	if !a.Admin {
+		return sentences
+	}
+	for _, p := range n.processes() {
+		sentences = append(sentences, p.Sentences()...)
+	}
+	return sentences
+}
+
+// peers returns the other nodes of the cluster.
+func (t *controlTerm) peers(context.Context) []peer {
+	var all []peer
+	for _, node := range t.status().All() {
+		p := peer{Process: selfcheck.Process{Name: node.ShortName(), Trouble: t.member.cluster.TroubleOf(node.ID)}}
+		if node.Error != "" {
+			p.down = errors.New(node.Error)
+		}
+		// What a former leader of control says about its peers is outdated.
+		p.Trouble = slices.DeleteFunc(slices.Clone(p.Trouble), func(r health.Report) bool { return r.Kind == health.Peer })
+		if !node.Self {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// askRoles returns the other roles. One of an earlier release reports no trouble.
+func (id *identity) askRoles(ctx context.Context) []peer {
+	var all []peer
+	for _, name := range id.watched() {
+		p := peer{Process: selfcheck.Process{Name: "the " + name + " role"}}
+		p.Trouble, p.down = id.askRole(ctx, name)
+		all = append(all, p)
+	}
+	return all
+}
+
+func (id *identity) askRole(ctx context.Context, name string) ([]health.Report, error) {
+	conn, linked := id.up.Load(name)
+	if !linked {
+		return nil, errors.New("it is not linked")
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	trouble, err := getRoleTrouble.Call(ctx, conn.(*rpc.Conn), struct{}{})
+	if errors.Is(err, rpc.ErrUnknownMethod) {
+		return nil, nil
+	}
+	return trouble, err
+}
