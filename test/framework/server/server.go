@@ -199,6 +199,17 @@ func (s *Server) PID() int { return s.cmd.Process.Pid }
 // Log returns what the server wrote to standard error so far.
 func (s *Server) Log() string { return s.stderr.String() }
 
+// Ended returns the server's exit status, if it has ended.
+func (s *Server) Ended() (status int, ended bool) {
+	select {
+	case err := <-s.done:
+		s.done <- err // for the next one who asks
+		return s.cmd.ProcessState.ExitCode(), true
+	default:
+		return 0, false
+	}
+}
+
 // Kill ends the server as a power cut would, and waits for it.
 func (s *Server) Kill() {
 	_ = s.cmd.Process.Kill()

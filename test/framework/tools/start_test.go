@@ -45,6 +45,7 @@ var tools = []tool{
 	{"prometheus", []string{"--version"}, "prometheus, version"},
 	{"rpm", []string{"--eval", "%{_bindir}"}, "^/usr/bin"},
 	{"skopeo", []string{"--version"}, "skopeo version"},
+	{"strace", []string{"-V"}, "strace -- version"},
 	{"socat", []string{"-V"}, "socat version"},
 	{"softhsm2-util", []string{"--version"}, `^\d`},
 	{"sshd", []string{"-V"}, `OpenSSH_\d`},
