@@ -183,13 +183,13 @@ func placeFacts(p client.BackupPlace, all bool) []string {
 	}
 	add("Error", p.Error)
 	add("Warning", p.Overdue)
-	for _, warning := range p.Warnings {
-		add("Warning", warning)
-	}
 	if p.LockedObjects > 0 {
 		add("Object Lock", fmt.Sprintf("%d old files will be deleted when their lock ends", p.LockedObjects))
 	}
 	add("Pending deletions", strings.Join(p.PendingDeletions, ", "))
+	for _, warning := range p.Warnings {
+		add("Warning", warning)
+	}
 	return facts
 }
 
