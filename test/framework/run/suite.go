@@ -171,6 +171,10 @@ var sliceParts = []*part{
 		shares: []share{{programStep, in("test/e2e/clients", "test/e2e/edge", "test/e2e/ota", "test/e2e/manual")}},
 	},
 	{
+		name: "program-operations", about: "running a server, backups, packages and failing disks", budget: 11,
+		shares: []share{{programStep, in("test/e2e/operations", "test/e2e/backup", "test/e2e/packages", "test/robustness/disks")}},
+	},
+	{
 		name: "program-rest", about: "all other tests of the program", budget: 10,
 		shares: []share{{step: programStep}},
 	},
