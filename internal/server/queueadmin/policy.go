@@ -25,7 +25,8 @@ func (s *Service) FollowPolicy(ctx context.Context) {
 	changed := make(chan auth.OrgID)
 	var watch sync.WaitGroup
 	defer watch.Wait()
-	watch.Go(func() { s.watchLimits(ctx, changed) })
+	watching := ctx // ctx is assigned below, while the goroutine runs
+	watch.Go(func() { s.watchLimits(watching, changed) })
 	due := map[auth.OrgID]bool{}
 	recent := map[auth.OrgID]bool{}
 	var recheck <-chan time.Time
