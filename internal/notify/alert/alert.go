@@ -118,6 +118,10 @@ type Alert struct {
 	ChangedBy string
 	Alarm     string // the ID of the alarm that raised it, if one did
 
+	// Responsible is the ID of the member who owns what has failed. Raise e-mails them without a subscription,
+	// or the organisation's owners if it is empty or they get no e-mail. It is used for the rules in ownerRules, and is not stored.
+	Responsible string
+
 	notice *AlarmNotice // set while the alert of an alarm or a storm is made
 }
 
