@@ -65,7 +65,8 @@ type Schedule struct {
 	WithinHour bool
 }
 
-// As in crontab, a day matches if it has either the day of the month or the day of the week. 29 February may be eight years away.
+// As in crontab, a day matches if it has either the day of the month or the day of the week. That also holds for a field
+// such as */2, where Vixie cron wants both; stored schedules rely on it. 29 February may be eight years away.
 var parser = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.Extended | cron.DowOrDom).
 	WithMaxSearchYears(8)
 
@@ -91,7 +92,7 @@ func parseCron(s Spec) (Schedule, error) {
 	if !safetext.IsLine(s.Cron, 200) || strings.Contains(s.Cron, "=") {
 		return Schedule{}, errs.E(errs.Invalid, form+", in at most 200 characters and without a time zone")
 	}
-	parsed, err := parser.Parse(s.Cron)
+	parsed, err := parser.Parse(withoutIdleSteps(s.Cron))
 	if err != nil {
 		return Schedule{}, errs.E(errs.Invalid, form+": %v", err)
 	}
@@ -106,6 +107,40 @@ func parseCron(s Spec) (Schedule, error) {
 		everyHour:  fields.Hour&allHours == allHours,
 		WithinHour: bits.OnesCount64(fields.Minute&allMinutes) > 1,
 	}, nil
+}
+
+// cronFields has the first value of each field of an expression, and how many values it has.
+var cronFields = []struct{ first, size int }{{0, 60}, {0, 24}, {1, 31}, {1, 12}, {0, 7}}
+
+// withoutIdleSteps replaces each range whose step leaves only its first value, such as */60, by that value. A crontab
+// takes those, and the parser does not. A step beyond its field stays a mistake: */90 would not mean every 90 minutes.
+func withoutIdleSteps(expression string) string {
+	fields := strings.Fields(expression)
+	if len(fields) != len(cronFields) {
+		return expression
+	}
+	for i, field := range cronFields {
+		isValid := func(item string) bool {
+			alone := []string{"*", "*", "*", "*", "*"}
+			alone[i] = item
+			_, err := parser.Parse(strings.Join(alone, " "))
+			return err == nil
+		}
+		items := strings.Split(fields[i], ",")
+		for j, item := range items {
+			span, stepText, _ := strings.Cut(item, "/")
+			step, err := strconv.Atoi(stepText)
+			if err != nil || step < 2 || step > field.size || isValid(item) || !isValid(span+"/1") {
+				continue
+			}
+			items[j], _, _ = strings.Cut(span, "-")
+			if items[j] == "*" || items[j] == "?" {
+				items[j] = strconv.Itoa(field.first)
+			}
+		}
+		fields[i] = strings.Join(items, ",")
+	}
+	return strings.Join(fields, " ")
 }
 
 func parseTimeOfDay(s Spec) (nextOnWall func(time.Time) time.Time, _ error) {

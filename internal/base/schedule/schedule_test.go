@@ -38,9 +38,13 @@ func TestNext(t *testing.T) {
 		"the weekday is the zone's (ThingsBoard 7225)": {Spec{At: "00:01", Days: "mon", Zone: berlin}, "2027-01-01 00:00", "01-04 00:01+01"},
 		"short months (Dagster 17680)": {
 			Spec{At: "06:00", Monthly: 30, Zone: "UTC"}, "2027-01-31 00:00", "02-28 06:00+00, 03-30 06:00+00, 04-30 06:00+00"},
-		"far away (ThingsBoard 1049)": {Spec{At: "12:00", Once: "2100-12-31", Zone: berlin}, "2027-01-01 00:00", "12-31 12:00+01, never"},
-		"day or weekday":              {Spec{Cron: "0 0 2 * 7", Zone: "UTC"}, "2027-01-01 00:00", "01-02 00:00+00, 01-03 00:00+00"},
-		"30 February":                 {Spec{Cron: "0 0 30 2 *", Zone: berlin}, "2027-01-01 00:00", "never"},
+		"far away (ThingsBoard 1049)":   {Spec{At: "12:00", Once: "2100-12-31", Zone: berlin}, "2027-01-01 00:00", "12-31 12:00+01, never"},
+		"day or weekday":                {Spec{Cron: "0 0 2 * 7", Zone: "UTC"}, "2027-01-01 00:00", "01-02 00:00+00, 01-03 00:00+00"},
+		"a step of days or a weekday":   {Spec{Cron: "0 8 */2 * mon", Zone: "UTC"}, "2027-01-02 00:00", "01-03 08:00+00, 01-04 08:00+00, 01-05 08:00+00"},
+		"first Monday":                  {Spec{Cron: "0 8 * * mon#1", Zone: "UTC"}, "2027-01-01 00:00", "01-04 08:00+00, 02-01 08:00+00"},
+		"every 60 minutes":              {Spec{Cron: "*/60 * * * *", Zone: "UTC"}, "2027-01-01 00:00", "01-01 01:00+00, 01-01 02:00+00"},
+		"steps as long as their ranges": {Spec{Cron: "5-59/60,30/30 */24 */31 */12 *", Zone: "UTC"}, "2027-06-01 00:00", "01-01 00:05+00, 01-01 00:30+00"},
+		"30 February":                   {Spec{Cron: "0 0 30 2 *", Zone: berlin}, "2027-01-01 00:00", "never"},
 	} {
 		at, _ := time.Parse("2006-01-02 15:04", c.after)
 		for want := range strings.SplitSeq(c.want, ", ") {
@@ -92,6 +96,9 @@ func TestMistakes(t *testing.T) {
 		{At: "18:00", Monthly: 32}:              "monthly",
 		{At: "18:00", Once: "2027-10-33"}:       "once", // ThingsBoard 7572
 		{Cron: "0 0 18 * * *"}:                  "cron",
+		{Cron: "*/90 * * * *"}:                  "cron",
+		{Cron: "*/0 * * * *"}:                   "cron",
+		{Cron: "0-99/60 * * * *"}:               "cron",
 		{Cron: "@every 1s"}:                     "cron",
 		{Cron: "CRON_TZ=Asia/Tokyo 0 18 * * *"}: "cron",
 		{Cron: "0 18 * * *", At: "17:00"}:       "cron",
