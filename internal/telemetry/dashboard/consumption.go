@@ -29,7 +29,14 @@ type Consumption struct {
 
 	Previous *Comparison // if the panel asks for it, and that period has readings
 
-	meters []float64 // by step: how many its readings cover, with fractions for those that cover a part
+	meters []float64    // by step: how many its readings cover, with fractions for those that cover a part
+	totals []meterTotal // of every device, if the loader is a report's
+}
+
+// A meterTotal is what one device has counted in a period.
+type meterTotal struct {
+	source, name, label string
+	total               float64
 }
 
 // A Stack is the part of each bar that one device or several have counted.

@@ -73,6 +73,9 @@ func (l *loader) measure(ctx context.Context, c *Content, sources []meterSource,
 		done, err := l.readPast(ctx, c, source.fleetChannel, func(ctx context.Context) error {
 			return m.read(ctx, source, func(name tsdb.Name) {
 				stacks.add(name.Source, m.device)
+				if l.report {
+					m.addTotal(source, name)
+				}
 				if slices.ContainsFunc(sources[:i], func(s meterSource) bool { return s.Channel == name.Channel && s.fleet.Has(name.Source) }) {
 					m.twice.add(name.Source, 0)
 				}
@@ -84,6 +87,16 @@ func (l *loader) measure(ctx context.Context, c *Content, sources []meterSource,
 		m.Stacks = append(m.Stacks, stacks.result(oneChannel)...)
 	}
 	return m, nil
+}
+
+// addTotal keeps the total of m.device.
+func (m *measurement) addTotal(source meterSource, name tsdb.Name) {
+	total := math.NaN()
+	if m.device.isKnown() {
+		total = tidy(m.device.Total)
+	}
+	channel, _ := source.fleet.Channel(name) // the fleet has named it
+	m.totals = append(m.totals, meterTotal{source: name.Source, name: shortName(channel.Owner()), label: source.display.Label, total: total})
 }
 
 // read calls fn after it has filled m.device with each device of a source. The first and last reading of each step

@@ -76,7 +76,7 @@ func (l *loader) fillLines(ctx context.Context, c *Content) error {
 	sortByValue(c.Lines, c.Sort, func(line Line) Value { return line.Value })
 	if found > limit {
 		c.Lines = c.Lines[:limit]
-		c.note("this shows %d of %d channels; choose fewer devices, or a table", limit, found)
+		c.noteCut("this shows %d of %d channels; choose fewer devices, or a table", limit, found)
 	}
 	tellTypesApart(c.Lines, func(line *Line) (*string, string) { return &line.Origin, line.Source })
 	nameLines(c.Lines)

@@ -32,6 +32,7 @@ type Content struct {
 	Consumption *Consumption // nil after Latest
 
 	fullNames map[string]string // of the single devices that its sources name
+	cutNotes  []string          // those of Notes which say that it has no room for all devices
 }
 
 // FullName returns TYPE:ID for a device that one of the panel's sources names, and else the name as it is.
@@ -42,6 +43,12 @@ func (c *Content) note(format string, args ...any) {
 	if !slices.Contains(c.Notes, text) {
 		c.Notes = append(c.Notes, text)
 	}
+}
+
+// noteCut notes that the panel has no room for all of its devices.
+func (c *Content) noteCut(format string, args ...any) {
+	c.note(format, args...)
+	c.cutNotes = append(c.cutNotes, fmt.Sprintf(format, args...))
 }
 
 func (c *Content) notePast(format string, args ...any) {
@@ -61,6 +68,7 @@ type loader struct {
 	plotUntil time.Time                             // see plotTime
 	queries   int
 	download  bool // there is room for MaxDevices lines, and timelines keep their exact times
+	report    bool // consumption keeps the total of every device
 }
 
 // Load reads every panel for a period.
@@ -137,7 +145,7 @@ func (l *loader) fill(ctx context.Context, c *Content) error {
 func (l *loader) sources(ctx context.Context, c *Content, source PanelSource) ([]history.Source, error) {
 	found, err := l.firstSources(ctx, c, source)
 	if len(found) > MaxDevices {
-		c.note("this covers only the first %d devices; narrow them with a condition, or show their total or the highest", MaxDevices)
+		c.noteCut("this covers only the first %d devices; narrow them with a condition, or show their total or the highest", MaxDevices)
 		return found[:MaxDevices], nil
 	}
 	return found, err

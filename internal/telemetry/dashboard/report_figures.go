@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -25,38 +26,22 @@ func numberFormat(decimalComma bool) formatter {
 	}
 }
 
-// dropGuesses leaves only the period's own readings to the lines whose values merely seem to hold until the next.
-func (c *Content) dropGuesses(ctx context.Context) error {
-	for i := range min(len(c.Lines), maxFigures) {
-		line := &c.Lines[i]
-		if !line.guessed {
-			continue
-		}
-		points, err := line.channel.Aggregate(ctx, line.Steps.from(), line.Steps.to(), line.Steps.grid)
-		if err != nil {
-			return err
-		}
-		line.Points = nil
-		s := sampler{Steps: line.Steps, perStep: line.perStep}
-		s.each(points, 0, line.conversion, line.addPoint)
+// dropGuesses leaves only the period's own readings to a line whose values merely seem to hold until the next.
+func (l *Line) dropGuesses(ctx context.Context) error {
+	if !l.guessed {
+		return nil
 	}
+	points, err := l.channel.Aggregate(ctx, l.Steps.from(), l.Steps.to(), l.Steps.grid)
+	if err != nil {
+		return err
+	}
+	l.Points = nil
+	s := sampler{Steps: l.Steps, perStep: l.perStep}
+	s.each(points, 0, l.conversion, l.addPoint)
 	return nil
 }
 
-// figures sums up what the panel shows of its period.
-func (c *Content) figures(format formatter) (all []Figure) {
-	if x := c.Consumption; x != nil {
-		return x.figures(format)
-	}
-	for _, line := range c.Lines {
-		all = append(all, Figure{line.Name, line.summary(format)})
-	}
-	if len(all) == 0 {
-		return []Figure{{"All devices", noReadings}}
-	}
-	return all
-}
-
+// figures returns the total, and then the stacks with the largest first.
 func (c *Consumption) figures(format formatter) []Figure {
 	total := format(c.Display, c.Sum.Total)
 	if slices.Contains(c.Estimated, true) || slices.Contains(c.Doubtful, true) || slices.ContainsFunc(c.Sum.Amounts, math.IsNaN) {
@@ -69,33 +54,88 @@ func (c *Consumption) figures(format formatter) []Figure {
 	if len(c.Stacks) == 1 {
 		return all
 	}
-	for _, stack := range c.Stacks {
+	for _, stack := range slices.SortedStableFunc(slices.Values(c.Stacks), largestFirst) {
 		all = append(all, Figure{stack.Name, format(c.Display, stack.Total)})
 	}
 	return all
 }
 
-// summary gives a device's lowest and highest reading where the line's points have those, and else says what it gives.
-func (l Line) summary(format formatter) string {
+// largestFirst orders stacks by their totals. One that has the rest of a source comes last, since it is no device.
+func largestFirst(a, b Stack) int {
+	switch {
+	case a.Others == b.Others:
+		return cmp.Compare(b.Total, a.Total)
+	case a.Others:
+		return 1
+	}
+	return -1
+}
+
+// table returns the totals of the panel, of its sums, and of every meter with the largest first.
+func (c *Consumption) table(notes []string) reportTable {
+	rows := []meterTotal{{name: "Total", total: c.Sum.Total}}
+	if c.Previous != nil {
+		rows = append(rows, meterTotal{name: "Previous period", total: c.Previous.Total})
+	}
+	for _, stack := range c.Stacks {
+		if stack.source == "" && !stack.Others {
+			rows = append(rows, meterTotal{name: stack.Name, total: stack.Total})
+		}
+	}
+	tellTypesApart(c.totals, func(m *meterTotal) (*string, string) { return &m.name, m.source })
+	slices.SortFunc(c.totals, func(a, b meterTotal) int {
+		return cmp.Or(cmp.Compare(b.total, a.total), strings.Compare(a.source, b.source))
+	})
+	rows = append(rows, c.totals...)
+	unit := c.Display.Unit
+	headings := func(*sheet) []string { return []string{"Device", "Channel", "Unit", "Total"} }
+	row := func(w *sheet, i int) {
+		w.Text(rows[i].name, rows[i].label, unit)
+		w.Number(rows[i].total)
+	}
+	return reportTable{headings: headings, rows: len(rows), row: row, notes: notes}
+}
+
+// A lineFigure sums up a line: in words alone, by one number, or by the lowest and the highest of its points.
+type lineFigure struct {
+	words  string
+	values []float64
+}
+
+// figure sums up the line's states or points.
+func (l Line) figure() lineFigure {
 	if n := len(l.stretches); n > 0 {
-		return "ended as " + l.stretches[n-1].state
+		return lineFigure{words: "ended as " + l.stretches[n-1].state}
 	}
 	if len(l.Points) == 0 {
-		return noReadings
+		return lineFigure{words: noReadings}
 	}
-	hasExtremes := l.combine == "" && l.resolution == 0 && (l.perStep == Mean || l.perStep == lastNumber)
 	low, high, total := math.Inf(1), math.Inf(-1), 0.0
 	for _, p := range l.Points {
-		if !hasExtremes {
-			p = number(p.Mean())
-		}
-		low, high, total = min(low, p.Min), max(high, p.Max), total+p.Mean()
+		low, high, total = min(low, p.Mean()), max(high, p.Mean()), total+p.Mean()
 	}
-	switch {
-	case hasExtremes:
-		return "lowest " + format(l.Display, low) + ", highest " + format(l.Display, high)
-	case l.perStep == Sum && (l.combine == "" || l.combine == Sum):
-		return "sum " + format(l.Display, tidy(total))
+	if l.perStep == Sum && (l.combine == "" || l.combine == Sum) {
+		return lineFigure{"sum", []float64{tidy(total)}}
 	}
-	return l.pointWords() + " of " + stepWords(l.Steps.Length) + " from " + format(l.Display, low) + " to " + format(l.Display, high)
+	return lineFigure{l.pointWords() + " of " + stepWords(l.Steps.Length), []float64{tidy(low), tidy(high)}}
+}
+
+// text returns the figure as an e-mail has it.
+func (f lineFigure) text(format formatter, d history.Display) string {
+	switch len(f.values) {
+	case 0:
+		return f.words
+	case 1:
+		return f.words + " " + format(d, f.values[0])
+	}
+	return f.words + " from " + format(d, f.values[0]) + " to " + format(d, f.values[1])
+}
+
+// addCells adds the figure to a row, as its words and two cells for numbers.
+func (f lineFigure) addCells(w *sheet) {
+	w.Text(f.words)
+	for _, v := range f.values {
+		w.Number(v)
+	}
+	w.Text(make([]string, 2-len(f.values))...)
 }

@@ -40,11 +40,15 @@ type Service struct {
 	Config
 	linkRequests ratelimit.Limiter[string] // by link
 	watches      watches
+
+	// Tests replace these.
+	reportBytes int
+	summaryTime time.Duration
 }
 
 // New returns a Service.
 func New(c Config) *Service {
-	s := &Service{Config: c}
+	s := &Service{Config: c, reportBytes: maxReportBytes, summaryTime: maxSummaryTime}
 	c.Devices.AddGroupUse(devices.GroupUse{Noun: "dashboard link", Query: `SELECT '' FROM dashboard_link WHERE org = $1 AND group_id = $2`})
 	s.listen()
 	return s

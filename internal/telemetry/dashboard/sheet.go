@@ -80,6 +80,11 @@ func (c *Content) writeSheet(w *csvsheet.Writer) error {
 	default:
 		s.rows(c)
 	}
+	return s.finish()
+}
+
+// finish writes the notes for which there were too few rows.
+func (s *sheet) finish() error {
 	for len(s.notes) > 0 {
 		s.Text(make([]string, s.columns)...)
 		s.endRow()

@@ -1,0 +1,432 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/text/collate"
+	"golang.org/x/text/language"
+
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A panel's plot averages over steps and has at most MaxDevices lines, so it can hide a short thaw of one freezer.
+// A report therefore reads each panel a second time, for the extremes of every device:
+//
+//  1. readExtremes scans the hourly aggregates of all devices, which have the exact lowest and highest reading of each hour.
+//  2. rank puts the worst devices first.
+//  3. readDetails reads, device by device in that order, when the extremes occurred and what else the panel computes.
+//
+// All panels take the first step before any takes the last, so a report that runs out of time loses the details first.
+
+const notRead = "not read in time"
+
+// beyondLimit is the concern of a device that has passed an alarm's limit. It is above that of any threshold.
+const beyondLimit = 3
+
+// An extreme is the lowest or the highest reading of a device.
+type extreme struct {
+	value float64   // in the channel's own unit
+	hour  int64     // the start of the first aggregate that has it
+	at    time.Time // zero if it is unknown, as when only aggregates are left
+}
+
+// A deviceSummary is one channel of one device over a report's period.
+type deviceSummary struct {
+	Line
+	ownLine bool // the panel shows it by itself, and not only as a part of a sum or an average
+
+	scanned, hasNumbers bool
+	lowest, highest     extreme
+	computed            lineFigure // what the panel computes, if that is not the extremes
+
+	concern  int     // beyondLimit, or that of the worst threshold that it has met
+	distance float64 // by how much it has passed the limit or else differs from its peers, as a share of its channel's span
+}
+
+// extremes returns the lowest and the highest reading in the unit that the panel shows, or NaN.
+func (d *deviceSummary) extremes() (lowest, highest float64) {
+	if !d.hasNumbers {
+		return math.NaN(), math.NaN()
+	}
+	return d.converted(d.lowest.value), d.converted(d.highest.value)
+}
+
+func (d *deviceSummary) converted(v float64) float64 {
+	if !d.conversion.Changes() || math.IsInf(v, 0) {
+		return v
+	}
+	return tidy(d.conversion.Apply(v))
+}
+
+// add takes a reading or an aggregate. Of equal extremes, the one that was added first counts.
+func (d *deviceSummary) add(p tsdb.Point, at time.Time) {
+	if p.Count == 0 {
+		return
+	}
+	if !d.hasNumbers || p.Min < d.lowest.value {
+		d.lowest = extreme{value: p.Min, hour: p.Time, at: at}
+	}
+	if !d.hasNumbers || p.Max > d.highest.value {
+		d.highest = extreme{value: p.Max, hour: p.Time, at: at}
+	}
+	d.hasNumbers = true
+}
+
+// remark returns what there is to say besides the extremes, which may be nothing.
+func (d *deviceSummary) remark() lineFigure {
+	switch {
+	case d.computed.words != "" || d.hasNumbers:
+		return d.computed
+	case !d.scanned:
+		return lineFigure{words: notRead}
+	}
+	return lineFigure{words: noReadings}
+}
+
+// words returns the device's line in the e-mail.
+func (d *deviceSummary) words(format formatter) string {
+	if remark := d.remark(); remark.words != "" {
+		return remark.text(format, d.Display)
+	}
+	lowest, highest := d.extremes()
+	return "lowest " + format(d.Display, lowest) + ", highest " + format(d.Display, highest)
+}
+
+// A panelSummary is a series or a timeline of a report, with all its devices.
+type panelSummary struct {
+	*loader
+	panel    Panel
+	combined []Line
+	devices  []*deviceSummary
+	byName   map[tsdb.Name]*deviceSummary
+	notes    []string
+}
+
+// readExtremes reads all devices of a panel's sources, which have the fleets. It gives up on the rest at the deadline.
+func (s *panelSummary) readExtremes(ctx context.Context, fleets []history.Fleet, deadline time.Time) error {
+	s.byName = map[tsdb.Name]*deviceSummary{}
+	for i, source := range s.panel.Sources {
+		if err := s.listDevices(ctx, source, fleets[i]); err != nil {
+			return err
+		}
+	}
+	if err := s.describeDevices(ctx); err != nil {
+		return err
+	}
+	limited, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	for i, source := range s.panel.Sources {
+		err := s.scan(limited, source.Channel, fleets[i])
+		if err != nil && (limited.Err() == nil || ctx.Err() != nil) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *panelSummary) listDevices(ctx context.Context, source PanelSource, fleet history.Fleet) error {
+	var channels []history.Channel
+	err := fleet.Each(ctx, func(c history.Channel) {
+		if c.Channel == source.Channel {
+			channels = append(channels, c)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	order := collate.New(language.Und, collate.Numeric)
+	slices.SortFunc(channels, func(a, b history.Channel) int { return order.CompareString(a.Source, b.Source) })
+	for _, c := range channels {
+		d := s.byName[c.Name]
+		if d == nil {
+			d = &deviceSummary{Line: Line{Source: c.Source, Origin: shortName(c.Owner()), channel: c}}
+			s.byName[c.Name] = d
+			s.devices = append(s.devices, d)
+		}
+		if source.Combine == "" && !d.ownLine {
+			d.ownLine, d.label, d.ofMany = true, source.Label, source.Device == ""
+		}
+	}
+	return nil
+}
+
+// describeDevices gives the devices the units and the names that the panel would give them if it had room for all.
+func (s *panelSummary) describeDevices(ctx context.Context) error {
+	units := newUnitChoice(s.panel)
+	for some := range slices.Chunk(s.devices, MaxDevices) {
+		channels := make([]history.Channel, len(some))
+		for i, d := range some {
+			channels[i] = d.channel
+		}
+		displays, err := s.caller.reader.Displays(ctx, channels...)
+		if err != nil {
+			return err
+		}
+		for _, d := range some {
+			d.Value = units.value(d.channel.Channel, displays[d.channel.Name], nil)
+		}
+	}
+	tellTypesApart(s.devices, func(d **deviceSummary) (*string, string) { return &(*d).Origin, (*d).Source })
+	lines := slices.Clone(s.combined)
+	for _, d := range s.devices {
+		d.Name = d.Origin + " · " + d.Label()
+		if d.ownLine {
+			lines = append(lines, d.Line)
+		}
+	}
+	nameLines(lines)
+	copy(s.combined, lines)
+	for _, line := range lines[len(s.combined):] {
+		s.byName[line.channel.Name].Name = line.Name
+	}
+	return nil
+}
+
+func (s *panelSummary) scan(ctx context.Context, channel string, fleet history.Fleet) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	hours, err := s.period.steps(time.Hour) // those of the zone, since an aggregate is read whole
+	if err != nil {
+		return err
+	}
+	r := tsdb.Range{Channel: channel, From: hours.from(), To: hours.to(), Grid: hours.grid}
+	r.Grid.Before = 1
+	err = fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
+		d := s.byName[name]
+		if d == nil { // it has got its first reading since the list was made
+			return nil
+		}
+		d.scanned = true
+		for _, p := range points {
+			switch {
+			case !p.Outside:
+				d.add(p, time.Time{})
+			case statedSilence(d.Display.Meaning) == never: // it is sent only on change, so the period begins with this value
+				d.add(p, p.At())
+			}
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return err
+	}
+	for _, d := range s.devices {
+		if d.channel.Channel == channel && fleet.Has(d.Source) {
+			d.scanned = true // the scan skips those without readings
+		}
+	}
+	return nil
+}
+
+// rank puts first the devices that have passed an alarm's limit, by how far; then those that have met a threshold of the panel;
+// then the others, by how far their extremes are from the usual ones of their peers. Those without numbers come last.
+func (s *panelSummary) rank(limits alarm.LimitSet) {
+	type quantity struct{ channel, unit string }
+	alike := map[quantity][]*deviceSummary{}
+	for _, d := range s.devices {
+		if !d.hasNumbers {
+			d.concern = -1
+			continue
+		}
+		key := quantity{d.channel.Channel, d.Display.Unit}
+		alike[key] = append(alike[key], d)
+	}
+	for _, devices := range alike {
+		s.judge(devices, limits)
+	}
+	slices.SortStableFunc(s.devices, func(a, b *deviceSummary) int {
+		return cmp.Or(cmp.Compare(b.concern, a.concern), cmp.Compare(b.distance, a.distance))
+	})
+}
+
+// judge sets the concern and the distance of devices that measure the same quantity. A device's peers are those of its type,
+// since a fridge is no warm freezer, unless the type has too few for a median to ignore one that is off.
+func (s *panelSummary) judge(devices []*deviceSummary, limits alarm.LimitSet) {
+	const fewestPeers = 3
+	byType := map[string][]*deviceSummary{}
+	for _, d := range devices {
+		typ, _, _ := strings.Cut(d.Source, ":")
+		byType[typ] = append(byType[typ], d)
+	}
+	overall := spreadOf(devices)
+	for _, peers := range byType {
+		usual := overall
+		if len(peers) >= fewestPeers {
+			usual = spreadOf(peers)
+		}
+		for _, d := range peers {
+			lowest, highest := d.extremes()
+			below, above := limits.Range(d.Source, d.channel.Channel)
+			excess := max(d.converted(below)-lowest, highest-d.converted(above))
+			if excess > 0 {
+				d.concern, d.distance = beyondLimit, excess/overall.span
+				continue
+			}
+			d.distance = max(usual.lowest-lowest, highest-usual.highest) / overall.span
+			if !d.OtherUnit {
+				d.concern = max(0, concern[s.panel.Level(lowest)], concern[s.panel.Level(highest)])
+			}
+		}
+	}
+}
+
+// A spread describes the extremes of several devices.
+type spread struct {
+	lowest, highest float64 // the medians
+	span            float64 // from the lowest of all to the highest, or 1 if those are equal; it makes channels comparable
+}
+
+func spreadOf(devices []*deviceSummary) spread {
+	n := len(devices)
+	lows, highs := make([]float64, n), make([]float64, n)
+	for i, d := range devices {
+		lows[i], highs[i] = d.extremes()
+	}
+	slices.Sort(lows)
+	slices.Sort(highs)
+	median := func(sorted []float64) float64 { return (sorted[(n-1)/2] + sorted[n/2]) / 2 }
+	return spread{lowest: median(lows), highest: median(highs), span: cmp.Or(highs[n-1]-lows[0], 1)}
+}
+
+// readDetails completes the devices in their order until the deadline, and notes what is missing.
+func (s *panelSummary) readDetails(ctx context.Context, deadline time.Time) error {
+	unread, undetailed, silent := 0, 0, 0
+	for _, d := range s.devices {
+		switch {
+		case !d.scanned:
+			unread++
+			continue
+		case time.Now().After(deadline):
+			undetailed++
+			if s.hasOwnFigure(d) && !d.hasNumbers {
+				d.computed.words = notRead
+			}
+			continue
+		}
+		if err := s.findTimes(ctx, d); err != nil {
+			return err
+		}
+		if err := s.computeFigure(ctx, d); err != nil {
+			return err
+		}
+		if d.ownLine && d.remark().words == noReadings {
+			silent++
+		}
+	}
+	if unread > 0 {
+		s.notes = append(s.notes, fmt.Sprintf("the summary is incomplete: %d of %d rows could not be read in time; split the report", unread, len(s.devices)))
+	}
+	if undetailed > 0 {
+		s.notes = append(s.notes, fmt.Sprintf("the summary has no more than the extremes in %d rows, since the rest could not be read in time", undetailed))
+	}
+	if silent > 0 && len(s.devices) > maxFigures {
+		s.notes = append(s.notes, "there are no readings in "+counted(silent, "row")+" of the summary")
+	}
+	return nil
+}
+
+// findTimes looks for the extremes among the single readings of their hours.
+func (s *panelSummary) findTimes(ctx context.Context, d *deviceSummary) error {
+	if !d.hasNumbers {
+		return nil
+	}
+	return d.channel.Read(ctx, func(v tsdb.View) error {
+		if err := d.lowest.findTime(v, *s.period); err != nil {
+			return err
+		}
+		return d.highest.findTime(v, *s.period)
+	})
+}
+
+func (e *extreme) findTime(v tsdb.View, period Period) error {
+	if !e.at.IsZero() {
+		return nil
+	}
+	const longestHour = 90 * time.Minute // where the clocks change by half an hour
+	to := min(e.hour+longestHour.Milliseconds(), period.To.UnixMilli())
+	err := v.Readings(e.hour, to, func(points []tsdb.Point) error {
+		for _, p := range points {
+			if p.Count > 0 && p.Min == e.value {
+				e.at = p.At()
+				return errFound
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, errFound) {
+		return nil
+	}
+	return err
+}
+
+// hasOwnFigure reports whether the panel sums a device up by something other than its extremes, such as its last state or a sum.
+func (s *panelSummary) hasOwnFigure(d *deviceSummary) bool {
+	return d.ownLine && (s.panel.Kind == KindTimeline || s.panel.PerStep != "")
+}
+
+func (s *panelSummary) computeFigure(ctx context.Context, d *deviceSummary) error {
+	if !s.hasOwnFigure(d) {
+		return nil
+	}
+	line := d.Line // a copy, so that its points are not kept
+	s.queries = 0  // the deadline takes the place of that limit
+	if err := s.fillPast(ctx, &Content{Panel: s.panel}, &line); err != nil {
+		return err
+	}
+	if err := line.dropGuesses(ctx); err != nil {
+		return err
+	}
+	d.computed = line.figure()
+	return nil
+}
+
+// mailFigures returns the lines for the e-mail: what the panel combines, and then its devices, the worst first.
+// A device that is only part of a combination has a line if it gives cause for concern.
+func (s *panelSummary) mailFigures(format formatter) (all []Figure) {
+	for _, line := range s.combined {
+		all = append(all, Figure{line.Name, line.figure().text(format, line.Display)})
+	}
+	for _, d := range s.devices {
+		if d.ownLine || d.concern > 0 {
+			all = append(all, Figure{d.Name, d.words(format)})
+		}
+	}
+	if len(all) == 0 {
+		return []Figure{{"All devices", noReadings}}
+	}
+	return all
+}
+
+// table returns the summary's file.
+func (s *panelSummary) table() reportTable {
+	headings := func(w *sheet) []string {
+		return []string{"Device", "Channel", "Unit", "Lowest", w.TimeHeading("Lowest at"), "Highest", w.TimeHeading("Highest at"), "Summary", "Value", "Up to"}
+	}
+	row := func(w *sheet, i int) {
+		if i < len(s.combined) {
+			line := s.combined[i]
+			w.Text(line.Origin, line.Label(), line.Display.Unit, "", "", "", "")
+			line.figure().addCells(w)
+			return
+		}
+		d := s.devices[i-len(s.combined)]
+		lowest, highest := d.extremes()
+		w.Text(d.Origin, d.Label(), d.Display.Unit)
+		w.Number(lowest)
+		w.Time(d.lowest.at)
+		w.Number(highest)
+		w.Time(d.highest.at)
+		d.remark().addCells(w)
+	}
+	return reportTable{headings: headings, rows: len(s.combined) + len(s.devices), row: row, notes: s.notes}
+}
