@@ -90,6 +90,27 @@ func (d *Definition) period() string {
 	return dashboard.Day
 }
 
+// coversDaysSinceLastRun reports whether d is a report for which one day would leave gaps, and a week would repeat days.
+func (d *Definition) coversDaysSinceLastRun() bool {
+	days, _ := hours.ParseDays(d.Days)
+	chosen := count(days[:]...)
+	return d.Period == "" && chosen > 1 && chosen < len(days)
+}
+
+// daysCovered returns how many days the report of a weekday has, if its period is made of days.
+// It goes by the schedule, so a run by hand takes no day from the next report.
+func (d *Definition) daysCovered(today time.Weekday) int {
+	if !d.coversDaysSinceLastRun() {
+		return 1
+	}
+	days, _ := hours.ParseDays(d.Days)
+	back := 1
+	for !days[(int(today)+len(days)-back)%len(days)] {
+		back++
+	}
+	return back
+}
+
 func (d *Definition) selector() selector.Selector {
 	x := selector.Selector{Type: d.Type, Group: d.Group, Where: d.Where}
 	for _, name := range d.Devices {

@@ -11,7 +11,9 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/chat"
@@ -84,13 +86,16 @@ func (s *Service) writeReport(ctx context.Context, id string, to *alert.Recipien
 		return none, nil, err
 	}
 	reader := x.owner.Actor()
-	reader.Ceiling = new(to.ReadingRights())
+	// Whose alarms the recipient gets is for Excludes to say, so the ceiling leaves the owner's right to them as it is.
+	reader.Ceiling = new(append(to.ReadingRights(), rbac.Rights{Set: rbac.Of(rbac.AlertRead)}))
 	report, err := s.cfg.Dashboards.Report(ctx, reader, x.org, dashboard.ReportRequest{
 		Dashboard:    x.Dashboard,
 		Unit:         x.period(),
+		Days:         x.daysCovered(due.Weekday()),
 		Before:       due,
 		Where:        to.Where,
 		DecimalComma: x.Decimal == "comma",
+		HidesAlarms:  func(device *devices.Facts) bool { return to.Excludes(device) != "" },
 	})
 	switch {
 	case errs.CodeOf(err) == errs.Denied:
@@ -114,7 +119,7 @@ func (s *Service) reportOf(ctx context.Context, org auth.OrgID, id string) (x *r
 	case err != nil:
 		return nil, due, err
 	case len(runs) == 0:
-		return nil, due, errs.E(errs.Conflict, "the automation was deleted")
+		return nil, due, errs.E(errs.Conflict, reasonDeleted)
 	case runs[0].Withdrawn != "":
 		return nil, due, errs.E(errs.Conflict, "%s", runs[0].Withdrawn)
 	case !runs[0].Due.After(s.cfg.Restored(org)):
@@ -136,36 +141,57 @@ func (s *Service) reportOf(ctx context.Context, org auth.OrgID, id string) (x *r
 
 var notInFileName = regexp.MustCompile(`[^\pL\pN]+`)
 
+// periodNames returns what a report's period is called in its text, and in the names of its files.
+func periodNames(p dashboard.Period, unit string) (words, stamp string) {
+	const date = "2 January 2006"
+	first, last := p.From, p.To.Add(-time.Second)
+	switch {
+	case unit == dashboard.Week:
+		return "the week from " + first.Format(date), first.Format(time.DateOnly)
+	case unit == dashboard.Month:
+		return first.Format("January 2006"), first.Format("2006-01")
+	case first.Day() != last.Day():
+		return first.Format(date) + " to " + last.Format(date), first.Format(time.DateOnly) + " to " + last.Format(time.DateOnly)
+	}
+	return first.Format(date), first.Format(time.DateOnly)
+}
+
 func reportLetter(report dashboard.Report, unit string) (c mailqueue.Content, files []mail.File) {
-	from := report.Period.From
-	period, stamp := from.Format("2 January 2006"), from.Format(time.DateOnly)
-	switch unit {
-	case dashboard.Week:
-		period = "the week from " + period
-	case dashboard.Month:
-		period, stamp = from.Format("January 2006"), from.Format("2006-01")
-	}
+	period, stamp := periodNames(report.Period, unit)
+	zone := report.Period.From.Location()
 	c.Subject = "KeepMQ report: " + chat.Inert(report.Name) + ", " + period
-	c.Text = []string{fmt.Sprintf("These are the figures of %s for %s, in the time zone %s.", mailqueue.Said(report.Name), period, from.Location())}
-	c.Text = append(c.Text, "The attached files have the details.")
-	for i, part := range report.Parts {
-		for _, figure := range part.Figures {
-			c.Facts = append(c.Facts, mailqueue.Fact{Name: mailqueue.Said(part.Title + ", " + figure.Name), Value: inLetter(figure.Value)})
-		}
-		for _, note := range part.Notes {
-			c.After = append(c.After, mailqueue.Said(part.Title)+": "+inLetter(note)+".")
-		}
-		if part.CSV != nil {
-			name := notInFileName.ReplaceAllString(fmt.Sprintf("%d %.60s %s", i+1, part.Title, stamp), "-")
-			files = append(files, mail.File{Name: name + ".csv", Type: csvsheet.ContentType, Data: part.CSV})
+	c.Text = []string{fmt.Sprintf("These are the figures of %s for %s, in the time zone %s.", mailqueue.Said(report.Name), period, zone)}
+	c.Text = append(c.Text, "The devices that stand out come first. The attached files have the details.")
+	attach := func(name string, data []byte) {
+		if data != nil {
+			files = append(files, mail.File{Name: notInFileName.ReplaceAllString(name, "-") + ".csv", Type: csvsheet.ContentType, Data: data})
 		}
 	}
+	fileName := func(i int) string { return fmt.Sprintf("%d %.60s %s", i+1, report.Parts[i].Title, stamp) }
+	for i, part := range report.Parts {
+		addPart(&c, part)
+		attach(fileName(i), part.CSV)
+	}
+	for i, part := range report.Parts {
+		attach(fileName(i)+" summary", part.Summary)
+	}
+	addPart(&c, report.Alarms)
+	attach("Alarms "+stamp, report.Alarms.Summary)
 	return c, files
 }
 
-var plainNumber = regexp.MustCompile(`^-?[\d,]+\.\d+[,;]?$`)
+func addPart(c *mailqueue.Content, part dashboard.ReportPart) {
+	for _, figure := range part.Figures {
+		c.Facts = append(c.Facts, mailqueue.Fact{Name: mailqueue.Said(part.Title + ", " + figure.Name), Value: inLetter(figure.Value)})
+	}
+	for _, note := range part.Notes {
+		c.After = append(c.After, mailqueue.Said(part.Title)+": "+inLetter(note)+".")
+	}
+}
 
-// inLetter is mailqueue.Said for a whole sentence. It leaves numbers as they are, since people copy them.
+var plainNumber = regexp.MustCompile(`^(-?[\d,]+\.\d+|\d\d:\d\d)[,;]?$`)
+
+// inLetter is mailqueue.Said for a whole sentence. It leaves numbers and times of day as they are, since people copy them.
 func inLetter(text string) string {
 	words := strings.Fields(text)
 	for i, word := range words {

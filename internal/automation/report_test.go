@@ -1,8 +1,11 @@
 package automation
 
 import (
+	"bytes"
 	"context"
+	"encoding/csv"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -11,8 +14,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/schedule"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -111,5 +116,121 @@ func TestWaitingReportIsWithdrawn(t *testing.T) {
 		w.at("04-01 06:06")
 		w.matches(w.results("monthly"), ".{ann failed .*"+reason+".*")
 		w.matches(fmt.Sprint(w.alerts(), len(w.mails.All("ann@example.com"))), "failed0")
+	}
+}
+
+func TestReportListsTheAlarmsOfItsRecipient(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	must(w.cfg.Devices.CreateDeviceType(w.ctx(), w.owner, records.DeviceType{Org: w.org, ID: "pump"}))
+	w.check(iamtest.Third(w.cfg.Devices.CreateDevice(w.ctx(), w.owner, records.Device{Org: w.org, Type: "pump", ID: "p1"})))
+	w.member("ann", "viewer", "acme")
+	w.contact("ann", alert.Options{})
+	w.contact("all", alert.Options{})
+	w.contact("grouped", alert.Options{Groups: []string{"rival"}})
+	w.contact("narrow", alert.Options{Where: `id = "a2"`})
+	d := w.monthly("all", "ann", "grouped", "narrow")
+	must(w.cfg.Dashboards.Create(w.ctx(), w.owner, w.org, dashboard.Definition{Name: "Lamps", Panels: []dashboard.Panel{
+		{Kind: "table", Sources: []dashboard.PanelSource{{Type: "lamp", Channel: "used"}}},
+	}}, dashboard.Sharing{Audience: dashboard.Org}))
+	d.Report = "Lamps"
+	w.create(w.owner, d)
+	d.To = nil
+	w.create(w.member("bea", "viewer", "rival"), d)
+
+	berlin := must(time.LoadLocation("Europe/Berlin"))
+	micros := func(text string) int64 {
+		if text == "" {
+			return 0
+		}
+		return must(time.ParseInLocation("2006-01-02 15:04", "2035-"+text, berlin)).UnixMicro()
+	}
+	for _, a := range []struct{ rule, device, raised, cleared string }{
+		{"before", "lamp:a1", "02-20 00:00", "03-01 00:00"},
+		{"standing", "lamp:a2", "02-21 00:00", ""},
+		{"into", "lamp:a1", "02-28 23:00", "03-01 01:00"},
+		{"=within", "lamp:r1", "03-10 08:00", "03-10 09:00"},
+		{"elsewhere", "pump:p1", "03-11 08:00", "03-11 09:00"},
+		{"beyond", "lamp:a1", "03-31 23:59", "04-01 02:00"},
+		{"after", "lamp:a1", "04-01 00:00", ""},
+	} {
+		must(w.cfg.Alarms.Create(w.ctx(), w.owner, w.org, alarm.Rule{Name: a.rule, Source: a.device, Channel: a.rule, Above: new(-15.0)}))
+		now := time.Now().UnixMilli()
+		reading := tsdb.Reading{Name: tsdb.Name{Source: a.device, Channel: a.rule}, Time: now, Arrived: now, Value: -4.5}
+		w.check(w.cfg.Alarms.Observe(w.ctx(), w.org, []tsdb.Reading{reading}))
+		w.exec(`UPDATE alarm SET raised_at = $2, cleared_at = $3 WHERE rule = $1`, a.rule, micros(a.raised), micros(a.cleared))
+	}
+	w.exec(`DELETE FROM alert_delivery`)
+	w.at("04-01 06:00")
+	w.sendMails()
+	for to, want := range map[string]string{
+		"all": "standing into '=within beyond", "ann": "standing into beyond", "grouped": "'=within", "narrow": "standing", "bea": "'=within",
+	} {
+		letter := w.mails.Next(t, to+"@example.com", 0)
+		var rules []string
+		for _, row := range must(csv.NewReader(bytes.NewReader(letter.Files["Alarms-2035-03.csv"])).ReadAll())[1:] {
+			rules = append(rules, row[1])
+			w.matches(row[3:5], `.* −15.* -4.5.`)
+		}
+		w.matches(strings.Join(rules, " "), want)
+		w.matches(letter.Text, fmt.Sprintf(`.*Alarms, in this period: %d\s.*`, len(rules)))
+		if strings.Contains(letter.Text, "standing, since 21 Feb 00:00, not cleared") != strings.Contains(want, "standing") {
+			t.Errorf("%s gets\n%s", to, letter.Text)
+		}
+		summary := string(letter.Files["1-used-2035-03-summary.csv"])
+		if strings.Contains(summary, "r1") != strings.Contains(want, "within") {
+			t.Errorf("%s gets\n%s", to, summary)
+		}
+	}
+}
+
+func TestWeekdayReportsLeaveNoGap(t *testing.T) {
+	t.Parallel()
+	names := []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
+	for set := range 1 << len(names) {
+		var chosen []string
+		for day, name := range names {
+			if set>>day&1 == 1 {
+				chosen = append(chosen, name)
+			}
+		}
+		if len(chosen) < 2 {
+			continue
+		}
+		d := Definition{Spec: schedule.Spec{Days: strings.Join(chosen, ",")}}
+		covered := 0
+		for _, name := range chosen {
+			covered += d.daysCovered(time.Weekday(slices.Index(names, name)))
+		}
+		d.Period = dashboard.Day
+		if covered != len(names) || d.daysCovered(time.Monday) != 1 {
+			t.Errorf("%s: its reports cover %d days a week, and %d with a period", d.Days, covered, d.daysCovered(time.Monday))
+		}
+	}
+}
+
+// The clocks go forward on Sunday, 25 March 2035.
+func TestMondaysReportHasTheWeekend(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.contact("all", alert.Options{})
+	d := w.monthly("all")
+	d.Monthly, d.Days = 0, "mon-fri"
+	w.at("03-26 05:00")
+	w.matches(w.create(w.owner, d).Action, `mail "Use" for the days since its last run to all`)
+	for _, c := range []struct {
+		due, period, stamp string
+		hours              int
+	}{
+		{"03-26 06:00", "23 March 2035 to 25 March 2035", "2035-03-23-to-2035-03-25", 71},
+		{"03-27 06:00", "26 March 2035", "2035-03-26", 24},
+	} {
+		seen := len(w.mails.All("all@example.com"))
+		w.at(c.due)
+		w.sendMails()
+		letter := w.mails.Next(t, "all@example.com", seen)
+		w.matches(letter.Subject, ".* report: Use, "+c.period)
+		w.matches(letter.Text, fmt.Sprintf(`.* for %s, .*Energy, Total: %d\s.*`, c.period, 111*c.hours))
+		w.matches(len(letter.Files["1-Energy-"+c.stamp+".csv"]) > 0, "true")
 	}
 }
