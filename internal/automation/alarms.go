@@ -89,13 +89,26 @@ func (s *Service) noteTransitions(ctx context.Context, tx *store.Tx, org auth.Or
 
 // noteDeletedRule is alarm.Service.OnDelete. Without a trigger, no run would ever fail and tell of it.
 func (s *Service) noteDeletedRule(ctx context.Context, tx *store.Tx, org auth.OrgID, rule string) error {
-	names, err := store.Column[string](ctx, tx, `SELECT name FROM automation WHERE org = $1 AND alarm_rule = $2 AND NOT paused ORDER BY name`, org, rule)
-	if err != nil || len(names) == 0 {
+	all, err := readRecords(ctx, tx, `org = $1 AND alarm_rule = $2 AND NOT paused ORDER BY name`, org, rule)
+	if err != nil || len(all) == 0 {
 		return err
 	}
-	summary := "The alarm rule " + safetext.Quote(rule) + " was deleted, so nothing triggers these automations: " + firstFew(names) + "."
 	iam.Warn(ctx, tx, "automations have lost their trigger; change or delete them, or create the rule again")
-	return s.cfg.Alerts.RaiseIn(ctx, tx, alert.Alert{Org: org, Rule: "automation.stopped", Subject: "rule:" + rule, Summary: summary})
+	names := map[string][]string{} // by owner, since a customer must not learn of the automations of others
+	var samples []record           // one of each owner
+	for _, x := range all {
+		if names[x.ownerName()] == nil {
+			samples = append(samples, x)
+		}
+		names[x.ownerName()] = append(names[x.ownerName()], x.Name)
+	}
+	for _, x := range samples {
+		summary := "The alarm rule " + safetext.Quote(rule) + " was deleted, so nothing triggers these automations: " + firstFew(names[x.ownerName()]) + "."
+		if err := s.cfg.Alerts.RaiseIn(ctx, tx, x.alert("automation.stopped", "rule:"+rule+" of "+x.ownerName(), summary)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // forgetAlarms is a devices.SetAside. A change that is still pending becomes one of no device.

@@ -7,5 +7,7 @@
 //  2. queue.go does the runs of an organisation in order, a batch of devices at a time, with their owners' present rights.
 //  3. outcome.go follows a run's commands or e-mails, and raises an alert if one fails.
 //
+// switched.go keeps the list of devices that an automation has switched on for an alarm, and owes an "off".
+//
 // Only a restore or a promotion can undo a transaction. So nothing runs that was due before the last of those.
 package automation

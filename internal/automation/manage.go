@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,6 +26,8 @@ const (
 	maxPerOrg   = 20_000
 	maxPersonal = 100 // of one account
 )
+
+const earlierAlarms = "the rule has alarms that were raised earlier; those start no run, so run it by hand if you want that"
 
 // Create stores an automation that a owns.
 func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, d Definition) (Automation, error) {
@@ -48,12 +51,13 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, d Def
 		return Automation{}, outage.Wrap(err)
 	}
 	if x.firing && x.OnAlarm != "" {
-		warning.From(ctx).Add("the rule has alarms that were raised earlier; those start no run, so run it by hand if you want that")
+		warning.From(ctx).Add(earlierAlarms)
 	}
 	return s.show(ctx, a, x)
 }
 
-// Replace gives an automation another definition, and makes a its owner.
+// Replace gives an automation another definition, and makes a its owner. If that changes what it switches or when,
+// it first switches off what it has switched on.
 func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name string, d Definition) (Automation, error) {
 	ctx = iam.ForOrg(ctx, org)
 	old, err := s.findToManage(ctx, a, org, name)
@@ -70,7 +74,8 @@ func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name
 	if err != nil {
 		return Automation{}, outage.Wrap(err)
 	}
-	err = s.change(ctx, old, func(tx *store.Tx, current *record) error {
+	x.TakenOver = old.TakenOver || x.ownerName() != old.ownerName()
+	edit := func(tx *store.Tx, current *record) error {
 		x.id, x.changed, x.limit = current.id, current.changed, current.limit
 		if x.Paused && current.reason == containment.Reason {
 			x.reason = current.reason
@@ -79,16 +84,31 @@ func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name
 		if x.hasTriggerOf(current) && !current.next.IsZero() { // a run that is due just now is not lost
 			x.next, x.firing = current.next, current.firing
 		}
-		if err := s.stopRuns(ctx, tx, x, "the automation was changed"); err != nil {
-			return err
-		}
 		return s.save(ctx, tx, a, x, "automation.update")
-	})
+	}
+	switch {
+	case old.UntilCleared == "" && !old.damaged:
+		err = s.change(ctx, old, func(tx *store.Tx, current *record) error {
+			if err := edit(tx, current); err != nil {
+				return err
+			}
+			return s.stopRuns(ctx, tx, x, reasonChanged)
+		})
+	case !old.damaged && x.switchesLike(old): // its runs go on, since one of them may be an "off"
+		err = s.change(ctx, old, edit)
+	default:
+		x.id = old.id
+		// A mistake must show before anything is switched off. In a dry run, only its transaction knows the names.
+		if err := x.checkNameIsFree(ctx, s.cfg.DB); err != nil && !store.IsDryRun(ctx) {
+			return Automation{}, outage.Wrap(err)
+		}
+		err = s.switchOffAndChange(ctx, old, reasonChanged, edit)
+	}
 	if err != nil {
 		return Automation{}, err
 	}
-	if old.UntilCleared != "" && (x.actionWords() != old.actionWords() || !x.hasTriggerOf(old)) {
-		warning.From(ctx).Add("devices that it has switched for an alarm may now stay so; check them")
+	if x.UntilCleared != "" && x.firing && !x.Paused && (old.Paused || !x.switchesLike(old)) {
+		warning.From(ctx).Add(earlierAlarms)
 	}
 	if x.ownerName() != old.ownerName() {
 		warning.From(ctx).Add("you are its owner now, so it runs with your rights")
@@ -99,6 +119,27 @@ func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name
 func (x *record) hasTriggerOf(y *record) bool {
 	return x.Spec == y.Spec && x.OnAlarm == y.OnAlarm && x.OnClear == y.OnClear && x.Paused == y.Paused &&
 		x.UntilCleared == y.UntilCleared && x.actsOnAlarmDevice() == y.actsOnAlarmDevice()
+}
+
+// switchesLike reports whether x, in place of old, goes on sending the same to the same devices for the same alarms.
+func (x *record) switchesLike(old *record) bool {
+	sameTrigger := x.OnAlarm == old.OnAlarm && (old.Paused || !x.Paused)
+	sameAction := x.Command == old.Command && x.Payload == old.Payload && x.State == old.State && x.UntilCleared == old.UntilCleared
+	sameDevices := slices.Equal(slices.Sorted(slices.Values(x.Devices)), old.Devices) && x.NamesDevices == old.NamesDevices
+	sameSelector := x.Group == old.Group && x.Type == old.Type && x.Where == old.Where
+	return sameTrigger && sameAction && sameDevices && sameSelector
+}
+
+func (x *record) checkNameIsFree(ctx context.Context, from store.Viewer) error {
+	const sameName = `SELECT EXISTS (SELECT 1 FROM automation WHERE org = $1 AND name = $2 AND id <> $3 AND (namespace = $4 OR owner || '' = $5))`
+	taken, err := store.Value[bool](ctx, from, sameName, x.org, x.Name, x.id, x.namespace, x.ownerName())
+	if err != nil {
+		return err
+	}
+	if taken {
+		return errs.E(errs.Conflict, "name: there is an automation %q already; change that, or choose another name", x.Name)
+	}
+	return nil
 }
 
 func (s *Service) save(ctx context.Context, tx *store.Tx, a iam.Actor, x *record, action string) error {
@@ -112,13 +153,8 @@ func (s *Service) save(ctx context.Context, tx *store.Tx, a iam.Actor, x *record
 	if err := a.Record(ctx, tx, x.org, action, x.id, detail); err != nil {
 		return err
 	}
-	const sameName = `SELECT EXISTS (SELECT 1 FROM automation WHERE org = $1 AND name = $2 AND id <> $3 AND (namespace = $4 OR owner || '' = $5))`
-	taken, err := store.Value[bool](ctx, tx, sameName, x.org, x.Name, x.id, x.namespace, x.ownerName())
-	if err != nil {
+	if err := x.checkNameIsFree(ctx, tx); err != nil {
 		return err
-	}
-	if taken {
-		return errs.E(errs.Conflict, "name: there is an automation %q already; change that, or choose another name", x.Name)
 	}
 	if x.isPersonal() {
 		const q = `SELECT COUNT(*) FROM automation WHERE org = $1 AND owner = $2 AND namespace <> '' AND id <> $3`
@@ -152,7 +188,8 @@ func (s *Service) change(ctx context.Context, x *record, edit func(tx *store.Tx,
 	}))
 }
 
-// Pause stops an automation, and its run if one is under way. Commands that are queued stay until they expire.
+// Pause stops an automation, and its run if one is under way, and switches off what it has switched on.
+// Commands that are queued stay until they expire.
 func (s *Service) Pause(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (Automation, error) {
 	ctx = iam.ForOrg(ctx, org)
 	x, err := s.findToManage(ctx, a, org, name)
@@ -184,21 +221,32 @@ func (s *Service) Resume(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 }
 
 func (s *Service) setPaused(ctx context.Context, a iam.Actor, x *record, paused bool, reason string) error {
-	return s.change(ctx, x, func(tx *store.Tx, x *record) error { return s.setPausedIn(ctx, tx, a, x, paused, reason) })
+	var refusal error
+	if paused && x.UntilCleared != "" {
+		_, err := s.ownerPermissions(ctx, x)
+		if isRefusal(err) { // any other error is for the run to meet, and must not keep anybody from pausing
+			refusal = err
+		}
+	}
+	return s.change(ctx, x, func(tx *store.Tx, x *record) error { return s.setPausedIn(ctx, tx, a, x, paused, reason, refusal) })
 }
 
-func (s *Service) setPausedIn(ctx context.Context, tx *store.Tx, a iam.Actor, x *record, paused bool, reason string) error {
+// setPausedIn pauses or resumes x. refusal is why its owner cannot switch anything off, or nil.
+func (s *Service) setPausedIn(ctx context.Context, tx *store.Tx, a iam.Actor, x *record, paused bool, reason string, refusal error) error {
+	x.reason = reason
 	action := "automation.resume"
 	if paused {
 		action = "automation.pause"
 		tx.Raise(store.Urgent) // a full disk must not keep anybody from stopping it
-		if err := s.stopRuns(ctx, tx, x, cmp.Or(reason, "the automation was paused")); err != nil {
+		if err := s.stopRuns(ctx, tx, x, cmp.Or(reason, reasonPaused)); err != nil {
+			return err
+		}
+		if err := s.switchOffForPause(ctx, tx, x, refusal); err != nil {
 			return err
 		}
 	}
-	x.reason = reason
 	if x.Paused != paused {
-		if x.UntilCleared != "" {
+		if x.UntilCleared != "" && !paused {
 			iam.Warn(ctx, tx, "alarms that change during a pause start no run, so check the devices of %q", x.Name)
 		}
 		x.Paused = paused
@@ -211,19 +259,23 @@ func (s *Service) setPausedIn(ctx context.Context, tx *store.Tx, a iam.Actor, x 
 	return a.Record(ctx, tx, x.org, action, x.id, map[string]any{"name": x.Name})
 }
 
-// Delete deletes an automation with its runs.
+// Delete switches off what an automation has switched on, and deletes it with its runs.
 func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
 	ctx = iam.ForOrg(ctx, org)
 	x, err := s.findToManage(ctx, a, org, name)
 	if err != nil {
 		return err
 	}
-	return s.change(ctx, x, func(tx *store.Tx, x *record) error {
+	remove := func(tx *store.Tx, x *record) error {
 		if err := store.Exec(ctx, tx, `DELETE FROM automation WHERE org = $1 AND id = $2`, org, x.id); err != nil {
 			return err
 		}
 		return a.Record(ctx, tx, org, "automation.delete", x.id, map[string]any{"name": x.Name})
-	})
+	}
+	if x.UntilCleared == "" && !x.damaged {
+		return s.change(ctx, x, remove)
+	}
+	return s.switchOffAndChange(ctx, x, reasonDeleted, remove)
 }
 
 // Start queues a run now, with the owner's rights, also of a paused automation. Its schedule stays as it is.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/desired/document"
@@ -15,7 +17,13 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-const reasonRestored = "it was due before a restore or a promotion, so it may have run before that"
+// Why a run ends early.
+const (
+	reasonRestored = "it was due before a restore or a promotion, so it may have run before that"
+	reasonPaused   = "the automation was paused"
+	reasonChanged  = "the automation was changed"
+	reasonDeleted  = "the automation was deleted"
+)
 
 // A step is one batch of a run. It is prepared outside of a transaction, because checking rights takes transactions of its own.
 type step struct {
@@ -115,7 +123,7 @@ func (s *Service) prepare(ctx context.Context, r run) (step, error) {
 	}
 	now := s.now()
 	// The runs of an automation with UntilCleared end with the alarm's present state, which is right however late it comes.
-	late := now.Sub(cmp.Or(r.Stepped, r.Due)) > x.Grace() && (x.UntilCleared == "" || r.Cause == ByHand)
+	late := now.Sub(cmp.Or(r.Stepped, r.Due)) > x.Grace() && (x.UntilCleared == "" || r.Cause == ByHand && !r.Remembered)
 	switch {
 	case !r.Due.After(s.cfg.Restored(r.org)):
 		r.abort(Missed, reasonRestored, now)
@@ -138,6 +146,29 @@ func (s *Service) prepare(ctx context.Context, r run) (step, error) {
 }
 
 func (s *Service) prepareAction(ctx context.Context, st *step) error {
+	if st.Remembered {
+		return s.prepareSwitchOff(ctx, st)
+	}
+	before := *st
+	refusal := s.prepareSelected(ctx, st)
+	if !isRefusal(refusal) || !st.owesOff() {
+		return refusal
+	}
+	// What it has switched on still needs its "off", even if its group has been deleted.
+	owes, err := st.automation.hasSwitchedOn(ctx, s.cfg.DB, nil)
+	if err != nil {
+		return err
+	}
+	if !owes {
+		return refusal
+	}
+	*st = before
+	st.Remembered, st.Note = true, errs.Message(refusal)
+	return s.prepareSwitchOff(ctx, st)
+}
+
+// prepareSelected deals with the next of the devices or the contacts that the automation's definition chooses.
+func (s *Service) prepareSelected(ctx context.Context, st *step) error {
 	x := st.automation
 	owner, err := s.ownerRights(ctx, x)
 	if err != nil {
@@ -159,15 +190,17 @@ func (s *Service) prepareAction(ctx context.Context, st *step) error {
 	}
 	st.Cursor, st.size = batch.Cursor, len(batch.Devices)
 	st.Targets += len(batch.Devices)
-	switch {
-	case len(batch.Devices) == 0:
-	case x.Command != "":
-		err = s.prepareCommands(ctx, st, owner, batch.Devices)
-	default:
-		err = s.prepareState(ctx, st, targets, batch.Devices)
+	if err := s.prepareDevices(ctx, st, owner, targets, batch.Devices); err != nil {
+		return err
+	}
+	if batch.Done && st.owesOff() {
+		st.Remembered, err = x.hasSwitchedOn(ctx, s.cfg.DB, batch.Devices)
+		if err != nil {
+			return err
+		}
 	}
 	switch {
-	case !batch.Done:
+	case !batch.Done || st.Remembered:
 	case st.Targets < len(targets.Devices):
 		st.abort(Failed, fmt.Sprintf("its owner may not act on %d of its devices", len(targets.Devices)-st.Targets), s.now())
 	case st.Targets == 0 && x.Where == "":
@@ -178,7 +211,18 @@ func (s *Service) prepareAction(ctx context.Context, st *step) error {
 	default:
 		st.leaveQueue(s.now())
 	}
-	return err
+	return nil
+}
+
+// prepareDevices gives a step the commands or the state for some devices, which targets has chosen.
+func (s *Service) prepareDevices(ctx context.Context, st *step, owner rights, targets selector.Selector, names []records.DeviceName) error {
+	switch {
+	case len(names) == 0:
+		return nil
+	case st.automation.Command != "":
+		return s.prepareCommands(ctx, st, owner, names)
+	}
+	return s.prepareState(ctx, st, targets, names)
 }
 
 // targetsOf returns the devices of a run. The result never stands for all devices by being empty.
@@ -228,12 +272,21 @@ func (s *Service) keepBaseline(ctx context.Context, st *step, owner rights, batc
 
 func (s *Service) prepareCommands(ctx context.Context, st *step, owner rights, names []records.DeviceName) error {
 	x := st.automation
-	batch, err := s.cfg.Commands.NewBatch(ctx, x.owner.Actor(), x.org, owner.targets, st.Broadcast, x.commandRequest(st.half()), names)
+	request := x.commandRequest(st.half())
+	if st.Remembered { // the selector does not describe these, so each gets an audit record
+		request.Group, request.Type, request.Where = "", "", ""
+	}
+	batch, err := s.cfg.Commands.NewBatch(ctx, x.owner.Actor(), x.org, owner.targets, st.Broadcast, request, names)
 	if err != nil {
 		return err
 	}
 	st.Broadcast, st.deliver = batch.ID(), batch.Deliver
-	st.store = func(tx *store.Tx, _ *run) error { return batch.Store(ctx, tx) }
+	st.store = func(tx *store.Tx, r *run) error {
+		if err := batch.Store(ctx, tx); err != nil {
+			return err
+		}
+		return x.noteSwitched(ctx, tx, r, names)
+	}
 	return nil
 }
 
@@ -265,7 +318,10 @@ func (s *Service) prepareState(ctx context.Context, st *step, targets selector.S
 				return err
 			}
 		}
-		return nil
+		if r.half() == ByClear {
+			return x.noteSwitched(ctx, tx, r, names)
+		}
+		return x.noteSwitched(ctx, tx, r, without(names, slices.Collect(maps.Keys(refused))))
 	}
 	return nil
 }

@@ -38,6 +38,8 @@ type body struct {
 	Dashboard    string `json:"dashboard,omitempty"`
 	// NamesDevices says that it has had Devices. Those are rows of their own, which are deleted with their devices.
 	NamesDevices bool `json:"names_devices,omitempty"`
+	// TakenOver says that it has had another owner, who may have an open alert about it.
+	TakenOver bool `json:"taken_over,omitempty"`
 }
 
 // isPersonal reports whether x would mean something else with another owner: that of an account which is

@@ -63,6 +63,20 @@ var (
 
 // ownerRights returns the rights with which x runs now, or a refusal that says why it cannot.
 func (s *Service) ownerRights(ctx context.Context, x *record) (rights, error) {
+	r, err := s.ownerPermissions(ctx, x)
+	switch {
+	case err != nil:
+		return r, err
+	case x.NamesDevices && len(x.Devices) == 0:
+		return r, errs.E(errs.Conflict, "its devices were deleted; choose others")
+	case x.Group == "":
+		return r, nil
+	}
+	return r, s.cfg.DB.View(ctx, func(tx *store.Tx) error { return x.checkGroup(ctx, tx) })
+}
+
+// ownerPermissions is ownerRights without asking whether the devices and the group of x still exist.
+func (s *Service) ownerPermissions(ctx context.Context, x *record) (rights, error) {
 	if x.damaged {
 		return rights{}, errDamaged
 	}
@@ -83,12 +97,8 @@ func (s *Service) ownerRights(ctx context.Context, x *record) (rights, error) {
 		return r, err
 	case r.limited && !x.isPersonal():
 		return r, errs.E(errs.Conflict, "its owner has been limited to groups; save it again to take it over")
-	case x.NamesDevices && len(x.Devices) == 0:
-		return r, errs.E(errs.Conflict, "its devices were deleted; choose others")
-	case x.Group == "":
-		return r, nil
 	}
-	return r, s.cfg.DB.View(ctx, func(tx *store.Tx) error { return x.checkGroup(ctx, tx) })
+	return r, nil
 }
 
 func (x *record) checkGroup(ctx context.Context, tx *store.Tx) error {

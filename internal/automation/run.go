@@ -14,10 +14,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/command"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -86,6 +86,9 @@ type progress struct {
 	Baseline devices.Baseline   `json:"baseline,omitzero"`
 	Targets  int                `json:"targets,omitempty"` // how many devices or contacts it has dealt with
 
+	Remembered bool `json:"remembered,omitempty"` // its remaining devices are those that its automation has switched on; see switched.go
+	LeftOn     int  `json:"left_on,omitempty"`    // how many of those it could not send their "off"
+
 	Broadcast string         `json:"broadcast,omitempty"`
 	Mails     int            `json:"mails,omitempty"`
 	Counts    map[string]int `json:"counts,omitempty"`
@@ -116,7 +119,7 @@ func (r *run) state() string {
 		return Running
 	case r.Ending != "":
 		return r.Ending
-	case r.Counts[statusFailed]+r.Counts[string(command.Expired)]+r.Counts[string(command.Cancelled)] > 0:
+	case r.LeftOn+r.Counts[statusFailed]+r.Counts[string(command.Expired)]+r.Counts[string(command.Cancelled)] > 0:
 		return Failed
 	case r.Counts[statusQueued] > 0:
 		return Waiting
@@ -128,6 +131,9 @@ func (r *run) summary() string {
 	var counts []string
 	for _, status := range slices.Sorted(maps.Keys(r.Counts)) {
 		counts = append(counts, fmt.Sprint(r.Counts[status], " ", status))
+	}
+	if r.LeftOn > 0 {
+		counts = append(counts, fmt.Sprint(r.LeftOn, " left switched on"))
 	}
 	return strings.Trim(strings.Join(counts, ", ")+"; "+r.Note, "; ")
 }
@@ -178,8 +184,8 @@ func readRuns(ctx context.Context, from store.Viewer, rest string, args ...any) 
 // insertRun queues a run for the devices of some alarms, if any, and deletes the oldest runs.
 func (s *Service) insertRun(ctx context.Context, tx *store.Tx, r *run, targets []records.DeviceName) error {
 	const prune = `DELETE FROM automation_run WHERE org = $1 AND automation = $2 AND turn = 0 AND check_at = 0
-		AND id <= (SELECT id FROM automation_run WHERE org = $1 AND automation = $2 ORDER BY id DESC LIMIT 1 OFFSET $3)`
-	if err := store.Exec(ctx, tx, prune, r.org, r.automation, keptRuns-1); err != nil {
+		AND id <= (SELECT id FROM automation_run WHERE org = $1 AND automation = $2 AND id < $4 ORDER BY id DESC LIMIT 1 OFFSET $3)`
+	if err := store.Exec(ctx, tx, prune, r.org, r.automation, keptRuns-1, iam.Behind); err != nil {
 		return errs.While("delete old runs", err)
 	}
 	text, err := json.Marshal(r.progress)
@@ -243,7 +249,7 @@ func (r *run) audit(ctx context.Context, tx *store.Tx, x *record) error {
 		detail["state"] = r.Ending
 		return self.Record(ctx, tx, x.org, "automation.skip", x.id, detail)
 	}
-	if !x.selector().IsZero() {
+	if !x.selector().IsZero() && !r.Remembered {
 		detail["devices"] = x.selector().String()
 	}
 	return x.owner.Actor().Record(ctx, tx, x.org, "automation.run", x.id, detail)
@@ -253,9 +259,9 @@ func (s *Service) alertRun(ctx context.Context, tx *store.Tx, x *record, r *run)
 	if r.Ending != Missed {
 		return s.raise(ctx, tx, x, "automation.failed", "has failed ("+r.summary()+"). Its run "+r.id+" has the details")
 	}
-	// An outage hits all automations at once, so they share one alert.
-	summary := "The automation " + safetext.Quote(x.Name) + " has missed a run, and others may have: " + r.Note + "."
-	return s.cfg.Alerts.RaiseIn(ctx, tx, alert.Alert{Org: x.org, Rule: "automation.missed", Subject: "automations", Summary: summary})
+	// An outage hits all automations at once, so those of one owner share an alert.
+	summary := "The automation " + safetext.Quote(x.Name) + " has missed a run, and others of its owner may have: " + r.Note + "."
+	return s.cfg.Alerts.RaiseIn(ctx, tx, x.alert("automation.missed", x.ownerName(), summary))
 }
 
 // stopRuns ends those runs of x that are queued, or whose e-mails may not have been written yet.

@@ -130,12 +130,25 @@ func isRefusal(err error) bool {
 	return err != nil && code != errs.Internal && code != errs.Unavailable && !errors.Is(err, records.ErrRestoring)
 }
 
+// alert returns an alert that the owner of x is told of, if that is a person. Alerts with the same rule and subject are merged,
+// and then only the first is sent. So the automations of two owners must not share a subject.
+func (x *record) alert(rule, subject, summary string) alert.Alert {
+	a := alert.Alert{Org: x.org, Rule: rule, Subject: subject, Summary: summary}
+	if x.owner.Principal.Kind == auth.Person {
+		a.Responsible = x.owner.Principal.ID
+	}
+	return a
+}
+
 // raise stores an alert about an automation. An account's personal ones share theirs, so that a customer cannot flood the list.
 func (s *Service) raise(ctx context.Context, tx *store.Tx, x *record, rule, news string) error {
 	subject := "automation:" + x.Name
-	if x.isPersonal() {
+	switch {
+	case x.isPersonal():
 		subject = x.ownerName()
+	case x.TakenOver:
+		subject += " of " + x.ownerName()
 	}
 	summary := "The automation " + safetext.Quote(x.Name) + " " + news + "."
-	return s.cfg.Alerts.RaiseIn(ctx, tx, alert.Alert{Org: x.org, Rule: rule, Subject: subject, Summary: summary})
+	return s.cfg.Alerts.RaiseIn(ctx, tx, x.alert(rule, subject, summary))
 }

@@ -166,15 +166,24 @@ func (x *record) actionWords() string {
 	case x.State != "":
 		return "set the desired state of " + targets
 	}
-	return "mail " + safetext.Quote(x.Report) + " for the last " + x.period() + " to " + cmp.Or(firstFew(x.To), "its owner")
+	period := "the last " + x.period()
+	if x.coversDaysSinceLastRun() {
+		period = "the days since its last run"
+	}
+	return "mail " + safetext.Quote(x.Report) + " for " + period + " to " + cmp.Or(firstFew(x.To), "its owner")
 }
 
 func firstFew(names []string) string {
 	const few = 3
-	if len(names) <= few {
-		return strings.Join(names, ", ")
+	return listOf(names[:min(len(names), few)], len(names))
+}
+
+// listOf joins the first of n names, and counts the others.
+func listOf(first []string, n int) string {
+	if n <= len(first) {
+		return strings.Join(first, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:few], ", "), len(names)-few)
+	return fmt.Sprintf("%s and %d more", strings.Join(first, ", "), n-len(first))
 }
 
 // Runs returns a page of an automation's runs, the latest first.
@@ -192,7 +201,7 @@ func (s *Service) Runs(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 	if err != nil {
 		return nil, "", err
 	}
-	all, err = s.latestRuns(ctx, x, cmp.Or(before[0], iam.Behind), size+1)
+	all, err = s.latestRuns(ctx, x, min(cmp.Or(before[0], iam.Behind), iam.Behind), size+1)
 	all, next = iam.Cut(all, size, func(r Run) string { return iam.Cursor("runs", r.ID) })
 	return all, next, outage.Wrap(err)
 }
@@ -240,7 +249,7 @@ func (s *Service) RunOf(ctx context.Context, a iam.Actor, org auth.OrgID, name, 
 	if err != nil {
 		return Run{}, outage.Wrap(err)
 	}
-	if len(found) == 0 {
+	if len(found) == 0 || id == x.switchedID() {
 		return Run{}, errs.E(errs.NotFound, "run %q not found; an automation keeps its last %d", iam.Clip(id), keptRuns)
 	}
 	r := &found[0]
@@ -260,7 +269,13 @@ func (s *Service) RunOf(ctx context.Context, a iam.Actor, org auth.OrgID, name, 
 }
 
 // commandResults returns the first commands of a run, those with the worst status first.
-func (s *Service) commandResults(ctx context.Context, a iam.Actor, r *run) (all []RunResult, _ error) {
+func (s *Service) commandResults(ctx context.Context, a iam.Actor, r *run) (all []RunResult, err error) {
+	if r.LeftOn > 0 { // those have no command
+		all, err = s.deviceResults(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+	}
 	for _, status := range slices.Backward(command.Statuses()) {
 		if r.Counts[string(status)] == 0 || len(all) == maxResults {
 			continue

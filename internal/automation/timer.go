@@ -13,7 +13,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/schedule"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -109,7 +108,7 @@ func (s *Service) sweep(ctx context.Context) error {
 			err = errors.Join(err, s.checkOwner(iam.ForOrg(ctx, org), org, id))
 		}
 	}
-	return errors.Join(err, s.replan(ctx), s.pruneAlarms(ctx))
+	return errors.Join(err, s.replan(ctx), s.pruneAlarms(ctx), s.sweepSwitched(ctx))
 }
 
 // checkOwner pauses all automations that have the same owner as one, if that has gone. So a monthly one does not
@@ -128,16 +127,25 @@ func (s *Service) checkOwner(ctx context.Context, org auth.OrgID, id string) err
 	}
 	all = slices.DeleteFunc(all, func(x record) bool { return x.owner.Provider != sample.owner.Provider })
 	var names []string
+	leftOn := false
 	for _, x := range all {
 		names = append(names, safetext.Quote(x.Name))
+		owes, err := x.hasSwitchedOn(ctx, s.cfg.DB, nil)
+		if err != nil {
+			return err
+		}
+		leftOn = leftOn || owes
 	}
 	summary := "The owner of these automations was removed or disabled, so they are paused: " + firstFew(names) + "."
+	if leftOn {
+		summary += " Devices stay switched on; the last runs list them."
+	}
 	for i := range all {
 		err := s.change(ctx, &all[i], func(tx *store.Tx, x *record) error {
-			if err := s.setPausedIn(ctx, tx, self, x, true, errs.Message(errOwnerGone)); err != nil {
+			if err := s.setPausedIn(ctx, tx, self, x, true, errs.Message(errOwnerGone), nil); err != nil {
 				return err
 			}
-			return s.cfg.Alerts.RaiseIn(ctx, tx, alert.Alert{Org: org, Rule: "automation.stopped", Subject: x.ownerName(), Summary: summary})
+			return s.cfg.Alerts.RaiseIn(ctx, tx, x.alert("automation.stopped", x.ownerName(), summary))
 		})
 		if unlessRefusal(err) != nil {
 			return err

@@ -42,6 +42,31 @@ func TestAutomationOfAnAlarm(t *testing.T) {
 	restored.Typed("automation run lamp", "1 set")
 }
 
+func TestAutomationSwitchesOffAfterACrash(t *testing.T) {
+	t.Parallel()
+	d := fixture.NewFleet(t)
+	d.Typed("history enable", "")
+	d.Typed("alarm rule create Warm --channel celsius --above 8", "Warm")
+	d.Typed("group create horns", "horns")
+	d.Typed("group add horns sensor:sensor-1", "")
+	d.Typed("automation create horn --on-alarm Warm --command horn --payload 1 --until-cleared 0 --group horns", "group horns")
+	d.Typed("automation run horn", "1 queued")
+	d.Typed("group remove horns sensor:sensor-1", "")
+	d.Server.Kill()
+	d.Start()
+	device := d.AwaitingCommands()
+	if got := d.NextCommand(device, "horn"); string(got.Payload) != "1" {
+		t.Errorf("the horn gets %s first", got.Payload)
+	}
+	d.File("org.yaml", `automations: [{name: horn, on_alarm: Warm, command: horn, payload: "1", until_cleared: "2", group: horns}]`)
+	d.Typed("diff -f org.yaml", "1 to update")
+	d.Typed("automation runs horn", `RESULT\n.*\n$`)
+	d.Typed("automation delete horn --yes", "switches off the devices")
+	if got := d.NextCommand(device, "horn"); string(got.Payload) != "0" {
+		t.Errorf("the horn gets %s last", got.Payload)
+	}
+}
+
 func TestAutomationsInFiles(t *testing.T) {
 	t.Parallel()
 	d := fixture.NewFleet(t)
