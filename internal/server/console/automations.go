@@ -6,6 +6,7 @@ import (
 	"net/url"
 
 	"github.com/keepmq/keepmq/internal/automation"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 )
 
@@ -16,6 +17,7 @@ type automationsPage struct {
 	Automations []automation.Automation
 	Owners      map[string]string // the names of those who have personal ones
 	Pages       pager
+	Warnings    []string // from deleting one
 }
 
 func (s *server) showAutomations(w http.ResponseWriter, r *http.Request, actor iam.Actor, p automationsPage) (err error) {
@@ -43,7 +45,7 @@ type automationPage struct {
 	frame
 	said
 	Automation automation.Automation
-	Warnings   []string // from saving it
+	Warnings   []string // from saving, pausing or resuming it
 	OwnerName  string
 	Grace      string
 	Runs       []automation.Run
@@ -87,7 +89,8 @@ func (s *server) showAutomation(w http.ResponseWriter, r *http.Request, actor ia
 
 // changeAutomation pauses, resumes, runs or deletes an automation.
 func (s *server) changeAutomation(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
-	ctx, org, id := r.Context(), f.Org.ID, r.PathValue("id")
+	ctx, warnings := warning.Collect(r.Context())
+	org, id := f.Org.ID, r.PathValue("id")
 	back, done := "/automations/"+url.PathEscape(id), "saved"
 	switch r.PostFormValue("do") {
 	case "pause":
@@ -106,5 +109,12 @@ func (s *server) changeAutomation(w http.ResponseWriter, r *http.Request, actor 
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showAutomation, automationPage{})
 	}
-	return leadTo(w, r, back, org, done)
+	switch texts := warnings.Texts(); {
+	case len(texts) == 0:
+		return leadTo(w, r, back, org, done)
+	case done == "deleted":
+		return s.showAutomations(w, r, actor, automationsPage{said: said{Done: "Deleted"}, Warnings: texts})
+	default:
+		return s.showAutomation(w, r, actor, automationPage{said: said{Done: "Saved"}, Warnings: texts})
+	}
 }

@@ -1,8 +1,16 @@
 package console_test
 
 import (
+	"context"
 	"net/http"
+	"sync"
 	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/automation"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
 
 func TestAutomationPages(t *testing.T) {
@@ -30,4 +38,33 @@ func TestAutomationPages(t *testing.T) {
 	f.do(t, "GET", one+org).is(t, 200).says(t, "sun at 18:00").says(t, "Resume")
 	f.postQuery(t, one, "do=delete").is(t, http.StatusSeeOther)
 	f.do(t, "GET", one+org).is(t, http.StatusNotFound)
+}
+
+func TestAutomationPagesSayWhatIsSwitchedOff(t *testing.T) {
+	f := start(t)
+	f.signIn(t)
+	ctx, org, service := t.Context(), f.first.Org.ID, f.services.Automations
+	_, err := f.alarms.History.Configure(ctx, f.admin, org, history.Change{Enabled: new(true)})
+	must(t, err)
+	_, err = f.alarms.Create(ctx, f.admin, org, alarm.Rule{Name: "Door", Channel: "door", Equals: "ajar"})
+	must(t, err)
+	x, err := service.Create(ctx, f.admin, org, automation.Definition{
+		Name: "lamp", OnAlarm: "Door", State: `{"on":true}`, UntilCleared: `{"on":false}`, Type: "sensor",
+	})
+	must(t, err)
+	run, err := service.Start(ctx, f.admin, org, x.ID, "", false)
+	must(t, err)
+	working, stop := context.WithTimeout(ctx, time.Minute)
+	var worker sync.WaitGroup
+	worker.Go(func() { service.Run(working) })
+	for err == nil && run.State == automation.Running && sleep.For(working, 10*time.Millisecond) {
+		run, err = service.RunOf(ctx, f.admin, org, x.ID, run.ID)
+	}
+	stop()
+	worker.Wait()
+	must(t, err)
+
+	one := "/automations/" + x.ID
+	checkPage(t, "paused", f.postQuery(t, one, "do=pause").is(t, 200).says(t, "switches off the devices").body)
+	checkPage(t, "deleted", f.postQuery(t, one, "do=delete").is(t, 200).says(t, "switches off the devices").says(t, "No automations yet").body)
 }
