@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -55,9 +56,11 @@ func TestAutomationSwitchesOffAfterACrash(t *testing.T) {
 	d.Server.Kill()
 	d.Start()
 	device := d.AwaitingCommands()
-	if got := d.NextCommand(device, "horn"); string(got.Payload) != "1" {
-		t.Errorf("the horn gets %s first", got.Payload)
+	first := d.NextCommand(device, "horn")
+	if string(first.Payload) != "1" {
+		t.Errorf("the horn gets %s first", first.Payload)
 	}
+	device.Write(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: first.PacketID})
 	d.File("org.yaml", `automations: [{name: horn, on_alarm: Warm, command: horn, payload: "1", until_cleared: "2", group: horns}]`)
 	d.Typed("diff -f org.yaml", "1 to update")
 	d.Typed("automation runs horn", `RESULT\n.*\n$`)
