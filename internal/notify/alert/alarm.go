@@ -56,6 +56,7 @@ type AlarmNotice struct {
 	Devices        []string `json:"devices,omitempty"`
 
 	acknowledgePath string
+	shown           situation
 }
 
 // reading returns the reading as a sentence quotes it, or "".
@@ -119,11 +120,14 @@ func (s *Service) TellAlarm(ctx context.Context, tx *store.Tx, c *Contact, sever
 	if a.ID, err = alertOf(ctx, tx, c.Org, n.ID); err != nil {
 		return false, err
 	}
-	// Whoever made a webhook for a public chat has not agreed that its readers acknowledge alarms.
-	how := routing{Late: !n.Raised.IsZero(), Link: named || !c.Legacy()}
+	how := routing{Late: !n.Raised.IsZero(), Link: c.getsLinks(named)}
 	_, err = s.queue(ctx, tx, c, payload{Type: typeOpened, Data: a.data(), Routing: how})
 	return true, err
 }
+
+// getsLinks reports whether messages to c may have a link that acknowledges. named says that the rule names c.
+// Whoever made a webhook for a public chat has not agreed that its readers acknowledge alarms.
+func (c *Contact) getsLinks(named bool) bool { return named || !c.Legacy() }
 
 // Legacy reports whether c was made in a way that is older than contacts, and not by its own person.
 func (c *Contact) Legacy() bool { return c.Origin != "" && c.Origin != FromSubscription }
@@ -154,8 +158,8 @@ func (s *Service) followUp(ctx context.Context, tx *store.Tx, told []string, p p
 		return err
 	}
 	for _, c := range contacts {
-		if c.SkipCleared || s.problem(&c) != "" {
-			continue
+		if c.SkipCleared || c.Disabled && c.Origin == FromWebhooks {
+			continue // other contacts that cannot be reached now get it once they can
 		}
 		if _, err := s.queue(ctx, tx, &c, p); err != nil {
 			return err
@@ -168,7 +172,7 @@ func (s *Service) followUp(ctx context.Context, tx *store.Tx, told []string, p p
 func (s *Service) ToldBeforeContacts(ctx context.Context, tx *store.Tx, org auth.OrgID, severity Severity, raised time.Time) (ids []string, err error) {
 	contacts, err := readContacts(ctx, tx, org, `created_at <= $2`, raised.UnixMicro())
 	for _, c := range s.withOperators(org, contacts) {
-		if severity.atLeast(c.Severity) && !c.Daily() {
+		if severity.AtLeast(c.Severity) && !c.Daily() {
 			ids = append(ids, c.ID)
 		}
 	}
@@ -179,6 +183,8 @@ func (s *Service) ToldBeforeContacts(ctx context.Context, tx *store.Tx, org auth
 type AlarmDelivery struct {
 	Delivery
 	Escalated bool
+	Rule      string
+	Condition string
 	Part      Part // zero, unless it is about a bundle
 }
 
@@ -190,7 +196,11 @@ func (s *Service) AlarmDeliveries(ctx context.Context, org auth.OrgID, ids []str
 	for _, d := range found {
 		var p payload
 		_ = json.Unmarshal([]byte(d.body), &p) // a damaged one is still listed
-		all = append(all, AlarmDelivery{d, p.Data.Alarm != nil && p.Data.Alarm.Escalated, p.Routing.Bundle})
+		x := AlarmDelivery{Delivery: d, Part: p.Routing.Bundle}
+		if n := p.Data.Alarm; n != nil {
+			x.Escalated, x.Rule, x.Condition = n.Escalated, n.Rule, n.Condition
+		}
+		all = append(all, x)
 	}
 	return all, err
 }

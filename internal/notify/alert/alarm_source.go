@@ -20,6 +20,12 @@ type Alarms interface {
 	NamedByRules(ctx context.Context, from store.Viewer, org auth.OrgID) (map[string][]string, error)
 	// Current returns an alarm as it is now, or the zero value if it is gone.
 	Current(ctx context.Context, org auth.OrgID, alarm string) (CurrentAlarm, error)
+	// Readings returns the values of an alarm as people read them. clearing is its all-clear, or nil. What cannot be read is left out.
+	Readings(ctx context.Context, org auth.OrgID, raised AlarmNotice, clearing *AlarmNotice) Readings
+	// FollowUpFor has a contact told when an alarm clears. It reports false if that has happened already.
+	FollowUpFor(ctx context.Context, org auth.OrgID, alarm, contact string) (stands bool, err error)
+	// Tally counts the standing alarms of a rule that a contact was told of, within a reach.
+	Tally(ctx context.Context, org auth.OrgID, rule, bundle, contact string, reach devices.Reach) (Tally, error)
 	// CountBundled counts the alarms of a bundle that are within a limited reach.
 	CountBundled(ctx context.Context, org auth.OrgID, bundle string, reach devices.Reach) (int64, error)
 	// EachRaised calls fn for the latest alarms of a period that are within a limited reach.
@@ -31,7 +37,35 @@ type Alarms interface {
 type CurrentAlarm struct {
 	Source string
 	Device *devices.Facts // nil for a topic or a deleted device
-	Active bool
+	Active bool           // it has neither cleared nor been acknowledged
+
+	Severity        Severity
+	Raised, Cleared time.Time
+	Notice          AlarmNotice // with the reading that raised it
+	Successor       string      // the ID of a later alarm of the same rule and source that stands
+
+	reading string // that of Notice, as people read it
+}
+
+// Readings are the values of an alarm with the labels, units and digits of the dashboard. Any of them may be empty.
+type Readings struct {
+	Label     string // of the channel
+	Condition string
+	Silent    bool   // the rule is about silence
+	Hours     string // of the rule
+
+	Then, Clearing, Now string
+	NowAt               time.Time
+	Inputs              []NamedValue // the latest readings that the channel's formula reads
+}
+
+// A NamedValue is one line of a message.
+type NamedValue struct{ Name, Value string }
+
+// A Tally counts alarms that stand.
+type Tally struct {
+	Standing, Active int64 // of a bundle
+	Others           int64 // that the contact was told of in other ways
 }
 
 // noAlarms is the Alarms of a Service to which package alarm has not attached itself.

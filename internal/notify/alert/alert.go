@@ -2,8 +2,8 @@
 // alerts are kept, and sent to contacts. So are the alarms that package alarm routes.
 //
 // It promises that an alert and what is to be sent for it are stored together;
-// that what is to be sent is tried again with growing pauses for about three
-// days, also after a restart, each time with the same id; that the same alert
+// that what is to be sent is tried again for three days, also after a restart, each
+// time with the same id; that the last message about an alarm is true; that the same alert
 // within Window is counted and not sent again; and that one organisation can
 // neither see nor hold up another.
 //
@@ -81,9 +81,10 @@ type Service struct {
 	// WriteReport writes a report when it is sent. An error other than an outage withdraws it. Package automation sets it.
 	WriteReport func(ctx context.Context, run string, to *Recipient) (mailqueue.Content, []mail.File, error)
 
-	outbox *outbox.Outbox
-	facts  facts
-	clones cloneDetector
+	outbox   *outbox.Outbox
+	resender resender
+	facts    facts
+	clones   cloneDetector
 }
 
 // New returns the Service of c.DB.
@@ -119,7 +120,7 @@ type Alert struct {
 	Alarm     string // the ID of the alarm that raised it, if one did
 
 	// Responsible is the ID of the member who owns what has failed. Raise e-mails them without a subscription,
-	// or the organisation's owners if it is empty or they get no e-mail. It is used for the rules in ownerRules, and is not stored.
+	// or else the organisation's owners. It is used for the rules in responsibleRules, and is not stored.
 	Responsible string
 
 	notice *AlarmNotice // set while the alert of an alarm or a storm is made

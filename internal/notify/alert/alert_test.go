@@ -230,7 +230,7 @@ func TestGivesUpAfterThreeDays(t *testing.T) {
 		w.deliver(t)
 		d := w.deliveries(t, h.ID)[0]
 		if d.State == Failed {
-			if took := w.time().Sub(start); took < 60*time.Hour || took > 84*time.Hour || d.Attempts != 11 {
+			if took := w.time().Sub(start); took < 60*time.Hour || took > 84*time.Hour || d.Attempts < 11 {
 				t.Errorf("given up after %v and %d attempts", took, d.Attempts)
 			}
 			w.move(1000 * time.Hour)

@@ -15,8 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// maxAttempts is of how many attempts of one delivery it is kept what became of them: more
-// than are made without somebody asking for it.
+// maxAttempts is how many of the latest attempts of one delivery are kept.
 const maxAttempts = 30
 
 // An Attempt is one time that something was sent to a webhook.

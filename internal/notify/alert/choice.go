@@ -162,5 +162,8 @@ func (s *Service) subscribe(ctx context.Context, tx *store.Tx, choice Choice) (C
 	if err := c.checkChoice(); err != nil {
 		return c, err
 	}
-	return c, c.write(ctx, tx)
+	if err := c.write(ctx, tx); err != nil || len(old) == 0 {
+		return c, err
+	}
+	return c, s.followEdit(ctx, tx, &c, old[0])
 }

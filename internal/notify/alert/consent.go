@@ -11,7 +11,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -162,26 +161,26 @@ func (c *Contact) Actor(from string) iam.Actor {
 	return iam.Actor{Principal: who, Address: safetext.Printable(from, maxText), Scoped: true}
 }
 
-// acknowledgeProof ends the link with which c acknowledges one alarm. It is short enough for an SMS,
+// acknowledgeProof ends the link with which c acknowledges one alarm or bundle. It is short enough for an SMS,
 // and changes with c's destination.
 func (s *Service) acknowledgeProof(c *Contact, alarm string) string {
 	mac := s.Ring.MAC("alert/acknowledge/1", []byte(c.Org), []byte(alarm), []byte(c.ID), []byte(c.destination()))
 	return strings.ToLower(base32.StdEncoding.EncodeToString(mac[:15]))
 }
 
-// LinkHolder returns which of the contacts that were told of an alarm has got the link /ack/ORG/ALARM/PROOF.
-// It returns nil if none has, or that one may no longer acknowledge the alarm.
-func (s *Service) LinkHolder(ctx context.Context, org auth.OrgID, told []string, alarm, proof string, device *devices.Facts) (*Recipient, error) {
+// LinkHolder returns which of the contacts that were told of an alarm or a bundle has got the link /ack/ORG/ID/PROOF.
+// It returns nil if none has, or that one may no longer acknowledge anything.
+func (s *Service) LinkHolder(ctx context.Context, org auth.OrgID, told []string, id, proof string) (*Recipient, error) {
 	contacts, err := s.contactsByID(ctx, s.DB, org, told)
 	if err != nil {
 		return nil, err
 	}
 	for _, c := range contacts {
-		if !hmac.Equal([]byte(proof), []byte(s.acknowledgeProof(&c, alarm))) {
+		if !hmac.Equal([]byte(proof), []byte(s.acknowledgeProof(&c, id))) {
 			continue
 		}
 		r, err := s.recipient(ctx, c)
-		if err != nil || r.mayAcknowledge(device) {
+		if err != nil || r.mayAcknowledgeSome() {
 			return r, err
 		}
 	}

@@ -76,6 +76,11 @@ func (e editor) save(ctx context.Context, tx *store.Tx, c *Contact, old Contact)
 	if err := c.write(ctx, tx); err != nil {
 		return err
 	}
+	if old.ID != "" {
+		if err := e.followEdit(ctx, tx, c, old); err != nil {
+			return err
+		}
+	}
 	if c.Consent != Unconfirmed || c.Disabled || !moved && !old.Disabled || !e.Mail.Ready() {
 		return nil
 	}

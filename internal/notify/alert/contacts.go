@@ -224,6 +224,7 @@ func (s *Service) refuseNamed(ctx context.Context, tx *store.Tx, c Contact) erro
 // changeContacts runs a transaction that changes an organisation's contacts, or sends them something.
 func (s *Service) changeContacts(ctx context.Context, org auth.OrgID, fn func(*store.Tx) error) error {
 	err := s.DB.Update(iam.ForOrg(ctx, org), func(tx *store.Tx) error {
+		tx.OnCommit(s.resender.request)
 		tx.OnCommit(s.outbox.Wake)
 		tx.OnCommit(func() { s.Alarms.ContactsChanged(org) })
 		return fn(tx)

@@ -3,10 +3,14 @@ package alert
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/outbox"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
@@ -27,14 +31,10 @@ const (
 	Withdrawn = "withdrawn" // it was no longer wanted or allowed when it was due
 )
 
-// pauses are between an attempt and the next; about three days together.
-var pauses = []time.Duration{5 * time.Second, time.Minute, 5 * time.Minute, 30 * time.Minute, 2 * time.Hour, 5 * time.Hour,
-	10 * time.Hour, 14 * time.Hour, 18 * time.Hour, 22 * time.Hour}
-
 // How many attempts run at one time. A receiver that hangs takes only its own share, and a mail server that
 // hangs none of the others'.
 const (
-	perWebhook  = 4 // an address, a phone, Telegram and PagerDuty get one message at a time
+	perWebhook  = 4 // for a Standard webhook; all other destinations get one message at a time
 	postsPerOrg = 128
 	postsAtOnce = 1024
 	mailsPerOrg = 4
@@ -73,6 +73,23 @@ func (d Delivery) storedTarget(tx *store.Tx) string {
 	return d.Target
 }
 
+// mailAddress returns the content of the column sealed_target.
+func (d Delivery) mailAddress() string {
+	if d.Kind == kindMail {
+		return d.Target
+	}
+	return ""
+}
+
+// payload returns the body of d, and whether d is about an alert, an alarm or a test.
+func (d Delivery) payload() (p payload, isAlert bool) {
+	if d.Event() != "" || d.IsReport() || d.Kind == kindDigest {
+		return p, false
+	}
+	err := json.Unmarshal([]byte(d.body), &p)
+	return p, err == nil
+}
+
 const deliveryColumns = `org, id, kind, target, sealed_target, alert, body, state, attempts, next_at, last_error, created_at, ended_at,
 	contact, alarm, follow_up`
 
@@ -97,15 +114,11 @@ func insertDelivery(ctx context.Context, tx *store.Tx, d Delivery) (Delivery, er
 	if err := pruneDeliveries(ctx, tx, d); err != nil {
 		return d, err
 	}
-	var address string
-	if d.Kind == kindMail {
-		address = d.Target
-	}
 	const q = `INSERT INTO alert_delivery (org, id, kind, target, alert, body, state, attempts, next_at, created_at, follow_up, sealed_target,
 			contact, alarm)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, 0, $11, $8, $9, $10, $12, $13)`
 	err = sealed.Exec(ctx, tx, q, d.Org, d.ID, d.Kind, d.storedTarget(tx), d.Alert, sealed.DeliveryBody.Arg(d.body, d.Org, d.ID), d.State,
-		d.Created.UnixMicro(), d.FollowUp, sealed.DeliveryTarget.Arg(address, d.Org, d.ID), d.Next.UnixMicro(), d.Contact, d.alarm)
+		d.Created.UnixMicro(), d.FollowUp, sealed.DeliveryTarget.Arg(d.mailAddress(), d.Org, d.ID), d.Next.UnixMicro(), d.Contact, d.alarm)
 	if err != nil {
 		return d, fmt.Errorf("insert delivery: %w", err)
 	}
@@ -115,20 +128,38 @@ func insertDelivery(ctx context.Context, tx *store.Tx, d Delivery) (Delivery, er
 func (s *Service) newOutbox() *outbox.Outbox {
 	return outbox.New(outbox.Config{
 		DB: s.DB, Table: "alert_delivery", ByOrg: true, Errors: sealed.DeliveryError, Log: s.Log.With("outbox", "alerts"), Now: s.Now,
-		Pauses: pauses, Jitter: true, Due: s.due, Fill: s.queueDigests, Tidy: s.tidy,
+		Pauses: []time.Duration{shortestPause}, Jitter: true, Due: s.due, Fill: s.fill, Tidy: s.tidy,
 	})
 }
 
 // Run sends what is due until ctx ends.
-func (s *Service) Run(ctx context.Context) { s.outbox.Run(ctx) }
+func (s *Service) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() {
+		background.Run(ctx, s.Log, background.Job{Do: s.checkReceipts, AtStart: true, Every: receiptEvery, Failure: "cannot check the status of SMS; retrying"})
+	})
+	s.outbox.Run(ctx)
+}
 
-// queueDigests queues daily e-mails, and reports whether there may be more.
-func (s *Service) queueDigests(ctx context.Context) bool {
+// SendDue is one round of Run, for tests, and must not run beside it. It reports whether there may be more to do.
+func (s *Service) SendDue(ctx context.Context) (more bool, err error) {
+	filled := s.fill(ctx)
+	attempts, err := s.outbox.SendDue(ctx)
+	return filled || attempts > 0, errors.Join(err, s.checkReceipts(ctx))
+}
+
+// fill queues daily e-mails, and what contacts have missed. It reports whether there may be more to do.
+func (s *Service) fill(ctx context.Context) bool {
 	looked, err := s.digests(ctx)
 	if err != nil && ctx.Err() == nil {
 		s.Log.Error("cannot create the daily e-mails", "err", err)
 	}
-	return looked > 0
+	resent, err := s.resendToUsable(ctx)
+	if err != nil && ctx.Err() == nil {
+		s.Log.Error("cannot queue the messages that contacts have missed", "err", err)
+	}
+	return looked > 0 || resent
 }
 
 // tidy deletes what is old.
@@ -148,17 +179,18 @@ func (s *Service) tidy(ctx context.Context, now time.Time) error {
 }
 
 // dueQuery selects the next few deliveries of each receiver, and of those a bounded number for each organisation.
-// First attempts come before retries. A follow-up waits for the delivery that it follows.
+// First attempts come before retries, and those before what waits for another message. A follow-up waits for the delivery that it follows.
 const dueQuery = `WITH ready AS (
-		SELECT d.org, d.id, d.alert, d.target, d.attempts, d.next_at, d.kind = 'webhook' AS post, COALESCE(c.format, '') AS format,
+		SELECT d.org, d.id, d.alert, d.target, d.attempts, d.next_at, d.created_at, d.kind = 'webhook' AS post, COALESCE(c.format, '') AS format,
 			d.alert = '` + reportMark + `' AS report,
 			ROW_NUMBER() OVER (PARTITION BY d.org, d.target, d.alert = '` + reportMark + `'
-				ORDER BY d.alert LIKE '` + eventMark + `%', d.next_at, d.id) AS turn
+				ORDER BY d.alert LIKE '` + eventMark + `%', d.attempts = 0 AND d.last_error <> '', d.attempts, d.next_at, d.id) AS turn
 		FROM alert_delivery d LEFT JOIN contact c ON c.org = d.org AND c.id = d.contact
 		WHERE ` + outbox.IsDue + ` AND COALESCE(c.paused_until, 0) <= $1 AND (d.follow_up = FALSE OR NOT EXISTS (
 			SELECT 1 FROM alert_delivery e WHERE e.org = d.org AND e.target = d.target
-				AND e.alert || '' = d.alert AND e.follow_up = FALSE AND e.state || '' = 'waiting')))
-	SELECT org, id, target, attempts, format, post, report, COALESCE((SELECT a.rule FROM alert a WHERE a.org = due.org AND a.id = due.alert), '') FROM (
+				AND e.alert || '' = d.alert AND e.follow_up = FALSE AND e.state || '' = 'waiting' AND (e.id < d.id OR e.alarm || '' = d.alarm))))
+	SELECT org, id, target, attempts, created_at, format, post, report,
+		COALESCE((SELECT a.rule FROM alert a WHERE a.org = due.org AND a.id = due.alert), '') FROM (
 		SELECT ready.*, ROW_NUMBER() OVER (PARTITION BY org, post, report ORDER BY turn, attempts, next_at) AS place FROM ready WHERE turn <= $2) AS due
 	WHERE place <= $3 ORDER BY report, place, next_at LIMIT $4`
 
@@ -167,12 +199,14 @@ func (s *Service) due(ctx context.Context, now time.Time) ([]outbox.Row, error) 
 	scan := func(r *outbox.Row, row store.Scanner) error {
 		var target, format, rule string
 		var post, report bool
-		if err := row.Scan(&r.Org, &r.ID, &target, &r.Attempts, &format, &post, &report, &rule); err != nil {
+		var created time.Time
+		if err := row.Scan(&r.Org, &r.ID, &target, &r.Attempts, store.UnixTime(&created), &format, &post, &report, &rule); err != nil {
 			return err
 		}
+		r.Deadline = deadline(created, r.Attempts, now)
 		r.Urgent = slices.Contains(administratorRules, rule)
 		own := outbox.Limit{Key: r.Org + " " + target, Max: 1}
-		if isWebhookFormat(format) {
+		if format == Standard {
 			own.Max = perWebhook
 		}
 		switch {

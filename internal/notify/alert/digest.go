@@ -39,7 +39,7 @@ func (s *Service) digest(ctx context.Context, c Contact, now time.Time) error {
 	var entries []data
 	for _, a := range all {
 		chosen := c.Gets == GetsAll || (c.Gets == GetsAlarms) == strings.HasPrefix(a.Rule, "alarm.")
-		if chosen && a.Severity().atLeast(c.Severity) && len(entries) < maxDigest {
+		if chosen && a.Severity().AtLeast(c.Severity) && len(entries) < maxDigest {
 			entry := a.data()
 			entry.Ended = a.State == Resolved && a.About().Kind == Condition
 			entries = append(entries, entry)

@@ -15,7 +15,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -28,10 +27,13 @@ func aboutContact(rule string) bool {
 // subject is that of the alerts about c.
 func (c *Contact) subject() string { return c.action("contact:", "webhook:") + c.ID }
 
+// overdueAfter is how long a message may wait for its destination before that is reported.
+const overdueAfter = 5 * time.Minute
+
 // deliveryFailed acts on a failed attempt as Standard Webhooks asks: it disables an
 // endpoint that is gone, pauses one that is overloaded, and reports a delivery that has
 // run out of attempts.
-func (s *Service) deliveryFailed(ctx context.Context, tx *store.Tx, d Delivery, answer webhook.Answer, cause error) error {
+func (s *Service) deliveryFailed(ctx context.Context, tx *store.Tx, d Delivery, o outcome, cause error) error {
 	h, err := readContact(ctx, tx, d.Org, d.Contact)
 	if errs.CodeOf(err) == errs.NotFound || h.Disabled {
 		return nil
@@ -39,51 +41,59 @@ func (s *Service) deliveryFailed(ctx context.Context, tx *store.Tx, d Delivery, 
 	if err != nil {
 		return err
 	}
-	if answer.URL == h.destination() { // its owner may have changed it during the attempt
-		if answer.Status == http.StatusGone {
-			return s.disableGone(ctx, tx, h)
+	if o.answer.URL == h.destination() { // its owner may have changed it during the attempt
+		if o.gone {
+			return s.disableGone(ctx, tx, h, o.answer.Status)
 		}
-		if answer.Pause > 0 {
-			if err := pauseWebhook(ctx, tx, h, s.Now().Add(answer.Pause)); err != nil {
+		if o.answer.Pause > 0 {
+			if err := pauseWebhook(ctx, tx, h, s.Now().Add(o.answer.Pause)); err != nil {
 				return err
 			}
 		}
 	}
 	// People would wait three days for the last attempt, so their contacts are also reported when a message is overdue.
-	overdue := h.Origin != FromWebhooks && d.Attempts <= 4 && s.Now().Sub(d.Created) >= 5*time.Minute
-	if d.State != Failed && !overdue || h.Origin == FromSubscription {
+	overdue := h.Origin != FromWebhooks && s.Now().Sub(d.Created) >= overdueAfter
+	if d.State != Failed && !overdue {
 		return nil
 	}
-	var p payload
-	if err := json.Unmarshal([]byte(d.body), &p); err != nil {
-		return fmt.Errorf("read delivery: %w", err)
-	}
-	if aboutContact(p.Data.Rule) {
+	if p, _ := d.payload(); aboutContact(p.Data.Rule) {
 		return nil // two broken contacts would report each other for ever
 	}
 	name := safetext.Quote(h.Name)
 	a := Alert{Rule: "contact.failed", Summary: fmt.Sprintf("A message to the contact %s did not arrive: %s.", name, d.Error)}
 	switch {
 	case errors.Is(cause, errCapped):
-		a = Alert{Rule: "contact.capped", Summary: fmt.Sprintf("The contact %s has got its %d SMS of 24 hours. Further ones are not sent.", name, h.DailyCap)}
+		a.Rule = "contact.capped"
+		a.Summary = fmt.Sprintf("The contact %s has got its %d SMS of 24 hours. Once it may get more, it is told of the alarms that still stand.", name, h.DailyCap)
 	case h.Origin == FromWebhooks:
 		a = Alert{Rule: "webhook.failed", Summary: fmt.Sprintf("A delivery to the webhook %s failed after %d attempts: %s.", name, d.Attempts, d.Error)}
+	case h.Origin == FromSubscription: // a name would outlast the erasure of its person
+		a.Summary = fmt.Sprintf("An e-mail to a member who has subscribed did not arrive: %s. The list of contacts shows whose it is.", d.Error)
 	}
 	a.Org, a.Subject = h.Org, h.subject()
+	if d.State == Failed {
+		return s.RaiseIn(ctx, tx, a)
+	}
+	const q = `SELECT EXISTS (SELECT 1 FROM alert WHERE ` + sameAlerts + ` AND state <> 'resolved' AND first_at > $5)`
+	reported, err := store.Value[bool](ctx, tx, q, a.sameArgs(tx, s.Now().Add(-day).UnixMicro())...)
+	if err != nil || reported { // once a day, and not for each probe
+		return err
+	}
 	return s.RaiseIn(ctx, tx, a)
 }
 
-func (s *Service) disableGone(ctx context.Context, tx *store.Tx, h Contact) error {
+func (s *Service) disableGone(ctx context.Context, tx *store.Tx, h Contact, status int) error {
+	answer := fmt.Sprint(status, " ", http.StatusText(status))
 	if _, err := tx.ExecContext(ctx, `UPDATE contact SET disabled = TRUE WHERE org = $1 AND id = $2`, h.Org, h.ID); err != nil {
 		return fmt.Errorf("disable webhook: %w", err)
 	}
 	err := s.RaiseIn(ctx, tx, Alert{Org: h.Org, Rule: "webhook.gone", Subject: "webhook:" + h.ID,
-		Summary: fmt.Sprintf("The webhook %s answered 410 Gone and was disabled.", safetext.Quote(h.Name))})
+		Summary: fmt.Sprintf("The webhook %s answered %s and was disabled.", safetext.Quote(h.Name), answer)})
 	if err != nil {
 		return err
 	}
 	return audit.Append(ctx, tx, audit.Event{Org: h.Org, Actor: auth.Principal{Kind: auth.System, ID: "alert"}, Action: "webhook.update", Target: h.ID,
-		Detail: map[string]any{"name": h.Name, "disabled": true, "reason": "the receiver answered 410 Gone"}})
+		Detail: map[string]any{"name": h.Name, "disabled": true, "reason": "the receiver answered " + answer}})
 }
 
 // stillDisabled is the Check for the alert of disableGone.
@@ -103,12 +113,36 @@ func resumeWebhook(ctx context.Context, tx *store.Tx, org auth.OrgID, id string)
 	return store.Exec(ctx, tx, `UPDATE contact SET paused_until = 0 WHERE org = $1 AND id = $2`, org, id)
 }
 
-// peopleToTell returns the administrators if a is for them, and otherwise the owners.
+// responsibleRules are about things that a member has set up. Their alerts reach that member without a subscription.
+var responsibleRules = []string{"automation.failed", "automation.missed", "automation.stopped"}
+
+// peopleToTell returns the administrators or the responsible member if a is for them, and otherwise the owners.
 func peopleToTell(ctx context.Context, tx *store.Tx, a Alert) ([]string, error) {
 	if slices.Contains(administratorRules, a.Rule) {
 		return store.Column[string](ctx, tx, records.Administrators)
 	}
+	if a.Responsible != "" {
+		reachable, err := isReachableMember(ctx, tx, a.Org, a.Responsible)
+		if err != nil || reachable {
+			return []string{a.Responsible}, err
+		}
+	}
 	return store.Column[string](ctx, tx, records.MembersWithRole, a.Org, rbac.Owner)
+}
+
+func isReachableMember(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (bool, error) {
+	p, err := records.ReadPerson(ctx, tx, person)
+	if errs.CodeOf(err) == errs.NotFound {
+		return false, nil
+	}
+	if err != nil || !p.Confirmed || p.Disabled {
+		return false, err
+	}
+	_, err = records.ReadMemberRights(ctx, tx, org, person)
+	if errs.CodeOf(err) == errs.NotFound {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // incidentUpdate is the rule whose alerts always reach the owners in full.
@@ -117,11 +151,17 @@ const incidentUpdate = "incident.update"
 // enqueueOwners e-mails an alert about a broken contact to the organisation's owners,
 // since that contact may be the only place where alerts go. It skips owners who get
 // this alert anyway, or were told the same within a day. Updates on incidents go to all owners.
-// Alerts about the server's trouble go out in the same way, some to its administrators instead.
+// Alerts about the server's trouble go out in the same way, some to its administrators instead. So do those of responsibleRules.
 func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now time.Time) error {
 	toOwners := aboutContact(a.Rule) || a.Rule == incidentUpdate || slices.Contains(troubleRules, a.Rule)
-	if !s.Mail.Ready() || !toOwners {
+	toResponsible := slices.Contains(responsibleRules, a.Rule)
+	if !s.Mail.Ready() || !toOwners && !toResponsible {
 		return nil
+	}
+	if toResponsible { // thousands of automations can fail at once
+		if allowed, err := s.maySend(ctx, tx, a, now); err != nil || !allowed {
+			return err
+		}
 	}
 	since := now.Add(-day)
 	if a.Rule == incidentUpdate {
@@ -138,7 +178,8 @@ func (s *Service) enqueueOwners(ctx context.Context, tx *store.Tx, a Alert, now 
 		return err
 	}
 	owners := slices.DeleteFunc(people, func(p string) bool { return slices.Contains(told, p) })
-	body, err := json.Marshal(payload{Type: typeOpened, Timestamp: now, Data: a.data()})
+	tx.OnCommit(s.outbox.Wake)
+	body, err := json.Marshal(payload{Type: typeOpened, Timestamp: now, Data: a.data(), Routing: routing{Responsible: toResponsible}})
 	if err != nil {
 		return err
 	}

@@ -39,11 +39,12 @@ func TestReceiverSlowsUsDown(t *testing.T) {
 	r := receive(t)
 	w := newWorld(t, r.roots)
 	h, _ := w.hook(t, r.URL)
+	const usual = 30 * time.Second
 	for _, c := range []struct {
 		status     int
 		retryAfter string
 		pause      time.Duration
-	}{{429, "", time.Minute}, {502, "", time.Minute}, {504, "", time.Minute}, {429, "20", 20 * time.Second}, {503, "7200", 2 * time.Hour}} {
+	}{{429, "", usual}, {502, "", usual}, {504, "", usual}, {429, "20", 20 * time.Second}, {503, "7200", 2 * time.Hour}} {
 		r.mu.Lock()
 		r.status, r.retryAfter = c.status, c.retryAfter
 		r.mu.Unlock()
@@ -90,6 +91,22 @@ func TestOwnerHearsOfLastFailure(t *testing.T) {
 		must(t, err)
 		if got := box.All(""); len(got) != want || len(all) != 3 || !strings.Contains(all[0].Summary, "after 11 attempts") {
 			t.Errorf("%s: %d e-mails, alerts %+v", role, len(got), all)
+		}
+	}
+}
+
+func TestFailedAutomationTellsWhoIsResponsible(t *testing.T) {
+	w := newWorld(t, nil)
+	box, _ := w.withMail(t, "owner")
+	w.exec(t, `INSERT INTO person (id, name, admin, email, confirmed, created_at) VALUES ('bob', 'Bob', FALSE, 'bob@example.com', TRUE, 1)`)
+	w.exec(t, `INSERT INTO member (org, person, role, limited, created_at) VALUES ('`+string(w.org)+`', 'bob', 'member', TRUE, 1)`)
+	for _, responsible := range []string{"bob", "gone"} {
+		must(t, w.Raise(t.Context(), Alert{Org: w.org, Rule: "automation.failed", Subject: responsible, Summary: "Of " + responsible, Responsible: responsible}))
+	}
+	w.deliver(t)
+	for address, want := range map[string]string{"bob@example.com": "Of bob", "ann@example.com": "Of gone"} {
+		if got := box.All(address); len(got) != 1 || !strings.Contains(got[0].Text, want) {
+			t.Errorf("%s got %+v", address, got)
 		}
 	}
 }

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/notify/chat"
 )
 
-const letterTime = "2006-01-02 15:04:05 UTC"
+const letterTime = "2006-01-02 15:04:05 MST"
 
 // letter writes the e-mail that tells r of p.
 func (s *Service) letter(p payload, r *Recipient, orgName string) mailqueue.Content {
@@ -27,98 +28,41 @@ func (s *Service) letter(p payload, r *Recipient, orgName string) mailqueue.Cont
 	case p.Type == typeTest:
 		return mailqueue.Content{Subject: "KeepMQ test", Text: []string{"This is a test. Notifications from " + sender + " reach you at this address."}}
 	case p.Data.Alarm != nil:
-		c := p.alarmLetter(orgName)
-		if r.Scoped() {
-			c.After = nil // customers have no command line
-		}
-		return c
+		return p.alarmLetter(orgName)
 	case r.Origin == FromSubscription:
 		p.Data.Ended = p.Type == typeResolved
 		return listLetter([]data{p.Data}, orgName)
 	}
-	return mailqueue.Content{
+	c := mailqueue.Content{
 		Subject: p.title() + " (" + orgName + ")",
 		Text:    []string{p.Data.Summary}, // it may end in a command or the address of a status page, which must stay whole
 		Facts: []mailqueue.Fact{
 			{Name: "Alert", Value: p.Data.Rule},
 			{Name: "About", Value: p.Data.Subject},
 			{Name: "Organisation", Value: sender + " (" + string(r.Org) + ")"},
-			{Name: "Time", Value: p.Timestamp.UTC().Format(letterTime)},
+			{Name: "Time", Value: p.Timestamp.In(cmp.Or(zoneOf(r.Hours), time.UTC)).Format(letterTime)},
 		},
 		Button: "Open the alerts",
 		Link:   p.path(),
 	}
-}
-
-// plainName matches the names of devices that cannot be taken for a host, a path or an e-mail address.
-var plainName = regexp.MustCompile(`^[\w:-]+$`)
-
-// deviceInLetter returns a device's name without invisible characters where that is safe, since people copy it.
-func deviceInLetter(name string) string {
-	if plainName.MatchString(name) {
-		return name
-	}
-	return mailqueue.Said(name)
-}
-
-// alarmLetter writes the e-mail about an alarm that was raised or has cleared.
-func (p payload) alarmLetter(orgName string) mailqueue.Content {
-	n := p.Data.Alarm
-	subject, news := "KeepMQ alarm: ", "An alarm was raised"
-	if p.Type == typeResolved {
-		subject, news = "KeepMQ alarm cleared: ", "An alarm has cleared"
-	}
-	if n.Escalated {
-		subject, news = "KeepMQ alarm not acknowledged: ", "Nobody has acknowledged this alarm yet"
-	}
-	if n.Reason != "" {
-		news += ", because " + n.Reason
-	}
-	c := mailqueue.Content{
-		Subject: subject + chat.Inert(p.alarmTitle()),
-		Text:    []string{news + "."},
-		Button:  "Open the alarm",
-		Link:    n.path(p.Data.Org),
-	}
-	add := func(name, value string) { c.Facts = append(c.Facts, mailqueue.Fact{Name: name, Value: value}) }
-	add("Rule", mailqueue.Said(n.Rule))
-	if n.Count > 0 {
-		c.Text, c.Button = []string{"This rule has raised " + n.counted() + ", besides any that you were told of one by one."}, "Open the alarms"
-		if p.Type == typeResolved {
-			c.Text[0] += " None of these is left."
-		}
-	} else {
-		add("Device", deviceInLetter(n.Device))
-	}
-	var sample []string
-	for _, device := range n.Devices {
-		sample = append(sample, deviceInLetter(device))
-	}
-	if len(sample) > 0 {
-		add("Among them", strings.Join(sample, ", "))
-	}
-	if n.acknowledgePath != "" {
-		c.SecondButton, c.SecondLink = c.Button, c.Link
-		c.Button, c.Link = "Acknowledge", n.acknowledgePath
-	}
-	add("Condition", mailqueue.Said(cmp.Or(n.LabelledCondition, n.Condition)))
-	switch {
-	case n.Withheld:
-		add("Reading", "requires the permission event:receive")
-	case n.StateName != "":
-		add("Reading", mailqueue.Said(n.StateName))
-	case n.Text != "":
-		add("Reading", mailqueue.Said(n.Text))
-	case n.Value != "":
-		add("Reading", strings.TrimSpace(string(n.Value)+" "+mailqueue.Said(n.Unit)))
-	}
-	add("Severity", string(SeverityOf(p.Data.Rule)))
-	add("Organisation", mailqueue.Said(orgName)+" ("+string(p.Data.Org)+")")
-	add("Time", cmp.Or(n.Raised, p.Timestamp).UTC().Format(letterTime))
-	if p.Type != typeResolved && n.Count == 0 {
-		c.After = []string{strings.TrimSpace(acknowledgeHint) + " " + n.ID + " --org " + string(p.Data.Org)}
+	if p.Routing.Responsible { // a member who is limited to groups cannot open the alerts
+		c.Button, c.Link = "Open the automations", AboutRule(p.Data.Rule).Page+"?org="+string(r.Org)
 	}
 	return c
+}
+
+// plainWord matches the names of devices, the numbers and the times that cannot be taken for a host, a path or an e-mail address.
+var plainWord = regexp.MustCompile(`^\(?([\w:-]+|-?[\d,]+\.\d+)[).,]*$`)
+
+// wordsInLetter is mailqueue.Said for each word of a text. It adds no invisible characters where that is safe, since people copy them.
+func wordsInLetter(text string) string {
+	words := strings.Fields(text)
+	for i, word := range words {
+		if !plainWord.MatchString(word) {
+			words[i] = mailqueue.Said(word)
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 // listLetter writes what a person is told of alerts.

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -71,27 +70,6 @@ func orgName(ctx context.Context, tx *store.Tx, org auth.OrgID) (name string, er
 	return name, nil
 }
 
-// labelledReading returns the reading with its unit, or the name of its state.
-func (n AlarmNotice) labelledReading() string {
-	if n.StateName == "" && n.Value != "" && n.Unit != "" {
-		return n.reading() + " " + n.Unit
-	}
-	return cmp.Or(n.StateName, n.reading())
-}
-
-// alarmTitle names the rule, the device and the value, as in "Too warm on fridge:a, celsius 9.5".
-func (p payload) alarmTitle() string {
-	n := p.Data.Alarm
-	if n.Count > 0 {
-		return n.Rule + ", " + n.counted()
-	}
-	title := n.Rule + " on " + safetext.Chars(n.Device, 80)
-	if n.reading() != "" {
-		title += ", " + safetext.Chars(cmp.Or(n.Label, n.Channel), 40) + " " + safetext.Chars(n.labelledReading(), 40)
-	}
-	return title
-}
-
 var tones = map[Severity]chat.Tone{Low: chat.Info, Medium: chat.Warning, High: chat.Urgent}
 
 // chatMessage writes an alert for a chat service.
@@ -110,17 +88,8 @@ func (s *Service) chatMessage(p payload) chat.Message {
 			Tone:  tones[about.Severity],
 			Link:  s.link(p.path()),
 		}
-	case p.Type == typeResolved:
-		return chat.Message{Title: "Cleared: " + p.alarmTitle(), Text: d.Summary, Tone: chat.Good, Link: d.Alarm.URL}
 	}
-	text := strings.TrimSuffix(d.Summary, acknowledgeHint+d.Alarm.ID)
-	if d.Alarm.Escalated {
-		text += " Nobody has acknowledged it yet."
-	}
-	if len(d.Alarm.Devices) > 0 {
-		text += " Among them: " + strings.Join(d.Alarm.Devices, ", ") + "."
-	}
-	return chat.Message{Title: "Alarm: " + p.alarmTitle(), Text: text, Tone: tones[about.Severity], Link: d.Alarm.URL, Acknowledge: d.Alarm.AcknowledgeURL}
+	return p.alarmChat()
 }
 
 var templateStates = map[string]string{typeOpened: "firing", typeResolved: "resolved", typeTest: "test"}
@@ -137,6 +106,8 @@ func (p payload) addFields(m *chat.Message) {
 	m.Key, m.Source, m.Time = string(d.Org)+"-"+n.ID, cmp.Or(n.Device, d.Subject), cmp.Or(n.Raised, p.Timestamp)
 	maps.Copy(m.Fields, map[string]string{"rule": n.Rule, "device": n.Device, "channel": n.Channel, "unit": n.Unit,
 		"value": cmp.Or(n.Text, string(n.Value)), "count": strconv.FormatInt(max(n.Count, 1), 10)})
+	maps.Copy(m.Fields, map[string]string{"name": cmp.Or(n.shown.Name, n.Device), "groups": strings.Join(n.shown.Groups, ", "),
+		"latest": n.shown.Now, "local_time": n.shown.local(p.raisedAt()), "escalated": strconv.FormatBool(p.isEscalation())})
 }
 
 // eventMessage writes an event for a chat service: its type, and the simple fields of its data.

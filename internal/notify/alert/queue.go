@@ -20,9 +20,15 @@ type payload struct {
 
 // routing is what sending must know about why a message was queued.
 type routing struct {
-	Late   bool `json:"late,omitempty"` // it is sent only while its alert is open, or its alarm active
+	Late   bool `json:"late,omitempty"` // it was due later than its alert or alarm began, so that may be over
 	Link   bool `json:"link,omitempty"` // it may have a link that acknowledges
 	Bundle Part `json:"bundle,omitzero"`
+	// Responsible says that the recipient owns what the alert is about, and gets it even if limited to groups.
+	Responsible bool `json:"responsible,omitempty"`
+
+	// These are set once it is delivered.
+	To      string `json:"to,omitempty"`      // the Recipient.Destination that has received it; empty if an earlier release has sent it
+	Receipt string `json:"receipt,omitempty"` // the service's ID for it
 }
 
 type data struct {
@@ -98,7 +104,7 @@ func (s *Service) notify(ctx context.Context, tx *store.Tx, a Alert, now time.Ti
 	}
 	for _, c := range s.withOperators(a.Org, contacts) {
 		aboutItself := aboutContact(a.Rule) && a.Subject == c.subject()
-		if s.problem(&c) != "" || !a.Severity().atLeast(c.Severity) || aboutItself {
+		if s.problem(&c) != "" || !a.Severity().AtLeast(c.Severity) || aboutItself {
 			continue
 		}
 		if _, err := s.queue(ctx, tx, &c, payload{Type: typeOpened, Data: a.data()}); err != nil {

@@ -3,6 +3,7 @@ package alert
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/chat"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -30,6 +32,8 @@ type Recipient struct {
 	Problem string // why it gets nothing now
 	Warning string // why it may get less than its owner expects
 	Capped  bool   // it has got all of its SMS of the last 24 hours
+	// Destination is a short keyed hash that differs for each address, URL or chat that its messages go to.
+	Destination string
 
 	member    access.AlertRecipient
 	reach     devices.Reach
@@ -120,9 +124,11 @@ func (s *Service) recipient(ctx context.Context, c Contact) (*Recipient, error) 
 		}
 		r.reach = devices.ReachOf(r.member, rbac.AlertRead)
 	}
+	r.Destination = s.destinationOf(r)
 	if c.DailyCap > 0 {
-		const q = `SELECT COUNT(*) >= $4 FROM alert_delivery WHERE org = $1 AND target = $2 AND state || '' = 'delivered' AND ended_at > $3`
-		if r.Capped, err = store.Value[bool](ctx, s.DB, q, c.Org, c.ID, s.Now().Add(-day).UnixMicro(), c.DailyCap); err != nil {
+		const q = `SELECT COUNT(*) >= $4 FROM alert_delivery WHERE org = $1 AND target = $2 AND state || '' = 'delivered' AND ended_at > $3
+			AND next_at <> $5`
+		if r.Capped, err = store.Value[bool](ctx, s.DB, q, c.Org, c.ID, s.Now().Add(-day).UnixMicro(), c.DailyCap, sentWithAnother); err != nil {
 			return nil, err
 		}
 	}
@@ -136,6 +142,15 @@ func (s *Service) recipient(ctx context.Context, c Contact) (*Recipient, error) 
 		return r, nil
 	}
 	return r, s.DB.View(ctx, func(tx *store.Tx) error { return r.findGroups(ctx, tx) })
+}
+
+// destinationOf returns r.Destination. A new token of the same service is no new destination, except for PagerDuty's routing key.
+func (s *Service) destinationOf(r *Recipient) string {
+	where := r.clearURL + r.sealedURL + strings.ToLower(cmp.Or(r.member.Email, r.Address))
+	if r.Format == string(chat.PagerDuty) {
+		where += r.token.Reveal()
+	}
+	return base64.RawURLEncoding.EncodeToString(s.Ring.MAC("alert/destination/1", []byte(r.Org), []byte(where))[:3])
 }
 
 // parsedHours returns c's hours. If their time zone has become unknown, it is told at any time.
@@ -200,10 +215,11 @@ func (r *Recipient) checkRules(named map[string][]string) {
 	}
 }
 
-// checkLastDelivery warns if the latest message that was attempted has not arrived.
+// checkLastDelivery warns of a message that has failed and still waits, or else if the latest that was attempted has not arrived.
 func (r *Recipient) checkLastDelivery(ctx context.Context, db store.DB) error {
 	const q = `SELECT ` + deliveryColumns + ` FROM alert_delivery
-		WHERE org = $1 AND target = $2 AND (state = 'delivered' OR last_error <> '') AND state <> 'withdrawn' ORDER BY id DESC LIMIT 1`
+		WHERE org = $1 AND target = $2 AND (state = 'delivered' OR last_error <> '' AND attempts > 0) AND state <> 'withdrawn'
+		ORDER BY state = 'waiting' DESC, id DESC LIMIT 1`
 	return db.View(ctx, func(tx *store.Tx) error {
 		last, err := sealed.List(ctx, tx, (*Delivery).scan, q, r.Org, r.delivery().storedTarget(tx))
 		if len(last) > 0 && last[0].Error != "" && !r.Disabled {
@@ -236,7 +252,7 @@ func (c *Contact) Declines(rule string, severity Severity) string {
 		return "it gets only KeepMQ's own alerts"
 	case c.Gets == GetsNamed:
 		return "it gets only the alarms of rules that name it"
-	case !severity.atLeast(c.Severity):
+	case !severity.AtLeast(c.Severity):
 		return "it gets nothing below the severity " + string(c.Severity)
 	case len(c.Rules) > 0 && !slices.Contains(c.Rules, rule):
 		return "it gets only the alarms of other rules"
@@ -269,9 +285,21 @@ func (r *Recipient) MaySeeReadings(device *devices.Facts) bool {
 	return !r.withheldFor(device).Has(rbac.EventReceive)
 }
 
-func (r *Recipient) mayAcknowledge(device *devices.Facts) bool {
-	if r.Problem != "" || r.Origin == fromOperator || r.Excludes(device) != "" {
+// MayAcknowledge reports whether r may acknowledge the alarms of a device by a link.
+func (r *Recipient) MayAcknowledge(device *devices.Facts) bool {
+	if !r.mayAcknowledgeSome() || r.Excludes(device) != "" {
 		return false
 	}
 	return r.Person == "" || devices.ReachOf(r.member, rbac.AlertWrite).Covers(device)
+}
+
+func (r *Recipient) mayAcknowledgeSome() bool {
+	if r.Problem != "" || r.Origin == fromOperator {
+		return false
+	}
+	if r.Person == "" {
+		return true
+	}
+	reach := devices.ReachOf(r.member, rbac.AlertWrite)
+	return !reach.Limited() || len(reach.Groups()) > 0
 }

@@ -3,110 +3,61 @@ package alert
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
-	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/chat"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
-	"github.com/keepmq/keepmq/internal/storage/outbox"
-	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A withdrawal is why a message is not to be sent after all. It is no failure of the receiver.
-type withdrawal string
-
-func (w withdrawal) Error() string { return string(w) }
-
-// attempt makes one attempt. A receiver over HTTPS keeps a record of it.
-func (s *Service) attempt(ctx context.Context, org auth.OrgID, id string) outbox.Result {
-	ctx = iam.ForOrg(ctx, org)
-	found, err := view[Delivery](ctx, s.DB, `SELECT `+deliveryColumns+` FROM alert_delivery WHERE org = $1 AND id = $2`, org, id)
-	if err != nil || len(found) == 0 {
-		return outbox.Result{Error: "it could not be read"}
-	}
-	d := found[0]
-	if d.body == sealed.Unreadable || d.Target == sealed.Unreadable {
-		return outbox.Result{Final: true, Error: "its stored text is damaged, or the organisation's key is"}
-	}
-	begun, clock := s.Now(), time.Now()
-	answer, err := s.send(ctx, d)
-	took := time.Since(clock)
-	if reason, withdrawn := errors.AsType[withdrawal](err); withdrawn {
-		mark := func(tx *store.Tx, _ string) error {
-			return store.Exec(ctx, tx, `UPDATE alert_delivery SET state = 'withdrawn' WHERE org = $1 AND id = $2`, org, id)
-		}
-		return outbox.Result{Final: true, Error: string(reason), Record: mark}
-	}
-	code := errs.CodeOf(err)
-	refused := code == errs.Invalid && d.Kind != kindWebhook // by the mail server, for good
-	result := outbox.Result{Final: code == errs.NotFound || refused || answer.Status == http.StatusGone, Pause: answer.Pause}
-	if err != nil && ctx.Err() == nil {
-		result.Error = cmp.Or(safetext.Printable(errs.Message(err), maxText), "it could not be sent; the server's log says why")
-		s.Log.Info("alert was not sent", "org", d.Org, "delivery", d.ID, "attempt", d.Attempts, "err", err)
-	}
-	result.Record = func(tx *store.Tx, state string) error {
-		d.State, d.Error = state, result.Error
-		if d.Kind == kindWebhook {
-			if err := noteAttempt(ctx, tx, d, Attempt{Made: begun, Took: took, Status: answer.Status, Error: d.Error}); err != nil {
-				return err
-			}
-		}
-		if state == Delivered {
-			return nil
-		}
-		return s.deliveryFailed(ctx, tx, d, answer, err)
-	}
-	return result
-}
+// errWebhookDisabled is the failure of what is due for a disabled webhook. Its owner can resend that.
+var errWebhookDisabled = errs.E(errs.NotFound, "the webhook is disabled")
 
 // send makes one attempt, by the recipient's settings and rights as they are now. An errs.NotFound is final.
-func (s *Service) send(ctx context.Context, d Delivery) (none webhook.Answer, err error) {
+func (s *Service) send(ctx context.Context, d Delivery, o *outcome) error {
 	c, err := s.addressee(ctx, d)
 	if err != nil {
-		return none, err
+		return err
 	}
 	if d.AsksConsent() {
 		c.Consent = ""
 	}
 	r, err := s.recipient(ctx, c)
+	if err != nil {
+		return err
+	}
+	o.program, o.destination = r.isProgram(), r.Destination
 	switch {
-	case err != nil:
-		return none, err
 	case r.Disabled && r.Origin == FromWebhooks:
-		return none, errs.E(errs.NotFound, "the webhook is disabled")
+		return errWebhookDisabled
 	case r.Problem != "":
-		return none, withdrawal(r.Problem)
+		return unusable(r.Problem)
 	case d.IsReport():
-		return none, s.sendReport(ctx, d, r)
+		return s.sendReport(ctx, d, r)
 	case d.Kind == kindDigest:
-		return none, s.sendDigest(ctx, d, r)
+		return s.sendDigest(ctx, d, r)
 	case d.Event() != "" && !wants(r.Events, d.Event()):
 		// Somebody with fewer permissions may have changed the URL since the delivery was queued.
-		return none, errs.E(errs.NotFound, "the webhook no longer asks for the event %s", d.Event())
+		return errs.E(errs.NotFound, "the webhook no longer asks for the event %s", d.Event())
 	}
 	var p payload
 	if d.Event() == "" {
-		if p, err = s.prepare(ctx, d, r); err != nil {
-			return none, err
+		if p, err = s.prepare(ctx, d, r, o); err != nil {
+			return err
 		}
 	}
 	if r.Format == Email {
-		return none, s.sendMail(ctx, d, r, func(orgName string) mailqueue.Content { return s.letter(p, r, orgName) })
+		return s.sendMail(ctx, d, r, func(orgName string) mailqueue.Content { return s.letter(p, r, orgName) })
 	}
 	if r.Capped { // such a contact has one attempt at a time
-		return none, errCapped
+		return errCapped
 	}
-	return s.post(ctx, d, r.Contact, p)
+	return s.post(ctx, d, r.Contact, p, o)
 }
 
 // addressee returns the contact that d is for.
@@ -130,37 +81,33 @@ func (s *Service) addressee(ctx context.Context, d Delivery) (Contact, error) {
 	return found[0], nil
 }
 
-// prepare returns what r may get of a delivery now, or a withdrawal.
-func (s *Service) prepare(ctx context.Context, d Delivery, r *Recipient) (payload, error) {
+// prepare returns what r may get of a delivery now. The error may be a behind or a withdrawal.
+func (s *Service) prepare(ctx context.Context, d Delivery, r *Recipient, o *outcome) (payload, error) {
 	p, err := s.readPayload(d.body, 0)
 	if err != nil || p.Data.Rule == testRule || p.Type == typeConsent {
 		return p, err
 	}
-	if d.FollowUp {
-		const q = `SELECT DISTINCT state FROM alert_delivery WHERE org = $1 AND alert = $2 AND alarm = $3 AND contact = $4 AND follow_up = FALSE`
-		states, err := store.Column[string](ctx, s.DB, q, d.Org, d.Alert, d.alarm, d.Contact)
-		if err != nil {
-			return p, err
-		}
-		// A program may have opened a ticket although its answer was lost.
-		mayKnow := func(state string) bool { return state == Delivered || state == Failed && (r.isProgram() || r.Legacy()) }
-		if len(states) > 0 && !slices.ContainsFunc(states, mayKnow) {
-			return p, withdrawal("it had not been told of the beginning")
-		}
+	own := pending{d, p}
+	if p, err = s.catchUp(ctx, own, r, o); err != nil {
+		return p, err
 	}
-	switch n := p.Data.Alarm; {
-	case n == nil:
+	n := p.Data.Alarm
+	if n == nil {
 		err = s.prepareAlert(ctx, &p, r)
-	case n.Count > 0:
+		return p, err
+	}
+	n.URL = s.link(n.path(r.Org))
+	n.shown.delayed = n.shown.delayed || s.isDelayed(own)
+	if n.Count > 0 {
 		err = s.prepareBundle(ctx, &p, r)
-	default:
+	} else {
 		err = s.prepareAlarm(ctx, &p, r)
 	}
 	return p, err
 }
 
 func (s *Service) prepareAlert(ctx context.Context, p *payload, r *Recipient) error {
-	if r.Scoped() {
+	if r.Scoped() && !p.Routing.Responsible {
 		return withdrawal("it hears only of some devices, and so not of KeepMQ's own alerts")
 	}
 	p.Data.redact(r.withheldFor(nil))
@@ -184,27 +131,41 @@ func (s *Service) prepareAlarm(ctx context.Context, p *payload, r *Recipient) er
 	if reason := r.Excludes(now.Device); reason != "" && (p.Type == typeOpened || r.Person != "") {
 		return withdrawal(reason)
 	}
-	if p.Routing.Late && !now.Active {
-		return withdrawal("the alarm was acknowledged or cleared first")
-	}
 	p.Data.redact(r.withheldFor(now.Device))
-	if p.Routing.Link && r.mayAcknowledge(now.Device) {
-		n.acknowledgePath = "/ack/" + string(r.Org) + "/" + n.ID + "/" + s.acknowledgeProof(&r.Contact, n.ID)
-		n.AcknowledgeURL = s.link(n.acknowledgePath)
+	if p.Routing.Link && r.MayAcknowledge(now.Device) {
+		s.addAcknowledgeLink(n, r, n.ID)
 	}
-	return nil
+	if r.Format == Standard {
+		return nil
+	}
+	return s.describeAlarm(ctx, p, r, now)
 }
 
-// prepareBundle names a few devices, and counts again for a member who is limited to groups.
-func (s *Service) prepareBundle(ctx context.Context, p *payload, r *Recipient) (err error) {
+// addAcknowledgeLink gives a notice r's link for an alarm or a bundle.
+func (s *Service) addAcknowledgeLink(n *AlarmNotice, r *Recipient, id string) {
+	n.acknowledgePath = "/ack/" + string(r.Org) + "/" + id + "/" + s.acknowledgeProof(&r.Contact, id)
+	n.AcknowledgeURL = s.link(n.acknowledgePath)
+}
+
+// prepareBundle names a few devices. It counts again for a member who is limited to groups, and if the count may be outdated.
+func (s *Service) prepareBundle(ctx context.Context, p *payload, r *Recipient) error {
 	n, part := p.Data.Alarm, p.Routing.Bundle
-	if r.reach.Limited() {
-		if n.Count, err = s.Alarms.CountBundled(ctx, r.Org, part.ID, r.reach); err != nil {
+	if r.reach.Limited() || r.Format != Standard && (n.shown.delayed || p.Type == typeResolved) {
+		tally, err := s.Alarms.Tally(ctx, r.Org, n.Rule, part.ID, r.ID, r.reach)
+		if err != nil {
 			return err
 		}
-		if n.Count == 0 {
+		n.shown.tally = &tally
+	}
+	if r.reach.Limited() {
+		count, err := s.Alarms.CountBundled(ctx, r.Org, part.ID, r.reach)
+		if err != nil {
+			return err
+		}
+		if count == 0 {
 			return withdrawal("its person may see none of the devices")
 		}
+		n.Count = count
 		p.Data.Summary = n.stormSummary(p.Type)
 	}
 	for _, id := range part.Sample {
@@ -212,50 +173,70 @@ func (s *Service) prepareBundle(ctx context.Context, p *payload, r *Recipient) (
 		if err != nil {
 			return err
 		}
-		if now.Source != "" && r.Excludes(now.Device) == "" && !slices.Contains(n.Devices, now.Source) {
-			n.Devices = append(n.Devices, now.Source)
+		if now.Source == "" || r.Excludes(now.Device) != "" || slices.Contains(n.Devices, now.Source) {
+			continue
+		}
+		n.Devices = append(n.Devices, now.Source)
+		if r.Format == Standard {
+			continue
+		}
+		if err := s.describeSampled(ctx, &n.shown, r, now); err != nil {
+			return err
 		}
 	}
-	return nil
+	if p.Routing.Link && r.mayAcknowledgeSome() {
+		s.addAcknowledgeLink(n, r, part.ID)
+	}
+	var err error
+	n.shown.zone, err = s.zoneFor(ctx, r, n.shown.Hours)
+	return err
 }
 
 // errCapped is the failure of an SMS beyond its contact's daily cap.
 var errCapped = errs.E(errs.NotFound, "the contact has reached its daily cap of SMS")
 
 // post sends a request to a webhook, a chat or another service.
-func (s *Service) post(ctx context.Context, d Delivery, c Contact, p payload) (none webhook.Answer, err error) {
+func (s *Service) post(ctx context.Context, d Delivery, c Contact, p payload, o *outcome) error {
 	now := s.Now()
 	name, err := store.Read(ctx, s.DB, func(tx *store.Tx) (string, error) { return orgName(ctx, tx, d.Org) })
 	if err != nil {
-		return none, err
+		return err
 	}
 	url, err := s.address(ctx, c)
 	if err != nil {
-		return none, err
+		return err
 	}
 	to := c.chatDestination(url)
 	request, err := s.request(d, p, to, name)
 	if err != nil {
-		return none, err
+		return err
 	}
 	secrets, err := s.secrets(ctx, c, now)
 	if err != nil {
-		return none, err
+		return err
 	}
-	answer, err := s.Webhooks.Send(ctx, to.Endpoint(), webhook.Message{ID: d.ID, Body: []byte(request.Body), Header: request.Header, Secrets: secrets}, now)
-	answer.URL = c.destination()
-	if err == nil || answer.Status == 0 {
-		return answer, err
+	message := webhook.Message{ID: d.ID, Body: []byte(request.Body), Header: request.Header, Secrets: secrets, WantsBody: to.Format == chat.SMS}
+	o.answer, err = s.Webhooks.Send(ctx, to.Endpoint(), message, now)
+	o.answer.URL = c.destination()
+	if err == nil {
+		o.receipt = to.Receipt([]byte(o.answer.Body))
 	}
-	failure := to.Explain(answer.Status, []byte(answer.Body))
-	answer.Pause = cmp.Or(failure.Pause, answer.Pause)
+	if o.receipt != "" && p.Type == typeTest {
+		return s.awaitReceipt(ctx, to, o)
+	}
+	if err == nil || o.answer.Status == 0 {
+		return err
+	}
+	failure := to.Explain(o.answer.Status, []byte(o.answer.Body))
+	o.answer.Pause = cmp.Or(failure.Pause, o.answer.Pause)
+	o.gone = failure.Gone || o.answer.Status == http.StatusGone
 	switch {
 	case failure.Final:
-		return answer, errs.E(errs.NotFound, "%s", failure.Reason)
+		return errs.E(errs.NotFound, "%s", failure.Reason)
 	case failure.Reason != "":
-		return answer, errs.E(errs.Unavailable, "%s", failure.Reason)
+		return errs.E(errs.Unavailable, "%s", failure.Reason)
 	}
-	return answer, err
+	return err
 }
 
 // sendMail e-mails what write returns, with the organisation's name and logo.
@@ -273,7 +254,7 @@ func (s *Service) sendMail(ctx context.Context, d Delivery, r *Recipient, write 
 	if d.Kind != kindOwner && r.Origin != fromOperator && !d.AsksConsent() {
 		c.Unsubscribe = s.consentPath(unsubscribeLink, &r.Contact)
 	}
-	e, err := c.Render(d.ID, s.Server(), d.Created)
+	e, err := c.Render(d.ID, s.Server(), s.Now()) // mail programs sort by this date, and the text is of now
 	if err != nil {
 		return err
 	}

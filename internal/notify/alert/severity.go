@@ -18,5 +18,5 @@ func (a Alert) Severity() Severity { return SeverityOf(a.Rule) }
 
 var ranks = map[Severity]int{Low: 1, Medium: 2, High: 3}
 
-// atLeast reports whether s matters as much as least.
-func (s Severity) atLeast(least Severity) bool { return ranks[s] >= ranks[least] }
+// AtLeast reports whether s matters as much as least.
+func (s Severity) AtLeast(least Severity) bool { return ranks[s] >= ranks[least] }

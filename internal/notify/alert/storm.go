@@ -3,6 +3,7 @@ package alert
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
@@ -74,6 +75,9 @@ type Part struct {
 	ID     string   `json:"id"`
 	Number int      `json:"number"`           // of the bundle's messages before it
 	Sample []string `json:"sample,omitempty"` // the IDs of alarms whose devices it names
+
+	Escalated bool     `json:"-"` // it has alarms that are sent because nobody has acknowledged them
+	Named     []string `json:"-"` // the contacts that the rule names
 }
 
 // TellBundle queues the count of a bundle for its contact, within the caller's transaction.
@@ -90,7 +94,10 @@ func (s *Service) TellBundle(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 	if lately >= maxStormsPerHour {
 		return false, s.raiseUnsent(ctx, tx, org)
 	}
-	_, err = s.queue(ctx, tx, &found[0], payload{Type: typeOpened, Data: x.alert(org, typeOpened).data(), Routing: routing{Bundle: part}})
+	how := routing{Bundle: part, Link: found[0].getsLinks(slices.Contains(part.Named, found[0].Name))}
+	p := payload{Type: typeOpened, Data: x.alert(org, typeOpened).data(), Routing: how}
+	p.Data.Alarm.Escalated = part.Escalated
+	_, err = s.queue(ctx, tx, &found[0], p)
 	return true, err
 }
 

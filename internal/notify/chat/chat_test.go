@@ -156,3 +156,19 @@ func TestAddresses(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// Discord refuses an embed whose URL has a host without a dot: bugsink 280, alertmanager-discord 19.
+func TestDiscordLeavesOutBareHosts(t *testing.T) {
+	for link, want := range map[string]bool{"https://localhost:8443/a": false, "https://raspberrypi/a.b": false, "https://mq.example.org/a": true} {
+		r, err := Discord.Write(Message{Title: "a", Link: link})
+		if err != nil || strings.Contains(r.Body, `"url"`) != want {
+			t.Errorf("%s: %s, %v", link, r.Body, err)
+		}
+	}
+}
+
+func TestTrialAccountIsExplained(t *testing.T) {
+	if got := (Destination{Format: SMS}).Explain(400, []byte(`{"code": 572006}`)); !strings.Contains(got.Reason, "paid account") {
+		t.Errorf("%+v", got)
+	}
+}

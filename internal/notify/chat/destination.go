@@ -136,6 +136,9 @@ type Failure struct {
 	// out. A wrong setting is not final, so that an alarm arrives once it is corrected.
 	Final bool
 
+	// Gone means that the address was deleted, and must not be used again.
+	Gone bool
+
 	// Pause is how long to send the destination nothing.
 	Pause time.Duration
 }
@@ -143,6 +146,9 @@ type Failure struct {
 // Explain interprets the status and body of a response. It returns the zero Failure for a
 // success, and for formats without documented errors.
 func (d Destination) Explain(status int, body []byte) Failure {
+	if d.Format == Discord {
+		return explainDiscord(status, body)
+	}
 	s := services[d.Format]
 	if s.explain == nil || status < http.StatusBadRequest {
 		return Failure{}

@@ -2,6 +2,9 @@ package chat
 
 import (
 	"encoding/base64"
+	"encoding/json"
+	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -93,7 +96,7 @@ func discord(m Message) (Request, error) {
 	if m.Footer != "" {
 		embed["footer"] = object{"text": fit(m.Footer, shortText, verbatim)} // it has no Markdown
 	}
-	if m.Link != "" {
+	if hasDottedHost(m.Link) { // for another, such as localhost, Discord refuses the whole message
 		embed["url"] = m.Link
 	}
 	if m.Acknowledge != "" {
@@ -101,6 +104,23 @@ func discord(m Message) (Request, error) {
 		embed["fields"] = []object{{"name": "Action", "value": "[" + acknowledgeLabel + "](" + m.Acknowledge + ")"}}
 	}
 	return jsonRequest(object{"embeds": []object{embed}, "allowed_mentions": object{"parse": []string{}}})
+}
+
+func hasDottedHost(link string) bool {
+	u, err := url.Parse(link)
+	return err == nil && strings.Contains(strings.Trim(u.Hostname(), "."), ".")
+}
+
+// explainDiscord recognises a deleted webhook. Discord restricts senders that go on using one.
+func explainDiscord(status int, body []byte) Failure {
+	const unknownWebhook = 10015
+	var answer struct {
+		Code int `json:"code"`
+	}
+	if status != http.StatusNotFound || json.Unmarshal(body, &answer) != nil || answer.Code != unknownWebhook {
+		return Failure{}
+	}
+	return Failure{Reason: "the webhook was deleted in Discord; create another there, and give the contact its URL", Final: true, Gone: true}
 }
 
 func escapeDiscord(c rune) string {

@@ -19,12 +19,12 @@ import (
 const twilioVersion = "/2010-04-01"
 
 // Twilio takes 1,600 characters, but bills by segment. A segment of a long message holds
-// 153 characters of the GSM-7 alphabet. One character outside it turns the whole message
-// into UCS-2, with 67 per segment. A character that takes two units is not split between
+// 152 characters of the GSM-7 alphabet from a toll-free number, and one more from others. One character outside it turns
+// the whole message into UCS-2, with 66 per segment. A character that takes two units is not split between
 // segments, so each boundary may waste one.
 const (
-	gsmLimit   = 2*153 - 1
-	ucs2Limit  = 4*67 - 3
+	gsmLimit   = 2*152 - 1
+	ucs2Limit  = 4*66 - 3
 	smsMinText = 60 // is kept however long the link is
 
 	gsmBeyondASCII = "£¥¤§¡¿ÄÖÜäöüßÅåÆæØøÑñÇÉéàèìòùΓΔΘΛΞΠΣΦΨΩ€"
@@ -87,8 +87,11 @@ func sms(d Destination, m Message) (Request, error) {
 	} else {
 		form.Set("From", d.From)
 	}
-	credentials := base64.StdEncoding.EncodeToString([]byte(d.Account + ":" + d.Token))
-	return Request{Body: form.Encode(), Header: map[string]string{"Content-Type": formType, "Authorization": "Basic " + credentials}}, nil
+	return Request{Body: form.Encode(), Header: map[string]string{"Content-Type": formType, "Authorization": d.twilioAuthorization()}}, nil
+}
+
+func (d Destination) twilioAuthorization() string {
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(d.Account+":"+d.Token))
 }
 
 // gsmSpelling replaces typography and signs of units that would force UCS-2. Names keep their letters.
@@ -173,6 +176,8 @@ func explainSMS(status int, body []byte) Failure {
 		f.Reason = "the account may not send to the recipient's country; allow it in Twilio's geo permissions"
 	case 21608:
 		f.Reason = "a trial account reaches only verified numbers; verify the recipient at Twilio, or upgrade the account"
+	case 572006:
+		f.Reason = "a trial account cannot send free text; upgrade to a paid account"
 	case 21612:
 		f.Reason = "this sender cannot reach the recipient's network; try a number of the recipient's country"
 	case 21610:

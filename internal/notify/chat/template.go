@@ -18,6 +18,7 @@ import (
 var TemplateNames = []string{
 	"title", "text", "link", "acknowledge", "key", "time",
 	"state", "severity", "org", "rule", "device", "channel", "value", "unit", "count",
+	"name", "groups", "latest", "local_time", "escalated",
 }
 
 const (

@@ -21,9 +21,11 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	neturl "net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -100,15 +102,20 @@ type Message struct {
 	Body    []byte
 	Header  map[string]string // is added to the usual headers, or replaces them
 	Secrets []secret.String   // each signs; two while one replaces the other, none for an unsigned message
+
+	WantsBody bool // the Answer has a Body also if it is a success
 }
 
-// An Answer is how a receiver responded. It is zero if there was no response.
+// An Answer is how a receiver responded. Its Status is 0 if there was no response.
 type Answer struct {
 	URL    string
 	Status int
 	Pause  time.Duration // how long to send the receiver nothing
 
-	// Body is the start of a refusal's body, for recognising error codes. It must not be
+	// Lost says that the request was sent and not answered, so the receiver may have acted on it.
+	Lost bool
+
+	// Body is the start of a refusal's body, for recognising a service's codes. It must not be
 	// shown, logged or stored: that would let a tenant read what only this server can reach.
 	Body string
 }
@@ -120,7 +127,7 @@ func pauseAfter(res *http.Response, now time.Time) time.Duration {
 	}
 	switch res.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout:
-		return time.Minute
+		return 30 * time.Second
 	}
 	return 0
 }
@@ -132,6 +139,8 @@ func (c *Client) Send(ctx context.Context, url string, m Message, now time.Time)
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
+	var written atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteRequest: func(info httptrace.WroteRequestInfo) { written.Store(info.Err == nil) }})
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(m.Body))
 	if err != nil {
 		return Answer{}, errs.Wrap(errs.Invalid, withoutURL(err), "url cannot be used")
@@ -156,7 +165,7 @@ func (c *Client) Send(ctx context.Context, url string, m Message, now time.Time)
 	}
 	res, err := c.http.Do(req)
 	if err != nil {
-		return Answer{}, errs.Wrap(errs.Unavailable, withoutURL(err), reason(err))
+		return Answer{Lost: written.Load()}, errs.Wrap(errs.Unavailable, withoutURL(err), reason(err))
 	}
 	defer res.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(res.Body, maxAnswer)) // the status holds even if the body breaks off
@@ -164,7 +173,33 @@ func (c *Client) Send(ctx context.Context, url string, m Message, now time.Time)
 		refusal := Answer{URL: url, Status: res.StatusCode, Pause: pauseAfter(res, now), Body: string(body)}
 		return refusal, errs.E(errs.Unavailable, "the receiver answered with status %d", res.StatusCode)
 	}
-	return Answer{URL: url, Status: res.StatusCode}, nil
+	if !m.WantsBody {
+		body = nil
+	}
+	return Answer{URL: url, Status: res.StatusCode, Body: string(body)}, nil
+}
+
+// Get returns the start of a successful response. Like Answer.Body, that must not be shown, logged or stored.
+func (c *Client) Get(ctx context.Context, url string, header map[string]string) ([]byte, error) {
+	if err := c.guard.CheckURL(url); err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, errs.Wrap(errs.Invalid, withoutURL(err), "url cannot be used")
+	}
+	for name, value := range header {
+		req.Header.Set(name, value)
+	}
+	res, err := c.http.Do(req)
+	if err != nil {
+		return nil, errs.Wrap(errs.Unavailable, withoutURL(err), reason(err))
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusOK {
+		return nil, errs.E(errs.Unavailable, "the receiver answered with status %d", res.StatusCode)
+	}
+	return io.ReadAll(io.LimitReader(res.Body, maxAnswer))
 }
 
 // withoutURL removes the URL from an error, which is logged: a path may be a secret.

@@ -12,8 +12,8 @@ type linkPage struct {
 	letterPage
 	Title   string
 	Look    look
-	Alarm   *alarm.Alarm // to acknowledge
-	Address string       // to confirm; without either, the page unsubscribes
+	Alarm   *alarm.LinkedAlarm // to acknowledge
+	Address string             // to confirm; without either, the page unsubscribes
 
 	verified bool // the link is genuine, so the page may name the organisation
 }

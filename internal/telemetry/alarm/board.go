@@ -61,8 +61,9 @@ type running struct {
 	started map[string]bool // sources with a new pending violation
 	ended   []string        // sources whose stored violation has ended
 
-	bursts map[string]*burst    // by contact
-	recent map[string]time.Time // when sources last raised an alarm with an alert of its own
+	bursts      map[string]*burst    // by contact
+	countLimits map[string]time.Time // by contact: when its bundle is sent at the latest
+	recent      map[string]time.Time // when sources last raised an alarm with an alert of its own
 }
 
 // A change is a transition of one rule for one source.

@@ -18,13 +18,17 @@ import (
 // maxSample is how many devices a bundle's message names.
 const maxSample = 5
 
+// escalatedWord in a bundle's sample is no ID.
+const escalatedWord = "escalated"
+
 // A bundle is the alarms of one rule that one contact hears of together: its share of a storm, or what exceeds its
-// burst or its hourly limit. Its count is sent after groupWait, then at most every groupInterval if there is news,
-// and once more when none of its alarms stands. Bundles change only under the board's lock.
+// burst or its hourly limit. Its count is sent after groupWait. News follows once no alarm has joined for quietWait,
+// or after groupInterval if they keep coming. One more message goes when none of its alarms stands.
+// Bundles change only under the board's lock.
 type bundle struct {
 	alert.Storm
 	contact, id string
-	sample      string
+	sample      string // the IDs of some alarms that are news, and escalatedWord if any of the news is an escalation
 	messages    int
 	pending     bool
 	due         time.Time
@@ -51,35 +55,56 @@ func (b *bundle) write(ctx context.Context, tx *store.Tx, org auth.OrgID) error 
 }
 
 func (b *bundle) part() alert.Part {
-	return alert.Part{ID: b.id, Number: b.messages, Sample: strings.Fields(b.sample)}
+	words := strings.Fields(b.sample)
+	part := alert.Part{ID: b.id, Number: b.messages, Escalated: slices.Contains(words, escalatedWord)}
+	part.Sample = slices.DeleteFunc(words, func(word string) bool { return word == escalatedWord })
+	return part
 }
 
 // join has a round of an alarm sent with a contact's bundle, which waits for more alarms first.
-func (x *router) join(ctx context.Context, contact string, a *Alarm, round int, wait time.Duration) (err error) {
-	b := x.bundles[contact]
+func (x *router) join(ctx context.Context, p plan, a *Alarm, round int, wait time.Duration) (err error) {
+	b := x.bundles[p.ID]
 	if b == nil {
-		b = &bundle{contact: contact, id: rand.Text()[:10]}
+		b = &bundle{contact: p.ID, id: rand.Text()[:10]}
 		if b.Alert, err = stormAlert(ctx, x.tx, a.org, a.Rule); err != nil {
 			return err
 		}
-		x.bundles[contact] = b
+		x.bundles[p.ID] = b
 	}
 	m, counted := a.told[inBundle+b.id]
 	if !counted {
 		m.first = b.messages
 		b.Count++
 	}
-	m.round = round
+	m.round, m.to = round, p.Destination
 	a.told[inBundle+b.id] = m
-	if strings.Count(b.sample, " ") < maxSample {
-		b.sample += " " + a.ID
-	}
-	if earliest := x.at.Add(wait); !b.pending && b.due.Before(earliest) {
-		b.due = earliest
-	}
+	b.addToSample(a.ID, p.escalates(round))
+	x.planCount(b, wait)
 	b.Rule, b.Severity, b.Condition = a.Rule, alert.Severity(a.Severity), alert.ConditionOf(a.Summary)
 	b.pending, b.changed = true, true
 	return nil
+}
+
+func (b *bundle) addToSample(id string, escalated bool) {
+	part := b.part()
+	if len(part.Sample) < maxSample {
+		b.sample += " " + id
+	}
+	if escalated && !part.Escalated {
+		b.sample += " " + escalatedWord
+	}
+}
+
+// planCount sets when a bundle that an alarm has joined is sent: after quietWait, but no later than its limit. The first
+// of the news sets that limit, by wait and by the last count. A restart forgets it, so the count goes when it is due then.
+func (x *router) planCount(b *bundle, wait time.Duration) {
+	limits := x.rule.countLimits
+	if !b.pending {
+		limits[b.contact] = slices.MaxFunc([]time.Time{b.due, x.at.Add(wait)}, time.Time.Compare)
+	}
+	if limit, known := limits[b.contact]; known {
+		b.due = slices.MinFunc([]time.Time{limit, x.at.Add(quietWait)}, time.Time.Compare)
+	}
 }
 
 func (x *router) saveBundles(ctx context.Context) error {
@@ -106,7 +131,13 @@ func (s *Service) sendBundles(ctx context.Context, b *board) error {
 	}
 	return s.changeBundles(ctx, b, due, func(tx *store.Tx, x, _ bundle) error {
 		x.Alert = cmp.Or(x.Alert, x.id)
-		done, err := s.Alerts.TellBundle(ctx, tx, b.org, x.contact, x.Storm, x.part())
+		part := x.part()
+		for r := range b.all {
+			if r.Name == x.Rule {
+				part.Named = r.contacts()
+			}
+		}
+		done, err := s.Alerts.TellBundle(ctx, tx, b.org, x.contact, x.Storm, part)
 		if err != nil {
 			return err
 		}

@@ -36,15 +36,61 @@ func (forAlerts) NamedByRules(ctx context.Context, from store.Viewer, org auth.O
 
 func (f forAlerts) Current(ctx context.Context, org auth.OrgID, id string) (now alert.CurrentAlarm, err error) {
 	err = f.s.DB.View(ctx, func(tx *store.Tx) error {
-		err := tx.QueryRowContext(ctx, `SELECT source, state = 'active' FROM alarm WHERE org = $1 AND id = $2`, org, id).Scan(&now.Source, &now.Active)
-		if err != nil {
-			return store.NoRow(err, nil)
+		found, err := queryAlarms(ctx, tx, `SELECT `+columns+` FROM alarm WHERE org = $1 AND id = $2`, org, id)
+		if err != nil || len(found) == 0 {
+			return err
+		}
+		a := found[0]
+		now = alert.CurrentAlarm{Source: a.Source, Active: a.State == Active, Severity: alert.Severity(a.Severity),
+			Raised: a.Raised, Cleared: a.Cleared, Notice: a.storedNotice()}
+		now.Notice.Reason = a.Reason
+		const successor = `SELECT COALESCE(MAX(id), '') FROM alarm WHERE org = $1 AND rule = $2 AND source = $3 AND cleared_at = 0 AND id || '' <> $4`
+		if now.Successor, err = store.Value[string](ctx, tx, successor, org, a.Rule, a.Source, id); err != nil {
+			return err
 		}
 		facts, err := devices.ReadFacts(ctx, tx, org, now.Source)
 		now.Device = facts[now.Source]
 		return err
 	})
 	return now, err
+}
+
+func (f forAlerts) FollowUpFor(ctx context.Context, org auth.OrgID, id, contact string) (stands bool, err error) {
+	b := f.s.board(org)
+	b.mu.Lock() // routing writes the column told under it
+	defer b.mu.Unlock()
+	err = f.s.DB.Update(ctx, func(tx *store.Tx) error {
+		found, err := queryAlarms(ctx, tx, `SELECT `+columns+` FROM alarm WHERE org = $1 AND id = $2 AND cleared_at = 0`, org, id)
+		stands = len(found) > 0
+		if err != nil || !stands || found[0].told.has(toContact+contact) {
+			return err
+		}
+		found[0].told[toContact+contact] = mark{}
+		return store.Exec(ctx, tx, `UPDATE alarm SET told = $3 WHERE org = $1 AND id = $2`, org, id, found[0].told.String())
+	})
+	return stands, err
+}
+
+func (f forAlerts) Tally(ctx context.Context, org auth.OrgID, rule, bundle, contact string, reach devices.Reach) (x alert.Tally, err error) {
+	// The contact's present bundle may be a later one.
+	current, err := readBundles(ctx, f.s.DB, org, `rule = $2 AND contact = $3`, rule, contact)
+	if err != nil {
+		return x, err
+	}
+	later := bundle
+	if len(current) > 0 {
+		later = current[0].id
+	}
+	q := iam.Statement{Args: []any{org, rule, toldPattern(inBundle, bundle), toldPattern(toContact, contact), toldPattern(inBundle, later)}}
+	query := `SELECT COUNT(CASE WHEN told LIKE $3 THEN 1 END), COUNT(CASE WHEN told LIKE $3 AND state = 'active' THEN 1 END),
+		COUNT(CASE WHEN told NOT LIKE $3 AND (told LIKE $4 OR told LIKE $5) THEN 1 END) FROM alarm WHERE org = $1 AND rule = $2 AND cleared_at = 0`
+	if reach.Limited() {
+		query += ` AND ` + withinReach(&q, reach)
+	}
+	err = f.s.DB.View(ctx, func(tx *store.Tx) error {
+		return tx.QueryRowContext(ctx, query, q.Args...).Scan(&x.Standing, &x.Active, &x.Others)
+	})
+	return x, err
 }
 
 // withinReach returns the condition for the alarms of the devices in a reach, and adds its arguments to q.
@@ -55,7 +101,7 @@ func withinReach(q *iam.Statement, reach devices.Reach) string {
 }
 
 func (f forAlerts) CountBundled(ctx context.Context, org auth.OrgID, bundle string, reach devices.Reach) (int64, error) {
-	q := iam.Statement{Args: []any{org, "%" + inBundle + bundle + "/%"}}
+	q := iam.Statement{Args: []any{org, toldPattern(inBundle, bundle)}}
 	query := `SELECT COUNT(*) FROM alarm WHERE org = $1 AND told LIKE $2 AND ` + withinReach(&q, reach)
 	return store.Value[int64](ctx, f.s.DB, query, q.Args...)
 }

@@ -42,7 +42,7 @@ func (s *Service) load(ctx context.Context, b *board) error {
 		i := slices.IndexFunc(old[rule.Channel], func(r *running) bool { return r.Name == rule.Name && r.version().Equal(rule.version()) })
 		b.lastID++
 		r := &running{Rule: rule, board: b, id: b.lastID, loading: true, started: map[string]bool{},
-			recent: map[string]time.Time{}, bursts: map[string]*burst{}}
+			recent: map[string]time.Time{}, bursts: map[string]*burst{}, countLimits: map[string]time.Time{}}
 		if i >= 0 {
 			r = old[rule.Channel][i]
 		} else {
@@ -67,6 +67,8 @@ type loader struct {
 	inFlight map[tsdb.Name][]tsdb.Reading
 	latest   map[tsdb.Name]latest // a cache, for rules on the same channel
 	changes  []change
+
+	justImported bool // the sources under review have got their channels just now
 }
 
 func (s *Service) newLoader(b *board) *loader {
@@ -224,8 +226,16 @@ func (l *loader) restore(ctx context.Context, r *running, source string, w *watc
 		l.judgeLatest(r, w, last)
 	case r.Source != "" && !r.Retired:
 		w.heard = max(w.heard, r.version().UnixMilli()) // it can be silent before its first reading
+	case r.Silent != 0 && !w.firing && !last.imported:
+		return nil // its channel was deleted
 	case r.Silent != 0 && !w.firing:
-		return nil // its channel was imported or deleted
+		if expected, err := l.expectsImported(ctx, source); err != nil || !expected {
+			return err
+		}
+		w.heard = max(w.heard, r.version().UnixMilli())
+		if l.justImported {
+			w.heard = l.now
+		}
 	}
 	if since != 0 && w.pendingSince != 0 {
 		w.pendingSince = min(w.pendingSince, since)
@@ -262,8 +272,9 @@ func (l *loader) judgeLatest(r *running, w *watch, last latest) {
 // latest is the reading that arrived last in an event of a channel. Without one, Arrived is 0.
 type latest struct {
 	tsdb.Reading
-	current bool  // it was no late upload
-	newest  int64 // the time of the channel's newest reading
+	current  bool  // it was no late upload
+	newest   int64 // the time of the channel's newest reading
+	imported bool  // the channel has readings, but none of an event
 }
 
 // is reports whether x is a reading of an event that was judged.
@@ -325,7 +336,11 @@ func (l *loader) fetchLatest(ctx context.Context, name tsdb.Name) (latest, error
 	var x latest
 	_, err := l.s.History.Store.Read(ctx, l.b.org, name, func(v tsdb.View) (err error) {
 		var ok bool
-		if x.Reading, ok, err = v.Live(); err != nil || !ok {
+		if x.Reading, ok, err = v.Live(); err != nil {
+			return err
+		}
+		if !ok {
+			_, x.imported, err = v.Last()
 			return err
 		}
 		x.Name, x.Arrived, x.newest = name, min(x.Arrived, l.now), x.Time

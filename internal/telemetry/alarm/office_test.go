@@ -2,7 +2,6 @@ package alarm
 
 import (
 	"cmp"
-	"context"
 	"crypto/x509"
 	"encoding/json"
 	"fmt"
@@ -143,18 +142,13 @@ func (o *office) mute(a iam.Actor, m Mute, length time.Duration) Mute {
 	return m
 }
 
-// deliver runs the outbox until everything that is due has had an attempt.
+// deliver attempts everything that is due.
 func (o *office) deliver() {
 	o.t.Helper()
-	ctx, stop := context.WithTimeout(store.ForAll(o.t.Context()), 5*time.Minute)
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer stop()
-	running.Go(func() { o.Alerts.Run(ctx) })
-	const q = `SELECT EXISTS (SELECT 1 FROM alert_delivery WHERE state = 'waiting' AND last_error = '' AND (next_at <= $1 OR attempts > 0))
-		OR EXISTS (SELECT 1 FROM contact WHERE digest_at > 0 AND digest_at <= $2)`
-	for must(store.Value[bool](ctx, o.DB, q, o.now().UnixMicro(), o.now().Add(-24*time.Hour).UnixMicro())) {
-		time.Sleep(5 * time.Millisecond)
+	for more := true; more; {
+		var err error
+		more, err = o.Alerts.SendDue(o.t.Context())
+		o.check(err)
 	}
 }
 

@@ -164,6 +164,9 @@ func (p plan) rounds(age time.Duration) (due int, next time.Duration) {
 	}
 }
 
+// escalates reports whether a round is sent because nobody has acknowledged the alarm.
+func (p plan) escalates(round int) bool { return round > 1 || p.waits[0] > 0 }
+
 // mutedUntil returns until when an alarm of the rule is held back, and why. The time is zero if it is not.
 func (r *Rule) mutedUntil(now time.Time, active hours.Hours, mutes []Mute, source string, device *devices.Facts) (until time.Time, reason string) {
 	until = now

@@ -117,6 +117,9 @@ func (s *Service) raiseBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 	if err != nil || len(batch) == 0 {
 		return err
 	}
+	if batch, err = s.skipDisabled(ctx, tx, org, batch); err != nil || len(batch) == 0 {
+		return err
+	}
 	r := batch[0].rule
 	tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
 	tx.OnCommit(func() { s.board(org).standing.note(r.Name, sourcesOf(batch), true) })

@@ -15,6 +15,7 @@ import (
 // difference, so it can be repeated at any time. Its whole state is in the alarm's row, and commits with the messages:
 //
 //   - told has the rounds that each contact has got. Round 1 is its first message, and later ones are reminders.
+//     A contact with a new address or URL has got none.
 //   - escalate_from is when the alarm was first routed without being muted. The steps count from then.
 //   - muted_until is for display.
 //   - route_at is when time alone will next make something due: a step, the end of a mute, or a contact's hours.
@@ -97,6 +98,9 @@ func (x *router) route(ctx context.Context, a *Alarm, n alert.AlarmNotice) error
 	if a.escalateFrom.IsZero() || a.escalateFrom.After(x.at) { // or the clock was set back
 		a.escalateFrom = x.at.Truncate(time.Microsecond)
 	}
+	if x.rule.Severity.AtLeast(alert.Severity(a.Severity)) { // it may have been raised since; the stored one stays
+		a.Severity = string(x.rule.Severity)
+	}
 	plans := x.plansFor(a.Severity)
 	for i := range plans {
 		if plans[i].Excludes(device) != "" {
@@ -137,33 +141,33 @@ func (x *router) routeTo(ctx context.Context, p plan, a *Alarm, n alert.AlarmNot
 		x.later(a, x.at)
 		return nil
 	case a.grouped:
-		return x.join(ctx, p.ID, a, due, groupWait)
+		return x.join(ctx, p, a, due, groupWait)
 	default:
-		return x.join(ctx, p.ID, a, due, burst.bundleWait(x.at))
+		return x.join(ctx, p, a, due, burst.bundleWait(x.at))
 	}
 	x.queued++
-	n.Escalated = due > 1 || p.waits[0] > 0
+	n.Escalated = p.escalates(due)
 	queued, err := x.Alerts.TellAlarm(ctx, x.tx, &p.Contact, alert.Severity(a.Severity), n, p.named)
 	if err != nil {
 		return err
 	}
 	if !queued {
-		return x.join(ctx, p.ID, a, due, groupInterval)
+		return x.join(ctx, p, a, due, groupInterval)
 	}
 	burst.messages++
-	a.told[toContact+p.ID] = mark{round: due}
+	a.told[toContact+p.ID] = mark{round: due, to: p.Destination}
 	return nil
 }
 
-// roundsGot returns how many of its rounds a contact has got, or is not to get.
+// roundsGot returns how many of its rounds a contact has got at its present destination, or is not to get.
 func (x *router) roundsGot(p plan, a *Alarm) int {
 	// The programs behind webhooks do not expect the alarms from before they were set up.
 	if !p.named && (a.told.has(toldOld) || p.Legacy() && a.Raised.Before(p.Created)) {
 		return 1
 	}
-	got := a.told[toContact+p.ID].round
+	got := a.told.roundAt(toContact+p.ID, p.Destination)
 	if b := x.bundles[p.ID]; b != nil {
-		got = max(got, a.told[inBundle+b.id].round)
+		got = max(got, a.told.roundAt(inBundle+b.id, p.Destination))
 	}
 	return got
 }

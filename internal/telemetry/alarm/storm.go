@@ -22,7 +22,8 @@ import (
 const (
 	stormAbove    = 20               // devices within groupInterval
 	groupWait     = 10 * time.Second // before the first notification
-	groupInterval = 5 * time.Minute  // between notifications
+	groupInterval = 5 * time.Minute  // between notifications, while alarms keep coming
+	quietWait     = 40 * time.Second // after the last of them
 )
 
 // inStorm reports whether a batch of new alarms begins or continues a storm.

@@ -104,14 +104,13 @@ func TestSilenceOfWhatIsNoLongerRecorded(t *testing.T) {
 	w.create(Rule{Name: "named", Source: "pump", Silent: 20 * time.Second})
 	w.send("old", 1)
 	w.send("other/a", 1)
-	w.load("imported", w.second, 1)
 	w.check(w.History.Delete(t.Context(), w.admin, w.org, "pump", "celsius"))
 	w.pass(21)
 	if len(w.alarms()) != 2 {
 		t.Fatalf("%+v", w.alarms())
 	}
 	w.check(w.History.Delete(t.Context(), w.admin, w.org, "old", ""))
-	w.configure(history.Change{Topics: []string{"pump", "old", "imported"}})
+	w.configure(history.Change{Topics: []string{"pump", "old"}})
 	w.pass(30)
 	w.restart(1)
 	w.pass(30)

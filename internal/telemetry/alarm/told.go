@@ -10,12 +10,17 @@ import (
 // toldList is the column told of an alarm: whom it has been queued for. It is a column and no table, so that an
 // alarm of a storm is one row however many contacts there are. Its entries have spaces between them:
 //
-//	@CONTACT/ROUND/0      the contact has got a message of its own
-//	#BUNDLE/ROUND/FIRST   the alarm counts in the bundle's messages, from the one with the number FIRST on
-//	old                   it is from before format 18, and went to everybody
+//	@CONTACT/ROUND/0/TO      the contact has got a message of its own; with round 0, it only gets the all-clear
+//	#BUNDLE/ROUND/FIRST/TO   the alarm counts in the bundle's messages, from the one with the number FIRST on
+//	old                      it is from before format 18, and went to everybody
+//
+// TO is the contact's destination at that time. Package alert sees to it that what is queued arrives there. Entries of earlier releases lack it.
 type toldList map[string]mark
 
-type mark struct{ round, first int }
+type mark struct {
+	round, first int
+	to           string
+}
 
 const (
 	toContact = "@"
@@ -32,8 +37,9 @@ func (t *toldList) Scan(column any) error {
 	*t = toldList{}
 	for entry := range strings.FieldsSeq(text) {
 		key, numbers, _ := strings.Cut(entry, "/")
-		round, first, _ := strings.Cut(numbers, "/")
-		var m mark // a number that is missing counts as 0, which at worst repeats a message
+		round, rest, _ := strings.Cut(numbers, "/")
+		first, to, _ := strings.Cut(rest, "/")
+		m := mark{to: to} // a number that is missing counts as 0, which at worst repeats a message
 		m.round, _ = strconv.Atoi(round)
 		m.first, _ = strconv.Atoi(first)
 		(*t)[key] = m
@@ -44,7 +50,7 @@ func (t *toldList) Scan(column any) error {
 func (t toldList) String() string {
 	entries := make([]string, 0, len(t))
 	for key, m := range t {
-		entries = append(entries, fmt.Sprintf("%s/%d/%d", key, m.round, m.first))
+		entries = append(entries, strings.TrimSuffix(fmt.Sprintf("%s/%d/%d/%s", key, m.round, m.first, m.to), "/"))
 	}
 	slices.Sort(entries)
 	return strings.Join(entries, " ")
@@ -64,3 +70,19 @@ func (t toldList) ids(prefix string) (ids []string) {
 	}
 	return ids
 }
+
+// roundAt returns the rounds of an entry that have gone to a destination. An entry without a destination gets this one.
+func (t toldList) roundAt(key, destination string) int {
+	m, found := t[key]
+	if found && m.to == "" {
+		m.to = destination
+		t[key] = m
+	}
+	if m.to != destination {
+		return 0
+	}
+	return m.round
+}
+
+// toldPattern returns the LIKE pattern for the alarms with an entry.
+func toldPattern(prefix, id string) string { return "%" + prefix + id + "/%" }

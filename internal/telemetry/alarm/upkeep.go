@@ -79,7 +79,8 @@ func (s *Service) maintain(ctx context.Context, b *board) error {
 		err = errors.Join(err, s.cleanUp(ctx, b.org, c))
 	}
 	if hasDevices {
-		err = errors.Join(err, b.upkeep.orphans.run(s.now(), orphanAfter/4, 50, func() error { return eachRule(s.clearOrphans) }))
+		clearGone := func() error { return errors.Join(eachRule(s.clearOrphans), eachRule(s.clearDisabled)) }
+		err = errors.Join(err, b.upkeep.orphans.run(s.now(), orphanAfter/4, 50, clearGone))
 	}
 	return errors.Join(err, b.upkeep.pruning.run(s.now(), tidyEvery, 2, func() error { return s.prune(ctx, b.org, keepCleared) }))
 }

@@ -184,6 +184,7 @@ func (s *Service) appendImported(ctx context.Context, org auth.OrgID, readings [
 	if err != nil {
 		return nil, err
 	}
+	s.watcher.Imported(ctx, org, readings)
 	outcomes := make([]reading.Outcome, len(stored))
 	for i, outcome := range stored {
 		switch outcome {

@@ -20,6 +20,8 @@ type Watcher interface {
 	// Stored follows each successful Observe. After an error the readings may be seen again.
 	// It is called once more, with the error, if buffered readings cannot be committed.
 	Stored(org auth.OrgID, err error)
+	// Imported follows the storing of readings that did not come from events.
+	Imported(ctx context.Context, org auth.OrgID, readings []tsdb.Reading)
 	// Deleting wraps the deletion of a channel or, without one, of a source. It must call remove.
 	Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, remove func() error) error
 	// Reconfigured runs in the transaction that turns history on or off, or changes its topics.
@@ -30,6 +32,8 @@ type Watcher interface {
 type noWatcher struct{}
 
 func (noWatcher) Stored(auth.OrgID, error) {}
+
+func (noWatcher) Imported(context.Context, auth.OrgID, []tsdb.Reading) {}
 
 func (noWatcher) Deleting(_ context.Context, _ auth.OrgID, _ tsdb.Name, remove func() error) error {
 	return remove()

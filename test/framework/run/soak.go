@@ -107,6 +107,7 @@ func soakParts(o soakOptions, packages []*testPackage) []*part {
 			"KEEPMQ_TEST_STORE=SQLite $TEST$PROPERTIES -rapid.checks 2000 -rapid.seed $SEED",
 			"$TEST ./internal/cluster/group -run RandomFaults -seed $SEED",
 			"KEEPMQ_TEST_STORE=SQLite $TEST ./internal/ota/rollout -run ModelInBulk -model.seeds 100",
+			"KEEPMQ_TEST_STORE=SQLite $TEST ./internal/telemetry/alarm -run LastMessageIsTrue -truth.seeds 200",
 			"KEEPMQ_TEST_STORE=SQLite $TEST ./internal/incident -run BruteForce -reach.seeds 20",
 		),
 	}, {

@@ -15,6 +15,9 @@ const (
 	ForbiddenCountryNumber = "+15005550003"
 	OptedOutNumber         = "+15005550004"
 	LandlineNumber         = "+15005550009"
+
+	// UnregisteredNumber is in the US. Twilio accepts messages to it, and then reports that the sender is not registered.
+	UnregisteredNumber = "+15005550034"
 )
 
 var (
@@ -43,6 +46,8 @@ func (s *Twilio) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case account != TwilioAccount, token != TwilioToken:
 			return refuse(401, 20003)
+		case r.Method == http.MethodGet:
+			return s.status(r.URL.Path)
 		case r.Method != http.MethodPost, r.URL.Path != "/2010-04-01/Accounts/"+account+"/Messages.json":
 			return refuse(404, 20404)
 		case s.limited > 0:
@@ -66,11 +71,25 @@ func (s *Twilio) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
+// status answers the request for one message. The caller holds the lock.
+func (s *Twilio) status(path string) (int, object) {
+	for i, m := range s.accepted {
+		switch {
+		case path != fmt.Sprintf("/2010-04-01/Accounts/%s/Messages/SM%032x.json", TwilioAccount, i+1):
+		case m.To == UnregisteredNumber:
+			return 200, object{"status": "undelivered", "error_code": 30034}
+		default:
+			return 200, object{"status": "delivered", "error_code": nil}
+		}
+	}
+	return 404, object{"status": 404, "code": 20404}
+}
+
 // segments packs the text as a carrier does, without splitting a character.
 func segments(m Message) int {
-	single, part := 160, 153
+	single, part := 160, 152 // as from a toll-free number
 	if m.UCS2 {
-		single, part = 70, 67
+		single, part = 70, 66
 	}
 	count, used, total := 1, 0, 0
 	for _, c := range m.Text {

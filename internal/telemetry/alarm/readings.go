@@ -1,0 +1,160 @@
+package alarm
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+const (
+	// readingsTimeout bounds how long a message waits for the history, which may be on another node.
+	readingsTimeout = 3 * time.Second
+	maxInputsShown  = 8
+	maxDecimals     = 15
+)
+
+// Readings implements alert.Alarms. A message is sent even if the history cannot be read.
+func (f forAlerts) Readings(ctx context.Context, org auth.OrgID, raised alert.AlarmNotice, clearing *alert.AlarmNotice) (x alert.Readings) {
+	bounded, cancel := context.WithTimeout(ctx, readingsTimeout)
+	defer cancel()
+	err := unlessHidden(f.s.fillReadings(bounded, &x, org, raised, clearing))
+	if err != nil && ctx.Err() == nil {
+		f.s.Log.Warn("a message about an alarm lacks the latest readings", "org", org, "err", err)
+	}
+	return x
+}
+
+func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.OrgID, raised alert.AlarmNotice, clearing *alert.AlarmNotice) error {
+	rule, err := s.rule(ctx, org, raised.Rule)
+	if err != nil {
+		return err
+	}
+	x.Hours = rule.Hours
+	unchanged := rule.PublicCondition() == raised.Condition
+	if !unchanged && !strings.HasPrefix(raised.Condition, rule.Channel+" ") {
+		return nil // the rule watches another channel now
+	}
+	var display history.Display
+	if declared := s.displays(ctx, org)(raised.Device, rule.Channel); declared != nil {
+		display = *declared
+	}
+	x.Label, x.Silent = cmp.Or(display.Label, rule.Channel), rule.Silent != 0
+	if unchanged {
+		x.Condition = rule.describeAs(x.Label, "matching the rule", withUnit(display.Unit))
+	}
+	x.Then = rule.quoteNotice(display, raised)
+	if clearing != nil {
+		x.Clearing = rule.quoteNotice(display, *clearing)
+	}
+	// This comes before the history is read, so that no reading can move there unseen.
+	judged, inFlight := s.board(org).inFlightOf(tsdb.Name{Source: raised.Device, Channel: rule.Channel})
+	reader, err := s.History.Reader(ctx, server, org)
+	if err != nil {
+		return err
+	}
+	channel, err := reader.Channel(ctx, raised.Device, rule.Channel)
+	if err != nil {
+		return err
+	}
+	last, err := channel.Last(ctx)
+	if err != nil || last == nil {
+		return err
+	}
+	if inFlight && judged.Time >= last.Time {
+		last = new(pointOf(judged.Value, judged.Residue, judged.Text))
+		last.Time = judged.Time
+	}
+	x.Now, x.NowAt = rule.quote(display, *last), last.At()
+	if display.Formula == nil {
+		return nil
+	}
+	x.Inputs, err = s.inputsOf(ctx, reader, raised.Device, rule.Channel)
+	return err
+}
+
+// inFlightOf returns the newest reading of a channel that has been judged, and may not be in the history yet.
+func (b *board) inFlightOf(name tsdb.Name) (newest tsdb.Reading, found bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, x := range b.inFlight {
+		if x.Name == name && x.Time >= newest.Time {
+			newest, found = x, true
+		}
+	}
+	return newest, found
+}
+
+func pointOf(value float64, residue int16, text string) tsdb.Point {
+	if text != "" {
+		return tsdb.Point{Text: text}
+	}
+	return tsdb.Point{Sum: value, Min: value, Max: value, Count: 1, Residue: residue}
+}
+
+// inputsOf returns the latest readings of the channels that a formula reads.
+func (s *Service) inputsOf(ctx context.Context, reader *history.Reader, source, computed string) (all []alert.NamedValue, err error) {
+	inputs, err := reader.Inputs(ctx, source, computed)
+	if err != nil {
+		return nil, err
+	}
+	inputs = inputs[:min(len(inputs), maxInputsShown)]
+	displays, err := reader.Displays(ctx, inputs...)
+	if err != nil {
+		return nil, err
+	}
+	for _, input := range inputs {
+		last, err := input.Last(ctx)
+		if err != nil {
+			return all, err
+		}
+		if last != nil {
+			display := displays[input.Name]
+			all = append(all, alert.NamedValue{Name: display.Label, Value: display.Text(*last)})
+		}
+	}
+	return all, nil
+}
+
+// quoteNotice is quote for the reading of a notice. It returns "" if that has none.
+func (r *Rule) quoteNotice(display history.Display, n alert.AlarmNotice) string {
+	if n.Text != "" {
+		return r.quote(display, pointOf(0, 0, n.Text))
+	}
+	value, residue, _, err := reading.ParseNumber(string(n.Value))
+	if err != nil {
+		return ""
+	}
+	return r.quote(display, pointOf(value, residue, ""))
+}
+
+// quote writes a reading as the dashboard does. It adds decimals if the rounded number would be on the other side of a limit:
+// with a limit of 8 and one decimal, 8.04 is not shown as 8.0.
+func (r *Rule) quote(display history.Display, p tsdb.Point) string {
+	if p.Count == 0 {
+		if name, named := display.States[reading.PlainText(p.Text)]; named {
+			return name
+		}
+		return safetext.Quote(display.Text(p))
+	}
+	beyond := func(v float64) bool { return r.Above != nil && v > *r.Above || r.Below != nil && v < *r.Below }
+	for decimals := 1; decimals <= maxDecimals; decimals++ {
+		number := strings.ReplaceAll(display.Number(p.Mean()), ",", "")
+		rounded, err := strconv.ParseFloat(number, 64)
+		if err != nil || beyond(rounded) == beyond(p.Mean()) {
+			break
+		}
+		if _, shown, _ := strings.Cut(number, "."); decimals > len(shown) {
+			display.Decimals = new(decimals)
+		}
+	}
+	return display.Text(p)
+}

@@ -1,0 +1,105 @@
+package alarm
+
+import (
+	"context"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A rule for silence expects every enabled device that has its channel, also if all of its readings were imported.
+
+// Imported implements history.Watcher. The rules for silence begin to watch the sources that they did not know.
+func (s *Service) Imported(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) {
+	err := s.withBoard(ctx, org, func(ctx context.Context, b *board) error {
+		l := s.newLoader(b)
+		l.justImported = true
+		for r := range b.all {
+			if r.Silent == 0 {
+				continue
+			}
+			var sources []string
+			for _, x := range readings {
+				if x.Channel == r.Channel && r.watches.find(x.Source) == nil {
+					sources = append(sources, x.Source)
+				}
+			}
+			if err := l.review(ctx, r, sources, true); err != nil {
+				return err
+			}
+		}
+		return s.apply(ctx, org, l.changes)
+	})
+	s.logDelay(ctx, err) // the board is then rebuilt from the history
+}
+
+// expectsImported reports whether a source whose channel has only imported readings is a device that should send it.
+func (l *loader) expectsImported(ctx context.Context, source string) (bool, error) {
+	if _, deleted := mapping.CutFormer(source); deleted {
+		return false, nil
+	}
+	if !l.b.settings.Table.IsDevice(source) {
+		return true, nil // a topic
+	}
+	facts, err := devices.ReadFacts(ctx, l.s.DB, l.b.org, source)
+	return facts[source] != nil, err
+}
+
+// skipDisabled removes the alarms for the silence of disabled devices from a batch. Their silence counts from now again.
+func (s *Service) skipDisabled(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []change) ([]change, error) {
+	r := batch[0].rule
+	if r.Silent == 0 {
+		return batch, nil
+	}
+	facts, err := devices.ReadFacts(ctx, tx, org, sourcesOf(batch)...)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(batch, func(c change) bool {
+		disabled := facts[c.source] != nil && facts[c.source].Disabled
+		if disabled {
+			r.restartSilence(c.source, s.now().UnixMilli())
+		}
+		return disabled
+	}), nil
+}
+
+func (r *running) restartSilence(source string, now int64) {
+	w, found := r.watches.get(source)
+	if !found {
+		return
+	}
+	r.recall(source, false)
+	w.firing, w.heard = false, now
+	r.put(source, &w, 0)
+}
+
+// clearDisabled clears a rule's alarms for the silence of devices that were disabled since.
+func (s *Service) clearDisabled(ctx context.Context, b *board, r *running) error {
+	if r.Silent == 0 {
+		return nil
+	}
+	return s.eachFiring(ctx, b.org, r.Name, func(sources []string) error {
+		facts, err := devices.ReadFacts(ctx, s.DB, b.org, sources...)
+		if err != nil {
+			return err
+		}
+		disabled := slices.DeleteFunc(sources, func(source string) bool { return facts[source] == nil || !facts[source].Disabled })
+		if len(disabled) == 0 {
+			return nil
+		}
+		return s.withRule(ctx, b, r, func() error {
+			var changes []change
+			for _, source := range disabled {
+				r.restartSilence(source, s.now().UnixMilli())
+				changes = append(changes, change{rule: r, source: source, reason: reasonDeviceDisabled, transition: transition{heard: s.now().UnixMilli()}})
+			}
+			return s.apply(ctx, b.org, changes)
+		})
+	})
+}
