@@ -128,7 +128,7 @@ func (s *Service) prepareAlarm(ctx context.Context, p *payload, r *Recipient) er
 		return err
 	}
 	// Whoever was told must hear of the end, or a pager's incident stays open. But a member's rights come first.
-	if reason := r.Excludes(now.Device); reason != "" && (p.Type == typeOpened || r.Person != "") {
+	if reason := r.Excludes(now.Device); reason != "" && (p.Type == typeOpened || n.shown.unheard || r.Person != "") {
 		return withdrawal(reason)
 	}
 	p.Data.redact(r.withheldFor(now.Device))

@@ -148,6 +148,9 @@ func (s *Service) describeAlarm(ctx context.Context, p *payload, r *Recipient, n
 	if now.Source != "" && now.Source == n.Device { // otherwise its device was deleted, and the name may be another's
 		x.Readings = s.Alarms.Readings(ctx, r.Org, now.Notice, clearing)
 	}
+	if prompt := !x.delayed && n.Raised.IsZero(); prompt && p.reported() != "" {
+		x.Now = p.reported() // the history may not have that reading yet
+	}
 	if !r.MaySeeReadings(now.Device) {
 		x.Readings = Readings{Label: x.Label, Condition: x.Condition, Hours: x.Hours}
 	} else {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
+
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -55,8 +57,6 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	if clearing != nil {
 		x.Clearing = rule.quoteNotice(display, *clearing)
 	}
-	// This comes before the history is read, so that no reading can move there unseen.
-	judged, inFlight := s.board(org).inFlightOf(tsdb.Name{Source: raised.Device, Channel: rule.Channel})
 	reader, err := s.History.Reader(ctx, server, org)
 	if err != nil {
 		return err
@@ -65,13 +65,15 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	if err != nil {
 		return err
 	}
+	const moment = 2 * time.Second
+	if quoted := cmp.Or(x.Clearing, x.Then); display.Formula != nil && quoted != "" && (clearing != nil || s.now().Sub(raised.Raised) < moment) {
+		if err := rule.awaitStored(ctx, channel, display, quoted); err != nil { // or the inputs would be those before it
+			return err
+		}
+	}
 	last, err := channel.Last(ctx)
 	if err != nil || last == nil {
 		return err
-	}
-	if inFlight && judged.Time >= last.Time {
-		last = new(pointOf(judged.Value, judged.Residue, judged.Text))
-		last.Time = judged.Time
 	}
 	x.Now, x.NowAt = rule.quote(display, *last), last.At()
 	if display.Formula == nil {
@@ -81,16 +83,17 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	return err
 }
 
-// inFlightOf returns the newest reading of a channel that has been judged, and may not be in the history yet.
-func (b *board) inFlightOf(name tsdb.Name) (newest tsdb.Reading, found bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, x := range b.inFlight {
-		if x.Name == name && x.Time >= newest.Time {
-			newest, found = x, true
+// awaitStored gives the history a moment to store the event that a notice quotes, since that is judged first.
+func (r *Rule) awaitStored(ctx context.Context, channel history.Channel, display history.Display, quoted string) error {
+	const attempts, pause = 5, 100 * time.Millisecond
+	for range attempts {
+		last, err := channel.Last(ctx)
+		if err != nil || last != nil && r.quote(display, *last) == quoted {
+			return err
 		}
+		sleep.For(ctx, pause)
 	}
-	return newest, found
+	return nil
 }
 
 func pointOf(value float64, residue int16, text string) tsdb.Point {
