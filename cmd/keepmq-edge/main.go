@@ -9,10 +9,12 @@ import (
 	"runtime/debug"
 	"syscall"
 
+	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/edge/command"
 )
 
 func main() {
+	zones.UpdateLocal()
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(50) // memory is scarcer than processor time
 	}

@@ -1,6 +1,6 @@
 // Command keepmq is the broker, the registry and the tools for them.
 //
-// It only hears signals; everything else is in package cli. The first signal
+// It only sets the time zone and hears signals; everything else is in package cli. The first signal
 // asks for an orderly end, the second ends the process at once.
 package main
 
@@ -10,10 +10,12 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/server/cli"
 )
 
 func main() {
+	zones.UpdateLocal()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	os.Exit(cli.Run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))

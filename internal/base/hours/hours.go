@@ -6,11 +6,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
-	_ "time/tzdata" // a container may have no zone files
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/zones"
 )
 
 // Hours are periods that recur every week. The zero Hours are always open.
@@ -64,7 +63,7 @@ func parse(field, text string, needsZone bool) (Hours, error) {
 			return Hours{}, errs.E(errs.Invalid, `%s must name a time zone, as in "Mon-Fri 08:00-17:00 Europe/Berlin"; it is %.60q`, field, text)
 		}
 		var err error
-		p.zone, err = LoadZone(zone)
+		p.zone, err = zones.Load(zone)
 		if err != nil {
 			return Hours{}, errs.E(errs.Invalid, "%s: there is no time zone %.40q; use a name such as Europe/Berlin or UTC", field, zone)
 		}
@@ -104,35 +103,6 @@ func ParseDays(text string) (days [7]bool, ok bool) {
 		}
 	}
 	return days, true
-}
-
-// zoneCacheSize is above the number of zones. It is needed because a file system accepts many spellings of one name.
-const zoneCacheSize = 1024
-
-var (
-	zonesMu sync.Mutex // guards zones
-	zones   = map[string]*time.Location{}
-)
-
-// LoadZone is time.LoadLocation with a cache.
-func LoadZone(name string) (*time.Location, error) {
-	zonesMu.Lock()
-	zone := zones[name]
-	zonesMu.Unlock()
-	if zone != nil {
-		return zone, nil
-	}
-	zone, err := time.LoadLocation(name)
-	if err != nil {
-		return nil, err
-	}
-	zonesMu.Lock()
-	defer zonesMu.Unlock()
-	if len(zones) >= zoneCacheSize {
-		clear(zones)
-	}
-	zones[name] = zone
-	return zone, nil
 }
 
 func minutes(clock string) int {

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/hours"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/zones"
 )
 
 // A Spec is a schedule as people write it. It has either Cron, or At with at most one of Days, Monthly and Once.
@@ -48,7 +49,7 @@ func (s Spec) Words() string {
 
 // Location returns the Spec's zone. An offset is none, since it would be an hour off for half of the year.
 func (s Spec) Location() (*time.Location, error) {
-	zone, err := hours.LoadZone(s.Zone)
+	zone, err := zones.Load(s.Zone)
 	if err != nil || s.Zone == "" || s.Zone == "Local" || s.Zone == "localtime" {
 		return nil, errs.E(errs.Invalid, "zone must name a time zone such as Europe/Berlin or UTC; it is %.40q", s.Zone)
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
@@ -24,7 +25,7 @@ func (s *Source) Zone() (*time.Location, error) {
 	if s.TimeZone == "" {
 		return nil, nil //nolint:nilnil // no zone is configured
 	}
-	return time.LoadLocation(s.TimeZone)
+	return zones.Load(s.TimeZone)
 }
 
 func (p *Point) checkMQTT(m *mistakes) {

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-	_ "time/tzdata"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 )

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/safehttp"
+	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
 )
 
@@ -46,7 +47,7 @@ func (c *Connector) keep(to Destination, all []document) (requests []httpsend.Re
 
 // database returns the name of the database for a time, as the platform names them.
 func (c *Connector) database(to Destination, at time.Time) string {
-	if zone, err := time.LoadLocation(c.Timezone); err == nil { // it was checked
+	if zone, err := zones.Load(c.Timezone); err == nil { // it was checked
 		at = at.In(zone)
 	}
 	bucket := at.Format(time.DateOnly)

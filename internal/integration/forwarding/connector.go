@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -146,7 +147,7 @@ func (c *Connector) check(*Service) error {
 	if err := c.checkItem(); err != nil {
 		return err
 	}
-	if _, err := time.LoadLocation(c.Timezone); err != nil {
+	if _, err := zones.Load(c.Timezone); err != nil {
 		return errs.E(errs.Invalid, "timezone must be a name such as Europe/Berlin")
 	}
 	if c.Service == "" {

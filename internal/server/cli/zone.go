@@ -2,11 +2,9 @@ package cli
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -48,16 +46,8 @@ func (z *zoneFlag) name() string {
 	if z.zone != nil {
 		return z.zone.String()
 	}
-	name, set := os.LookupEnv("TZ")
-	if !set {
-		name, _ = filepath.EvalSymlinks("/etc/localtime")
-	}
-	name = strings.Replace(name, "zoneinfo.default/", "zoneinfo/", 1) // macOS, until it has updated its zones
-	if _, below, found := strings.Cut(name, "zoneinfo/"); found {
-		name = below
-	}
-	name = strings.TrimPrefix(strings.TrimPrefix(name, ":"), "posix/")
-	if _, err := time.LoadLocation(name); err == nil && name != "" && name != "Local" {
+	name := zones.LocalName()
+	if _, err := zones.Load(name); err == nil && name != "" && name != "Local" {
 		return name
 	}
 	return time.Now().Format("-07:00")

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -172,7 +173,7 @@ func totalAt(fleet []modelDevice, at int64) (total float64) {
 
 func TestConsumptionAgainstAReference(t *testing.T) {
 	for seed, name := range []string{"Europe/Berlin", "Asia/Kolkata", "America/New_York"} {
-		w, zone := newWorld(t), must(time.LoadLocation(name))
+		w, zone := newWorld(t), must(zones.Load(name))
 		period := Period{From: time.Date(2025, 10, 24, 0, 0, 0, 0, zone), To: time.Date(2025, 11, 4, 0, 0, 0, 0, zone)}
 		fleet := w.randomMeters(rand.New(rand.NewPCG(70, uint64(seed))), period)
 		check := func(step string, next func(time.Time) time.Time) {

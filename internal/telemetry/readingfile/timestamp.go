@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/keepmq/keepmq/internal/base/zones"
 )
 
 const (
@@ -244,7 +246,7 @@ func (t *timestamp) cutZone(text string) (rest string, ok bool) {
 
 // ParseZone returns the time zone with a name such as Europe/Berlin, or an offset such as +01:00.
 func ParseZone(name string) (*time.Location, error) {
-	zone, err := time.LoadLocation(name)
+	zone, err := zones.Load(name)
 	if err == nil {
 		return zone, nil
 	}

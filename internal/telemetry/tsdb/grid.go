@@ -2,9 +2,9 @@ package tsdb
 
 import (
 	"time"
-	_ "time/tzdata" // a container may have no zone files
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/zones"
 )
 
 // A Grid divides time into the periods of an Aggregate. Lengths are in milliseconds.
@@ -90,7 +90,7 @@ func LoadZone(name string) (*time.Location, error) {
 		_, offset := t.Zone()
 		return time.FixedZone(name, offset), nil
 	}
-	zone, err := time.LoadLocation(name)
+	zone, err := zones.Load(name)
 	if err != nil || name == "Local" {
 		return nil, errs.E(errs.Invalid, "zone: %.60q is not a time zone such as UTC, Europe/Berlin or +05:30", name)
 	}
