@@ -4,6 +4,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -118,13 +119,19 @@ func TestLetterIsKept(t *testing.T) {
 	}
 }
 
+func TestNobodyWaitsLongForARetry(t *testing.T) {
+	if longest := slices.Max(pauses); longest > 3*time.Minute {
+		t.Errorf("a letter may wait %v after the mail server is back", longest)
+	}
+}
+
 // What nobody has a use for any more is not sent, and an address that is refused for
 // good is not tried again.
 func TestLetterIsGivenUp(t *testing.T) {
 	s, c := mailbox.New(t, mailbox.Options{}), &clock{now: time.Now()}
 	p := open(t, t.TempDir(), s, c)
 	l := Letter{Kind: "x", To: "ann@example.com", Until: c.time().Add(time.Minute)}
-	s.Refuse("550 no such user")
+	s.Refuse("550 5.1.1 no such user")
 	queue(t, p, l)
 	due(t, p)
 	if all := sent(t, p); all[0].State != Failed || all[0].Attempts != 1 || !strings.Contains(all[0].Error, "refuses") || len(all[0].body) != 0 {

@@ -22,8 +22,8 @@ const (
 )
 
 // pauses are between an attempt and the next; the last one repeats until the letter
-// is of no use any more.
-var pauses = []time.Duration{5 * time.Second, 20 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour, 4 * time.Hour}
+// is of no use any more. It is short, because a person is waiting for the letter.
+var pauses = []time.Duration{5 * time.Second, 20 * time.Second, time.Minute, time.Minute, 2 * time.Minute}
 
 const (
 	together = 8                   // letters at one time
