@@ -1607,7 +1607,7 @@ func (c *Client) GetLoginService(ctx context.Context, org string, name string) (
 	return out, err
 }
 
-// GetMailServer: get the mail server's settings, without the password.
+// GetMailServer: get the mail server's settings, without its secrets.
 func (c *Client) GetMailServer(ctx context.Context) (out MailServer, err error) {
 	err = c.Do(ctx, "GET", "/server/mail", nil, &out)
 	return out, err

@@ -2954,12 +2954,17 @@ type MQTTSubscription struct {
 
 // MailServer is as the API has it.
 type MailServer struct {
-	CA       string `json:"ca,omitzero"`
-	From     string `json:"from,omitzero"`
-	InFile   bool   `json:"in_file"` // The server's configuration sets it, so it cannot be changed here.
-	Server   string `json:"server"`  // host:port; empty if none is set up.
-	TLS      string `json:"tls,omitzero"`
-	Username string `json:"username,omitzero"`
+	CA          string `json:"ca,omitzero"`
+	ClientID    string `json:"client_id,omitzero"`
+	Connections int64  `json:"connections,omitzero"` // The most that are open at one time.
+	From        string `json:"from,omitzero"`
+	InFile      bool   `json:"in_file"` // The server's configuration sets it, so it cannot be changed here.
+	Scope       string `json:"scope,omitzero"`
+	Server      string `json:"server"` // host:port; empty if none is set up.
+	Tenant      string `json:"tenant,omitzero"`
+	TLS         string `json:"tls,omitzero"`
+	TokenURL    string `json:"token_url,omitzero"`
+	Username    string `json:"username,omitzero"`
 }
 
 // MailTest is as the API has it.
@@ -3440,12 +3445,18 @@ type NewLoginService struct {
 
 // NewMailServer is as the API has it.
 type NewMailServer struct {
-	CA       string `json:"ca,omitzero"`       // The CAs to trust instead of the system's, in PEM form.
-	From     string `json:"from"`              // The sender's address, which may have a name.
-	Password string `json:"password,omitzero"` // If it is left out, the stored one stays, unless server, username or ca changes.
-	Server   string `json:"server"`            // A host, with an optional port.
-	TLS      string `json:"tls,omitzero"`      // By default implicit on port 465, and starttls on others.
-	Username string `json:"username,omitzero"`
+	CA           string `json:"ca,omitzero"` // The CAs to trust instead of the system's, in PEM form.
+	ClientID     string `json:"client_id,omitzero"`
+	ClientSecret string `json:"client_secret,omitzero"` // If it is left out, the stored one stays, as a password does.
+	Connections  int64  `json:"connections,omitzero"`   // The most that are open at one time. 0 or absent: 3.
+	From         string `json:"from"`                   // The sender's address, which may have a name.
+	Password     string `json:"password,omitzero"`      // If it is left out, the stored one stays, unless server, username or ca changes.
+	Scope        string `json:"scope,omitzero"`         // Default: https://outlook.office365.com/.default.
+	Server       string `json:"server"`                 // A host, with an optional port.
+	Tenant       string `json:"tenant,omitzero"`        // Signs in with OAuth client credentials at this Microsoft 365 tenant.
+	TLS          string `json:"tls,omitzero"`           // By default implicit on port 465, and starttls on others.
+	TokenURL     string `json:"token_url,omitzero"`     // In place of tenant: the HTTPS address of another token service.
+	Username     string `json:"username,omitzero"`
 }
 
 // NewMeterExchange is as the API has it.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/textproto"
 	"strings"
 
 	gomail "github.com/wneessen/go-mail"
@@ -18,8 +17,12 @@ import (
 // Explain says why Deliver has failed, and what to change, for the server's administrator.
 // Of the mail server's answer it quotes only the code, since the text may repeat a password.
 func Explain(err error) string {
-	if answer, ok := errors.AsType[*textproto.Error](err); ok && answer.Code/10 == 53 {
-		return fmt.Sprintf("the mail server refuses the user name or the password (%d); some providers need an app password", answer.Code)
+	if errors.Is(err, errOAuth) {
+		return errs.Message(err)
+	}
+	if code := loginRefusal(err); code != 0 {
+		return fmt.Sprintf("the mail server refuses the user name or the password (%d); Microsoft 365 needs OAuth in place of a password, "+
+			"and Gmail an app password; see: keepmq manual mail", code)
 	}
 	if refused, ok := errors.AsType[*gomail.SendError](err); ok && refused.ErrorCode() != 0 {
 		return explainRefusal(refused)
@@ -40,6 +43,8 @@ func Explain(err error) string {
 		return "the mail server does not answer; if its port expects TLS from the first byte, choose implicit TLS"
 	case strings.Contains(err.Error(), "STARTTLS"): // the client has no types for this error and the next
 		return "the mail server offers no STARTTLS on this port, and KeepMQ sends nothing without TLS"
+	case strings.Contains(err.Error(), "enable XOAUTH2"):
+		return "the mail server takes no token by AUTH XOAUTH2; enable that there, or sign in with a password"
 	case strings.Contains(err.Error(), "AUTH"):
 		return "the mail server takes no password by AUTH PLAIN or LOGIN; enable one of them there, or leave out the user name"
 	}
@@ -54,5 +59,7 @@ func explainRefusal(refused *gomail.SendError) string {
 	case gomail.ErrSMTPRcptTo:
 		what = "the recipient's address"
 	}
-	return fmt.Sprintf("the mail server refuses %s (%d); check both addresses, and whether it needs a user name", what, refused.ErrorCode())
+	codes, _ := statusCodes(refused)
+	return fmt.Sprintf("the mail server refuses %s (%s); check both addresses, whether it needs a user name, and whether it accepts this server",
+		what, codes)
 }

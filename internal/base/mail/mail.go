@@ -2,19 +2,18 @@
 //
 // It promises that nothing, a password least of all, goes over a connection that
 // is not TLS with a certificate that is trusted for the server's name. It keeps
-// nothing and retries nothing.
+// no e-mail, and leaves retries to its callers.
 package mail
 
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"net"
 	"net/mail"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -24,8 +23,14 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
-// Timeout bounds the sending of one e-mail.
+// Timeout bounds the sending of one e-mail, from the moment when a connection is free for it.
 const Timeout = 30 * time.Second
+
+// The values of Config.Connections. The default is what Microsoft 365 allows a mailbox.
+const (
+	DefaultConnections = 3
+	MaxConnections     = 32
+)
 
 // A Config says through whom e-mails are sent.
 type Config struct {
@@ -37,11 +42,22 @@ type Config struct {
 	Token func() (secret.String, error)
 	From  string         // an address, or Name <address>
 	Roots *x509.CertPool // nil: the system's
+
+	// OAuth, if it is in use, replaces Password and Token.
+	OAuth        OAuthClient
+	ClientSecret secret.String
+	TokenCA      []byte // in PEM form: the CAs that are trusted for the token service, besides the system's
+
+	Connections int // the most that are open at one time; 0: DefaultConnections
 }
 
 // A Sender sends. It may be used from any goroutine. The zero Sender has no mail server yet.
 type Sender struct {
+	// Domain returns this server's name, with which it greets the mail server. It may be nil. Set it before the Sender is used.
+	Domain func() string
+
 	current atomic.Pointer[relay]
+	slots   slots // one for each connection
 
 	sent, failed atomic.Uint64
 }
@@ -50,7 +66,14 @@ type Sender struct {
 func (s *Sender) Ready() bool { return s != nil && s.current.Load() != nil }
 
 // Use has s send as other does from now on, or not at all if other is not Ready.
-func (s *Sender) Use(other *Sender) { s.current.Store(other.current.Load()) }
+func (s *Sender) Use(other *Sender) { s.use(other.current.Load()) }
+
+func (s *Sender) use(r *relay) {
+	s.current.Store(r)
+	if r != nil {
+		s.slots.resize(r.config.Connections)
+	}
+}
 
 // Config returns what s sends with, or the zero Config.
 func (s *Sender) Config() Config {
@@ -58,13 +81,6 @@ func (s *Sender) Config() Config {
 		return r.config
 	}
 	return Config{}
-}
-
-// A relay is a mail server.
-type relay struct {
-	config Config
-	host   string
-	port   int
 }
 
 // New returns a Sender.
@@ -80,8 +96,18 @@ func New(c Config) (*Sender, error) {
 	if err := CheckSender(c.From); err != nil {
 		return nil, fmt.Errorf("mail sender: %w", err)
 	}
+	if c.Connections <= 0 {
+		c.Connections = DefaultConnections
+	}
+	r := &relay{config: c, host: host, port: port}
+	if c.OAuth.UsesOAuth() {
+		if mistakes := c.OAuth.Mistakes(); len(mistakes) > 0 {
+			return nil, fmt.Errorf("mail server: %s", strings.Join(mistakes, "; "))
+		}
+		r.tokens = newTokenSource(c)
+	}
 	s := new(Sender)
-	s.current.Store(&relay{config: c, host: host, port: port})
+	s.use(r)
 	return s, nil
 }
 
@@ -126,14 +152,14 @@ type File struct {
 	Data []byte
 }
 
-// Deliver makes one attempt to send e to one address. An address that the mail
-// server refuses for good is Invalid.
+// Deliver makes one attempt to send e to one address, as soon as a connection is free. An address that the mail
+// server refuses for good is Invalid. If the mail server has refused the recipient or the message in any way, the error
+// has a *gomail.SendError in its chain.
 func (s *Sender) Deliver(ctx context.Context, to string, e Email) error {
-	r := s.current.Load()
-	if r == nil {
-		return errs.E(errs.NotFound, "this server sends no e-mail")
+	if !s.Ready() {
+		return errNoServer
 	}
-	if err := r.deliver(ctx, to, e); err != nil {
+	if err := s.deliverWith(ctx, s, to, e); err != nil {
 		s.failed.Add(1)
 		return err
 	}
@@ -141,18 +167,49 @@ func (s *Sender) Deliver(ctx context.Context, to string, e Email) error {
 	return nil
 }
 
+// Try is Deliver with the settings of other. If both have the same mail server, it counts among the connections of s.
+func (s *Sender) Try(ctx context.Context, other *Sender, to string, e Email) error {
+	if other == s {
+		return s.Deliver(ctx, to, e)
+	}
+	return s.deliverWith(ctx, other, to, e)
+}
+
+var (
+	errNoServer = errs.E(errs.NotFound, "this server sends no e-mail")
+	errBusy     = errs.E(errs.Unavailable, "all connections to the mail server are in use; it may be slow, or not answer")
+)
+
+func (s *Sender) deliverWith(ctx context.Context, settings *Sender, to string, e Email) error {
+	connections := &s.slots
+	if settings != s && settings.Config().Server != s.Config().Server {
+		connections = &settings.slots
+	}
+	if connections.acquire(ctx) != nil {
+		return errBusy
+	}
+	defer connections.release()
+	r := settings.current.Load() // only now, since the settings may have been corrected during the wait
+	if r == nil {
+		return errNoServer
+	}
+	domain := ""
+	if s.Domain != nil {
+		domain = s.Domain()
+	}
+	return r.deliver(ctx, domain, to, e)
+}
+
 // Attempts returns how many calls of Deliver have succeeded and failed.
 func (s *Sender) Attempts() (sent, failed uint64) { return s.sent.Load(), s.failed.Load() }
 
-func (s *relay) deliver(ctx context.Context, to string, e Email) error {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
-	defer cancel()
+func compose(from, to string, e Email) (*gomail.Msg, error) {
 	msg := gomail.NewMsg()
-	if err := msg.From(s.config.From); err != nil {
-		return fmt.Errorf("write e-mail: %w", err)
+	if err := msg.From(from); err != nil {
+		return nil, fmt.Errorf("write e-mail: %w", err)
 	}
 	if err := msg.To(to); err != nil {
-		return errs.Wrap(errs.Invalid, err, "the address cannot be used")
+		return nil, errs.Wrap(errs.Invalid, err, "the address cannot be used")
 	}
 	msg.Subject(e.Subject)
 	msg.SetDateWithValue(e.At)
@@ -167,54 +224,15 @@ func (s *relay) deliver(ctx context.Context, to string, e Email) error {
 	for _, image := range e.Images {
 		mediaType := gomail.WithFileContentType(gomail.ContentType(image.Type))
 		if err := msg.EmbedReader(image.Name, bytes.NewReader(image.Data), mediaType); err != nil {
-			return fmt.Errorf("attach image: %w", err)
+			return nil, fmt.Errorf("attach image: %w", err)
 		}
 	}
 	for _, file := range e.Attachments {
 		mediaType := gomail.WithFileContentType(gomail.ContentType(file.Type))
 		if err := msg.AttachReader(file.Name, bytes.NewReader(file.Data), mediaType); err != nil {
-			return fmt.Errorf("attach file: %w", err)
+			return nil, fmt.Errorf("attach file: %w", err)
 		}
 	}
 
-	var conn net.Conn // closed here: the client leaves it open where there is no TLS
-	defer func() {
-		if conn != nil {
-			conn.Close()
-		}
-	}()
-	secure := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: s.host, RootCAs: s.config.Roots}
-	opts := []gomail.Option{
-		gomail.WithDialContextFunc(func(_ context.Context, network, address string) (_ net.Conn, err error) {
-			if s.config.Implicit {
-				conn, err = (&tls.Dialer{Config: secure}).DialContext(ctx, network, address)
-			} else {
-				conn, err = new(net.Dialer).DialContext(ctx, network, address)
-			}
-			if opened := conn; err == nil { // the client itself would wait for a greeting beyond ctx
-				context.AfterFunc(ctx, func() { opened.Close() })
-			}
-			return conn, err
-		}),
-		gomail.WithPort(s.port), gomail.WithTimeout(Timeout), gomail.WithTLSPolicy(gomail.TLSMandatory),
-		gomail.WithTLSConfig(secure),
-	}
-	if s.config.Implicit {
-		opts = append(opts, gomail.WithSSL())
-	}
-	if s.config.Username != "" {
-		opts = append(opts, gomail.WithSMTPAuthCustom(&login{config: s.config}))
-	}
-	client, err := gomail.NewClient(s.host, opts...)
-	if err != nil {
-		return fmt.Errorf("mail client: %w", err)
-	}
-	// After a 250 to DATA the server has the e-mail, whatever fails later (RFC 5321, 6.1).
-	if err := client.DialAndSendWithContext(ctx, msg); err != nil && !msg.IsDelivered() {
-		if refused := new(gomail.SendError); errors.As(err, &refused) && refused.Reason == gomail.ErrSMTPRcptTo && refused.ErrorCode() >= 500 {
-			return errs.Wrap(errs.Invalid, err, "the mail server refuses the address")
-		}
-		return errs.Wrap(errs.Unavailable, errors.Join(err, ctx.Err()), "the mail server could not be reached, or rejected the e-mail")
-	}
-	return nil
+	return msg, nil
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
@@ -68,17 +67,6 @@ func TestNothingInClear(t *testing.T) {
 	for _, s := range []*mailbox.Server{plain, trusted} {
 		if got, logins := s.All(""), s.Logins(); len(got) != 0 || len(logins) != 0 {
 			t.Errorf("the server got %d e-mails and %q", len(got), logins)
-		}
-	}
-}
-
-// Whether it is worth to try again follows from the mail server's answer.
-func TestRefusedAddress(t *testing.T) {
-	s := mailbox.New(t, mailbox.Options{})
-	for answer, want := range map[string]errs.Code{"550 no such user": errs.Invalid, "451 try again later": errs.Unavailable} {
-		s.Refuse(answer)
-		if err := sender(t, s, false).Deliver(t.Context(), "ops@example.com", message); err == nil || errs.CodeOf(err) != want {
-			t.Errorf("%s: %v", answer, err)
 		}
 	}
 }

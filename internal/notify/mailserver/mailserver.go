@@ -1,10 +1,11 @@
 // Package mailserver lets an administrator set up and test the SMTP server while KeepMQ runs.
 //
 // Whoever controls that server reads the links that reset passwords, so a change takes the same proof as
-// taking the installation's keys. The password is sealed, never returned, and sent only to the server that it was given for.
+// taking the installation's keys. A password or client secret is sealed, never returned, and sent only to the server that it was given for.
 package mailserver
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,7 +16,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
-	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/people"
@@ -105,7 +105,7 @@ func (s *Service) Status(ctx context.Context, a iam.Actor) (Status, error) {
 		return Status{Settings: x.Settings}, err
 	}
 	c := s.Sender.Config()
-	x := Settings{Server: c.Server, TLS: StartTLS, Username: c.Username, From: c.From}
+	x := Settings{Server: c.Server, TLS: StartTLS, Username: c.Username, From: c.From, Connections: c.Connections, OAuthClient: c.OAuth}
 	if c.Implicit {
 		x.TLS = Implicit
 	}
@@ -122,13 +122,13 @@ func (s *Service) mayChange(ctx context.Context, a iam.Actor) error {
 	return nil
 }
 
-// Set replaces the settings. An empty password keeps the stored one, unless the server, the user name or the CA changes.
-func (s *Service) Set(ctx context.Context, a iam.Actor, to Settings, password secret.String) error {
+// Set replaces the settings. An empty secret keeps the stored one, unless the server, the user name, the CA or the OAuth client changes.
+func (s *Service) Set(ctx context.Context, a iam.Actor, to Settings, secrets Secrets) error {
 	if err := s.mayChange(ctx, a); err != nil {
 		return err
 	}
 	return s.change(ctx, func(tx *store.Tx, old account) error {
-		x, err := old.changed(to, password)
+		x, err := old.changed(to, secrets)
 		if err != nil {
 			return err
 		}
@@ -146,6 +146,9 @@ func (s *Service) Set(ctx context.Context, a iam.Actor, to Settings, password se
 		}
 		// Not the user name: some providers take their token as that too.
 		detail := map[string]any{"server_before": old.Server, "tls": x.TLS, "own_ca": x.CA != "", "other_account": x.Username != old.Username}
+		if x.UsesOAuth() {
+			detail["oauth"] = cmp.Or(x.Tenant, x.TokenURL)
+		}
 		return a.Record(ctx, tx, "", "mail.set", x.Server, detail)
 	})
 }

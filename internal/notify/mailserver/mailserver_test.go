@@ -20,7 +20,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
 // password has a quote (RainLoop/rainloop-webmail#851), and spaces at its ends.
-var password = secret.New(` tractor"sings `)
+var password = Secrets{Password: secret.New(` tractor"sings `)}
 
 const recipient = "ann@example.com"
 
@@ -53,11 +53,11 @@ func TestPassword(t *testing.T) {
 	// An empty field keeps it when saving (akaunting/akaunting#661, SuiteCRM/SuiteCRM#3841) and when testing
 	// (mattermost/mattermost#3685), and so does a restart (PHPfox-Official/phpfox-v4-issues#2355).
 	x.From, x.CA = "other@example.org", strings.ReplaceAll(x.CA, "\n", "\r\n")
-	iamtest.Check(t, s.Set(ctx, w.Admin, x, secret.String{}))
+	iamtest.Check(t, s.Set(ctx, w.Admin, x, Secrets{}))
 	iamtest.Check(t, s.Test(ctx, w.Admin, recipient))
-	iamtest.Check(t, s.Try(ctx, w.Admin, x, secret.String{}, recipient))
+	iamtest.Check(t, s.Try(ctx, w.Admin, x, Secrets{}, recipient))
 	iamtest.Check(t, start(t, w, new(mail.Sender)).Test(ctx, w.Admin, recipient))
-	if got := strings.Join(box.Logins(), ""); got != strings.Repeat("\x00keepmq\x00"+password.Reveal(), 3) {
+	if got := strings.Join(box.Logins(), ""); got != strings.Repeat("\x00keepmq\x00"+password.Password.Reveal(), 3) {
 		t.Errorf("logins: %q", got)
 	}
 
@@ -65,12 +65,43 @@ func TestPassword(t *testing.T) {
 	otherServer, otherUser, otherCA := x, x, x
 	otherServer.Server, otherUser.Username, otherCA.CA = mailbox.New(t, mailbox.Options{}).Addr, "other", ""
 	for _, changed := range []Settings{otherServer, otherUser, otherCA} {
-		wantError(t, s.Set(ctx, w.Admin, changed, secret.String{}), "password is needed")
-		wantError(t, s.Try(ctx, w.Admin, changed, secret.String{}, recipient), "password is needed")
+		wantError(t, s.Set(ctx, w.Admin, changed, Secrets{}), "password is needed")
+		wantError(t, s.Try(ctx, w.Admin, changed, Secrets{}, recipient), "password is needed")
 	}
 	row, err := store.Value[[]byte](store.ForAll(ctx), w.File, `SELECT settings FROM mail_server`)
 	iamtest.Check(t, err)
 	if all := string(row) + w.Log.String() + strings.Join(w.Records(t), ""); strings.Contains(all, "tractor") || !strings.Contains(all, "mail.set") {
+		t.Errorf("the row, the log and the audit log: %q", all)
+	}
+}
+
+func TestClientSecret(t *testing.T) {
+	t.Parallel()
+	w, ctx, box := iamtest.NewWorld(t), t.Context(), mailbox.New(t, mailbox.Options{})
+	s, x := start(t, w, new(mail.Sender)), settingsOf(t, box)
+	iamtest.Check(t, s.Set(ctx, w.Admin, x, password))
+	x.TokenURL, x.ClientID, x.Connections = box.RequireOAuth(t).URL, mailbox.ClientID, 1
+	wantError(t, s.Test(ctx, w.Admin, recipient), "Microsoft 365 needs OAuth")
+	wantError(t, s.Set(ctx, w.Admin, x, Secrets{}), "client_secret is needed") // the password does not become it
+	wantError(t, s.Set(ctx, w.Admin, x, password), "password is not used with OAuth")
+	iamtest.Check(t, s.Set(ctx, w.Admin, x, Secrets{ClientSecret: secret.New(mailbox.ClientSecret)}))
+	iamtest.Check(t, s.Set(ctx, w.Admin, x, Secrets{}))
+	restarted := start(t, w, new(mail.Sender))
+	iamtest.Check(t, restarted.Test(ctx, w.Admin, recipient))
+	if n := restarted.Sender.Config().Connections; n != 1 {
+		t.Errorf("%d connections", n)
+	}
+
+	otherServer, otherURL, otherCA, noOAuth := x, x, x, x
+	otherServer.Server, otherURL.TokenURL, otherCA.CA, noOAuth.OAuthClient = "127.0.0.1:1", x.TokenURL+"2", "", mail.OAuthClient{}
+	for _, changed := range []Settings{otherServer, otherURL, otherCA} {
+		wantError(t, s.Set(ctx, w.Admin, changed, Secrets{}), "client_secret is needed")
+		wantError(t, s.Try(ctx, w.Admin, changed, Secrets{}, recipient), "client_secret is needed")
+	}
+	wantError(t, s.Set(ctx, w.Admin, noOAuth, Secrets{}), "password is needed")
+	row, err := store.Value[[]byte](store.ForAll(ctx), w.File, `SELECT settings FROM mail_server`)
+	iamtest.Check(t, err)
+	if all := string(row) + w.Log.String() + strings.Join(w.Records(t), ""); strings.Contains(all, "tractor") {
 		t.Errorf("the row, the log and the audit log: %q", all)
 	}
 }

@@ -3,6 +3,7 @@ package mailserver
 import (
 	"cmp"
 	"crypto/x509"
+	"fmt"
 	"net"
 	"net/netip"
 	"regexp"
@@ -22,19 +23,29 @@ const (
 	Implicit = "implicit"
 )
 
-// Settings say how to reach a mail server, except for the password. Their JSON is stored.
+// Settings say how to reach a mail server, except for the Secrets. Their JSON is stored.
 type Settings struct {
 	Server   string `json:"server"` // host:port; without a port, the usual one
 	TLS      string `json:"tls"`    // StartTLS or Implicit; "": as is usual on the port
 	Username string `json:"username"`
 	From     string `json:"from"`
 	CA       string `json:"ca"` // PEM; "": the system's CAs
+
+	Connections int `json:"connections,omitempty"` // 0: mail.DefaultConnections
+	mail.OAuthClient
+}
+
+// Secrets are what an account signs in with: one of them, or none. An empty one keeps the stored one.
+type Secrets struct {
+	Password     secret.String
+	ClientSecret secret.String // of Settings.OAuthClient
 }
 
 // An account is all that is stored.
 type account struct {
 	Settings
-	Password string `json:"password"`
+	Password     string `json:"password"`
+	ClientSecret string `json:"client_secret,omitempty"`
 }
 
 var hostName = regexp.MustCompile(`^[a-z0-9_][a-z0-9_.-]{0,252}$`)
@@ -74,12 +85,13 @@ func isHostAndPort(server string) bool {
 	return err == nil || hostName.MatchString(host)
 }
 
-// changed returns the account with new settings, or all their mistakes. An empty password keeps the old one,
+// changed returns the account with new settings, or all their mistakes. An empty secret keeps the old one,
 // but only if nothing has changed that decides who gets to see it.
-func (x account) changed(to Settings, password secret.String) (account, error) {
-	next := account{to.withDefaults(), password.Reveal()}
-	if next.Server == x.Server && next.Username == x.Username && next.CA == x.CA {
+func (x account) changed(to Settings, secrets Secrets) (account, error) {
+	next := account{to.withDefaults(), secrets.Password.Reveal(), secrets.ClientSecret.Reveal()}
+	if next.Server == x.Server && next.Username == x.Username && next.CA == x.CA && next.OAuthClient == x.OAuthClient {
 		next.Password = cmp.Or(next.Password, x.Password)
+		next.ClientSecret = cmp.Or(next.ClientSecret, x.ClientSecret)
 	}
 	var mistakes iam.Mistakes
 	require := func(ok bool, problem string) {
@@ -91,8 +103,17 @@ func (x account) changed(to Settings, password secret.String) (account, error) {
 	require(next.TLS == StartTLS || next.TLS == Implicit, "tls must be starttls or implicit")
 	require(len(next.From) <= 400 && mail.CheckSender(next.From) == nil, "from must look like name@example.com or Name <name@example.com>")
 	require(safetext.IsLine(next.Username, 254), "username must be one line of at most 254 characters")
-	require(next.Username != "" || next.Password == "", "username is needed with a password")
-	require(next.Username == "" || next.Password != "", "password is needed with a user name, and again whenever the server, the user name or the CA changes")
+	if next.UsesOAuth() || next.ClientSecret != "" {
+		mistakes = append(mistakes, next.OAuthClient.Mistakes()...)
+		require(next.Username != "", "username is needed for OAuth, and is the address of the mailbox that sends")
+		require(next.Password == "", "password is not used with OAuth, so leave it out")
+		require(next.ClientSecret != "", "client_secret is needed for OAuth, and again whenever the server, the user name, the CA or an OAuth setting changes")
+	} else {
+		require(next.Username != "" || next.Password == "", "username is needed with a password")
+		require(next.Username == "" || next.Password != "",
+			"password is needed with a user name, and again whenever the server, the user name or the CA changes")
+	}
+	require(next.Connections >= 0 && next.Connections <= mail.MaxConnections, fmt.Sprintf("connections must be from 1 to %d", mail.MaxConnections))
 	require(next.CA == "" || isCA(next.CA), "ca must be certificates in PEM form, without a private key")
 	return next, mistakes.Err()
 }
@@ -108,6 +129,8 @@ func (x account) sender() (*mail.Sender, error) {
 		return new(mail.Sender), nil
 	}
 	c := mail.Config{Server: x.Server, Implicit: x.TLS == Implicit, Username: x.Username, Password: secret.New(x.Password), From: x.From}
+	c.OAuth, c.ClientSecret, c.TokenCA = x.OAuthClient, secret.New(x.ClientSecret), []byte(x.CA)
+	c.Connections = x.Connections
 	if x.CA != "" {
 		c.Roots = x509.NewCertPool()
 		c.Roots.AppendCertsFromPEM([]byte(x.CA))

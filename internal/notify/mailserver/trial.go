@@ -8,7 +8,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
-	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -31,7 +30,7 @@ func (s *Service) Test(ctx context.Context, a iam.Actor, to string) error {
 }
 
 // Try is Test with what Set would store. It changes nothing.
-func (s *Service) Try(ctx context.Context, a iam.Actor, settings Settings, password secret.String, to string) error {
+func (s *Service) Try(ctx context.Context, a iam.Actor, settings Settings, secrets Secrets, to string) error {
 	if err := s.mayChange(ctx, a); err != nil {
 		return err
 	}
@@ -39,7 +38,7 @@ func (s *Service) Try(ctx context.Context, a iam.Actor, settings Settings, passw
 	if err != nil {
 		return err
 	}
-	x, err := old.changed(settings, password)
+	x, err := old.changed(settings, secrets)
 	var mistakes iam.Mistakes
 	mistakes.Add(err)
 	mistakes.Add(checkRecipient(to))
@@ -73,7 +72,8 @@ func (s *Service) sendTest(ctx context.Context, a iam.Actor, sender *mail.Sender
 	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
 	const text = "This is the test message that an administrator asked for."
-	err = sender.Deliver(ctx, to, mail.Email{ID: rand.Text(), Subject: "KeepMQ can send e-mail", Text: text, HTML: "<p>" + text + "</p>", At: time.Now()})
+	email := mail.Email{ID: rand.Text(), Subject: "KeepMQ can send e-mail", Text: text, HTML: "<p>" + text + "</p>", At: time.Now()}
+	err = s.Sender.Try(ctx, sender, to, email)
 	if err != nil {
 		return errs.E(errs.Conflict, "%s", mail.Explain(err)) // not Unavailable, which clients would retry
 	}

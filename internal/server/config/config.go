@@ -21,6 +21,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
@@ -214,7 +215,7 @@ func Default() Config {
 		HTTPS:  HTTPS{Listen: ":8443"},
 		Log:    Log{Level: slog.LevelInfo, Format: "text"},
 		Edge:   Edge{Interval: 2 * time.Second},
-		Alerts: Alerts{Mail: Mail{TLS: "starttls"}},
+		Alerts: Alerts{Mail: Mail{TLS: "starttls", Connections: mail.DefaultConnections}},
 		Traces: Traces{Ratio: 0.05},
 	}
 }

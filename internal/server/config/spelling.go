@@ -18,7 +18,8 @@ func (c *Config) expandPaths() (err error) {
 		&c.Data, &c.CountryDatabase, &c.Store.DSNFile, &c.Store.OwnerDSNFile, &c.CA.PKCS11.Module, &c.CA.PKCS11.PINFile,
 		&c.TLS.Certificate, &c.TLS.Key, &c.TLS.ACME.CA, &c.TLS.ACME.EABKeyFile, &c.SignIn.ProviderCA,
 		&c.Alerts.WebhookCA, &c.Alerts.HeartbeatCA,
-		&c.Alerts.Mail.PasswordFile, &c.Alerts.Mail.TokenFile, &c.Alerts.Mail.CA, &c.Traces.HeadersFile, &c.Traces.CA,
+		&c.Alerts.Mail.PasswordFile, &c.Alerts.Mail.TokenFile, &c.Alerts.Mail.ClientSecretFile, &c.Alerts.Mail.CA,
+		&c.Traces.HeadersFile, &c.Traces.CA,
 		&c.Artifacts.SecretKeyFile, &c.Artifacts.CA, &c.Cluster.SecretFile,
 	} {
 		if *p, err = textfile.Path(*p); err != nil {

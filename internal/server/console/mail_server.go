@@ -2,6 +2,7 @@ package console
 
 import (
 	"net/http"
+	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -48,8 +49,16 @@ func (s *server) showMailServer(w http.ResponseWriter, r *http.Request, actor ia
 
 func mailServerFields(x mailserver.Settings) []input {
 	password := input{Name: "password", Label: "Password", Type: "password", Max: 4096, Optional: true}
-	if x.Username != "" {
+	clientSecret := input{Name: "client_secret", Label: "Client secret", Type: "password", Max: 4096, Optional: true}
+	switch {
+	case x.UsesOAuth():
+		clientSecret.Hint = "Leave it empty to keep the stored one. Another server, user name, CA, tenant, token URL, client id or scope needs it again."
+	case x.Username != "":
 		password.Hint = "Leave it empty to keep the stored one. Another server, user name or CA needs it again."
+	}
+	connections := ""
+	if x.Connections != 0 {
+		connections = strconv.Itoa(x.Connections)
 	}
 	if x.TLS == x.UsualTLS() {
 		x.TLS = "" // so that it follows a change of the port
@@ -63,12 +72,28 @@ func mailServerFields(x mailserver.Settings) []input {
 		{Name: "from", Label: "Sender", Value: x.From, Max: 400, Example: "keepmq@example.com"},
 		{Name: "ca", Label: "CA certificate", Value: x.CA, Type: "area", Rows: 2, Max: 32768, Optional: true,
 			Hint: "Only if the mail server's certificate is from your own CA."},
+		{Name: "connections", Label: "Connections", Value: connections, Max: 2, Optional: true,
+			Hint: "The most that are open at one time. The default is 3, which Microsoft 365 allows."},
+		{Name: "tenant", Label: "Microsoft 365 tenant", Value: x.Tenant, Max: 253, Optional: true,
+			Hint: "To sign in with OAuth in place of a password, fill in this or the token URL, the client id and the client secret."},
+		{Name: "token_url", Label: "Token URL", Value: x.TokenURL, Max: 2000, Optional: true, Hint: "For OAuth at another provider."},
+		{Name: "client_id", Label: "Client id", Value: x.ClientID, Max: 254, Optional: true},
+		clientSecret,
+		{Name: "scope", Label: "Scope", Value: x.Scope, Max: 1000, Optional: true, Hint: "For OAuth. The default is that of Microsoft 365."},
 	}
 }
 
-func postedMailServer(r *http.Request) (_ mailserver.Settings, password secret.String) {
+func postedMailServer(r *http.Request) (mailserver.Settings, mailserver.Secrets) {
 	x := mailserver.Settings{Server: posted(r, "server"), TLS: posted(r, "tls"), Username: posted(r, "username"), From: posted(r, "from"), CA: posted(r, "ca")}
-	return x, secret.New(r.PostFormValue("password"))
+	x.Tenant, x.TokenURL, x.ClientID, x.Scope = posted(r, "tenant"), posted(r, "token_url"), posted(r, "client_id"), posted(r, "scope")
+	if text := posted(r, "connections"); text != "" {
+		n, err := strconv.Atoi(text)
+		if err != nil || n == 0 {
+			n = -1 // the service reports it with the other mistakes
+		}
+		x.Connections = n
+	}
+	return x, mailserver.Secrets{Password: secret.New(r.PostFormValue("password")), ClientSecret: secret.New(posted(r, "client_secret"))}
 }
 
 func (s *server) submitMailServer(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
@@ -80,8 +105,8 @@ func (s *server) submitMailServer(w http.ResponseWriter, r *http.Request, actor 
 		outcome = "deleted"
 		err = s.MailServer.Delete(r.Context(), actor)
 	default:
-		settings, password := postedMailServer(r)
-		err = s.MailServer.Set(r.Context(), actor, settings, password)
+		settings, secrets := postedMailServer(r)
+		err = s.MailServer.Set(r.Context(), actor, settings, secrets)
 	}
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showMailServer, mailServerPage{})
@@ -94,8 +119,8 @@ func (s *server) testMailServer(w http.ResponseWriter, r *http.Request, actor ia
 	to := posted(r, "recipient")
 	success := "The mail server has taken the test. Look for it at " + to + "."
 	if r.PostForm.Has("server") {
-		settings, password := postedMailServer(r)
-		err = s.MailServer.Try(r.Context(), actor, settings, password, to)
+		settings, secrets := postedMailServer(r)
+		err = s.MailServer.Try(r.Context(), actor, settings, secrets, to)
 		success += " A test does not save the settings."
 	} else {
 		err = s.MailServer.Test(r.Context(), actor, to)

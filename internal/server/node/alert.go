@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/netip"
+	"net/url"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
@@ -78,8 +79,18 @@ func (n *Node) openPost() (err error) {
 			return err
 		}
 	}
+	sender.Domain = n.publicHost
 	n.post = mailqueue.New(mailqueue.Config{DB: n.db, Ring: n.ring, Mail: sender, Server: n.URL, Log: n.log})
 	return nil
+}
+
+// publicHost returns the name by which people reach the server.
+func (n *Node) publicHost() string {
+	address, err := url.Parse(n.URL())
+	if err != nil {
+		return ""
+	}
+	return address.Hostname()
 }
 
 // loadMailServer has e-mail go through the mail server that an administrator has set up, unless the configuration names one.
@@ -107,7 +118,7 @@ func CheckMail(c config.Config) error {
 }
 
 func newMailSender(m config.Mail) (_ *mail.Sender, err error) {
-	x := mail.Config{Server: m.Server, Implicit: m.TLS == "implicit", Username: m.Username, From: m.From}
+	x := mail.Config{Server: m.Server, Implicit: m.TLS == "implicit", Username: m.Username, From: m.From, Connections: m.Connections, OAuth: m.OAuthClient()}
 	if x.Roots, err = authorities("alerts.mail.ca", m.CA); err != nil {
 		return nil, err
 	}
@@ -120,6 +131,16 @@ func newMailSender(m config.Mail) (_ *mail.Sender, err error) {
 		x.Token = func() (secret.String, error) { return readSecret("alerts.mail.token_file", m.TokenFile) }
 		if _, err := x.Token(); err != nil {
 			return nil, err
+		}
+	}
+	if m.ClientSecretFile != "" {
+		if x.ClientSecret, err = readSecret("alerts.mail.client_secret_file", m.ClientSecretFile); err != nil {
+			return nil, err
+		}
+	}
+	if m.CA != "" {
+		if x.TokenCA, err = textfile.ReadPEM(m.CA); err != nil {
+			return nil, fmt.Errorf("alerts.mail.ca: %w", err)
 		}
 	}
 	return mail.New(x)

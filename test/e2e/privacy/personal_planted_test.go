@@ -115,7 +115,7 @@ func TestPlantedValuesAreNotInTheDataFolder(t *testing.T) {
 		return slices.ContainsFunc(mail.All("planted.desk@example.com"), func(l mailbox.Letter) bool { return strings.Contains(l.Text, "planted-update") })
 	})
 	const refusal = "the mail server refuses"
-	mail.Refuse("550 no such mailbox")
+	mail.Refuse("550 5.1.1 no such mailbox")
 	apply(d, d.Org, `POST /invitations {"email": "planted.eve@example.com"}`)
 	d.Await("the refusal is stored", func() bool {
 		return strings.Contains(d.Answer(http.MethodGet, "/api/v1/letters", "", "Authorization", "Bearer "+d.API.Token()), refusal)

@@ -84,6 +84,7 @@ type Server struct {
 	clear   []string
 	logins  []string
 	refuse  string
+	tokens  *TokenService // nil: any login is accepted
 }
 
 // New starts a server, which ends with the test.
@@ -134,7 +135,7 @@ func (s *Server) Config(t testing.TB) string {
 	return name
 }
 
-// Refuse has every address refused with an answer, as "550 no such user"; "": none.
+// Refuse has every address refused with an answer, as "550 5.1.1 no such user"; "": none.
 func (s *Server) Refuse(answer string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,7 +192,7 @@ func (s *Server) talk(t testing.TB, c net.Conn) {
 			return
 		}
 		s.mu.Lock()
-		refuse := s.refuse
+		refuse, tokens := s.refuse, s.tokens
 		if !secure {
 			s.clear = append(s.clear, line)
 		}
@@ -202,17 +203,22 @@ func (s *Server) talk(t testing.TB, c net.Conn) {
 			if !secure && !s.options.Plain {
 				say("250-STARTTLS")
 			}
-			say("250 AUTH PLAIN")
+			say("250 AUTH PLAIN XOAUTH2")
 		case "STARTTLS":
 			say("220 go on")
 			c, secure = tls.Server(c, s.tls), true
 			tp = textproto.NewConn(c)
 		case "AUTH":
-			b, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(rest, "PLAIN "))
+			_, response, _ := strings.Cut(rest, " ")
+			b, _ := base64.StdEncoding.DecodeString(response)
 			s.mu.Lock()
 			s.logins = append(s.logins, string(b))
 			s.mu.Unlock()
-			say("235 welcome")
+			if tokens != nil && !tokens.accepts(string(b)) {
+				say("535 5.7.3 not accepted: %q", b)
+			} else {
+				say("235 welcome")
+			}
 		case "RCPT":
 			if refuse != "" {
 				say("%s", refuse)

@@ -1,0 +1,204 @@
+package mail
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/secret"
+)
+
+// MicrosoftScope is the scope with which an application sends through Microsoft 365.
+const MicrosoftScope = "https://outlook.office365.com/.default"
+
+// While the token service does not answer, e-mail goes with the previous token for as long as that is valid.
+const (
+	fetchTimeout = 10 * time.Second // leaves time to send
+	renewalPause = time.Minute      // after a failed renewal, so that not every e-mail waits for one
+)
+
+// An OAuthClient gets access tokens with the client credentials grant (RFC 6749, 4.4). Its JSON is stored.
+type OAuthClient struct {
+	Tenant   string `json:"tenant,omitempty"` // of Microsoft 365, in place of TokenURL
+	TokenURL string `json:"token_url,omitempty"`
+	ClientID string `json:"client_id,omitempty"`
+	Scope    string `json:"scope,omitempty"` // separated by spaces; empty: MicrosoftScope
+}
+
+// UsesOAuth reports whether any field is set.
+func (c OAuthClient) UsesOAuth() bool { return c != OAuthClient{} }
+
+var tenantForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,252}$`)
+
+// Mistakes returns what is wrong with a client that is in use. Each text begins with a field's name.
+func (c OAuthClient) Mistakes() (all []string) {
+	switch {
+	case c.Tenant == "" && c.TokenURL == "":
+		all = append(all, "tenant is needed for OAuth, or else token_url")
+	case c.Tenant != "" && c.TokenURL != "":
+		all = append(all, "tenant stands for Microsoft's token_url, so give only one of them")
+	case c.Tenant != "" && !tenantForm.MatchString(c.Tenant):
+		all = append(all, "tenant must be the ID or a domain of your Microsoft 365 tenant, such as example.onmicrosoft.com")
+	case c.TokenURL != "" && !isTokenURL(c.TokenURL):
+		all = append(all, "token_url must be https://HOST/PATH, without a user, a password or parameters")
+	}
+	if c.ClientID == "" || !safetext.IsLine(c.ClientID, 254) {
+		all = append(all, "client_id is needed for OAuth, as one line of at most 254 characters")
+	}
+	if !safetext.IsLine(c.Scope, 1000) {
+		all = append(all, "scope must be one line of at most 1000 characters")
+	}
+	return all
+}
+
+// isTokenURL refuses the parts of a URL that may hold a secret, because the URL is shown again.
+func isTokenURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || len(text) > 2000 {
+		return false
+	}
+	return u.Scheme == "https" && u.Hostname() != "" && u.User == nil && u.RawQuery == "" && u.Fragment == ""
+}
+
+func (c OAuthClient) endpoint() string {
+	if c.Tenant != "" {
+		return "https://login.microsoftonline.com/" + c.Tenant + "/oauth2/v2.0/token"
+	}
+	return c.TokenURL
+}
+
+// A tokenSource caches an access token, and renews it halfway through its life.
+type tokenSource struct {
+	grant *clientcredentials.Config
+	web   *http.Client
+	now   func() time.Time
+
+	// turn is a lock that a context can interrupt. It guards the fields below, and lets one request serve all who wait.
+	turn    chan struct{}
+	cached  *oauth2.Token // nil: there is none
+	renewAt time.Time     // zero: its life is unknown, so it is used until the mail server rejects it
+}
+
+func newTokenSource(c Config) *tokenSource {
+	// A mail server with a private CA may well have a public token service.
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	roots.AppendCertsFromPEM(c.TokenCA)
+	return &tokenSource{
+		grant: &clientcredentials.Config{
+			ClientID:     c.OAuth.ClientID,
+			ClientSecret: c.ClientSecret.Reveal(),
+			TokenURL:     c.OAuth.endpoint(),
+			Scopes:       strings.Fields(cmp.Or(c.OAuth.Scope, MicrosoftScope)),
+		},
+		web: &http.Client{
+			Transport: &http.Transport{TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}, DisableKeepAlives: true},
+			// A redirect would take the secret to another address.
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		},
+		now:  time.Now,
+		turn: make(chan struct{}, 1),
+	}
+}
+
+// token returns an access token, and whether it was just issued.
+func (s *tokenSource) token(ctx context.Context) (token secret.String, isNew bool, err error) {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return token, false, explainToken(ctx.Err())
+	}
+	if s.cached != nil && (s.renewAt.IsZero() || s.now().Before(s.renewAt)) {
+		return secret.New(s.cached.AccessToken), false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	issued, err := s.grant.Token(context.WithValue(ctx, oauth2.HTTPClient, s.web))
+	if err != nil && s.cached != nil && s.now().Before(s.cached.Expiry) {
+		s.renewAt = s.now().Add(min(renewalPause, s.cached.Expiry.Sub(s.now())))
+		return secret.New(s.cached.AccessToken), false, nil
+	}
+	if err != nil {
+		return token, false, explainToken(err)
+	}
+	s.cached, s.renewAt = issued, time.Time{}
+	if !issued.Expiry.IsZero() {
+		s.renewAt = s.now().Add(time.Until(issued.Expiry) / 2)
+	}
+	return secret.New(issued.AccessToken), true, nil
+}
+
+// drop forgets a token that the mail server has rejected.
+func (s *tokenSource) drop(ctx context.Context, rejected secret.String) {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return // the next e-mail finds it rejected again
+	}
+	if s.cached != nil && s.cached.AccessToken == rejected.Reveal() {
+		s.cached = nil
+	}
+}
+
+// errOAuth marks the errors whose message is their explanation. They have no other cause,
+// because the answer of a token service or a mail server may repeat a secret.
+var errOAuth = errors.New("sign in with OAuth")
+
+func oauthError(format string, args ...any) error {
+	return errs.Wrap(errs.Unavailable, errOAuth, fmt.Sprintf(format, args...))
+}
+
+// tokenRemedies has what to do about the error codes of RFC 6749, 5.2, and about those of Microsoft Entra.
+var tokenRemedies = map[string]string{
+	"invalid_client":         "check the client id, and whether the client secret is right and has not expired",
+	"invalid_scope":          "check the scope",
+	"unauthorized_client":    "check the client id, and whether that client may use client credentials",
+	"unsupported_grant_type": "allow client credentials there",
+	"AADSTS90002":            "check the tenant",
+	"AADSTS700016":           "the tenant has no application with this client id",
+	"AADSTS7000215":          "the client secret is wrong; give its value, not its ID",
+	"AADSTS7000222":          "the client secret has expired; create another",
+}
+
+var entraCode = regexp.MustCompile(`^AADSTS\d{1,8}\b`)
+
+func explainToken(err error) error {
+	answer, answered := errors.AsType[*oauth2.RetrieveError](err)
+	switch {
+	case answered:
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return oauthError("the OAuth token service's certificate is not trusted; if it is from your own CA, add the CA's certificate")
+	case errors.As(err, new(net.Error)):
+		return oauthError("the OAuth token service cannot be reached; check its URL, and whether a firewall blocks it")
+	default:
+		return oauthError("the OAuth token service has answered without a token; check its URL")
+	}
+	codes := fmt.Sprint(answer.Response.StatusCode)
+	if tokenRemedies[answer.ErrorCode] != "" {
+		codes += " " + answer.ErrorCode
+	}
+	entra := entraCode.FindString(answer.ErrorDescription)
+	if entra != "" {
+		codes += " " + entra
+	}
+	remedy := cmp.Or(tokenRemedies[entra], tokenRemedies[answer.ErrorCode], "check its URL or the tenant, the client id and the client secret")
+	return oauthError("the OAuth token service gives no token (%s); %s", codes, remedy)
+}
