@@ -15,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/repeatflag"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/terminal"
 	"github.com/keepmq/keepmq/internal/base/textfile"
@@ -36,6 +37,11 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errw io.Writer) 
 	f.Bool("token-stdin", false, "read the enrolment token from standard input")
 	code := 2
 	cmd.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
+		if !c.DisableFlagParsing {
+			if err := repeatflag.Resolve(c.Flags(), args); err != nil {
+				return err
+			}
+		}
 		code = 1
 		dir := c.Flag("dir")
 		if dir == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -75,32 +76,82 @@ func alarmShow(e *env) *cobra.Command {
 
 func alarmMute(e *env) *cobra.Command {
 	var in client.NewMute
+	var devices, groups, rules []string
 	c := newCommand("mute --for DURATION", "Tell nobody of some alarms for a while", args(0, 0))
 	c.Long = "Give --device, --group or --rule; a rule can be combined with one of the others. Muted alarms are still recorded,\n" +
-		"and are sent if they outlast the mute."
+		"and are sent if they outlast the mute. Several devices, groups or rules make one mute for each."
 	c.Example = "  keepmq alarm mute --device fridge:cold-7 --for 2h --comment \"defrosting\""
 	f := c.Flags()
-	f.StringVar(&in.Device, "device", "", "mute the alarms of this device or topic")
-	f.StringVar(&in.Group, "group", "", "mute the alarms of the devices in this group")
-	f.StringVar(&in.Rule, "rule", "", "mute the alarms of this rule")
+	f.StringArrayVar(&devices, "device", nil, "mute the alarms of this device or topic; repeatable")
+	f.StringArrayVar(&groups, "group", nil, "mute the alarms of the devices in this group; repeatable")
+	f.StringArrayVar(&rules, "rule", nil, "mute the alarms of this rule; repeatable")
 	f.Var((*seconds)(&in.ForSeconds), "for", "how long, such as 2h; at most 366d")
 	f.StringVar(&in.Comment, "comment", "", "the reason")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		if in.ForSeconds == 0 {
 			return usage(c, "give --for, such as --for 2h; a mute always has an end")
 		}
-		return answerOf(r.api().CreateMute(ctx, r.org, in)).print(e, func(m client.Mute) error {
+		wanted := mutesFor(in, devices, groups, rules)
+		if len(wanted) > 1 {
+			return e.createMutes(ctx, r, wanted)
+		}
+		return answerOf(r.api().CreateMute(ctx, r.org, wanted[0])).print(e, func(m client.Mute) error {
 			return e.facts("Mute", m.ID, "Device", m.Device, "Group", m.Group, "Rule", m.Rule, "Within", strings.Join(m.Within, ", "),
 				"Until", day(m.Until), "Comment", m.Comment)
 		})
 	})
 }
 
+// mutesFor returns a copy of a mute for each combination of a device, a group and a rule.
+func mutesFor(mute client.NewMute, devices, groups, rules []string) (all []client.NewMute) {
+	distinct := func(values []string) []string {
+		if len(values) == 0 {
+			return []string{""}
+		}
+		return slices.Compact(slices.Sorted(slices.Values(values)))
+	}
+	for _, device := range distinct(devices) {
+		for _, group := range distinct(groups) {
+			for _, rule := range distinct(rules) {
+				mute.Device, mute.Group, mute.Rule = device, group, rule
+				all = append(all, mute)
+			}
+		}
+	}
+	return all
+}
+
+// createMutes stops at the first refusal, and prints the mutes that it has made in any case.
+func (e *env) createMutes(ctx context.Context, r *remote, wanted []client.NewMute) error {
+	var made []client.Mute
+	var refusal error
+	for _, in := range wanted {
+		mute, err := r.api().CreateMute(ctx, r.org, in)
+		if err != nil {
+			refusal = err
+			break
+		}
+		made = append(made, mute)
+	}
+	if len(made) == 0 {
+		return refusal
+	}
+	err := e.result(map[string]any{"items": made}, func() error { return e.table(muteHead, mapped(made, muteRow)) })
+	if refusal != nil {
+		e.note("Only these %d of %d mutes were made.", len(made), len(wanted))
+		return refusal
+	}
+	return err
+}
+
+var muteHead = []string{"ID", "UNTIL", "DEVICE", "GROUP", "RULE", "COMMENT"}
+
+func muteRow(m client.Mute) []string {
+	return []string{m.ID, day(m.Until), m.Device, first(m.Group, strings.Join(m.Within, ", ")), m.Rule, m.Comment}
+}
+
 func alarmMutes(e *env) *cobra.Command {
-	head := []string{"ID", "UNTIL", "DEVICE", "GROUP", "RULE", "COMMENT"}
-	return listCommand(e, "mutes", "List the mutes that have not ended", op.ListMutes, head, func(m client.Mute) []string {
-		return []string{m.ID, day(m.Until), m.Device, first(m.Group, strings.Join(m.Within, ", ")), m.Rule, m.Comment}
-	})
+	return listCommand(e, "mutes", "List the mutes that have not ended", op.ListMutes, muteHead, muteRow)
 }
 
 func explainAlarm(e *env) *cobra.Command {

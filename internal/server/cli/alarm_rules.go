@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/repeatflag"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
@@ -31,6 +32,7 @@ func ruleFlags(c *cobra.Command, severity string) *client.AlarmRule {
 	f.Var((*seconds)(&x.SilentSeconds), "silent", "trigger after this long without a reading")
 	f.StringArrayVar(&x.Notify, "notify", nil, "tell this contact at once, in place of those that choose such alarms; repeatable")
 	f.Var((*escalation)(&x.Escalate), "escalate", "tell a contact if nobody has acknowledged by then, as in 15m:night-shift; repeatable")
+	repeatflag.Appends(f, "escalate")
 	f.StringVar(&x.Hours, "hours", "", "mute its alarms outside these hours, such as "+hoursExample)
 	return &x
 }

@@ -66,6 +66,7 @@ var otherSwitch = map[string]string{"disable": "pause", "enable": "resume", "pau
 // applyGrammar gives a command what all of its kind have. TestGrammar checks the result.
 func (e *env) applyGrammar(c *cobra.Command) {
 	addReleasedFlags(c)
+	markRepeatable(c)
 	e.addItemCommands(c)
 	if c.Flags().Lookup("after") != nil {
 		e.addPaging(c)

@@ -188,17 +188,14 @@ func meVerify(e *env) *cobra.Command {
 func meAlerts(e *env) *cobra.Command {
 	var severity, often, gets, hours string
 	c := newCommand("alerts", "Show or set which alerts you get by e-mail", args(0, 0))
-	c.Long = "Without --often it shows what you chose for each of your organisations. Security notices about your own account are\n" +
-		"always sent."
+	c.Long = "Without flags it shows what you chose for each of your organisations. What you do not give stays as it is.\n" +
+		"Security notices about your own account are always sent."
 	c.Flags().StringVar(&often, "often", "", "never, now (each at once) or daily (together)")
-	c.Flags().StringVar(&severity, "severity", "medium", "minimum severity: low, medium or high")
-	c.Flags().StringVar(&gets, "gets", "", "alarms, KeepMQ's own alerts, or all (default: as before)")
-	c.Flags().StringVar(&hours, "hours", "", "only in these hours, such as "+hoursExample+", or always (default: as before)")
+	c.Flags().StringVar(&severity, "severity", "", "minimum severity: low, medium or high (default: as before, or medium at first)")
+	c.Flags().StringVar(&gets, "gets", "", "alarms, KeepMQ's own alerts, or all")
+	c.Flags().StringVar(&hours, "hours", "", "only in these hours, such as "+hoursExample+", or always")
 	return withRun(c, func(ctx context.Context, _ []string) error {
-		if often == "" {
-			if c.Flags().Changed("severity") || gets != "" || hours != "" {
-				return usage(c, "--often is needed, too")
-			}
+		if often+severity+gets+hours == "" {
 			r, err := e.remote()
 			if err != nil {
 				return err
@@ -217,6 +214,12 @@ func meAlerts(e *env) *cobra.Command {
 		}
 		in := client.AlertChoice{Severity: severity, Often: often, Gets: gets, Hours: unlessZero(hours)}
 		takeIf(hours == "always", &in.Hours, new(""))
+		if err := keepAlertChoice(ctx, r, &in); err != nil {
+			return err
+		}
+		if in.Often == "" {
+			return usage(c, "you get no alerts of this organisation yet, so --often is needed, too")
+		}
 		return answerOf(r.api().PutAlertChoice(ctx, r.org, in)).print(e, func(x client.OrgAlertChoice) error {
 			if x.Warning != "" {
 				e.note("Warning: %s.", x.Warning)
@@ -224,4 +227,19 @@ func meAlerts(e *env) *cobra.Command {
 			return e.facts("Organisation", x.Org, "Often", x.Often, "From severity", x.Severity, "Gets", x.Gets, "Hours", valueOf(x.Hours))
 		})
 	})
+}
+
+// keepAlertChoice fills in the severity and the frequency that were not given. The server keeps the other fields itself.
+func keepAlertChoice(ctx context.Context, r *remote, in *client.AlertChoice) error {
+	choices, err := r.api().ListAlertChoices(ctx)
+	if err != nil {
+		return err
+	}
+	for _, old := range choices.Items {
+		if old.Org == r.org && old.Often != "never" {
+			in.Severity, in.Often = first(in.Severity, old.Severity), first(in.Often, old.Often)
+		}
+	}
+	in.Severity = first(in.Severity, "medium")
+	return nil
 }

@@ -40,6 +40,9 @@ func (a flagAlias) Set(text string) error {
 	return a.Value.Set(text)
 }
 
+// AliasOf implements repeatflag.Alias.
+func (a flagAlias) AliasOf() string { return a.name }
+
 // addReleasedFlags gives c the former names of its flags.
 func addReleasedFlags(c *cobra.Command) {
 	for _, x := range renamedFlags {

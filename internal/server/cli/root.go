@@ -36,6 +36,9 @@ func root(e *env) *cobra.Command {
 		if err := refuseEmpty(c, given, e.line); err != nil {
 			return err
 		}
+		if err := resolveRepeated(c, e.line); err != nil {
+			return err
+		}
 		if err := checkSystem(c, runtime.GOOS); err != nil {
 			return err
 		}

@@ -41,6 +41,7 @@ func serviceSet(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in := client.ServiceGives{Description: about, Role: x.role, Limited: x.isLimited(), Groups: unlessEmpty(x.groups)}
 		before, _ := r.api().GetService(ctx, r.org, a[0]) // see replaceRights
+		takeIf(!c.Flags().Changed("description"), &in.Description, before.Description)
 		return e.replaceRights(c, rights{limited: before.Limited, groups: before.Groups}, x, func() error {
 			return answerOf(r.api().PutService(ctx, r.org, a[0], in)).print(e, e.printService)
 		})

@@ -26,9 +26,6 @@ func (c *condition) Set(text string) error {
 	if strings.TrimSpace(text) == "" {
 		return errors.New("the condition is empty; leave the flag out instead")
 	}
-	if *c != "" {
-		return errors.New(`it is given twice; join the conditions with "and"`)
-	}
 	*c = condition(text)
 	return nil
 }

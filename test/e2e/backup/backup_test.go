@@ -119,7 +119,7 @@ func TestBackupRefusals(t *testing.T) {
 	d, usb := newBackupFixture(t), t.TempDir()
 	restore := func(want string, more ...string) {
 		t.Helper()
-		d.Keepmq(want, append([]string{"restore", "--from", usb, "--data", "new"}, more...)...)
+		d.Keepmq(want, server.LastWins(append([]string{"restore", "--from", usb, "--data", "new"}, more...))...)
 		if left := fixture.Glob(d.Home, "new", "[mk]*"); left != nil {
 			t.Fatalf("a failed restore left %v", left)
 		}

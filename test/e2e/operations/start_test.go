@@ -132,7 +132,7 @@ func TestRefusedStarts(t *testing.T) {
 		{"wrong address", []string{"--data", filepath.Join(base, "a"), "--https", "elsewhere"}, []string{"https.listen", "address:port"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			args := append([]string{"serve", "--mqtt", "127.0.0.1:0", "--https", "127.0.0.1:0"}, tt.args...)
+			args := server.LastWins(append([]string{"serve", "--mqtt", "127.0.0.1:0", "--https", "127.0.0.1:0"}, tt.args...))
 			out, code := run(t, args...)
 			if code == 0 {
 				t.Fatalf("it started:\n%s", out)

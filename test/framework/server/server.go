@@ -157,7 +157,7 @@ func TryProgram(t T, program, dir string, args ...string) (*Server, error) {
 	t.Helper()
 	s := &Server{Dir: dir, t: t, stderr: new(lockedBuffer), done: make(chan error, 1)}
 	args = append([]string{"serve", "--json", "--data", dir, "--mqtt", "127.0.0.1:0", "--https", "127.0.0.1:0"}, args...)
-	s.cmd = exec.Command(program, args...)
+	s.cmd = exec.Command(program, LastWins(args)...)
 	s.cmd.Stderr = s.stderr
 	s.cmd.WaitDelay = 10 * time.Second
 	stdout, err := s.cmd.StdoutPipe()

@@ -112,7 +112,8 @@ func (n *node) start(args ...string) {
 	if role == nil {
 		role = append([]string{"--cluster-listen", n.listen, "--cluster-address", n.address}, n.args...)
 	}
-	cmd := exec.Command(n.program, slices.Concat([]string{"serve", "--json", "--data", n.data, "--mqtt", n.mqtt, "--https", n.https}, role, args)...)
+	line := slices.Concat([]string{"serve", "--json", "--data", n.data, "--mqtt", n.mqtt, "--https", n.https}, role, args)
+	cmd := exec.Command(n.program, server.LastWins(line)...)
 	out, log, exited := n.open("out", os.O_TRUNC), n.open("log", os.O_APPEND), make(chan struct{})
 	defer out.Close()
 	defer log.Close()

@@ -69,8 +69,8 @@ type process struct {
 func (w *world) spawn(args ...string) *process {
 	w.T.Helper()
 	p := &process{log: new(lockedBuffer), line: make(chan []byte, 1), exited: make(chan struct{})}
-	p.cmd = exec.Command(server.Program(w.T), append([]string{
-		"serve", "--json", "--data", w.Dir, "--mqtt", w.Broker, "--https", w.https}, args...)...)
+	line := append([]string{"serve", "--json", "--data", w.Dir, "--mqtt", w.Broker, "--https", w.https}, args...)
+	p.cmd = exec.Command(server.Program(w.T), server.LastWins(line)...)
 	p.cmd.Stderr = p.log
 	out, err := p.cmd.StdoutPipe()
 	if err == nil {
