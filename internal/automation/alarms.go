@@ -93,7 +93,6 @@ func (s *Service) noteDeletedRule(ctx context.Context, tx *store.Tx, org auth.Or
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	iam.Warn(ctx, tx, "automations have lost their trigger; change or delete them, or create the rule again")
 	names := map[string][]string{} // by owner, since a customer must not learn of the automations of others
 	var samples []record           // one of each owner
 	for _, x := range all {

@@ -31,7 +31,7 @@ var Resources = []resource.Resource{{
 		{Table: "automation", Where: `namespace = '' AND ` + resource.ActorIs("owner"), Export: "org name changed_at"},
 		{Table: "automation", Where: resource.ActorIs("namespace"), Export: "org name changed_at", Erase: `DELETE FROM automation`},
 	},
-	References: []resource.Reference{{Column: "automation.group_id", To: "group", Harmless: "a run checks that it is still the same group"}},
+	References: references,
 	Export:     []resource.Part{{Name: "automations", Path: "/automations?limit=1000"}},
 	Import: []resource.Step{{
 		Part: "automations", Phase: resource.Rules, Name: "{name}", Creates: true, When: isPortable,

@@ -72,7 +72,7 @@ func New(c Config) *Service {
 		c.Alerts.WriteReport = s.writeReport
 	}
 	c.Devices.OnSetAside(forgetAlarms)
-	c.Devices.AddGroupUse(devices.GroupUse{Noun: "automation", Query: `SELECT '' FROM automation WHERE org = $1 AND group_id = $2`})
+	c.Devices.AddGroupUse(devices.GroupUse{Query: `SELECT '' FROM automation WHERE org = $1 AND group_id = $2`})
 	return s
 }
 

@@ -45,6 +45,9 @@ func From(ctx context.Context) *List {
 	return new(List)
 }
 
+// IsCollected reports whether anybody would see the warnings of ctx.
+func IsCollected(ctx context.Context) bool { return ctx.Value(listKey{}) != nil }
+
 // Add adds a warning, unless the list has it already.
 func (l *List) Add(text string) {
 	if len(text) > maxLength {

@@ -149,7 +149,16 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 		return Job{}, outage.Wrap(err)
 	}
 	j.foundNone = chosen.Count == 0
-	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error { return s.insert(ctx, tx, a, j) })
+	used, err := s.usedAmongDeleted(ctx, a, org, n)
+	if err != nil {
+		return Job{}, err
+	}
+	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+		if err := s.Access.WarnOfDependents(ctx, tx, a, devices.Removal(org, used...)); err != nil {
+			return err
+		}
+		return s.insert(ctx, tx, a, j)
+	})
 	if err != nil {
 		return Job{}, outage.Wrap(err)
 	}

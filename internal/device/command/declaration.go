@@ -18,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/eventschema"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -238,9 +239,31 @@ func (s *Service) changeDeclaration(ctx context.Context, a iam.Actor, org auth.O
 		if _, err := records.ReadType(ctx, tx, org, typ); err != nil {
 			return err
 		}
+		before, _ := readDeclaration(ctx, tx, org, typ) // one that cannot be read must still be replaceable
 		if _, err := tx.ExecContext(ctx, statement, append([]any{org, typ}, more...)...); err != nil {
 			return errs.While("store declared commands", err)
 		}
+		if err := s.warnOfUndeclared(ctx, tx, a, org, typ, before); err != nil {
+			return err
+		}
 		return a.Record(ctx, tx, org, "type.commands", typ, detail)
 	}))
+}
+
+// warnOfUndeclared says what depends on the commands that a type has declared before, and now refuses.
+func (s *Service) warnOfUndeclared(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, typ string, before Declaration) error {
+	after, err := readDeclaration(ctx, tx, org, typ)
+	if err != nil || len(after.Commands) == 0 {
+		return err
+	}
+	for _, old := range before.Commands {
+		if slices.ContainsFunc(after.Commands, func(c Definition) bool { return c.Name == old.Name }) {
+			continue
+		}
+		removal := resource.Removal{Org: org, Kind: resource.ToCommand, Names: []string{old.Name}, Type: typ, Label: fmt.Sprintf("command %q", old.Name)}
+		if err := s.cfg.Access.WarnOfDependents(ctx, tx, a, removal); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // A Checker is the questions that packages outside iam may ask of a Guard.
@@ -15,9 +17,22 @@ type Checker interface {
 	Exists(ctx context.Context, p auth.Principal) (bool, error)
 	May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, scope rbac.Scope) error
 	Topics(ctx context.Context, org auth.OrgID) (*mapping.Table, error)
+	Allowed(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error)
+	AllowedForAll(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error)
+	Receivers
+	Dependents
+}
+
+// Receivers is the questions about who may receive readings and alerts.
+type Receivers interface {
 	Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (DeviceSet, error)
 	MayReceiveFrom(ctx context.Context, a iam.Actor, org auth.OrgID, d records.DeviceName) error
 	AlertReader(ctx context.Context, org auth.OrgID, person string) (AlertRecipient, error)
-	Allowed(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error)
-	AllowedForAll(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error)
+}
+
+// Dependents tells callers what depends on the things that they remove, as far as they may know.
+type Dependents interface {
+	SetReferences(all resource.References)
+	References() resource.References
+	WarnOfDependents(ctx context.Context, tx *store.Tx, a iam.Actor, removal resource.Removal) error
 }

@@ -3,10 +3,13 @@
 package access
 
 import (
+	"sync/atomic"
+
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/eventschema"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 // A Guard holds the state of this part of the registry. It is safe for concurrent use.
@@ -20,6 +23,8 @@ type Guard struct {
 	topics  iam.OrgCache[mapping.Table]
 
 	schemas iam.OrgCache[eventschema.Spec]
+
+	references atomic.Pointer[resource.References]
 }
 
 // New returns a Guard that works on the store of c.

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -306,6 +307,10 @@ func (r *Service) DeleteApplication(ctx context.Context, a iam.Actor, org auth.O
 				return err
 			}
 			if err := records.DropUses(ctx, tx, p.Principal()); err != nil {
+				return err
+			}
+			removal := resource.Removal{Org: org, Kind: resource.ToKey, Names: []string{key}, Label: "API key " + key}
+			if err := r.access.WarnOfDependents(ctx, tx, a, removal); err != nil {
 				return err
 			}
 			_, err := tx.ExecContext(ctx, `DELETE FROM application WHERE org = $1 AND key = $2`, org, key)

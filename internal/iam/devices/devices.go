@@ -307,6 +307,9 @@ func (r *Service) deleteRevoked(ctx context.Context, a iam.Actor, org auth.OrgID
 		return err
 	}
 	return r.change(ctx, a, reach, deleted, "device.delete", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
+		if err := r.access.WarnOfDependents(ctx, tx, a, Removal(org, deleted)); err != nil {
+			return err
+		}
 		if err := r.leaveGroups(ctx, tx, org, deleted); err != nil {
 			return err
 		}
@@ -317,6 +320,9 @@ func (r *Service) deleteRevoked(ctx context.Context, a iam.Actor, org auth.OrgID
 			return err
 		}
 		if d.Class == records.ClassGateway {
+			if err := r.access.WarnOfDependents(ctx, tx, a, groupRemoval(org, gatewayGroup(org, deleted.String()))); err != nil {
+				return err
+			}
 			if err := r.detachAll(ctx, tx, reach, deleted, e); err != nil {
 				return err
 			}

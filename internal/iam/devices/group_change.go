@@ -103,7 +103,7 @@ func (r *Service) PreviewGroup(ctx context.Context, a iam.Actor, org auth.OrgID,
 	if err != nil {
 		return p, err
 	}
-	p.Users, err = store.Read(ctx, r.core, func(tx *store.Tx) ([]string, error) { return r.usersOf(ctx, tx, g, allowed) })
+	p.Users, err = store.Read(ctx, r.core, func(tx *store.Tx) ([]string, error) { return r.usersOf(ctx, tx, a, g, allowed) })
 	if err != nil || where == "" {
 		p.Leaving.Count = g.Members
 		return p, err

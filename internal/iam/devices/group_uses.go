@@ -8,6 +8,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -16,8 +18,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A GroupUse is one way in which access or settings depend on a group.
+// A GroupUse is one way in which access or settings depend on a group. No device may join such a group by what it reports.
 type GroupUse struct {
+	// Noun is empty for the use of a resource.Dependent, which is named through its declared reference.
 	Noun string
 	// Query selects the name of each such thing for the group $2 of the organisation $1, or an empty text.
 	Query string
@@ -71,9 +74,12 @@ func (r *Service) inUse(ctx context.Context, tx *store.Tx, org auth.OrgID, moves
 }
 
 // usersOf says who and what depends on a group, as in `team "fitters"`. It only counts what the caller may not read.
-func (r *Service) usersOf(ctx context.Context, tx *store.Tx, g records.Group, allowed rbac.Set) ([]string, error) {
+func (r *Service) usersOf(ctx context.Context, tx *store.Tx, a iam.Actor, g records.Group, allowed rbac.Set) ([]string, error) {
 	var users resource.Sentences
 	for _, use := range slices.Concat(ownGroupUses, r.groupUses) {
+		if use.Noun == "" {
+			continue
+		}
 		names, err := store.Column[string](ctx, tx, use.Query+` ORDER BY 1`, g.Org, g.ID)
 		if err != nil {
 			return nil, fmt.Errorf("list the uses of a group: %w", err)
@@ -94,7 +100,11 @@ func (r *Service) usersOf(ctx context.Context, tx *store.Tx, g records.Group, al
 		}
 		users.Add(unnamed, use.Noun, "%s")
 	}
-	return users, nil
+	dependents, err := r.access.References().Dependents(ctx, tx, groupRemoval(g.Org, g.ID))
+	if err != nil {
+		return nil, err
+	}
+	return append(users, access.NameDependents(a, allowed, dependents, MaxExamples)...), nil
 }
 
 func personName(ctx context.Context, tx *store.Tx, id string) (string, error) {

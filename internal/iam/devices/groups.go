@@ -205,6 +205,9 @@ func (r *Service) DeleteGroup(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		return err
 	}
 	return r.changeGroup(ctx, a, org, id, "group.delete", func(tx *store.Tx, e *iam.Effect) error {
+		if err := r.access.WarnOfDependents(ctx, tx, a, groupRemoval(org, id)); err != nil {
+			return err
+		}
 		if err := records.WithdrawInvitationsToGroup(ctx, tx, id, e); err != nil {
 			return err
 		}

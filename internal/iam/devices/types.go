@@ -210,6 +210,9 @@ func (r *Service) DeleteDeviceType(ctx context.Context, a iam.Actor, org auth.Or
 		if !errors.Is(err, sql.ErrNoRows) {
 			return e, fmt.Errorf("look for devices: %w", err)
 		}
+		if err := r.access.WarnOfDependents(ctx, tx, a, typeRemoval(org, id)); err != nil {
+			return e, err
+		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM device_type WHERE org = $1 AND id = $2`, org, id)
 		return e, store.Found(res, err, errs.E(errs.NotFound, "device type %q not found", id))
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -42,4 +43,13 @@ func Leave(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (ia
 		return e, errs.E(errs.Conflict, "the account cannot be deleted yet: in organisation %q %s", string(org), errs.Message(err))
 	}
 	return e, err
+}
+
+// Removal describes the end of some people's memberships.
+func Removal(org auth.OrgID, people ...string) resource.Removal {
+	removal := resource.Removal{Org: org, Kind: resource.ToMember, Names: people, Label: "member"}
+	if len(people) > 1 {
+		removal.Label = "members"
+	}
+	return removal
 }

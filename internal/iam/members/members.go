@@ -247,6 +247,9 @@ func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID,
 		if err := records.ReplaceGroupsOf(ctx, tx, m.Principal(), nil); err != nil {
 			return e, err
 		}
+		if err := r.access.WarnOfDependents(ctx, tx, a, Removal(org, person)); err != nil {
+			return e, err
+		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM member WHERE org = $1 AND person = $2`, org, person); err != nil {
 			return e, fmt.Errorf("delete member: %w", err)
 		}

@@ -168,6 +168,9 @@ func (r *Service) Delete(ctx context.Context, a iam.Actor, p records.Person, pre
 		}
 		var did []iam.Effect
 		for _, org := range orgs {
+			if err := r.access.WarnOfDependents(ctx, tx, a, members.Removal(org, p.ID)); err != nil {
+				return nil, err
+			}
 			e, err := members.Leave(ctx, tx, org, p.ID)
 			if err != nil {
 				return nil, err

@@ -270,6 +270,13 @@ func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org aut
 		if err != nil {
 			return e, err
 		}
+		leaving, err := store.Column[string](ctx, tx, `SELECT person FROM member WHERE org = $1 AND provider = $2`, org, p.uid)
+		if err != nil {
+			return e, fmt.Errorf("list members: %w", err)
+		}
+		if err := r.access.WarnOfDependents(ctx, tx, a, members.Removal(org, leaving...)); err != nil {
+			return e, err
+		}
 		if err := r.endProvided(ctx, tx, p, &e); err != nil {
 			return e, err
 		}

@@ -160,6 +160,9 @@ func (s *Service) update(ctx context.Context, a iam.Actor, org auth.OrgID, find 
 		if err := e.save(ctx, tx, &c, old); err != nil {
 			return err
 		}
+		if err := s.followRename(ctx, tx, a, old, c.Name); err != nil {
+			return err
+		}
 		return a.Record(ctx, tx, org, c.action("contact.update", "webhook.update"), c.ID, c.auditDetail())
 	})
 	return c, err
@@ -188,6 +191,9 @@ func (s *Service) remove(ctx context.Context, a iam.Actor, org auth.OrgID, find 
 			return err
 		}
 		if err := s.refuseNamed(ctx, tx, c); err != nil {
+			return err
+		}
+		if err := s.warnOfDeletion(ctx, tx, a, c); err != nil {
 			return err
 		}
 		if err := s.deleteContact(ctx, tx, org, c.ID); err != nil {

@@ -86,6 +86,9 @@ func (s *Service) SetEmails(ctx context.Context, a iam.Actor, org auth.OrgID, al
 	}
 	list := EmailList{Addresses: all}
 	err = s.changeContacts(ctx, org, func(tx *store.Tx) error {
+		if err := s.warnOfUnlisted(ctx, tx, a, org, all); err != nil {
+			return err
+		}
 		contacts, added, err := s.replaceListed(ctx, tx, org, all, lacking)
 		if err != nil {
 			return err

@@ -45,6 +45,7 @@ var Resources = []resource.Resource{{
 	Opens:      []resource.Opening{{Kind: "contact", Actions: "contact.create contact.update", Containment: resource.Stop}},
 	Tables:     resource.Tables{Org: "contact"},
 	PersonRows: []resource.PersonRows{{Table: "contact", Where: `person = $1`, Export: "org name severity gets options"}},
+	References: contactReferences,
 	Export:     []resource.Part{{Name: "contacts", Path: "/contacts"}},
 	Import: []resource.Step{
 		{Part: "contacts", Phase: resource.Rules, Name: "{name}", Creates: true, When: isImportable, Apply: importContact},

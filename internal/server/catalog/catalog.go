@@ -135,6 +135,7 @@ var (
 	Reminders  = collect(func(r resource.Resource) []resource.Reminder { return r.ToDo })
 	Sections   = collect(func(r resource.Resource) []resource.Section { return r.Config })
 	DeviceRows = collect(func(r resource.Resource) []resource.DeviceRows { return r.DeviceRows })
+	References = collect(func(r resource.Resource) []resource.Reference { return r.References })
 	PersonRows = collect(func(r resource.Resource) []resource.PersonRows { return r.PersonRows })
 )
 

@@ -232,6 +232,7 @@ func newSecret(plain secret.String) *shown {
 
 // changeContact makes one change to a contact, or has a test sent to it.
 func (s *server) changeContact(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
+	r = collectWarnings(r)
 	ctx, org, id := r.Context(), f.Org.ID, r.PathValue("id")
 	back, done := "/contacts/"+url.PathEscape(id), "saved"
 	switch do := r.PostFormValue("do"); do {
@@ -261,5 +262,5 @@ func (s *server) changeContact(w http.ResponseWriter, r *http.Request, actor iam
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showContact, contactPage{})
 	}
-	return leadTo(w, r, back, org, done)
+	return s.warnAndLeadTo(w, r, actor, back, org, done)
 }

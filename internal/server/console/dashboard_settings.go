@@ -134,7 +134,8 @@ func (s *server) changeDashboardSettings(w http.ResponseWriter, r *http.Request,
 	var p dashboardSettingsPage
 	switch r.PostFormValue("do") {
 	case "delete":
-		err = s.Dashboards.Delete(ctx, actor, org, id)
+		r = collectWarnings(r)
+		err = s.Dashboards.Delete(r.Context(), actor, org, id)
 		next = pageOf("/dashboards", org, "done", "deleted")
 	case "revoke":
 		err = s.Dashboards.RevokeLink(ctx, actor, org, id, r.PostFormValue("link"))
@@ -156,7 +157,7 @@ func (s *server) changeDashboardSettings(w http.ResponseWriter, r *http.Request,
 		})
 	}
 	if err == nil && p.NewLink == nil {
-		return redirect(w, r, next)
+		return s.warnAndRedirect(w, r, actor, next)
 	}
 	return showRefusal(w, r, actor, err, s.showDashboardSettings, p)
 }

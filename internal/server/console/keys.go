@@ -224,8 +224,9 @@ func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor iam.Act
 		done = "key-" + r.PathValue("what") + "d"
 		err = s.registry.Applications.SetApplicationDisabled(ctx, actor, org.ID, key, r.PathValue("what") == "disable")
 	case "delete":
-		if err = s.registry.Applications.DeleteApplication(ctx, actor, org.ID, key); err == nil {
-			return leadTo(w, r, "/keys", org.ID, "deleted")
+		r = collectWarnings(r)
+		if err = s.registry.Applications.DeleteApplication(r.Context(), actor, org.ID, key); err == nil {
+			return s.warnAndLeadTo(w, r, actor, "/keys", org.ID, "deleted")
 		}
 	default:
 		return s.notFound(w, r)

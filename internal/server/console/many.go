@@ -151,6 +151,7 @@ func (s *server) doMany(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 	if err != nil {
 		return err
 	}
+	r = collectWarnings(r)
 	j, err := s.fleet.Begin(r.Context(), actor, org.ID, n)
 	if err != nil {
 		var p manyPage
@@ -159,7 +160,7 @@ func (s *server) doMany(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 		}
 		return s.showMany(w, r, actor, p, r.PostForm)
 	}
-	return redirect(w, r, pageOf("/devices/jobs/one", org.ID, "job", j.ID))
+	return s.warnAndRedirect(w, r, actor, pageOf("/devices/jobs/one", org.ID, "job", j.ID))
 }
 
 // A jobRow is a job in words.

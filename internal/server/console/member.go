@@ -78,6 +78,7 @@ func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.
 	case "resume":
 		done, err = "resumed", set(members.MemberChange{Disabled: &no})
 	case "remove":
+		r = collectWarnings(r)
 		err = s.registry.Members.RemoveMember(r.Context(), actor, org.ID, person)
 		back, done = "/members", "removed"
 		if actor.Principal == (auth.Principal{Kind: auth.Person, ID: person}) && err == nil { // who leaves sees it no more
@@ -89,7 +90,7 @@ func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showMember, said{})
 	}
-	return leadTo(w, r, back, org.ID, done)
+	return s.warnAndLeadTo(w, r, actor, back, org.ID, done)
 }
 
 // saveMember changes what a member may do, and until when.

@@ -154,6 +154,7 @@ func (s *server) changeTypes(w http.ResponseWriter, r *http.Request, actor iam.A
 	case "make":
 		_, err = s.registry.Devices.CreateDeviceType(r.Context(), actor, t)
 	case "delete":
+		r = collectWarnings(r)
 		err = s.registry.Devices.DeleteDeviceType(r.Context(), actor, org.ID, t.ID)
 		t = records.DeviceType{}
 	default:
@@ -166,5 +167,5 @@ func (s *server) changeTypes(w http.ResponseWriter, r *http.Request, actor iam.A
 		}
 		return s.showTypes(w, r, actor, p, t)
 	}
-	return leadTo(w, r, "/devices/types", org.ID, "saved")
+	return s.warnAndLeadTo(w, r, actor, "/devices/types", org.ID, "saved")
 }

@@ -82,11 +82,12 @@ func (s *server) deleteMe(w http.ResponseWriter, r *http.Request, actor iam.Acto
 }
 
 func (s *server) deletePerson(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
+	r = collectWarnings(r)
 	if err := actor.MayAdminister(); err != nil {
 		return err
 	}
 	if err := s.deleteAccount(r, actor, posted(r, "person")); err != nil {
 		return showRefusal(w, r, actor, err, s.showPeople, said{})
 	}
-	return redirect(w, r, "/people?done=deleted")
+	return s.warnAndRedirect(w, r, actor, "/people?done=deleted")
 }

@@ -42,6 +42,14 @@ func (s *server) providers(w http.ResponseWriter, r *http.Request, actor iam.Act
 	return s.render(w, r, p.status(), "providers.html", p)
 }
 
+func (s *server) submitProvider(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
+	r = collectWarnings(r)
+	if err := s.changeProvider(r, actor, f.Org.ID); err != nil {
+		return showRefusal(w, r, actor, err, s.providers, said{})
+	}
+	return s.warnAndLeadTo(w, r, actor, r.URL.Path, f.Org.ID, "saved")
+}
+
 // changeProvider adds or deletes a provider.
 func (s *server) changeProvider(r *http.Request, actor iam.Actor, org auth.OrgID) error {
 	if posted(r, "do") == "delete" {

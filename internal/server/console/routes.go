@@ -31,7 +31,7 @@ func (s *server) routes() http.Handler {
 	mux.Handle("GET /login-service", s.person(shows(s.loginService)))
 	mux.Handle("POST /login-service", s.person(s.submitLoginService))
 	mux.Handle("GET /providers", s.person(shows(s.providers)))
-	mux.Handle("POST /providers", s.person(s.submits(s.providers, s.changeProvider)))
+	mux.Handle("POST /providers", s.person(with(s.ofOrg, s.submitProvider)))
 	mux.Handle("GET /organisations/new", s.person(shows(s.newOrg)))
 	mux.Handle("POST /organisations/new", s.person(s.createOrg))
 	mux.Handle("GET /certificates", s.person(s.certificates))

@@ -37,6 +37,7 @@ func (s *server) typeCommandsPage(r *http.Request, actor iam.Actor) (p typeComma
 
 // changeTypeCommands saves or removes a declaration.
 func (s *server) changeTypeCommands(w http.ResponseWriter, r *http.Request, actor iam.Actor, p typeCommandsPage) (err error) {
+	r = collectWarnings(r)
 	done := "saved"
 	if posted(r, "do") == "remove" {
 		done = "deleted"
@@ -46,7 +47,7 @@ func (s *server) changeTypeCommands(w http.ResponseWriter, r *http.Request, acto
 		_, err = s.Commands.Declare(r.Context(), actor, p.Org.ID, p.Type, p.Form.Value)
 	}
 	if err == nil {
-		return leadTo(w, r, typeCommandsPath, p.Org.ID, done, "type", p.Type)
+		return s.warnAndLeadTo(w, r, actor, typeCommandsPath, p.Org.ID, done, "type", p.Type)
 	}
 	if err := p.refused(err); err != nil {
 		return err

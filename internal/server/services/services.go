@@ -136,6 +136,7 @@ type Config struct {
 // New builds the services, and starts nothing.
 func New(c Config) Set {
 	var s Set
+	c.Registry.Access.SetReferences(catalog.References)
 	s.Personal = personal.New(personal.Config{DB: c.DB, People: c.Registry.People, Audit: c.Audit, Log: c.Log})
 	s.Erasure = erasure.New(erasure.Config{DB: c.DB, Devices: c.Registry.Devices, History: c.History, Engine: c.Engine, Log: c.Log})
 	s.Artifacts = artifact.New(artifact.Config{

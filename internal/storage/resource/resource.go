@@ -28,7 +28,7 @@ type Resource struct {
 	DeviceRows []DeviceRows
 	// PersonRows are the rows that refer to a person.
 	PersonRows []PersonRows
-	// References are its columns that name a group, team, role, type or device, where access depends on that.
+	// References are its columns and fields that name something else.
 	References []Reference
 
 	// Actions are its audit actions that open nothing. They may still do harm, and may widen what an
@@ -54,13 +54,21 @@ type Resource struct {
 // OfServer is the NoExport of what belongs to no organisation.
 const OfServer = "it belongs to the server"
 
-// A Reference is a column that names something whose name can be used again. The access that it grants must end with
-// that thing. For each one, test/e2e/access deletes the thing, creates another of its name, and tries the access.
+// A Reference is a column, or a field of the JSON in one, that names something which can be deleted.
+//
+// The access that it grants must end with that thing. For each one, test/e2e/access deletes the thing, creates another of its
+// name, and tries the access. If it has Uses, whoever deletes the thing is told what depends on it, and test/e2e/access tries that too.
 type Reference struct {
 	Column string // as TABLE.COLUMN
+	Field  string // within the column, if that is JSON
 	To     string // the Name of a Resource
-	// Harmless says why it may outlive the thing, or names none. Such a reference is not tried.
+	// Harmless says why it grants no access to a later thing of the same name, or names none. Its access is then not tried.
 	Harmless string
+
+	// Uses is set for the references of alarm rules, contacts, reports and automations.
+	Uses UsesFunc
+	// Rename is set if the reference can follow a new name.
+	Rename RenameFunc
 }
 
 // An Opening is the audit actions that give their actor a way in, or a way to get data out, which

@@ -21,6 +21,7 @@ var Resources = []resource.Resource{{
 		Large: map[string]string{"alarm": "id", "alarm_pending": "rule, source"}},
 	DeviceRows: []resource.DeviceRows{{Table: "alarm", Note: "setAside erases them"}, {Table: "alarm_pending", Note: "setAside erases them"}},
 	PersonRows: []resource.PersonRows{{Table: "alarm", Where: resource.ActorIs("acked_by"), Export: "org acked_at"}},
+	References: ruleReferences,
 	Export: []resource.Part{
 		{Name: "alarm-rules", Path: "/alarm-rules"},
 		{Name: "alarms", Path: "/alarms?all=true&limit=1000", NoStep: true},
@@ -48,7 +49,7 @@ var Resources = []resource.Resource{{
 	Tables:     resource.Tables{Org: "alarm_mute"},
 	DeviceRows: []resource.DeviceRows{{Table: "alarm_mute", Note: "setAside erases them"}},
 	PersonRows: []resource.PersonRows{{Table: "alarm_mute", Where: resource.ActorIs("created_by"), Export: "org created_at"}},
-	References: []resource.Reference{{Column: "alarm_mute.group_id", To: "group", Harmless: "a mute grants no access, and it ends"}},
+	References: []resource.Reference{{Column: "alarm_mute.group_id", To: resource.ToGroup, Harmless: "a mute grants no access, and it ends"}},
 	Export:     []resource.Part{{Name: "mutes", Path: "/mutes"}},
 	Import: []resource.Step{{
 		Part: "mutes", Phase: resource.Rules, Name: "{rule} {device}{group} until {until}", Creates: true,

@@ -252,6 +252,9 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 			return err
 		}
 		return s.DB.Update(ctx, func(tx *store.Tx) error {
+			if err := s.Access.WarnOfDependents(ctx, tx, a, ruleRemoval(org, name)); err != nil {
+				return err
+			}
 			if _, err := tx.ExecContext(ctx, `DELETE FROM alarm_rule WHERE org = $1 AND name = $2`, org, name); err != nil {
 				return err
 			}

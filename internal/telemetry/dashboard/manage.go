@@ -207,6 +207,9 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 		return err
 	}
 	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+		if err := s.Access.WarnOfDependents(ctx, tx, a, d.removal(org)); err != nil {
+			return err
+		}
 		res, err := tx.ExecContext(ctx, `DELETE FROM dashboard WHERE org = $1 AND id = $2 AND version = $3`, org, id, d.Version)
 		if err := store.Found(res, err, errChanged); err != nil {
 			return err

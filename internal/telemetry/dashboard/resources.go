@@ -23,6 +23,10 @@ var Resources = []resource.Resource{{
 	Tables:  resource.Tables{Org: "dashboard dashboard_group"},
 	References: []resource.Reference{
 		{Column: "dashboard_group.group_id", To: "resource group"},
+		sourceReference("device", resource.ToDevice, func(s PanelSource) string { return s.Device }),
+		sourceReference("type", resource.ToType, func(s PanelSource) string { return s.Type }),
+		sourceReference("group", resource.ToGroup, func(s PanelSource) string { return s.Group }),
+		sourceReference("channel", resource.ToChannel, func(s PanelSource) string { return s.Channel }),
 	},
 	PersonRows: []resource.PersonRows{{Table: "dashboard", Where: `person = $1`, Export: "org name content created_at"}},
 	Export:     []resource.Part{{Name: "dashboards", Path: "/dashboards"}},

@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -69,6 +70,13 @@ func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.Org
 		}
 		var texts []string
 		for _, channel := range formulas {
+			if after[channel].Formula == nil {
+				removal := resource.Removal{Org: org, Kind: resource.ToChannel, Names: []string{channel}, Type: typ}
+				removal.Label = "formula of " + reading.QuoteChannel(channel)
+				if err := s.Access.WarnOfDependents(ctx, tx, a, removal); err != nil {
+					return err
+				}
+			}
 			f := cmp.Or(after[channel].Formula, &reading.Formula{})
 			texts = append(texts, strings.TrimSpace(fmt.Sprintf("%s: %q %s", channel, f.Text, f.MaxAge)))
 			if err := store.Exec(ctx, tx, `DELETE FROM formula_backfill WHERE org = $1 AND type = $2 AND channel = $3`, org, typ, channel); err != nil {

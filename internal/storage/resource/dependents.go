@@ -1,0 +1,122 @@
+package resource
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// The values of Reference.To on which alarm rules, contacts, reports and automations can depend, and how each names its target.
+const (
+	ToDevice    = "device" // TYPE:ID
+	ToType      = "device type"
+	ToGroup     = "resource group"
+	ToChannel   = "history" // the name of a channel, within a type
+	ToCommand   = "command" // the name of a declared command, within a type
+	ToRule      = "alarm"   // the name of an alarm rule
+	ToContact   = "contact" // its name; webhooks and listed addresses are contacts too
+	ToDashboard = "dashboard"
+	ToMember    = "member" // the person's id
+	ToKey       = "API key"
+)
+
+// A Dependent is an alarm rule, a contact, a report or an automation.
+type Dependent struct {
+	Noun, Name string
+	Section    string // of configuration files
+	// Read has the permissions, separated by spaces, with which somebody who is not limited to groups may learn Name.
+	Read string
+	// Owner may learn it without them. It is KIND:ID, or "".
+	Owner string
+}
+
+// A Use is one value of a Reference.
+type Use struct {
+	Dependent
+	Target string
+	// Type is the device type within which a channel or a command is used; "": any.
+	Type string
+	// Dashboard stands in for Dependent: whatever depends on the dashboard with this id depends on Target.
+	Dashboard string
+}
+
+// A UsesFunc returns all values of a Reference in an organisation.
+type UsesFunc func(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]Use, error)
+
+// A RenameFunc gives a Reference the new name of its target.
+type RenameFunc func(ctx context.Context, tx *store.Tx, org auth.OrgID, from, to string) error
+
+// A Removal is things of one kind that are about to be deleted, or to lose their names.
+type Removal struct {
+	Org   auth.OrgID
+	Kind  string // a Reference.To
+	Names []string
+	Type  string // of a channel or a command
+	Label string // for people, as in: group "north"
+}
+
+// References are those of all resources.
+type References []Reference
+
+// Dependents returns all that depends on what is removed, each once.
+func (all References) Dependents(ctx context.Context, tx *store.Tx, r Removal) ([]Dependent, error) {
+	uses, err := all.UsesOf(ctx, tx, r.Org, r.Kind)
+	if err != nil {
+		return nil, err
+	}
+	var found []Dependent
+	shown := Removal{Org: r.Org, Kind: ToDashboard}
+	for _, use := range uses {
+		switch {
+		case !slices.Contains(r.Names, use.Target):
+		case r.Type != "" && use.Type != "" && r.Type != use.Type:
+		case use.Dashboard != "":
+			shown.Names = append(shown.Names, use.Dashboard)
+		default:
+			found = append(found, use.Dependent)
+		}
+	}
+	if len(shown.Names) > 0 {
+		reports, err := all.Dependents(ctx, tx, shown)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, reports...)
+	}
+	slices.SortFunc(found, func(a, b Dependent) int {
+		return slices.Compare([]string{a.Noun, a.Name, a.Owner}, []string{b.Noun, b.Name, b.Owner})
+	})
+	return slices.Compact(found), nil
+}
+
+// UsesOf returns the values of all references to one kind of thing.
+func (all References) UsesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, kind string) ([]Use, error) {
+	var uses []Use
+	for _, reference := range all {
+		if reference.To != kind || reference.Uses == nil {
+			continue
+		}
+		some, err := reference.Uses(ctx, tx, org)
+		if err != nil {
+			return nil, fmt.Errorf("read the references in %s: %w", reference.Column, err)
+		}
+		uses = append(uses, some...)
+	}
+	return slices.DeleteFunc(uses, func(use Use) bool { return use.Target == "" }), nil
+}
+
+// Rename gives a new name to all references to one thing that can follow it.
+func (all References) Rename(ctx context.Context, tx *store.Tx, org auth.OrgID, kind, from, to string) error {
+	for _, reference := range all {
+		if reference.To != kind || reference.Rename == nil {
+			continue
+		}
+		if err := reference.Rename(ctx, tx, org, from, to); err != nil {
+			return fmt.Errorf("rename the references in %s: %w", reference.Column, err)
+		}
+	}
+	return nil
+}
