@@ -63,3 +63,15 @@ func explainRefusal(refused *gomail.SendError) string {
 	return fmt.Sprintf("the mail server refuses %s (%s); check both addresses, whether it needs a user name, and whether it accepts this server",
 		what, codes)
 }
+
+// AffectsAll reports whether an error of Deliver would have been the same for any recipient and message.
+func AffectsAll(err error) bool {
+	refused, answered := errors.AsType[*gomail.SendError](err)
+	return errs.CodeOf(err) == errs.Unavailable && (!answered || refused.Reason == gomail.ErrSMTPMailFrom)
+}
+
+// MayHaveArrived reports whether Deliver has failed only for want of an answer to the whole message.
+func MayHaveArrived(err error) bool {
+	refused, ok := errors.AsType[*gomail.SendError](err)
+	return ok && refused.Reason == gomail.ErrSMTPDataClose && refused.ErrorCode() == 0
+}

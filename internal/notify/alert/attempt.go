@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/mail"
+
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -99,7 +101,7 @@ func (s *Service) attempt(ctx context.Context, org auth.OrgID, id string) outbox
 // isCostlyToRepeat reports whether a failed attempt may have arrived, so that each retry may be a duplicate, or has computed a report.
 func (o outcome) isCostlyToRepeat(d Delivery, err error) bool {
 	if d.Kind != kindWebhook {
-		return mailMayHaveArrived(err) || d.IsReport() && !mailServerIsAway(err)
+		return mail.MayHaveArrived(err) || d.IsReport() && !mail.AffectsAll(err)
 	}
 	redirected := o.answer.Status >= http.StatusMultipleChoices && o.answer.Status < http.StatusBadRequest
 	crashed := o.program && o.answer.Status == http.StatusInternalServerError // perhaps after its work
@@ -194,7 +196,7 @@ func noteReceived(ctx context.Context, tx *store.Tx, d Delivery, destination, re
 // planRetry decides what follows a failed attempt.
 func (s *Service) planRetry(ctx context.Context, tx *store.Tx, d Delivery, cause error) error {
 	if d.State == Waiting {
-		return s.postponeOthers(ctx, tx, d, d.Kind != kindWebhook && mailServerIsAway(cause))
+		return s.postponeOthers(ctx, tx, d, d.Kind != kindWebhook && mail.AffectsAll(cause))
 	}
 	if err := s.releaseBehind(ctx, tx, d); err != nil {
 		return err

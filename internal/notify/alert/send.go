@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -52,6 +53,9 @@ func (s *Service) send(ctx context.Context, d Delivery, o *outcome) error {
 		}
 	}
 	if r.Format == Email {
+		if n := p.Data.Alarm; n != nil && n.shown.delayed {
+			d.ID += "." + strconv.FormatInt(d.Attempts, 10) // a mailbox that has got an earlier text must not drop this one as a duplicate
+		}
 		return s.sendMail(ctx, d, r, func(orgName string) mailqueue.Content { return s.letter(p, r, orgName) })
 	}
 	if r.Capped { // such a contact has one attempt at a time

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/hours"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -109,7 +109,7 @@ func zoneOf(text string) *time.Location {
 	if len(words) == 0 {
 		return nil
 	}
-	zone, err := hours.LoadZone(words[len(words)-1])
+	zone, err := zones.Load(words[len(words)-1])
 	if err != nil {
 		return nil
 	}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/zones"
+
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -26,7 +28,7 @@ func TestMessageIsEnoughToActOn(t *testing.T) {
 	s.flap(8.04, 0.1+0.2+12)
 	s.run(time.Minute)
 
-	raised := s.alarms()[0].Raised.In(must(time.LoadLocation("Asia/Tokyo"))).Format("2006-01-02 15:04:05 JST")
+	raised := s.alarms()[0].Raised.In(must(zones.Load("Asia/Tokyo"))).Format("2006-01-02 15:04:05 JST")
 	mail := s.wantTitles(cook, "Frost alarm not acknowledged: R on Ice cream (fridge:a), Temperature 12.3 °C")
 	s.wantText(mail, "Groups: Altona shop", "Place: Back room", "Reading now: 12.3 °C", "Reading when raised: 8.04 °C", raised, "Temperature above 8 °C")
 	s.wantNoText(mail, "keepmq alarm", "rival")
