@@ -2,6 +2,7 @@ package iamtest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -32,15 +33,23 @@ func (l *LockedBuffer) String() string {
 
 // A Clock is the real time plus an offset that tests change.
 type Clock struct {
-	mu     sync.Mutex // guards offset
-	offset time.Duration
+	mu      sync.Mutex // guards the fields below
+	offset  time.Duration
+	stopped time.Time // takes the place of the real time, unless it is zero
 }
 
 // Now returns the clock's time.
 func (c *Clock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Now().Add(c.offset)
+	return cmp.Or(c.stopped, time.Now()).Add(c.offset)
+}
+
+// Stop lets only Move change the time from now on, so that a rate limit does not recover while a slow machine hashes passwords.
+func (c *Clock) Stop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopped = time.Now()
 }
 
 // Move adds d to the time.

@@ -111,6 +111,7 @@ func TestLogInIsThrottled(t *testing.T) {
 	w := iamtest.NewWorld(t)
 	ctx := t.Context()
 	withPassword(t, w)
+	w.Clock.Stop()
 	_, _, err := logIn(ctx, w, annsPassword, "", home1)
 	iamtest.Check(t, err)
 	var refused errs.Code
