@@ -103,6 +103,9 @@ func (s *Service) countMails(ctx context.Context, r *run) error {
 	r.add(statusFailed, r.Targets-len(mails)) // their contacts were deleted
 	for _, m := range mails {
 		r.add(mailStatuses[m.State], 1)
+		if mailStatuses[m.State] == statusFailed {
+			r.mailError = m.Error
+		}
 	}
 	return err
 }

@@ -72,6 +72,7 @@ type run struct {
 	turn           int64     // its place in the queue, which is about its due time in microseconds; 0 once it has left that
 	check          time.Time // when to count its commands or e-mails again; zero: never
 	version        int64     // counts its writes
+	mailError      string    // why one of its e-mails has failed, if they were just counted
 }
 
 // progress is the part of a run that no query needs.
@@ -257,7 +258,8 @@ func (r *run) audit(ctx context.Context, tx *store.Tx, x *record) error {
 
 func (s *Service) alertRun(ctx context.Context, tx *store.Tx, x *record, r *run) error {
 	if r.Ending != Missed {
-		return s.raise(ctx, tx, x, "automation.failed", "has failed ("+r.summary()+"). Its run "+r.id+" has the details")
+		why := strings.TrimSuffix(r.summary()+"; "+r.mailError, "; ")
+		return s.raise(ctx, tx, x, "automation.failed", "has failed ("+why+"). Its run "+r.id+" has the details")
 	}
 	// An outage hits all automations at once, so those of one owner share an alert.
 	summary := "The automation " + safetext.Quote(x.Name) + " has missed a run, and others of its owner may have: " + r.Note + "."

@@ -8,7 +8,7 @@ import (
 
 // Whatever is noticed is explained: a rule that is raised somewhere is in the table.
 func TestEveryRuleIsExplained(t *testing.T) {
-	raised := regexp.MustCompile(`Rule(?::|(?:[A-Z]\w+)? +=) "([a-z._]+)"|: +\{"([a-z]+\.[a-z]+)", \d|"(route\.[a-z]+|automation\.failed)"`)
+	raised := regexp.MustCompile(`Rule(?::|(?:[A-Z]\w+)? +=) "([a-z._]+)"|: +\{"([a-z]+\.[a-z]+)", \d|"(route\.[a-z]+|automation\.(?:failed|missed|stopped))"`)
 	seen := map[string]bool{}
 	for _, file := range []string{"failure.go", "../../incident/updates.go", "rule.go", "certificates.go", "storage.go", "alarm.go", "hourly_limit.go", "../../ota/artifact/state.go", "../../ota/artifact/root_status.go", "../../ota/rollout/advance.go", "../../server/backup/alerts.go", "../../edge/hub/alerts.go", "../../telemetry/history/notices.go", "../../server/queueadmin/warn.go",
 		"../../automation/alarms.go", "../../automation/run.go",

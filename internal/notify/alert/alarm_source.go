@@ -24,10 +24,8 @@ type Alarms interface {
 	Readings(ctx context.Context, org auth.OrgID, raised AlarmNotice, clearing *AlarmNotice) Readings
 	// FollowUpFor has a contact told when an alarm clears. It reports false if that has happened already.
 	FollowUpFor(ctx context.Context, org auth.OrgID, alarm, contact string) (stands bool, err error)
-	// Tally counts the standing alarms of a rule that a contact was told of, within a reach.
-	Tally(ctx context.Context, org auth.OrgID, rule, bundle, contact string, reach devices.Reach) (Tally, error)
-	// CountBundled counts the alarms of a bundle that are within a limited reach.
-	CountBundled(ctx context.Context, org auth.OrgID, bundle string, reach devices.Reach) (int64, error)
+	// Tally counts the alarms of a bundle again.
+	Tally(ctx context.Context, q TallyRequest) (Tally, error)
 	// EachRaised calls fn for the latest alarms of a period that are within a limited reach.
 	EachRaised(ctx context.Context, org auth.OrgID, reach devices.Reach, after, until time.Time, limit int,
 		fn func(n AlarmNotice, severity Severity, cleared bool)) error
@@ -57,15 +55,30 @@ type Readings struct {
 	Then, Clearing, Now string
 	NowAt               time.Time
 	Inputs              []NamedValue // the latest readings that the channel's formula reads
+	Metadata            []NamedValue // the values of the device's metadata that it reads
+	Matching            string       // Condition with the text that the rule looks for, which gives away the reading
 }
 
 // A NamedValue is one line of a message.
 type NamedValue struct{ Name, Value string }
 
-// A Tally counts alarms that stand.
+// A TallyRequest asks about the alarms of a rule that a contact was told of, within a reach.
+type TallyRequest struct {
+	Org                   auth.OrgID
+	Rule, Bundle, Contact string
+	Reach                 devices.Reach
+	// IfCheap skips the standing alarms if the rule has so many that counting them for every contact would delay the messages.
+	IfCheap bool
+}
+
+// A Tally counts the alarms of a bundle.
 type Tally struct {
-	Standing, Active int64 // of a bundle
-	Others           int64 // that the contact was told of in other ways
+	Total int64 // cleared ones too; only counted for a limited reach
+
+	Counted          bool     // the fields below are set
+	Standing, Active int64    // of the bundle
+	Worst            []string // the IDs of some of those, the furthest beyond the limit first
+	Others           int64    // standing alarms of the rule that the contact was told of in other ways
 }
 
 // noAlarms is the Alarms of a Service to which package alarm has not attached itself.

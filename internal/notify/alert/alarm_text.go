@@ -65,18 +65,33 @@ func (p payload) alarmTitle() string {
 	if n.Count > 0 && p.othersStand() > 0 {
 		return fmt.Sprintf("%s, %d still in alarm, %d over", n.Rule, p.othersStand(), n.Count)
 	}
+	if tally := n.shown.tally; n.Count > 0 && p.Type != typeResolved && tally != nil && tally.Standing < n.Count {
+		return fmt.Sprintf("%s, %d of %s not ended", n.Rule, tally.Standing, n.counted())
+	}
 	if n.Count > 0 {
 		return n.Rule + ", " + n.counted()
 	}
 	title := n.Rule + " on " + n.shown.Title(safetext.Chars(n.Device, 80))
 	value := p.reported()
-	if n.shown.delayed || !n.Raised.IsZero() {
+	if (n.shown.delayed || !n.Raised.IsZero()) && !p.isOutdated() {
 		value = cmp.Or(p.newer(), value)
 	}
 	if value != "" {
 		title += ", " + safetext.Chars(cmp.Or(n.shown.Label, n.Label, n.Channel), 40) + " " + safetext.Chars(value, 40)
 	}
+	if n.Reason != "" { // the reading may be as bad as before
+		title += ", because " + n.Reason
+	}
 	return title
+}
+
+// isOutdated reports whether the alarm's state has changed again since a delayed message was queued. Only programs get such ones.
+func (p payload) isOutdated() bool {
+	x := p.Data.Alarm.shown
+	if p.Type == typeResolved {
+		return x.delayed && x.raisedAgain
+	}
+	return x.delayed && !x.cleared.IsZero()
 }
 
 // othersStand returns, for the end of a count, how many other alarms of the rule its recipient was told of and still stand.
@@ -92,11 +107,11 @@ func (p payload) updates() (all []string) {
 	n := p.Data.Alarm
 	x, opens := n.shown, p.Type != typeResolved
 	switch {
-	case opens && x.delayed && !x.cleared.IsZero():
+	case opens && p.isOutdated():
 		all = append(all, "This message is late: the alarm has cleared since, at "+x.local(x.cleared)+".")
 	case opens && x.acknowledged:
 		all = append(all, "Somebody has acknowledged it since. It has not ended yet.")
-	case !opens && x.delayed && x.raisedAgain:
+	case p.isOutdated():
 		all = append(all, "This message is late: the device is in alarm again.")
 	case opens && x.tally != nil && x.tally.Standing < n.Count:
 		all = append(all, fmt.Sprintf("By now, %d of them have ended, and %d have not.", n.Count-x.tally.Standing, x.tally.Standing))
@@ -150,6 +165,13 @@ func (n AlarmNotice) sampled() []string {
 	return n.Devices
 }
 
+func (n AlarmNotice) groupsHeading() string {
+	if n.Count > 0 {
+		return "Groups of those named"
+	}
+	return "Groups"
+}
+
 // alarmLetter writes the e-mail about an alarm or a count.
 func (p payload) alarmLetter(orgName string) mailqueue.Content {
 	n := p.Data.Alarm
@@ -177,7 +199,7 @@ func (p payload) alarmLetter(orgName string) mailqueue.Content {
 	add("Device", wordsInLetter(n.shown.Title(n.Device)))
 	add("Among them", wordsInLetter(strings.Join(n.sampled(), ", ")))
 	add("Place", mailqueue.Said(n.shown.Place))
-	add("Groups", wordsInLetter(strings.Join(n.shown.Groups, ", ")))
+	add(n.groupsHeading(), wordsInLetter(strings.Join(n.shown.Groups, ", ")))
 	add("Condition", wordsInLetter(n.condition()))
 	for _, fact := range p.readingFacts() {
 		add(mailqueue.Said(fact.Name), wordsInLetter(fact.Value))
@@ -212,6 +234,8 @@ func (p payload) readingFacts() (all []NamedValue) {
 	n := p.Data.Alarm
 	x := n.shown
 	switch {
+	case x.excluded:
+		return nil
 	case n.Withheld:
 		return []NamedValue{{"Reading", "requires the permission event:receive"}}
 	case x.Silent && x.cleared.IsZero() && x.Now != "":
@@ -235,6 +259,9 @@ func (p payload) alarmChat() chat.Message {
 	x := n.shown
 	_, title, _ := p.headline()
 	m := chat.Message{Title: title + p.alarmTitle(), Tone: tones[SeverityOf(p.Data.Rule)], Link: n.URL, Acknowledge: n.AcknowledgeURL}
+	if p.isOutdated() {
+		m.Title += " (outdated)"
+	}
 	if p.Type == typeResolved && p.othersStand() == 0 {
 		m.Tone = chat.Good
 	}
@@ -254,7 +281,7 @@ func (p payload) alarmChat() chat.Message {
 	}
 	add("Among them", n.sampled()...)
 	add("Place", x.Place)
-	add("Groups", x.Groups...)
+	add(n.groupsHeading(), x.Groups...)
 	var inputs []string
 	for _, input := range x.Inputs {
 		inputs = append(inputs, input.Name+" "+input.Value)
@@ -279,6 +306,7 @@ func (p payload) chatSummary() string {
 	}
 	summary := n.condition()
 	switch {
+	case x.excluded:
 	case n.Withheld:
 		summary += strings.TrimSuffix(withheldReading, ".")
 	case x.Silent && x.cleared.IsZero() && x.Now != "":

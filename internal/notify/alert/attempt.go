@@ -79,7 +79,8 @@ func (s *Service) attempt(ctx context.Context, org auth.OrgID, id string) outbox
 	if err != nil && o.isCostlyToRepeat(d, err) {
 		result.Pause = max(result.Pause, growingPause(begun.Sub(d.Created), o.program))
 	}
-	result.Pause = max(result.Pause, probePause(begun.Sub(d.Created)))
+	pause := max(probePause(begun.Sub(d.Created))-made.Took, shortestPause) // a destination that hangs is probed no less often
+	result.Pause = max(result.Pause, pause)
 	result.Record = func(tx *store.Tx, state string) error {
 		d.State, d.Error, made.Error = state, result.Error, result.Error
 		if d.Kind == kindWebhook {
@@ -90,7 +91,7 @@ func (s *Service) attempt(ctx context.Context, org auth.OrgID, id string) outbox
 		if state == Delivered {
 			return s.delivered(ctx, tx, d, o)
 		}
-		if err := s.planRetry(ctx, tx, d, err); err != nil {
+		if err := s.planRetry(ctx, tx, d, err, pause); err != nil {
 			return err
 		}
 		return s.deliveryFailed(ctx, tx, d, o, err)
@@ -194,9 +195,9 @@ func noteReceived(ctx context.Context, tx *store.Tx, d Delivery, destination, re
 }
 
 // planRetry decides what follows a failed attempt.
-func (s *Service) planRetry(ctx context.Context, tx *store.Tx, d Delivery, cause error) error {
+func (s *Service) planRetry(ctx context.Context, tx *store.Tx, d Delivery, cause error, pause time.Duration) error {
 	if d.State == Waiting {
-		return s.postponeOthers(ctx, tx, d, d.Kind != kindWebhook && mail.AffectsAll(cause))
+		return s.postponeOthers(ctx, tx, d, pause, d.Kind != kindWebhook && mail.AffectsAll(cause))
 	}
 	if err := s.releaseBehind(ctx, tx, d); err != nil {
 		return err

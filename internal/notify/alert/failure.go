@@ -63,7 +63,7 @@ func (s *Service) deliveryFailed(ctx context.Context, tx *store.Tx, d Delivery, 
 	a := Alert{Rule: "contact.failed", Summary: fmt.Sprintf("A message to the contact %s did not arrive: %s.", name, d.Error)}
 	switch {
 	case errors.Is(cause, errCapped):
-		a.Rule = "contact.capped"
+		a = Alert{Rule: "contact.capped"}
 		a.Summary = fmt.Sprintf("The contact %s has got its %d SMS of 24 hours. Once it may get more, it is told of the alarms that still stand.", name, h.DailyCap)
 	case h.Origin == FromWebhooks:
 		a = Alert{Rule: "webhook.failed", Summary: fmt.Sprintf("A delivery to the webhook %s failed after %d attempts: %s.", name, d.Attempts, d.Error)}

@@ -86,7 +86,7 @@ func (s *Service) checkReceipt(ctx context.Context, d Delivery) error {
 		if err := sealed.Exec(ctx, tx, q, d.Org, d.ID, sealed.DeliveryError.Arg(d.Error, d.Org, d.ID)); err != nil {
 			return err
 		}
-		if err := s.planRetry(ctx, tx, d, nil); err != nil {
+		if err := s.planRetry(ctx, tx, d, nil, 0); err != nil {
 			return err
 		}
 		return s.deliveryFailed(ctx, tx, d, outcome{}, nil)

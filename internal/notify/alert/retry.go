@@ -81,8 +81,8 @@ func (s *Service) answeredLately(ctx context.Context, tx *store.Tx, d Delivery) 
 
 // postponeOthers has the other retries of d's destination wait for d's next attempt. With allMail, so do those of all the
 // organisation's e-mail. Nothing waits for a message that fails while its destination takes others.
-func (s *Service) postponeOthers(ctx context.Context, tx *store.Tx, d Delivery, allMail bool) error {
-	until := s.Now().Add(probePause(s.Now().Sub(d.Created))).UnixMicro()
+func (s *Service) postponeOthers(ctx context.Context, tx *store.Tx, d Delivery, pause time.Duration, allMail bool) error {
+	until := s.Now().Add(pause).UnixMicro()
 	const q = `UPDATE alert_delivery SET next_at = $2 WHERE org = $1 AND state = 'waiting' AND last_error <> '' AND next_at < $2 AND `
 	if allMail {
 		return store.Exec(ctx, tx, q+`kind <> 'webhook'`, d.Org, until)

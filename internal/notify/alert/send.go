@@ -151,51 +151,6 @@ func (s *Service) addAcknowledgeLink(n *AlarmNotice, r *Recipient, id string) {
 	n.AcknowledgeURL = s.link(n.acknowledgePath)
 }
 
-// prepareBundle names a few devices. It counts again for a member who is limited to groups, and if the count may be outdated.
-func (s *Service) prepareBundle(ctx context.Context, p *payload, r *Recipient) error {
-	n, part := p.Data.Alarm, p.Routing.Bundle
-	if r.reach.Limited() || r.Format != Standard && (n.shown.delayed || p.Type == typeResolved) {
-		tally, err := s.Alarms.Tally(ctx, r.Org, n.Rule, part.ID, r.ID, r.reach)
-		if err != nil {
-			return err
-		}
-		n.shown.tally = &tally
-	}
-	if r.reach.Limited() {
-		count, err := s.Alarms.CountBundled(ctx, r.Org, part.ID, r.reach)
-		if err != nil {
-			return err
-		}
-		if count == 0 {
-			return withdrawal("its person may see none of the devices")
-		}
-		n.Count = count
-		p.Data.Summary = n.stormSummary(p.Type)
-	}
-	for _, id := range part.Sample {
-		now, err := s.Alarms.Current(ctx, r.Org, id)
-		if err != nil {
-			return err
-		}
-		if now.Source == "" || r.Excludes(now.Device) != "" || slices.Contains(n.Devices, now.Source) {
-			continue
-		}
-		n.Devices = append(n.Devices, now.Source)
-		if r.Format == Standard {
-			continue
-		}
-		if err := s.describeSampled(ctx, &n.shown, r, now); err != nil {
-			return err
-		}
-	}
-	if p.Routing.Link && r.mayAcknowledgeSome() {
-		s.addAcknowledgeLink(n, r, part.ID)
-	}
-	var err error
-	n.shown.zone, err = s.zoneFor(ctx, r, n.shown.Hours)
-	return err
-}
-
 // errCapped is the failure of an SMS beyond its contact's daily cap.
 var errCapped = errs.E(errs.NotFound, "the contact has reached its daily cap of SMS")
 

@@ -39,6 +39,7 @@ type situation struct {
 	sample []string // a few devices, with their names and readings
 	tally  *Tally   // nil unless it was counted again
 
+	excluded    bool // the recipient no longer hears of the device
 	commandLine bool // the recipient can acknowledge with keepmq
 }
 
@@ -137,6 +138,7 @@ func (s *Service) describeAlarm(ctx context.Context, p *payload, r *Recipient, n
 	x := &n.shown
 	x.raised, x.cleared, x.raisedAgain = now.Raised, now.Cleared, now.Successor != ""
 	x.acknowledged = now.Source != "" && !now.Active && now.Cleared.IsZero()
+	x.excluded = r.Excludes(now.Device) != ""
 	x.commandLine = r.Person != "" && !r.Scoped() && r.MayAcknowledge(now.Device)
 	if x.DeviceLabel, err = s.LabelOf(ctx, r, now.Device); err != nil {
 		return err
@@ -154,6 +156,10 @@ func (s *Service) describeAlarm(ctx context.Context, p *payload, r *Recipient, n
 	if !r.MaySeeReadings(now.Device) {
 		x.Readings = Readings{Label: x.Label, Condition: x.Condition, Hours: x.Hours}
 	} else {
+		x.Condition = cmp.Or(x.Matching, x.Condition)
+		if now.Device != nil && r.mayReadDevice(now.Device) {
+			x.Inputs = append(x.Inputs, x.Metadata...)
+		}
 		listed := x.listedEarlier()
 		for i := range listed {
 			listed[i].reading = s.Alarms.Readings(ctx, r.Org, listed[i].Notice, nil).Then

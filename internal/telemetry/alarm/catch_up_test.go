@@ -255,3 +255,38 @@ func TestCappedPhoneCatchesUp(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestCountNamesTheWorstThatStand(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.add("owner", cook, alert.Contact{})
+	fridges := s.fridges(40)
+	s.sendEach(fridges, 9)
+	s.send(fridges[37], 20)
+	s.run(15 * time.Second)
+	s.wantText(s.wantTitles(cook, "KeepMQ alarm: R, 40 alarms"), "Among them: fridge:f000037 at 20, ")
+
+	s.sendEach(fridges[:39], 1)
+	s.flap(11)
+	s.run(45 * time.Second)
+	last := s.wantTitles(cook, "KeepMQ alarm: R, 40 alarms", "KeepMQ alarm: R, 2 of 41 alarms not ended")
+	s.wantText(last, "Among them: fridge:a at 11, fridge:f000039 at 9 Condition")
+}
+
+func TestTemplateSaysWhatIsOutdated(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.add("tickets", hook, alert.Contact{Format: "template", Provider: alert.Provider{Template: "{{title}}", ContentType: "text/plain"}})
+	s.away(true)
+	s.flap(9, 1, 12)
+	s.away(false)
+	s.run(time.Minute)
+	var got []string
+	for _, n := range s.got(hook) {
+		got = append(got, n.text)
+	}
+	want := "Alarm: R on fridge:a, celsius 9 (outdated); Cleared: R on fridge:a, celsius 1 (outdated); Alarm: R on fridge:a, celsius 12"
+	if strings.Join(got, "; ") != want {
+		t.Errorf("got %q", got)
+	}
+}

@@ -71,39 +71,11 @@ func (f forAlerts) FollowUpFor(ctx context.Context, org auth.OrgID, id, contact 
 	return stands, err
 }
 
-func (f forAlerts) Tally(ctx context.Context, org auth.OrgID, rule, bundle, contact string, reach devices.Reach) (x alert.Tally, err error) {
-	// The contact's present bundle may be a later one.
-	current, err := readBundles(ctx, f.s.DB, org, `rule = $2 AND contact = $3`, rule, contact)
-	if err != nil {
-		return x, err
-	}
-	later := bundle
-	if len(current) > 0 {
-		later = current[0].id
-	}
-	q := iam.Statement{Args: []any{org, rule, toldPattern(inBundle, bundle), toldPattern(toContact, contact), toldPattern(inBundle, later)}}
-	query := `SELECT COUNT(CASE WHEN told LIKE $3 THEN 1 END), COUNT(CASE WHEN told LIKE $3 AND state = 'active' THEN 1 END),
-		COUNT(CASE WHEN told NOT LIKE $3 AND (told LIKE $4 OR told LIKE $5) THEN 1 END) FROM alarm WHERE org = $1 AND rule = $2 AND cleared_at = 0`
-	if reach.Limited() {
-		query += ` AND ` + withinReach(&q, reach)
-	}
-	err = f.s.DB.View(ctx, func(tx *store.Tx) error {
-		return tx.QueryRowContext(ctx, query, q.Args...).Scan(&x.Standing, &x.Active, &x.Others)
-	})
-	return x, err
-}
-
 // withinReach returns the condition for the alarms of the devices in a reach, and adds its arguments to q.
 func withinReach(q *iam.Statement, reach devices.Reach) string {
 	var names string
 	names, q.Args = reach.Names(q.Args)
 	return "source IN (SELECT n.type || ':' || n.id FROM (" + names + ") n)"
-}
-
-func (f forAlerts) CountBundled(ctx context.Context, org auth.OrgID, bundle string, reach devices.Reach) (int64, error) {
-	q := iam.Statement{Args: []any{org, toldPattern(inBundle, bundle)}}
-	query := `SELECT COUNT(*) FROM alarm WHERE org = $1 AND told LIKE $2 AND ` + withinReach(&q, reach)
-	return store.Value[int64](ctx, f.s.DB, query, q.Args...)
 }
 
 func (f forAlerts) EachRaised(ctx context.Context, org auth.OrgID, reach devices.Reach, after, until time.Time, limit int,

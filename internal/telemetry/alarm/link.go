@@ -1,7 +1,6 @@
 package alarm
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -47,8 +46,11 @@ func (s *Service) Linked(ctx context.Context, org auth.OrgID, id, proof string) 
 	}
 	ctx = iam.ForOrg(ctx, org)
 	enabled, err := store.Value[bool](ctx, s.DB, `SELECT CAST($1 AS TEXT) IN (`+records.EnabledOrgs+`)`, org)
-	if err != nil || !enabled {
-		return LinkedAlarm{}, cmp.Or(err, errInvalidLink)
+	if err != nil {
+		return LinkedAlarm{}, err
+	}
+	if !enabled {
+		return LinkedAlarm{}, errInvalidLink
 	}
 	found, err := s.selectAlarms(ctx, `org = $1 AND id = $2 AND (cleared_at = 0 OR cleared_at > $3)`, org, id, s.now().Add(-linkLife).UnixMicro())
 	if err != nil {

@@ -44,15 +44,16 @@ func TestMessageIsEnoughToActOn(t *testing.T) {
 func TestMessageShowsAFormulasInputs(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	displays := map[string]history.Display{"celsius": {Formula: &reading.Formula{Text: "supply - `return`"}}, "supply": {Label: "Supply", Unit: "°C"}}
+	displays := map[string]history.Display{"celsius": {Formula: &reading.Formula{Text: "supply - `return` + metadata.offset"}}, "supply": {Label: "Supply", Unit: "°C"}}
 	s.check(s.History.SetTypeDisplays(t.Context(), s.admin, s.org, "fridge", displays))
+	s.exec(`UPDATE device SET metadata = '{"offset":0.5}' WHERE id = 'a'`)
 	s.add("cook", cook, alert.Contact{})
 	for channel, value := range map[string]float64{"supply": 50, "return": 41, "other": 77} {
 		s.record(named("fridge:a", channel, untimed(s.second, value)))
 	}
 	s.flap(9)
 	mail := s.wantTitles(cook, "KeepMQ alarm: R on fridge:a, celsius 9")
-	s.wantText(mail, "Input Supply: 50 °C", "Input return: 41")
+	s.wantText(mail, "Input Supply: 50 °C", "Input return: 41", "Input metadata.offset: 0.5")
 	s.wantNoText(mail, "Input other")
 }
 

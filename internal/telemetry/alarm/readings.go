@@ -3,9 +3,12 @@ package alarm
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/devices"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
 
@@ -53,6 +56,9 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	if unchanged {
 		x.Condition = rule.describeAs(x.Label, "matching the rule", withUnit(display.Unit))
 	}
+	if unchanged && rule.Equals != "" && !rule.version().After(raised.Raised) {
+		x.Matching = rule.describeAs(x.Label, "is "+cmp.Or(display.States[rule.Equals], safetext.Quote(rule.Equals)), number)
+	}
 	x.Then = rule.quoteNotice(display, raised)
 	if clearing != nil {
 		x.Clearing = rule.quoteNotice(display, *clearing)
@@ -79,8 +85,7 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	if display.Formula == nil {
 		return nil
 	}
-	x.Inputs, err = s.inputsOf(ctx, reader, raised.Device, rule.Channel)
-	return err
+	return s.fillInputs(ctx, x, reader, channel.Name)
 }
 
 // awaitStored gives the history a moment to store the event that a notice quotes, since that is judged first.
@@ -103,28 +108,37 @@ func pointOf(value float64, residue int16, text string) tsdb.Point {
 	return tsdb.Point{Sum: value, Min: value, Max: value, Count: 1, Residue: residue}
 }
 
-// inputsOf returns the latest readings of the channels that a formula reads.
-func (s *Service) inputsOf(ctx context.Context, reader *history.Reader, source, computed string) (all []alert.NamedValue, err error) {
-	inputs, err := reader.Inputs(ctx, source, computed)
+// fillInputs adds the latest readings and the metadata that the formula of a channel reads.
+func (s *Service) fillInputs(ctx context.Context, x *alert.Readings, reader *history.Reader, computed tsdb.Name) error {
+	inputs, program, err := reader.Inputs(ctx, computed.Source, computed.Channel)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	inputs = inputs[:min(len(inputs), maxInputsShown)]
 	displays, err := reader.Displays(ctx, inputs...)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, input := range inputs {
 		last, err := input.Last(ctx)
 		if err != nil {
-			return all, err
+			return err
 		}
 		if last != nil {
 			display := displays[input.Name]
-			all = append(all, alert.NamedValue{Name: display.Label, Value: display.Text(*last)})
+			x.Inputs = append(x.Inputs, alert.NamedValue{Name: display.Label, Value: display.Text(*last)})
 		}
 	}
-	return all, nil
+	facts, err := devices.ReadFacts(ctx, s.DB, reader.Org(), computed.Source)
+	if err != nil || facts[computed.Source] == nil {
+		return err
+	}
+	for i, value := range program.ReadMetadata(facts[computed.Source].Metadata.JSON) {
+		if value != nil && i < maxInputsShown {
+			x.Metadata = append(x.Metadata, alert.NamedValue{Name: "metadata." + strings.Join(program.Metadata[i], "."), Value: fmt.Sprint(value)})
+		}
+	}
+	return nil
 }
 
 // quoteNotice is quote for the reading of a notice. It returns "" if that has none.

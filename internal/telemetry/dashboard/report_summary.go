@@ -46,6 +46,7 @@ type deviceSummary struct {
 
 	scanned, hasNumbers bool
 	lowest, highest     extreme
+	lastHour            int64      // the start of the last aggregate that has a reading
 	computed            lineFigure // what the panel computes, if that is not the extremes
 
 	concern  int     // beyondLimit, or that of the worst threshold that it has met
@@ -98,7 +99,11 @@ func (d *deviceSummary) words(format formatter) string {
 		return remark.text(format, d.Display)
 	}
 	lowest, highest := d.extremes()
-	return "lowest " + format(d.Display, lowest) + ", highest " + format(d.Display, highest)
+	text := "lowest " + format(d.Display, lowest) + ", highest " + format(d.Display, highest)
+	if d.concern == beyondLimit { // which the rounded numbers may not show
+		text += " (beyond an alarm's limit)"
+	}
+	return text
 }
 
 // A panelSummary is a series or a timeline of a report, with all its devices.
@@ -210,6 +215,7 @@ func (s *panelSummary) scan(ctx context.Context, channel string, fleet history.F
 		for _, p := range points {
 			switch {
 			case !p.Outside:
+				d.lastHour = max(d.lastHour, p.Time)
 				d.add(p, time.Time{})
 			case statedSilence(d.Display.Meaning) == never: // it is sent only on change, so the period begins with this value
 				d.add(p, p.At())
@@ -300,7 +306,8 @@ func spreadOf(devices []*deviceSummary) spread {
 
 // readDetails completes the devices in their order until the deadline, and notes what is missing.
 func (s *panelSummary) readDetails(ctx context.Context, deadline time.Time) error {
-	unread, undetailed, silent := 0, 0, 0
+	unread, undetailed := 0, 0
+	var silent []string
 	for _, d := range s.devices {
 		switch {
 		case !d.scanned:
@@ -320,7 +327,7 @@ func (s *panelSummary) readDetails(ctx context.Context, deadline time.Time) erro
 			return err
 		}
 		if d.ownLine && d.remark().words == noReadings {
-			silent++
+			silent = append(silent, d.Origin)
 		}
 	}
 	if unread > 0 {
@@ -329,10 +336,42 @@ func (s *panelSummary) readDetails(ctx context.Context, deadline time.Time) erro
 	if undetailed > 0 {
 		s.notes = append(s.notes, fmt.Sprintf("the summary has no more than the extremes in %d rows, since the rest could not be read in time", undetailed))
 	}
-	if silent > 0 && len(s.devices) > maxFigures {
-		s.notes = append(s.notes, "there are no readings in "+counted(silent, "row")+" of the summary")
+	if len(silent) > 0 && len(s.devices) > maxFigures {
+		s.notes = append(s.notes, "there are no readings in "+counted(len(silent), "row")+" of the summary: "+someOf(silent))
+	}
+	if stopped := s.stoppedEarly(); len(stopped) > 0 {
+		s.notes = append(s.notes, "these have stopped reporting well before most others: "+someOf(stopped))
 	}
 	return nil
+}
+
+// stoppedEarly returns the devices whose readings end more than a sixth of the period before those of most others.
+// Their extremes say nothing about the rest of it.
+func (s *panelSummary) stoppedEarly() (names []string) {
+	reporting := slices.DeleteFunc(slices.Clone(s.devices), func(d *deviceSummary) bool {
+		return d.lastHour == 0 || statedSilence(d.Display.Meaning) == never
+	})
+	if len(reporting) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(reporting, func(a, b *deviceSummary) int { return cmp.Compare(a.lastHour, b.lastHour) })
+	usual := reporting[len(reporting)/2].lastHour
+	margin := s.period.To.Sub(s.period.From).Milliseconds() / 6
+	for _, d := range reporting {
+		if usual-d.lastHour > margin && !slices.Contains(names, d.Origin) {
+			names = append(names, d.Origin)
+		}
+	}
+	return names
+}
+
+// someOf lists the first few names, and counts the others.
+func someOf(names []string) string {
+	const listed = 10
+	if len(names) <= listed {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:listed], ", "), len(names)-listed)
 }
 
 // findTimes looks for the extremes among the single readings of their hours.

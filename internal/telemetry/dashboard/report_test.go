@@ -207,3 +207,15 @@ func TestReportPeriodFollowsTheClocks(t *testing.T) {
 		}
 	}
 }
+
+func TestReportNamesDevicesThatStopped(t *testing.T) {
+	t.Parallel()
+	day := Period{From: time.UnixMilli(0), To: time.UnixMilli(0).Add(oneDay)}
+	s := panelSummary{loader: &loader{period: &day}}
+	for name, hour := range map[string]int64{"dead": 5, "slow": 20, "a": 23, "b": 23, "c": 23} {
+		s.devices = append(s.devices, &deviceSummary{Line: Line{Origin: name}, lastHour: hour * time.Hour.Milliseconds()})
+	}
+	if got := someOf(s.stoppedEarly()); got != "dead" {
+		t.Errorf("got %q", got)
+	}
+}

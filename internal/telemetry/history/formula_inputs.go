@@ -90,15 +90,15 @@ func (w deviceWatcher) OrgChanged(org auth.OrgID) {
 // historyChanged has calculators read the latest readings again, after a change that did not come from them.
 func (s *Service) historyChanged(org auth.OrgID) { s.meanings.Delete(org) }
 
-// Inputs returns those channels of a device that the formula of one of its channels reads.
-func (r *Reader) Inputs(ctx context.Context, source, computed string) ([]Channel, error) {
+// Inputs returns those channels of a device that the formula of one of its channels reads, and that formula.
+func (r *Reader) Inputs(ctx context.Context, source, computed string) ([]Channel, *formula.Program, error) {
 	channels, err := r.Channels(ctx, source)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	declared, err := r.declared(ctx, channels)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	displays := map[string]Display{}
 	for name, d := range declared {
@@ -106,7 +106,8 @@ func (r *Reader) Inputs(ctx context.Context, source, computed string) ([]Channel
 	}
 	program, err := formula.CompileOne(meaningsOf(displays), computed)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return slices.DeleteFunc(channels, func(c Channel) bool { return c.Channel == computed || !slices.Contains(program.Channels, c.Channel) }), nil
+	unread := func(c Channel) bool { return c.Channel == computed || !slices.Contains(program.Channels, c.Channel) }
+	return slices.DeleteFunc(channels, unread), program, nil
 }
