@@ -99,10 +99,11 @@ func (s *Service) attempt(ctx context.Context, org auth.OrgID, id string) outbox
 	return result
 }
 
-// isCostlyToRepeat reports whether a failed attempt may have arrived, so that each retry may be a duplicate, or has computed a report.
+// isCostlyToRepeat reports whether a failed attempt may have arrived, so that each retry may be a duplicate.
+// So it does if one mailbox refuses a report, which is computed anew, or a request for consent, whose address may be a stranger's.
 func (o outcome) isCostlyToRepeat(d Delivery, err error) bool {
 	if d.Kind != kindWebhook {
-		return mail.MayHaveArrived(err) || d.IsReport() && !mail.AffectsAll(err)
+		return mail.MayHaveArrived(err) || (d.IsReport() || d.AsksConsent()) && !mail.AffectsAll(err)
 	}
 	redirected := o.answer.Status >= http.StatusMultipleChoices && o.answer.Status < http.StatusBadRequest
 	crashed := o.program && o.answer.Status == http.StatusInternalServerError // perhaps after its work
