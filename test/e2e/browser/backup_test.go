@@ -2,6 +2,7 @@ package browser
 
 import (
 	"net/http"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -21,7 +22,7 @@ func TestBackupsPage(t *testing.T) {
 	}
 	api.Call(http.MethodPost, "/backups/key", map[string]string{"recipient": key.Recipient().String()}, nil)
 	for _, failure := range []string{"", "<b>a chunk is damaged"} {
-		place := map[string]string{"address": t.TempDir()}
+		place := map[string]string{"address": onAnotherDisk(t)}
 		var job struct {
 			ID   string
 			Done bool
@@ -40,4 +41,19 @@ func TestBackupsPage(t *testing.T) {
 		"forever":  `1`,
 		"too wide": `false`,
 	})
+}
+
+// onAnotherDisk returns a new folder that does not share a file system with the server's data, which would need attention too.
+func onAnotherDisk(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("/dev/shm", "keepmq-backups")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
 }
