@@ -20,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/notify/chat/chattest"
+	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
@@ -170,7 +171,10 @@ func TestContactsThatHangDelayNoOther(t *testing.T) {
 		}
 		_, _ = io.Copy(io.Discard, r.Body)
 		<-r.Context().Done()
-		ended <- true
+		select {
+		case ended <- true:
+		case <-t.Context().Done():
+		}
 	}))
 	for i := range hanging {
 		w.contact(t, Contact{Name: fmt.Sprint(i), URL: url + "/hangs"})
@@ -181,10 +185,15 @@ func TestContactsThatHangDelayNoOther(t *testing.T) {
 	running.Go(func() { w.Run(t.Context()) })
 	for i := range alarms {
 		w.raiseAlarm(t, warm(fmt.Sprint(i)))
-		select {
-		case <-arrived:
-		case <-ended:
-			t.Fatal("the quick contact has waited for another's timeout")
+		for raised, waiting := time.Now(), true; waiting; {
+			select {
+			case <-arrived:
+				waiting = false
+			case <-ended: // on a busy machine, an earlier request may time out while this one is under way
+				if time.Since(raised) > webhook.Timeout/2 {
+					t.Fatal("the quick contact has waited for another's timeout")
+				}
+			}
 		}
 	}
 }
