@@ -44,7 +44,10 @@ func TestMessageIsEnoughToActOn(t *testing.T) {
 func TestMessageShowsAFormulasInputs(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	displays := map[string]history.Display{"celsius": {Formula: &reading.Formula{Text: "supply - `return` + metadata.offset"}}, "supply": {Label: "Supply", Unit: "°C"}}
+	displays := map[string]history.Display{
+		"celsius": {Formula: &reading.Formula{Text: "supply - `return` + metadata.offset"}},
+		"supply":  {Label: "Supply", Unit: "°C"},
+	}
 	s.check(s.History.SetTypeDisplays(t.Context(), s.admin, s.org, "fridge", displays))
 	s.exec(`UPDATE device SET metadata = '{"offset":0.5}' WHERE id = 'a'`)
 	s.add("cook", cook, alert.Contact{})
