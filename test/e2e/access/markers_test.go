@@ -133,9 +133,13 @@ func (m marker) in(content string) bool {
 	return slices.ContainsFunc(spellings(m.text), func(s string) bool { return strings.Contains(content, s) })
 }
 
-// spellings returns text, and what base64 makes of it at each of three alignments.
+// spellings returns text, and what base64 makes of it at each of three alignments. A reading is also found as
+// dashboards and messages round it, which drops its last digit.
 func spellings(text string) []string {
 	all := []string{text}
+	if text == hallReading || text == yardReading {
+		all = append(all, text[:len(text)-1])
+	}
 	for skip := range 3 {
 		rest := text[skip:]
 		all = append(all, base64.StdEncoding.EncodeToString([]byte(rest[:len(rest)/3*3])))
