@@ -20,7 +20,7 @@ import (
 //   - A program gets each of them.
 //   - A person whose thread was delayed gets one message for all of it, which has the present state. It also lists the
 //     alarms that came and went unheard.
-//   - Nobody gets a delayed all-clear while a later alarm of that rule and device stands.
+//   - No person gets a delayed all-clear while a later alarm stands that they may hear of.
 //
 // Say the mail server is away while a freezer raises A, clears it, and raises B. Three deliveries wait. Whichever is
 // attempted first sends "B is active; A came and went", and all three are then delivered.
@@ -309,7 +309,7 @@ func (s *Service) foldAlarms(ctx context.Context, thread []pending, r *Recipient
 // a mute. That alarm's end then takes the place of the thread's all-clear.
 func (s *Service) withSuccessor(ctx context.Context, all []episode, r *Recipient) ([]episode, error) {
 	id := all[len(all)-1].Successor
-	if id == "" {
+	if id == "" || r.Excludes(all[len(all)-1].Device) != "" { // that alarm may be another customer's
 		return all, nil
 	}
 	stands, err := s.Alarms.FollowUpFor(ctx, r.Org, id, r.ID)

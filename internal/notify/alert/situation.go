@@ -136,9 +136,10 @@ func (s *Service) zoneFor(ctx context.Context, r *Recipient, ruleHours string) (
 func (s *Service) describeAlarm(ctx context.Context, p *payload, r *Recipient, now CurrentAlarm) (err error) {
 	n := p.Data.Alarm
 	x := &n.shown
-	x.raised, x.cleared, x.raisedAgain = now.Raised, now.Cleared, now.Successor != ""
+	x.raised, x.cleared = now.Raised, now.Cleared
 	x.acknowledged = now.Source != "" && !now.Active && now.Cleared.IsZero()
 	x.excluded = r.Excludes(now.Device) != ""
+	x.raisedAgain = now.Successor != "" && !x.excluded
 	x.commandLine = r.Person != "" && !r.Scoped() && r.MayAcknowledge(now.Device)
 	if x.DeviceLabel, err = s.LabelOf(ctx, r, now.Device); err != nil {
 		return err

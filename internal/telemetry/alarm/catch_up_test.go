@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
-
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/chat/chattest"
 )
@@ -289,4 +288,22 @@ func TestTemplateSaysWhatIsOutdated(t *testing.T) {
 	if strings.Join(got, "; ") != want {
 		t.Errorf("got %q", got)
 	}
+}
+
+// A device changes hands while its all-clear waits, and raises an alarm for its next customer.
+func TestLateAllClearTellsNothingOfTheNextCustomer(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.group("altona", "fridge:a", "fridge:b")
+	s.add("chat", chat, alert.Contact{Options: alert.Options{Groups: []string{"altona"}}})
+	s.flap(9)
+	s.away(true)
+	s.flap(1)
+	s.check(s.Devices.ChangeGroupDevices(t.Context(), s.admin, s.org, "altona", nil, names("fridge:a")))
+	s.flap(12)
+	s.away(false)
+	s.run(time.Minute)
+	s.wantNoText(s.wantTitles(chat, "Alarm: R on fridge:a, celsius 9", "Cleared: R on fridge:a"), "again")
+	s.flap(2)
+	s.wantTitles(chat, "Alarm: R on fridge:a, celsius 9", "Cleared: R on fridge:a")
 }
