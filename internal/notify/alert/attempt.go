@@ -8,9 +8,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/mail"
-
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"

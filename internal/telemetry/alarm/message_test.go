@@ -5,9 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/zones"
-
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"

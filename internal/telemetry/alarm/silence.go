@@ -4,10 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/keepmq/keepmq/internal/mqtt/mapping"
-
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
