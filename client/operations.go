@@ -77,6 +77,12 @@ func (c *Client) ApplyEdgeFleet(ctx context.Context, org string, name string, in
 	return out, err
 }
 
+// AppointOwner: give an owner to an organisation that has none, as the server's administrator.
+func (c *Client) AppointOwner(ctx context.Context, org string, in NewOwner) (out Member, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/owner", in, &out)
+	return out, err
+}
+
 // ApproveTunnel: consent to a tunnel.
 func (c *Client) ApproveTunnel(ctx context.Context, org string, id string) (out Tunnel, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/tunnels/"+url.PathEscape(id)+"/approve", nil, &out)
@@ -3185,6 +3191,25 @@ func (c *Client) ListRegisteredCertificates(ctx context.Context, org string, q L
 	return out, err
 }
 
+// ListRemovedMembersQuery chooses what ListRemovedMembers does; what is empty is left out.
+type ListRemovedMembersQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+}
+
+// ListRemovedMembers: list who may not come back through single sign-on.
+func (c *Client) ListRemovedMembers(ctx context.Context, org string, q ListRemovedMembersQuery) (out ListRemovedMember, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/removed-members"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
 // ListRequestDevicesQuery chooses what ListRequestDevices does; what is empty is left out.
 type ListRequestDevicesQuery struct {
 	Limit int64  // The maximum number of results.
@@ -3602,6 +3627,12 @@ func (c *Client) PreviewRules(ctx context.Context, org string, in ProposedRules)
 	return out, err
 }
 
+// PreviewSignInProvider: show who and what would lose access by a change, or by deletion.
+func (c *Client) PreviewSignInProvider(ctx context.Context, org string, name string, in ProviderProposal) (out ListProviderLoss, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/sign-in-providers/"+url.PathEscape(name)+"/preview", in, &out)
+	return out, err
+}
+
 // ProtectMasterKey: change what protects the master key, and rotate all keys.
 func (c *Client) ProtectMasterKey(ctx context.Context, in KeyProtection) (out ServerKeys, err error) {
 	err = c.Do(ctx, "POST", "/server/keys/protect", in, &out)
@@ -3728,7 +3759,7 @@ func (c *Client) PutSignInApp(ctx context.Context, org string, id string, in Sig
 	return out, err
 }
 
-// PutSignInProvider: create or change a provider; changing its access signs its users out.
+// PutSignInProvider: create or change a provider.
 func (c *Client) PutSignInProvider(ctx context.Context, org string, name string, in SignInSettings) (out SignInProvider, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/sign-in-providers/"+url.PathEscape(name), in, &out)
 	return out, err
@@ -3776,6 +3807,11 @@ func (c *Client) ReadTrace(ctx context.Context, org string, id string, q ReadTra
 		v.Set("after", strconv.FormatInt(q.After, 10))
 	}
 	return c.Open(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/traces/"+url.PathEscape(id)+"/events"+"?"+v.Encode())
+}
+
+// ReadmitMember: let a removed member come back through single sign-on.
+func (c *Client) ReadmitMember(ctx context.Context, org string, person string) error {
+	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/removed-members/"+url.PathEscape(person), nil, nil)
 }
 
 // RefreshIssuer: fetch the keys of an identity provider now.

@@ -2663,6 +2663,12 @@ type ListProgress struct {
 	Next  string     `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListProviderLoss is as the API has it.
+type ListProviderLoss struct {
+	Items []ProviderLoss `json:"items"`         // Sorted by name or by time.
+	Next  string         `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListQueue is as the API has it.
 type ListQueue struct {
 	Items []Queue `json:"items"`         // Sorted by name or by time.
@@ -2691,6 +2697,12 @@ type ListRefusal struct {
 type ListRegisteredCertificate struct {
 	Items []RegisteredCertificate `json:"items"`         // Sorted by name or by time.
 	Next  string                  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListRemovedMember is as the API has it.
+type ListRemovedMember struct {
+	Items []RemovedMember `json:"items"`         // Sorted by name or by time.
+	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListRequest is as the API has it.
@@ -3053,7 +3065,7 @@ type MappingTrial struct {
 // Me is as the API has it.
 type Me struct {
 	Admin          bool     `json:"admin"`                    // An administrator of the installation.
-	Email          string   `json:"email,omitzero"`           // The address that the person signs in with.
+	Email          string   `json:"email,omitzero"`           // The address that the person signs in with, or else the one that their sign-in provider has verified.
 	EmailConfirmed bool     `json:"email_confirmed,omitzero"` // The person has confirmed the address, and gets account notices there.
 	EmailPending   string   `json:"email_pending,omitzero"`   // A new address that awaits confirmation.
 	EmailProblem   string   `json:"email_problem,omitzero"`   // Why that code could not be sent, if it could not.
@@ -3082,18 +3094,21 @@ type Measures struct {
 
 // Member is as the API has it.
 type Member struct {
-	Created      time.Time `json:"created"`
-	Disabled     bool      `json:"disabled"`
-	Email        string    `json:"email,omitzero"`   // The person's address, once it is confirmed.
-	Expires      time.Time `json:"expires,omitzero"` // When the membership ends; absent: never.
-	Groups       []string  `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Limited      bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
-	Name         string    `json:"name"`
-	Org          string    `json:"org"`
-	Person       string    `json:"person"` // The person's id.
-	Role         string    `json:"role"`
-	SecondFactor bool      `json:"second_factor"`  // The person has a second factor, as a passkey or an authenticator.
-	Teams        []string  `json:"teams,omitzero"` // The person's teams, whose roles they also have. Omitted in lists.
+	Created          time.Time   `json:"created"`
+	Disabled         bool        `json:"disabled"`
+	Email            string      `json:"email,omitzero"`   // The person's address, once they or their sign-in provider have confirmed it.
+	Expires          time.Time   `json:"expires,omitzero"` // When the membership ends; absent: never.
+	Groups           []string    `json:"groups,omitzero"`  // Resource groups. Not in lists.
+	Limited          bool        `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Name             string      `json:"name"`
+	Org              string      `json:"org"`
+	Person           string      `json:"person"` // The person's id.
+	Role             string      `json:"role"`
+	SecondFactor     bool        `json:"second_factor"`              // The person has a second factor, as a passkey or an authenticator.
+	SingleSignOn     MemberTerms `json:"single_sign_on,omitzero"`    // Present for a member who comes from a sign-in provider.
+	State            string      `json:"state"`                      // enabled, or why they have no access: disabled, account-disabled, expired, or lapsed until their next single sign-on.
+	Teams            []string    `json:"teams,omitzero"`             // The person's teams, whose roles they also have. Omitted in lists.
+	UnconfirmedEmail string      `json:"unconfirmed_email,omitzero"` // Without email: the address that they were invited at, or else sign in with.
 }
 
 // MemberChange is as the API has it.
@@ -3102,7 +3117,15 @@ type MemberChange struct {
 	Expires  *time.Time `json:"expires,omitzero"`  // When the membership ends; the year 1 (0001-01-01T00:00:00Z): never.
 	Groups   []string   `json:"groups,omitzero"`   // Replaces the resource groups.
 	Limited  *bool      `json:"limited,omitzero"`  // Limit its rights to the devices in groups.
-	Role     *string    `json:"role,omitzero"`     // You cannot grant rights that you lack, or take any from someone who has more than you.
+	Role     *string    `json:"role,omitzero"`     // You cannot grant rights that you lack, or take any from someone who has more than you. A sign-in provider's role can only be lowered.
+}
+
+// MemberTerms is as the API has it.
+type MemberTerms struct {
+	End           time.Time `json:"end,omitzero"`            // The end that an administrator has set.
+	ProviderRole  string    `json:"provider_role"`           // The role that their groups give.
+	ProviderUntil time.Time `json:"provider_until,omitzero"` // When the membership lapses without another sign-in.
+	RoleLimit     string    `json:"role_limit,omitzero"`     // The lower role that an administrator has set.
 }
 
 // MeterExchange is as the API has it.
@@ -3486,6 +3509,11 @@ type NewOrg struct {
 	PartitionBy string `json:"partition_by,omitzero"` // For the profile plain: the topic levels that decide, as in site/{key}/#.
 	Partitions  int64  `json:"partitions,omitzero"`   // Among how many its messages are divided, up to 64. 0 means 1.
 	Profile     string `json:"profile,omitzero"`
+}
+
+// NewOwner is as the API has it.
+type NewOwner struct {
+	Person string `json:"person"` // The id or the e-mail address of a member, or of any other account.
 }
 
 // NewPassword is as the API has it.
@@ -3876,6 +3904,21 @@ type ProveAuthorityRequest struct {
 	Certificate string `json:"certificate"` // Signed by the authority, with the code as its common name: PEM, or DER in base64.
 }
 
+// ProviderLoss is as the API has it.
+type ProviderLoss struct {
+	Loses   string   `json:"loses"` // The summary explains it.
+	Name    string   `json:"name"`
+	Person  string   `json:"person,omitzero"` // Absent if you may not read the members.
+	Role    string   `json:"role,omitzero"`   // The lower role that they get.
+	Summary string   `json:"summary"`
+	Things  []string `json:"things,omitzero"` // What runs on their rights: API keys, links, routes and automations.
+}
+
+// ProviderProposal is as the API has it.
+type ProviderProposal struct {
+	Settings SignInSettings `json:"settings,omitzero"` // Absent: the provider is deleted.
+}
+
 // Quarantine is as the API has it.
 type Quarantine struct {
 	Reason string `json:"reason,omitzero"` // Shown to clients that request the file.
@@ -3986,6 +4029,13 @@ type RegisteredCertificate struct {
 	Revoked     bool      `json:"revoked"`
 	Serial      string    `json:"serial,omitzero"` // Absent, like key and expires, until the certificate has been uploaded or used.
 	Type        string    `json:"type"`
+}
+
+// RemovedMember is as the API has it.
+type RemovedMember struct {
+	Name    string    `json:"name"`
+	Person  string    `json:"person"` // The person's id.
+	Removed time.Time `json:"removed"`
 }
 
 // Renewals is as the API has it.
@@ -4626,8 +4676,8 @@ type Team struct {
 
 // TeamChange is as the API has it.
 type TeamChange struct {
-	Add    []string `json:"add,omitzero"`    // The ids of members.
-	Remove []string `json:"remove,omitzero"` // The ids of members.
+	Add    []string `json:"add,omitzero"`    // The ids or e-mail addresses of members.
+	Remove []string `json:"remove,omitzero"` // The ids or e-mail addresses of members.
 }
 
 // TeamGives is as the API has it.

@@ -215,9 +215,13 @@ func (r *Guard) AlertReader(ctx context.Context, org auth.OrgID, person string) 
 		if err != nil {
 			return err
 		}
+		email, err := records.ConfirmedEmail(ctx, tx, org, p)
+		if err != nil {
+			return err
+		}
 		h := rbac.Holder{Member: m.Holds, Rights: RightsIn(m.Parts), Unverified: m.Factor && !factor}
-		to.Name, to.Email, to.Allowed, to.Rights = p.Name, p.Email, allowedForAll(h, to.Org), h.Rights
-		if !rbac.Allow(h).Has(rbac.AlertRead) || !p.Confirmed {
+		to.Name, to.Email, to.Allowed, to.Rights = p.Name, email, allowedForAll(h, to.Org), h.Rights
+		if !rbac.Allow(h).Has(rbac.AlertRead) || email == "" {
 			return none
 		}
 		return nil

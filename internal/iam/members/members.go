@@ -3,6 +3,7 @@ package members
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -11,19 +12,24 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // Insert stores a new member.
 func Insert(ctx context.Context, tx *store.Tx, m records.Member) error {
-	const q = `INSERT INTO member (org, person, role, limited, disabled, expires_at, created_at, invited_hash) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-	invited := records.InvitedHash(tx, m.InvitedEmail)
-	_, err := tx.ExecContext(ctx, q, m.Org, m.Person, m.Role, m.Limited, m.Disabled, store.MicrosOrZero(m.Expires), m.Created.UnixMicro(), invited)
+	const q = `INSERT INTO member (org, person, role, limited, disabled, expires_at, created_at, invited_hash, address, provider)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
+	err := sealed.Exec(ctx, tx, q, m.Org, m.Person, m.Role, m.Limited, m.Disabled, store.MicrosOrZero(m.Expires), m.Created.UnixMicro(),
+		records.InvitedHash(tx, m.InvitedEmail), sealed.MemberAddress.Arg(m.InvitedEmail, m.Org, m.Person), m.Provider)
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "this person is a member already")
 	}
 	if err != nil {
 		return fmt.Errorf("insert member: %w", err)
+	}
+	if err := forgetRemoval(ctx, tx, m.Org, m.Person); err != nil {
+		return err
 	}
 	for _, t := range m.Teams {
 		if err := addToTeam(ctx, tx, m.Org, t, m.Person); err != nil {
@@ -70,6 +76,29 @@ func (r *Service) Member(ctx context.Context, a iam.Actor, org auth.OrgID, perso
 		}
 		return records.ReadMember(ctx, tx, org, person)
 	})
+}
+
+// Find returns the id of the member whom who names: it is an id already, or an e-mail address.
+func (r *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, who string) (string, error) {
+	if !strings.Contains(who, "@") {
+		return who, nil
+	}
+	if err := iam.CheckText("person", who, 254); err != nil {
+		return "", err
+	}
+	allowed, err := r.access.Allowed(ctx, a, org)
+	if err != nil {
+		return "", err
+	}
+	needed := rbac.MemberRead
+	if allowed.Has(rbac.MemberWrite) && !allowed.Has(rbac.MemberRead) {
+		needed = rbac.MemberWrite
+	}
+	ctx, side, err := r.access.PermitAccounts(ctx, a, org, needed)
+	if err != nil {
+		return "", err
+	}
+	return store.Read(ctx, r.core, func(tx *store.Tx) (string, error) { return side.FindMember(ctx, tx, who) })
 }
 
 // mayMember is may, which a member does not need for what concerns nobody else.
@@ -150,16 +179,17 @@ func (r *Service) SetMember(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 		if err := Within(h, rights); err != nil {
 			return e, err
 		}
+		if old.Provided {
+			if err := decideTerms(ctx, tx, old, &changed); err != nil {
+				return e, err
+			}
+		}
 		e.Detail = changed.Detail()
 		e.Detail["before"] = old.Detail()
-		const q = `UPDATE member SET role = $3, limited = $4, disabled = $5, expires_at = $6 WHERE org = $1 AND person = $2`
-		if _, err := tx.ExecContext(ctx, q, org, person, changed.Role, changed.Limited, changed.Disabled, store.MicrosOrZero(changed.Expires)); err != nil {
-			return e, fmt.Errorf("update member: %w", err)
-		}
-		if err := records.ReplaceGroupsOf(ctx, tx, changed.Principal(), changed.Groups); err != nil {
+		if err := KeepOwner(ctx, tx, org, func() error { return records.UpdateMember(ctx, tx, changed) }); err != nil {
 			return e, err
 		}
-		if err := ownerLeft(ctx, tx, org); err != nil {
+		if err := records.ReplaceGroupsOf(ctx, tx, changed.Principal(), changed.Groups); err != nil {
 			return e, err
 		}
 		return e, access.AffectHolders(ctx, tx, org, &e)
@@ -240,6 +270,11 @@ func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID,
 		}
 		if err := records.BehindNone(ctx, tx, m.Principal()); err != nil {
 			return e, err
+		}
+		if a.Principal.ID != person || IsRestricted(m) {
+			if err := KeepOut(ctx, tx, m, r.core.Now()); err != nil {
+				return e, err
+			}
 		}
 		if err := access.AffectHolders(ctx, tx, org, &e); err != nil {
 			return e, err

@@ -12,20 +12,34 @@ import (
 var Resources = []resource.Resource{{
 	Name:    "member",
 	Subject: "members",
-	Routes:  "org/members /me/memberships watson/authorization/users",
-	Actions: "member.join member.remove member.update",
+	Routes:  "org/members org/owner /me/memberships watson/authorization/users",
+	Actions: "member.appoint member.join member.remove member.update",
 	Tables:  resource.Tables{Org: "member"},
 	References: []resource.Reference{
 		{Column: "member.role", To: "role"},
+		{Column: "member.role_limit", To: "role", Harmless: "it only takes from the role that a provider gives"},
+		{Column: "member.provider_role", To: "role", Harmless: "it only bounds the roles that an administrator may choose"},
 	},
 	PersonRows: []resource.PersonRows{
-		{Table: "member", Where: `person = $1`, Export: "org role limited disabled expires_at created_at"},
+		{Table: "member", Where: `person = $1`, Export: "org role limited disabled expires_at created_at address provider_groups"},
 	},
 	Export: []resource.Part{{Name: "members", Path: "/members", Detail: "/members/{person}"}},
 	ToDo: []resource.Reminder{
 		{Part: "members", Text: "Invite the people of members.jsonl (%d), and add them to their teams: keepmq member invite"},
 		{Part: "members", When: func(member resource.Object) bool { return !member.Has("email") && !member.Has("unconfirmed_email") },
 			Text: "Find the addresses of the members who have none in that file (%d): audit.jsonl has those that were invited, under invitation.create."},
+	},
+}, {
+	Name:    "removed member",
+	Subject: "members",
+	Routes:  "org/removed-members",
+	Opens:   []resource.Opening{{Kind: "readmission", Actions: "member.readmit", Containment: resource.Review}},
+	Tables:  resource.Tables{Org: "removed_member"},
+	// The rows outlast an account, or deleting it would be a way back in. They have only keyed hashes.
+	PersonRows: []resource.PersonRows{{Table: "removed_member", Where: `person = $1`, Export: "org removed_at"}},
+	Export:     []resource.Part{{Name: "removed-members", Path: "/removed-members"}},
+	ToDo: []resource.Reminder{
+		{Part: "removed-members", Text: "Before you add a sign-in provider, take the people of removed-members.jsonl (%d) out of its groups."},
 	},
 }, {
 	Name:    "role",

@@ -117,7 +117,7 @@ func checkReplaceable(ctx context.Context, tx *store.Tx, x records.Role) error {
 
 // countHolders counts the members, teams, service accounts, API keys, invitations and sign-in providers that have a role.
 func countHolders(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (int, error) {
-	const users = `SELECT COUNT(*) FROM (SELECT role FROM member WHERE org = $1 AND role = $2
+	const users = `SELECT COUNT(*) FROM (SELECT role FROM member WHERE org = $1 AND $2 IN (role, role_limit)
 		UNION ALL SELECT role FROM application WHERE org = $1 AND role = $2
 		UNION ALL SELECT role FROM service_account WHERE org = $1 AND role = $2
 		UNION ALL SELECT role FROM team WHERE org = $1 AND role = $2

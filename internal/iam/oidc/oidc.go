@@ -6,6 +6,7 @@
 package oidc
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
@@ -15,6 +16,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
 	"time"
 
@@ -84,6 +86,9 @@ type Identity struct {
 	Name    string
 	Groups  []string
 	Methods []string // amr, and acr
+
+	Email         string
+	EmailVerified bool
 }
 
 func random() string {
@@ -182,35 +187,60 @@ func (c *Client) redeem(ctx context.Context, p Provider, a Attempt, there *oidc.
 			return Identity{}, errs.E(errs.Denied, "the provider's ID token was made for another client")
 		}
 	}
-	x := Identity{Subject: id.Subject, Name: text(claims, "name", "preferred_username", "email"), Methods: list(claims["amr"])}
+	if err := completeClaims(ctx, p, there, t, claims); err != nil {
+		return Identity{}, err
+	}
+	x := Identity{Subject: id.Subject, Name: nameIn(claims), Groups: list(claims[p.GroupsClaim]), Methods: list(claims["amr"]), Email: text(claims, "email")}
+	x.EmailVerified = claims["email_verified"] == true || claims["email_verified"] == "true" // Amazon Cognito sends a text
 	if acr := text(claims, "acr"); acr != "" {
 		x.Methods = append(x.Methods, acr)
 	}
-	if _, there := claims[p.GroupsClaim]; there {
-		x.Groups = list(claims[p.GroupsClaim])
-		return x, nil
-	}
-	return c.groups(ctx, p, there, t, x)
+	return x, nil
 }
 
-// groups asks for groups that are not in the ID token (OpenID Connect Core, 5.3).
-func (c *Client) groups(ctx context.Context, p Provider, there *oidc.Provider, t *oauth2.Token, x Identity) (Identity, error) {
-	if there.UserInfoEndpoint() == "" {
-		return x, nil
+// nameIn returns the best name that claims have for a person.
+func nameIn(claims map[string]any) string {
+	joined := strings.TrimSpace(text(claims, "given_name") + " " + text(claims, "family_name"))
+	return cmp.Or(text(claims, "name"), joined, text(claims, "preferred_username", "email"))
+}
+
+// completeClaims adds the groups, the name and the address that an ID token lacks from the user info (OpenID Connect
+// Core, 5.3). Only the groups decide about access, so only their absence makes a failure of that request an error.
+func completeClaims(ctx context.Context, p Provider, there *oidc.Provider, t *oauth2.Token, claims map[string]any) error {
+	_, hasGroups := claims[p.GroupsClaim]
+	hasAddress := text(claims, "email") != "" && claims["email_verified"] != nil
+	if there.UserInfoEndpoint() == "" || hasGroups && hasAddress && text(claims, "name") != "" {
+		return nil
 	}
+	info, err := userInfo(ctx, there, t, text(claims, "sub"))
+	if err != nil && !hasGroups {
+		return err
+	}
+	for _, name := range []string{p.GroupsClaim, "name", "given_name", "family_name", "preferred_username"} {
+		if _, has := claims[name]; !has {
+			claims[name] = info[name]
+		}
+	}
+	if !hasAddress && text(info, "email") != "" { // as a pair, or one address would vouch for another
+		claims["email"], claims["email_verified"] = info["email"], info["email_verified"]
+	}
+	return nil
+}
+
+// userInfo asks the provider for the claims of a subject.
+func userInfo(ctx context.Context, there *oidc.Provider, t *oauth2.Token, subject string) (map[string]any, error) {
 	info, err := there.UserInfo(ctx, oauth2.StaticTokenSource(t))
 	if err != nil {
-		return x, unreachable(err)
+		return nil, unreachable(err)
 	}
-	if info.Subject != x.Subject {
-		return x, errs.E(errs.Denied, "the provider returned a different user")
+	if info.Subject != subject {
+		return nil, errs.E(errs.Denied, "the provider returned a different user")
 	}
 	claims := map[string]any{}
 	if err := info.Claims(&claims); err != nil {
-		return x, errs.Wrap(errs.Denied, err, "the provider's user info cannot be read")
+		return nil, errs.Wrap(errs.Denied, err, "the provider's user info cannot be read")
 	}
-	x.Groups = list(claims[p.GroupsClaim])
-	return x, nil
+	return claims, nil
 }
 
 // turn bounds how many wait for providers, and for how long.

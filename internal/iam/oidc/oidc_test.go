@@ -78,6 +78,38 @@ func TestSignIn(t *testing.T) {
 	}
 }
 
+// The name and the address come from the ID token, or else from the user info.
+func TestNameAndAddress(t *testing.T) {
+	type claims = map[string]any
+	p := oidctest.New(t)
+	c := New(p.Client())
+	for name, tc := range map[string]struct {
+		token, info claims
+		want        Identity
+	}{
+		"in the token": {claims{"name": "Ann", "email": "a@example.com", "email_verified": true}, nil,
+			Identity{Name: "Ann", Email: "a@example.com", EmailVerified: true}},
+		"in the user info": {claims{"preferred_username": "ann"},
+			claims{"sub": "s", "given_name": "Ann", "family_name": "Lee", "email": "a@example.com", "email_verified": "true"},
+			Identity{Name: "Ann Lee", Email: "a@example.com", EmailVerified: true}},
+		"not verified": {claims{"email": "a@example.com", "email_verified": "false"}, nil, Identity{Name: "a@example.com", Email: "a@example.com"}},
+		"another verified": {claims{"name": "Ann", "email": "a@example.com"}, claims{"sub": "s", "email_verified": true},
+			Identity{Name: "Ann", Email: "a@example.com"}},
+		"of somebody else": {claims{}, claims{"sub": "other", "name": "Bob", "email": "b@example.com", "email_verified": true}, Identity{}},
+	} {
+		maps.Copy(tc.token, claims{"sub": "s", "groups": "g"})
+		p.Set(tc.token, tc.info, nil, nil, nil)
+		to, a, err := c.Begin(t.Context(), provider(p))
+		if err != nil {
+			t.Fatal(err)
+		}
+		x, err := c.Finish(t.Context(), provider(p), a, browse(t, p, to))
+		if err != nil || x.Name != tc.want.Name || x.Email != tc.want.Email || x.EmailVerified != tc.want.EmailVerified {
+			t.Errorf("%s: %+v, %v", name, x, err)
+		}
+	}
+}
+
 // What is not the provider's answer to this attempt lets nobody in.
 func TestRefused(t *testing.T) {
 	p, other := oidctest.New(t), oidctest.New(t)

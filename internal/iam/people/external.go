@@ -1,18 +1,17 @@
 package people
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -27,6 +26,9 @@ type External struct {
 	Name    string
 	Groups  []string
 	Methods []string // amr and acr
+
+	Email         string
+	EmailVerified bool
 }
 
 // errNoExternal is the answer wherever somebody may not come in through a provider
@@ -68,8 +70,8 @@ func (r *Service) SignInThrough(ctx context.Context, org auth.OrgID, name string
 	return p, secret.New(string(key)), nil
 }
 
-// SignInExternal signs in whom a provider asserts x of. Their membership is what
-// their groups stand for now; without one it ends, and they are refused.
+// SignInExternal signs in whom a provider asserts x of. Their membership is what their groups
+// stand for now, within what administrators have decided. Without one they are refused.
 func (r *Service) SignInExternal(ctx context.Context, through SignInProvider, x External, address, userAgent string) (secret.String, iam.Actor, error) {
 	if x.Subject == "" || len(x.Subject) > 255 || iam.CheckIdentifier("subject", x.Subject, 255) != nil {
 		return secret.String{}, iam.Actor{}, errs.E(errs.Invalid, "the provider does not say who you are (sub)")
@@ -135,13 +137,7 @@ func (r *Service) externalPerson(ctx context.Context, tx *store.Tx, p SignInProv
 	if !errors.Is(err, sql.ErrNoRows) {
 		return records.Person{}, fmt.Errorf("look for subject: %w", err)
 	}
-	person := records.Person{Name: strings.TrimSpace(iam.Clip(x.Name)), Created: r.core.Now()}
-	if person.Name == "" {
-		person.Name = iam.Clip(x.Subject)
-	}
-	if n := []rune(person.Name); len(n) > 100 {
-		person.Name = string(n[:100])
-	}
+	person := records.Person{Name: cmp.Or(shortName(x.Name), shortName(x.Subject)), Created: r.core.Now()}
 	if person.ID, err = tokens.NewUID(); err != nil {
 		return person, err
 	}
@@ -153,51 +149,8 @@ func (r *Service) externalPerson(ctx context.Context, tx *store.Tx, p SignInProv
 	return person, errs.While("insert subject", err)
 }
 
-// provide brings a membership in line with what the groups of x stand for. A
-// membership that came from elsewhere is left alone, and so is one that somebody
-// disabled. refused says why there is none.
-func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, person records.Person, x External, e *iam.Effect) (refused, err error) {
-	role := ""
-	for _, g := range p.Roles {
-		if slices.Contains(x.Groups, g.Group) {
-			role = g.Role
-			break
-		}
-	}
-	var before, provider string
-	var disabled bool
-	err = tx.QueryRowContext(ctx, `SELECT role, provider, disabled FROM member WHERE org = $1 AND person = $2`, p.Org, person.ID).Scan(&before, &provider, &disabled)
-	there := err == nil
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return nil, fmt.Errorf("read member: %w", err)
-	}
-	until := r.core.Now().Add(time.Duration(p.Days) * 24 * time.Hour)
-	switch {
-	case there && provider != p.uid:
-		return errs.E(errs.Denied, "you joined by invitation; sign in as you did before"), nil
-	case disabled:
-		return errs.E(errs.Denied, "your membership is disabled"), nil
-	case role == "" && there:
-		_, err = tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND person = $2`, p.Org, person.ID, r.core.Now().UnixMicro())
-	case role == "":
-	case there:
-		_, err = tx.ExecContext(ctx, `UPDATE member SET role = $3, expires_at = $4 WHERE org = $1 AND person = $2`, p.Org, person.ID, role, until.UnixMicro())
-	default:
-		const q = `INSERT INTO member (org, person, role, limited, disabled, expires_at, created_at, provider) VALUES ($1, $2, $3, FALSE, FALSE, $4, $5, $6)`
-		_, err = tx.ExecContext(ctx, q, p.Org, person.ID, role, until.UnixMicro(), r.core.Now().UnixMicro(), p.uid)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("bring membership in line: %w", err)
-	}
-	if before != role {
-		e.Detail["role"], e.Detail["role_before"] = role, before
-	}
-	// Others may stand on these rights; their end has moved in any case.
-	if err := access.AffectHolders(ctx, tx, p.Org, e); err != nil {
-		return nil, err
-	}
-	if role == "" {
-		return errs.E(errs.Denied, "none of your groups at the provider maps to a role in this organisation"), nil
-	}
-	return nil, nil
+// shortName makes a name from a provider fit to be stored.
+func shortName(name string) string {
+	letters := []rune(strings.TrimSpace(iam.Clip(name)))
+	return string(letters[:min(len(letters), 100)])
 }

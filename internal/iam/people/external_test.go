@@ -113,34 +113,40 @@ func TestSignInExternal(t *testing.T) {
 	}
 }
 
-// A change that would let others in, or with other rights, ends what came from the
-// provider; another one does not.
+// A change takes from a member only what concerns them.
 func TestChangedProvider(t *testing.T) {
 	s := iamtest.NewScene(t)
 	ctx := t.Context()
 	var p people.SignInProvider
 	for name, tc := range map[string]struct {
-		edit func(*people.SignInProvider)
-		ends bool
+		edit                         func(*people.SignInProvider)
+		signsOut, ends, failsAttempt bool
 	}{
-		"days": {func(p *people.SignInProvider) { p.Days = 3 }, false}, "scopes": {func(p *people.SignInProvider) { p.Scopes = []string{"groups"} }, false},
-		"issuer":   {func(p *people.SignInProvider) { p.Issuer = "https://other.example.com" }, true},
-		"client":   {func(p *people.SignInProvider) { p.ClientID = "x" }, true},
-		"roles":    {func(p *people.SignInProvider) { p.Roles = p.Roles[1:] }, true},
-		"claim":    {func(p *people.SignInProvider) { p.GroupsClaim = "teams" }, true},
-		"factor":   {func(p *people.SignInProvider) { p.SecondFactor = nil }, true},
-		"disabled": {func(p *people.SignInProvider) { p.Disabled = true }, true},
+		"days":           {func(p *people.SignInProvider) { p.Days = 3 }, false, false, false},
+		"scopes":         {func(p *people.SignInProvider) { p.Scopes = []string{"groups"} }, false, false, false},
+		"issuer":         {func(p *people.SignInProvider) { p.Issuer = "https://other.example.com" }, true, true, true},
+		"client":         {func(p *people.SignInProvider) { p.ClientID = "x" }, true, false, true},
+		"their role":     {func(p *people.SignInProvider) { p.Roles = p.Roles[:1] }, true, true, true},
+		"another role":   {func(p *people.SignInProvider) { p.Roles = p.Roles[1:] }, false, false, true},
+		"claim":          {func(p *people.SignInProvider) { p.GroupsClaim = "teams" }, true, true, true},
+		"their factor":   {func(p *people.SignInProvider) { p.SecondFactor = nil }, true, false, true},
+		"another factor": {func(p *people.SignInProvider) { p.SecondFactor = []string{"mfa", "hwk"} }, false, false, true},
+		"disabled":       {func(p *people.SignInProvider) { p.Disabled = true }, true, true, true},
 	} {
 		p = putProvider(t, s, corp(s))
-		token, a, err := s.People.SignInExternal(ctx, p, people.External{Subject: "1", Groups: []string{"engineers"}}, "", "")
+		token, a, err := s.People.SignInExternal(ctx, p, people.External{Subject: "1", Groups: []string{"engineers"}, Methods: []string{"mfa"}}, "", "")
 		iamtest.Check(t, err)
 		to := corp(s)
 		tc.edit(&to)
+		losses, err := s.People.PreviewSignInProvider(ctx, s.Admin, to)
+		if err != nil || (len(losses) > 0) != tc.signsOut {
+			t.Errorf("%s: the preview says %v, %v", name, losses, err)
+		}
 		heard := s.Heard(t, func() {
 			iamtest.Check(t, iamtest.Second(s.People.PutSignInProvider(ctx, s.Admin, to, secret.String{})))
 		})
 		_, err = s.People.Session(ctx, token, "198.51.100.7")
-		if (err != nil) != tc.ends || tc.ends && len(heard) == 0 {
+		if (err != nil) != tc.signsOut || tc.signsOut && len(heard) == 0 {
 			t.Errorf("%s: %v, heard %v", name, err, heard)
 		}
 		if _, _, err := s.Guard().Permit(ctx, a, s.IoT, rbac.DeviceRead, rbac.SomeDevices); (err != nil) != tc.ends {
@@ -148,7 +154,7 @@ func TestChangedProvider(t *testing.T) {
 		}
 		// An attempt that began before does not come through.
 		_, _, err = s.People.SignInExternal(ctx, p, people.External{Subject: "1", Groups: []string{"engineers"}}, "", "")
-		if (err != nil) != tc.ends {
+		if (err != nil) != tc.failsAttempt {
 			t.Errorf("%s: an attempt from before: %v", name, err)
 		}
 		if _, _, err := s.People.SignInThrough(ctx, s.IoT, "corp"); (err != nil) != to.Disabled {

@@ -10,22 +10,23 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 const (
-	maxProviders      = 5
-	maxProviderRoles  = 50
-	maxScopes         = 20
-	maxMembershipDays = 90
-	membershipDays    = 30
+	maxProviders     = 5
+	maxProviderRoles = 50
+	maxScopes        = 20
+)
+
+// For how many days after a sign-in a membership holds.
+const (
+	DefaultMembershipDays = 30
+	MaxMembershipDays     = 90
 )
 
 // A SignInProvider is an OpenID Connect provider through which people sign in to
@@ -107,10 +108,10 @@ func (p *SignInProvider) check() error {
 		}
 	}
 	if p.Days == 0 {
-		p.Days = membershipDays
+		p.Days = DefaultMembershipDays
 	}
-	if p.Days < 1 || p.Days > maxMembershipDays {
-		bad.Add(errs.E(errs.Invalid, "days must be 1 to %d, is %d", maxMembershipDays, p.Days))
+	if p.Days < 1 || p.Days > MaxMembershipDays {
+		bad.Add(errs.E(errs.Invalid, "days must be 1 to %d, is %d", MaxMembershipDays, p.Days))
 	}
 	if len(p.Roles) == 0 || len(p.Roles) > maxProviderRoles {
 		bad.Add(errs.E(errs.Invalid, "roles must map 1 to %d groups to roles, not %d", maxProviderRoles, len(p.Roles)))
@@ -154,64 +155,6 @@ func (p *SignInProvider) same(q SignInProvider) bool {
 		slices.Equal(p.Roles, q.Roles) && slices.Equal(p.SecondFactor, q.SecondFactor)
 }
 
-// PutSignInProvider makes a provider, or changes the one of that name. Without a
-// secret the one there is stays. If it would let others in, or with other rights,
-// sessions and memberships that came from it end: people sign in again.
-func (r *Service) PutSignInProvider(ctx context.Context, a iam.Actor, p SignInProvider, key secret.String) (SignInProvider, error) {
-	ctx, h, err := r.access.Permit(ctx, a, p.Org, rbac.IssuerWrite, rbac.WholeOrg)
-	if err != nil {
-		return SignInProvider{}, err
-	}
-	if err := p.check(); err != nil {
-		return SignInProvider{}, err
-	}
-	if len(key.Reveal()) > 1000 {
-		return SignInProvider{}, errs.E(errs.Invalid, "secret must have at most 1000 bytes")
-	}
-	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
-		e := iam.Effect{Org: p.Org, Action: "sign-in-provider.create", Target: p.Name}
-		if err := p.mayGive(ctx, tx, h); err != nil {
-			return e, err
-		}
-		old, err := readProvider(ctx, tx, p.Org, p.Name)
-		switch {
-		case err == nil:
-			e.Action = "sign-in-provider.update"
-			p.uid, p.sealed, p.Created = old.uid, old.sealed, old.Created
-			if err := old.mayGive(ctx, tx, h); err != nil {
-				return e, err
-			}
-		case errs.CodeOf(err) != errs.NotFound:
-			return e, err
-		default:
-			if err := iam.CheckRoom(ctx, tx, p.Org, "sign_in_provider", maxProviders); err != nil {
-				return e, err
-			}
-			if p.uid, err = tokens.NewUID(); err != nil {
-				return e, err
-			}
-			p.sealed, p.Created = []byte{}, r.core.Now()
-		}
-		if key.Reveal() != "" {
-			if p.sealed, err = r.core.Ring.Seal(p.purpose(), []byte(key.Reveal())); err != nil {
-				return e, err
-			}
-		}
-		p.Changed = r.core.Now()
-		e.Detail = p.detail()
-		if old.uid != "" && !old.same(p) {
-			if err := r.endProvided(ctx, tx, old, &e); err != nil {
-				return e, err
-			}
-		}
-		return e, insertProvider(ctx, tx, p)
-	})
-	if err != nil {
-		return SignInProvider{}, err
-	}
-	return p, nil
-}
-
 func insertProvider(ctx context.Context, tx *store.Tx, p SignInProvider) error {
 	roles, err := json.Marshal(p.Roles)
 	if err != nil {
@@ -229,20 +172,6 @@ func insertProvider(ctx context.Context, tx *store.Tx, p SignInProvider) error {
 	return errs.While("write sign-in provider", err)
 }
 
-// endProvided ends the sessions and memberships that came from p. What else was
-// said of its members, as that they are limited or disabled, holds on when they
-// come again.
-func (r *Service) endProvided(ctx context.Context, tx *store.Tx, p SignInProvider, e *iam.Effect) error {
-	if err := access.AffectHolders(ctx, tx, p.Org, e); err != nil {
-		return err
-	}
-	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE provider = $1`, p.uid); err != nil {
-		return fmt.Errorf("end sessions: %w", err)
-	}
-	_, err := tx.ExecContext(ctx, `UPDATE member SET expires_at = $3 WHERE org = $1 AND provider = $2`, p.Org, p.uid, r.core.Now().UnixMicro())
-	return errs.While("end memberships", err)
-}
-
 func readProvider(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (SignInProvider, error) {
 	const q = `SELECT ` + providerColumns + ` FROM sign_in_provider WHERE org = $1 AND name = $2`
 	return iam.One[SignInProvider](tx.QueryRowContext(ctx, q, org, name), noProvider(name))
@@ -255,69 +184,4 @@ func (r *Service) SignInProviders(ctx context.Context, a iam.Actor, org auth.Org
 		return nil, err
 	}
 	return iam.List[SignInProvider](ctx, r.core, `SELECT `+providerColumns+` FROM sign_in_provider WHERE org = $1 ORDER BY name`, org)
-}
-
-// DeleteSignInProvider deletes a provider. Sessions and memberships that came from
-// it end.
-func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
-	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
-	if err != nil {
-		return err
-	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
-		e := iam.Effect{Org: org, Action: "sign-in-provider.delete", Target: name}
-		p, err := readProvider(ctx, tx, org, name)
-		if err != nil {
-			return e, err
-		}
-		leaving, err := store.Column[string](ctx, tx, `SELECT person FROM member WHERE org = $1 AND provider = $2`, org, p.uid)
-		if err != nil {
-			return e, fmt.Errorf("list members: %w", err)
-		}
-		if err := r.access.WarnOfDependents(ctx, tx, a, members.Removal(org, leaving...)); err != nil {
-			return e, err
-		}
-		if err := r.endProvided(ctx, tx, p, &e); err != nil {
-			return e, err
-		}
-		for _, q := range []string{
-			`DELETE FROM resource_group_holder WHERE org = $1 AND kind = 5 AND holder IN (SELECT person FROM member WHERE org = $1 AND provider = $2)`,
-			`DELETE FROM member WHERE org = $1 AND provider = $2`,
-		} {
-			if _, err := tx.ExecContext(ctx, q, org, p.uid); err != nil {
-				return e, fmt.Errorf("delete members: %w", err)
-			}
-		}
-		_, err = tx.ExecContext(ctx, `DELETE FROM sign_in_provider WHERE uid = $1`, p.uid)
-		return e, errs.While("delete sign-in provider", err)
-	})
-}
-
-// SetSignInProviderDisabled disables or enables a provider, unless a's own session depends on it.
-func (r *Service) SetSignInProviderDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, name string, disabled bool) error {
-	ctx, h, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
-	if err != nil {
-		return err
-	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
-		e := iam.Effect{Org: org, Action: "sign-in-provider.update", Target: name}
-		p, err := readProvider(ctx, tx, org, name)
-		if err != nil {
-			return e, err
-		}
-		if p.uid == a.Provider {
-			return e, errs.E(errs.Conflict, "you signed in through %q, so this would shut you out; correct its settings, or sign in another way", name)
-		}
-		if disabled { // which, like deleting it, does not take the rights that it gives
-			err = r.endProvided(ctx, tx, p, &e)
-		} else {
-			err = p.mayGive(ctx, tx, h)
-		}
-		if err != nil {
-			return e, err
-		}
-		p.Disabled, p.Changed = disabled, r.core.Now()
-		e.Detail = p.detail()
-		return e, insertProvider(ctx, tx, p)
-	})
 }

@@ -100,14 +100,18 @@ func OrgsOfPerson(ctx context.Context, tx *store.Tx, person string, limit int) (
 // MemberEmail returns the confirmed address of an enabled person who is a member of org,
 // or an administrator if org is "". It reports whether there is such a person.
 func MemberEmail(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (string, bool, error) {
-	const q = `SELECT COALESCE(NULLIF(sealed_email, ''), email) FROM person WHERE id = $1 AND confirmed AND NOT disabled
+	const q = `SELECT 1 FROM person WHERE id = $1 AND NOT disabled
 		AND (admin AND $2 = '' OR EXISTS (SELECT 1 FROM member WHERE org = $2 AND person = $1))`
-	found, err := store.Column[string](ctx, tx, q, person, org)
-	if err != nil || len(found) == 0 {
+	found, err := exists(ctx, tx, q, person, org)
+	if err != nil || !found {
 		return "", false, err
 	}
-	email, err := sealed.PersonEmail.Open(ctx, tx, found[0], person)
-	return email, err == nil, err
+	p, err := ReadPerson(ctx, tx, person)
+	if err != nil {
+		return "", false, err
+	}
+	email, err := ConfirmedEmail(ctx, tx, org, p)
+	return email, email != "", err
 }
 
 // TypeIDs returns the ids of an organisation's device types.

@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -17,7 +18,7 @@ type Member struct {
 	Org      auth.OrgID
 	Person   string
 	Name     string // the person's, who chose it
-	Email    string // the person's, once they have read an e-mail there
+	Email    string // the person's, once they have read an e-mail there; else the one that their provider has verified
 	Role     string
 	Limited  bool     // to the devices in Groups
 	Groups   []string // resource groups; not in a list
@@ -28,7 +29,11 @@ type Member struct {
 	// SecondFactor says that the person has one. Whoever is Provided proves it to the
 	// organisation's sign-in provider instead.
 	SecondFactor bool
-	Provided     bool // they come from such a provider
+	Provided     bool  // they come from such a provider
+	Terms        Terms // of a member who is Provided
+
+	AccountDisabled  bool   // by an administrator of the server
+	UnconfirmedEmail string // without an Email: the address at which they were invited, or else the one that they sign in with
 
 	InvitedEmail string `json:"-"` // of who was invited
 	Mailed       bool   `json:"-"` // the invitation was sent there, and to be had nowhere else
@@ -40,16 +45,80 @@ func (m Member) Principal() auth.Principal {
 	return auth.Principal{Org: m.Org, Kind: auth.Person, ID: m.Person}
 }
 
+// Terms are what the role and the end of a membership through single sign-on follow from. A sign-in
+// renews the provider's pair, and never touches the administrator's. The lesser of each holds.
+type Terms struct {
+	ProviderRole  string
+	ProviderUntil time.Time // when the membership lapses without another sign-in
+	RoleLimit     string    // the lower role that an administrator has set; empty: none
+	End           time.Time // the end that an administrator has set; zero: none
+}
+
+// Expires returns when a membership on these terms ends; zero: never.
+func (t Terms) Expires() time.Time {
+	if t.End.IsZero() || !t.ProviderUntil.IsZero() && t.ProviderUntil.Before(t.End) {
+		return t.ProviderUntil
+	}
+	return t.End
+}
+
+// End returns the end that an administrator has set for m; zero: none.
+func (m Member) End() time.Time {
+	if m.Provided {
+		return m.Terms.End
+	}
+	return m.Expires
+}
+
+// The states of a membership. Only MemberEnabled gives access.
+const (
+	MemberEnabled         = "enabled"
+	MemberDisabled        = "disabled"
+	MemberAccountDisabled = "account-disabled"
+	MemberExpired         = "expired" // the end that an administrator has set is past
+	MemberLapsed          = "lapsed"  // until the provider vouches for them again
+)
+
+// State says whether the membership holds at a time, or why not.
+func (m Member) State(now time.Time) string {
+	switch {
+	case m.Disabled:
+		return MemberDisabled
+	case m.AccountDisabled:
+		return MemberAccountDisabled
+	case m.Expires.IsZero() || now.Before(m.Expires):
+		return MemberEnabled
+	case m.Provided && (m.Terms.End.IsZero() || now.Before(m.Terms.End)):
+		return MemberLapsed
+	}
+	return MemberExpired
+}
+
 // MemberColumns lists the columns of one member, in the order ScanRow reads them.
-const MemberColumns = `m.org, m.person, p.name, CASE WHEN p.confirmed THEN COALESCE(NULLIF(p.sealed_email, ''), p.email) ELSE '' END,
-	m.role, m.limited, m.disabled, m.expires_at, m.created_at, m.provider,
+const MemberColumns = `m.org, m.person, p.name, COALESCE(NULLIF(p.sealed_email, ''), p.email), p.confirmed, m.address, p.disabled,
+	m.role, m.limited, m.disabled, m.expires_at, m.created_at, m.provider, m.provider_role, m.provider_until, m.role_limit, m.ends_at,
 	(EXISTS (SELECT 1 FROM person_totp f WHERE f.person = p.id AND f.confirmed) OR EXISTS (SELECT 1 FROM person_passkey k WHERE k.person = p.id))`
 
 // ScanRow reads the value from a database row.
 func (m *Member) ScanRow(row store.Scanner) error {
-	err := row.Scan(&m.Org, &m.Person, sealed.PersonName.Into(&m.Name, &m.Person), sealed.PersonEmail.Into(&m.Email, &m.Person),
-		&m.Role, &m.Limited, &m.Disabled, store.Time(&m.Expires), store.UnixTime(&m.Created), &m.Provider, &m.SecondFactor)
+	var own, address string
+	var confirmed bool
+	err := row.Scan(&m.Org, &m.Person, sealed.PersonName.Into(&m.Name, &m.Person), sealed.PersonEmail.Into(&own, &m.Person), &confirmed,
+		sealed.MemberAddress.Into(&address, &m.Org, &m.Person), &m.AccountDisabled,
+		&m.Role, &m.Limited, &m.Disabled, store.Time(&m.Expires), store.UnixTime(&m.Created), &m.Provider,
+		&m.Terms.ProviderRole, store.Time(&m.Terms.ProviderUntil), &m.Terms.RoleLimit, store.Time(&m.Terms.End), &m.SecondFactor)
 	m.Provided = m.Provider != ""
+	if m.Provided && m.Terms.ProviderRole == "" { // their latest sign-in was before format 19
+		m.Terms.ProviderRole, m.Terms.ProviderUntil = m.Role, m.Expires
+	}
+	switch {
+	case confirmed:
+		m.Email = own
+	case m.Provided:
+		m.Email = address
+	default:
+		m.UnconfirmedEmail = cmp.Or(address, own)
+	}
 	return err
 }
 
@@ -97,5 +166,17 @@ func (m Member) Detail() map[string]any {
 	if !m.Expires.IsZero() {
 		d["expires"] = m.Expires.UTC().Format(time.RFC3339)
 	}
+	if !m.Terms.End.IsZero() {
+		d["ends"] = m.Terms.End.UTC().Format(time.RFC3339)
+	}
 	return d
+}
+
+// UpdateMember stores the role, the limit to groups, the suspension, the end and the terms of m.
+func UpdateMember(ctx context.Context, tx *store.Tx, m Member) error {
+	const q = `UPDATE member SET role = $3, limited = $4, disabled = $5, expires_at = $6,
+		provider_role = $7, provider_until = $8, role_limit = $9, ends_at = $10 WHERE org = $1 AND person = $2`
+	err := store.Exec(ctx, tx, q, m.Org, m.Person, m.Role, m.Limited, m.Disabled, store.MicrosOrZero(m.Expires),
+		m.Terms.ProviderRole, store.MicrosOrZero(m.Terms.ProviderUntil), m.Terms.RoleLimit, store.MicrosOrZero(m.Terms.End))
+	return errs.While("update member", err)
 }

@@ -67,6 +67,16 @@ func roleSet(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (rb
 	return set, err
 }
 
+// RoleIncludes reports whether a role of org allows all that another does.
+func RoleIncludes(ctx context.Context, tx *store.Tx, org auth.OrgID, role, other string) (bool, error) {
+	set, err := roleSet(ctx, tx, org, role)
+	if err != nil {
+		return false, err
+	}
+	otherSet, err := roleSet(ctx, tx, org, other)
+	return set.Covers(otherSet), err
+}
+
 // RolePermissions returns what a built-in or custom role allows in org. A custom role that
 // is called rbac.Viewer takes precedence over the built-in one.
 func RolePermissions(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (rbac.Set, error) {

@@ -119,6 +119,8 @@ var rules = []About{
 		"Somebody may be guessing, or a device has an old token. If the address is not yours, lock it out."},
 	{"permission.refused", Event, "Repeated permission errors", Medium, "/refusals",
 		"The Refusals page shows why. Grant the permission if the client needs it."},
+	{"owner.appointed", Event, "The server's administrator has appointed an owner", High, "/members",
+		"The organisation had no owner. If you do not expect this person, ask the server's administrator."},
 	{"signin.network", Event, "A person signed in from elsewhere", Medium, "/members",
 		"Ask them. If it was not them, end their sessions and have them set a new password."},
 	{"bridge.retained", Condition, "A bridge has not brought all retained messages", Medium, "/bridges",

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -81,17 +82,20 @@ func (s *Service) MailWarning(ctx context.Context, a iam.Actor, org auth.OrgID) 
 	if err != nil {
 		return "", err
 	}
-	if me.Email == "" {
+	_, err = s.Access.AlertReader(ctx, org, me.ID)
+	if code := errs.CodeOf(err); code != errs.NotFound && code != errs.Denied {
+		return "", err
+	}
+	email, err := store.Read(iam.ForOrg(ctx, org), s.DB, func(tx *store.Tx) (string, error) { return records.ConfirmedEmail(ctx, tx, org, me) })
+	switch {
+	case err != nil:
+		return "", err
+	case email != "":
+		return "you get no alerts of this organisation by e-mail: that takes a membership with alert:read, and a second factor if one is required", nil
+	case me.Email == "":
 		return "you get no alerts by e-mail until you add an address to your account", nil
 	}
-	if !me.Confirmed {
-		return "you get no alerts by e-mail until you confirm " + me.Email + "; request a code in your account", nil
-	}
-	_, err = s.Access.AlertReader(ctx, org, me.ID)
-	if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Denied {
-		return "you get no alerts of this organisation by e-mail: that takes a membership with alert:read, and a second factor if one is required", nil
-	}
-	return "", err
+	return "you get no alerts by e-mail until you confirm " + me.Email + "; request a code in your account", nil
 }
 
 // Choose has a, a person, told of the alerts of an organisation as c says.

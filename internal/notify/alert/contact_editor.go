@@ -213,16 +213,11 @@ func (e editor) checkDevices(ctx context.Context, tx *store.Tx, c *Contact, old 
 }
 
 // findMember binds c to the member who has confirmed its address. Anybody else must confirm it first.
-func (c *Contact) findMember(ctx context.Context, tx *store.Tx) error {
-	c.Person, c.Consent = "", Unconfirmed
-	p, found, err := records.PersonByEmail(ctx, tx, strings.ToLower(c.Address))
-	if err != nil || !found || !p.Confirmed {
-		return err
+func (c *Contact) findMember(ctx context.Context, tx *store.Tx) (err error) {
+	c.Person, err = records.MemberWithConfirmedEmail(ctx, tx, c.Org, c.Address)
+	c.Consent = Unconfirmed
+	if c.Person != "" {
+		c.Consent = ""
 	}
-	_, err = records.ReadMemberRights(ctx, tx, c.Org, p.ID)
-	if errs.CodeOf(err) == errs.NotFound {
-		return nil
-	}
-	c.Person, c.Consent = p.ID, ""
 	return err
 }

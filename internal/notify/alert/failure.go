@@ -122,27 +122,12 @@ func peopleToTell(ctx context.Context, tx *store.Tx, a Alert) ([]string, error) 
 		return store.Column[string](ctx, tx, records.Administrators)
 	}
 	if a.Responsible != "" {
-		reachable, err := isReachableMember(ctx, tx, a.Org, a.Responsible)
+		_, reachable, err := records.MemberEmail(ctx, tx, a.Org, a.Responsible)
 		if err != nil || reachable {
 			return []string{a.Responsible}, err
 		}
 	}
 	return store.Column[string](ctx, tx, records.MembersWithRole, a.Org, rbac.Owner)
-}
-
-func isReachableMember(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (bool, error) {
-	p, err := records.ReadPerson(ctx, tx, person)
-	if errs.CodeOf(err) == errs.NotFound {
-		return false, nil
-	}
-	if err != nil || !p.Confirmed || p.Disabled {
-		return false, err
-	}
-	_, err = records.ReadMemberRights(ctx, tx, org, person)
-	if errs.CodeOf(err) == errs.NotFound {
-		return false, nil
-	}
-	return err == nil, err
 }
 
 // incidentUpdate is the rule whose alerts always reach the owners in full.

@@ -78,6 +78,10 @@ func register[I, O any](r router, method, path, id, summary string, status int, 
 	huma.Register(r.api, r.operation(method, path, id, summary, status, secured), func(ctx context.Context, in *I) (*O, error) {
 		ctx, cancel := context.WithTimeout(ctx, maxTime)
 		defer cancel()
+		if err := r.lookUp(ctx, in); err != nil {
+			r.noteDenied(ctx, err)
+			return nil, r.problem(ctx, err)
+		}
 		out, err := h(ctx, actorOf(ctx), in)
 		if err != nil {
 			r.noteDenied(ctx, err)
@@ -85,6 +89,19 @@ func register[I, O any](r router, method, path, id, summary string, status int, 
 		}
 		return out, nil
 	})
+}
+
+// A namedInput may have a name where its handler needs an id. lookUp replaces the one with the other.
+type namedInput interface {
+	lookUp(context.Context, *server) error
+}
+
+func (s *server) lookUp(ctx context.Context, in any) error {
+	named, ok := in.(namedInput)
+	if !ok {
+		return nil
+	}
+	return named.lookUp(ctx, s)
 }
 
 // operation is apart from register, which is generic and so compiled once for each route.

@@ -28,7 +28,7 @@ type Me struct {
 	Name  string `json:"name,omitempty"`
 	Org   string `json:"org,omitempty" doc:"The only organisation the caller may act in; absent: all of them."`
 	Admin bool   `json:"admin" doc:"An administrator of the installation."`
-	Email string `json:"email,omitempty" doc:"The address that the person signs in with."`
+	Email string `json:"email,omitempty" doc:"The address that the person signs in with, or else the one that their sign-in provider has verified."`
 
 	Confirmed bool    `json:"email_confirmed,omitempty" doc:"The person has confirmed the address, and gets account notices there."`
 	Pending   *string `json:"email_pending,omitempty" doc:"A new address that awaits confirmation."`
@@ -55,6 +55,12 @@ func (s *server) who(ctx context.Context, a iam.Actor) (Me, error) {
 		return m, err
 	}
 	m.Name, m.Email, m.Confirmed = p.Name, p.Email, p.Confirmed
+	if p.Email == "" && a.Provider != "" {
+		if m.Email, err = s.registry.People.ProvidedEmail(ctx, a); err != nil {
+			return m, err
+		}
+		m.Confirmed = m.Email != ""
+	}
 	waits, err := s.registry.People.Pending(ctx, a)
 	if waits != nil {
 		m.Pending, m.Problem = &waits.Email, waits.Problem

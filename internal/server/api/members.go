@@ -17,6 +17,11 @@ func (s *server) memberRoutes(r router) {
 	update(r, "/orgs/{org}/members/{person}", "update-member", "Change what a member may do", s.updateMember)
 	remove(r, "/orgs/{org}/members/{person}", "remove-member", "Remove a member, or leave",
 		doByID[InMember](s.registry.Members.RemoveMember))
+	get(r, "/orgs/{org}/removed-members", "list-removed-members", "List who may not come back through single sign-on",
+		byPage(s.registry.People.RemovedMembers, removedMember))
+	remove(r, "/orgs/{org}/removed-members/{person}", "readmit-member", "Let a removed member come back through single sign-on",
+		doByID[InRemovedMember](s.registry.People.Readmit))
+	act(r, "/orgs/{org}/owner", "appoint-owner", "Give an owner to an organisation that has none, as the server's administrator", s.appointOwner)
 	get(r, "/orgs/{org}/invitations", "list-invitations", "List the open invitations",
 		byOrg(s.registry.People.Invitations, listOf(invitation)))
 	create(r, "/orgs/{org}/invitations", "create-invitation", "Invite a person by e-mail, or with a code that is shown once", s.createInvitation)
@@ -33,7 +38,7 @@ type Member struct {
 	Org      string     `json:"org"`
 	Person   string     `json:"person" doc:"The person's id."`
 	Name     string     `json:"name"`
-	Email    string     `json:"email,omitempty" doc:"The person's address, once it is confirmed."`
+	Email    string     `json:"email,omitempty" doc:"The person's address, once they or their sign-in provider have confirmed it."`
 	Factor   bool       `json:"second_factor" doc:"The person has a second factor, as a passkey or an authenticator."`
 	Role     string     `json:"role"`
 	Limited  bool       `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
@@ -42,28 +47,45 @@ type Member struct {
 	Disabled bool       `json:"disabled"`
 	Expires  *time.Time `json:"expires,omitempty" doc:"When the membership ends; absent: never."`
 	Created  time.Time  `json:"created"`
+
+	Unconfirmed string       `json:"unconfirmed_email,omitempty" doc:"Without email: the address that they were invited at, or else sign in with."`
+	State       string       `json:"state" doc:"enabled, or why they have no access: disabled, account-disabled, expired, or lapsed until their next single sign-on."`
+	Terms       *MemberTerms `json:"single_sign_on,omitempty" doc:"Present for a member who comes from a sign-in provider."`
+}
+
+// MemberTerms are what the role and the end of a member from a sign-in provider follow from. The lesser of each pair holds.
+type MemberTerms struct {
+	ProviderRole  string     `json:"provider_role" doc:"The role that their groups give."`
+	RoleLimit     string     `json:"role_limit,omitempty" doc:"The lower role that an administrator has set."`
+	ProviderUntil *time.Time `json:"provider_until,omitempty" doc:"When the membership lapses without another sign-in."`
+	End           *time.Time `json:"end,omitempty" doc:"The end that an administrator has set."`
 }
 
 func member(m records.Member) Member {
 	x := Member{Org: string(m.Org), Person: m.Person, Name: m.Name, Email: m.Email, Factor: m.SecondFactor, Role: m.Role, Limited: m.Limited, Groups: m.Groups, Teams: m.Teams,
-		Disabled: m.Disabled, Created: utc(m.Created)}
-	if !m.Expires.IsZero() {
-		end := utc(m.Expires)
-		x.Expires = &end
+		Disabled: m.Disabled, Created: utc(m.Created), Expires: optional(m.Expires), Unconfirmed: m.UnconfirmedEmail, State: m.State(time.Now())}
+	if t := m.Terms; m.Provided {
+		x.Terms = &MemberTerms{ProviderRole: t.ProviderRole, RoleLimit: t.RoleLimit, ProviderUntil: optional(t.ProviderUntil), End: optional(t.End)}
 	}
 	return x
 }
 
 type InMember struct {
 	InOrg
-	Person string `path:"person" minLength:"1" maxLength:"64" doc:"The person's id."`
+	Person string `path:"person" minLength:"1" maxLength:"254" doc:"The person's id, or their e-mail address."`
 }
 
 func (in InMember) id() string { return in.Person }
 
+// lookUp implements namedInput.
+func (in *InMember) lookUp(ctx context.Context, s *server) (err error) {
+	in.Person, err = s.registry.Members.Find(ctx, actorOf(ctx), in.org(), in.Person)
+	return err
+}
+
 // MemberChange is what to change of a member; what is left out stays.
 type MemberChange struct {
-	Role     *string    `json:"role,omitempty" minLength:"1" maxLength:"36" doc:"You cannot grant rights that you lack, or take any from someone who has more than you."`
+	Role     *string    `json:"role,omitempty" minLength:"1" maxLength:"36" doc:"You cannot grant rights that you lack, or take any from someone who has more than you. A sign-in provider's role can only be lowered."`
 	Limited  *bool      `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
 	Groups   *[]string  `json:"groups,omitempty" maxItems:"10" doc:"Replaces the resource groups."`
 	Disabled *bool      `json:"disabled,omitempty" doc:"Suspends the membership, and the API keys that the person owns."`

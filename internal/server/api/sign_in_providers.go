@@ -12,8 +12,9 @@ import (
 func (s *server) signInProviderRoutes(r router) {
 	get(r, "/orgs/{org}/sign-in-providers", "list-sign-in-providers", "List the OpenID Connect providers through which people sign in to the organisation",
 		byOrg(s.registry.People.SignInProviders, listOf(signInProvider)))
-	replace(r, "/orgs/{org}/sign-in-providers/{name}", "put-sign-in-provider", "Create or change a provider; changing its access signs its users out",
-		s.putSignInProvider)
+	replace(r, "/orgs/{org}/sign-in-providers/{name}", "put-sign-in-provider", "Create or change a provider", s.putSignInProvider)
+	act(r, "/orgs/{org}/sign-in-providers/{name}/preview", "preview-sign-in-provider", "Show who and what would lose access by a change, or by deletion",
+		s.previewSignInProvider)
 	remove(r, "/orgs/{org}/sign-in-providers/{name}", "delete-sign-in-provider", "Delete a provider; sessions and memberships that came from it end",
 		doByID[InSignInProvider](s.registry.People.DeleteSignInProvider))
 }
@@ -77,16 +78,54 @@ type SignInSettings struct {
 	Disabled     bool        `json:"disabled,omitempty"`
 }
 
-func (s *server) putSignInProvider(ctx context.Context, actor iam.Actor, in *struct {
-	InSignInProvider
-	Body SignInSettings
-}) (*body[SignInProvider], error) {
-	b := in.Body
+func (b SignInSettings) provider(in InSignInProvider) people.SignInProvider {
 	p := people.SignInProvider{Org: in.org(), Name: in.Name, Issuer: b.Issuer, ClientID: b.ClientID, Scopes: b.Scopes, GroupsClaim: b.GroupsClaim,
 		SecondFactor: b.SecondFactor, Days: b.Days, Disabled: b.Disabled}
 	for _, g := range b.Roles {
 		p.Roles = append(p.Roles, people.GroupRole(g))
 	}
-	p, err := s.registry.People.PutSignInProvider(ctx, actor, p, secret.New(b.Secret))
+	return p
+}
+
+func (s *server) putSignInProvider(ctx context.Context, actor iam.Actor, in *struct {
+	InSignInProvider
+	Body SignInSettings
+}) (*body[SignInProvider], error) {
+	p, err := s.registry.People.PutSignInProvider(ctx, actor, in.Body.provider(in.InSignInProvider), secret.New(in.Body.Secret))
 	return reply(p, err, signInProvider)
+}
+
+// ProviderProposal is a change of a sign-in provider that is not made.
+type ProviderProposal struct {
+	Settings *SignInSettings `json:"settings,omitempty" doc:"Absent: the provider is deleted."`
+}
+
+// ProviderLoss is what a change of a sign-in provider takes from one member.
+type ProviderLoss struct {
+	Person  string   `json:"person,omitempty" doc:"Absent if you may not read the members."`
+	Name    string   `json:"name"`
+	Loses   string   `json:"loses" enum:"sessions,role,lapses,access,membership,return" doc:"The summary explains it."`
+	Role    string   `json:"role,omitempty" doc:"The lower role that they get."`
+	Things  []string `json:"things,omitempty" doc:"What runs on their rights: API keys, links, routes and automations."`
+	Summary string   `json:"summary"`
+}
+
+func providerLoss(l people.Loss) ProviderLoss {
+	x := ProviderLoss{Person: l.Member.Person, Name: l.Member.Name, Loses: l.Kind, Things: l.Things, Summary: l.String()}
+	if l.Kind == people.LosesRole {
+		x.Role = l.Role
+	}
+	return x
+}
+
+func (s *server) previewSignInProvider(ctx context.Context, actor iam.Actor, in *struct {
+	InSignInProvider
+	Body ProviderProposal
+}) (*body[list[ProviderLoss]], error) {
+	if in.Body.Settings == nil {
+		losses, err := s.registry.People.PreviewProviderDeletion(ctx, actor, in.org(), in.Name)
+		return reply(losses, err, listOf(providerLoss))
+	}
+	losses, err := s.registry.People.PreviewSignInProvider(ctx, actor, in.Body.Settings.provider(in.InSignInProvider))
+	return reply(losses, err, listOf(providerLoss))
 }

@@ -60,14 +60,22 @@ func (s *server) listTeamMembers(ctx context.Context, actor iam.Actor, in *InTea
 
 // TeamChange is who comes into a team, and who goes.
 type TeamChange struct {
-	Add    []string `json:"add,omitempty" maxItems:"1000" doc:"The ids of members."`
-	Remove []string `json:"remove,omitempty" maxItems:"1000" doc:"The ids of members."`
+	Add    []string `json:"add,omitempty" maxItems:"1000" doc:"The ids or e-mail addresses of members."`
+	Remove []string `json:"remove,omitempty" maxItems:"1000" doc:"The ids or e-mail addresses of members."`
 }
 
 func (s *server) updateTeamMembers(ctx context.Context, actor iam.Actor, in *struct {
 	InTeam
 	Body TeamChange
 }) (*body[list[Member]], error) {
+	for _, people := range [][]string{in.Body.Add, in.Body.Remove} {
+		for i, who := range people {
+			var err error
+			if people[i], err = s.registry.Members.Find(ctx, actor, in.org(), who); err != nil {
+				return nil, err
+			}
+		}
+	}
 	if err := s.registry.Members.ChangeTeamMembers(ctx, actor, in.org(), in.Team, in.Body.Add, in.Body.Remove); err != nil {
 		return nil, err
 	}

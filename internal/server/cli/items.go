@@ -22,6 +22,8 @@ type itemKind struct {
 	path string // of the list; ~ stands for the organisation
 	// id and name are the fields of an item that has both. People go by their e-mail address, since anybody can choose any name.
 	id, name string
+	// byServer says that the API takes the name too, and knows more names than its list shows.
+	byServer bool
 }
 
 var itemKinds = map[string]itemKind{
@@ -34,7 +36,7 @@ var itemKinds = map[string]itemKind{
 	"edge tunnel":        {noun: "a tunnel", path: "~/tunnels"},
 	"enrolment":          {noun: "an enrolment", path: "~/enrolments"},
 	"lock":               {noun: "a lock", path: "~/locks"},
-	"member":             {noun: "a member", path: "~/members", id: "person", name: "email"},
+	"member":             {noun: "a member", path: "~/members", id: "person", name: "email", byServer: true},
 	"monitor":            {noun: "a monitor", path: "/monitors"},
 	"person":             {noun: "a person", path: "/people", id: "id", name: "email"},
 	"server admin":       {noun: "an administrator", path: "/server/admins", id: "id", name: "email"},
@@ -88,7 +90,7 @@ var generatedID = regexp.MustCompile(`^([0-9a-f-]{36}|a-[a-z0-9]{6}-[a-z0-9]{10}
 
 // itemID returns the id of the item with an id or a name. It leaves an unknown one for the command to refuse.
 func (e *env) itemID(c *cobra.Command, k itemKind, given string) (string, error) {
-	if generatedID.MatchString(given) {
+	if k.byServer || generatedID.MatchString(given) {
 		return given, nil
 	}
 	r, path, err := e.locate(c, k.path)

@@ -13,7 +13,7 @@ import (
 
 func memberCommand(e *env) *cobra.Command {
 	return group("member", "The people of an organisation",
-		memberList(e), memberInvite(e), memberInvitations(e), memberJoin(e), memberUpdate(e),
+		memberList(e), memberInvite(e), memberInvitations(e), memberJoin(e), memberUpdate(e), memberRemoved(e), memberReadmit(e),
 		withPreset("disable", "Suspend a member", memberUpdate(e), "--disable"),
 		withPreset("enable", "End a member's suspension", memberUpdate(e), "--enable"),
 		showCommand(e, "show PERSON", "Show a member", op.GetMember, e.printMember),
@@ -36,17 +36,58 @@ func has(x bool) string {
 	return "none"
 }
 
+// memberState says whether a member has access. Servers before format 19 send no state.
+func memberState(m client.Member) string { return first(m.State, state(m.Disabled)) }
+
+// memberEmail returns the address by which a member can be named.
+func memberEmail(m client.Member) string {
+	if m.Email == "" && m.UnconfirmedEmail != "" {
+		return m.UnconfirmedEmail + " (unconfirmed)"
+	}
+	return m.Email
+}
+
+// memberTerms says what a member's sign-in provider gives, and what an administrator has taken from that.
+func memberTerms(m client.Member) string {
+	t := valueOf(m.SingleSignOn)
+	if t.ProviderRole == "" {
+		return ""
+	}
+	text := "their groups give the role " + t.ProviderRole
+	if t.RoleLimit != "" {
+		text += "; limited here to " + t.RoleLimit
+	}
+	if !t.End.IsZero() {
+		text += "; ends here on " + day(t.End)
+	}
+	if m.State == "lapsed" {
+		text += "; no access until they sign in again"
+	}
+	return text
+}
+
 func (e *env) printMember(m client.Member) error {
-	return e.facts("Person", m.Person, "Name", m.Name, "E-mail", m.Email, "Second factor", has(m.SecondFactor),
+	return e.facts("Person", m.Person, "Name", m.Name, "E-mail", memberEmail(m), "Second factor", has(m.SecondFactor),
 		"Organisation", m.Org, "Role", m.Role, "Devices", inGroups(m.Limited, m.Groups), "Teams", strings.Join(m.Teams, " "),
-		"State", state(m.Disabled), "Until", membershipEnd(m))
+		"State", memberState(m), "Until", membershipEnd(m), "Single sign-on", memberTerms(m))
 }
 
 func memberList(e *env) *cobra.Command {
-	head := []string{"PERSON", "NAME", "ROLE", "STATE", "UNTIL"}
+	head := []string{"PERSON", "NAME", "ROLE", "STATE", "UNTIL", "E-MAIL"}
 	return pagedCommand(e, "list", "List members", op.ListMembers, head, func(m client.Member) []string {
-		return []string{m.Person, m.Name, m.Role, state(m.Disabled), membershipEnd(m)}
+		return []string{m.Person, m.Name, m.Role, memberState(m), membershipEnd(m), memberEmail(m)}
 	})
+}
+
+func memberRemoved(e *env) *cobra.Command {
+	head := []string{"PERSON", "NAME", "REMOVED"}
+	return pagedCommand(e, "removed", "List who may not come back through single sign-on", op.ListRemovedMembers, head,
+		func(m client.RemovedMember) []string { return []string{m.Person, m.Name, day(m.Removed)} })
+}
+
+func memberReadmit(e *env) *cobra.Command {
+	return actionCommand(e, "readmit PERSON", "Let a removed member come back through single sign-on", op.ReadmitMember,
+		"%s may sign in again. They then get all that their groups give, without any earlier limit.")
 }
 
 func memberUpdate(e *env) *cobra.Command {

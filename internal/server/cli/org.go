@@ -15,7 +15,7 @@ func orgCommand(e *env) *cobra.Command {
 		orgCreate(e), orgList(e), orgShow(e), orgSet(e), orgRename(e), orgDisable(e, true), orgDisable(e, false),
 		orgRestart(e, false), orgRestart(e, true), orgDelete(e), orgUse(e), orgHistory(e), orgStats(e), orgRules(e),
 		orgClientIDs(e), orgHome(e), orgSecondFactor(e), orgBrand(e), orgExport(e), orgImport(e), orgMoveKey(e),
-		orgDump(e), orgSchema(e), orgConfigured(e))
+		orgDump(e), orgSchema(e), orgConfigured(e), orgSetOwner(e))
 }
 
 func (e *env) printOrg(o client.Org) error {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -92,4 +93,54 @@ func TestSignInThroughProvider(t *testing.T) {
 	if page := f.do(t, "GET", "/sign-in/with/"+string(org)+"/corp"); page.status == http.StatusSeeOther {
 		f.do(t, "GET", "/sign-in/callback?code=x&state=y").is(t, http.StatusUnauthorized)
 	}
+}
+
+// A change that takes somebody's access is saved only after a question, and keeps the secret that was typed before it.
+func TestEditProvider(t *testing.T) {
+	f := start(t)
+	ctx := context.Background()
+	org := f.first.Org.ID
+	f.signIn(t)
+	form := url.Values{"org": {string(org)}, "name": {"corp"}, "issuer": {f.provider.URL}, "client": {"c"}, "secret": {"first"}, "roles": {"ops=manager"}}
+	f.post(t, "/providers", form).is(t, http.StatusSeeOther)
+	stored := func() (people.SignInProvider, string) {
+		p, key, err := f.registry.People.SignInThrough(ctx, org, "corp")
+		must(t, err)
+		return p, key.Reveal()
+	}
+	p, _ := stored()
+	_, vera, err := f.registry.People.SignInExternal(ctx, p, people.External{Subject: "1", Name: "Vera", Groups: []string{"ops"}}, "", "")
+	must(t, err)
+	if page := f.do(t, "GET", "/providers/corp?org="+string(org)).is(t, http.StatusOK).body; !strings.Contains(page, "Vera is removed") {
+		t.Errorf("the page does not say whom a deletion concerns: %s", page)
+	}
+	form.Set("secret", "")
+	form.Set("roles", "ops=manager\r\ninterns=viewer")
+	f.post(t, "/providers/corp", form).is(t, http.StatusSeeOther)
+
+	form.Set("secret", "second secret")
+	form.Set("roles", "interns=viewer")
+	page := f.post(t, "/providers/corp", form).is(t, http.StatusOK).body
+	if p, key := stored(); len(p.Roles) != 2 || key != "first" || !strings.Contains(page, "Vera loses access") || strings.Contains(page, "second secret") {
+		t.Fatalf("before the answer: %+v, %s", p.Roles, page)
+	}
+	form.Set("secret", "")
+	for _, field := range regexp.MustCompile(`name="(accepted|held_secret)" value="([^"]+)"`).FindAllStringSubmatch(page, -1) {
+		form.Set(field[1], field[2])
+	}
+	f.post(t, "/providers/corp", form).is(t, http.StatusSeeOther)
+	if p, key := stored(); len(p.Roles) != 1 || key != "second secret" {
+		t.Errorf("after the answer: %+v, %q", p.Roles, key)
+	}
+	f.post(t, "/providers/other", form).is(t, http.StatusNotFound)
+
+	admin := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}}
+	must(t, f.registry.Members.RemoveMember(ctx, admin, org, vera.Principal.ID))
+	if page := f.do(t, "GET", "/members?org="+string(org)).is(t, http.StatusOK).body; !strings.Contains(page, "Vera gets all that their groups give") {
+		t.Errorf("no way to readmit her: %s", page)
+	}
+	f.post(t, "/members", url.Values{"org": {string(org)}, "do": {"readmit"}, "id": {vera.Principal.ID}}).is(t, http.StatusSeeOther)
+	p, _ = stored()
+	_, _, err = f.registry.People.SignInExternal(ctx, p, people.External{Subject: "1", Groups: []string{"interns"}}, "", "")
+	must(t, err)
 }

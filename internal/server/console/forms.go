@@ -23,6 +23,7 @@ var done = map[string]string{
 	"suspended": "The member is suspended",
 	"resumed":   "Their access is restored",
 	"removed":   "The member is removed",
+	"admitted":  "They may sign in again",
 	"deleted":   "Deleted",
 	"skipped":   "The route has gone on to the next message",
 	"sent":      "Sending. Reload the page to see the result",

@@ -18,19 +18,14 @@ type memberPage struct {
 	Rights rights
 	Until  input
 	Me     bool // it is the person who looks
-	Now    time.Time
+	State  string
 
 	UnlimitedTeams []records.Team // that give a limited member all devices nevertheless
 }
 
-// Ends reports whether the membership is over.
-func (p memberPage) Ended() bool {
-	return !p.Member.Expires.IsZero() && !p.Member.Expires.After(p.Now)
-}
-
 func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx := r.Context()
-	p := memberPage{said: what, Now: time.Now(), Me: actor.Principal.ID == r.PathValue("person")}
+	p := memberPage{said: what, Me: actor.Principal.ID == r.PathValue("person")}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
@@ -38,6 +33,7 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		return err
 	}
 	m := p.Member
+	p.State = m.State(time.Now())
 	if m.Limited && p.May("member:read") {
 		if p.UnlimitedTeams, err = s.unlimitedTeams(ctx, actor, p.Org.ID, m.Teams); err != nil {
 			return err
@@ -53,10 +49,13 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		}
 	}
 	p.Until = input{Name: "until", Label: "Member until the end of", Type: "date", Optional: true, Hint: "Leave empty for no expiry."}
+	if m.Provided {
+		p.Until.Hint = "Leave empty to let each sign-in renew the membership."
+	}
 	if refused {
 		p.Until.Value = r.PostFormValue("until")
-	} else if !m.Expires.IsZero() {
-		last := m.Expires.Add(-time.Microsecond)
+	} else if end := m.End(); !end.IsZero() {
+		last := end.Add(-time.Microsecond)
 		p.Until.Value, p.Until.At = last.UTC().Format(time.DateOnly), newMoment(last)
 	}
 	return s.render(w, r, p.status(), "member.html", p)
@@ -70,6 +69,7 @@ func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.
 		_, err := s.registry.Members.SetMember(r.Context(), actor, org.ID, person, c)
 		return err
 	}
+	r = collectWarnings(r)
 	switch r.PostFormValue("do") {
 	case "save":
 		err = s.saveMember(r, actor, org.ID, set)
@@ -78,7 +78,6 @@ func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.
 	case "resume":
 		done, err = "resumed", set(members.MemberChange{Disabled: &no})
 	case "remove":
-		r = collectWarnings(r)
 		err = s.registry.Members.RemoveMember(r.Context(), actor, org.ID, person)
 		back, done = "/members", "removed"
 		if actor.Principal == (auth.Principal{Kind: auth.Person, ID: person}) && err == nil { // who leaves sees it no more
@@ -96,22 +95,25 @@ func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.
 // saveMember changes what a member may do, and until when.
 func (s *server) saveMember(r *http.Request, actor iam.Actor, org auth.OrgID, set func(members.MemberChange) error) error {
 	role, limited, groups := given(r)
-	c := members.MemberChange{Role: &role, Limited: &limited, Groups: &groups, Expires: &time.Time{}}
-	if text := r.PostFormValue("until"); text != "" {
-		end, err := endOfDay(r, "the day", text)
-		if err != nil {
-			return err
+	c := members.MemberChange{Role: &role, Limited: &limited, Groups: &groups}
+	before, err := s.registry.Members.Member(r.Context(), actor, org, r.PathValue("person"))
+	if err != nil {
+		return err
+	}
+	text := r.PostFormValue("until")
+	if text == "" {
+		if !before.End().IsZero() {
+			c.Expires = &time.Time{}
 		}
-		before, err := s.registry.Members.Member(r.Context(), actor, org, r.PathValue("person"))
-		if err != nil {
-			return err
-		}
-		// The end may have been set in another time zone. It stays unless the day was changed.
-		if before.Expires.After(end.AddDate(0, 0, -1)) && !before.Expires.After(end) {
-			end = before.Expires
-		}
-		end = end.UTC()
-		c.Expires = &end
+		return set(c)
+	}
+	end, err := endOfDay(r, "the day", text)
+	if err != nil {
+		return err
+	}
+	// The end may have been set in another time zone. It stays unless the day was changed.
+	if !before.End().After(end.AddDate(0, 0, -1)) || before.End().After(end) {
+		c.Expires = new(end.UTC())
 	}
 	return set(c)
 }

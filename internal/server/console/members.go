@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -28,6 +29,9 @@ type membersPage struct {
 	Pages       pager
 	Now         time.Time
 	Me          string
+
+	Removed     []members.Removed // only where there is single sign-on
+	MoreRemoved string            // the cursor of their next page
 }
 
 func (s *server) showMembers(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
@@ -49,7 +53,19 @@ func (s *server) showMembers(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	slices.Reverse(p.Invitations) // the latest first
+	if err := s.addRemoved(r, actor, &p); err != nil {
+		return err
+	}
 	return s.render(w, r, p.status(), "members.html", p)
+}
+
+func (s *server) addRemoved(r *http.Request, actor iam.Actor, p *membersPage) error {
+	providers, err := s.registry.People.SignInNames(r.Context(), p.Org.ID)
+	if err != nil || len(providers) == 0 || !p.MayForAll("member:read") {
+		return err
+	}
+	p.Removed, p.MoreRemoved, err = s.registry.People.RemovedMembers(r.Context(), actor, p.Org.ID, iam.Page{After: r.URL.Query().Get("removed_after")})
+	return err
 }
 
 // An invitePage is the form with which somebody is invited or, once they are, the link
@@ -155,6 +171,8 @@ func (s *server) changeMembers(w http.ResponseWriter, r *http.Request, actor iam
 	switch r.PostFormValue("do") {
 	case "withdraw":
 		done, err = "withdrawn", s.registry.People.Uninvite(ctx, actor, org.ID, r.PostFormValue("id"))
+	case "readmit":
+		done, err = "admitted", s.registry.People.Readmit(ctx, actor, org.ID, r.PostFormValue("id"))
 	case "need":
 		done, err = "needed", s.registry.People.SetSecondFactor(ctx, actor, org.ID, true)
 	case "free":

@@ -3,6 +3,7 @@ package console
 import (
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -29,16 +30,8 @@ func (s *server) providers(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if p.Providers, err = s.registry.People.SignInProviders(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
-	p.Form = refill(r,
-		input{Name: "name", Label: "Name", Type: "id"},
-		input{Name: "issuer", Label: "Issuer URL", Type: "url"},
-		input{Name: "client", Label: "Client id"},
-		input{Name: "secret", Label: "Client secret", Type: "password", Max: 1000, Optional: true},
-		input{Name: "roles", Label: "Roles", Type: "area", Hint: "One GROUP=ROLE per line. The first match counts.", Example: "engineers=member"},
-		input{Name: "claim", Label: "Groups claim", Value: "groups"},
-		input{Name: "scopes", Label: "Scopes besides openid", Value: "profile email", Optional: true},
-		input{Name: "factors", Label: "Values of amr or acr that count as a second factor", Optional: true},
-	)
+	defaults := people.SignInProvider{GroupsClaim: "groups", Scopes: []string{"profile", "email"}, Days: people.DefaultMembershipDays}
+	p.Form = refill(r, append([]input{{Name: "name", Label: "Name", Type: "id"}}, providerForm(defaults)...)...)
 	return s.render(w, r, p.status(), "providers.html", p)
 }
 
@@ -55,26 +48,64 @@ func (s *server) changeProvider(r *http.Request, actor iam.Actor, org auth.OrgID
 	if posted(r, "do") == "delete" {
 		return s.registry.People.DeleteSignInProvider(r.Context(), actor, org, posted(r, "provider"))
 	}
-	p := people.SignInProvider{Org: org, Name: posted(r, "name"), Issuer: posted(r, "issuer"), ClientID: posted(r, "client"),
+	p, err := postedProvider(r, org, posted(r, "name"))
+	if err != nil {
+		return err
+	}
+	all, err := s.registry.People.SignInProviders(r.Context(), actor, org)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(all, func(x people.SignInProvider) bool { return x.Name == p.Name }) {
+		return errs.E(errs.Conflict, "provider %q exists; edit it, or choose another name", p.Name)
+	}
+	_, err = s.registry.People.PutSignInProvider(r.Context(), actor, p, secret.New(posted(r, "secret")))
+	return err
+}
+
+// providerForm returns the fields for the settings of p.
+func providerForm(p people.SignInProvider) []input {
+	roles := make([]string, len(p.Roles))
+	for i, g := range p.Roles {
+		roles[i] = g.Group + "=" + g.Role
+	}
+	secretHint := ""
+	if p.HasSecret() {
+		secretHint = "Leave empty to keep the present one."
+	}
+	return []input{
+		{Name: "issuer", Label: "Issuer URL", Type: "url", Value: p.Issuer},
+		{Name: "client", Label: "Client id", Value: p.ClientID},
+		{Name: "secret", Label: "Client secret", Type: "password", Max: 1000, Optional: true, Hint: secretHint},
+		{Name: "roles", Label: "Roles", Type: "area", Value: strings.Join(roles, "\n"),
+			Hint: "One GROUP=ROLE per line. The first match counts.", Example: "engineers=member"},
+		{Name: "claim", Label: "Groups claim", Value: p.GroupsClaim},
+		{Name: "scopes", Label: "Scopes besides openid", Value: strings.Join(p.Scopes, " "), Optional: true},
+		{Name: "factors", Label: "Values of amr or acr that count as a second factor", Value: strings.Join(p.SecondFactor, " "), Optional: true},
+		{Name: "days", Label: "Days that a membership holds after a sign-in", Value: strconv.Itoa(p.Days), Optional: true},
+	}
+}
+
+// postedProvider reads the fields of providerForm, except for the secret.
+func postedProvider(r *http.Request, org auth.OrgID, name string) (people.SignInProvider, error) {
+	p := people.SignInProvider{Org: org, Name: name, Issuer: posted(r, "issuer"), ClientID: posted(r, "client"),
 		GroupsClaim: posted(r, "claim"), Scopes: strings.Fields(posted(r, "scopes")), SecondFactor: strings.Fields(posted(r, "factors"))}
+	if text := posted(r, "days"); text != "" {
+		days, err := strconv.Atoi(text)
+		if err != nil || days < 1 {
+			return p, errs.E(errs.Invalid, "days must be a whole number from 1 to %d", people.MaxMembershipDays)
+		}
+		p.Days = days
+	}
 	for line := range strings.Lines(posted(r, "roles")) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
 		i := strings.LastIndexByte(line, '=') // LDAP group names contain "="
 		if i < 0 {
-			return errs.E(errs.Invalid, "roles: write %.60q as GROUP=ROLE", line)
+			return p, errs.E(errs.Invalid, "roles: write %.60q as GROUP=ROLE", line)
 		}
 		p.Roles = append(p.Roles, people.GroupRole{Group: strings.TrimSpace(line[:i]), Role: strings.TrimSpace(line[i+1:])})
 	}
-	all, err := s.registry.People.SignInProviders(r.Context(), actor, org)
-	if err != nil {
-		return err
-	}
-	// Replacing a provider by accident would sign its people out.
-	if slices.ContainsFunc(all, func(x people.SignInProvider) bool { return x.Name == p.Name }) {
-		return errs.E(errs.Conflict, "provider %q exists; choose another name", p.Name)
-	}
-	_, err = s.registry.People.PutSignInProvider(r.Context(), actor, p, secret.New(posted(r, "secret")))
-	return err
+	return p, nil
 }

@@ -32,6 +32,8 @@ func (s *server) routes() http.Handler {
 	mux.Handle("POST /login-service", s.person(s.submitLoginService))
 	mux.Handle("GET /providers", s.person(shows(s.providers)))
 	mux.Handle("POST /providers", s.person(with(s.ofOrg, s.submitProvider)))
+	mux.Handle("GET /providers/{name}", s.person(shows(s.provider)))
+	mux.Handle("POST /providers/{name}", s.person(with(s.ofOrg, s.editProvider)))
 	mux.Handle("GET /organisations/new", s.person(shows(s.newOrg)))
 	mux.Handle("POST /organisations/new", s.person(s.createOrg))
 	mux.Handle("GET /certificates", s.person(s.certificates))

@@ -57,7 +57,7 @@ func (t *traces) noteRecord(r audit.Record, person string) {
 	switch {
 	case r.Action == "member.join":
 		t.joins = append(t.joins, r)
-	case !strings.HasPrefix(r.Action, "person.") && r.Action != "account.disown":
+	case !strings.HasPrefix(r.Action, "person.") && r.Action != "account.disown" && !strings.HasPrefix(r.Action, "signin"):
 		return
 	}
 	t.noteEmail(r.Detail["email"], r.Action == "person.confirm_address" || r.Action == "account.disown")

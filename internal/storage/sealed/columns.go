@@ -11,6 +11,8 @@ var (
 	PersonName    = &Column{Table: "person", Name: "name", Row: byID}
 	PersonEmail   = &Column{Table: "person", Name: "email", Row: byID, Hashed: true}
 	SignInSubject = &Column{Table: "sign_in_subject", Name: "subject", Row: []string{"org", "provider", "person"}, Hashed: true}
+	MemberAddress = &Column{Table: "member", Name: "address", Row: []string{"org", "person"}}
+	MemberGroups  = &Column{Table: "member", Name: "provider_groups", Row: []string{"org", "person"}}
 
 	InvitationEmail   = &Column{Table: "invitation", Name: "email", Row: byOrgID}
 	LetterAddress     = &Column{Table: "letter", Name: "address", Row: byID}
@@ -53,5 +55,5 @@ var Columns = []*Column{
 	PersonName, PersonEmail, SignInSubject, InvitationEmail, LetterAddress, LetterError, MailedCodeAddress, PasswordAskEmail,
 	AlertEmails, AlertSubject, AlertSummary, DeliveryTarget, DeliveryBody, DeliveryError, AlarmSummary, AlarmComment,
 	IncidentWords, IncidentStep, TunnelRequester, TunnelApprover, TunnelEnding, VersionAuthor, RevisionAuthor,
-	ContactAddress, ContactService, MuteComment, AutomationDefinition, ErasureIdentifiers, AuditRecord,
+	ContactAddress, ContactService, MuteComment, AutomationDefinition, MemberAddress, MemberGroups, ErasureIdentifiers, AuditRecord,
 }

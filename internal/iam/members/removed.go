@@ -1,0 +1,154 @@
+package members
+
+import (
+	"context"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A sign-in provider makes a member of anybody in its groups, so an organisation remembers whom it has removed.
+//
+// A leaver may come back as a new account: through a provider that was deleted and added again, through a second one, or
+// for the first time after an invitation. They are recognised by their subject and their address. Both only ever keep
+// somebody out. Neither leads into an existing account, since a provider can assert anything.
+
+// KeepOut records that m, who is still stored, may not come back through single sign-on.
+func KeepOut(ctx context.Context, tx *store.Tx, m records.Member, now time.Time) error {
+	marks, err := marksOf(ctx, tx, m)
+	if err != nil {
+		return errs.While("read how a member is recognised", err)
+	}
+	const q = `INSERT INTO removed_member (org, person, hash, issuer, removed_at) VALUES ($1, $2, $3, $4, $5)
+		ON CONFLICT (org, person, hash) DO NOTHING`
+	for _, mark := range marks {
+		if err := store.Exec(ctx, tx, q, m.Org, m.Person, mark.hash, mark.issuer, now.UnixMicro()); err != nil {
+			return errs.While("record a removal", err)
+		}
+	}
+	return nil
+}
+
+// A mark is the keyed hash of a subject with its issuer, or of an address without one.
+type mark struct{ hash, issuer string }
+
+func marksOf(ctx context.Context, tx *store.Tx, m records.Member) ([]mark, error) {
+	scan := func(x *mark, row store.Scanner) error {
+		var provider, subject string
+		err := row.Scan(&provider, sealed.SignInSubject.Into(&subject, m.Org, &provider, m.Person), &x.issuer)
+		x.hash = sealed.SignInSubject.Hash(tx, subject)
+		return err
+	}
+	const subjects = `SELECT s.provider, COALESCE(NULLIF(s.sealed_subject, ''), s.subject), v.issuer
+		FROM sign_in_subject s JOIN sign_in_provider v ON v.uid = s.provider WHERE s.org = $1 AND s.person = $2`
+	marks, err := sealed.List(ctx, tx, scan, subjects, m.Org, m.Person)
+	if err != nil {
+		return nil, err
+	}
+	const invited = `SELECT m.invited_hash FROM member m WHERE m.org = $1 AND m.person = $2 AND m.invited_hash <> '' AND ` + addressCounts
+	hashes, err := store.Column[string](ctx, tx, invited, m.Org, m.Person)
+	if err != nil {
+		return nil, err
+	}
+	if m.Email != "" {
+		hashes = append(hashes, records.InvitedHash(tx, m.Email))
+	}
+	for _, hash := range hashes {
+		marks = append(marks, mark{hash: hash})
+	}
+	return marks, nil
+}
+
+// addressCounts is the condition under which the invited_hash of a row m of member keeps somebody out. A customer who is
+// limited to groups can invite any address, and must not bar a colleague of the operator in that way.
+const addressCounts = `(m.provider <> '' OR NOT m.limited)`
+
+func forgetRemoval(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) error {
+	err := store.Exec(ctx, tx, `DELETE FROM removed_member WHERE org = $1 AND person = $2`, org, person)
+	return errs.While("forget a removal", err)
+}
+
+// A Newcomer is somebody whom a sign-in provider is about to make a member.
+type Newcomer struct {
+	Org             auth.OrgID
+	Person          string
+	Issuer, Subject string
+	Email           string // as asserted, verified or not; may be empty
+}
+
+// Objection returns why a new membership would undo what an administrator has decided, and about whom. The reason is
+// for the newcomer to read, and is "" if there is none.
+func (n Newcomer) Objection(ctx context.Context, tx *store.Tx) (reason, about string, err error) {
+	subject := sealed.SignInSubject.Hash(tx, n.Subject)
+	address := records.InvitedHash(tx, n.Email)
+
+	// A subject means something only with its issuer. But if that is no longer in use, the provider may have moved.
+	const removed = `SELECT r.person FROM removed_member r WHERE r.org = $1 AND (r.person = $2 OR r.issuer = '' AND r.hash = $3
+		OR r.hash = $4 AND (r.issuer = $5 OR NOT EXISTS (SELECT 1 FROM sign_in_provider v WHERE v.org = $1 AND v.issuer = r.issuer)))
+		ORDER BY r.person LIMIT 1`
+	found, err := store.Column[string](ctx, tx, removed, n.Org, n.Person, address, subject, n.Issuer)
+	if err != nil {
+		return "", "", errs.While("look for a removal", err)
+	}
+	if len(found) > 0 {
+		return "you were removed from this organisation; one of its administrators can readmit you", found[0], nil
+	}
+
+	const restricted = `SELECT m.person FROM member m JOIN person p ON p.id = m.person WHERE m.org = $1 AND ` + isRestricted + ` AND (
+			$2 <> '' AND (m.invited_hash = $2 AND ` + addressCounts + ` OR p.confirmed AND p.email = $3)
+			OR m.person IN (SELECT s.person FROM sign_in_subject s JOIN sign_in_provider v ON v.uid = s.provider
+				WHERE s.org = $1 AND s.subject IN ($4, $5) AND v.issuer = $6)
+		) ORDER BY m.person LIMIT 1`
+	found, err = store.Column[string](ctx, tx, restricted, n.Org, address, sealed.PersonEmail.Hash(tx, n.Email), subject, n.Subject, n.Issuer)
+	if err != nil || len(found) == 0 {
+		return "", "", errs.While("look for another membership", err)
+	}
+	return "you have a membership here already, which an administrator has restricted; sign in as you did before, or ask them", found[0], nil
+}
+
+// A Removed is a former member who may not come back through single sign-on.
+type Removed struct {
+	Person string
+	Name   string // a pseudonym, if the account was deleted
+	At     time.Time
+}
+
+// ReadRemoved returns up to limit of an organisation's removed members, by id, after one.
+func ReadRemoved(ctx context.Context, tx *store.Tx, org auth.OrgID, after string, limit int) ([]Removed, error) {
+	const q = `SELECT person, MAX(removed_at) FROM removed_member WHERE org = $1 AND person > $2 GROUP BY person ORDER BY person LIMIT $3`
+	fields := func(x *Removed) []any { return []any{&x.Person, store.UnixTime(&x.At)} }
+	all, err := store.Collect(ctx, tx, fields, q, org, after, limit)
+	if err != nil {
+		return nil, errs.While("list removed members", err)
+	}
+	for i := range all {
+		if all[i].Name, err = records.NameOrPseudonym(ctx, tx, all[i].Person); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// Readmit lets the removed members with an id or an address come back through single sign-on, and returns their ids.
+// It checks no permission.
+func Readmit(ctx context.Context, tx *store.Tx, org auth.OrgID, who string) ([]string, error) {
+	const q = `SELECT DISTINCT person FROM removed_member WHERE org = $1 AND (person = $2 OR issuer = '' AND hash = $3) ORDER BY person`
+	people, err := store.Column[string](ctx, tx, q, org, who, records.InvitedHash(tx, who))
+	if err != nil {
+		return nil, errs.While("look for a removal", err)
+	}
+	if len(people) == 0 {
+		return nil, errs.E(errs.NotFound, "removed member %q not found; keepmq member removed lists them", iam.Clip(who))
+	}
+	for _, person := range people {
+		if err := forgetRemoval(ctx, tx, org, person); err != nil {
+			return nil, err
+		}
+	}
+	return people, nil
+}

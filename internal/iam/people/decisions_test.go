@@ -1,0 +1,361 @@
+package people_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A firm is an organisation with the provider corp, and the group hall.
+type firm struct {
+	*iamtest.Scene
+	t        *testing.T
+	provider people.SignInProvider
+}
+
+func newFirm(t *testing.T) *firm {
+	t.Helper()
+	f := &firm{Scene: iamtest.NewScene(t), t: t}
+	f.provider = putProvider(t, f.Scene, corp(f.Scene))
+	iamtest.Check(t, iamtest.Second(f.Devices.CreateGroup(t.Context(), f.Admin, records.Group{Org: f.IoT, ID: "hall"})))
+	return f
+}
+
+func colleague(name string, groups ...string) people.External {
+	return people.External{Subject: "id-" + name, Name: name, Email: name + "@example.com", EmailVerified: true, Groups: groups}
+}
+
+func (f *firm) signIn(x people.External) (iam.Actor, error) {
+	_, a, err := f.People.SignInExternal(f.t.Context(), f.provider, x, "198.51.100.7", "Test")
+	return a, err
+}
+
+func (f *firm) arrive(x people.External) iam.Actor {
+	f.t.Helper()
+	a, err := f.signIn(x)
+	iamtest.Check(f.t, err)
+	return a
+}
+
+func (f *firm) set(a iam.Actor, c members.MemberChange) error {
+	return iamtest.Second(f.Members.SetMember(f.t.Context(), f.Admin, f.IoT, a.Principal.ID, c))
+}
+
+func (f *firm) member(a iam.Actor) records.Member {
+	f.t.Helper()
+	m, err := f.Members.Member(f.t.Context(), f.System(), f.IoT, a.Principal.ID)
+	iamtest.Check(f.t, err)
+	return m
+}
+
+func (f *firm) edit(change func(*people.SignInProvider)) {
+	f.t.Helper()
+	p := f.provider
+	change(&p)
+	f.provider = putProvider(f.t, f.Scene, p)
+}
+
+func (f *firm) remake(issuer string) {
+	f.t.Helper()
+	iamtest.Check(f.t, f.People.DeleteSignInProvider(f.t.Context(), f.Admin, f.IoT, "corp"))
+	f.edit(func(p *people.SignInProvider) { p.Issuer = issuer })
+}
+
+// manages reports whether a may change the members of the whole organisation.
+func (f *firm) manages(a iam.Actor) bool {
+	return f.Guard().May(f.t.Context(), a, f.IoT, rbac.MemberWrite, rbac.WholeOrg) == nil
+}
+
+func (f *firm) invite(email, role string) iam.Actor {
+	f.t.Helper()
+	_, code, err := f.People.Invite(f.t.Context(), f.Admin, people.Invitation{Org: f.IoT, Email: email, Role: role}, 0)
+	iamtest.Check(f.t, err)
+	_, a, err := f.People.Enter(f.t.Context(), code, "Invited", people.ForCLI, "", "")
+	iamtest.Check(f.t, err)
+	return a
+}
+
+// Every decision is tried against every way of coming back. Compare certmate 408 and planka 904.
+func TestDecisionsOutlastTheProvider(t *testing.T) {
+	t.Parallel()
+	decisions := map[string]func(*firm, iam.Actor) error{
+		"removed": func(f *firm, a iam.Actor) error {
+			return f.Members.RemoveMember(f.t.Context(), f.Admin, f.IoT, a.Principal.ID)
+		},
+		"suspended": func(f *firm, a iam.Actor) error { return f.set(a, members.MemberChange{Disabled: new(true)}) },
+		"demoted":   func(f *firm, a iam.Actor) error { return f.set(a, members.MemberChange{Role: new(rbac.Viewer)}) },
+		"ended": func(f *firm, a iam.Actor) error {
+			return f.set(a, members.MemberChange{Expires: new(f.Clock.Now().Add(time.Hour))})
+		},
+		"limited": func(f *firm, a iam.Actor) error {
+			return f.set(a, members.MemberChange{Limited: new(true), Groups: &[]string{"hall"}})
+		},
+		"disabled": func(f *firm, a iam.Actor) error {
+			return f.People.SetPersonDisabled(f.t.Context(), f.Admin, a.Principal.ID, true)
+		},
+		"demoted, and leaves": func(f *firm, a iam.Actor) error {
+			iamtest.Check(f.t, f.set(a, members.MemberChange{Role: new(rbac.Viewer)}))
+			return f.Members.RemoveMember(f.t.Context(), a, f.IoT, a.Principal.ID)
+		},
+		"suspended, and deletes the account": func(f *firm, a iam.Actor) error {
+			iamtest.Check(f.t, f.set(a, members.MemberChange{Disabled: new(true)}))
+			return f.People.Delete(f.t.Context(), a, records.Person{ID: a.Principal.ID}, secret.String{}, func(*store.Tx) error { return nil })
+		},
+	}
+	ways := map[string]func(*firm, *people.External){
+		"as before": func(*firm, *people.External) {},
+		"another mapping": func(f *firm, _ *people.External) {
+			f.edit(func(p *people.SignInProvider) { p.Roles = []people.GroupRole{{Group: "admins", Role: rbac.Owner}} })
+		},
+		"a moved issuer": func(f *firm, x *people.External) {
+			x.Email = ""
+			f.edit(func(p *people.SignInProvider) { p.Issuer = "https://moved.example.com" })
+		},
+		"a client with other subjects": func(f *firm, x *people.External) {
+			x.Subject, x.Email, x.EmailVerified = "pairwise-"+x.Subject, strings.ToUpper(x.Email), false
+			f.edit(func(p *people.SignInProvider) { p.ClientID = "second" })
+		},
+		"a second provider": func(f *firm, x *people.External) {
+			x.Email = ""
+			f.edit(func(p *people.SignInProvider) { p.Name = "second" })
+		},
+		"deleted and added": func(f *firm, x *people.External) {
+			x.Email = ""
+			f.remake(f.provider.Issuer)
+		},
+		"deleted and added elsewhere": func(f *firm, x *people.External) {
+			x.Email = ""
+			f.remake("https://moved.example.com")
+		},
+	}
+	for wayName, way := range ways {
+		t.Run(wayName, func(t *testing.T) {
+			t.Parallel()
+			f := newFirm(t)
+			everybody := map[string]people.External{"untouched": colleague("untouched", "admins")}
+			f.arrive(everybody["untouched"])
+			for name, decide := range decisions {
+				everybody[name] = colleague(strings.NewReplacer(" ", "", ",", "").Replace(name), "admins")
+				iamtest.Check(t, decide(f, f.arrive(everybody[name])))
+			}
+			f.Clock.Move(2 * time.Hour)
+			for name, x := range everybody {
+				way(f, &x)
+				a, err := f.signIn(x)
+				if err != nil {
+					iamtest.WantCode(t, err, errs.Denied)
+				}
+				if got := err == nil && f.manages(a); got != (name == "untouched") {
+					t.Errorf("%s: manages %v, %v", name, got, err)
+				}
+			}
+		})
+	}
+}
+
+func TestLowerRoleAndEnd(t *testing.T) {
+	t.Parallel()
+	f := newFirm(t)
+	a := f.arrive(colleague("ann", "admins"))
+	iamtest.WantCode(t, f.set(a, members.MemberChange{Role: new(rbac.Owner)}), errs.Conflict)
+	iamtest.WantCode(t, f.set(a, members.MemberChange{Expires: &time.Time{}}), errs.Conflict)
+	iamtest.Check(t, f.set(a, members.MemberChange{Role: new("member"), Expires: new(f.member(a).Expires.Truncate(time.Second))}))
+	if m := f.member(a); !m.End().IsZero() {
+		t.Errorf("sending back the time that was read has set the end %v", m.End())
+	}
+	// The provider can still take, and gives back no more than the limit.
+	for _, step := range []struct{ group, role string }{{"engineers", rbac.Reader}, {"admins", "member"}} {
+		if m := f.member(f.arrive(colleague("ann", step.group))); m.Role != step.role {
+			t.Errorf("in %s, the role is %s", step.group, m.Role)
+		}
+	}
+	f.edit(func(p *people.SignInProvider) {
+		p.Roles = append(p.Roles, people.GroupRole{Group: "audit", Role: "auditor"})
+	})
+	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("ann", "audit"))), errs.Denied)
+	if state := f.member(a).State(f.Clock.Now()); state != records.MemberLapsed {
+		t.Errorf("between two roles of which neither includes the other, she is %s", state)
+	}
+	f.arrive(colleague("ann", "admins"))
+	iamtest.Check(t, f.set(a, members.MemberChange{Role: new(rbac.Manager), Expires: new(f.Clock.Now().Add(45 * 24 * time.Hour))}))
+	for _, step := range []struct {
+		days   time.Duration
+		state  string
+		signIn bool
+	}{{29, records.MemberEnabled, false}, {2, records.MemberLapsed, true}, {13, records.MemberEnabled, true}, {2, records.MemberExpired, false}} {
+		f.Clock.Move(step.days * 24 * time.Hour)
+		if state := f.member(a).State(f.Clock.Now()); state != step.state || f.manages(a) != (state == records.MemberEnabled) {
+			t.Errorf("%+v: %s, manages %v", step, state, f.manages(a))
+		}
+		if step.signIn {
+			f.arrive(colleague("ann", "admins"))
+		}
+	}
+	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("ann", "admins"))), errs.Denied)
+	iamtest.Check(t, f.set(a, members.MemberChange{Expires: &time.Time{}}))
+	if !f.manages(a) || f.member(a).Expires.IsZero() {
+		t.Errorf("without the end: %+v", f.member(a))
+	}
+}
+
+func TestReadmit(t *testing.T) {
+	t.Parallel()
+	f := newFirm(t)
+	ctx := t.Context()
+	invited := f.invite("bob@example.com", "member")
+	iamtest.Check(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, invited.Principal.ID))
+	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("bob", "admins"))), errs.Denied)
+	removed, _, err := f.People.RemovedMembers(ctx, f.Admin, f.IoT, iam.Page{})
+	if err != nil || len(removed) != 1 || removed[0].Name != "Invited" {
+		t.Errorf("%+v, %v", removed, err)
+	}
+	iamtest.WantCode(t, f.People.Readmit(ctx, f.Admin, f.Twin, "bob@example.com"), errs.NotFound)
+	manager := f.arrive(colleague("ann", "admins"))
+	iamtest.WantCode(t, f.People.Readmit(ctx, manager, f.Twin, "bob@example.com"), errs.NotFound)
+	f.edit(func(p *people.SignInProvider) {
+		p.Roles = append(p.Roles, people.GroupRole{Group: "board", Role: rbac.Owner})
+	})
+	iamtest.WantCode(t, f.People.Readmit(ctx, manager, f.IoT, "bob@example.com"), errs.Denied)
+	iamtest.Check(t, f.People.Readmit(ctx, f.Admin, f.IoT, "Bob@example.com"))
+	bob := f.arrive(colleague("bob", "admins"))
+
+	// Somebody who has left of their own accord, with no restriction, may return.
+	iamtest.Check(t, f.Members.RemoveMember(ctx, bob, f.IoT, bob.Principal.ID))
+	f.arrive(colleague("bob", "admins"))
+
+	// The same subject at another issuer is somebody else.
+	iamtest.Check(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, bob.Principal.ID))
+	f.edit(func(p *people.SignInProvider) { p.Name, p.Issuer = "partner", "https://partner.example.net" })
+	f.arrive(people.External{Subject: "id-bob", Groups: []string{"admins"}})
+}
+
+func TestMappingConcernsOnlyItsMembers(t *testing.T) {
+	t.Parallel()
+	f := newFirm(t)
+	ctx := t.Context()
+	vera, both, eng := f.arrive(colleague("vera", "admins")), f.arrive(colleague("both", "admins", "interns")), f.arrive(colleague("eng", "engineers"))
+	key, _, err := f.Applications.CreateApplication(ctx, both, records.Application{Org: f.IoT, Name: "exporter"})
+	iamtest.Check(t, err)
+	to := f.provider
+	to.Roles = []people.GroupRole{{Group: "interns", Role: rbac.Viewer}, {Group: "admins", Role: rbac.Manager}, {Group: "engineers", Role: "member"}}
+	losses, err := f.People.PreviewSignInProvider(ctx, f.Admin, to)
+	if err != nil || len(losses) != 1 || !strings.Contains(losses[0].String(), `both gets the role "viewer"`) || !strings.Contains(losses[0].String(), key.Key) {
+		t.Errorf("%v, %v", losses, err)
+	}
+	if !f.manages(both) {
+		t.Error("the preview has changed a role")
+	}
+	f.provider = putProvider(t, f.Scene, to)
+	if !f.manages(vera) || f.member(both).Role != rbac.Viewer || f.member(eng).Role != rbac.Reader {
+		t.Errorf("%+v\n%+v\n%+v", f.member(vera), f.member(both), f.member(eng))
+	}
+	if m := f.member(f.arrive(colleague("eng", "engineers"))); m.Role != "member" {
+		t.Errorf("the higher role has not come with the next sign-in: %s", m.Role)
+	}
+
+	// A manager cannot point the provider elsewhere, and so sign in as somebody whom a team makes an owner.
+	iamtest.Check(t, iamtest.Second(f.Members.PutTeam(ctx, f.Admin, records.Team{Org: f.IoT, ID: "board", Role: rbac.Owner})))
+	iamtest.Check(t, f.Members.ChangeTeamMembers(ctx, f.Admin, f.IoT, "board", []string{eng.Principal.ID}, nil))
+	to.Issuer = "https://mine.example.com"
+	iamtest.WantCode(t, iamtest.Second(f.People.PutSignInProvider(ctx, vera, to, secret.String{})), errs.Denied)
+}
+
+func TestNameAndAddressFromProvider(t *testing.T) {
+	t.Parallel()
+	f := newFirm(t)
+	ctx := t.Context()
+	find := func(email string) string {
+		id, _ := f.Members.Find(ctx, f.Admin, f.IoT, email)
+		return id
+	}
+	ann := f.arrive(colleague("ann", "admins"))
+	reader, err := f.Guard().AlertReader(ctx, f.IoT, ann.Principal.ID)
+	if err != nil || reader.Email != "ann@example.com" || find(" Ann@Example.com") != ann.Principal.ID {
+		t.Errorf("%+v, %v", reader, err)
+	}
+	iamtest.Check(t, iamtest.Second(f.People.SetMe(ctx, ann, people.PersonChange{Name: new("Annie")})))
+	if m := f.member(f.arrive(colleague("ann", "admins"))); m.Name != "Annie" {
+		t.Errorf("her own choice was undone: %s", m.Name)
+	}
+	married := people.External{Subject: "id-ann", Name: "Ann Smith", Email: "smith@example.com", Groups: []string{"admins"}}
+	if m := f.member(f.arrive(married)); m.Name != "Ann Smith" || m.Email != "" || find("smith@example.com") != "" || find("ann@example.com") != "" {
+		t.Errorf("with an address that is not verified: %+v", m)
+	}
+
+	// An invited member is named by the address of the invitation, and keeps it whatever a provider says (switch 291).
+	zeno := f.invite("Zeno@example.com", "member")
+	if m := f.member(zeno); find("zeno@example.com") != zeno.Principal.ID || m.Email != "" || m.UnconfirmedEmail != "zeno@example.com" {
+		t.Errorf("%+v", m)
+	}
+	if twin := f.arrive(colleague("zeno", "admins")); twin.Principal == zeno.Principal {
+		t.Error("a provider has signed in to an invited account")
+	}
+	if p, err := f.People.Person(ctx, zeno, zeno.Principal.ID); err != nil || p.Email != "zeno@example.com" {
+		t.Errorf("%+v, %v", p, err)
+	}
+	iamtest.WantCode(t, iamtest.Second(f.Members.Find(ctx, f.Admin, f.IoT, "zeno@example.com")), errs.Conflict)
+	iamtest.WantCode(t, iamtest.Second(f.Members.Find(ctx, f.Admin, f.Twin, "zeno@example.com")), errs.NotFound)
+	iamtest.WantCode(t, iamtest.Second(f.Members.Find(ctx, zeno, f.Twin, "zeno@example.com")), errs.NotFound)
+
+	// Nobody attracts the commands for an address by claiming it, and a customer finds nobody beyond their groups.
+	iamtest.Check(t, iamtest.Second(f.People.SetMe(ctx, zeno, people.PersonChange{Email: new("ceo@example.com")})))
+	if find("ceo@example.com") != "" {
+		t.Error("a claimed address names a member")
+	}
+	iamtest.Check(t, f.set(ann, members.MemberChange{Limited: new(true), Groups: &[]string{"hall"}}))
+	iamtest.WantCode(t, iamtest.Second(f.Members.Find(ctx, ann, f.IoT, "zeno@example.com")), errs.NotFound)
+}
+
+func TestOwnerIsKeptOrAppointed(t *testing.T) {
+	t.Parallel()
+	f := newFirm(t)
+	ctx := t.Context()
+	f.edit(func(p *people.SignInProvider) {
+		p.Roles = append(p.Roles, people.GroupRole{Group: "board", Role: rbac.Owner})
+	})
+	ulla, bob, leaver := f.arrive(colleague("ulla", "board")), f.invite("bob@example.com", rbac.Viewer), f.invite("leaver@example.com", rbac.Viewer)
+	for _, c := range []members.MemberChange{{Role: new(rbac.Manager)}, {Disabled: new(true)}, {Limited: new(true)}, {Expires: new(time.Now().Add(time.Hour))}} {
+		iamtest.WantCode(t, f.set(f.Admin, c), errs.Conflict)
+	}
+	iamtest.WantCode(t, f.Members.RemoveMember(ctx, ulla, f.IoT, f.Admin.Principal.ID), errs.Conflict)
+	announced := 0
+	appoint := func(a iam.Actor, who string) error {
+		return iamtest.Second(f.People.AppointOwner(ctx, a, f.IoT, who, func(*store.Tx, records.Member) error {
+			announced++
+			return nil
+		}))
+	}
+	iamtest.WantCode(t, appoint(f.Admin, "bob@example.com"), errs.Conflict)
+
+	// An earlier release let the owner hand over to Ulla for good. Her sign-ins leave that alone, and so must others.
+	iamtest.Check(t, f.Exec(t, `UPDATE member SET role = 'manager' WHERE person = 'tester'`))
+	iamtest.Check(t, f.Exec(t, `UPDATE member SET expires_at = 0, provider_role = '' WHERE provider <> ''`))
+	if m := f.member(f.arrive(colleague("ulla", "admins"))); m.Role != rbac.Owner || !m.Expires.IsZero() {
+		t.Errorf("the last owner after a sign-in: %+v", m)
+	}
+	iamtest.WantCode(t, f.People.DeleteSignInProvider(ctx, f.Admin, f.IoT, "corp"), errs.Conflict)
+
+	// Only the provider's word that she has left the company ends it.
+	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("ulla"))), errs.Denied)
+	iamtest.Check(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, leaver.Principal.ID))
+	iamtest.WantCode(t, appoint(bob, "bob@example.com"), errs.Denied)
+	iamtest.WantCode(t, appoint(f.Admin, "ulla@example.com"), errs.Conflict)
+	iamtest.WantCode(t, appoint(f.Admin, "leaver@example.com"), errs.Conflict)
+	iamtest.WantCode(t, appoint(f.Admin, "nobody@example.com"), errs.NotFound)
+	iamtest.Check(t, f.set(bob, members.MemberChange{Disabled: new(true), Limited: new(true), Groups: &[]string{"hall"}}))
+	iamtest.Check(t, appoint(f.Admin, "bob@example.com"))
+	iamtest.Check(t, f.Guard().May(ctx, bob, f.IoT, rbac.OrgWrite, rbac.WholeOrg))
+	if actions := f.Records(t); announced != 1 || actions[len(actions)-1] != "member.appoint" {
+		t.Errorf("announced %d times, after %v", announced, actions)
+	}
+}

@@ -1,0 +1,226 @@
+package people
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// PutSignInProvider makes a provider, or changes the one of that name. Without a secret the one there is stays.
+// A change takes from its members only what PreviewSignInProvider says.
+func (r *Service) PutSignInProvider(ctx context.Context, a iam.Actor, p SignInProvider, key secret.String) (SignInProvider, error) {
+	ctx, h, err := r.access.Permit(ctx, a, p.Org, rbac.IssuerWrite, rbac.WholeOrg)
+	if err != nil {
+		return SignInProvider{}, err
+	}
+	if err := p.check(); err != nil {
+		return SignInProvider{}, err
+	}
+	if len(key.Reveal()) > 1000 {
+		return SignInProvider{}, errs.E(errs.Invalid, "secret must have at most 1000 bytes")
+	}
+	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: p.Org, Action: "sign-in-provider.update", Target: p.Name}
+		old, err := replacedProvider(ctx, tx, h, p)
+		if err != nil {
+			return e, err
+		}
+		p.uid, p.sealed, p.Created = old.uid, old.sealed, old.Created
+		if old.uid == "" {
+			e.Action, p.Created = "sign-in-provider.create", r.core.Now()
+			if p.uid, err = tokens.NewUID(); err != nil {
+				return e, err
+			}
+		}
+		if key.Reveal() != "" {
+			if p.sealed, err = r.core.Ring.Seal(p.purpose(), []byte(key.Reveal())); err != nil {
+				return e, err
+			}
+		}
+		p.Changed = r.core.Now()
+		err = r.storeProvider(ctx, tx, a, h, old, p, &e)
+		return e, err
+	})
+	if err != nil {
+		return SignInProvider{}, err
+	}
+	return p, nil
+}
+
+// replacedProvider returns the provider that p would replace, or the zero value, if h may store p.
+func replacedProvider(ctx context.Context, tx *store.Tx, h rbac.Holder, p SignInProvider) (SignInProvider, error) {
+	if err := p.mayGive(ctx, tx, h); err != nil {
+		return SignInProvider{}, err
+	}
+	old, err := readProvider(ctx, tx, p.Org, p.Name)
+	if err != nil && errs.CodeOf(err) == errs.NotFound {
+		return SignInProvider{}, iam.CheckRoom(ctx, tx, p.Org, "sign_in_provider", maxProviders)
+	}
+	if err != nil {
+		return old, err
+	}
+	if err := old.mayGive(ctx, tx, h); err != nil {
+		return old, err
+	}
+	if old.Issuer == p.Issuer {
+		return old, nil
+	}
+	// Whoever chooses the issuer can sign in as any of its members, and so gets the rights of their teams too.
+	all, err := membersOf(ctx, tx, old)
+	if err != nil {
+		return old, err
+	}
+	for _, m := range all {
+		if err := members.MayTake(ctx, tx, h, m); err != nil {
+			return old, errs.Wrap(errs.CodeOf(err), err, "issuer: a member from this provider has more rights than you; ask an owner to change it")
+		}
+	}
+	return old, nil
+}
+
+// storeProvider stores p in place of old, and takes from its members what that takes.
+func (r *Service) storeProvider(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, old, p SignInProvider, e *iam.Effect) error {
+	e.Detail = p.detail()
+	losses, err := r.lossesByChange(ctx, tx, old, p)
+	if err != nil {
+		return err
+	}
+	if err := r.report(ctx, tx, a, h, losses, e); err != nil {
+		return err
+	}
+	if err := r.applyLosses(ctx, tx, old, p, losses, e); err != nil {
+		return err
+	}
+	return insertProvider(ctx, tx, p)
+}
+
+// PreviewSignInProvider returns who would lose what by PutSignInProvider, and changes nothing.
+func (r *Service) PreviewSignInProvider(ctx context.Context, a iam.Actor, p SignInProvider) ([]Loss, error) {
+	ctx, h, err := r.access.Permit(ctx, a, p.Org, rbac.IssuerWrite, rbac.WholeOrg)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.check(); err != nil {
+		return nil, err
+	}
+	return store.Read(store.ForAll(ctx), r.core, func(tx *store.Tx) ([]Loss, error) {
+		old, err := replacedProvider(ctx, tx, h, p)
+		if err != nil {
+			return nil, err
+		}
+		losses, err := r.lossesByChange(ctx, tx, old, p)
+		if err != nil {
+			return nil, err
+		}
+		return r.describe(ctx, tx, a, h, losses)
+	})
+}
+
+// PreviewProviderDeletion returns who would lose what by DeleteSignInProvider, and changes nothing.
+func (r *Service) PreviewProviderDeletion(ctx context.Context, a iam.Actor, org auth.OrgID, name string) ([]Loss, error) {
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
+	if err != nil {
+		return nil, err
+	}
+	return store.Read(store.ForAll(ctx), r.core, func(tx *store.Tx) ([]Loss, error) {
+		p, err := readProvider(ctx, tx, org, name)
+		if err != nil {
+			return nil, err
+		}
+		losses, err := lossesByDeletion(ctx, tx, p)
+		if err != nil {
+			return nil, err
+		}
+		return r.describe(ctx, tx, a, h, losses)
+	})
+}
+
+// DeleteSignInProvider deletes a provider, and ends the sessions and memberships that came from it. Members whom an
+// administrator has restricted count as removed, so that another provider does not give them a fresh start.
+func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "sign-in-provider.delete", Target: name}
+		p, err := readProvider(ctx, tx, org, name)
+		if err != nil {
+			return e, err
+		}
+		losses, err := lossesByDeletion(ctx, tx, p)
+		if err != nil {
+			return e, err
+		}
+		if err := r.report(ctx, tx, a, h, losses, &e); err != nil {
+			return e, err
+		}
+		if err := access.AffectHolders(ctx, tx, org, &e); err != nil {
+			return e, err
+		}
+		if err := members.KeepOwner(ctx, tx, org, func() error { return r.removeProvided(ctx, tx, losses) }); err != nil {
+			return e, err
+		}
+		if err := store.Exec(ctx, tx, `DELETE FROM person_session WHERE provider = $1`, p.uid); err != nil {
+			return e, fmt.Errorf("end sessions: %w", err)
+		}
+		err = store.Exec(ctx, tx, `DELETE FROM sign_in_provider WHERE uid = $1`, p.uid)
+		return e, errs.While("delete sign-in provider", err)
+	})
+}
+
+// removeProvided ends the memberships of a provider that is being deleted.
+func (r *Service) removeProvided(ctx context.Context, tx *store.Tx, losses []Loss) error {
+	for _, loss := range losses {
+		m := loss.Member
+		if loss.Kind == LosesReturn {
+			if err := members.KeepOut(ctx, tx, m, r.core.Now()); err != nil {
+				return err
+			}
+		}
+		if err := records.ReplaceGroupsOf(ctx, tx, m.Principal(), nil); err != nil {
+			return err
+		}
+		if err := store.Exec(ctx, tx, `DELETE FROM member WHERE org = $1 AND person = $2`, m.Org, m.Person); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SetSignInProviderDisabled disables or enables a provider, unless a's own session depends on it.
+func (r *Service) SetSignInProviderDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, name string, disabled bool) error {
+	ctx, h, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
+	if err != nil {
+		return err
+	}
+	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "sign-in-provider.update", Target: name}
+		old, err := readProvider(ctx, tx, org, name)
+		if err != nil {
+			return e, err
+		}
+		if old.uid == a.Provider {
+			return e, errs.E(errs.Conflict, "you signed in through %q, so this would shut you out; correct its settings, or sign in another way", name)
+		}
+		if !disabled { // disabling it, like deleting it, does not take the rights that it gives
+			if err := old.mayGive(ctx, tx, h); err != nil {
+				return e, err
+			}
+		}
+		p := old
+		p.Disabled, p.Changed = disabled, r.core.Now()
+		err = r.storeProvider(ctx, tx, a, h, old, p, &e)
+		return e, err
+	})
+}

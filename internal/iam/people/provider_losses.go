@@ -1,0 +1,312 @@
+package people
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// What a member can lose by a change of their provider.
+const (
+	LosesSessions   = "sessions"   // they sign in again, and what runs on their rights goes on
+	LosesRole       = "role"       // they get a lower one
+	LosesUntilLogin = "lapses"     // all access, until the provider vouches for them again
+	LosesAccess     = "access"     // the same, and their groups will not let them in
+	LosesMembership = "membership" // for good; a new provider makes a new account
+	LosesReturn     = "return"     // the same, and they are kept out, since a new account would lack their restrictions
+)
+
+// A Loss is what a change of a sign-in provider takes from one of its members.
+type Loss struct {
+	Member records.Member
+	Kind   string
+	Role   string   // the one that they have afterwards, with LosesRole
+	Things []string // what runs on their rights, such as API keys
+
+	providerRole string // the one that their groups stand for afterwards, with LosesRole
+}
+
+// String says it in a sentence.
+func (l Loss) String() string {
+	var text string
+	switch l.Kind {
+	case LosesSessions:
+		return l.Member.Name + " must sign in again"
+	case LosesRole:
+		text = fmt.Sprintf("gets the role %q instead of %q", l.Role, l.Member.Role)
+	case LosesUntilLogin:
+		text = "loses access until they sign in again"
+	case LosesAccess:
+		text = "loses access, as their groups give them no role"
+	case LosesMembership:
+		text = "is removed"
+	case LosesReturn:
+		text = "is removed, and stays out until readmitted, as they are " + restriction(l.Member)
+	}
+	text = l.Member.Name + " " + text
+	if len(l.Things) == 0 {
+		return text
+	}
+	if l.Kind == LosesRole {
+		return text + "; this narrows: " + strings.Join(l.Things, ", ")
+	}
+	return text + "; this stops: " + strings.Join(l.Things, ", ")
+}
+
+// restriction names what members.IsRestricted finds.
+func restriction(m records.Member) string {
+	switch {
+	case m.Disabled || m.AccountDisabled:
+		return "suspended"
+	case m.Limited:
+		return "limited to groups"
+	case m.Terms.RoleLimit != "":
+		return "limited to a lower role"
+	}
+	return "limited by an end date"
+}
+
+// membersOf returns the members who come from p.
+func membersOf(ctx context.Context, tx *store.Tx, p SignInProvider) ([]records.Member, error) {
+	ids, err := store.Column[string](ctx, tx, `SELECT person FROM member WHERE org = $1 AND provider = $2 ORDER BY person`, p.Org, p.uid)
+	if err != nil {
+		return nil, fmt.Errorf("list the members of a provider: %w", err)
+	}
+	all := make([]records.Member, len(ids))
+	for i, id := range ids {
+		if all[i], err = records.ReadMember(ctx, tx, p.Org, id); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// lossesByChange returns what the members of a provider lose if it changes from old to p.
+func (r *Service) lossesByChange(ctx context.Context, tx *store.Tx, old, p SignInProvider) ([]Loss, error) {
+	if old.uid == "" || old.same(p) {
+		return nil, nil
+	}
+	all, err := membersOf(ctx, tx, old)
+	if err != nil {
+		return nil, err
+	}
+	var losses []Loss
+	for _, m := range all {
+		if until := m.Terms.ProviderUntil; !until.IsZero() && !r.core.Now().Before(until) {
+			continue // their next sign-in decides
+		}
+		loss, err := r.lossOf(ctx, tx, old, p, m)
+		if err != nil {
+			return nil, err
+		}
+		if loss.Kind != "" {
+			losses = append(losses, loss)
+		}
+	}
+	return losses, nil
+}
+
+// lossOf returns what one member loses, which has no Kind if that is nothing.
+func (r *Service) lossOf(ctx context.Context, tx *store.Tx, old, p SignInProvider, m records.Member) (Loss, error) {
+	if p.Disabled || p.Issuer != old.Issuer || p.GroupsClaim != old.GroupsClaim { // what was said of them no longer counts
+		return Loss{Member: m, Kind: LosesUntilLogin}, nil
+	}
+	loss, err := lossByMapping(ctx, tx, old, p, m)
+	if err != nil || loss.Kind != "" {
+		return loss, err
+	}
+	onlyVerified := p.ClientID == old.ClientID
+	if onlyVerified && !losesFactors(old, p) {
+		return loss, nil
+	}
+	const q = `SELECT EXISTS (SELECT 1 FROM person_session WHERE person = $1 AND provider = $2 AND expires_at > $3 AND (verified OR NOT $4))`
+	isSignedIn, err := store.Value[bool](ctx, tx, q, m.Person, old.uid, r.core.Now().UnixMicro(), onlyVerified)
+	if isSignedIn {
+		loss.Kind = LosesSessions
+	}
+	return loss, errs.While("look for sessions", err)
+}
+
+// losesFactors reports whether something that counted as a second factor no longer does.
+func losesFactors(old, p SignInProvider) bool {
+	return slices.ContainsFunc(old.SecondFactor, func(method string) bool { return !slices.Contains(p.SecondFactor, method) })
+}
+
+// lossByMapping returns what m loses by other roles for groups. A higher role waits for their next sign-in, since they
+// may have left the group meanwhile.
+func lossByMapping(ctx context.Context, tx *store.Tx, old, p SignInProvider, m records.Member) (Loss, error) {
+	loss := Loss{Member: m}
+	if slices.Equal(old.Roles, p.Roles) {
+		return loss, nil
+	}
+	groups, known, err := lastGroups(ctx, tx, m)
+	if err != nil {
+		return loss, err
+	}
+	if !known {
+		if !keepsRole(old.Roles, p.Roles, m.Terms.ProviderRole) {
+			loss.Kind = LosesUntilLogin
+		}
+		return loss, nil
+	}
+	given := p.roleOf(groups)
+	if given == "" {
+		loss.Kind = LosesAccess
+		return loss, nil
+	}
+	isNoLower, err := records.RoleIncludes(ctx, tx, m.Org, given, m.Terms.ProviderRole)
+	if err != nil || isNoLower {
+		return loss, err
+	}
+	loss.providerRole = given
+	if loss.Role, err = members.RoleOnTerms(ctx, tx, m, given); err != nil {
+		return loss, err
+	}
+	isLower, err := records.RoleIncludes(ctx, tx, m.Org, m.Terms.ProviderRole, given)
+	switch {
+	case loss.Role == "":
+		loss.Kind = LosesAccess
+	case !isLower:
+		loss.Kind = LosesUntilLogin
+	default:
+		loss.Kind = LosesRole
+	}
+	return loss, err
+}
+
+// keepsRole reports whether everybody to whom old gave a role gets it from changed too, whatever other groups they are in.
+//
+// Somebody who got the role by an entry is in its group, and in none of the groups before it. So the first entry of
+// changed that is not ruled out must give the role, and so must all up to the entry of their own group. For example,
+// with old [ops=manager], [ops=manager interns=viewer] keeps the role, and [interns=viewer ops=manager] may not.
+func keepsRole(old, changed []GroupRole, role string) bool {
+	isMapped := false
+	for i, entry := range old {
+		if entry.Role != role {
+			continue
+		}
+		isMapped = true
+		own := slices.IndexFunc(changed, func(g GroupRole) bool { return g.Group == entry.Group })
+		if own < 0 {
+			return false
+		}
+		for _, g := range changed[:own+1] {
+			isRuledOut := slices.ContainsFunc(old[:i], func(earlier GroupRole) bool { return earlier.Group == g.Group })
+			if !isRuledOut && g.Role != role {
+				return false
+			}
+		}
+	}
+	// Otherwise an administrator had set the role, and any entry may be theirs.
+	return isMapped || len(changed) >= len(old) && slices.Equal(changed[:len(old)], old)
+}
+
+// lossesByDeletion returns what the members of p lose if it is deleted.
+func lossesByDeletion(ctx context.Context, tx *store.Tx, p SignInProvider) ([]Loss, error) {
+	all, err := membersOf(ctx, tx, p)
+	if err != nil {
+		return nil, err
+	}
+	losses := make([]Loss, len(all))
+	for i, m := range all {
+		losses[i] = Loss{Member: m, Kind: LosesMembership}
+		if members.IsRestricted(m) {
+			losses[i].Kind = LosesReturn
+		}
+	}
+	return losses, nil
+}
+
+// applyLosses takes from the members of a provider what its change from old to p takes.
+func (r *Service) applyLosses(ctx context.Context, tx *store.Tx, old, p SignInProvider, losses []Loss, e *iam.Effect) error {
+	if old.uid == "" || old.same(p) {
+		return nil
+	}
+	everySession := p.Disabled || p.Issuer != old.Issuer || p.ClientID != old.ClientID || p.GroupsClaim != old.GroupsClaim
+	const endSessions = `DELETE FROM person_session WHERE provider = $1 AND ($2 OR $3 AND verified)`
+	if err := store.Exec(ctx, tx, endSessions, old.uid, everySession, losesFactors(old, p)); err != nil {
+		return fmt.Errorf("end sessions: %w", err)
+	}
+	err := members.KeepOwner(ctx, tx, p.Org, func() error {
+		for _, loss := range losses {
+			if err := applyLoss(ctx, tx, loss, r.core.Now()); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return access.AffectHolders(ctx, tx, p.Org, e)
+}
+
+func applyLoss(ctx context.Context, tx *store.Tx, loss Loss, now time.Time) error {
+	m := loss.Member
+	switch loss.Kind {
+	case LosesSessions:
+		return nil
+	case LosesRole:
+		m.Role, m.Terms.ProviderRole = loss.Role, loss.providerRole
+		return records.UpdateMember(ctx, tx, m)
+	}
+	lapse(&m, now)
+	if err := store.Exec(ctx, tx, `DELETE FROM person_session WHERE person = $1 AND provider = $2`, m.Person, m.Provider); err != nil {
+		return fmt.Errorf("end sessions: %w", err)
+	}
+	return records.UpdateMember(ctx, tx, m)
+}
+
+// describe completes losses for somebody who holds h. It leaves out those that nobody would notice.
+func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, losses []Loss) ([]Loss, error) {
+	allowed := rbac.AllowForAll(h)
+	var shown []Loss
+	for _, loss := range losses {
+		isRemoved := loss.Kind == LosesMembership || loss.Kind == LosesReturn
+		hasAccess := loss.Member.State(r.core.Now()) == records.MemberEnabled
+		if !isRemoved && !hasAccess || loss.Kind == LosesRole && loss.Role == loss.Member.Role {
+			continue
+		}
+		if loss.Kind != LosesSessions {
+			var err error
+			if loss.Things, err = r.thingsOf(ctx, tx, a, allowed, loss.Member); err != nil {
+				return nil, err
+			}
+		}
+		if !allowed.Has(rbac.MemberRead) {
+			loss.Member.Person, loss.Member.Name, loss.Member.Email = "", "A member", ""
+		}
+		shown = append(shown, loss)
+	}
+	return shown, nil
+}
+
+func (r *Service) thingsOf(ctx context.Context, tx *store.Tx, a iam.Actor, allowed rbac.Set, m records.Member) ([]string, error) {
+	return store.Column[string](ctx, tx, `SELECT 'API key ' || key FROM application WHERE org = $1 AND maker = $2`, m.Org, m.Person)
+}
+
+// report puts losses on the audit record of their change, and warns a of them.
+func (r *Service) report(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, losses []Loss, e *iam.Effect) error {
+	counts := map[string]int{}
+	for _, loss := range losses {
+		counts[loss.Kind]++
+	}
+	for kind, count := range counts {
+		e.AddDetail("lost_"+kind, count)
+	}
+	shown, err := r.describe(ctx, tx, a, h, losses)
+	for _, loss := range shown {
+		iam.Warn(ctx, tx, "%s", loss)
+	}
+	return err
+}
