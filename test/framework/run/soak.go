@@ -101,6 +101,7 @@ func soakParts(o soakOptions, packages []*testPackage) []*part {
 		commands: o.commands(packages,
 			"$TEST ./test/e2e/clients -run AtLeastWhatMosquitto -differential.scenarios 30 -differential.seed $SEED",
 			"$TEST ./test/e2e/access -run CustomersStayApart -borders.runs 30 -borders.seed $SEED",
+			"$TEST ./test/e2e/access -run Turnover -turnover.runs 30 -turnover.seed $SEED",
 			"$TEST ./internal/storage/engine/partition -run ExactlyOnce -seeds 300",
 			"$TEST ./internal/telemetry/tsdb/partitioned -run '^TestModel$' -model.seeds 300",
 			"$TEST ./test/robustness/model -run '^TestModel' -rapid.checks 2000 -rapid.seed $SEED",
