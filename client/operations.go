@@ -404,6 +404,12 @@ func (c *Client) CreateLoginService(ctx context.Context, org string, in NewLogin
 	return out, err
 }
 
+// CreateMemberResetLink: issue a link that resets a member's password or second factor.
+func (c *Client) CreateMemberResetLink(ctx context.Context, org string, person string, in NewResetLink) (out ResetLink, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/members/"+url.PathEscape(person)+"/reset-link", in, &out)
+	return out, err
+}
+
 // CreateMeterExchange: state that a meter was exchanged.
 func (c *Client) CreateMeterExchange(ctx context.Context, org string, in NewMeterExchange) (out MeterExchange, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/meter-exchanges", in, &out)
@@ -437,6 +443,12 @@ func (c *Client) CreateOrgServerCertificate(ctx context.Context, org string, in 
 // CreateRequest: send a management request; it is refused unless every device supports it.
 func (c *Client) CreateRequest(ctx context.Context, org string, in NewRequest) (out Request, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/requests", in, &out)
+	return out, err
+}
+
+// CreateResetLink: issue a link that resets the password or second factor of any account.
+func (c *Client) CreateResetLink(ctx context.Context, person string, in NewResetLink) (out ResetLink, err error) {
+	err = c.Do(ctx, "POST", "/people/"+url.PathEscape(person)+"/reset-link", in, &out)
 	return out, err
 }
 
@@ -3851,7 +3863,7 @@ func (c *Client) ResetOrg(ctx context.Context, org string) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/reset", nil, nil)
 }
 
-// ResetPassword: reset a password with an e-mailed code, and end all sessions.
+// ResetPassword: use a reset link, and end all sessions.
 func (c *Client) ResetPassword(ctx context.Context, in Reset) error {
 	return c.Do(ctx, "POST", "/sign-in/reset", in, nil)
 }

@@ -3503,6 +3503,12 @@ type NewRequest struct {
 	TimeoutSeconds int64             `json:"timeout_seconds,omitzero"` // After this, devices that are not done have failed.
 }
 
+// NewResetLink is as the API has it.
+type NewResetLink struct {
+	Password     bool `json:"password,omitzero"`      // The link sets a new password.
+	SecondFactor bool `json:"second_factor,omitzero"` // The link removes all authenticators, passkeys and recovery codes.
+}
+
 // NewRetainedMessage is as the API has it.
 type NewRetainedMessage struct {
 	ContentType     string         `json:"content_type,omitzero"`
@@ -4024,9 +4030,20 @@ type Request struct {
 
 // Reset is as the API has it.
 type Reset struct {
-	Code     string `json:"code,omitzero"` // A second-factor or recovery code. If one is needed, the error has the type urn:keepmq:second-factor.
-	Link     string `json:"link"`          // The one-time code at the end of the e-mailed link.
-	Password string `json:"password"`      // At least 10 characters, and not a common password.
+	Code     string `json:"code,omitzero"`     // A second-factor or recovery code. If one is needed, the error has the type urn:keepmq:second-factor.
+	Email    string `json:"email,omitzero"`    // The address to sign in with, if the account has none.
+	Link     string `json:"link"`              // The one-time code at the end of the link.
+	Password string `json:"password,omitzero"` // At least 10 characters, and not a common password. Absent if the link sets none.
+}
+
+// ResetLink is as the API has it.
+type ResetLink struct {
+	Code         string    `json:"code"` // For POST /sign-in/reset, or the console's page /reset/CODE. It is shown only once.
+	Expires      time.Time `json:"expires"`
+	ID           string    `json:"id"`
+	Password     bool      `json:"password"`
+	Person       string    `json:"person"` // The person's id.
+	SecondFactor bool      `json:"second_factor"`
 }
 
 // RetainedComparison is as the API has it.

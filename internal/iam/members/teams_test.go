@@ -182,7 +182,7 @@ func TestInvitedToATeam(t *testing.T) {
 	iamtest.Check(t, err)
 	_, code, err := h.People.Invite(ctx, eve, people.Invitation{Org: h.Org, Email: "bob@example.com", Teams: []string{"crew", "crew"}}, 0)
 	iamtest.Check(t, err)
-	_, late, err := h.People.Invite(ctx, eve, people.Invitation{Org: h.Org, Email: "bob@example.com", Teams: []string{"crew"}}, 0)
+	_, late, err := h.People.Invite(ctx, eve, people.Invitation{Org: h.Org, Email: "robert@example.com", Teams: []string{"crew"}}, 0)
 	iamtest.Check(t, err)
 	bob := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "bob"}}
 	m, err := h.People.Accept(ctx, bob, code)

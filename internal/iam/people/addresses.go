@@ -190,6 +190,9 @@ func movedNotice(old records.Person, email string) Notice {
 
 // askAddress sends a code to an address that somebody says is theirs.
 func (r *Service) askAddress(ctx context.Context, tx *store.Tx, person, email string) error {
+	if err := notePending(ctx, tx, person, email); err != nil {
+		return err
+	}
 	code, err := r.newMailed(ctx, tx, mailedAddress, mailedCode{person: person, address: email}, AddressCodeLife)
 	if err != nil {
 		return err
@@ -268,6 +271,9 @@ func (r *Service) ConfirmAddress(ctx context.Context, a iam.Actor, code secret.S
 	})
 	if errs.CodeOf(err) != errs.Denied || err == nil {
 		r.tries.back(r.core.Now(), one)
+	}
+	if errors.Is(err, errAddress) {
+		return records.Person{}, r.moveMembership(ctx, a, code)
 	}
 	return p, err
 }

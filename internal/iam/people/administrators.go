@@ -134,6 +134,9 @@ func promote(ctx context.Context, tx *store.Tx, p records.Person, who string) (A
 	if err != nil {
 		return Administrator{}, err
 	}
+	if err := checkNoOrgReset(ctx, tx, p.ID); err != nil {
+		return Administrator{}, err
+	}
 	if _, err := tx.ExecContext(ctx, `UPDATE person SET admin = TRUE WHERE id = $1`, p.ID); err != nil {
 		return Administrator{}, fmt.Errorf("add administrator: %w", err)
 	}

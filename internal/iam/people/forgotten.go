@@ -38,7 +38,8 @@ const (
 // answered, and how long that takes, is the same for everybody.
 func (r *Service) ForgotPassword(ctx context.Context, email, address string) error {
 	if !r.core.Post.Ready() {
-		return errNoMail
+		return errs.E(errs.NotFound, "this server sends no e-mail; ask an administrator of your organisation for a reset link "+
+			"(keepmq member reset), then open it or run keepmq me reset")
 	}
 	email, err := normalEmail(email)
 	if err != nil {
@@ -171,14 +172,24 @@ type Reset struct {
 	Link     secret.String // the code in the link
 	Password secret.String
 	Code     secret.String // of a second factor, which is needed as ever; empty: none was given
+	Email    string        // to sign in with; only an administrator's link for an account without one takes it
 }
 
 // ResetPassword gives whoever has the link a new password. It signs nobody in, and
 // out everywhere who is signed in; a second factor is needed for it as for a sign-in.
+// It also takes an administrator's link, which may reset the second factor too, or only that.
 func (r *Service) ResetPassword(ctx context.Context, x Reset, address, userAgent string) error {
 	from := try{"reset from " + network(address), sourceEvery, sourceBurst}
 	if d := r.tries.take(r.core.Now(), from); d > 0 {
 		return tooMany(d)
+	}
+	issued, err := r.viewIssuedReset(ctx, x.Link)
+	if err == nil {
+		r.tries.back(r.core.Now(), from)
+		return r.useIssuedReset(ctx, issued, x, address, userAgent)
+	}
+	if !errors.Is(err, errBadReset) {
+		return err
 	}
 	k, orgs, err := r.readReset(ctx, x.Link)
 	if errors.Is(err, errBadReset) {
@@ -264,11 +275,4 @@ func (r *Service) readReset(ctx context.Context, link secret.String) (k knownLog
 		return err
 	})
 	return k, orgs, err
-}
-
-// CheckReset reports whether a link for a new password is good, and whether it takes
-// the code of a second factor. It uses nothing up.
-func (r *Service) CheckReset(ctx context.Context, link secret.String) (factor bool, err error) {
-	k, _, err := r.readReset(ctx, link)
-	return k.factors, err
 }

@@ -3,7 +3,6 @@ package people
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/mail"
 	"strings"
@@ -87,7 +86,7 @@ func (i Invitation) check(life time.Duration) error {
 // Invite makes an invitation and returns its code, which is never shown again. One
 // that is Mailed returns none: it is sent to the address, and whoever has it has
 // proved that the address is theirs. life 0 is DefaultInvitation. Nobody invites
-// somebody to more rights than their own.
+// somebody to more rights than their own. It replaces older invitations to the address.
 func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life time.Duration) (Invitation, secret.String, error) {
 	ctx, h, err := r.access.Permit(ctx, a, i.Org, rbac.MemberWrite, rbac.SomeAccounts)
 	if err != nil {
@@ -139,6 +138,12 @@ func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life ti
 		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM invitation WHERE org = $1 AND expires_at < $2`, i.Org, r.core.Now().UnixMicro()); err != nil {
 			return e, fmt.Errorf("delete old invitations: %w", err)
+		}
+		if err := replaceInvitations(ctx, tx, a, h, i, &e); err != nil {
+			return e, err
+		}
+		if err := warnOfMember(ctx, tx, records.SideOf(a, i.Org, h, rbac.MemberWrite), i); err != nil {
+			return e, err
 		}
 		if err := iam.CheckRoom(ctx, tx, i.Org, "invitation", maxInvitations); err != nil {
 			return e, err
@@ -328,6 +333,10 @@ func (r *Service) Accept(ctx context.Context, a iam.Actor, code secret.String) (
 	var m records.Member
 	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (e iam.Effect, err error) {
 		m, e, err = r.join(ctx, tx, a.Principal.ID, code)
+		if err != nil {
+			return e, err
+		}
+		err = r.secureAfterOrgReset(ctx, tx, a, &e)
 		return e, err
 	})
 	if err != nil {
@@ -359,7 +368,7 @@ func (r *Service) Enter(ctx context.Context, code secret.String, name, purpose, 
 		if err != nil {
 			return e, err
 		}
-		if err := r.enterAddress(ctx, tx, id, m, &e); err != nil {
+		if err := r.enterAddress(ctx, tx, m, &e); err != nil {
 			return e, err
 		}
 		e.Detail["name"] = name
@@ -373,25 +382,6 @@ func (r *Service) Enter(ctx context.Context, code secret.String, name, purpose, 
 		return secret.String{}, iam.Actor{}, r.refuseSignIn(ctx, address, err)
 	}
 	return token, a, nil
-}
-
-// enterAddress gives somebody new the address of their invitation. Who has it already
-// joins by signing in.
-func (r *Service) enterAddress(ctx context.Context, tx *store.Tx, person string, m records.Member, e *iam.Effect) error {
-	if m.Mailed { // the code was to be had nowhere else
-		if err := takeAddress(ctx, tx, person, m.InvitedEmail, e); err != nil && !errors.Is(err, errAddress) {
-			return err
-		}
-		return nil
-	}
-	if r.core.Post.Ready() { // whoever has the code can have it from anywhere
-		return r.askAddress(ctx, tx, person, m.InvitedEmail)
-	}
-	_, taken, err := records.PersonByEmail(ctx, tx, m.InvitedEmail)
-	if err != nil || taken {
-		return err
-	}
-	return records.SetEmail(ctx, tx, person, m.InvitedEmail, false)
 }
 
 // join takes an invitation and makes person a member, with no more rights than

@@ -268,8 +268,8 @@ func TestResetTakesTheSecondFactor(t *testing.T) {
 	awaitSubject(t, w, s, annsEmail, "An authenticator was added")
 	iamtest.Check(t, w.People.ForgotPassword(ctx, annsEmail, home1))
 	link := linkIn(t, awaitSubject(t, w, s, annsEmail, "A new password"), "/reset/")
-	if factor, err := w.People.CheckReset(ctx, link); err != nil || !factor {
-		t.Errorf("%v %v", factor, err)
+	if form, err := w.People.CheckReset(ctx, link); err != nil || !form.NeedsCode {
+		t.Errorf("%+v %v", form, err)
 	}
 	x := people.Reset{Link: link, Password: secret.New("another long and fine one")}
 	if err := w.People.ResetPassword(ctx, x, home1, ""); err != people.ErrSecondFactor {

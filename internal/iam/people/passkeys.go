@@ -149,6 +149,9 @@ func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, c
 			e.Action, e.Detail["refused"] = "signin.refused", "the passkey's counter went backwards: it may have been cloned"
 			return e, nil
 		}
+		if err := refuseProviderOnly(ctx, tx, k.Person); err != nil {
+			return e, err
+		}
 		// Of two answers at once one wins.
 		const use = `UPDATE person_passkey SET record = $3, used_at = $4 WHERE person = $1 AND id = $2 AND record = $5`
 		res, err := tx.ExecContext(ctx, use, k.Person, k.ID, record, r.core.Now().UnixMicro(), k.Record)

@@ -98,6 +98,9 @@ func (r *Service) LogIn(ctx context.Context, l Login, address, userAgent string)
 	}
 	token, a, err := r.logIn(ctx, k, l, address, userAgent)
 	if errors.Is(err, errBadLogin) {
+		token, a, err = r.logInPending(ctx, email, l, address, userAgent)
+	}
+	if errors.Is(err, errBadLogin) {
 		return secret.String{}, iam.Actor{}, r.refuseSignIn(ctx, address, err)
 	}
 	r.tries.back(r.core.Now(), tries...)
@@ -245,6 +248,9 @@ func (r *Service) openSession(ctx context.Context, k knownLogin, l Login, fresh,
 		if err := r.access.UnlockedActor(ctx, a, ""); err != nil {
 			return e, err
 		}
+		if err := refuseProviderOnly(ctx, tx, k.person.ID); err != nil {
+			return e, err
+		}
 		factors, err := records.HasFactor(ctx, tx, k.person.ID)
 		if err != nil {
 			return e, err
@@ -336,6 +342,9 @@ func (r *Service) setPassword(ctx context.Context, a iam.Actor, old, fresh secre
 		const q = `UPDATE person SET password = $2 WHERE id = $1 AND password = $3`
 		res, err := tx.ExecContext(ctx, q, p.ID, hash, stored)
 		if err := store.Found(res, err, errs.E(errs.Conflict, "the password was changed meanwhile")); err != nil {
+			return e, err
+		}
+		if err := warnProviderOnly(ctx, tx, p.ID); err != nil {
 			return e, err
 		}
 		if stored == "" && firstKeepsSessions {

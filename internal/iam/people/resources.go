@@ -40,6 +40,17 @@ var Resources = []resource.Resource{{
 	},
 	NoExport: resource.OfServer,
 }, {
+	Name:    "reset link",
+	Subject: "members",
+	Routes:  "org/members/*/reset-link /people/*/reset-link",
+	Actions: "reset-link.by_administrator reset-link.delete reset-link.use",
+	Opens:   []resource.Opening{{Kind: "reset-link", Actions: "reset-link.create", Containment: resource.Stop}},
+	Tables:  resource.Tables{Person: "reset_link"},
+	PersonRows: []resource.PersonRows{
+		{Table: "reset_link", Where: `person = $1 OR issuer = $1`, Export: "password second_factor created_at expires_at"},
+	},
+	NoExport: resource.OfServer,
+}, {
 	Name:     "administrator",
 	Subject:  "administrators",
 	Routes:   "/server/admins",
@@ -88,11 +99,13 @@ var Resources = []resource.Resource{{
 	},
 }}
 
-// Ways returns how containment stops sign-in providers and invitations.
+// Ways returns how containment stops sign-in providers, invitations and reset links.
 func (r *Service) Ways() containment.Ways {
 	providerOpen := containment.Query(`SELECT NOT disabled FROM sign_in_provider WHERE org = $1 AND name = $2`)
 	invitationOpen := containment.Query(`SELECT TRUE FROM invitation WHERE org = $1 AND id = $2`)
+	resetLinkOpen := containment.Query(`SELECT TRUE FROM reset_link WHERE within = $1 AND id = $2`)
 	return containment.Ways{
+		"reset-link":       {Open: resetLinkOpen, Cancel: r.cancelResetLink},
 		"sign-in-provider": {Open: providerOpen, SetDisabled: r.SetSignInProviderDisabled},
 		"invitation":       {Open: invitationOpen, Cancel: r.Uninvite},
 	}

@@ -219,6 +219,9 @@ func EndOthers(ctx context.Context, r *Service, tx *store.Tx, a iam.Actor, e *ia
 	if _, err := tx.ExecContext(ctx, `DELETE FROM sign_in_code WHERE person = $1`, a.Principal.ID); err != nil {
 		return fmt.Errorf("delete sign-in codes: %w", err)
 	}
+	if _, err := tx.ExecContext(ctx, `DELETE FROM reset_link WHERE person = $1`, a.Principal.ID); err != nil {
+		return fmt.Errorf("delete reset link: %w", err)
+	}
 	return affectPerson(ctx, tx, a.Principal.ID, e)
 }
 

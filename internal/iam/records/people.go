@@ -69,7 +69,8 @@ func PersonByEmail(ctx context.Context, tx *store.Tx, email string) (p Person, f
 
 // SetEmail stores a person's address, or with "" that they have none.
 func SetEmail(ctx context.Context, tx *store.Tx, person, email string, confirmed bool) error {
-	const q = `UPDATE person SET email = $2, sealed_email = $3, confirmed = $4 WHERE id = $1`
+	const q = `UPDATE person SET email = $2, sealed_email = $3, confirmed = $4,
+		pending_hash = CASE WHEN $2 = '' THEN pending_hash ELSE '' END WHERE id = $1`
 	err := sealed.Exec(ctx, tx, q, person, sealed.PersonEmail.Hash(tx, email), sealed.PersonEmail.Arg(email, person), confirmed)
 	return errs.While("set e-mail address", err)
 }

@@ -19,6 +19,7 @@ import (
 // detail names it under its kind.
 var redeems = map[string]struct{ with, target string }{
 	"member.join":      {"invitation", "person"},
+	"reset-link.use":   {"reset-link", "person"},
 	"enrolment.use":    {"batch", "device"},
 	"device.provision": {"authority", "device"},
 }

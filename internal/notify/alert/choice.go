@@ -77,21 +77,25 @@ func (s *Service) MailWarning(ctx context.Context, a iam.Actor, org auth.OrgID) 
 	if !s.Mail.Ready() {
 		return "this server sends no e-mail; its administrator can set up a mail server", nil
 	}
+	// AlertReader decides who gets e-mail. The rest only explains its refusal.
+	_, err := s.Access.AlertReader(ctx, org, a.Principal.ID)
+	if err == nil {
+		return "", nil
+	}
+	if code := errs.CodeOf(err); code != errs.NotFound && code != errs.Denied {
+		return "", err
+	}
 	me, err := s.People.Person(ctx, a, a.Principal.ID)
 	if err != nil {
 		return "", err
 	}
 	if me.Email == "" {
-		return "you get no alerts by e-mail until you add an address to your account", nil
+		return "you get no alerts by e-mail until you add an address to your account, and confirm it", nil
 	}
 	if !me.Confirmed {
 		return "you get no alerts by e-mail until you confirm " + me.Email + "; request a code in your account", nil
 	}
-	_, err = s.Access.AlertReader(ctx, org, me.ID)
-	if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Denied {
-		return "you get no alerts of this organisation by e-mail: that takes a membership with alert:read, and a second factor if one is required", nil
-	}
-	return "", err
+	return "you get no alerts of this organisation by e-mail: that takes a membership with alert:read, and a second factor if one is required", nil
 }
 
 // Choose has a, a person, told of the alerts of an organisation as c says.

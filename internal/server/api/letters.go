@@ -14,7 +14,7 @@ func (s *server) letterRoutes(r router) {
 	act(r, "/me/email", "confirm-email", "Confirm the caller's e-mail address with the code that was sent there", s.confirmEmail)
 	get(r, "/letters", "list-letters", "List e-mails and their delivery status, newest first", s.listLetters)
 	openEnd(r, "/sign-in/forgotten", "forgot-password", "Send a password reset link; the response does not reveal whether the account exists", s.forgotPassword)
-	openEnd(r, "/sign-in/reset", "reset-password", "Reset a password with an e-mailed code, and end all sessions", s.resetPassword)
+	openEnd(r, "/sign-in/reset", "reset-password", "Use a reset link, and end all sessions", s.resetPassword)
 	openEnd(r, "/sign-in/disown", "disown", "Report activity as someone else's; this ends all sessions and sends a reset link", s.disown)
 }
 
@@ -36,13 +36,14 @@ func (s *server) forgotPassword(ctx context.Context, actor iam.Actor, in *struct
 
 // Reset is a new password for somebody who forgot theirs.
 type Reset struct {
-	Link     string `json:"link" minLength:"1" maxLength:"512" doc:"The one-time code at the end of the e-mailed link."`
-	Password string `json:"password" minLength:"1" maxLength:"512" doc:"At least 10 characters, and not a common password."`
+	Link     string `json:"link" minLength:"1" maxLength:"512" doc:"The one-time code at the end of the link."`
+	Password string `json:"password,omitempty" maxLength:"512" doc:"At least 10 characters, and not a common password. Absent if the link sets none."`
+	Email    string `json:"email,omitempty" maxLength:"254" doc:"The address to sign in with, if the account has none."`
 	Code     string `json:"code,omitempty" maxLength:"32" doc:"A second-factor or recovery code. If one is needed, the error has the type urn:keepmq:second-factor."`
 }
 
 func (s *server) resetPassword(ctx context.Context, actor iam.Actor, in *struct{ Body Reset }) error {
-	x := people.Reset{Link: secret.New(in.Body.Link), Password: secret.New(in.Body.Password), Code: secret.New(in.Body.Code)}
+	x := people.Reset{Link: secret.New(in.Body.Link), Password: secret.New(in.Body.Password), Code: secret.New(in.Body.Code), Email: in.Body.Email}
 	return s.registry.People.ResetPassword(ctx, x, actor.Address, requestOf(ctx).raw.UserAgent())
 }
 

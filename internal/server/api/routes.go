@@ -83,6 +83,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.queueRoutes(r)
 	s.readingRoutes(r)
 	s.readingsImportRoutes(r)
+	s.resetLinkRoutes(r)
 	s.retainedRoutes(r)
 	s.roleRoutes(r)
 	s.rolloutRoutes(r)

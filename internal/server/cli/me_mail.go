@@ -44,6 +44,8 @@ func (e *env) stranger(c *cobra.Command) (*remote, error) {
 
 func meForgotten(e *env) *cobra.Command {
 	c := newCommand("forgotten EMAIL", "Request a password reset link", args(1, 1))
+	c.Long = "The link goes to your confirmed address. If you have none, if the server sends no e-mail, or if you have lost\n" +
+		"your second factor, ask an administrator of your organisation for a link: keepmq member reset."
 	return withRun(c, func(ctx context.Context, a []string) error {
 		r, err := e.stranger(c)
 		if err != nil {
@@ -57,21 +59,29 @@ func meForgotten(e *env) *cobra.Command {
 }
 
 func meReset(e *env) *cobra.Command {
-	c := newCommand("reset", "Set a new password with the link that was sent to you", args(0, 0))
+	c := newCommand("reset", "Use a reset link from an e-mail or from an administrator", args(0, 0))
 	c.Long = "Asks for the link and the new password. Without a terminal both come on standard input, one on each\n" +
 		"line, and on a third the code of your second factor, if you have one. This signs you out everywhere."
+	var email string
+	var onlyFactor bool
+	c.Flags().StringVar(&email, "email", "", "the address to sign in with, if your account has none")
+	c.Flags().BoolVar(&onlyFactor, "second-factor", false, "the link resets only your second factor, so ask for no password")
+	c.MarkFlagsMutuallyExclusive("email", "second-factor")
 	return withRun(c, func(ctx context.Context, _ []string) error {
 		r, err := e.stranger(c)
 		if err != nil {
 			return err
 		}
+		if onlyFactor {
+			return e.resetSecondFactor(ctx, r)
+		}
 		link, fresh, code, err := e.threeSecrets("Link", "New password")
 		if err != nil {
 			return err
 		}
-		in := client.Reset{Link: linkCode(link), Password: fresh.Reveal(), Code: code.Reveal()}
+		in := client.Reset{Link: linkCode(link), Password: fresh.Reveal(), Code: code.Reveal(), Email: email}
 		err = r.bareAPI().ResetPassword(ctx, in)
-		if statusOf(err) != 0 && strings.Contains(err.Error(), "second factor") && in.Code == "" {
+		if statusOf(err) != 0 && strings.Contains(err.Error(), "code of your second factor") && in.Code == "" {
 			code, asked, ask := e.ask("Code of your second factor")
 			if !asked || ask != nil {
 				return errors.Join(err, ask)

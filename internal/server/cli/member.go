@@ -13,7 +13,7 @@ import (
 
 func memberCommand(e *env) *cobra.Command {
 	return group("member", "The people of an organisation",
-		memberList(e), memberInvite(e), memberInvitations(e), memberJoin(e), memberUpdate(e),
+		memberList(e), memberInvite(e), memberInvitations(e), memberJoin(e), memberReset(e), memberUpdate(e),
 		withPreset("disable", "Suspend a member", memberUpdate(e), "--disable"),
 		withPreset("enable", "End a member's suspension", memberUpdate(e), "--enable"),
 		showCommand(e, "show PERSON", "Show a member", op.GetMember, e.printMember),

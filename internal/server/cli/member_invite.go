@@ -20,7 +20,8 @@ func memberInvite(e *env) *cobra.Command {
 	c := newCommand("invite EMAIL", "Invite a person by e-mail or with a one-time code", args(1, 1))
 	c.Aliases = []string{"create"}
 	c.Long = "If the server sends e-mail, the person gets a link. Otherwise, or with --by-hand, the code is printed, and you\n" +
-		"give it to them. Whoever has the code becomes a member: with keepmq member join if they have signed in already,\nelse with keepmq login --join NAME."
+		"give it to them. Whoever has the code becomes a member: with keepmq member join if they have signed in already,\nelse with keepmq login --join NAME." +
+		" A new invitation replaces an open one to the same address."
 	x.flags(c, "PD_READER_USER")
 	c.Flags().StringSliceVar(&teams, "team", nil, "a team to add them to; repeatable")
 	c.Flags().BoolVar(&byHand, "by-hand", false, "send no e-mail; print the code")

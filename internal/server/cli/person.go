@@ -15,7 +15,7 @@ const deletionHelp = "Memberships, sessions and private dashboards go with the a
 	"another owner first. Needs your password, from the prompt or standard input, if you have one."
 
 func personCommand(e *env) *cobra.Command {
-	return group("person", "People's accounts: export their data, or delete them", personList(e), personExport(e), personDelete(e))
+	return group("person", "People's accounts: reset them, export their data, or delete them", personList(e), personReset(e), personExport(e), personDelete(e))
 }
 
 func personList(e *env) *cobra.Command {

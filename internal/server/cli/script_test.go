@@ -50,7 +50,7 @@ func runScripts(t *testing.T, dir string) {
 		RequireUniqueNames:  true,
 		Setup:               func(e *testscript.Env) error { return startServer(t, e) },
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"cloudmqtt": cloudMQTT, "listen": background("sub", "subscribed"), "follow": background("trace", "tracing"), "heard": heard, "field": field, "mode": mode, "letter": letter, "approve": approve,
+			"cloudmqtt": cloudMQTT, "listen": background("sub", "subscribed"), "follow": background("trace", "tracing"), "heard": heard, "field": field, "expand": expand, "mode": mode, "letter": letter, "approve": approve,
 		},
 	})
 }
@@ -176,6 +176,11 @@ func field(ts *testscript.TestScript, _ bool, args []string) {
 		}
 	}
 	ts.Fatalf("nothing named %q was printed", args[0])
+}
+
+// expand FILE replaces the variables in a file with their values.
+func expand(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(os.Expand(ts.ReadFile(args[0]), ts.Getenv)), 0o600))
 }
 
 // mode FILE OCTAL checks permissions.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"html/template"
 	"image/png"
@@ -31,6 +32,9 @@ type accountPage struct {
 	Mail      bool                   // the server sends e-mail
 	Pending   *people.PendingAddress // an address that waits for its code
 	Alerts    []subscriptionForm
+
+	ThroughProvider bool // this session came from single sign-on
+	ProviderOnly    bool // all memberships do, so a password is of no use
 
 	Wrong string   // why something was not done
 	Done  string   // what was
@@ -69,6 +73,10 @@ func (s *server) showAccount(w http.ResponseWriter, r *http.Request, actor iam.A
 	if p.Pending, err = s.registry.People.Pending(ctx, actor); err != nil {
 		return err
 	}
+	p.ThroughProvider = actor.Provider != ""
+	if p.ProviderOnly, err = s.registry.People.ProviderOnly(ctx, actor); err != nil {
+		return err
+	}
 	p.Mail = s.registry.People.SendsMail()
 	if p.Alerts, err = s.subscriptionForms(ctx, actor, p.frame); err != nil {
 		return err
@@ -92,6 +100,9 @@ func (s *server) changeAccount(w http.ResponseWriter, r *http.Request, actor iam
 	}
 	var p accountPage
 	if err := change(r.Context(), r, actor, &p); err != nil {
+		if errors.Is(err, people.ErrMembershipMoved) {
+			return s.showMoved(w, r)
+		}
 		switch errs.CodeOf(err) {
 		case errs.Invalid, errs.Denied, errs.NotFound, errs.Conflict, errs.Exhausted:
 			p = accountPage{Wrong: errs.Message(err)}

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"errors"
 	"net/http"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -16,7 +15,6 @@ type letterPage struct {
 	Wrong string
 	Done  bool
 	Mail  bool // the server sends e-mail
-	Code  bool // a second factor is needed
 }
 
 // refused fills in why something was not done, and returns the status for it. What is
@@ -44,36 +42,6 @@ func (s *server) askReset(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	return s.render(w, r, status, "forgotten.html", p)
-}
-
-// resetAsk shows the form for a new password. It uses nothing up.
-func (s *server) resetAsk(w http.ResponseWriter, r *http.Request) error {
-	var p letterPage
-	status := http.StatusOK
-	factor, err := s.registry.People.CheckReset(r.Context(), secret.New(r.PathValue("code")))
-	if err != nil {
-		if status, err = p.refused(err); err != nil {
-			return err
-		}
-		return s.render(w, r, status, "forgotten.html", letterPage{Mail: s.registry.People.SendsMail(), Wrong: p.Wrong})
-	}
-	p.Code = factor
-	return s.render(w, r, status, "reset.html", p)
-}
-
-func (s *server) reset(w http.ResponseWriter, r *http.Request) error {
-	x := people.Reset{Link: secret.New(r.PathValue("code")), Password: secret.New(r.PostFormValue("password")), Code: secret.New(r.PostFormValue("code"))}
-	p, status := letterPage{Done: true}, http.StatusOK
-	if err := s.registry.People.ResetPassword(r.Context(), x, address(r), r.UserAgent()); err != nil {
-		p.Done = false
-		p.Code = x.Code.Reveal() != "" || errors.Is(err, people.ErrSecondFactor)
-		if status, err = p.refused(err); err != nil {
-			return err
-		}
-	} else {
-		dropCookie(w) // the session of this browser has ended, too
-	}
-	return s.render(w, r, status, "reset.html", p)
 }
 
 // disownAsk shows a button: programs follow links before people do.
@@ -129,7 +97,11 @@ func (s *server) join(w http.ResponseWriter, r *http.Request) error {
 	} else {
 		var actor iam.Actor
 		if actor, err = s.session(r); err == nil {
+			r = collectWarnings(r)
 			_, err = s.registry.People.Accept(r.Context(), actor, code)
+			if err == nil {
+				return s.warnAndRedirect(w, r, actor, to)
+			}
 		} else if errs.CodeOf(err) == errs.Unauthenticated {
 			err = errs.E(errs.Denied, "you are not signed in: sign in first, then open the link again")
 		}

@@ -20,6 +20,8 @@ type memberPage struct {
 	Me     bool // it is the person who looks
 	Now    time.Time
 
+	LastReset time.Time // when a reset link last set the password
+
 	UnlimitedTeams []records.Team // that give a limited member all devices nevertheless
 }
 
@@ -49,6 +51,9 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	}
 	if p.May("member:write") {
 		if p.Rights, err = s.rightsFor(ctx, actor, p.frame, m.Role, m.Limited, m.Groups); err != nil {
+			return err
+		}
+		if p.LastReset, err = s.registry.People.LastOrgReset(ctx, actor, p.Org.ID, m.Person); optional(err) != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -63,6 +64,8 @@ type invitePage struct {
 	Rights rights
 	Teams  []tick
 	Link   *shown
+
+	Warnings []string // of the invitation that Link is for
 }
 
 func (s *server) inviteAsk(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
@@ -107,6 +110,7 @@ func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor iam.Ac
 
 // invite invites somebody. Where the server sends no e-mail, the link is shown this once.
 func (s *server) invite(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
+	r = collectWarnings(r)
 	i := people.Invitation{Org: org.ID, Email: r.PostFormValue("email"), Mailed: s.registry.People.SendsMail()}
 	i.Role, i.Limited, i.Groups = given(r)
 	i.Teams = r.PostForm["team"]
@@ -129,8 +133,9 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 		return s.showInvite(w, r, actor, p, i)
 	}
 	if i.Mailed {
-		return leadTo(w, r, "/members", org.ID, "invited")
+		return s.warnAndLeadTo(w, r, actor, "/members", org.ID, "invited")
 	}
+	p.Warnings = warning.From(r.Context()).Texts()
 	p.Link = &shown{"Give this link to " + i.Email, s.reached().URL + "/join/" + code.Reveal()}
 	return s.showInvite(w, r, actor, p, people.Invitation{Role: i.Role, Limited: i.Limited, Groups: i.Groups})
 }

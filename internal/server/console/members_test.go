@@ -17,7 +17,8 @@ import (
 func (f *fixture) joined(t *testing.T, name, role string) string {
 	t.Helper()
 	ctx := context.Background()
-	_, code, err := f.registry.People.Invite(ctx, f.admin, people.Invitation{Org: f.first.Org.ID, Email: "somebody@example.com", Role: role}, 0)
+	email := strings.ToLower(strings.ReplaceAll(name, " ", ".")) + "@example.org"
+	_, code, err := f.registry.People.Invite(ctx, f.admin, people.Invitation{Org: f.first.Org.ID, Email: email, Role: role}, 0)
 	must(t, err)
 	_, a, err := f.registry.People.Enter(ctx, code, name, people.ForConsole, "", "")
 	must(t, err)
@@ -181,8 +182,9 @@ func TestRemovedMemberCannotUseASecondInvitation(t *testing.T) {
 		must(t, err)
 		return "/join/" + code.Reveal()
 	}
-	spare, other := invite("Somebody@example.com"), invite("other@example.com")
-	must(t, f.registry.Members.RemoveMember(t.Context(), f.admin, f.first.Org.ID, f.joined(t, "Rosa", "viewer")))
+	rosa := f.joined(t, "Rosa", "viewer")
+	spare, other := invite("Rosa@example.org"), invite("other@example.com")
+	must(t, f.registry.Members.RemoveMember(t.Context(), f.admin, f.first.Org.ID, rosa))
 	f.do(t, "GET", spare).omits(t, "You are invited")
 	f.do(t, "GET", other).says(t, "You are invited")
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // signInHelp tells how to get a link.
@@ -24,6 +25,8 @@ type signInPage struct {
 	Email  string // as it was typed
 	Code   bool   // the password is right, and a code is needed
 	Mailed bool   // … the one that was sent by e-mail
+
+	ProviderOrg auth.OrgID // the password is right, but only this organisation's provider signs the person in
 }
 
 func (s *server) showSignIn(w http.ResponseWriter, r *http.Request, status int, p signInPage) error {
@@ -72,8 +75,11 @@ func (s *server) logIn(w http.ResponseWriter, r *http.Request) error {
 		Code: secret.New(r.PostFormValue("code")), Purpose: people.ForConsole}
 	token, _, err := s.registry.People.LogIn(r.Context(), l, address(r), r.UserAgent())
 	mailed := r.PostFormValue("mailed") != "" // for which code the page asked
+	var providerOnly *people.ProviderOnlyError
 	switch code := errs.CodeOf(err); {
 	case err == nil:
+	case errors.As(err, &providerOnly):
+		return s.showSignIn(w, r, http.StatusUnauthorized, signInPage{ProviderOrg: providerOnly.Org})
 	case errors.Is(err, people.ErrSecondFactor):
 		p := signInPage{Email: l.Email, Code: true, Wrong: "This account has a second factor. Type the password again, and its code"}
 		return s.showSignIn(w, r, http.StatusUnauthorized, p)

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 
@@ -127,6 +128,9 @@ func (s *server) startDo(w http.ResponseWriter, r *http.Request, actor iam.Actor
 		return s.notFound(w, r)
 	}
 	err := do(w, r, actor, &p)
+	if errors.Is(err, people.ErrMembershipMoved) {
+		return s.showMoved(w, r)
+	}
 	switch errs.CodeOf(err) {
 	case errs.Invalid, errs.Denied, errs.NotFound, errs.Conflict, errs.Exhausted:
 		if err != nil {

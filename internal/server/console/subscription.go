@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -57,7 +58,7 @@ func (s *server) ownSubscription(ctx context.Context, actor iam.Actor, f frame) 
 	return nil, err
 }
 
-// saveSubscription saves a subscriptionForm.
+// saveSubscription saves a subscriptionForm, and warns if no e-mail will come of it.
 func (s *server) saveSubscription(r *http.Request, actor iam.Actor, org auth.OrgID) error {
 	c := alert.Choice{Org: org, Severity: alert.Severity(posted(r, "severity")), Often: posted(r, "often")}
 	if r.PostForm.Has("gets") {
@@ -66,11 +67,34 @@ func (s *server) saveSubscription(r *http.Request, actor iam.Actor, org auth.Org
 	if r.PostForm.Has("hours") {
 		c.Hours = new(posted(r, "hours"))
 	}
-	return s.alerts.Choose(r.Context(), actor, c)
+	if err := s.alerts.Choose(r.Context(), actor, c); err != nil || c.Often == alert.Never {
+		return err
+	}
+	reason, err := s.alerts.MailWarning(r.Context(), actor, org)
+	if reason != "" {
+		warning.From(r.Context()).Add("your choice is saved, but nothing will be sent: " + reason)
+	}
+	return err
+}
+
+// submitSubscription is saveSubscription on the page of contacts.
+func (s *server) submitSubscription(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
+	r = collectWarnings(r)
+	if err := s.saveSubscription(r, actor, f.Org.ID); err != nil {
+		return showRefusal(w, r, actor, err, s.showContacts, said{})
+	}
+	return s.warnAndLeadTo(w, r, actor, "/contacts", f.Org.ID, "saved")
 }
 
 // chooseAlerts is saveSubscription on the account's page.
 func (s *server) chooseAlerts(_ context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
+	r = collectWarnings(r)
+	if err := s.saveSubscription(r, actor, auth.OrgID(posted(r, "org"))); err != nil {
+		return err
+	}
 	p.Done = "Saved"
-	return s.saveSubscription(r, actor, auth.OrgID(posted(r, "org")))
+	if text := warning.From(r.Context()).String(); text != "" {
+		p.Done = text
+	}
+	return nil
 }

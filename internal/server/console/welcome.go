@@ -2,10 +2,13 @@ package console
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
 // A welcomePage asks somebody who has just accepted an invitation for a password.
@@ -49,6 +52,9 @@ func (s *server) showWelcome(w http.ResponseWriter, r *http.Request, actor iam.A
 func (s *server) choosePassword(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	if code := posted(r, "code"); code != "" {
 		if _, err := s.registry.People.ConfirmAddress(r.Context(), actor, secret.New(code)); err != nil {
+			if errors.Is(err, people.ErrMembershipMoved) {
+				return s.showMoved(w, r)
+			}
 			return showRefusal(w, r, actor, err, s.showWelcome, said{})
 		}
 	}
@@ -56,6 +62,12 @@ func (s *server) choosePassword(w http.ResponseWriter, r *http.Request, actor ia
 		return showRefusal(w, r, actor, err, s.showWelcome, said{})
 	}
 	return redirect(w, r, s.firstPage(r.Context(), actor, f))
+}
+
+// showMoved asks somebody whose membership has moved to their older account to sign in with that.
+func (s *server) showMoved(w http.ResponseWriter, r *http.Request) error {
+	dropCookie(w)
+	return s.showSignIn(w, r, http.StatusOK, signInPage{Wrong: errs.Message(people.ErrMembershipMoved)})
 }
 
 // firstPage returns where a new member begins. A customer begins with her dashboard.
