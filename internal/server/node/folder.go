@@ -21,7 +21,7 @@ import (
 
 // formatVersion is the version of the data folder's layout. Never change what a
 // version means: add the next. docs/guides/storage.md lists them.
-const formatVersion = 18
+const formatVersion = 19
 
 // A folder is the data folder, held by this process alone.
 type folder struct {
