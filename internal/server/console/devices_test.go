@@ -204,7 +204,8 @@ func TestReaderOfDevices(t *testing.T) {
 // becomes signs out, and somebody else in who has a role in org.
 func (f *fixture) becomes(t testing.TB, org auth.OrgID, role string) {
 	t.Helper()
-	_, code, err := f.registry.People.Invite(context.Background(), f.admin, people.Invitation{Org: org, Email: "ann@example.com", Role: role}, 0)
+	invitation := people.Invitation{Org: org, Email: "ann." + role + "." + string(org) + "@example.com", Role: role}
+	_, code, err := f.registry.People.Invite(context.Background(), f.admin, invitation, 0)
 	must(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)

@@ -21,14 +21,14 @@ func TestResetLinkPages(t *testing.T) {
 	org := string(f.first.Org.ID)
 	page := "/members/" + f.joined(t, "Rosa", "viewer")
 	checkPage(t, "member", f.do(t, "GET", page+"?org="+org).says(t, "Issue a reset link").omits(t, "could have used it").body)
-	f.submit(t, "/members/invite", "role=member&days=7&email=rosa@example.org").is(t, http.StatusOK).says(t, "is a member already")
-	f.submit(t, page+"/reset", "resets=second-factor").is(t, http.StatusUnprocessableEntity).says(t, "no second factor")
-	f.submit(t, "/people/reset", "resets=both&account=nobody@example.org").is(t, http.StatusUnprocessableEntity).says(t, "not found")
-	older := f.submit(t, "/people/reset", "resets=both&account=rosa@example.org").is(t, http.StatusOK).says(t, "password and second factor")
-	newer := f.submit(t, page+"/reset", "resets=password").is(t, http.StatusOK)
+	f.postQuery(t, "/members/invite", "role=member&days=7&email=rosa@example.org").is(t, http.StatusOK).says(t, "is a member already")
+	f.postQuery(t, page+"/reset", "resets=second-factor").is(t, http.StatusUnprocessableEntity).says(t, "no second factor")
+	f.postQuery(t, "/people/reset", "resets=both&account=nobody@example.org").is(t, http.StatusUnprocessableEntity).says(t, "not found")
+	older := f.postQuery(t, "/people/reset", "resets=both&account=rosa@example.org").is(t, http.StatusOK).says(t, "password and second factor")
+	newer := f.postQuery(t, page+"/reset", "resets=password").is(t, http.StatusOK)
 	checkPage(t, "reset link", newer.body)
 
-	f.do(t, "GET", resetLink.FindStringSubmatch(older.body)[1]).is(t, http.StatusUnprocessableEntity).says(t, "keepmq member reset")
+	f.do(t, "GET", resetLink.FindStringSubmatch(older.body)[1]).is(t, http.StatusUnprocessableEntity).says(t, "for a reset link")
 	link := resetLink.FindStringSubmatch(newer.body)[1]
 	checkPage(t, "reset", f.do(t, "GET", link).is(t, http.StatusOK).says(t, "rosa@example.org").body)
 	f.post(t, link, url.Values{"password": {"short"}}).is(t, http.StatusUnprocessableEntity).says(t, "Set the password")
@@ -41,6 +41,8 @@ func TestResetLinkPages(t *testing.T) {
 
 func TestPasswordOfSingleSignOnLeadsToProvider(t *testing.T) {
 	f := start(t)
+	f.signIn(t)
+	f.post(t, "/sign-out", nil)
 	org := f.first.Org.ID
 	roles := []people.GroupRole{{Group: "engineers", Role: "viewer"}}
 	p := people.SignInProvider{Org: org, Name: "corp", Issuer: f.provider.URL, ClientID: oidctest.ClientID, Roles: roles}
@@ -61,8 +63,9 @@ func TestSubscriptionWithoutAddressSaysThatNothingIsSent(t *testing.T) {
 	must(t, err)
 	f.alerts.Mail = sender
 	f.signIn(t)
+	const want = "nothing will be sent: you get no alerts by e-mail until you add an address"
 	for _, path := range []string{"/account/alerts", "/contacts"} {
-		f.submit(t, path, "often=now&severity=low").is(t, http.StatusOK).says(t, "nothing will be sent: you get no alerts by e-mail until you add an address")
+		f.postQuery(t, path, "often=now&severity=low").is(t, http.StatusOK).says(t, want)
 	}
-	f.submit(t, "/account/alerts", "often=never&severity=low").is(t, http.StatusOK).omits(t, "nothing will be sent")
+	f.postQuery(t, "/account/alerts", "often=never&severity=low").is(t, http.StatusOK).omits(t, "nothing will be sent")
 }
