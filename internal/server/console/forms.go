@@ -34,6 +34,8 @@ var done = map[string]string{
 	"keys-fetched": "Its keys are fetched",
 	"link-revoked": "The link is revoked",
 
+	"saved-no-mail": "Your choice is saved, but nothing will be sent",
+
 	"client-disconnected": "It is disconnected, and may connect again",
 	"session-dropped":     "Its session is deleted. It may connect again, and start a new one",
 	"sessions-deleted":    "The sessions that were still offline are deleted",

@@ -8,6 +8,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/oidc/oidctest"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
@@ -62,10 +64,12 @@ func TestSubscriptionWithoutAddressSaysThatNothingIsSent(t *testing.T) {
 	sender, err := mail.New(mail.Config{Server: box.Addr, From: "keepmq@example.org", Roots: box.Roots})
 	must(t, err)
 	f.alerts.Mail = sender
+	core := iamtest.CoreOf(f.registry)
+	core.Post = mailqueue.New(mailqueue.Config{DB: f.db, Ring: core.Ring, Mail: sender, Log: core.Log, Now: core.Now, Server: func() string { return f.url }})
 	f.signIn(t)
-	const want = "nothing will be sent: you get no alerts by e-mail until you add an address"
-	for _, path := range []string{"/account/alerts", "/contacts"} {
-		f.postQuery(t, path, "often=now&severity=low").is(t, http.StatusOK).says(t, want)
-	}
+	const reason = "no alerts by e-mail until you add an address"
+	f.postQuery(t, "/account/alerts", "often=now&severity=low").is(t, http.StatusOK).says(t, "nothing will be sent: you get "+reason)
+	next := f.postQuery(t, "/contacts", "often=now&severity=low").is(t, http.StatusSeeOther).header.Get("Location")
+	f.do(t, "GET", next).says(t, "nothing will be sent").says(t, reason)
 	f.postQuery(t, "/account/alerts", "often=never&severity=low").is(t, http.StatusOK).omits(t, "nothing will be sent")
 }

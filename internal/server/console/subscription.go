@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -58,8 +57,8 @@ func (s *server) ownSubscription(ctx context.Context, actor iam.Actor, f frame) 
 	return nil, err
 }
 
-// saveSubscription saves a subscriptionForm, and warns if no e-mail will come of it.
-func (s *server) saveSubscription(r *http.Request, actor iam.Actor, org auth.OrgID) error {
+// saveSubscription saves a subscriptionForm, and returns the reason if no e-mail will come of it.
+func (s *server) saveSubscription(r *http.Request, actor iam.Actor, org auth.OrgID) (string, error) {
 	c := alert.Choice{Org: org, Severity: alert.Severity(posted(r, "severity")), Often: posted(r, "often")}
 	if r.PostForm.Has("gets") {
 		c.Gets = new(posted(r, "gets"))
@@ -68,33 +67,29 @@ func (s *server) saveSubscription(r *http.Request, actor iam.Actor, org auth.Org
 		c.Hours = new(posted(r, "hours"))
 	}
 	if err := s.alerts.Choose(r.Context(), actor, c); err != nil || c.Often == alert.Never {
-		return err
+		return "", err
 	}
-	reason, err := s.alerts.MailWarning(r.Context(), actor, org)
-	if reason != "" {
-		warning.From(r.Context()).Add("your choice is saved, but nothing will be sent: " + reason)
-	}
-	return err
+	return s.alerts.MailWarning(r.Context(), actor, org)
 }
 
-// submitSubscription is saveSubscription on the page of contacts.
+// submitSubscription is saveSubscription on the page of contacts, which shows the reason itself.
 func (s *server) submitSubscription(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
-	r = collectWarnings(r)
-	if err := s.saveSubscription(r, actor, f.Org.ID); err != nil {
+	reason, err := s.saveSubscription(r, actor, f.Org.ID)
+	if err != nil {
 		return showRefusal(w, r, actor, err, s.showContacts, said{})
 	}
-	return s.warnAndLeadTo(w, r, actor, "/contacts", f.Org.ID, "saved")
+	if reason != "" {
+		return leadTo(w, r, "/contacts", f.Org.ID, "saved-no-mail")
+	}
+	return leadTo(w, r, "/contacts", f.Org.ID, "saved")
 }
 
 // chooseAlerts is saveSubscription on the account's page.
 func (s *server) chooseAlerts(_ context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
-	r = collectWarnings(r)
-	if err := s.saveSubscription(r, actor, auth.OrgID(posted(r, "org"))); err != nil {
-		return err
-	}
+	reason, err := s.saveSubscription(r, actor, auth.OrgID(posted(r, "org")))
 	p.Done = "Saved"
-	if text := warning.From(r.Context()).String(); text != "" {
-		p.Done = text
+	if reason != "" {
+		p.Done = done["saved-no-mail"] + ": " + reason
 	}
-	return nil
+	return err
 }
