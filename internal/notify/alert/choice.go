@@ -78,12 +78,16 @@ func (s *Service) MailWarning(ctx context.Context, a iam.Actor, org auth.OrgID) 
 	if !s.Mail.Ready() {
 		return "this server sends no e-mail; its administrator can set up a mail server", nil
 	}
-	me, err := s.People.Person(ctx, a, a.Principal.ID)
-	if err != nil {
+	// AlertReader decides who gets e-mail. The rest only explains its refusal.
+	_, err := s.Access.AlertReader(ctx, org, a.Principal.ID)
+	if err == nil {
+		return "", nil
+	}
+	if code := errs.CodeOf(err); code != errs.NotFound && code != errs.Denied {
 		return "", err
 	}
-	_, err = s.Access.AlertReader(ctx, org, me.ID)
-	if code := errs.CodeOf(err); code != errs.NotFound && code != errs.Denied {
+	me, err := s.People.Person(ctx, a, a.Principal.ID)
+	if err != nil {
 		return "", err
 	}
 	email, err := store.Read(iam.ForOrg(ctx, org), s.DB, func(tx *store.Tx) (string, error) { return records.ConfirmedEmail(ctx, tx, org, me) })
@@ -93,7 +97,7 @@ func (s *Service) MailWarning(ctx context.Context, a iam.Actor, org auth.OrgID) 
 	case email != "":
 		return "you get no alerts of this organisation by e-mail: that takes a membership with alert:read, and a second factor if one is required", nil
 	case me.Email == "":
-		return "you get no alerts by e-mail until you add an address to your account", nil
+		return "you get no alerts by e-mail until you add an address to your account, and confirm it", nil
 	}
 	return "you get no alerts by e-mail until you confirm " + me.Email + "; request a code in your account", nil
 }

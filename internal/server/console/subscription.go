@@ -57,8 +57,8 @@ func (s *server) ownSubscription(ctx context.Context, actor iam.Actor, f frame) 
 	return nil, err
 }
 
-// saveSubscription saves a subscriptionForm.
-func (s *server) saveSubscription(r *http.Request, actor iam.Actor, org auth.OrgID) error {
+// saveSubscription saves a subscriptionForm, and returns the reason if no e-mail will come of it.
+func (s *server) saveSubscription(r *http.Request, actor iam.Actor, org auth.OrgID) (string, error) {
 	c := alert.Choice{Org: org, Severity: alert.Severity(posted(r, "severity")), Often: posted(r, "often")}
 	if r.PostForm.Has("gets") {
 		c.Gets = new(posted(r, "gets"))
@@ -66,11 +66,30 @@ func (s *server) saveSubscription(r *http.Request, actor iam.Actor, org auth.Org
 	if r.PostForm.Has("hours") {
 		c.Hours = new(posted(r, "hours"))
 	}
-	return s.alerts.Choose(r.Context(), actor, c)
+	if err := s.alerts.Choose(r.Context(), actor, c); err != nil || c.Often == alert.Never {
+		return "", err
+	}
+	return s.alerts.MailWarning(r.Context(), actor, org)
+}
+
+// submitSubscription is saveSubscription on the page of contacts, which shows the reason itself.
+func (s *server) submitSubscription(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
+	reason, err := s.saveSubscription(r, actor, f.Org.ID)
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showContacts, said{})
+	}
+	if reason != "" {
+		return leadTo(w, r, "/contacts", f.Org.ID, "saved-no-mail")
+	}
+	return leadTo(w, r, "/contacts", f.Org.ID, "saved")
 }
 
 // chooseAlerts is saveSubscription on the account's page.
 func (s *server) chooseAlerts(_ context.Context, r *http.Request, actor iam.Actor, p *accountPage) error {
+	reason, err := s.saveSubscription(r, actor, auth.OrgID(posted(r, "org")))
 	p.Done = "Saved"
-	return s.saveSubscription(r, actor, auth.OrgID(posted(r, "org")))
+	if reason != "" {
+		p.Done = done["saved-no-mail"] + ": " + reason
+	}
+	return err
 }
