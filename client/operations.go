@@ -2222,6 +2222,12 @@ func (c *Client) ListBatches(ctx context.Context, org string) (out ListBatch, er
 	return out, err
 }
 
+// ListBelongings: list what a member owns, or knows the token of.
+func (c *Client) ListBelongings(ctx context.Context, org string, person string) (out Belongings, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/members/"+url.PathEscape(person)+"/belongings", nil, &out)
+	return out, err
+}
+
 // ListBridgeLimits: show a bridge's limits and usage.
 func (c *Client) ListBridgeLimits(ctx context.Context, org string, name string) (out ListLimit, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/bridges/"+url.PathEscape(name)+"/limits", nil, &out)
@@ -3804,6 +3810,12 @@ func (c *Client) RemoveAdministrator(ctx context.Context, person string) error {
 // RemoveMember: remove a member, or leave.
 func (c *Client) RemoveMember(ctx context.Context, org string, person string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/members/"+url.PathEscape(person), nil, nil)
+}
+
+// RemoveMemberWithBelongings: remove a member, and take over or end all that they own.
+func (c *Client) RemoveMemberWithBelongings(ctx context.Context, org string, person string, in MemberRemoval) (out RemovalResult, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/members/"+url.PathEscape(person)+"/removal", in, &out)
+	return out, err
 }
 
 // RemoveRootKey: destroy the server's copy of the root key, given proof of possession.

@@ -182,19 +182,23 @@ type AlertEmails struct {
 type App struct {
 	Created     time.Time `json:"created"`
 	Disabled    bool      `json:"disabled"`
-	Groups      []string  `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Key         string    `json:"key"`              // The user name of the application, at MQTT and here.
-	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
-	Maker       string    `json:"maker,omitzero"`   // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
+	Groups      []string  `json:"groups,omitzero"`      // Resource groups. Not in lists.
+	Key         string    `json:"key"`                  // The user name of the application, at MQTT and here.
+	Lapse       string    `json:"lapse,omitzero"`       // Why its owner keeps it from working, such as owner_suspended or owner_expired; absent: they do not.
+	Limited     bool      `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
+	Maker       string    `json:"maker,omitzero"`       // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
+	MakerName   string    `json:"maker_name,omitzero"`  // The owner's name, if the caller may know it.
+	MakerUntil  time.Time `json:"maker_until,omitzero"` // When the membership ends on which it stands; absent: never.
 	Name        string    `json:"name,omitzero"`
 	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Problem     string    `json:"problem,omitzero"`     // The lapse in words, with its remedy.
 	Role        string    `json:"role"`                 // The role that limits what it may do.
 }
 
 // AppChange is as the API has it.
 type AppChange struct {
 	Disabled *bool      `json:"disabled,omitzero"` // Disabled: connections are closed at once and new ones refused, also those of API keys that were made with it.
-	Rights   *AppRights `json:"rights,omitzero"`   // Replaces its rights. The caller becomes its owner.
+	Rights   *AppRights `json:"rights,omitzero"`   // Replaces its rights. The caller becomes its owner. A key that changes its owner keeps the limits that this leaves out.
 }
 
 // AppRights is as the API has it.
@@ -209,12 +213,16 @@ type AppRights struct {
 type AppWithToken struct {
 	Created     time.Time `json:"created"`
 	Disabled    bool      `json:"disabled"`
-	Groups      []string  `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Key         string    `json:"key"`              // The user name of the application, at MQTT and here.
-	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
-	Maker       string    `json:"maker,omitzero"`   // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
+	Groups      []string  `json:"groups,omitzero"`      // Resource groups. Not in lists.
+	Key         string    `json:"key"`                  // The user name of the application, at MQTT and here.
+	Lapse       string    `json:"lapse,omitzero"`       // Why its owner keeps it from working, such as owner_suspended or owner_expired; absent: they do not.
+	Limited     bool      `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
+	Maker       string    `json:"maker,omitzero"`       // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
+	MakerName   string    `json:"maker_name,omitzero"`  // The owner's name, if the caller may know it.
+	MakerUntil  time.Time `json:"maker_until,omitzero"` // When the membership ends on which it stands; absent: never.
 	Name        string    `json:"name,omitzero"`
 	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Problem     string    `json:"problem,omitzero"`     // The lapse in words, with its remedy.
 	Role        string    `json:"role"`                 // The role that limits what it may do.
 	Token       string    `json:"token"`                // Shown this once; the server keeps a hash only.
 }
@@ -499,6 +507,25 @@ type BatchDevice struct {
 	ID      string    `json:"id"`
 	Time    time.Time `json:"time"`
 	Type    string    `json:"type"`
+}
+
+// Belonging is as the API has it.
+type Belonging struct {
+	Ends   string `json:"ends,omitzero"` // Why it cannot be handed over; absent: it can.
+	Item   string `json:"item"`          // How a removal names it, as KIND:ID.
+	Kind   string `json:"kind"`          // key, bridge, link, route, automation, report, invitation, enrolment, sign-in, queue or job.
+	Name   string `json:"name,omitzero"`
+	Note   string `json:"note,omitzero"`
+	Owner  string `json:"owner"`           // As KIND:ID. Unless seen is set, it is the member or one of their API keys.
+	Secret bool   `json:"secret,omitzero"` // It has a token or an address that the member may know, and that a removal can replace.
+	Seen   bool   `json:"seen,omitzero"`   // The member does not own it, and was shown its token.
+	Unsure bool   `json:"unsure,omitzero"` // With seen: the audit log no longer says who was shown the token. No default applies to it.
+}
+
+// Belongings is as the API has it.
+type Belongings struct {
+	Hidden int64       `json:"hidden,omitzero"` // How many more there are, which the caller may not see.
+	Items  []Belonging `json:"items"`           // An API key stands before all that it owns.
 }
 
 // Brand is as the API has it.
@@ -1085,7 +1112,8 @@ type DashboardLink struct {
 	ID      string    `json:"id"`
 	Maker   string    `json:"maker"`
 	Name    string    `json:"name,omitzero"`
-	URL     string    `json:"url,omitzero"` // Only when it is created.
+	Problem string    `json:"problem,omitzero"` // Why it does not open, and what helps; absent: it opens.
+	URL     string    `json:"url,omitzero"`     // Only when it is created.
 }
 
 // DashboardLinkTerms is as the API has it.
@@ -3105,6 +3133,14 @@ type MemberChange struct {
 	Role     *string    `json:"role,omitzero"`     // You cannot grant rights that you lack, or take any from someone who has more than you.
 }
 
+// MemberRemoval is as the API has it.
+type MemberRemoval struct {
+	Default   string          `json:"default,omitzero"`    // The action for all that items leave out. What an API key owns follows that key.
+	DryRun    bool            `json:"dry_run,omitzero"`    // Say what would happen, and change nothing.
+	Items     []RemovalChoice `json:"items,omitzero"`      // Exceptions.
+	NewTokens bool            `json:"new_tokens,omitzero"` // With default: replace the tokens and addresses of what stays.
+}
+
 // MeterExchange is as the API has it.
 type MeterExchange struct {
 	Channel    string    `json:"channel"`
@@ -3986,6 +4022,36 @@ type RegisteredCertificate struct {
 	Revoked     bool      `json:"revoked"`
 	Serial      string    `json:"serial,omitzero"` // Absent, like key and expires, until the certificate has been uploaded or used.
 	Type        string    `json:"type"`
+}
+
+// RemovalChoice is as the API has it.
+type RemovalChoice struct {
+	Action   string `json:"action"` // The caller takes it over, or it is deleted. One that is only seen stays; end replaces its token.
+	Item     string `json:"item"`
+	NewToken bool   `json:"new_token,omitzero"` // Replace its token or address.
+}
+
+// RemovalOutcome is as the API has it.
+type RemovalOutcome struct {
+	Advice  string `json:"advice,omitzero"`
+	Ends    string `json:"ends,omitzero"` // Why it cannot be handed over; absent: it can.
+	Item    string `json:"item"`          // How a removal names it, as KIND:ID.
+	Kind    string `json:"kind"`          // key, bridge, link, route, automation, report, invitation, enrolment, sign-in, queue or job.
+	Name    string `json:"name,omitzero"`
+	Note    string `json:"note,omitzero"`
+	Owner   string `json:"owner"`            // As KIND:ID. Unless seen is set, it is the member or one of their API keys.
+	Renewed bool   `json:"renewed,omitzero"` // Its token or address is replaced.
+	Result  string `json:"result"`           // What is stopped has no owner until somebody takes it over.
+	Secret  bool   `json:"secret,omitzero"`  // It has a token or an address that the member may know, and that a removal can replace.
+	Seen    bool   `json:"seen,omitzero"`    // The member does not own it, and was shown its token.
+	Token   string `json:"token,omitzero"`   // The new token, or the new address of a link. Shown this once.
+	Unsure  bool   `json:"unsure,omitzero"`  // With seen: the audit log no longer says who was shown the token. No default applies to it.
+}
+
+// RemovalResult is as the API has it.
+type RemovalResult struct {
+	Hidden int64            `json:"hidden,omitzero"` // How many more there were, which the caller may not see.
+	Items  []RemovalOutcome `json:"items"`
 }
 
 // Renewals is as the API has it.

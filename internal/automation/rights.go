@@ -23,8 +23,8 @@ type rights struct {
 	limited bool          // one of its permissions is for some groups only
 }
 
-// rightsFor checks that a could do by hand what d does.
-func (s *Service) rightsFor(ctx context.Context, a iam.Actor, org auth.OrgID, d *Definition) (r rights, _ error) {
+// needs returns the permissions that it takes to do by hand what d does. The first decides which devices it reaches.
+func (d *Definition) needs() ([]rbac.Permission, rbac.Scope) {
 	var needs []rbac.Permission
 	scope := rbac.SomeDevices
 	switch {
@@ -40,6 +40,12 @@ func (s *Service) rightsFor(ctx context.Context, a iam.Actor, org auth.OrgID, d 
 	if d.Rule() != "" {
 		needs = append(needs, rbac.AlertRead)
 	}
+	return needs, scope
+}
+
+// rightsFor checks that a could do by hand what d does.
+func (s *Service) rightsFor(ctx context.Context, a iam.Actor, org auth.OrgID, d *Definition) (r rights, _ error) {
+	needs, scope := d.needs()
 	for i, p := range needs {
 		_, reach, err := s.cfg.Devices.Reach(ctx, a, org, p, scope)
 		if err != nil {

@@ -3,6 +3,7 @@ package automation
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -102,6 +103,13 @@ func (s *Service) show(ctx context.Context, a iam.Actor, x *record) (Automation,
 	shown.Editable = shown.Manageable && (!shown.Personal || shown.Owner == accountName(a.Principal))
 	if problem != nil && x.reason == "" {
 		shown.Problem = errs.Message(problem)
+	}
+	if errors.Is(problem, errOwnerGone) && shown.Problem == errs.Message(errOwnerGone) {
+		var err error
+		shown.Problem, err = s.whyOwnerIsGone(ctx, x)
+		if err != nil {
+			return Automation{}, outage.Wrap(err)
+		}
 	}
 	last, err := s.latestRuns(ctx, x, iam.Behind, 1)
 	if len(last) > 0 {

@@ -125,7 +125,9 @@ func (s *Service) checkOwner(ctx context.Context, org auth.OrgID, id string) err
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(x record) bool { return x.owner.Provider != sample.owner.Provider })
+	all = slices.DeleteFunc(all, func(x record) bool {
+		return x.owner.Provider != sample.owner.Provider || x.owner.HasEnded() != sample.owner.HasEnded()
+	})
 	var names []string
 	leftOn := false
 	for _, x := range all {

@@ -54,6 +54,25 @@ func (a Actor) Stored() StoredActor {
 	return StoredActor{Principal: a.Principal, Verified: a.Verified, Provider: a.Provider, Within: a.Within, Scoped: a.Scoped, Scope: a.Scope.Names()}
 }
 
+// noOrg is an id that no organisation can have.
+const noOrg auth.OrgID = "-"
+
+// Ended returns x for work whose owner's membership has ended. It has no rights, even if that person joins again.
+// It is confined to an organisation that cannot exist, which earlier releases understand too.
+func (x StoredActor) Ended() StoredActor {
+	x.Within = noOrg
+	return x
+}
+
+// HasEnded reports whether x is a result of Ended.
+func (x StoredActor) HasEnded() bool { return x.Within == noOrg }
+
+// HandedTo returns the actor for work that passes from x to another owner. A scope that limited x stays.
+func (x StoredActor) HandedTo(to StoredActor) StoredActor {
+	to.Scoped, to.Scope = x.Scoped, x.Scope
+	return to
+}
+
 // Actor returns the actor as whom the server does the work.
 func (x StoredActor) Actor() Actor {
 	a := Actor{Principal: x.Principal, Verified: x.Verified, Provider: x.Provider, Within: x.Within, Scoped: x.Scoped, Unattended: true}

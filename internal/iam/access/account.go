@@ -39,6 +39,7 @@ type Account struct {
 	Home      records.HomeOptions // of its organisation
 	Parts     []profile.Part      // the rights of an API key or a person
 	makers    []auth.Principal    // who stands behind an API key
+	lapse     records.Lapse       // why an API key has no rights
 	Until     time.Time           // when that ends; zero: never
 
 	topics     *mapping.Table // of a plain or home organisation
@@ -141,7 +142,8 @@ func (r *Guard) readHolder(ctx context.Context, tx *store.Tx, a *Account) error 
 		return err
 	}
 	a.Parts, a.Until, a.makers = held.Parts, held.Until, held.Makers
-	return nil
+	a.lapse, err = r.lapseOf(ctx, tx, p, held)
+	return err
 }
 
 const (

@@ -34,5 +34,6 @@ type Receivers interface {
 type Dependents interface {
 	SetReferences(all resource.References)
 	References() resource.References
+	AddBelongings(handlers ...*Handler)
 	WarnOfDependents(ctx context.Context, tx *store.Tx, a iam.Actor, removal resource.Removal) error
 }

@@ -25,6 +25,7 @@ type Guard struct {
 	schemas iam.OrgCache[eventschema.Spec]
 
 	references atomic.Pointer[resource.References]
+	handlers   []*Handler // of belongings; fixed once requests are served
 }
 
 // New returns a Guard that works on the store of c.

@@ -76,6 +76,9 @@ func (r *Guard) checkPermission(a iam.Actor, org auth.OrgID, h rbac.Holder, p rb
 		if h.Restoring {
 			return records.ErrRestoring
 		}
+		if h.Stopped != "" {
+			return errs.E(errs.Denied, "%s", h.Stopped)
+		}
 		if h.Unverified {
 			return ErrUnverified
 		}

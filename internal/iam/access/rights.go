@@ -57,6 +57,9 @@ func (r *Guard) holds(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Ho
 			return h, iam.Outage.Wrap(err)
 		}
 		h.Member, h.Administrator, h.Rights = !app.Disabled, false, RightsIn(app.Parts)
+		if app.lapse != "" {
+			h.Stopped = stoppedKey(app.lapse)
+		}
 		return h, nil
 	case auth.Person:
 	default:

@@ -184,7 +184,7 @@ func (r *Service) Applications(ctx context.Context, a iam.Actor, org auth.OrgID,
 		return nil, "", err
 	}
 	all, next := iam.Cut(all, size, func(p records.Application) string { return iam.Cursor("application", p.Key) })
-	return all, next, nil
+	return all, next, r.describeOwners(ctx, a, org, all)
 }
 
 // Application returns one API key.
@@ -193,7 +193,7 @@ func (r *Service) Application(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err != nil {
 		return records.Application{}, err
 	}
-	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Application, error) {
+	p, err := store.Read(ctx, r.core, func(tx *store.Tx) (records.Application, error) {
 		if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 			return records.Application{}, err
 		}
@@ -202,6 +202,12 @@ func (r *Service) Application(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		}
 		return records.ReadApplication(ctx, tx, org, key)
 	})
+	if err != nil {
+		return records.Application{}, err
+	}
+	one := []records.Application{p}
+	err = r.describeOwners(ctx, a, org, one)
+	return one[0], err
 }
 
 // Change makes one change to one API key, which do is given as it was.
@@ -246,7 +252,8 @@ func Change(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, key, a
 
 // SetApplicationRights gives an API key what to says: role, permissions, and
 // resource groups. Its connections go on with these, and a stands behind it now,
-// unless it is one of a service account.
+// unless it is one of a service account. A key that a takes over in this way keeps
+// the limits that to does not mention; see keepLimits.
 func (r *Service) SetApplicationRights(ctx context.Context, a iam.Actor, to records.Application) error {
 	if err := a.MayStandBehind(); err != nil {
 		return err
@@ -256,9 +263,13 @@ func (r *Service) SetApplicationRights(ctx context.Context, a iam.Actor, to reco
 	}
 	return Change(ctx, r, a, to.Org, to.Key, "application.rights", false,
 		func(tx *store.Tx, p records.Application, h rbac.Holder, e *iam.Effect) error {
+			to := to // the transaction may run again
 			to.Name = p.Name
 			if p.Maker.Kind == auth.Service {
 				to.Maker = p.Maker
+			}
+			if err := r.keepLimits(ctx, tx, p, &to); err != nil {
+				return err
 			}
 			e.Detail = to.Detail()
 			e.Detail["before"] = p.Detail()

@@ -242,9 +242,13 @@ func (r *Service) backed(ctx context.Context, tx *store.Tx, b Batch) (makers []a
 	if err != nil {
 		return nil, err
 	}
+	returned, err := records.JoinedAfter(ctx, tx, b.Org, b.Maker, b.Created)
+	if err != nil {
+		return nil, err
+	}
 	rights := access.RightsIn(held.Parts)
 	for _, p := range []rbac.Permission{rbac.DeviceWrite, rbac.DeviceCredential} {
-		if limited, _ := rights.Reach(p); limited {
+		if limited, _ := rights.Reach(p); limited || returned {
 			return nil, errs.E(errs.Denied, "the creator of this enrolment token has lost that permission; ask for a new one")
 		}
 	}

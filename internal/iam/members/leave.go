@@ -2,47 +2,190 @@ package members
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
+// How many belongings a refusal and a warning name.
+const (
+	namedInRefusal = 50
+	namedInWarning = 4
+)
+
+// RemoveMember removes a person who owns no API key from an organisation. Everybody may leave.
+// All else that runs on their rights stops for good.
+func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string) error {
+	return Remove(ctx, r, a, org, person, false, func(tx *store.Tx, h rbac.Holder, all []access.Belonging) ([]iam.Effect, error) {
+		owned := slices.DeleteFunc(slices.Clone(all), func(b access.Belonging) bool { return b.Seen })
+		seen := all[len(owned):]
+		if slices.ContainsFunc(owned, access.Belonging.IsKey) {
+			names, err := access.NameBelongings(ctx, tx, a, h, org, person, all, namedInRefusal)
+			if err != nil {
+				return nil, err
+			}
+			return nil, errs.E(errs.Conflict, "the member owns API keys, which would stop working. They own, or know the token of: %s. "+
+				"Take all that over and replace the tokens with keepmq member delete %s --hand-over --new-tokens, or end it with --end", names, person)
+		}
+		if err := warnOf(ctx, tx, a, h, org, person, owned, "what ran on their rights has stopped, and does not start again if they return"); err != nil {
+			return nil, err
+		}
+		return nil, warnOf(ctx, tx, a, h, org, person, seen, "they may know tokens that still work; replace those with keepmq app rotate")
+	})
+}
+
+// warnOf warns of some belongings of a member, if there are any.
+func warnOf(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, org auth.OrgID, person string, some []access.Belonging, news string) error {
+	if len(some) == 0 {
+		return nil
+	}
+	names, err := access.NameBelongings(ctx, tx, a, h, org, person, some, namedInWarning)
+	if err != nil {
+		return err
+	}
+	iam.Warn(ctx, tx, "%s: %s", news, names)
+	return nil
+}
+
+// errDryRun rolls back a removal that would have succeeded.
+var errDryRun = errs.E(errs.Conflict, "this was a dry run")
+
+// A Settlement deals with the belongings of a member who is being removed by somebody who holds h, or refuses the removal.
+type Settlement func(tx *store.Tx, h rbac.Holder, all []access.Belonging) ([]iam.Effect, error)
+
+// Remove removes a member if a may do so. In the same transaction it calls settle first, and ends whatever that leaves them.
+// A dry run makes the same checks, and changes nothing.
+func Remove(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, person string, dryRun bool, settle Settlement) error {
+	ctx, _, err := r.mayMember(ctx, a, org, person, rbac.MemberWrite)
+	if err != nil {
+		return err
+	}
+	h, err := r.access.Holder(ctx, a, org)
+	if err != nil {
+		return err
+	}
+	err = r.core.ChangeMany(ctx, a, func(tx *store.Tx) ([]iam.Effect, error) {
+		e := iam.Effect{Org: org, Action: "member.remove", Target: person}
+		m, err := records.ReadMember(ctx, tx, org, person)
+		if err != nil {
+			return nil, err
+		}
+		if a.Principal.ID != person || !a.Self() {
+			if err := MayManage(ctx, tx, a, h, m); err != nil {
+				return nil, err
+			}
+			maker := ""
+			if h.Limited { // other customers' invitations are not theirs to withdraw
+				maker = a.Principal.ID
+			}
+			if err := records.WithdrawInvitationsOfPerson(ctx, tx, person, maker, &e); err != nil {
+				return nil, err
+			}
+		} else if err := records.WithdrawInvitationsOnLeave(ctx, tx, m, &e); err != nil {
+			return nil, err
+		}
+		all, err := r.access.Belongings(ctx, tx, org, person)
+		if err != nil {
+			return nil, err
+		}
+		settled, err := settle(tx, h, all)
+		if err != nil {
+			return nil, err
+		}
+		if err := r.access.WarnOfDependents(ctx, tx, a, Removal(org, person)); err != nil {
+			return nil, err
+		}
+		ended, err := End(ctx, r.access, tx, e)
+		if err != nil {
+			return nil, err
+		}
+		if err := ownerLeft(ctx, tx, org); err != nil {
+			return nil, err
+		}
+		if dryRun {
+			return nil, errDryRun
+		}
+		return append(settled, ended...), nil
+	})
+	if errors.Is(err, errDryRun) {
+		return nil
+	}
+	return err
+}
+
 // Leave removes a member whose account is being deleted. It checks no permission. It refuses
 // to leave the organisation without an owner, or an API key without the person behind it.
-func Leave(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (iam.Effect, error) {
+func Leave(ctx context.Context, guard *access.Guard, tx *store.Tx, org auth.OrgID, person string) ([]iam.Effect, error) {
 	e := iam.Effect{Org: org, Action: "member.remove", Target: person, Detail: map[string]any{"account_deleted": true}}
-	member := auth.Principal{Org: org, Kind: auth.Person, ID: person}
 	hadOwner := ownerLeft(ctx, tx, org) == nil
 	m, err := records.ReadMember(ctx, tx, org, person)
 	if err != nil {
-		return e, err
+		return nil, err
 	}
 	if err := records.WithdrawInvitationsOnLeave(ctx, tx, m, &e); err != nil {
-		return e, err
+		return nil, err
 	}
-	if err := access.AffectHolders(ctx, tx, org, &e); err != nil {
-		return e, err
+	ownsKey := records.BehindNone(ctx, tx, m.Principal())
+	if ownsKey != nil && errs.CodeOf(ownsKey) != errs.Conflict {
+		return nil, ownsKey
 	}
-	if err := records.ReplaceGroupsOf(ctx, tx, member, nil); err != nil {
-		return e, err
-	}
-	if _, err := tx.ExecContext(ctx, `DELETE FROM member WHERE org = $1 AND person = $2`, org, person); err != nil {
-		return e, fmt.Errorf("delete member: %w", err)
+	did, err := End(ctx, guard, tx, e)
+	if err != nil {
+		return nil, err
 	}
 	if err := ownerLeft(ctx, tx, org); err != nil && hadOwner {
-		return e, err
+		return nil, err
 	}
-	err = records.BehindNone(ctx, tx, member)
-	if err != nil && errs.CodeOf(err) == errs.Conflict {
-		return e, errs.E(errs.Conflict, "the account cannot be deleted yet: in organisation %q %s", string(org), errs.Message(err))
+	if ownsKey != nil {
+		return nil, errs.E(errs.Conflict, "the account cannot be deleted yet: in organisation %q %s", string(org), errs.Message(ownsKey))
 	}
-	return e, err
+	return did, nil
+}
+
+// End ends the membership of the person removal.Target in removal.Org, and all that they own there, so that nothing
+// starts again if they return. Their API keys, links and invitations are deleted. Their routes and automations stay,
+// without an owner, until somebody takes them over.
+//
+// It checks neither a permission nor that an owner is left. It returns the effects to record, of which removal is the last.
+func End(ctx context.Context, guard *access.Guard, tx *store.Tx, removal iam.Effect) ([]iam.Effect, error) {
+	org, person := removal.Org, removal.Target
+	if err := access.AffectHolders(ctx, tx, org, &removal); err != nil {
+		return nil, err
+	}
+	owned, err := guard.Belongings(ctx, tx, org, person)
+	if err != nil {
+		return nil, err
+	}
+	owned = slices.DeleteFunc(owned, func(b access.Belonging) bool { return b.Seen })
+	if len(owned) > 0 {
+		removal.AddDetail("stopped", access.CountBelongings(owned))
+	}
+	var did []iam.Effect
+	for _, b := range slices.Backward(owned) {
+		e := iam.Effect{Org: org}
+		if err := b.Handler.Stop(ctx, tx, b, &e); err != nil {
+			return nil, err
+		}
+		if e.Action != "" {
+			did = append(did, e)
+		}
+	}
+	if err := records.ReplaceGroupsOf(ctx, tx, auth.Principal{Org: org, Kind: auth.Person, ID: person}, nil); err != nil {
+		return nil, err
+	}
+	if _, err := tx.ExecContext(ctx, `DELETE FROM member WHERE org = $1 AND person = $2`, org, person); err != nil {
+		return nil, fmt.Errorf("delete member: %w", err)
+	}
+	return append(did, removal), nil
 }
 
 // Removal describes the end of some people's memberships.

@@ -162,6 +162,9 @@ func (r *Service) SetMember(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 		if err := ownerLeft(ctx, tx, org); err != nil {
 			return e, err
 		}
+		if err := r.warnOfStopping(ctx, tx, a, h, old, changed); err != nil {
+			return e, err
+		}
 		return e, access.AffectHolders(ctx, tx, org, &e)
 	})
 	if err != nil {
@@ -205,56 +208,6 @@ func ownerLeft(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 		return errs.E(errs.Conflict, "organisation %q would have no owner; make another member an owner first", string(org))
 	}
 	return nil
-}
-
-// RemoveMember removes a person from an organisation, behind whom no API key
-// stands. Everybody may leave.
-func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string) error {
-	ctx, _, err := r.mayMember(ctx, a, org, person, rbac.MemberWrite)
-	if err != nil {
-		return err
-	}
-	h, err := r.access.Holder(ctx, a, org)
-	if err != nil {
-		return err
-	}
-	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
-		e := iam.Effect{Org: org, Action: "member.remove", Target: person}
-		m, err := records.ReadMember(ctx, tx, org, person)
-		if err != nil {
-			return e, err
-		}
-		if a.Principal.ID != person || !a.Self() {
-			if err := MayManage(ctx, tx, a, h, m); err != nil {
-				return e, err
-			}
-			maker := ""
-			if h.Limited { // other customers' invitations are not theirs to withdraw
-				maker = a.Principal.ID
-			}
-			if err := records.WithdrawInvitationsOfPerson(ctx, tx, person, maker, &e); err != nil {
-				return e, err
-			}
-		} else if err := records.WithdrawInvitationsOnLeave(ctx, tx, m, &e); err != nil {
-			return e, err
-		}
-		if err := records.BehindNone(ctx, tx, m.Principal()); err != nil {
-			return e, err
-		}
-		if err := access.AffectHolders(ctx, tx, org, &e); err != nil {
-			return e, err
-		}
-		if err := records.ReplaceGroupsOf(ctx, tx, m.Principal(), nil); err != nil {
-			return e, err
-		}
-		if err := r.access.WarnOfDependents(ctx, tx, a, Removal(org, person)); err != nil {
-			return e, err
-		}
-		if _, err := tx.ExecContext(ctx, `DELETE FROM member WHERE org = $1 AND person = $2`, org, person); err != nil {
-			return e, fmt.Errorf("delete member: %w", err)
-		}
-		return e, ownerLeft(ctx, tx, org)
-	})
 }
 
 // CountMembers returns how many people Members lists.

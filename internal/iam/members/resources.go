@@ -13,6 +13,7 @@ var Resources = []resource.Resource{{
 	Name:    "member",
 	Subject: "members",
 	Routes:  "org/members /me/memberships watson/authorization/users",
+	Views:   "org/members/*/belongings",
 	Actions: "member.join member.remove member.update",
 	Tables:  resource.Tables{Org: "member"},
 	References: []resource.Reference{

@@ -171,11 +171,11 @@ func (r *Service) Delete(ctx context.Context, a iam.Actor, p records.Person, pre
 			if err := r.access.WarnOfDependents(ctx, tx, a, members.Removal(org, p.ID)); err != nil {
 				return nil, err
 			}
-			e, err := members.Leave(ctx, tx, org, p.ID)
+			left, err := members.Leave(ctx, r.access, tx, org, p.ID)
 			if err != nil {
 				return nil, err
 			}
-			did = append(did, e)
+			did = append(did, left...)
 		}
 		if err := along(tx); err != nil {
 			return nil, err

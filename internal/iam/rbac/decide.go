@@ -96,11 +96,12 @@ func (h Held) Within(r Rights) Held {
 
 // A Holder is who asks, and what it holds in the organisation concerned.
 type Holder struct {
-	System        bool // a part of KeepMQ itself
-	Administrator bool // administers the installation
-	Member        bool // belongs to the organisation: a member of it, or an API key
-	Unverified    bool // has not proved a second factor where the organisation asks for one
-	Restoring     bool // has no rights for now, because the organisation is being restored
+	System        bool   // a part of KeepMQ itself
+	Administrator bool   // administers the installation
+	Member        bool   // belongs to the organisation: a member of it, or an API key
+	Unverified    bool   // has not proved a second factor where the organisation asks for one
+	Restoring     bool   // has no rights for now, because the organisation is being restored
+	Stopped       string // why an API key has no rights at all, or ""
 	Rights        Held
 	Until         time.Time // when a person's membership or support access ends; zero: never
 

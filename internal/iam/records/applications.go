@@ -32,6 +32,11 @@ type Application struct {
 	// Maker is who stands behind it: it never may do more than that person or API
 	// key. A part of KeepMQ itself stands behind the first ones.
 	Maker auth.Principal
+
+	// These are set where a key is shown to somebody.
+	Lapse     Lapse
+	Until     time.Time // when the membership behind it ends; zero: never
+	OwnerName string    // of the person or API key that owns it, if the caller may know it
 }
 
 // Principal returns who the application is when it connects.
@@ -105,7 +110,7 @@ func BehindNone(ctx context.Context, tx *store.Tx, maker auth.Principal) error {
 	case err != nil:
 		return fmt.Errorf("look for API keys: %w", err)
 	}
-	return errs.E(errs.Conflict, "it owns API key %q, which would stop working; take the key over with keepmq app set, or delete it", key)
+	return errs.E(errs.Conflict, "it owns API key %q, which would stop working; take the key over with keepmq app set and replace its token, or delete it", key)
 }
 
 // MaxMakers is how many API keys may stand behind one another, each made with

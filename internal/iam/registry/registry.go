@@ -35,6 +35,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/hostnames"
 	"github.com/keepmq/keepmq/internal/iam/idempotency"
+	"github.com/keepmq/keepmq/internal/iam/leavers"
 	"github.com/keepmq/keepmq/internal/iam/ledger"
 	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/iam/locks"
@@ -132,6 +133,7 @@ type Registry struct {
 	Enrolment    *enrolment.Service
 	Hostnames    *hostnames.Service
 	Idempotency  *idempotency.Service
+	Leavers      *leavers.Service
 	Ledger       *ledger.Service
 	Limits       *limits.Service
 	Locks        *locks.Service
@@ -183,6 +185,7 @@ func New(c Config) *Registry {
 	r.Locks = locks.New(r.core, r.access)
 	r.Devices = devices.New(r.core, r.tokens, r.access, c.TypeChanged)
 	r.Credentials = credentials.New(r.core, r.tokens, r.access, r.Applications, r.Devices, r.uses)
+	r.Leavers = leavers.New(r.core, r.tokens, r.access, r.Members, r.Applications, r.Credentials)
 	r.Users = users.New(r.core, r.tokens, r.access, r.Credentials, r.importing)
 	r.Certificates = certificates.New(r.core, r.Refusals, r.access, r.Devices, renewals)
 	r.Enrolment = enrolment.New(r.core, r.tokens, r.Refusals, r.access, r.Devices, r.Certificates)

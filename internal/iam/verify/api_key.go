@@ -38,7 +38,8 @@ func (r *Service) byKey(ctx context.Context, key string, token secret.String, ad
 	case a.Disabled:
 		err = refusals.ErrDisabled
 	case access.RightsIn(a.Parts).Set() == 0:
-		err = refusals.ErrNoRights
+		_ = r.refuseFrom(ctx, p, address, a.NoRights()) // for the record; the token is right, so its holder may know why
+		return nil, with, a.NoRights()
 	}
 	if err != nil {
 		return nil, with, r.refuseFrom(ctx, p, address, err)

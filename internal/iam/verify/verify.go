@@ -306,7 +306,7 @@ func (r *Service) rightsOf(ctx context.Context, a *access.Account, ref auth.Ref)
 		ref.Expires = a.Until
 	}
 	if k := a.Principal.Kind; (k == auth.Application || k == auth.Person) && access.RightsIn(a.Parts).Set() == 0 {
-		return nil, refusals.ErrNoRights
+		return nil, a.NoRights()
 	}
 	if !ref.Expires.IsZero() && !r.core.Clock().Before(ref.Expires) {
 		return nil, refusals.ErrEnded

@@ -72,7 +72,7 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 	}
 	st := &stage{org: key.Org, id: key.ID, name: r.name, plan: p, refused: c.noteRefusal}
 	job.Prepare = func(ctx context.Context) (delivery.Stage, error) {
-		rights, err := c.ownerRights(ctx, r.Owner, key.Org, p)
+		rights, err := c.ownerRights(ctx, r, p)
 		if err != nil {
 			return nil, err
 		}

@@ -87,7 +87,7 @@ func (s *Service) export(mux *rpc.Mux, job *delivery.Job, r *record, p *plan) {
 }
 
 func (s *Service) termsOf(ctx context.Context, r *record, p *plan) (*terms, error) {
-	rights, err := s.ownerRights(ctx, r.Owner, r.key.Org, p)
+	rights, err := s.ownerRights(ctx, r, p)
 	if err != nil {
 		return nil, err
 	}

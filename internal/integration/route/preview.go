@@ -49,7 +49,7 @@ func (s *Service) Test(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 	if err != nil {
 		return nil, err
 	}
-	rights, err := s.ownerRights(ctx, r.Owner, org, p)
+	rights, err := s.ownerRights(ctx, r, p)
 	if err != nil {
 		return nil, err
 	}

@@ -110,6 +110,12 @@ func (s *Service) withStatus(ctx context.Context, c caller, e entry) Route {
 	if err != nil {
 		status.Error = errs.Message(err)
 	}
+	if e.record != nil { // a route without messages has not yet noticed that its owner has lapsed
+		problem, _ := s.ownerProblem(ctx, e.record) // if the store fails, the runner's word stands
+		if problem != "" {
+			status.State, status.Error = delivery.Denied, problem
+		}
+	}
 	if e.route.Paused {
 		status.State = delivery.Paused
 	}

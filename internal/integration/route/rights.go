@@ -39,12 +39,21 @@ func (s *Service) rightsOf(ctx context.Context, a iam.Actor, org auth.OrgID) (*r
 	return r, err
 }
 
+const ownerGone = "its owner no longer belongs to the organisation"
+
 // ownerRights returns the rights of a route, or errs.Denied if it must not run.
-func (s *Service) ownerRights(ctx context.Context, o iam.StoredActor, org auth.OrgID, p *plan) (*rights, error) {
-	r, err := s.rightsFor(ctx, o.Actor(), org, p)
+func (s *Service) ownerRights(ctx context.Context, route *record, p *plan) (*rights, error) {
+	problem, err := s.ownerProblem(ctx, route)
+	if err != nil {
+		return nil, outage.Wrap(err)
+	}
+	if problem != "" {
+		return nil, errs.E(errs.Denied, "%s", problem)
+	}
+	r, err := s.rightsFor(ctx, route.Owner.Actor(), route.key.Org, p)
 	switch errs.CodeOf(err) {
 	case errs.NotFound:
-		return nil, errs.Wrap(errs.Denied, err, "its owner no longer belongs to the organisation")
+		return nil, errs.Wrap(errs.Denied, err, ownerGone)
 	case errs.Denied, errs.Unauthenticated:
 		return nil, errs.Wrap(errs.Denied, err, "its owner may no longer run it: "+errs.Message(err))
 	}

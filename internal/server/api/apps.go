@@ -27,6 +27,11 @@ type App struct {
 	Created  time.Time `json:"created"`
 	AppRights
 	Maker string `json:"maker,omitempty" doc:"The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself."`
+
+	MakerName  string     `json:"maker_name,omitempty" doc:"The owner's name, if the caller may know it."`
+	MakerUntil *time.Time `json:"maker_until,omitempty" doc:"When the membership ends on which it stands; absent: never."`
+	Lapse      string     `json:"lapse,omitempty" doc:"Why its owner keeps it from working, such as owner_suspended or owner_expired; absent: they do not."`
+	Problem    string     `json:"problem,omitempty" doc:"The lapse in words, with its remedy."`
 }
 
 // AppRights are what an API key may do.
@@ -47,6 +52,10 @@ func app(a records.Application) App {
 		AppRights: AppRights{Role: a.Role, Permissions: a.Permissions, Limited: a.Limited, Groups: a.Groups}}
 	if a.Maker.Kind != auth.System {
 		x.Maker = a.Maker.Kind.String() + ":" + a.Maker.ID
+	}
+	x.MakerName, x.Lapse, x.Problem = a.OwnerName, string(a.Lapse), a.Lapse.OfKey()
+	if !a.Until.IsZero() {
+		x.MakerUntil = new(utc(a.Until))
 	}
 	return x
 }
@@ -106,7 +115,7 @@ func (s *server) getApp(ctx context.Context, actor iam.Actor, in *InApp) (*body[
 // AppChange is what to change of an API key; what is left out stays.
 type AppChange struct {
 	Disabled *bool      `json:"disabled,omitempty" doc:"Disabled: connections are closed at once and new ones refused, also those of API keys that were made with it."`
-	Rights   *AppRights `json:"rights,omitempty" doc:"Replaces its rights. The caller becomes its owner."`
+	Rights   *AppRights `json:"rights,omitempty" doc:"Replaces its rights. The caller becomes its owner. A key that changes its owner keeps the limits that this leaves out."`
 }
 
 func (s *server) updateApp(ctx context.Context, actor iam.Actor, in *struct {

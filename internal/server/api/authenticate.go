@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 
@@ -123,6 +124,9 @@ func bearer(r *http.Request) (token secret.String, ok bool) {
 func (s *server) application(r *http.Request, key string, token secret.String) (iam.Actor, error) {
 	req := requestOf(r.Context())
 	a, err := s.registry.Verifier.ApplicationActor(r.Context(), key, token, req.address)
+	if errors.Is(err, refusals.ErrNoRights) { // the token is right
+		return iam.Actor{}, err
+	}
 	switch errs.CodeOf(err) {
 	case errs.Unauthenticated, errs.NotFound, errs.Invalid:
 		return iam.Actor{}, errs.E(errs.Unauthenticated, "the API key or its token is wrong")

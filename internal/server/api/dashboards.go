@@ -148,12 +148,13 @@ type DashboardLink struct {
 	Maker   string    `json:"maker"`
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
+	Problem string    `json:"problem,omitempty" doc:"Why it does not open, and what helps; absent: it opens."`
 	URL     string    `json:"url,omitempty" doc:"Only when it is created."`
 }
 
 func dashboardLinkOf(l dashboard.Link) DashboardLink {
 	return DashboardLink{ID: l.ID, Name: l.Name, Group: l.Group, Device: l.Device, Embed: l.Embed,
-		Maker: l.Maker.String(), Created: l.Created, Expires: l.Expires}
+		Maker: l.Maker.String(), Created: l.Created, Expires: l.Expires, Problem: l.Problem}
 }
 
 func (s *server) createDashboardLink(ctx context.Context, actor iam.Actor, in *struct {

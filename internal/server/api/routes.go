@@ -70,6 +70,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.managementRoutes(r)
 	s.mappingRoutes(r)
 	s.meRoutes(r)
+	s.leaverRoutes(r)
 	s.memberRoutes(r)
 	s.monitorRoutes(r)
 	s.moveRoutes(r)

@@ -24,9 +24,24 @@ func appCommand(e *env) *cobra.Command {
 func (e *env) printApp(x client.App) error { return e.printAppWithToken(x, "") }
 
 func (e *env) printAppWithToken(x client.App, token string) error {
-	return e.facts("API key", x.Key, "Name", x.Name, "State", state(x.Disabled), "Created", day(x.Created),
+	return e.facts("API key", x.Key, "Name", x.Name, "State", appState(x), "Problem", x.Problem, "Created", day(x.Created),
 		"Role", x.Role, "No more than", strings.Join(x.Permissions, " "), "Devices", inGroups(x.Limited, x.Groups),
-		"Behind it", x.Maker, "Token", token)
+		"Behind it", x.Maker, "Owner's name", x.MakerName, "Owner until", ownerEnd(x), "Token", token)
+}
+
+// appState is the state of an API key, which is stopped while its owner has lapsed.
+func appState(x client.App) string {
+	if x.Disabled || x.Lapse == "" {
+		return state(x.Disabled)
+	}
+	return "stopped: " + strings.ReplaceAll(x.Lapse, "_", " ")
+}
+
+func ownerEnd(x client.App) string {
+	if x.MakerUntil.IsZero() {
+		return ""
+	}
+	return day(x.MakerUntil)
 }
 
 // inGroups says to which devices rights are limited.
@@ -92,9 +107,12 @@ func appCreate(e *env) *cobra.Command {
 }
 
 func appList(e *env) *cobra.Command {
-	head := []string{"KEY", "NAME", "STATE", "CREATED"}
+	head := []string{"KEY", "NAME", "STATE", "CREATED", "OWNER"}
 	return pagedCommand(e, "list", "List API keys", op.ListApps, head, func(x client.App) []string {
-		return []string{x.Key, x.Name, state(x.Disabled), day(x.Created)}
+		if x.Problem != "" && !x.Disabled {
+			e.noteOnce("A key is stopped because %s.", x.Problem)
+		}
+		return []string{x.Key, x.Name, appState(x), day(x.Created), first(x.MakerName, x.Maker)}
 	})
 }
 
@@ -114,8 +132,11 @@ func appRights(e *env) *cobra.Command {
 		}
 		before, _ := r.api().GetApp(ctx, r.org, a[0]) // see replaceRights
 		change := client.AppChange{Rights: &in}
+		after, err := r.api().UpdateApp(ctx, r.org, a[0], change)
+		x.groups, x.only = after.Groups, after.Permissions // a key that is taken over keeps its limits
+		before.Limited = before.Limited && !after.Limited
 		return e.replaceRights(c, rights{limited: before.Limited, groups: before.Groups, only: before.Permissions}, x, func() error {
-			return answerOf(r.api().UpdateApp(ctx, r.org, a[0], change)).print(e, e.printApp)
+			return answerOf(after, err).print(e, e.printApp)
 		})
 	})
 }

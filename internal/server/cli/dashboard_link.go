@@ -75,9 +75,13 @@ func dashboardLinkList(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		head := []string{"ID", "NAME", "SHOWS", "CREATED", "EXPIRES", "EMBEDDED IN"}
+		head := []string{"ID", "NAME", "SHOWS", "CREATED", "EXPIRES", "EMBEDDED IN", "STATE"}
 		return listOf(r.api().ListDashboardLinks(ctx, r.org, d.ID)).printTable(e, head, func(l client.DashboardLink) []string {
-			return []string{l.ID, l.Name, linkScope(l), day(l.Created), day(l.Expires), l.Embed}
+			linkState := "open"
+			if l.Problem != "" {
+				linkState = "stopped: " + l.Problem
+			}
+			return []string{l.ID, l.Name, linkScope(l), day(l.Created), day(l.Expires), l.Embed, linkState}
 		})
 	})
 }

@@ -18,7 +18,7 @@ func memberCommand(e *env) *cobra.Command {
 		withPreset("enable", "End a member's suspension", memberUpdate(e), "--enable"),
 		showCommand(e, "show PERSON", "Show a member", op.GetMember, e.printMember),
 		deleteCommand(e, "uninvite ID", "Withdraw an invitation", op.DeleteInvitation, "invitation"),
-		alias("remove", deleteCommand(e, "delete PERSON", "Remove a member, or leave", op.RemoveMember, "member")))
+		alias("remove", memberDelete(e)))
 }
 
 func membershipEnd(m client.Member) string {

@@ -30,7 +30,31 @@ type tokenState struct {
 }
 
 // Standing is whether anybody is let in with the key.
-func (k keyRow) Standing() tokenState { return standing(k.Disabled, k.Token) }
+func (k keyRow) Standing() tokenState {
+	if k.Lapse != "" && !k.Disabled {
+		return tokenState{State: "bad", Words: "stopped"}
+	}
+	endsSooner := !k.Until.IsZero() && (k.Token.Expires.IsZero() || k.Until.Before(k.Token.Expires))
+	if endsSooner {
+		k.Token.Expires = k.Until
+	}
+	return standing(k.Disabled, k.Token)
+}
+
+// Owner names whose rights the key has.
+func (k keyRow) Owner() string {
+	switch {
+	case k.OwnerName != "":
+		return k.OwnerName
+	case k.Maker.Kind == auth.System:
+		return "KeepMQ"
+	case k.Maker.Kind == auth.Person:
+		return "a person"
+	case k.Maker.Kind == auth.Service:
+		return "service account " + k.Maker.ID
+	}
+	return "API key " + k.Maker.ID
+}
 
 // standing is whether anybody is let in with a token.
 func standing(disabled bool, c credentials.Credential) tokenState {
@@ -217,7 +241,8 @@ func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor iam.Act
 	case "rights":
 		a := records.Application{Org: org.ID, Key: key}
 		a.Role, a.Limited, a.Groups = given(r)
-		err = s.registry.Applications.SetApplicationRights(ctx, actor, a)
+		r = collectWarnings(r)
+		err = s.registry.Applications.SetApplicationRights(r.Context(), actor, a)
 	case "rotate":
 		p.New, err = s.rotate(r, actor, auth.Principal{Org: org.ID, Kind: auth.Application, ID: key})
 	case "enable", "disable":
@@ -239,7 +264,7 @@ func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if err != nil || len(p.New) > 0 {
 		return s.showKey(w, r, actor, p, org.ID, key)
 	}
-	return leadTo(w, r, "/keys/one", org.ID, done, "key", key)
+	return s.warnAndLeadTo(w, r, actor, "/keys/one", org.ID, done, "key", key)
 }
 
 // overlapInput asks for how long the token before is good beside a new one.

@@ -66,6 +66,7 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Ac
 func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	person, back, done := r.PathValue("person"), "/members/"+r.PathValue("person"), "saved"
 	yes, no := true, false
+	r = collectWarnings(r)
 	set := func(c members.MemberChange) error {
 		_, err := s.registry.Members.SetMember(r.Context(), actor, org.ID, person, c)
 		return err
@@ -78,7 +79,6 @@ func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.
 	case "resume":
 		done, err = "resumed", set(members.MemberChange{Disabled: &no})
 	case "remove":
-		r = collectWarnings(r)
 		err = s.registry.Members.RemoveMember(r.Context(), actor, org.ID, person)
 		back, done = "/members", "removed"
 		if actor.Principal == (auth.Principal{Kind: auth.Person, ID: person}) && err == nil { // who leaves sees it no more

@@ -214,6 +214,8 @@ func (s *server) peopleRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /members/invite", s.person(with(s.formOrg, s.invite)))
 	mux.Handle("GET /members/{person}", s.person(shows(s.showMember)))
 	mux.Handle("POST /members/{person}", s.person(with(s.formOrg, s.changeMember)))
+	mux.Handle("GET /members/{person}/removal", s.person(shows(s.showRemoval)))
+	mux.Handle("POST /members/{person}/removal", s.person(with(s.formOrg, s.removeLeaver)))
 	mux.Handle("GET /support", s.person(shows(s.showSupport)))
 	mux.Handle("POST /support", s.person(s.submits(s.showSupport, s.changeSupport)))
 	mux.Handle("GET /roles", s.person(with(s.frame, s.roles)))

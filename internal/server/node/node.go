@@ -281,6 +281,7 @@ func (n *Node) openFaces(context.Context) (err error) {
 		Presence: n.presence, Manage: n.manage, Latest: n.latest, Inventory: n.services.Inventory, Log: n.log,
 		Erase: n.services.Erasure.EraseMany, Atomically: n.registry.Atomically,
 	})
+	n.registry.Access.AddBelongings(n.fleet.Belongings())
 	n.twin = twin.New(twin.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Ring: n.ring, Log: n.log,
 		AwaitDevices: n.history.AwaitDevices, Dial: n.cluster.dialWorkers(serviceTwins), Restored: n.restoredAt})
 	n.trace = packettrace.New(packettrace.Config{DB: n.db, Devices: n.registry.Devices, RefusalLog: n.registry.RefusalLog, Log: n.log, Observe: n.observe})

@@ -60,6 +60,7 @@ func (n *Node) addCommonWork() {
 		{"revocation lists", n.registry.Authorities.KeepStatuses},
 		{"locks", n.registry.Locks.EndLocks},
 		{"alerts", n.alerts.WatchCertificates},
+		{"alerts", n.alerts.WatchMemberships},
 		{"alerts", n.alerts.Run},
 		{"alerts", n.resolveAlerts},
 		{"alerts", func(ctx context.Context) { n.alerts.Watch(ctx, n.broker.Traffic) }},

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -128,39 +127,11 @@ func (o *owners) effectiveOf(who string, depth int) effective {
 	return e
 }
 
-// widest returns the most of held that one key can have. Teams may give different permissions in different
-// groups, and a key has one set of permissions for one list of groups.
-func widest(held rbac.Held) rbac.Rights {
-	scopes := []rbac.Rights{{}} // from wide to narrow
-	var groups []string
-	for _, part := range held {
-		groups = append(groups, part.Groups...)
-	}
-	groups = iam.Tidy(groups)
-	if len(groups) <= records.MaxGroupsOf {
-		scopes = append(scopes, rbac.Rights{Limited: true, Groups: groups})
-	}
-	var best rbac.Rights
-	for _, scope := range append(scopes, held...) {
-		candidate := rbac.Rights{Limited: scope.Limited, Groups: scope.Groups}
-		for _, name := range held.Set().Names() {
-			scope.Set = rbac.Stored(name)
-			if held.Covers(scope) {
-				candidate.Set |= scope.Set
-			}
-		}
-		if len(candidate.Set.Names()) > len(best.Set.Names()) {
-			best = candidate
-		}
-	}
-	return best
-}
-
 // request returns what creates a key with no more than it had, and a note if that is not what its line says.
 func (o *owners) request(key object) (request object, note string) {
 	request = key.Only("name", "role", "permissions", "limited", "groups")
 	own, had := o.given(key), o.effectiveOf("application:"+key.Text("key"), records.MaxMakers)
-	rights := widest(had.rights)
+	rights := records.Widest(had.rights)
 	if service, ok := strings.CutPrefix(key.Text("maker"), "service:"); ok {
 		request, rights = request.With("service", service), own // which goes on limiting it
 	}

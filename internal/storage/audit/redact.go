@@ -202,6 +202,22 @@ func Happened(ctx context.Context, tx *store.Tx, org auth.OrgID, action, target 
 	return found, err
 }
 
+// ActorsByTarget returns who did one of two actions in an organisation, by target, the latest first.
+// It is for targets that are no e-mail addresses.
+func ActorsByTarget(ctx context.Context, tx *store.Tx, org auth.OrgID, action, other string) (map[string][]string, error) {
+	type row struct{ target, actor string }
+	const q = `SELECT target, actor FROM audit_search WHERE org = $1 AND action IN ($2, $3) ORDER BY seq DESC`
+	rows, err := store.Collect(ctx, tx, func(r *row) []any { return []any{&r.target, &r.actor} }, q, string(org), action, other)
+	if err != nil {
+		return nil, fmt.Errorf("search the audit log: %w", err)
+	}
+	actors := map[string][]string{}
+	for _, r := range rows {
+		actors[r.target] = append(actors[r.target], r.actor)
+	}
+	return actors, nil
+}
+
 // About calls visit with the records whose actor or target is a person, oldest first. visit
 // runs outside any transaction.
 func (l *Log) About(ctx context.Context, person string, visit func(Record) error) error {

@@ -50,6 +50,7 @@ type Link struct {
 	Embed            string // checked origins, with spaces between them
 	Maker            auth.Principal
 	Created, Expires time.Time
+	Problem          string // why it does not open, and what helps; only Links sets it
 
 	orgName  string
 	verified bool
@@ -107,7 +108,17 @@ func (s *Service) Links(ctx context.Context, a iam.Actor, org auth.OrgID, id str
 	all, err = store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) ([]Link, error) {
 		return s.readLinks(ctx, tx, org, `dashboard = $3`, id)
 	})
-	return slices.DeleteFunc(all, func(l Link) bool { return !c.manages(l) }), err
+	if err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(l Link) bool { return !c.manages(l) })
+	for i := range all {
+		all[i].Problem, err = s.linkProblem(ctx, org, all[i])
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 // CreateLink makes a link to a shared dashboard. Its token is returned this once.

@@ -37,12 +37,17 @@ func (s *Service) ReopenLink(ctx context.Context, org auth.OrgID, token secret.S
 	return s.linkView(ctx, org, l, address, device)
 }
 
-func (s *Service) linkView(ctx context.Context, org auth.OrgID, l Link, address, device string) (*View, error) {
+// actor returns as whom the link reads, for a visitor at an address.
+func (l Link) actor(org auth.OrgID, address string) iam.Actor {
 	a := iam.Actor{Principal: l.Maker, Address: address, Verified: l.verified, Scoped: true, Scope: linkScope}
 	if l.provider != "" {
 		a.Provider, a.Within = l.provider, org
 	}
-	c, err := s.caller(ctx, a, org)
+	return a
+}
+
+func (s *Service) linkView(ctx context.Context, org auth.OrgID, l Link, address, device string) (*View, error) {
+	c, err := s.caller(ctx, l.actor(org, address), org)
 	if err != nil {
 		return nil, withoutReason(err)
 	}
@@ -71,7 +76,8 @@ func (s *Service) linkView(ctx context.Context, org auth.OrgID, l Link, address,
 }
 
 // findLink returns the link with a token, unless its organisation is disabled, or its group or
-// device was deleted: another one with that name is not what the maker meant.
+// device was deleted: another one with that name is not what the maker meant. Nor does a link outlast
+// the membership in which it was made.
 func (s *Service) findLink(ctx context.Context, org auth.OrgID, token secret.String) (l Link, err error) {
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		found, err := s.readLinks(ctx, tx, org, `hash = $3`, hashOf(token))
@@ -109,7 +115,11 @@ func (l *Link) checkSubjects(ctx context.Context, tx *store.Tx, org auth.OrgID) 
 			return err
 		}
 	}
-	if o.Disabled || group.Created.After(l.Created) || device.Created.After(l.Created) {
+	returned, err := records.JoinedAfter(ctx, tx, org, l.Maker, l.Created)
+	if err != nil {
+		return err
+	}
+	if o.Disabled || returned || group.Created.After(l.Created) || device.Created.After(l.Created) {
 		return errNoLink
 	}
 	return nil

@@ -51,7 +51,7 @@ var Resources = []resource.Resource{{
 	Name:    "dashboard link",
 	Routes:  "org/dashboards/*/links",
 	Actions: "dashboard_link.revoke",
-	Opens:   []resource.Opening{{Kind: "dashboard-link", Actions: "dashboard_link.create", Containment: resource.Stop}},
+	Opens:   []resource.Opening{{Kind: "dashboard-link", Actions: "dashboard_link.create dashboard_link.update", Containment: resource.Stop}},
 	Tables:  resource.Tables{Org: "dashboard_link"},
 	References: []resource.Reference{
 		{Column: "dashboard_link.group_id", To: "resource group"},

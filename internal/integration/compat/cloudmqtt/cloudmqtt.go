@@ -11,6 +11,7 @@ package cloudmqtt
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -105,6 +107,9 @@ func (s *server) administrator(r *http.Request, address string) (iam.Actor, auth
 
 // wrongKey has every key that is not good refused in the same words.
 func wrongKey(err error) error {
+	if errors.Is(err, refusals.ErrNoRights) { // the key is right
+		return err
+	}
 	switch errs.CodeOf(err) {
 	case errs.Unauthenticated, errs.NotFound, errs.Invalid:
 		return errs.Wrap(errs.Unauthenticated, err, "the key is wrong")

@@ -10,6 +10,7 @@ package watson
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -21,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/device/twin"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 	"github.com/keepmq/keepmq/internal/integration/forwarding"
@@ -68,6 +70,9 @@ func (s *server) who(r *http.Request, address string) (iam.Actor, auth.OrgID, er
 		a, err = s.Registry.Verifier.ApplicationActor(r.Context(), key, secret.New(password), address)
 	} else if strings.EqualFold(scheme, "Bearer") && token != "" {
 		a, err = s.Registry.OAuth.Bearer(r.Context(), secret.New(token), address)
+	}
+	if errors.Is(err, refusals.ErrNoRights) { // the token is right
+		return iam.Actor{}, "", err
 	}
 	switch errs.CodeOf(err) {
 	case errs.Unauthenticated, errs.NotFound, errs.Invalid:

@@ -1,0 +1,197 @@
+package leavers
+
+import (
+	"context"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/applications"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// handOver gives a belonging to the caller, unless it goes along with the API key that owns it.
+func (x *removal) handOver(ctx context.Context, it *item) error {
+	it.Result = HandedOver
+	var err error
+	switch {
+	case it.parent != nil && it.parent.Result == HandedOver:
+	case it.IsKey():
+		err = x.moveKey(ctx, it)
+	default:
+		err = x.move(ctx, it)
+	}
+	if err != nil || !it.Secret {
+		return err
+	}
+	// A secret that the member knows must not begin to work again because its owner changes.
+	revives := x.locked || it.before.Lapse != ""
+	switch {
+	case it.choice.NewToken:
+		return x.renew(ctx, it)
+	case revives && it.IsKey():
+		it.advise("it had stopped, and is disabled so that the old token does not work again; replace that with keepmq app rotate, then enable it")
+		return x.do(ctx, it, disableKey)
+	case revives:
+		it.advise("it had stopped, and the old address does not work again")
+		return x.renew(ctx, it)
+	case it.IsKey():
+		it.advise("they know its token; replace that with keepmq app rotate " + it.ID)
+	default:
+		it.advise("they know its address, which still works; revoke the link if they must not see it")
+	}
+	return nil
+}
+
+func (it *item) advise(text string) {
+	if it.Advice != "" {
+		it.Advice += "; "
+	}
+	it.Advice += text
+}
+
+// mayReceive checks that the caller has some permissions.
+func (x *removal) mayReceive(needed rbac.Set) error {
+	if lacking := needed &^ rbac.Allow(x.holder); lacking != 0 {
+		return errs.E(errs.Denied, "you lack the permissions for it: %s", lacking)
+	}
+	return nil
+}
+
+// moveKey makes the caller the owner of an API key, which keeps no more rights than it could use.
+func (x *removal) moveKey(ctx context.Context, it *item) error {
+	if err := x.mayReceive(it.Handler.Write); err != nil {
+		return err
+	}
+	old, err := records.ReadApplication(ctx, x.tx, x.org, it.ID)
+	if err != nil {
+		return err
+	}
+	own, err := old.Own(ctx, x.tx)
+	if err != nil {
+		return err
+	}
+	had := it.before.Rights.Within(own)
+	limits := records.Widest(had)
+	if limits.Set == 0 { // an empty list would stand for all permissions
+		return errs.E(errs.Conflict, "it has no rights left, so end it")
+	}
+	key := old
+	key.Maker = x.actor.Principal
+	if len(old.Permissions) > 0 || limits.Set != own.Set {
+		key.Permissions = limits.Set.Names()
+	}
+	key.Limited, key.Groups = limits.Limited, limits.Groups
+	if !limits.Covers(own) {
+		it.advise("it is cut down to rights that its owner had" + inGroups(limits))
+	}
+	return x.do(ctx, it, func(ctx context.Context, tx *store.Tx, _ access.Belonging, e *iam.Effect) error {
+		e.Action, e.Target, e.Affected = "application.rights", key.Key, []auth.Principal{key.Principal()}
+		e.Detail = key.Detail()
+		e.Detail["before"] = old.Detail()
+		return applications.SetOwnerAndRights(ctx, x.applications, tx, x.holder, key)
+	})
+}
+
+func inGroups(rights rbac.Rights) string {
+	if !rights.Limited {
+		return ""
+	}
+	return ", in the groups [" + strings.Join(rights.Groups, " ") + "]"
+}
+
+// move hands over a belonging that has no rights of its own.
+func (x *removal) move(ctx context.Context, it *item) error {
+	if it.Handler.HandOver == nil {
+		return errs.E(errs.Invalid, "it can only stay with the API key that owns it")
+	}
+	if err := x.mayReceive(it.Handler.Write); err != nil {
+		return err
+	}
+	uses := rbac.Rights{Set: it.Uses}
+	had := it.before.Rights.Within(uses)
+	limits := records.Widest(had)
+	if !limits.Set.Covers(it.Needs) || it.NeedsAll && limits.Limited {
+		return errs.E(errs.Conflict, "its owner has lost the rights for it, so a hand-over cannot keep its limits; end it, or save it yourself first")
+	}
+	if err := members.Within(x.holder, limits); err != nil {
+		return err
+	}
+	to := x.actor.Stored()
+	if !coversAll(had, x.holder.Rights.Within(uses)) {
+		key, err := x.newLimitKey(ctx, it, limits)
+		if err != nil {
+			return err
+		}
+		to = iam.StoredActor{Principal: key}
+		it.advise("it runs on your new API key " + key.ID + ", which has their limits" + inGroups(limits))
+	}
+	return x.do(ctx, it, func(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
+		return it.Handler.HandOver(ctx, tx, b, to, e)
+	})
+}
+
+func coversAll(held, others rbac.Held) bool {
+	for _, part := range others {
+		if !held.Covers(part) {
+			return false
+		}
+	}
+	return true
+}
+
+// newLimitKey creates an API key of the caller that only serves to limit one belonging.
+func (x *removal) newLimitKey(ctx context.Context, it *item, limits rbac.Rights) (auth.Principal, error) {
+	key := records.Application{
+		Org: x.org, Key: applications.NewKey(x.org), Name: "limits of a leaver's " + it.Kind, Created: x.core.Now(), Maker: x.actor.Principal,
+		Role: rbac.Owner, Permissions: limits.Set.Names(), Limited: limits.Limited, Groups: limits.Groups,
+	}
+	fresh, err := x.tokens.NewFresh(key.Principal())
+	if err != nil {
+		return auth.Principal{}, err
+	}
+	return key.Principal(), x.do(ctx, it, func(ctx context.Context, tx *store.Tx, _ access.Belonging, e *iam.Effect) error {
+		e.Action, e.Target, e.Detail = "application.create", key.Key, key.Detail()
+		return applications.Insert(ctx, x.applications, tx, key, fresh)
+	})
+}
+
+// settleSeen leaves an API key with its owner, and replaces its token if that was chosen.
+func (x *removal) settleSeen(ctx context.Context, it *item) error {
+	it.Result = Kept
+	if it.choice.Action != End && !it.choice.NewToken {
+		it.advise("they may know its token; replace that with keepmq app rotate " + it.ID)
+		return nil
+	}
+	return x.renew(ctx, it)
+}
+
+// renew replaces the secret of a belonging. Whoever gets the new one must have the rights that it gives.
+func (x *removal) renew(ctx context.Context, it *item) error {
+	if err := x.mayReceive(it.Handler.Write); err != nil {
+		return err
+	}
+	if it.Seen {
+		key, err := records.ReadApplication(ctx, x.tx, x.org, it.ID)
+		if err != nil {
+			return err
+		}
+		own, err := key.Own(ctx, x.tx)
+		if err != nil {
+			return err
+		}
+		if err := members.Within(x.holder, own); err != nil {
+			return err
+		}
+	}
+	it.Renewed = true
+	return x.do(ctx, it, func(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) (err error) {
+		it.Token, err = b.Handler.Renew(ctx, tx, b, e)
+		return err
+	})
+}

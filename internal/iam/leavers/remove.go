@@ -1,0 +1,277 @@
+package leavers
+
+import (
+	"context"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// The actions of a Choice. For a key that the member has only seen, End replaces its token, and HandOver leaves it with its owner.
+const (
+	HandOver = "hand_over"
+	End      = "end"
+)
+
+// The results in an Outcome.
+const (
+	HandedOver = "handed_over"
+	Kept       = "kept"    // it stays with its owner, who is not the member
+	Ended      = "ended"   // it is deleted
+	Stopped    = "stopped" // it has no owner until somebody takes it over
+)
+
+// A Choice says what becomes of a belonging.
+type Choice struct {
+	Action   string
+	NewToken bool // replace its token or address, if it has one and stays
+}
+
+// Choices say what becomes of all belongings of a member.
+type Choices struct {
+	// Default is for those that are not in Items. What an API key owns follows that key instead.
+	// Without an Action, each that needs a choice must be in Items.
+	Default Choice
+	Items   map[string]Choice // by Belonging.Item
+	DryRun  bool
+}
+
+// An Outcome is what has become of a belonging.
+type Outcome struct {
+	access.Belonging
+	Result  string
+	Renewed bool
+	Token   secret.String // the new token or address; empty in a dry run
+	Advice  string
+}
+
+// A Result is the outcomes that the caller may know, and the number of the others.
+type Result struct {
+	Items  []Outcome
+	Hidden int
+}
+
+// Remove removes a member, and hands each of their belongings over to a or ends it, all in one transaction.
+func (r *Service) Remove(ctx context.Context, a iam.Actor, org auth.OrgID, person string, c Choices) (Result, error) {
+	locked, err := r.access.IsLocked(ctx, auth.Principal{Org: org, Kind: auth.Person, ID: person})
+	if err != nil {
+		return Result{}, iam.Outage.Wrap(err)
+	}
+	ctx = iam.ForOrg(ctx, org)
+	var result Result
+	settle := func(tx *store.Tx, h rbac.Holder, all []access.Belonging) ([]iam.Effect, error) {
+		x := &removal{Service: r, tx: tx, actor: a, holder: h, org: org, person: person, locked: locked}
+		if err := x.plan(ctx, all, c); err != nil {
+			return nil, err
+		}
+		if err := x.carryOut(ctx); err != nil {
+			return nil, err
+		}
+		result = x.result(c.DryRun)
+		return x.effects, nil
+	}
+	if err := members.Remove(ctx, r.members, a, org, person, c.DryRun, settle); err != nil {
+		return Result{}, err
+	}
+	return result, nil
+}
+
+// A removal is one attempt at the transaction of Remove.
+type removal struct {
+	*Service
+	tx     *store.Tx
+	actor  iam.Actor
+	holder rbac.Holder
+	org    auth.OrgID
+	person string
+	locked bool // the member is
+
+	items   []*item
+	effects []iam.Effect
+}
+
+// An item is a belonging with what is to become of it.
+type item struct {
+	Outcome
+	choice Choice
+	hidden bool  // from the caller
+	parent *item // the API key that owns it, if that is the member's
+	// before is the standing of its owner before any change.
+	before records.Standing
+}
+
+func (x *removal) isLeaving() bool { return x.actor.Self() && x.actor.Principal.ID == x.person }
+
+// plan gives each belonging its choice. It changes nothing.
+func (x *removal) plan(ctx context.Context, all []access.Belonging, c Choices) error {
+	visible, err := access.Visible(ctx, x.tx, x.actor, x.holder, x.org, x.person, all)
+	if err != nil {
+		return err
+	}
+	isVisible := map[string]bool{}
+	for _, b := range visible {
+		isVisible[b.Item()] = true
+	}
+	for name, choice := range c.Items {
+		if !isVisible[name] {
+			return errs.E(errs.Invalid, "item %q is not among the member's belongings; look at their list again", iam.Clip(name))
+		}
+		if choice.Action != HandOver && choice.Action != End {
+			return errs.E(errs.Invalid, "action must be hand_over or end")
+		}
+	}
+	if !slices.Contains([]string{"", HandOver, End}, c.Default.Action) {
+		return errs.E(errs.Invalid, "action must be hand_over or end")
+	}
+	keys, standings := map[string]*item{}, map[string]records.Standing{}
+	for _, b := range all {
+		it := &item{Outcome: Outcome{Belonging: b}, hidden: !isVisible[b.Item()], parent: keys[b.Owner.ID]}
+		if b.IsKey() && !b.Seen {
+			keys[b.ID] = it
+		}
+		it.choice, err = x.choose(it, c)
+		if err != nil {
+			return err
+		}
+		if _, known := standings[b.Owner.ID]; !known && !b.Seen {
+			standings[b.Owner.ID], err = records.ReadStanding(ctx, x.tx, x.org, b.Owner, x.core.Now())
+			if err != nil {
+				return err
+			}
+		}
+		it.before = standings[b.Owner.ID]
+		x.items = append(x.items, it)
+	}
+	return x.checkTaker(keys)
+}
+
+// choose returns the choice for an item, whose parent has its own already. One without an Action stops it, or keeps it if it is only Seen.
+func (x *removal) choose(it *item, c Choices) (Choice, error) {
+	choice, isNamed := c.Items[it.Item()]
+	switch {
+	case isNamed && choice.Action == HandOver && it.Ends != "":
+		return choice, errs.E(errs.Invalid, "%s cannot be handed over: %s", it, it.Ends)
+	case isNamed:
+		return choice, nil
+	case it.Seen && (it.Unsure || it.hidden || x.isLeaving()):
+		return Choice{}, nil
+	}
+	choice = c.Default
+	if it.parent != nil {
+		choice = it.parent.choice
+	}
+	switch {
+	case it.Ends != "" && choice.Action != End:
+		return Choice{}, nil
+	case it.hidden && it.parent == nil && choice.Action != End:
+		return choice, errs.E(errs.Denied, "the member owns things that you may not see, and so cannot take over; "+
+			"choose to end all, with exceptions for what you take over, or ask somebody who may see everything")
+	case it.hidden:
+		choice.NewToken = false
+	case choice.Action == "":
+		return choice, errs.E(errs.Invalid, "choose whether %s is handed over or ended", it)
+	}
+	return choice, nil
+}
+
+// checkTaker refuses a caller who is to receive something, and cannot. keys are the member's.
+func (x *removal) checkTaker(keys map[string]*item) error {
+	receives := func(it *item) bool {
+		if it.Seen {
+			return it.choice.Action == End || it.choice.NewToken
+		}
+		return it.choice.Action == HandOver
+	}
+	taker := x.actor.Principal
+	switch {
+	case !slices.ContainsFunc(x.items, receives):
+		return nil
+	case x.isLeaving() || keys[taker.ID] != nil:
+		return errs.E(errs.Invalid, "whoever leaves cannot take anything over, or get new tokens; end it, or have another member do the removal")
+	case x.actor.Scoped || taker.Kind != auth.Person && taker.Kind != auth.Application:
+		return errs.E(errs.Denied, "only a person or an API key can take something over, and not through another application")
+	case x.holder.Unverified:
+		return access.ErrUnverified
+	}
+	return nil
+}
+
+// carryOut hands over first, since what is handed over may belong to an API key that then ends.
+func (x *removal) carryOut(ctx context.Context) error {
+	for _, it := range x.items {
+		var err error
+		switch {
+		case it.Seen:
+			err = x.settleSeen(ctx, it)
+		case it.choice.Action == HandOver:
+			err = x.handOver(ctx, it)
+		}
+		if err != nil {
+			return it.explain(err)
+		}
+	}
+	for _, it := range slices.Backward(x.items) {
+		if it.Result != "" {
+			continue
+		}
+		if err := x.end(ctx, it); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// explain says which item a refusal is about.
+func (it *item) explain(err error) error {
+	code := errs.CodeOf(err)
+	if it.hidden || code == errs.Internal || code == errs.Unavailable {
+		return err
+	}
+	return errs.E(code, "%s: %s; nothing was changed", it, errs.Message(err))
+}
+
+// end deletes a belonging. A route or an automation is only stopped, unless somebody who could delete it has chosen that.
+func (x *removal) end(ctx context.Context, it *item) error {
+	mayDelete := x.isLeaving() || rbac.Allow(x.holder).Covers(it.Needs)
+	if it.Handler.Orphan != nil && (it.choice.Action != End || it.hidden || !mayDelete) {
+		it.Result = Stopped
+		return x.do(ctx, it, it.Handler.Orphan)
+	}
+	it.Result = Ended
+	return x.do(ctx, it, it.Handler.End)
+}
+
+// do takes a step, and keeps its audit record.
+func (x *removal) do(ctx context.Context, it *item, step access.Step) error {
+	e := iam.Effect{Org: x.org}
+	if err := step(ctx, x.tx, it.Belonging, &e); err != nil {
+		return err
+	}
+	if e.Action != "" {
+		e.AddDetail("leaver", x.person)
+		x.effects = append(x.effects, e)
+	}
+	return nil
+}
+
+func (x *removal) result(isDryRun bool) (result Result) {
+	for _, it := range x.items {
+		if isDryRun {
+			it.Token = secret.String{}
+		}
+		if it.hidden {
+			result.Hidden++
+		} else {
+			result.Items = append(result.Items, it.Outcome)
+		}
+	}
+	return result
+}

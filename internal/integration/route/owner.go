@@ -1,0 +1,110 @@
+package route
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// routeUses are the permissions that decide what a route carries.
+var routeUses = rbac.Of(rbac.BridgeWrite, rbac.EventReceive, rbac.CommandReceive, rbac.MonitorReceive, rbac.EventPublish, rbac.CommandPublish)
+
+// ownerProblem returns how the owner of a route has lapsed and what helps, or "".
+func (s *Service) ownerProblem(ctx context.Context, r *record) (string, error) {
+	const remedy = "take the route over with keepmq route set"
+	ctx = iam.ForOrg(ctx, r.key.Org)
+	return store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (string, error) {
+		ended, err := r.ownerHasEnded(ctx, tx)
+		if err != nil {
+			return "", err
+		}
+		owner, err := records.ReadStanding(ctx, tx, r.key.Org, r.Owner.Principal, now())
+		if ended || owner.Lapse == records.OwnerRemoved {
+			return ownerGone + "; " + remedy, err
+		}
+		return owner.Lapse.Explain(remedy), err
+	})
+}
+
+// ownerHasEnded reports whether the membership in which r was last saved is over, even if its owner has joined again.
+func (r *record) ownerHasEnded(ctx context.Context, tx *store.Tx) (bool, error) {
+	if r.Owner.HasEnded() {
+		return true, nil
+	}
+	return records.JoinedAfter(ctx, tx, r.key.Org, r.Owner.Principal, r.Updated)
+}
+
+// Belongings returns how the routes of a leaver are listed, handed over and ended.
+func (s *Service) Belongings() *access.Handler {
+	return &access.Handler{
+		Read: rbac.Of(rbac.BridgeRead), Write: rbac.Of(rbac.BridgeWrite), Lasting: true,
+		List: listOwned, End: s.endOwned, Orphan: s.orphan, HandOver: s.handOver,
+	}
+}
+
+func listOwned(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) ([]access.Belonging, error) {
+	all, err := readRecords(ctx, tx, org)
+	if err != nil {
+		return nil, err
+	}
+	var owned []access.Belonging
+	for _, r := range all {
+		if !owners.Has(r.Owner.Principal) {
+			continue
+		}
+		ended, err := r.ownerHasEnded(ctx, tx)
+		if err != nil {
+			return nil, err
+		}
+		if ended {
+			continue
+		}
+		owned = append(owned, access.Belonging{Kind: "route", ID: r.name, Name: r.name, Owner: r.Owner.Principal, Idle: r.paused,
+			Uses: routeUses, Needs: rbac.Of(rbac.BridgeWrite), Note: "from " + r.Spec.From + " to " + r.Spec.To + "; ending it deletes its backlog"})
+	}
+	return owned, nil
+}
+
+// readToChange returns a route that tx is about to change, and has its workers follow.
+func (s *Service) readToChange(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (*record, error) {
+	all, err := readRecords(ctx, tx, org)
+	if err != nil {
+		return nil, err
+	}
+	tx.OnCommit(s.cfg.Runner.Wake)
+	return caller{}.pick(all, name)
+}
+
+func (s *Service) endOwned(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
+	r, err := s.readToChange(ctx, tx, e.Org, b.ID)
+	if err != nil {
+		return err
+	}
+	e.Action, e.Target, e.Detail = "route.delete", r.name, map[string]any{"to": r.Spec.To}
+	return r.delete(ctx, tx)
+}
+
+func (s *Service) orphan(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
+	r, err := s.readToChange(ctx, tx, e.Org, b.ID)
+	if err != nil {
+		return err
+	}
+	r.Owner = r.Owner.Ended()
+	return r.write(ctx, tx)
+}
+
+func (s *Service) handOver(ctx context.Context, tx *store.Tx, b access.Belonging, to iam.StoredActor, e *iam.Effect) error {
+	r, err := s.readToChange(ctx, tx, e.Org, b.ID)
+	if err != nil {
+		return err
+	}
+	r.Owner, r.Updated = r.Owner.HandedTo(to), now()
+	e.Action, e.Target, e.Detail = "route.update", r.name, r.detail()
+	e.Detail["owner"] = to.Principal.String()
+	return r.write(ctx, tx)
+}

@@ -1,0 +1,100 @@
+package alert
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const (
+	memberEnding = "member.ending"
+	memberLapsed = "member.lapsed"
+
+	everyMembership = 30 * time.Second
+	// signInQuiet is the least time between two warnings about one member of single sign-on.
+	// With a provider whose memberships last a day, there would otherwise be one each night.
+	signInQuiet = 14 * 24 * time.Hour
+)
+
+// WatchMemberships raises an alert before a membership ends on which API keys, links, routes or automations run,
+// and another when they have stopped. It returns when ctx ends.
+func (s *Service) WatchMemberships(ctx context.Context) {
+	background.Run(ctx, s.Log, background.Job{Do: s.checkMemberships, Every: everyMembership, Failure: "cannot check for memberships that end; retrying"})
+}
+
+func (s *Service) checkMemberships(ctx context.Context) error {
+	now := s.Now()
+	all, err := s.Members.Lapsing(ctx, now)
+	if err != nil {
+		return err
+	}
+	type condition struct {
+		org           auth.OrgID
+		rule, subject string
+	}
+	holding := map[condition]bool{}
+	var failed error
+	for _, m := range all {
+		a := membershipAlert(m, now)
+		holding[condition{a.Org, a.Rule, a.Subject}] = true
+		holding[condition{a.Org, memberEnding, a.Subject}] = true // a warning that has come true gets no all-clear
+		told, err := s.hasTold(ctx, a, m.Provided && a.Rule == memberEnding)
+		if err != nil {
+			failed = err // the others are still checked
+			continue
+		}
+		if !told {
+			s.raise(ctx, a)
+		}
+	}
+	holds := func(_ context.Context, a Alert) (bool, error) {
+		return holding[condition{a.Org, a.Rule, a.Subject}], nil
+	}
+	return errors.Join(failed, s.Recheck(ctx, holds, memberEnding, memberLapsed))
+}
+
+// hasTold reports whether the latest alert with a's rule and subject makes a needless.
+func (s *Service) hasTold(ctx context.Context, a Alert, recurs bool) (bool, error) {
+	ctx = store.ForOrg(ctx, string(a.Org))
+	latest, err := store.Read(ctx, s.DB, func(tx *store.Tx) ([]Alert, error) {
+		const q = `SELECT ` + alertColumns + ` FROM alert WHERE ` + sameAlerts + ` ORDER BY id DESC LIMIT 1`
+		return sealed.List(ctx, tx, (*Alert).scan, q, a.sameArgs(tx)...)
+	})
+	if err != nil || len(latest) == 0 {
+		return false, err
+	}
+	last := latest[0]
+	if recurs && s.Now().Sub(last.First) < signInQuiet {
+		return true, nil
+	}
+	dismissed := last.ChangedBy != ""
+	return last.Summary == a.Summary && (last.State != Resolved || dismissed), nil
+}
+
+// membershipAlert only counts what runs, and gives the member's id, since reading alerts does not allow reading those names.
+func membershipAlert(m members.Lapsing, now time.Time) Alert {
+	a := Alert{Org: m.Org, Rule: memberLapsed, Subject: "person:" + m.Person}
+	running, end := access.CountBelongings(m.Running), m.Expires.UTC().Format(time.RFC3339)
+	switch {
+	case m.Disabled:
+		a.Summary = fmt.Sprintf("A member is suspended or disabled, so what they own has stopped: %s.", running)
+	case !now.Before(m.Expires):
+		a.Summary = fmt.Sprintf("A membership expired at %s, so what its member owns has stopped: %s.", end, running)
+	default:
+		a.Rule, a.Responsible = memberEnding, m.Person
+		a.Summary = fmt.Sprintf("A membership ends at %s, and what its member owns stops then: %s.", end, running)
+	}
+	if m.Provided && !m.Disabled {
+		a.Summary += " Signing in through single sign-on extends it."
+	}
+	a.Summary += " See: keepmq member delete " + m.Person + " --dry-run"
+	return a
+}

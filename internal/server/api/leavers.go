@@ -1,0 +1,105 @@
+package api
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/leavers"
+)
+
+func (s *server) leaverRoutes(r router) {
+	get(r, "/orgs/{org}/members/{person}/belongings", "list-belongings", "List what a member owns, or knows the token of",
+		byID[InMember](s.registry.Leavers.Belongings, belongings))
+	act(r, "/orgs/{org}/members/{person}/removal", "remove-member-with-belongings", "Remove a member, and take over or end all that they own", s.removeLeaver)
+}
+
+// Belonging is something that runs on a member's rights, or an API key whose token they were shown.
+type Belonging struct {
+	Item   string `json:"item" doc:"How a removal names it, as KIND:ID."`
+	Kind   string `json:"kind" doc:"key, bridge, link, route, automation, report, invitation, enrolment, sign-in, queue or job."`
+	Name   string `json:"name,omitempty"`
+	Owner  string `json:"owner" doc:"As KIND:ID. Unless seen is set, it is the member or one of their API keys."`
+	Seen   bool   `json:"seen,omitempty" doc:"The member does not own it, and was shown its token."`
+	Unsure bool   `json:"unsure,omitempty" doc:"With seen: the audit log no longer says who was shown the token. No default applies to it."`
+	Secret bool   `json:"secret,omitempty" doc:"It has a token or an address that the member may know, and that a removal can replace."`
+	Ends   string `json:"ends,omitempty" doc:"Why it cannot be handed over; absent: it can."`
+	Note   string `json:"note,omitempty"`
+}
+
+func belonging(b access.Belonging) Belonging {
+	return Belonging{Item: b.Item(), Kind: b.Kind, Name: b.Name, Owner: b.Owner.Kind.String() + ":" + b.Owner.ID,
+		Seen: b.Seen, Unsure: b.Unsure, Secret: b.Secret, Ends: b.Ends, Note: b.Note}
+}
+
+// Belongings are those of one member.
+type Belongings struct {
+	Items  []Belonging `json:"items" doc:"An API key stands before all that it owns."`
+	Hidden int         `json:"hidden,omitempty" doc:"How many more there are, which the caller may not see."`
+}
+
+func belongings(list leavers.List) Belongings {
+	x := Belongings{Items: []Belonging{}, Hidden: list.Hidden}
+	for _, b := range list.Items {
+		x.Items = append(x.Items, belonging(b))
+	}
+	return x
+}
+
+// MemberRemoval says what becomes of a member's belongings.
+type MemberRemoval struct {
+	Default   string          `json:"default,omitempty" enum:"hand_over,end" doc:"The action for all that items leave out. What an API key owns follows that key."`
+	NewTokens bool            `json:"new_tokens,omitempty" doc:"With default: replace the tokens and addresses of what stays."`
+	Items     []RemovalChoice `json:"items,omitempty" maxItems:"10000" doc:"Exceptions."`
+	DryRun    bool            `json:"dry_run,omitempty" doc:"Say what would happen, and change nothing."`
+}
+
+// RemovalChoice says what becomes of one belonging.
+type RemovalChoice struct {
+	Item     string `json:"item" minLength:"1" maxLength:"200"`
+	Action   string `json:"action" enum:"hand_over,end" doc:"The caller takes it over, or it is deleted. One that is only seen stays; end replaces its token."`
+	NewToken bool   `json:"new_token,omitempty" doc:"Replace its token or address."`
+}
+
+// RemovalOutcome is what has become of a belonging.
+type RemovalOutcome struct {
+	Belonging
+	Result  string `json:"result" enum:"handed_over,kept,ended,stopped" doc:"What is stopped has no owner until somebody takes it over."`
+	Renewed bool   `json:"renewed,omitempty" doc:"Its token or address is replaced."`
+	Token   string `json:"token,omitempty" doc:"The new token, or the new address of a link. Shown this once."`
+	Advice  string `json:"advice,omitempty"`
+}
+
+// RemovalResult is what has become of a member's belongings.
+type RemovalResult struct {
+	Items  []RemovalOutcome `json:"items"`
+	Hidden int              `json:"hidden,omitempty" doc:"How many more there were, which the caller may not see."`
+}
+
+func removalResult(result leavers.Result) RemovalResult {
+	x := RemovalResult{Items: []RemovalOutcome{}, Hidden: result.Hidden}
+	for _, o := range result.Items {
+		x.Items = append(x.Items, RemovalOutcome{Belonging: belonging(o.Belonging), Result: o.Result, Renewed: o.Renewed, Token: o.Token.Reveal(), Advice: o.Advice})
+	}
+	return x
+}
+
+func (s *server) removeLeaver(ctx context.Context, actor iam.Actor, in *struct {
+	InMember
+	Body MemberRemoval
+}) (*body[RemovalResult], error) {
+	choices := leavers.Choices{
+		Default: leavers.Choice{Action: in.Body.Default, NewToken: in.Body.NewTokens},
+		Items:   map[string]leavers.Choice{},
+		DryRun:  in.Body.DryRun,
+	}
+	for _, x := range in.Body.Items {
+		if _, twice := choices.Items[x.Item]; twice {
+			return nil, errs.E(errs.Invalid, "items has %q twice; give one choice for it", x.Item)
+		}
+		choices.Items[x.Item] = leavers.Choice{Action: x.Action, NewToken: x.NewToken}
+	}
+	result, err := s.registry.Leavers.Remove(ctx, actor, in.org(), in.Person, choices)
+	return reply(result, err, removalResult)
+}

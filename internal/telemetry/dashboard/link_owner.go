@@ -1,0 +1,118 @@
+package dashboard
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const linkRemedy = "create a new link"
+
+// linkProblem returns why a link does not open, or "". It tries the link, so that a list cannot disagree with it.
+func (s *Service) linkProblem(ctx context.Context, org auth.OrgID, l Link) (problem string, err error) {
+	ctx = iam.ForOrg(ctx, org)
+	err = s.DB.View(ctx, func(tx *store.Tx) error {
+		problem, err = s.storedProblem(ctx, tx, org, l)
+		return err
+	})
+	if err != nil || problem != "" {
+		return problem, err
+	}
+	a := l.actor(org, "")
+	a.Unattended = true
+	c, err := s.caller(ctx, a, org)
+	if err == nil {
+		_, err = s.stored(ctx, c, l.Dashboard)
+	}
+	if isLinkRefusal(err) {
+		return "its owner may not see the dashboard now; give them the rights again or lift their lock, or " + linkRemedy, nil
+	}
+	return "", err
+}
+
+func isLinkRefusal(err error) bool { return err != nil && errors.Is(withoutReason(err), errNoLink) }
+
+// storedProblem is the part of linkProblem that the store can tell.
+func (s *Service) storedProblem(ctx context.Context, tx *store.Tx, org auth.OrgID, l Link) (string, error) {
+	if problem, err := l.finalProblem(ctx, tx, org); err != nil || problem != "" {
+		return problem, err
+	}
+	owner, err := records.ReadStanding(ctx, tx, org, l.Maker, s.Now())
+	return owner.Lapse.Explain(linkRemedy), err
+}
+
+// finalProblem returns why a link will never open again, or "".
+func (l Link) finalProblem(ctx context.Context, tx *store.Tx, org auth.OrgID) (string, error) {
+	returned, err := records.JoinedAfter(ctx, tx, org, l.Maker, l.Created)
+	if err != nil {
+		return "", err
+	}
+	if returned {
+		return records.OwnerRemoved.Explain(linkRemedy), nil
+	}
+	err = l.checkSubjects(ctx, tx, org)
+	if isLinkRefusal(err) {
+		return "its group or device was deleted; " + linkRemedy, nil
+	}
+	return "", err
+}
+
+// Belongings returns how the links of a leaver are listed, handed over and ended.
+func (s *Service) Belongings() *access.Handler {
+	return &access.Handler{
+		Read: rbac.Of(rbac.ApplicationWrite, rbac.EventReceive), Write: rbac.Of(rbac.ApplicationWrite), Lasting: true,
+		List: s.listOwnedLinks, End: endLink, HandOver: s.handOverLink, Renew: s.renewLink,
+	}
+}
+
+func (s *Service) listOwnedLinks(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) ([]access.Belonging, error) {
+	links, err := s.readLinks(ctx, tx, org, `id <> $3`, "")
+	if err != nil {
+		return nil, err
+	}
+	var owned []access.Belonging
+	for _, l := range links {
+		if !owners.Has(l.Maker) {
+			continue
+		}
+		b := access.Belonging{Kind: "link", ID: l.ID, Name: l.Name, Owner: l.Maker, Secret: true, Uses: linkScope, Needs: rbac.Of(rbac.EventReceive),
+			Note: "they know its address, which opens a dashboard without an account"}
+		if l.Embed != "" {
+			b.Note += "; it is embedded in " + l.Embed
+		}
+		b.Ends, err = l.finalProblem(ctx, tx, org)
+		if err != nil {
+			return nil, err
+		}
+		b.Idle = b.Ends != ""
+		owned = append(owned, b)
+	}
+	return owned, nil
+}
+
+func endLink(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
+	e.Action, e.Target = "dashboard_link.revoke", b.ID
+	return store.Exec(ctx, tx, `DELETE FROM dashboard_link WHERE org = $1 AND id = $2`, e.Org, b.ID)
+}
+
+// handOverLink also dates the link anew, or it would look as if an earlier membership of its new owner had left it.
+func (s *Service) handOverLink(ctx context.Context, tx *store.Tx, b access.Belonging, to iam.StoredActor, e *iam.Effect) error {
+	e.Action, e.Target, e.Detail = "dashboard_link.update", b.ID, map[string]any{"maker": to.Principal.String()}
+	const q = `UPDATE dashboard_link SET maker_kind = $3, maker = $4, verified = $5, provider = $6, created_at = $7 WHERE org = $1 AND id = $2`
+	return store.Exec(ctx, tx, q, e.Org, b.ID, int64(to.Principal.Kind), to.Principal.ID, to.Verified, to.Provider, s.Now().UnixMicro())
+}
+
+func (s *Service) renewLink(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) (secret.String, error) {
+	e.Action, e.Target, e.Detail = "dashboard_link.update", b.ID, map[string]any{"new_address": true}
+	token := secret.New(rand.Text())
+	err := store.Exec(ctx, tx, `UPDATE dashboard_link SET hash = $3 WHERE org = $1 AND id = $2`, e.Org, b.ID, hashOf(token))
+	return secret.New(s.LinkURL(e.Org, token)), err
+}
