@@ -14,8 +14,8 @@ import (
 
 // Belongings returns how the queued commands of a leaver are listed and ended. They count as one belonging.
 // Those of API keys need none: they go on with a key that is handed over, and a deleted key never returns.
-func Belongings() *access.Handler {
-	return &access.Handler{Read: rbac.Of(rbac.CommandReceive), List: listQueues, End: endQueue}
+func (s *Service) Belongings() *access.Handler {
+	return &access.Handler{Read: rbac.Of(rbac.CommandReceive), List: listQueues, End: s.endQueue}
 }
 
 func listQueues(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) ([]access.Belonging, error) {
@@ -24,28 +24,48 @@ func listQueues(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access
 		if owner.Kind != auth.Person {
 			continue
 		}
-		const q = `SELECT EXISTS (SELECT 1 FROM device_command WHERE org = $1 AND status = 'queued' AND sender = $2)
-			OR EXISTS (SELECT 1 FROM command_broadcast WHERE org = $1 AND state = 'queueing' AND sender = $2)`
-		waiting, err := store.Value[bool](ctx, tx, q, org, owner.String())
+		ended, err := endedRights(owner)
+		if err != nil {
+			return nil, err
+		}
+		const q = `SELECT EXISTS (SELECT 1 FROM device_command WHERE org = $1 AND status = 'queued' AND sender = $2 AND broadcast = '')
+			OR EXISTS (SELECT 1 FROM command_broadcast WHERE org = $1 AND sender = $2 AND rights <> $3
+				AND (state = 'queueing' OR id IN (SELECT broadcast FROM command_count WHERE org = $1 AND status = 'queued' AND total > 0)))`
+		waiting, err := store.Value[bool](ctx, tx, q, org, owner.String(), ended)
 		if err != nil {
 			return nil, errs.While("look for queued commands", err)
 		}
 		if waiting {
-			all = append(all, access.Belonging{Kind: "queue", ID: "commands", Owner: owner, Ends: "the commands that they sent and that still wait are not delivered"})
+			all = append(all, access.Belonging{Kind: "queue", ID: "commands", Owner: owner, Ends: "their commands that still wait are cancelled"})
 		}
 	}
 	return all, nil
 }
 
-// endQueue takes the rights from a sender's commands, each of which is then cancelled when its turn comes.
-func endQueue(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
-	rights, err := json.Marshal(iam.StoredActor{Principal: b.Owner}.Ended())
+func endedRights(sender auth.Principal) (string, error) {
+	rights, err := json.Marshal(iam.StoredActor{Principal: sender}.Ended())
+	return string(rights), err
+}
+
+// endQueue cancels a sender's single commands. Those of broadcasts may be too many for one transaction,
+// so they lose their rights, and each is cancelled when its turn comes.
+func (s *Service) endQueue(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
+	rows, err := s.readRows(ctx, tx, `org = $1 AND status = 'queued' AND sender = $2 AND broadcast = ''`, e.Org, b.Owner.String())
 	if err != nil {
 		return err
 	}
-	const single = `UPDATE device_command SET rights = $3 WHERE org = $1 AND status = 'queued' AND sender = $2 AND broadcast = ''`
-	if err := store.Exec(ctx, tx, single, e.Org, b.Owner.String(), string(rights)); err != nil {
+	for _, r := range rows {
+		if r.Status == Queued { // otherwise it has expired, which is stored now
+			r.Status, r.Reason = Cancelled, reasonRevoked
+		}
+		if err := s.updateRow(ctx, tx, &r); err != nil {
+			return err
+		}
+		tx.OnCommit(func() { s.withdraw(r.Command) })
+	}
+	ended, err := endedRights(b.Owner)
+	if err != nil {
 		return err
 	}
-	return store.Exec(ctx, tx, `UPDATE command_broadcast SET rights = $3 WHERE org = $1 AND sender = $2`, e.Org, b.Owner.String(), string(rights))
+	return store.Exec(ctx, tx, `UPDATE command_broadcast SET rights = $3 WHERE org = $1 AND sender = $2`, e.Org, b.Owner.String(), ended)
 }

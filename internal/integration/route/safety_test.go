@@ -164,6 +164,7 @@ func TestRevokedOwner(t *testing.T) {
 	f.must(f.registry.Applications.DeleteApplication(ctx, root, ours, f.owner.Principal.ID))
 	f.publish(meter1, "2")
 	f.await("out", in(delivery.Denied))
+	f.await("out", func(s delivery.Status) bool { return !s.ErrorTime.IsZero() }) // its worker has noticed too
 	f.alerted("route.denied")
 	f.has("1")
 	heir := f.key(records.Application{Org: ours, Role: rbac.Owner})

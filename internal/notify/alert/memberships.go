@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	memberEnding = "member.ending"
-	memberLapsed = "member.lapsed"
+	endingRule = "member.ending"
+	lapsedRule = "member.lapsed"
 
 	everyMembership = 30 * time.Second
 	// signInQuiet is the least time between two warnings about one member of single sign-on.
@@ -45,8 +45,8 @@ func (s *Service) checkMemberships(ctx context.Context) error {
 	for _, m := range all {
 		a := membershipAlert(m, now)
 		holding[condition{a.Org, a.Rule, a.Subject}] = true
-		holding[condition{a.Org, memberEnding, a.Subject}] = true // a warning that has come true gets no all-clear
-		told, err := s.hasTold(ctx, a, m.Provided && a.Rule == memberEnding)
+		holding[condition{a.Org, endingRule, a.Subject}] = true // a warning that has come true gets no all-clear
+		told, err := s.hasTold(ctx, a, m.Provided && a.Rule == endingRule)
 		if err != nil {
 			failed = err // the others are still checked
 			continue
@@ -58,7 +58,7 @@ func (s *Service) checkMemberships(ctx context.Context) error {
 	holds := func(_ context.Context, a Alert) (bool, error) {
 		return holding[condition{a.Org, a.Rule, a.Subject}], nil
 	}
-	return errors.Join(failed, s.Recheck(ctx, holds, memberEnding, memberLapsed))
+	return errors.Join(failed, s.Recheck(ctx, holds, endingRule, lapsedRule))
 }
 
 // hasTold reports whether the latest alert with a's rule and subject makes a needless.
@@ -81,7 +81,7 @@ func (s *Service) hasTold(ctx context.Context, a Alert, recurs bool) (bool, erro
 
 // membershipAlert only counts what runs, and gives the member's id, since reading alerts does not allow reading those names.
 func membershipAlert(m members.Lapsing, now time.Time) Alert {
-	a := Alert{Org: m.Org, Rule: memberLapsed, Subject: "person:" + m.Person}
+	a := Alert{Org: m.Org, Rule: lapsedRule, Subject: "person:" + m.Person}
 	running, end := access.CountBelongings(m.Running), m.Expires.UTC().Format(time.RFC3339)
 	switch {
 	case m.Disabled:
@@ -89,7 +89,7 @@ func membershipAlert(m members.Lapsing, now time.Time) Alert {
 	case !now.Before(m.Expires):
 		a.Summary = fmt.Sprintf("A membership expired at %s, so what its member owns has stopped: %s.", end, running)
 	default:
-		a.Rule, a.Responsible = memberEnding, m.Person
+		a.Rule, a.Responsible = endingRule, m.Person
 		a.Summary = fmt.Sprintf("A membership ends at %s, and what its member owns stops then: %s.", end, running)
 	}
 	if m.Provided && !m.Disabled {

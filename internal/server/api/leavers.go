@@ -80,7 +80,8 @@ type RemovalResult struct {
 func removalResult(result leavers.Result) RemovalResult {
 	x := RemovalResult{Items: []RemovalOutcome{}, Hidden: result.Hidden}
 	for _, o := range result.Items {
-		x.Items = append(x.Items, RemovalOutcome{Belonging: belonging(o.Belonging), Result: o.Result, Renewed: o.Renewed, Token: o.Token.Reveal(), Advice: o.Advice})
+		outcome := RemovalOutcome{Belonging: belonging(o.Belonging), Result: o.Result, Renewed: o.Renewed, Token: o.Token.Reveal(), Advice: o.Advice}
+		x.Items = append(x.Items, outcome)
 	}
 	return x
 }

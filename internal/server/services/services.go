@@ -223,7 +223,7 @@ func New(c Config) Set {
 	})
 	s.Automations = newAutomations(c, s)
 	s.Deliveries, s.Routes = newRoutes(c)
-	c.Registry.Access.AddBelongings(s.Dashboards.Belongings(), s.Routes.Belongings(), s.Automations.Belongings(), command.Belongings())
+	c.Registry.Access.AddBelongings(s.Dashboards.Belongings(), s.Routes.Belongings(), s.Automations.Belongings(), s.Commands.Belongings())
 	s.Configuration = newConfiguration(c, s.Routes)
 	s.Incidents = newIncidents(c, s)
 	return s

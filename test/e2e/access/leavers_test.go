@@ -24,7 +24,8 @@ func newLeaver(t *testing.T, rights object) leaver {
 	l.member = s.join(s.operator.invite("lea", rights), "lea")
 	l.board = l.dashboard(object{"audience": "org"})
 	l.link = l.pathOf(l.member.succeeds("POST "+l.board+"/links", object{"name": "wall"}).text("url"))
-	l.member.succeeds("POST /routes", object{"name": "copy", "from": "iot-2/type/+/id/+/evt/e/fmt/json", "to": "topic:iot-2/type/{type}/id/{device}/cmd/c/fmt/json"})
+	route := object{"name": "copy", "from": "iot-2/type/+/id/+/evt/e/fmt/json", "to": "topic:iot-2/type/{type}/id/{device}/cmd/c/fmt/json"}
+	l.member.succeeds("POST /routes", route)
 	l.automation(l.member, object{"type": l.name})
 	l.invitation = l.member.invite("friend", limitedTo(nil, l.name))
 	l.member.succeeds("POST /commands", object{"devices": []string{l.device}, "name": "open"})
@@ -57,13 +58,15 @@ func (l leaver) returns() {
 
 func TestNothingRevivesWhenALeaverReturns(t *testing.T) {
 	l := newLeaver(t, object{"role": "owner"})
+	l.member.succeeds("POST /commands", object{"type": l.name, "name": "close"})
 	l.shows("GET /members/"+l.member.person+"/belongings", `"queue:commands"`)
 	l.operator.isWarned("DELETE /members/"+l.member.person, nil, "wall")
 	l.returns()
 	l.expect(!l.opens(l.link), "the link stays ended")
 	l.expect(l.join(l.invitation, "friend") == nil, "the invitation stays ended")
+	l.shows("GET /commands", `"status":"cancelled"`)
 	l.shows("GET /routes/copy", "no longer belongs")
-	l.operator.isRefused("POST /automations/shop/runs", nil, "its owner was removed")
+	l.operator.isRefused("POST /automations/shop/run", nil, "its owner was removed")
 	l.shows("GET /members/"+l.member.person+"/belongings", `"items":[]`)
 }
 
@@ -89,7 +92,7 @@ func TestHandOverKeepsThingsRunning(t *testing.T) {
 	}
 	l.expect(l.opens(renewed) && !l.opens(l.link), "only the new address opens")
 	l.expect(!strings.Contains(l.operator.succeeds("GET /routes/copy", nil).body, "denied"), "the route runs")
-	l.operator.succeeds("POST /automations/shop/runs", nil)
+	l.operator.succeeds("POST /automations/shop/run", nil)
 }
 
 func TestHandOverGainsNoDevices(t *testing.T) {
