@@ -182,19 +182,23 @@ type AlertEmails struct {
 type App struct {
 	Created     time.Time `json:"created"`
 	Disabled    bool      `json:"disabled"`
-	Groups      []string  `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Key         string    `json:"key"`              // The user name of the application, at MQTT and here.
-	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
-	Maker       string    `json:"maker,omitzero"`   // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
+	Groups      []string  `json:"groups,omitzero"`      // Resource groups. Not in lists.
+	Key         string    `json:"key"`                  // The user name of the application, at MQTT and here.
+	Lapse       string    `json:"lapse,omitzero"`       // Why its owner keeps it from working, such as owner_suspended or owner_expired; absent: they do not.
+	Limited     bool      `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
+	Maker       string    `json:"maker,omitzero"`       // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
+	MakerName   string    `json:"maker_name,omitzero"`  // The owner's name, if the caller may know it.
+	MakerUntil  time.Time `json:"maker_until,omitzero"` // When the membership ends on which it stands; absent: never.
 	Name        string    `json:"name,omitzero"`
 	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Problem     string    `json:"problem,omitzero"`     // The lapse in words, with its remedy.
 	Role        string    `json:"role"`                 // The role that limits what it may do.
 }
 
 // AppChange is as the API has it.
 type AppChange struct {
 	Disabled *bool      `json:"disabled,omitzero"` // Disabled: connections are closed at once and new ones refused, also those of API keys that were made with it.
-	Rights   *AppRights `json:"rights,omitzero"`   // Replaces its rights. The caller becomes its owner.
+	Rights   *AppRights `json:"rights,omitzero"`   // Replaces its rights. The caller becomes its owner. A key that changes its owner keeps the limits that this leaves out.
 }
 
 // AppRights is as the API has it.
@@ -209,12 +213,16 @@ type AppRights struct {
 type AppWithToken struct {
 	Created     time.Time `json:"created"`
 	Disabled    bool      `json:"disabled"`
-	Groups      []string  `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Key         string    `json:"key"`              // The user name of the application, at MQTT and here.
-	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
-	Maker       string    `json:"maker,omitzero"`   // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
+	Groups      []string  `json:"groups,omitzero"`      // Resource groups. Not in lists.
+	Key         string    `json:"key"`                  // The user name of the application, at MQTT and here.
+	Lapse       string    `json:"lapse,omitzero"`       // Why its owner keeps it from working, such as owner_suspended or owner_expired; absent: they do not.
+	Limited     bool      `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
+	Maker       string    `json:"maker,omitzero"`       // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
+	MakerName   string    `json:"maker_name,omitzero"`  // The owner's name, if the caller may know it.
+	MakerUntil  time.Time `json:"maker_until,omitzero"` // When the membership ends on which it stands; absent: never.
 	Name        string    `json:"name,omitzero"`
 	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Problem     string    `json:"problem,omitzero"`     // The lapse in words, with its remedy.
 	Role        string    `json:"role"`                 // The role that limits what it may do.
 	Token       string    `json:"token"`                // Shown this once; the server keeps a hash only.
 }
@@ -499,6 +507,25 @@ type BatchDevice struct {
 	ID      string    `json:"id"`
 	Time    time.Time `json:"time"`
 	Type    string    `json:"type"`
+}
+
+// Belonging is as the API has it.
+type Belonging struct {
+	Ends   string `json:"ends,omitzero"` // Why it cannot be handed over; absent: it can.
+	Item   string `json:"item"`          // How a removal names it, as KIND:ID.
+	Kind   string `json:"kind"`          // key, bridge, link, route, automation, report, invitation, enrolment, sign-in, queue or job.
+	Name   string `json:"name,omitzero"`
+	Note   string `json:"note,omitzero"`
+	Owner  string `json:"owner"`           // As KIND:ID. Unless seen is set, it is the member or one of their API keys.
+	Secret bool   `json:"secret,omitzero"` // It has a token or an address that the member may know, and that a removal can replace.
+	Seen   bool   `json:"seen,omitzero"`   // The member does not own it, and was shown its token.
+	Unsure bool   `json:"unsure,omitzero"` // With seen: the audit log no longer says who was shown the token. No default applies to it.
+}
+
+// Belongings is as the API has it.
+type Belongings struct {
+	Hidden int64       `json:"hidden,omitzero"` // How many more there are, which the caller may not see.
+	Items  []Belonging `json:"items"`           // An API key stands before all that it owns.
 }
 
 // Brand is as the API has it.
@@ -1085,7 +1112,8 @@ type DashboardLink struct {
 	ID      string    `json:"id"`
 	Maker   string    `json:"maker"`
 	Name    string    `json:"name,omitzero"`
-	URL     string    `json:"url,omitzero"` // Only when it is created.
+	Problem string    `json:"problem,omitzero"` // Why it does not open, and what helps; absent: it opens.
+	URL     string    `json:"url,omitzero"`     // Only when it is created.
 }
 
 // DashboardLinkTerms is as the API has it.
@@ -2663,12 +2691,6 @@ type ListProgress struct {
 	Next  string     `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
-// ListProviderLoss is as the API has it.
-type ListProviderLoss struct {
-	Items []ProviderLoss `json:"items"`         // Sorted by name or by time.
-	Next  string         `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
-}
-
 // ListQueue is as the API has it.
 type ListQueue struct {
 	Items []Queue `json:"items"`         // Sorted by name or by time.
@@ -2697,12 +2719,6 @@ type ListRefusal struct {
 type ListRegisteredCertificate struct {
 	Items []RegisteredCertificate `json:"items"`         // Sorted by name or by time.
 	Next  string                  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
-}
-
-// ListRemovedMember is as the API has it.
-type ListRemovedMember struct {
-	Items []RemovedMember `json:"items"`         // Sorted by name or by time.
-	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListRequest is as the API has it.
@@ -3065,7 +3081,7 @@ type MappingTrial struct {
 // Me is as the API has it.
 type Me struct {
 	Admin          bool     `json:"admin"`                    // An administrator of the installation.
-	Email          string   `json:"email,omitzero"`           // The address that the person signs in with, or else the one that their sign-in provider has verified.
+	Email          string   `json:"email,omitzero"`           // The address that the person signs in with.
 	EmailConfirmed bool     `json:"email_confirmed,omitzero"` // The person has confirmed the address, and gets account notices there.
 	EmailPending   string   `json:"email_pending,omitzero"`   // A new address that awaits confirmation.
 	EmailProblem   string   `json:"email_problem,omitzero"`   // Why that code could not be sent, if it could not.
@@ -3094,21 +3110,18 @@ type Measures struct {
 
 // Member is as the API has it.
 type Member struct {
-	Created          time.Time   `json:"created"`
-	Disabled         bool        `json:"disabled"`
-	Email            string      `json:"email,omitzero"`   // The person's address, once they or their sign-in provider have confirmed it.
-	Expires          time.Time   `json:"expires,omitzero"` // When the membership ends; absent: never.
-	Groups           []string    `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Limited          bool        `json:"limited,omitzero"` // Limit its rights to the devices in groups.
-	Name             string      `json:"name"`
-	Org              string      `json:"org"`
-	Person           string      `json:"person"` // The person's id.
-	Role             string      `json:"role"`
-	SecondFactor     bool        `json:"second_factor"`              // The person has a second factor, as a passkey or an authenticator.
-	SingleSignOn     MemberTerms `json:"single_sign_on,omitzero"`    // Present for a member who comes from a sign-in provider.
-	State            string      `json:"state"`                      // enabled, or why they have no access: disabled, account-disabled, expired, or lapsed until their next single sign-on.
-	Teams            []string    `json:"teams,omitzero"`             // The person's teams, whose roles they also have. Omitted in lists.
-	UnconfirmedEmail string      `json:"unconfirmed_email,omitzero"` // Without email: the address that they were invited at, or else sign in with.
+	Created      time.Time `json:"created"`
+	Disabled     bool      `json:"disabled"`
+	Email        string    `json:"email,omitzero"`   // The person's address, once it is confirmed.
+	Expires      time.Time `json:"expires,omitzero"` // When the membership ends; absent: never.
+	Groups       []string  `json:"groups,omitzero"`  // Resource groups. Not in lists.
+	Limited      bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Name         string    `json:"name"`
+	Org          string    `json:"org"`
+	Person       string    `json:"person"` // The person's id.
+	Role         string    `json:"role"`
+	SecondFactor bool      `json:"second_factor"`  // The person has a second factor, as a passkey or an authenticator.
+	Teams        []string  `json:"teams,omitzero"` // The person's teams, whose roles they also have. Omitted in lists.
 }
 
 // MemberChange is as the API has it.
@@ -3117,15 +3130,15 @@ type MemberChange struct {
 	Expires  *time.Time `json:"expires,omitzero"`  // When the membership ends; the year 1 (0001-01-01T00:00:00Z): never.
 	Groups   []string   `json:"groups,omitzero"`   // Replaces the resource groups.
 	Limited  *bool      `json:"limited,omitzero"`  // Limit its rights to the devices in groups.
-	Role     *string    `json:"role,omitzero"`     // You cannot grant rights that you lack, or take any from someone who has more than you. A sign-in provider's role can only be lowered.
+	Role     *string    `json:"role,omitzero"`     // You cannot grant rights that you lack, or take any from someone who has more than you.
 }
 
-// MemberTerms is as the API has it.
-type MemberTerms struct {
-	End           time.Time `json:"end,omitzero"`            // The end that an administrator has set.
-	ProviderRole  string    `json:"provider_role"`           // The role that their groups give.
-	ProviderUntil time.Time `json:"provider_until,omitzero"` // When the membership lapses without another sign-in.
-	RoleLimit     string    `json:"role_limit,omitzero"`     // The lower role that an administrator has set.
+// MemberRemoval is as the API has it.
+type MemberRemoval struct {
+	Default   string          `json:"default,omitzero"`    // The action for all that items leave out. What an API key owns follows that key.
+	DryRun    bool            `json:"dry_run,omitzero"`    // Say what would happen, and change nothing.
+	Items     []RemovalChoice `json:"items,omitzero"`      // Exceptions.
+	NewTokens bool            `json:"new_tokens,omitzero"` // With default: replace the tokens and addresses of what stays.
 }
 
 // MeterExchange is as the API has it.
@@ -3511,11 +3524,6 @@ type NewOrg struct {
 	Profile     string `json:"profile,omitzero"`
 }
 
-// NewOwner is as the API has it.
-type NewOwner struct {
-	Person string `json:"person"` // The id or the e-mail address of a member, or of any other account.
-}
-
 // NewPassword is as the API has it.
 type NewPassword struct {
 	Password string `json:"password"`         // At least 10 characters, and not a common password.
@@ -3529,12 +3537,6 @@ type NewRequest struct {
 	Override       bool              `json:"override,omitzero"`        // Cancel the devices' running requests.
 	Parameters     map[string]string `json:"parameters,omitzero"`      // Of firmware/download: uri, name, version and verifier. Of a bundle's action: as it says.
 	TimeoutSeconds int64             `json:"timeout_seconds,omitzero"` // After this, devices that are not done have failed.
-}
-
-// NewResetLink is as the API has it.
-type NewResetLink struct {
-	Password     bool `json:"password,omitzero"`      // The link sets a new password.
-	SecondFactor bool `json:"second_factor,omitzero"` // The link removes all authenticators, passkeys and recovery codes.
 }
 
 // NewRetainedMessage is as the API has it.
@@ -3910,21 +3912,6 @@ type ProveAuthorityRequest struct {
 	Certificate string `json:"certificate"` // Signed by the authority, with the code as its common name: PEM, or DER in base64.
 }
 
-// ProviderLoss is as the API has it.
-type ProviderLoss struct {
-	Loses   string   `json:"loses"` // The summary explains it.
-	Name    string   `json:"name"`
-	Person  string   `json:"person,omitzero"` // Absent if you may not read the members.
-	Role    string   `json:"role,omitzero"`   // The lower role that they get.
-	Summary string   `json:"summary"`
-	Things  []string `json:"things,omitzero"` // What runs on their rights: API keys, links, routes and automations.
-}
-
-// ProviderProposal is as the API has it.
-type ProviderProposal struct {
-	Settings SignInSettings `json:"settings,omitzero"` // Absent: the provider is deleted.
-}
-
 // Quarantine is as the API has it.
 type Quarantine struct {
 	Reason string `json:"reason,omitzero"` // Shown to clients that request the file.
@@ -4037,11 +4024,34 @@ type RegisteredCertificate struct {
 	Type        string    `json:"type"`
 }
 
-// RemovedMember is as the API has it.
-type RemovedMember struct {
-	Name    string    `json:"name"`
-	Person  string    `json:"person"` // The person's id.
-	Removed time.Time `json:"removed"`
+// RemovalChoice is as the API has it.
+type RemovalChoice struct {
+	Action   string `json:"action"` // The caller takes it over, or it is deleted. One that is only seen stays; end replaces its token.
+	Item     string `json:"item"`
+	NewToken bool   `json:"new_token,omitzero"` // Replace its token or address.
+}
+
+// RemovalOutcome is as the API has it.
+type RemovalOutcome struct {
+	Advice  string `json:"advice,omitzero"`
+	Ends    string `json:"ends,omitzero"` // Why it cannot be handed over; absent: it can.
+	Item    string `json:"item"`          // How a removal names it, as KIND:ID.
+	Kind    string `json:"kind"`          // key, bridge, link, route, automation, report, invitation, enrolment, sign-in, queue or job.
+	Name    string `json:"name,omitzero"`
+	Note    string `json:"note,omitzero"`
+	Owner   string `json:"owner"`            // As KIND:ID. Unless seen is set, it is the member or one of their API keys.
+	Renewed bool   `json:"renewed,omitzero"` // Its token or address is replaced.
+	Result  string `json:"result"`           // What is stopped has no owner until somebody takes it over.
+	Secret  bool   `json:"secret,omitzero"`  // It has a token or an address that the member may know, and that a removal can replace.
+	Seen    bool   `json:"seen,omitzero"`    // The member does not own it, and was shown its token.
+	Token   string `json:"token,omitzero"`   // The new token, or the new address of a link. Shown this once.
+	Unsure  bool   `json:"unsure,omitzero"`  // With seen: the audit log no longer says who was shown the token. No default applies to it.
+}
+
+// RemovalResult is as the API has it.
+type RemovalResult struct {
+	Hidden int64            `json:"hidden,omitzero"` // How many more there were, which the caller may not see.
+	Items  []RemovalOutcome `json:"items"`
 }
 
 // Renewals is as the API has it.
@@ -4080,20 +4090,9 @@ type Request struct {
 
 // Reset is as the API has it.
 type Reset struct {
-	Code     string `json:"code,omitzero"`     // A second-factor or recovery code. If one is needed, the error has the type urn:keepmq:second-factor.
-	Email    string `json:"email,omitzero"`    // The address to sign in with, if the account has none.
-	Link     string `json:"link"`              // The one-time code at the end of the link.
-	Password string `json:"password,omitzero"` // At least 10 characters, and not a common password. Absent if the link sets none.
-}
-
-// ResetLink is as the API has it.
-type ResetLink struct {
-	Code         string    `json:"code"` // For POST /sign-in/reset, or the console's page /reset/CODE. It is shown only once.
-	Expires      time.Time `json:"expires"`
-	ID           string    `json:"id"`
-	Password     bool      `json:"password"`
-	Person       string    `json:"person"` // The person's id.
-	SecondFactor bool      `json:"second_factor"`
+	Code     string `json:"code,omitzero"` // A second-factor or recovery code. If one is needed, the error has the type urn:keepmq:second-factor.
+	Link     string `json:"link"`          // The one-time code at the end of the e-mailed link.
+	Password string `json:"password"`      // At least 10 characters, and not a common password.
 }
 
 // RetainedComparison is as the API has it.
@@ -4693,8 +4692,8 @@ type Team struct {
 
 // TeamChange is as the API has it.
 type TeamChange struct {
-	Add    []string `json:"add,omitzero"`    // The ids or e-mail addresses of members.
-	Remove []string `json:"remove,omitzero"` // The ids or e-mail addresses of members.
+	Add    []string `json:"add,omitzero"`    // The ids of members.
+	Remove []string `json:"remove,omitzero"` // The ids of members.
 }
 
 // TeamGives is as the API has it.

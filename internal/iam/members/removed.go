@@ -34,6 +34,23 @@ func KeepOut(ctx context.Context, tx *store.Tx, m records.Member, now time.Time)
 	return nil
 }
 
+// KeepOutIfDecided is KeepOut for a membership that a ends. Somebody who leaves of their own accord may come back,
+// unless that would rid them of a restriction.
+func KeepOutIfDecided(ctx context.Context, tx *store.Tx, a iam.Actor, m records.Member, now time.Time) error {
+	isLeaving := a.Self() && a.Principal.ID == m.Person
+	if isLeaving && !IsRestricted(m) {
+		return nil
+	}
+	hasProvider, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM sign_in_provider WHERE org = $1)`, m.Org)
+	if err != nil {
+		return errs.While("look for sign-in providers", err)
+	}
+	if hasProvider && !isLeaving && (m.Provided || !m.Limited) {
+		iam.Warn(ctx, tx, "single sign-on does not let them in again, whatever their groups are, until you run: keepmq member readmit %s", m.Person)
+	}
+	return KeepOut(ctx, tx, m, now)
+}
+
 // A mark is the keyed hash of a subject with its issuer, or of an address without one.
 type mark struct{ hash, issuer string }
 

@@ -173,7 +173,7 @@ func (r *Service) ChangeTeamMembers(ctx context.Context, a iam.Actor, org auth.O
 	if len(in)+len(out) > MaxTeamMembers {
 		return errs.E(errs.Invalid, "add and remove must name at most %d people together, name %d", MaxTeamMembers, len(in)+len(out))
 	}
-	return r.changeTeam(ctx, a, org, id, "team.members", func(ctx context.Context, tx *store.Tx, _ records.Team, h rbac.Holder, e *iam.Effect) error {
+	return r.changeTeam(ctx, a, org, id, "team.members", func(ctx context.Context, tx *store.Tx, t records.Team, h rbac.Holder, e *iam.Effect) error {
 		side := records.SideOf(a, org, h, rbac.MemberWrite)
 		for _, person := range in {
 			if err := side.CheckMember(ctx, tx, person); err != nil {
@@ -186,9 +186,16 @@ func (r *Service) ChangeTeamMembers(ctx context.Context, a iam.Actor, org auth.O
 				return fmt.Errorf("delete from team: %w", err)
 			}
 		}
+		given, err := t.Rights(ctx, tx)
+		if err != nil {
+			return err
+		}
 		for _, person := range in {
 			m, err := records.ReadMember(ctx, tx, org, person)
 			if err != nil {
+				return err
+			}
+			if err := warnOfGain(ctx, tx, m, given); err != nil {
 				return err
 			}
 			if !slices.Contains(m.Teams, id) && len(m.Teams) >= MaxTeamsOf {

@@ -422,6 +422,13 @@ func (r *Service) checkMaker(ctx context.Context, tx *store.Tx, i Invitation) er
 	case i.makerKey != "":
 		maker = auth.Principal{Org: i.Org, Kind: auth.Application, ID: i.makerKey}
 	}
+	hasReturned, err := records.JoinedAfter(ctx, tx, i.Org, maker, i.Created)
+	if err != nil {
+		return err
+	}
+	if hasReturned {
+		return errBadInvitation
+	}
 	// A key with every permission holds just what its maker does.
 	held, err := r.access.KeyHolds(ctx, tx, records.Application{Org: i.Org, Role: rbac.Owner, Maker: maker}, records.MaxMakers+1)
 	if err != nil {

@@ -105,16 +105,17 @@ func (r *Service) moveMembership(ctx context.Context, a iam.Actor, code secret.S
 		if err != nil {
 			return nil, err
 		}
-		left, err := members.Leave(ctx, tx, m.Org, m.Person)
+		ended, err := members.Leave(ctx, r.access, tx, m.Org, m.Person)
 		if err != nil {
 			return nil, err
 		}
+		left := &ended[len(ended)-1]
 		left.Detail = map[string]any{"moved_to_older_account": true}
 		if err := store.Exec(ctx, tx, `UPDATE person SET password = '', pending_hash = '' WHERE id = $1`, m.Person); err != nil {
 			return nil, fmt.Errorf("clear password: %w", err)
 		}
-		err = EndOthers(ctx, r, tx, iam.Actor{Principal: a.Principal}, &left)
-		return append(joined, left), err
+		err = EndOthers(ctx, r, tx, iam.Actor{Principal: a.Principal}, left)
+		return append(joined, ended...), err
 	})
 	if err != nil {
 		return err

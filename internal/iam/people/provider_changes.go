@@ -10,7 +10,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -152,50 +151,59 @@ func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org aut
 	if err != nil {
 		return err
 	}
-	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+	return r.core.ChangeMany(store.ForAll(ctx), a, func(tx *store.Tx) ([]iam.Effect, error) {
 		e := iam.Effect{Org: org, Action: "sign-in-provider.delete", Target: name}
 		p, err := readProvider(ctx, tx, org, name)
 		if err != nil {
-			return e, err
+			return nil, err
 		}
 		losses, err := lossesByDeletion(ctx, tx, p)
 		if err != nil {
-			return e, err
+			return nil, err
 		}
 		if err := r.report(ctx, tx, a, h, losses, &e); err != nil {
-			return e, err
+			return nil, err
+		}
+		if err := r.access.WarnOfDependents(ctx, tx, a, members.Removal(org, peopleIn(losses)...)); err != nil {
+			return nil, err
 		}
 		if err := access.AffectHolders(ctx, tx, org, &e); err != nil {
-			return e, err
+			return nil, err
 		}
-		if err := members.KeepOwner(ctx, tx, org, func() error { return r.removeProvided(ctx, tx, losses) }); err != nil {
-			return e, err
+		var did []iam.Effect
+		err = members.KeepOwner(ctx, tx, org, func() error {
+			did, err = r.removeProvided(ctx, tx, losses)
+			return err
+		})
+		if err != nil {
+			return nil, err
 		}
 		if err := store.Exec(ctx, tx, `DELETE FROM person_session WHERE provider = $1`, p.uid); err != nil {
-			return e, fmt.Errorf("end sessions: %w", err)
+			return nil, fmt.Errorf("end sessions: %w", err)
 		}
 		err = store.Exec(ctx, tx, `DELETE FROM sign_in_provider WHERE uid = $1`, p.uid)
-		return e, errs.While("delete sign-in provider", err)
+		return append(did, e), errs.While("delete sign-in provider", err)
 	})
 }
 
 // removeProvided ends the memberships of a provider that is being deleted.
-func (r *Service) removeProvided(ctx context.Context, tx *store.Tx, losses []Loss) error {
+func (r *Service) removeProvided(ctx context.Context, tx *store.Tx, losses []Loss) ([]iam.Effect, error) {
+	var did []iam.Effect
 	for _, loss := range losses {
 		m := loss.Member
 		if loss.Kind == LosesReturn {
 			if err := members.KeepOut(ctx, tx, m, r.core.Now()); err != nil {
-				return err
+				return nil, err
 			}
 		}
-		if err := records.ReplaceGroupsOf(ctx, tx, m.Principal(), nil); err != nil {
-			return err
+		removal := iam.Effect{Org: m.Org, Action: "member.remove", Target: m.Person, Detail: map[string]any{"provider_deleted": true}}
+		ended, err := members.End(ctx, r.access, tx, removal)
+		if err != nil {
+			return nil, err
 		}
-		if err := store.Exec(ctx, tx, `DELETE FROM member WHERE org = $1 AND person = $2`, m.Org, m.Person); err != nil {
-			return err
-		}
+		did = append(did, ended...)
 	}
-	return nil
+	return did, nil
 }
 
 // SetSignInProviderDisabled disables or enables a provider, unless a's own session depends on it.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -26,12 +25,15 @@ const (
 	LosesReturn     = "return"     // the same, and they are kept out, since a new account would lack their restrictions
 )
 
+// namedThings is how many of one member's things a Loss names. It counts the rest.
+const namedThings = 20
+
 // A Loss is what a change of a sign-in provider takes from one of its members.
 type Loss struct {
 	Member records.Member
 	Kind   string
-	Role   string   // the one that they have afterwards, with LosesRole
-	Things []string // what runs on their rights, such as API keys
+	Role   string // the one that they have afterwards, with LosesRole
+	Things string // names the API keys, links, routes and automations that run on their rights
 
 	providerRole string // the one that their groups stand for afterwards, with LosesRole
 }
@@ -54,13 +56,13 @@ func (l Loss) String() string {
 		text = "is removed, and stays out until readmitted, as they are " + restriction(l.Member)
 	}
 	text = l.Member.Name + " " + text
-	if len(l.Things) == 0 {
+	if l.Things == "" {
 		return text
 	}
 	if l.Kind == LosesRole {
-		return text + "; this narrows: " + strings.Join(l.Things, ", ")
+		return text + "; this narrows: " + l.Things
 	}
-	return text + "; this stops: " + strings.Join(l.Things, ", ")
+	return text + "; this stops: " + l.Things
 }
 
 // restriction names what members.IsRestricted finds.
@@ -267,32 +269,43 @@ func applyLoss(ctx context.Context, tx *store.Tx, loss Loss, now time.Time) erro
 	return records.UpdateMember(ctx, tx, m)
 }
 
-// describe completes losses for somebody who holds h. It leaves out those that nobody would notice.
+func peopleIn(losses []Loss) []string {
+	people := make([]string, len(losses))
+	for i, loss := range losses {
+		people[i] = loss.Member.Person
+	}
+	return people
+}
+
+// describe completes losses for a, who holds h. It leaves out those that nobody would notice.
 func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, losses []Loss) ([]Loss, error) {
-	allowed := rbac.AllowForAll(h)
+	if len(losses) == 0 {
+		return nil, nil
+	}
+	org := losses[0].Member.Org
+	running, err := r.access.Running(ctx, tx, org, peopleIn(losses)...)
+	if err != nil {
+		return nil, err
+	}
 	var shown []Loss
 	for _, loss := range losses {
+		m := loss.Member
 		isRemoved := loss.Kind == LosesMembership || loss.Kind == LosesReturn
-		hasAccess := loss.Member.State(r.core.Now()) == records.MemberEnabled
-		if !isRemoved && !hasAccess || loss.Kind == LosesRole && loss.Role == loss.Member.Role {
+		hasAccess := m.State(r.core.Now()) == records.MemberEnabled
+		if !isRemoved && !hasAccess || loss.Kind == LosesRole && loss.Role == m.Role {
 			continue
 		}
 		if loss.Kind != LosesSessions {
-			var err error
-			if loss.Things, err = r.thingsOf(ctx, tx, a, allowed, loss.Member); err != nil {
+			if loss.Things, err = access.NameBelongings(ctx, tx, a, h, org, m.Person, running[m.Person], namedThings); err != nil {
 				return nil, err
 			}
 		}
-		if !allowed.Has(rbac.MemberRead) {
-			loss.Member.Person, loss.Member.Name, loss.Member.Email = "", "A member", ""
+		if !rbac.AllowForAll(h).Has(rbac.MemberRead) {
+			loss.Member = records.Member{Name: "A member", Role: m.Role, Disabled: m.Disabled, Limited: m.Limited, Terms: m.Terms}
 		}
 		shown = append(shown, loss)
 	}
 	return shown, nil
-}
-
-func (r *Service) thingsOf(ctx context.Context, tx *store.Tx, a iam.Actor, allowed rbac.Set, m records.Member) ([]string, error) {
-	return store.Column[string](ctx, tx, `SELECT 'API key ' || key FROM application WHERE org = $1 AND maker = $2`, m.Org, m.Person)
 }
 
 // report puts losses on the audit record of their change, and warns a of them.

@@ -129,13 +129,6 @@ func (r *Service) invitedElsewhere(ctx context.Context, tx *store.Tx, p records.
 	}), nil
 }
 
-// readOrgReset returns when a link from an organisation's administrator last set a person's password, or the zero time.
-// That administrator may have used the link, so the account may not be in the person's hands alone.
-func readOrgReset(ctx context.Context, tx *store.Tx, person string) (at time.Time, err error) {
-	err = tx.QueryRowContext(ctx, `SELECT org_reset_at FROM person WHERE id = $1`, person).Scan(store.Time(&at))
-	return at, errs.While("read last reset", err)
-}
-
 // LastOrgReset returns when a link from an organisation's administrator last set a member's password, or the zero time.
 // It is for those who decide about the member's rights.
 func (r *Service) LastOrgReset(ctx context.Context, a iam.Actor, org auth.OrgID, person string) (time.Time, error) {
@@ -150,13 +143,13 @@ func (r *Service) LastOrgReset(ctx context.Context, a iam.Actor, org auth.OrgID,
 		if _, err := records.ReadMemberRights(ctx, tx, org, person); err != nil {
 			return time.Time{}, err
 		}
-		return readOrgReset(ctx, tx, person)
+		return records.ReadOrgReset(ctx, tx, person)
 	})
 }
 
 // checkNoOrgReset keeps an account that an organisation's administrator may control from becoming the server's administrator.
 func checkNoOrgReset(ctx context.Context, tx *store.Tx, person string) error {
-	at, err := readOrgReset(ctx, tx, person)
+	at, err := records.ReadOrgReset(ctx, tx, person)
 	if err != nil || at.IsZero() {
 		return err
 	}
@@ -167,7 +160,7 @@ func checkNoOrgReset(ctx context.Context, tx *store.Tx, person string) error {
 // secureAfterOrgReset is for a, who is joining an organisation. If an organisation's administrator has reset
 // the account, a session of theirs must not reach the new organisation, so only the one that had the invitation stays.
 func (r *Service) secureAfterOrgReset(ctx context.Context, tx *store.Tx, a iam.Actor, e *iam.Effect) error {
-	at, err := readOrgReset(ctx, tx, a.Principal.ID)
+	at, err := records.ReadOrgReset(ctx, tx, a.Principal.ID)
 	if err != nil || at.IsZero() {
 		return err
 	}

@@ -139,13 +139,14 @@ func ReadMember(ctx context.Context, tx *store.Tx, org auth.OrgID, person string
 // ReadMemberRights reads only what decides a member's rights, so it decrypts nothing.
 // The member of a disabled person counts as disabled.
 func ReadMemberRights(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (Member, error) {
-	const q = `SELECT m.role, m.limited, m.disabled OR p.disabled, m.expires_at, m.provider
+	const q = `SELECT m.role, m.limited, m.disabled OR p.disabled, m.expires_at, m.provider, m.ends_at
 		FROM member m JOIN person p ON p.id = m.person WHERE m.org = $1 AND m.person = $2`
 	m := Member{Org: org, Person: person}
-	err := tx.QueryRowContext(ctx, q, org, person).Scan(&m.Role, &m.Limited, &m.Disabled, store.Time(&m.Expires), &m.Provider)
+	err := tx.QueryRowContext(ctx, q, org, person).Scan(&m.Role, &m.Limited, &m.Disabled, store.Time(&m.Expires), &m.Provider, store.Time(&m.Terms.End))
 	if err != nil {
 		return m, store.NoRow(err, noMember(person))
 	}
+	m.Provided = m.Provider != ""
 	return m.withGroupsAndTeams(ctx, tx)
 }
 

@@ -87,3 +87,10 @@ func NameOrPseudonym(ctx context.Context, tx *store.Tx, id string) (string, erro
 	}
 	return name, err
 }
+
+// ReadOrgReset returns when a link from an organisation's administrator last set a person's password, or the zero time.
+// That administrator may have used the link, so the account may not be in the person's hands alone.
+func ReadOrgReset(ctx context.Context, tx *store.Tx, person string) (at time.Time, err error) {
+	err = tx.QueryRowContext(ctx, `SELECT org_reset_at FROM person WHERE id = $1`, person).Scan(store.Time(&at))
+	return at, errs.While("read last reset", err)
+}

@@ -102,12 +102,12 @@ type ProviderProposal struct {
 
 // ProviderLoss is what a change of a sign-in provider takes from one member.
 type ProviderLoss struct {
-	Person  string   `json:"person,omitempty" doc:"Absent if you may not read the members."`
-	Name    string   `json:"name"`
-	Loses   string   `json:"loses" enum:"sessions,role,lapses,access,membership,return" doc:"The summary explains it."`
-	Role    string   `json:"role,omitempty" doc:"The lower role that they get."`
-	Things  []string `json:"things,omitempty" doc:"What runs on their rights: API keys, links, routes and automations."`
-	Summary string   `json:"summary"`
+	Person  string `json:"person,omitempty" doc:"Absent if you may not read the members."`
+	Name    string `json:"name"`
+	Loses   string `json:"loses" enum:"sessions,role,lapses,access,membership,return" doc:"The summary explains it."`
+	Role    string `json:"role,omitempty" doc:"The lower role that they get."`
+	Things  string `json:"things,omitempty" doc:"What runs on their rights: API keys, links, routes and automations."`
+	Summary string `json:"summary"`
 }
 
 func providerLoss(l people.Loss) ProviderLoss {

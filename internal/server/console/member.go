@@ -70,6 +70,7 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Ac
 func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	person, back, done := r.PathValue("person"), "/members/"+r.PathValue("person"), "saved"
 	yes, no := true, false
+	r = collectWarnings(r)
 	set := func(c members.MemberChange) error {
 		_, err := s.registry.Members.SetMember(r.Context(), actor, org.ID, person, c)
 		return err
