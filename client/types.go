@@ -2691,6 +2691,12 @@ type ListProgress struct {
 	Next  string     `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
+// ListProviderLoss is as the API has it.
+type ListProviderLoss struct {
+	Items []ProviderLoss `json:"items"`         // Sorted by name or by time.
+	Next  string         `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
 // ListQueue is as the API has it.
 type ListQueue struct {
 	Items []Queue `json:"items"`         // Sorted by name or by time.
@@ -2719,6 +2725,12 @@ type ListRefusal struct {
 type ListRegisteredCertificate struct {
 	Items []RegisteredCertificate `json:"items"`         // Sorted by name or by time.
 	Next  string                  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListRemovedMember is as the API has it.
+type ListRemovedMember struct {
+	Items []RemovedMember `json:"items"`         // Sorted by name or by time.
+	Next  string          `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListRequest is as the API has it.
@@ -3081,7 +3093,7 @@ type MappingTrial struct {
 // Me is as the API has it.
 type Me struct {
 	Admin          bool     `json:"admin"`                    // An administrator of the installation.
-	Email          string   `json:"email,omitzero"`           // The address that the person signs in with.
+	Email          string   `json:"email,omitzero"`           // The address that the person signs in with, or else the one that their sign-in provider has verified.
 	EmailConfirmed bool     `json:"email_confirmed,omitzero"` // The person has confirmed the address, and gets account notices there.
 	EmailPending   string   `json:"email_pending,omitzero"`   // A new address that awaits confirmation.
 	EmailProblem   string   `json:"email_problem,omitzero"`   // Why that code could not be sent, if it could not.
@@ -3110,18 +3122,21 @@ type Measures struct {
 
 // Member is as the API has it.
 type Member struct {
-	Created      time.Time `json:"created"`
-	Disabled     bool      `json:"disabled"`
-	Email        string    `json:"email,omitzero"`   // The person's address, once it is confirmed.
-	Expires      time.Time `json:"expires,omitzero"` // When the membership ends; absent: never.
-	Groups       []string  `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Limited      bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
-	Name         string    `json:"name"`
-	Org          string    `json:"org"`
-	Person       string    `json:"person"` // The person's id.
-	Role         string    `json:"role"`
-	SecondFactor bool      `json:"second_factor"`  // The person has a second factor, as a passkey or an authenticator.
-	Teams        []string  `json:"teams,omitzero"` // The person's teams, whose roles they also have. Omitted in lists.
+	Created          time.Time   `json:"created"`
+	Disabled         bool        `json:"disabled"`
+	Email            string      `json:"email,omitzero"`   // The person's address, once they or their sign-in provider have confirmed it.
+	Expires          time.Time   `json:"expires,omitzero"` // When the membership ends; absent: never.
+	Groups           []string    `json:"groups,omitzero"`  // Resource groups. Not in lists.
+	Limited          bool        `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Name             string      `json:"name"`
+	Org              string      `json:"org"`
+	Person           string      `json:"person"` // The person's id.
+	Role             string      `json:"role"`
+	SecondFactor     bool        `json:"second_factor"`              // The person has a second factor, as a passkey or an authenticator.
+	SingleSignOn     MemberTerms `json:"single_sign_on,omitzero"`    // Present for a member who comes from a sign-in provider.
+	State            string      `json:"state"`                      // enabled, or why they have no access: disabled, account-disabled, expired, or lapsed until their next single sign-on.
+	Teams            []string    `json:"teams,omitzero"`             // The person's teams, whose roles they also have. Omitted in lists.
+	UnconfirmedEmail string      `json:"unconfirmed_email,omitzero"` // Without email: the address that they were invited at, or else sign in with.
 }
 
 // MemberChange is as the API has it.
@@ -3130,7 +3145,7 @@ type MemberChange struct {
 	Expires  *time.Time `json:"expires,omitzero"`  // When the membership ends; the year 1 (0001-01-01T00:00:00Z): never.
 	Groups   []string   `json:"groups,omitzero"`   // Replaces the resource groups.
 	Limited  *bool      `json:"limited,omitzero"`  // Limit its rights to the devices in groups.
-	Role     *string    `json:"role,omitzero"`     // You cannot grant rights that you lack, or take any from someone who has more than you.
+	Role     *string    `json:"role,omitzero"`     // You cannot grant rights that you lack, or take any from someone who has more than you. A sign-in provider's role can only be lowered.
 }
 
 // MemberRemoval is as the API has it.
@@ -3139,6 +3154,14 @@ type MemberRemoval struct {
 	DryRun    bool            `json:"dry_run,omitzero"`    // Say what would happen, and change nothing.
 	Items     []RemovalChoice `json:"items,omitzero"`      // Exceptions.
 	NewTokens bool            `json:"new_tokens,omitzero"` // With default: replace the tokens and addresses of what stays.
+}
+
+// MemberTerms is as the API has it.
+type MemberTerms struct {
+	End           time.Time `json:"end,omitzero"`            // The end that an administrator has set.
+	ProviderRole  string    `json:"provider_role"`           // The role that their groups give.
+	ProviderUntil time.Time `json:"provider_until,omitzero"` // When the membership lapses without another sign-in.
+	RoleLimit     string    `json:"role_limit,omitzero"`     // The lower role that an administrator has set.
 }
 
 // MeterExchange is as the API has it.
@@ -3524,6 +3547,11 @@ type NewOrg struct {
 	Profile     string `json:"profile,omitzero"`
 }
 
+// NewOwner is as the API has it.
+type NewOwner struct {
+	Person string `json:"person"` // The id or the e-mail address of a member, or of any other account.
+}
+
 // NewPassword is as the API has it.
 type NewPassword struct {
 	Password string `json:"password"`         // At least 10 characters, and not a common password.
@@ -3537,6 +3565,12 @@ type NewRequest struct {
 	Override       bool              `json:"override,omitzero"`        // Cancel the devices' running requests.
 	Parameters     map[string]string `json:"parameters,omitzero"`      // Of firmware/download: uri, name, version and verifier. Of a bundle's action: as it says.
 	TimeoutSeconds int64             `json:"timeout_seconds,omitzero"` // After this, devices that are not done have failed.
+}
+
+// NewResetLink is as the API has it.
+type NewResetLink struct {
+	Password     bool `json:"password,omitzero"`      // The link sets a new password.
+	SecondFactor bool `json:"second_factor,omitzero"` // The link removes all authenticators, passkeys and recovery codes.
 }
 
 // NewRetainedMessage is as the API has it.
@@ -3912,6 +3946,21 @@ type ProveAuthorityRequest struct {
 	Certificate string `json:"certificate"` // Signed by the authority, with the code as its common name: PEM, or DER in base64.
 }
 
+// ProviderLoss is as the API has it.
+type ProviderLoss struct {
+	Loses   string `json:"loses"` // The summary explains it.
+	Name    string `json:"name"`
+	Person  string `json:"person,omitzero"` // Absent if you may not read the members.
+	Role    string `json:"role,omitzero"`   // The lower role that they get.
+	Summary string `json:"summary"`
+	Things  string `json:"things,omitzero"` // What runs on their rights: API keys, links, routes and automations.
+}
+
+// ProviderProposal is as the API has it.
+type ProviderProposal struct {
+	Settings SignInSettings `json:"settings,omitzero"` // Absent: the provider is deleted.
+}
+
 // Quarantine is as the API has it.
 type Quarantine struct {
 	Reason string `json:"reason,omitzero"` // Shown to clients that request the file.
@@ -4054,6 +4103,13 @@ type RemovalResult struct {
 	Items  []RemovalOutcome `json:"items"`
 }
 
+// RemovedMember is as the API has it.
+type RemovedMember struct {
+	Name    string    `json:"name"`
+	Person  string    `json:"person"` // The person's id.
+	Removed time.Time `json:"removed"`
+}
+
 // Renewals is as the API has it.
 type Renewals struct {
 	Ended   int64 `json:"ended"`   // Devices whose latest certificate has expired.
@@ -4090,9 +4146,20 @@ type Request struct {
 
 // Reset is as the API has it.
 type Reset struct {
-	Code     string `json:"code,omitzero"` // A second-factor or recovery code. If one is needed, the error has the type urn:keepmq:second-factor.
-	Link     string `json:"link"`          // The one-time code at the end of the e-mailed link.
-	Password string `json:"password"`      // At least 10 characters, and not a common password.
+	Code     string `json:"code,omitzero"`     // A second-factor or recovery code. If one is needed, the error has the type urn:keepmq:second-factor.
+	Email    string `json:"email,omitzero"`    // The address to sign in with, if the account has none.
+	Link     string `json:"link"`              // The one-time code at the end of the link.
+	Password string `json:"password,omitzero"` // At least 10 characters, and not a common password. Absent if the link sets none.
+}
+
+// ResetLink is as the API has it.
+type ResetLink struct {
+	Code         string    `json:"code"` // For POST /sign-in/reset, or the console's page /reset/CODE. It is shown only once.
+	Expires      time.Time `json:"expires"`
+	ID           string    `json:"id"`
+	Password     bool      `json:"password"`
+	Person       string    `json:"person"` // The person's id.
+	SecondFactor bool      `json:"second_factor"`
 }
 
 // RetainedComparison is as the API has it.
@@ -4692,8 +4759,8 @@ type Team struct {
 
 // TeamChange is as the API has it.
 type TeamChange struct {
-	Add    []string `json:"add,omitzero"`    // The ids of members.
-	Remove []string `json:"remove,omitzero"` // The ids of members.
+	Add    []string `json:"add,omitzero"`    // The ids or e-mail addresses of members.
+	Remove []string `json:"remove,omitzero"` // The ids or e-mail addresses of members.
 }
 
 // TeamGives is as the API has it.

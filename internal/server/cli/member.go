@@ -49,7 +49,7 @@ func memberEmail(m client.Member) string {
 
 // memberTerms says what a member's sign-in provider gives, and what an administrator has taken from that.
 func memberTerms(m client.Member) string {
-	t := valueOf(m.SingleSignOn)
+	t := m.SingleSignOn
 	if t.ProviderRole == "" {
 		return ""
 	}

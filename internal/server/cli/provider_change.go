@@ -121,7 +121,7 @@ func askAboutLosses(c *cobra.Command) lossQuestion {
 
 // run names who would lose what by some settings, or with nil by deletion, and asks at a terminal. It reports whether to go on.
 func (q lossQuestion) run(ctx context.Context, e *env, r *remote, name string, settings *client.SignInSettings) (bool, error) {
-	losses, err := r.api().PreviewSignInProvider(ctx, r.org, name, client.ProviderProposal{Settings: settings})
+	losses, err := r.api().PreviewSignInProvider(ctx, r.org, name, client.ProviderProposal{Settings: valueOf(settings)})
 	if *q.dryRun {
 		return false, answerOf(losses, err).print(e, e.printLosses)
 	}

@@ -64,6 +64,10 @@ func keepsPeople(d *fixture.Installation) {
 	}
 	says("", "app list", d.Read("ann.key"))
 
+	// Their groups were not stored then, but a last entry can take nobody's role.
+	says("", "sign-in-provider set staff --role ops=manager --role eng=member --role interns=viewer --dry-run", `Nobody would lose access`)
+	says("", "sign-in-provider delete staff --dry-run", `bob is removed, and stays out until readmitted, as they are suspended`)
+	says("", "member show ivy@example.com", `Name: +ivy`)
 	says("", "member reset "+members["dan"].Person, `at the provider`)
 	issued := says("", "member reset "+members["ivy"].Person, `/reset/`)
 	link := regexp.MustCompile(`https://\S+`).FindString(issued)
