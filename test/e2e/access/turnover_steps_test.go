@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +15,9 @@ import (
 // maxAssets bounds the keys and links that are checked after each step. Of those that have ended, the oldest are forgotten.
 const maxAssets = 8
 
-func (f *firm) note(format string, args ...any) { f.trace = append(f.trace, fmt.Sprintf(format, args...)) }
+func (f *firm) note(format string, args ...any) {
+	f.trace = append(f.trace, fmt.Sprintf(format, args...))
+}
 
 func (f *firm) chance(oneIn int) bool { return f.random.IntN(oneIn) == 0 }
 
@@ -109,13 +112,10 @@ func (f *firm) add(a *asset) {
 		if i < 0 {
 			return
 		}
+		f.assets[i].disconnect()
 		f.assets = slices.Delete(f.assets, i, i+1)
 	}
 	f.assets = append(f.assets, a)
-}
-
-func (f *firm) keyOf(made answer, id string) *account {
-	return &account{site: f.site, name: id, key: id, token: made.text("token")}
 }
 
 func (f *firm) makeKey(c *colleague) {
@@ -129,7 +129,7 @@ func (f *firm) makeKey(c *colleague) {
 	}
 	if made := s.try("POST /apps", rights); made.ok() {
 		f.note("%s makes the key %s", c.name, made.text("key"))
-		f.add(&asset{id: made.text("key"), holder: c, person: s.person, key: f.keyOf(made, made.text("key"))})
+		f.add(&asset{id: made.text("key"), holder: c, person: s.person, key: f.keyIn(made)})
 	}
 }
 
@@ -225,20 +225,24 @@ func (f *firm) remove(c *colleague) {
 	for _, item := range result.Items {
 		_, id, _ := strings.Cut(item.Item, ":")
 		i := slices.IndexFunc(f.assets, func(a *asset) bool { return a.id == id && !a.isEnded })
-		if i < 0 || item.Result != "handed_over" {
+		if i < 0 || item.Result == "ended" {
 			continue
 		}
 		a := f.assets[i]
-		if item.Token != "" { // the one that the leaver knows ends below
-			a = &asset{id: id}
-			if f.assets[i].key != nil {
-				a.key = &account{site: f.site, name: id, key: id, token: item.Token}
-			} else {
-				a.address = f.pathOf(item.Token)
-			}
-			renewed = append(renewed, a)
+		if item.Result == "handed_over" { // or else it is kept: the owner has it from an earlier removal of the same person
+			a.holder, a.person, a.ceiling = nil, f.operator.person, was.rights()
 		}
-		a.holder, a.person, a.ceiling = nil, f.operator.person, was.rights()
+		if item.Token == "" {
+			continue
+		}
+		fresh := &asset{id: id, person: a.person, ceiling: a.ceiling}
+		if a.key != nil {
+			fresh.key = &account{site: f.site, name: id, key: id, token: item.Token}
+		} else {
+			fresh.address = f.pathOf(item.Token)
+		}
+		a.isEnded = true // the secret that the leaver knows
+		renewed = append(renewed, fresh)
 	}
 	f.endAssets(was.Person)
 	for _, a := range renewed {
@@ -302,7 +306,7 @@ func (f *firm) changeProvider(proposal object, change func()) {
 	change()
 	after := f.list("/members")
 	for _, m := range before {
-		isUntouched := slices.Contains(after, m)
+		isUntouched := slices.ContainsFunc(after, func(x listed) bool { return reflect.DeepEqual(x, m) })
 		f.expect(m.State != "enabled" || isUntouched != named[m.Person], fmt.Sprintf("%+v is untouched: %v, and the preview says %+v", m, isUntouched, preview))
 		for _, c := range f.colleagues {
 			for _, s := range c.seats {
