@@ -1745,6 +1745,12 @@ func (c *Client) GetRegisteredCertificate(ctx context.Context, org string, finge
 	return out, err
 }
 
+// GetRemovedMember: show a removed member.
+func (c *Client) GetRemovedMember(ctx context.Context, org string, person string) (out RemovedMember, err error) {
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/removed-members/"+url.PathEscape(person), nil, &out)
+	return out, err
+}
+
 // GetRenewals: summarise the device certificates of the whole installation.
 func (c *Client) GetRenewals(ctx context.Context) (out Renewals, err error) {
 	err = c.Do(ctx, "GET", "/server/renewals", nil, &out)

@@ -3134,7 +3134,7 @@ type Member struct {
 	Role             string      `json:"role"`
 	SecondFactor     bool        `json:"second_factor"`              // The person has a second factor, as a passkey or an authenticator.
 	SingleSignOn     MemberTerms `json:"single_sign_on,omitzero"`    // Present for a member who comes from a sign-in provider.
-	State            string      `json:"state"`                      // enabled, or why they have no access: disabled, account-disabled, expired, or lapsed until their next single sign-on.
+	State            string      `json:"state"`                      // enabled; else disabled, account-disabled, locked, expired, or lapsed until their next single sign-on.
 	Teams            []string    `json:"teams,omitzero"`             // The person's teams, whose roles they also have. Omitted in lists.
 	UnconfirmedEmail string      `json:"unconfirmed_email,omitzero"` // Without email: the address that they were invited at, or else sign in with.
 }

@@ -27,8 +27,9 @@ type Belonging struct {
 	Kind, ID string
 	Name     string // for people; may be empty
 	// Owner is the member or one of their API keys, unless Seen is set.
-	Owner auth.Principal
-	Seen  bool // the member does not own it, and was shown its token
+	Owner  auth.Principal
+	Seen   bool   // the member does not own it, and was shown its token
+	SeenBy string // with Seen: which member
 	// Unsure goes with Seen, and says that it is no longer known who was shown the token.
 	Unsure bool
 	Secret bool   // it has a token or an address that the member may know
@@ -71,9 +72,10 @@ func (b Belonging) noun() string {
 type Owners map[auth.Principal]string
 
 // Has reports whether p is one of them.
-func (o Owners) Has(p auth.Principal) bool { return o.memberOf(p) != "" }
+func (o Owners) Has(p auth.Principal) bool { return o.MemberOf(p) != "" }
 
-func (o Owners) memberOf(p auth.Principal) string {
+// MemberOf returns the id of the member whom p is or descends from, or "".
+func (o Owners) MemberOf(p auth.Principal) string {
 	p.Org = ""
 	return o[p]
 }
@@ -110,7 +112,16 @@ func (r *Guard) AddBelongings(handlers ...*Handler) { r.handlers = append(r.hand
 // Belongings returns all that a member owns, and the API keys of others whose tokens they were shown.
 // An API key stands before all that it owns. It checks no permission; see Visible.
 func (r *Guard) Belongings(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) ([]Belonging, error) {
-	owners, depth, err := readOwners(ctx, tx, org, []string{person})
+	all, err := r.BelongingsOf(ctx, tx, org, person)
+	return all[person], err
+}
+
+// BelongingsOf is Belongings for many members at once, by person. Keys that are Unsure go to the first.
+func (r *Guard) BelongingsOf(ctx context.Context, tx *store.Tx, org auth.OrgID, people ...string) (map[string][]Belonging, error) {
+	if len(people) == 0 {
+		return nil, nil
+	}
+	owners, depth, err := readOwners(ctx, tx, org, people)
 	if err != nil {
 		return nil, err
 	}
@@ -124,14 +135,22 @@ func (r *Guard) Belongings(ctx context.Context, tx *store.Tx, org auth.OrgID, pe
 		if handler.ListSeen == nil {
 			continue
 		}
-		some, err = handler.ListSeen(ctx, tx, org, person, owners)
+		some, err = handler.ListSeen(ctx, tx, org, people[0], owners)
 		if err != nil {
 			return nil, err
 		}
 		seen = append(seen, handler.claim(some)...)
 	}
 	slices.SortStableFunc(owned, func(a, b Belonging) int { return depth[a.Owner.ID] - depth[b.Owner.ID] })
-	return append(owned, seen...), nil
+	all := map[string][]Belonging{}
+	for _, b := range append(owned, seen...) {
+		person := b.SeenBy
+		if !b.Seen {
+			person = owners.MemberOf(b.Owner)
+		}
+		all[person] = append(all[person], b)
+	}
+	return all, nil
 }
 
 // Running returns, by person, the API keys, links, routes and automations that stop when some members lose their rights.
@@ -152,7 +171,7 @@ func (r *Guard) Running(ctx context.Context, tx *store.Tx, org auth.OrgID, peopl
 		}
 		for _, b := range handler.claim(some) {
 			if !b.Idle {
-				person := owners.memberOf(b.Owner)
+				person := owners.MemberOf(b.Owner)
 				running[person] = append(running[person], b)
 			}
 		}

@@ -57,7 +57,7 @@ func (r *Guard) KeyLapse(ctx context.Context, key auth.Principal) (records.Lapse
 	return "", a, nil
 }
 
-// IsLocked reports whether a lock shuts out p, wherever it comes from. Do not call it in a transaction.
+// IsLocked reports whether a lock shuts out p, wherever it comes from.
 func (r *Guard) IsLocked(ctx context.Context, p auth.Principal) (bool, error) {
 	err := r.Unlocked(ctx, LockedPrincipal(p))
 	if err != nil && errs.CodeOf(err) == errs.Denied {

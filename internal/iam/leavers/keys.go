@@ -96,9 +96,11 @@ func (r *Service) listSeenKeys(ctx context.Context, tx *store.Tx, org auth.OrgID
 		case owners.Has(k.Owner):
 			continue
 		case slices.ContainsFunc(actors, isTheirs):
+			k.SeenBy = owners.MemberOf(records.ParseLogged(actors[slices.IndexFunc(actors, isTheirs)]))
 			k.Note = "it is not theirs, but they were shown its token"
 		case len(actors) < valid && k.tokenAt >= known && (k.bridge == "" || k.rotated):
-			k.Unsure, k.Note = true, "it is not theirs; the audit log no longer says who was shown its token"
+			k.SeenBy, k.Unsure = person, true
+			k.Note = "it is not theirs; the audit log no longer says who was shown its token"
 		default:
 			continue
 		}

@@ -104,6 +104,9 @@ func Remove(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, person
 		if err := r.access.WarnOfDependents(ctx, tx, a, Removal(org, person)); err != nil {
 			return nil, err
 		}
+		if err := warnOfNamesakes(ctx, tx, records.SideOf(a, org, h, rbac.MemberWrite), m); err != nil {
+			return nil, err
+		}
 		if err := KeepOutIfDecided(ctx, tx, a, m, r.core.Now()); err != nil {
 			return nil, err
 		}
@@ -152,8 +155,12 @@ func endKeepingOwner(ctx context.Context, guard *access.Guard, tx *store.Tx, rem
 	if err := access.AffectHolders(ctx, tx, removal.Org, &removal); err != nil {
 		return nil, err
 	}
-	err = KeepOwner(ctx, tx, removal.Org, func() error {
-		did, err = End(ctx, guard, tx, removal)
+	belongings, err := guard.Belongings(ctx, tx, removal.Org, removal.Target)
+	if err != nil {
+		return nil, err
+	}
+	err = KeepOwner(ctx, guard, tx, removal.Org, func() error {
+		did, err = End(ctx, tx, removal, belongings)
 		return err
 	})
 	return did, err
@@ -165,13 +172,9 @@ func endKeepingOwner(ctx context.Context, guard *access.Guard, tx *store.Tx, rem
 //
 // The caller checks the permission and that an owner is left, and calls access.AffectHolders. End returns the effects to
 // record, of which removal is the last.
-func End(ctx context.Context, guard *access.Guard, tx *store.Tx, removal iam.Effect) ([]iam.Effect, error) {
+func End(ctx context.Context, tx *store.Tx, removal iam.Effect, belongings []access.Belonging) ([]iam.Effect, error) {
 	org, person := removal.Org, removal.Target
-	owned, err := guard.Belongings(ctx, tx, org, person)
-	if err != nil {
-		return nil, err
-	}
-	owned = slices.DeleteFunc(owned, func(b access.Belonging) bool { return b.Seen })
+	owned := slices.DeleteFunc(slices.Clone(belongings), func(b access.Belonging) bool { return b.Seen })
 	if len(owned) > 0 {
 		removal.AddDetail("stopped", access.CountBelongings(owned))
 	}

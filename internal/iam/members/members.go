@@ -61,7 +61,17 @@ func (r *Service) Members(ctx context.Context, a iam.Actor, org auth.OrgID, p ia
 		return nil, "", err
 	}
 	all, next := iam.Cut(all, size, func(m records.Member) string { return iam.Cursor("member", m.Person) })
-	return all, next, nil
+	return all, next, r.noteLocks(ctx, all)
+}
+
+// noteLocks says of each member whether a lock shuts them out.
+func (r *Service) noteLocks(ctx context.Context, all []records.Member) (err error) {
+	for i, m := range all {
+		if all[i].Locked, err = r.access.IsLocked(ctx, m.Principal()); err != nil {
+			return iam.Outage.Wrap(err)
+		}
+	}
+	return nil
 }
 
 // Member returns one member. Everybody may see themselves.
@@ -70,12 +80,17 @@ func (r *Service) Member(ctx context.Context, a iam.Actor, org auth.OrgID, perso
 	if err != nil {
 		return records.Member{}, err
 	}
-	return store.Read(ctx, r.core, func(tx *store.Tx) (records.Member, error) {
+	m, err := store.Read(ctx, r.core, func(tx *store.Tx) (records.Member, error) {
 		if err := side.CheckMember(ctx, tx, person); err != nil {
 			return records.Member{}, err
 		}
 		return records.ReadMember(ctx, tx, org, person)
 	})
+	if err != nil {
+		return m, err
+	}
+	m.Locked, err = r.access.IsLocked(ctx, m.Principal())
+	return m, iam.Outage.Wrap(err)
 }
 
 // Find returns the id of the member whom who names: it is an id already, or an e-mail address.
@@ -186,11 +201,16 @@ func (r *Service) SetMember(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 		}
 		e.Detail = changed.Detail()
 		e.Detail["before"] = old.Detail()
-		if err := KeepOwner(ctx, tx, org, func() error { return records.UpdateMember(ctx, tx, changed) }); err != nil {
+		if err := KeepOwner(ctx, r.access, tx, org, func() error { return records.UpdateMember(ctx, tx, changed) }); err != nil {
 			return e, err
 		}
 		if err := records.ReplaceGroupsOf(ctx, tx, changed.Principal(), changed.Groups); err != nil {
 			return e, err
+		}
+		if IsRestricted(changed) {
+			if err := warnOfNamesakes(ctx, tx, records.SideOf(a, org, h, rbac.MemberWrite), changed); err != nil {
+				return e, err
+			}
 		}
 		if err := warnOfGain(ctx, tx, old, rights); err != nil {
 			return e, err
@@ -203,6 +223,7 @@ func (r *Service) SetMember(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 	if err != nil {
 		return records.Member{}, err
 	}
+	changed.Locked, _ = r.access.IsLocked(ctx, changed.Principal()) // the change is made, so say what can be said
 	return changed, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -16,6 +17,8 @@ type Ownership int
 // The ownerships, from worst to best.
 const (
 	NoOwner Ownership = iota
+	// LockedOwner means that all owners are shut out by locks, which may never be lifted.
+	LockedOwner
 	// ProvidedOwner means that all owners come from a sign-in provider, which can end their memberships.
 	// Before format 19, such a membership could be made endless.
 	ProvidedOwner
@@ -23,36 +26,48 @@ const (
 )
 
 // OwnershipOf returns how safely org is owned.
-func OwnershipOf(ctx context.Context, tx *store.Tx, org auth.OrgID) (Ownership, error) {
-	const q = `SELECT COUNT(*), COUNT(CASE WHEN m.provider = '' THEN 1 END) FROM member m JOIN person p ON p.id = m.person
+func OwnershipOf(ctx context.Context, guard *access.Guard, tx *store.Tx, org auth.OrgID) (Ownership, error) {
+	type owner struct {
+		person     string
+		isProvided bool
+	}
+	const q = `SELECT m.person, m.provider <> '' FROM member m JOIN person p ON p.id = m.person
 		WHERE m.org = $1 AND m.role IN ('owner', 'PD_ADMIN_USER') AND NOT m.limited AND NOT m.disabled AND m.expires_at = 0 AND NOT p.disabled`
-	var all, lasting int
-	if err := tx.QueryRowContext(ctx, q, org).Scan(&all, &lasting); err != nil {
-		return NoOwner, fmt.Errorf("count owners: %w", err)
+	owners, err := store.Collect(ctx, tx, func(o *owner) []any { return []any{&o.person, &o.isProvided} }, q, org)
+	if err != nil {
+		return NoOwner, fmt.Errorf("list owners: %w", err)
 	}
-	switch {
-	case lasting > 0:
-		return LastingOwner, nil
-	case all > 0:
-		return ProvidedOwner, nil
+	best := NoOwner
+	for _, o := range owners {
+		isLocked, err := guard.IsLocked(ctx, auth.Principal{Org: org, Kind: auth.Person, ID: o.person})
+		switch {
+		case err != nil:
+			return NoOwner, err
+		case isLocked:
+			best = max(best, LockedOwner)
+		case o.isProvided:
+			best = max(best, ProvidedOwner)
+		default:
+			return LastingOwner, nil
+		}
 	}
-	return NoOwner, nil
+	return best, nil
 }
 
 // KeepOwner runs a change of memberships, and fails if that has taken the organisation's last owner. An
 // organisation that has none already can still change, so that its leavers can be removed.
-func KeepOwner(ctx context.Context, tx *store.Tx, org auth.OrgID, change func() error) error {
-	before, err := OwnershipOf(ctx, tx, org)
+func KeepOwner(ctx context.Context, guard *access.Guard, tx *store.Tx, org auth.OrgID, change func() error) error {
+	before, err := OwnershipOf(ctx, guard, tx, org)
 	if err != nil {
 		return err
 	}
 	if err := change(); err != nil {
 		return err
 	}
-	after, err := OwnershipOf(ctx, tx, org)
+	after, err := OwnershipOf(ctx, guard, tx, org)
 	if err != nil || after >= before {
 		return err
 	}
 	return errs.E(errs.Conflict, "organisation %q would have no owner; make another member an owner first, "+
-		"who has no end date or limit to groups, and does not come from single sign-on", string(org))
+		"who has no end date, lock or limit to groups, and does not come from single sign-on", string(org))
 }

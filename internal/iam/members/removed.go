@@ -46,9 +46,27 @@ func KeepOutIfDecided(ctx context.Context, tx *store.Tx, a iam.Actor, m records.
 		return errs.While("look for sign-in providers", err)
 	}
 	if hasProvider && !isLeaving && (m.Provided || !m.Limited) {
-		iam.Warn(ctx, tx, "single sign-on does not let them in again, whatever their groups are, until you run: keepmq member readmit %s", m.Person)
+		iam.Warn(ctx, tx, "single sign-on does not make them a member again, whatever their groups are, until you run: keepmq member readmit %s", m.Person)
 	}
 	return KeepOut(ctx, tx, m, now)
+}
+
+// warnOfNamesakes names the other members on a side who seem to be the same person as m, and whom a decision about m leaves alone.
+func warnOfNamesakes(ctx context.Context, tx *store.Tx, side records.Side, m records.Member) error {
+	q := iam.Statement{Args: []any{m.Org, m.Person}}
+	query := `SELECT m.person FROM member m JOIN member own ON own.org = m.org AND own.person = $2
+		WHERE m.org = $1 AND m.person <> $2 AND NOT m.disabled AND (own.invited_hash <> '' AND m.invited_hash = own.invited_hash
+			OR m.person IN (SELECT s.person FROM sign_in_subject s JOIN sign_in_subject o ON o.org = s.org AND o.subject = s.subject
+				WHERE o.org = $1 AND o.person = $2))
+		AND ` + side.Members(&q) + ` ORDER BY m.person LIMIT 5`
+	others, err := store.Column[string](ctx, tx, query, q.Args...)
+	if err != nil {
+		return errs.While("look for another membership", err)
+	}
+	for _, person := range others {
+		iam.Warn(ctx, tx, "the member %s has the same address or subject, and keeps their access; if that is the same person, do the same for them", person)
+	}
+	return nil
 }
 
 // A mark is the keyed hash of a subject with its issuer, or of an address without one.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/iam/containment"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
@@ -19,16 +20,20 @@ var Resources = []resource.Resource{{
 	References: []resource.Reference{
 		{Column: "member.role", To: "role"},
 		{Column: "member.role_limit", To: "role", Harmless: "it only takes from the role that a provider gives"},
+		{Column: "member.provider_groups", To: "resource group", Harmless: "they are the provider's groups, and name none of ours"},
 		{Column: "member.provider_role", To: "role", Harmless: "it only bounds the roles that an administrator may choose"},
 	},
 	PersonRows: []resource.PersonRows{
-		{Table: "member", Where: `person = $1`, Export: "org role limited disabled expires_at created_at address provider_groups"},
+		{Table: "member", Where: `person = $1`, Export: "org person role limited disabled expires_at created_at address provider_groups"},
 	},
 	Export: []resource.Part{{Name: "members", Path: "/members", Detail: "/members/{person}"}},
 	ToDo: []resource.Reminder{
 		{Part: "members", Text: "Invite the people of members.jsonl (%d), and add them to their teams: keepmq member invite"},
 		{Part: "members", When: func(member resource.Object) bool { return !member.Has("email") && !member.Has("unconfirmed_email") },
 			Text: "Find the addresses of the members who have none in that file (%d): audit.jsonl has those that were invited, under invitation.create."},
+		{Part: "members", When: isRestrictedFromProvider,
+			Text: "Before you add a sign-in provider, take the people whom members.jsonl shows as restricted (%d) out of its groups. " +
+				"It would give them their whole role, without their suspension, lower role, end or limit to groups."},
 	},
 }, {
 	Name:    "removed member",
@@ -105,6 +110,13 @@ var Resources = []resource.Resource{{
 	},
 	Export: []resource.Part{{Name: "support", Path: "/support", NoStep: true}},
 }}
+
+// isRestrictedFromProvider is IsRestricted for an exported member who signs in through a provider.
+func isRestrictedFromProvider(member resource.Object) bool {
+	terms := member.Child("single_sign_on")
+	isRestricted := member.Is("disabled") || member.Text("state") == records.MemberAccountDisabled || member.Is("limited")
+	return member.Has("single_sign_on") && (isRestricted || terms.Has("role_limit") || terms.Has("end"))
+}
 
 // Ways returns how containment stops support access.
 func (r *Service) Ways() containment.Ways {

@@ -30,7 +30,7 @@ func (r *Service) AppointOwner(
 	}
 	var m records.Member
 	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
-		o, err := ownerlessOrg(ctx, tx, org)
+		o, err := r.ownerlessOrg(ctx, tx, org)
 		if err != nil {
 			return iam.Effect{}, err
 		}
@@ -39,6 +39,9 @@ func (r *Service) AppointOwner(
 			return iam.Effect{}, err
 		}
 		e := iam.Effect{Org: org, Action: "member.appoint", Target: person}
+		if err := r.access.Unlocked(ctx, access.LockedPrincipal(auth.Principal{Org: org, Kind: auth.Person, ID: person})); err != nil {
+			return e, err
+		}
 		if m, err = r.makeOwner(ctx, tx, org, person, &e); err != nil {
 			return e, err
 		}
@@ -58,13 +61,13 @@ func (r *Service) AppointOwner(
 }
 
 // ownerlessOrg reads an organisation, and refuses one that can help itself.
-func ownerlessOrg(ctx context.Context, tx *store.Tx, org auth.OrgID) (records.Org, error) {
+func (r *Service) ownerlessOrg(ctx context.Context, tx *store.Tx, org auth.OrgID) (records.Org, error) {
 	o, err := records.ReadOrg(ctx, tx, org)
 	if err != nil {
 		return o, err
 	}
-	ownership, err := members.OwnershipOf(ctx, tx, org)
-	if err != nil || ownership == members.NoOwner {
+	ownership, err := members.OwnershipOf(ctx, r.access, tx, org)
+	if err != nil || ownership <= members.LockedOwner {
 		return o, err
 	}
 	return o, errs.E(errs.Conflict, "organisation %q has an owner, who alone can appoint others", string(org))
@@ -156,18 +159,18 @@ func (r *Service) tellOfOwner(ctx context.Context, tx *store.Tx, o records.Org, 
 
 // warnOfOwnerless names the organisations that have no owner now that a person, who owns them, is disabled.
 // Disabling is not refused: an account that has been broken into must be shut out at once.
-func warnOfOwnerless(ctx context.Context, tx *store.Tx, person string) error {
+func (r *Service) warnOfOwnerless(ctx context.Context, tx *store.Tx, person string) error {
 	const q = `SELECT org FROM member WHERE person = $1 AND role IN ('owner', 'PD_ADMIN_USER') ORDER BY org`
 	orgs, err := store.Column[auth.OrgID](ctx, tx, q, person)
 	if err != nil {
 		return fmt.Errorf("list organisations: %w", err)
 	}
 	for _, org := range orgs {
-		ownership, err := members.OwnershipOf(ctx, tx, org)
+		ownership, err := members.OwnershipOf(ctx, r.access, tx, org)
 		if err != nil {
 			return err
 		}
-		if ownership == members.NoOwner {
+		if ownership <= members.LockedOwner {
 			iam.Warn(ctx, tx, "organisation %s has no owner now; appoint one with: keepmq org set-owner PERSON --org %[1]s", string(org))
 		}
 	}

@@ -1,31 +1,35 @@
 package people_test
 
 import (
+	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A firm is an organisation with the provider corp, and the group hall.
-type firm struct {
+// A company is an organisation with the provider corp, and the group hall.
+type company struct {
 	*iamtest.Scene
 	t        *testing.T
 	provider people.SignInProvider
 }
 
-func newFirm(t *testing.T) *firm {
+func newCompany(t *testing.T) *company {
 	t.Helper()
-	f := &firm{Scene: iamtest.NewScene(t), t: t}
+	f := &company{Scene: iamtest.NewScene(t), t: t}
 	f.provider = putProvider(t, f.Scene, corp(f.Scene))
 	iamtest.Check(t, iamtest.Second(f.Devices.CreateGroup(t.Context(), f.Admin, records.Group{Org: f.IoT, ID: "hall"})))
 	return f
@@ -35,48 +39,48 @@ func colleague(name string, groups ...string) people.External {
 	return people.External{Subject: "id-" + name, Name: name, Email: name + "@example.com", EmailVerified: true, Groups: groups}
 }
 
-func (f *firm) signIn(x people.External) (iam.Actor, error) {
+func (f *company) signIn(x people.External) (iam.Actor, error) {
 	_, a, err := f.People.SignInExternal(f.t.Context(), f.provider, x, "198.51.100.7", "Test")
 	return a, err
 }
 
-func (f *firm) arrive(x people.External) iam.Actor {
+func (f *company) arrive(x people.External) iam.Actor {
 	f.t.Helper()
 	a, err := f.signIn(x)
 	iamtest.Check(f.t, err)
 	return a
 }
 
-func (f *firm) set(a iam.Actor, c members.MemberChange) error {
+func (f *company) set(a iam.Actor, c members.MemberChange) error {
 	return iamtest.Second(f.Members.SetMember(f.t.Context(), f.Admin, f.IoT, a.Principal.ID, c))
 }
 
-func (f *firm) member(a iam.Actor) records.Member {
+func (f *company) member(a iam.Actor) records.Member {
 	f.t.Helper()
 	m, err := f.Members.Member(f.t.Context(), f.System(), f.IoT, a.Principal.ID)
 	iamtest.Check(f.t, err)
 	return m
 }
 
-func (f *firm) edit(change func(*people.SignInProvider)) {
+func (f *company) edit(change func(*people.SignInProvider)) {
 	f.t.Helper()
 	p := f.provider
 	change(&p)
 	f.provider = putProvider(f.t, f.Scene, p)
 }
 
-func (f *firm) remake(issuer string) {
+func (f *company) remake(issuer string) {
 	f.t.Helper()
 	iamtest.Check(f.t, f.People.DeleteSignInProvider(f.t.Context(), f.Admin, f.IoT, "corp"))
 	f.edit(func(p *people.SignInProvider) { p.Issuer = issuer })
 }
 
 // manages reports whether a may change the members of the whole organisation.
-func (f *firm) manages(a iam.Actor) bool {
+func (f *company) manages(a iam.Actor) bool {
 	return f.Guard().May(f.t.Context(), a, f.IoT, rbac.MemberWrite, rbac.WholeOrg) == nil
 }
 
-func (f *firm) invite(email, role string) iam.Actor {
+func (f *company) invite(email, role string) iam.Actor {
 	f.t.Helper()
 	_, code, err := f.People.Invite(f.t.Context(), f.Admin, people.Invitation{Org: f.IoT, Email: email, Role: role}, 0)
 	iamtest.Check(f.t, err)
@@ -88,52 +92,52 @@ func (f *firm) invite(email, role string) iam.Actor {
 // Every decision is tried against every way of coming back. Compare certmate 408 and planka 904.
 func TestDecisionsOutlastTheProvider(t *testing.T) {
 	t.Parallel()
-	decisions := map[string]func(*firm, iam.Actor) error{
-		"removed": func(f *firm, a iam.Actor) error {
+	decisions := map[string]func(*company, iam.Actor) error{
+		"removed": func(f *company, a iam.Actor) error {
 			return f.Members.RemoveMember(f.t.Context(), f.Admin, f.IoT, a.Principal.ID)
 		},
-		"suspended": func(f *firm, a iam.Actor) error { return f.set(a, members.MemberChange{Disabled: new(true)}) },
-		"demoted":   func(f *firm, a iam.Actor) error { return f.set(a, members.MemberChange{Role: new(rbac.Viewer)}) },
-		"ended": func(f *firm, a iam.Actor) error {
+		"suspended": func(f *company, a iam.Actor) error { return f.set(a, members.MemberChange{Disabled: new(true)}) },
+		"demoted":   func(f *company, a iam.Actor) error { return f.set(a, members.MemberChange{Role: new(rbac.Viewer)}) },
+		"ended": func(f *company, a iam.Actor) error {
 			return f.set(a, members.MemberChange{Expires: new(f.Clock.Now().Add(time.Hour))})
 		},
-		"limited": func(f *firm, a iam.Actor) error {
+		"limited": func(f *company, a iam.Actor) error {
 			return f.set(a, members.MemberChange{Limited: new(true), Groups: &[]string{"hall"}})
 		},
-		"disabled": func(f *firm, a iam.Actor) error {
+		"disabled": func(f *company, a iam.Actor) error {
 			return f.People.SetPersonDisabled(f.t.Context(), f.Admin, a.Principal.ID, true)
 		},
-		"demoted, and leaves": func(f *firm, a iam.Actor) error {
+		"demoted, and leaves": func(f *company, a iam.Actor) error {
 			iamtest.Check(f.t, f.set(a, members.MemberChange{Role: new(rbac.Viewer)}))
 			return f.Members.RemoveMember(f.t.Context(), a, f.IoT, a.Principal.ID)
 		},
-		"suspended, and deletes the account": func(f *firm, a iam.Actor) error {
+		"suspended, and deletes the account": func(f *company, a iam.Actor) error {
 			iamtest.Check(f.t, f.set(a, members.MemberChange{Disabled: new(true)}))
 			return f.People.Delete(f.t.Context(), a, records.Person{ID: a.Principal.ID}, secret.String{}, func(*store.Tx) error { return nil })
 		},
 	}
-	ways := map[string]func(*firm, *people.External){
-		"as before": func(*firm, *people.External) {},
-		"another mapping": func(f *firm, _ *people.External) {
+	ways := map[string]func(*company, *people.External){
+		"as before": func(*company, *people.External) {},
+		"another mapping": func(f *company, _ *people.External) {
 			f.edit(func(p *people.SignInProvider) { p.Roles = []people.GroupRole{{Group: "admins", Role: rbac.Owner}} })
 		},
-		"a moved issuer": func(f *firm, x *people.External) {
+		"a moved issuer": func(f *company, x *people.External) {
 			x.Email = ""
 			f.edit(func(p *people.SignInProvider) { p.Issuer = "https://moved.example.com" })
 		},
-		"a client with other subjects": func(f *firm, x *people.External) {
+		"a client with other subjects": func(f *company, x *people.External) {
 			x.Subject, x.Email, x.EmailVerified = "pairwise-"+x.Subject, strings.ToUpper(x.Email), false
 			f.edit(func(p *people.SignInProvider) { p.ClientID = "second" })
 		},
-		"a second provider": func(f *firm, x *people.External) {
+		"a second provider": func(f *company, x *people.External) {
 			x.Email = ""
 			f.edit(func(p *people.SignInProvider) { p.Name = "second" })
 		},
-		"deleted and added": func(f *firm, x *people.External) {
+		"deleted and added": func(f *company, x *people.External) {
 			x.Email = ""
 			f.remake(f.provider.Issuer)
 		},
-		"deleted and added elsewhere": func(f *firm, x *people.External) {
+		"deleted and added elsewhere": func(f *company, x *people.External) {
 			x.Email = ""
 			f.remake("https://moved.example.com")
 		},
@@ -141,7 +145,7 @@ func TestDecisionsOutlastTheProvider(t *testing.T) {
 	for wayName, way := range ways {
 		t.Run(wayName, func(t *testing.T) {
 			t.Parallel()
-			f := newFirm(t)
+			f := newCompany(t)
 			everybody := map[string]people.External{"untouched": colleague("untouched", "admins")}
 			f.arrive(everybody["untouched"])
 			for name, decide := range decisions {
@@ -165,7 +169,7 @@ func TestDecisionsOutlastTheProvider(t *testing.T) {
 
 func TestLowerRoleAndEnd(t *testing.T) {
 	t.Parallel()
-	f := newFirm(t)
+	f := newCompany(t)
 	a := f.arrive(colleague("ann", "admins"))
 	iamtest.WantCode(t, f.set(a, members.MemberChange{Role: new(rbac.Owner)}), errs.Conflict)
 	iamtest.WantCode(t, f.set(a, members.MemberChange{Expires: &time.Time{}}), errs.Conflict)
@@ -210,7 +214,7 @@ func TestLowerRoleAndEnd(t *testing.T) {
 
 func TestReadmit(t *testing.T) {
 	t.Parallel()
-	f := newFirm(t)
+	f := newCompany(t)
 	ctx := t.Context()
 	invited := f.invite("bob@example.com", "member")
 	iamtest.Check(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, invited.Principal.ID))
@@ -241,7 +245,7 @@ func TestReadmit(t *testing.T) {
 
 func TestMappingConcernsOnlyItsMembers(t *testing.T) {
 	t.Parallel()
-	f := newFirm(t)
+	f := newCompany(t)
 	ctx := t.Context()
 	vera, both, eng := f.arrive(colleague("vera", "admins")), f.arrive(colleague("both", "admins", "interns")), f.arrive(colleague("eng", "engineers"))
 	key, _, err := f.Applications.CreateApplication(ctx, both, records.Application{Org: f.IoT, Name: "exporter"})
@@ -249,7 +253,8 @@ func TestMappingConcernsOnlyItsMembers(t *testing.T) {
 	to := f.provider
 	to.Roles = []people.GroupRole{{Group: "interns", Role: rbac.Viewer}, {Group: "admins", Role: rbac.Manager}, {Group: "engineers", Role: "member"}}
 	losses, err := f.People.PreviewSignInProvider(ctx, f.Admin, to)
-	if err != nil || len(losses) != 1 || !strings.Contains(losses[0].String(), `both gets the role "viewer"`) || !strings.Contains(losses[0].String(), key.Key) {
+	said := fmt.Sprint(losses)
+	if err != nil || len(losses) != 1 || !strings.Contains(said, `both gets the role "viewer"`) || !strings.Contains(said, key.Key) {
 		t.Errorf("%v, %v", losses, err)
 	}
 	if !f.manages(both) {
@@ -272,7 +277,7 @@ func TestMappingConcernsOnlyItsMembers(t *testing.T) {
 
 func TestNameAndAddressFromProvider(t *testing.T) {
 	t.Parallel()
-	f := newFirm(t)
+	f := newCompany(t)
 	ctx := t.Context()
 	find := func(email string) string {
 		id, _ := f.Members.Find(ctx, f.Admin, f.IoT, email)
@@ -318,13 +323,14 @@ func TestNameAndAddressFromProvider(t *testing.T) {
 
 func TestOwnerIsKeptOrAppointed(t *testing.T) {
 	t.Parallel()
-	f := newFirm(t)
+	f := newCompany(t)
 	ctx := t.Context()
 	f.edit(func(p *people.SignInProvider) {
 		p.Roles = append(p.Roles, people.GroupRole{Group: "board", Role: rbac.Owner})
 	})
 	ulla, bob, leaver := f.arrive(colleague("ulla", "board")), f.invite("bob@example.com", rbac.Viewer), f.invite("leaver@example.com", rbac.Viewer)
-	for _, c := range []members.MemberChange{{Role: new(rbac.Manager)}, {Disabled: new(true)}, {Limited: new(true)}, {Expires: new(time.Now().Add(time.Hour))}} {
+	soon := time.Now().Add(time.Hour)
+	for _, c := range []members.MemberChange{{Role: new(rbac.Manager)}, {Disabled: new(true)}, {Limited: new(true)}, {Expires: &soon}} {
 		iamtest.WantCode(t, f.set(f.Admin, c), errs.Conflict)
 	}
 	iamtest.WantCode(t, f.Members.RemoveMember(ctx, ulla, f.IoT, f.Admin.Principal.ID), errs.Conflict)
@@ -358,4 +364,72 @@ func TestOwnerIsKeptOrAppointed(t *testing.T) {
 	if actions := f.Records(t); announced != 1 || actions[len(actions)-1] != "member.appoint" {
 		t.Errorf("announced %d times, after %v", announced, actions)
 	}
+}
+
+// A locked owner cannot act, so the organisation must not rely on them.
+func TestLockedOwner(t *testing.T) {
+	t.Parallel()
+	f := newCompany(t)
+	ctx := t.Context()
+	ob := f.invite("ob@example.com", rbac.Owner)
+	lock := records.Lock{Kind: records.LockPrincipal, Target: "person:" + ob.Principal.ID, Reason: "left the company"}
+	iamtest.Check(t, iamtest.Second(f.Locks.CreateLock(ctx, f.Admin, lock)))
+	if state := f.member(ob).State(f.Clock.Now()); state != records.MemberLocked {
+		t.Errorf("the locked owner is %s", state)
+	}
+	iamtest.WantCode(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, f.Admin.Principal.ID), errs.Conflict)
+	iamtest.Check(t, f.Exec(t, `UPDATE member SET role = 'viewer' WHERE person = 'tester'`))
+	iamtest.WantCode(t, f.Members.RemoveMember(ctx, f.System(), f.IoT, ob.Principal.ID), errs.Conflict)
+	nothing := func(*store.Tx, records.Member) error { return nil }
+	iamtest.Check(t, iamtest.Second(f.People.AppointOwner(ctx, f.Admin, f.IoT, f.Admin.Principal.ID, nothing)))
+	iamtest.Check(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, ob.Principal.ID))
+}
+
+func TestSecondMembershipIsNamed(t *testing.T) {
+	t.Parallel()
+	f := newCompany(t)
+	first := f.arrive(colleague("uma", "admins"))
+	f.edit(func(p *people.SignInProvider) { p.Name, p.Issuer = "second", "https://second.example.com" })
+	second := f.arrive(colleague("uma", "admins"))
+	for i, decide := range []func(context.Context) error{
+		func(ctx context.Context) error {
+			return iamtest.Second(f.Members.SetMember(ctx, f.Admin, f.IoT, first.Principal.ID, members.MemberChange{Disabled: new(true)}))
+		},
+		func(ctx context.Context) error {
+			return f.Members.RemoveMember(ctx, f.Admin, f.IoT, first.Principal.ID)
+		},
+	} {
+		ctx, warnings := warning.Collect(t.Context())
+		iamtest.Check(t, decide(ctx))
+		if !strings.Contains(warnings.String(), second.Principal.ID) {
+			t.Errorf("decision %d: %s", i, warnings)
+		}
+	}
+}
+
+// The keys of a deleted provider's members can be taken over, and gain nothing. Tokens that they have seen are named.
+func TestDeletedProviderLeavesKeys(t *testing.T) {
+	t.Parallel()
+	f := newCompany(t)
+	ctx := t.Context()
+	vic := f.arrive(colleague("vic", "admins"))
+	iamtest.Check(t, iamtest.Second(f.Members.PutService(ctx, f.Admin, records.Service{Org: f.IoT, ID: "ci", Role: rbac.Viewer})))
+	seen, _, err := f.Applications.CreateApplication(ctx, vic, records.Application{Org: f.IoT, Maker: auth.Principal{Kind: auth.Service, ID: "ci"}})
+	iamtest.Check(t, err)
+	own, token, err := f.Applications.CreateApplication(ctx, vic, records.Application{Org: f.IoT, Role: rbac.Manager})
+	iamtest.Check(t, err)
+	iamtest.Check(t, f.set(vic, members.MemberChange{Role: new(rbac.Viewer), Limited: new(true), Groups: &[]string{"hall"}}))
+	losses, err := f.People.PreviewProviderDeletion(ctx, f.Admin, f.IoT, "corp")
+	if err != nil || len(losses) != 1 || !strings.Contains(losses[0].Things, own.Key) || !strings.Contains(losses[0].KnownTokens, seen.Key) {
+		t.Errorf("%v, %v", losses, err)
+	}
+	iamtest.Check(t, f.People.DeleteSignInProvider(ctx, f.Admin, f.IoT, "corp"))
+	iamtest.Check(t, f.Applications.SetApplicationRights(ctx, f.Admin, records.Application{Org: f.IoT, Key: own.Key, Role: rbac.Manager}))
+	iamtest.WantCode(t, iamtest.Second(f.Verifier.ApplicationActor(ctx, own.Key, token, "")), errs.Unauthenticated)
+	iamtest.Check(t, f.Applications.SetApplicationDisabled(ctx, f.Admin, f.IoT, own.Key, false))
+	key, err := f.Verifier.ApplicationActor(ctx, own.Key, token, "")
+	iamtest.Check(t, err)
+	iamtest.Check(t, f.Guard().May(ctx, key, f.IoT, rbac.DeviceRead, rbac.Group("hall")))
+	iamtest.WantCode(t, f.Guard().May(ctx, key, f.IoT, rbac.DeviceRead, rbac.WholeOrg), errs.Denied)
+	iamtest.WantCode(t, f.Guard().May(ctx, key, f.IoT, rbac.DeviceWrite, rbac.Group("hall")), errs.Denied)
 }

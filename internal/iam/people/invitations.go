@@ -466,7 +466,7 @@ func (r *Service) SetPersonDisabled(ctx context.Context, a iam.Actor, person str
 			if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE person = $1`, person); err != nil {
 				return e, fmt.Errorf("end sessions: %w", err)
 			}
-			if err := warnOfOwnerless(ctx, tx, person); err != nil {
+			if err := r.warnOfOwnerless(ctx, tx, person); err != nil {
 				return e, err
 			}
 		}

@@ -95,7 +95,7 @@ func (r *Service) renew(ctx context.Context, tx *store.Tx, p SignInProvider, m *
 		lapse(m, r.core.Now())
 		return errNoGroup, records.UpdateMember(ctx, tx, *m)
 	}
-	isNeeded, err := isLastOwner(ctx, tx, *m)
+	isNeeded, err := r.isLastOwner(ctx, tx, *m)
 	if err != nil || isNeeded {
 		return nil, err
 	}
@@ -118,12 +118,12 @@ func (r *Service) renew(ctx context.Context, tx *store.Tx, p SignInProvider, m *
 
 // isLastOwner reports whether m is an owner without an end, and the organisation has only such owners from
 // providers. They keep their role until they have appointed another.
-func isLastOwner(ctx context.Context, tx *store.Tx, m records.Member) (bool, error) {
+func (r *Service) isLastOwner(ctx context.Context, tx *store.Tx, m records.Member) (bool, error) {
 	role, _ := rbac.Builtin(m.Role)
 	if role.Set != rbac.All || !m.Expires.IsZero() {
 		return false, nil
 	}
-	ownership, err := members.OwnershipOf(ctx, tx, m.Org)
+	ownership, err := members.OwnershipOf(ctx, r.access, tx, m.Org)
 	return ownership == members.ProvidedOwner, err
 }
 

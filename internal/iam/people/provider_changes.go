@@ -171,8 +171,8 @@ func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org aut
 			return nil, err
 		}
 		var did []iam.Effect
-		err = members.KeepOwner(ctx, tx, org, func() error {
-			did, err = r.removeProvided(ctx, tx, losses)
+		err = members.KeepOwner(ctx, r.access, tx, org, func() error {
+			did, err = r.removeProvided(ctx, tx, org, losses)
 			return err
 		})
 		if err != nil {
@@ -187,7 +187,11 @@ func (r *Service) DeleteSignInProvider(ctx context.Context, a iam.Actor, org aut
 }
 
 // removeProvided ends the memberships of a provider that is being deleted.
-func (r *Service) removeProvided(ctx context.Context, tx *store.Tx, losses []Loss) ([]iam.Effect, error) {
+func (r *Service) removeProvided(ctx context.Context, tx *store.Tx, org auth.OrgID, losses []Loss) ([]iam.Effect, error) {
+	belongings, err := r.access.BelongingsOf(ctx, tx, org, peopleIn(losses)...)
+	if err != nil {
+		return nil, err
+	}
 	var did []iam.Effect
 	for _, loss := range losses {
 		m := loss.Member
@@ -197,7 +201,7 @@ func (r *Service) removeProvided(ctx context.Context, tx *store.Tx, losses []Los
 			}
 		}
 		removal := iam.Effect{Org: m.Org, Action: "member.remove", Target: m.Person, Detail: map[string]any{"provider_deleted": true}}
-		ended, err := members.End(ctx, r.access, tx, removal)
+		ended, err := members.End(ctx, tx, removal, belongings[m.Person])
 		if err != nil {
 			return nil, err
 		}

@@ -34,6 +34,8 @@ type Loss struct {
 	Kind   string
 	Role   string // the one that they have afterwards, with LosesRole
 	Things string // names the API keys, links, routes and automations that run on their rights
+	// KnownTokens names the API keys that go on working, and whose tokens they were shown. It is for those who are removed.
+	KnownTokens string
 
 	providerRole string // the one that their groups stand for afterwards, with LosesRole
 }
@@ -56,13 +58,17 @@ func (l Loss) String() string {
 		text = "is removed, and stays out until readmitted, as they are " + restriction(l.Member)
 	}
 	text = l.Member.Name + " " + text
-	if l.Things == "" {
-		return text
+	switch {
+	case l.Things == "":
+	case l.Kind == LosesRole:
+		text += "; this narrows: " + l.Things
+	default:
+		text += "; this stops: " + l.Things
 	}
-	if l.Kind == LosesRole {
-		return text + "; this narrows: " + l.Things
+	if l.KnownTokens != "" {
+		text += "; replace the tokens that they know with keepmq app rotate: " + l.KnownTokens
 	}
-	return text + "; this stops: " + l.Things
+	return text
 }
 
 // restriction names what members.IsRestricted finds.
@@ -239,7 +245,7 @@ func (r *Service) applyLosses(ctx context.Context, tx *store.Tx, old, p SignInPr
 	if err := store.Exec(ctx, tx, endSessions, old.uid, everySession, losesFactors(old, p)); err != nil {
 		return fmt.Errorf("end sessions: %w", err)
 	}
-	err := members.KeepOwner(ctx, tx, p.Org, func() error {
+	err := members.KeepOwner(ctx, r.access, tx, p.Org, func() error {
 		for _, loss := range losses {
 			if err := applyLoss(ctx, tx, loss, r.core.Now()); err != nil {
 				return err
@@ -283,7 +289,7 @@ func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rba
 		return nil, nil
 	}
 	org := losses[0].Member.Org
-	running, err := r.access.Running(ctx, tx, org, peopleIn(losses)...)
+	belongings, err := r.access.BelongingsOf(ctx, tx, org, peopleIn(losses)...)
 	if err != nil {
 		return nil, err
 	}
@@ -295,10 +301,20 @@ func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rba
 		if !isRemoved && !hasAccess || loss.Kind == LosesRole && loss.Role == m.Role {
 			continue
 		}
-		if loss.Kind != LosesSessions {
-			if loss.Things, err = access.NameBelongings(ctx, tx, a, h, org, m.Person, running[m.Person], namedThings); err != nil {
-				return nil, err
+		var running, seen []access.Belonging
+		for _, b := range belongings[m.Person] {
+			switch {
+			case b.Seen && !b.Unsure && isRemoved:
+				seen = append(seen, b)
+			case !b.Seen && b.Handler.Lasting && !b.Idle && loss.Kind != LosesSessions:
+				running = append(running, b)
 			}
+		}
+		if loss.Things, err = access.NameBelongings(ctx, tx, a, h, org, m.Person, running, namedThings); err != nil {
+			return nil, err
+		}
+		if loss.KnownTokens, err = access.NameBelongings(ctx, tx, a, h, org, m.Person, seen, namedThings); err != nil {
+			return nil, err
 		}
 		if !rbac.AllowForAll(h).Has(rbac.MemberRead) {
 			loss.Member = records.Member{Name: "A member", Role: m.Role, Disabled: m.Disabled, Limited: m.Limited, Terms: m.Terms}

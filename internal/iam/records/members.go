@@ -33,6 +33,7 @@ type Member struct {
 	Terms        Terms // of a member who is Provided
 
 	AccountDisabled  bool   // by an administrator of the server
+	Locked           bool   // only set where a member is shown to somebody
 	UnconfirmedEmail string // without an Email: the address at which they were invited, or else the one that they sign in with
 
 	InvitedEmail string `json:"-"` // of who was invited
@@ -75,6 +76,7 @@ const (
 	MemberEnabled         = "enabled"
 	MemberDisabled        = "disabled"
 	MemberAccountDisabled = "account-disabled"
+	MemberLocked          = "locked"
 	MemberExpired         = "expired" // the end that an administrator has set is past
 	MemberLapsed          = "lapsed"  // until the provider vouches for them again
 )
@@ -86,6 +88,8 @@ func (m Member) State(now time.Time) string {
 		return MemberDisabled
 	case m.AccountDisabled:
 		return MemberAccountDisabled
+	case m.Locked:
+		return MemberLocked
 	case m.Expires.IsZero() || now.Before(m.Expires):
 		return MemberEnabled
 	case m.Provided && (m.Terms.End.IsZero() || now.Before(m.Terms.End)):

@@ -28,11 +28,12 @@ const (
 )
 
 var lapseTexts = map[Lapse]struct{ cause, remedy string }{
-	OwnerRemoved:    {"its owner was removed", ""},
-	OwnerSuspended:  {"its owner is suspended", "end the suspension with keepmq member enable"},
-	OwnerDisabled:   {"its owner's account is disabled", "have the server's administrator enable that"},
-	OwnerExpired:    {"its owner's membership has expired", "extend that with keepmq member set"},
-	OwnerSignInDue:  {"its owner's membership through single sign-on has expired", "have them sign in again"},
+	OwnerRemoved:   {"its owner was removed", ""},
+	OwnerSuspended: {"its owner is suspended", "end the suspension with keepmq member enable"},
+	OwnerDisabled:  {"its owner's account is disabled", "have the server's administrator enable that"},
+	OwnerExpired:   {"its owner's membership has expired", "extend that with keepmq member set"},
+	OwnerSignInDue: {"its owner's membership through single sign-on has expired, or the provider has ended it",
+		"have them sign in again, which takes an enabled provider and a group that has a role"},
 	OwnerLocked:     {"its owner is locked", "lift the lock (keepmq lock list)"},
 	OwnerLacksRight: {"its owner has lost the rights for it", "give them the rights again"},
 	ServiceDisabled: {"its service account is disabled", "enable that with keepmq service enable"},

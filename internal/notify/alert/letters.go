@@ -46,7 +46,8 @@ func (s *Service) letter(p payload, r *Recipient, orgName string) mailqueue.Cont
 		Link:   p.path(),
 	}
 	if p.Routing.Responsible { // a member who is limited to groups cannot open the alerts
-		c.Button, c.Link = "Open the automations", AboutRule(p.Data.Rule).Page+"?org="+string(r.Org)
+		page := AboutRule(p.Data.Rule).Page
+		c.Button, c.Link = "Open the "+strings.TrimPrefix(page, "/"), page+"?org="+string(r.Org)
 	}
 	return c
 }

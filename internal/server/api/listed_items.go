@@ -47,6 +47,7 @@ var listedItems = []listedItem{
 	{"/orgs/{org}/meter-exchanges/{id}", "get-meter-exchange", "a stated exchange of a meter", "id"},
 	{"/orgs/{org}/mutes/{id}", "get-mute", "a mute", "id"},
 	{"/orgs/{org}/registered-certificates/{fingerprint}", "get-registered-certificate", "a registered certificate", "fingerprint"},
+	{"/orgs/{org}/removed-members/{person}", "get-removed-member", "a removed member", "person"},
 	{"/orgs/{org}/roles/{role}", "get-role", "a role", "name"},
 	{"/orgs/{org}/server-certificates/{id}", "get-org-server-certificate", "an organisation's server certificate", "id"},
 	{"/orgs/{org}/sign-in-apps/{id}", "get-sign-in-app", "a sign-in app", "id"},

@@ -49,7 +49,7 @@ type Member struct {
 	Created  time.Time  `json:"created"`
 
 	Unconfirmed string       `json:"unconfirmed_email,omitempty" doc:"Without email: the address that they were invited at, or else sign in with."`
-	State       string       `json:"state" doc:"enabled, or why they have no access: disabled, account-disabled, expired, or lapsed until their next single sign-on."`
+	State       string       `json:"state" doc:"enabled; else disabled, account-disabled, locked, expired, or lapsed until their next single sign-on."`
 	Terms       *MemberTerms `json:"single_sign_on,omitempty" doc:"Present for a member who comes from a sign-in provider."`
 }
 

@@ -118,19 +118,25 @@ func appList(e *env) *cobra.Command {
 
 func appRights(e *env) *cobra.Command {
 	var x rights
-	c := newCommand("set KEY --role ROLE", "Set the role of an API key, limited by your own permissions", args(1, 1))
+	c := newCommand("set KEY [--role ROLE]", "Set the role of an API key, limited by your own permissions", args(1, 1))
+	c.Long = "You become the key's owner. Without --role, it keeps the rights that you do not mention."
 	c.Aliases = []string{"rights"}
 	x.flags(c, "")
 	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
-	_ = c.MarkFlagRequired("role") // it is there
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		before, err := r.api().GetApp(ctx, r.org, a[0]) // see replaceRights
+		if !c.Flags().Changed("role") {
+			if err != nil {
+				return err
+			}
+			x.keepUnmentioned(c, before)
+		}
 		in := client.AppRights{
 			Role:        x.role,
 			Limited:     new(x.isLimited()),
 			Groups:      unlessEmpty(x.groups),
 			Permissions: unlessEmpty(x.only),
 		}
-		before, _ := r.api().GetApp(ctx, r.org, a[0]) // see replaceRights
 		change := client.AppChange{Rights: &in}
 		after, err := r.api().UpdateApp(ctx, r.org, a[0], change)
 		x.groups, x.only = after.Groups, after.Permissions // a key that is taken over keeps its limits
@@ -148,4 +154,13 @@ func appRotate(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		return answerOf(r.api().RotateAppToken(ctx, r.org, a[0], x.in())).print(e, e.printToken)
 	})
+}
+
+// keepUnmentioned gives x the role of an API key, and those of its limits for which no flag was given.
+func (x *rights) keepUnmentioned(c *cobra.Command, key client.App) {
+	x.role = key.Role
+	takeIf(!c.Flags().Changed("only"), &x.only, key.Permissions)
+	if !c.Flags().Changed("group") && !c.Flags().Changed("limited") {
+		x.limited, x.groups = key.Limited, key.Groups
+	}
 }

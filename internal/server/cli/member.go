@@ -53,7 +53,7 @@ func memberTerms(m client.Member) string {
 	if t.ProviderRole == "" {
 		return ""
 	}
-	text := "their groups give the role " + t.ProviderRole
+	text := "their groups last gave the role " + t.ProviderRole
 	if t.RoleLimit != "" {
 		text += "; limited here to " + t.RoleLimit
 	}
@@ -61,7 +61,7 @@ func memberTerms(m client.Member) string {
 		text += "; ends here on " + day(t.End)
 	}
 	if m.State == "lapsed" {
-		text += "; no access until they sign in again"
+		text += "; no access until the provider lets them sign in again"
 	}
 	return text
 }

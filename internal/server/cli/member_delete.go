@@ -185,15 +185,18 @@ func (e *env) askAboutBelonging(b client.Belonging) (client.RemovalChoice, error
 	return choice, err
 }
 
-// pick asks for one of some words.
+// pick asks for one of some words. A typing mistake does not cost the earlier answers.
 func (e *env) pick(question string, answers ...string) (string, error) {
+	const attempts = 3
 	words := strings.Join(answers, " or ")
-	fmt.Fprintf(e.errw, "%s Type %s: ", printable(question), words)
-	var answer string
-	if _, err := fmt.Fscanln(e.in, &answer); err != nil || !slices.Contains(answers, answer) {
-		return "", hint("run the command again, and answer "+words, "nothing was changed")
+	for range attempts {
+		fmt.Fprintf(e.errw, "%s Type %s: ", printable(question), words)
+		var answer string
+		if _, err := fmt.Fscanln(e.in, &answer); err == nil && slices.Contains(answers, answer) {
+			return answer, nil
+		}
 	}
-	return answer, nil
+	return "", hint("run the command again, and answer "+words, "nothing was changed")
 }
 
 func (e *env) printRemoval(person string, result client.RemovalResult, dryRun bool) error {

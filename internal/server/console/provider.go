@@ -42,7 +42,8 @@ func (s *server) provider(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	if p.Provider, err = s.findProvider(r, actor, p.Org.ID); err != nil {
 		return err
 	}
-	state := input{Name: "disabled", Label: "State", Value: strconv.FormatBool(p.Provider.Disabled), Choices: []choice{{"false", "In use"}, {"true", "Disabled"}}}
+	state := input{Name: "disabled", Label: "State", Value: strconv.FormatBool(p.Provider.Disabled),
+		Choices: []choice{{"false", "In use"}, {"true", "Disabled"}}}
 	p.Form = refill(r, append(providerForm(p.Provider), state)...)
 	return s.render(w, r, p.status(), "provider.html", p)
 }
