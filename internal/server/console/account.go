@@ -11,12 +11,13 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/pquerna/otp"
+
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/pquerna/otp"
 )
 
 // An accountPage is what people see and change of themselves.
@@ -33,8 +34,9 @@ type accountPage struct {
 	Pending   *people.PendingAddress // an address that waits for its code
 	Alerts    []subscriptionForm
 
-	ThroughProvider bool // this session came from single sign-on
-	ProviderOnly    bool // all memberships do, so a password is of no use
+	ThroughProvider bool   // this session came from single sign-on
+	ProviderOnly    bool   // all memberships do, so a password is of no use
+	ProvidedEmail   string // the address that the provider has verified
 
 	Wrong string   // why something was not done
 	Done  string   // what was
@@ -74,6 +76,11 @@ func (s *server) showAccount(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	p.ThroughProvider = actor.Provider != ""
+	if p.ThroughProvider {
+		if p.ProvidedEmail, err = s.registry.People.ProvidedEmail(ctx, actor); err != nil {
+			return err
+		}
+	}
 	if p.ProviderOnly, err = s.registry.People.ProviderOnly(ctx, actor); err != nil {
 		return err
 	}
