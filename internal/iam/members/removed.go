@@ -146,6 +146,17 @@ func (n Newcomer) Objection(ctx context.Context, tx *store.Tx) (reason, about st
 	return "you have a membership here already, which an administrator has restricted; sign in as you did before, or ask them", found[0], nil
 }
 
+// WarnOfRemoved tells somebody who invites an address that single sign-on keeps it out, if that is so.
+func WarnOfRemoved(ctx context.Context, tx *store.Tx, org auth.OrgID, email string) error {
+	const q = `SELECT EXISTS (SELECT 1 FROM removed_member WHERE org = $1 AND issuer = '' AND hash = $2)
+		AND EXISTS (SELECT 1 FROM sign_in_provider WHERE org = $1)`
+	isKeptOut, err := store.Value[bool](ctx, tx, q, org, records.InvitedHash(tx, email))
+	if isKeptOut {
+		iam.Warn(ctx, tx, "%s was removed; to let them back through single sign-on instead, run: keepmq member readmit %[1]s", email)
+	}
+	return errs.While("look for a removal", err)
+}
+
 // A Removed is a former member who may not come back through single sign-on.
 type Removed struct {
 	Person string

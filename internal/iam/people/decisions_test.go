@@ -243,6 +243,33 @@ func TestReadmit(t *testing.T) {
 	f.arrive(people.External{Subject: "id-bob", Groups: []string{"admins"}})
 }
 
+// A leaver who accepts an invitation with their account from the provider can still sign in, and has the invitation's rights.
+func TestReturnByInvitation(t *testing.T) {
+	t.Parallel()
+	f := newCompany(t)
+	leaver := f.arrive(colleague("rune", "admins"))
+	iamtest.Check(t, f.Members.RemoveMember(t.Context(), f.Admin, f.IoT, leaver.Principal.ID))
+	ctx, warnings := warning.Collect(t.Context())
+	_, code, err := f.People.Invite(ctx, f.Admin, people.Invitation{Org: f.IoT, Email: "rune@example.com", Role: rbac.Viewer}, 0)
+	if err != nil || !strings.Contains(warnings.String(), "member readmit") {
+		t.Errorf("%s, %v", warnings, err)
+	}
+	iamtest.Check(t, iamtest.Second(f.People.Accept(ctx, leaver, code)))
+	leaver = f.arrive(colleague("rune", "admins"))
+	iamtest.Check(t, f.Guard().May(ctx, leaver, f.IoT, rbac.DeviceRead, rbac.WholeOrg))
+	if f.manages(leaver) {
+		t.Error("the provider has raised the role of an invitation")
+	}
+	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("rune"))), errs.Denied)
+
+	manager := f.arrive(colleague("mia", "admins"))
+	iamtest.Check(t, f.set(leaver, members.MemberChange{Role: new(rbac.Owner), Disabled: new(true)}))
+	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("rune", "admins"))), errs.Denied)
+	moved := f.provider
+	moved.Issuer = "https://mine.example.com"
+	iamtest.WantCode(t, iamtest.Second(f.People.PutSignInProvider(ctx, manager, moved, secret.String{})), errs.Denied)
+}
+
 func TestMappingConcernsOnlyItsMembers(t *testing.T) {
 	t.Parallel()
 	f := newCompany(t)

@@ -145,6 +145,11 @@ func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life ti
 		if err := warnOfMember(ctx, tx, records.SideOf(a, i.Org, h, rbac.MemberWrite), i); err != nil {
 			return e, err
 		}
+		if !h.Limited {
+			if err := members.WarnOfRemoved(ctx, tx, i.Org, i.Email); err != nil {
+				return e, err
+			}
+		}
 		if err := iam.CheckRoom(ctx, tx, i.Org, "invitation", maxInvitations); err != nil {
 			return e, err
 		}

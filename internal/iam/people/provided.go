@@ -42,7 +42,7 @@ func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, p
 		return refused, err
 	}
 	if m.Provider != p.uid {
-		return errs.E(errs.Denied, "you joined by invitation; sign in as you did before"), nil
+		return r.refuseInvited(p, m, x), nil
 	}
 	if err := noteClaims(ctx, tx, m, x, e); err != nil {
 		return nil, err
@@ -58,13 +58,30 @@ func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, p
 	if err := access.AffectHolders(ctx, tx, p.Org, e); err != nil {
 		return nil, err
 	}
-	switch m.State(r.core.Now()) {
-	case records.MemberDisabled:
-		return errs.E(errs.Denied, "your membership is disabled"), nil
-	case records.MemberExpired:
-		return errs.E(errs.Denied, "your membership ended on %s; an administrator can extend it", m.Terms.End.UTC().Format(time.DateOnly)), nil
+	if decided := r.refuseDecided(m); decided != nil {
+		return decided, nil
 	}
 	return refused, nil
+}
+
+// refuseDecided returns the refusal for a member whom an administrator has suspended, or whose end is past.
+func (r *Service) refuseDecided(m records.Member) error {
+	switch m.State(r.core.Now()) {
+	case records.MemberDisabled:
+		return errs.E(errs.Denied, "your membership is disabled")
+	case records.MemberExpired:
+		return errs.E(errs.Denied, "your membership ended on %s; an administrator can extend it", m.End().UTC().Format(time.DateOnly))
+	}
+	return nil
+}
+
+// refuseInvited is for an account from p that has since accepted an invitation, as a leaver may who returns. It may have no
+// other way to sign in, so p still opens it. The membership stays as the invitation has made it.
+func (r *Service) refuseInvited(p SignInProvider, m records.Member, x External) error {
+	if p.roleOf(x.Groups) == "" {
+		return errNoGroup
+	}
+	return r.refuseDecided(m)
 }
 
 // admit stores a membership for somebody who has none, unless that would undo an administrator's decision.

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -75,11 +76,16 @@ func replacedProvider(ctx context.Context, tx *store.Tx, h rbac.Holder, p SignIn
 		return old, nil
 	}
 	// Whoever chooses the issuer can sign in as any of its members, and so gets the rights of their teams too.
-	all, err := membersOf(ctx, tx, old)
+	const q = `SELECT m.person FROM member m JOIN sign_in_subject s ON s.org = m.org AND s.person = m.person WHERE m.org = $1 AND s.provider = $2`
+	people, err := store.Column[string](ctx, tx, q, old.Org, old.uid)
 	if err != nil {
-		return old, err
+		return old, fmt.Errorf("list who signs in through a provider: %w", err)
 	}
-	for _, m := range all {
+	for _, person := range people {
+		m, err := records.ReadMemberRights(ctx, tx, old.Org, person)
+		if err != nil {
+			return old, err
+		}
 		if err := members.MayTake(ctx, tx, h, m); err != nil {
 			return old, errs.Wrap(errs.CodeOf(err), err, "issuer: a member from this provider has more rights than you; ask an owner to change it")
 		}
