@@ -193,11 +193,11 @@ func TestLowerRoleAndEnd(t *testing.T) {
 	f.arrive(colleague("ann", "admins"))
 	iamtest.Check(t, f.set(a, members.MemberChange{Role: new(rbac.Manager), Expires: new(f.Clock.Now().Add(45 * 24 * time.Hour))}))
 	for _, step := range []struct {
-		days   time.Duration
+		days   int
 		state  string
 		signIn bool
 	}{{29, records.MemberEnabled, false}, {2, records.MemberLapsed, true}, {13, records.MemberEnabled, true}, {2, records.MemberExpired, false}} {
-		f.Clock.Move(step.days * 24 * time.Hour)
+		f.Clock.Move(time.Duration(step.days) * 24 * time.Hour)
 		if state := f.member(a).State(f.Clock.Now()); state != step.state || f.manages(a) != (state == records.MemberEnabled) {
 			t.Errorf("%+v: %s, manages %v", step, state, f.manages(a))
 		}
