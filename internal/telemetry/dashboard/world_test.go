@@ -76,6 +76,7 @@ func newWorld(t *testing.T) *world {
 		Manage:    mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Engine: e, Log: log}),
 		Now:       func() time.Time { return time.Now().Add(w.ahead) },
 	})
+	w.summaryTime = time.Hour // a test that wants the deadline sets it; a busy machine must not
 	must(r.Devices.CreateDeviceType(ctx, w.owner, records.DeviceType{Org: w.org, ID: "fridge"}))
 	for _, id := range []string{"cold-2", "cold-10", "cold-3"} {
 		w.fridge(id)
