@@ -1,6 +1,7 @@
 // Package document holds the JSON objects that make up a device's desired and reported state.
 //
-// Numbers keep the digits that they were written with, and are compared exactly: 30 equals 30.0.
+// Numbers keep the digits that they were written with, and are compared by value: 30 equals 30.0.
+// A reported fraction may also be the desired one as a 32-bit float.
 // Arrays are single values. The package is pure, and its errors never repeat a value, which may be
 // a secret.
 package document
@@ -129,7 +130,7 @@ func Diff(want, have Object) Object {
 			if len(f.Object) > 0 {
 				out[key] = f
 			}
-		} else if f.IsObject() || !sameValue(f.Value, other.Value) {
+		} else if f.IsObject() || !Equal(f.Value, other.Value) {
 			out[key] = f
 		}
 	}

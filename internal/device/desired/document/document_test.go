@@ -60,6 +60,40 @@ func TestDiff(t *testing.T) {
 	}
 }
 
+func TestDiffAcceptsA32BitFloat(t *testing.T) {
+	for _, c := range []struct {
+		want, have string
+		same       bool
+	}{
+		{`21.7`, `21.700000762939453`, true},
+		{`21.7`, `21.700000762939453125`, true},
+		{`21.7`, `21.70000076`, true},
+		{`21.7`, `21.700001`, true},
+		{`-0.1`, `-1.00000001e-1`, true},
+		{`3.14159265358979`, `3.1415927`, true},
+		{`{"b":[1,{"c":21.7}]}`, `{"b":[1,{"c":21.700001}]}`, true},
+
+		{`21.7`, `21.700003`, false},  // the next float
+		{`21.7`, `21.7000001`, false}, // no float is printed like that
+		{`21.7`, `-21.700001`, false},
+		{`21.74`, `21.7`, false},
+		{`21.7`, `"21.700001"`, false},
+		{`16777217`, `16777216`, false},
+		{`16777217.0`, `1.6777216e7`, false},
+		{`1700000001`, `1700000000`, false},
+		{`1700000000.5`, `1700000000`, false},
+		{`1700000000.5`, `1700000000.25`, false},
+		{`52.5200066`, `52.5200067`, false},
+		{`1e-60`, `0`, false},
+		{`1e-60`, `2e-60`, false},
+	} {
+		diff := Diff(parse(t, `{"a":`+c.want+`}`), parse(t, `{"a":`+c.have+`}`))
+		if same := len(diff) == 0; same != c.same {
+			t.Errorf("%s is reported as %s: same is %v", c.want, c.have, same)
+		}
+	}
+}
+
 func TestParseRefuses(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                   "not valid JSON in line 1",

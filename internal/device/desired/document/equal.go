@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// sameValue reports whether two values mean the same. An empty text stands for no value.
-func sameValue(a, b string) bool {
-	if a == b || a == "" || b == "" {
-		return a == b
+// Equal reports whether a device that reports the JSON value have has the value want. An empty text stands for no value.
+func Equal(want, have string) bool {
+	if want == have || want == "" || have == "" {
+		return want == have
 	}
-	return equal(decode(a), decode(b))
+	return equal(decode(want), decode(have))
 }
 
 // decode returns a valid JSON value, with its numbers as json.Number.
@@ -24,20 +24,41 @@ func decode(text string) (v any) {
 	return v
 }
 
-func equal(a, b any) bool {
-	switch a := a.(type) {
+func equal(want, have any) bool {
+	switch want := want.(type) {
 	case json.Number:
-		b, ok := b.(json.Number)
-		return ok && decimalOf(a) == decimalOf(b)
+		have, ok := have.(json.Number)
+		return ok && (decimalOf(want) == decimalOf(have) || isFloat32Of(want, have))
 	case []any:
-		b, ok := b.([]any)
-		return ok && slices.EqualFunc(a, b, equal)
+		have, ok := have.([]any)
+		return ok && slices.EqualFunc(want, have, equal)
 	case map[string]any:
-		b, ok := b.(map[string]any)
-		return ok && maps.EqualFunc(a, b, equal)
+		have, ok := have.(map[string]any)
+		return ok && maps.EqualFunc(want, have, equal)
 	default:
-		return a == b
+		return want == have
 	}
+}
+
+// isFloat32Of reports whether have is what a device prints after it has stored want in a 32-bit float.
+// For 21.7 that is 21.700000762939453, or that number rounded to enough digits to identify the float, such as 21.700001.
+//
+// Both must have a fraction. Whole numbers are counters, ids and timestamps, whose neighbours share one float above 2^24.
+func isFloat32Of(want, have json.Number) bool {
+	printed := decimalOf(have)
+	if decimalOf(want).isWhole() || printed.isWhole() {
+		return false
+	}
+	stored, err := strconv.ParseFloat(string(want), 32)
+	if err != nil {
+		return false
+	}
+	readBack, err := strconv.ParseFloat(string(have), 32)
+	if err != nil || readBack != stored {
+		return false
+	}
+	rounded := strconv.FormatFloat(stored, 'e', len(printed.digits)-1, 64)
+	return decimalOf(json.Number(rounded)) == printed
 }
 
 // A decimal is digits × 10^exponent. Its digits neither begin nor end with 0, so that equal numbers
@@ -47,6 +68,8 @@ type decimal struct {
 	digits   string
 	exponent int
 }
+
+func (d decimal) isWhole() bool { return d.exponent >= 0 }
 
 func decimalOf(n json.Number) decimal {
 	mantissa, power, _ := strings.Cut(strings.ToLower(string(n)), "e")
