@@ -68,7 +68,10 @@ func (db fillableDB) Update(ctx context.Context, fn func(*store.Tx) error) error
 }
 
 // start returns a fixture whose organisation is iot-2 or, with a mapping for pumps, plain.
-func start(t *testing.T, m *mapping.Mapping) *fixture {
+func start(t *testing.T, m *mapping.Mapping) *fixture { return startWith(t, m, true) }
+
+// startWith is start. Without sends, the messages stay in the outboxes, and the test plays the downlink.
+func startWith(t *testing.T, m *mapping.Mapping, sends bool) *fixture {
 	t.Parallel()
 	f := &fixture{t: t, mapped: m != nil, tokens: map[string]secret.String{}}
 	f.admin = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "tester"}, Admin: true}
@@ -107,10 +110,17 @@ func start(t *testing.T, m *mapping.Mapping) *fixture {
 	f.login = client.Config{Address: listener.Addr().String(), TLS: &tls.Config{RootCAs: roots}, Version: mqtt.V5, CleanStart: true, Relay: true}
 	var running sync.WaitGroup
 	running.Go(func() { _ = b.Serve(listener) })
-	running.Go(func() { dispatcher.Run(ctx) })
-	running.Go(func() { f.serveSubscriptions(ctx) })
-	running.Go(func() { f.serveMovedDevices(ctx) })
-	running.Go(func() { f.serveChangedDefaults(ctx) }) // serveChangedDevices would repeat a delta at any moment
+	running.Go(func() {
+		if !sends {
+			<-ctx.Done()
+		}
+		dispatcher.Run(ctx)
+	})
+	if sends {
+		running.Go(func() { f.serveSubscriptions(ctx) })
+		running.Go(func() { f.serveMovedDevices(ctx) })
+		running.Go(func() { f.serveChangedDefaults(ctx) }) // serveChangedDevices would repeat a delta at any moment
+	}
 	t.Cleanup(func() {
 		f.must(b.Shutdown(context.Background()))
 		running.Wait()

@@ -87,3 +87,13 @@ func (s *Service) hasDrifted(before, after record) bool {
 	}
 	return s.take(after.name(), "drift", time.Minute/driftsPerMinute, driftBurst)
 }
+
+// needsRepeat reports whether a shadow lags in a value that it has reported, and no binding message has brought it again.
+// The delta at its subscription may have had a version that it had seen, so it is sent one with its next update.
+func (s *Service) needsRepeat(r record) bool {
+	reportedAlready := document.Diff(r.delta(), document.Diff(r.desired(), r.Reported))
+	if r.Sent.hasDelivered(reportedAlready) {
+		return false
+	}
+	return s.take(r.name(), "repeat", time.Minute/driftsPerMinute, driftBurst)
+}

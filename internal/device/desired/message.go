@@ -11,11 +11,22 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
+// A message is a downlink.Message with the desired values that a device can take from it.
+type message struct {
+	*downlink.Message
+	shadow string          // the name of the shadow that it is about, if that is a named one
+	values document.Object // without nulls
+	// isBinding says that the device applies the values. It may ignore those in a shadow's /accepted and /documents,
+	// and AWS's SDKs discard a delta whose version they have seen.
+	isBinding bool
+}
+
 // An address has the topics of a device, as its organisation names them, and makes its messages.
 type address struct {
 	delta, desired topic.Name // zero: its type has no topics for state
 	deviceLevels   []int
 	shadow         string // what its shadow's topics begin with; "": it has no shadow
+	shadowName     string // of a named shadow
 	now            int64  // for timestamps, in Unix seconds
 }
 
@@ -43,13 +54,13 @@ func (to address) named(name string) address {
 	case to.shadow == "":
 		return address{}
 	}
-	return address{shadow: to.shadow + "name/" + name + "/", now: to.now}
+	return address{shadow: to.shadow + "name/" + name + "/", shadowName: name, now: to.now}
 }
 
 func (to address) exists() bool { return to.delta != topic.Name{} || to.shadow != "" }
 
 // current returns messages with the state of r.
-func (to address) current(r record, what pushes) (all []*downlink.Message) {
+func (to address) current(r record, what pushes) (all []message) {
 	if what&pushDelta != 0 {
 		all = slices.Concat(all, to.stateMessage(to.delta, r.version(), r.delta()))
 	}
@@ -63,7 +74,7 @@ func (to address) current(r record, what pushes) (all []*downlink.Message) {
 }
 
 // stateMessage returns a message on one of our own topics, or none if the device lacks the topic.
-func (to address) stateMessage(name topic.Name, version int64, state document.Object) []*downlink.Message {
+func (to address) stateMessage(name topic.Name, version int64, state document.Object) []message {
 	if name == (topic.Name{}) {
 		return nil
 	}
@@ -71,5 +82,6 @@ func (to address) stateMessage(name topic.Name, version int64, state document.Ob
 		Version int64           `json:"version"`
 		State   json.RawMessage `json:"state"`
 	}{version, state.JSON()})
-	return []*downlink.Message{{Topic: name, DeviceLevels: to.deviceLevels, Payload: payload, Transient: true}}
+	m := &downlink.Message{Topic: name, DeviceLevels: to.deviceLevels, Payload: payload, Transient: true}
+	return []message{{Message: m, values: state, isBinding: true}}
 }

@@ -120,7 +120,7 @@ func (tx *session) shadowNames(ctx context.Context, d downlink.Device) ([]string
 }
 
 // namedDeltas returns the differences of those named shadows of a device that are wanted.
-func (s *Service) namedDeltas(ctx context.Context, d downlink.Device, to address, wanted func(name string) bool) (all []*downlink.Message, err error) {
+func (s *Service) namedDeltas(ctx context.Context, d downlink.Device, to address, wanted func(name string) bool) (all []message, err error) {
 	err = s.view(ctx, d.Org, func(tx *session) error {
 		names, err := tx.shadowNames(ctx, d)
 		if err != nil {

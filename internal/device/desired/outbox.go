@@ -36,7 +36,7 @@ const (
 
 // An outbox is what waits in memory for one device.
 type outbox struct {
-	messages []*downlink.Message
+	messages []message
 	bytes    int
 	// due is read from the store when the messages are gone, so that many changes make one message.
 	due    pushes
@@ -57,7 +57,7 @@ func (o *outbox) isFull() bool {
 	return o != nil && (len(o.messages) >= maxOutbox || o.bytes >= maxOutboxBytes)
 }
 
-func (o *outbox) add(messages []*downlink.Message) {
+func (o *outbox) add(messages []message) {
 	for _, m := range messages {
 		o.messages = append(o.messages, m)
 		o.bytes += len(m.Payload)
@@ -81,7 +81,7 @@ func (s *Service) withOutbox(d downlink.Device, edit func(*outbox)) {
 }
 
 // send queues messages for a device. One that does not keep up gets its latest state in their place.
-func (s *Service) send(d downlink.Device, messages []*downlink.Message) {
+func (s *Service) send(d downlink.Device, messages []message) {
 	if len(messages) == 0 {
 		return
 	}
@@ -111,7 +111,7 @@ func (s source) Next(ctx context.Context, d downlink.Device) (*downlink.Message,
 	peek := func(o *outbox) {
 		due = o.due
 		if len(o.messages) > 0 {
-			first = o.messages[0]
+			first = o.messages[0].Message
 		}
 	}
 	s.withOutbox(d, peek)
@@ -153,7 +153,7 @@ func (s *Service) loadDue(ctx context.Context, d downlink.Device) error {
 	return nil
 }
 
-func (s *Service) dueMessages(ctx context.Context, d downlink.Device, due pushes, listed []string) ([]*downlink.Message, error) {
+func (s *Service) dueMessages(ctx context.Context, d downlink.Device, due pushes, listed []string) ([]message, error) {
 	to, r, err := s.read(ctx, Shadow{Device: d})
 	if err != nil {
 		return nil, err
@@ -185,14 +185,27 @@ func (s *Service) read(ctx context.Context, x Shadow) (to address, r record, err
 	return s.addressOf(table, r.device).named(x.Name), r, err
 }
 
-// Begin implements downlink.Source.
-func (source) Begin(context.Context, downlink.Device, *downlink.Message) (bool, error) {
-	return true, nil
+// first returns the message that Next has returned. It stays in the outbox until End.
+func (s source) first(d downlink.Device) (m message) {
+	s.withOutbox(d, func(o *outbox) { m = o.messages[0] })
+	return m
+}
+
+// Begin implements downlink.Source. It is called only if the message has a subscriber.
+// Commit point: a value is sent only after it is stored that the device may have it.
+func (s source) Begin(ctx context.Context, d downlink.Device, _ *downlink.Message) (bool, error) {
+	err := s.noteSending(ctx, d, s.first(d))
+	return err == nil, err
 }
 
 // End implements downlink.Source. No message is sent twice: a device that has lost its connection
 // gets its current state when it is back.
 func (s source) End(ctx context.Context, d downlink.Device, m *downlink.Message, outcome broker.Outcome) error {
+	if outcome == broker.Acknowledged || outcome == broker.Written {
+		if err := s.noteDelivered(ctx, d, s.first(d), outcome); err != nil {
+			return err
+		}
+	}
 	s.withOutbox(d, func(o *outbox) {
 		o.messages = slices.Delete(o.messages, 0, 1)
 		o.bytes -= len(m.Payload)

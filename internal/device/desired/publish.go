@@ -6,7 +6,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/desired/document"
-	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -17,7 +16,7 @@ const publishTimeout = 30 * time.Second
 
 // tellBackends publishes those of a device's messages that are a shadow's, in order. Sessions keep them
 // like any other message, and brokers deliver them to backends only.
-func (s *Service) tellBackends(ctx context.Context, org auth.OrgID, messages []*downlink.Message) {
+func (s *Service) tellBackends(ctx context.Context, org auth.OrgID, messages []message) {
 	from := auth.Principal{Org: org, Kind: auth.System, ID: auth.ShadowService}
 	for _, m := range messages {
 		if !auth.IsAWS(m.Topic.String()) {

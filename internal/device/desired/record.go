@@ -26,6 +26,10 @@ type body struct {
 	DesiredVersion int64     `json:"desired_version,omitempty"` // at which Desired last changed
 	DesiredAt      time.Time `json:"desired_at,omitzero"`
 	ReportedAt     time.Time `json:"reported_at,omitzero"`
+
+	Sent sentValues `json:"sent,omitempty"`
+	// OnlySent says that there is no document: the device has only defaults, or its document was deleted.
+	OnlySent bool `json:"only_sent,omitempty"`
 }
 
 // A record is all that is known about the state of one device.
@@ -33,7 +37,7 @@ type record struct {
 	body
 	device   records.Device
 	shadow   string          // its name, if it is a named one
-	exists   bool            // it has a body
+	exists   bool            // it has a document
 	size     int             // of the sealed body
 	defaults document.Object // of its type and its groups, each with its source
 
@@ -53,7 +57,11 @@ func (r record) desired() document.Object {
 	return document.Merge(r.defaults, r.Desired.From(sourceDevice))
 }
 
-func (r record) delta() document.Object { return document.Diff(r.desired(), r.Reported) }
+// delta returns the desired values that the device is not known to have.
+func (r record) delta() document.Object {
+	desired := r.desired()
+	return document.Merge(document.Diff(desired, r.Reported), r.Sent.inDoubt(desired))
+}
 
 // isEmpty reports whether the device has neither a document nor defaults.
 func (r record) isEmpty() bool { return !r.exists && len(r.defaults) == 0 }
@@ -74,7 +82,11 @@ func (r *record) setReported(values document.Object, now time.Time) error {
 	return values.Check()
 }
 
-func (r *record) clear() { r.body, r.exists = body{}, false }
+// clear deletes the document. Which keys are in doubt is kept, because a message may still be under way.
+func (r *record) clear() {
+	r.body = body{Sent: r.Sent.withoutValues()}
+	r.exists = false
+}
 
 // A session is a transaction on the state of one organisation.
 type session struct {
@@ -162,11 +174,12 @@ func (tx *session) read(ctx context.Context, d downlink.Device) (r record, err e
 	if err != nil {
 		return r, errs.While("read a device's state", err)
 	}
-	r.exists, r.size = len(sealed) > 0, len(sealed)
 	r.body, err = tx.open(Target{Type: d.Type, Device: d.ID}, sealed)
 	if err != nil {
 		return r, err
 	}
+	r.exists = len(sealed) > 0 && !r.OnlySent
+	r.size = len(sealed)
 	r.defaults, err = tx.defaultsOf(ctx, d)
 	return r, err
 }
@@ -202,24 +215,35 @@ func (tx *session) defaultsOf(ctx context.Context, d downlink.Device) (document.
 
 // write stores a record under its next version.
 func (tx *session) write(ctx context.Context, r *record) error {
+	r.ownVersion++
+	r.newDefaults = false
+	return tx.store(ctx, r, tx.maxBytes)
+}
+
+// store stores a record under the version that it has. The organisation's state may grow to maxBytes.
+func (tx *session) store(ctx context.Context, r *record, maxBytes int64) error {
 	d := r.name()
+	r.OnlySent = !r.exists
 	var sealed []byte
-	if r.exists {
+	if r.exists || r.shadow == "" && len(r.Sent) > 0 {
 		sealed = tx.seal(Shadow{d, r.shadow}.target(), r.body)
 	}
-	if err := addBytes(ctx, tx.Tx, d.Org, len(sealed)-r.size, tx.maxBytes); err != nil {
+	if err := addBytes(ctx, tx.Tx, d.Org, len(sealed)-r.size, maxBytes); err != nil {
 		return err
 	}
 	tx.AnnounceDevice(string(d.Org), d.Type, d.ID)
-	r.ownVersion++
-	r.size, r.newDefaults = len(sealed), false
+	r.size = len(sealed)
 	if r.shadow != "" {
 		return tx.writeNamed(ctx, r, sealed)
+	}
+	defaultsVersion := r.typeVersion
+	if r.newDefaults {
+		defaultsVersion = -1 // they still count as new
 	}
 	const q = `INSERT INTO state_document (org, type, device, version, type_version, caught_up, body) VALUES ($1, $2, $3, $4, $5, $6, $7)
 		ON CONFLICT (org, type, device) DO UPDATE
 		SET version = excluded.version, type_version = excluded.type_version, caught_up = excluded.caught_up, body = excluded.body`
-	_, err := tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, r.ownVersion, r.typeVersion, len(r.delta()) == 0, iam.OrNull(sealed))
+	_, err := tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, r.ownVersion, defaultsVersion, len(r.delta()) == 0, iam.OrNull(sealed))
 	return errs.While("store a device's state", err)
 }
 
@@ -248,7 +272,7 @@ func (s *Service) Bytes(ctx context.Context, org auth.OrgID) (int64, error) {
 // update lets edit change the record of a shadow, and stores it if edit reports a change. After the
 // commit, it sends the device and the backends the messages that announce returns.
 func (s *Service) update(ctx context.Context, x Shadow, edit func(*session, *record) (bool, error),
-	announce func(to address, before, after record) []*downlink.Message,
+	announce func(to address, before, after record) []message,
 ) (after record, err error) {
 	d := x.Device
 	table, err := s.cfg.Access.Topics(ctx, d.Org)

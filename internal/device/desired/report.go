@@ -116,7 +116,7 @@ func parseReport(match mapping.Match, m *engine.Message) (report sections, err e
 	return report, err
 }
 
-// storeReport stores a report on one of our own topics. One that says nothing new is not written.
+// storeReport stores a report on one of our own topics. One that changes and confirms nothing is not written.
 func (s *Service) storeReport(ctx context.Context, match mapping.Match, m *engine.Message) error {
 	report, err := parseReport(match, m)
 	if err != nil {
@@ -137,13 +137,15 @@ func (s *Service) storeReport(ctx context.Context, match mapping.Match, m *engin
 	if err != nil {
 		return err
 	}
-	if len(document.Changes(r.Reported, patched(r.Reported, report.Reported, report.ClearReported))) == 0 {
+	reported := patched(r.Reported, report.Reported, report.ClearReported)
+	sent := r.Sent.afterReport(report.Reported, reported)
+	if len(document.Changes(r.Reported, reported)) == 0 && sent.equal(r.Sent) {
 		return nil
 	}
 	now := s.cfg.Now()
 	report.Reported = report.Reported.WrittenAt(now.Unix())
 	edit := func(r *record) error { return r.apply(report, now) }
-	return s.updateByDevice(ctx, Shadow{Device: d}, m.From, edit, func(to address, before, after record) []*downlink.Message {
+	return s.updateByDevice(ctx, Shadow{Device: d}, m.From, edit, func(to address, before, after record) []message {
 		if !s.hasDrifted(before, after) {
 			return nil
 		}
@@ -165,7 +167,7 @@ func (tx *session) checkSpeaksFor(ctx context.Context, who auth.Principal, d dow
 
 // updateByDevice is update for a change that a device asks for, within the limits of those.
 func (s *Service) updateByDevice(ctx context.Context, x Shadow, who auth.Principal, edit func(*record) error,
-	announce func(to address, before, after record) []*downlink.Message,
+	announce func(to address, before, after record) []message,
 ) error {
 	done, err := s.beginWrite(ctx, x.Device)
 	if err != nil {

@@ -117,7 +117,7 @@ func (c *shadowCall) carryOut(ctx context.Context, operation string, payload []b
 }
 
 // answer sends the answer to a request that has changed nothing. The device is spared those to backends.
-func (c shadowCall) answer(ctx context.Context, messages []*downlink.Message) {
+func (c shadowCall) answer(ctx context.Context, messages []message) {
 	if !c.isBackend {
 		c.send(c.shadow.Device, messages)
 	}
@@ -162,7 +162,7 @@ func (c shadowCall) allowGet() error {
 }
 
 // change is update within the limits of the caller. A backend's change is audited.
-func (c shadowCall) change(ctx context.Context, edit func(*record) error, announce func(to address, before, after record) []*downlink.Message) error {
+func (c shadowCall) change(ctx context.Context, edit func(*record) error, announce func(to address, before, after record) []message) error {
 	if !c.isBackend {
 		return c.updateByDevice(ctx, c.shadow, c.who, edit, announce)
 	}
@@ -205,16 +205,16 @@ func (c shadowCall) updateShadow(ctx context.Context) error {
 		}
 		return r.apply(update, now)
 	}
-	return c.change(ctx, edit, func(to address, before, after record) []*downlink.Message {
-		var messages []*downlink.Message
+	return c.change(ctx, edit, func(to address, before, after record) []message {
+		var messages []message
 		// A backend repeats a value to have it sent again. A device that does so in answer to a delta would never stop.
 		desiredSet := c.isBackend && len(update.Desired) > 0 || len(document.Changes(before.desired(), after.desired())) > 0
 		if desiredSet {
 			messages = to.current(after, pushDelta|pushDesired)
 		}
 		// With new defaults, the delta may still be on its way, and this version would make it look old.
-		if desiredSet || before.newDefaults || c.hasDrifted(before, after) {
-			messages = append(messages, to.shadowDelta(after, token)...)
+		if desiredSet || before.newDefaults || c.hasDrifted(before, after) || c.needsRepeat(after) {
+			messages = append(messages, to.newShadowDelta(after, token)...)
 		}
 		return append(messages, to.shadowUpdated(&before, after, update, token)...)
 	})
@@ -232,7 +232,9 @@ func (r *record) apply(update sections, now time.Time) error {
 	if update.Reported == nil && !update.ClearReported {
 		return nil
 	}
-	return r.setReported(patched(r.Reported, update.Reported, update.ClearReported), now)
+	reported := patched(r.Reported, update.Reported, update.ClearReported)
+	r.Sent = r.Sent.afterReport(update.Reported, reported)
+	return r.setReported(reported, now)
 }
 
 func patched(values, patch document.Object, cleared bool) document.Object {
@@ -250,8 +252,8 @@ func (c shadowCall) deleteShadow(ctx context.Context) error {
 		r.clear()
 		return nil
 	}
-	return c.change(ctx, edit, func(to address, before, after record) []*downlink.Message {
-		var messages []*downlink.Message
+	return c.change(ctx, edit, func(to address, before, after record) []message {
+		var messages []message
 		if c.isBackend || c.hasDrifted(before, after) {
 			messages = to.current(after, everyPush)
 		}

@@ -23,6 +23,8 @@ type shadowDocument struct {
 	Version     int64  `json:"version"`
 	Timestamp   int64  `json:"timestamp,omitempty"`
 	ClientToken string `json:"clientToken,omitempty"`
+
+	desired document.Object // the desired values in State
 }
 
 // sections are the parts of a shadow's state. A nil one is left out.
@@ -59,7 +61,7 @@ func (to address) document(x sections, version int64) shadowDocument {
 	if x.Delta != nil {
 		state["delta"] = x.Delta.JSON()
 	}
-	return shadowDocument{State: state, Metadata: metadata, Version: version}
+	return shadowDocument{State: state, Metadata: metadata, Version: version, desired: document.Merge(nil, x.Desired)}
 }
 
 // metadata returns a field with a timestamp in place of each value.
@@ -101,23 +103,25 @@ func timestamps(value any, written int64) any {
 }
 
 // shadowMessage returns a message below the device's shadow, or none if it has no shadow.
-func (to address) shadowMessage(levels string, payload any) []*downlink.Message {
+// values are the desired values in the payload.
+func (to address) shadowMessage(levels string, values document.Object, payload any) []message {
 	name, err := topic.ParseName(to.shadow + levels)
 	if to.shadow == "" || err != nil {
 		return nil
 	}
-	return []*downlink.Message{{Topic: name, DeviceLevels: []int{thingLevel}, Payload: document.Encode(payload), Transient: true}}
+	m := &downlink.Message{Topic: name, DeviceLevels: []int{thingLevel}, Payload: document.Encode(payload), Transient: true}
+	return []message{{Message: m, shadow: to.shadowName, values: values}}
 }
 
 // shadowAccepted returns the answer to a request that has succeeded.
-func (to address) shadowAccepted(operation string, answer shadowDocument, token string) []*downlink.Message {
+func (to address) shadowAccepted(operation string, answer shadowDocument, token string) []message {
 	answer.Timestamp, answer.ClientToken = to.now, token
-	return to.shadowMessage(operation+"/accepted", answer)
+	return to.shadowMessage(operation+"/accepted", answer.desired, answer)
 }
 
 // shadowDelta returns the difference, if there is one. It must be sent before the /accepted of its
 // version, after which AWS's SDKs for C and Python would discard it as old.
-func (to address) shadowDelta(r record, token string) []*downlink.Message {
+func (to address) shadowDelta(r record, token string) []message {
 	if to.shadow == "" {
 		return nil
 	}
@@ -125,14 +129,23 @@ func (to address) shadowDelta(r record, token string) []*downlink.Message {
 	if len(delta) == 0 {
 		return nil
 	}
-	return to.shadowMessage("update/delta", shadowDocument{
+	return to.shadowMessage("update/delta", delta, shadowDocument{
 		State: json.RawMessage(delta.JSON()), Metadata: to.metadata(document.Field{Object: delta}),
 		Version: r.version(), Timestamp: to.now, ClientToken: token,
 	})
 }
 
+// newShadowDelta is shadowDelta for a version of which the device has not heard yet.
+func (to address) newShadowDelta(r record, token string) []message {
+	messages := to.shadowDelta(r, token)
+	for i := range messages {
+		messages[i].isBinding = true
+	}
+	return messages
+}
+
 // shadowUpdated returns the messages about an update, but for its delta. before is nil if it is not known.
-func (to address) shadowUpdated(before *record, after record, changes sections, token string) []*downlink.Message {
+func (to address) shadowUpdated(before *record, after record, changes sections, token string) []message {
 	if to.shadow == "" {
 		return nil
 	}
@@ -147,16 +160,16 @@ func (to address) shadowUpdated(before *record, after record, changes sections, 
 	}
 	return slices.Concat(
 		to.shadowAccepted("update", to.document(changes, after.version()), token),
-		to.shadowMessage("update/documents", documents))
+		to.shadowMessage("update/documents", documents.Current.desired, documents))
 }
 
 // shadowDeleted has the version after the deletion, so that a client's next update does not conflict.
-func (to address) shadowDeleted(after record, token string) []*downlink.Message {
+func (to address) shadowDeleted(after record, token string) []message {
 	return to.shadowAccepted("delete", shadowDocument{Version: after.version()}, token)
 }
 
-func (to address) shadowRejected(operation string, code int, reason, token string) []*downlink.Message {
-	return to.shadowMessage(operation+"/rejected", struct {
+func (to address) shadowRejected(operation string, code int, reason, token string) []message {
+	return to.shadowMessage(operation+"/rejected", nil, struct {
 		Code        int    `json:"code"`
 		Message     string `json:"message"`
 		Timestamp   int64  `json:"timestamp"`

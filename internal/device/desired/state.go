@@ -48,10 +48,10 @@ type State struct {
 	Own      document.Object // the desired values that were set for the device itself
 	Desired  document.Object // Own over the defaults
 	Reported document.Object
-	Delta    document.Object // the desired values that it has not reported
+	Delta    document.Object // the desired values that it has not reported, or not since it was sent others
 
 	DesiredAt, ReportedAt time.Time // when Own and Reported last changed; zero: never
-	// Warning says why the device cannot get its state, if that is so.
+	// Warning says why the device cannot get its state, or why it lags in a value that it has reported.
 	Warning string
 
 	visible scope
@@ -102,6 +102,8 @@ func (s *Service) stateOf(ctx context.Context, r record, visible scope) (State, 
 			" --state 'site/state/{device}', or --aws-shadow"
 	case r.device.Disabled:
 		state.Warning = "the device is disabled, and gets its state when it is enabled"
+	case len(state.Delta) > 0 && len(document.Diff(state.Desired, state.Reported)) == 0:
+		state.Warning = "the device was sent another value than it has reported; it gets the desired one again, and must then report"
 	}
 	return state, nil
 }
@@ -229,11 +231,11 @@ func (s *Service) SetShadow(ctx context.Context, a iam.Actor, x Shadow, c Change
 		}
 		return true, x.audit(ctx, tx, a, "state.set", auditDetail(changes, r.version()+1))
 	}
-	r, err := s.update(ctx, x, edit, func(to address, before, after record) []*downlink.Message {
-		messages := to.current(after, everyPush)
+	r, err := s.update(ctx, x, edit, func(to address, before, after record) []message {
 		if after.version() == before.version() {
-			return messages
+			return to.current(after, everyPush)
 		}
+		messages := append(to.current(after, pushDelta|pushDesired), to.newShadowDelta(after, "")...)
 		changes := sections{Desired: document.Changes(before.desired(), after.desired())}
 		if len(changes.Desired) == 0 {
 			changes.Desired = document.Merge(nil, c.Values) // a repeat
@@ -279,7 +281,7 @@ func (s *Service) DeleteShadow(ctx context.Context, a iam.Actor, x Shadow) error
 		r.clear()
 		return true, x.audit(ctx, tx, a, "state.delete", map[string]any{"version": r.version() + 1})
 	}
-	_, err = s.update(ctx, x, edit, func(to address, before, after record) []*downlink.Message {
+	_, err = s.update(ctx, x, edit, func(to address, before, after record) []message {
 		if !before.exists {
 			return nil
 		}

@@ -36,8 +36,8 @@ const desiredStateRoute = "/desired-state"
 type DesiredState struct {
 	Device   string `json:"device" doc:"As TYPE:ID."`
 	Version  int64  `json:"version" doc:"It rises with every change, also of defaults and of what is reported."`
-	CaughtUp bool   `json:"caught_up" doc:"The device has reported every desired value."`
-	Warning  string `json:"warning,omitempty" doc:"Why the device cannot get its state."`
+	CaughtUp bool   `json:"caught_up" doc:"The device has reported every desired value, and was sent no other since."`
+	Warning  string `json:"warning,omitempty" doc:"Why the device cannot get its state, or lags in a value that it has reported."`
 
 	Shadow  string   `json:"shadow,omitempty" doc:"Its name, if this is a named shadow."`
 	Shadows []string `json:"shadows,omitempty" doc:"The names of the device's named shadows. Only GET returns them."`
@@ -45,7 +45,7 @@ type DesiredState struct {
 	Own      json.RawMessage `json:"own" format:"json" doc:"The desired values that were set for the device itself."`
 	Desired  json.RawMessage `json:"desired" format:"json" doc:"Its own values over the defaults of its groups and its type."`
 	Reported json.RawMessage `json:"reported" format:"json"`
-	Delta    json.RawMessage `json:"delta" format:"json" doc:"The desired values that it has not reported."`
+	Delta    json.RawMessage `json:"delta" format:"json" doc:"The desired values that it has not reported, or not since it was sent others."`
 	Values   []StateValue    `json:"values" doc:"The same, key by key."`
 
 	DesiredAt  *time.Time `json:"desired_at,omitempty" doc:"When its own values last changed."`
