@@ -47,7 +47,7 @@ type link struct {
 	connected  bool  // itself
 	leftAt     int64 // when its own connection last ended, in Unix microseconds
 	refusedAt  int64 // 0: never
-	reportedAt int64 // when an application or a gateway last sent an event for it; 0: never
+	reportedAt int64 // when it last asked for updates, or an application or a gateway sent an event for it; 0: never
 
 	gatewayConnected bool
 	gatewayLeftAt    int64
@@ -66,7 +66,7 @@ func (l *link) state() state {
 }
 
 // lastSeen returns when the device was last online. One that is online was seen later than all others.
-// Behind a gateway, its own last event says more than the gateway's connection.
+// Behind a gateway, its own last event or request says more than the gateway's connection.
 func (l *link) lastSeen() int64 {
 	if !l.connected && l.reportedAt != 0 {
 		return max(l.leftAt, l.reportedAt)
@@ -81,7 +81,7 @@ func (l *link) lastSeen() int64 {
 type Row struct {
 	records.Device
 	State      string
-	LastSeen   time.Time      // when it was last online or reported through another client; zero if that is now, or never was
+	LastSeen   time.Time      // when it was last online, asked for updates or reported through another client; zero if that is now, or never was
 	ViaGateway bool           // it is online only through its gateway
 	Connection presence.State // its own last one; zero if it never had one
 	Alarms     int            // open ones

@@ -15,7 +15,7 @@ type summary struct {
 	firmware   unique.Handle[string]
 	gateway    unique.Handle[records.DeviceName]
 	leftAt     int64  // when it last disconnected, in Unix microseconds; 0: never
-	reportedAt int64  // when an application or a gateway last sent an event for it; 0: never
+	reportedAt int64  // when it last asked for updates, or an application or a gateway sent an event for it; 0: never
 	alarms     uint16 // open ones
 	refused    bool   // index.refusals has it
 	idLength   uint8

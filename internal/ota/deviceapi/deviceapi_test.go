@@ -4,9 +4,15 @@ import (
 	"encoding/base64"
 	"net/http"
 	"regexp"
+	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // basic returns the Authorization header of one of the fleet's devices.
@@ -89,4 +95,59 @@ func TestDownloadToken(t *testing.T) {
 
 	w.must(w.Artifacts.DeleteToken(t.Context(), w.admin, f.org, created.ID))
 	w.expect(bearer, base+"/files/fw/1", "", http.StatusUnauthorized, "")
+}
+
+// seen returns the ids of the devices that meet a condition on last_seen, once presence has written.
+func (w *world) seen(f fleet) string {
+	w.t.Helper()
+	ctx := iam.ForOrg(w.t.Context(), f.org)
+	w.must(w.Presence.Write(ctx))
+	var ids []string
+	w.must(w.Presence.DB.View(ctx, func(tx *store.Tx) error {
+		selection, err := w.registry.Devices.WholeOrg(f.org).Select(ctx, tx, selector.Selector{Where: `last_seen > "1d ago"`})
+		if err != nil {
+			return err
+		}
+		batch, err := selection.Next(ctx, tx, records.DeviceName{}, 10)
+		for _, d := range batch.Devices {
+			ids = append(ids, d.ID)
+		}
+		return err
+	}))
+	return strings.Join(ids, " ")
+}
+
+func TestRequestForUpdatesCountsAsSeen(t *testing.T) {
+	w := newWorld(t)
+	f := w.newFleet("Plant")
+	plain, hawkBit := "GET /ota/"+string(f.org), "GET /hawkbit/"+string(f.org)+"/controller/v1/"
+	expectSeen := func(want string) {
+		t.Helper()
+		if got := w.seen(f); got != want {
+			t.Fatalf("%q were seen, want %q", got, want)
+		}
+	}
+	_, download, err := w.Artifacts.CreateToken(t.Context(), w.admin, f.org, artifact.TokenTerms{Names: "fw@1"})
+	w.must(err)
+	w.expect("Bearer "+download.Reveal(), plain+"/files/fw/1", "", http.StatusOK, "")
+	w.expect("TargetToken wrong-token", hawkBit+"a", "", http.StatusUnauthorized, "")
+	expectSeen("")
+
+	w.expect(f.basic("b"), plain+"/update/fw?version=1", "", http.StatusNoContent, "")
+	expectSeen("b")
+	w.expect("TargetToken "+f.tokens["a"], hawkBit+"a", "", http.StatusOK, "")
+	expectSeen("a b")
+
+	_, _, err = w.registry.Devices.CreateDevice(t.Context(), w.admin, records.Device{Org: f.org, Type: "pump", ID: "c"})
+	w.must(err)
+	_, shared, err := w.Artifacts.CreateToken(t.Context(), w.admin, f.org, artifact.TokenTerms{Gateway: true})
+	w.must(err)
+	w.expect("GatewayToken "+shared.Reveal(), hawkBit+"c", "", http.StatusOK, "")
+	expectSeen("a b c")
+
+	connections, err := w.Presence.Count(t.Context(), w.admin, f.org, presence.Filter{})
+	w.must(err)
+	if connections != 0 {
+		t.Errorf("presence has %d connections", connections)
+	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam/verify"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
@@ -31,6 +32,7 @@ type Config struct {
 	Verifier  *verify.Service
 	Artifacts *artifact.Service
 	Rollouts  *rollout.Service
+	Presence  *presence.Service // is told when a device was last seen
 	Log       *slog.Logger
 	Conn      func(*http.Request) net.Conn // the device's own connection; nil for a request that was passed on
 }
@@ -83,6 +85,9 @@ func (s server) serve(w http.ResponseWriter, r *http.Request, h handler) error {
 	c, err := s.authenticate(r)
 	if err != nil {
 		return err
+	}
+	if c.itself { // anybody may hold a link or a download token
+		s.Presence.Reported(c.org, c.device.ID, time.Now())
 	}
 	inflight.LimitBody(r, maxBody)
 	// A fleet counts as one caller, so that it leaves room for the people who run it.

@@ -58,6 +58,7 @@ func newWorld(t *testing.T) *world {
 
 	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 	w.Config = Config{Verifier: r.Verifier, Log: log, Conn: func(*http.Request) net.Conn { return nil }}
+	w.Presence = presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Log: log, Now: time.Now})
 	w.Artifacts = artifact.New(artifact.Config{DB: db, Ring: ring,
 		Access: r.Access, Devices: r.Devices, Orgs: r.Orgs, OrgLimits: r.Limits, Verifier: r.Verifier,
 		Blobs: blobs, Alerts: alerts, Log: log, InUse: rollout.InUse, Now: time.Now})
@@ -65,7 +66,7 @@ func newWorld(t *testing.T) *world {
 		DB: db, Ring: ring, Devices: r.Devices, Alerts: alerts, Log: log, Now: time.Now,
 		URL:      func() string { return "https://localhost" },
 		Manage:   mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Log: log, Now: time.Now}),
-		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Log: log, Now: time.Now}),
+		Presence: w.Presence,
 	})
 	w.handler = New(w.Config)
 	return w

@@ -82,8 +82,8 @@ func (p devicePage) offline() *trouble {
 		}
 		return t
 	case last.Client == "" && !p.LastSeen.IsZero():
-		t.Level, t.Title = "off", "Reports through an application"
-		t.Remedy = "It has no connection of its own, so it counts as offline."
+		t.Level, t.Title = "off", "Has no MQTT connection"
+		t.Remedy = "It reports through an application or asks for updates over HTTPS, so it counts as offline."
 		return t
 	case last.Client == "":
 		t.Level, t.Title = "off", "Never connected"

@@ -320,7 +320,9 @@ func (n *Node) openFaces(context.Context) (err error) {
 	mux.Handle("/cloudmqtt/", forCloudMQTT)
 	mux.Handle("/api/instances", forCloudMQTT)
 	mux.Handle("/api/instances/", forCloudMQTT)
-	updates := deviceapi.New(deviceapi.Config{Verifier: n.registry.Verifier, Artifacts: n.services.Artifacts, Rollouts: n.services.Rollouts, Log: n.log, Conn: connOf})
+	updates := deviceapi.New(deviceapi.Config{
+		Verifier: n.registry.Verifier, Artifacts: n.services.Artifacts, Rollouts: n.services.Rollouts, Presence: n.presence, Log: n.log, Conn: connOf,
+	})
 	mux.Handle("/ota/", updates)
 	mux.Handle("/hawkbit/", updates)
 	mux.Handle("/oauth/", rest)
