@@ -233,3 +233,18 @@ func TestSentValuesStayBounded(t *testing.T) {
 	w.set(`{"a":900,"job10":null}`)
 	w.lagsIn(`{"a":900}`)
 }
+
+func TestDeletionKeepsTheDoubtAndNoValue(t *testing.T) {
+	w := wireTo7(t, "state/7/delta")
+	w.set(`{"a":"hunter2"}`)
+	w.sends("hunter2")
+	w.must(w.Delete(t.Context(), w.admin, w.pump("7")))
+	_, r, err := w.read(t.Context(), w.shadow)
+	w.must(err)
+	if stored := string(document.Encode(r.body)); r.exists || strings.Contains(stored, "hunter2") {
+		t.Errorf("%s is left", stored)
+	}
+	w.publish("state/7/reported", `{"a":900}`) // it has crossed the message
+	w.set(`{"a":900}`)
+	w.lagsIn(`{"a":900}`)
+}

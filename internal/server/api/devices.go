@@ -37,7 +37,7 @@ type Device struct {
 	Connected bool `json:"connected,omitempty" doc:"Only in the list of an organisation's devices: it is online. This lags by about two seconds."`
 
 	State    string     `json:"state,omitempty" enum:"online,offline,refused,disabled" doc:"Only in that list. Online includes devices of a connected gateway."`
-	LastSeen *time.Time `json:"last_seen,omitempty" doc:"Only in that list: when it was last online, asked for updates, or reported through an application or gateway."`
+	LastSeen *time.Time `json:"last_seen,omitempty" doc:"Only in that list: when it was last online, asked for updates, or reported through another client."`
 	Alarms   int        `json:"alarms,omitempty" doc:"Only in that list: how many open alarms it has."`
 	Value    any        `json:"value,omitempty" doc:"Only in a list that is sorted by a channel: its latest number, or the start of its text."`
 
