@@ -56,6 +56,9 @@ func TestEveryPage(t *testing.T) {
 	a.Call("POST", org+"/routes", map[string]string{"name": "commands", "from": "iot-2/type/+/id/+/evt/+/fmt/+", "where": "celsius > 80",
 		"to": "topic:iot-2/type/{type}/id/{device}/cmd/cool/fmt/json"}, nil)
 	a.Call("PUT", org+"/teams/crew", map[string]string{"role": "member"}, nil)
+	provider := map[string]any{"issuer": "https://127.0.0.2.invalid", "client_id": "keepmq", "roles": []map[string]string{{"group": "staff", "role": "member"}}}
+	provider["disabled"] = true // so that its issuer is not asked
+	a.Call("PUT", org+"/sign-in-providers/staff", provider, nil)
 
 	a.Call("POST", org+"/device-jobs", map[string]any{"action": "restart", "filter": map[string]any{}}, nil)
 	a.Push(s.Org, "firmware", "1.0", []byte("image"))
