@@ -1221,8 +1221,8 @@ type Delivery struct {
 
 // DesiredState is as the API has it.
 type DesiredState struct {
-	CaughtUp   bool            `json:"caught_up"`           // The device has reported every desired value.
-	Delta      json.RawMessage `json:"delta"`               // The desired values that it has not reported.
+	CaughtUp   bool            `json:"caught_up"`           // The device has reported every desired value, and was sent no other since.
+	Delta      json.RawMessage `json:"delta"`               // The desired values that it has not reported, or not since it was sent others.
 	Desired    json.RawMessage `json:"desired"`             // Its own values over the defaults of its groups and its type.
 	DesiredAt  time.Time       `json:"desired_at,omitzero"` // When its own values last changed.
 	Device     string          `json:"device"`              // As TYPE:ID.
@@ -1233,7 +1233,7 @@ type DesiredState struct {
 	Shadows    []string        `json:"shadows,omitzero"`     // The names of the device's named shadows. Only GET returns them.
 	Values     []StateValue    `json:"values"`               // The same, key by key.
 	Version    int64           `json:"version"`              // It rises with every change, also of defaults and of what is reported.
-	Warning    string          `json:"warning,omitzero"`     // Why the device cannot get its state.
+	Warning    string          `json:"warning,omitzero"`     // Why the device cannot get its state, or lags in a value that it has reported.
 }
 
 // Device is as the API has it.
@@ -1247,7 +1247,7 @@ type Device struct {
 	Gateway        string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
 	ID             string         `json:"id"`
 	Info           DeviceInfo     `json:"info"`
-	LastSeen       time.Time      `json:"last_seen,omitzero"`       // Only in that list: when it was last online, or last reported through an application or gateway.
+	LastSeen       time.Time      `json:"last_seen,omitzero"`       // Only in that list: when it was last online, asked for updates, or reported through another client.
 	Metadata       map[string]any `json:"metadata,omitzero"`        // Custom metadata.
 	Registers      bool           `json:"registers,omitzero"`       // The gateway registers and attaches unknown devices of existing types.
 	State          string         `json:"state,omitzero"`           // Only in that list. Online includes devices of a connected gateway.
@@ -1425,7 +1425,7 @@ type DeviceWithToken struct {
 	Gateway        string         `json:"gateway,omitzero"` // The gateway it is attached to, as type:id.
 	ID             string         `json:"id"`
 	Info           DeviceInfo     `json:"info"`
-	LastSeen       time.Time      `json:"last_seen,omitzero"`       // Only in that list: when it was last online, or last reported through an application or gateway.
+	LastSeen       time.Time      `json:"last_seen,omitzero"`       // Only in that list: when it was last online, asked for updates, or reported through another client.
 	Metadata       map[string]any `json:"metadata,omitzero"`        // Custom metadata.
 	Registers      bool           `json:"registers,omitzero"`       // The gateway registers and attaches unknown devices of existing types.
 	State          string         `json:"state,omitzero"`           // Only in that list. Online includes devices of a connected gateway.
@@ -3888,14 +3888,15 @@ type Plan struct {
 	Confirm     bool     `json:"confirm,omitzero"`      // Each device must consent first, through hawkBit's confirmationBase.
 	Devices     []string `json:"devices,omitzero"`      // These devices, as TYPE:ID.
 	Fallback    string   `json:"fallback,omitzero"`     // The version to go back to where a device's earlier one is not stored.
-	Force       bool     `json:"force,omitzero"`        // Also update devices that an earlier rollout brought to this version, unless they name it when they ask.
-	Grace       string   `json:"grace,omitzero"`        // How long an updated device may be disconnected. Default: 2m.
+	Force       bool     `json:"force,omitzero"`        // Also update devices that are known to run this version, unless they name it when they ask.
+	Grace       string   `json:"grace,omitzero"`        // How long an updated device may be disconnected, beyond its own habits. Default: 2m.
 	Groups      []string `json:"groups,omitzero"`       // Devices in any of these resource groups.
+	Keep        bool     `json:"keep,omitzero"`         // Also update devices that meet the choice later, such as added and replaced ones, until it is cancelled.
 	MaxFailures string   `json:"max_failures,omitzero"` // A count, or a percentage of the phases so far. Default: 0.
 	OnFailure   string   `json:"on_failure,omitzero"`   // back or halt. Default: back.
 	Parallel    int64    `json:"parallel,omitzero"`     // How many devices update at a time. 0 or absent: 500.
 	Phases      string   `json:"phases,omitzero"`       // Rising counts or percentages. Default: 1%,10%,100%.
-	Reconnects  int64    `json:"reconnects,omitzero"`   // How often it may reconnect during the soak. Default: 3.
+	Reconnects  int64    `json:"reconnects,omitzero"`   // How often it may reconnect during the soak, beyond its own habits. Default: 3.
 	Soak        string   `json:"soak,omitzero"`         // How long an updated device must stay healthy. Default: 10m.
 	Timeout     string   `json:"timeout,omitzero"`      // How long a device may take to download, and again to install. Default: 1h.
 	Type        string   `json:"type,omitzero"`         // Devices of this type.
@@ -4319,7 +4320,7 @@ type RolloutDevice struct {
 // RolloutPreview is as the API has it.
 type RolloutPreview struct {
 	Artifact     string   `json:"artifact"`      // As NAME@VERSION.
-	Current      int64    `json:"current"`       // How many of them an earlier rollout has brought to this version. They are left alone.
+	Current      int64    `json:"current"`       // How many of them are known to run this version. They are left alone.
 	Examples     []string `json:"examples"`      // Up to 20 of the devices to update, as TYPE:ID.
 	PhaseDevices []int64  `json:"phase_devices"` // How many devices would be updated by the end of each phase.
 	Total        int64    `json:"total"`         // How many devices the plan chooses.

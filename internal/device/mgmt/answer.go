@@ -256,6 +256,7 @@ func (s *Service) manage(ctx context.Context, d Name, x said) error {
 		}
 		asks, err := readAsks(ctx, tx, d)
 		old = err == nil && len(asks) == 0 && slices.Equal(m.Supports, supports) && m.lives(life, s.now())
+		old = old && m.knowsVersion(namedVersion(about))
 		if old && (about.Info != nil || about.Metadata != nil) { // most say it each time
 			old, err = s.Devices.Described(ctx, tx, d.Org, d.Type, d.ID, about)
 		}
@@ -289,15 +290,17 @@ func (m Managed) lives(life time.Duration, now time.Time) bool {
 }
 
 func (s *Service) managed(ctx context.Context, tx *store.Tx, by iam.Actor, d Name, supports []string, life time.Duration, about records.DetailsChange) error {
-	if err := s.noteFirmware(ctx, tx, d, about); err != nil {
-		return err
-	}
-	if err := s.Devices.Describe(ctx, tx, d.Org, d.Type, d.ID, about); err != nil {
-		return err
-	}
 	m, err := s.readManaged(ctx, tx, d)
 	fresh := err != nil && errs.CodeOf(err) == errs.NotFound
 	if err != nil && !fresh {
+		return err
+	}
+	version, hadNamed := namedVersion(about), m.named != ""
+	hasOther, err := s.noteFirmware(ctx, tx, d, &m, version)
+	if err != nil {
+		return err
+	}
+	if err := s.Devices.Describe(ctx, tx, d.Org, d.Type, d.ID, about); err != nil {
 		return err
 	}
 	changed := fresh || !slices.Equal(m.Supports, supports)
@@ -318,17 +321,14 @@ func (s *Service) managed(ctx context.Context, tx *store.Tx, by iam.Actor, d Nam
 	if err != nil {
 		return err
 	}
-	var info records.DeviceInfo
-	if about.Info != nil && json.Unmarshal(about.Info, &info) != nil {
-		info = records.DeviceInfo{}
-	}
 	for _, x := range asks {
 		before := x
 		wanted := value(x.parameters, "version")
 		if wanted == "" {
 			wanted = m.Firmware.Version
 		}
-		x.managed(wanted != "" && info.FirmwareVersion == wanted)
+		hasWanted := wanted != "" && strings.TrimLeft(version, "vV") == strings.TrimLeft(wanted, "vV")
+		x.managed(hasWanted || wanted == "" && hadNamed && hasOther)
 		if err := s.advance(ctx, tx, by, d, before, x); err != nil {
 			return err
 		}

@@ -20,6 +20,8 @@ type Managed struct {
 	Dormant  time.Time // when it is managed no more unless it says so again; zero: never
 	Active   time.Time // when it has said something last, up to an hour late
 	Firmware Firmware
+
+	named string // the fwVersion that it has sent last
 }
 
 // Managed returns the managed device d. errs.NotFound: it is not managed.
@@ -38,9 +40,9 @@ func notManaged(d Name) error {
 func (s *Service) readManaged(ctx context.Context, tx *store.Tx, d Name) (m Managed, err error) {
 	var supports, firmware string
 	var dormant, active int64
-	const q = `SELECT supports, dormant_at, active_at, firmware FROM managed_device
+	const q = `SELECT supports, dormant_at, active_at, firmware, named_version FROM managed_device
 		WHERE org = $1 AND type = $2 AND device = $3 AND (dormant_at = 0 OR dormant_at > $4)`
-	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, s.Now().UnixMicro()).Scan(&supports, &dormant, &active, &firmware)
+	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, s.Now().UnixMicro()).Scan(&supports, &dormant, &active, &firmware, &m.named)
 	if err != nil {
 		return m, store.NoRow(err, notManaged(d))
 	}
@@ -60,10 +62,11 @@ func writeManaged(ctx context.Context, tx *store.Tx, d Name, m Managed) error {
 	if !m.Dormant.IsZero() {
 		dormant = m.Dormant.UnixMicro()
 	}
-	const q = `INSERT INTO managed_device (org, type, device, supports, dormant_at, active_at, firmware) VALUES ($1, $2, $3, $4, $5, $6, $7)
+	const q = `INSERT INTO managed_device (org, type, device, supports, dormant_at, active_at, firmware, named_version)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)
 		ON CONFLICT (org, type, device) DO UPDATE SET supports = excluded.supports, dormant_at = excluded.dormant_at,
-			active_at = excluded.active_at, firmware = excluded.firmware`
-	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, strings.Join(m.Supports, " "), dormant, m.Active.UnixMicro(), string(firmware))
+			active_at = excluded.active_at, firmware = excluded.firmware, named_version = excluded.named_version`
+	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, strings.Join(m.Supports, " "), dormant, m.Active.UnixMicro(), string(firmware), m.named)
 	return errs.While("write managed device", err)
 }
 

@@ -67,19 +67,41 @@ func (f *Firmware) merge(g Firmware, now time.Time) {
 	f.Updated = &now
 }
 
-// noteFirmware calls FirmwareChanged if what a device says about itself has a new version.
-func (s *Service) noteFirmware(ctx context.Context, tx *store.Tx, d Name, about records.DetailsChange) error {
+// namedVersion returns the firmware version in what a device says about itself, or "".
+func namedVersion(about records.DetailsChange) string {
 	var info records.DeviceInfo
-	if s.FirmwareChanged == nil || json.Unmarshal(about.Info, &info) != nil || info.FirmwareVersion == "" {
-		return nil //nolint:nilerr // Describe reports what is malformed
+	if json.Unmarshal(about.Info, &info) != nil { // Describe reports what is malformed
+		return ""
 	}
-	version, err := json.Marshal(records.DeviceInfo{FirmwareVersion: info.FirmwareVersion})
-	if err != nil {
-		return err
+	return info.FirmwareVersion
+}
+
+// noteFirmware takes in the version that a device names, if any, and reports whether that is another than before.
+func (s *Service) noteFirmware(ctx context.Context, tx *store.Tx, d Name, m *Managed, version string) (changed bool, err error) {
+	if version == "" {
+		return false, nil
 	}
-	known, err := s.Devices.Described(ctx, tx, d.Org, d.Type, d.ID, records.DetailsChange{Info: version})
-	if err != nil || known {
-		return err
+	changed = version != m.named
+	if m.named == "" {
+		info, err := json.Marshal(records.DeviceInfo{FirmwareVersion: version})
+		if err != nil {
+			return false, err
+		}
+		known, err := s.Devices.Described(ctx, tx, d.Org, d.Type, d.ID, records.DetailsChange{Info: info})
+		if err != nil {
+			return false, err
+		}
+		changed = !known
 	}
-	return s.FirmwareChanged(ctx, tx, d, info.FirmwareVersion)
+	m.named = version
+	if s.FirmwareNamed == nil {
+		return changed, nil
+	}
+	return changed, s.FirmwareNamed(ctx, tx, d, version, changed)
+}
+
+// knowsVersion reports whether a version that the device names is no news. After an update, even the same one is.
+func (m Managed) knowsVersion(version string) bool {
+	hasProgressed := m.Firmware.Updated != nil && !m.Active.After(*m.Firmware.Updated)
+	return version == "" || version == m.named && !hasProgressed
 }

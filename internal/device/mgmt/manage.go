@@ -29,7 +29,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Config is what a Service works with. All fields are required except Now, Grant and FirmwareChanged.
+// A Config is what a Service works with. All fields are required except Now, Grant and FirmwareNamed.
 type Config struct {
 	DB      store.DB
 	Devices *devices.Service // decides who may do what
@@ -39,8 +39,9 @@ type Config struct {
 	// Grant returns the secret that lets d download during a request. It is appended to a
 	// firmware URI that ends in GrantQuery when that is sent, and is never stored.
 	Grant func(d Name, request string) string
-	// FirmwareChanged is called when a device names another firmware version than is on record.
-	FirmwareChanged func(ctx context.Context, tx *store.Tx, d Name, version string) error
+	// FirmwareNamed is called when a device names its firmware version, unless that is known to be no news.
+	// changed says that it has named another before or, the first time, that its description differs.
+	FirmwareNamed func(ctx context.Context, tx *store.Tx, d Name, version string, changed bool) error
 }
 
 // A Service is the device management of one store. Its methods may be called from

@@ -131,6 +131,9 @@ func refusal(rc int, message string) string {
 	return safetext.Bytes(fmt.Sprintf("the device answered %d: %s", rc, message), maxQuoted)
 }
 
+// NoResult is the message for an update after which a device has neither reported a result nor named the new version.
+const NoResult = "the device restarted without reporting the result of its update"
+
 // observed goes on from how the device's firmware is now: it may have restarted since
 // it was asked to begin.
 func (t *target) observed(f Firmware) {
@@ -149,10 +152,8 @@ func (t *target) observed(f Firmware) {
 		t.end(Failed, updateFailure(update))
 	case state == downloaded:
 		t.enter(initiating)
-	case state == idle && update == updated:
-		t.end(Succeeded, "")
-	default:
-		t.end(Failed, "the device restarted without reporting the result of its update")
+	default: // idle with the status 0 is also how a device starts after a power cut
+		t.end(Failed, NoResult)
 	}
 }
 
@@ -188,7 +189,7 @@ func (t *target) managed(updated bool) {
 	case t.status != Running:
 	case t.kind.isFirmware():
 		switch {
-		case t.kind == firmwareUpdate && t.reached == begun && updated:
+		case t.kind == firmwareUpdate && (t.reached == begun || t.stage == working) && updated:
 			t.end(Succeeded, "")
 		case t.stage == describing:
 			t.again = true

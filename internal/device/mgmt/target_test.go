@@ -89,7 +89,7 @@ func TestRestarted(t *testing.T) {
 		{firmwareDownload, Firmware{}, Running, describing},
 		{firmwareDownload, state(downloading, updated), Running, working},
 		{firmwareDownload, state(downloaded, updated), Succeeded, releasing},
-		{firmwareUpdate, state(idle, updated), Succeeded, releasing},
+		{firmwareUpdate, state(idle, updated), Failed, releasing},
 		{firmwareUpdate, state(idle, updating), Running, working},
 		{firmwareUpdate, state(idle, 5), Failed, releasing},
 		{firmwareUpdate, state(downloaded, updated), Running, initiating},

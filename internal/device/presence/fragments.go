@@ -16,7 +16,15 @@ const (
 	// IsOnline is the condition that one of them is connected.
 	IsOnline = `COALESCE(c.connected OR g.connected, FALSE)`
 	// ConnectionTimes are two columns: when the device last connected, and last disconnected.
-	ConnectionTimes = `COALESCE(c.connected_at, g.connected_at), COALESCE(c.disconnected_at, g.disconnected_at)`
+	ConnectionTimes = ConnectedAt + `, COALESCE(c.disconnected_at, g.disconnected_at)`
+	// ConnectedAt is the first of those.
+	ConnectedAt = `COALESCE(c.connected_at, g.connected_at)`
+	// SaidGoodbye is the condition that the last connection was ended by the client, with a DISCONNECT.
+	SaidGoodbye = `COALESCE(c.cause, g.cause, '') = '` + ByClient + `'`
+	// ConnectionLog is the text that Sessions reads. A deleted device of the same name does not count.
+	ConnectionLog = `COALESCE(CASE WHEN c.uid = d.uid THEN c.log END, g.log, '')`
+	// LastReport is when the device was last heard without a connection of its own, or 0.
+	LastReport = `COALESCE((SELECT p.reported_at FROM last_report p WHERE p.org = t.org AND p.type = t.type AND p.device = t.device), 0)`
 )
 
 // SQL for queries of other packages that have a device d from records.FromAllDevices.
@@ -26,7 +34,7 @@ const (
 		AND c.client = CASE d.class WHEN 'Gateway' THEN 'g:' ELSE 'd:' END || d.org || ':' || d.type || ':' || d.id
 		LEFT JOIN last_report r ON r.org = d.org AND r.type = d.type AND r.device = d.id `
 	// OwnConnection are three columns: whether it is connected, when it last disconnected, and when an application
-	// or a gateway last sent an event for it. The times may be 0.
+	// or a gateway last sent an event for it, or it asked for updates. The times may be 0.
 	OwnConnection = `COALESCE(c.connected, FALSE), COALESCE(c.disconnected_at, 0), COALESCE(r.reported_at, 0)`
 )
 

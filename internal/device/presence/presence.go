@@ -206,8 +206,14 @@ func (s *Service) note(e Event) {
 	}
 }
 
+// The lines of a log begin with these words, which Sessions reads.
+const (
+	connectedText    = "Connected"
+	disconnectedText = "Disconnected by the "
+)
+
 func line(at time.Time, e Event) string {
-	text := "Connected"
+	text := connectedText
 	if e.Address != "" {
 		text += " from " + e.Address + " with MQTT " + e.Protocol
 	}
@@ -215,7 +221,7 @@ func line(at time.Time, e Event) string {
 		text += " through the " + e.Through.Kind.String() + " " + e.Through.ID
 	}
 	if !e.Connected {
-		text = "Disconnected by the " + e.Cause
+		text = disconnectedText + e.Cause
 		if e.Reason != "" {
 			text += ": " + e.Reason
 		}

@@ -31,7 +31,7 @@ type reportQueues struct {
 	byOrg map[auth.OrgID]*reportQueue
 }
 
-// Reported notes that an event was sent for a device, given as TYPE:ID. It does not wait.
+// Reported notes that an event was sent for a device, given as TYPE:ID, or that it has asked for updates. It does not wait.
 func (s *Service) Reported(org auth.OrgID, device string, at time.Time) {
 	s.reports.mu.Lock()
 	defer s.reports.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,7 @@ func (s *Service) Run(ctx context.Context) {
 	var backlogs sync.WaitGroup
 	defer backlogs.Wait()
 	backlogs.Go(func() { s.runBacklogs(ctx) })
+	backlogs.Go(func() { s.runKeeping(ctx) })
 	var open int
 	background.Run(ctx, s.Log, background.Job{
 		Do: func(ctx context.Context) (err error) {
@@ -127,6 +129,10 @@ func (s *Service) advance(ctx context.Context, which Rollout) error {
 		if err := s.count(ctx, tx, &r); err != nil {
 			return nil, err
 		}
+		emptied, err := isEmptied(ctx, tx, r)
+		if err != nil {
+			return nil, err
+		}
 		state, reason, err := s.trouble(ctx, tx, r, &counted)
 		enter := func(state, reason string) writer {
 			return func() error { return s.enter(ctx, tx, self, &r, state, reason) }
@@ -134,10 +140,16 @@ func (s *Service) advance(ctx context.Context, which Rollout) error {
 		n := r.Devices
 		switch busy := n[Updating] + n[Watching] + n[Reverting]; {
 		case err != nil:
+		case emptied:
+			return func() error { return s.suspend(ctx, tx, self, r) }, nil
 		case state != "":
 			return func() error { return s.stop(ctx, tx, r, state, reason) }, nil
-		case r.State == RollingBack && r.backlog.isEmpty() && busy+n[ToRevert] == 0:
-			return enter(RolledBack, r.Reason), nil
+		case r.State == RollingBack && r.backlog.isEmpty() && busy+n[ToRevert]+n[Stuck] == 0:
+			return enter(RolledBack, r.reasonWithoutStuck()), nil
+		case r.State == RollingBack && n[Stuck] > 0 && r.Reason == r.reasonWithoutStuck():
+			return func() error {
+				return s.stop(ctx, tx, r, RollingBack, strings.TrimPrefix(r.Reason+"; "+stuckReason, "; "))
+			}, nil
 		case r.phaseIsOver() && n[Waiting] == 0:
 			return enter(Done, ""), nil
 		case r.phaseIsOver() && r.Phase < len(r.Phases):
@@ -154,13 +166,20 @@ func (s *Service) advance(ctx context.Context, which Rollout) error {
 	})
 }
 
+const stuckReason = "some devices cannot go back"
+
+func (r Rollout) reasonWithoutStuck() string {
+	return strings.TrimSuffix(strings.TrimSuffix(r.Reason, stuckReason), "; ")
+}
+
 // stop halts r or rolls it back, and raises an alert.
 func (s *Service) stop(ctx context.Context, tx *store.Tx, r Rollout, state, reason string) error {
-	if state == RollingBack {
-		if err := s.give(ctx, tx, &r, orderBack); err != nil {
+	if state == RollingBack && !r.goesBack() {
+		if err := s.takeBack(ctx, tx, &r); err != nil {
 			return err
 		}
 	}
+	r.resumes = ""
 	err := s.enter(ctx, tx, self, &r, state, reason)
 	if err != nil {
 		return err

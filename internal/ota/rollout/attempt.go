@@ -27,6 +27,14 @@ const (
 	ofDownload cause = "download" // it never got the whole file
 	ofSilence  cause = "silence"  // it was sent the whole file, and has not answered
 	ofAbsence  cause = "absence"  // it ran the version, and has then gone away
+	ofHabits   cause = "habits"   // it disconnects properly, but wakes far more often than it did
+	ofDoubt    cause = "doubt"    // it may have installed the file, and names another version
+)
+
+// These explain a state that is no failure. Their reason ends with that state.
+const (
+	ofOtherVersion cause = "other version" // it is left with what it runs
+	ofExclusion    cause = "exclusion"     // it is disabled, or no longer the rollout's
 )
 
 // An attempt is a device's way to one version. For hawkBit it is an action.
@@ -82,9 +90,11 @@ func (t *Target) fail(why cause, reason string, now time.Time) {
 	t.Reason, t.cause = safetext.Printable(reason, 700), why
 }
 
-// failedByAbsence reports whether t may only have been switched off. What it says when it
+// failedByAbsence reports whether t may only have been switched off, or used otherwise. What it says when it
 // returns can still make that a failure of the firmware.
-func (t Target) failedByAbsence() bool { return t.State == Failed && t.cause == ofAbsence }
+func (t Target) failedByAbsence() bool {
+	return t.State == Failed && (t.cause == ofAbsence || t.cause == ofHabits)
+}
 
 const cannotGoBack = "cannot go back: "
 
@@ -145,9 +155,9 @@ func (t *Target) answered(r Rollout, now time.Time) {
 	t.catchUp(r, now)
 }
 
-// downloadError matches how rauc-hawkbit-updater and SWUpdate report a connection that broke.
+// downloadError matches how rauc-hawkbit-updater, SWUpdate and ESP-IDF report a connection that broke.
 // The server may have sent such a file to its end, into the buffers of a proxy.
-var downloadError = regexp.MustCompile(`(?i)^download failed|channel get operation failed \((18|28|56|92)\)`)
+var downloadError = regexp.MustCompile(`(?i)^download failed|channel get operation failed \((18|28|56|92)\)|\bESP_ERR_(HTTP|ESP_TLS)_`)
 
 // takeResult takes in what a device says about its current attempt.
 func (s *Service) takeResult(r Rollout, t *Target, x Result, now time.Time) {
@@ -176,11 +186,11 @@ func (s *Service) takeResult(r Rollout, t *Target, x Result, now time.Time) {
 	}
 }
 
-// refuses reports whether a failure without a download is a verdict on the offer. A device
-// that uses HTTPS names the version in its report. hawkBit's may mean an earlier update.
+// refuses reports whether a failure without a download is a verdict on the offer. Only the edge agent is known to check
+// an offer, for its signature. Any other device may as well have had no connection.
 func (s *Service) refuses(r Rollout, t Target) bool {
 	firstTry := t.Reason == "" && !s.started.After(t.Changed)
-	return t.Via == HTTPS && t.busy() && !withdrawn(r, t) && firstTry
+	return isAgent(r.name) && t.Via == HTTPS && t.busy() && !withdrawn(r, t) && firstTry
 }
 
 // timeOut judges a device that has not finished its download, or has been silent since.
@@ -189,7 +199,7 @@ func (s *Service) timeOut(r Rollout, t *Target, now time.Time) {
 	case t.partial:
 		s.countTry(t, "did not finish the download within "+r.Plan.Timeout, now)
 	case t.fetched > 0:
-		t.fail(ofSilence, "no result within "+r.Plan.Timeout+" of the download", now)
+		t.fail(ofSilence, "no result within "+describe(r.Plan.Timeout, r.terms.timeout, t.habits.silence())+" of the download", now)
 	case t.seen:
 		s.countTry(t, "keeps polling, but does not download the file; it may be too large, or the device may wait for a reboot", now)
 	}

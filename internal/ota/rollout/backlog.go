@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// maxAtOnce is how many devices a request changes before it answers, and how many in each state a round looks at.
+	// maxAtOnce is how many devices a start chooses before it answers, and how many in each state a round looks at.
 	maxAtOnce = 10_000
-	// maxBatch is how many of the others one transaction changes.
+	// maxBatch is how many of the others one transaction adds, and to how many it passes an order on.
 	maxBatch = 1000
 )
 
@@ -37,23 +37,33 @@ func (b backlog) isEmpty() bool { return b.Choice == nil && b.Order == "" }
 type order string
 
 const (
+	orderSettle    order = "settle" // only what every order ends with: see stack.settle
 	orderRetry     order = "retry"
 	orderSkip      order = "skip"
 	orderBack      order = "back"
-	orderBackAgain order = "back again" // also for the stuck devices
+	orderBackAgain order = "back again" // for a rollout that is going back already
 	orderCancel    order = "cancel"
 	orderDelete    order = "delete"
 )
 
-// states returns those of the devices that o may change.
-func (o order) states() []string {
+// apply carries out o for one device of the rollout id.
+func (o order) apply(s stack, id string, now time.Time) {
+	own := s.indexOf(id)
 	switch o {
-	case orderRetry, orderSkip:
-		return []string{Failed}
-	case orderCancel:
-		return []string{Waiting, ToRevert}
-	default:
-		return DeviceStates()
+	case orderRetry:
+		s[own].retry(s[own].in, now)
+	case orderSkip:
+		s[own].apply(leftOut, now)
+	case orderBack:
+		s.withdraw(own)
+		fallthrough
+	case orderBackAgain:
+		for i := range s {
+			if s[i].State == Stuck && s[i].in.goesBack() && sameVersion(s[i].in.version, s[own].in.version) {
+				s[i].forgetFailure()
+				s[i].apply(retried, now)
+			}
+		}
 	}
 }
 
@@ -69,30 +79,33 @@ func (r Rollout) saveBacklog(ctx context.Context, tx *store.Tx) error {
 }
 
 // give carries out an order with the first devices, and leaves the rest to the backlog, in place of an earlier order.
+// r is in the state that the order leads to.
 func (s *Service) give(ctx context.Context, tx *store.Tx, r *Rollout, o order) error {
 	r.backlog.Order, r.backlog.After = o, records.DeviceName{}
 	if o != orderRetry && o != orderSkip {
 		r.backlog.Choice = nil
 	}
-	if err := s.count(ctx, tx, r); err != nil {
-		return err
-	}
-	if r.Total > s.atOnce {
-		return s.continueOrder(ctx, tx, r, s.batch)
-	}
-	return s.continueOrder(ctx, tx, r, s.atOnce+1)
+	return s.continueOrder(ctx, tx, r)
 }
 
-func (s *Service) continueOrder(ctx context.Context, tx *store.Tx, r *Rollout, size int) error {
-	some, err := nextSpan(ctx, tx, *r, r.backlog.After, size, r.backlog.Order.states()...)
+func (s *Service) continueOrder(ctx context.Context, tx *store.Tx, r *Rollout) error {
+	some := span{after: r.backlog.After}
+	q := iam.Statement{Args: []any{r.org, r.ID, s.batch + 1}}
+	query := `SELECT type, device FROM rollout_device t WHERE org = $1 AND rollout = $2 AND ` + some.condition(&q) + ` ORDER BY type, device LIMIT $3`
+	names, err := store.List(ctx, tx, (*records.DeviceName).ScanRow, query, q.Args...)
 	if err != nil {
 		return err
 	}
-	if err := s.carryOut(ctx, tx, *r, some); err != nil {
+	if len(names) > s.batch {
+		names = names[:s.batch]
+		some.last = names[len(names)-1]
+	}
+	if err := s.carryOut(ctx, tx, *r, names); err != nil {
 		return err
 	}
 	r.backlog.After = some.last
 	if !some.reachesEnd() {
+		tx.OnCommit(s.backlogDue.Notify)
 		return r.saveBacklog(ctx, tx)
 	}
 	if r.backlog.Order == orderDelete {
@@ -103,29 +116,28 @@ func (s *Service) continueOrder(ctx context.Context, tx *store.Tx, r *Rollout, s
 	return r.saveBacklog(ctx, tx)
 }
 
-// carryOut applies r's order, if it has one, to some of its devices.
-func (s *Service) carryOut(ctx context.Context, tx *store.Tx, r Rollout, some subset) error {
-	switch r.backlog.Order {
-	case orderRetry:
-		return s.retry(ctx, tx, r, some)
-	case orderSkip:
-		return s.applyAll(ctx, tx, r, some, leftOut, `TRUE`)
-	case orderCancel:
-		return s.applyAll(ctx, tx, r, some, cancelled, `superseded = FALSE`)
-	case orderDelete:
-		q := iam.Statement{Args: []any{r.org, r.ID}}
-		query := `DELETE FROM rollout_device AS t WHERE org = $1 AND rollout = $2 AND ` + some.condition(&q)
-		return store.Exec(ctx, tx, query, q.Args...)
-	case orderBackAgain:
-		if err := s.retryStuck(ctx, tx, r, some); err != nil {
+// carryOut applies r's order to some of its devices.
+func (s *Service) carryOut(ctx context.Context, tx *store.Tx, r Rollout, names []records.DeviceName) error {
+	c := s.reconciler(tx, r.org, r.name)
+	c.rollouts[r.ID] = r // its new state may not be stored yet
+	for _, some := range listsOf(names) {
+		if r.backlog.Order == orderDelete {
+			q := iam.Statement{Args: []any{r.org, r.ID}}
+			query := `DELETE FROM rollout_device AS t WHERE org = $1 AND rollout = $2 AND ` + some.condition(&q)
+			if err := store.Exec(ctx, tx, query, q.Args...); err != nil {
+				return err
+			}
+			continue
+		}
+		if r.goesBack() {
+			if err := respellPrevious(ctx, tx, r, some); err != nil {
+				return err
+			}
+		}
+		err := c.reconcile(ctx, some, r.ID, func(one stack) { r.backlog.Order.apply(one, r.ID, s.Now()) })
+		if err != nil {
 			return err
 		}
-		fallthrough
-	case orderBack:
-		if err := s.applyAll(ctx, tx, r, some, withheld, `superseded = FALSE`); err != nil {
-			return err
-		}
-		return s.applyAll(ctx, tx, r, some, rolledBack, `superseded = FALSE AND installed AND phase > 0`)
 	}
 	return nil
 }
@@ -160,7 +172,7 @@ func (s *Service) orderMore(ctx context.Context, which Rollout) error {
 		if err != nil || r.backlog.Order == "" {
 			return err
 		}
-		return s.continueOrder(ctx, tx, &r, s.batch)
+		return s.continueOrder(ctx, tx, &r)
 	})
 }
 

@@ -66,13 +66,13 @@ func TestLargeRolloutGoesBackInBatches(t *testing.T) {
 	w.polls(8, "1", "")
 	w.installs(0, "2", "1", "")
 	w.installs(1, "2", "1", "")
-	w.after(0, "rolling_back 2 [healthy:6 reverted:2 waiting:1]")
+	w.after(0, "rolling_back 2 [healthy:6 reverted:2 skipped:1]")
 
 	fix, err := w.Start(t.Context(), w.admin, w.org, Plan{Artifact: "fw@3", Devices: []string{"pump:7"}})
 	w.must(err)
 	w.drain()
 	w.must(w.Devices.DeleteDevice(t.Context(), w.admin, w.org, "pump", "6"))
-	w.after(0, "[reverted:2 skipped:2 to_revert:4]")
+	w.after(0, "[reverted:2 skipped:1 to_revert:5]")
 	w.id = fix.ID
 	if previous := w.targets()[0].Previous; previous != "1" {
 		t.Errorf("a device that the rollback had not reached would go back to %q", previous)
@@ -116,7 +116,7 @@ func TestChoiceOfOverlappingGroups(t *testing.T) {
 	_, err = w.Start(ctx, w.admin, w.org, Plan{Artifact: "fw@3", Devices: []string{"pump:6"}})
 	w.must(err)
 	w.drain()
-	w.after(0, "running 1 [skipped:1 waiting:5]")
+	w.after(0, "running 1 [superseded:1 waiting:5]")
 	w.polls(6, "1", "3")
 }
 

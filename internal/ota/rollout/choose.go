@@ -197,30 +197,70 @@ func (s *Service) addNext(ctx context.Context, which Rollout) error {
 			return err
 		}
 		tx.OnCommit(s.Wake)
-		return s.endEmptied(ctx, tx, at.Actor, r)
+		return s.takeOver(ctx, tx, &r)
 	})
 }
 
 // add gives r those of some devices that are enabled, and stores its backlog with them.
 func (s *Service) add(ctx context.Context, tx *store.Tx, r Rollout, names []records.DeviceName) error {
-	others, err := selectRollouts(ctx, tx, `org = $1 AND id <> $2 AND name = $3 AND `+hasDevices, r.org, r.ID, r.name)
+	others, err := selectRollouts(ctx, tx, `org = $1 AND id <> $2 AND name = $3 AND `+isOpen, r.org, r.ID, r.name)
 	if err != nil {
 		return err
 	}
 	for _, some := range listsOf(names) {
-		q := iam.Statement{Args: []any{r.org, r.ID, some.typ}}
-		query := `INSERT INTO rollout_device (org, rollout, type, device) SELECT org, $2, type, id` + records.FromDevices +
-			`AND type = $3 AND disabled = FALSE AND ` + q.In("id", some.ids) + ` ON CONFLICT DO NOTHING RETURNING device`
-		some.ids, err = store.Column[string](ctx, tx, query, q.Args...)
+		some, err := insertRows(ctx, tx, r, some, false)
 		if err != nil {
 			return err
 		}
-		if err := addCount(ctx, tx, r, Waiting, int64(len(some.ids))); err != nil {
-			return err
+		if len(some.ids) == 0 {
+			continue
 		}
-		if err := s.takeOver(ctx, tx, r, others, some); err != nil {
+		if err := checkNotBusy(ctx, tx, r, others, some); err != nil {
 			return err
 		}
 	}
 	return r.saveBacklog(ctx, tx)
+}
+
+// enabledWithVersion is SQL for the enabled ones of some devices of the type $2, with what each runs of the artifact $3.
+func enabledWithVersion(q *iam.Statement, some list) string {
+	return `(SELECT d.org, d.type, d.id, COALESCE((SELECT w.version FROM device_software w
+		WHERE w.org = d.org AND w.type = d.type AND w.device = d.id AND w.name = $3), '') AS runs` +
+		records.FromDevices + `AND d.type = $2 AND d.disabled = FALSE AND ` + q.In("d.id", some.ids) + `) AS d`
+}
+
+// runsVersion is the SQL condition that a row of enabledWithVersion runs the version $4, which has no leading v.
+const runsVersion = `runs IN ($4, 'v' || $4, 'V' || $4)`
+
+// insertRows adds the enabled ones of some devices to r, and returns those that are new.
+// A late device, which joins after the start, is never sent an older version than it runs.
+func insertRows(ctx context.Context, tx *store.Tx, r Rollout, some list, late bool) (list, error) {
+	has, initial := runsVersion, `runs`
+	if r.Plan.Force {
+		has = `FALSE`
+	}
+	if late {
+		initial = `$4`
+	}
+	q := iam.Statement{Args: []any{r.org, some.typ, r.name, bare(r.version), r.ID}}
+	query := `INSERT INTO rollout_device (org, rollout, type, device, state, installed, initial, previous)
+		SELECT org, $5, type, id, CASE WHEN ` + has + ` THEN 'current' ELSE 'waiting' END, ` + has + `, ` + initial + `,
+			CASE WHEN ` + runsVersion + ` THEN '' ELSE runs END
+		FROM ` + enabledWithVersion(&q, some) + ` WHERE TRUE ON CONFLICT DO NOTHING RETURNING device, state`
+	type row struct{ device, state string }
+	rows, err := store.Collect(ctx, tx, func(x *row) []any { return []any{&x.device, &x.state} }, query, q.Args...)
+	if err != nil {
+		return list{}, err
+	}
+	added, counts := list{typ: some.typ}, map[string]int64{}
+	for _, x := range rows {
+		added.ids = append(added.ids, x.device)
+		counts[x.state]++
+	}
+	for state, n := range counts {
+		if err := addCount(ctx, tx, r, state, n); err != nil {
+			return list{}, err
+		}
+	}
+	return added, nil
 }

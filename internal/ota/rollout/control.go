@@ -1,10 +1,12 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/hours"
@@ -30,11 +32,19 @@ var orders = map[string]struct {
 	"pause":  {Paused, []string{Running, Paused}},
 	"resume": {Running, []string{Running, Paused, Halted}},
 	"back":   {RollingBack, []string{Running, Paused, Halted, RollingBack, RolledBack, Done, Cancelled}},
-	"cancel": {Cancelled, []string{Running, Paused, Halted, RollingBack, Cancelled}},
+	"cancel": {Cancelled, []string{Running, Paused, Halted, RollingBack, Done, Cancelled}},
 }
 
-// Allows reports whether an order applies in the rollout's state.
-func (r Rollout) Allows(order string) bool { return slices.Contains(orders[order].from, r.State) }
+// Allows reports whether an order applies in the rollout's state. One that may open again can be paused beforehand.
+func (r Rollout) Allows(order string) bool {
+	if r.State == Done && r.Plan.Keep && order == "pause" {
+		return true
+	}
+	return slices.Contains(orders[order].from, cmp.Or(r.resumes, r.State))
+}
+
+// MayCancel reports whether cancelling would change anything.
+func (r Rollout) MayCancel() bool { return r.Allows("cancel") && !r.wasCancelled() }
 
 // Control carries out an order.
 func (s *Service) Control(ctx context.Context, a iam.Actor, org auth.OrgID, id string, c Control) (r Rollout, err error) {
@@ -52,9 +62,9 @@ func (s *Service) Control(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 		case "resume":
 			err = s.resume(ctx, tx, a, &r, c.SkipFailed)
 		case "cancel":
-			err = s.give(ctx, tx, &r, orderCancel)
+			err = s.cancel(ctx, tx, &r)
 		case "back":
-			err = s.give(ctx, tx, &r, orderBackAgain)
+			err = s.takeBack(ctx, tx, &r)
 			if c.Now {
 				r.Plan.Window, r.terms.window = "", hours.Hours{}
 			}
@@ -62,6 +72,7 @@ func (s *Service) Control(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 		if err != nil {
 			return err
 		}
+		r.resumes = ""
 		return s.enter(ctx, tx, a, &r, orders[c.Do].to, r.Reason)
 	})
 	return r, err
@@ -71,46 +82,81 @@ func (s *Service) resume(ctx context.Context, tx *store.Tx, a iam.Actor, r *Roll
 	if _, err := artifact.Usable(ctx, tx, r.org, r.name, r.version); err != nil {
 		return err
 	}
-	r.Reason = ""
+	r.State, r.Reason = Running, ""
 	if r.backlog.Choice != nil {
 		r.backlog.Choice.Actor = unattended(a)
 		if err := r.noteConditions(ctx, tx); err != nil {
 			return err
 		}
 	}
+	tx.OnCommit(func() { s.changes.OrgChanged(r.org) })
 	if skipFailed {
 		return s.give(ctx, tx, r, orderSkip)
 	}
 	return s.give(ctx, tx, r, orderRetry)
 }
 
-// retry gives failed devices another attempt, or another soak if they have the version.
-func (s *Service) retry(ctx context.Context, tx *store.Tx, r Rollout, some subset) error {
-	if err := s.applyAll(ctx, tx, r, some, leftOut, `superseded`); err != nil {
+const heirReason = " is in charge of its devices again; cancel that too if they are to get no update"
+
+// cancel gives the devices of r to the rollouts before it, and says so in its reason.
+func (s *Service) cancel(ctx context.Context, tx *store.Tx, r *Rollout) error {
+	if r.Reason == suspendedReason {
+		r.Reason = ""
+	}
+	r.State, r.resumes = Cancelled, ""
+	if err := s.give(ctx, tx, r, orderCancel); err != nil {
 		return err
 	}
-	q := iam.Statement{Args: []any{r.org, r.ID, s.Now().UnixMicro()}}
-	forget := `UPDATE rollout_device AS t SET reason = '', started_at = $3, ` + forgetFailure + `
-		WHERE org = $1 AND rollout = $2 AND state = 'failed' AND ` + some.condition(&q)
-	if err := store.Exec(ctx, tx, forget, q.Args...); err != nil {
-		return err
+	earlier, err := heir(ctx, tx, *r)
+	if earlier != "" && r.Reason == "" {
+		r.Reason = "rollout " + earlier + heirReason
 	}
-	if err := s.applyAll(ctx, tx, r, some, rewatched, `installed`); err != nil {
-		return err
+	return err
+}
+
+// takeBack withdraws the version of r from its devices. If that has been done, the stuck ones try again.
+func (s *Service) takeBack(ctx context.Context, tx *store.Tx, r *Rollout) error {
+	o := orderBack
+	if r.goesBack() && r.backlog.Order != orderBack {
+		o = orderBackAgain
 	}
-	return s.applyAll(ctx, tx, r, some, retried, `state = 'failed'`)
+	if r.Reason == suspendedReason || strings.HasSuffix(r.Reason, heirReason) {
+		r.Reason = ""
+	}
+	r.State, r.Reason, r.resumes = RollingBack, r.reasonWithoutStuck(), ""
+	return s.give(ctx, tx, r, o)
+}
+
+// retry gives a failed device another attempt, or another soak if it has the version.
+// Neither helps one whose firmware calls itself otherwise, so that is left out.
+func (t *Target) retry(r Rollout, now time.Time) {
+	if t.State != Failed {
+		return
+	}
+	if t.installed && !sameVersion(t.Runs, r.version) {
+		t.apply(leftOut, now)
+		return
+	}
+	t.forgetFailure()
+	t.Reason, t.started = "", now
+	if t.installed {
+		t.apply(rewatched, now)
+	} else {
+		t.apply(retried, now)
+	}
 }
 
 // forgetFailure resets all that a device can fail by. It keeps that it has had the file.
-const forgetFailure = `cause = '', tries = 0, fallbacks = 0, connects = 0, seen = FALSE, partial = FALSE, fetched = CASE WHEN fetched > 0 THEN 1 ELSE 0 END`
+func (t *Target) forgetFailure() {
+	t.tries, t.fallbacks, t.connects, t.wakings = 0, 0, 0, 0
+	t.seen, t.partial, t.fetched = false, false, min(t.fetched, 1)
+}
 
-// retryStuck lets the devices that could not go back try again. Their earlier version may
-// have been pushed since, with or without a v.
-func (s *Service) retryStuck(ctx context.Context, tx *store.Tx, r Rollout, some subset) error {
-	const isStuck = `state = 'stuck' AND superseded = FALSE`
+// respellPrevious writes the earlier versions of some devices as the artifact store does. They may have been pushed since.
+func respellPrevious(ctx context.Context, tx *store.Tx, r Rollout, some list) error {
 	q := iam.Statement{Args: []any{r.org, r.ID}}
-	stuck := ` WHERE org = $1 AND rollout = $2 AND ` + isStuck + ` AND ` + some.condition(&q)
-	versions, err := store.Column[string](ctx, tx, `SELECT DISTINCT previous FROM rollout_device t`+stuck, q.Args...)
+	where := ` WHERE org = $1 AND rollout = $2 AND ` + some.condition(&q)
+	versions, err := store.Column[string](ctx, tx, `SELECT DISTINCT previous FROM rollout_device t`+where, q.Args...)
 	if err != nil {
 		return err
 	}
@@ -119,27 +165,35 @@ func (s *Service) retryStuck(ctx context.Context, tx *store.Tx, r Rollout, some 
 		if err != nil {
 			return err
 		}
+		if stored == version {
+			continue
+		}
 		q := iam.Statement{Args: slices.Clone(q.Args)}
-		query := `UPDATE rollout_device AS t SET previous = ` + q.Arg(stored) + `, ` + forgetFailure + stuck + ` AND previous = ` + q.Arg(version)
-		err = store.Exec(ctx, tx, query, q.Args...)
-		if err != nil {
+		query := `UPDATE rollout_device AS t SET revision = revision + 1, previous = ` + q.Arg(stored) + where + ` AND previous = ` + q.Arg(version)
+		if err := store.Exec(ctx, tx, query, q.Args...); err != nil {
 			return err
 		}
 	}
-	return s.applyAll(ctx, tx, r, some, retried, isStuck)
+	return nil
 }
 
-// reopen lets a rollout that has ended serve a device that has lost the version, or has
-// turned up with the withdrawn one.
-func (s *Service) reopen(ctx context.Context, tx *store.Tx, r Rollout) error {
+// reopen lets a rollout that has ended serve a device that differs from it again, or that it has got back.
+func (s *Service) reopen(ctx context.Context, tx *store.Tx, which Rollout) error {
+	r, err := read(ctx, tx, which.org, which.ID) // another device may just have opened it
+	if err != nil || r.Open() || r.wasCancelled() {
+		return err
+	}
 	if r.State == RolledBack {
 		return s.enter(ctx, tx, self, &r, RollingBack, r.Reason)
 	}
-	r.State = Running
-	if s.restored(r) {
+	r.State, r.resumes = cmp.Or(r.resumes, Running), ""
+	switch {
+	case s.restored(r):
 		return s.stop(ctx, tx, r, Halted, restoredReason)
+	case r.State == Halted:
+		return s.stop(ctx, tx, r, Halted, r.Reason)
 	}
-	return s.enter(ctx, tx, self, &r, Running, "")
+	return s.enter(ctx, tx, self, &r, r.State, "")
 }
 
 // enter moves a rollout to a state, and records and announces that.
@@ -148,7 +202,7 @@ func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, r *Rollo
 	if state != Running {
 		tx.Raise(store.Urgent) // a full disk must not keep bad firmware flowing
 	}
-	if state == Done {
+	if state == Done && r.Devices[Healthy]+r.Devices[Current] > 0 {
 		r.wasDone = true
 	}
 	plan, err := json.Marshal(r.Plan)
@@ -161,8 +215,9 @@ func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, r *Rollo
 	}
 	tx.OnCommit(s.Wake)
 	tx.OnCommit(s.backlogDue.Notify)
-	_, err = tx.ExecContext(ctx, `UPDATE rollout SET state = $3, reason = $4, phase = $5, slots = $6, changed_at = $7, plan = $8, was_done = $9 WHERE org = $1 AND id = $2`,
-		r.org, r.ID, state, reason, r.Phase, r.free(), r.Changed.UnixMicro(), string(plan), r.wasDone)
+	const q = `UPDATE rollout SET state = $3, reason = $4, phase = $5, slots = $6, changed_at = $7, plan = $8, was_done = $9, resumes = $10
+		WHERE org = $1 AND id = $2`
+	_, err = tx.ExecContext(ctx, q, r.org, r.ID, state, reason, r.Phase, r.free(), r.Changed.UnixMicro(), string(plan), r.wasDone, r.resumes)
 	if err != nil {
 		return err
 	}

@@ -28,8 +28,8 @@ func moveCount(ctx context.Context, tx *store.Tx, r Rollout, from, to string, n 
 	return addCount(ctx, tx, r, to, n)
 }
 
-// A dependent takes deleted devices out of the counts.
-type dependent struct{}
+// A dependent takes deleted devices out of the counts, and notices changes of groups.
+type dependent struct{ changes *deviceChanges }
 
 // DeletingDevice implements devices.Dependent.
 func (dependent) DeletingDevice(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName) error {
@@ -47,7 +47,8 @@ func (dependent) DeletingDevice(ctx context.Context, tx *store.Tx, org auth.OrgI
 	return nil
 }
 
-// ChangingGroup implements devices.Dependent. A rollout keeps the devices that it has chosen.
-func (dependent) ChangingGroup(context.Context, *store.Tx, auth.OrgID, string, []records.DeviceName, []records.DeviceName) error {
+// ChangingGroup implements devices.Dependent. Only a rollout with Plan.Keep follows its groups.
+func (d dependent) ChangingGroup(_ context.Context, tx *store.Tx, org auth.OrgID, _ string, _, _ []records.DeviceName) error {
+	tx.OnCommit(func() { d.changes.OrgChanged(org) })
 	return nil
 }

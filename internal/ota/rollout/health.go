@@ -34,6 +34,8 @@ type observation struct {
 	alarm            string    // a rule that one of its readings has set off since it started
 	silenceAlarm     string    // likewise, by sending none
 	canGoBack        bool
+	log              string // of its connections, if it has connected since they were counted
+	saidGoodbye      bool   // it has ended the latest with a DISCONNECT
 
 	// Of its request in device management.
 	asked   string
@@ -43,21 +45,22 @@ type observation struct {
 
 func (o *observation) fields() []any {
 	return append(o.Target.fields(), &o.disabled, &o.online, store.Time(&o.arrived), store.Time(&o.left), &o.alarm, &o.silenceAlarm,
-		&o.canGoBack, &o.asked, &o.status, &o.message)
+		&o.canGoBack, &o.log, &o.saidGoodbye, &o.asked, &o.status, &o.message)
 }
 
 // observe returns those of some devices whose state may change without a word from them. An alarm
 // that came and went during the installation does not count.
-func (s *Service) observe(ctx context.Context, tx *store.Tx, r Rollout, state string, some span) ([]observation, error) {
+func (s *Service) observe(ctx context.Context, tx *store.Tx, r Rollout, state string, some func(*iam.Statement) string) ([]observation, error) {
 	provenBefore := s.Now().Add(-proven).UnixMicro()
 	q := iam.Statement{Args: []any{r.org, r.ID, r.name, r.version, state, r.Phase, provenBefore, int(mgmt.Cancelled)}}
 	stored := `t.previous IN (SELECT version` + artifact.FromVersions("$3") + `AND version <> $4 AND state = 'available')`
 	query := `SELECT ` + targetColumns + `, d.disabled, ` + presence.IsOnline + `, ` + presence.ConnectionTimes + `,
 		COALESCE(` + alarm.RaisedSince("t", "t.started_at", "t.changed_at", alarm.ByReading) + `, ''),
 		COALESCE(` + alarm.RaisedSince("t", "t.started_at", "t.changed_at", alarm.BySilence) + `, ''),
-			` + stored + `, COALESCE(q.action, ''), COALESCE(m.status, $8), COALESCE(m.message, 'its request was deleted')
+			` + stored + `, CASE WHEN t.state = 'watching' AND ` + presence.ConnectedAt + ` > t.connected_at THEN ` + presence.ConnectionLog + ` ELSE '' END,
+			` + presence.SaidGoodbye + `, COALESCE(q.action, ''), COALESCE(m.status, $8), COALESCE(m.message, 'its request was deleted')
 		FROM rollout_device t` + withConnections + mgmt.JoinRequest + `
-		WHERE t.org = $1 AND t.rollout = $2 AND t.state = $5 AND ` + some.condition(&q) + ` AND t.superseded = FALSE
+		WHERE t.org = $1 AND t.rollout = $2 AND t.state = $5 AND ` + some(&q) + ` AND t.superseded = FALSE
 			AND (t.state <> 'healthy' OR t.phase = $6 AND t.changed_at > $7) AND (t.state <> 'to_revert' OR NOT ` + stored + `)`
 	return store.Collect(ctx, tx, (*observation).fields, query, q.Args...)
 }
@@ -111,7 +114,7 @@ func (s *Service) examineSpan(ctx context.Context, r Rollout, walk rotation) (la
 		if err != nil {
 			return err
 		}
-		all, err = s.observe(ctx, tx, r, walk.state, some)
+		all, err = s.observe(ctx, tx, r, walk.state, some.condition)
 		return err
 	})
 	if err != nil {
@@ -154,14 +157,18 @@ func withdrawn(r Rollout, t Target) bool {
 // judge returns what becomes of a device.
 func (s *Service) judge(r Rollout, o observation, now time.Time) Target {
 	t := o.Target
-	late := s.overdue(t.Changed, r.terms.timeout, now)
+	limit := r.terms.timeout
+	if t.fetched > 0 && !t.partial { // it may install the file, and say so only when it next wakes
+		limit += t.habits.silence()
+	}
+	late := s.overdue(t.Changed, limit, now)
 	switch {
 	case t.State == ToRevert && t.Previous == "":
 		t.fail(ofFirmware, "its earlier version is unknown", now)
 	case t.State == ToRevert && !o.canGoBack:
 		t.fail(ofFirmware, r.name+"@"+t.Previous+" is not available", now)
 	case o.disabled: // by an operator, which says nothing about the firmware
-		t.apply(disabled, now)
+		t.exclude(r, now)
 	case !t.busy():
 		return s.watch(r, o, now)
 	case t.Via == Watson:
@@ -174,28 +181,67 @@ func (s *Service) judge(r Rollout, o observation, now time.Time) Target {
 	return t
 }
 
-// watch judges a device that has reported success. One that uses MQTT must stay
-// connected. Any other must ask for updates once more after the soak.
+// exclude leaves a disabled device out. One that is to go back does so when it is enabled again.
+func (t *Target) exclude(r Rollout, now time.Time) {
+	if t.State == Reverting {
+		t.postpone(r, now)
+	} else if t.apply(disabled, now) {
+		t.Reason, t.cause = "was disabled during the rollout", ofExclusion
+	}
+}
+
+// countConnections counts those that have begun since the update, by how the one before had ended.
+func (t *Target) countConnections(o observation) {
+	if o.log == "" {
+		return
+	}
+	sessions := presence.Sessions(o.log)
+	for i, x := range sessions {
+		switch {
+		case !x.Began.After(t.Changed) || !x.Began.After(t.connected):
+		case i > 0 && sessions[i-1].Proper:
+			t.wakings++
+		default:
+			t.connects++
+		}
+	}
+	t.connected = o.arrived
+}
+
+// watch judges a device that has reported success, against its own habits. One that uses MQTT must not reconnect
+// more often or stay away longer than it did. Any other must ask for updates once more after the soak.
 func (s *Service) watch(r Rollout, o observation, now time.Time) Target {
 	t := o.Target
-	if t.State == Watching && o.arrived.After(t.Changed) && o.arrived.After(t.connected) {
-		t.connects, t.connected = t.connects+1, o.arrived
+	t.countConnections(o)
+	usual := t.habits
+	mayWake := r.Plan.Reconnects + usual.connectsIn(now.Sub(t.Changed))
+	mayBreak := r.Plan.Reconnects
+	if usual.abrupt {
+		mayBreak = mayWake
 	}
+	absence := usual.absence()
+	if o.saidGoodbye && usual.sleep == 0 && !usual.isSteady() && r.Plan.Grace == defaultGrace {
+		absence = unknownSleep
+	}
+	isWatching, wakesTooOften := t.State == Watching, usual.period > 0 && t.wakings > mayWake
 	usesMQTT := o.online || o.left.After(t.started) || t.Via == Watson
 	soakEnd := t.Changed.Add(r.terms.soak)
 	switch {
 	case o.alarm != "":
 		t.fail(ofFirmware, fmt.Sprintf("raised the alarm %q after the update", o.alarm), now)
-	case t.connects > r.Plan.Reconnects:
-		t.fail(ofFirmware, fmt.Sprintf("reconnected %d times after the update", t.connects), now)
+	case isWatching && (t.connects > mayBreak || wakesTooOften && usual.sleep == 0):
+		t.fail(ofFirmware, fmt.Sprintf("reconnected %d times after the update", t.connects+t.wakings), now)
+	case isWatching && wakesTooOften:
+		reason := fmt.Sprintf("woke %d times after the update, and about every %v before it", t.wakings, usual.period.Round(time.Second))
+		t.fail(ofHabits, reason, now)
 	case o.silenceAlarm != "":
 		t.fail(ofAbsence, fmt.Sprintf("raised the alarm %q after the update", o.silenceAlarm), now)
-	case usesMQTT && !o.online && s.overdue(o.left, r.terms.grace, now) && now.Sub(t.Changed) > r.terms.grace:
-		t.fail(ofAbsence, "disconnected for more than "+r.Plan.Grace+" after the update", now)
-	case t.State == Healthy || now.Before(soakEnd):
+	case usesMQTT && !o.online && s.overdue(o.left, r.terms.grace+absence, now) && now.Sub(t.Changed) > r.terms.grace+absence:
+		t.fail(ofAbsence, "disconnected for more than "+describe(r.Plan.Grace, r.terms.grace, absence)+" after the update", now)
+	case !isWatching || now.Before(soakEnd):
 	case o.online, o.arrived.After(soakEnd), !usesMQTT && (t.seen || r.terms.soak == 0):
 		t.apply(soaked, now)
-	case !usesMQTT && s.overdue(soakEnd, max(r.terms.timeout, leastPollTime), now):
+	case !usesMQTT && s.overdue(soakEnd, max(r.terms.timeout, leastPollTime)+usual.silence(), now):
 		t.fail(ofAbsence, "stopped asking for updates after the update", now)
 	}
 	return t

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
-var modelSeeds = flag.Int("model.seeds", 12, "how many random fleets TestModelInBulk runs")
+var modelSeeds = flag.Int("model.seeds", 12, "how many random fleets each model runs")
 
 // A simDevice is the truth about a device. It behaves as an ESP32 does, or as SWUpdate.
 type simDevice struct {

@@ -20,7 +20,10 @@ const (
 	Watson  = "watson"
 )
 
-const maxPhases = 20
+const (
+	maxPhases    = 20
+	defaultGrace = "2m"
+)
 
 // A Plan says which devices get what, and how carefully. Groups, Type, Where and Devices each narrow the choice.
 type Plan struct {
@@ -33,22 +36,23 @@ type Plan struct {
 	Phases      string   `json:"phases,omitempty" doc:"Rising counts or percentages. Default: 1%,10%,100%."`
 	Soak        string   `json:"soak,omitempty" doc:"How long an updated device must stay healthy. Default: 10m."`
 	Timeout     string   `json:"timeout,omitempty" doc:"How long a device may take to download, and again to install. Default: 1h."`
-	Grace       string   `json:"grace,omitempty" doc:"How long an updated device may be disconnected. Default: 2m."`
-	Reconnects  int      `json:"reconnects,omitempty" minimum:"1" doc:"How often it may reconnect during the soak. Default: 3."`
+	Grace       string   `json:"grace,omitempty" doc:"How long an updated device may be disconnected, beyond its own habits. Default: 2m."`
+	Reconnects  int      `json:"reconnects,omitempty" minimum:"1" doc:"How often it may reconnect during the soak, beyond its own habits. Default: 3."`
 	MaxFailures string   `json:"max_failures,omitempty" doc:"A count, or a percentage of the phases so far. Default: 0."`
 	OnFailure   string   `json:"on_failure,omitempty" doc:"back or halt. Default: back."`
 	Fallback    string   `json:"fallback,omitempty" doc:"The version to go back to where a device's earlier one is not stored."`
 	Window      string   `json:"window,omitempty" doc:"When updates may start, such as Mon-Fri 22:00-04:00 Europe/Berlin."`
 	Parallel    int      `json:"parallel,omitempty" doc:"How many devices update at a time. 0 or absent: 500."`
 	Via         string   `json:"via,omitempty" doc:"https, hawkbit or watson. Default: whichever the device speaks."`
-	Force       bool     `json:"force,omitempty" doc:"Also update devices that an earlier rollout brought to this version, unless they name it when they ask."`
+	Force       bool     `json:"force,omitempty" doc:"Also update devices that are known to run this version, unless they name it when they ask."`
 	Confirm     bool     `json:"confirm,omitempty" doc:"Each device must consent first, through hawkBit's confirmationBase."`
+	Keep        bool     `json:"keep,omitempty" doc:"Also update devices that meet the choice later, such as added and replaced ones, until it is cancelled."`
 }
 
 // WithDefaults fills in what p leaves out.
 func (p Plan) WithDefaults() Plan {
 	p.Phases, p.MaxFailures, p.OnFailure = cmp.Or(p.Phases, "1%,10%,100%"), cmp.Or(p.MaxFailures, "0"), strings.ToLower(cmp.Or(p.OnFailure, "back"))
-	p.Soak, p.Timeout, p.Grace = cmp.Or(p.Soak, "10m"), cmp.Or(p.Timeout, "1h"), cmp.Or(p.Grace, "2m")
+	p.Soak, p.Timeout, p.Grace = cmp.Or(p.Soak, "10m"), cmp.Or(p.Timeout, "1h"), cmp.Or(p.Grace, defaultGrace)
 	p.Reconnects, p.Parallel, p.Via = cmp.Or(p.Reconnects, 3), cmp.Or(p.Parallel, 500), strings.ToLower(p.Via)
 	if p.Confirm {
 		p.Via = cmp.Or(p.Via, HawkBit)

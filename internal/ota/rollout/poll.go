@@ -13,18 +13,22 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// An assignment is a device's part in its latest rollout of one artifact name.
+// An assignment is a device's part in one rollout.
 type assignment struct {
 	Target
 	in Rollout
 }
 
-// assignments returns a device's part in its latest rollout of each artifact name.
+// assignments returns a device's part in the rollouts that have something to do for it, the oldest first.
 func assignments(ctx context.Context, tx *store.Tx, device auth.Principal) ([]assignment, error) {
+	return selectAssignments(ctx, tx, device, `t.superseded = FALSE`)
+}
+
+func selectAssignments(ctx context.Context, tx *store.Tx, device auth.Principal, where string) ([]assignment, error) {
 	typ, id := device.TypeAndID()
 	all, err := store.Collect(ctx, tx, func(a *assignment) []any { return append(a.fields(), a.in.fields()...) },
 		`SELECT `+targetColumns+`, `+rolloutColumns+` FROM rollout_device t JOIN rollout r ON r.org = t.org AND r.id = t.rollout
-		WHERE t.org = $1 AND t.type = $2 AND t.device = $3 AND t.superseded = FALSE ORDER BY r.created_at`, device.Org, typ, id)
+		WHERE t.org = $1 AND t.type = $2 AND t.device = $3 AND `+where+` ORDER BY r.created_at`, device.Org, typ, id)
 	if err != nil {
 		return nil, err
 	}
@@ -36,40 +40,47 @@ func assignments(ctx context.Context, tx *store.Tx, device auth.Principal) ([]as
 	return all, nil
 }
 
-func lastAction(all []assignment) (last int64) {
-	for _, a := range all {
-		last = max(last, a.action)
-	}
-	return last
+// lastAction returns the highest number that any rollout has given to an action of the device.
+func lastAction(ctx context.Context, tx *store.Tx, device auth.Principal) (int64, error) {
+	typ, id := device.TypeAndID()
+	return store.Value[int64](ctx, tx, `SELECT COALESCE(MAX(action), 0) FROM rollout_device WHERE org = $1 AND type = $2 AND device = $3`, device.Org, typ, id)
 }
 
 // change lets edit alter a device's assignments, and saves those that it has altered.
 func (s *Service) change(ctx context.Context, device auth.Principal, edit func(*store.Tx, []assignment) error) error {
 	return s.ifNeeded(ctx, device.Org, func(tx *store.Tx) (writer, error) {
-		return s.edit(ctx, tx, device, edit)
+		before, err := assignments(ctx, tx, device)
+		if err != nil {
+			return nil, err
+		}
+		return s.edit(ctx, tx, before, edit)
 	})
 }
 
 // edit is change within a transaction. It returns nil if there is nothing to save.
-func (s *Service) edit(ctx context.Context, tx *store.Tx, device auth.Principal, edit func(*store.Tx, []assignment) error) (writer, error) {
-	before, err := assignments(ctx, tx, device)
-	if err != nil {
-		return nil, err
-	}
+func (s *Service) edit(ctx context.Context, tx *store.Tx, before []assignment, edit func(*store.Tx, []assignment) error) (writer, error) {
 	all := slices.Clone(before)
-	err = edit(tx, all)
-	if err != nil || slices.EqualFunc(all, before, func(a, b assignment) bool { return a.Target == b.Target }) {
+	err := edit(tx, all)
+	if err != nil || sameTargets(all, before) {
 		return nil, err
 	}
 	return func() error {
+		for i, a := range all { // all rows first, because settling one may change the others
+			if _, err := s.writeRow(ctx, tx, a.in, before[i].Target, a.Target); err != nil {
+				return err
+			}
+		}
 		for i, a := range all {
-			err := s.save(ctx, tx, a.in, before[i].Target, a.Target)
-			if err != nil {
+			if err := s.afterWrite(ctx, tx, a.in, before[i].Target, a.Target); err != nil {
 				return err
 			}
 		}
 		return nil
 	}, nil
+}
+
+func sameTargets(a, b []assignment) bool {
+	return slices.EqualFunc(a, b, func(a, b assignment) bool { return a.Target == b.Target })
 }
 
 // A Poll is an authenticated device that asks for updates.
@@ -107,10 +118,12 @@ func (s *Service) Next(ctx context.Context, p Poll) (o Offer, err error) {
 			return o, err
 		}
 	}
+	if err := s.checkFirmwareField(ctx, p.Device); err != nil {
+		return o, err
+	}
 	err = s.change(ctx, p.Device, func(tx *store.Tx, all []assignment) error {
 		o = Offer{}
-		for i := range all {
-			a := &all[i]
+		for _, a := range inTurn(all) {
 			if cmp.Or(p.Name, a.in.name) != a.in.name || cmp.Or(a.in.Plan.Via, p.Via) != p.Via {
 				continue
 			}
@@ -123,6 +136,21 @@ func (s *Service) Next(ctx context.Context, p Poll) (o Offer, err error) {
 		return nil
 	})
 	return o, err
+}
+
+// inTurn orders a device's assignments by who may start first. Artifacts come in the order of their rollouts,
+// but a fix comes before the rollback of the version that it fixes.
+func inTurn(all []assignment) []*assignment {
+	var first, overtaken []*assignment
+	for i := range all {
+		a := &all[i]
+		if slices.ContainsFunc(all[i+1:], func(later assignment) bool { return later.in.name == a.in.name }) {
+			overtaken = append(overtaken, a)
+		} else {
+			first = append(first, a)
+		}
+	}
+	return append(first, overtaken...)
 }
 
 // hear takes in that a device is alive.
@@ -165,7 +193,10 @@ func (s *Service) offer(ctx context.Context, tx *store.Tx, p Poll, a *assignment
 
 // takeTurn starts a queued device if it may, or asks for its consent.
 func (s *Service) takeTurn(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) error {
-	due := !p.Peek && a.in.slots > 0 && s.mayStart(a.in, a.Target) && !slices.ContainsFunc(all, assignment.busy)
+	occupied := slices.ContainsFunc(all, func(other assignment) bool {
+		return other.busy() || other.in.name == a.in.name && other.in.ID != a.in.ID && other.awaitsReport()
+	})
+	due := !p.Peek && a.in.slots > 0 && s.mayStart(a.in, a.Target) && !occupied
 	if !due && !a.pending {
 		return nil
 	}
@@ -174,18 +205,35 @@ func (s *Service) takeTurn(ctx context.Context, tx *store.Tx, p Poll, a *assignm
 		return err
 	}
 	mustAsk, err := lacksConsent(ctx, tx, p.Device, *a)
-	switch {
-	case err != nil:
+	if err != nil || !mustAsk && !due {
 		return err
-	case mustAsk: // without a slot, so that a device that takes its time delays nobody
-		a.prepare(a.in, lastAction(all), s.Now())
+	}
+	last, err := lastAction(ctx, tx, p.Device)
+	if err != nil {
+		return err
+	}
+	for _, other := range all { // one may have got its number in this poll
+		last = max(last, other.action)
+	}
+	if mustAsk { // without a slot, so that a device that takes its time delays nobody
+		a.prepare(a.in, last, s.Now())
 		a.Via, o.Confirm = p.Via, Action{x, a.action}
 		return nil
-	case !due:
-		return nil
 	}
-	a.begin(a.in, p.Via, lastAction(all), s.Now())
-	return choosePrevious(ctx, tx, a.in, &a.Target, cmp.Or(p.Running, a.Runs))
+	return s.beginTurn(ctx, tx, a.in, &a.Target, p.Via, last, cmp.Or(a.Runs, p.Running))
+}
+
+// beginTurn starts t's turn, and notes its habits and what it would go back to.
+func (s *Service) beginTurn(ctx context.Context, tx *store.Tx, r Rollout, t *Target, via string, lastAction int64, running string) error {
+	if t.tries == 0 { // later tries would take failed updates for a habit
+		usual, err := readHabits(ctx, tx, r.org, *t, s.Now())
+		if err != nil {
+			return err
+		}
+		t.habits = usual
+	}
+	t.begin(r, via, lastAction, s.Now())
+	return choosePrevious(ctx, tx, r, t, running)
 }
 
 // justOffered reports whether the download has yet to begin, moments after the offer. It is
@@ -235,8 +283,9 @@ func choosePrevious(ctx context.Context, tx *store.Tx, r Rollout, t *Target, run
 			t.Previous = running
 		}
 	}
-	if sameVersion(t.Previous, r.version) {
-		t.Previous = ""
+	t.Previous, err = storedVersion(ctx, tx, r.org, r.name, t.Previous)
+	if err != nil {
+		return err
 	}
 	if r.Plan.Fallback == "" {
 		return nil

@@ -19,7 +19,7 @@ const maxExamples = 20
 type Preview struct {
 	Artifact string   `json:"artifact" doc:"As NAME@VERSION."`
 	Total    int      `json:"total" doc:"How many devices the plan chooses."`
-	Current  int      `json:"current" doc:"How many of them an earlier rollout has brought to this version. They are left alone."`
+	Current  int      `json:"current" doc:"How many of them are known to run this version. They are left alone."`
 	Phases   []int    `json:"phase_devices" doc:"How many devices would be updated by the end of each phase."`
 	Examples []string `json:"examples" doc:"Up to 20 of the devices to update, as TYPE:ID."`
 }
@@ -79,10 +79,7 @@ func (s *Service) countChoice(ctx context.Context, r *Rollout) error {
 		}
 		for _, some := range listsOf(names) {
 			q := iam.Statement{Args: []any{r.org, some.typ, r.name, bare(r.version)}}
-			query := `SELECT EXISTS (SELECT 1 FROM rollout_device t CROSS JOIN rollout r WHERE r.org = t.org AND r.id = t.rollout
-				AND t.org = d.org AND t.type = d.type AND t.device = d.id AND t.state IN ('healthy', 'current') AND t.superseded = FALSE
-				AND r.name = $3 AND r.version IN ($4, 'v' || $4, 'V' || $4))` +
-				records.FromDevices + `AND d.type = $2 AND d.disabled = FALSE AND ` + q.In("d.id", some.ids)
+			query := `SELECT ` + runsVersion + ` FROM ` + enabledWithVersion(&q, some) + ` WHERE TRUE`
 			if at.Group > 0 { // those of the groups before have been counted
 				var before []string
 				for _, group := range r.Plan.Groups[:at.Group] {

@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -25,27 +24,38 @@ func (x Result) isAbout(a assignment) bool {
 	if x.Action != 0 {
 		return a.offered != "" && a.action == x.Action
 	}
-	return a.Phase > 0 && a.in.name == x.Name && sameVersion(a.offered, x.Version)
+	return (a.Phase > 0 || a.goesBack()) && a.in.name == x.Name && alike(a.offered, x.Version)
 }
 
 // Report takes in a result. A success counts only after a download. One without is refused,
 // except over hawkBit: SWUpdate repeats a refused report for ever, and does nothing else.
 func (s *Service) Report(ctx context.Context, x Result) error {
-	return s.change(ctx, x.Device, func(_ *store.Tx, all []assignment) error {
-		i := slices.IndexFunc(all, x.isAbout)
-		if i < 0 && 0 < x.Action && x.Action <= lastAction(all) { // an action that has ended
-			return nil
+	return s.ifNeeded(ctx, x.Device.Org, func(tx *store.Tx) (writer, error) {
+		offered, err := selectAssignments(ctx, tx, x.Device, `t.offered <> ''`) // the rollout may have lost the device since
+		if err != nil {
+			return nil, err
 		}
-		if i < 0 {
-			return errNotAsked
-		}
-		a := &all[i]
-		if x.Action == 0 && !x.Failed && a.fetched == 0 && !sameVersion(a.Runs, x.Version) {
-			return errs.E(errs.Conflict, "this device has not downloaded %s@%s; if it runs that version, ask for updates with ?version=%[2]s", a.in.name, a.offered)
-		}
-		s.takeResult(a.in, &a.Target, x, s.Now())
-		return nil
+		return s.edit(ctx, tx, offered, func(_ *store.Tx, all []assignment) error { return s.report(x, all) })
 	})
+}
+
+func (s *Service) report(x Result, all stack) error {
+	i := all.newest(func(a *assignment) bool { return a.pending && !a.superseded && x.isAbout(*a) })
+	if i == none {
+		i = all.newest(func(a *assignment) bool { return x.isAbout(*a) })
+	}
+	if i == none && x.Action > 0 && all.newest(func(a *assignment) bool { return a.action >= x.Action }) != none { // an action that has ended
+		return nil
+	}
+	if i == none {
+		return errNotAsked
+	}
+	a := &all[i]
+	if x.Action == 0 && !x.Failed && a.fetched == 0 && !sameVersion(a.Runs, a.offered) {
+		return errs.E(errs.Conflict, "this device has not downloaded %s@%s; if it runs that version, ask for updates with ?version=%[2]s", a.in.name, a.offered)
+	}
+	s.takeResult(a.in, &a.Target, x, s.Now())
+	return nil
 }
 
 // Logged takes in an error from a progress report. The first one of an action is kept,
@@ -64,8 +74,12 @@ func (s *Service) Logged(ctx context.Context, device auth.Principal, action int6
 // Cancelled takes in a device's answer to the cancellation of an action. Whatever it says,
 // the action ends: the device never had the file.
 func (s *Service) Cancelled(ctx context.Context, device auth.Principal, action int64) error {
-	return s.change(ctx, device, func(_ *store.Tx, all []assignment) error {
-		if action > lastAction(all) {
+	return s.change(ctx, device, func(tx *store.Tx, all []assignment) error {
+		last, err := lastAction(ctx, tx, device)
+		if err != nil {
+			return err
+		}
+		if action > last {
 			return errNotAsked
 		}
 		for i := range all {

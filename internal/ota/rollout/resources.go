@@ -14,8 +14,8 @@ var Resources = []resource.Resource{{
 	Name:    "rollout",
 	Subject: "rollouts",
 	Routes:  "org/rollouts org/rollout-preview org/devices/*/*/software /ota/*/update /hawkbit",
-	Actions: `rollout.auto_confirm rollout.cancelled rollout.confirm rollout.done rollout.halted rollout.paused
-		rollout.result rollout.rolled_back rollout.rolling_back`,
+	Actions: `rollout.auto_confirm rollout.cancelled rollout.confirm rollout.done rollout.extend rollout.halted
+		rollout.paused rollout.result rollout.rolled_back rollout.rolling_back`,
 	Opens:      []resource.Opening{{Kind: "rollout", Actions: "rollout.running", Containment: resource.Stop}},
 	Tables:     resource.Tables{Device: "device_auto_confirm device_software rollout_device", Org: "rollout rollout_count"},
 	PersonRows: []resource.PersonRows{{Table: "rollout", Where: resource.ActorIs("maker"), Export: "org"}},
@@ -32,7 +32,7 @@ var Resources = []resource.Resource{{
 
 // Ways returns how containment stops rollouts.
 func (s *Service) Ways() containment.Ways {
-	open := containment.Query(`SELECT state = '` + Running + `' FROM rollout WHERE org = $1 AND id = $2`)
+	open := containment.Query(`SELECT 'running' IN (state, resumes) OR state = 'done' AND keep FROM rollout WHERE org = $1 AND id = $2`)
 	return containment.Ways{"rollout": {Open: open, SetDisabled: s.SetPaused, Review: true}}
 }
 

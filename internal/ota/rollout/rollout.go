@@ -5,6 +5,9 @@
 // devices in these slots have stayed healthy. All progress is in the database, and a
 // rollout carries on after a crash.
 //
+// Several rollouts of one artifact may include a device. stack.go has the rules for what it should
+// run, and software.go keeps what it does run.
+//
 // states.go is the state machine of a device. attempt.go, version.go and health.go turn
 // what a device does into its events, and advance.go decides about a rollout. Devices ask
 // through poll.go, or are told through watson.go. What concerns all devices of a large
@@ -44,6 +47,7 @@ const (
 	Cancelled   = "cancelled"
 
 	isOpen = `r.state IN ('running', 'paused', 'halted', 'rolling_back')`
+	stands = `(r.state IN ('running', 'paused', 'halted', 'done') OR r.resumes <> '')` // see Rollout.stands
 )
 
 const outage errs.Outage = "rollouts cannot answer now; try again"
@@ -72,6 +76,7 @@ type Service struct {
 	turns   sync.Map // auth.OrgID to the *sync.Mutex that its devices take to write
 
 	backlogDue    background.Signal
+	changes       *deviceChanges
 	rotations     sync.Map // a rotation to the last records.DeviceName that it has reached
 	atOnce, batch int      // maxAtOnce and maxBatch, except in tests
 }
@@ -81,8 +86,13 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	c.Devices.AddDependent(dependent{})
-	return &Service{Config: c, started: c.Now(), wake: background.NewSignal(), backlogDue: background.NewSignal(), atOnce: maxAtOnce, batch: maxBatch}
+	changes := &deviceChanges{due: background.NewSignal()}
+	c.Devices.AddDependent(dependent{changes})
+	c.Devices.Watch(changes)
+	return &Service{
+		Config: c, started: c.Now(), wake: background.NewSignal(), backlogDue: background.NewSignal(), changes: changes,
+		atOnce: maxAtOnce, batch: maxBatch,
+	}
 }
 
 // A Rollout is a plan and its progress. Its JSON is that of the API and of webhooks.
@@ -106,6 +116,7 @@ type Rollout struct {
 	name, version string
 	slots         int
 	wasDone       bool   // it may be open again, for devices that have lost the version
+	resumes       string // the state that it returns to if later rollouts give it a device back
 	stored        []byte // the plan
 	terms         terms
 	storedBacklog string
@@ -115,18 +126,24 @@ type Rollout struct {
 // Open reports whether the rollout has not ended.
 func (r Rollout) Open() bool { return r.State != Done && r.State != RolledBack && r.State != Cancelled }
 
+// stands reports whether the rollout still says what its devices should run: it was neither cancelled nor taken back.
+func (r Rollout) stands() bool { return !r.goesBack() && !r.wasCancelled() }
+
+// wasCancelled reports whether somebody has cancelled it. One that has only lost its devices shows the same state.
+func (r Rollout) wasCancelled() bool { return r.State == Cancelled && r.resumes == "" }
+
 // delivers reports whether devices that have started may go on.
 func (r Rollout) delivers() bool { return r.State == Running || r.State == Paused }
 
 func (r Rollout) goesBack() bool { return r.State == RollingBack || r.State == RolledBack }
 
 const rolloutColumns = `r.org, r.id, r.name, r.version, r.plan, r.state, r.reason, r.phase, r.slots, r.was_done, r.maker,
-	r.created_at, r.changed_at, r.backlog`
+	r.created_at, r.changed_at, r.backlog, r.resumes`
 
 func (r *Rollout) fields() []any {
 	return []any{
 		&r.org, &r.ID, &r.name, &r.version, &r.stored, &r.State, &r.Reason, &r.Phase, &r.slots, &r.wasDone, &r.Maker,
-		store.Time(&r.Created), store.Time(&r.Changed), &r.storedBacklog,
+		store.Time(&r.Created), store.Time(&r.Changed), &r.storedBacklog, &r.resumes,
 	}
 }
 
@@ -197,6 +214,8 @@ func (r Rollout) waitsFor(now time.Time) string {
 		return "devices to install and report"
 	case n[Watching] > 0:
 		return "devices to stay healthy for " + r.Plan.Soak + ", and then to be connected or to ask for updates"
+	case r.State == RollingBack && n[Stuck] > 0 && n[ToRevert] == 0: // it needs a person
+		return ""
 	case !r.terms.window.Open(now):
 		return "the maintenance window, " + r.Plan.Window
 	case r.Plan.Confirm && r.State == Running:
@@ -249,14 +268,21 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 
 // InUse implements artifact.Config.InUse.
 func InUse(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, installed bool) (used []string, err error) {
-	all, err := selectRollouts(ctx, tx, `org = $1 AND name = $2 AND ($3 OR `+isOpen+`)`, org, name, installed)
+	all, err := selectRollouts(ctx, tx, `org = $1 AND name = $2 AND ($3 OR r.keep AND `+stands+` OR `+isOpen+`)`, org, name, installed)
 	for _, r := range all {
 		previous, err := previousVersions(ctx, tx, r)
 		if err != nil {
 			return nil, err
 		}
-		if len(previous) > 0 || r.backlog.Choice != nil {
-			used = append(append(used, previous...), r.version, r.Plan.Fallback)
+		for _, version := range previous {
+			stored, err := storedVersion(ctx, tx, org, name, version)
+			if err != nil {
+				return nil, err
+			}
+			used = append(used, stored)
+		}
+		if len(previous) > 0 || r.backlog.Choice != nil || r.Plan.Keep && r.stands() {
+			used = append(used, r.version, r.Plan.Fallback)
 		}
 	}
 	return used, err

@@ -60,7 +60,7 @@ var scenarios = map[string]func(*world){
 		w.after(0, "rolling_back 1 [failed:1 to_revert:2 updating:1] device 3: flash? full")
 		w.refused(w.fetch(2, "2"), "no rollout offers")
 		w.installs(0, "2", "1", "")
-		w.after(0, "rolled_back 1 [failed:1 reverted:1 skipped:1 stuck:1]")
+		w.after(0, "rolling_back 1 [failed:1 reverted:1 skipped:1 stuck:1] device 3: flash? full; some devices cannot go back")
 	},
 	"a silent device fails, and goes back when it turns up": func(w *world) {
 		w.start("2", Plan{Fallback: "1"})

@@ -2,13 +2,11 @@ package rollout
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -43,42 +41,97 @@ func (s *Service) SoftwareOf(ctx context.Context, a iam.Actor, org auth.OrgID, t
 // Runs takes in the version of an artifact that a device names, whether a rollout includes
 // the device or not. It refuses other names, so that a device cannot fill the table.
 func (s *Service) Runs(ctx context.Context, device auth.Principal, name, version string) error {
-	typ, id := device.TypeAndID()
-	named := Software{Name: safetext.Printable(name, 100), Version: safetext.Printable(version, 64)}
 	return s.ifNeeded(ctx, device.Org, func(tx *store.Tx) (writer, error) {
-		included := false
-		write, err := s.edit(ctx, tx, device, func(_ *store.Tx, all []assignment) error {
-			i := slices.IndexFunc(all, func(a assignment) bool { return a.in.name == named.Name })
-			included = i >= 0
-			if !included {
-				return nil
-			}
-			a := &all[i]
-			before := a.Runs
-			a.runs(a.in, named.Version, s.Now())
-			if a.State == Updating && a.Runs != before {
-				return choosePrevious(ctx, tx, a.in, &a.Target, a.Runs)
-			}
-			return nil
-		})
-		if err != nil || included {
-			return write, err
-		}
-		q := `SELECT COALESCE((SELECT version FROM device_software WHERE org = $1 AND type = $2 AND device = $3 AND name = $4), '')` +
-			artifact.FromVersions("$4") + `LIMIT 1`
-		known, err := store.Column[string](ctx, tx, q, device.Org, typ, id, named.Name)
-		switch {
-		case err != nil:
-			return nil, err
-		case len(known) == 0:
-			return nil, errs.E(errs.NotFound, "there is no artifact %.70q", named.Name)
-		case sameVersion(known[0], named.Version):
-			return nil, nil
-		}
-		return func() error {
-			return s.saveSoftware(ctx, tx, device.Org, records.DeviceName{Type: typ, ID: id}, named)
-		}, nil
+		return s.takeIn(ctx, tx, evidence{device: device, name: safetext.Printable(name, 100), version: version})
 	})
+}
+
+// An evidence is a version that a device has named.
+type evidence struct {
+	device        auth.Principal
+	name, version string
+	via           string // Watson, or ""
+	old           bool   // it was named before the rollouts that include the device began
+}
+
+// takeIn returns what stores e, or nil if it changes nothing. That is usual, so it is found out with few reads.
+func (s *Service) takeIn(ctx context.Context, tx *store.Tx, e evidence) (writer, error) {
+	typ, id := e.device.TypeAndID()
+	org, d := e.device.Org, records.DeviceName{Type: typ, ID: id}
+	q := `SELECT COALESCE((SELECT version FROM device_software WHERE org = $1 AND type = $2 AND device = $3 AND name = $4), '')` +
+		artifact.FromVersions("$4") + `LIMIT 1`
+	known, err := store.Column[string](ctx, tx, q, org, typ, id, e.name)
+	if err != nil {
+		return nil, err
+	}
+	if len(known) == 0 {
+		return nil, errs.E(errs.NotFound, "there is no artifact %.70q", e.name)
+	}
+	version := safetext.Printable(e.version, 64)
+	stored, pushed, err := findVersion(ctx, tx, org, e.name, version)
+	if err != nil {
+		return nil, err
+	}
+	if !sameVersion(stored, version) { // 1.0 for 1.0.0
+		version = stored
+	}
+	isNew := !sameVersion(known[0], version)
+	c := s.reconciler(tx, org, e.name)
+	stacks, err := c.load(ctx, list{typ, []string{id}}, isNew, "")
+	if err != nil {
+		return nil, err
+	}
+	before := slices.Concat(stacks...)
+	after := slices.Clone(before)
+	for i := range after {
+		a := &after[i]
+		// Whether it has had this version since the start is unknown. If the owner has rolled out an older one
+		// although this one was there, that is meant to replace it.
+		isMeant := e.old || a.in.Plan.Force || !pushed.IsZero() && !pushed.After(a.in.Created)
+		if known[0] == "" && a.initial == "" && isMeant && newer(version, a.in.version) {
+			a.initial = version
+		}
+	}
+	after.learnNamed(version, s.Now())
+	if !isNew && sameTargets(after, before) {
+		return nil, nil
+	}
+	return func() error {
+		if err := c.settleNamed(ctx, d, before, after, isNew); err != nil || !isNew {
+			return err
+		}
+		return s.saveSoftware(ctx, tx, org, d, Software{Name: e.name, Version: version}, e.via)
+	}, nil
+}
+
+// learnNamed is learn for a version that the device has named itself.
+func (s stack) learnNamed(version string, now time.Time) {
+	sender := s.newest(func(a *assignment) bool { return a.mayHaveInstalled() && sameVersion(a.offered, version) })
+	s.learn(version, sender, now)
+	for i := range s {
+		if a := &s[i]; a.Phase > 0 && sameVersion(version, a.in.version) {
+			a.named = true
+		}
+	}
+}
+
+// settleNamed settles and writes a stack that has learnt a version. Only for a new version is it whole.
+func (c reconciler) settleNamed(ctx context.Context, d records.DeviceName, before, after stack, isNew bool) error {
+	if !isNew {
+		if err := c.write(ctx, before, after); err != nil {
+			return err
+		}
+		return c.reconcile(ctx, list{d.Type, []string{d.ID}}, "", nil)
+	}
+	after.settle(c.Now())
+	for i := range after {
+		if a := &after[i]; a.State == Updating {
+			if err := choosePrevious(ctx, c.tx, a.in, &a.Target, a.Runs); err != nil {
+				return err
+			}
+		}
+	}
+	return c.write(ctx, before, after)
 }
 
 // Installed returns the hawkBit action that brought a device what it runs, unless the
@@ -107,39 +160,20 @@ func installedAction(ctx context.Context, tx *store.Tx, device auth.Principal) (
 	return a, err
 }
 
-// saveSoftware stores what a device runs.
-func (s *Service) saveSoftware(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName, x Software) error {
-	err := s.updateFirmwareVersion(ctx, tx, org, d, x)
+// saveSoftware stores what a device runs. via is the protocol that has said so, if it matters.
+func (s *Service) saveSoftware(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName, x Software, via string) error {
+	field, err := readFirmwareField(ctx, tx, org, d)
 	if err != nil {
 		return err
 	}
 	const q = `INSERT INTO device_software (org, type, device, name, version, changed_at) VALUES ($1, $2, $3, $4, $5, $6)
 		ON CONFLICT (org, type, device, name) DO UPDATE SET version = excluded.version, changed_at = excluded.changed_at`
-	return store.Exec(ctx, tx, q, org, d.Type, d.ID, x.Name, x.Version, s.Now().UnixMicro())
-}
-
-// updateFirmwareVersion keeps the firmware version in a device's description up to date,
-// if that is evidently a version of this artifact. A managed device sets it itself.
-func (s *Service) updateFirmwareVersion(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName, x Software) error {
-	const unmanaged = `SELECT info` + records.FromDevice + `AND info <> '' AND ` + mgmt.IsUnmanaged
-	texts, err := store.Column[[]byte](ctx, tx, unmanaged, org, d.Type, d.ID)
-	if err != nil || len(texts) == 0 {
+	if err := store.Exec(ctx, tx, q, org, d.Type, d.ID, x.Name, x.Version, s.Now().UnixMicro()); err != nil {
 		return err
 	}
-	var info records.DeviceInfo
-	err = json.Unmarshal(texts[0], &info)
-	if err != nil || info.FirmwareVersion == "" {
+	write, err := s.updateFirmwareField(ctx, tx, field, x, via)
+	if write == nil {
 		return err
 	}
-	ours := `SELECT 1` + artifact.FromVersions("$4") + `AND version IN ($5, 'v' || $5, 'V' || $5)
-		UNION ALL SELECT 1 FROM device_software WHERE org = $1 AND type = $2 AND device = $3 AND name = $4 AND version IN ($5, 'v' || $5, 'V' || $5)`
-	found, err := store.Column[int](ctx, tx, ours, org, d.Type, d.ID, x.Name, bare(info.FirmwareVersion))
-	if err != nil || len(found) == 0 || isAgent(x.Name) {
-		return err
-	}
-	change, err := json.Marshal(records.DeviceInfo{FirmwareVersion: x.Version})
-	if err != nil {
-		return err
-	}
-	return s.Devices.Describe(ctx, tx, org, d.Type, d.ID, records.DetailsChange{Info: change})
+	return write()
 }

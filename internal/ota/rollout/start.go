@@ -44,7 +44,12 @@ func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, p Plan
 		if err := s.prepare(ctx, tx, &r, first); err != nil {
 			return err
 		}
-		if err := s.endEmptied(ctx, tx, a, r); err != nil {
+		if !r.Choosing {
+			if err := s.takeOver(ctx, tx, &r); err != nil {
+				return err
+			}
+		}
+		if err := s.suspendEmptied(ctx, tx, a, r); err != nil {
 			return err
 		}
 		if err := s.deleteOldest(ctx, tx, org); err != nil {
@@ -57,7 +62,8 @@ func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, p Plan
 
 // draft returns the rollout of a plan, which is not stored yet.
 func (s *Service) draft(a iam.Actor, org auth.OrgID, p Plan) (r Rollout, err error) {
-	r = Rollout{org: org, ID: strings.ToLower(rand.Text()[:8]), Plan: p.WithDefaults(), Phase: 1, Maker: a.Principal.String(), Created: s.Now().UTC()}
+	r = Rollout{org: org, ID: strings.ToLower(rand.Text()[:8]), Plan: p.WithDefaults(),
+		State: Running, Phase: 1, Maker: a.Principal.String(), Created: s.Now().UTC()}
 	r.terms, err = r.Plan.parse()
 	return r, err
 }
@@ -76,7 +82,7 @@ func (s *Service) prepare(ctx context.Context, tx *store.Tx, r *Rollout, first [
 	if err := s.count(ctx, tx, r); err != nil {
 		return err
 	}
-	if r.Total == 0 && !r.Choosing {
+	if r.Total == 0 && !r.Choosing && !r.Plan.Keep {
 		return errs.E(errs.Invalid, "no enabled device matches; check the group, the type and the condition")
 	}
 	return nil
@@ -125,13 +131,21 @@ func (r *Rollout) insert(ctx context.Context, tx *store.Tx) error {
 	if err != nil {
 		return err
 	}
-	const q = `INSERT INTO rollout (org, id, name, version, plan, state, maker, created_at, changed_at) VALUES ($1, $2, $3, $4, $5, 'running', $6, $7, $7)`
-	return store.Exec(ctx, tx, q, r.org, r.ID, r.name, r.version, string(plan), r.Maker, r.Created.UnixMicro())
+	// The order of an artifact's rollouts decides what devices run, so it must not depend on the clock.
+	latest, err := store.Value[int64](ctx, tx, `SELECT COALESCE(MAX(created_at), 0) FROM rollout WHERE org = $1 AND name = $2`, r.org, r.name)
+	if err != nil {
+		return err
+	}
+	r.Created = store.FromMicros(max(r.Created.UnixMicro(), latest+1))
+	const q = `INSERT INTO rollout (org, id, name, version, plan, state, maker, created_at, changed_at, keep)
+		VALUES ($1, $2, $3, $4, $5, 'running', $6, $7, $7, $8)`
+	return store.Exec(ctx, tx, q, r.org, r.ID, r.name, r.version, string(plan), r.Maker, r.Created.UnixMicro(), r.Plan.Keep)
 }
 
 // deleteOldest deletes ended rollouts beyond keepEnded. One stays while it is the last word on what some device runs.
 func (s *Service) deleteOldest(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
-	oldest, err := selectRollouts(ctx, tx, `org = $1 AND NOT `+isOpen+` AND NOT`+hasDevices+`ORDER BY created_at DESC LIMIT 2 OFFSET $2`, org, keepEnded)
+	const unneeded = `org = $1 AND NOT ` + isOpen + ` AND NOT (r.keep AND ` + stands + `) AND NOT` + hasDevices
+	oldest, err := selectRollouts(ctx, tx, unneeded+`ORDER BY created_at DESC LIMIT 2 OFFSET $2`, org, keepEnded)
 	if err != nil {
 		return err
 	}

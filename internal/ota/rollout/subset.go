@@ -12,13 +12,7 @@ import (
 // maxListed is how many devices one statement names.
 const maxListed = 100
 
-// A subset is few enough devices for one transaction.
-type subset interface {
-	// condition returns SQL about a row t of rollout_device.
-	condition(*iam.Statement) string
-}
-
-// A list is some devices of one type.
+// A list is some devices of one type. Like a span, it has a condition: SQL about a row t of rollout_device.
 type list struct {
 	typ string
 	ids []string
@@ -52,22 +46,17 @@ func (s span) condition(q *iam.Statement) string {
 	return from + ` AND (t.type, t.device) <= (` + q.Arg(s.last.Type) + `, ` + q.Arg(s.last.ID) + `)`
 }
 
-// nextSpan returns a span in which r has at most size devices in each of some states.
-func nextSpan(ctx context.Context, tx *store.Tx, r Rollout, after records.DeviceName, size int, states ...string) (span, error) {
+// nextSpan returns a span in which r has at most size devices in a state.
+func nextSpan(ctx context.Context, tx *store.Tx, r Rollout, after records.DeviceName, size int, state string) (span, error) {
 	next := span{after: after}
-	for _, state := range states {
-		q := iam.Statement{Args: []any{r.org, r.ID, state, size - 1}}
-		query := `SELECT type, device FROM rollout_device t WHERE org = $1 AND rollout = $2 AND state = $3 AND ` + next.condition(&q) +
-			` ORDER BY type, device LIMIT 1 OFFSET $4`
-		last, err := store.List(ctx, tx, (*records.DeviceName).ScanRow, query, q.Args...)
-		if err != nil {
-			return next, err
-		}
-		if len(last) > 0 {
-			next.last = last[0]
-		}
+	q := iam.Statement{Args: []any{r.org, r.ID, state, size - 1}}
+	query := `SELECT type, device FROM rollout_device t WHERE org = $1 AND rollout = $2 AND state = $3 AND ` + next.condition(&q) +
+		` ORDER BY type, device LIMIT 1 OFFSET $4`
+	last, err := store.List(ctx, tx, (*records.DeviceName).ScanRow, query, q.Args...)
+	if len(last) > 0 {
+		next.last = last[0]
 	}
-	return next, nil
+	return next, err
 }
 
 // A rotation is a recurring walk through a rollout's devices in one state, of which each round takes one span.

@@ -11,7 +11,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -20,7 +19,7 @@ import (
 type Target struct {
 	Type     string    `json:"type"`
 	Device   string    `json:"id"`
-	State    string    `json:"state" enum:"waiting,updating,watching,healthy,current,failed,skipped,to_revert,reverting,reverted,stuck"`
+	State    string    `json:"state" enum:"waiting,updating,watching,healthy,current,failed,skipped,to_revert,reverting,reverted,stuck,superseded"`
 	Reason   string    `json:"reason,omitempty" doc:"What went wrong."`
 	Phase    int       `json:"phase,omitempty" doc:"In which it started."`
 	Runs     string    `json:"runs,omitempty" doc:"The version it was last known to run."`
@@ -29,29 +28,37 @@ type Target struct {
 	Changed  time.Time `json:"changed,omitzero"`
 
 	attempt
-	revision  int64  // counts writes, so that a verdict on an older row is dropped
-	request   string // of device management
-	installed bool   // it has what the rollout brings
-	confirmed bool   // it has consented to the update
-	tries     int    // downloads that came to nothing
-	fallbacks int    // how often it has lost the version lately
-	cause     cause  // of its failure
-	seen      bool   // it polled after the soak, or late in the time for its download
-	connects  int    // during the soak
-	connected time.Time
-	started   time.Time
+	revision   int64     // counts writes, so that a verdict on an older row is dropped
+	request    string    // of device management
+	superseded bool      // the rollout has nothing to do for it; see stack
+	released   string    // why the rollout no longer claims it
+	initial    string    // a newer version that the rollout is meant to replace: what it ran at the start
+	installed  bool      // it has what the rollout brings
+	named      bool      // it has said so by naming the version, and not only by reporting a success
+	confirmed  bool      // it has consented to the update
+	tries      int       // downloads that came to nothing
+	fallbacks  int       // how often it has lost the version lately
+	cause      cause     // of its failure
+	seen       bool      // it polled after the soak, or late in the time for its download
+	connects   int       // during the soak, after a connection that broke
+	wakings    int       // during the soak, after a proper disconnect
+	connected  time.Time // the last of those that is counted
+	habits     habits    // before the update
+	started    time.Time
 }
 
 const targetColumns = `t.type, t.device, t.state, t.reason, t.phase, t.previous, t.via, t.changed_at, t.revision, t.request,
 	t.action, t.offered, t.pending, t.fetched, t.partial, t.installed, t.confirmed, t.tries, t.fallbacks, t.cause,
 	t.seen, t.connects, t.connected_at, t.started_at, t.logged,
+	t.superseded, t.released, t.initial, t.named, t.wakings, t.habit_period, t.habit_sleep, t.habit_poll, t.habit_abrupt,
 	COALESCE((SELECT w.version FROM device_software w WHERE w.org = t.org AND w.type = t.type AND w.device = t.device
 		AND w.name = (SELECT name FROM rollout WHERE org = t.org AND id = t.rollout)), '')`
 
 func (t *Target) fields() []any {
 	return []any{&t.Type, &t.Device, &t.State, &t.Reason, &t.Phase, &t.Previous, &t.Via, store.Time(&t.Changed), &t.revision, &t.request,
 		&t.action, &t.offered, &t.pending, &t.fetched, &t.partial, &t.installed, &t.confirmed, &t.tries, &t.fallbacks, &t.cause,
-		&t.seen, &t.connects, store.Time(&t.connected), store.Time(&t.started), &t.logged, &t.Runs}
+		&t.seen, &t.connects, store.Time(&t.connected), store.Time(&t.started), &t.logged,
+		&t.superseded, &t.released, &t.initial, &t.named, &t.wakings, &t.habits.period, &t.habits.sleep, &t.habits.poll, &t.habits.abrupt, &t.Runs}
 }
 
 func (t Target) name() string { return t.Type + ":" + t.Device }
@@ -64,44 +71,55 @@ func (t Target) wanted(r Rollout) string {
 	return r.version
 }
 
-// save writes t, unless its row has changed since it was read as old.
-func (s *Service) save(ctx context.Context, tx *store.Tx, r Rollout, old, t Target) error {
+// writeRow stores t, unless its row has changed since it was read as old, and reports whether it did.
+// The rollout's counts, slots and state follow.
+func (s *Service) writeRow(ctx context.Context, tx *store.Tx, r Rollout, old, t Target) (bool, error) {
+	old.Runs = t.Runs // that is stored with the device
 	if t == old {
-		return nil
+		return false, nil
 	}
 	const q = `UPDATE rollout_device SET revision = revision + 1, state = $6, reason = $7, phase = $8, previous = $9, via = $10, request = $11,
 		action = $12, offered = $13, pending = $14, fetched = $15, partial = $16, installed = $17, confirmed = $18, tries = $19, fallbacks = $20, cause = $21,
-		seen = $22, connects = $23, connected_at = $24, started_at = $25, changed_at = $26, logged = $27
-		WHERE org = $1 AND rollout = $2 AND type = $3 AND device = $4 AND revision = $5 RETURNING revision`
-	saved, err := store.Column[int64](ctx, tx, q, r.org, r.ID, t.Type, t.Device, t.revision, t.State, t.Reason, t.Phase, t.Previous, t.Via, t.request,
+		seen = $22, connects = $23, connected_at = $24, started_at = $25, changed_at = $26, logged = $27,
+		superseded = $28, released = $29, initial = $30, named = $31, wakings = $32,
+		habit_period = $33, habit_sleep = $34, habit_poll = $35, habit_abrupt = $36
+		WHERE org = $1 AND rollout = $2 AND type = $3 AND device = $4 AND revision = $5`
+	n, err := store.Affected(ctx, tx, q, r.org, r.ID, t.Type, t.Device, t.revision, t.State, t.Reason, t.Phase, t.Previous, t.Via, t.request,
 		t.action, t.offered, t.pending, t.fetched, t.partial, t.installed, t.confirmed, t.tries, t.fallbacks, string(t.cause),
-		t.seen, t.connects, max(t.connected.UnixMicro(), 0), max(t.started.UnixMicro(), 0), max(t.Changed.UnixMicro(), 0), t.logged)
+		t.seen, t.connects, max(t.connected.UnixMicro(), 0), max(t.started.UnixMicro(), 0), max(t.Changed.UnixMicro(), 0), t.logged,
+		t.superseded, t.released, t.initial, t.named, t.wakings,
+		int64(t.habits.period), int64(t.habits.sleep), int64(t.habits.poll), t.habits.abrupt)
 	tx.OnCommit(s.Wake)
-	if err != nil || len(saved) == 0 {
-		return err
+	if err != nil || n == 0 {
+		return false, err
 	}
 	if err := moveCount(ctx, tx, r, old.State, t.State, 1); err != nil {
-		return err
+		return false, err
 	}
-	if t.Runs != old.Runs {
-		err = s.saveSoftware(ctx, tx, r.org, records.DeviceName{Type: t.Type, ID: t.Device}, Software{Name: r.name, Version: t.Runs})
-		if err != nil {
+	if err := record(ctx, tx, r, old, t); err != nil {
+		return false, err
+	}
+	err = s.updateRollout(ctx, tx, r, old, t)
+	return err == nil, err
+}
+
+// updateRollout takes or closes slots, and opens an ended rollout again, as the change of one device demands.
+func (s *Service) updateRollout(ctx context.Context, tx *store.Tx, r Rollout, old, t Target) error {
+	moved := t.State != old.State
+	differs := moved && (t.queued() || t.State == Stuck || t.State == Failed && r.State == Done)
+	isGivenBack := r.resumes != "" && old.superseded && !t.superseded && t.State != Superseded
+	if !r.Open() && (differs || isGivenBack) {
+		if err := s.reopen(ctx, tx, r); err != nil {
 			return err
 		}
 	}
-	err = record(ctx, tx, r, old, t)
-	if err != nil || t.State == old.State {
-		return err
-	}
 	switch {
-	case t.State == Failed: // nobody else starts before the failure is weighed
-		_, err = tx.ExecContext(ctx, `UPDATE rollout SET slots = 0 WHERE org = $1 AND id = $2`, r.org, r.ID)
-	case t.busy():
-		_, err = tx.ExecContext(ctx, `UPDATE rollout SET slots = slots - 1 WHERE org = $1 AND id = $2`, r.org, r.ID)
-	case t.queued() && !r.Open():
-		err = s.reopen(ctx, tx, r)
+	case moved && t.State == Failed: // nobody else starts before the failure is weighed
+		return store.Exec(ctx, tx, `UPDATE rollout SET slots = 0 WHERE org = $1 AND id = $2`, r.org, r.ID)
+	case moved && t.busy():
+		return store.Exec(ctx, tx, `UPDATE rollout SET slots = slots - 1 WHERE org = $1 AND id = $2`, r.org, r.ID)
 	}
-	return err
+	return nil
 }
 
 // record audits a device's consent, its results and its failures.
@@ -110,7 +128,7 @@ func record(ctx context.Context, tx *store.Tx, r Rollout, old, t Target) error {
 	switch {
 	case t.confirmed != old.confirmed:
 		return self.Record(ctx, tx, r.org, "rollout.confirm", t.name(), map[string]any{"rollout": r.ID, "confirmed": t.confirmed})
-	case t.installed != old.installed, gaveUp:
+	case t.installed != old.installed && !old.superseded, gaveUp:
 		details := map[string]any{"rollout": r.ID, "version": t.wanted(r), "state": t.State, "reason": t.Reason}
 		return self.Record(ctx, tx, r.org, "rollout.result", t.name(), details)
 	}

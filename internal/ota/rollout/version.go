@@ -3,11 +3,13 @@ package rollout
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -51,20 +53,73 @@ func newer(a, b string) bool {
 	return len(numbers(b)) > 0 && slices.Compare(numbers(a), numbers(b)) > 0
 }
 
+// spellings returns the ways to write a version that differ only in a leading v or in zeros at the end, such as
+// 2.1, v2.1 and 2.1.0.
+func spellings(version string) (all []string) {
+	forms := []string{bare(version)}
+	if dotted.MatchString(forms[0]) {
+		short := forms[0]
+		for strings.HasSuffix(short, ".0") {
+			short = strings.TrimSuffix(short, ".0")
+		}
+		forms = append(forms, short, short+".0", short+".0.0", short+".0.0.0")
+	}
+	for _, form := range forms {
+		all = append(all, form, "v"+form, "V"+form)
+	}
+	return all
+}
+
+var dotted = regexp.MustCompile(`^[0-9]+(\.[0-9]+)*$`)
+
+// alike reports whether a and b are spellings of one version. They are still two if both have been pushed.
+func alike(a, b string) bool {
+	return slices.ContainsFunc(spellings(a), func(spelling string) bool { return sameVersion(spelling, b) })
+}
+
 // storedVersion returns a version as the artifact store spells it, or else unchanged.
 func storedVersion(ctx context.Context, tx *store.Tx, org auth.OrgID, name, version string) (string, error) {
-	q := `SELECT version` + artifact.FromVersions("$2") + `AND version IN ($3, 'v' || $3, 'V' || $3)
-		ORDER BY state = 'deleted', version <> $4`
-	all, err := store.Column[string](ctx, tx, q, org, name, bare(version), version)
-	if err != nil {
-		return "", err
+	stored, _, err := findVersion(ctx, tx, org, name, version)
+	return stored, err
+}
+
+// findVersion is storedVersion, and also returns when that was pushed, or the zero time.
+func findVersion(ctx context.Context, tx *store.Tx, org auth.OrgID, name, version string) (string, time.Time, error) {
+	type row struct {
+		version string
+		pushed  time.Time
 	}
-	for _, stored := range all {
-		if sameVersion(stored, version) {
-			return stored, nil
+	q := iam.Statement{Args: []any{org, name, version}}
+	query := `SELECT version, created_at` + artifact.FromVersions("$2") + `AND ` + q.In("version", spellings(version)) +
+		` ORDER BY state = 'deleted', version <> $3, version`
+	all, err := store.Collect(ctx, tx, func(x *row) []any { return []any{&x.version, store.Time(&x.pushed)} }, query, q.Args...)
+	if err != nil {
+		return "", time.Time{}, err
+	}
+	for _, matches := range []func(a, b string) bool{sameVersion, alike} {
+		for _, x := range all {
+			if matches(x.version, version) {
+				return x.version, x.pushed, nil
+			}
 		}
 	}
-	return version, nil
+	return version, time.Time{}, nil
+}
+
+// isForeign reports whether a version is newer than the rollout's, and has come to the device by other means since the start.
+func (t Target) isForeign(r Rollout, version string) bool {
+	return newer(version, r.version) && !alike(version, t.initial)
+}
+
+// note takes in evidence of the version on a device for which the rollout has nothing to do.
+func (t *Target) note(r Rollout, version string) {
+	if sameVersion(version, t.Runs) {
+		return
+	}
+	t.Runs, t.installed, t.named = version, sameVersion(version, r.version), false
+	if sameVersion(version, t.offered) && t.Via != HawkBit {
+		t.pending = false
+	}
 }
 
 // runs takes in evidence of the version on the device: it has named it, or has reported a
@@ -90,7 +145,11 @@ func (t *Target) runs(r Rollout, version string, now time.Time) {
 		}
 	case changed && t.bootedUnderOtherName(r, before):
 		t.installed, t.pending = true, false
-		t.fail(ofFirmware, fmt.Sprintf("calls itself %s after installing %s; give the artifact the version that its firmware reports", version, r.version), now)
+		why := ofFirmware
+		if newer(version, r.version) { // it may also have got that by other means
+			why = ofDoubt
+		}
+		t.fail(why, fmt.Sprintf("calls itself %s after installing %s; give the artifact the version that its firmware reports", version, r.version), now)
 		t.catchUp(r, now)
 	}
 	t.answered(r, now)
@@ -105,7 +164,10 @@ func (t Target) bootedUnderOtherName(r Rollout, before string) bool {
 	if !t.mayHaveInstalled() || t.offered != r.version || before == "" {
 		return false
 	}
-	return !newer(before, t.Runs) && !sameVersion(t.Runs, t.Previous)
+	if !t.busy() && newer(t.Runs, r.version) { // it was away for long, perhaps for repair
+		return false
+	}
+	return !newer(before, t.Runs) && !alike(t.Runs, t.Previous) && !alike(t.Runs, before) && !alike(t.Runs, t.initial)
 }
 
 func (t *Target) failRepeatedDownloads(now time.Time) {
@@ -123,7 +185,8 @@ func (t *Target) arrive(r Rollout, now time.Time) {
 	if t.installed {
 		return
 	}
-	t.installed, t.pending, t.tries, t.seen, t.connects = true, false, 0, false, 0
+	t.installed, t.pending, t.tries, t.seen = true, false, 0, false
+	t.named, t.connects, t.wakings = false, 0, 0
 	e := installed
 	switch {
 	case t.Phase == 0:
@@ -140,15 +203,17 @@ func (t *Target) arrive(r Rollout, now time.Time) {
 // leave takes in that an updated device runs another version.
 func (t *Target) leave(r Rollout, version string, now time.Time) {
 	t.installed = false
+	isWatched := t.State == Watching || t.State == Healthy && r.watches(*t, now)
 	switch {
-	case t.State == Watching, t.State == Healthy && r.watches(*t, now), t.failedByAbsence():
+	case t.isForeign(r, version) && (t.named || !isWatched): // otherwise it may be what the rollout's file calls itself
+		return
+	case t.Via == Watson && t.Phase > 0 && !t.named && (t.State == Watching || t.State == Healthy):
+		t.fail(ofDoubt, "reported a success, but says that it runs "+version+"; it has fallen back, or its fwVersion is not kept up to date", now)
+		return
+	case isWatched, t.failedByAbsence():
 		t.fail(ofFirmware, "runs "+version+" again after the update", now)
 		return
 	case t.State != Healthy && t.State != Current:
-		return
-	case newer(version, r.version) && !sameVersion(version, t.Previous) && !sameVersion(version, t.offered):
-		t.apply(replaced, now)
-		t.Reason = "runs the newer version " + version + ", which it did not get from this rollout"
 		return
 	}
 	if now.Sub(t.Changed) > proven {

@@ -27,7 +27,7 @@ func (w *world) finishes() {
 func (w *world) describes(i int, version string) {
 	ctx := w.t.Context()
 	w.must(w.update(ctx, w.org, func(tx *store.Tx) error {
-		return w.FirmwareChanged(ctx, tx, mgmt.Name{Org: w.org, Type: "pump", ID: fmt.Sprint(i)}, version)
+		return w.FirmwareNamed(ctx, tx, mgmt.Name{Org: w.org, Type: "pump", ID: fmt.Sprint(i)}, version, true)
 	}))
 }
 
@@ -47,11 +47,13 @@ var versions = map[string]func(*world){
 			w.after(time.Minute, "done")
 		}
 		w.polls(0, "1", "")
-		w.after(0, "done 1 [failed:1 healthy:3]")
+		w.after(0, "halted 1 [failed:1 healthy:3]")
 		w.shows(0, "failed 1 fell back to 1 3 times")
 
+		w.order(Control{Do: "resume", SkipFailed: true})
+		w.after(0, "done 1 [healthy:3 skipped:1]")
 		w.installs(1, "1", "2", "no")
-		w.after(0, "halted 1 [failed:2 healthy:2]")
+		w.after(0, "halted 1 [failed:1 healthy:2 skipped:1]")
 	},
 	"a newer version from elsewhere is left alone": func(w *world) {
 		w.finishes()

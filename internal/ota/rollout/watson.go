@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/hmac"
 	"encoding/base64"
-	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -32,6 +31,8 @@ func (s *Service) follow(r Rollout, o observation, late bool, now time.Time) Tar
 	case downloading && o.status == mgmt.Succeeded:
 	case downloading && o.status == mgmt.TimedOut:
 		s.tryAgain(r, &t, o.message, now)
+	case o.status == mgmt.Failed && o.message == mgmt.NoResult: // a power cut explains that
+		s.tryAgain(r, &t, o.message, now)
 	case o.status == mgmt.TimedOut:
 		t.fail(ofSilence, o.message, now)
 	default:
@@ -40,35 +41,97 @@ func (s *Service) follow(r Rollout, o observation, late bool, now time.Time) Tar
 	return t
 }
 
-// FirmwareChanged implements mgmt.Config.FirmwareChanged. The version is taken to be
-// that of the artifact that the device was last sent through device management.
-func (s *Service) FirmwareChanged(ctx context.Context, tx *store.Tx, d mgmt.Name, version string) error {
+// FirmwareNamed implements mgmt.Config.FirmwareNamed.
+func (s *Service) FirmwareNamed(ctx context.Context, tx *store.Tx, d mgmt.Name, version string, changed bool) error {
 	device := auth.Principal{Org: d.Org, Kind: auth.Device, ID: d.Type + ":" + d.ID}
-	write, err := s.edit(ctx, tx, device, func(_ *store.Tx, all []assignment) error {
-		for i := range slices.Backward(all) {
-			if all[i].Via == Watson {
-				all[i].runs(all[i].in, safetext.Printable(version, 64), s.Now())
-				break
-			}
-		}
-		return nil
-	})
+	all, err := selectAssignments(ctx, tx, device, `(t.superseded = FALSE OR t.via = 'watson')`)
+	if err != nil {
+		return err
+	}
+	if err := s.takeEarlierSuccess(ctx, tx, all); err != nil {
+		return err
+	}
+	name, err := firmwareArtifact(ctx, tx, d, all, version, changed)
+	if err != nil || name == "" {
+		return err
+	}
+	write, err := s.takeIn(ctx, tx, evidence{device: device, name: name, version: version, via: Watson})
 	if write == nil {
 		return err
 	}
 	return write()
 }
 
+// takeEarlierSuccess takes in a success that no round has seen yet. It would otherwise overrule what the device says after it.
+func (s *Service) takeEarlierSuccess(ctx context.Context, tx *store.Tx, all []assignment) error {
+	i := slices.IndexFunc(all, func(a assignment) bool { return a.Via == Watson && a.busy() })
+	if i < 0 {
+		return nil
+	}
+	a := all[i]
+	found, err := s.observe(ctx, tx, a.in, a.State, list{a.Type, []string{a.Device}}.condition)
+	if err != nil || len(found) == 0 || found[0].asked != mgmt.FirmwareUpdate || found[0].status != mgmt.Succeeded {
+		return err
+	}
+	return s.save(ctx, tx, a.in, a.Target, s.follow(a.in, found[0], false, s.Now()))
+}
+
+// firmwareArtifact returns the artifact that a managed device's fwVersion is about, or "" if that is unknown. It is the one that
+// the device gets through device management. For a device that gets none, only a change counts: it may never set the field.
+func firmwareArtifact(ctx context.Context, tx *store.Tx, d mgmt.Name, all []assignment, version string, changed bool) (string, error) {
+	var sent, included []string
+	for _, a := range slices.Backward(all) {
+		switch {
+		case a.Via == Watson:
+			sent = append(sent, a.in.name)
+		case !isAgent(a.in.name) && !slices.Contains(included, a.in.name):
+			included = append(included, a.in.name)
+		}
+	}
+	if len(sent) == 0 && !changed {
+		return "", nil
+	}
+	having, err := artifactsWithVersion(ctx, tx, d.Org, version)
+	if err != nil {
+		return "", err
+	}
+	field, err := readFirmwareField(ctx, tx, d.Org, records.DeviceName{Type: d.Type, ID: d.ID})
+	if err != nil {
+		return "", err
+	}
+	if i := slices.IndexFunc(field.runs, field.shows); i >= 0 { // its last version was one of this artifact
+		sent = append(sent, field.runs[i].Name)
+	}
+	for _, name := range slices.Concat(sent, included) {
+		if slices.Contains(having, name) {
+			return name, nil
+		}
+	}
+	isVersion := len(numbers(version)) > 0
+	switch {
+	case len(having) == 1 && changed:
+		return having[0], nil
+	case len(having) > 0:
+	case len(sent) > 0 && (isVersion || changed):
+		return sent[0], nil
+	case len(included) == 1 && isVersion:
+		return included[0], nil
+	}
+	return "", nil
+}
+
 // A managed is a connected device that can take a firmware action now.
 type managed struct {
 	Target
-	info []byte
+	info  string
+	named string // its fwVersion
 }
 
 // ready returns such devices: those that have downloaded, and some whose turn it is.
 func (s *Service) ready(ctx context.Context, tx *store.Tx, r Rollout) ([]managed, error) {
-	query := `SELECT ` + targetColumns + `, d.info FROM rollout_device t` + mgmt.JoinManaged + withConnections + mgmt.JoinRequest + `
-		WHERE t.org = $1 AND t.rollout = $2 AND t.state = $3 AND ($5 OR t.reason <> '') AND NOT d.disabled AND ` + presence.IsOnline + `
+	query := `SELECT ` + targetColumns + `, d.info, x.named_version FROM rollout_device t` + mgmt.JoinManaged + withConnections + mgmt.JoinRequest + `
+		WHERE t.org = $1 AND t.rollout = $2 AND t.state = $3 AND t.superseded = FALSE AND ($5 OR t.reason <> '')
+			AND NOT d.disabled AND ` + presence.IsOnline + `
 			AND ' ' || x.supports || ' ' LIKE '% firmwareActions %' AND (x.dormant_at = 0 OR x.dormant_at > $6)
 			AND ($4 OR t.via = 'watson' AND q.action = 'firmware/download' AND m.status = 0)
 			AND ` + mgmt.IsIdle + `
@@ -81,7 +144,7 @@ func (s *Service) ready(ctx context.Context, tx *store.Tx, r Rollout) ([]managed
 	in := func(state string, some span) ([]managed, error) {
 		q := iam.Statement{Args: []any{r.org, r.ID, state, state == waiting, r.terms.window.Open(s.Now()), s.Now().Add(time.Minute).UnixMicro(), 2 * chunk}}
 		query := query + some.condition(&q) + ` LIMIT $7`
-		return store.Collect(ctx, tx, func(m *managed) []any { return append(m.fields(), &m.info) }, query, q.Args...)
+		return store.Collect(ctx, tx, func(m *managed) []any { return append(m.fields(), &m.info, &m.named) }, query, q.Args...)
 	}
 	downloaded, err := in(busy, span{})
 	if err != nil || r.slots <= 0 {
@@ -121,31 +184,32 @@ type batch struct{ action, version string }
 
 type change struct{ from, to Target }
 
-func (s *Service) tellAll(ctx context.Context, tx *store.Tx, r Rollout, all []managed) (err error) {
+func (s *Service) tellAll(ctx context.Context, tx *store.Tx, r Rollout, all []managed) error {
 	batches := map[batch][]change{}
 	for _, m := range all {
-		var info records.DeviceInfo
-		if m.Previous == "" { // otherwise we know better: few devices refresh it
-			_ = json.Unmarshal(m.info, &info) // it may be empty
+		if m.busy() {
+			b := batch{mgmt.FirmwareUpdate, m.wanted(r)}
+			batches[b] = append(batches[b], change{m.Target, m.Target})
+			continue
 		}
-		t, b := m.Target, batch{mgmt.FirmwareDownload, m.wanted(r)}
-		switch {
-		case t.busy():
-			b.action = mgmt.FirmwareUpdate
-			batches[b] = append(batches[b], change{t, t})
-		case sameVersion(info.FirmwareVersion, r.version) && t.Phase == 0 && !r.Plan.Force:
-			t.Via = Watson
-			t.runs(r, r.version, s.Now())
-			err = s.save(ctx, tx, r, m.Target, t)
-		case r.slots > 0:
-			r.slots--
-			t.begin(r, Watson, t.action, s.Now())
-			err = choosePrevious(ctx, tx, r, &t, cmp.Or(t.Runs, info.FirmwareVersion))
-			batches[b] = append(batches[b], change{m.Target, t})
-		}
+		from, err := s.withNamedVersion(ctx, tx, r, m)
 		if err != nil {
 			return err
 		}
+		if !from.queued() || r.slots <= 0 {
+			continue
+		}
+		r.slots--
+		to := from
+		running := from.Runs
+		if from.Previous == "" { // the owner's word is better than none
+			running = cmp.Or(running, records.InfoField(m.info, "fwVersion"))
+		}
+		if err := s.beginTurn(ctx, tx, r, &to, Watson, from.action, running); err != nil {
+			return err
+		}
+		b := batch{mgmt.FirmwareDownload, to.wanted(r)}
+		batches[b] = append(batches[b], change{from, to})
 	}
 	for b, changes := range batches {
 		if err := s.request(ctx, tx, r, b, changes); err != nil {
@@ -153,6 +217,31 @@ func (s *Service) tellAll(ctx context.Context, tx *store.Tx, r Rollout, all []ma
 		}
 	}
 	return nil
+}
+
+// withNamedVersion takes in a version that a device has named before it was known which artifact that is about.
+// It returns the device's row after that.
+func (s *Service) withNamedVersion(ctx context.Context, tx *store.Tx, r Rollout, m managed) (Target, error) {
+	if m.Runs != "" || m.named == "" || r.Plan.Force && alike(m.named, r.version) {
+		return m.Target, nil
+	}
+	fits, err := couldBeVersionOf(ctx, tx, r.org, r.name, m.named)
+	if err != nil || !fits {
+		return m.Target, err
+	}
+	device := auth.Principal{Org: r.org, Kind: auth.Device, ID: m.name()}
+	write, err := s.takeIn(ctx, tx, evidence{device: device, name: r.name, version: m.named, via: Watson, old: true})
+	if write == nil {
+		return m.Target, err
+	}
+	if err := write(); err != nil {
+		return m.Target, err
+	}
+	rows, err := s.reconciler(tx, r.org, r.name).wholeStack(ctx, records.DeviceName{Type: m.Type, ID: m.Device})
+	if err != nil {
+		return m.Target, err
+	}
+	return rows[rows.indexOf(r.ID)].Target, nil
 }
 
 func (s *Service) request(ctx context.Context, tx *store.Tx, r Rollout, b batch, changes []change) error {

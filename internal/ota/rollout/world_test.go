@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -91,6 +92,9 @@ func newWorld(t testing.TB) *world {
 		Manage:   mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Log: log, Now: now}),
 		Presence: presence.New(presence.Config{DB: db, DeviceRegistry: r.Devices, Log: log, Now: now}),
 	})
+	w.Manage.FirmwareNamed = func(ctx context.Context, tx *store.Tx, d mgmt.Name, version string, changed bool) error {
+		return w.FirmwareNamed(ctx, tx, d, version, changed) // of the Service since the last restart
+	}
 	w.exec(`INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
 	return w
 }
@@ -111,22 +115,28 @@ func (w *world) fleet(n int) {
 	o, err := w.Registry.Orgs.CreateOrg(ctx, w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
 	w.must(err)
 	w.org, w.now = o.ID, w.now.Truncate(24*time.Hour).Add(24*time.Hour)
+	w.id = ""
 	w.restart()
 	_, err = w.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: o.ID, ID: "pump"})
 	w.must(err)
 	w.exec(`WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < $2)
 		INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) SELECT $1, 'pump', CAST(i AS TEXT), CAST(i AS TEXT), 'Device', $3, 1, 1 FROM n`, w.org, n, []byte{0})
 	for _, v := range []string{"1", "2", "3"} {
-		w.now = w.now.Add(time.Second)
-		digest := fmt.Sprintf("%x", sha256.Sum256([]byte(v)))
-		_, err := w.artifacts.Push(ctx, w.admin, artifact.Artifact{Org: w.org, Name: w.name, Version: v, Size: 1, SHA256: digest}, strings.NewReader(v))
-		w.must(err)
+		w.push(v)
 	}
+}
+
+func (w *world) push(version string) {
+	w.now = w.now.Add(time.Second)
+	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(version)))
+	x := artifact.Artifact{Org: w.org, Name: w.name, Version: version, Size: int64(len(version)), SHA256: digest}
+	_, err := w.artifacts.Push(w.t.Context(), w.admin, x, strings.NewReader(version))
+	w.must(err)
 }
 
 func (w *world) start(version string, p Plan) {
 	w.t.Helper()
-	p.Artifact, p.All = w.name+"@"+version, true
+	p.Artifact, p.All = w.name+"@"+version, len(p.Devices)+len(p.Groups) == 0 && p.Type == ""
 	r, err := w.Start(w.t.Context(), w.admin, w.org, p)
 	w.must(err)
 	w.id = r.ID
@@ -225,6 +235,19 @@ func (w *world) installs(i int, from, to, reason string) {
 func (w *world) connects(i int, connected bool) {
 	w.now = w.now.Add(time.Millisecond)
 	w.Presence.Note(presence.Event{Who: w.device(i), Client: "d:" + string(w.org) + ":" + w.device(i).ID, Connected: connected})
+}
+
+// sleeps ends a device's connection with a DISCONNECT.
+func (w *world) sleeps(i int) {
+	w.now = w.now.Add(time.Millisecond)
+	w.Presence.Note(presence.Event{Who: w.device(i), Client: "d:" + string(w.org) + ":" + w.device(i).ID, Cause: presence.ByClient})
+}
+
+// adds registers a device, and lets the rollouts that keep devices on a version notice.
+func (w *world) adds(i int) {
+	_, _, err := w.Devices.CreateDevice(w.t.Context(), w.admin, records.Device{Org: w.org, Type: "pump", ID: fmt.Sprint(i)})
+	w.must(err)
+	w.must(w.repeatChoices(w.t.Context(), false))
 }
 
 // raises stores a rule, and an alarm of it for a device.

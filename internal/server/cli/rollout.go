@@ -23,7 +23,7 @@ func rolloutCommand(e *env) *cobra.Command {
 		rolloutControl(e, "pause", "Start no more devices"),
 		rolloutControl(e, "resume", "Resume, and retry failed devices"),
 		rolloutControl(e, "back", "Return updated devices to their earlier version"),
-		rolloutControl(e, "cancel", "End a rollout, and leave devices as they are"),
+		rolloutControl(e, "cancel", "End a rollout, and give its devices to the one before"),
 	)
 }
 
@@ -42,15 +42,16 @@ func rolloutStart(e *env) *cobra.Command {
 	f.StringVar(&p.Phases, "phases", usual.Phases, "rising counts or percentages of the devices")
 	f.StringVar(&p.Soak, "soak", usual.Soak, "how long an updated device must stay healthy")
 	f.StringVar(&p.Timeout, "timeout", usual.Timeout, "how long a device may take to download, and again to install")
-	f.StringVar(&p.Grace, "grace", usual.Grace, "how long an updated device may be disconnected")
-	f.Int64Var(&p.Reconnects, "reconnects", int64(usual.Reconnects), "how often it may reconnect during the soak")
+	f.StringVar(&p.Grace, "grace", usual.Grace, "how long an updated device may be disconnected, beyond its own habits")
+	f.Int64Var(&p.Reconnects, "reconnects", int64(usual.Reconnects), "how often it may reconnect during the soak, beyond its own habits")
 	f.StringVar(&p.MaxFailures, "max-failures", usual.MaxFailures, "failed devices to tolerate, as a count or a percentage")
 	f.StringVar(&p.OnFailure, "on-failure", usual.OnFailure, "back, or halt to decide yourself")
 	f.StringVar(&p.Fallback, "fallback", "", "the version to go back to where a device's earlier one is not stored")
 	f.StringVar(&p.Window, "window", "", "when updates may start, as [DAYS] FROM-TO [ZONE]; UTC by default")
 	f.Int64Var(&p.Parallel, "parallel", int64(usual.Parallel), "how many devices update at a time")
 	f.StringVar(&p.Via, "via", "", "offer it only over https, hawkbit or watson")
-	f.BoolVar(&p.Force, "force", false, "also update devices that an earlier rollout brought to this version")
+	f.BoolVar(&p.Force, "force", false, "also update devices that are known to run this version")
+	f.BoolVar(&p.Keep, "keep", false, "also update devices that are added, replaced or meet the choice later")
 	f.BoolVar(&p.Confirm, "confirm", false, "wait for each device's consent, through hawkBit's confirmationBase")
 	f.BoolVar(&dryRun, "dry-run", false, "show what it would do, and start nothing")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
@@ -98,8 +99,15 @@ func deviceCounts(r client.Rollout) string {
 func (e *env) rolloutFacts(r client.Rollout) error {
 	sizes := strings.ReplaceAll(strings.Trim(fmt.Sprint(r.PhaseDevices), "[]"), " ", ", ")
 	waits := r.WaitsFor
-	if r.State == rollout.Halted {
+	switch {
+	case r.State == rollout.Halted:
 		waits = "you: keepmq rollout resume, back or cancel"
+	case r.State == rollout.RollingBack && waits == "":
+		waits = "you: push the version that the stuck devices need and run keepmq rollout back, or cancel"
+	}
+	var keeps string
+	if r.Plan.Keep && r.State != rollout.Cancelled && r.State != rollout.RollingBack && r.State != rollout.RolledBack {
+		keeps = "devices that are added later get the version too"
 	}
 	return e.facts(
 		"Rollout", r.ID,
@@ -108,6 +116,7 @@ func (e *env) rolloutFacts(r client.Rollout) error {
 		"Reason", r.Reason,
 		"Phase", fmt.Sprintf("%d of %d (%s devices)", r.Phase, len(r.PhaseDevices), sizes),
 		"Devices", deviceCounts(r),
+		"Keep", keeps,
 		"Window", r.Plan.Window,
 		"Waits for", waits,
 	)

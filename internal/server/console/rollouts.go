@@ -18,6 +18,7 @@ var stateColours = map[string]string{
 	rollout.Done: "good", rollout.Healthy: "good", rollout.Current: "good",
 	rollout.Halted: "bad", rollout.RolledBack: "bad", rollout.RollingBack: "bad", rollout.Failed: "bad", rollout.Stuck: "bad",
 	rollout.Cancelled: "off", rollout.Paused: "off", rollout.Waiting: "off", rollout.Skipped: "off", rollout.Reverted: "off",
+	rollout.Superseded: "off",
 }
 
 func stateWords(state string) string {
@@ -81,6 +82,7 @@ func (s *server) renderRollouts(w http.ResponseWriter, r *http.Request, actor ia
 			input{Name: "groups", Label: "Groups", Hint: "Give groups, a type, a condition or several", Optional: true},
 			input{Name: "type", Label: "Device type", Optional: true},
 			input{Name: "where", Label: "Condition", Example: `firmware != "2.4.0"`, Max: 1000, Optional: true},
+			input{Name: "keep", Label: "Devices that are added later", Choices: []choice{{"no", "Leave them"}, {"yes", "Update them too"}}},
 			input{Name: "phases", Label: "Phases", Value: usual.Phases},
 			input{Name: "soak", Label: "Soak", Hint: "How long devices must stay healthy", Value: usual.Soak},
 			input{Name: "timeout", Label: "Timeout", Hint: "For the download, and again for the installation", Value: usual.Timeout},
@@ -121,7 +123,8 @@ func postedPlan(r *http.Request) rollout.Plan {
 	return rollout.Plan{Artifact: posted(r, "artifact"), Type: posted(r, "type"), Where: posted(r, "where"),
 		Groups: strings.Fields(strings.ReplaceAll(posted(r, "groups"), ",", " ")), Phases: posted(r, "phases"), Soak: posted(r, "soak"),
 		MaxFailures: posted(r, "max_failures"), OnFailure: posted(r, "on_failure"), Window: posted(r, "window"), Fallback: posted(r, "fallback"),
-		Timeout: posted(r, "timeout"), Force: posted(r, "force") == "yes", Confirm: posted(r, "confirm") == "yes"}
+		Timeout: posted(r, "timeout"), Force: posted(r, "force") == "yes", Confirm: posted(r, "confirm") == "yes",
+		Keep: posted(r, "keep") == "yes"}
 }
 
 type rolloutPage struct {

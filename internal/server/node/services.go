@@ -51,7 +51,7 @@ func (n *Node) openServices() error {
 		Restored:     n.restoredAt,
 	})
 	n.manage.Grant = n.services.Rollouts.Grant
-	n.manage.FirmwareChanged = n.services.Rollouts.FirmwareChanged
+	n.manage.FirmwareNamed = n.services.Rollouts.FirmwareNamed
 	return nil
 }
 

@@ -1,0 +1,111 @@
+package rollout
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A firmwareField is the firmware version in a device's description, which lists and conditions read.
+//
+// It shows what the device runs of one artifact: the one whose version it has, or else the first that the device reports.
+// So evidence replaces a version that was typed or imported. A text that is no version, such as "modem 7", stays.
+type firmwareField struct {
+	org    auth.OrgID
+	device records.DeviceName
+	value  string
+	named  bool       // the device sets it itself, through device management
+	runs   []Software // without the edge agent, which is no firmware
+}
+
+func readFirmwareField(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName) (firmwareField, error) {
+	type row struct {
+		info, named string
+		Software
+	}
+	q := `SELECT d.info, d.named, COALESCE(w.name, ''), COALESCE(w.version, '')
+		FROM (SELECT info, ` + mgmt.NamedVersion + ` AS named` + records.FromDevice + `) AS d
+		LEFT JOIN device_software w ON w.org = $1 AND w.type = $2 AND w.device = $3 ORDER BY w.name`
+	rows, err := store.Collect(ctx, tx, func(x *row) []any { return []any{&x.info, &x.named, &x.Name, &x.Version} }, q, org, d.Type, d.ID)
+	field := firmwareField{org: org, device: d}
+	for _, x := range rows {
+		field.value, field.named = records.InfoField(x.info, "fwVersion"), x.named != ""
+		if x.Name != "" && !isAgent(x.Name) {
+			field.runs = append(field.runs, x.Software)
+		}
+	}
+	return field, err
+}
+
+// shows reports whether the field has the version that the device runs of an artifact.
+func (f firmwareField) shows(x Software) bool { return f.value != "" && alike(f.value, x.Version) }
+
+// checkFirmwareField corrects a field that shows nothing that the device runs, as after an import.
+func (s *Service) checkFirmwareField(ctx context.Context, device auth.Principal) error {
+	typ, id := device.TypeAndID()
+	return s.ifNeeded(ctx, device.Org, func(tx *store.Tx) (writer, error) {
+		field, err := readFirmwareField(ctx, tx, device.Org, records.DeviceName{Type: typ, ID: id})
+		if err != nil || slices.ContainsFunc(field.runs, field.shows) {
+			return nil, err
+		}
+		for _, x := range field.runs {
+			write, err := s.updateFirmwareField(ctx, tx, field, x, "")
+			if write != nil || err != nil {
+				return write, err
+			}
+		}
+		return nil, nil
+	})
+}
+
+// updateFirmwareField returns what makes the field show x, or nil if it does so or is about something else.
+// f was read before x was stored.
+func (s *Service) updateFirmwareField(ctx context.Context, tx *store.Tx, f firmwareField, x Software, via string) (writer, error) {
+	if isAgent(x.Name) || f.named && (via != Watson || f.shows(x)) {
+		return nil, nil
+	}
+	followed := slices.ContainsFunc(f.runs, func(was Software) bool { return was.Name == x.Name && f.shows(was) })
+	if f.value != "" && !followed {
+		fits, err := couldBeVersionOf(ctx, tx, f.org, x.Name, f.value)
+		if err != nil || !fits || slices.ContainsFunc(f.runs, f.shows) {
+			return nil, err
+		}
+	}
+	version, err := storedVersion(ctx, tx, f.org, x.Name, x.Version) // so that a condition can name it as the artifact does
+	if err != nil || version == f.value {
+		return nil, err
+	}
+	change, err := json.Marshal(records.DeviceInfo{FirmwareVersion: version})
+	if err != nil {
+		return nil, err
+	}
+	return func() error {
+		err := s.Devices.Describe(ctx, tx, f.org, f.device.Type, f.device.ID, records.DetailsChange{Info: change})
+		if err != nil || f.value == "" || followed || f.named {
+			return err
+		}
+		details := map[string]any{"changed": []string{"info"}, "firmware": version, "was": f.value} // somebody had stated that
+		return self.Record(ctx, tx, f.org, "device.describe", f.device.String(), details)
+	}, nil
+}
+
+// artifactsWithVersion returns the names of the artifacts, other than the edge agent, that have a version in some spelling.
+func artifactsWithVersion(ctx context.Context, tx *store.Tx, org auth.OrgID, version string) ([]string, error) {
+	q := iam.Statement{Args: []any{org}}
+	query := `SELECT DISTINCT name` + artifact.FromVersions("name") + `AND ` + q.In("version", spellings(version))
+	names, err := store.Column[string](ctx, tx, query, q.Args...)
+	return slices.DeleteFunc(names, isAgent), err
+}
+
+// couldBeVersionOf reports whether a text is a version of an artifact, or looks like a version and is none of another artifact.
+func couldBeVersionOf(ctx context.Context, tx *store.Tx, org auth.OrgID, name, text string) (bool, error) {
+	names, err := artifactsWithVersion(ctx, tx, org, text)
+	return slices.Contains(names, name) || len(names) == 0 && len(numbers(text)) > 0, err
+}
