@@ -45,7 +45,8 @@ await page.getByText("Cancel", { exact: true }).click();
 
 const update = at(`/ota/${params.org}/update/firmware`);
 const headers = { Authorization: "Basic " + btoa("sensor:sensor-1:" + params.token) };
-await fetch(update + "?version=2.3.0", { headers });
+const offer = await (await fetch(update + "?version=2.3.0", { headers })).json();
+await (await fetch(offer.url, { headers })).arrayBuffer(); // a failure before the download is only tried again
 await fetch(update, { method: "POST", headers, body: JSON.stringify({ version: "2.4.0", status: "failure", reason: "<b>the partition is too small" }) });
 await page.getByRole("cell", { name: "<b>the partition is too small" }).waitFor();
 report("devices", await page.locator("table .badge").allTextContents());
