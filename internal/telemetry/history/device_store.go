@@ -136,6 +136,16 @@ func (s deviceStore) Delete(ctx context.Context, org auth.OrgID, name tsdb.Name)
 	return s.Database.Delete(ctx, org, name)
 }
 
+// DeletePeriod implements tsdb.Database.
+func (s deviceStore) DeletePeriod(ctx context.Context, org auth.OrgID, name tsdb.Name, from, to int64) error {
+	lineages, err := s.devices.Lineages(ctx, org)
+	if err != nil {
+		return err
+	}
+	name.Source, _ = storedName(lineages, name.Source)
+	return s.Database.DeletePeriod(ctx, org, name, from, to)
+}
+
 // show gives the sources of some items their shown names, and removes those that nobody may see.
 func show[T any](lineages *devices.Lineages, items []T, sourceOf func(*T) *string) []T {
 	if lineages.Empty() {

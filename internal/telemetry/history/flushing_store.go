@@ -74,6 +74,12 @@ func (s flushingStore) Delete(ctx context.Context, org auth.OrgID, name tsdb.Nam
 	return s.Database.Delete(ctx, org, name)
 }
 
+// DeletePeriod implements tsdb.Database.
+func (s flushingStore) DeletePeriod(ctx context.Context, org auth.OrgID, name tsdb.Name, from, to int64) error {
+	s.flush(org)
+	return s.Database.DeletePeriod(ctx, org, name, from, to)
+}
+
 // Expire implements tsdb.Database.
 func (s flushingStore) Expire(ctx context.Context, org auth.OrgID, keep tsdb.Retention, now time.Time) error {
 	s.flush(org)

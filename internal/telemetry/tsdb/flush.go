@@ -84,24 +84,27 @@ type rewriter func(*edit, *page, *channel) error
 
 // rewrite applies fn to those of some channels that exist.
 func (o *org) rewrite(ctx context.Context, ids []int64, fn rewriter) error {
-	return o.tend(ctx, ids, func(e *edit, id int64) error {
-		p, err := e.page(pageOf(id))
-		if err != nil {
-			return err
-		}
-		c := p.channel(id)
-		if c == nil {
-			return nil
-		}
-		e.blocks.reset(id)
-		if err := fn(e, p, c); err != nil {
-			return err
-		}
-		if e.blocks.grown != 0 {
-			e.save(c)
-		}
+	return o.tend(ctx, ids, func(e *edit, id int64) error { return e.rewrite(id, fn) })
+}
+
+// rewrite applies fn to a channel, if that exists.
+func (e *edit) rewrite(id int64, fn rewriter) error {
+	p, err := e.page(pageOf(id))
+	if err != nil {
+		return err
+	}
+	c := p.channel(id)
+	if c == nil {
 		return nil
-	})
+	}
+	e.blocks.reset(id)
+	if err := fn(e, p, c); err != nil {
+		return err
+	}
+	if e.blocks.grown != 0 {
+		e.save(c)
+	}
+	return nil
 }
 
 // save writes the record of a channel whose blocks were rewritten.

@@ -21,6 +21,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 )
@@ -110,7 +111,23 @@ func (m model) points() []Point {
 	return all
 }
 
-// Late, repeated and shuffled readings survive flushes and power cuts exactly once.
+func checkLast(t *testing.T, s *Store, sent model) {
+	t.Helper()
+	var want Point
+	if all := sent.points(); len(all) > 0 {
+		want = all[len(all)-1]
+	}
+	_, err := s.Read(t.Context(), "a", celsius, func(v View) error {
+		last, _, err := v.Last()
+		if last != want {
+			t.Errorf("the last reading is %+v, want %+v", last, want)
+		}
+		return err
+	})
+	must(t, err)
+}
+
+// Late, repeated and shuffled readings survive flushes and power cuts exactly once, and deleted ones stay deleted.
 func TestAgainstModel(t *testing.T) {
 	r, fs := rand.New(rand.NewPCG(1, 1)), vfs.NewCrashableMem()
 	s, sent := open(t, fs), model{}
@@ -135,6 +152,13 @@ func TestAgainstModel(t *testing.T) {
 		if !slices.Equal(outcomes, expected) {
 			t.Fatalf("round %d: the outcomes differ", round)
 		}
+		if r.IntN(3) == 0 {
+			from := randomReading(r).Time
+			to := from + []int64{1, minute, 3 * hour, 20 * day}[r.IntN(4)]
+			must(t, s.DeletePeriod(t.Context(), "a", celsius, from, to))
+			maps.DeleteFunc(sent, func(at instant, _ []Point) bool { return from <= at.milli && at.milli < to })
+			checkLast(t, s, sent)
+		}
 		if r.IntN(5) == 0 {
 			fs = fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(round, 0))})
 			s = open(t, fs)
@@ -157,6 +181,11 @@ func TestAgainstModel(t *testing.T) {
 		want := slices.Concat(fold(part(102, 104), day), fold(part(104, 106), hour), fold(part(106, 108), minute), fold(part(108, 111), 1))
 		if !slices.Equal(read(t, s, "a", 0), part(108, 111)) || !slices.Equal(read(t, s, "a", 1), want) || !slices.Equal(read(t, s, "a", day), fold(part(102, 111), day)) {
 			t.Fatal("the aggregates do not outlive the readings as the retention says")
+		}
+	}
+	for _, from := range []int64{103 * day, 105 * day, 107 * day} {
+		if err := s.DeletePeriod(t.Context(), "a", celsius, from, from+hour); errs.CodeOf(err) != errs.Conflict {
+			t.Errorf("deleting expired readings of day %d gives %v", from/day, err)
 		}
 	}
 	checkBytes(t, s)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -71,6 +72,10 @@ func (m *model) step() {
 		}
 		check(m.t, m.plain.Delete(ctx, testOrg, name))
 		m.untilDone(func() error { return m.Delete(ctx, testOrg, name) })
+		other := m.event()[0] // its period may have expired readings, which is refused
+		if m.plain.DeletePeriod(ctx, testOrg, other.Name, other.Time, math.MaxInt64) == nil {
+			m.untilDone(func() error { return m.DeletePeriod(ctx, testOrg, other.Name, other.Time, math.MaxInt64) })
+		}
 	case 2:
 		cursor, err := m.old.Cursor(testOrg)
 		check(m.t, err)

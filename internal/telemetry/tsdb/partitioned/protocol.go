@@ -62,6 +62,7 @@ const (
 	callAppend       rpc.Method[request, appended]           = "history.append"
 	callCopyIn       rpc.Method[request, none]               = "history.copy_in"
 	callDelete       rpc.Method[request, none]               = "history.delete"
+	callDeletePeriod rpc.Method[request, none]               = "history.delete_period"
 	callClear        rpc.Method[request, none]               = "history.clear"
 	callDrop         rpc.Method[request, none]               = "history.drop"
 	callFlush        rpc.Method[request, none]               = "history.flush"

@@ -113,6 +113,11 @@ func (c *RoleClient) Delete(ctx context.Context, id auth.OrgID, name tsdb.Name) 
 	return c.do(ctx, roleDelete, request{Org: id, Name: name})
 }
 
+// DeletePeriod implements tsdb.Database.
+func (c *RoleClient) DeletePeriod(ctx context.Context, id auth.OrgID, name tsdb.Name, from, to int64) error {
+	return c.do(ctx, roleDeletePeriod, request{Org: id, Name: name, From: from, To: to})
+}
+
 // Orgs implements tsdb.Database.
 func (c *RoleClient) Orgs() ([]auth.OrgID, error) {
 	return callRole(context.Background(), c, roleOrgs, request{})

@@ -23,6 +23,7 @@ const (
 	roleLive         rpc.Method[request, *tsdb.Reading]      = "series.live"
 	roleLast         rpc.Method[request, *tsdb.Point]        = "series.last"
 	roleDelete       rpc.Method[request, none]               = "series.delete"
+	roleDeletePeriod rpc.Method[request, none]               = "series.delete_period"
 	roleOrgs         rpc.Method[request, []auth.OrgID]       = "series.orgs"
 	roleUnflushed    rpc.Method[request, int64]              = "series.unflushed"
 	roleFlushAt      rpc.Method[request, int64]              = "series.flush_at"
@@ -73,6 +74,7 @@ func (s *Server) handleRoleChanges(m *rpc.Mux) {
 	}
 	roleAppend.Handle(m, add)
 	roleAppendFromQueue.Handle(m, add)
+	roleDeletePeriod.Handle(m, s.deletePeriod)
 	s.handleUpkeep(m, roleDelete, roleDrop, roleFlush, roleExpire)
 }
 

@@ -25,6 +25,19 @@ func (d *Database) Delete(ctx context.Context, id auth.OrgID, name tsdb.Name) er
 	})
 }
 
+// DeletePeriod implements tsdb.Database.
+func (d *Database) DeletePeriod(ctx context.Context, id auth.OrgID, name tsdb.Name, from, to int64) error {
+	o := d.org(id)
+	o.writing.Lock()
+	defer o.writing.Unlock()
+	o.cached.Store(false)
+	inOld := func() error { return d.old.DeletePeriod(ctx, id, name, from, to) }
+	return d.changeBoth(o, inOld, func() error {
+		_, err := change(ctx, d.linkOf(name.Source), callDeletePeriod, request{Org: id, Name: name, From: from, To: to})
+		return err
+	})
+}
+
 // Drop implements tsdb.Database.
 func (d *Database) Drop(id auth.OrgID) error {
 	o := d.org(id)
