@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -41,11 +42,28 @@ func readHabits(ctx context.Context, tx *store.Tx, org auth.OrgID, t Target, now
 	if err := tx.QueryRowContext(ctx, q, org, t.Type, t.Device).Scan(&log, store.Time(&polled)); err != nil {
 		return habits{}, err
 	}
-	h := habitsOf(presence.Sessions(log), now)
+	sessions := presence.Sessions(log)
+	if before, err := habitsBeforeFailure(ctx, tx, org, t, sessions); err != nil || len(before) > 0 {
+		return cmp.Or(before...), err
+	}
+	h := habitsOf(sessions, now)
 	if gap := now.Sub(polled); gap <= maxPollTime && !h.isSteady() {
 		h.poll = gap
 	}
 	return h, nil
+}
+
+// habitsBeforeFailure returns the habits from before an update that has not passed, if the device's connections since are among sessions.
+// Otherwise a boot loop would become the measure for its own fix. It returns at most one.
+func habitsBeforeFailure(ctx context.Context, tx *store.Tx, org auth.OrgID, t Target, sessions []presence.Session) ([]habits, error) {
+	if len(sessions) == 0 {
+		return nil, nil
+	}
+	const q = `SELECT habit_period, habit_sleep, habit_poll, habit_abrupt FROM rollout_device WHERE org = $1 AND type = $2 AND device = $3
+		AND connects + wakings > 0 AND (reason <> '' OR state IN ('watching', 'to_revert', 'reverting')) AND (installed OR changed_at >= $4)
+		ORDER BY started_at DESC LIMIT 1`
+	fields := func(h *habits) []any { return []any{&h.period, &h.sleep, &h.poll, &h.abrupt} }
+	return store.Collect(ctx, tx, fields, q, org, t.Type, t.Device, sessions[0].Began.UnixMicro())
 }
 
 // habitsOf sums up a device's last connections, the oldest first.

@@ -47,6 +47,18 @@ func TestHabits(t *testing.T) {
 			w.wakes(5, 5*time.Second, false)
 			w.after(0, "rolling_back")
 		},
+		"a boot loop is no habit for its fix": func(w *world) {
+			w.connects(0, true)
+			w.now = w.now.Add(time.Hour)
+			w.updates()
+			w.connects(0, false)
+			w.wakes(8, 5*time.Second, false)
+			w.after(0, "rolling_back")
+			w.start("3", Plan{})
+			w.installs(0, "2", "3", "")
+			w.wakes(5, 5*time.Second, false)
+			w.after(0, "rolling_back")
+		},
 		"a deep sleeper that connects far more often is a boot loop": func(w *world) {
 			w.wakes(6, time.Hour, false)
 			w.updates()

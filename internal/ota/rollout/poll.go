@@ -265,7 +265,7 @@ func (s *Service) mayStart(r Rollout, t Target) bool {
 }
 
 // choosePrevious settles what a device that starts would go back to: what it runs, unless
-// that was rolled back itself; else its last good version; else the plan's fallback.
+// that was rolled back itself or it has come to that by a reset; else its last good version; else the plan's fallback.
 func choosePrevious(ctx context.Context, tx *store.Tx, r Rollout, t *Target, running string) error {
 	if t.goesBack() {
 		return nil
@@ -279,7 +279,7 @@ func choosePrevious(ctx context.Context, tx *store.Tx, r Rollout, t *Target, run
 		if err != nil {
 			return err
 		}
-		if t.Previous == "" || !(Rollout{State: cmp.Or(last...)}).goesBack() {
+		if t.Previous == "" || t.fallbacks == 0 && !(Rollout{State: cmp.Or(last...)}).goesBack() {
 			t.Previous = running
 		}
 	}

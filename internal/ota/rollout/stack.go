@@ -210,11 +210,14 @@ func (s stack) settleRollback(i, holder, leader int, now time.Time) bool {
 		if a.State != Current && a.apply(kept, now) || a.State == Superseded {
 			a.apply(hadVersionAgain, now)
 		}
+		if a.State == Current && !s.delivered(a.in.version) {
+			a.Reason, a.cause = "runs the withdrawn version, which no rollout has sent it; roll another one out to it", ofOtherVersion
+		}
 		return false
 	}
 	a.apply(rolledBack, now)
 	returner := s[i+1:].newest(func(b *assignment) bool {
-		return b.in.goesBack() && b.Phase > 0 && sameVersion(b.Previous, a.in.version)
+		return b.in.goesBack() && b.Phase > 0 && b.State != Reverted && sameVersion(b.Previous, a.in.version)
 	})
 	switch {
 	case a.State != ToRevert:

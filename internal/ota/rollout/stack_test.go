@@ -143,6 +143,32 @@ var stacks = map[string]func(*world){
 		w.look(second).order(Control{Do: "back"})
 		w.polls(0, "3", "1")
 	},
+	"two rollouts are taken back one after the other": func(w *world) {
+		w.finishes()
+		first := w.id
+		w.start("3", atOnce)
+		w.installs(0, "2", "3", "")
+		w.order(Control{Do: "back"})
+		w.installs(0, "3", "2", "")
+		w.after(0, "rolled_back")
+		w.look(first).order(Control{Do: "back"})
+		w.installs(0, "2", "1", "")
+		w.polls(0, "1", "")
+	},
+	"a device that has the withdrawn version by other means is named": func(w *world) {
+		w.polls(0, "1", "")
+		w.start("2", atOnce)
+		w.polls(0, "2", "")
+		w.order(Control{Do: "back"})
+		w.polls(0, "2", "")
+		w.shows(0, "runs the withdrawn version")
+	},
+	"a reset does not change what a device goes back to": func(w *world) {
+		w.finishes()
+		w.installs(0, "factory", "2", "")
+		w.order(Control{Do: "back"})
+		w.polls(0, "2", "1")
+	},
 	"a rollback with a stuck device does not end, and raises an alert": func(w *world) {
 		w.start("2", atOnce)
 		w.installs(0, "0.9", "2", "")

@@ -103,7 +103,7 @@ func (e *env) rolloutFacts(r client.Rollout) error {
 	case r.State == rollout.Halted:
 		waits = "you: keepmq rollout resume, back or cancel"
 	case r.State == rollout.RollingBack && waits == "":
-		waits = "you: push the version that the stuck devices need and run keepmq rollout back, or cancel"
+		waits = "you: keepmq rollout devices says why devices are stuck; mend that and run keepmq rollout back, or cancel"
 	}
 	var keeps string
 	if r.Plan.Keep && r.State != rollout.Cancelled && r.State != rollout.RollingBack && r.State != rollout.RolledBack {
