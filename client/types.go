@@ -61,6 +61,7 @@ type Alarm struct {
 	Comment        string    `json:"comment,omitzero"`
 	Device         string    `json:"device"` // TYPE:ID, or a topic.
 	ID             string    `json:"id"`
+	Late           bool      `json:"late,omitzero"`        // It was over when its readings arrived. Its times are theirs, and it has started no automation.
 	MutedUntil     time.Time `json:"muted_until,omitzero"` // A mute or the rule's hours hold back its messages until then, or did when it cleared.
 	Raised         time.Time `json:"raised"`
 	Reason         string    `json:"reason,omitzero"` // Why it cleared, if no reading cleared it.

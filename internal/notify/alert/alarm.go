@@ -47,6 +47,8 @@ type AlarmNotice struct {
 	Reason string `json:"reason,omitempty"`
 	// Raised is set if the notice is sent later than that: after a mute, within a contact's hours, or as an escalation.
 	Raised time.Time `json:"raised,omitzero"`
+	// Cleared is set, like Raised, if the alarm was over when its readings arrived.
+	Cleared time.Time `json:"cleared,omitzero"`
 	// Escalated says that it is sent because nobody has acknowledged the alarm.
 	Escalated bool `json:"escalated,omitempty"`
 
@@ -58,6 +60,9 @@ type AlarmNotice struct {
 	acknowledgePath string
 	shown           situation
 }
+
+// isPast reports whether the alarm was over when its readings arrived. n may be nil.
+func (n *AlarmNotice) isPast() bool { return n != nil && !n.Cleared.IsZero() }
 
 // reading returns the reading as a sentence quotes it, or "".
 func (n AlarmNotice) reading() string {

@@ -3,6 +3,7 @@ package alert
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -132,7 +133,11 @@ func (p payload) updates() (all []string) {
 	if more := len(x.earlier) - len(periods); more > 0 {
 		periods = append(periods, fmt.Sprintf("%d more times since %s", more, x.local(x.earlier[0].Raised)))
 	}
-	return append(all, "While you could not be reached, it was also in alarm "+strings.Join(periods, ", and ")+".")
+	why := "While you could not be reached, it was also in alarm "
+	if !slices.ContainsFunc(x.earlier, func(e CurrentAlarm) bool { return !e.Notice.isPast() }) {
+		why = "Readings that arrived late show that it was also in alarm "
+	}
+	return append(all, why+strings.Join(periods, ", and ")+".")
 }
 
 // isEscalation reports whether the message is sent because nobody has acknowledged, and that is still so.
@@ -147,6 +152,8 @@ func (p payload) headline() (subject, title, news string) {
 	switch {
 	case p.othersStand() > 0:
 		return "KeepMQ alarm: ", "Alarm: ", ""
+	case n.shown.unheard && n.isPast():
+		return "KeepMQ alarm raised and cleared: ", "Raised and cleared: ", "Readings that arrived late show an alarm that has already cleared"
 	case n.shown.unheard:
 		return "KeepMQ alarm raised and cleared: ", "Raised and cleared: ", "While you could not be reached, an alarm was raised and has cleared"
 	case p.Type == typeResolved:

@@ -76,10 +76,10 @@ func (s *Service) readThread(ctx context.Context, own pending, all bool) ([]pend
 	return slices.Insert(thread, place, own), err
 }
 
-// isDelayed reports whether x has failed before, or has waited for something else.
+// isDelayed reports whether x has failed before, or it or its readings have waited for something else.
 func (s *Service) isDelayed(x pending) bool {
 	failed := x.Error != "" && x.Error != behind("").Error()
-	return failed || s.Now().Sub(x.Created) >= delayedAfter
+	return failed || x.Data.Alarm.isPast() || s.Now().Sub(x.Created) >= delayedAfter
 }
 
 // catchUp returns the message that r gets for own, and puts the other deliveries that it stands for into o.
@@ -176,7 +176,7 @@ const (
 // checkStillWanted withdraws a message that is sent by itself, if it no longer tells r anything.
 func (s *Service) checkStillWanted(ctx context.Context, own pending, r *Recipient) error {
 	n := own.Data.Alarm
-	lateAlarm := own.Routing.Late && n != nil && n.Count == 0
+	lateAlarm := own.Routing.Late && n != nil && n.Count == 0 && !n.isPast()
 	if !own.FollowUp && !lateAlarm {
 		return nil
 	}
@@ -260,6 +260,9 @@ func (s *Service) episodes(ctx context.Context, thread []pending, r *Recipient) 
 			all[place].opening = &x
 		}
 	}
+	if slices.ContainsFunc(all, func(e episode) bool { return e.Notice.isPast() }) { // such ones are queued after later ones
+		slices.SortStableFunc(all, func(a, b episode) int { return a.Raised.Compare(b.Raised) })
+	}
 	return all, nil
 }
 
@@ -311,6 +314,10 @@ func (s *Service) withSuccessor(ctx context.Context, all []episode, r *Recipient
 	id := all[len(all)-1].Successor
 	if id == "" || r.Excludes(all[len(all)-1].Device) != "" { // that alarm may be another customer's
 		return all, nil
+	}
+	if i := slices.IndexFunc(all, func(e episode) bool { return e.Notice.ID == id }); i >= 0 { // its device's clock is ahead
+		standing := all[i]
+		return append(slices.Delete(all, i, i+1), standing), nil
 	}
 	stands, err := s.Alarms.FollowUpFor(ctx, r.Org, id, r.ID)
 	if err != nil || !stands {

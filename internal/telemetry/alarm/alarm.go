@@ -98,6 +98,7 @@ type Alarm struct {
 	AcknowledgedBy string    `json:"acknowledged_by,omitempty"`
 	Comment        string    `json:"comment,omitempty"`
 	Reason         string    `json:"reason,omitempty" doc:"Why it cleared, if no reading cleared it."`
+	Late           bool      `json:"late,omitempty" doc:"It was over when its readings arrived. Its times are theirs, and it has started no automation."`
 	MutedUntil     time.Time `json:"muted_until,omitzero" doc:"A mute or the rule's hours hold back its messages until then, or did when it cleared."`
 
 	org       auth.OrgID
@@ -110,7 +111,7 @@ type Alarm struct {
 }
 
 const columns = `org, id, rule, source, severity, summary, state, published, raised_at, cleared_at, notified, acked_at, acked_by, comment, reason,
-	grouped, told, route_at, escalate_from, muted_until`
+	grouped, told, route_at, escalate_from, muted_until, found_at > 0`
 
 func queryAlarms(ctx context.Context, tx *store.Tx, query string, args ...any) (all []Alarm, err error) {
 	if args, err = sealed.Args(ctx, tx, args...); err != nil {
@@ -120,7 +121,7 @@ func queryAlarms(ctx context.Context, tx *store.Tx, query string, args ...any) (
 		return row.Scan(&a.org, &a.ID, &a.Rule, &a.Source, &a.Severity, sealed.AlarmSummary.Into(&a.Summary, &a.org, &a.ID),
 			&a.State, &a.published, store.Time(&a.Raised), store.Time(&a.Cleared), &a.notified,
 			store.Time(&a.Acknowledged), &a.AcknowledgedBy, sealed.AlarmComment.Into(&a.Comment, &a.org, &a.ID), &a.Reason,
-			&a.grouped, &a.told, store.Time(&a.routeAt), store.Time(&a.escalateFrom), store.Time(&a.MutedUntil))
+			&a.grouped, &a.told, store.Time(&a.routeAt), store.Time(&a.escalateFrom), store.Time(&a.MutedUntil), &a.Late)
 	}, query, args...)
 }
 

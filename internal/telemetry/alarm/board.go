@@ -39,6 +39,8 @@ type board struct {
 	storming bool               // alarm_storm may have rows
 	behind   bool               // the last tick has left work for the next
 	cleanups map[string]cleanup // by rule
+	late     lateNotes          // that are not stored yet
+	hasLate  bool               // alarm_late may have rows
 	lenders  []*lender
 	lastID   uint64 // of a running rule
 }
@@ -71,9 +73,10 @@ type change struct {
 	rule   *running
 	source string
 	transition
-	byEvent bool   // a new reading caused it
-	reason  string // why it clears, if no reading clears it
-	at      int64  // its stamp, once it is being stored
+	byEvent bool       // a new reading caused it
+	reason  string     // why it clears, if no reading clears it
+	past    *excursion // set if the alarm is over already
+	at      int64      // its stamp, once it is being stored
 
 	display *history.Display // set by apply; nil if the channel has none
 }
@@ -117,7 +120,7 @@ func (r *running) dropUnlent(changes []change, source, reason string) []change {
 	if w.checkpointed {
 		r.ended = append(r.ended, source)
 	}
-	if !w.firing {
+	if !w.firing || w.deferred {
 		return changes
 	}
 	return append(changes, change{rule: r, source: source, reason: reason})
@@ -148,7 +151,7 @@ func (s *Service) withBoard(ctx context.Context, org auth.OrgID, fn func(context
 	defer b.mu.Unlock()
 	defer func() {
 		if err != nil {
-			b.rules = nil
+			b.rules, b.late = nil, lateNotes{}
 			b.version.Add(1)
 			b.standing.reset() // a commit may have succeeded without an answer
 		}
@@ -243,7 +246,7 @@ func (b *board) observe(changes []change, r *running, w *watch, readings []tsdb.
 	source := readings[0].Source
 	for event := range events(readings) {
 		since := w.pendingSince
-		for _, t := range w.observe(&r.Rule, event, &b.coverage) {
+		for _, t := range b.observeEvent(r, w, event) {
 			changes = append(changes, change{rule: r, source: source, transition: t, byEvent: true})
 		}
 		r.put(source, w, since)
@@ -264,11 +267,10 @@ func (s *Service) tick(ctx context.Context, b *board) error {
 	through := s.followRecorder(b)
 	b.coverage.until = max(b.coverage.until, through)
 	every := b.checkpointEvery()
-	if every == 0 {
-		return nil
+	if every > 0 || b.hasLate {
+		s.History.Poll(b.org)
 	}
-	s.History.Poll(b.org)
-	if through == 0 {
+	if every == 0 || through == 0 {
 		return nil
 	}
 	if s.now().Sub(b.saved) >= every && b.isTiming() {

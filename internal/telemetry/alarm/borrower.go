@@ -155,7 +155,7 @@ func (p *packedWatch) absorb(r *Rule, series []tsdb.Reading) bool {
 	w := p.unpack()
 	var gapless coverage // gaps can only keep an alarm from being raised
 	for event := range events(series) {
-		if len(w.observe(r, event, &gapless)) > 0 || w.pendingSince != p.pendingSince {
+		if len(w.lateViolations(r, event)) > 0 || len(w.observe(r, event, &gapless)) > 0 || w.pendingSince != p.pendingSince {
 			return false
 		}
 	}

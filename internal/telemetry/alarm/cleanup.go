@@ -32,6 +32,9 @@ func (s *Service) clearRule(ctx context.Context, tx *store.Tx, org auth.OrgID, r
 			return err
 		}
 	}
+	if err := store.Exec(ctx, tx, `DELETE FROM alarm_late WHERE org = $1 AND rule = $2`, org, r.Name); err != nil {
+		return err
+	}
 	sources, err := store.Column[string](ctx, tx, firingAfter, org, r.Name, "", s.batch)
 	if err != nil {
 		return err
@@ -110,7 +113,7 @@ func (s *Service) prune(ctx context.Context, org auth.OrgID, keep int64) error {
 		return err
 	}
 	// One that has just cleared stays: its readings may be seen again after a crash.
-	const q = `DELETE FROM alarm WHERE org = $1 AND published = state AND cleared_at < $4
+	const q = `DELETE FROM alarm WHERE org = $1 AND published = state AND cleared_at < $4 AND found_at < $4
 		AND id IN (SELECT id` + cleared + `AND raised_at <= $2 ORDER BY raised_at LIMIT $3)`
 	return s.deleteInBatches(ctx, q, org, newest[0], s.batch, s.now().Add(-time.Minute).UnixMicro())
 }

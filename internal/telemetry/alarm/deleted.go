@@ -21,10 +21,12 @@ func (s *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, na
 			return err
 		}
 	}
-	const forget = `DELETE FROM alarm_pending WHERE org = $1 AND source = $2
-		AND rule IN (SELECT name FROM alarm_rule WHERE org = $1 UNION SELECT rule FROM alarm_cleanup WHERE org = $1)`
-	if err := store.Exec(ctx, tx, forget, org, name); err != nil {
-		return err
+	for _, table := range []string{"alarm_pending", "alarm_late"} {
+		forget := `DELETE FROM ` + table + ` WHERE org = $1 AND source = $2
+			AND rule IN (SELECT name FROM alarm_rule WHERE org = $1 UNION SELECT rule FROM alarm_cleanup WHERE org = $1)`
+		if err := store.Exec(ctx, tx, forget, org, name); err != nil {
+			return err
+		}
 	}
 	if err := store.Exec(ctx, tx, `DELETE FROM alarm_mute WHERE org = $1 AND source = $2`, org, name); err != nil {
 		return err

@@ -240,5 +240,8 @@ func (x *router) routeAndUpdate(ctx context.Context, a Alarm, n alert.AlarmNotic
 func (a Alarm) storedNotice() alert.AlarmNotice {
 	n := alert.ParseSummary(a.Summary)
 	n.ID, n.Rule, n.Device, n.Raised = a.ID, a.Rule, a.Source, a.Raised
+	if a.Late {
+		n.Cleared = a.Cleared
+	}
 	return n
 }

@@ -82,7 +82,8 @@ func (f forAlerts) EachRaised(ctx context.Context, org auth.OrgID, reach devices
 	fn func(alert.AlarmNotice, alert.Severity, bool),
 ) error {
 	q := iam.Statement{Args: []any{org, after.UnixMicro(), until.UnixMicro(), limit}}
-	where := `org = $1 AND raised_at > $2 AND raised_at <= $3 AND ` + withinReach(&q, reach) + ` ORDER BY raised_at DESC LIMIT $4`
+	const known = `CASE found_at WHEN 0 THEN raised_at ELSE found_at END`
+	where := `org = $1 AND ` + known + ` > $2 AND ` + known + ` <= $3 AND ` + withinReach(&q, reach) + ` ORDER BY raised_at DESC LIMIT $4`
 	all, err := f.s.selectAlarms(ctx, where, q.Args...)
 	for _, a := range all {
 		fn(a.storedNotice(), alert.Severity(a.Severity), a.State == Cleared)

@@ -23,7 +23,7 @@ func (s *Service) load(ctx context.Context, b *board) error {
 	if b.cleanups, err = s.readCleanups(ctx, b.org); err != nil {
 		return err
 	}
-	b.storming = true
+	b.storming, b.hasLate = true, true
 	b.dispatcher.version.Add(1)
 	if b.rules == nil {
 		if b.settings, err = s.History.SettingsOf(ctx, b.org); err != nil {

@@ -117,7 +117,7 @@ func (x *replay) observe(p tsdb.Point) {
 	if x.coverage.since == 0 {
 		x.coverage.resume(p.Time)
 	}
-	event := []tsdb.Reading{{Time: p.Time, Arrived: p.Time, Value: p.Sum, Residue: p.Residue, Text: p.Text}}
+	event := []tsdb.Reading{readingOf(p)}
 	for _, t := range x.watch.observe(x.rule, event, &x.coverage) {
 		if t.firing {
 			x.alarms++

@@ -17,9 +17,13 @@ var Resources = []resource.Resource{{
 	Routes:  "org/alarms org/alarm-rules org/alarm-export",
 	Views:   "org/alarm-export org/alarm-rules/*/explain org/alarms/*/notifications",
 	Actions: "alarm.acknowledge alarm.clear alarm.create alarm.delete alarm.raise alarm.reopen alarm.update",
-	Tables: resource.Tables{Org: "alarm alarm_bundle alarm_checkpoint alarm_cleanup alarm_pending alarm_rule alarm_storm",
-		Large: map[string]string{"alarm": "id", "alarm_pending": "rule, source"}},
-	DeviceRows: []resource.DeviceRows{{Table: "alarm", Note: "setAside erases them"}, {Table: "alarm_pending", Note: "setAside erases them"}},
+	Tables: resource.Tables{Org: "alarm alarm_bundle alarm_checkpoint alarm_cleanup alarm_late alarm_pending alarm_rule alarm_storm",
+		Large: map[string]string{"alarm": "id", "alarm_late": "rule, source, hour", "alarm_pending": "rule, source"}},
+	DeviceRows: []resource.DeviceRows{
+		{Table: "alarm", Note: "setAside erases them"},
+		{Table: "alarm_late", Note: "setAside erases them"},
+		{Table: "alarm_pending", Note: "setAside erases them"},
+	},
 	PersonRows: []resource.PersonRows{{Table: "alarm", Where: resource.ActorIs("acked_by"), Export: "org acked_at"}},
 	References: ruleReferences,
 	Export: []resource.Part{

@@ -30,6 +30,9 @@ var server = iam.Actor{Principal: self.Principal, Admin: true, Unattended: true}
 
 // apply stores changes. The caller holds the board's lock.
 func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) (err error) {
+	if err := s.storeLateNotes(ctx, s.board(org)); err != nil {
+		return err
+	}
 	displayOf := s.displays(ctx, org)
 	for i, c := range changes {
 		changes[i].at, changes[i].display = s.stamp(), displayOf(c.source, c.rule.Channel)
@@ -79,6 +82,7 @@ func batchesOf(changes []change, size int) (batches [][]change) {
 	type kind struct {
 		rule   *running
 		firing bool
+		past   bool
 		reason string
 	}
 	type subject struct {
@@ -88,7 +92,7 @@ func batchesOf(changes []change, size int) (batches [][]change) {
 	open := map[kind][]int{}      // the batches with room, in order
 	earliest := map[subject]int{} // the first batch that may take the next change
 	for _, c := range changes {
-		k, about := kind{c.rule, c.firing, c.reason}, subject{c.rule, c.source}
+		k, about := kind{c.rule, c.firing, c.past != nil, c.reason}, subject{c.rule, c.source}
 		n, _ := slices.BinarySearch(open[k], earliest[about])
 		if n == len(open[k]) {
 			open[k] = append(open[k], len(batches))
@@ -122,7 +126,6 @@ func (s *Service) raiseBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 	}
 	r := batch[0].rule
 	tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
-	tx.OnCommit(func() { s.board(org).standing.note(r.Name, sourcesOf(batch), true) })
 	grouped, err := s.inStorm(ctx, tx, org, batch)
 	if err != nil {
 		return err
@@ -136,6 +139,10 @@ func (s *Service) raiseBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 	if err != nil {
 		return err
 	}
+	if batch[0].past != nil {
+		return x.raisePast(ctx, batch, grouped)
+	}
+	tx.OnCommit(func() { s.board(org).standing.note(r.Name, sourcesOf(batch), true) })
 	for some := range slices.Chunk(batch, rowsAtOnce) {
 		if err := x.raise(ctx, some, grouped); err != nil {
 			return err
@@ -233,36 +240,43 @@ func (a Alarm) notice(channel, condition string, x *tsdb.Reading) alert.AlarmNot
 	return n
 }
 
-// raise routes and stores new alarms. Unless they are part of a storm, each has its own alert.
+// raise routes and stores new alarms.
 func (x *router) raise(ctx context.Context, changes []change, grouped bool) error {
 	r, org := x.rule, x.rule.board.org
-	condition := r.PublicCondition()
 	q := iam.Statement{Args: []any{org, r.Name, string(r.Severity), grouped}}
 	rows := make([]string, len(changes))
 	for i, c := range changes {
-		a := Alarm{ID: strings.ToLower(rand.Text()[:10]), Rule: r.Name, Source: c.source, Severity: string(r.Severity), State: Active,
-			Raised: time.UnixMicro(c.at), org: org, grouped: grouped, told: toldList{}}
-		if grouped {
-			a.ID = strconv.FormatInt(c.at, 36) + a.ID[:4] // in order, so that a batch writes to few pages of the index
-		}
-		n := a.notice(r.Channel, condition, c.reading)
-		labelNotice(&n, &r.Rule, c.display)
-		a.Summary = n.Summary()
-		if !grouped {
-			r.recent[c.source] = x.at
-			if err := x.Alerts.AlarmRaised(ctx, x.tx, org, r.Severity, n); err != nil { // which puts it on the audit record
-				return err
-			}
+		a, n, err := x.newAlarm(ctx, c, grouped)
+		if err != nil {
+			return err
 		}
 		if err := x.route(ctx, &a, n); err != nil {
 			return err
 		}
-		values := append(a.routingValues(), a.ID, a.Source, sealed.AlarmSummary.Arg(a.Summary, org, a.ID), c.at, c.heard*1000)
+		values := append(a.routingValues(), a.ID, a.Source, sealed.AlarmSummary.Arg(a.Summary, org, a.ID), c.at, c.heard*1000, c.due)
 		rows[i] = `($1, $2, $3, $4, 'active', FALSE, ` + placeholders(&q, values...) + `)`
 	}
 	const insert = `INSERT INTO alarm (org, rule, severity, grouped, state, notified, told, route_at, escalate_from, muted_until,
-		id, source, summary, raised_at, reading_at) VALUES `
+		id, source, summary, raised_at, reading_at, reading_ms) VALUES `
 	return sealed.Exec(ctx, x.tx, insert+strings.Join(rows, ", "), q.Args...)
+}
+
+// newAlarm returns the alarm of a change, for the caller to store. Unless that is part of a storm, it raises its alert.
+func (x *router) newAlarm(ctx context.Context, c change, grouped bool) (Alarm, alert.AlarmNotice, error) {
+	r := x.rule
+	a := Alarm{ID: strings.ToLower(rand.Text()[:10]), Rule: r.Name, Source: c.source, Severity: string(r.Severity), State: Active,
+		Raised: time.UnixMicro(c.at), org: r.board.org, grouped: grouped, told: toldList{}}
+	if grouped {
+		a.ID = strconv.FormatInt(c.at, 36) + a.ID[:4] // in order, so that a batch writes to few pages of the index
+	}
+	n := a.notice(r.Channel, x.condition, c.reading)
+	labelNotice(&n, &r.Rule, c.display)
+	a.Summary = n.Summary()
+	if grouped {
+		return a, n, nil
+	}
+	r.recent[c.source] = x.at
+	return a, n, x.Alerts.AlarmRaised(ctx, x.tx, a.org, r.Severity, n) // which puts it on the audit record
 }
 
 // stamp returns the time in microseconds, later than any before, so that the alarms of one

@@ -37,22 +37,23 @@ const (
 // A router routes alarms of one rule within one transaction. Its user holds the board's lock.
 type router struct {
 	*Service
-	tx       *store.Tx
-	rule     *running
-	at       time.Time
-	contacts []*alert.Recipient
-	plans    map[string][]plan // of the contacts that may be told, by severity
-	active   hours.Hours
-	mutes    []Mute
-	facts    map[string]*devices.Facts
-	bundles  map[string]*bundle // by contact
-	queued   int
+	tx        *store.Tx
+	rule      *running
+	condition string // of the rule, in its public form
+	at        time.Time
+	contacts  []*alert.Recipient
+	plans     map[string][]plan // of the contacts that may be told, by severity
+	active    hours.Hours
+	mutes     []Mute
+	facts     map[string]*devices.Facts
+	bundles   map[string]*bundle // by contact
+	queued    int
 }
 
 // newRouter returns a router for the alarms of some sources. End with saveBundles.
 func (s *Service) newRouter(ctx context.Context, tx *store.Tx, r *running, contacts []*alert.Recipient, sources []string) (x *router, err error) {
 	org := r.board.org
-	x = &router{Service: s, tx: tx, rule: r, at: s.now(), contacts: contacts,
+	x = &router{Service: s, tx: tx, rule: r, condition: r.PublicCondition(), at: s.now(), contacts: contacts,
 		plans: map[string][]plan{}, active: r.activeHours(), bundles: map[string]*bundle{}}
 	if x.mutes, err = readMutes(ctx, tx, org, x.at); err != nil {
 		return nil, err
@@ -133,7 +134,13 @@ func (x *router) routeTo(ctx context.Context, p plan, a *Alarm, n alert.AlarmNot
 		x.later(a, opens)
 		return nil
 	}
-	burst, late := x.rule.burstOf(p.ID, x.at), !n.Raised.IsZero()
+	return x.tell(ctx, p, a, n, due)
+}
+
+// tell queues a round of an alarm for a contact, by itself or in a bundle.
+func (x *router) tell(ctx context.Context, p plan, a *Alarm, n alert.AlarmNotice, due int) error {
+	burst := x.rule.burstOf(p.ID, x.at)
+	late := !n.Raised.IsZero() && a.Cleared.IsZero() // it has stood for a while
 	single, full := x.tellsSingly(p, a, burst.messages, late), x.queued >= maxQueued
 	switch {
 	case single && !full:

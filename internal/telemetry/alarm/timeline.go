@@ -15,6 +15,10 @@ const (
 	maxCorrectionSlack = 30_000
 	// paceSpan is how long a clock must be seen to keep pace with the server's.
 	paceSpan = 2000
+	// backlogAge is from which age on a reading is taken to have waited for a link.
+	backlogAge = 10_000
+	// batchSpan is the same within an event that reaches the present, as devices send that collect their readings for a while.
+	batchSpan = 300_000
 	// maxHeld bounds the readings that wait for that.
 	maxHeld = 256
 )
@@ -122,6 +126,25 @@ func (t *timeline) isCurrent(x tsdb.Reading) bool {
 	}
 	return x.Time >= t.arrived-slack && x.Time <= x.Arrived+slack
 }
+
+// late returns the readings of an event that are older than one before them. It changes nothing.
+func (t *timeline) late(event []tsdb.Reading) (late []tsdb.Reading) {
+	after := timeline{time: t.time, arrived: t.arrived, untimed: t.untimed}
+	for _, x := range event {
+		if after.isCurrent(x) {
+			after.time, after.arrived, after.untimed = x.Time, x.Arrived, x.Arrival
+		} else {
+			late = append(late, x)
+		}
+	}
+	return late
+}
+
+// isBehind reports whether the last current reading was old when it arrived. A clock that keeps pace is believed, however wrong it is.
+func (t *timeline) isBehind() bool { return !t.pace.steady && t.arrived-t.time > backlogAge }
+
+// isBacklog reports whether a time up to that of the last current reading belongs to an upload of the past.
+func (t *timeline) isBacklog(at int64) bool { return t.isBehind() || t.time-at > batchSpan }
 
 // live reports whether the last current reading was sent when it was taken.
 func (t *timeline) live() bool { return t.pace.steady || t.time >= t.arrived-clockSlack }

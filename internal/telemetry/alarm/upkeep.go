@@ -75,6 +75,7 @@ func (s *Service) maintain(ctx context.Context, b *board) error {
 	_, err := s.Standing(ctx, b.org) // so that no page has to read it
 	err = errors.Join(err, b.upkeep.members.run(s.now(), refreshEvery, 2, func() error { return eachRule(s.followMembers) }))
 	err = errors.Join(err, eachRule(s.loadRest))
+	err = errors.Join(err, s.judgeLate(ctx, b))
 	for _, c := range cleanups {
 		err = errors.Join(err, s.cleanUp(ctx, b.org, c))
 	}

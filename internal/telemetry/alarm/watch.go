@@ -21,6 +21,9 @@ type watch struct {
 	// They are seen again after a crash.
 	judged int64
 
+	// deferred says that the watch fires, but its alarm is not stored yet, because a backlog may still show its end.
+	deferred bool
+
 	// A violation is pending while it waits for the rule's delay.
 	pendingSince int64 // by the server's clock; 0: nothing is pending
 	pendingFor   int64 // by the readings' times
@@ -36,6 +39,7 @@ type transition struct {
 	firing  bool
 	reading *tsdb.Reading // to be quoted; nil for silence
 	heard   int64         // the watch's, at that moment
+	due     int64         // when it happened, by the device's clock
 }
 
 // observe judges readings that arrived together.
@@ -77,7 +81,7 @@ func (w *watch) judge(all []transition, r *Rule, s step, c *coverage) []transiti
 	if w.pendingSince != 0 && !violated && r.Rate == nil {
 		// The last value held until now, as far as the server could have heard otherwise.
 		if w.pendingFor-c.unheard(s.previous, s.Arrived) >= delay {
-			all = append(all, w.set(true))
+			all = append(all, w.fireAfter(delay))
 			violated, _ = w.test(r, s.Reading) // now with the hysteresis
 		}
 	}
@@ -94,7 +98,7 @@ func (w *watch) judge(all []transition, r *Rule, s step, c *coverage) []transiti
 		w.pendingSince, w.pendingFor = s.Arrived, 0
 	}
 	if w.pendingFor >= delay {
-		return append(all, w.set(true))
+		return append(all, w.fireAfter(delay))
 	}
 	if w.timeline.live() {
 		w.pendingSince = min(w.pendingSince, s.Arrived-w.pendingFor)
@@ -143,7 +147,14 @@ func (w *watch) tick(r *Rule, cutoff int64) (_ transition, raised bool) {
 	return transition{}, false
 }
 
+// fireAfter raises the alarm of a violation that has lasted for a delay or longer.
+func (w *watch) fireAfter(delay int64) transition {
+	t := w.set(true)
+	t.due -= w.pendingFor - delay
+	return t
+}
+
 func (w *watch) set(firing bool) transition {
 	w.firing, w.pendingSince = firing, 0
-	return transition{firing: firing, reading: new(w.last), heard: w.heard}
+	return transition{firing: firing, reading: new(w.last), heard: w.heard, due: w.timeline.time}
 }

@@ -102,7 +102,7 @@ func (p *packedWatch) pack(w *watch) (complete bool) {
 		}
 		p.value, p.hasBase, p.sinceBase = w.base, true, int16(w.sinceBase)
 	}
-	return t.held == nil && (w.pendingSince == 0 || w.last.Text == "" && w.last.Residue == 0)
+	return t.held == nil && !w.deferred && (w.pendingSince == 0 || w.last.Text == "" && w.last.Residue == 0)
 }
 
 // waitingSince returns the earliest cutoff at which watch.tick raises the alarm.

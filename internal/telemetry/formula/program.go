@@ -199,6 +199,19 @@ func (p *Program) path(names []string) int {
 	return len(p.Metadata) - 1
 }
 
+// Outputs returns the computed channels, each after those that it reads.
+func (p *Program) Outputs() (channels []string) {
+	for _, f := range p.formulas {
+		channels = append(channels, p.Channels[f.output])
+	}
+	return channels
+}
+
+// LooksBack reports whether a formula has $previous or $since.
+func (p *Program) LooksBack() bool {
+	return slices.ContainsFunc(p.formulas, func(f *compiled) bool { return f.looksBack })
+}
+
 // Accumulates reports whether a formula reads its own earlier value.
 func (p *Program) Accumulates() bool {
 	return slices.ContainsFunc(p.formulas, func(f *compiled) bool {

@@ -19,7 +19,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/formula"
-	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -203,9 +202,7 @@ func (s *Service) backfillSome(ctx context.Context, org auth.OrgID) error {
 		return nil // holdBackfill wakes it
 	}
 	defer lock.Unlock()
-	s.following.Lock()
-	paused := slices.Contains(s.paused, org)
-	s.following.Unlock()
+	paused := s.isPaused(org)
 	jobs, err := readBackfills(ctx, s.DB, `org = $1 AND running ORDER BY started_at LIMIT 1`, org)
 	if err != nil || len(jobs) == 0 || paused {
 		return err
@@ -270,7 +267,7 @@ func (s *Service) advanceDevice(ctx context.Context, job *backfillJob, p *formul
 	if begins {
 		job.Device, job.From = device.ID, job.Since.UnixMilli()
 	}
-	x, err := s.newReplay(ctx, job.org, device.String(), p, job.From, time.Now().Add(reading.MaxAhead).UnixMilli())
+	x, err := s.newReplay(ctx, job.org, device.String(), p, job.From, afterAllReadings())
 	if err != nil {
 		return false, err
 	}
@@ -302,34 +299,24 @@ func (s *Service) advanceDevice(ctx context.Context, job *backfillJob, p *formul
 // emptyChannel deletes the computed channel, unless it has values from before the replay, which could not be computed again.
 // In that case it returns a number of days that reaches back beyond the oldest.
 func (x *replay) emptyChannel(ctx context.Context) (days int64, err error) {
-	const day = 24 * 60 * 60 * 1000
-	firstDay := x.from - x.from%day
-	var exists bool
-	var older []tsdb.Point
-	err = x.read(ctx, 0, func(v tsdb.View) (err error) {
-		exists = true
-		older, err = v.Aggregate(0, firstDay, tsdb.Grid{Step: day}, 1)
-		return err
-	})
+	older, exists, err := x.earlierDays(ctx)
 	if err != nil || !exists {
 		return 0, err
 	}
+	firstDay := x.from - x.from%dayMillis
 	if len(older) > 0 {
 		firstDay = older[0].Time
 	}
 	if len(older) > 0 || x.device.Latest[0].Exists {
-		return max(time.Now().UnixMilli()-firstDay, 0)/day + 1, nil
+		return max(time.Now().UnixMilli()-firstDay, 0)/dayMillis + 1, nil
 	}
 	return 0, x.s.Store.Delete(ctx, x.org, tsdb.Name{Source: x.source, Channel: x.program.Channels[0]})
 }
 
 // add takes a result of a replay.
 func (job *backfillJob) add(at tsdb.Reading, result formula.Result, stored []tsdb.Point) {
-	same := func(p tsdb.Point) bool {
-		return p.Sum == result.Number && p.Residue == result.Residue && p.Text == result.Text
-	}
 	switch {
-	case result.Gap == nil && slices.ContainsFunc(stored, same):
+	case hasResult(stored, result):
 	case len(stored) > 0:
 		job.Differs++
 	case result.Gap == nil:
@@ -342,6 +329,13 @@ func (job *backfillJob) add(at tsdb.Reading, result formula.Result, stored []tsd
 			job.Gap = result.Gap.Error()
 		}
 	}
+}
+
+// hasResult reports whether a result is a value, and among the stored ones.
+func hasResult(stored []tsdb.Point, result formula.Result) bool {
+	return result.Gap == nil && slices.ContainsFunc(stored, func(p tsdb.Point) bool {
+		return p.Sum == result.Number && p.Residue == result.Residue && p.Text == result.Text
+	})
 }
 
 func (s *Service) storeBackfilled(ctx context.Context, job *backfillJob) error {

@@ -58,6 +58,8 @@ type calculatedEvent struct {
 type calculatorHost interface {
 	readInputs(context.Context, []inputRequest) ([]deviceInputs, error)
 	progress(context.Context) (tsdb.Progress, error)
+	// noteLate durably asks for the formulas of some periods to be computed from the history.
+	noteLate(context.Context, []latePeriod) error
 	// registryVersion changes whenever metadata may have.
 	registryVersion() uint64
 	// cacheShare is how many calculators the organisation has.
@@ -65,6 +67,14 @@ type calculatorHost interface {
 }
 
 func (c *calculator) forget() { c.devices, c.samples = nil, 0 }
+
+// forgetDevice drops one device, by its stored name.
+func (c *calculator) forgetDevice(key string) {
+	if d := c.devices[key]; d != nil {
+		c.samples -= d.size
+		delete(c.devices, key)
+	}
+}
 
 func (c *calculator) forgetIf(failure *error) {
 	if *failure != nil {
@@ -106,19 +116,18 @@ func (c *calculator) add(ctx context.Context, in *intake, host calculatorHost, b
 		return err
 	}
 	began := time.Now()
-	moments := c.compute(b)
+	moments, late := c.compute(b)
 	if excess := c.evaluator.Cost - moments*freeSteps; excess > 0 {
 		share := float64(excess) / float64(c.evaluator.Cost)
 		in.rest = time.Duration(share * float64(time.Since(began)) * float64(restFactor*in.partitions))
 	}
-	for key, d := range c.devices { // in random order, which suits a fleet that reports in turn
+	for key := range c.devices { // in random order, which suits a fleet that reports in turn
 		if c.samples <= maxCachedSamples/host.cacheShare() {
 			break
 		}
-		c.samples -= d.size
-		delete(c.devices, key)
+		c.forgetDevice(key)
 	}
-	return nil
+	return late.pass(ctx, host, b)
 }
 
 // selectEvents finds the events to compute. It leaves out those that a part of the history has stored before a
@@ -223,9 +232,9 @@ func (c *calculator) device(e calculatedEvent) *cachedDevice {
 	return d
 }
 
-// compute appends the values and counts the gaps. It returns the number of moments.
-func (c *calculator) compute(b *batch) (moments int) {
-	c.evaluator.Cost = 0
+// compute appends the values and counts the gaps. It returns the number of moments, and those that came too late to be computed now.
+func (c *calculator) compute(b *batch) (moments int, late latePeriods) {
+	c.evaluator.Cost, late = 0, latePeriods{}
 	gaps := gapCounts{}
 	unknown := new(cachedDevice)
 	for _, e := range c.events {
@@ -233,15 +242,18 @@ func (c *calculator) compute(b *batch) (moments int) {
 		for moment := range e.moments {
 			moments++
 			for _, result := range c.evaluator.Compute(e.program, &d.Device, moment) {
-				if result.Gap == nil {
+				switch {
+				case result.Gap == nil:
 					b.readings = append(b.readings, computedReading(moment[0], result))
-				} else if !result.Gap.Expected {
+				case result.Gap.Cause == formula.Late:
+					late.add(moment[0])
+				case !result.Gap.Expected:
 					gaps.add(b, moment[0].Source, result)
 				}
 			}
 		}
 	}
-	return moments
+	return moments, late
 }
 
 // computedReading returns a result with the source, the time and the event of a reading of its moment.

@@ -86,6 +86,7 @@ func (d *delegate) bind(mux *worklink.Mux) (fence func()) {
 	callBegin.Handle(m, l.begin)
 	callMention.Handle(m, l.mention)
 	callInputs.Handle(m, r.readInputs)
+	callLate.Handle(m, func(ctx context.Context, all []latePeriod) (none, error) { return none{}, r.noteLate(ctx, all) })
 	callEnd.Handle(m, l.end)
 	callWanted.Handle(m, func(ctx context.Context, _ none) (bool, error) { return r.wanted(ctx) })
 	callGap.Handle(m, func(ctx context.Context, gap consumer.Gap) (none, error) { return none{}, r.reportGap(ctx, gap) })

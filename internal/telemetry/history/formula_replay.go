@@ -66,6 +66,18 @@ func (x *replay) findBefore(v tsdb.View, slot int) error {
 	return nil
 }
 
+const dayMillis = 24 * 60 * 60 * 1000
+
+// earlierDays returns the first aggregates of the computed channel from the days before the replay, and whether the channel exists.
+func (x *replay) earlierDays(ctx context.Context) (days []tsdb.Point, exists bool, err error) {
+	err = x.read(ctx, 0, func(v tsdb.View) (err error) {
+		exists = true
+		days, err = v.Aggregate(0, x.from-x.from%dayMillis, tsdb.Grid{Step: dayMillis}, 1)
+		return err
+	})
+	return days, exists, err
+}
+
 var errEnoughReadings = errors.New("enough readings")
 
 // readWindow returns the next readings by slot, up to the end of a millisecond that all channels have reached. It reads the

@@ -291,6 +291,7 @@ func (h *fleetHost) readInputs(_ context.Context, all []inputRequest) (answers [
 }
 
 func (*fleetHost) progress(context.Context) (tsdb.Progress, error) { return tsdb.Progress{}, nil }
+func (*fleetHost) noteLate(context.Context, []latePeriod) error    { return nil }
 func (*fleetHost) registryVersion() uint64                         { return 0 }
 func (*fleetHost) cacheShare() int                                 { return maxCachedSamples / 500 }
 

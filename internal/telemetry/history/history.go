@@ -73,6 +73,7 @@ type Service struct {
 	meanings sync.Map // auth.OrgID to its *cachedMeanings
 
 	backfillDue background.Signal
+	lateDue     background.Signal
 	locks       sync.Map // auth.OrgID to its *orgLocks
 
 	following sync.Mutex // guards the fields below
@@ -87,8 +88,9 @@ func New(c Config) *Service {
 		c.MaxChannels = func(context.Context, auth.OrgID) (int64, error) { return tsdb.MaxPerOrg, nil }
 	}
 	c.Devices.OnSetAside(setAsideUnits)
+	c.Devices.OnSetAside(setAsideLate)
 	s := &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{}, awaitFor: defaultAwaitFor,
-		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}, backfillDue: background.NewSignal()}
+		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}, backfillDue: background.NewSignal(), lateDue: background.NewSignal()}
 	c.Devices.Watch(deviceWatcher{s})
 	s.Store = flushingStore{deviceStore{c.Store, c.Devices}, s.flushBuffers}
 	s.Mapper = mapper.New(mapper.Config{DB: c.DB, Devices: c.Devices, Engine: c.Engine, Log: c.Log, Sighted: c.Sighted, Meanings: s.Meanings})
@@ -132,6 +134,7 @@ func (s *Service) Run(ctx context.Context) {
 	var backfills sync.WaitGroup
 	defer backfills.Wait()
 	backfills.Go(func() { s.runBackfills(ctx) })
+	backfills.Go(func() { s.runLateFormulas(ctx) })
 	memory, follow, expire := time.NewTicker(time.Second), time.NewTicker(time.Minute), time.NewTimer(10*time.Minute)
 	defer memory.Stop()
 	defer follow.Stop()

@@ -35,25 +35,56 @@ func (s *Service) holdBackfill(org auth.OrgID) (release func()) {
 // betweenBatches runs fn while an organisation's events wait in their queues. The next batch reads the latest readings again,
 // so a running total goes on from exactly where fn has left it.
 func (s *Service) betweenBatches(ctx context.Context, org auth.OrgID, fn func() error) error {
+	return s.holdBatches(ctx, org, func() error {
+		defer s.historyChanged(org)
+		if found, running := s.running.Load(org); running {
+			r := found.(*recorder)
+			r.storing.Lock()
+			r.calculator.forget()
+			r.storing.Unlock()
+		}
+		return fn()
+	})
+}
+
+// holdBatches runs fn while an organisation's events wait in their queues.
+func (s *Service) holdBatches(ctx context.Context, org auth.OrgID, fn func() error) error {
 	batches := &s.locksOf(org).batches
 	batches.Lock()
 	defer batches.Unlock()
-	defer s.historyChanged(org)
 	found, running := s.running.Load(org)
 	if !running {
 		return fn()
 	}
-	r := found.(*recorder)
-	r.storing.Lock()
-	r.calculator.forget()
-	r.storing.Unlock()
 	waiting, cancel := context.WithTimeout(ctx, workerPatience)
 	defer cancel()
 	inBatch := func(d *delegate) bool { return d.inBatch.Load() }
-	for slices.ContainsFunc(r.remote, inBatch) {
+	for slices.ContainsFunc(found.(*recorder).remote, inBatch) {
 		if !sleep.For(waiting, 10*time.Millisecond) {
 			return worklink.ErrNoWorker
 		}
 	}
 	return fn()
+}
+
+// deviceChanged is historyChanged for one device, within holdBatches. Workers can only be told to forget all of them.
+func (s *Service) deviceChanged(ctx context.Context, org auth.OrgID, source string) {
+	found, _ := s.running.Load(org)
+	r, running := found.(*recorder)
+	lineages, err := s.Devices.Lineages(ctx, org)
+	if !running || r.remote != nil || err != nil {
+		s.historyChanged(org)
+		return
+	}
+	key, _ := storedName(lineages, source)
+	r.storing.Lock()
+	defer r.storing.Unlock()
+	r.calculator.forgetDevice(key)
+}
+
+// isPaused reports whether an organisation is within Paused.
+func (s *Service) isPaused(org auth.OrgID) bool {
+	s.following.Lock()
+	defer s.following.Unlock()
+	return slices.Contains(s.paused, org)
 }

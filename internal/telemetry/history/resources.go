@@ -17,10 +17,11 @@ var Resources = []resource.Resource{{
 	Routes:  "org/recording org/channels org/readings org/prometheus org/types/*/channels org/types/*/formulas watson/historian",
 	Views:   "org/readings org/readings/export org/types/*/formulas/backfills",
 	Actions: "history.backfill history.delete history.import history.update type.channels",
-	Tables: resource.Tables{Org: "channel_display channel_unit formula_backfill reading_import",
-		Large: map[string]string{"channel_unit": "source, channel"}},
+	Tables: resource.Tables{Org: "channel_display channel_unit formula_backfill formula_late reading_import",
+		Large: map[string]string{"channel_unit": "source, channel", "formula_late": "source"}},
 	DeviceRows: []resource.DeviceRows{
 		{Table: "channel_unit", Note: "setAsideUnits erases them"},
+		{Table: "formula_late", Note: "setAsideLate erases them"},
 		{Table: "reading_import", Note: "only its id remains"},
 	},
 	PersonRows: []resource.PersonRows{{Table: "reading_import", Where: resource.ActorIs("maker"), Export: "org"}},

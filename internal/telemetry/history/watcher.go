@@ -22,6 +22,8 @@ type Watcher interface {
 	Stored(org auth.OrgID, err error)
 	// Imported follows the storing of readings that did not come from events.
 	Imported(ctx context.Context, org auth.OrgID, readings []tsdb.Reading)
+	// Computed precedes the storing of values that formulas give for late readings.
+	Computed(ctx context.Context, org auth.OrgID, values []tsdb.Reading) error
 	// Deleting wraps the deletion of a channel or, without one, of a source. It must call remove.
 	Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, remove func() error) error
 	// Reconfigured runs in the transaction that turns history on or off, or changes its topics.
@@ -34,6 +36,8 @@ type noWatcher struct{}
 func (noWatcher) Stored(auth.OrgID, error) {}
 
 func (noWatcher) Imported(context.Context, auth.OrgID, []tsdb.Reading) {}
+
+func (noWatcher) Computed(context.Context, auth.OrgID, []tsdb.Reading) error { return nil }
 
 func (noWatcher) Deleting(_ context.Context, _ auth.OrgID, _ tsdb.Name, remove func() error) error {
 	return remove()

@@ -174,6 +174,11 @@ func (w *worker) readInputs(ctx context.Context, requests []inputRequest) ([]dev
 	return callInputs.Call(ctx, w.conn, requests)
 }
 
+func (w *worker) noteLate(ctx context.Context, all []latePeriod) error {
+	_, err := callLate.Call(ctx, w.conn, all)
+	return err
+}
+
 func (w *worker) registryVersion() uint64 { return w.terms.RegistryVersion }
 
 func (w *worker) cacheShare() int { return w.in.partitions }

@@ -1,0 +1,137 @@
+package alarm
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// An excursion is a time in which recorded readings violate a rule for long enough to be an alarm.
+// Its times are the readings' own, in Unix milliseconds.
+type excursion struct {
+	began, raised int64        // they differ by the rule's delay
+	ended         int64        // stillOpen if no reading has ended it
+	first, last   tsdb.Reading // that raise and that clear it
+	// mayLack says that it ends after a much longer pause than the one before, so readings may still be on their way.
+	mayLack bool
+}
+
+const (
+	stillOpen = math.MaxInt64
+	// longerPause is by which factor a pause between readings must grow to look like missing ones.
+	longerPause = 3
+)
+
+// includes reports whether a time is within the excursion, or at its end.
+func (e *excursion) includes(at int64) bool { return e.began <= at && at <= e.ended }
+
+// findExcursions returns the excursions of a channel that have a time in one of some periods, which are in order.
+func findExcursions(v tsdb.View, r *Rule, periods []latePeriod) (all []excursion, err error) {
+	scanned := int64(-1) // no excursion up to this time is left to find
+	for _, p := range periods {
+		if p.to <= scanned {
+			continue
+		}
+		from, err := findCalm(v, r, max(p.from, scanned+1))
+		if err != nil {
+			return nil, err
+		}
+		x := excursionScan{rule: r, until: p.to}
+		if err := x.run(v, from); err != nil {
+			return nil, err
+		}
+		for _, e := range x.found {
+			touches := func(p latePeriod) bool { return p.from <= e.ended && e.began <= p.to }
+			isNew := len(all) == 0 || e.began > all[len(all)-1].began
+			if isNew && slices.ContainsFunc(periods, touches) {
+				all = append(all, e)
+			}
+		}
+		scanned = x.reached
+	}
+	return all, nil
+}
+
+// findCalm returns where a scan must begin to be in the right state at some time: at an earlier reading that would
+// clear any alarm, or else at the beginning of the history. For a rate, that is the reading from which it is measured.
+func findCalm(v tsdb.View, r *Rule, before int64) (int64, error) {
+	for span := time.Minute.Milliseconds(); span < before; span *= 32 {
+		probe := watch{firing: true}
+		var base int64
+		err := v.Readings(before-span, before, func(points []tsdb.Point) error {
+			for _, p := range points {
+				probe.sinceBase = p.Time - base
+				violated, known := probe.test(r, readingOf(p))
+				calm := known && !violated
+				if r.Rate == nil || probe.sinceBase == 0 && !calm {
+					base = p.Time
+				}
+				if calm {
+					return errFound
+				}
+			}
+			return nil
+		})
+		if errors.Is(err, errFound) {
+			return base, nil
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return 0, nil
+}
+
+// readingOf returns a recorded reading as if it had arrived at its own time.
+func readingOf(p tsdb.Point) tsdb.Reading {
+	return tsdb.Reading{Time: p.Time, Arrived: p.Time, Value: p.Sum, Residue: p.Residue, Text: p.Text}
+}
+
+// An excursionScan drives a watch with recorded readings, up to the first after some time that violates nothing.
+type excursionScan struct {
+	rule  *Rule
+	until int64
+
+	watch   watch
+	reached int64 // the time of the last reading, or stillOpen at the end of the history
+	pause   int64 // before that reading
+	found   []excursion
+}
+
+func (x *excursionScan) run(v tsdb.View, from int64) error {
+	err := v.Readings(from, math.MaxInt64, func(points []tsdb.Point) error {
+		for _, p := range points {
+			wasBeyond := x.reached > x.until
+			x.observe(readingOf(p))
+			if wasBeyond && !x.watch.firing && x.watch.pendingSince == 0 {
+				return errFound
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, errFound) {
+		return nil
+	}
+	x.reached = stillOpen
+	return err
+}
+
+func (x *excursionScan) observe(reading tsdb.Reading) {
+	pause := reading.Time - x.reached
+	began := x.watch.pendingSince
+	if began == 0 {
+		began = reading.Time
+	}
+	for _, t := range x.watch.observe(x.rule, []tsdb.Reading{reading}, &coverage{}) {
+		if t.firing {
+			x.found = append(x.found, excursion{began: began, raised: t.due, ended: stillOpen, first: *t.reading})
+			continue
+		}
+		e := &x.found[len(x.found)-1]
+		e.ended, e.last, e.mayLack = reading.Time, reading, pause > longerPause*x.pause
+	}
+	x.reached, x.pause = reading.Time, pause
+}

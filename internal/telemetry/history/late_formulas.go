@@ -1,0 +1,238 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A lateComputation brings the computed channels of one device up to date with its late readings.
+//
+// Most formulas only get the values that they lack. But with $previous or $since, as in a running total, later values depend
+// on the late readings too. So such a formula, and every one that reads it, is computed anew from the first late reading on.
+// Its values from then on are deleted first, and only if today's formula explains them: see compare.
+//
+// For example, a total of pulses has 5 at 9:00 and 6 at 12:00. Two pulses of 10:00 and 11:00 arrive late. The 6 is deleted,
+// and 6, 7 and 8 are stored. The recorder then goes on from 8.
+//
+// It can be repeated after a crash at any point, because deleted values are just more that are missing.
+type lateComputation struct {
+	latePeriod
+	s        *Service
+	org      auth.OrgID
+	oldest   int64 // earlier readings may have expired
+	changed  bool  // it has stored or deleted values
+	problems []problem
+}
+
+func (x *lateComputation) run(ctx context.Context) error {
+	all, err := x.s.Meanings(ctx, x.org)
+	if err != nil {
+		return err
+	}
+	typ, _, _ := strings.Cut(x.Source, ":")
+	whole, err := formula.Compile(all[typ])
+	if err != nil || whole == nil {
+		return err
+	}
+	if x.From < x.oldest {
+		x.From = x.oldest
+		x.refuse("", "Computed channels lack readings that came later than single readings are kept.")
+	}
+	defer func() {
+		if x.changed {
+			x.s.deviceChanged(ctx, x.org, x.Source)
+		}
+	}()
+	var dependent []*formula.Program
+	for _, channel := range whole.Outputs() {
+		p, err := formula.CompileOne(all[typ], channel)
+		if err != nil {
+			return err
+		}
+		if p.LooksBack() || readsAny(p, dependent) {
+			dependent = append(dependent, p)
+			continue
+		}
+		// The first readings after the period may have found their inputs stale.
+		if err := x.fill(ctx, p, x.To+formula.DefaultMaxAge.Milliseconds()); err != nil {
+			return err
+		}
+	}
+	return x.replace(ctx, dependent)
+}
+
+// readsAny reports whether a formula reads the channel of one of some others.
+func readsAny(p *formula.Program, others []*formula.Program) bool {
+	return slices.ContainsFunc(others, func(other *formula.Program) bool { return slices.Contains(p.Channels, other.Channels[0]) })
+}
+
+func (x *lateComputation) refuse(channel, why string) {
+	x.problems = append(x.problems, lateProblem(x.Source, channel, why))
+}
+
+// afterAllReadings returns a time that no device may give yet.
+func afterAllReadings() int64 { return time.Now().Add(reading.MaxAhead).UnixMilli() }
+
+// replace computes some formulas anew, of which each follows those that it reads.
+func (x *lateComputation) replace(ctx context.Context, all []*formula.Program) error {
+	var outdated []*formula.Program
+	for _, p := range all {
+		c, err := x.compare(ctx, p)
+		if err != nil {
+			return err
+		}
+		if channel := p.Channels[0]; !c.explained {
+			x.refuse(channel, "The computed channel "+reading.QuoteChannel(channel)+" lacks readings that came late. "+
+				"It was left as it is, because it has values from another formula, other metadata or an import.")
+		} else if c.differs || readsAny(p, outdated) {
+			outdated = append(outdated, p)
+		}
+	}
+	if len(outdated) == 0 {
+		return nil
+	}
+	if err := x.checkRoom(ctx); err != nil {
+		return err
+	}
+	x.changed = true
+	for _, p := range slices.Backward(outdated) { // so that no value outlasts its inputs
+		name := tsdb.Name{Source: x.Source, Channel: p.Channels[0]}
+		if err := x.s.Store.DeletePeriod(ctx, x.org, name, x.From, math.MaxInt64); err != nil {
+			return err
+		}
+	}
+	for _, p := range outdated {
+		if err := x.fill(ctx, p, afterAllReadings()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRoom keeps values from being deleted while their successors could not be stored.
+func (x *lateComputation) checkRoom(ctx context.Context) error {
+	used, err := x.s.Store.Bytes(ctx, x.org)
+	if err != nil {
+		return err
+	}
+	allowed, err := x.s.Quota(ctx, x.org)
+	if err == nil && used >= allowed {
+		return errs.E(errs.Unavailable, "the history has reached the limit org.history_bytes")
+	}
+	return err
+}
+
+// fill stores the values that a formula's channel lacks up to some time, and counts the gaps that stay.
+func (x *lateComputation) fill(ctx context.Context, p *formula.Program, until int64) error {
+	r, err := x.s.newReplay(ctx, x.org, x.Source, p, x.From, until)
+	if err != nil {
+		return err
+	}
+	job := &backfillJob{org: x.org}
+	var gaps batch
+	counts := gapCounts{}
+	take := func(at tsdb.Reading, result formula.Result, stored []tsdb.Point) {
+		switch {
+		case len(stored) > 0:
+		case result.Gap == nil:
+			job.values = append(job.values, computedReading(at, result))
+		case !result.Gap.Expected && at.Time <= x.To:
+			counts.add(&gaps, x.Source, result)
+		}
+	}
+	for r.from < r.to {
+		if err := r.next(ctx, take); err != nil {
+			return err
+		}
+		if len(job.values) == 0 {
+			continue
+		}
+		x.changed = true
+		if err := x.s.watcher.Computed(ctx, x.org, job.values); err != nil {
+			return err
+		}
+		if err := x.s.storeBackfilled(ctx, job); err != nil {
+			return err
+		}
+		if job.State == BackfillFailed {
+			return fmt.Errorf("store computed values: %s", job.Error)
+		}
+	}
+	x.problems = append(x.problems, gaps.problems...)
+	return nil
+}
+
+// A comparison says how a channel's stored values relate to its formula, from the first late reading on.
+type comparison struct {
+	explained bool // the formula gives them, unless late readings are among their inputs
+	differs   bool // some are missing, or are not what the formula gives
+}
+
+// compare computes each moment from the stored value before it. A moment without a stored value may be late,
+// so what follows from its readings is allowed to differ.
+func (x *lateComputation) compare(ctx context.Context, p *formula.Program) (comparison, error) {
+	r, err := x.s.newReplay(ctx, x.org, x.Source, p, x.From, afterAllReadings())
+	if err != nil {
+		return comparison{}, err
+	}
+	earlier, _, err := r.earlierDays(ctx)
+	if err != nil {
+		return comparison{}, err
+	}
+	if p.Accumulates() && len(earlier) > 0 && !r.device.Latest[0].Exists {
+		return comparison{}, nil // the value to go on from has expired
+	}
+	unmatched, err := r.countStored(ctx)
+	if err != nil {
+		return comparison{}, err
+	}
+	c := comparison{explained: true}
+	mayBeLate := make([]bool, len(p.Channels)) // by slot, of its latest reading
+	previous := int64(-1)
+	check := func(at tsdb.Reading, result formula.Result, stored []tsdb.Point) {
+		if at.Time != previous {
+			unmatched, previous = unmatched-len(stored), at.Time
+		}
+		differs := !hasResult(stored, result) && (result.Gap == nil || len(stored) > 0)
+		c.differs = c.differs || differs
+		if differs && len(stored) == 1 && !slices.Contains(mayBeLate, true) {
+			c.explained = false
+		}
+		for slot, sample := range r.device.Latest {
+			if slot == 0 || sample.Time == at.Time {
+				mayBeLate[slot] = len(stored) != 1
+			}
+		}
+		if len(stored) == 1 {
+			r.device.Latest[0] = formula.SampleOf(stored[0])
+		}
+	}
+	for r.from < r.to && c.explained {
+		if err := r.next(ctx, check); err != nil {
+			return comparison{}, err
+		}
+	}
+	c.explained = c.explained && unmatched == 0 // a value at a time without any input was not computed
+	return c, nil
+}
+
+// countStored counts the values of the computed channel from the replay's position on.
+func (x *replay) countStored(ctx context.Context) (n int, err error) {
+	err = x.read(ctx, 0, func(v tsdb.View) error {
+		return v.Readings(x.from, math.MaxInt64, func(points []tsdb.Point) error {
+			n += len(points)
+			return nil
+		})
+	})
+	return n, err
+}
