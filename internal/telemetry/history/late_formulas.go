@@ -91,7 +91,8 @@ func (x *lateComputation) replace(ctx context.Context, all []*formula.Program) e
 		if err != nil {
 			return err
 		}
-		if channel := p.Channels[0]; !c.explained {
+		channel := p.Channels[0]
+		if !c.explained {
 			x.refuse(channel, "The computed channel "+reading.QuoteChannel(channel)+" lacks readings that came late. "+
 				"It was left as it is, because it has values from another formula, other metadata or an import.")
 		} else if c.differs || readsAny(p, outdated) {
