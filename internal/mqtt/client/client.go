@@ -13,11 +13,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/deflate"
 )
@@ -50,6 +52,8 @@ type Client struct {
 	released atomic.Bool   // Release was called since the last write
 	done     chan struct{} // closed when the connection has ended
 	workers  sync.WaitGroup
+
+	pong background.Signal // a PINGRESP has come
 
 	mu     sync.Mutex // guards the fields below
 	flying map[uint16]*flight
@@ -130,10 +134,14 @@ func handshake(ctx context.Context, raw net.Conn, cfg Config) (*Client, error) {
 		aliases: make([]string, cfg.TopicAliasMaximum),
 		inbox:   make(chan Message, cfg.Buffer), room: newRoom(cfg.BufferBytes),
 		closing: make(chan struct{}), done: make(chan struct{}),
-		flying: map[uint16]*flight{},
+		flying: map[uint16]*flight{}, pong: background.NewSignal(),
 	}
 	in := &input{conn: conn}
-	r := mqtt.NewReader(in, cfg.MaxPacketSize)
+	var packets io.Reader = in
+	if cfg.Truncate {
+		packets = newTruncator(in, cfg.MaxPacketSize)
+	}
+	r := mqtt.NewReader(packets, cfg.MaxPacketSize)
 	if err := c.accept(r, cfg); err != nil {
 		return nil, err
 	}

@@ -53,6 +53,9 @@ type Config struct {
 	BufferBytes int
 	// MaxPacketSize is the largest packet accepted. 0: 16 MiB.
 	MaxPacketSize uint32
+	// Truncate cuts the payload of a larger message, which otherwise ends the connection.
+	// Before MQTT 5, a persistent session would get that message again with each connection.
+	Truncate bool
 	// TopicAliasMaximum is how many topic aliases the server may use (MQTT 5).
 	TopicAliasMaximum uint16
 	// Properties of the CONNECT (MQTT 5): user properties, Request Response and

@@ -66,6 +66,7 @@ func (c *Client) handle(p mqtt.Packet) error {
 		c.answered(mqtt.UNSUBACK, p.PacketID, p.Codes, p.ReasonString.Or(""))
 		return nil
 	case *mqtt.Pingresp:
+		c.pong.Notify()
 		return nil
 	case *mqtt.Disconnect:
 		return disconnectRefusal(p)
