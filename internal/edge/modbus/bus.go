@@ -53,6 +53,23 @@ func NewBus(s plan.Source) *Bus {
 func (b *Bus) lock()   { b.turn <- struct{}{} }
 func (b *Bus) unlock() { <-b.turn }
 
+func (b *Bus) lockUnlessDone(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	select {
+	case b.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Serves reports whether a source is on this bus, with the same settings of the line.
+func (b *Bus) Serves(s *plan.Source) bool {
+	return b.source.Target == s.Target && b.source.Protocol == s.Protocol && b.source.Line == s.Line
+}
+
 // Close closes the bus for good.
 func (b *Bus) Close() {
 	b.lock()

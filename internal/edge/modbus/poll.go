@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -17,6 +18,9 @@ const (
 	together    = time.Second      // values that a poll read within this before its end share one time
 	lateAfter   = 3 * time.Second  // of delay, summed over polls, until that is a problem
 )
+
+// finishWithin is how long a poller that is stopped waits for the answer to its last request.
+const finishWithin = 2 * time.Second
 
 // A block is points that one request reads.
 type block struct {
@@ -40,6 +44,7 @@ type Poller struct {
 func (p *Poller) Run(ctx context.Context, report plan.Report) error {
 	tick := time.NewTicker(p.Source.Interval)
 	defer tick.Stop()
+	defer p.Bus.retries.noteLive(p, false) // the bus may outlive the poller
 	var delay pollDelay
 	for {
 		samples, err := p.pollInTurn(ctx)
@@ -96,12 +101,21 @@ func (d *pollDelay) isLate(now time.Time, interval time.Duration) bool {
 	return d.sum == lateAfter
 }
 
-// read sends one request, and notes for how long that held the line.
+// read sends one request, and notes for how long that held the line. If ctx ends meanwhile, the
+// request still has finishWithin, because abandoning it closes the line that other sources use.
 func (p *Poller) read(ctx context.Context, q request) ([]byte, error) {
-	p.Bus.lock()
+	if err := p.Bus.lockUnlessDone(ctx); err != nil {
+		return nil, err
+	}
 	defer p.Bus.unlock()
+	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		sleep.For(lasting, finishWithin)
+		cancel()
+	})()
 	began := time.Now()
-	data, err := p.Bus.readLocked(ctx, q, &p.Source)
+	data, err := p.Bus.readLocked(lasting, q, &p.Source)
 	p.lineTime = time.Since(began)
 	return data, err
 }
