@@ -11,6 +11,14 @@ import (
 // NoTimeField as a source's time_field makes the agent ignore the times in messages.
 const NoTimeField = "none"
 
+// maxClientID is how many bytes a source's client_id may have.
+const maxClientID = 128
+
+// SharesClientID reports whether two sources name the same session at the same broker.
+func (s *Source) SharesClientID(other *Source) bool {
+	return s.ClientID != "" && s.ClientID == other.ClientID && s.Target == other.Target
+}
+
 func (s *Source) checkTimeKeys(m *mistakes) {
 	if len(s.TimeField) > 250 {
 		m.add("time_field may have 250 bytes")

@@ -148,6 +148,9 @@ func (p *Plan) check(m *mistakes) {
 			if other.Target == s.Target && (other.Protocol != s.Protocol || other.Line != s.Line) {
 				m.add("shares its address with %.40s, and needs the same protocol, baud, parity and stop_bits", other.Name)
 			}
+			if s.SharesClientID(&other) {
+				m.add("has the broker and the client_id of %.40s, and each would disconnect the other; change one client_id, or remove it", other.Name)
+			}
 		}
 		if s.Protocol != "" {
 			s.checkPoints(m, room)

@@ -21,7 +21,7 @@ type Sample struct {
 	// Exponent is a power of ten that the machine gave with a number, as SunSpec does.
 	Exponent int
 	// Unrecorded marks a Value that shows that the point is configured correctly, but
-	// whose age is unknown.
+	// whose age is unknown, or which has been recorded before.
 	Unrecorded bool
 	// Time is when the machine had the value. If it is zero, the agent's clock counts.
 	Time time.Time

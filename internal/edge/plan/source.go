@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
 // The protocols, which are the schemes of a source's address.
@@ -52,6 +54,7 @@ type Source struct {
 	OPCUAKeys `yaml:",inline"`
 
 	// MQTT.
+	ClientID  string `yaml:"client_id"`
 	TimeField string `yaml:"time_field"`
 	TimeZone  string `yaml:"time_zone"`
 
@@ -133,6 +136,10 @@ func (s *Source) check(m *mistakes) {
 		m.add("ca_file is only for mqtts://")
 	case !s.MQTT() && s.TimeField+s.TimeZone != "":
 		m.add("time_field and time_zone are only for MQTT")
+	case !s.MQTT() && s.ClientID != "":
+		m.add("client_id is only for MQTT")
+	case s.ClientID != "" && (len(s.ClientID) > maxClientID || !safetext.IsLine(s.ClientID, maxClientID)):
+		m.add("client_id must be one line of at most %d bytes", maxClientID)
 	case s.Device != "" && !devicePattern.MatchString(s.Device):
 		m.add("device must be TYPE:ID, as in meter:m-17, of letters a-z, digits, _, - or .; the type has up to 36, the ID up to 128 and also colons")
 	case s.MQTT() && s.Interval != 0:
