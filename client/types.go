@@ -1622,7 +1622,7 @@ type EdgeFleetSettings struct {
 // EdgeGap is as the API has it.
 type EdgeGap struct {
 	From     time.Time `json:"from"`
-	Readings int64     `json:"readings"` // 0: unknown. They had not reached the disk when the agent crashed or lost power.
+	Readings int64     `json:"readings"` // 0: unknown. They had not reached the disk at a crash or power cut, or a local broker may not have kept them.
 	Reason   string    `json:"reason"`
 	To       time.Time `json:"to"`
 }

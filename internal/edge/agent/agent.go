@@ -250,7 +250,7 @@ func (d *device) run(ctx context.Context, c Config) error {
 	}
 	up := newUplink(s, p, uplink{
 		liveFirst: st.supervisor.liveFirst.Load, note: st.noteUplink, refused: &st.supervisor.refused,
-		batch: st.supervisor.batch, settleTimes: st.settleTimes, payloadOf: st.timeline.payloadOf,
+		batch: st.supervisor.batch, hurried: st.collector.hurries, settleTimes: st.settleTimes, payloadOf: st.timeline.payloadOf,
 		dial: d.dial, reset: d.reset, topic: d.identity.topic, renewed: renewed, log: log,
 		backoff: sleep.Backoff{Min: leastWait, Max: mostWait, Jitter: true},
 	})

@@ -335,7 +335,7 @@ func TestSampler(t *testing.T) {
 		for i, rs := range batches {
 			want := time.Date(2000, 1, 1, 0, 0, i, 0, time.UTC).Format("2006-01-02T15:04:05.000Z")
 			if len(rs) != 1 || string(rs[0].payload) != `{"source":"good","time":"`+want+`","v":1}` {
-				t.Errorf("batch %d is %s", i, rs)
+				t.Errorf("batch %d is %+v", i, rs)
 			}
 		}
 		for _, once := range []string{"source=failing", "source=panicking", "source=infinite"} {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edge/localmqtt"
 	"github.com/keepmq/keepmq/internal/edge/plant"
 )
 
@@ -30,17 +31,20 @@ const (
 
 // A collector writes readings to the spool in batches, each of which costs one sync. A batch is
 // written when it is full, or a batch's time after the last reading of the one before. So a
-// reading that follows a quiet period does not wait.
+// reading that follows a quiet period does not wait. Neither does one that a local broker must
+// be told of: see commits.
 type collector struct {
 	timeline *timeline
 	batch    func() time.Duration
 	problem  atomic.Pointer[link.EdgeProblem] // nil unless the last write has failed
+	markLog  *markLog                         // set before run; nil: marks are not stored
 
 	changed *sync.Cond // its mutex guards the fields below
 	waiting []timedReading
 	bytes   int       // of waiting
 	latest  time.Time // when the last of them came
 	closed  bool
+	commits
 
 	origin  time.Time     // of the clock, when it was last read
 	step    time.Duration // by which it was last set
@@ -48,11 +52,18 @@ type collector struct {
 }
 
 func newCollector(t *timeline, batch func() time.Duration) *collector {
-	return &collector{timeline: t, batch: batch, changed: sync.NewCond(new(sync.Mutex)), origin: t.clock().origin()}
+	return &collector{timeline: t, batch: batch, changed: sync.NewCond(new(sync.Mutex)), origin: t.clock().origin(),
+		commits: commits{marks: map[uint64]localmqtt.Mark{}}}
 }
 
 // keep is a plant.Keep.
 func (c *collector) keep(e plant.Event) {
+	taken := c.correctTimes(e)
+	c.add(taken, c.encode(e))
+}
+
+// correctTimes makes the times of an event those of the clock as it is now, and returns that moment.
+func (c *collector) correctTimes(e plant.Event) Instant {
 	now, step := c.readClock()
 	if step != 0 && !e.OwnClock {
 		// A value may have got its time before the step. Of its two possible times, the nearer one is true.
@@ -64,7 +75,7 @@ func (c *collector) keep(e plant.Event) {
 			}
 		}
 	}
-	c.add(now, c.encode(e))
+	return now
 }
 
 // readClock also returns by how much the clock has just been set, or 0.
@@ -92,7 +103,7 @@ func (c *collector) encode(e plant.Event) (readings []reading) {
 		payload = append(payload, ownClockMark...)
 	}
 	if len(payload) <= maxEvent {
-		return []reading{{spoolSource(e.Device, e.Source), payload}}
+		return []reading{{source: spoolSource(e.Device, e.Source), payload: payload}}
 	}
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(e.Fields)), (len(e.Fields)+1)/2) {
 		half := e
@@ -107,27 +118,39 @@ func (c *collector) encode(e plant.Event) (readings []reading) {
 
 // add waits until there is room for readings, whose times are by the clock as it was at taken.
 func (c *collector) add(taken Instant, readings []reading) {
+	timed := make([]timedReading, len(readings))
+	for i, r := range readings {
+		timed[i] = timedReading{r, taken.origin()}
+	}
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()
+	c.addLocked(timed)
+}
+
+func (c *collector) addLocked(readings []timedReading) {
+	if len(readings) == 0 {
+		return
+	}
 	for c.bytes >= maxWaiting {
 		c.changed.Wait()
 	}
 	for _, r := range readings {
-		c.waiting = append(c.waiting, timedReading{r, taken.origin()})
+		c.waiting = append(c.waiting, r)
 		c.bytes += len(r.payload)
 	}
 	c.latest = time.Now()
 	c.changed.Broadcast()
 }
 
-// await waits for a reading. It reports false once the collector is closed and empty.
-func (c *collector) await() bool {
+// await waits for something to write. It reports false once the collector is closed and empty,
+// and otherwise also whether a source waits for the write.
+func (c *collector) await() (more, awaited bool) {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()
-	for len(c.waiting) == 0 && !c.closed {
+	for len(c.waiting) == 0 && !c.awaitedLocked() && !c.closed {
 		c.changed.Wait()
 	}
-	return len(c.waiting) > 0
+	return len(c.waiting) > 0 || c.awaitedLocked() || len(c.marks) > 0, c.awaitedLocked()
 }
 
 // due returns when a batch is to be written, if the one before had its last reading at previous.
@@ -135,12 +158,15 @@ func (c *collector) due(previous time.Time) time.Time {
 	return previous.Add(min(c.batch(), maxBuffered))
 }
 
-// take waits until the batch is due or full. It returns its readings, and when the last one came.
-func (c *collector) take(previous time.Time) ([]timedReading, time.Time) {
+// take waits until the batch is due or full, and returns it.
+func (c *collector) take(previous time.Time) batch {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()
 	for !c.closed && len(c.waiting) < fullBatch && c.bytes < fullBatchBytes {
 		left := time.Until(c.due(previous)) // a new configuration may have changed it
+		if c.awaitedLocked() {
+			left = time.Until(c.notBefore)
+		}
 		if left <= 0 {
 			break
 		}
@@ -148,10 +174,7 @@ func (c *collector) take(previous time.Time) ([]timedReading, time.Time) {
 		c.changed.Wait()
 		timer.Stop()
 	}
-	batch := c.waiting
-	c.waiting, c.bytes = nil, 0
-	c.changed.Broadcast()
-	return batch, c.latest
+	return c.takeLocked()
 }
 
 func (c *collector) wake() {
@@ -171,23 +194,38 @@ func (c *collector) close() {
 // run writes until the collector is closed.
 func (c *collector) run() {
 	defer c.timeline.setBuffering(false)
-	log := c.timeline.spool.log
 	var previous time.Time
-	for c.await() {
-		if time.Until(c.due(previous)) > briefWait {
+	for {
+		more, awaited := c.await()
+		if !more {
+			break
+		}
+		if !awaited && time.Until(c.due(previous)) > briefWait {
 			c.timeline.setBuffering(true)
 		}
-		batch, latest := c.take(previous)
-		previous = latest
-		err := c.timeline.append(batch)
-		failing := c.problem.Load() != nil
-		if err != nil && !failing {
-			c.problem.Store(&link.EdgeProblem{Source: "spool", Place: "this computer", Problem: "readings are lost: " + err.Error(), Since: time.Now().UTC()})
-			log.Error("readings cannot be kept; they are lost and counted until this changes", "err", err)
+		b := c.take(previous)
+		previous = b.latest
+		err := c.write(b)
+		if len(b.readings) > 0 {
+			c.noteWrite(err)
 		}
-		if err == nil && failing {
-			log.Info("readings are kept again")
-			c.problem.Store(nil)
-		}
+		c.finish(b, err == nil)
+	}
+	if c.markLog != nil {
+		c.markLog.sync()
+	}
+}
+
+// noteWrite reports when the disk begins or ceases to fail.
+func (c *collector) noteWrite(err error) {
+	log := c.timeline.spool.log
+	failing := c.problem.Load() != nil
+	if err != nil && !failing {
+		c.problem.Store(&link.EdgeProblem{Source: "spool", Place: "this computer", Problem: "readings are lost: " + err.Error(), Since: time.Now().UTC()})
+		log.Error("readings cannot be kept; they are lost and counted until this changes", "err", err)
+	}
+	if err == nil && failing {
+		log.Info("readings are kept again")
+		c.problem.Store(nil)
 	}
 }

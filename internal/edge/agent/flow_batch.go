@@ -13,13 +13,18 @@ import (
 const answersWithin = time.Second
 
 // hold returns how much longer spooled readings are to wait for their batch. Batches of up to
-// maxBuffered are the collector's alone, and a backlog never waits.
+// maxBuffered are the collector's alone, unless it is hurried. A backlog never waits.
 func (f *flow) hold() time.Duration {
 	batch := f.batch()
-	if batch <= maxBuffered || f.spool.nextSeq() >= f.next+fullBatch {
+	switch {
+	case f.spool.nextSeq() >= f.next+fullBatch:
 		return 0
+	case batch > maxBuffered:
+		return time.Until(f.caughtUp.Add(batch - maxBuffered)) // they have waited in the collector too
+	case batch > 0 && f.hurried():
+		return time.Until(f.caughtUp.Add(batch))
 	}
-	return time.Until(f.caughtUp.Add(batch - maxBuffered)) // they have waited in the collector too
+	return 0
 }
 
 // sendBatch publishes the readings that wait, in one write if it can.

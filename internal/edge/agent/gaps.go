@@ -7,16 +7,18 @@ import (
 	"math"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edge/localmqtt"
 )
 
 const (
 	gapsFile = "gaps.json"
 	// gapsSize holds all gaps. The file always has that size, so that it can be overwritten on a full disk.
-	gapsSize = 4096
+	gapsSize = 8192
 )
 
 // gaps remembers the last times from which readings are lost, for the agent's report.
@@ -68,11 +70,16 @@ func (g *gaps) add(x link.EdgeGap) {
 		g.all = slices.Delete(g.all, i, i+1)
 	}
 	for len(g.all) >= link.MaxGaps { // a power cut every evening must not push the other gaps out
-		oldest := max(slices.IndexFunc(g.all, func(old link.EdgeGap) bool { return old.Reason == lossCut }), 0)
+		oldest := max(slices.IndexFunc(g.all, isRoutine), 0)
 		g.all = slices.Delete(g.all, oldest, oldest+1)
 	}
 	g.all = append(g.all, x)
 	g.save()
+}
+
+// isRoutine reports whether a gap is one that each stop of the agent may leave.
+func isRoutine(x link.EdgeGap) bool {
+	return x.Reason == lossCut || x.Readings == 0 && strings.HasPrefix(x.Reason, localmqtt.GapPrefix)
 }
 
 func (g *gaps) list() []link.EdgeGap {

@@ -70,7 +70,7 @@ func lossReadings(now time.Time, losses map[string]uint64) []reading {
 	for _, reason := range slices.Sorted(maps.Keys(losses)) {
 		b, err := encodeReading(now, sourceDropped, map[string]any{"count": losses[reason], "reason": reason})
 		if err == nil { // always: text and a number
-			out = append(out, reading{sourceDropped, b})
+			out = append(out, reading{source: sourceDropped, payload: b})
 		}
 	}
 	return out

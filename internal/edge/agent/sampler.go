@@ -59,7 +59,7 @@ func (s *sampler) sample(ctx context.Context) {
 				s.log.Info("a sensor works again", "source", src.Name)
 			}
 			delete(s.failing, src.Name)
-			batch = append(batch, reading{src.Name, payload})
+			batch = append(batch, reading{source: src.Name, payload: payload})
 		}
 	}
 	if len(batch) > 0 {

@@ -69,6 +69,7 @@ type spool struct {
 type reading struct {
 	source  string
 	payload []byte
+	held    bool // its source still has it, so it is not lost if the disk refuses it
 }
 
 // openSpool opens a spool and the position of its uplink.
@@ -179,6 +180,11 @@ func (s *spool) lose(reason string, n uint64) {
 
 // loseBatch counts readings that the disk has not taken. They may have waited in memory.
 func (s *spool) loseBatch(now time.Time, readings []reading) {
+	lost := slices.DeleteFunc(slices.Clone(readings), func(r reading) bool { return r.held })
+	if len(lost) == 0 && len(readings) > 0 {
+		return
+	}
+	readings = lost
 	gap := link.EdgeGap{From: now.UTC(), To: now.UTC(), Readings: int64(len(readings)), Reason: lossDisk}
 	if len(readings) > 0 {
 		gap.From = timeOf(readings[0].payload)
@@ -197,7 +203,7 @@ func (s *spool) count(gap link.EdgeGap, n uint64) {
 
 // append makes the readings durable, together with an event for each reason
 // for which readings have been lost. After an error the readings are lost and
-// counted.
+// counted, unless they are held.
 func (s *spool) append(now time.Time, readings []reading) error {
 	s.commit.Lock()
 	defer s.commit.Unlock()

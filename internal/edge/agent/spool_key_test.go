@@ -36,7 +36,7 @@ func TestSpoolIsSealed(t *testing.T) {
 	var want []string
 	add := func(s *spool, payload string, inTheClear bool) {
 		t.Helper()
-		check(s.append(time.Now(), []reading{{"cpu", []byte(payload)}}))
+		check(s.append(time.Now(), []reading{{source: "cpu", payload: []byte(payload)}}))
 		want = append(want, payload)
 		last, err := os.ReadFile(filepath.Join(dir, "spool", s.segments[len(s.segments)-1].name()))
 		check(err)

@@ -23,7 +23,7 @@ var noon = time.Date(2026, 1, 2, 12, 0, 0, 7e6, time.UTC)
 func batchOf(first, n int) []reading {
 	var out []reading
 	for i := range n {
-		out = append(out, reading{"cpu", fmt.Appendf(nil, `{"n":%d}`, first+i)})
+		out = append(out, reading{source: "cpu", payload: fmt.Appendf(nil, `{"n":%d}`, first+i)})
 	}
 	return out
 }

@@ -75,6 +75,7 @@ func (d *device) openStation(ctx context.Context, c Config, sp *spool, log *slog
 		}
 	}
 	s.supervisor = &supervisor{disk: d.home, files: Files(c.Dir), keep: s.collector.keep, locked: c.NoRemoteConfig, log: log,
+		commit: s.collector.commit, sessions: s.openSessions(),
 		defaultBatch: d.defaultBatch, gateway: d.identity.Class == gatewayClass, online: func() bool { return s.uplink.Load().Connected }}
 	s.supervisor.open(ctx)
 	write := func(ctx context.Context, w plant.Write) plant.Result {
@@ -204,7 +205,9 @@ func (s *station) report() link.Report {
 	s.costs.estimate(&r.Uplink, batch, s.spool.room())
 	var host []link.EdgeValue
 	for _, values := range s.host.Range {
-		host = append(host, values.([]link.EdgeValue)...)
+		if s.supervisor.host.Load() { // the sampler removes them only at its next turn
+			host = append(host, values.([]link.EdgeValue)...)
+		}
 	}
 	slices.SortFunc(host, func(a, b link.EdgeValue) int { return strings.Compare(a.Channel, b.Channel) })
 	r.Values = append(s.supervisor.plant.Load().Values(), host...)

@@ -11,12 +11,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/edge/link"
+	"github.com/keepmq/keepmq/internal/edge/localmqtt"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/edge/plant"
 )
@@ -39,6 +39,8 @@ type versions struct {
 	Good   link.Version `json:"good"`
 	Failed link.Version `json:"failed"`
 	Reason string       `json:"reason"`
+	// Whole is the good version's text, if Good has it without keys that older agents do not know.
+	Whole string `json:"whole,omitempty"`
 }
 
 // A supervisor runs the device's configuration, and puts each new version on trial.
@@ -53,6 +55,9 @@ type supervisor struct {
 	gateway bool        // the device may publish for others
 	log     *slog.Logger
 
+	commit   plant.Commit
+	sessions localmqtt.Config
+
 	defaultBatch time.Duration // for a configuration that names none
 
 	plannedBatch    atomic.Pointer[time.Duration]
@@ -63,15 +68,18 @@ type supervisor struct {
 	refused         refusedDevices
 
 	// Only run uses these.
-	kept  versions
-	stop  func()      // the plant
-	heard plant.Heard // by the last good version, before the trial
+	kept   versions
+	runner *plant.Runner
+	stop   func()      // the plant
+	heard  plant.Heard // by the last good version, before the trial
 }
 
 // open reads the folder, and starts the last good version.
 func (s *supervisor) open(ctx context.Context) {
-	s.orders, s.stop = make(chan link.Request), func() {}
-	b, err := readFile(s.disk, configurationFile, 8*plan.MaxSize)
+	s.orders = make(chan link.Request)
+	s.runner = plant.NewRunner(s.files, s.sessions, s.commit)
+	s.stop = func() { s.runner.Stop(ctx) }
+	b, err := readFile(s.disk, configurationFile, 16*plan.MaxSize)
 	if err == nil {
 		if err = json.Unmarshal(b, &s.kept); err == nil && s.kept.Format != 1 {
 			err = fmt.Errorf("format %d is unknown", s.kept.Format)
@@ -81,7 +89,7 @@ func (s *supervisor) open(ctx context.Context) {
 		s.log.Error("the stored configuration cannot be read; the server will send it again", "err", err)
 		s.kept = versions{}
 	}
-	s.kept.Good.Text = strings.ReplaceAll(s.kept.Good.Text, hiddenBatchKey, "batch:")
+	s.kept.Good.Text = cmp.Or(s.kept.Whole, strings.ReplaceAll(s.kept.Good.Text, hiddenBatchKey, "batch:"))
 	s.startGood(ctx)
 	s.show(link.Version{}, false)
 }
@@ -91,21 +99,21 @@ func (s *supervisor) startGood(ctx context.Context) {
 	if err != nil { // there is none; if there was, the server sends it again and learns why
 		p, s.kept.Good = plan.Plan{Host: true}, link.Version{}
 	}
-	s.start(ctx, p)
+	s.start(ctx, p, nil)
+	if err == nil { // otherwise it is not known which are needed
+		s.runner.EndUnusedSessions(ctx)
+	}
 }
 
-func (s *supervisor) start(ctx context.Context, p plan.Plan) {
-	s.stop()
+// start runs p. If that is on trial, fallback is the plant of the last good version.
+func (s *supervisor) start(ctx context.Context, p plan.Plan, fallback *plant.Plant) {
 	x := plant.New(p, s.files, s.keep, s.log)
 	x.Trust(s.heard)
+	s.runner.Start(ctx, x, fallback)
 	s.plant.Store(x)
 	s.host.Store(p.Host)
 	s.liveFirst.Store(p.LiveFirst())
 	s.plannedBatch.Store(cmp.Or(p.Batch, &s.defaultBatch))
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() { x.Run(ctx) })
-	s.stop = func() { cancel(); running.Wait() }
 }
 
 // batch returns how long readings may wait. On trial they do not, because the server's answers to them count.
@@ -123,7 +131,10 @@ func (s *supervisor) show(trying link.Version, passed bool) {
 }
 
 func (s *supervisor) save(v versions) error {
-	v.Format = 1
+	v.Format, v.Whole = 1, ""
+	if older, differs := plan.WithoutClientIDs(v.Good.Text); differs {
+		v.Whole, v.Good.Text = v.Good.Text, older
+	}
 	v.Good.Text = batchKey.ReplaceAllString(v.Good.Text, hiddenBatchKey)
 	b, err := json.Marshal(v)
 	if err == nil {
@@ -164,6 +175,7 @@ func (s *supervisor) change(ctx context.Context, v link.Version) {
 	switch {
 	case err == nil:
 		s.kept = versions{Good: v}
+		s.startGood(ctx) // the last version no longer stands by
 		s.log.Info("configuration applied", "version", v.Number)
 	case ctx.Err() != nil:
 		_ = s.save(s.kept) // an orderly stop is not the version's fault
@@ -198,7 +210,7 @@ func (s *supervisor) try(ctx context.Context, v link.Version, old *plant.Plant, 
 	if err != nil {
 		return nil, err
 	}
-	s.start(ctx, p)
+	s.start(ctx, p, old)
 	s.refused.forget()
 	before = s.plant.Load().HealthBefore(old, before)
 	s.log.Info("configuration on trial", "version", v.Number)

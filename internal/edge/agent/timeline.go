@@ -174,7 +174,8 @@ func (t *timeline) append(batch []timedReading) error {
 	now := t.observeLocked()
 	readings := make([]reading, len(batch))
 	for i, r := range batch { // the clock may have been set while they waited
-		readings[i] = reading{r.source, shiftTime(r.payload, stepBetween(r.origin, now.origin()))}
+		readings[i] = r.reading
+		readings[i].payload = shiftTime(r.payload, stepBetween(r.origin, now.origin()))
 	}
 	if err := t.saveLocked(); err != nil {
 		t.spool.loseBatch(now.Wall, readings)

@@ -63,7 +63,7 @@ func (c *computer) do(step string) {
 		c.wrongBy, c.synced = 0, step == "ntp"
 	case "read":
 		c.do("buffer")
-		batch, _ := c.collector.take(time.Time{})
+		batch := c.collector.take(time.Time{}).readings
 		if err := c.timeline.append(batch); err != nil {
 			c.Fatal(err)
 		}

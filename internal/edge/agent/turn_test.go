@@ -84,7 +84,7 @@ func TestWeeksOffline(t *testing.T) {
 	hour := func(n int) time.Time { return noon.Add(time.Duration(n) * time.Hour) }
 	for n := 1; n <= hours; n++ {
 		payload, _ := encodeReading(hour(n), "cpu", map[string]any{"n": n})
-		if err := s.append(hour(n), []reading{{"cpu", payload}}); err != nil {
+		if err := s.append(hour(n), []reading{{source: "cpu", payload: payload}}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -34,7 +34,8 @@ type uplink struct {
 	liveFirst func() bool     // nil: never
 	note      func(error)     // told nil on connecting, and why a connection failed; may be nil
 
-	batch func() time.Duration // how long readings may wait; nil: not at all
+	batch   func() time.Duration // how long readings may wait; nil: not at all
+	hurried func() bool          // whether readings reach the spool before their batch is due; nil: never
 	// These two are the timeline's. If they are nil, readings are sent as they are spooled.
 	settleTimes func(serverTime time.Time) error
 	payloadOf   func(record) ([]byte, error)
@@ -56,6 +57,9 @@ func newUplink(s *spool, p position, u uplink) *uplink {
 	}
 	if u.batch == nil {
 		u.batch = func() time.Duration { return 0 }
+	}
+	if u.hurried == nil {
+		u.hurried = func() bool { return false }
 	}
 	if u.payloadOf == nil {
 		u.settleTimes = func(time.Time) error { return nil }

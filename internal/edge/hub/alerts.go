@@ -17,7 +17,7 @@ func alertsFor(old, now link.State) (all []alert.Alert) {
 	}
 	for _, g := range slices.Backward(now.Gaps) {
 		if g.Readings == 0 || slices.Contains(old.Gaps, g) {
-			continue // a gap without a count is the last seconds before a power cut, which may come every evening
+			continue // a gap without a count may come with each power cut, and so every evening
 		}
 		all = append(all, alert.Alert{Rule: "edge.gap",
 			Summary: fmt.Sprintf("%d readings from %s to %s are lost: %s.", g.Readings, g.From.Format(time.RFC3339), g.To.Format(time.RFC3339), g.Reason)})

@@ -100,7 +100,7 @@ func (p EdgeProblem) Name() string { return strings.TrimSuffix(p.Source+"."+p.Po
 type EdgeGap struct {
 	From     time.Time `json:"from"`
 	To       time.Time `json:"to"`
-	Readings int64     `json:"readings" doc:"0: unknown. They had not reached the disk when the agent crashed or lost power."`
+	Readings int64     `json:"readings" doc:"0: unknown. They had not reached the disk at a crash or power cut, or a local broker may not have kept them."`
 	Reason   string    `json:"reason"`
 }
 

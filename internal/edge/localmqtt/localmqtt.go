@@ -1,5 +1,8 @@
 // Package localmqtt reads what devices publish to an MQTT broker at the site, such as
 // the Mosquitto behind Zigbee2MQTT or Tasmota. It never publishes.
+//
+// Each source has a persistent [Session] at its broker, which outlives connections, versions of
+// the configuration and the agent's process. [Sessions] says which source has which.
 package localmqtt
 
 import (
@@ -17,13 +20,18 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
-	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 const (
-	maxPacket       = 1 << 20
-	subscribeWithin = 30 * time.Second
-	checkEvery      = time.Second // for silent topics
+	maxPacket = 1 << 20
+	keepAlive = 15 * time.Second
+	// dialWithin is short, because TCP asks a host that is off ever more rarely.
+	dialWithin = 10 * time.Second
+
+	// The client ids that the agent makes have 22 letters and digits. Every broker must accept
+	// up to 23 [MQTT-3.1.3-5].
+	clientIDPrefix = "keepmq"
+	clientIDSuffix = 16 // characters
 )
 
 // A Broker is a local broker, and how to sign in to it.
@@ -31,14 +39,16 @@ type Broker struct {
 	Source   plan.Source
 	Password secret.String
 	Roots    *x509.CertPool // nil: the system's
-
-	points *points // outlives a connection
 }
 
-func (b *Broker) dial(ctx context.Context) (*client.Client, error) {
-	config := client.Config{Address: b.Source.Target, Version: mqtt.V311, ClientID: "keepmq" + rand.Text()[:16],
-		Username: b.Source.Username, Password: b.Password,
-		CleanStart: true, KeepAlive: 15 * time.Second, MaxPacketSize: maxPacket, BufferBytes: maxPacket}
+// randomClientID returns an id that takes over no session.
+func randomClientID() string { return clientIDPrefix + rand.Text()[:clientIDSuffix] }
+
+// dial connects. The caller acknowledges the messages that it receives.
+func (b *Broker) dial(ctx context.Context, clientID string, clean bool) (*client.Client, error) {
+	config := client.Config{Address: b.Source.Target, Version: mqtt.V311, ClientID: clientID,
+		Username: b.Source.Username, Password: b.Password, Dial: dialTCP,
+		CleanStart: clean, KeepAlive: keepAlive, MaxPacketSize: maxPacket, Truncate: true, BufferBytes: maxPacket, Relay: true}
 	if b.Source.Protocol == plan.PlainMQTT {
 		config.Plaintext = true
 	} else {
@@ -51,71 +61,9 @@ func (b *Broker) dial(ctx context.Context) (*client.Client, error) {
 	return c, err
 }
 
-// Run reports the source's points as their messages arrive, until ctx ends or the
-// connection fails. It may be called again.
-func (b *Broker) Run(ctx context.Context, report plan.Report) error {
-	c, err := b.dial(ctx)
-	if err != nil {
-		return err
-	}
-	defer c.Abort()
-	if b.points == nil {
-		b.points, err = newPoints(&b.Source, time.Now())
-		if err != nil {
-			return err
-		}
-	}
-	refused, err := subscribe(ctx, c, disjoint(b.points.filters))
-	if err != nil {
-		return err
-	}
-	report(b.points.subscribed(refused))
-	for {
-		if err := b.receive(ctx, c, report); err != nil {
-			return fmt.Errorf("the connection ended: %w", err)
-		}
-		report(b.points.silent(time.Now()))
-	}
-}
-
-// receive reports the messages that arrive until the next check is due.
-func (b *Broker) receive(ctx context.Context, c *client.Client, report plan.Report) error {
-	period, cancel := context.WithTimeout(ctx, checkEvery)
-	defer cancel()
-	for period.Err() == nil {
-		m, err := c.Receive(period)
-		if err == nil {
-			report(b.points.receive(m.Topic, m.Payload, m.Retain, time.Now()))
-		} else if period.Err() == nil {
-			return err
-		}
-	}
-	return ctx.Err()
-}
-
-// subscribe returns the filters that the broker refuses.
-func subscribe(ctx context.Context, c *client.Client, filters []topic.Filter) (refused []topic.Filter, err error) {
-	ctx, cancel := context.WithTimeout(ctx, subscribeWithin)
-	defer cancel()
-	var subscriptions []mqtt.Subscription
-	for _, filter := range filters {
-		subscriptions = append(subscriptions, mqtt.Subscription{Filter: filter.String(), QoS: 1})
-	}
-	codes, err := c.Subscribe(ctx, subscriptions...)
-	if len(codes) != len(filters) {
-		return nil, fmt.Errorf("cannot subscribe: %w", err)
-	}
-	for i, code := range codes {
-		if code.IsError() {
-			refused = append(refused, filters[i])
-		}
-	}
-	return refused, nil
-}
-
 // Discover listens to all topics for a while, and returns the values it saw.
 func (b *Broker) Discover(ctx context.Context, listen time.Duration) (found []plan.Finding, err error) {
-	c, err := b.dial(ctx)
+	c, err := b.dial(ctx, randomClientID(), true)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package localmqtt
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,6 +59,23 @@ func newPoints(s *plan.Source, now time.Time) (*points, error) {
 	return p, nil
 }
 
+// inherit takes over what is known of the points that an edit has not touched. untouched
+// has their old indexes by their new ones.
+func (p *points) inherit(old *points, untouched map[int]int) {
+	moved := map[int]int{}
+	for i, was := range untouched {
+		p.found[i], p.misses[i] = old.found[was], old.misses[was]
+		delete(p.heard, channel{point: i})
+		moved[was] = i
+	}
+	for c, at := range old.heard {
+		if i, stays := moved[c.point]; stays {
+			p.heard[channel{i, c.member}] = at
+		}
+	}
+	p.times.clocks = old.times.clocks
+}
+
 // subscribed returns a fault for each point whose subscription the broker refuses.
 func (p *points) subscribed(refused []topic.Filter) (samples []plan.Sample) {
 	for i, filter := range p.filters {
@@ -89,6 +107,7 @@ func (p *points) receive(name string, body []byte, retained bool, now time.Time)
 		if len(paths) == 0 {
 			samples = append(samples, p.missed(i, content.flaw)...)
 		}
+		warning := cmp.Or(p.times.listWarning(content, point.Field, paths, now), timeWarning)
 		for _, path := range paths {
 			x := plan.Sample{Point: i, Member: memberOf(point.Topic, name), Time: at}
 			if path != point.Field {
@@ -96,8 +115,8 @@ func (p *points) receive(name string, body []byte, retained bool, now time.Time)
 			}
 			x.Value = sampleValue(content.values[path], point.Type == "string")
 			x.Unrecorded = retained && at.IsZero()
-			if !retained && x.Value != nil {
-				x.Warning = timeWarning
+			if x.Value != nil {
+				x.Warning = warning
 			}
 			p.hear(channel{i, x.Member}, now)
 			samples = append(samples, x)

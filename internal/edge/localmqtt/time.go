@@ -30,7 +30,7 @@ func (r *timeReader) read(topic string, p payload, arrived time.Time) (t time.Ti
 		return t, "time_field holds no time, so the time of arrival counts; it needs a number since 1970, or ISO 8601 with an offset or with time_zone"
 	}
 	if t.IsZero() {
-		return t, ""
+		return t, r.unreadWarning(p)
 	}
 	clock := r.clocks[topic]
 	plausible := clock.Plausible(v, t, arrived)
@@ -71,6 +71,21 @@ func (r *timeReader) find(p payload, arrived time.Time) (any, time.Time) {
 	return nil, time.Time{}
 }
 
+// localLayouts are the times without an offset whose order of day and month is beyond doubt.
+var localLayouts = []string{time.DateTime, "2006-01-02 15:04", "2006/1/2 15:04:05", "2006/1/2 15:04", "2.1.2006 15:04:05", "2.1.2006 15:04"}
+
+// parseLocal reads a time without an offset.
+func parseLocal(text string, zone *time.Location) (time.Time, bool) {
+	text = strings.Replace(strings.TrimSpace(text), "T", " ", 1)
+	text = strings.Replace(text, ", ", " ", 1)
+	for _, layout := range localLayouts {
+		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}
+
 // parse returns the zero time if v is none.
 func (r *timeReader) parse(v any, arrived time.Time) time.Time {
 	if t, ok := reading.ParseTime(v); ok {
@@ -80,9 +95,8 @@ func (r *timeReader) parse(v any, arrived time.Time) time.Time {
 	if !ok || r.zone == nil {
 		return time.Time{}
 	}
-	text = strings.Replace(strings.TrimSpace(text), "T", " ", 1)
-	t, err := time.ParseInLocation(time.DateTime, text, r.zone)
-	if err != nil {
+	t, ok := parseLocal(text, r.zone)
+	if !ok {
 		return time.Time{}
 	}
 	// When summer time ends, the clocks show one hour twice. The arrival tells which it is.

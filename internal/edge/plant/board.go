@@ -24,10 +24,15 @@ type board struct {
 	source plan.Source
 	read   func(context.Context, plan.Report) error
 	keep   Keep
-	names  *channelNames // of all sources
 	log    *slog.Logger
+	stop   func() // set when it starts
 
-	mu      sync.Mutex // guards the fields below
+	// Of an MQTT source.
+	standby *board          // its last good version, while it is on trial
+	given   map[string]bool // with a standby: the channels to which the last report gave a good value
+
+	mu      sync.Mutex    // guards the fields below
+	names   *channelNames // of all sources
 	up      bool
 	fault   fault // of the whole source
 	warning warning
@@ -63,6 +68,7 @@ func (b *board) run(ctx context.Context) {
 		if began {
 			b.log.Warn("a source is failing; the others are still being read", "address", b.place(), "err", err)
 		}
+		retry.Max = b.longestRest(err)
 		retry.Wait(ctx)
 	}
 }
@@ -92,6 +98,7 @@ func (b *board) report(samples []plan.Sample) {
 	u := update{now: time.Now()}
 	b.mu.Lock()
 	b.up = true
+	clear(b.given)
 	back := b.fault.set("", u.now)
 	for _, x := range samples {
 		if x.Point != plan.WholeSource {
@@ -142,7 +149,13 @@ func (b *board) take(u *update, x plan.Sample) {
 		}
 	}
 	c.answered = c.answered || x.Fault == ""
+	if b.given != nil && x.Fault == "" {
+		b.given[b.source.Channel(c.name)] = true
+	}
 	if x.Unrecorded {
+		if !x.Time.IsZero() {
+			c.show(x, u.now)
+		}
 		return
 	}
 	c.show(x, u.now)

@@ -13,12 +13,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/edge/link"
-	"github.com/keepmq/keepmq/internal/edge/localmqtt"
 	"github.com/keepmq/keepmq/internal/edge/modbus"
 	"github.com/keepmq/keepmq/internal/edge/opcua"
 	"github.com/keepmq/keepmq/internal/edge/plan"
@@ -30,43 +28,48 @@ type Files struct {
 	Identity func() (tls.Certificate, error) // for OPC UA
 }
 
-// A Plant is the sources of one configuration.
+// A Plant is the sources of one configuration. A [Runner] runs it.
 type Plant struct {
 	boards []*board
 	buses  map[string]*modbus.Bus
+
+	keep Keep
+	log  *slog.Logger
 }
 
 // New prepares the sources of p.
 func New(p plan.Plan, files Files, keep Keep, log *slog.Logger) *Plant {
-	x := &Plant{buses: map[string]*modbus.Bus{}}
+	x := &Plant{buses: map[string]*modbus.Bus{}, keep: keep, log: log}
 	names := &channelNames{taken: map[string]bool{}}
 	for _, s := range p.Sources {
-		b := &board{source: s, keep: keep, names: names, log: log.With("source", s.Name), points: make([]point, len(s.Points))}
-		for i := range s.Points {
-			b.points[i].own.name = s.Points[i].Name
-			names.taken[s.Channel(s.Points[i].Name)] = true
-		}
-		broker := &localmqtt.Broker{Source: s}
-		server := &opcua.Server{Source: s, Identity: files.Identity}
-		b.read = func(ctx context.Context, report plan.Report) error {
-			password, roots, err := files.load(s) // each time, so that a corrected file counts
-			if err != nil {
-				return err
+		b := x.newBoard(s, names)
+		if s.Protocol == plan.OPCUA {
+			server := &opcua.Server{Source: s, Identity: files.Identity}
+			b.read = func(ctx context.Context, report plan.Report) error {
+				password, _, err := files.load(s) // each time, so that a corrected file counts
+				if err != nil {
+					return err
+				}
+				server.Password = password
+				return server.Run(ctx, report)
 			}
-			if s.MQTT() {
-				broker.Password, broker.Roots = password, roots
-				return broker.Run(ctx, report)
-			}
-			server.Password = password
-			return server.Run(ctx, report)
 		}
 		if s.Modbus() {
 			x.buses[s.Target] = cmp.Or(x.buses[s.Target], modbus.NewBus(s))
-			b.read = (&modbus.Poller{Bus: x.buses[s.Target], Source: s}).Run
 		}
 		x.boards = append(x.boards, b)
 	}
 	return x
+}
+
+// newBoard returns the board of a source, and reserves the channels of its points.
+func (p *Plant) newBoard(s plan.Source, names *channelNames) *board {
+	b := &board{source: s, keep: p.keep, names: names, log: p.log.With("source", s.Name), points: make([]point, len(s.Points))}
+	for i := range s.Points {
+		b.points[i].own.name = s.Points[i].Name
+		names.taken[s.Channel(s.Points[i].Name)] = true
+	}
+	return b
 }
 
 // Check reports a file that p needs and the device lacks.
@@ -94,18 +97,6 @@ func (f Files) load(s plan.Source) (password secret.String, roots *x509.CertPool
 		}
 	}
 	return password, roots, err
-}
-
-// Run reads until ctx ends.
-func (p *Plant) Run(ctx context.Context) {
-	var all sync.WaitGroup
-	for _, b := range p.boards {
-		all.Go(func() { b.run(ctx) })
-	}
-	all.Wait()
-	for _, bus := range p.buses {
-		bus.Close()
-	}
 }
 
 // Health returns, by the name of each source, why it gives no values, or "" if it works.
@@ -169,7 +160,7 @@ func (p *Plant) Heard() Heard {
 }
 
 // Trust counts the points that worked in an earlier configuration as working, so that a
-// trial need not wait for a device that sends once an hour. Call it before Run.
+// trial need not wait for a device that sends once an hour. Call it before the plant starts.
 func (p *Plant) Trust(heard Heard) {
 	for _, b := range p.boards {
 		for i := range b.points {

@@ -1,0 +1,43 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const clientIDKey = "client_id"
+
+// WithoutClientIDs returns a valid configuration without the key client_id, and whether it had one. An
+// older agent that takes an agent's folder back would refuse the whole configuration for it, and read nothing.
+func WithoutClientIDs(text string) (string, bool) {
+	var document yaml.Node
+	if !strings.Contains(text, clientIDKey) || yaml.Unmarshal([]byte(Clean(text)), &document) != nil {
+		return text, false
+	}
+	if !removeKey(&document, clientIDKey) {
+		return text, false
+	}
+	var stripped strings.Builder
+	encoder := yaml.NewEncoder(&stripped)
+	encoder.SetIndent(2) // the size of a configuration is limited
+	if encoder.Encode(&document) != nil || encoder.Close() != nil {
+		return text, false
+	}
+	return stripped.String(), true
+}
+
+// removeKey removes a key from all mappings in a node, and reports whether there was one.
+func removeKey(n *yaml.Node, key string) (found bool) {
+	for i := len(n.Content) - 2; n.Kind == yaml.MappingNode && i >= 0; i -= 2 {
+		if n.Content[i].Value == key {
+			n.Content = slices.Delete(n.Content, i, i+2)
+			found = true
+		}
+	}
+	for _, inner := range n.Content {
+		found = removeKey(inner, key) || found
+	}
+	return found
+}
