@@ -170,6 +170,12 @@ func (c *Client) CloseTunnel(ctx context.Context, org string, id string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org)+"/tunnels/"+url.PathEscape(id), nil, nil)
 }
 
+// CompareBatch: find the readings of a batch whose times have other values.
+func (c *Client) CompareBatch(ctx context.Context, org string, in ImportBatch) (out ImportOutcomes, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings/comparison", in, &out)
+	return out, err
+}
+
 // CompleteOrgServerCertificate: install the certificate for a signing request.
 func (c *Client) CompleteOrgServerCertificate(ctx context.Context, org string, id string, in CompleteOrgServerCertificateRequest) (out OrgServerCertificate, err error) {
 	err = c.Do(ctx, "PUT", "/orgs/"+url.PathEscape(org)+"/server-certificates/"+url.PathEscape(id), in, &out)
@@ -672,6 +678,12 @@ func (c *Client) DeleteOrgServerCertificate(ctx context.Context, org string, id 
 // DeleteOtherSessions: sign the caller out everywhere else.
 func (c *Client) DeleteOtherSessions(ctx context.Context) error {
 	return c.Do(ctx, "DELETE", "/me/sessions", nil, nil)
+}
+
+// DeletePeriod: delete the readings of a period.
+func (c *Client) DeletePeriod(ctx context.Context, org string, in PeriodDeletion) (out DeletedReadings, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/readings/deletions", in, &out)
+	return out, err
 }
 
 // DeletePerson: delete a person's account.

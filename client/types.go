@@ -664,6 +664,7 @@ type ChannelDisplay struct {
 // ChannelDisplays is as the API has it.
 type ChannelDisplays struct {
 	Channels []ChannelDisplay `json:"channels"`
+	Past     string           `json:"past,omitzero"` // Their readings from before a change of unit are to be converted, or were in today's unit.
 }
 
 // ChannelMeaning is as the API has it.
@@ -1199,6 +1200,11 @@ type DeletedQueues struct {
 	Fullest  []Queue `json:"fullest"`  // Up to 20 of them.
 	Messages int64   `json:"messages"` // That waited in them.
 	Sessions int64   `json:"sessions"`
+}
+
+// DeletedReadings is as the API has it.
+type DeletedReadings struct {
+	Readings int64 `json:"readings"`
 }
 
 // DeletedRetained is as the API has it.
@@ -2013,7 +2019,7 @@ type ImportChannels struct {
 // ImportOutcome is as the API has it.
 type ImportOutcome struct {
 	Count   int64  `json:"count"`
-	Outcome string `json:"outcome"` // All but stored and already_there were left out.
+	Outcome string `json:"outcome"` // The first three are kept.
 }
 
 // ImportOutcomes is as the API has it.
@@ -2037,11 +2043,12 @@ type ImportPreview struct {
 
 // ImportScope is as the API has it.
 type ImportScope struct {
-	Devices  []string  `json:"devices,omitzero"` // IDs, TYPE:ID or topics. None: all that the caller may publish for.
-	File     string    `json:"file,omitzero"`    // A name for the audit record.
-	First    time.Time `json:"first"`            // The time of the earliest reading.
-	Last     time.Time `json:"last"`             // The time of the latest reading.
-	Readings int64     `json:"readings"`         // How many readings the batches have in all.
+	Devices    []string  `json:"devices,omitzero"`     // IDs, TYPE:ID or topics. None: all that the caller may publish for.
+	File       string    `json:"file,omitzero"`        // A name for the audit record.
+	First      time.Time `json:"first"`                // The time of the earliest reading.
+	Last       time.Time `json:"last"`                 // The time of the latest reading.
+	OnConflict string    `json:"on_conflict,omitzero"` // For a time that has another value. Default: both count, with a warning.
+	Readings   int64     `json:"readings"`             // How many readings the batches have in all.
 }
 
 // ImportedApp is as the API has it.
@@ -3866,6 +3873,15 @@ type Password struct {
 type Period struct {
 	From  time.Time `json:"from"`
 	Until time.Time `json:"until"`
+}
+
+// PeriodDeletion is as the API has it.
+type PeriodDeletion struct {
+	Channel string    `json:"channel,omitzero"` // Default: all channels of the device.
+	Device  string    `json:"device"`           // ID or TYPE:ID; in an organisation without devices, a topic.
+	DryRun  bool      `json:"dry_run,omitzero"` // Only count them.
+	Since   time.Time `json:"since"`
+	Until   time.Time `json:"until"` // Not included.
 }
 
 // PersonChange is as the API has it.

@@ -47,6 +47,7 @@ var largeBodies = []largeBody{
 	{desiredStateRoute, 2 * statedoc.MaxText, []rbac.Permission{rbac.DeviceManage}},
 	{shadowRoute, 2 * statedoc.MaxText, []rbac.Permission{rbac.DeviceManage}},
 	{importBatches, maxImportBatch, []rbac.Permission{rbac.EventPublish}},
+	{importComparison, maxImportBatch, []rbac.Permission{rbac.EventPublish}},
 	{interfaceDefinitions, maxDefinition, []rbac.Permission{rbac.TypeWrite, rbac.DeviceWrite}},
 	{retainedMessage, maxRetainedMessage, []rbac.Permission{rbac.EventPublish, rbac.CommandPublish}},
 	{configurationPlan, 2 * orgconfig.MaxSize, []rbac.Permission{rbac.OrgRead}},

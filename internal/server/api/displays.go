@@ -87,6 +87,7 @@ func (d ChannelDisplay) value() (out history.Display, err error) {
 // except for its meaning and its formula.
 type ChannelDisplays struct {
 	Channels []ChannelDisplay `json:"channels" minItems:"1"`
+	Past     string           `json:"past,omitempty" enum:"convert,same" doc:"Their readings from before a change of unit are to be converted, or were in today's unit."`
 }
 
 func (s *server) listDisplays(ctx context.Context, actor iam.Actor, in *InType) (*body[list[ChannelDisplay]], error) {
@@ -116,7 +117,7 @@ func (s *server) putDisplays(ctx context.Context, actor iam.Actor, in *struct {
 		}
 		displays[d.Channel] = display
 	}
-	if err := s.history.SetTypeDisplays(ctx, actor, in.org(), in.Type, displays); err != nil {
+	if err := s.history.SetTypeDisplaysWithPast(ctx, actor, in.org(), in.Type, displays, history.Past(in.Body.Past)); err != nil {
 		return nil, err
 	}
 	return s.listDisplays(ctx, actor, &in.InType)

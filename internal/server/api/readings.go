@@ -27,6 +27,7 @@ func (s *server) readingRoutes(r router) {
 	get(r, "/orgs/{org}/channels", "list-channels", "List channels with their latest readings", s.listChannels)
 	get(r, "/orgs/{org}/readings", "list-readings", "Query the readings of a channel, or their aggregates", s.listReadings)
 	remove(r, "/orgs/{org}/readings", "delete-readings", "Delete a channel, or all channels of a device", s.deleteReadings)
+	act(r, "/orgs/{org}/readings/deletions", "delete-period", "Delete the readings of a period", s.deletePeriod)
 	get(r, "/orgs/{org}/readings/export", "export-readings", "Export readings as CSV or Parquet", s.exportReadings)
 }
 
@@ -194,6 +195,9 @@ func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	from, to := in.period()
+	if err := c.WarnOfEarlierUnit(ctx, from); err != nil {
+		return nil, err
+	}
 	points, err := c.Query(ctx, from, to, time.Duration(in.Step)*time.Second, in.Zone)
 	out := &body[list[Reading]]{Body: list[Reading]{Items: make([]Reading, len(points))}}
 	for i, p := range points {
@@ -226,6 +230,9 @@ func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct
 	if err != nil {
 		return nil, err
 	}
+	if err := x.WarnOfEarlierUnits(ctx, r); err != nil {
+		return nil, err
+	}
 	release, err := r.ExportTurn(ctx)
 	if err != nil {
 		return nil, err
@@ -256,6 +263,27 @@ func (s *server) deleteReadings(ctx context.Context, actor iam.Actor, in *struct
 	Channel string `query:"channel" maxLength:"200" doc:"Default: all channels of the device."`
 }) error {
 	return s.history.Delete(ctx, actor, in.org(), in.Device, in.Channel)
+}
+
+// PeriodDeletion names the readings to delete.
+type PeriodDeletion struct {
+	Device  string    `json:"device" maxLength:"200" doc:"ID or TYPE:ID; in an organisation without devices, a topic."`
+	Channel string    `json:"channel,omitempty" maxLength:"200" doc:"Default: all channels of the device."`
+	Since   time.Time `json:"since"`
+	Until   time.Time `json:"until" doc:"Not included."`
+	DryRun  bool      `json:"dry_run,omitempty" doc:"Only count them."`
+}
+
+// DeletedReadings is the result of a PeriodDeletion. Warnings name what could not be corrected.
+type DeletedReadings struct {
+	Readings int64 `json:"readings"`
+}
+
+func (s *server) deletePeriod(ctx context.Context, actor iam.Actor, in *inOrgBody[PeriodDeletion]) (*body[DeletedReadings], error) {
+	b := in.Body
+	deletion := history.PeriodDeletion{Source: b.Device, Channel: b.Channel, Since: b.Since, Until: b.Until, DryRun: b.DryRun}
+	n, err := s.history.DeletePeriod(ctx, actor, in.org(), deletion)
+	return reply(n, err, func(n int64) DeletedReadings { return DeletedReadings{n} })
 }
 
 // prometheus serves the query API of Prometheus, which has its own form of answers.

@@ -15,6 +15,7 @@ func (s *server) readingsImportRoutes(r router) {
 	end(r, "/orgs/{org}/readings", "import-readings", "Add past readings of a channel", s.importReadings)
 	create(r, "/orgs/{org}/readings/imports", "start-import", "Start an import of many readings, with one audit record", s.startImport)
 	act(r, importBatches, "import-batch", "Add a batch of readings to an import", s.importBatch)
+	act(r, importComparison, "compare-batch", "Find the readings of a batch whose times have other values", s.compareBatch)
 	act(r, "/orgs/{org}/readings/preview", "preview-import", "Preview how many channels an import would add", s.previewImport)
 }
 
@@ -44,8 +45,9 @@ func (s *server) importReadings(ctx context.Context, actor iam.Actor, in *inOrgB
 
 const (
 	// importBatches is the route of an import's readings, whose body may have maxImportBatch bytes.
-	importBatches  = "/orgs/{org}/readings/imports/{id}/batches"
-	maxImportBatch = 1 << 20
+	importBatches    = "/orgs/{org}/readings/imports/{id}/batches"
+	importComparison = "/orgs/{org}/readings/comparison"
+	maxImportBatch   = 1 << 20
 )
 
 // ImportScope is what the audit record of an import covers. Its batches must stay within it.
@@ -55,6 +57,8 @@ type ImportScope struct {
 	Readings int64     `json:"readings" minimum:"1" doc:"How many readings the batches have in all."`
 	First    time.Time `json:"first" doc:"The time of the earliest reading."`
 	Last     time.Time `json:"last" doc:"The time of the latest reading."`
+
+	OnConflict string `json:"on_conflict,omitempty" enum:"keep,replace" doc:"For a time that has another value. Default: both count, with a warning."`
 }
 
 // StartedImport is an import that takes batches of readings.
@@ -75,13 +79,13 @@ type ImportOutcomes struct {
 
 // ImportOutcome is what became of successive readings.
 type ImportOutcome struct {
-	Outcome string `json:"outcome" enum:"stored,already_there,aggregated,crowded,no_channel,over_quota" doc:"All but stored and already_there were left out."`
+	Outcome string `json:"outcome" enum:"stored,already_there,replaced,differs,expired,aggregated,crowded,no_channel,over_quota" doc:"The first three are kept."`
 	Count   int    `json:"count"`
 }
 
 func (s *server) startImport(ctx context.Context, actor iam.Actor, in *inOrgBody[ImportScope]) (*body[StartedImport], error) {
 	b := in.Body
-	scope := history.ImportScope{File: b.File, Sources: b.Devices, Readings: b.Readings, First: b.First, Last: b.Last}
+	scope := history.ImportScope{File: b.File, Sources: b.Devices, Readings: b.Readings, First: b.First, Last: b.Last, OnConflict: history.OnConflict(b.OnConflict)}
 	id, expires, err := s.history.StartImport(ctx, actor, in.org(), scope)
 	if err != nil {
 		return nil, err
@@ -95,9 +99,15 @@ func (s *server) importBatch(ctx context.Context, actor iam.Actor, in *struct {
 	Body ImportBatch
 }) (*body[ImportOutcomes], error) {
 	outcomes, err := s.history.ImportBatch(ctx, actor, in.org(), in.ID, in.Body.CSV)
-	if err != nil {
-		return nil, err
-	}
+	return reply(outcomes, err, outcomesOf)
+}
+
+func (s *server) compareBatch(ctx context.Context, actor iam.Actor, in *inOrgBody[ImportBatch]) (*body[ImportOutcomes], error) {
+	outcomes, err := s.history.CompareBatch(ctx, actor, in.org(), in.Body.CSV)
+	return reply(outcomes, err, outcomesOf)
+}
+
+func outcomesOf(outcomes []reading.Outcome) ImportOutcomes {
 	runs := []ImportOutcome{}
 	for i, outcome := range outcomes {
 		if i == 0 || outcome != outcomes[i-1] {
@@ -105,7 +115,7 @@ func (s *server) importBatch(ctx context.Context, actor iam.Actor, in *struct {
 		}
 		runs[len(runs)-1].Count++
 	}
-	return &body[ImportOutcomes]{Body: ImportOutcomes{Outcomes: runs}}, nil
+	return ImportOutcomes{Outcomes: runs}
 }
 
 // ImportPlan names the channels that an import would write to.

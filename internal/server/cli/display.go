@@ -18,7 +18,7 @@ import (
 // displayFlags are those of keepmq type channel.
 type displayFlags struct {
 	label, unit, decimals, states string
-	formula, maxAge, try          string
+	formula, maxAge, try, past    string
 	since                         pastTime
 	reset, replace                bool
 }
@@ -135,6 +135,7 @@ func typeChannel(e *env) *cobra.Command {
 	}
 	c.Flags().StringVar(&f.formula, "formula", "", "compute it from other channels and the metadata, as in p1 + p2")
 	c.Flags().StringVar(&f.maxAge, "max-age", "", "how old the formula's inputs may be (default: four of their --reports, or 20m)")
+	c.Flags().StringVar(&f.past, "past", "", "readings from before a change of unit: convert them, or same if they were in this unit all along")
 	c.Flags().BoolVar(&f.reset, "reset", false, "remove all of these")
 	c.Flags().StringVar(&f.try, "try", "", "show the formula's results on this device's latest readings, and save nothing")
 	c.Flags().Var(&f.since, "since", "also compute the past, from a time, a date, or how long ago, such as 30d")
@@ -144,7 +145,7 @@ func typeChannel(e *env) *cobra.Command {
 		if f.replace && f.since.IsZero() {
 			return usage(c, "--replace goes with --since")
 		}
-		others := []string{"label", "unit", "decimals", "states", "reset", "formula", "max-age", "try", "since"}
+		others := []string{"label", "unit", "decimals", "states", "reset", "formula", "max-age", "try", "since", "past"}
 		if !slices.ContainsFunc(others, c.Flags().Changed) && !changesMeaning(c) {
 			return answerOf(r.api().ListChannelDisplays(ctx, r.org, a[0])).print(e, e.printDisplays)
 		}
@@ -170,7 +171,7 @@ func typeChannel(e *env) *cobra.Command {
 }
 
 func (e *env) saveDisplay(ctx context.Context, r *remote, c *cobra.Command, typ string, display client.ChannelDisplay, f displayFlags) error {
-	change := client.ChannelDisplays{Channels: []client.ChannelDisplay{display}}
+	change := client.ChannelDisplays{Channels: []client.ChannelDisplay{display}, Past: f.past}
 	saved, err := r.api().PutChannelDisplays(ctx, r.org, typ, change)
 	if err == nil && c.Flags().Changed("since") {
 		return e.backfill(ctx, r, typ, client.NewBackfill{Channel: display.Channel, Since: f.since.Time, Replace: f.replace})
@@ -181,7 +182,7 @@ func (e *env) saveDisplay(ctx context.Context, r *remote, c *cobra.Command, typ 
 	if f.formula != "" {
 		e.note("It is computed from now on. --since 30d also computes the past.")
 	} else if changesMeaning(c) {
-		e.note("This applies to the readings that arrive from now on. Those that are recorded stay as they are.")
+		e.note("This applies to the readings that arrive from now on. Those that are recorded stay as they are, unless they are converted to a new unit.")
 	}
 	if !f.reset && display.Formula == nil && display.Meaning.List == "" && r.lacksChannel(ctx, typ, display.Channel) {
 		e.note("warning: the devices of type %s have other channels, but none called %q so far; --reset removes it again", typ, display.Channel)

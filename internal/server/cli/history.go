@@ -194,24 +194,6 @@ func historyExport(e *env) *cobra.Command {
 	})
 }
 
-func historyDelete(e *env) *cobra.Command {
-	var yes bool
-	c := newCommand("delete DEVICE [CHANNEL]", "Delete a channel, or all channels of a device", args(1, 2))
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
-		what := "the history of " + strings.Join(a, " ")
-		if err := e.sure(yes, what); err != nil {
-			return err
-		}
-		var q client.DeleteReadingsQuery
-		q.Device, q.Channel = selection(a)
-		if err := r.api().DeleteReadings(ctx, r.org, q); err != nil {
-			return err
-		}
-		return e.done("Deleted %s.", what)
-	})
-}
-
 func (e *env) printRecording(x client.Recording) error {
 	if valueOf(x.MappedOnly) {
 		x.Topics = []string{"only those of devices; --topic '#' records all others too"}

@@ -22,6 +22,7 @@ type importFlags struct {
 	zone    string
 	renames []string
 	dryRun  bool
+	replace bool
 }
 
 func historyImport(e *env) *cobra.Command {
@@ -46,7 +47,8 @@ func historyImport(e *env) *cobra.Command {
 	f.StringVar(&x.Sheet, "sheet", "", "the only sheet of a workbook to import")
 	f.StringArrayVar(&x.renames, "rename", nil, "OLD=NEW, for a device, column or channel (repeatable)")
 	f.StringArrayVar(&x.Units, "unit", nil, "convert numbers with a related unit to this one, such as kW (repeatable)")
-	f.BoolVar(&x.dryRun, "dry-run", false, "check the file and list its channels, and import nothing")
+	f.BoolVar(&x.replace, "replace", false, "correct the times that already have another value; otherwise those are left as they are")
+	f.BoolVar(&x.dryRun, "dry-run", false, "check the file, list its channels and count the times with another value; import nothing")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		if err := x.complete(c); err != nil {
 			return err
@@ -99,9 +101,9 @@ func (e *env) importFile(ctx context.Context, name string, x importFlags) error 
 		return err
 	}
 	if x.dryRun {
-		return e.previewReadings(ctx, file)
+		return e.previewReadings(ctx, r, file, x.replace)
 	}
-	return e.sendReadings(ctx, r, name, file)
+	return e.sendReadings(ctx, r, name, file, x.replace)
 }
 
 // openRereadable opens a file, or standard input for "-", so that it can be read several times.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
 )
@@ -20,17 +21,19 @@ import (
 const batchBytes = 1_000_000
 
 // sendReadings imports a file under one audit record, and reports what became of it.
-func (e *env) sendReadings(ctx context.Context, r *remote, name string, file *readingfile.File) error {
+func (e *env) sendReadings(ctx context.Context, r *remote, name string, file *readingfile.File, replace bool) error {
 	var started client.StartedImport
 	if file.Readings > 0 {
 		var err error
-		if started, err = r.api().StartImport(ctx, r.org, importScope(name, file)); err != nil {
+		if started, err = r.api().StartImport(ctx, r.org, importScope(name, file, replace)); err != nil {
 			return err
 		}
 	}
 	progress, clearBar := e.showProgress(ctx, "Importing")
 	report, err := file.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
-		return sendBatches(ctx, r, started.ID, rows)
+		return sendBatches(rows, func(batch client.ImportBatch) (client.ImportOutcomes, error) {
+			return r.api().ImportBatch(ctx, r.org, started.ID, batch)
+		})
 	}, progress)
 	clearBar()
 	e.noteReport(report)
@@ -59,8 +62,9 @@ func (e *env) sendReadings(ctx context.Context, r *remote, name string, file *re
 }
 
 // importScope describes a file for its audit record. That names the devices if they fit into a request.
-func importScope(name string, file *readingfile.File) client.ImportScope {
-	scope := client.ImportScope{Readings: file.Readings, First: file.First, Last: file.Last}
+func importScope(name string, file *readingfile.File, replace bool) client.ImportScope {
+	scope := client.ImportScope{Readings: file.Readings, First: file.First, Last: file.Last, OnConflict: string(history.KeepStored)}
+	takeIf(replace, &scope.OnConflict, string(history.ReplaceValue))
 	if name != "-" {
 		scope.File = safetext.Line(filepath.Base(name), 200)
 	}
@@ -72,11 +76,11 @@ func importScope(name string, file *readingfile.File) client.ImportScope {
 }
 
 // sendBatches sends rows in as many requests as they need, and returns their outcomes so far.
-func sendBatches(ctx context.Context, r *remote, importID string, rows []reading.Row) ([]reading.Outcome, error) {
+func sendBatches(rows []reading.Row, send func(client.ImportBatch) (client.ImportOutcomes, error)) ([]reading.Outcome, error) {
 	outcomes := make([]reading.Outcome, 0, len(rows))
 	for len(outcomes) < len(rows) {
 		text, count := reading.FormatBatch(rows[len(outcomes):], batchBytes)
-		answer, err := r.api().ImportBatch(ctx, r.org, importID, client.ImportBatch{Csv: text})
+		answer, err := send(client.ImportBatch{Csv: text})
 		if err != nil {
 			return outcomes, err
 		}
@@ -108,6 +112,9 @@ func (e *env) printReport(report readingfile.Report) error {
 	if report.Readings.Stored == 1 {
 		noun = "reading"
 	}
+	if n := report.Readings.Replaced; n > 0 {
+		noun += fmt.Sprintf(", of which %d replaced another value", n)
+	}
 	if err := e.done("Imported %d %s.", report.Readings.Stored, noun); err != nil {
 		return err
 	}
@@ -124,6 +131,7 @@ func (e *env) printReport(report readingfile.Report) error {
 // An importPreview is the result of history import --dry-run.
 type importPreview struct {
 	Readings int64                 `json:"readings"`
+	Differ   int64                 `json:"differ"` // readings whose times have another value
 	First    time.Time             `json:"first,omitzero"`
 	Last     time.Time             `json:"last,omitzero"`
 	Channels map[string][]string   `json:"channels"`
@@ -132,23 +140,36 @@ type importPreview struct {
 }
 
 // previewReadings says what an import would send.
-func (e *env) previewReadings(ctx context.Context, file *readingfile.File) error {
+func (e *env) previewReadings(ctx context.Context, r *remote, file *readingfile.File, replace bool) error {
 	progress, clearBar := e.showProgress(ctx, "Reading")
+	var differ int64
 	report, err := file.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
-		return slices.Repeat([]reading.Outcome{reading.Stored}, len(rows)), nil
+		outcomes, err := sendBatches(rows, func(batch client.ImportBatch) (client.ImportOutcomes, error) {
+			return r.api().CompareBatch(ctx, r.org, batch)
+		})
+		for i := range outcomes {
+			if outcomes[i] == reading.Differs {
+				differ++
+				takeIf(replace, &outcomes[i], reading.Replaced)
+			}
+		}
+		return outcomes, err
 	}, progress)
 	clearBar()
 	if err != nil {
 		return err
 	}
 	e.noteReport(report)
-	p := importPreview{file.Readings, file.First.UTC(), file.Last.UTC(), file.Channels(), report.Skipped, report.Notes}
+	p := importPreview{file.Readings, differ, file.First.UTC(), file.Last.UTC(), file.Channels(), report.Skipped, report.Notes}
 	return e.result(p, func() error {
 		if p.Readings == 0 {
 			return e.done("Nothing was imported. The file has no readings to send.")
 		}
 		if err := e.done("Nothing was imported. The file has %d readings from %s to %s.", p.Readings, day(p.First), day(p.Last)); err != nil {
 			return err
+		}
+		if differ > 0 {
+			e.note("Readings whose times have another value in the history: %d.", differ)
 		}
 		var rows [][]string
 		for _, device := range slices.Sorted(maps.Keys(p.Channels)) {

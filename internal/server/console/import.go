@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -35,11 +36,12 @@ func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor ia
 	q := r.URL.Query()
 	ctx, cancel := context.WithTimeout(r.Context(), importTime)
 	defer cancel()
+	ctx, warnings := warning.Collect(ctx)
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(importTime)) // if it fails, the usual one applies
 	_ = control.SetWriteDeadline(time.Now().Add(2 * importTime))
 	upload := history.Upload{
-		Name: q.Get("name"), Content: r.Body,
+		Name: q.Get("name"), Content: r.Body, Replace: q.Get("on-conflict") == "replace",
 		Caller: func() (iam.Actor, error) { return s.session(r) },
 		Options: readingfile.Options{
 			Device: q.Get("device"), DeviceColumn: q.Get("device-column"), TimeColumn: q.Get("time-column"), Sheet: q.Get("sheet"),
@@ -58,6 +60,7 @@ func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor ia
 	if err != nil {
 		return err
 	}
+	answer.Details = append(answer.Details, warnings.Texts()...)
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(answer) // fails only if the browser has gone
 	return nil
@@ -111,6 +114,9 @@ func describeReport(report readingfile.Report) importAnswer {
 		answer.Details = append(answer.Details, n.String())
 	}
 	for _, s := range report.Skipped {
+		if s.Reason == readingfile.ReasonDiffers {
+			s.Message, answer.Field = "the history has another value at that time; to correct it, choose Replace under Options, and import again", "on-conflict"
+		}
 		answer.Details = append(answer.Details, s.String())
 	}
 	return answer

@@ -51,13 +51,17 @@ func (r *Request) WriteReadings(ctx context.Context, out *csvsheet.Writer, x Rea
 	if err := out.Header(out.TimeHeading("Time"), "Device", "Channel", "Value", "Unit", "Exact time", "Note"); err != nil {
 		return err
 	}
-	w := readingsWriter{request: r, out: out, from: x.From.UnixMilli(), to: x.To.UnixMilli(), rawDays: reader.Keep.Raw}
+	w := readingsWriter{request: r, out: out, from: x.From.UnixMilli(), to: x.To.UnixMilli(), rawDays: reader.Keep.Raw,
+		byChannel: map[string]history.UnitChanges{}}
 	for some := range slices.Chunk(channels, iam.MaxLimit) {
 		displays, err := reader.Displays(ctx, some...)
 		if err != nil {
 			return err
 		}
 		for _, c := range some {
+			if w.changes, err = w.unitChanges(ctx, reader, c.Channel); err != nil {
+				return err
+			}
 			err := c.Read(ctx, func(v tsdb.View) error { return w.write(ctx, v, c.Name, displays[c.Name].Unit) })
 			if err != nil {
 				return err
@@ -83,6 +87,18 @@ type readingsWriter struct {
 
 	visible   history.Fleet
 	checkedAt time.Time
+
+	changes   history.UnitChanges // of the channel that is being written
+	byChannel map[string]history.UnitChanges
+}
+
+func (w *readingsWriter) unitChanges(ctx context.Context, reader *history.Reader, channel string) (history.UnitChanges, error) {
+	if all, known := w.byChannel[channel]; known {
+		return all, nil
+	}
+	all, err := reader.UnitChanges(ctx, channel)
+	w.byChannel[channel] = all
+	return all, err
 }
 
 // check refuses a caller who may not read a source any more.
@@ -115,9 +131,13 @@ func (w *readingsWriter) write(ctx context.Context, v tsdb.View, name tsdb.Name,
 			w.out.Time(p.At())
 			w.out.Text(name.Source, name.Channel)
 			addValue(w.out, p)
-			w.out.Text(unit)
+			ownUnit, note := unit, ""
+			if change, found := w.changes.After(name.Source, p.Time); found {
+				ownUnit, note = change.Unit, "Recorded before the unit was changed."
+			}
+			w.out.Text(ownUnit)
 			w.out.ExactTime(p.At())
-			w.out.Text("")
+			w.out.Text(note)
 			if err := w.out.EndRow(); err != nil {
 				return err
 			}

@@ -136,14 +136,14 @@ func (s deviceStore) Delete(ctx context.Context, org auth.OrgID, name tsdb.Name)
 	return s.Database.Delete(ctx, org, name)
 }
 
-// DeletePeriod implements tsdb.Database.
-func (s deviceStore) DeletePeriod(ctx context.Context, org auth.OrgID, name tsdb.Name, from, to int64) error {
+// Correct implements tsdb.Database.
+func (s deviceStore) Correct(ctx context.Context, org auth.OrgID, c tsdb.Correction) (tsdb.Corrected, error) {
 	lineages, err := s.devices.Lineages(ctx, org)
 	if err != nil {
-		return err
+		return tsdb.Corrected{}, err
 	}
-	name.Source, _ = storedName(lineages, name.Source)
-	return s.Database.DeletePeriod(ctx, org, name, from, to)
+	c.Name.Source, _ = storedName(lineages, c.Name.Source)
+	return s.Database.Correct(ctx, org, c)
 }
 
 // show gives the sources of some items their shown names, and removes those that nobody may see.

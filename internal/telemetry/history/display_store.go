@@ -38,8 +38,19 @@ func (s *Service) TypeDisplays(ctx context.Context, a iam.Actor, org auth.OrgID,
 // SetTypeDisplays replaces the displays of the named channels of a type. A zero Display
 // removes one, except for its meaning and its formula. A channel need not have readings yet.
 func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, displays map[string]Display) error {
+	return s.SetTypeDisplaysWithPast(ctx, a, org, typ, displays, PastUnstated)
+}
+
+// SetTypeDisplaysWithPast is SetTypeDisplays with a statement about those readings of the channels that are from before a change of unit.
+// Asking for their conversion takes the right to delete them.
+func (s *Service) SetTypeDisplaysWithPast(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, displays map[string]Display, past Past) error {
 	if err := s.Access.May(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg); err != nil {
 		return err
+	}
+	if past == PastConvert {
+		if err := s.mayManage(ctx, a, org); err != nil {
+			return err
+		}
 	}
 	channels := slices.Sorted(maps.Keys(displays))
 	for _, channel := range channels {
@@ -55,6 +66,11 @@ func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.Org
 		return err
 	}
 	unused := s.unusedNames(ctx, org, displays)
+	recorded, err := s.channelsWithOtherUnit(ctx, org, typ, displays, past)
+	if err != nil {
+		return err
+	}
+	var changes UnitChanges
 	var before, after map[string]Display
 	var formulas []string // the channels whose formula has changed
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
@@ -65,8 +81,14 @@ func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.Org
 			return err
 		}
 		detail := map[string]any{"channels": safetext.Ellipsis(strings.Join(channels, ", "), 500)}
-		if changes := meaningChanges(channels, before, after); changes != "" {
-			detail["meanings"] = safetext.Ellipsis(changes, 2000)
+		if text := meaningChanges(channels, before, after); text != "" {
+			detail["meanings"] = safetext.Ellipsis(text, 2000)
+		}
+		if changes, err = noteUnitChanges(ctx, tx, org, typ, before, after, recorded, past); err != nil {
+			return err
+		}
+		if text := changes.describe(past); text != "" {
+			detail["past"] = safetext.Ellipsis(text, 2000)
 		}
 		var texts []string
 		for _, channel := range formulas {
@@ -91,6 +113,9 @@ func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.Org
 	s.meanings.Delete(org)
 	if err == nil && len(formulas) > 0 {
 		s.warnOfFormulas(ctx, a, org, typ, before, after, formulas)
+	}
+	if err == nil && !store.IsDryRun(ctx) {
+		s.finishUnitChanges(iam.ForOrg(ctx, org), org, changes)
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -16,10 +17,16 @@ import (
 
 // setAsideUnits is a devices.SetAside.
 func setAsideUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, t records.Tombstone) error {
-	if t.Erased {
-		return store.Exec(ctx, tx, `DELETE FROM channel_unit WHERE org = $1 AND source = $2`, org, name)
+	for _, table := range []string{"channel_unit", "unit_change"} {
+		query, args := `UPDATE `+table+` SET source = $3 WHERE org = $1 AND source = $2`, []any{org, name, t.FormerName()}
+		if t.Erased {
+			query, args = `DELETE FROM `+table+` WHERE org = $1 AND source = $2`, args[:2]
+		}
+		if err := store.Exec(ctx, tx, query, args...); err != nil {
+			return err
+		}
 	}
-	return store.Exec(ctx, tx, `UPDATE channel_unit SET source = $3 WHERE org = $1 AND source = $2`, org, name, t.FormerName())
+	return nil
 }
 
 // Erase removes the readings of devices whose tombstones are marked as erased. It checks no permission.
@@ -68,6 +75,7 @@ func (s *Service) forget(org auth.OrgID, all []records.Tombstone) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.units.byChannel, func(name tsdb.Name, _ string) bool { return erased[name.Source] })
+	r.units.changes = slices.DeleteFunc(r.units.changes, func(c UnitChange) bool { return erased[c.Source] })
 	maps.DeleteFunc(r.notices.open, func(key noticeKey, _ *notice) bool { return erased[key.source] })
 	r.notices.undecoded.erase(erased)
 }

@@ -96,7 +96,7 @@ func TestSavedUnitsOfABacklogAreNotComparedAgain(t *testing.T) {
 	r.lineages = r.local[0].lineages
 	pendingAfter := func(unit string) int {
 		for i := range unitsPerWrite + 1 {
-			r.noteUnit(tsdb.Name{Source: fmt.Sprint(i), Channel: "power"}, unit)
+			r.noteUnit(tsdb.Name{Source: fmt.Sprint(i), Channel: "power"}, unit, 1)
 		}
 		return len(r.units.byChannel)
 	}

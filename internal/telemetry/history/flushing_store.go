@@ -74,10 +74,10 @@ func (s flushingStore) Delete(ctx context.Context, org auth.OrgID, name tsdb.Nam
 	return s.Database.Delete(ctx, org, name)
 }
 
-// DeletePeriod implements tsdb.Database.
-func (s flushingStore) DeletePeriod(ctx context.Context, org auth.OrgID, name tsdb.Name, from, to int64) error {
+// Correct implements tsdb.Database.
+func (s flushingStore) Correct(ctx context.Context, org auth.OrgID, c tsdb.Correction) (tsdb.Corrected, error) {
 	s.flush(org)
-	return s.Database.DeletePeriod(ctx, org, name, from, to)
+	return s.Database.Correct(ctx, org, c)
 }
 
 // Expire implements tsdb.Database.

@@ -58,6 +58,9 @@ type Service struct {
 	// Mapper turns topics into devices. The recorders feed it.
 	Mapper *mapper.Service
 
+	// OnConverted, if set before Start, runs in the transaction that ends the conversion of a channel's earlier readings.
+	OnConverted func(ctx context.Context, tx *store.Tx, org auth.OrgID, c UnitChange) error
+
 	behind  chan struct{} // tells Run that a recorder could not be started
 	exports *fairqueue.Queue
 	uploads fairqueue.Queue // files that are being imported
@@ -72,9 +75,10 @@ type Service struct {
 	running  sync.Map // auth.OrgID to its *recorder, while that has intakes
 	meanings sync.Map // auth.OrgID to its *cachedMeanings
 
-	backfillDue background.Signal
-	lateDue     background.Signal
-	locks       sync.Map // auth.OrgID to its *orgLocks
+	backfillDue   background.Signal
+	lateDue       background.Signal
+	conversionDue background.Signal
+	locks         sync.Map // auth.OrgID to its *orgLocks
 
 	following sync.Mutex // guards the fields below
 	recorders map[auth.OrgID]*recorder
@@ -90,7 +94,8 @@ func New(c Config) *Service {
 	c.Devices.OnSetAside(setAsideUnits)
 	c.Devices.OnSetAside(setAsideLate)
 	s := &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{}, awaitFor: defaultAwaitFor,
-		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}, backfillDue: background.NewSignal(), lateDue: background.NewSignal()}
+		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}, backfillDue: background.NewSignal(),
+		lateDue: background.NewSignal(), conversionDue: background.NewSignal()}
 	c.Devices.Watch(deviceWatcher{s})
 	s.Store = flushingStore{deviceStore{c.Store, c.Devices}, s.flushBuffers}
 	s.Mapper = mapper.New(mapper.Config{DB: c.DB, Devices: c.Devices, Engine: c.Engine, Log: c.Log, Sighted: c.Sighted, Meanings: s.Meanings})
@@ -135,6 +140,7 @@ func (s *Service) Run(ctx context.Context) {
 	defer backfills.Wait()
 	backfills.Go(func() { s.runBackfills(ctx) })
 	backfills.Go(func() { s.runLateFormulas(ctx) })
+	backfills.Go(func() { s.runConversions(ctx) })
 	memory, follow, expire := time.NewTicker(time.Second), time.NewTicker(time.Minute), time.NewTimer(10*time.Minute)
 	defer memory.Stop()
 	defer follow.Stop()

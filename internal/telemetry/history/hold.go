@@ -15,6 +15,8 @@ import (
 type orgLocks struct {
 	backfill sync.Mutex   // held during a slice, and taken before Service.following
 	batches  sync.RWMutex // a batch begins with the read lock, which it takes before recorder.storing
+
+	conversion conversionPosition // guarded by backfill
 }
 
 func (s *Service) locksOf(org auth.OrgID) *orgLocks {

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -9,12 +10,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -34,6 +38,7 @@ type ImportScope struct {
 	Sources     []string // none: all that the caller may publish for
 	Readings    int64
 	First, Last time.Time
+	OnConflict  OnConflict
 }
 
 // importer admits whoever may publish the organisation's events, for the devices that right covers.
@@ -46,6 +51,9 @@ func (s *Service) importer(ctx context.Context, a iam.Actor, org auth.OrgID) (*R
 func (s *Service) StartImport(ctx context.Context, a iam.Actor, org auth.OrgID, scope ImportScope) (id string, expires time.Time, err error) {
 	r, err := s.importer(ctx, a, org)
 	if err != nil {
+		return "", expires, err
+	}
+	if err := s.mayResolve(ctx, a, org, scope.OnConflict); err != nil {
 		return "", expires, err
 	}
 	if scope.Readings < 1 || scope.First.UnixMilli() <= 0 || scope.Last.Before(scope.First) {
@@ -68,9 +76,10 @@ func (s *Service) StartImport(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		if _, err := tx.ExecContext(ctx, `DELETE FROM reading_import WHERE org = $1 AND expires_at <= $2`, org, now.UnixMilli()); err != nil {
 			return err
 		}
-		const insert = `INSERT INTO reading_import (org, id, maker, sources, first_at, last_at, remaining, expires_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
+		const insert = `INSERT INTO reading_import (org, id, maker, sources, first_at, last_at, remaining, expires_at, on_conflict)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
 		_, err := tx.ExecContext(ctx, insert, org, id, a.Principal.String(), string(list),
-			scope.First.UnixMilli(), scope.Last.UnixMilli(), scope.Readings, expires.UnixMilli())
+			scope.First.UnixMilli(), scope.Last.UnixMilli(), scope.Readings, expires.UnixMilli(), string(scope.OnConflict))
 		if err != nil {
 			return err
 		}
@@ -79,8 +88,19 @@ func (s *Service) StartImport(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	return id, expires, err
 }
 
+// mayResolve checks the right to replace readings, which is that to delete them.
+func (s *Service) mayResolve(ctx context.Context, a iam.Actor, org auth.OrgID, how OnConflict) error {
+	if how != ReplaceValue {
+		return nil
+	}
+	return s.mayManage(ctx, a, org)
+}
+
 func importEvent(a iam.Actor, org auth.OrgID, scope ImportScope, sources []string) audit.Event {
 	detail := map[string]any{"readings": scope.Readings, "first": scope.First.UTC(), "last": scope.Last.UTC()}
+	if scope.OnConflict == ReplaceValue {
+		detail["replace"] = true
+	}
 	if scope.File != "" {
 		detail["file"] = safetext.Line(scope.File, 200)
 	}
@@ -97,6 +117,54 @@ func importEvent(a iam.Actor, org auth.OrgID, scope ImportScope, sources []strin
 // ImportBatch adds readings in the form of reading.ParseBatch to an import that the caller has
 // started, and returns the outcome of each. The caller's rights are checked anew each time.
 func (s *Service) ImportBatch(ctx context.Context, a iam.Actor, org auth.OrgID, id, batch string) ([]reading.Outcome, error) {
+	readings, err := s.parseBatch(ctx, a, org, batch)
+	if err != nil {
+		return nil, err
+	}
+	digest := sha256.Sum256([]byte(batch))
+	// Commit point: from here on, the audit record covers the readings.
+	how, err := s.chargeImport(ctx, a, org, id, readings, hex.EncodeToString(digest[:]))
+	if err != nil {
+		return nil, err
+	}
+	if err := s.mayResolve(ctx, a, org, how); err != nil {
+		return nil, err
+	}
+	return s.importReadings(ctx, a, org, readings, how)
+}
+
+// CompareBatch returns reading.Differs or reading.Expired for the readings of a batch that are in conflict with the history,
+// and reading.Stored for the others. It stores nothing. A caller who may not read them only gets a warning.
+func (s *Service) CompareBatch(ctx context.Context, a iam.Actor, org auth.OrgID, batch string) ([]reading.Outcome, error) {
+	readings, err := s.parseBatch(ctx, a, org, batch)
+	if err != nil {
+		return nil, err
+	}
+	if !s.mayRead(ctx, a, org, readings) {
+		warning.From(ctx).Add("the readings were not compared with the history, which takes the right to read it")
+		return slices.Repeat([]reading.Outcome{reading.Stored}, len(readings)), nil
+	}
+	outcomes, _, err := s.findConflicts(ctx, org, readings)
+	for i := range outcomes {
+		outcomes[i] = cmp.Or(outcomes[i], reading.Stored)
+	}
+	return outcomes, err
+}
+
+// mayRead reports whether the caller may read the history of all the sources of some readings.
+func (s *Service) mayRead(ctx context.Context, a iam.Actor, org auth.OrgID, readings []tsdb.Reading) bool {
+	r, err := s.Reader(ctx, a, org)
+	checked := map[string]bool{}
+	for i := 0; err == nil && i < len(readings); i++ {
+		if source := readings[i].Source; !checked[source] {
+			checked[source] = true
+			_, err = r.Source(ctx, source)
+		}
+	}
+	return err == nil
+}
+
+func (s *Service) parseBatch(ctx context.Context, a iam.Actor, org auth.OrgID, batch string) ([]tsdb.Reading, error) {
 	r, err := s.importer(ctx, a, org)
 	if err != nil {
 		return nil, err
@@ -105,16 +173,71 @@ func (s *Service) ImportBatch(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err != nil {
 		return nil, errs.E(errs.Invalid, "csv: %v", err)
 	}
-	readings, err := r.resolve(ctx, rows)
+	return r.resolve(ctx, rows)
+}
+
+// importReadings stores readings, and deals with those that are in conflict with the history.
+func (s *Service) importReadings(ctx context.Context, a iam.Actor, org auth.OrgID, readings []tsdb.Reading, how OnConflict) ([]reading.Outcome, error) {
+	outcomes, corrections, err := s.findConflicts(ctx, org, readings)
 	if err != nil {
 		return nil, err
 	}
-	digest := sha256.Sum256([]byte(batch))
-	// Commit point: from here on, the audit record covers the readings.
-	if err := s.chargeImport(ctx, a, org, id, readings, hex.EncodeToString(digest[:])); err != nil {
+	if err := s.warnOfEarlierUnits(ctx, org, readings); err != nil {
 		return nil, err
 	}
-	return s.appendImported(ctx, org, readings)
+	if how == AddBoth {
+		if len(corrections) > 0 || slices.Contains(outcomes, reading.Expired) {
+			warning.From(ctx).Add("some times had another value already, which stays and counts too; to correct them, import with on_conflict replace")
+		}
+		return s.appendImported(ctx, org, readings)
+	}
+	if how == ReplaceValue {
+		if err := s.replaceReadings(ctx, a, org, corrections); err != nil {
+			return nil, err
+		}
+	}
+	var others []tsdb.Reading
+	for i, outcome := range outcomes {
+		if outcome == "" {
+			others = append(others, readings[i])
+		} else if outcome == reading.Differs && how == ReplaceValue {
+			outcomes[i] = reading.Replaced
+		}
+	}
+	appended, err := s.appendImported(ctx, org, others)
+	if err != nil {
+		return nil, err
+	}
+	for i := range outcomes {
+		if outcomes[i] == "" {
+			outcomes[i], appended = appended[0], appended[1:]
+		}
+	}
+	return outcomes, nil
+}
+
+// replaceReadings audits and carries out the corrections of each source.
+func (s *Service) replaceReadings(ctx context.Context, a iam.Actor, org auth.OrgID, corrections map[string][]tsdb.Correction) error {
+	for _, source := range slices.Sorted(maps.Keys(corrections)) {
+		var channels []string
+		var readings int
+		first, last := int64(math.MaxInt64), int64(0)
+		for _, c := range corrections[source] {
+			channels, readings = append(channels, c.Name.Channel), readings+len(c.Points)
+			first, last = min(first, c.Points[0].Time), max(last, c.Points[len(c.Points)-1].Time)
+		}
+		slices.Sort(channels)
+		detail := map[string]any{
+			"channels": safetext.Ellipsis(strings.Join(channels, ", "), 500), "readings": readings, "first": formatMillis(first), "last": formatMillis(last),
+		}
+		if err := s.audit(ctx, event(a, org, "history.replace", source, detail)); err != nil {
+			return err
+		}
+		if _, err := s.correct(ctx, org, corrections[source]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // resolve checks rows, and gives them the full names of sources that the caller may reach.
@@ -145,16 +268,18 @@ func (r *Reader) resolve(ctx context.Context, rows []reading.Row) ([]tsdb.Readin
 }
 
 // chargeImport refuses readings that an import's audit record does not cover, and counts the
-// others. The batch that was charged last is free, so that it can be retried.
-func (s *Service) chargeImport(ctx context.Context, a iam.Actor, org auth.OrgID, id string, readings []tsdb.Reading, digest string) error {
-	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+// others. The batch that was charged last is free, so that it can be retried. It returns what the import does about conflicts.
+func (s *Service) chargeImport(
+	ctx context.Context, a iam.Actor, org auth.OrgID, id string, readings []tsdb.Reading, digest string,
+) (how OnConflict, err error) {
+	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		// One statement reads and counts, so that concurrent batches cannot both take the rest.
 		const charge = `UPDATE reading_import SET remaining = CASE WHEN last_batch = $1 THEN remaining ELSE remaining - $2 END, last_batch = $1
-			WHERE org = $3 AND id = $4 AND maker = $5 AND expires_at > $6 RETURNING sources, first_at, last_at, remaining`
+			WHERE org = $3 AND id = $4 AND maker = $5 AND expires_at > $6 RETURNING sources, first_at, last_at, remaining, on_conflict`
 		var list []byte
 		var first, last, remaining int64
 		row := tx.QueryRowContext(ctx, charge, digest, int64(len(readings)), org, id, a.Principal.String(), time.Now().UnixMilli())
-		err := row.Scan(&list, &first, &last, &remaining)
+		err := row.Scan(&list, &first, &last, &remaining, &how)
 		if errors.Is(err, sql.ErrNoRows) {
 			return errs.E(errs.NotFound, "import %.40q not found; it ends after 24 hours, and only its starter can use it. Start another", id)
 		}
@@ -175,6 +300,7 @@ func (s *Service) chargeImport(ctx context.Context, a iam.Actor, org auth.OrgID,
 		}
 		return nil
 	})
+	return how, err
 }
 
 func (s *Service) appendImported(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) ([]reading.Outcome, error) {
@@ -229,7 +355,7 @@ func (s *Service) Import(ctx context.Context, a iam.Actor, org auth.OrgID, sourc
 	if err := s.audit(ctx, event(a, org, "history.import", source, map[string]any{"readings": len(values)})); err != nil {
 		return err
 	}
-	outcomes, err := s.appendImported(ctx, org, readings)
+	outcomes, err := s.importReadings(ctx, a, org, readings, AddBoth)
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ type Upload struct {
 	Name    string
 	Content io.Reader
 	Options readingfile.Options
+	Replace bool // readings whose times have other values; otherwise those are left out
 	// Caller authenticates the request again, so that a revoked credential stops the import.
 	Caller func() (iam.Actor, error)
 }
@@ -47,7 +48,10 @@ func (s *Service) ImportFile(ctx context.Context, a iam.Actor, org auth.OrgID, u
 	if err := s.checkCapacity(ctx, a, org, file); err != nil {
 		return report, err
 	}
-	scope := ImportScope{File: u.Name, Readings: file.Readings, First: file.First, Last: file.Last}
+	scope := ImportScope{File: u.Name, Readings: file.Readings, First: file.First, Last: file.Last, OnConflict: KeepStored}
+	if u.Replace {
+		scope.OnConflict = ReplaceValue
+	}
 	if devices := file.Devices(); len(devices) <= maxAuditedSources {
 		scope.Sources = devices
 	}

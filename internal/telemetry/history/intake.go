@@ -85,6 +85,7 @@ type findings struct {
 type namedUnit struct {
 	tsdb.Name
 	Unit string
+	Time int64 `cbor:",omitempty"` // of its reading; 0 from a worker of an earlier release
 }
 
 // A place is one partition of an organisation.
@@ -383,7 +384,7 @@ func (in *intake) commit(ctx context.Context, b *batch, events *consumer.Batch) 
 func (f *findings) addOutcomes(b *batch, outcomes []tsdb.Outcome) {
 	for i, outcome := range outcomes {
 		if unit := b.units[i]; unit != "" && outcome.Kept() {
-			f.units = append(f.units, namedUnit{b.readings[i].Name, unit})
+			f.units = append(f.units, namedUnit{b.readings[i].Name, unit, b.readings[i].Time})
 		}
 		if outcome == tsdb.Stored {
 			continue

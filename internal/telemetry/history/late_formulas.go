@@ -27,10 +27,13 @@ import (
 // It can be repeated after a crash at any point, because deleted values are just more that are missing.
 type lateComputation struct {
 	latePeriod
-	s        *Service
-	org      auth.OrgID
-	oldest   int64 // earlier readings may have expired
-	changed  bool  // it has stored or deleted values
+	s      *Service
+	org    auth.OrgID
+	oldest int64 // earlier readings may have expired
+	// only, unless it is nil, has the computed channels to work on.
+	only     []string
+	byOwner  bool // it follows a correction, and so raises no alarm
+	changed  bool // it has stored or deleted values
 	problems []problem
 }
 
@@ -55,6 +58,9 @@ func (x *lateComputation) run(ctx context.Context) error {
 	}()
 	var dependent []*formula.Program
 	for _, channel := range whole.Outputs() {
+		if x.only != nil && !slices.Contains(x.only, channel) {
+			continue
+		}
 		p, err := formula.CompileOne(all[typ], channel)
 		if err != nil {
 			return err
@@ -63,13 +69,15 @@ func (x *lateComputation) run(ctx context.Context) error {
 			dependent = append(dependent, p)
 			continue
 		}
-		// The first readings after the period may have found their inputs stale.
-		if err := x.fill(ctx, p, x.To+formula.DefaultMaxAge.Milliseconds()); err != nil {
+		if err := x.fill(ctx, p, x.filledUntil()); err != nil {
 			return err
 		}
 	}
 	return x.replace(ctx, dependent)
 }
+
+// filledUntil returns up to when other readings may use those of the period as their latest inputs.
+func (x *lateComputation) filledUntil() int64 { return x.To + formula.DefaultMaxAge.Milliseconds() }
 
 // readsAny reports whether a formula reads the channel of one of some others.
 func readsAny(p *formula.Program, others []*formula.Program) bool {
@@ -87,7 +95,7 @@ func afterAllReadings() int64 { return time.Now().Add(reading.MaxAhead).UnixMill
 func (x *lateComputation) replace(ctx context.Context, all []*formula.Program) error {
 	var outdated []*formula.Program
 	for _, p := range all {
-		c, err := x.compare(ctx, p)
+		c, err := x.compare(ctx, p, afterAllReadings())
 		if err != nil {
 			return err
 		}
@@ -105,10 +113,8 @@ func (x *lateComputation) replace(ctx context.Context, all []*formula.Program) e
 	if err := x.checkRoom(ctx); err != nil {
 		return err
 	}
-	x.changed = true
 	for _, p := range slices.Backward(outdated) { // so that no value outlasts its inputs
-		name := tsdb.Name{Source: x.Source, Channel: p.Channels[0]}
-		if err := x.s.Store.DeletePeriod(ctx, x.org, name, x.From, math.MaxInt64); err != nil {
+		if err := x.deleteValues(ctx, p, math.MaxInt64); err != nil {
 			return err
 		}
 	}
@@ -118,6 +124,14 @@ func (x *lateComputation) replace(ctx context.Context, all []*formula.Program) e
 		}
 	}
 	return nil
+}
+
+// deleteValues deletes those of a formula from the start of the period to before some time.
+func (x *lateComputation) deleteValues(ctx context.Context, p *formula.Program, until int64) error {
+	x.changed = true
+	name := tsdb.Name{Source: x.Source, Channel: p.Channels[0]}
+	_, err := x.s.Store.Correct(ctx, x.org, tsdb.Correction{Name: name, Periods: []tsdb.Span{{From: x.From, To: until}}})
+	return err
 }
 
 // checkRoom keeps values from being deleted while their successors could not be stored.
@@ -159,8 +173,10 @@ func (x *lateComputation) fill(ctx context.Context, p *formula.Program, until in
 			continue
 		}
 		x.changed = true
-		if err := x.s.watcher.Computed(ctx, x.org, job.values); err != nil {
-			return err
+		if !x.byOwner {
+			if err := x.s.watcher.Computed(ctx, x.org, job.values); err != nil {
+				return err
+			}
 		}
 		if err := x.s.storeBackfilled(ctx, job); err != nil {
 			return err
@@ -177,12 +193,17 @@ func (x *lateComputation) fill(ctx context.Context, p *formula.Program, until in
 type comparison struct {
 	explained bool // the formula gives them, unless late readings are among their inputs
 	differs   bool // some are missing, or are not what the formula gives
+	values    int
 }
 
 // compare computes each moment from the stored value before it. A moment without a stored value may be late,
 // so what follows from its readings is allowed to differ.
-func (x *lateComputation) compare(ctx context.Context, p *formula.Program) (comparison, error) {
-	r, err := x.s.newReplay(ctx, x.org, x.Source, p, x.From, afterAllReadings())
+func (x *lateComputation) compare(ctx context.Context, p *formula.Program, until int64) (comparison, error) {
+	r, err := x.s.newReplay(ctx, x.org, x.Source, p, x.From, until)
+	if err != nil {
+		return comparison{}, err
+	}
+	unmatched, err := r.countStored(ctx)
 	if err != nil {
 		return comparison{}, err
 	}
@@ -191,13 +212,9 @@ func (x *lateComputation) compare(ctx context.Context, p *formula.Program) (comp
 		return comparison{}, err
 	}
 	if p.Accumulates() && len(earlier) > 0 && !r.device.Latest[0].Exists {
-		return comparison{}, nil // the value to go on from has expired
+		return comparison{values: unmatched}, nil // the value to go on from has expired
 	}
-	unmatched, err := r.countStored(ctx)
-	if err != nil {
-		return comparison{}, err
-	}
-	c := comparison{explained: true}
+	c := comparison{explained: true, values: unmatched}
 	mayBeLate := make([]bool, len(p.Channels)) // by slot, of its latest reading
 	previous := int64(-1)
 	check := func(at tsdb.Reading, result formula.Result, stored []tsdb.Point) {
@@ -227,10 +244,10 @@ func (x *lateComputation) compare(ctx context.Context, p *formula.Program) (comp
 	return c, nil
 }
 
-// countStored counts the values of the computed channel from the replay's position on.
+// countStored counts the values of the computed channel in what is left of the replay.
 func (x *replay) countStored(ctx context.Context) (n int, err error) {
 	err = x.read(ctx, 0, func(v tsdb.View) error {
-		return v.Readings(x.from, math.MaxInt64, func(points []tsdb.Point) error {
+		return v.Readings(x.from, x.to, func(points []tsdb.Point) error {
 			n += len(points)
 			return nil
 		})

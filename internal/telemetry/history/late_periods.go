@@ -74,16 +74,20 @@ func lateProblem(source, channel, why string) problem {
 }
 
 func (r *recorder) noteLate(ctx context.Context, all []latePeriod) error {
+	return r.s.noteLate(ctx, r.org, all)
+}
+
+func (s *Service) noteLate(ctx context.Context, org auth.OrgID, all []latePeriod) error {
 	const q = `INSERT INTO formula_late (org, source, from_ms, to_ms, first_ms, arrived_ms) SELECT id, $2, $3, $4, $5, $5 ` + records.FromOrg + `
 		ON CONFLICT (org, source) DO UPDATE SET arrived_ms = $5,
 			from_ms = CASE WHEN $3 < formula_late.from_ms THEN $3 ELSE formula_late.from_ms END,
 			to_ms = CASE WHEN $4 > formula_late.to_ms THEN $4 ELSE formula_late.to_ms END`
-	ctx = iam.ForOrg(ctx, r.org)
+	ctx = iam.ForOrg(ctx, org)
 	for some := range slices.Chunk(all, lateAtOnce) {
-		err := r.s.DB.Update(ctx, func(tx *store.Tx) error {
-			tx.OnCommit(r.s.lateDue.Notify)
+		err := s.DB.Update(ctx, func(tx *store.Tx) error {
+			tx.OnCommit(s.lateDue.Notify)
 			for _, p := range some {
-				if err := store.Exec(ctx, tx, q, r.org, p.Source, p.From, p.To, time.Now().UnixMilli()); err != nil {
+				if err := store.Exec(ctx, tx, q, org, p.Source, p.From, p.To, time.Now().UnixMilli()); err != nil {
 					return err
 				}
 			}

@@ -221,7 +221,7 @@ func (r *recorder) absorb(ctx context.Context, f findings, last bool) (told bool
 		r.lineages, _ = r.s.Devices.Lineages(lasting, r.org) // also after an error, it is the cache that intakes keep current
 	}
 	for _, u := range f.units {
-		r.noteUnit(u.Name, u.Unit)
+		r.noteUnit(u.Name, u.Unit, cmp.Or(u.Time, time.Now().UnixMilli()))
 	}
 	r.saveUnits(lasting)
 	now := time.Now()

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -35,8 +37,10 @@ const (
 // that a crash loses come again, because agents repeat them.
 type pendingUnits struct {
 	byChannel map[tsdb.Name]string
-	next      time.Time // no write before this
-	failed    bool      // the last write
+	since     map[tsdb.Name]int64 // the time of the first reading with each of those
+	changes   []UnitChange        // among them, which are stored with the next write
+	next      time.Time           // no write before this
+	failed    bool                // the last write
 
 	// saved has hashes of the channels and units that were written during a backlog. Without it, a large
 	// fleet would repeat its units faster than they can be compared with the database.
@@ -78,26 +82,55 @@ func (r *recorder) noteSaved(name tsdb.Name, unit string) {
 	}
 }
 
-// noteUnit remembers the unit of a channel that exists.
-func (r *recorder) noteUnit(name tsdb.Name, unit string) {
-	if r.isSaved(name, unit) {
+// noteUnit remembers the unit of a channel that exists, as of a reading at some time.
+func (r *recorder) noteUnit(name tsdb.Name, unit string, at int64) {
+	before := r.units.byChannel[name]
+	if before == unit || r.isSaved(name, unit) {
 		return
 	}
 	if len(r.units.byChannel) == 0 {
-		r.units.byChannel = map[tsdb.Name]string{}
+		r.units.byChannel, r.units.since = map[tsdb.Name]string{}, map[tsdb.Name]int64{}
 		time.AfterFunc(time.Until(r.units.next), r.wake)
 	}
-	r.reportOtherUnit(name, r.units.byChannel[name], unit)
-	r.units.byChannel[name] = unit
+	if r.reportOtherUnit(name, before, unit) && len(r.units.changes) < unitsPerWrite {
+		r.units.changes = append(r.units.changes, changeOfSource(name, before, unit, at))
+	}
+	r.units.byChannel[name], r.units.since[name] = unit, at
 }
 
-// reportOtherUnit tells the owner if a channel now has readings in two units.
-func (r *recorder) reportOtherUnit(name tsdb.Name, before, after string) {
-	if before == "" || before == after {
-		return
+// isOtherUnit reports whether readings in one unit have been followed by some in another.
+func isOtherUnit(before, after string) bool {
+	return before != "" && !readingfile.SameUnit(before, after)
+}
+
+// reportOtherUnit tells the owner if a channel now has readings in two units, and reports whether it has.
+func (r *recorder) reportOtherUnit(name tsdb.Name, before, after string) bool {
+	if !isOtherUnit(before, after) {
+		return false
 	}
-	text := fmt.Sprintf("The unit of %s has changed from %q to %q. Its earlier readings are not converted.", reading.QuoteChannel(name.Channel), before, after)
+	text := fmt.Sprintf("The unit of %s has changed from %q to %q. Its earlier readings are not converted, and are marked so. "+
+		"For a device, keepmq type channel with --past converts them.", reading.QuoteChannel(name.Channel), before, after)
 	r.notices.add(problem{name.Source, "unit changed", reading.Problem{Text: text}}, time.Now())
+	return true
+}
+
+// storeUnitChanges stores the changes among pending units, and those from the units that they replace in the database.
+func (r *recorder) storeUnitChanges(ctx context.Context, tx *store.Tx, replaced map[tsdb.Name]string) error {
+	all, known := slices.Clone(r.units.changes), map[tsdb.Name]bool{}
+	for _, c := range all {
+		known[tsdb.Name{Source: c.Source, Channel: c.Channel}] = true
+	}
+	for name, before := range replaced {
+		if after := r.units.byChannel[name]; isOtherUnit(before, after) && !known[name] {
+			all = append(all, changeOfSource(name, before, after, r.units.since[name]))
+		}
+	}
+	for _, c := range all {
+		if err := c.insert(ctx, tx, r.org); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // saveUnits writes pending units if that is due.
@@ -142,7 +175,7 @@ func (r *recorder) writeUnits(ctx context.Context) {
 				return err
 			}
 		}
-		return nil
+		return r.storeUnitChanges(limited, tx, replaced)
 	})
 	pause := saveUnitsEvery
 	if backlog {
@@ -152,6 +185,8 @@ func (r *recorder) writeUnits(ctx context.Context) {
 	if err != nil {
 		r.s.try(ctx, "store the units of "+string(r.org), err)
 		pause, some = retryUnitsAfter, nil
+	} else {
+		r.units.changes = nil
 	}
 	for _, name := range some {
 		r.reportOtherUnit(name, replaced[name], r.units.byChannel[name])
@@ -159,6 +194,7 @@ func (r *recorder) writeUnits(ctx context.Context) {
 			r.noteSaved(name, r.units.byChannel[name])
 		}
 		delete(r.units.byChannel, name)
+		delete(r.units.since, name)
 	}
 	r.units.next = time.Now().Add(pause)
 	if len(r.units.byChannel) > 0 {
@@ -200,6 +236,9 @@ func (s *Service) deleteUnits(ctx context.Context, org auth.OrgID, name tsdb.Nam
 	}
 	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		const query = `DELETE FROM channel_unit WHERE org = $1 AND source = $2 AND (channel = $3 OR $3 = '')`
-		return store.Exec(ctx, tx, query, org, name.Source, name.Channel)
+		if err := store.Exec(ctx, tx, query, org, name.Source, name.Channel); err != nil {
+			return err
+		}
+		return store.Exec(ctx, tx, `DELETE FROM unit_change WHERE org = $1 AND source = $2 AND (channel = $3 OR $3 = '')`, org, name.Source, name.Channel)
 	})
 }

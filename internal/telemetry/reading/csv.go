@@ -28,10 +28,13 @@ type Row struct {
 // An Outcome is what became of an imported reading.
 type Outcome string
 
-// The outcomes. All but the first two mean that the reading was left out.
+// The outcomes. All but the first three mean that the reading was left out.
 const (
 	Stored       Outcome = "stored"
 	AlreadyThere Outcome = "already_there"
+	Replaced     Outcome = "replaced"
+	Differs      Outcome = "differs"
+	Expired      Outcome = "expired"
 	Aggregated   Outcome = "aggregated"
 	Crowded      Outcome = "crowded"
 	NoChannel    Outcome = "no_channel"
@@ -41,6 +44,11 @@ const (
 // Reason says why a reading was left out, and what to do about it.
 func (o Outcome) Reason() string {
 	switch o {
+	case Differs:
+		return "the history has another value at that time; to correct it, import with --replace"
+	case Expired:
+		return "only an aggregate with other values is left of that time; to correct it, import all of its readings with --replace, " +
+			"or first use keepmq history delete with --since and --until"
 	case Aggregated:
 		return "only aggregates are left of that period, and they seem to include it already"
 	case Crowded:

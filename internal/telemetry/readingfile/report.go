@@ -24,10 +24,14 @@ type Report struct {
 	Notes    []Note    `json:"notes"`
 }
 
+// ReasonDiffers is the Reason of skipped readings whose times have another value in the history.
+const ReasonDiffers = string(reading.Differs)
+
 // Counts add up to their total, unless the import has stopped early.
 type Counts struct {
 	Total        int64 `json:"total"`
 	Stored       int64 `json:"stored"`
+	Replaced     int64 `json:"replaced,omitempty"` // of the stored readings, those that have taken the place of other values
 	AlreadyThere int64 `json:"already_there"`
 	Skipped      int64 `json:"skipped"`
 }

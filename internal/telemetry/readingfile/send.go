@@ -176,6 +176,11 @@ func (s *sender) count() {
 		case reading.Stored:
 			s.tally.Readings.Stored++
 			stored = true
+		case reading.Replaced:
+			s.tally.Readings.Stored++
+			s.tally.Readings.Replaced++
+			s.tally.notes.add(x.at, "replaced", "Readings replace other values at their times")
+			stored = true
 		case reading.AlreadyThere:
 			s.tally.Readings.AlreadyThere++
 			s.tally.notes.add(x.at, "already there", "Readings were already there: the history, or an earlier row, has the same value at the same time")

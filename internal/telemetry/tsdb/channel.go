@@ -21,6 +21,8 @@ type state struct {
 	live    entry   // the last reading from an event, unless its arrived is 0
 	through int64   // the blocks include the journal's records up to this number
 	bytes   int64   // of the blocks, with their keys
+
+	converted int64 // the Stamp of its last Conversion, if any
 }
 
 // size returns the bytes that the channel counts against the quota, without the readings that are in no block.
@@ -36,6 +38,9 @@ func (c *channel) record(s state) []byte {
 	}
 	w := journalWriter{record: b}
 	w.add(&s.live)
+	if s.converted != 0 {
+		return binary.AppendVarint(w.record, s.converted)
+	}
 	return w.record
 }
 
@@ -58,6 +63,9 @@ func (d *decoder) state() state {
 	d.next(&s.live)
 	if s.live.arrived == 0 {
 		s.live = entry{}
+	}
+	if len(d.b) > 0 {
+		s.converted = d.signed()
 	}
 	return s
 }

@@ -15,7 +15,7 @@ type Database interface {
 	Names(ctx context.Context, id auth.OrgID, source string) ([]Name, error)
 	Read(ctx context.Context, id auth.OrgID, name Name, fn func(View) error) (found bool, err error)
 	Delete(ctx context.Context, id auth.OrgID, name Name) error
-	DeletePeriod(ctx context.Context, id auth.OrgID, name Name, from, to int64) error
+	Correct(ctx context.Context, id auth.OrgID, c Correction) (Corrected, error)
 	Close() error
 }
 

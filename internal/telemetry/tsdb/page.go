@@ -45,6 +45,7 @@ const (
 	hasLast
 	lastIsLive
 	liveAtArrival
+	hasConverted
 )
 
 // A pageBase is what the channels of a page are written as differences from.
@@ -96,6 +97,10 @@ func (base *pageBase) appendChannel(b []byte, c *channel) []byte {
 		b[at] |= hasLast
 		b = appendReading(b, c.newest.milli, &c.last)
 	}
+	if c.converted != 0 {
+		b[at] |= hasConverted
+		b = binary.AppendVarint(b, c.converted)
+	}
 	return b
 }
 
@@ -121,6 +126,9 @@ func (base *pageBase) readChannel(d *decoder, text string, c *channel) {
 		c.last = c.live.point
 	} else if flags&hasLast != 0 {
 		d.fill(&c.last, c.newest.milli)
+	}
+	if flags&hasConverted != 0 {
+		c.converted = d.signed()
 	}
 }
 

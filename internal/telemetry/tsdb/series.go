@@ -50,6 +50,12 @@ type Reading struct {
 	Resent uint64 `cbor:",omitempty"`
 }
 
+// Point returns the reading as the history stores it.
+func (r *Reading) Point() (p Point) {
+	r.fill(&p)
+	return p
+}
+
 // fill writes the reading into a zero Point. Returning one would cost a copy for each reading.
 func (r *Reading) fill(p *Point) {
 	p.Time, p.Nanos, p.Text = r.Time, r.Nanos, r.Text

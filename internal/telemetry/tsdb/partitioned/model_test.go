@@ -72,10 +72,17 @@ func (m *model) step() {
 		}
 		check(m.t, m.plain.Delete(ctx, testOrg, name))
 		m.untilDone(func() error { return m.Delete(ctx, testOrg, name) })
-		other := m.event()[0] // its period may have expired readings, which is refused
-		if m.plain.DeletePeriod(ctx, testOrg, other.Name, other.Time, math.MaxInt64) == nil {
-			m.untilDone(func() error { return m.DeletePeriod(ctx, testOrg, other.Name, other.Time, math.MaxInt64) })
+		other := m.event()[0]
+		correction := tsdb.Correction{Name: other.Name, Periods: []tsdb.Span{{From: other.Time, To: math.MaxInt64}}}
+		if m.random.IntN(2) == 0 {
+			correction.Conversion = tsdb.Conversion{Factor: 2, Stamp: m.random.Int64N(100) + 1}
 		}
+		_, err := m.plain.Correct(ctx, testOrg, correction)
+		check(m.t, err)
+		m.untilDone(func() error {
+			_, err := m.Correct(ctx, testOrg, correction)
+			return err
+		})
 	case 2:
 		cursor, err := m.old.Cursor(testOrg)
 		check(m.t, err)

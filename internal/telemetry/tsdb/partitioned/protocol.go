@@ -23,6 +23,7 @@ type request struct {
 	Sources  map[string]bool `cbor:",omitempty"` // of a scan; none: all
 	Batch    tsdb.Batch      `cbor:",omitzero"`
 	Shipment tsdb.Shipment   `cbor:",omitzero"`
+	Change   tsdb.Correction `cbor:",omitzero"`
 	Keep     tsdb.Retention  `cbor:",omitzero"`
 	Now      time.Time       `cbor:",omitzero"`
 	Snapshot uint64          `cbor:",omitempty"` // the caller chooses it
@@ -62,7 +63,7 @@ const (
 	callAppend       rpc.Method[request, appended]           = "history.append"
 	callCopyIn       rpc.Method[request, none]               = "history.copy_in"
 	callDelete       rpc.Method[request, none]               = "history.delete"
-	callDeletePeriod rpc.Method[request, none]               = "history.delete_period"
+	callCorrect      rpc.Method[request, tsdb.Corrected]     = "history.correct"
 	callClear        rpc.Method[request, none]               = "history.clear"
 	callDrop         rpc.Method[request, none]               = "history.drop"
 	callFlush        rpc.Method[request, none]               = "history.flush"

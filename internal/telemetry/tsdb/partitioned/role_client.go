@@ -113,9 +113,9 @@ func (c *RoleClient) Delete(ctx context.Context, id auth.OrgID, name tsdb.Name) 
 	return c.do(ctx, roleDelete, request{Org: id, Name: name})
 }
 
-// DeletePeriod implements tsdb.Database.
-func (c *RoleClient) DeletePeriod(ctx context.Context, id auth.OrgID, name tsdb.Name, from, to int64) error {
-	return c.do(ctx, roleDeletePeriod, request{Org: id, Name: name, From: from, To: to})
+// Correct implements tsdb.Database.
+func (c *RoleClient) Correct(ctx context.Context, id auth.OrgID, change tsdb.Correction) (tsdb.Corrected, error) {
+	return callRole(ctx, c, roleCorrect, request{Org: id, Change: change})
 }
 
 // Orgs implements tsdb.Database.

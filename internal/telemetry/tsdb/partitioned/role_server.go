@@ -23,7 +23,7 @@ const (
 	roleLive         rpc.Method[request, *tsdb.Reading]      = "series.live"
 	roleLast         rpc.Method[request, *tsdb.Point]        = "series.last"
 	roleDelete       rpc.Method[request, none]               = "series.delete"
-	roleDeletePeriod rpc.Method[request, none]               = "series.delete_period"
+	roleCorrect      rpc.Method[request, tsdb.Corrected]     = "series.correct"
 	roleOrgs         rpc.Method[request, []auth.OrgID]       = "series.orgs"
 	roleUnflushed    rpc.Method[request, int64]              = "series.unflushed"
 	roleFlushAt      rpc.Method[request, int64]              = "series.flush_at"
@@ -74,7 +74,7 @@ func (s *Server) handleRoleChanges(m *rpc.Mux) {
 	}
 	roleAppend.Handle(m, add)
 	roleAppendFromQueue.Handle(m, add)
-	roleDeletePeriod.Handle(m, s.deletePeriod)
+	roleCorrect.Handle(m, s.correct)
 	s.handleUpkeep(m, roleDelete, roleDrop, roleFlush, roleExpire)
 }
 

@@ -123,12 +123,12 @@ func (s *Server) handleChanges(m *rpc.Mux) {
 	callAppend.Handle(m, s.appendBatch)
 	callCopyIn.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.CopyIn(ctx, q.Org, q.Shipment) })
 	callClear.Handle(m, func(ctx context.Context, q request) (none, error) { return none{}, db.Clear(ctx, q.Org) })
-	callDeletePeriod.Handle(m, s.deletePeriod)
+	callCorrect.Handle(m, s.correct)
 	s.handleUpkeep(m, callDelete, callDrop, callFlush, callExpire)
 }
 
-func (s *Server) deletePeriod(ctx context.Context, q request) (none, error) {
-	return none{}, s.store.DeletePeriod(ctx, q.Org, q.Name, q.From, q.To)
+func (s *Server) correct(ctx context.Context, q request) (tsdb.Corrected, error) {
+	return s.store.Correct(ctx, q.Org, q.Change)
 }
 
 // handleUpkeep adds the changes that differ between the two protocols only in their names.

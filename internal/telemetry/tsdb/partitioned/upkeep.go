@@ -25,17 +25,23 @@ func (d *Database) Delete(ctx context.Context, id auth.OrgID, name tsdb.Name) er
 	})
 }
 
-// DeletePeriod implements tsdb.Database.
-func (d *Database) DeletePeriod(ctx context.Context, id auth.OrgID, name tsdb.Name, from, to int64) error {
+// Correct implements tsdb.Database. While the organisation is being moved, its copy begins again, because a channel may be half copied.
+func (d *Database) Correct(ctx context.Context, id auth.OrgID, c tsdb.Correction) (result tsdb.Corrected, err error) {
 	o := d.org(id)
 	o.writing.Lock()
 	defer o.writing.Unlock()
 	o.cached.Store(false)
-	inOld := func() error { return d.old.DeletePeriod(ctx, id, name, from, to) }
-	return d.changeBoth(o, inOld, func() error {
-		_, err := change(ctx, d.linkOf(name.Source), callDeletePeriod, request{Org: id, Name: name, From: from, To: to})
-		return err
-	})
+	cursor, err := d.cursor(o)
+	if err != nil {
+		return result, err
+	}
+	if cursor == tsdb.AllCopied {
+		return change(ctx, d.linkOf(c.Name.Source), callCorrect, request{Org: id, Change: c})
+	}
+	if err := d.old.SetCursor(id, tsdb.NotBegun); err != nil {
+		return result, err
+	}
+	return d.old.Correct(ctx, id, c)
 }
 
 // Drop implements tsdb.Database.

@@ -1,0 +1,205 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// An OnConflict says what an import does with a reading whose time has another value in the history. The values are stored.
+type OnConflict string
+
+// The choices.
+const (
+	AddBoth      OnConflict = "" // with a warning
+	KeepStored   OnConflict = "keep"
+	ReplaceValue OnConflict = "replace"
+)
+
+// A conflictSearch compares one channel's imported readings with the history.
+//
+// A time is in conflict if the history has a value there that the import lacks. An aggregate of expired readings still
+// knows its first and last one, and can be replaced if the import has as many readings for its time as it counts.
+type conflictSearch struct {
+	points   []tsdb.Point // the imported readings, in order
+	places   []int        // of each in the batch
+	outcomes []reading.Outcome
+
+	correction tsdb.Correction
+}
+
+// findConflicts returns reading.Differs or reading.Expired for the readings that are in conflict, and "" for the others.
+// The corrections, by source, would replace those that differ.
+func (s *Service) findConflicts(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) ([]reading.Outcome, map[string][]tsdb.Correction, error) {
+	places := map[tsdb.Name][]int{}
+	for i := range readings {
+		places[readings[i].Name] = append(places[readings[i].Name], i)
+	}
+	outcomes, corrections := make([]reading.Outcome, len(readings)), map[string][]tsdb.Correction{}
+	for name, some := range places {
+		slices.SortStableFunc(some, func(i, j int) int {
+			return cmp.Or(cmp.Compare(readings[i].Time, readings[j].Time), cmp.Compare(readings[i].Nanos, readings[j].Nanos))
+		})
+		x := conflictSearch{places: some, outcomes: outcomes}
+		for _, i := range some {
+			x.points = append(x.points, readings[i].Point())
+		}
+		if _, err := s.Store.Read(ctx, org, name, x.run); err != nil {
+			return nil, nil, err
+		}
+		if len(x.correction.Periods) > 0 {
+			x.correction.Name = name
+			corrections[name.Source] = append(corrections[name.Source], x.correction)
+		}
+	}
+	return outcomes, corrections, nil
+}
+
+func (x *conflictSearch) run(v tsdb.View) error {
+	from, to := x.points[0].Time, x.points[len(x.points)-1].Time+1
+	single := map[int64]int64{} // the numbers that have not expired, by day
+	var same []tsdb.Point       // the stored readings of one millisecond
+	err := v.Readings(from-from%dayMillis, to-to%dayMillis+dayMillis, func(points []tsdb.Point) error {
+		for _, p := range points {
+			single[p.Time-p.Time%dayMillis] += p.Count
+			if len(same) > 0 && same[0].Time != p.Time {
+				x.compareReadings(same)
+				same = same[:0]
+			}
+			same = append(same, p)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if len(same) > 0 {
+		x.compareReadings(same)
+	}
+	days, err := v.Aggregate(from, to, tsdb.Grid{Step: dayMillis}, math.MaxInt)
+	if err != nil {
+		return err
+	}
+	days = slices.DeleteFunc(days, func(day tsdb.Point) bool {
+		first, end := x.between(day.Time, day.Time+dayMillis)
+		return day.Count <= single[day.Time] || first == end
+	})
+	for len(days) > 0 {
+		const daysAtOnce = 30
+		end := min(days[0].Time+daysAtOnce*dayMillis, days[len(days)-1].Time+dayMillis)
+		stored, err := v.Aggregate(days[0].Time, end, tsdb.Grid{Step: 1, Latest: true, Traced: true}, math.MaxInt)
+		if err != nil {
+			return err
+		}
+		for _, p := range stored {
+			x.compareAggregate(p)
+		}
+		days = slices.DeleteFunc(days, func(day tsdb.Point) bool { return day.Time < end })
+	}
+	x.sortCorrection()
+	return nil
+}
+
+// between returns the indexes of the imported readings from one time to before another.
+func (x *conflictSearch) between(from, to int64) (first, end int) {
+	byTime := func(p tsdb.Point, at int64) int { return cmp.Compare(p.Time, at) }
+	first, _ = slices.BinarySearchFunc(x.points, from, byTime)
+	end, _ = slices.BinarySearchFunc(x.points, to, byTime)
+	return first, end
+}
+
+// compareReadings takes the stored readings of one millisecond. A correction deletes them all, so it also has those that stay.
+func (x *conflictSearch) compareReadings(stored []tsdb.Point) {
+	at := stored[0].Time
+	first, end := x.between(at, at+1)
+	imported := x.points[first:end]
+	conflicts := map[int32]bool{} // by nanosecond
+	for _, p := range stored {
+		sameTime := func(q tsdb.Point) bool { return q.Nanos == p.Nanos }
+		if slices.ContainsFunc(imported, sameTime) && !slices.Contains(imported, p) {
+			conflicts[p.Nanos] = true
+		}
+	}
+	if len(conflicts) == 0 {
+		return
+	}
+	points := slices.DeleteFunc(slices.Clone(stored), func(p tsdb.Point) bool { return conflicts[p.Nanos] })
+	for i, p := range imported {
+		if !conflicts[p.Nanos] {
+			continue
+		}
+		x.outcomes[x.places[first+i]] = reading.Differs
+		if !slices.Contains(points, p) {
+			points = append(points, p)
+		}
+	}
+	x.replace(tsdb.Span{From: at, To: at + 1}, points)
+}
+
+// compareAggregate takes a stored aggregate. Without a trace, the store can only judge by its minimum and maximum.
+func (x *conflictSearch) compareAggregate(stored tsdb.Point) {
+	t := stored.Trace
+	if t == nil {
+		return
+	}
+	first, end := x.between(t.FirstAt, t.LastAt+1)
+	imported := x.points[first:end]
+	var sum tsdb.Point
+	contradicts := false
+	for _, p := range imported {
+		if p.Text != "" {
+			return // aggregates have none
+		}
+		sum = sum.Plus(p)
+		isEnd := p.Time == t.FirstAt || p.Time == t.LastAt
+		contradicts = contradicts || (isEnd || t.Count > 2) && (p.Sum < stored.Min || p.Sum > stored.Max)
+	}
+	if len(imported) == 0 {
+		return
+	}
+	last := imported[len(imported)-1]
+	contradicts = contradicts || last.Time == t.LastAt && last.Sum != t.Last
+	hasEnds := imported[0].Time == t.FirstAt && last.Time == t.LastAt
+	complete := hasEnds && (sum.Count >= stored.Count || t.FirstAt == t.LastAt)
+	const noise = 1e-12
+	outcome := reading.Expired
+	switch {
+	case complete && sum.Count == stored.Count && !contradicts && math.Abs(sum.Sum-stored.Sum) <= noise*math.Abs(stored.Sum):
+		return
+	case complete:
+		outcome = reading.Differs
+		x.replace(tsdb.Span{From: t.FirstAt, To: t.LastAt + 1}, slices.Compact(slices.Clone(imported)))
+	case !contradicts:
+		return
+	}
+	for _, place := range x.places[first:end] {
+		x.outcomes[place] = outcome
+	}
+}
+
+func (x *conflictSearch) replace(p tsdb.Span, points []tsdb.Point) {
+	x.correction.Periods = append(x.correction.Periods, p)
+	x.correction.Points = append(x.correction.Points, points...)
+}
+
+// sortCorrection merges what was found for readings and for aggregates. A late reading may be within the time of an aggregate.
+func (x *conflictSearch) sortCorrection() {
+	c := &x.correction
+	slices.SortStableFunc(c.Points, func(a, b tsdb.Point) int { return a.At().Compare(b.At()) })
+	c.Points = slices.Compact(c.Points)
+	slices.SortFunc(c.Periods, func(a, b tsdb.Span) int { return cmp.Compare(a.From, b.From) })
+	var merged []tsdb.Span
+	for _, p := range c.Periods {
+		if n := len(merged); n > 0 && p.From < merged[n-1].To {
+			merged[n-1].To = max(merged[n-1].To, p.To)
+		} else {
+			merged = append(merged, p)
+		}
+	}
+	c.Periods = merged
+}

@@ -1,0 +1,189 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// maxUnitChanges is how many changes are kept of a device that keeps switching units.
+const maxUnitChanges = 20
+
+// A UnitChange says that a channel's readings before some time were recorded in another unit. It lasts until they are converted
+// (unit_conversion.go), or until the owner states that they need not be. Whatever shows them must say so meanwhile.
+type UnitChange struct {
+	Channel string
+	Type    string // it is about all devices of this type, or else
+	Source  string // about this device or topic
+	At      int64  // Unix milliseconds
+	// Unit and NextUnit are those before and after it. Either may be unknown, and empty.
+	Unit, NextUnit string
+	// Conversion turns the earlier readings into NextUnit. Its Factor is 0 if nothing does.
+	Conversion tsdb.Conversion
+
+	converting bool
+}
+
+// Covers reports whether the change is about a source.
+func (c UnitChange) Covers(source string) bool {
+	return c.Source == source || c.Type != "" && strings.HasPrefix(source, c.Type+":")
+}
+
+// Note says in a sentence for any reader what is wrong with the earlier readings.
+func (c UnitChange) Note(zone *time.Location) string {
+	return fmt.Sprintf("The unit changed on %s. Earlier readings are in %s, and are not converted.",
+		time.UnixMilli(c.At).In(zone).Format("2 Jan 2006 15:04 MST"), cmp.Or(c.Unit, "another unit"))
+}
+
+// advice tells the owner what she can do about it.
+func (c UnitChange) advice() string {
+	text := fmt.Sprintf("the readings of %s before %s are in %s, and are marked so", reading.QuoteChannel(c.Channel),
+		time.UnixMilli(c.At).UTC().Format(time.RFC3339), cmp.Or(c.Unit, "another unit"))
+	switch {
+	case c.converting:
+		return text + " until they are converted, which is under way"
+	case c.Type == "" && !strings.Contains(c.Source, ":"):
+		return text
+	case c.Conversion.Factor != 0:
+		text += fmt.Sprintf("; keepmq type channel with --past convert multiplies them by %v", c.Conversion.Factor)
+	}
+	return text + "; if they were in today's unit all along, give keepmq type channel --past same"
+}
+
+// UnitChanges are those of one channel name, oldest first.
+type UnitChanges []UnitChange
+
+// After returns a source's first change after a time. Its Unit is that of a reading at that time.
+func (all UnitChanges) After(source string, at int64) (UnitChange, bool) {
+	i := slices.IndexFunc(all, func(c UnitChange) bool { return c.At > at && c.Covers(source) })
+	if i < 0 {
+		return UnitChange{}, false
+	}
+	return all[i], true
+}
+
+// UnitChanges returns the changes of a channel's unit, for all sources. Show only those of sources that the caller may read.
+func (r *Reader) UnitChanges(ctx context.Context, channel string) (UnitChanges, error) {
+	return readUnitChanges(iam.ForOrg(ctx, r.org), r.s.DB, r.org, `channel = $2`, channel)
+}
+
+// WarnOfEarlierUnit adds a warning if the channel's readings from some time on are not all in its present unit.
+func (c Channel) WarnOfEarlierUnit(ctx context.Context, from time.Time) error {
+	all, err := readUnitChanges(iam.ForOrg(ctx, c.r.org), c.r.s.DB, c.r.org, `channel = $2 AND source IN ('', $3)`, c.Channel, c.Source)
+	if change, found := all.After(c.Source, from.UnixMilli()); found {
+		warning.From(ctx).Add(change.advice())
+	}
+	return err
+}
+
+// WarnOfEarlierUnits is Channel.WarnOfEarlierUnit for an export.
+func (x Export) WarnOfEarlierUnits(ctx context.Context, r *Reader) error {
+	all, err := readUnitChanges(iam.ForOrg(ctx, r.org), r.s.DB, r.org, `at_ms > $2`, x.From.UnixMilli())
+	byChannel := map[string]UnitChanges{}
+	for _, c := range all {
+		byChannel[c.Channel] = append(byChannel[c.Channel], c)
+	}
+	for _, c := range x.Channels {
+		if change, found := byChannel[c.Channel].After(c.Source, x.From.UnixMilli()); found {
+			warning.From(ctx).Add(change.advice())
+			delete(byChannel, c.Channel)
+		}
+	}
+	return err
+}
+
+// warnOfEarlierUnits warns of imported readings whose times had another unit.
+func (s *Service) warnOfEarlierUnits(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) error {
+	byChannel := map[string]UnitChanges{}
+	for i := range readings {
+		r := &readings[i]
+		all, known := byChannel[r.Channel]
+		if !known {
+			var err error
+			if all, err = readUnitChanges(iam.ForOrg(ctx, org), s.DB, org, `channel = $2`, r.Channel); err != nil {
+				return err
+			}
+			byChannel[r.Channel] = all
+		}
+		if c, found := all.After(r.Source, r.Time); found {
+			warning.From(ctx).Add("imported readings count as being in the unit of their time: " + c.advice())
+			byChannel[r.Channel] = nil
+		}
+	}
+	return nil
+}
+
+// readUnitChanges returns those that meet an SQL condition, whose arguments begin with $2.
+func readUnitChanges(ctx context.Context, from store.Viewer, org auth.OrgID, where string, args ...any) (UnitChanges, error) {
+	const q = `SELECT channel, type, source, at_ms, at_ms, unit, next_unit, factor, shift, converting FROM unit_change WHERE org = $1 AND `
+	fields := func(c *UnitChange) []any {
+		return []any{&c.Channel, &c.Type, &c.Source, &c.At, &c.Conversion.Stamp, &c.Unit, &c.NextUnit, &c.Conversion.Factor, &c.Conversion.Offset, &c.converting}
+	}
+	return store.Collect(ctx, from, fields, q+where+` ORDER BY at_ms`, append([]any{org}, args...)...)
+}
+
+const whereUnitChange = ` WHERE org = $1 AND channel = $2 AND type = $3 AND source = $4`
+
+func (c UnitChange) insert(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
+	const insert = `INSERT INTO unit_change (org, channel, type, source, at_ms, unit, next_unit, factor, shift, converting)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) ON CONFLICT DO NOTHING`
+	factor, shift := reading.FormatNumber(c.Conversion.Factor, 0), reading.FormatNumber(c.Conversion.Offset, 0)
+	if err := store.Exec(ctx, tx, insert, org, c.Channel, c.Type, c.Source, c.At, c.Unit, c.NextUnit, factor, shift, c.converting); err != nil {
+		return err
+	}
+	// Without its oldest changes, a device's past can no longer be converted.
+	const beyond = ` AND at_ms < (SELECT at_ms FROM unit_change` + whereUnitChange + ` ORDER BY at_ms DESC LIMIT 1 OFFSET $5)`
+	n, err := store.Affected(ctx, tx, `DELETE FROM unit_change`+whereUnitChange+beyond, org, c.Channel, c.Type, c.Source, maxUnitChanges-1)
+	if err != nil || n == 0 {
+		return err
+	}
+	return store.Exec(ctx, tx, `UPDATE unit_change SET factor = '0'`+whereUnitChange, org, c.Channel, c.Type, c.Source)
+}
+
+func (c UnitChange) delete(ctx context.Context, tx *store.Tx, org auth.OrgID) (found bool, err error) {
+	n, err := store.Affected(ctx, tx, `DELETE FROM unit_change`+whereUnitChange+` AND at_ms = $5`, org, c.Channel, c.Type, c.Source, c.At)
+	return n > 0, err
+}
+
+// changeOfType returns how a new display changes the unit of what is recorded, and whether it does.
+//
+// If the scale changes by just the factor between the two units, the devices send what they did, and the past is converted unasked.
+// A new unit alone may also be the correction of a label, so only the owner can tell.
+func changeOfType(typ, channel string, before, after Display) (UnitChange, bool) {
+	c := UnitChange{Channel: channel, Type: typ, Unit: cmp.Or(before.Unit, unitInName(channel)), NextUnit: cmp.Or(after.Unit, unitInName(channel))}
+	if readingfile.SameUnit(c.Unit, c.NextUnit) {
+		return c, false
+	}
+	was, is := cmp.Or(before.Meaning, &reading.Meaning{}), cmp.Or(after.Meaning, &reading.Meaning{})
+	ratio := cmp.Or(is.Scale, 1) / cmp.Or(was.Scale, 1)
+	rescaled := ratio != 1 || was.Offset != is.Offset
+	factor, related := readingfile.UnitFactor(c.Unit, c.NextUnit)
+	switch {
+	case related:
+		c.Conversion.Factor = factor
+		const noise = 1e-9
+		c.converting = math.Abs(ratio/factor-1) < noise && math.Abs(is.Offset-was.Offset*factor) <= noise*math.Abs(is.Offset)
+	case rescaled && ratio > 0:
+		c.Conversion = tsdb.Conversion{Factor: ratio, Offset: is.Offset - was.Offset*ratio}
+	}
+	return c, rescaled || c.Unit != "" && c.NextUnit != ""
+}
+
+// changeOfSource returns the change of a device whose events name another unit from some time on.
+func changeOfSource(name tsdb.Name, before, after string, at int64) UnitChange {
+	c := UnitChange{Channel: name.Channel, Source: name.Source, At: at, Unit: before, NextUnit: after}
+	c.Conversion.Factor, _ = readingfile.UnitFactor(before, after)
+	return c
+}

@@ -1,0 +1,242 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// A Past is the owner's statement about the readings from before a change of unit.
+type Past string
+
+// The statements.
+const (
+	PastUnstated Past = ""
+	PastConvert  Past = "convert" // they are to be converted to today's unit
+	PastSame     Past = "same"    // they were in today's unit all along
+)
+
+// conversionSlice is for how long a request converts by itself, and the job before it lets another organisation have a turn.
+const conversionSlice = 2 * time.Second
+
+// noteUnitChanges records how new displays change units, and what the owner states about the past. recorded has the
+// channels that have readings. It returns the changes that the channels have afterwards.
+func noteUnitChanges(
+	ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, before, after map[string]Display, recorded []string, past Past,
+) (left UnitChanges, err error) {
+	for _, channel := range recorded {
+		all, err := readUnitChanges(ctx, tx, org, `channel = $2`, channel)
+		if err != nil {
+			return nil, err
+		}
+		all = slices.DeleteFunc(all, func(c UnitChange) bool { return c.Type != typ && !(UnitChange{Type: typ}).Covers(c.Source) })
+		c, changes := changeOfType(typ, channel, displayOf(before, channel), displayOf(after, channel))
+		if changes {
+			c.At = time.Now().UnixMilli()
+			c.converting = c.converting && !slices.ContainsFunc(all, func(earlier UnitChange) bool { return !earlier.converting })
+			if err := c.insert(ctx, tx, org); err != nil {
+				return nil, err
+			}
+			all = append(all, c)
+		}
+		for i := range all {
+			if err := all[i].state(ctx, tx, org, past); err != nil {
+				return nil, err
+			}
+		}
+		if past != PastSame {
+			left = append(left, all...)
+		}
+	}
+	return left, nil
+}
+
+// state applies the owner's statement to a change.
+func (c *UnitChange) state(ctx context.Context, tx *store.Tx, org auth.OrgID, past Past) error {
+	switch {
+	case past == PastSame:
+		_, err := c.delete(ctx, tx, org)
+		return err
+	case past != PastConvert:
+		return nil
+	case c.Conversion.Factor == 0:
+		return errs.E(errs.Invalid, "past: the readings of %s cannot be converted from %.40q to %.40q; import them anew with --replace, then give --past same",
+			reading.QuoteChannel(c.Channel), c.Unit, c.NextUnit)
+	}
+	c.converting = true
+	return store.Exec(ctx, tx, `UPDATE unit_change SET converting = TRUE`+whereUnitChange+` AND at_ms = $5`, org, c.Channel, c.Type, c.Source, c.At)
+}
+
+// describe says for the audit log what becomes of the past.
+func (all UnitChanges) describe(past Past) string {
+	if past == PastSame {
+		return "in today's unit all along"
+	}
+	var texts []string
+	for _, c := range all {
+		if c.converting {
+			texts = append(texts, fmt.Sprintf("%s: converted from %q to %q", c.Channel, c.Unit, c.NextUnit))
+		}
+	}
+	return strings.Join(slices.Compact(texts), "; ")
+}
+
+// channelsWithOtherUnit returns the channels that have readings on devices of a type, and that a statement or a new unit among some displays is about.
+// Other changes of a type do not depend on the history being reachable.
+func (s *Service) channelsWithOtherUnit(
+	ctx context.Context, org auth.OrgID, typ string, displays map[string]Display, past Past,
+) (recorded []string, err error) {
+	ctx = iam.ForOrg(ctx, org)
+	before, err := store.Read(ctx, s.DB, func(tx *store.Tx) (map[string]Display, error) { return readDisplays(ctx, tx, org, typ) })
+	if err != nil {
+		return nil, err
+	}
+	displays = maps.Clone(displays)
+	maps.DeleteFunc(displays, func(channel string, d Display) bool { return past == PastUnstated && d.Unit == before[channel].Unit })
+	if len(displays) == 0 {
+		return nil, nil
+	}
+	s.awaitRecorded(ctx, org) // so that earlier events are recorded in the earlier unit
+	names, err := s.Store.ChannelNames(ctx, org)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		_, named := displays[name.Channel]
+		_, common := displays[reading.WithoutBrackets(name.Channel)]
+		if !named && !common {
+			continue
+		}
+		err := s.Store.Latest(ctx, org, name.Channel, func(some []tsdb.Latest) error {
+			if slices.ContainsFunc(some, func(l tsdb.Latest) bool { return UnitChange{Type: typ}.Covers(l.Source) }) {
+				return errFound
+			}
+			return nil
+		})
+		if errors.Is(err, errFound) {
+			recorded = append(recorded, name.Channel)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return recorded, nil
+}
+
+// finishUnitChanges converts as much as a request has time for, and warns of the changes that are left.
+func (s *Service) finishUnitChanges(ctx context.Context, org auth.OrgID, changes UnitChanges) {
+	if slices.ContainsFunc(changes, func(c UnitChange) bool { return c.converting }) {
+		release := s.holdBackfill(org)
+		s.try(ctx, "convert readings", s.convertSome(ctx, org))
+		release()
+		s.conversionDue.Notify()
+	}
+	for _, c := range changes {
+		left, err := readUnitChanges(ctx, s.DB, org, `channel = $2 AND type = $3 AND source = $4 AND at_ms = $5`, c.Channel, c.Type, c.Source, c.At)
+		if err != nil || len(left) > 0 {
+			warning.From(ctx).Add(c.advice())
+			continue
+		}
+		warning.From(ctx).Add("the earlier readings of " + reading.QuoteChannel(c.Channel) + " were converted to the new unit; " +
+			"the limits of alarm rules and the formulas that read it are unchanged")
+	}
+}
+
+// runConversions converts readings for half of the time, until ctx ends.
+func (s *Service) runConversions(ctx context.Context) {
+	background.Run(ctx, s.Log, background.Job{
+		Do: s.conversionRound, AtStart: true, Every: time.Minute, Wake: s.conversionDue,
+		Rest:    func(r background.Result) time.Duration { return min(max(r.Took, time.Second), time.Minute) },
+		Retry:   sleep.Backoff{Min: time.Second, Max: time.Minute},
+		Failure: "history: cannot convert readings to their new unit; will retry", Warn: true,
+	})
+}
+
+func (s *Service) conversionRound(ctx context.Context) error {
+	orgs, failed := store.Column[auth.OrgID](store.ForAll(ctx), s.DB, `SELECT DISTINCT org FROM unit_change WHERE converting`)
+	for _, org := range orgs {
+		s.conversionDue.Notify()
+		if lock := &s.locksOf(org).backfill; lock.TryLock() {
+			failed = errors.Join(failed, s.convertSome(iam.ForOrg(ctx, org), org))
+			lock.Unlock()
+		}
+	}
+	return failed
+}
+
+// convertSome works on an organisation's conversions for a slice, oldest first. The caller holds the lock for backfills.
+// The store converts a channel at once and only once, so the position in the fleet need not outlast a restart.
+func (s *Service) convertSome(ctx context.Context, org auth.OrgID) error {
+	all, err := readUnitChanges(ctx, s.DB, org, `converting`)
+	if err != nil || s.isPaused(org) {
+		return err
+	}
+	defer s.DB.Changes().Announce(store.Change{Org: string(org), Kind: store.Audited}) // for open dashboards
+	defer s.historyChanged(org)
+	deadline, position := time.Now().Add(conversionSlice), &s.locksOf(org).conversion
+	for _, c := range all {
+		if position.change != c {
+			sources, err := s.sourcesOf(ctx, org, c)
+			if err != nil {
+				return err
+			}
+			*position = conversionPosition{c, sources}
+		}
+		for ; len(position.left) > 0; position.left = position.left[1:] {
+			if time.Now().After(deadline) {
+				return nil
+			}
+			name := tsdb.Name{Source: position.left[0], Channel: c.Channel}
+			_, err := s.Store.Correct(ctx, org, tsdb.Correction{Name: name, Periods: []tsdb.Span{{To: c.At}}, Conversion: c.Conversion})
+			if err != nil {
+				return err
+			}
+		}
+		err := s.DB.Update(ctx, func(tx *store.Tx) error {
+			found, err := c.delete(ctx, tx, org)
+			if err != nil || !found || s.OnConverted == nil {
+				return err
+			}
+			return s.OnConverted(ctx, tx, org, c)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A conversionPosition has the sources that a change has yet to be applied to.
+type conversionPosition struct {
+	change UnitChange
+	left   []string
+}
+
+// sourcesOf returns the sources that have the channel of a change, with the deleted devices.
+func (s *Service) sourcesOf(ctx context.Context, org auth.OrgID, c UnitChange) (sources []string, err error) {
+	if c.Source != "" {
+		return []string{c.Source}, nil
+	}
+	err = s.Store.Latest(ctx, org, c.Channel, func(some []tsdb.Latest) error {
+		for _, l := range some {
+			if c.Covers(l.Source) {
+				sources = append(sources, l.Source)
+			}
+		}
+		return nil
+	})
+	return sources, err
+}
