@@ -1504,6 +1504,12 @@ type DownloadToken struct {
 	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
 }
 
+// EarlierUnit is as the API has it.
+type EarlierUnit struct {
+	Before time.Time `json:"before"`
+	Unit   string    `json:"unit"` // Empty if it is not known.
+}
+
 // EdgeConfiguration is as the API has it.
 type EdgeConfiguration struct {
 	Comment string `json:"comment,omitzero"`
@@ -2038,7 +2044,7 @@ type ImportPreview struct {
 	DeviceLimit int64            `json:"device_limit"`    // How many channels a device may have.
 	Devices     []DeviceCapacity `json:"devices"`         // In the order of the request.
 	Limit       int64            `json:"limit"`           // How many channels an organisation may have.
-	Stated      []StatedChannel  `json:"stated,omitzero"` // The channels that have a meaning in their device's type.
+	Stated      []StatedChannel  `json:"stated,omitzero"` // The channels that have a unit, or a meaning in their device's type.
 }
 
 // ImportScope is as the API has it.
@@ -4727,10 +4733,12 @@ type StateValue struct {
 
 // StatedChannel is as the API has it.
 type StatedChannel struct {
-	Channel   string `json:"channel"`
-	Converted bool   `json:"converted,omitzero"` // The type has a scale, an offset or missing values, which an import does not apply.
-	Device    string `json:"device"`             // As in the request.
-	Kind      string `json:"kind,omitzero"`
+	Channel      string        `json:"channel"`
+	Converted    bool          `json:"converted,omitzero"`     // The type has a scale, an offset or missing values, which an import does not apply.
+	Device       string        `json:"device"`                 // As in the request.
+	EarlierUnits []EarlierUnit `json:"earlier_units,omitzero"` // Oldest first.
+	Kind         string        `json:"kind,omitzero"`
+	Unit         string        `json:"unit,omitzero"`
 }
 
 // Step is as the API has it.

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -135,15 +136,31 @@ type ImportPreview struct {
 	Available   int              `json:"available" doc:"How many more channels the organisation may have."`
 	Limit       int              `json:"limit" doc:"How many channels an organisation may have."`
 	DeviceLimit int              `json:"device_limit" doc:"How many channels a device may have."`
-	Stated      []StatedChannel  `json:"stated,omitempty" doc:"The channels that have a meaning in their device's type."`
+	Stated      []StatedChannel  `json:"stated,omitempty" doc:"The channels that have a unit, or a meaning in their device's type."`
 }
 
-// StatedChannel is what a device's type states about a channel of an ImportPlan.
+// StatedChannel is what is known about a channel of an ImportPlan.
 type StatedChannel struct {
-	Device    string       `json:"device" doc:"As in the request."`
-	Channel   string       `json:"channel"`
-	Kind      reading.Kind `json:"kind,omitempty"`
-	Converted bool         `json:"converted,omitempty" doc:"The type has a scale, an offset or missing values, which an import does not apply."`
+	Device    string        `json:"device" doc:"As in the request."`
+	Channel   string        `json:"channel"`
+	Kind      reading.Kind  `json:"kind,omitempty"`
+	Converted bool          `json:"converted,omitempty" doc:"The type has a scale, an offset or missing values, which an import does not apply."`
+	Unit      string        `json:"unit,omitempty"`
+	Earlier   []EarlierUnit `json:"earlier_units,omitempty" doc:"Oldest first."`
+}
+
+// EarlierUnit is the unit of a channel's readings before some time.
+type EarlierUnit struct {
+	Before time.Time `json:"before"`
+	Unit   string    `json:"unit" doc:"Empty if it is not known."`
+}
+
+func statedChannel(x readingfile.Statement) StatedChannel {
+	out := StatedChannel{Device: x.Device, Channel: x.Channel, Kind: x.Kind, Converted: x.Converted, Unit: x.Unit}
+	for _, e := range x.Earlier {
+		out.Earlier = append(out.Earlier, EarlierUnit{time.UnixMilli(e.Before).UTC(), e.Unit})
+	}
+	return out
 }
 
 // DeviceCapacity is the part of an ImportPreview for one device.
@@ -175,7 +192,7 @@ func (s *server) previewImport(ctx context.Context, actor iam.Actor, in *inOrgBo
 	for i, c := range sources {
 		out.Devices[i] = DeviceCapacity{Device: c.Source, New: c.New, Available: c.Available}
 		for _, x := range c.Stated {
-			out.Stated = append(out.Stated, StatedChannel(x))
+			out.Stated = append(out.Stated, statedChannel(x))
 		}
 	}
 	return &body[ImportPreview]{Body: out}, nil

@@ -182,7 +182,7 @@ func (e *env) saveDisplay(ctx context.Context, r *remote, c *cobra.Command, typ 
 	if f.formula != "" {
 		e.note("It is computed from now on. --since 30d also computes the past.")
 	} else if changesMeaning(c) {
-		e.note("This applies to the readings that arrive from now on. Those that are recorded stay as they are, unless they are converted to a new unit.")
+		e.note("This applies to the readings that arrive from now on. Those that are recorded stay as they are, unless the unit has changed.")
 	}
 	if !f.reset && display.Formula == nil && display.Meaning.List == "" && r.lacksChannel(ctx, typ, display.Channel) {
 		e.note("warning: the devices of type %s have other channels, but none called %q so far; --reset removes it again", typ, display.Channel)

@@ -37,7 +37,11 @@ func checkCapacity(ctx context.Context, r *remote, all map[string][]string) (sta
 			return nil, err
 		}
 		for _, x := range preview.Stated {
-			stated = append(stated, readingfile.Statement{Device: x.Device, Channel: x.Channel, Kind: reading.Kind(x.Kind), Converted: x.Converted})
+			s := readingfile.Statement{Device: x.Device, Channel: x.Channel, Kind: reading.Kind(x.Kind), Converted: x.Converted, Unit: x.Unit}
+			for _, e := range x.EarlierUnits {
+				s.Earlier = append(s.Earlier, readingfile.EarlierUnit{Before: e.Before.UnixMilli(), Unit: e.Unit})
+			}
+			stated = append(stated, s)
 		}
 		for _, d := range preview.Devices {
 			added[d.Device] += d.New

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/csvsheet"
@@ -14,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -135,6 +137,9 @@ func (w *readingsWriter) write(ctx context.Context, v tsdb.View, name tsdb.Name,
 			if change, found := w.changes.After(name.Source, p.Time); found {
 				ownUnit, note = change.Unit, "Recorded before the unit was changed."
 			}
+			if isLongInteger(p) {
+				note = strings.TrimSpace(note + " " + readingfile.LongNumberNote)
+			}
 			w.out.Text(ownUnit)
 			w.out.ExactTime(p.At())
 			w.out.Text(note)
@@ -159,16 +164,21 @@ func (w *readingsWriter) write(ctx context.Context, v tsdb.View, name tsdb.Name,
 
 // addValue adds a reading's value. A spreadsheet keeps 15 digits, so a longer integer is written as a text.
 func addValue(out *csvsheet.Writer, p tsdb.Point) {
-	switch size := math.Abs(p.Sum); {
+	switch {
 	case p.Text != "":
 		out.Text(p.Text)
 	case p.Count > 1:
 		out.Number(p.Mean())
 	case p.Residue != 0:
 		out.Text(reading.FormatNumber(p.Sum, p.Residue))
-	case size >= 1e15 && size <= math.MaxUint64 && size == math.Trunc(size):
+	case isLongInteger(p):
 		out.Text(strconv.FormatFloat(p.Sum, 'f', 0, 64))
 	default:
 		out.Number(p.Sum)
 	}
+}
+
+func isLongInteger(p tsdb.Point) bool {
+	size := math.Abs(p.Sum)
+	return p.Count == 1 && (p.Residue != 0 || size >= 1e15 && size <= math.MaxUint64 && size == math.Trunc(size))
 }

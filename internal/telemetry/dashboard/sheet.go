@@ -237,10 +237,15 @@ func (s *sheet) value(v Value) {
 }
 
 func (s *sheet) values(c *Content) {
-	s.header("Device", "Channel", "Value", "Unit", s.TimeHeading("Time"))
+	s.header("Device", "Channel", "Value", "Unit", s.TimeHeading("Time"), "Exact time")
 	for _, line := range c.Lines {
 		s.Text(line.Origin, line.Label())
 		s.value(line.Value)
+		if line.Value.Last != nil {
+			s.ExactTime(line.Value.Last.At())
+		} else {
+			s.Text("")
+		}
 		s.endRow()
 	}
 }

@@ -22,7 +22,7 @@ type SourceCapacity struct {
 	Source    string                  // its full name
 	New       int                     // how many of the named channels do not exist yet
 	Available int                     // how many more channels the source may have
-	Stated    []readingfile.Statement // by its type, about the named channels
+	Stated    []readingfile.Statement // about the named channels
 }
 
 // Capacity tells whoever may import how many channels an import would add to each source,
@@ -42,10 +42,7 @@ func (s *Service) Capacity(
 	if err != nil {
 		return nil, 0, err
 	}
-	meanings, err := s.Meanings(ctx, org)
-	if err != nil {
-		return nil, 0, err
-	}
+	stated := statements{r: r, changes: map[string]UnitChanges{}}
 	for _, w := range wanted {
 		source, err := r.Source(ctx, w.Source)
 		if err != nil {
@@ -56,12 +53,10 @@ func (s *Service) Capacity(
 			return nil, 0, err
 		}
 		c := SourceCapacity{Source: source, Available: tsdb.MaxPerSource - len(names)}
-		typ, _, _ := strings.Cut(source, ":")
+		if c.Stated, err = stated.of(ctx, source, w); err != nil {
+			return nil, 0, err
+		}
 		for _, channel := range w.Channels {
-			if m := meanings[typ].Of(channel); m != nil && r.Table.IsDevice(source) {
-				converted := m.Scales() || len(m.Missing) > 0
-				c.Stated = append(c.Stated, readingfile.Statement{Device: w.Source, Channel: channel, Kind: m.Kind, Converted: converted})
-			}
 			if _, exists := slices.BinarySearchFunc(names, channel, compareChannel); !exists {
 				c.New++
 			}
@@ -73,4 +68,53 @@ func (s *Service) Capacity(
 
 func compareChannel(name tsdb.Name, channel string) int {
 	return strings.Compare(name.Channel, channel)
+}
+
+// statements finds what is known about the channels of an import.
+type statements struct {
+	r       *Reader
+	changes map[string]UnitChanges // by channel
+}
+
+// of returns the statements about those of a source's channels that have a meaning or a unit.
+func (x statements) of(ctx context.Context, source string, w SourceChannels) (all []readingfile.Statement, err error) {
+	for names := range slices.Chunk(w.Channels, iam.MaxLimit) {
+		var channels []Channel
+		for _, name := range names {
+			channels = append(channels, Channel{tsdb.Name{Source: source, Channel: name}, x.r})
+		}
+		displays, err := x.r.Displays(ctx, channels...)
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range channels {
+			d := displays[c.Name]
+			if d.Meaning == nil && d.Unit == "" {
+				continue
+			}
+			s := readingfile.Statement{Device: w.Source, Channel: c.Channel, Unit: d.Unit}
+			if m := d.Meaning; m != nil {
+				s.Kind, s.Converted = m.Kind, m.Scales() || len(m.Missing) > 0
+			}
+			if s.Earlier, err = x.earlierUnits(ctx, c.Name); err != nil {
+				return nil, err
+			}
+			all = append(all, s)
+		}
+	}
+	return all, nil
+}
+
+func (x statements) earlierUnits(ctx context.Context, name tsdb.Name) (all []readingfile.EarlierUnit, err error) {
+	changes, known := x.changes[name.Channel]
+	if !known {
+		changes, err = x.r.UnitChanges(ctx, name.Channel)
+		x.changes[name.Channel] = changes
+	}
+	for _, c := range changes {
+		if c.Covers(name.Source) {
+			all = append(all, readingfile.EarlierUnit{Before: c.At, Unit: c.Unit})
+		}
+	}
+	return all, err
 }

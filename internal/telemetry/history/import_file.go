@@ -111,7 +111,7 @@ func (c cancellable) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 // checkCapacity refuses a file with an unknown device, or with more new channels than fit.
-// It gives the file the kinds that the devices' types state.
+// It gives the file the kinds and units of its channels.
 func (s *Service) checkCapacity(ctx context.Context, a iam.Actor, org auth.OrgID, file *readingfile.File) error {
 	channels := file.Channels()
 	var wanted []SourceChannels

@@ -1,6 +1,7 @@
 package readingfile
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -41,7 +42,8 @@ type stream struct {
 // A streamColumn is the cells of a stream below one title.
 type streamColumn struct {
 	title string
-	at    Place // of the first one
+	at    Place  // of the first one
+	unit  string // in its title
 	contents
 	decimal decimalSurvey
 	channel *channel
@@ -52,6 +54,7 @@ type channel struct {
 	device, name string
 	contents
 	unit       string
+	earlier    []EarlierUnit
 	hasUnits   bool // its units could be brought to one
 	isText     bool // also the cells that look like numbers
 	kindStated bool // by an option
@@ -132,10 +135,14 @@ func (f *File) nameChannels() {
 		for _, c := range s.columns {
 			c.channel = n.channelOf(s, c)
 			c.channel.merge(c.contents)
+			c.unit = cmp.Or(unitInTitle(c.title), unitInTitle(s.series))
+			if c.numbers && len(c.named) == 0 {
+				c.channel.addNamed(c.unit)
+			}
 		}
 	}
 	for _, c := range f.channels {
-		c.unit, c.hasUnits = c.commonUnit(f.options.Units)
+		f.decideUnit(c)
 	}
 	f.decideKinds()
 }

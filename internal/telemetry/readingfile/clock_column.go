@@ -75,7 +75,7 @@ func (r *row) clockCell(column int) string {
 func (w *walker) findClockColumn() {
 	r, t := &w.row, w.row.table
 	g := &t.groups[0]
-	if len(t.groups) > 1 || g.date != none && g.time != none || w.file.options.TimeColumn != "" || t.isExport || t.isInflux() {
+	if len(t.groups) > 1 || g.date != none && g.time != none || w.file.options.TimeColumn != "" || t.marksTexts() || t.isInflux() {
 		return
 	}
 	dateColumn := max(g.date, g.time)
@@ -84,7 +84,7 @@ func (w *walker) findClockColumn() {
 		return
 	}
 	for i, title := range t.titles {
-		isName := i == t.device || i == t.entity || slices.Contains(t.series, i)
+		isName := i == t.zone || i == t.device || i == t.entity || slices.Contains(t.series, i)
 		if i == dateColumn || isName || title == "" || !w.file.isClockOf(date, r.clockCell(i)) {
 			continue
 		}
@@ -99,7 +99,7 @@ func (w *walker) findClockColumn() {
 		// A date at midnight may be the first of a column that has its own times of day.
 		byTitle := !atMidnight && (hasWord(title, startWords) || hasWord(title, endWords))
 		if byTitle || w.file.clockTitles[title] {
-			t.useClock(dateColumn, i)
+			t.useClock(dateColumn, i, &w.file.options)
 			w.readTimes()
 			return
 		}
@@ -116,10 +116,10 @@ func (f *File) isClockOf(date, cell string) bool {
 }
 
 // useClock makes a column the time of day of the table's only group.
-func (t *table) useClock(date, clock int) {
+func (t *table) useClock(date, clock int, o *Options) {
 	g := &t.groups[0]
 	g.date, g.time = date, clock
-	g.zone = cmp.Or(zoneInTitle(t.titles[clock]), g.zone)
+	g.zone = cmp.Or(zoneIn(t.titles[clock], o), g.zone)
 	g.values = slices.DeleteFunc(g.values, func(c column) bool { return c.index == clock })
 	t.clocks = nil
 	t.clockNote = fmt.Sprintf("The time of day is from the column %s. Name another with --time-column, or %s for none",

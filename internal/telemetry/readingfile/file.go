@@ -114,15 +114,16 @@ type File struct {
 	Readings    int64
 	First, Last time.Time
 
-	options  Options
-	source   source
-	date1904 bool
-	stated   map[[2]string]Statement // by device and channel
+	options   Options
+	source    source
+	date1904  bool
+	stated    map[[2]string]Statement // by device and channel
+	isApplied bool                    // the channels' own units are known
 
 	// What the first pass finds.
 	header         Place // the last one
-	isExport       bool
-	separator      byte // of a CSV file
+	isExport       bool  // or a download
+	separator      byte  // of a CSV file
 	titleNotes     notes
 	clockTitles    map[string]bool // of columns whose times of day tell rows of one date apart
 	order          dateOrder
@@ -309,8 +310,13 @@ func (s *surveyor) addRow(r *row) error {
 			}
 			x := parseCell(r.cells[c.index])
 			column.add(x)
-			if !t.isExport { // which marks its texts
+			if x.kind == numberCell && x.unit == "" {
+				column.addNamed(r.unitOf(c))
+			}
+			if !t.marksTexts() {
 				column.spellings.add(r.cells[c.index], x)
+			} else if t.isDownload() && strings.Contains(x.number, ",") {
+				x.point = false // it has no groups of digits
 			}
 			if x.kind == numberCell && !r.isNumeric(c.index) && !t.decimalPoint {
 				s.addMark(column, x)

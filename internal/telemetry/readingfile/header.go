@@ -1,6 +1,7 @@
 package readingfile
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,6 +25,7 @@ const (
 	entityRole // a device as another product calls it
 	seriesRole // the name of the channel, if there is a column "value"
 	ignoredRole
+	remarkRole // it explains other columns
 )
 
 // roles has the usual titles, in lower case.
@@ -58,6 +60,9 @@ type table struct {
 	series []int // their cells, joined, name the channel
 	tags   []int // of an InfluxDB series
 	result int   // of an InfluxDB query
+	zone   int   // of the row's times
+	exact  int   // the exact time of a download
+	note   int   // of a download
 
 	untitled []int
 	defaults []string // for empty cells
@@ -76,14 +81,16 @@ type table struct {
 // A group is a time with its values. A table has several if it repeats its time column.
 type group struct {
 	date, time int
-	zone       *time.Location // if the title names it
+	zone       *namedZone // if the file names it
 	values     []column
 }
 
 // A column holds readings. Without a title, the row's series or entity names them.
 type column struct {
-	index int
-	title string
+	index      int
+	title      string
+	unit       string // from the row of units or a caption
+	unitColumn int
 }
 
 func noHeader(o *Options) error {
@@ -96,12 +103,13 @@ func noHeader(o *Options) error {
 
 // parseHeader returns the table that a row starts, or nil if it is no header.
 func parseHeader(r *record, annotations map[string][]string, o *Options) *table {
-	t := &table{at: r.Place, device: none, entity: none, result: none}
+	t := &table{at: r.Place, device: none, entity: none, result: none, zone: none, exact: none}
 	for _, cell := range r.cells {
 		t.titles = append(t.titles, strings.Join(strings.FieldsFunc(cell, isLineSpace), " "))
 	}
 	if t.isInflux() {
 		t.layOutInflux(annotations, o)
+		t.findUnitColumns()
 		return t
 	}
 	columns := t.assignRoles(o)
@@ -111,10 +119,13 @@ func parseHeader(r *record, annotations map[string][]string, o *Options) *table 
 	if isCaption(r, columns, o.Now) {
 		return nil
 	}
-	t.layOut(columns)
+	t.recogniseDownload(columns, o)
+	t.layOut(columns, o)
 	if t.valueColumns() == 0 {
 		return nil
 	}
+	t.zone = slices.IndexFunc(t.titles, func(title string) bool { return isTitleIn(zoneTitles, title) })
+	t.findUnitColumns()
 	return t
 }
 
@@ -202,7 +213,7 @@ func (t *table) findRareTime(columns []role) {
 }
 
 // layOut makes the table's groups.
-func (t *table) layOut(columns []role) {
+func (t *table) layOut(columns []role, o *Options) {
 	value := t.findNames(columns)
 	g := group{date: none, time: none}
 	seen := map[string]int{}
@@ -212,13 +223,15 @@ func (t *table) layOut(columns []role) {
 		case title == "":
 			t.untitled = append(t.untitled, i)
 		case r == timeRole, r == dateRole:
-			g = t.addTime(g, i, r)
+			g = t.addTime(g, i, r, o)
+		case r == ignoredRole && (isTitleIn(unitTitles, title) || isTitleIn(zoneTitles, title)):
+			t.notes = append(t.notes, fmt.Sprintf("The column %s is not imported as a channel, but says how to read its row", quote(title)))
 		case r == ignoredRole:
 			t.ignore(i)
 		case i == value:
 			g.values = append(g.values, column{index: i})
 		case r == valueRole:
-			g.values = append(g.values, column{i, t.uniqueTitle(i, seen)})
+			g.values = append(g.values, column{index: i, title: t.uniqueTitle(i, seen)})
 		}
 	}
 	t.groups = append(t.groups, g)
@@ -250,7 +263,7 @@ func (t *table) findNames(columns []role) (value int) {
 	t.isExport = slices.Equal(t.titles, exportTitles)
 	for i, r := range columns {
 		switch {
-		case r == timeRole, r == dateRole, i == value, i == t.device, i == t.entity, slices.Contains(t.series, i):
+		case r == timeRole, r == dateRole, r == remarkRole, i == value, i == t.device, i == t.entity, slices.Contains(t.series, i):
 		case isLong, r == deviceRole:
 			columns[i] = ignoredRole
 		default:
@@ -263,7 +276,7 @@ func (t *table) findNames(columns []role) (value int) {
 var exportTitles = []string{"time", "device", "channel", "value"}
 
 // addTime adds a date or time column to g. The same title once more starts a new group.
-func (t *table) addTime(g group, i int, r role) group {
+func (t *table) addTime(g group, i int, r role, o *Options) group {
 	previous := g.time
 	if r == dateRole {
 		previous = g.date
@@ -281,26 +294,8 @@ func (t *table) addTime(g group, i int, r role) group {
 	} else {
 		g.time = i
 	}
-	if zone := zoneInTitle(t.titles[i]); zone != nil {
-		g.zone = zone
-		t.notes = append(t.notes, fmt.Sprintf("Times without an offset are in %s, as the title %s says", zone, quote(t.titles[i])))
-	}
+	g.zone = cmp.Or(zoneIn(t.titles[i], o), g.zone)
 	return g
-}
-
-// zoneInTitle returns the zone in a title such as "Time (UTC)" or "Date Time, GMT+02:00", or nil.
-func zoneInTitle(title string) *time.Location {
-	title = strings.ToUpper(title)
-	start := max(strings.Index(title, "UTC"), strings.Index(title, "GMT"))
-	if start < 0 {
-		return nil
-	}
-	name := strings.TrimRight(title[start:], ")] ")
-	var t timestamp
-	if rest, ok := t.cutZone(strings.ToLower(name)); !ok || rest != "" {
-		return nil
-	}
-	return time.FixedZone(name, t.offset)
 }
 
 func (t *table) ignore(i int) {

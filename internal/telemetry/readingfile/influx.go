@@ -40,7 +40,7 @@ func (t *table) layOutInflux(annotations map[string][]string, o *Options) {
 		case value != none, groupKey.cell(i) == "true", strings.EqualFold(title, o.DeviceColumn):
 			tags = append(tags, i)
 		default:
-			g.values = append(g.values, column{i, title})
+			g.values = append(g.values, column{index: i, title: title})
 		}
 	}
 	t.groups = []group{g}

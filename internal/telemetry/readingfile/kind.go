@@ -105,7 +105,7 @@ func (f *File) decideKinds() {
 	for _, c := range f.channels {
 		c.isText = slices.Contains(f.options.Texts, c.name)
 		c.kindStated = c.isText || slices.Contains(f.options.Numbers, c.name)
-		if kind := f.stated[[2]string{c.device, c.name}].Kind; !c.kindStated && kind != "" && kind != reading.KindState {
+		if kind := f.stated[[2]string{c.device, c.name}].Kind; !c.kindStated && kind != "" && kind != reading.KindState && !f.isExport {
 			c.isText, c.kindStated = kind == reading.KindText, true
 		}
 		if !c.kindStated {
@@ -115,16 +115,21 @@ func (f *File) decideKinds() {
 	}
 }
 
-// A Statement is what a device's type states about one of a file's channels.
+// A Statement is what a device's type, or its history, states about one of a file's channels.
 type Statement struct {
 	Device, Channel string // as Channels names them
 	Kind            reading.Kind
 	Converted       bool // the type has a scale, an offset or values that mean "no reading"
+	Unit            string
+	Earlier         []EarlierUnit // oldest first
 }
 
-// Apply checks the file again with the kinds that device types state. An export says itself what its values are.
+// Apply checks the file again with the kinds and units that its channels have. An export says itself what its values are.
 func (f *File) Apply(all []Statement, progress func(float64) error) error {
-	if len(all) == 0 || f.isExport {
+	f.isApplied = true
+	namesUnits := slices.ContainsFunc(f.channels, func(c *channel) bool { return len(c.units)+len(c.named) > 0 })
+	statesMeaning := slices.ContainsFunc(all, func(s Statement) bool { return s.Kind != "" || s.Converted })
+	if !namesUnits && (!statesMeaning || f.isExport) {
 		return nil
 	}
 	f.stated = map[[2]string]Statement{}
@@ -149,7 +154,7 @@ func (f *File) checkKinds() error {
 
 // noteKind shows the guess about a cell that can be read as a number.
 func (p *pass) noteKind(r *row, text string, c *channel) {
-	if p.stated[[2]string{c.device, c.name}].Converted && !p.tally.notes.count(r.Place, "converted") {
+	if p.stated[[2]string{c.device, c.name}].Converted && c.unit == "" && !p.isExport && !p.tally.notes.count(r.Place, "converted") {
 		p.tally.notes.add(r.Place, "converted", "Channels such as %s are imported as they are, without the scale, offset "+
 			"and missing values of their type. If the file has raw values, convert them first", quote(c.name))
 	}

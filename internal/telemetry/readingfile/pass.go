@@ -1,6 +1,7 @@
 package readingfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -23,6 +24,7 @@ type pass struct {
 	*File
 	sender *sender
 	zone   localZone
+	zones  map[string]*namedZone // by their cells
 	tally  tally
 
 	mistakes      Mistakes
@@ -165,7 +167,7 @@ func (p *pass) addGroup(r *row, group int) error {
 		if column == nil {
 			return errChanged
 		}
-		if err := p.addCell(r, c.index, column.channel, at); err != nil {
+		if err := p.addCell(r, c.index, cmp.Or(r.unitOf(c), column.unit), column.channel, at); err != nil {
 			return err
 		}
 	}
@@ -179,20 +181,15 @@ func (p *pass) timeOf(r *row, group int, s *stream) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	var first, second int64
-	exists := true
-	switch zone := r.table.groups[group].zone; {
-	case t.zoned:
-		first = clock - int64(t.offset)
-		second = first
-	case zone != nil:
-		_, offset := time.Unix(clock, 0).In(zone).Zone()
-		first = clock - int64(offset)
-		second = first
-	default:
-		first, second, exists = p.zone.instants(clock)
+	zone := &p.zone
+	first, second, exists := clock-int64(t.offset), clock-int64(t.offset), true
+	if !t.zoned {
+		if zone, err = p.zoneOf(r, group, clock); err != nil {
+			return time.Time{}, err
+		}
+		first, second, exists = zone.instants(clock)
 	}
-	at, later := time.Unix(first, int64(t.nanos)), time.Unix(second, int64(t.nanos))
+	at, later := time.Unix(first, int64(t.nanos)).In(zone.Location), time.Unix(second, int64(t.nanos)).In(zone.Location)
 	if at.UnixMilli() <= 0 || at.Sub(p.options.Now) > reading.MaxAhead {
 		return at, fmt.Errorf("the time %s is before 1970 or in the future; check it and --zone", quote(t.cell))
 	}
@@ -227,14 +224,14 @@ func (p *pass) recordOrder(r *row, t *rowTime, s *stream, at, later time.Time, e
 		p.all.add(at, r.index)
 	default:
 		known := len(s.hours)
-		s.addRepeated(at.In(p.options.Zone), r, t.cell)
+		s.addRepeated(at, r, t.cell)
 		p.repeatedHours += len(s.hours) - known
-		p.all.addRepeated(at.In(p.options.Zone), r, t.cell)
+		p.all.addRepeated(at, r, t.cell)
 	}
 }
 
 func (p *pass) pickHour(r *row, t *rowTime, s *stream, first, second time.Time) time.Time {
-	isSecond, settled := p.isSecondHour(&s.sequence, changeKey(first.In(p.options.Zone)), r.index)
+	isSecond, settled := p.isSecondHour(&s.sequence, changeKey(first), r.index)
 	if settled {
 		p.tally.notes.add(r.Place, "repeated hour", "Times such as %s occur twice, as the clocks went back. The order of the rows told them apart", quote(t.cell))
 	} else {
@@ -257,19 +254,19 @@ func (p *pass) noteTime(r *row, t *rowTime, at time.Time, exists bool) {
 	if !exists && !n.count(r.Place, "skipped hour") {
 		n.add(r.Place, "skipped hour", "%s does not exist, as the clocks went forward, and was read as %s. "+
 			"If the logger ignores summer time, delete these channels and import again with its offset, as in --zone +01:00",
-			quote(t.cell), at.In(p.options.Zone).Format(layout))
+			quote(t.cell), at.Format(layout))
 	}
 	if (t.compact || t.date.shortYear && p.orderAssumed) && !n.count(r.Place, "date") {
-		n.add(r.Place, "date", "Dates were read like %s, which is %s", quote(t.cell), at.In(p.options.Zone).Format(layout))
+		n.add(r.Place, "date", "Dates were read like %s, which is %s", quote(t.cell), at.Format(layout))
 	}
 }
 
-func (p *pass) addCell(r *row, index int, c *channel, at time.Time) error {
+func (p *pass) addCell(r *row, index int, unit string, c *channel, at time.Time) error {
 	if c.mistake != nil {
 		return c.mistake
 	}
 	v := reading.Value{Channel: c.name, Time: at.UnixMilli(), Nanos: int32(at.Nanosecond() % 1e6)}
-	skip, err := p.readValue(r, index, c, &v)
+	skip, err := p.readValue(r, index, unit, c, &v)
 	if err != nil {
 		return err
 	}
@@ -312,10 +309,10 @@ func (p *pass) noteSameTime(r *row, c *channel, v reading.Value) {
 	}
 }
 
-// readValue fills in the number or the text of a cell, or returns why it is left out.
-func (p *pass) readValue(r *row, index int, c *channel, v *reading.Value) (*reason, error) {
+// readValue fills in the number or the text of a cell, or returns why it is left out. unit is the one that the file names outside of the cell.
+func (p *pass) readValue(r *row, index int, unit string, c *channel, v *reading.Value) (*reason, error) {
 	text := r.cells[index]
-	if r.table.isExport && text == reading.Escape(reading.EmptyText) {
+	if r.table.marksTexts() && text == reading.Escape(reading.EmptyText) {
 		v.Text = reading.EmptyText
 		return nil, nil
 	}
@@ -325,13 +322,13 @@ func (p *pass) readValue(r *row, index int, c *channel, v *reading.Value) (*reas
 		p.noteKind(r, text, c)
 	}
 	switch {
-	case x.kind == failedCell, x.kind == placeholderCell && !r.table.isExport && (isNumeric || !c.texts && !c.isText):
+	case x.kind == failedCell, x.kind == placeholderCell && !r.table.marksTexts() && (isNumeric || !c.texts && !c.isText):
 		return noValueReason, nil
 	case c.isText:
 	case x.kind == numberCell && (x.unit == "" || c.hasUnits):
 		decimalComma := p.decimalComma && !r.isNumeric(index) && !r.table.decimalPoint
 		if decimalComma && x.comma || !decimalComma && x.point {
-			return p.readNumber(r, text, x, x.canonical(decimalComma), c, v), nil
+			return p.readNumber(r, text, x, cmp.Or(x.unit, unit), x.canonical(decimalComma), c, v)
 		}
 		if !x.mayBeAddress() && !r.table.decimalPoint {
 			return nil, wrongMark(text, decimalComma)
@@ -362,31 +359,39 @@ func wrongMark(text string, decimalComma bool) error {
 	return fmt.Errorf("%s has a decimal %s, and the rest of the file a decimal %s", quote(text), own, file)
 }
 
-func (p *pass) readNumber(r *row, text string, x cell, digits string, c *channel, v *reading.Value) *reason {
+func (p *pass) readNumber(r *row, text string, x cell, unit, digits string, c *channel, v *reading.Value) (*reason, error) {
+	to, converted, err := p.conversion(c, unit, v.Time)
+	if err != nil {
+		return nil, err
+	}
 	number, residue, exact, err := reading.ParseNumber(digits)
-	converted := x.unit != "" && x.unit != c.unit
 	if converted && err == nil {
-		number, residue = convert(number, x.unit, c.unit), 0
+		number, residue = convert(number, knownUnit(unit), to), 0
 	}
 	if err != nil || math.Abs(number) > reading.MaxNumber {
-		return tooLargeReason
+		return tooLargeReason, nil
 	}
 	v.Number, v.Residue = number, residue
 	var topic, format string
 	switch {
 	case converted:
-		topic, format = "convert "+c.unit, "Numbers were converted to one unit: %s in %s is %s "+strings.ReplaceAll(c.unit, "%", "%%")
+		topic, format = "convert "+to, "Numbers were converted to one unit: %s in %s is %s "+strings.ReplaceAll(to, "%", "%%")
+		if x.unit == "" {
+			text += " " + unit
+		}
+	case unit != "" && unit != to && knownUnit(to) == "" && !SameUnit(unit, to):
+		topic, format = "same "+to, "The file's unit was taken to be the channel's: %s in %s is %s "+strings.ReplaceAll(quote(to), "%", "%%")
 	case x.unit != "":
-		topic, format = "unit "+c.unit, "Units were removed: %s in %s is %s"
+		topic, format = "unit "+to, "Units were removed: %s in %s is %s"
 	case x.respelled:
 		topic, format = "spelling", "Numbers were read like %s in %s, which is %s"
 	case !exact && reading.FormatNumber(number, residue) != digits:
 		topic, format = "rounded", "Whole numbers beyond 64 bits were rounded: %s in %s is %s"
 	default:
-		return nil
+		return nil, nil
 	}
 	if !p.tally.notes.count(r.Place, topic) {
 		p.tally.notes.add(r.Place, topic, strings.TrimSpace(format), quote(text), quote(c.name), reading.FormatNumber(number, residue))
 	}
-	return nil
+	return nil, nil
 }

@@ -75,6 +75,7 @@ func (s *steps) add(t time.Time, row int) {
 type repeatedHour struct {
 	steps
 	example string
+	zone    *time.Location
 	at      Place
 }
 
@@ -98,7 +99,7 @@ func (s *sequence) addRepeated(first time.Time, r *row, cell string) {
 	}
 	key := changeKey(first)
 	if s.hours[key] == nil {
-		s.hours[key] = &repeatedHour{example: strings.Clone(safetext.Chars(cell, 60)), at: r.Place}
+		s.hours[key] = &repeatedHour{example: strings.Clone(safetext.Chars(cell, 60)), zone: first.Location(), at: r.Place}
 	}
 	s.hours[key].add(first, r.index)
 }
@@ -153,5 +154,5 @@ func (f *File) askAboutRepeatedHours() error {
 	return &Question{Option: "repeated-hour", Answers: []string{"first", "second"}, Text: fmt.Sprintf(
 		"%s in %s occurs twice in the time zone %s, where the clocks went back. If the logger ignores summer time, "+
 			"give its offset instead, as in --zone +01:00. Is it before the change (first) or after it (second)?",
-		quote(open.example), open.at, f.options.Zone)}
+		quote(open.example), open.at, open.zone)}
 }

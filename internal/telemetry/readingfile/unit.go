@@ -25,11 +25,14 @@ func (u unit) size() float64 { return u.factor * math.Pow10(u.exponent) }
 var units = func() map[string]unit {
 	all := map[string]unit{}
 	prefixes := map[string]int{"": 0, "f": -15, "p": -12, "n": -9, "µ": -6, "μ": -6, "u": -6, "m": -3, "k": 3, "M": 6, "G": 9, "T": 12, "P": 15}
-	for base := range strings.FieldsSeq(`W Wh Wp W/m² VA VAh var VAr VAR varh V A Ah Ω F H S J eV Hz Pa bar N Nm g m L l Sv Sv/h Gy Bq
+	for base := range strings.FieldsSeq(`W Wh Wp W/m² VA VAh var VAr VAR varh V A Ah Ω F H S J eV Hz Pa bar N Nm g m L Sv Sv/h Gy Bq
 		lm lx g/m³ g/m3 g/L S/cm B B/s b b/s bit bit/s bps Bps p/s s`) {
 		for prefix, exponent := range prefixes {
 			all[prefix+base] = unit{base, exponent, 1}
 		}
+	}
+	for prefix, exponent := range prefixes {
+		all[prefix+"l"] = unit{"L", exponent, 1}
 	}
 	for base := range strings.FieldsSeq("B B/s b b/s") {
 		for i, prefix := range []string{"Ki", "Mi", "Gi", "Ti", "Pi"} {
@@ -37,10 +40,11 @@ var units = func() map[string]unit {
 		}
 	}
 	for symbol := range strings.FieldsSeq(`% %H %RH %rH %rF ‰ ° °C °F ºC ºF ℃ ℉ C ppm ppb dB dBm dBA rpm lux psi inHg mmHg m/s km/h mph kn
-		m² m³ m3 m³/h L/min l/min L/h l/h mm/h $ € £ ¥ ₹`) {
+		m² m³/h L/min l/min L/h l/h mm/h ft³ gal BTU therm kcal $ € £ ¥ ₹`) {
 		all[symbol] = unit{symbol, 0, 1}
 	}
 	for symbols, u := range map[string]unit{
+		"m³ m3": {"L", 3, 1}, "hl hL": {"L", 2, 1},
 		"hPa": {"Pa", 2, 1}, "cm": {"m", -2, 1}, "t": {"g", 6, 1}, "KB": {"B", 3, 1}, "KB/s": {"B/s", 3, 1}, "Kb/s": {"b/s", 3, 1},
 		"sec second seconds": {"s", 0, 1}, "min mins minute minutes": {"s", 0, 60}, "h hour hours": {"s", 0, 3600},
 		"day days": {"s", 0, day}, "week weeks": {"s", 0, 7 * day}, "year years": {"s", 0, 365.25 * day},
@@ -69,7 +73,8 @@ func looksLikeUnit(symbol string, afterBlank bool) bool {
 type contents struct {
 	numbers   bool // without a unit
 	texts     bool
-	units     []string
+	units     []string // in the cells
+	named     []string // the units that the file names elsewhere, for numbers without one
 	spellings spellings
 }
 
@@ -90,12 +95,21 @@ func (c *contents) addUnit(symbol string) {
 	}
 }
 
+func (c *contents) addNamed(symbol string) {
+	if symbol != "" && len(c.named) < maxUnits && !slices.Contains(c.named, symbol) {
+		c.named = append(c.named, strings.Clone(symbol))
+	}
+}
+
 func (c *contents) merge(other contents) {
 	c.numbers = c.numbers || other.numbers
 	c.spellings.merge(other.spellings)
 	c.texts = c.texts || other.texts
 	for _, symbol := range other.units {
 		c.addUnit(symbol)
+	}
+	for _, symbol := range other.named {
+		c.addNamed(symbol)
 	}
 }
 

@@ -29,8 +29,9 @@ type row struct {
 // A rowTime is the time of one group in a row.
 type rowTime struct {
 	timestamp
-	cell string
-	ok   bool
+	cell    string
+	ok      bool
+	mistake error // of a time that can be read
 }
 
 var (
@@ -48,6 +49,7 @@ type walker struct {
 	annotations map[string][]string
 	hasData     bool // the table has had a row with a time
 	indexed     indexedHeader
+	caption     caption
 }
 
 // walk calls visit for every row below a header.
@@ -59,7 +61,7 @@ func (f *File) walk(progress func(float64) error, visit func(*row) error) error 
 
 func (w *walker) add(r *record) error {
 	if r.Sheet != w.sheet {
-		w.sheet, w.row.table, w.indexed = r.Sheet, nil, indexedHeader{}
+		w.sheet, w.row.table, w.indexed, w.caption = r.Sheet, nil, indexedHeader{}, caption{}
 	}
 	if annotationNames[r.cells[0]] {
 		if w.annotations == nil {
@@ -80,6 +82,9 @@ func (w *walker) add(r *record) error {
 		if !w.hasData {
 			w.findClockColumn()
 		}
+		if w.row.table.isDownload() {
+			w.row.asExport()
+		}
 		w.row.kind, w.hasData = dataRow, true
 		return w.pass()
 	}
@@ -90,7 +95,8 @@ func (w *walker) add(r *record) error {
 	w.annotations = nil
 	if t := parseHeader(r, annotations, &w.file.options); t != nil && w.accepts(t) {
 		w.row.table, w.hasData = t, false
-		w.file.header, w.file.isExport = t.at, t.isExport
+		w.file.header, w.file.isExport = t.at, t.marksTexts()
+		w.caption.applyTo(t, &w.file.options)
 		t.decimalPoint = t.decimalPoint && w.file.separator == ',' // else a spreadsheet has saved it again
 		return checkTable(t, &w.file.options)
 	}
@@ -98,12 +104,16 @@ func (w *walker) add(r *record) error {
 		return mistake("%s: this table has no column _time, so its values cannot be placed; keep that column in the query", r.Place)
 	}
 	if w.row.table == nil {
+		w.caption.add(r)
 		if len(r.cells) > 1 && r.cells[1] != "" && w.file.readTime("", r.cells[0]).ok {
 			w.file.titleNotes.add(r.Place, "title", "Rows above the header look like readings, but were taken as its title and are not imported")
 		}
 		return nil
 	}
 	w.row.kind = w.classify()
+	if w.row.kind == unitsRow {
+		w.readUnitsRow()
+	}
 	return w.pass()
 }
 
@@ -154,6 +164,10 @@ func (w *walker) readTimes() (found bool) {
 		r.times = append(r.times, t)
 		found = found || t.ok
 	}
+	if r.table.isDownload() {
+		w.useExactTime()
+		found = found || r.times[0].ok
+	}
 	return found
 }
 
@@ -161,7 +175,7 @@ func (w *walker) readTimes() (found bool) {
 func (f *File) readTime(date, clock string) rowTime {
 	parse := func(cell string) rowTime {
 		t, ok := parseTimestamp(cell, f.date1904, f.options.Now)
-		return rowTime{t, cell, ok}
+		return rowTime{timestamp: t, cell: cell, ok: ok}
 	}
 	if date == "" || clock == "" {
 		return parse(date + clock)
@@ -186,6 +200,8 @@ func (w *walker) classify() rowKind {
 	r := &w.row
 	cell := r.times[0].cell
 	switch {
+	case r.table.isDownload() && cell == "" && !r.table.groups[0].hasValues(r.record):
+		return remarkRow
 	case isTotalLabel(cell), isTotalLabel(r.cells[0]) && !strings.ContainsAny(cell, "0123456789"):
 		return totalsRow
 	case strings.HasPrefix(r.cells[0], "#") && !strings.HasPrefix(r.cells[0], "##") && (cell == "" || strings.HasPrefix(cell, "#")):
@@ -212,7 +228,7 @@ func (w *walker) looksLikeUnits() bool {
 		return false
 	}
 	word, _ := cutLetters(cell)
-	return len(word) <= 4 || unitLabels[word] || roles[word] == timeRole || roles[word] == dateRole
+	return len(word) <= 4 || unitLabels[word] || roles[word] == timeRole || roles[word] == dateRole || regionName.MatchString(cell)
 }
 
 func (w *walker) hasNumbers() bool {
@@ -247,7 +263,7 @@ func (f *File) clockTime(t *rowTime) (int64, error) {
 	}
 	switch {
 	case ok:
-		return seconds, nil
+		return seconds, t.mistake
 	case t.cell == "":
 		return 0, errNoTime
 	}

@@ -21,7 +21,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/corruption"
 )
@@ -155,7 +154,8 @@ func TestAgainstModel(t *testing.T) {
 		if r.IntN(3) == 0 {
 			from := randomReading(r).Time
 			to := from + []int64{1, minute, 3 * hour, 20 * day}[r.IntN(4)]
-			must(t, s.DeletePeriod(t.Context(), "a", celsius, from, to))
+			_, err := s.Correct(t.Context(), "a", Correction{Name: celsius, Periods: []Span{{from, to}}})
+			must(t, err)
 			maps.DeleteFunc(sent, func(at instant, _ []Point) bool { return from <= at.milli && at.milli < to })
 			checkLast(t, s, sent)
 		}
@@ -183,9 +183,21 @@ func TestAgainstModel(t *testing.T) {
 			t.Fatal("the aggregates do not outlive the readings as the retention says")
 		}
 	}
-	for _, from := range []int64{103 * day, 105 * day, 107 * day} {
-		if err := s.DeletePeriod(t.Context(), "a", celsius, from, from+hour); errs.CodeOf(err) != errs.Conflict {
-			t.Errorf("deleting expired readings of day %d gives %v", from/day, err)
+	double := Correction{Name: celsius, Periods: []Span{{0, math.MaxInt64}}, Conversion: Conversion{Factor: 2, Stamp: 1}}
+	before := read(t, s, "a", day)
+	for range 2 { // the second time changes nothing
+		_, err := s.Correct(t.Context(), "a", double)
+		must(t, err)
+		for i, p := range read(t, s, "a", day) {
+			if was := before[i]; p.Count != was.Count || math.Abs(p.Sum-2*was.Sum) > 1e-6 || math.Abs(p.Max-2*was.Max) > 1e-6 {
+				t.Fatalf("%+v is converted to %+v", was, p)
+			}
+		}
+	}
+	for from, kept := range map[int64]bool{103 * day: true, 105 * day: false, 107 * day: false} {
+		result, err := s.Correct(t.Context(), "a", Correction{Name: celsius, Periods: []Span{{from, from + hour}}})
+		if err != nil || (len(result.Kept) > 0) != kept || (result.Readings == 0) != kept {
+			t.Errorf("deleting an hour of the expired day %d gives %+v, %v", from/day, result, err)
 		}
 	}
 	checkBytes(t, s)

@@ -1,0 +1,191 @@
+package readingfile
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A file can name a number's unit in its cell, in a column of its own, in the row of units, in the title or in a caption, in that order.
+// The number is converted to the unit that its channel has at its time, or else the file is refused.
+
+var (
+	unitTitles = wordSet("unit units uom unit_of_measurement unit_of_measure einheit maßeinheit masseinheit unité unidad eenheid")
+
+	bracketed = regexp.MustCompile(`[(\[]\s*(?:in )?([^()\[\]]+?)\s*[)\]]`)
+
+	// otherSpellings has units by their names, and by symbols in lower case that can mean only one.
+	otherSpellings = map[string]string{
+		"wh": "Wh", "kwh": "kWh", "mwh": "MWh", "gwh": "GWh", "kw": "kW", "kvarh": "kvarh", "kva": "kVA", "kvah": "kVAh", "cbm": "m³", "m^3": "m³",
+		"watt": "W", "watts": "W", "volt": "V", "volts": "V", "liter": "L", "liters": "L", "litre": "L", "litres": "L", "percent": "%",
+		"celsius": "°C", "degc": "°C", "cel": "°C", "fahrenheit": "°F", "degf": "°F", "btu": "BTU",
+	}
+)
+
+// knownUnit returns the usual symbol of a unit, or "" if it is not known.
+func knownUnit(text string) string {
+	if _, known := units[text]; known {
+		return text
+	}
+	return otherSpellings[strings.ToLower(text)]
+}
+
+// unitInTitle returns the unit in a title such as "Import [Wh]", "Verbrauch in kWh" or "energy_wh", or "".
+func unitInTitle(title string) string {
+	for _, match := range slices.Backward(bracketed.FindAllStringSubmatch(title, -1)) {
+		if symbol := knownUnit(match[1]); symbol != "" && symbol != "min" { // more often the minimum
+			return symbol
+		}
+	}
+	if _, after, found := strings.Cut(strings.NewReplacer(" in ", "\n", " / ", "\n").Replace(title), "\n"); found && knownUnit(after) != "" {
+		return knownUnit(after)
+	}
+	// A last word may be anything, as in "Phase A" or "per day", unless it has a prefix or a sign.
+	word := title[strings.LastIndexAny(title, " _.,-/")+1:]
+	symbol := knownUnit(word)
+	if otherSpellings[strings.ToLower(word)] != "" || strings.ContainsAny(symbol, "°³") || symbol == "W" || strings.HasSuffix(symbol, "J") && symbol != "J" {
+		return symbol
+	}
+	return ""
+}
+
+// isTitleIn reports whether a title is among some that are written in lower case, with underscores for blanks.
+func isTitleIn(titles map[string]bool, title string) bool {
+	return titles[strings.ReplaceAll(strings.ToLower(title), " ", "_")]
+}
+
+// findUnitColumns gives each column of values its column of units: the only one of the table, or else the one that follows it.
+func (t *table) findUnitColumns() {
+	var all []int
+	for i, title := range t.titles {
+		if isTitleIn(unitTitles, title) {
+			all = append(all, i)
+		}
+	}
+	for _, g := range t.groups {
+		for n := range g.values {
+			c := &g.values[n]
+			c.unitColumn = none
+			switch own := t.find(c.title + " unit"); {
+			case c.title != "" && own != none:
+				c.unitColumn = own
+			case slices.Contains(all, c.index+1):
+				c.unitColumn = c.index + 1
+			case len(all) == 1 && (c.title == "" || !t.entityIsChannel && t.series == nil && unitInTitle(c.title) == ""):
+				c.unitColumn = all[0]
+			}
+		}
+	}
+}
+
+// unitOf returns the unit that a row's column of units, or the row of units, names for a column. It is "" if they name none.
+func (r *row) unitOf(c column) string {
+	cell := r.cell(c.unitColumn)
+	if cell == "" {
+		return c.unit
+	}
+	symbol := knownUnit(strings.Trim(cell, "[]()"))
+	// Beside columns with titles of their own, a unit may also be a flat or a machine.
+	if symbol == "" && c.title == "" && len(cell) <= 16 && !strings.ContainsAny(cell, " 0456789") && parseCell(cell).kind == textCell {
+		return cell
+	}
+	return cmp.Or(symbol, c.unit)
+}
+
+// readUnitsRow notes the units and the zone in a row between the header and the data.
+func (w *walker) readUnitsRow() {
+	r := &w.row
+	for i := range r.table.groups {
+		g := &r.table.groups[i]
+		if g.zone == nil {
+			g.zone = zoneIn(r.times[i].cell, &w.file.options)
+		}
+		for n, c := range g.valuesIn(r.record) {
+			g.values[n].unit = cmp.Or(unitInTitle("("+r.cells[c.index]+")"), c.unit)
+		}
+	}
+}
+
+// A caption is what the lines above a header say, as in "Unit: Wh" or "Time zone;Europe/Berlin".
+type caption struct{ unit, zone string }
+
+func (c *caption) add(r *record) {
+	key, value, _ := strings.Cut(strings.TrimLeft(r.cells[0], "# "), ":")
+	value = strings.Clone(cmp.Or(strings.TrimSpace(value), r.cell(1)))
+	switch key = strings.TrimSpace(key); {
+	case isTitleIn(unitTitles, key):
+		c.unit = knownUnit(value)
+	case isTitleIn(zoneTitles, key):
+		c.zone = value
+	}
+}
+
+// applyTo gives a table what its own titles leave open.
+func (c caption) applyTo(t *table, o *Options) {
+	for i := range t.groups {
+		g := &t.groups[i]
+		if g.zone == nil && c.zone != "" {
+			g.zone = cmp.Or(zoneIn(c.zone, o), vagueZone(c.zone, o))
+		}
+		for n := range g.values {
+			if unitInTitle(g.values[n].title) == "" {
+				g.values[n].unit = c.unit
+			}
+		}
+	}
+}
+
+// An EarlierUnit is the unit that a channel had before some time. It is "" if it is not known.
+type EarlierUnit struct {
+	Before int64 // Unix milliseconds
+	Unit   string
+}
+
+// decideUnit finds the unit in which a channel's numbers are stored.
+func (f *File) decideUnit(c *channel) {
+	c.unit, c.hasUnits = c.commonUnit(f.options.Units)
+	if len(c.named) > 0 {
+		all := contents{units: slices.Concat(c.units, c.named)}
+		common, related := all.commonUnit(f.options.Units)
+		c.unit = all.units[0]
+		if related {
+			c.unit = common
+		}
+	}
+	statement := f.stated[[2]string{c.device, c.name}]
+	own := cmp.Or(knownUnit(statement.Unit), statement.Unit, unitInTitle(c.name))
+	isMultiple := c.unit == "" && c.hasUnits // as in "1.2 Mil"
+	if !f.isApplied || own == "" || isMultiple || len(c.units)+len(c.named) == 0 {
+		return
+	}
+	for _, wanted := range f.options.Units {
+		if factor, related := UnitFactor(wanted, own); related && factor != 1 && c.mistake == nil {
+			c.mistake = fmt.Errorf("the channel %s is in %s, not in %s; leave out --unit, or give it another name with --rename", quote(c.name), own, wanted)
+		}
+	}
+	c.unit, c.earlier = own, statement.Earlier
+	c.hasUnits = c.hasUnits || !slices.ContainsFunc(c.units, func(symbol string) bool { return knownUnit(symbol) == "" })
+}
+
+// conversion returns the channel's unit at a time, and whether a number in some unit has to be converted to it.
+func (p *pass) conversion(c *channel, from string, at int64) (to string, needed bool, err error) {
+	to = c.unit
+	if i := slices.IndexFunc(c.earlier, func(e EarlierUnit) bool { return at < e.Before }); i >= 0 {
+		to = cmp.Or(knownUnit(c.earlier[i].Unit), c.earlier[i].Unit, from)
+	}
+	from = cmp.Or(knownUnit(from), from)
+	source, known := units[from]
+	target, isKnown := units[to]
+	switch {
+	case from == "" || from == to:
+		return to, false, nil
+	case known && (isKnown || to == "") && source.base == target.base:
+		return to, true, nil
+	case SameUnit(from, to), !p.isApplied, !isKnown && !slices.Contains(c.named, to): // the owner's own word for it cannot be judged
+		return to, false, nil
+	}
+	return to, false, fmt.Errorf("the file has %s in %s, which cannot be converted to the channel's unit %s; "+
+		"convert the file, or give those readings another channel with --rename", quote(c.name), quote(from), quote(to))
+}
