@@ -246,7 +246,7 @@ func (c *conn) takeWill(grant *auth.Grant, limits *quota.Limits, p *mqtt.Connect
 	c.will = &engine.Will{
 		Session: c.id,
 		Message: engine.Message{
-			Org: c.id.Owner.Org, Topic: name, Payload: w.Payload, Properties: w.Carried,
+			Org: c.id.Owner.Org, Topic: name, Payload: w.Payload, Properties: w.Carried.WithoutReceived(),
 			QoS: w.QoS, Retain: w.Retain, From: c.id.Owner, Expires: willLifetime(w.Expiry),
 		},
 		Delay: time.Duration(w.Delay) * time.Second,

@@ -321,7 +321,7 @@ func (c *conn) message(grant *auth.Grant, p *mqtt.Publish, size int) (handed fun
 // compose makes the message in work.
 func (c *conn) compose(n *named, p *mqtt.Publish) {
 	c.work.message = engine.Message{
-		Org: c.id.Owner.Org, Topic: n.name, Payload: p.Payload, Properties: p.Carried,
+		Org: c.id.Owner.Org, Topic: n.name, Payload: p.Payload, Properties: p.Carried.WithoutReceived(),
 		QoS: p.QoS, Retain: p.Retain, From: c.id.Owner,
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -13,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // idProperty is the user property by which a subscriber can tell a repeat.
@@ -28,6 +30,27 @@ type publisher struct {
 	org       auth.OrgID
 	from      auth.Principal
 	published map[string]bool // by message ID
+
+	millisecond int64          // in which the last message was first received
+	earlier     map[string]int // how many messages of that millisecond each topic has had
+}
+
+// timeOf returns the time that a message keeps. Those of one topic and millisecond get rising nanoseconds,
+// or the history would take equal readings in them for repeats.
+func (p *publisher) timeOf(m *destination.Message) time.Time {
+	if millisecond := m.Time.UnixMilli(); p.earlier == nil || millisecond != p.millisecond {
+		p.millisecond = millisecond
+		p.earlier = map[string]int{}
+	}
+	nanos := p.earlier[m.Topic]
+	p.earlier[m.Topic]++
+	return time.UnixMilli(p.millisecond).Add(time.Duration(nanos)).UTC()
+}
+
+// isPlausible reports whether a message can have been first received at a time. The producer of a Kafka record may have stated any, or none.
+func isPlausible(received time.Time) bool {
+	age := time.Since(received)
+	return age >= 0 && age <= reading.MaxBehind
 }
 
 func (p *publisher) Open(context.Context) (destination.Position, error) {
@@ -46,11 +69,12 @@ func (p *publisher) Write(ctx context.Context, b destination.Batch) error {
 	started := 0
 	for i := 0; i < len(b.Messages) && !refused.Load(); i++ {
 		m := &b.Messages[i]
+		received := p.timeOf(m)
 		if p.published[m.ID] {
 			continue
 		}
 		started++
-		p.publish(ctx, m, func(err error) {
+		p.publish(ctx, m, received, func(err error) {
 			if err != nil {
 				refused.Store(true)
 			}
@@ -77,14 +101,17 @@ func (p *publisher) Write(ctx context.Context, b destination.Batch) error {
 	return nil
 }
 
-func (p *publisher) publish(ctx context.Context, m *destination.Message, done func(error)) {
+func (p *publisher) publish(ctx context.Context, m *destination.Message, received time.Time, done func(error)) {
 	name, err := topic.ParseName(m.Topic)
 	if err != nil {
 		done(err)
 		return
 	}
-	user := slices.DeleteFunc(slices.Clone(m.User), func(u mqtt.UserProperty) bool { return u.Key == idProperty })
+	user := slices.DeleteFunc(slices.Clone(m.User), func(u mqtt.UserProperty) bool { return u.Key == idProperty || u.Key == mqtt.ReceivedProperty })
 	user = append(user, mqtt.UserProperty{Key: idProperty, Value: m.ID})
+	if isPlausible(m.Time) {
+		user = append(user, mqtt.UserProperty{Key: mqtt.ReceivedProperty, Value: received.Format(time.RFC3339Nano)})
+	}
 	properties := mqtt.Properties{CorrelationData: m.CorrelationData, UserProperties: user}
 	if m.ContentType != "" {
 		properties.ContentType = mqtt.Some(m.ContentType)

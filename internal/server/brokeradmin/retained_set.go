@@ -47,7 +47,7 @@ func (s *Service) SetRetained(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err := s.record(ctx, a, org, "retained.set", topic.Clip(r.Topic), map[string]any{"bytes": len(r.Payload)}); err != nil {
 		return err
 	}
-	m := &engine.Message{Topic: name, Payload: r.Payload, Properties: r.Properties.Carried(), QoS: r.QoS, Expires: r.Expires}
+	m := &engine.Message{Topic: name, Payload: r.Payload, Properties: r.Properties.Carried().WithoutReceived(), QoS: r.QoS, Expires: r.Expires}
 	result := make(chan error, 1)
 	s.publishRetained(ctx, grant, m, func(err error) { result <- err })
 	select {

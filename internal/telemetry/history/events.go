@@ -5,7 +5,6 @@ import (
 	"context"
 	"iter"
 	"sync"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -75,6 +74,7 @@ func (in *intake) parse(ctx context.Context, b *batch, m *engine.Message) error 
 	if err != nil || !in.settings.Enabled || m.From.Kind == auth.System {
 		return err
 	}
+	start := len(b.readings)
 	for i := range events {
 		if events[i].Deleted {
 			in.addEvent(b, events[i].Source, &events[i].Event, m.Received)
@@ -85,6 +85,7 @@ func (in *intake) parse(ctx context.Context, b *batch, m *engine.Message) error 
 	if !mapped && (len(m.Payload) > 0 || in.settings.Devices) { // a decoder may read an empty payload
 		in.parseUnmapped(b, m)
 	}
+	backdate(b.readings[start:], m)
 	return nil
 }
 
@@ -99,7 +100,7 @@ func (in *intake) readMapped(ctx context.Context, m *engine.Message) (events []m
 // parseUnmapped adds the readings of a device on Watson's topics, or else of a topic.
 func (in *intake) parseUnmapped(b *batch, m *engine.Message) {
 	source := m.Topic.String()
-	message := reading.Message{Name: "value", Payload: m.Payload, Arrived: time.UnixMilli(m.Received), Buffer: b.values}
+	message := reading.Message{Name: "value", Payload: m.Payload, Arrived: m.FirstReceived(), Buffer: b.values}
 	switch {
 	case in.settings.Devices:
 		match, _ := in.settings.Table.Match(m.Topic)

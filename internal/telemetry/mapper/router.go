@@ -52,7 +52,7 @@ func (r *router) route(m *engine.Message, replayed bool) (mapping.Match, *payloa
 	match, matched := r.table.Match(m.Topic)
 	r.message = payload.Message{
 		Topic: m.Topic, Payload: m.Payload, From: m.From, Arrived: time.UnixMilli(m.Received),
-		Match: match, Replayed: replayed, Published: time.UnixMilli(m.Received),
+		Match: match, Replayed: replayed, Published: time.UnixMilli(m.Received), Delay: m.Delay(),
 	}
 	if replayed {
 		r.message.Arrived = time.Now()

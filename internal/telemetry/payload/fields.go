@@ -110,7 +110,7 @@ type builder struct {
 }
 
 func newBuilder(m *Message) *builder {
-	return &builder{message: m, Event: reading.NewEvent(reading.Message{Arrived: m.Arrived, Type: m.Type, Meanings: m.Meanings})}
+	return &builder{message: m, Event: reading.NewEvent(reading.Message{Arrived: m.Arrived.Add(-m.Delay), Type: m.Type, Meanings: m.Meanings})}
 }
 
 // setTime takes the time of the next readings from a field. A time without an offset,
@@ -132,7 +132,7 @@ const maxDelay = 10 * time.Minute
 // checkDelay reports a device that sends at once, and yet has put a much earlier time on a message.
 func (b *builder) checkDelay(sent time.Time) {
 	m := b.message
-	if sent.Year() < firstRealYear || m.WrongClock || m.Arrived.Sub(sent) <= maxDelay {
+	if sent.Year() < firstRealYear || m.WrongClock || m.Arrived.Sub(sent)-m.Delay <= maxDelay {
 		return
 	}
 	b.ReportGuess("late clock", "A message is dated more than 10 minutes before its arrival. It is taken to be delayed, and recorded at its own time. "+

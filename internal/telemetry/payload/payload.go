@@ -28,6 +28,8 @@ type Message struct {
 	Replayed bool
 	// Published is Arrived, except that a replay does not move it.
 	Published time.Time
+	// Delay is how long it had waited in routes when it arrived. The times in its payload are judged without that.
+	Delay time.Duration
 
 	// Type is the Decoder's, and Meanings are what it states about its channels.
 	Type     string
