@@ -16,6 +16,12 @@ func (c *Client) AcceptInvitation(ctx context.Context, in Accept) (out Member, e
 	return out, err
 }
 
+// AcceptRouteTable: go on after a table, a column or the route's position has disappeared.
+func (c *Client) AcceptRouteTable(ctx context.Context, org string, name string, in RouteAcceptance) (out Route, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/routes/"+url.PathEscape(name)+"/accept", in, &out)
+	return out, err
+}
+
 // AcknowledgeAlarm: acknowledge an alarm.
 func (c *Client) AcknowledgeAlarm(ctx context.Context, org string, id string, in AlarmComment) (out Alarm, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/alarms/"+url.PathEscape(id)+"/acknowledge", in, &out)
@@ -136,6 +142,12 @@ func (c *Client) CheckExportEnvelope(ctx context.Context, in EnvelopeCheck) erro
 // CheckRoute: test the connection of a route without creating it.
 func (c *Client) CheckRoute(ctx context.Context, org string, in NewRoute) (out RouteCheck, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/route-checks", in, &out)
+	return out, err
+}
+
+// CheckRouteChange: test the connection of a route as it would be after a change.
+func (c *Client) CheckRouteChange(ctx context.Context, org string, name string, in RouteChange) (out RouteCheck, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/routes/"+url.PathEscape(name)+"/check", in, &out)
 	return out, err
 }
 
@@ -3642,6 +3654,12 @@ func (c *Client) PreviewPolicies(ctx context.Context, org string, in Policies) (
 // PreviewRollout: show what a rollout would do, without starting it.
 func (c *Client) PreviewRollout(ctx context.Context, org string, in Plan) (out RolloutPreview, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/rollout-preview", in, &out)
+	return out, err
+}
+
+// PreviewRouteChange: say what a change would do to the backlog, without making it.
+func (c *Client) PreviewRouteChange(ctx context.Context, org string, name string, in RouteChange) (out RouteEffects, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/routes/"+url.PathEscape(name)+"/effects", in, &out)
 	return out, err
 }
 

@@ -4380,8 +4380,14 @@ type Route struct {
 	Where       string      `json:"where,omitzero"` // A condition in JSONata.
 }
 
+// RouteAcceptance is as the API has it.
+type RouteAcceptance struct {
+	Resend bool `json:"resend,omitzero"` // After the loss of the position, send those of the latest messages again that the table is not known to have.
+}
+
 // RouteChange is as the API has it.
 type RouteChange struct {
+	Backlog     string `json:"backlog,omitzero"`    // For waiting messages, keep: the earlier where and transform; apply: only the new. Default: both.
 	BatchSize   int64  `json:"batch_size,omitzero"` // 0 restores the default.
 	CA          string `json:"ca,omitzero"`
 	Certificate string `json:"certificate,omitzero"` // Removing it removes the key too.
@@ -4406,6 +4412,11 @@ type RouteChange struct {
 // RouteCheck is as the API has it.
 type RouteCheck struct {
 	Result string `json:"result"` // What the test has shown, and what it has not.
+}
+
+// RouteEffects is as the API has it.
+type RouteEffects struct {
+	Effects []string `json:"effects"` // Sentences; none if no such message is affected.
 }
 
 // RouteFailure is as the API has it.
@@ -4452,6 +4463,7 @@ type RouteSkip struct {
 
 // RouteStatus is as the API has it.
 type RouteStatus struct {
+	Changed        []string  `json:"changed,omitzero"` // What has disappeared from its database. It waits for a decision, and error has the choices.
 	Delivered      int64     `json:"delivered"`
 	Dropped        int64     `json:"dropped"`         // The sum of the next five.
 	DroppedFailed  int64     `json:"dropped_failed"`  // The oldest messages of a full list of failed messages.
@@ -4469,9 +4481,10 @@ type RouteStatus struct {
 	LostValues     int64     `json:"lost_values"`      // Values in delivered messages that are no valid readings.
 	MaxLag         int64     `json:"max_lag,omitzero"` // How many messages the backlog may hold.
 	MaxLagBytes    int64     `json:"max_lag_bytes,omitzero"`
-	Rate           float64   `json:"rate"`   // Messages delivered per second in the last ten seconds.
-	Resent         int64     `json:"resent"` // Other such messages, which the route could send again.
-	State          string    `json:"state"`  // denied: its owner has lost the rights for it.
+	Rate           float64   `json:"rate"`              // Messages delivered per second in the last ten seconds.
+	Resent         int64     `json:"resent"`            // Other such messages, which the route could send again.
+	State          string    `json:"state"`             // denied: its owner has lost the rights for it.
+	Unstored       []string  `json:"unstored,omitzero"` // The columns of the layout that its table lacks.
 }
 
 // RouteTrial is as the API has it.

@@ -160,6 +160,7 @@ func (e Ends) transactionalJob(key delivery.Key, c *Connector) (*delivery.Job, e
 		selector.expressions = append(selector.expressions, expressions)
 		job.Filters = append(job.Filters, r.filters()...)
 	}
+	job.Place = config.Place()
 	job.Connect = kind.ForPartitions(config)
 	job.Prepare = func(context.Context) (delivery.Stage, error) { return selector.decide, nil }
 	return job, nil

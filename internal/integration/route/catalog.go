@@ -11,7 +11,6 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -41,8 +40,8 @@ func (c catalog) Versions(ctx context.Context) (map[delivery.Key]string, error) 
 
 func (s *Service) backlogLimits(ctx context.Context, org auth.OrgID) (messages int, bytes int64, err error) {
 	limits, err := s.cfg.Limits(ctx, org)
-	shares := max(limits.Get(quota.OrgRoutes), minBacklogShares)
-	return int(max(limits.Get(quota.OrgQueue)/shares, 1)), max(limits.Get(quota.OrgQueueBytes)/shares, 1), err
+	most, bytes := limits.RouteBacklog()
+	return int(most), bytes, err
 }
 
 // Count returns an organisation's use of quota.OrgRoutes. It checks no permission.
@@ -95,7 +94,11 @@ func (s *Service) planOf(ctx context.Context, r *record) (*plan, error) {
 	if err != nil {
 		return nil, outage.Wrap(err)
 	}
-	return newPlan(spec)
+	p, err := newPlan(spec)
+	if err != nil {
+		return p, err
+	}
+	return p, p.setRevisions(r.Earlier)
 }
 
 // Ends are what the routes in one process read from and write to. The fields are as in Config.
@@ -127,7 +130,7 @@ func (e Ends) attach(job *delivery.Job, key delivery.Key, owner auth.Principal, 
 		}
 		return
 	}
-	job.Kind = p.outbound.kind
+	job.Kind, job.Place = p.outbound.kind, p.place()
 	job.Reopens = job.Kind.Name == httpsKind.Name
 	job.Connect = job.Kind.ForPartitions(config)
 }

@@ -61,20 +61,43 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	if err != nil {
 		return Route{}, err
 	}
-	before, err := s.planOf(ctx, r)
+	before, p, err := s.plansOf(ctx, r, change)
 	if err != nil {
 		return Route{}, err
 	}
-	p, err := change.applyTo(before)
+	effects := s.effects(ctx, a, r, before, p, change.Backlog)
+	r.Earlier, err = s.revise(ctx, r, before, p, change.Backlog, now())
 	if err != nil {
 		return Route{}, err
 	}
-	return s.save(ctx, c, "route.update", r, p, func(all []*record) error {
+	r.backlogChoice = change.Backlog
+	route, err := s.save(ctx, c, "route.update", r, p, func(all []*record) error {
 		if !slices.ContainsFunc(all, func(stored *record) bool { return stored.key == r.key && stored.version == r.version }) {
 			return errs.E(errs.Conflict, "somebody else has just changed route %q; look at it, and try again", name)
 		}
 		return nil
 	})
+	if err != nil {
+		return Route{}, err
+	}
+	route.Warnings = append(effects, route.Warnings...)
+	return route, nil
+}
+
+// plansOf returns the plans of a route before and after a change.
+func (s *Service) plansOf(ctx context.Context, r *record, change Change) (before, after *plan, err error) {
+	if !slices.Contains([]string{"", KeepBacklog, ApplyBacklog}, change.Backlog) {
+		return nil, nil, errs.E(errs.Invalid, "backlog must be %s or %s", KeepBacklog, ApplyBacklog)
+	}
+	before, err = s.planOf(ctx, r)
+	if err != nil {
+		return nil, nil, err
+	}
+	if before.inbound != nil && change.Backlog == KeepBacklog {
+		return nil, nil, errs.E(errs.Invalid, "backlog: the records that wait in Kafka always get the new settings; let the route read them before you change it")
+	}
+	after, err = change.applyTo(before)
+	return before, after, err
 }
 
 // own returns a route that a may change.
@@ -223,6 +246,7 @@ func (r *record) detail() map[string]any {
 	settings["where"] = r.Spec.Where
 	settings["transform"] = r.Spec.Transform
 	settings["username"] = options.Username
+	settings["backlog"] = r.backlogChoice
 	if block, _ := pem.Decode([]byte(options.Certificate)); block != nil {
 		settings["certificate"] = fmt.Sprintf("sha256:%x", sha256.Sum256(block.Bytes))
 	}

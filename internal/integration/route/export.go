@@ -33,6 +33,7 @@ type definition struct {
 	Paused        bool
 	Owner         auth.Principal
 	Spec          Spec
+	Earlier       []revision
 	Password, Key string
 	Queue         int
 	QueueBytes    int64
@@ -65,7 +66,7 @@ func (s *Service) export(mux *rpc.Mux, job *delivery.Job, r *record, p *plan) {
 	getDefinition.Handle(mux, func(context.Context, struct{}) (definition, error) {
 		return definition{
 			Name: r.name, Paused: r.paused, Owner: r.Owner.Principal, Queue: job.Queue, QueueBytes: job.QueueBytes,
-			Spec: p.spec, Password: p.spec.Password.Reveal(), Key: p.spec.Key.Reveal(),
+			Spec: p.spec, Earlier: r.Earlier, Password: p.spec.Password.Reveal(), Key: p.spec.Key.Reveal(),
 		}, nil
 	})
 	noteRefusal.Handle(mux, s.noteRefusal)
@@ -112,6 +113,9 @@ func (e Ends) Import(ctx context.Context, control *rpc.Conn, key delivery.Key) (
 	d.Spec.Password, d.Spec.Key = secret.New(d.Password), secret.New(d.Key)
 	p, err := newPlan(d.Spec)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.setRevisions(d.Earlier); err != nil {
 		return nil, err
 	}
 	st := &stage{org: key.Org, id: key.ID, name: d.Name, plan: p}

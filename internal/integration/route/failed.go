@@ -49,7 +49,7 @@ func (s *Service) Failed(
 	}
 	for _, f := range all {
 		name, err := topic.ParseName(f.Topic)
-		if err == nil && rights.receives(name) && !rights.predates(name, f.Time) {
+		if err == nil && rights.receives(name) && !rights.predates(name, f.Queued()) {
 			f.Payload = rights.payload(f.From, name, f.Payload)
 			page = append(page, f)
 		}

@@ -48,6 +48,8 @@ const (
 	theirs auth.OrgID = "theirs"
 )
 
+const minBacklogShares = quota.MinBacklogShares
+
 var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
 // A fixture is a Service on a real engine, with an HTTPS receiver.

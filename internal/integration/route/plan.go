@@ -34,6 +34,7 @@ type plan struct {
 	outbound *remote
 
 	program program
+	earlier []revision // for messages that were waiting at an edit
 }
 
 // A remote is a system that a route reads from or writes to.
@@ -150,6 +151,14 @@ func (p *plan) remote() *remote {
 		return p.inbound
 	}
 	return p.outbound
+}
+
+// place returns the destination.Config.Place that the route writes to, or "" for a topic.
+func (p *plan) place() string {
+	if p.outbound == nil {
+		return ""
+	}
+	return p.outbound.config.Place()
 }
 
 // needsReadings reports whether the destination stores readings in place of payloads.

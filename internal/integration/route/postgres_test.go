@@ -69,6 +69,8 @@ func TestIntoPostgres(t *testing.T) {
 		"tail":    {trigger(`IF NEW.payload = '-1' THEN RAISE 'unknown meter'; END IF`), refusedTail},
 		"rewind":  {"", rewound},
 		"regions": {"", superseded},
+		"edits":   {"", editsIntoPostgres},
+		"layout":  {"", layoutMeetsTheBacklog},
 	} {
 		t.Run(name, func(t *testing.T) {
 			db := table{fixture: start(t)}
@@ -176,7 +178,7 @@ func superseded(db table) {
 	db.holds(numbers(0, 6)...)
 }
 
-// The connection survives here, as it can behind a pooler.
+// The connection survives here, as it can behind a pooler. The table has no ids, so the route asks before it sends anything again.
 func rewound(db table) {
 	const goBack = `DELETE FROM keepmq_routes; INSERT INTO keepmq_routes TABLE replica; DELETE FROM messages WHERE payload::int >= 5`
 	deliver := func(from, to int) delivery.Status {
@@ -187,7 +189,10 @@ func rewound(db table) {
 	db.exec(`CREATE TABLE replica AS TABLE keepmq_routes`)
 	deliver(5, 10)
 	db.exec(goBack)
-	if s := deliver(10, 12); s.Resent != 5 || s.Dropped() != 0 || s.Delivered != 12 {
+	db.publish(meter1, "10")
+	db.await("out", undecided)
+	db.accept(true)
+	if s := deliver(11, 12); s.Resent != 5 || s.Dropped() != 0 || s.Delivered != 12 {
 		db.t.Errorf("status %+v", s)
 	}
 	db.holds(numbers(0, 12)...)
@@ -202,9 +207,10 @@ func rewound(db table) {
 	db.holds(append(numbers(0, 5), "12")...)
 
 	db.exec(goBack)
-	_, err := db.Update(db.t.Context(), db.owner, ours, "out", Change{Where: new("$ != 12")})
+	_, err := db.Update(db.t.Context(), db.owner, ours, "out", Change{Where: new("$ != 12"), Backlog: ApplyBacklog})
 	db.must(err)
-	db.cfg.Runner.Await(db.t.Context())
+	db.await("out", undecided)
+	db.accept(true)
 	if s := deliver(13, 14); s.DroppedRewound != 8 || s.Resent != 5 {
 		db.t.Errorf("with a condition that leaves the lost message out: %+v", s)
 	}

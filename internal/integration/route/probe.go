@@ -36,15 +36,20 @@ func (s *Service) ProbeChange(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err != nil {
 		return "", err
 	}
-	before, err := s.planOf(ctx, r)
+	before, p, err := s.plansOf(ctx, r, change)
 	if err != nil {
 		return "", err
 	}
-	p, err := change.applyTo(before)
+	found, err := s.probe(ctx, a, org, p)
 	if err != nil {
 		return "", err
 	}
-	return s.probe(ctx, a, org, p)
+	// The test does not know what the route has used, and would promise to create a table that has disappeared.
+	status, _ := s.cfg.Runner.Status(ctx, r.key) // it has the state even if a store fails
+	if len(status.Changed) > 0 && p.place() == before.place() {
+		return "", errs.E(errs.Invalid, "the connection works, but the route would go on waiting: %s", status.Error)
+	}
+	return found, nil
 }
 
 func (s *Service) probe(ctx context.Context, a iam.Actor, org auth.OrgID, p *plan) (string, error) {

@@ -22,7 +22,7 @@ func hasPreset(table *mapping.Table) bool {
 
 // needsDecoders reports whether some of the route's readings come from the decoders of presets.
 func (p *plan) needsDecoders(table *mapping.Table) bool {
-	return p.needsReadings() && p.program.transform == nil && hasPreset(table)
+	return p.needsReadings() && p.hasUntransformed() && hasPreset(table)
 }
 
 // decoded is what the decoder of a preset has made of a message.
@@ -67,13 +67,13 @@ func (s *stage) withDecoded(m destination.Message, d decoded) delivery.Outcome {
 }
 
 // withReadings adds the readings of a payload in one of the formats that the history reads.
-func (s *stage) withReadings(m destination.Message, document []byte, facts topicFacts) delivery.Outcome {
+func (s *stage) withReadings(m destination.Message, document []byte, facts topicFacts, transformed bool) delivery.Outcome {
 	match := facts.match
 	message := reading.Message{Name: match.Name, Channel: match.Channel, Payload: document, Arrived: m.Time}
 	if message.Name == "" {
 		message.Name = "value"
 	}
-	if s.plan.program.transform == nil {
+	if !transformed {
 		message.Format, message.Type, message.Meanings = match.Format, match.Type, s.meanings[match.Type]
 		mapped := s.rights.table.Of(match.Type)
 		if mapped != nil && match.Role != mapping.Events {

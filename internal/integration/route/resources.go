@@ -10,7 +10,7 @@ var Resources = []resource.Resource{{
 	Name:    "route",
 	Subject: "routes",
 	Routes:  "org/route-checks org/routes",
-	Actions: "route.delete route.discard route.pause route.probe route.retry route.skip",
+	Actions: "route.accept route.delete route.discard route.pause route.probe route.retry route.skip",
 	Opens:   []resource.Opening{{Kind: "route", Actions: "route.create route.update route.resume", Containment: resource.Stop}},
 	Tables:  resource.Tables{Org: "route"},
 	Export:  []resource.Part{{Name: "routes", Path: "/routes", Detail: "/routes/{name}"}},

@@ -29,10 +29,6 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// minBacklogShares is the least number of equal parts of org.queue and org.queue_bytes, of which a backlog may
-// hold one. A higher limit org.routes makes more parts, so that all backlogs together stay within those limits.
-const minBacklogShares = 20
-
 // outage is what callers see when the store fails.
 const outage errs.Outage = "routes are unavailable now; try again"
 
@@ -92,6 +88,9 @@ type Change struct {
 	TokenURL, Scope, Extensions               *string
 	Delivery, Fields                          *string
 	BatchSize                                 *int
+
+	// Backlog is KeepBacklog, ApplyBacklog or empty. See revision.go.
+	Backlog string
 }
 
 // A Route is a route with its state.
@@ -110,5 +109,6 @@ type Route struct {
 	Managed bool
 	Status  delivery.Status
 	// Warnings name what is likely to be a mistake. Only Create and Update set them.
+	// Those of Update begin with its Effects.
 	Warnings []string
 }

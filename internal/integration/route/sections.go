@@ -2,12 +2,10 @@ package route
 
 import (
 	"context"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/integration/route/postgres"
@@ -20,7 +18,7 @@ import (
 var sections = []resource.Section{{
 	Name: "routes", Path: "/routes", Key: "name", Noun: "route", Phase: resource.Rules, Permission: "bridge:write",
 	Secrets: "password key", Addresses: "from to",
-	Impact: deletionImpact,
+	Impact: impact,
 	When:   func(route resource.Object) bool { return !route.Is("managed") },
 	Check:  refuseUserInfo,
 	Normalise: func(route resource.Object) {
@@ -61,20 +59,4 @@ func (s *Service) StoredSecrets(ctx context.Context, org auth.OrgID, name string
 		secrets["to"] = secret.New(p.spec.To)
 	}
 	return secrets, nil
-}
-
-func deletionImpact(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
-	if c.After != nil {
-		return nil, nil
-	}
-	var route client.Route
-	err := api.Call(ctx, http.MethodGet, c.Before.Path("/routes/{name}"), nil, &route)
-	var all resource.Sentences
-	if strings.Contains(route.From, "://") {
-		all.Add(route.Status.Lag, "record", "%s would stay unread in Kafka.")
-	} else {
-		all.Add(route.Status.Lag, "waiting message", "%s would be discarded.")
-	}
-	all.Add(route.Status.Failed, "failed message", "%s would be discarded.")
-	return all, err
 }

@@ -127,7 +127,7 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 		m.Type, m.Device = s.deviceInKey(string(in.Key), in.Topic)
 	} else {
 		facts = s.factsOf(in.Topic)
-		if !facts.received || s.rights.predates(facts.name, in.Time) {
+		if !facts.received || s.rights.predates(facts.name, in.Queued()) {
 			return notReceived
 		}
 		m.Type, m.Device = facts.match.Type, facts.match.Device
@@ -135,30 +135,36 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 	}
 	decoded, isDecoded := s.decode(in, facts) // before the condition, because a decoder learns from every message
 	document, undecodable := s.documentOf(in, m.Payload, facts)
-	passes, err := s.plan.program.runOn(&m, document, undecodable)
+	revisions := s.plan.revisionsOf(in)
+	programs := []program{s.plan.program}
+	if len(revisions) > 0 {
+		programs = s.plan.programsOf(revisions)
+	}
+	passed, err := runAny(programs, &m, document, undecodable)
 	if err != nil {
 		return rejected(err)
 	}
-	if !passes {
+	if passed == nil {
 		return delivery.Outcome{Verdict: delivery.Filter, Reason: "the condition does not hold"}
 	}
 	if s.plan.topic != nil {
 		return s.toTopic(in, m)
 	}
-	if isDecoded {
-		return s.withDecoded(m, decoded)
+	transformed := passed.transform != nil
+	if isDecoded && !transformed {
+		return keepRaw(s.withDecoded(m, decoded), revisions)
 	}
-	if s.plan.program.transform != nil {
+	if transformed {
 		document = m.Payload
 	} else if undecodable != nil && s.plan.needsReadings() {
 		return rejected(undecodable)
 	}
-	return s.toRemote(in, m, document, facts)
+	return keepRaw(s.toRemote(in, m, document, facts, transformed), revisions)
 }
 
 // documentOf returns a payload as its type's decoder reads it, if the route looks into payloads.
 func (s *stage) documentOf(in *delivery.Input, payload []byte, facts topicFacts) ([]byte, error) {
-	if s.plan.program == (program{}) && !s.plan.needsReadings() {
+	if s.plan.program == (program{}) && len(s.plan.earlier) == 0 && !s.plan.needsReadings() {
 		return payload, nil
 	}
 	return s.rights.table.DecodeMatch(facts.match, payload, in.Retain)
@@ -205,7 +211,7 @@ func (s *stage) toTopic(in *delivery.Input, m destination.Message) delivery.Outc
 	return delivery.Outcome{Message: m}
 }
 
-func (s *stage) toRemote(in *delivery.Input, m destination.Message, document []byte, facts topicFacts) delivery.Outcome {
+func (s *stage) toRemote(in *delivery.Input, m destination.Message, document []byte, facts topicFacts, transformed bool) delivery.Outcome {
 	if s.plan.outbound.kind.NewSource != nil { // another route could read it back
 		var err error
 		m.User, _, err = addHop(in, s.id)
@@ -214,7 +220,7 @@ func (s *stage) toRemote(in *delivery.Input, m destination.Message, document []b
 		}
 	}
 	if s.plan.needsReadings() {
-		return s.withReadings(m, document, facts)
+		return s.withReadings(m, document, facts, transformed)
 	}
 	return delivery.Outcome{Message: m}
 }

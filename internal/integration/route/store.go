@@ -30,11 +30,15 @@ type record struct {
 
 	Source json.RawMessage `json:"source,omitempty"` // see sourceState
 
+	Earlier []revision `json:"earlier,omitempty"` // oldest first
+
 	key     delivery.Key
 	name    string
 	paused  bool
 	version string
 	sealed  []byte
+
+	backlogChoice string // the Change.Backlog of the edit under way, for the audit log
 }
 
 // secrets are what a record's sealed part holds.

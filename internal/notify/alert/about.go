@@ -67,6 +67,8 @@ var rules = []About{
 		"The route's page counts them and says why. Repair the destination, and send with QoS 1."},
 	{"route.rewound", Event, "A route's destination has gone back in time", High, "/routes",
 		"Look for a failover or a restore there. What is gone may still be on the old primary, or in the history."},
+	{"route.changed", Condition, "A route's table has changed", High, "/routes",
+		"Its messages wait on disk. Undo the change in the database, or make one of the choices on the route's page."},
 	{"route.full", Condition, "A route's backlog is almost full", High, "/routes",
 		"The route's page shows its last error. Repair the destination, or raise the limits org.queue and org.queue_bytes."},
 	{"automation.stopped", Event, "An automation has lost its owner or its alarm rule", High, "/automations",

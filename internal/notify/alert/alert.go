@@ -156,6 +156,9 @@ func (s *Service) RaiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
 	if a.Rule == incidentUpdate || a.Rule == "history.input" || a.Rule == "device.unmapped" || strings.HasPrefix(a.Rule, "queue.") {
 		most = maxUpdate
 	}
+	if a.Rule == "route.changed" { // it lists a command for each choice
+		most = maxUpdate
+	}
 	if slices.Contains(troubleRules, a.Rule) { // it may name several parts and periods
 		most = maxUpdate
 	}

@@ -22,6 +22,9 @@ func (s *server) dataRoutes(r router) {
 	act(r, "/orgs/{org}/route-checks", "check-route", "Test the connection of a route without creating it", s.checkRoute)
 	single(r, one, "get-route", "Show a route", s.getRoute)
 	act(r, one+"/change", "change-route", "Change a route and take it over; its backlog is kept", s.changeRoute)
+	act(r, one+"/effects", "preview-route-change", "Say what a change would do to the backlog, without making it", s.previewRouteChange)
+	act(r, one+"/check", "check-route-change", "Test the connection of a route as it would be after a change", s.checkRouteChange)
+	act(r, one+"/accept", "accept-route-table", "Go on after a table, a column or the route's position has disappeared", s.acceptRouteTable)
 	act(r, one+"/pause", "pause-route", "Stop delivering; messages wait in the backlog", s.pauseRoute(true))
 	act(r, one+"/resume", "resume-route", "Go on delivering", s.pauseRoute(false))
 	remove(r, one, "delete-route", "Delete a route with its backlog and its failed messages", doByID[InRoute](s.Routes.Delete))
@@ -84,6 +87,8 @@ type RouteChange struct {
 	Delivery    *string `json:"delivery,omitempty"`
 	Fields      *string `json:"fields,omitempty"`
 	BatchSize   *int    `json:"batch_size,omitempty" doc:"0 restores the default."`
+
+	Backlog string `json:"backlog,omitempty" doc:"For waiting messages, keep: the earlier where and transform; apply: only the new. Default: both."`
 }
 
 // Route delivers messages to another system or topic.
@@ -104,6 +109,8 @@ type RouteStatus struct {
 	State       string     `json:"state" enum:"connecting,running,retrying,paused,denied" doc:"denied: its owner has lost the rights for it."`
 	Error       string     `json:"error,omitempty" doc:"The last one since the route was started or changed."`
 	ErrorTime   *time.Time `json:"error_time,omitempty"`
+	Changed     []string   `json:"changed,omitempty" doc:"What has disappeared from its database. It waits for a decision, and error has the choices."`
+	Unstored    []string   `json:"unstored,omitempty" doc:"The columns of the layout that its table lacks."`
 	Lag         int64      `json:"lag" doc:"Messages that wait."`
 	LagBytes    int64      `json:"lag_bytes"`
 	MaxLag      int64      `json:"max_lag,omitempty" doc:"How many messages the backlog may hold."`
@@ -136,7 +143,7 @@ func routeOf(r route.Route) Route {
 			Delivery: o.Delivery, Fields: o.Fields, BatchSize: o.BatchSize,
 		},
 		Status: RouteStatus{
-			State: is.State, Error: is.Error, ErrorTime: optional(is.ErrorTime), Rate: is.Rate,
+			State: is.State, Error: is.Error, ErrorTime: optional(is.ErrorTime), Rate: is.Rate, Changed: is.Changed, Unstored: is.Unstored,
 			Lag: is.Lag, LagBytes: is.LagBytes, MaxLag: is.MaxLag, MaxLagBytes: is.MaxLagBytes,
 			Delivered: is.Delivered, Filtered: is.Filtered, Failed: is.Failed, Dropped: is.Dropped(), DroppedFull: is.DroppedFull,
 			DroppedQoS0: is.DroppedQoS0, DroppedFailed: is.DroppedFailed, DroppedUnread: is.DroppedUnread,
@@ -192,12 +199,44 @@ func (s *server) getRoute(ctx context.Context, actor iam.Actor, in *InRoute) (*b
 	return reply(r, err, routeOf)
 }
 
-func (s *server) changeRoute(ctx context.Context, actor iam.Actor, in *struct {
+type inRouteChange struct {
 	InRoute
 	Body RouteChange
-}) (*body[Route], error) {
+}
+
+func (s *server) changeRoute(ctx context.Context, actor iam.Actor, in *inRouteChange) (*body[Route], error) {
 	r, err := s.Routes.Update(ctx, actor, in.org(), in.Name, route.Change(in.Body))
 	return reply(r, err, routeOf)
+}
+
+// RouteEffects says what a change would do to the messages that wait or have failed.
+type RouteEffects struct {
+	Effects []string `json:"effects" doc:"Sentences; none if no such message is affected."`
+}
+
+func (s *server) previewRouteChange(ctx context.Context, actor iam.Actor, in *inRouteChange) (*body[RouteEffects], error) {
+	effects, err := s.Routes.Effects(ctx, actor, in.org(), in.Name, route.Change(in.Body))
+	return reply(RouteEffects{append([]string{}, effects...)}, err, same[RouteEffects])
+}
+
+func (s *server) checkRouteChange(ctx context.Context, actor iam.Actor, in *inRouteChange) (*body[RouteCheck], error) {
+	result, err := s.Routes.ProbeChange(ctx, actor, in.org(), in.Name, route.Change(in.Body))
+	return reply(RouteCheck{result}, err, same[RouteCheck])
+}
+
+// RouteAcceptance says how a route goes on with a table that has changed.
+type RouteAcceptance struct {
+	Resend bool `json:"resend,omitempty" doc:"After the loss of the position, send those of the latest messages again that the table is not known to have."`
+}
+
+func (s *server) acceptRouteTable(ctx context.Context, actor iam.Actor, in *struct {
+	InRoute
+	Body RouteAcceptance
+}) (*body[Route], error) {
+	if err := s.Routes.Accept(ctx, actor, in.org(), in.Name, in.Body.Resend); err != nil {
+		return nil, err
+	}
+	return s.getRoute(ctx, actor, &in.InRoute)
 }
 
 func (s *server) pauseRoute(paused bool) handler[InRoute, body[Route]] {

@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,6 +48,7 @@ func (w *worker) tend(ctx context.Context, t tending) (crowded bool) {
 	if err := w.saveCounts(ctx); err != nil && ctx.Err() == nil {
 		w.log.Warn("cannot save the counts of a route; retrying", "org", string(w.key.Org), "route", w.key.ID, "err", err)
 	}
+	w.flushUsage(ctx)
 	w.reportLosses(ctx)
 	w.reportFailure(ctx, t.Now)
 	w.takesTurns.Store(t.TakeTurns)
@@ -118,6 +120,8 @@ func (w *worker) reportFailure(ctx context.Context, now time.Time) {
 		return
 	case h.state == Denied:
 		rule = "route.denied"
+	case len(h.change.Parts) > 0:
+		rule = "route.changed"
 	case h.state == Retrying && now.Sub(h.since) >= failingAfter:
 		rule = "route.failing"
 	default:
@@ -128,7 +132,7 @@ func (w *worker) reportFailure(ctx context.Context, now time.Time) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.health.reported = w.health.since.Equal(h.since)
+	w.health.reported = w.health.since.Equal(h.since) && slices.Equal(w.health.change.Parts, h.change.Parts)
 }
 
 // raise reports whether the alert was stored.
@@ -145,7 +149,7 @@ func (w *worker) raise(ctx context.Context, rule, summary string) bool {
 
 // ResolveAlerts resolves the alerts about jobs that have recovered, or are gone.
 func (r *Runner) ResolveAlerts(ctx context.Context, alerts *alert.Service) error {
-	return alerts.Recheck(ctx, r.alertHolds, "route.failing", "route.denied", "route.backlog", "route.full")
+	return alerts.Recheck(ctx, r.alertHolds, "route.failing", "route.changed", "route.denied", "route.backlog", "route.full")
 }
 
 func (r *Runner) alertHolds(ctx context.Context, a alert.Alert) (bool, error) {
@@ -178,6 +182,8 @@ func (s Status) warrants(rule string) bool {
 	switch {
 	case rule == "route.denied":
 		return s.State != Running
+	case rule == "route.changed":
+		return len(s.Changed) > 0 || s.State != Running
 	case rule == "route.failing":
 		// A worker that has just started has not failed yet, so messages that wait must also be moving.
 		return s.State != Running || s.Failing || s.Lag > 0 && s.Rate == 0

@@ -96,7 +96,11 @@ func (w *worker) step(ctx context.Context) (more bool, err error) {
 	if w.job.Paused {
 		return false, nil
 	}
-	if w.takesTurns.Load() && w.listed != nil {
+	accepted := w.acceptance() != nil
+	if accepted { // so that it is used now, and not for a later change
+		w.disconnect()
+	}
+	if w.takesTurns.Load() && w.listed != nil && !accepted {
 		defer w.disconnect() // a write connects by itself
 	} else if w.recheck.Swap(false) || w.dest == nil {
 		err := w.persist(ctx, func() error {

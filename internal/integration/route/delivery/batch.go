@@ -29,6 +29,9 @@ type batch struct {
 // covered reports whether the destination has committed a message already. One that was
 // never read before is new, even if damage to the message store has set its offset back.
 func (w *worker) covered(in *Input) bool {
+	if in.stored != nil {
+		return *in.stored
+	}
 	return in.queued && in.seen && w.committed.Epoch == w.epoch && in.Offset <= w.committed.Offset
 }
 

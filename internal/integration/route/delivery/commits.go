@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
 // This file notices a destination that has gone back in time, as after a failover to a replica that
@@ -52,6 +54,9 @@ type commit struct {
 	Number    uint64 `json:"number"`    // Position.Retried
 	Delivered span   `json:"delivered"` // since the commit before
 
+	Last     string    `json:"last,omitempty"`    // the ID of the last of those messages
+	Earliest time.Time `json:"earliest,omitzero"` // no row of that message, or of inputs, has an earlier time
+
 	inputs []Input // those messages, while they are recent
 	size   int
 }
@@ -60,7 +65,8 @@ type commit struct {
 // The worker's goroutine changes it under worker.mu.
 type commitLog struct {
 	Epoch   string   `json:"epoch"`
-	Version string   `json:"version"` // of the job
+	Version string   `json:"version"`         // of the job
+	Place   string   `json:"place,omitempty"` // of the job
 	Commits []commit `json:"commits"`
 	Lost    span     `json:"lost,omitzero"` // what the owner has yet to be told of
 
@@ -96,6 +102,9 @@ func thinned(all []commit) []commit {
 	for ; i < len(all)/2; i += 2 {
 		both := all[i+1]
 		both.Delivered.add(all[i].Delivered)
+		if both.Last == "" {
+			both.Last, both.Earliest = all[i].Last, all[i].Earliest
+		}
 		out = append(out, both)
 	}
 	return append(out, all[i:]...)
@@ -103,7 +112,7 @@ func thinned(all []commit) []commit {
 
 // stored returns what outlasts a restart. That loses the messages which are still to be sent again.
 func (l *commitLog) stored() (s commitLog, unsent uint64) {
-	s = commitLog{Epoch: l.Epoch, Version: l.Version, Commits: slices.Clone(l.Commits), Lost: l.Lost}
+	s = commitLog{Epoch: l.Epoch, Version: l.Version, Place: l.Place, Commits: slices.Clone(l.Commits), Lost: l.Lost}
 	for len(s.Commits) > storedCommits {
 		s.Commits = thinned(s.Commits)
 	}
@@ -113,17 +122,24 @@ func (l *commitLog) stored() (s commitLog, unsent uint64) {
 	return s, waiting.Messages
 }
 
+// indexOf returns the last commit that a destination at this position has.
+func (l *commitLog) indexOf(offset, number uint64) (i int, exact bool) {
+	i = slices.IndexFunc(l.Commits, func(c commit) bool { return c.Number == number })
+	if i >= 0 {
+		return i, true
+	}
+	// That commit is thinned out, or is newer than the log.
+	i = len(l.Commits) - 1
+	for i > 0 && l.Commits[i].Offset > offset {
+		i--
+	}
+	return i, false
+}
+
 // rewind drops the commits that a destination at this position lacks. It puts their recent messages
 // into resend, and returns the others.
 func (l *commitLog) rewind(offset, number uint64) (lost span) {
-	i := slices.IndexFunc(l.Commits, func(c commit) bool { return c.Number == number })
-	exact := i >= 0
-	if !exact { // that commit is thinned out, or is newer than the log
-		i = len(l.Commits) - 1
-		for i > 0 && l.Commits[i].Offset > offset {
-			i--
-		}
-	}
+	i, exact := l.indexOf(offset, number)
 	var resend []Input
 	for _, c := range l.Commits[i+1:] {
 		l.recent -= c.size
@@ -137,7 +153,7 @@ func (l *commitLog) rewind(offset, number uint64) (lost span) {
 		l.add(commit{Offset: offset, Number: number})
 	}
 	l.resend = append(resend, l.resend...)
-	lost.AtMost = !exact
+	lost.AtMost = lost.AtMost || !exact
 	l.Lost.add(lost)
 	return lost
 }
@@ -156,6 +172,8 @@ func (w *worker) remember(b *batch) {
 		}
 		in := *b.inputOf(i)
 		in.retried, in.resent, in.seen = false, true, true
+		in.stored = nil
+		c.note(&b.messages[i])
 		c.inputs = append(c.inputs, in)
 		c.size += in.size()
 	}
@@ -163,6 +181,19 @@ func (w *worker) remember(b *batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.commits.add(c)
+}
+
+// note adds what a search for a delivered message needs.
+func (c *commit) note(m *destination.Message) {
+	if c.Last == "" || m.Time.Before(c.Earliest) {
+		c.Earliest = m.Time
+	}
+	if len(m.Readings) > 0 { // the first is enough to find the message
+		if at := m.TimeOf(m.Readings[0]); at.Before(c.Earliest) {
+			c.Earliest = at
+		}
+	}
+	c.Last = m.ID
 }
 
 // size estimates the memory that an input holds.
@@ -173,28 +204,6 @@ func (in *Input) size() int {
 		n += len(u.Key) + len(u.Value)
 	}
 	return n
-}
-
-// checkPosition compares the position of a newly opened destination with the commits that it has confirmed.
-func (w *worker) checkPosition() {
-	at := w.committed
-	if !w.job.Kind.Transactional || w.doubt != nil && w.doubt.upto == at {
-		return
-	}
-	w.mu.Lock()
-	l := &w.commits
-	foreign := at.Epoch != w.epoch // it has no commit of this backlog
-	if foreign {
-		at.Offset = 0
-	}
-	// A changed job may well have another destination.
-	if l.Epoch != w.epoch || len(l.Commits) == 0 || foreign && (!sameSettings(l.Version, w.version) || w.job.Kind.ForgetsPosition) {
-		*l = commitLog{Epoch: w.epoch, Commits: []commit{{Offset: at.Offset, Number: at.Retried}}, Lost: l.Lost, resend: l.resend}
-	}
-	l.Version = w.version
-	lost := l.rewind(at.Offset, at.Retried)
-	w.mu.Unlock()
-	w.count(Counts{DroppedRewound: lost.Messages})
 }
 
 // resend writes one batch of what the destination has lost. They count as delivered already.

@@ -113,12 +113,16 @@ func (w *worker) currentCounts() Counts {
 func (w *worker) saveCounts(ctx context.Context) error {
 	counts := w.currentCounts()
 	w.mu.Lock()
-	unchanged := counts == w.saved && !w.savedUnsent
+	unchanged := counts == w.saved && !w.savedUnsent && !w.unsavedLog
+	w.unsavedLog = false
 	w.mu.Unlock()
 	if unchanged {
 		return nil
 	}
 	if _, err := saveRecord.Call(ctx, w.control, w.record(counts)); err != nil {
+		w.mu.Lock()
+		w.unsavedLog = true
+		w.mu.Unlock()
 		return err
 	}
 	w.mu.Lock()
@@ -137,10 +141,10 @@ func (w *worker) record(c Counts) record {
 	return record{c, log}
 }
 
-// storedKeys returns the jobs that have counts or failed messages.
+// storedKeys returns the jobs that have counts, failed messages or tables.
 func (r *Runner) storedKeys(ctx context.Context) (all []Key, err error) {
 	ctx = store.ForAll(ctx)
-	const q = `SELECT org, route FROM route_count UNION SELECT org, route FROM route_failure`
+	const q = `SELECT org, route FROM route_count UNION SELECT org, route FROM route_failure UNION SELECT org, route FROM route_table`
 	all, err = store.Collect(ctx, r.cfg.DB, func(k *Key) []any { return []any{&k.Org, &k.ID} }, q)
 	for i := range all {
 		all[i].ID, _, _ = strings.Cut(all[i].ID, "/") // see ledger.row
@@ -148,11 +152,14 @@ func (r *Runner) storedKeys(ctx context.Context) (all []Key, err error) {
 	return all, errs.While("list counts", err)
 }
 
-// deleteRows deletes the counts and the failed messages of a job.
+// deleteRows deletes the counts, the failed messages and the tables' columns of a job.
 func (r *Runner) deleteRows(ctx context.Context, key Key) error {
 	ctx = key.context(ctx)
 	err := r.cfg.DB.Update(ctx, func(tx *store.Tx) error {
 		if _, err := r.Discard(ctx, tx, key, ""); err != nil {
+			return err
+		}
+		if err := store.Exec(ctx, tx, `DELETE FROM route_table WHERE org = $1 AND route = $2`, key.Org, key.ID); err != nil {
 			return err
 		}
 		return store.Exec(ctx, tx, `DELETE FROM route_count WHERE `+rowsOfJob, key.Org, key.ID)

@@ -61,6 +61,8 @@ type Job struct {
 	Connector bool
 
 	Kind destination.Kind
+	// Place is the destination.Config.Place of a destination that keeps a position.
+	Place string
 	// Connect returns a destination that is not yet open, for the messages of one partition.
 	Connect func(partition int) destination.Destination
 	// Reopens says that a worker opens the same destination again after an error, because that remembers what it has sent.
@@ -87,7 +89,8 @@ type Stage func(*Input) Outcome
 type Input struct {
 	ID         string                 `json:"id"`
 	Offset     uint64                 `json:"offset,omitempty"`
-	Time       time.Time              `json:"time"`
+	Time       time.Time              `json:"time"`             // when it was first received
+	Arrived    time.Time              `json:"arrived,omitzero"` // when another route published it again, if one has
 	Expires    time.Time              `json:"expires,omitzero"`
 	Topic      string                 `json:"topic"`
 	Key        []byte                 `json:"key,omitempty"` // of a record from a Source
@@ -102,6 +105,8 @@ type Input struct {
 	seen     bool // an earlier attempt may have written it
 	retried  bool // it comes from the list of failed messages
 	resent   bool // it was delivered, and the destination has lost it
+
+	stored *bool // whether the destination has it, if that was asked
 }
 
 // InputOf returns a message of the engine as an Input without an ID.
@@ -111,12 +116,27 @@ func InputOf(m *engine.Message) Input {
 		Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, From: m.From,
 	}
 	if len(m.Properties) > 0 {
-		p := m.Properties.Properties()
+		p := m.Properties.WithoutReceived().Properties()
 		in.Properties = destination.Properties{
 			ContentType: p.ContentType.Or(""), ResponseTopic: p.ResponseTopic.Or(""), CorrelationData: p.CorrelationData, User: p.UserProperties,
 		}
 	}
+	if first := m.FirstReceived(); first.Before(in.Time) {
+		in.Arrived = in.Time
+		in.Time = first.Truncate(time.Millisecond).UTC()
+	}
 	return in
+}
+
+// IsRetried reports whether the message comes from the list of failed messages.
+func (in *Input) IsRetried() bool { return in.retried }
+
+// Queued returns when the message was published on its present topic.
+func (in *Input) Queued() time.Time {
+	if in.Arrived.IsZero() {
+		return in.Time
+	}
+	return in.Arrived
 }
 
 // Message returns the input as it is delivered if nothing changes it.

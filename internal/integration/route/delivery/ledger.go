@@ -55,6 +55,8 @@ func (l *ledger) handle(mux *worklink.Mux) {
 	saveRecord.Handle(mux, inOrg(l.key, l.save))
 	countOthers.Handle(mux, inOrg(l.key, l.others))
 	raiseAlert.Handle(mux, inOrg(l.key, l.raise))
+	loadUsage.Handle(mux, inOrg(l.key, l.loadUsage))
+	saveUsage.Handle(mux, inOrg(l.key, l.saveUsage))
 	askRestored.Handle(mux, inOrg(l.key, l.restored))
 }
 

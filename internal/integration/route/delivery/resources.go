@@ -8,6 +8,6 @@ import (
 var Resources = []resource.Resource{{
 	Name:   "failed delivery",
 	Routes: "org/routes/*/failed",
-	Tables: resource.Tables{Org: "route_count route_failure"},
+	Tables: resource.Tables{Org: "route_count route_failure route_table"},
 	Export: []resource.Part{{Name: "route-failures", Parent: "routes", Path: "/routes/{name}/failed", NoStep: true}},
 }}

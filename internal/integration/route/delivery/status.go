@@ -37,6 +37,9 @@ type health struct {
 	crowded  bool      // the destination had no connection left
 	reported bool      // an alert was raised since then
 
+	change   destination.Change // zero unless the last attempt has ended in one
+	unstored []string           // see destination.Usage
+
 	rejection    string    // the reason for the last one
 	rejected     time.Time // when that was
 	justRejected bool      // the last batch had one
@@ -89,6 +92,11 @@ func (w *worker) failed(err error) {
 	if errors.As(err, new(denial)) {
 		state = Denied
 	}
+	var change destination.Change
+	if found, ok := errors.AsType[*destination.Change](err); ok {
+		change = *found
+		text = safetext.Printable(w.job.choices(found), maxChoices)
+	}
 	w.mu.Lock()
 	before := w.health
 	h := &w.health
@@ -98,7 +106,8 @@ func (w *worker) failed(err error) {
 	if delay, ok := errors.AsType[*destination.Delay](err); ok {
 		h.detail = safetext.Printable(delay.Detail, maxReason)
 	}
-	h.reported = h.reported && before.state == state
+	h.change = change
+	h.reported = h.reported && before.state == state && slices.Equal(before.change.Parts, change.Parts)
 	if h.since.IsZero() {
 		h.since = h.failed
 	}
@@ -123,6 +132,13 @@ type Status struct {
 	Rejection     string
 	RejectionTime time.Time
 	JustRejected  bool // the last batch had one
+
+	// Changed has the destination.Change.Parts about which the job waits for its owner's decision. Error then has the choices.
+	Changed []string
+	// Essential says that it cannot go on without one of them.
+	Essential bool
+	// Unstored are the columns that its table lacks.
+	Unstored []string
 
 	// Tally is set if the destination is an httpsend.Sender.
 	Tally *httpsend.Tally
@@ -152,6 +168,8 @@ func (w *worker) report(head int) report {
 	s := Status{State: w.health.state, Error: w.health.err, ErrorTime: w.health.failed, Rate: w.rate.perSecond(time.Now()), Counts: counts}
 	s.Rejection, s.RejectionTime, s.JustRejected = w.health.rejection, w.health.rejected, w.health.justRejected
 	s.Detail = w.health.detail
+	s.Changed, s.Essential = w.health.change.Parts, w.health.change.Essential
+	s.Unstored = w.health.unstored
 	s.Failing = !w.health.since.IsZero()
 	s.Lag, s.LagBytes = int64(buffered), int64(bufferedBytes)
 	if sender, ok := w.reopened.(*httpsend.Sender); ok {
@@ -168,11 +186,23 @@ func severity(state string) int {
 	return slices.Index([]string{Running, Connecting, Retrying, Denied, Paused}, state)
 }
 
+// outranks reports whether the error of s is the one to show: that with more to decide, or else the later one.
+func (s Status) outranks(o Status) bool {
+	if len(s.Changed) != len(o.Changed) {
+		return len(s.Changed) > len(o.Changed)
+	}
+	return s.ErrorTime.After(o.ErrorTime)
+}
+
 // merge adds the status of another worker.
 func (s *Status) merge(o Status) {
 	worse := severity(o.State) > severity(s.State)
-	if worse || o.State == s.State && o.ErrorTime.After(s.ErrorTime) {
+	if worse || o.State == s.State && o.outranks(*s) {
 		s.State, s.Error, s.ErrorTime, s.Detail = o.State, o.Error, o.ErrorTime, o.Detail
+		s.Changed, s.Essential = o.Changed, o.Essential
+	}
+	if len(o.Unstored) > len(s.Unstored) {
+		s.Unstored = o.Unstored
 	}
 	if o.Tally != nil {
 		s.Tally = cmp.Or(s.Tally, new(httpsend.Tally))

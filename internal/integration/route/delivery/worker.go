@@ -59,6 +59,8 @@ type worker struct {
 	offset    uint64                  // of the last queued message that was handled
 	listed    map[string]bool         // the IDs in the list of failed messages when the destination was opened
 	doubt     *batch                  // the last write, if its outcome is unknown
+	attempted uint64                  // the number of the last write; unlike doubt, it outlasts a change of the job
+	unsure    bool                    // the position may not tell what the destination has: see position.go
 	shrunk    int                     // the most messages of a batch since a write ran out of time; 0: as the Kind says
 	growAfter int                     // how many more batches keep that size
 	listFull  bool                    // the list of failed messages may be over its limits
@@ -91,6 +93,10 @@ type worker struct {
 	skip        *skip
 	commits     commitLog
 	savedUnsent bool // the database counts messages as lost that were still to be sent again
+	unsavedLog  bool // commits has changed, though the counts may not have
+
+	unsavedUsage *placeUsage // what the database is yet to be told of the job's table
+	accepted     *Acceptance // for the next connection
 }
 
 // init prepares a zero worker.
@@ -118,6 +124,7 @@ func (w *worker) assign(job *Job, version string) {
 	defer w.mu.Unlock()
 	w.job, w.version, w.health = job, version, health{state: Connecting}
 	w.stuck, w.skip, w.reopened = nil, nil, nil
+	w.accepted = nil
 	if job.Reopens {
 		w.reopened = job.Connect(w.partition)
 	}
@@ -128,6 +135,7 @@ func (w *worker) Handle(mux *worklink.Mux) {
 	getReport.Handle(mux, func(_ context.Context, head int) (report, error) { return w.report(head), nil })
 	tendWorker.Handle(mux, func(ctx context.Context, t tending) (bool, error) { return w.tend(ctx, t), nil })
 	skipMessages.Handle(mux, w.skipHead)
+	acceptChange.Handle(mux, w.accept)
 	wakeWorker.Handle(mux, w.wake)
 }
 

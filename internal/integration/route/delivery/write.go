@@ -96,6 +96,7 @@ func (w *worker) attempt(ctx context.Context, inputs []Input) (int, error) {
 		if w.dest == nil { // an earlier write, or a worker on another node, may have committed them since they were read
 			for i := range inputs {
 				inputs[i].seen = true
+				inputs[i].stored = nil
 			}
 		}
 		stage, err := w.begin(ctx)
@@ -107,6 +108,9 @@ func (w *worker) attempt(ctx context.Context, inputs []Input) (int, error) {
 		if b != nil && b.upto == w.committed {
 			w.written(ctx, b) // only the answer was lost
 			return len(b.inputs), nil
+		}
+		if err := w.verify(ctx, inputs); err != nil {
+			return 0, err
 		}
 		b = w.build(stage, inputs)
 		b.confirming = confirming
@@ -160,6 +164,7 @@ func (w *worker) written(ctx context.Context, b *batch) {
 			b.counts.Rejected++
 		}
 	}
+	w.trustPosition(b)
 	w.remember(b)
 	w.learn(ctx, b)
 	w.count(b.counts)
@@ -203,23 +208,47 @@ func (w *worker) connect(ctx context.Context) error {
 	if w.dest == nil {
 		w.dest = w.job.Connect(w.partition)
 	}
-	err := within(ctx, callTimeout, func(ctx context.Context) (err error) {
-		w.committed, err = w.dest.Open(ctx)
-		return err
-	})
-	if err != nil {
+	accepted := w.acceptance()
+	if err := w.open(ctx, accepted); err != nil {
 		return err
 	}
 	if w.isSuperseded() {
 		return errSuperseded
 	}
 	w.opened = time.Now()
-	w.checkPosition()
+	if err := w.checkPosition(ctx, accepted); err != nil {
+		return err
+	}
+	w.spend(accepted)
 	w.offset = 0
 	if w.committed.Epoch == w.epoch {
 		w.offset = w.committed.Offset
 	}
 	return w.loadListed(ctx)
+}
+
+// open opens the destination. A table must still have what the job has used of it.
+func (w *worker) open(ctx context.Context, accepted *Acceptance) (err error) {
+	var expected destination.Expectation
+	table, isTable := w.dest.(destination.Table)
+	if isTable {
+		expected, err = w.expectation(ctx, accepted)
+		if err != nil {
+			return err
+		}
+		table.Expect(expected)
+	}
+	err = within(ctx, callTimeout, func(ctx context.Context) (err error) {
+		w.committed, err = w.dest.Open(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if isTable {
+		w.noteUsage(ctx, expected.Usage, table.Usage())
+	}
+	return nil
 }
 
 func (w *worker) disconnect() {
@@ -244,6 +273,7 @@ func (w *worker) write(ctx context.Context, b *batch) error {
 	ctx, cancel := w.withGrace(ctx)
 	defer cancel()
 	w.doubt = b
+	w.attempted = b.upto.Retried
 	if err := w.tagListed(ctx, b.listed, b.upto.Retried); err != nil {
 		return err
 	}

@@ -35,13 +35,32 @@ func (w *writer) Open(ctx context.Context) (_ destination.Position, err error) {
 	if err := w.endEarlierWriters(ctx); err != nil {
 		return destination.Position{}, err
 	}
-	if err := w.createTables(ctx); err != nil {
-		return destination.Position{}, err
-	}
-	if err := w.readColumns(ctx); err != nil {
+	if err := w.openTables(ctx); err != nil {
 		return destination.Position{}, err
 	}
 	return w.takeOver(ctx)
+}
+
+// openTables checks the tables, and creates those that the route has not used before.
+func (w *writer) openTables(ctx context.Context) error {
+	found, err := w.readSchema(ctx)
+	if err != nil {
+		return err
+	}
+	if err := w.checkExpected(ctx, found); err != nil {
+		return err
+	}
+	if err := w.createTables(ctx, found); err != nil {
+		return err
+	}
+	if found.object == "" {
+		found, err = w.readSchema(ctx)
+		if err != nil {
+			return err
+		}
+	}
+	w.object = found.object
+	return w.useColumns(found.types)
 }
 
 // query runs one statement with text arguments, and returns its rows. It leaves nothing
@@ -78,24 +97,36 @@ func (w *writer) endEarlierWriters(ctx context.Context) error {
 	return err
 }
 
-// createTables creates what is missing. It asks first, because IF NOT EXISTS needs the right to create.
-func (w *writer) createTables(ctx context.Context) error {
-	rows, err := w.query(ctx, `SELECT to_regclass($1), to_regclass($2),
+// A schema is what the database has of a route's tables.
+type schema struct {
+	object       string              // the OID of the route's table; empty if that is missing
+	types        map[string]baseType // of its columns
+	hasPositions bool
+	timescale    string // the schema of that extension; empty if it is not installed
+}
+
+func (w *writer) readSchema(ctx context.Context) (found schema, err error) {
+	rows, err := w.query(ctx, `SELECT to_regclass($1)::oid, to_regclass($2),
 		(SELECT n.nspname FROM pg_extension e JOIN pg_namespace n ON n.oid = e.extnamespace WHERE e.extname = 'timescaledb')`,
 		w.table, w.positions)
 	if err != nil {
-		return err
+		return found, err
 	}
 	if len(rows) != 1 || len(rows[0]) != 3 {
-		return errUnexpectedAnswer
+		return found, errUnexpectedAnswer
 	}
-	table, positions, timescaleSchema := rows[0][0], rows[0][1], rows[0][2]
+	found = schema{object: string(rows[0][0]), hasPositions: rows[0][1] != nil, timescale: string(rows[0][2])}
+	found.types, err = w.readTypes(ctx)
+	return found, err
+}
 
+// createTables creates what is missing. It leaves the rest alone, because IF NOT EXISTS needs the right to create.
+func (w *writer) createTables(ctx context.Context, found schema) error {
 	var statements []string
-	if positions == nil {
+	if !found.hasPositions {
 		statements = append(statements, "CREATE TABLE IF NOT EXISTS "+w.positions+" "+positionsDefinition)
 	}
-	if table == nil {
+	if found.object == "" {
 		var columns []string
 		for _, c := range w.layout().columns {
 			columns = append(columns, quote(c.name)+" "+c.definition)
@@ -103,9 +134,9 @@ func (w *writer) createTables(ctx context.Context) error {
 		statements = append(statements, "CREATE TABLE "+w.table+" ("+strings.Join(columns, ", ")+")")
 		switch {
 		case len(w.config.Columns) > 0: // it may have no time
-		case timescaleSchema != nil:
+		case found.timescale != "":
 			// check allows no apostrophe in the table's name.
-			statements = append(statements, fmt.Sprintf("SELECT %s.create_hypertable('%s', 'time')", quote(string(timescaleSchema)), w.table))
+			statements = append(statements, fmt.Sprintf("SELECT %s.create_hypertable('%s', 'time')", quote(found.timescale), w.table))
 		default:
 			statements = append(statements, "CREATE INDEX ON "+w.table+` ("time")`)
 		}
@@ -115,24 +146,27 @@ func (w *writer) createTables(ctx context.Context) error {
 	}
 	// One query is one transaction, and it never waits for this client.
 	script := fmt.Sprintf("SELECT pg_advisory_xact_lock(%d, 0); %s", createLock, strings.Join(statements, "; "))
-	err = w.conn.Exec(ctx, script).Close()
+	err := w.conn.Exec(ctx, script).Close()
 	if sqlState(err) == duplicateTable {
 		return nil // another route was first, and has created both
 	}
 	return err
 }
 
-// readColumns finds out which of the layout's columns the table has.
-func (w *writer) readColumns(ctx context.Context) error {
-	present, err := w.readTypes(ctx)
-	if err != nil {
-		return err
-	}
+// useColumns prepares to fill those of the layout's columns that the table has. It fails if the table would take no row.
+func (w *writer) useColumns(present map[string]baseType) error {
 	l := w.layout()
 	for _, name := range l.required {
 		if _, ok := present[name]; !ok {
 			return errs.E(errs.Unavailable, "the table %s lacks the column %s, which the layout %s needs; add it, or choose another table or layout",
 				w.table, name, l.name)
+		}
+	}
+	for _, c := range l.columns {
+		if t, ok := present[c.name]; ok && w.fitOf(c.name, t) == takesNone {
+			wanted := strings.TrimSuffix(c.definition, " NOT NULL")
+			return errs.E(errs.Unavailable, "the column %s of the table %s has the type %s, which %s; change it to %s, or rename the column",
+				c.name, w.table, w.config.Quote(t.text), takesNone, wanted)
 		}
 	}
 	w.types = present

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -26,7 +27,19 @@ func probe(ctx context.Context, c destination.Config) (_ string, err error) {
 	if !exists {
 		return "The connection works. The route will create the table " + w.table + ".", nil
 	}
-	return "The connection works, and the route may write to the table " + w.table + ".", w.readColumns(ctx)
+	types, err := w.readTypes(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := w.useColumns(types); err != nil {
+		return "", err
+	}
+	findings, err := w.findings(ctx)
+	if err != nil {
+		return "", err
+	}
+	works := "The connection works, and the route may write to the table " + w.table + "."
+	return strings.Join(append([]string{works}, findings...), " "), nil
 }
 
 // checkWritable returns an error unless the user may insert into a table or, if that is missing, create it.

@@ -20,13 +20,17 @@ const typesQuery = `WITH RECURSIVE c (name, type, modifier) AS (
 		AND NOT (attname = 'id' AND atthasdef)
 	UNION ALL
 		SELECT c.name, t.typbasetype, t.typtypmod FROM c JOIN pg_type t ON t.oid = c.type WHERE t.typtype = 'd')
-	SELECT c.name, t.typname, t.typcategory, c.modifier FROM c JOIN pg_type t ON t.oid = c.type WHERE t.typtype <> 'd'`
+	SELECT c.name, t.typname, t.typcategory, c.modifier, format_type(c.type, c.modifier)
+	FROM c JOIN pg_type t ON t.oid = c.type WHERE t.typtype <> 'd'`
 
 // A baseType is the type of a column, or the one beneath its domain.
 type baseType struct {
-	name   string
-	isText bool
-	length int // the most characters of a text, or 0 for any number
+	name     string
+	text     string // as SQL writes it
+	category string
+	modifier int // -1 if it has none
+	isText   bool
+	length   int // the most characters of a text, or 0 for any number
 }
 
 // readTypes returns the types of the table's columns by name.
@@ -38,14 +42,17 @@ func (w *writer) readTypes(ctx context.Context) (map[string]baseType, error) {
 	}
 	types := map[string]baseType{}
 	for _, row := range rows {
-		if len(row) != 4 {
+		if len(row) != 5 {
 			return nil, errUnexpectedAnswer
 		}
 		modifier, err := strconv.Atoi(string(row[3]))
 		if err != nil {
 			return nil, errUnexpectedAnswer
 		}
-		types[string(row[0])] = baseType{name: string(row[1]), isText: string(row[2]) == "S", length: max(modifier-header, 0)}
+		types[string(row[0])] = baseType{
+			name: string(row[1]), text: string(row[4]), category: string(row[2]), modifier: modifier,
+			isText: string(row[2]) == "S", length: max(modifier-header, 0),
+		}
 	}
 	return types, nil
 }

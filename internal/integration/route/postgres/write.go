@@ -42,15 +42,17 @@ const (
 
 var errUnexpectedAnswer = errs.E(errs.Unavailable, "the server's answer is not what PostgreSQL 12 or later would give")
 
-// A writer is a destination.Destination.
+// A writer is a destination.Table.
 type writer struct {
-	config destination.Config
-	dialer *destination.Dialer
+	config   destination.Config
+	dialer   *destination.Dialer
+	expected destination.Expectation
 
 	// Open sets the rest.
 	conn                           *pgconn.PgConn
 	token                          string // names this writer in the table of positions
 	table, positions               string // quoted
+	object                         string // the table's OID
 	copyStatement, insertStatement string
 	encoder                        *encoder
 	types                          map[string]baseType // for which it was made

@@ -1,0 +1,71 @@
+package route
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/integration/route/delivery"
+	"github.com/keepmq/keepmq/internal/integration/route/destination"
+	"github.com/keepmq/keepmq/internal/mqtt"
+)
+
+// The route "direct" shows when each message was received. The others hold the same messages back, and pass them on.
+func TestMessagesKeepTheirTime(t *testing.T) {
+	t.Parallel()
+	for _, way := range []string{"topics", "Kafka"} {
+		t.Run(way, func(t *testing.T) {
+			f := start(t)
+			f.create("direct", f.toReceiver("site/#"))
+			if way == "Kafka" {
+				address, _ := f.kafka()
+				options := destination.Options{CA: f.ca}
+				f.create("second", Spec{From: address, To: "topic:end", Options: options})
+				f.await("second", idle)
+				f.create("out", Spec{From: "site/#", To: address, Options: options})
+			} else {
+				f.create("second", Spec{From: "middle", To: "topic:end", Transform: "$"})
+				f.create("out", Spec{From: "site/#", To: "topic:middle"})
+			}
+			f.create("last", f.toReceiver("end"))
+			f.setPaused(true)
+			f.publish(meter1, "1", "2")
+			f.await("direct", idle)
+			f.setPaused(false)
+			f.await("last", func(s delivery.Status) bool { return s.Delivered == 2 })
+			all := f.has("1", "2", "1", "2")
+			for i, passed := range all[2:] {
+				if !passed.Time.Equal(all[i].Time) {
+					t.Errorf("message %d was received at %v, and arrives with %v", i, all[i].Time, passed.Time)
+				}
+				if slices.ContainsFunc(passed.UserProperties, func(p [2]string) bool { return p[0] == mqtt.ReceivedProperty }) {
+					t.Errorf("the time is also among the properties %v", passed.UserProperties)
+				}
+			}
+		})
+	}
+}
+
+func TestMessagesOfOneMillisecondStayApart(t *testing.T) {
+	t.Parallel()
+	var p publisher
+	at := time.UnixMilli(1_800_000_000_000)
+	for i, c := range []struct {
+		topic       string
+		later, want time.Duration
+	}{{"a", 0, 0}, {"b", 0, 0}, {"a", 0, 1}, {"a", 0, 2}, {"a", time.Millisecond, time.Millisecond}} {
+		if got := p.timeOf(&destination.Message{Topic: c.topic, Time: at.Add(c.later)}).Sub(at); got != c.want {
+			t.Errorf("message %d is at %v, want %v", i, got, c.want)
+		}
+	}
+}
+
+func TestImplausibleTimesAreNotPassedOn(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	for at, want := range map[time.Time]bool{now.Add(-time.Hour): true, now.Add(time.Hour): false, time.UnixMilli(-1): false} {
+		if isPlausible(at) != want {
+			t.Errorf("%v: want %v", at, want)
+		}
+	}
+}
