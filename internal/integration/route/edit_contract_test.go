@@ -55,7 +55,8 @@ func (c *editContract) traffic() (stop func()) {
 			default:
 			}
 			name, _ := topic.ParseName(c.topics[c.sent%len(c.topics)]) // they are valid
-			m := engine.Message{Org: ours, Topic: name, Payload: []byte(strconv.Itoa(c.sent)), QoS: 1, From: auth.Principal{Org: ours, Kind: auth.User, ID: "fleet"}}
+			from := auth.Principal{Org: ours, Kind: auth.User, ID: "fleet"}
+			m := engine.Message{Org: ours, Topic: name, Payload: []byte(strconv.Itoa(c.sent)), QoS: 1, From: from}
 			done := make(chan error, 1)
 			c.engine.Publish(c.t.Context(), &m, func(err error) { done <- err })
 			if err := <-done; err != nil {

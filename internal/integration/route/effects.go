@@ -96,7 +96,7 @@ func (e edit) effects() []string {
 		}
 	}
 	if e.before.Where != e.after.Where {
-		all.Add(e.failed, "failed message", "If you retry the %s, those that the new condition leaves out will be discarded.")
+		all.Add(e.failed, "failed message", "%s will get only the new settings. A retry discards those that the condition leaves out.")
 	}
 	return all
 }

@@ -70,6 +70,7 @@ func TestIntoPostgres(t *testing.T) {
 		"rewind":  {"", rewound},
 		"regions": {"", superseded},
 		"edits":   {"", editsIntoPostgres},
+		"aside":   {trigger(`PERFORM pg_terminate_backend(pg_backend_pid())`), editMeetsAWriteWithQoS0},
 		"layout":  {"", layoutMeetsTheBacklog},
 	} {
 		t.Run(name, func(t *testing.T) {

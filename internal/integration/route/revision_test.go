@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 func TestEditMeetsTheBacklog(t *testing.T) {
@@ -126,6 +127,16 @@ func TestRevisionsAreBounded(t *testing.T) {
 	if n := len(stored[0].Earlier); n > 2 {
 		t.Errorf("%d revisions outlast their messages", n)
 	}
+}
+
+// The edit moves the message of the unfinished write to the list of failed messages, though it has not failed.
+func editMeetsAWriteWithQoS0(db table) {
+	db.send(engine.Message{Org: ours}, meter1, "1")
+	db.await("out", in(delivery.Retrying))
+	db.update("out", Change{Where: new("false")})
+	db.exec(`DROP TRIGGER look ON messages`)
+	db.await("out", func(s delivery.Status) bool { return s.Delivered+s.Filtered > 0 })
+	db.holds("1")
 }
 
 // A command has no readings. While it was waiting, the route would have stored it.

@@ -99,6 +99,8 @@ type Input struct {
 	Retain     bool                   `json:"retain,omitempty"`
 	From       auth.Principal         `json:"from"`
 	Properties destination.Properties `json:"properties"`
+	// SetAside says that it has not failed, and came to the list only because the job stopped during its write.
+	SetAside bool `json:"set_aside,omitempty"`
 
 	queued   bool // it comes from the backlog, so it moves the position
 	buffered bool // it has QoS 0, and is only in memory
@@ -128,8 +130,8 @@ func InputOf(m *engine.Message) Input {
 	return in
 }
 
-// IsRetried reports whether the message comes from the list of failed messages.
-func (in *Input) IsRetried() bool { return in.retried }
+// IsRetried reports whether the message has failed before, and comes from the list of failed messages.
+func (in *Input) IsRetried() bool { return in.retried && !in.SetAside }
 
 // Queued returns when the message was published on its present topic.
 func (in *Input) Queued() time.Time {

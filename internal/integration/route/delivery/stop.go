@@ -82,7 +82,9 @@ func (w *worker) setAsideDoubtful(ctx context.Context, left []Input) int {
 	var doubtful []rejection
 	for i := range b.messages {
 		if in := b.inputOf(i); in.buffered {
-			doubtful = append(doubtful, rejection{Input: *in, Reason: "the route stopped during its write; it is sent again unless it has arrived"})
+			aside := *in
+			aside.SetAside = true
+			doubtful = append(doubtful, rejection{Input: aside, Reason: "the route stopped during its write; it is sent again unless it has arrived"})
 		}
 	}
 	if len(doubtful)+len(failed) == 0 {
