@@ -50,7 +50,11 @@ func limitImpact(ctx context.Context, api resource.API, kind string, c resource.
 	if expiry := quota.ClientSessionExpiry.String(); c.After.Has(expiry) && c.After.Text(expiry) != c.Before.Text(expiry) {
 		all = append(all, fmt.Sprintf("Sessions that have been offline for more than %s seconds would end, with their messages.", c.After.Text(expiry)))
 	}
-	return all, nil
+	if kind != "" {
+		return all, nil
+	}
+	backlogs, err := declaredBacklogImpact(ctx, api, c)
+	return append(all, backlogs...), err
 }
 
 // usagePaths returns the routes with the usage of a kind's limits. That of devices and gateways is measured by type.

@@ -223,6 +223,7 @@ func (e *env) changeLimits(c *cobra.Command, of limited, change map[string]any) 
 	case of.typ != "":
 		_, err = r.api().UpdateTypeLimits(c.Context(), r.org, of.typ, change)
 	default:
+		e.noteShortenedBacklogs(c.Context(), r, change)
 		_, err = r.api().UpdateLimits(c.Context(), r.org, change)
 	}
 	changed := func(l limit) bool { _, is := change[l.Name]; return is }

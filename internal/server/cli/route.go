@@ -17,11 +17,11 @@ const routePasswordVariable = "KEEPMQ_ROUTE_PASSWORD" //nolint:gosec // it is on
 
 func routeCommand(e *env) *cobra.Command {
 	return group("route", "Routes into Kafka, databases and other topics",
-		routeCreate(e), routeList(e), routeUpdate(e), routeTest(e), routeFailed(e), routeRetry(e), routeDiscard(e), routeSkip(e),
+		routeCreate(e), routeList(e), routeUpdate(e), routeTest(e), routeFailed(e), routeRetry(e), routeDiscard(e), routeSkip(e), routeAccept(e),
 		showCommand(e, "show NAME", "Show a route, and what became of its messages", op.GetRoute, e.printRoute),
 		routeControl(e, "disable", "paused", "Stop delivering; messages wait in the backlog", op.PauseRoute),
 		routeControl(e, "enable", "resumed", "Go on delivering", op.ResumeRoute),
-		deleteCommand(e, "delete NAME", "Delete a route with its backlog and its failed messages", op.DeleteRoute, "route"))
+		routeDelete(e))
 }
 
 // routeFlags binds the flags that describe a route to in.
@@ -134,11 +134,16 @@ func routeCreate(e *env) *cobra.Command {
 func routeUpdate(e *env) *cobra.Command {
 	var x client.RouteChange
 	c := alias("update", newCommand("set NAME", "Change a route, or take it over", args(1, 1)))
-	c.Long = "The route keeps its backlog, and has your rights from now on. An empty value removes a setting other than --where."
+	c.Long = "The route keeps its backlog, and has your rights from now on. An empty value removes a setting other than --where.\n" +
+		"Waiting messages get the new settings. If a new --where or --transform leaves one out or fails, it gets the earlier ones.\n" +
+		"The command says what happens to them, and at a terminal it asks first."
 	c.Example = "  keepmq route set hot --where 'celsius > 90'\n  keepmq route set archive --password-stdin < password.txt"
 	routeFlags(c, &x)
 	noWhere := c.Flags().Bool("no-where", false, "remove --where, so that the route takes every message")
 	c.MarkFlagsMutuallyExclusive("where", "no-where")
+	c.Flags().StringVar(&x.Backlog, "backlog", "", "for waiting messages: keep the earlier --where and --transform, or apply only the new ones")
+	dryRun := c.Flags().Bool("dry-run", false, "only say what would happen to the backlog, and test the connection")
+	yes := yesFlag(c)
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		given, err := e.completeRoute(c, &x)
 		if err != nil {
@@ -147,14 +152,23 @@ func routeUpdate(e *env) *cobra.Command {
 		if *noWhere {
 			given["where"] = ""
 		}
-		return answerOf(r.apiWith(given).ChangeRoute(ctx, r.org, a[0], x)).print(e, e.routeSaved("Changed"))
+		api := r.apiWith(given)
+		if *dryRun {
+			return e.tryRouteChange(ctx, api, r.org, a[0], x)
+		}
+		if e.asks(*yes) {
+			if err := e.confirmRouteChange(ctx, api, r.org, a[0], x); err != nil {
+				return err
+			}
+		}
+		return answerOf(api.ChangeRoute(ctx, r.org, a[0], x)).print(e, e.routeSaved("Changed"))
 	})
 }
 
 func (e *env) routeSaved(verb string) func(client.Route) error {
 	return func(r client.Route) error {
 		for _, warning := range r.Warnings {
-			e.note("%s", warning)
+			e.noteOnce("%s", warning)
 		}
 		return e.done("%s route %s. keepmq route list shows whether it delivers.", verb, r.Name)
 	}
@@ -203,6 +217,7 @@ func (e *env) printRoute(r client.Route) error {
 	}
 	facts := []string{
 		"Route", r.Name, "From", r.From, "Where", r.Where, "Transform", r.Transform, "To", r.To, "Table", r.Table, "Layout", r.Layout,
+		"Not stored", strings.Join(s.Unstored, ", "),
 		"Fields", r.Fields, "Batch size", batchSize, "Token URL", r.TokenURL,
 		"User name", r.Username, "Delivery", guarantee, "Owner", first(r.OwnerName, r.Owner),
 		"State", s.State, "Last error", routeError(s), "Lag", lag, "Rate", routeRate(s),

@@ -2,7 +2,9 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -11,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/integration/route"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
+	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
 const failuresPerPage = 50
@@ -73,6 +76,20 @@ type routePage struct {
 	Hidden   bool   // the viewer may receive no messages
 	Next     string // the address of the following failures
 	Form     routeForm
+	Effects  []string // of the posted settings on the backlog, which the viewer is to confirm
+	// Choosable says that the posted settings have another condition or transformation.
+	Choosable bool
+}
+
+// LostPosition reports whether the route waits because its position in the database is gone or older.
+func (p routePage) LostPosition() bool {
+	return slices.Contains(p.Route.Status.Changed, destination.PositionPart)
+}
+
+// DeletionWarning says what is lost with the route.
+func (p routePage) DeletionWarning() string {
+	status := p.Route.Status
+	return fmt.Sprintf("This also deletes its backlog and its failed messages. Waiting now: %d. Failed: %d.", status.Lag, status.Failed)
 }
 
 func (s *server) showRoute(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
@@ -102,7 +119,23 @@ func (s *server) showRoute(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if err := p.refused(s.tryRoute(r, actor, p.frame, &p.Form)); err != nil {
 		return err
 	}
+	p.Effects = s.unconfirmedEffects(r, actor, p.frame)
+	sameExpressions := posted(r, "where") == p.Route.Where && posted(r, "transform") == p.Route.Transform
+	p.Choosable = !sameExpressions && p.Route.Status.Lag > 0
 	return s.render(w, r, p.status(), "route.html", p)
+}
+
+// unconfirmedEffects returns what the posted settings would do to a route's backlog, if Save was pressed for the first time.
+func (s *server) unconfirmedEffects(r *http.Request, actor iam.Actor, f frame) []string {
+	if posted(r, "do") != "update" {
+		return nil
+	}
+	spec, err := postedRoute(r, f)
+	if err != nil {
+		return nil
+	}
+	effects, _ := s.Routes.Effects(r.Context(), actor, f.Org.ID, r.FormValue("route"), changeTo(spec)) // saving reports a mistake
+	return effects
 }
 
 func onlyTries(r *http.Request) bool {
@@ -144,7 +177,7 @@ func withoutSecrets(spec route.Spec) route.Spec {
 func (s *server) submitRoute(view view) handler {
 	return with(s.ofOrg, func(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 		var what said
-		if onlyTries(r) {
+		if onlyTries(r) || len(s.unconfirmedEffects(r, actor, f)) > 0 {
 			return view(w, r, actor, what)
 		}
 		next, err := s.changeRoute(r, actor, f)
@@ -176,8 +209,14 @@ func (s *server) changeRoute(r *http.Request, actor iam.Actor, f frame) (next st
 	case "discard":
 		outcome = "deleted"
 		_, err = s.Routes.Discard(ctx, actor, org, name, posted(r, "message"))
-	case "update":
+	case "accept", "resend":
+		err = s.Routes.Accept(ctx, actor, org, name, do == "resend")
+	case "update", "confirm":
 		_, err = s.Routes.Update(ctx, actor, org, name, changeTo(spec))
+	case route.KeepBacklog, route.ApplyBacklog:
+		change := changeTo(spec)
+		change.Backlog = do
+		_, err = s.Routes.Update(ctx, actor, org, name, change)
 	default:
 		name = posted(r, "name")
 		_, err = s.Routes.Create(ctx, actor, org, name, spec)
