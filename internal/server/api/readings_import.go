@@ -86,7 +86,8 @@ type ImportOutcome struct {
 
 func (s *server) startImport(ctx context.Context, actor iam.Actor, in *inOrgBody[ImportScope]) (*body[StartedImport], error) {
 	b := in.Body
-	scope := history.ImportScope{File: b.File, Sources: b.Devices, Readings: b.Readings, First: b.First, Last: b.Last, OnConflict: history.OnConflict(b.OnConflict)}
+	scope := history.ImportScope{File: b.File, Sources: b.Devices, Readings: b.Readings, First: b.First, Last: b.Last}
+	scope.OnConflict = history.OnConflict(b.OnConflict)
 	id, expires, err := s.history.StartImport(ctx, actor, in.org(), scope)
 	if err != nil {
 		return nil, err

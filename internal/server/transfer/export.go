@@ -258,6 +258,9 @@ func (x *export) writeHistory(ctx context.Context, r *history.Reader) error {
 	if err := json.Unmarshal(x.kept["recording"][0]["raw_days"], &rawDays); err != nil {
 		return err
 	}
+	if err := x.writeEarlierUnits(ctx, r); err != nil {
+		return err
+	}
 	w, err = x.create(aggregatesFile)
 	if err != nil {
 		return err

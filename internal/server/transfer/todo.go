@@ -48,6 +48,7 @@ func (a *Archive) toDo(withSecrets bool) (all []string) {
 	if a.aggregates > 0 {
 		all = append(all, fmt.Sprintf("Keep the export: the aggregates of older readings (%d) are only in %s.", a.aggregates, aggregatesFile))
 	}
+	all = append(all, a.earlierUnitsToDo()...)
 	if unknown := a.unknownFiles(); len(unknown) > 0 {
 		all = append(all, "Only a newer KeepMQ knows these files: "+safetext.Line(strings.Join(unknown, ", "), 300))
 	}

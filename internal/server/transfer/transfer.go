@@ -23,6 +23,7 @@ const (
 	manifestFile   = "manifest.json"
 	readingsFile   = "readings.csv"
 	aggregatesFile = "aggregates.csv"
+	unitsFile      = "earlier_units.csv"
 	auditFile      = "audit.jsonl"
 )
 

@@ -79,6 +79,14 @@ func (r *Reader) UnitChanges(ctx context.Context, channel string) (UnitChanges, 
 	return readUnitChanges(iam.ForOrg(ctx, r.org), r.s.DB, r.org, `channel = $2`, channel)
 }
 
+// AllUnitChanges returns the changes of all channels, to a caller who may read them all.
+func (r *Reader) AllUnitChanges(ctx context.Context) (UnitChanges, error) {
+	if err := r.All(); err != nil {
+		return nil, err
+	}
+	return readUnitChanges(iam.ForOrg(ctx, r.org), r.s.DB, r.org, `TRUE`)
+}
+
 // WarnOfEarlierUnit adds a warning if the channel's readings from some time on are not all in its present unit.
 func (c Channel) WarnOfEarlierUnit(ctx context.Context, from time.Time) error {
 	all, err := readUnitChanges(iam.ForOrg(ctx, c.r.org), c.r.s.DB, c.r.org, `channel = $2 AND source IN ('', $3)`, c.Channel, c.Source)
@@ -129,7 +137,8 @@ func (s *Service) warnOfEarlierUnits(ctx context.Context, org auth.OrgID, readin
 func readUnitChanges(ctx context.Context, from store.Viewer, org auth.OrgID, where string, args ...any) (UnitChanges, error) {
 	const q = `SELECT channel, type, source, at_ms, at_ms, unit, next_unit, factor, shift, converting FROM unit_change WHERE org = $1 AND `
 	fields := func(c *UnitChange) []any {
-		return []any{&c.Channel, &c.Type, &c.Source, &c.At, &c.Conversion.Stamp, &c.Unit, &c.NextUnit, &c.Conversion.Factor, &c.Conversion.Offset, &c.converting}
+		x := &c.Conversion
+		return []any{&c.Channel, &c.Type, &c.Source, &c.At, &x.Stamp, &c.Unit, &c.NextUnit, &x.Factor, &x.Offset, &c.converting}
 	}
 	return store.Collect(ctx, from, fields, q+where+` ORDER BY at_ms`, append([]any{org}, args...)...)
 }

@@ -3,6 +3,7 @@ package history
 import (
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -39,6 +40,10 @@ func TestCorrections(t *testing.T) {
 	d.Server.Kill()
 	d.Start()
 	want("[1 2 3]")
+	place := t.TempDir()
+	d.Keepmq("Public key", "backup", "key")
+	d.Keepmq("", "backup", "create", "--to", place)
+	d.Restored(place, nil).Keepmq(`,n,1\n.*,n,2\n.*,n,3\n$`, "history", "export", "sensor-1", "n")
 	d.Keepmq(`(?s)history.replace.*history.delete|history.delete.*history.replace`, "audit", "list")
 
 	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/groups", keepmq.NewGroup{ID: "hall"}, nil)
@@ -76,6 +81,9 @@ func TestDownloadsImportUnchanged(t *testing.T) {
 		d.Keepmq("", append([]string{"history", "export", "sensor-1", "--out", download}, flags...)...)
 		d.Keepmq(`Readings +16 +0 +16 +0`, "history", "import", download, "--zone", "UTC")
 	}
+	export := filepath.Join(t.TempDir(), "org.zip")
+	d.Keepmq("Exported", "org", "export", "--to", export)
+	d.Keepmq("Correct the readings that earlier_units.csv names", "org", "import", export, "--id", "copy01", "--new-secrets", "--credentials", export+".csv")
 	watts := d.File("watts.csv", "time,energy\n"+at.Format(time.RFC3339)+",5 W\n")
 	d.Keepmq("cannot be converted", "history", "import", watts, "--device", "sensor-1")
 }
