@@ -5,7 +5,7 @@ package quota
 const MinBacklogShares = 20
 
 // RouteBacklog returns how much the backlog of one route may hold.
-func (l Limits) RouteBacklog() (messages, bytes int64) {
-	shares := max(l.Get(OrgRoutes), MinBacklogShares)
-	return max(l.Get(OrgQueue)/shares, 1), max(l.Get(OrgQueueBytes)/shares, 1)
+func (s Limits) RouteBacklog() (messages, bytes int64) {
+	shares := max(s.Get(OrgRoutes), MinBacklogShares)
+	return max(s.Get(OrgQueue)/shares, 1), max(s.Get(OrgQueueBytes)/shares, 1)
 }

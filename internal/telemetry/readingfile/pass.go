@@ -365,10 +365,11 @@ func (p *pass) readNumber(r *row, text string, x cell, unit, digits string, c *c
 		return nil, err
 	}
 	number, residue, exact, err := reading.ParseNumber(digits)
-	if converted && err == nil {
+	fits := err == nil
+	if converted && fits {
 		number, residue = convert(number, knownUnit(unit), to), 0
 	}
-	if err != nil || math.Abs(number) > reading.MaxNumber {
+	if !fits || math.Abs(number) > reading.MaxNumber {
 		return tooLargeReason, nil
 	}
 	v.Number, v.Residue = number, residue

@@ -29,7 +29,7 @@ type Correction struct {
 
 // Corrected is the result of a Correction.
 type Corrected struct {
-	Readings int64    // that were deleted or converted
+	Readings int64  // that were deleted or converted
 	Kept     []Span // of the first aggregates that lie partly within a period
 }
 
