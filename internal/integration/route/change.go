@@ -170,7 +170,8 @@ func (r *remote) sameServer(other *remote) bool {
 	}
 	a, b := r.config, other.config
 	samePath := r.kind.Name != httpsKind.Name || a.URL.Path == b.URL.Path
-	sameOptions := a.Options.CA == b.Options.CA && a.Options.TokenURL == b.Options.TokenURL
+	sameCA := slices.Equal(strings.Fields(a.Options.CA), strings.Fields(b.Options.CA)) // a form or an editor changes the ends of its lines
+	sameOptions := sameCA && a.Options.TokenURL == b.Options.TokenURL
 	return a.URL.Scheme == b.URL.Scheme && a.URL.Host == b.URL.Host && a.URL.RawQuery == b.URL.RawQuery && samePath && sameOptions
 }
 

@@ -148,7 +148,7 @@ func (e edit) ofExpressions() (all []string) {
 			"To discard those, use `%s %s`.", command, ApplyBacklog))
 	}
 	if e.before.Transform != e.after.Transform {
-		all = append(all, fmt.Sprintf("will get the new transformation, or the earlier one if that fails. "+
+		all = append(all, fmt.Sprintf("will get the new transformation, or the earlier one if that fails or finds no field. "+
 			"If the new one is not meant for them, use `%s %s`.", command, KeepBacklog))
 	}
 	return all

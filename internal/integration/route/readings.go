@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -64,6 +65,30 @@ func (s *stage) withDecoded(m destination.Message, d decoded) delivery.Outcome {
 		m.Readings = append(m.Readings, e.Values...)
 	}
 	return delivery.Outcome{Message: m, LostValues: lost}
+}
+
+// timeOfEvent returns the time that a device has given the last reading of a message, or else that of its arrival.
+// What a transformation makes of the message has that time, unless it states another.
+func (s *stage) timeOfEvent(arrived time.Time, document []byte, d decoded, facts topicFacts) time.Time {
+	message := reading.Message{Name: "value", Format: facts.match.Format, Payload: document, Arrived: arrived}
+	if mapped := s.rights.table.Of(facts.match.Type); mapped != nil {
+		message.TimeField = mapped.TimeField
+	}
+	var values []reading.Value
+	if len(d.events) > 0 {
+		values = d.events[0].Values
+	} else {
+		values = reading.ParseEvent(message).Values
+	}
+	if len(values) == 0 {
+		return arrived
+	}
+	first, last := values[0], values[len(values)-1]
+	own := time.UnixMilli(last.Time).Add(time.Duration(last.Nanos)).UTC()
+	if first.Time == 0 || last.Time == 0 || own.After(arrived) {
+		return arrived
+	}
+	return own
 }
 
 // withReadings adds the readings of a payload in one of the formats that the history reads.

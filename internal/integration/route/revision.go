@@ -99,16 +99,26 @@ func (p *plan) programsOf(revisions []revision) []program {
 
 // runAny runs the first program that passes a message, and returns it. If none does, it returns the first error, if there is one.
 func runAny(programs []program, m *destination.Message, decoded []byte, undecodable error) (passed *program, failure error) {
+	var fallback *program // the first that has found none of its fields, which is for other messages
+	var empty destination.Message
 	for i := range programs {
 		result := *m
 		passes, err := programs[i].runOn(&result, decoded, undecodable)
-		if err == nil && passes {
+		findsNothing := programs[i].transform != nil && string(result.Payload) == "{}" && i < len(programs)-1
+		if err == nil && passes && findsNothing && fallback == nil {
+			fallback, empty = &programs[i], result
+		}
+		if err == nil && passes && !findsNothing {
 			*m = result
 			return &programs[i], nil
 		}
 		if failure == nil {
 			failure = err
 		}
+	}
+	if fallback != nil {
+		*m = empty
+		return fallback, nil
 	}
 	return nil, failure
 }

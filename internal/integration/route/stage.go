@@ -147,10 +147,13 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 	if passed == nil {
 		return delivery.Outcome{Verdict: delivery.Filter, Reason: "the condition does not hold"}
 	}
+	transformed := passed.transform != nil
+	if transformed && (s.plan.topic != nil || s.plan.needsReadings()) {
+		m.Time = s.timeOfEvent(m.Time, document, decoded, facts)
+	}
 	if s.plan.topic != nil {
 		return s.toTopic(in, m)
 	}
-	transformed := passed.transform != nil
 	if isDecoded && !transformed {
 		return keepRaw(s.withDecoded(m, decoded), revisions)
 	}

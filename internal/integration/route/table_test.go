@@ -31,6 +31,7 @@ func TestAdministratorChangesTheDatabase(t *testing.T) {
 	pg := pgtest.StartTLS(t, server.FreePort(t))
 	for name, test := range map[string]func(table){
 		"renamed_column": renamedColumn, "dropped_column": droppedColumn, "needed_column": neededColumn, "retyped_column": retypedColumn,
+		"renamed_both":  renamedBoth,
 		"swapped_table": swappedTable, "moved_table": movedTable, "dropped_table": droppedTable, "earlier_release": routeOfAnEarlierRelease,
 		"dropped_position": droppedPosition, "emptied_both": emptiedBoth, "older_position": olderPosition, "newer_position": newerPosition,
 		"restored": restoredDatabase, "hidden_rows": hiddenRows, "spare_schema": spareSchema, "partitions": lossInPartitions,
@@ -175,6 +176,16 @@ func swappedTable(db table) {
 	db.exec(`CREATE TABLE messages (LIKE old) PARTITION BY RANGE (time); ALTER TABLE messages ATTACH PARTITION old DEFAULT`)
 	db.retry("out")
 	db.hasOnce("messages", 0, 11)
+}
+
+func renamedBoth(db table) {
+	db.exec(`ALTER TABLE messages RENAME TO old; ALTER TABLE old RENAME device TO machine`)
+	db.publish(meter1, "10")
+	db.update("out", Change{Table: new("old")})
+	db.await("out", func(s delivery.Status) bool { return slices.Equal(s.Changed, []string{"column device"}) })
+	db.exec(`ALTER TABLE old RENAME machine TO device`)
+	db.retry("out")
+	db.hasOnce("old WHERE device = 'm1'", 0, 11)
 }
 
 func movedTable(db table) {

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -67,5 +68,16 @@ func TestImplausibleTimesAreNotPassedOn(t *testing.T) {
 		if isPlausible(at) != want {
 			t.Errorf("%v: want %v", at, want)
 		}
+	}
+}
+
+func TestTransformationKeepsTheTimeOfItsEvent(t *testing.T) {
+	f, measured := start(t), time.Now().Add(-time.Hour).Truncate(time.Second)
+	f.create("last", f.toReceiver("end"))
+	f.create("out", Spec{From: "site/#", To: "topic:end", Transform: "(f - 32) / 1.8"})
+	f.publish(meter1, fmt.Sprintf(`{"ts": %d, "f": 50}`, measured.Unix()))
+	f.await("last", func(s delivery.Status) bool { return s.Delivered == 1 })
+	if got := f.has("10")[0].Time; !got.Equal(measured) {
+		t.Errorf("a reading of %v arrives with %v", measured, got)
 	}
 }

@@ -78,7 +78,9 @@ type Tally struct {
 	Counted          bool     // the fields below are set
 	Standing, Active int64    // of the bundle
 	Worst            []string // the IDs of some of those, the furthest beyond the limit first
-	Others           int64    // standing alarms of the rule that the contact was told of in other ways
+	Late             int64    // of the bundle, those that were over when their readings arrived; only counted if none stands
+	LateFrom, LateTo time.Time
+	Others           int64 // standing alarms of the rule that the contact was told of in other ways
 }
 
 // noAlarms is the Alarms of a Service to which package alarm has not attached itself.

@@ -63,6 +63,9 @@ func (p payload) raisedAt() time.Time {
 // A message that is sent later than its news has the latest value.
 func (p payload) alarmTitle() string {
 	n := p.Data.Alarm
+	if p.isLateCount() {
+		return n.Rule + ", " + n.counted()
+	}
 	if n.Count > 0 && p.othersStand() > 0 {
 		return fmt.Sprintf("%s, %d still in alarm, %d over", n.Rule, p.othersStand(), n.Count)
 	}
@@ -108,6 +111,9 @@ func (p payload) updates() (all []string) {
 	n := p.Data.Alarm
 	x, opens := n.shown, p.Type != typeResolved
 	switch {
+	case p.isLateCount():
+		period := x.local(x.tally.LateFrom) + " and " + x.local(x.tally.LateTo)
+		all = append(all, "Their readings arrived late. They began and ended between "+period+".")
 	case opens && p.isOutdated():
 		all = append(all, "This message is late: the alarm has cleared since, at "+x.local(x.cleared)+".")
 	case opens && x.acknowledged:
@@ -150,6 +156,8 @@ func (p payload) isEscalation() bool {
 func (p payload) headline() (subject, title, news string) {
 	n := p.Data.Alarm
 	switch {
+	case p.isLateCount():
+		return "KeepMQ alarm raised and cleared: ", "Raised and cleared: ", ""
 	case p.othersStand() > 0:
 		return "KeepMQ alarm: ", "Alarm: ", ""
 	case n.shown.unheard && n.isPast():

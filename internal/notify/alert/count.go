@@ -26,14 +26,23 @@ func (s *Service) prepareBundle(ctx context.Context, p *payload, r *Recipient) (
 		n.Count = tally.Total
 		p.Data.Summary = n.stormSummary(p.Type)
 	}
+	if p.isLateCount() && p.Type == typeResolved && part.Number > 0 && len(part.Sample) == 0 {
+		return withdrawal("its count has said that they are over")
+	}
 	if err := s.nameDevices(ctx, n, r, part, tally); err != nil {
 		return err
 	}
-	if p.Routing.Link && r.mayAcknowledgeSome() {
+	if p.Routing.Link && r.mayAcknowledgeSome() && !p.isLateCount() {
 		s.addAcknowledgeLink(n, r, part.ID)
 	}
 	n.shown.zone, err = s.zoneFor(ctx, r, n.shown.Hours)
 	return err
+}
+
+// isLateCount reports whether all alarms of a count for people were over when their readings arrived.
+func (p payload) isLateCount() bool {
+	n := p.Data.Alarm
+	return n.Count > 0 && n.shown.tally != nil && n.shown.tally.Late >= n.Count
 }
 
 // maxNamed is how many devices a count names, and maxNamedNews how many of those may be there only because they are news.

@@ -155,7 +155,16 @@ func (s *Service) decideCase(ctx context.Context, r *running, c *lateCase, throu
 	for i := range c.excursions {
 		e := &c.excursions[i]
 		same := slices.IndexFunc(known, func(a alarmTimes) bool { return e.includes(a.due) })
+		beganEarlier := same >= 0 && !known[same].late && known[same].raised-e.raised > backlogAge && known[same].due-e.raised > backlogAge
 		switch {
+		case beganEarlier && known[same].cleared == 0:
+			if err := s.backdate(ctx, r, known[same], e.raised); err != nil {
+				return nil, err
+			}
+		case beganEarlier: // its contacts have been told of a shorter time
+			e.ended, e.last, e.first.Arrived = known[same].due, e.first, c.arrived
+			raising := transition{firing: true, reading: &e.first, due: e.raised}
+			changes = append(changes, change{rule: r, source: c.source, transition: raising, byEvent: true, past: e})
 		case e.ended == stillOpen && (same >= 0 || w.firing):
 		case e.ended == stillOpen && w.pendingSince != 0:
 			standsAlready = true // the late readings complete the delay of the present violation
@@ -167,6 +176,7 @@ func (s *Service) decideCase(ctx context.Context, r *running, c *lateCase, throu
 			e.first.Arrived = c.arrived // for stillApplying
 			raising := transition{firing: true, reading: &e.first, due: e.raised}
 			changes = append(changes, change{rule: r, source: c.source, transition: raising, byEvent: true, past: e})
+		case slices.ContainsFunc(known[same+1:], func(a alarmTimes) bool { return !a.late && e.includes(a.due) }):
 		default:
 			if err := s.correctTimes(ctx, r, known[same], e); err != nil {
 				return nil, err
@@ -200,7 +210,7 @@ func (s *Service) readAlarmTimes(ctx context.Context, r *running, c *lateCase) (
 	}
 	const due = `CASE reading_ms WHEN 0 THEN raised_at / 1000 ELSE reading_ms END`
 	const q = `SELECT id, ` + due + `, raised_at / 1000, cleared_at / 1000, found_at > 0 FROM alarm
-		WHERE org = $1 AND rule = $2 AND source = $3 AND ` + due + ` >= $4`
+		WHERE org = $1 AND rule = $2 AND source = $3 AND ` + due + ` >= $4 ORDER BY 2`
 	fields := func(a *alarmTimes) []any { return []any{&a.id, &a.due, &a.raised, &a.cleared, &a.late} }
 	return store.Collect(ctx, s.DB, fields, q, r.board.org, r.Name, c.source, c.excursions[0].began)
 }
@@ -218,5 +228,17 @@ func (s *Service) correctTimes(ctx context.Context, r *running, a alarmTimes, e 
 		}
 		tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
 		return self.Record(ctx, tx, org, "alarm.clear", a.id, map[string]any{"rule": r.Name, "reason": "more late readings have corrected its times"})
+	})
+}
+
+// backdate gives a standing alarm the time at which late readings show that it began. Its later messages have that time.
+func (s *Service) backdate(ctx context.Context, r *running, a alarmTimes, raised int64) error {
+	org := r.board.org
+	return s.DB.Update(ctx, func(tx *store.Tx) error {
+		if err := store.Exec(ctx, tx, `UPDATE alarm SET raised_at = $3 WHERE org = $1 AND id = $2`, org, a.id, raised*1000); err != nil {
+			return err
+		}
+		tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
+		return self.Record(ctx, tx, org, "alarm.raise", a.id, map[string]any{"rule": r.Name, "reason": "late readings show that it began earlier"})
 	})
 }

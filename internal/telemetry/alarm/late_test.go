@@ -214,6 +214,65 @@ func TestStormOfLateAlarms(t *testing.T) {
 	}
 }
 
+func TestLateStormIsOneMail(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.add("cook", "cook@example.com", alert.Contact{})
+	s.wait(2 * time.Hour)
+	now := s.second
+	for _, p := range [][2]float64{{0, 4}, {50, 4}, {40, 20}, {20, 4}} {
+		var batch []tsdb.Reading
+		for i := range 30 {
+			batch = append(batch, named(fmt.Sprint("fridge:s", i), "celsius", at(now, now-60*p[0], p[1]))...)
+		}
+		s.record(batch)
+	}
+	s.run(2 * time.Minute)
+	s.wantText(s.wantTitles("cook@example.com", "KeepMQ alarm raised and cleared: R, 30 alarms"), "arrived late", "01:20", "01:40")
+}
+
+// The room is still warm when its link returns, and recovers before or after its backlog has come.
+func TestOutageCountsTowardsAnAlarm(t *testing.T) {
+	t.Parallel()
+	for _, recoversFirst := range []bool{false, true} {
+		w := newWorld(t, records.ProfileIoT2)
+		w.create(Rule{Above: new(8.0)})
+		w.second = 1e5
+		now := w.second
+		w.upload("fridge:a", now, 90, 4, 0, 20)
+		if recoversFirst {
+			w.second += 15
+			w.upload("fridge:a", w.second, 0, 4)
+		}
+		for range 2 {
+			w.upload("fridge:a", now, 80, 20, 40, 20, 10, 20)
+			w.pass(30)
+		}
+		all := w.alarms()
+		if began := float64(all[0].Raised.UnixMilli()-epoch) / 1000; began != now-80*60 || len(all) != 1+count(recoversFirst) {
+			t.Errorf("the first of %d alarms began %v seconds ago", len(all), now-began)
+		}
+	}
+}
+
+func TestShortOutageInOneMessage(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, records.ProfileIoT2)
+	w.create(Rule{Above: new(8.0)})
+	transitions := w.countTransitions()
+	for w.second = 1e5; w.second < 1e5+30; w.second += 10 {
+		w.upload("fridge:a", w.second, 0, 4)
+	}
+	w.second += 150
+	now := w.second
+	w.record(named("fridge:a", "celsius", slices.Concat(at(now, now-120, 20), at(now, now-60, 4), at(now, now, 4))))
+	w.pass(30)
+	w.wantTimes(now, 2, 1)
+	if *transitions > 0 {
+		t.Errorf("automations have learnt of %d transitions", *transitions)
+	}
+}
+
 // referenceTimes returns when "above 8" is raised and cleared by readings in order, in seconds.
 func referenceTimes(truth []tsdb.Reading, delay time.Duration, hysteresis float64) (times []string) {
 	var since, raised int64

@@ -59,7 +59,22 @@ func (f forAlerts) Tally(ctx context.Context, r alert.TallyRequest) (x alert.Tal
 		x.Active += int64(count(a.state == Active))
 	}
 	x.Worst = f.s.worstOf(ctx, r, all[:min(len(all), maxRanked)])
-	return x, nil
+	if x.Standing > 0 {
+		return x, nil
+	}
+	return x, f.tallyLate(ctx, r, &x)
+}
+
+func (f forAlerts) tallyLate(ctx context.Context, r alert.TallyRequest, x *alert.Tally) error {
+	q := iam.Statement{Args: []any{r.Org, r.Rule, toldPattern(inBundle, r.Bundle)}}
+	query := `SELECT COUNT(*), COALESCE(MIN(raised_at), 0), COALESCE(MAX(cleared_at), 0) FROM alarm
+		WHERE org = $1 AND rule || '' = $2 AND found_at > 0 AND told LIKE $3`
+	if r.Reach.Limited() {
+		query += ` AND ` + withinReach(&q, r.Reach)
+	}
+	return f.s.DB.View(ctx, func(tx *store.Tx) error {
+		return tx.QueryRowContext(ctx, query, q.Args...).Scan(&x.Late, store.Time(&x.LateFrom), store.Time(&x.LateTo))
+	})
 }
 
 // A tallied is a standing alarm that a contact was told of.

@@ -1,6 +1,7 @@
 package alarm
 
 import (
+	"math"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -19,6 +20,8 @@ const (
 	backlogAge = 10_000
 	// batchSpan is the same within an event that reaches the present, as devices send that collect their readings for a while.
 	batchSpan = 300_000
+	// pauseUnit lets a byte hold any pause up to batchSpan.
+	pauseUnit = 2000
 	// maxHeld bounds the readings that wait for that.
 	maxHeld = 256
 )
@@ -60,6 +63,8 @@ type timeline struct {
 	time, arrived int64 // of the last current reading; 0: none
 	untimed       bool  // it had no time of its own
 	pace          pace
+	pause         uint8 // the last time of a second or more between arrivals, in pauseUnit
+	resumed       bool  // the present event has ended a much longer one
 
 	held     []tsdb.Reading // older readings that have kept pace so far
 	heldPace pace
@@ -94,6 +99,10 @@ func (t *timeline) visitCurrent(readings []tsdb.Reading, visit func(step)) (foun
 
 func (t *timeline) accept(x tsdb.Reading, elapsed int64, visit func(step)) {
 	s := step{Reading: x, elapsed: elapsed, previous: t.arrived}
+	if pause := x.Arrived - t.arrived; t.arrived != 0 && pause >= 1000 {
+		t.resumed = t.pause != 0 && pause > longerPause*pauseUnit*int64(t.pause)+backlogAge
+		t.pause = uint8(min(pause/pauseUnit+1, math.MaxUint8))
+	}
 	t.time, t.arrived, t.untimed = x.Time, x.Arrived, x.Arrival
 	visit(s)
 }
@@ -144,7 +153,9 @@ func (t *timeline) late(event []tsdb.Reading) (late []tsdb.Reading) {
 func (t *timeline) isBehind() bool { return !t.pace.steady && t.arrived-t.time > backlogAge }
 
 // isBacklog reports whether a time up to that of the last current reading belongs to an upload of the past.
-func (t *timeline) isBacklog(at int64) bool { return t.isBehind() || t.time-at > batchSpan }
+func (t *timeline) isBacklog(at int64) bool {
+	return t.isBehind() || t.time-at > batchSpan || t.resumed && t.time-at > backlogAge
+}
 
 // live reports whether the last current reading was sent when it was taken.
 func (t *timeline) live() bool { return t.pace.steady || t.time >= t.arrived-clockSlack }

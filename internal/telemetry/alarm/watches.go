@@ -28,6 +28,7 @@ type packedWatch struct {
 	pendingSince, pendingFor int64
 	value                    float64 // the base of a rate, or else the last value
 	sinceBase                int16
+	pause                    uint8
 
 	untimed, steady, firing, checkpointed, hasBase bool
 }
@@ -57,7 +58,7 @@ func (t *watchTable) get(source string) (w watch, found bool) {
 }
 
 func (p *packedWatch) unpack() (w watch) {
-	w.timeline = timeline{time: p.time, arrived: p.arrived, untimed: p.untimed, pace: pace{p.paceTime, p.paceArrived, p.steady}}
+	w.timeline = timeline{time: p.time, arrived: p.arrived, untimed: p.untimed, pause: p.pause, pace: pace{p.paceTime, p.paceArrived, p.steady}}
 	w.firing, w.heard, w.judged = p.firing, p.heard, p.judged
 	w.last.Value, w.last.Arrived = p.value, p.arrived
 	w.pendingSince, w.pendingFor, w.checkpointed = p.pendingSince, p.pendingFor, p.checkpointed
@@ -91,7 +92,7 @@ func (t *watchTable) put(r *Rule, source string, w *watch) {
 func (p *packedWatch) pack(w *watch) (complete bool) {
 	t := &w.timeline
 	*p = packedWatch{
-		time: t.time, arrived: t.arrived, untimed: t.untimed,
+		time: t.time, arrived: t.arrived, untimed: t.untimed, pause: t.pause,
 		paceTime: t.pace.time, paceArrived: t.pace.arrived, steady: t.pace.steady,
 		firing: w.firing, heard: w.heard, judged: w.judged, value: w.last.Value,
 		pendingSince: w.pendingSince, pendingFor: w.pendingFor, checkpointed: w.checkpointed,

@@ -97,7 +97,8 @@ func (j *Job) choices(c *destination.Change) string {
 	case slices.Contains(c.Parts, destination.PositionPart) && lostTable:
 		sentences = append(sentences, "To go on in a new table, run `"+accept+"`", "To send the latest messages there again too, run `"+accept+" --resend`")
 	case slices.Contains(c.Parts, destination.PositionPart):
-		sentences = append(sentences, "If the table still has its rows, run `"+accept+"`", "If it has lost rows too, run `"+accept+" --resend`")
+		sentences = append(sentences, "If the table still has its rows, run `"+accept+"`",
+			"If it has lost rows too, run `"+accept+" --resend`, which repeats the latest rows unless the route can search the column id")
 	case lostTable:
 		sentences = append(sentences, "To go on in a new table, run `"+accept+"`")
 	default:

@@ -67,6 +67,14 @@ func (w *worker) expectation(ctx context.Context, accepted *Acceptance) (e desti
 		return e, err
 	}
 	w.mu.Lock()
+	before := w.commits.Place
+	w.mu.Unlock()
+	if err == nil && before != "" && before != w.job.Place {
+		if e.Earlier, err = loadUsage.Call(ctx, w.control, before); err != nil {
+			return e, err
+		}
+	}
+	w.mu.Lock()
 	defer w.mu.Unlock()
 	if u := w.unsavedUsage; u != nil && u.Place == w.job.Place {
 		e.Usage = &u.Usage

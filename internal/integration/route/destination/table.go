@@ -44,6 +44,7 @@ type ColumnType struct {
 // An Expectation is what a route has used of a Table before.
 type Expectation struct {
 	Usage    *Usage   // nil: the route has never opened this table, and may create it
+	Earlier  *Usage   // of the place that the route had before, which may be the same table under another name
 	Position bool     // the destination has confirmed a commit
 	Accepted []string // the Change.Parts whose loss the route's owner has accepted
 }

@@ -59,6 +59,9 @@ func (w *writer) checkExpected(ctx context.Context, found schema) error {
 }
 
 func (w *writer) compareTable(ctx context.Context, c *comparison, found schema) (err error) {
+	if earlier := w.expected.Earlier; earlier != nil && found.object != "" && earlier.Object == found.object {
+		w.expected.Usage = earlier
+	}
 	if w.expected.Usage == nil {
 		return nil
 	}

@@ -76,7 +76,7 @@ func (t baseType) fitOfTime() fit {
 	switch {
 	case isTimestamp && (t.modifier < 0 || t.modifier >= milliseconds):
 		return takesAll
-	case t.category == timeCategory:
+	case isTimestamp, t.name == "date":
 		return rounds
 	}
 	return t.fitAmong()
