@@ -10,7 +10,7 @@ import (
 var errEnough = errors.New("enough")
 
 // Aggregate returns the numbers from one time to before another, by the periods of a grid.
-// It widens the time to whole periods, and stops early once it has more than limit points.
+// Unless the grid is Exact, it widens the time to whole periods. It stops early once it has more than limit points.
 //
 // It takes the hourly aggregates, and reads finer data only for hours that a period's border
 // divides. Where that has expired, a stored aggregate counts whole, in one period.
@@ -33,6 +33,9 @@ func (a *aggregation) of(from, to int64) ([]Point, error) {
 		a.span = period{from, to}
 		return a.withNeighbours(nil)
 	}
+	if a.cal.Exact {
+		a.cal.cuts, a.cal.last = period{from, to}, period{}
+	}
 	a.span.start, a.span.end = clamp(a.cal.periodOf(from).start, a.cal.periodOf(to-1).end)
 	a.periods = periodSet{latest: a.cal.Latest, starts: a.periods.starts[:0], ordered: a.periods.ordered[:0]}
 	if err := a.run(); err != nil && !errors.Is(err, errEnough) {
@@ -42,6 +45,11 @@ func (a *aggregation) of(from, to int64) ([]Point, error) {
 	for i := range points {
 		if !points[i].isTraced() {
 			points[i].Trace = nil
+		}
+	}
+	if a.cal.Weigh != nil && !a.cal.Latest && len(points) <= a.limit {
+		if err := a.weigher.weigh(a, points); err != nil {
+			return nil, err
 		}
 	}
 	return a.withNeighbours(points)
@@ -56,6 +64,7 @@ type aggregation struct {
 	periods periodSet
 	finer   []bucket // scratch space for one hour
 	widened []Point  // likewise, for withNeighbours
+	weigher weigher
 }
 
 func (a *aggregation) run() error {

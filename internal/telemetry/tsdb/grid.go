@@ -15,6 +15,13 @@ type Grid struct {
 	// Zone, as for LoadZone, replaces Origin and Cut. Periods then follow the zone's clocks: days
 	// start at midnight and may have 23 or 25 hours, and weeks start on Monday.
 	Zone string
+	// Months joins the days of a Zone into calendar months. Step must be one day.
+	Months bool
+	// Exact cuts the first and the last period to the time that is asked for, which is otherwise widened.
+	Exact bool
+	// Weigh, unless it is nil, asks for averages by time; see Point.WeightedMean. It excludes Latest.
+	// A store of an earlier release ignores Months, Exact and Weigh.
+	Weigh *Weighing `cbor:",omitempty"`
 	// Latest asks for the last number of each period, at its own time, instead of an aggregate.
 	// Where readings have expired, that is a stored aggregate, in the middle of its time.
 	Latest bool
@@ -63,11 +70,15 @@ type calendar struct {
 	Grid
 	zone *time.Location
 	last period // times mostly come in order
+	cuts period // if it is not empty, its ends divide the periods that they fall in
 }
 
 func newCalendar(g Grid) (*calendar, error) {
 	if g.Step < 1 || g.Step > endOfTime || g.Cut < 0 || g.Cut >= g.Step {
 		return nil, errs.E(errs.Invalid, "the step must be at least 1ms, and shorter than 8,000 years")
+	}
+	if g.Months && (g.Step != day || g.Zone == "") {
+		return nil, errs.E(errs.Invalid, "months need a time zone, and a step of one day")
 	}
 	c := &calendar{Grid: g}
 	if g.Zone == "" {
@@ -102,17 +113,39 @@ func (c *calendar) periodOf(t int64) period {
 	if c.last.has(t) {
 		return c.last
 	}
-	if c.zone != nil {
-		c.last = period{c.localStart(t), c.localEnd(t)}
+	c.last = c.wholePeriodOf(t)
+	if c.cuts.start == c.cuts.end {
 		return c.last
+	}
+	for _, cut := range [...]int64{c.cuts.start, c.cuts.end} {
+		if cut <= t {
+			c.last.start = max(c.last.start, cut)
+		} else {
+			c.last.end = min(c.last.end, cut)
+		}
+	}
+	return c.last
+}
+
+// wholePeriodOf is periodOf without the cuts.
+func (c *calendar) wholePeriodOf(t int64) period {
+	if c.Months {
+		year, month, _ := time.UnixMilli(t).In(c.zone).Date()
+		return period{c.startOfMonth(year, month), c.startOfMonth(year, month+1)}
+	}
+	if c.zone != nil {
+		return period{c.localStart(t), c.localEnd(t)}
 	}
 	start := c.startAt(t, 0)
 	if t < start+c.Cut {
-		c.last = period{start, start + c.Cut}
-	} else {
-		c.last = period{start + c.Cut, start + c.Step}
+		return period{start, start + c.Cut}
 	}
-	return c.last
+	return period{start + c.Cut, start + c.Step}
+}
+
+// startOfMonth goes back from noon, because the first day may have no midnight.
+func (c *calendar) startOfMonth(year int, month time.Month) int64 {
+	return c.localStart(time.Date(year, month, 1, 12, 0, 0, 0, c.zone).UnixMilli())
 }
 
 // startAt returns the start of the step that has t, on a clock that is offset ahead of UTC.

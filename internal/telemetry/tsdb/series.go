@@ -121,6 +121,16 @@ func (p Point) Mean() float64 {
 	return min(max(tidy(p.Sum/float64(p.Count)), p.Min), p.Max)
 }
 
+// WeightedMean returns the average of a point from a grid with Weigh. Unlike Mean, it can lie beyond
+// Min and Max, because an earlier reading holds until the first of the period.
+func (p Point) WeightedMean() float64 {
+	weighted, plain := p.Sum/float64(p.Count), p.Mean()
+	if math.IsInf(weighted, 0) || math.IsNaN(weighted) || math.Abs(weighted-plain) <= math.Abs(plain)*1e-12 {
+		return plain
+	}
+	return tidy(weighted)
+}
+
 // Plus returns the aggregate of the numbers in p and q, at the time of p if that has any.
 func (p Point) Plus(q Point) Point {
 	if p.Count == 0 {

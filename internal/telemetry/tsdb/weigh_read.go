@@ -1,0 +1,179 @@
+package tsdb
+
+import (
+	"cmp"
+	"slices"
+)
+
+// read adds the runs of the aggregation's span, and some on each side. The span has so many readings.
+func (w *weigher) read(a *aggregation, readings int64) error {
+	whole := period{floor(a.span.start, hour), floor(a.span.end+hour-1, hour)}
+	if err := w.readPending(a.v, whole); err != nil {
+		return err
+	}
+	pending := w.pending
+	choice := hourChoice{all: readings <= w.Detail, left: w.Detail}
+	err := a.v.blocks.each(hours, whole.start, whole.end, func(points []Point) error {
+		for i := range points {
+			p := &points[i]
+			for ; len(pending) > 0 && pending[0].at < p.Time; pending = pending[1:] {
+				w.add(pending[0])
+			}
+			n := 0
+			for n < len(pending) && pending[n].at < p.Time+hour {
+				n++
+			}
+			isDivided := a.cal.periodOf(p.Time).end < p.Time+hour
+			if err := w.readHour(a.v, p, n > 0 || isDivided || choice.needsDetail(p.Count)); err != nil {
+				return err
+			}
+			choice.learn(p.Count, w.ofHour)
+			w.ofHour = append(w.ofHour, pending[:n]...)
+			pending = pending[n:]
+			sortRuns(w.ofHour)
+			for _, r := range w.ofHour {
+				w.add(r)
+			}
+		}
+		return a.v.cancelled()
+	})
+	if err != nil {
+		return err
+	}
+	for _, r := range pending {
+		w.add(r)
+	}
+	return nil
+}
+
+// readPending fills w.pending with the runs that the stored hours of a time do not have:
+// those before and after it, expired hours, and readings that are not flushed.
+func (w *weigher) readPending(v *view, within period) error {
+	w.pending = w.pending[:0]
+	if w.Detail > 0 || w.Hold == Forever {
+		before, err := v.numbersBefore(nil, within.start, nearIntervals+1)
+		if err != nil {
+			return err
+		}
+		after, err := v.numbersFrom(within.end, nearIntervals+1)
+		if err != nil {
+			return err
+		}
+		w.pending = appendRuns(w.pending, raw, before)
+		w.pending = appendRuns(w.pending, raw, after)
+	}
+	err := v.blocks.each(days, floor(within.start, day), within.end, func(points []Point) error {
+		w.pending = appendRuns(w.pending, days, points)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	err = v.unflushed(between(v.head, within.start, within.end), func(points []Point) error {
+		w.pending = appendRuns(w.pending, raw, points)
+		return nil
+	})
+	sortRuns(w.pending)
+	return err
+}
+
+// readHour fills w.ofHour with the finer data of a stored hour if that is wanted and complete, or else with the hour itself.
+func (w *weigher) readHour(v *view, whole *Point, inDetail bool) error {
+	w.ofHour = w.ofHour[:0]
+	var found int64
+	if inDetail && !whole.isTraced() { // an hour gets its trace when its finer data expires
+		for _, t := range [...]tier{minutes, raw} {
+			err := v.blocks.each(t, whole.Time, whole.Time+hour, func(points []Point) error {
+				found += countOf(points)
+				w.ofHour = appendRuns(w.ofHour, t, points)
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+	}
+	if found < whole.Count {
+		w.ofHour = append(w.ofHour[:0], runOf(hours, whole))
+	}
+	return nil
+}
+
+// appendRuns appends the numbers among some points of a tier.
+func appendRuns(runs []run, t tier, points []Point) []run {
+	for i := range points {
+		if points[i].Count > 0 {
+			runs = append(runs, runOf(t, &points[i]))
+		}
+	}
+	return runs
+}
+
+// runOf returns the run of a point with numbers. An aggregate without a trace is taken to fill its time.
+func runOf(t tier, p *Point) run {
+	if t == raw {
+		return run{at: p.Time, lastAt: p.Time, inner: p.Sum, last: p.Sum, count: 1}
+	}
+	if !p.isTraced() {
+		mean := p.Mean()
+		return run{at: p.Time, lastAt: p.Time + t.span() - 1, inner: mean, last: mean, count: p.Count, estimated: true}
+	}
+	r := run{at: p.Trace.FirstAt, lastAt: p.Trace.LastAt, inner: p.Trace.First, last: p.Trace.Last, count: p.Count}
+	if p.Count > 2 && p.Min != p.Max {
+		r.inner = (p.Sum - r.last) / float64(p.Count-1)
+		r.estimated = true
+	}
+	return r
+}
+
+func sortRuns(runs []run) {
+	byStart := func(a, b run) int { return cmp.Compare(a.at, b.at) }
+	if !slices.IsSortedFunc(runs, byStart) {
+		slices.SortStableFunc(runs, byStart)
+	}
+}
+
+// An hourChoice decides which hours are read in detail. Where not all can be, it skips those with as many
+// readings as the last hour that was read, if those were evenly spaced: the device has kept to its timer.
+type hourChoice struct {
+	all       bool
+	left      int64 // of Weighing.Detail
+	evenCount int64 // 0 if the last hour that was read was uneven
+	skipped   bool  // the latest hour
+}
+
+func (c *hourChoice) needsDetail(count int64) bool {
+	isEven := max(count-c.evenCount, c.evenCount-count) <= c.evenCount/50
+	c.skipped = !c.all && (isEven || c.left <= 0)
+	return !c.skipped
+}
+
+// learn takes the runs of an hour with so many readings.
+func (c *hourChoice) learn(count int64, runs []run) {
+	skipped := c.skipped
+	c.skipped = false
+	if skipped || c.all {
+		return
+	}
+	c.left -= int64(len(runs))
+	c.evenCount = 0
+	if isEvenlyFilled(count, runs) {
+		c.evenCount = count
+	}
+}
+
+// isEvenlyFilled reports whether no reading of an hour is further from its place on a timer than a minute and a quarter of its interval.
+func isEvenlyFilled(count int64, runs []run) bool {
+	if len(runs) == 0 {
+		return false
+	}
+	var before int64 // readings
+	for i := range runs {
+		off := runs[i].at - runs[0].at - before*hour/count
+		if max(off, -off) > minute+hour/count/4 {
+			return false
+		}
+		before += runs[i].count
+	}
+	return true
+}
