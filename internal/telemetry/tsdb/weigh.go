@@ -89,7 +89,11 @@ func (w *weigher) weigh(a *aggregation, points []Point) error {
 	w.integrate(len(w.runs))
 	for i := range points {
 		p, x := &points[i], &w.weights[i]
-		isAlone := p.Count == 1 && w.Hold != Forever && 4*x.lead >= 3*(x.end-x.start)
+		whole := x.period
+		if i == 0 || i+1 == len(points) { // it may be cut
+			whole = a.cal.wholePeriodOf(p.Time)
+		}
+		isAlone := p.Count == 1 && w.Hold != Forever && 4*x.lead >= 3*(whole.end-whole.start)
 		if x.covered > 0 && !isAlone {
 			p.Sum = (x.base + x.integral/float64(x.covered)) * float64(p.Count)
 			p.Estimated = x.estimated
