@@ -68,6 +68,8 @@ type Reading struct {
 	Count  int64       `json:"count,omitempty"`
 	Digits string      `json:"digits,omitempty" doc:"The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round."`
 	Empty  bool        `json:"empty,omitempty" doc:"The reading is a text without characters."`
+
+	Estimated bool `json:"estimated,omitempty" doc:"The average by time is made from stored aggregates, within which readings count alike."`
 }
 
 // A storedText is a text as the history has it.
@@ -185,6 +187,9 @@ func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *struct {
 	InReadings
 	Step int64  `query:"step" minimum:"0" maximum:"31622400" doc:"Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves."`
 	Zone string `query:"zone" maxLength:"60" doc:"A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday."`
+
+	CalendarStep string `query:"calendar_step" enum:"month" doc:"In place of step: the months of the zone, or of UTC. The first and the last are cut to the period."`
+	Average      string `query:"average" enum:"readings,time" doc:"With time, each reading counts for as long as it held, as in dashboards, and the first and the last step are cut to the period. Default: readings, which count alike."`
 }) (*body[list[Reading]], error) {
 	r, err := s.history.Reader(ctx, actor, in.org())
 	if err != nil {
@@ -198,12 +203,40 @@ func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *struct {
 	if err := c.WarnOfEarlierUnit(ctx, from); err != nil {
 		return nil, err
 	}
-	points, err := c.Query(ctx, from, to, time.Duration(in.Step)*time.Second, in.Zone)
+	step := time.Duration(in.Step) * time.Second
+	if in.CalendarStep != "" || in.Average == "time" {
+		q := history.StepQuery{From: from, To: to, Step: step, Zone: in.Zone, Months: in.CalendarStep != "", ByTime: in.Average == "time"}
+		return listSteps(ctx, c, q)
+	}
+	points, err := c.Query(ctx, from, to, step, in.Zone)
 	out := &body[list[Reading]]{Body: list[Reading]{Items: make([]Reading, len(points))}}
 	for i, p := range points {
 		out.Body.Items[i] = readingOf(p, in.Step > 0)
 	}
 	return out, err
+}
+
+// listSteps answers a query with calendar_step or with averages by time.
+func listSteps(ctx context.Context, c history.Channel, q history.StepQuery) (*body[list[Reading]], error) {
+	if q.Months && q.Step != 0 {
+		return nil, errs.E(errs.Invalid, "give either step or calendar_step")
+	}
+	if !q.Months && q.Step == 0 {
+		return nil, errs.E(errs.Invalid, "an average by time needs a step or a calendar_step")
+	}
+	points, err := c.QuerySteps(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	items := make([]Reading, len(points))
+	for i, p := range points {
+		items[i] = readingOf(p, true)
+		if q.ByTime {
+			number, _ := json.Marshal(p.WeightedMean()) // it is finite
+			items[i].Value, items[i].Estimated = exactNumber(number), p.Estimated
+		}
+	}
+	return &body[list[Reading]]{Body: list[Reading]{Items: items}}, nil
 }
 
 func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct {
@@ -221,7 +254,7 @@ func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct
 	if err != nil {
 		return nil, err
 	}
-	x := history.Export{Channels: make([]history.Channel, 1)}
+	x := history.Export{Channels: make([]history.Channel, 1), WithSparse: true}
 	if x.From, x.To = in.period(); in.Channel == "" {
 		x.Channels, err = r.Channels(ctx, in.Device)
 	} else {

@@ -19,6 +19,8 @@ type Export struct {
 	// Batches, unless nil, takes the place of Channels. It passes them to fn, some at a time.
 	Batches  func(fn func([]Channel) error) error
 	From, To time.Time
+	// WithSparse adds the expired readings that ReadingsWithSparse finds.
+	WithSparse bool
 }
 
 // InOrder calls fn with all channels by name, n at a time. Each call takes a pass over all names. fn may change its slice.
@@ -58,7 +60,11 @@ func (x Export) read(ctx context.Context, fn func(Channel, tsdb.View) error) err
 
 func (x Export) each(ctx context.Context, fn func(tsdb.Name, tsdb.Point) error) error {
 	return x.read(ctx, func(c Channel, v tsdb.View) error {
-		return v.Readings(x.From.UnixMilli(), x.To.UnixMilli(), func(points []tsdb.Point) error {
+		readings := tsdb.View.Readings
+		if x.WithSparse {
+			readings = ReadingsWithSparse
+		}
+		return readings(v, x.From.UnixMilli(), x.To.UnixMilli(), func(points []tsdb.Point) error {
 			for _, p := range points {
 				if err := fn(c.Name, p); err != nil {
 					return err

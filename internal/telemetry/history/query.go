@@ -19,7 +19,7 @@ func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Durati
 	}
 	add := func(points []tsdb.Point) error {
 		if all = append(all, points...); len(all) > MaxPoints {
-			return errs.E(errs.Invalid, "the answer has more than %d points; choose a larger step or a shorter period, or export the readings", MaxPoints)
+			return errTooManyPoints()
 		}
 		return ctx.Err()
 	}
