@@ -122,12 +122,15 @@ func (w *readingsWriter) check(ctx context.Context, source string) error {
 
 func (w *readingsWriter) write(ctx context.Context, v tsdb.View, name tsdb.Name, unit string) error {
 	completeFrom := min(w.to, time.Now().UnixMilli()-w.rawDays*day)
-	err := v.Readings(w.from, w.to, func(points []tsdb.Point) error {
+	written := map[int64]int64{} // how many numbers of each day before that
+	err := history.ReadingsWithSparse(v, w.from, w.to, func(points []tsdb.Point) error {
 		if err := w.check(ctx, name.Source); err != nil {
 			return err
 		}
 		for _, p := range points {
-			completeFrom = min(completeFrom, p.Time-p.Time%day) // readings expire in whole days
+			if start := p.Time - p.Time%day; start < completeFrom { // readings expire in whole days
+				written[start] += p.Count
+			}
 			w.out.Time(p.At())
 			w.out.Text(name.Source, name.Channel)
 			addValue(w.out, p)
@@ -148,9 +151,12 @@ func (w *readingsWriter) write(ctx context.Context, v tsdb.View, name tsdb.Name,
 		return err
 	}
 	// A plot still shows expired readings, so the file must say that it lacks them.
-	expired, err := v.Aggregate(w.from, completeFrom, tsdb.Grid{Step: day}, 1)
-	if err != nil || len(expired) == 0 {
+	days, err := v.Aggregate(w.from, completeFrom, tsdb.Grid{Step: day, Exact: true}, history.MaxPoints)
+	if err != nil {
 		return err
+	}
+	if !slices.ContainsFunc(days, func(p tsdb.Point) bool { return p.Count > written[p.Time-p.Time%day] }) {
+		return nil
 	}
 	note := fmt.Sprintf("Readings older than %d days have expired and are not in this file. Only their aggregates are kept.", w.rawDays)
 	w.out.Text("", name.Source, name.Channel, "", "", "", note)
