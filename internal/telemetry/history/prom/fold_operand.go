@@ -82,6 +82,12 @@ func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
 		if len(points) > r.Limit || len(out.floats) > out.room {
 			return errLongSeries
 		}
+		if how.averaged {
+			c, _ := sc.fleet.Channel(name) // the fleet has named it
+			if err := s.warnOfAveragedCounter(ctx, how, c); err != nil {
+				return err
+			}
+		}
 		return o.add(ctx, s.appendSource(set, name.Source), out.floats)
 	})
 	if err != nil {

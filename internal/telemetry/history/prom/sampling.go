@@ -25,6 +25,7 @@ type sampling struct {
 	period int64 // of the label step; 0: the selector has none
 
 	labelled   bool   // it has the label step or aggregate
+	averaged   bool   // it gives the average of each step where Prometheus gives the latest reading
 	function   string // of the selector's range, if it has one
 	curve      curve  // for expired readings
 	inSubquery bool   // so times is not known
@@ -155,7 +156,8 @@ func (s *sampling) forSteps(parents []parser.Node) {
 		s.method, s.window = latest, lookback.Milliseconds()
 	default: // looking back would miss readings
 		s.method, s.window = perWindow, step
-		s.value = aggregates[extremeFor(parents)]
+		aggregate := extremeFor(parents)
+		s.value, s.averaged = aggregates[aggregate], aggregate == "avg"
 	}
 }
 

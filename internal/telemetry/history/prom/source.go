@@ -101,6 +101,9 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 		if len(floats) == 0 {
 			continue
 		}
+		if err := s.warnOfAveragedCounter(ctx, how, c.Channel); err != nil {
+			return nil, err
+		}
 		selected = append(selected, promql.Series{Metric: c.labels, Floats: floats})
 	}
 	return selected, nil
@@ -126,6 +129,24 @@ func (s *source) warn(text string) {
 	if !slices.Contains(s.warnings, text) {
 		s.warnings = append(s.warnings, text)
 	}
+}
+
+const warnAveragedCounter = "With steps of over 5 minutes, the bare name of a counter is its average in each step, and not its reading. " +
+	"For readings write last_over_time(NAME[STEP]), and for consumption increase(NAME[STEP])."
+
+// warnOfAveragedCounter warns if a sampling averages a channel that its type states to be a counter.
+func (s *source) warnOfAveragedCounter(ctx context.Context, how sampling, c history.Channel) error {
+	if !how.averaged || slices.Contains(s.warnings, warnAveragedCounter) {
+		return nil
+	}
+	isCounter, err := c.IsCounter(ctx)
+	if err != nil {
+		return err
+	}
+	if isCounter {
+		s.warn(warnAveragedCounter)
+	}
+	return nil
 }
 
 // samplesPerRate is how many samples a rate's window gets if it cannot have all readings.

@@ -1,0 +1,60 @@
+package prom
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/testtier"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	meanings "github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+func TestAnAveragedCounterHasAWarning(t *testing.T) {
+	f := start(t)
+	var readings []tsdb.Reading
+	for i := range 72 {
+		readings = append(readings, after(1, "kwh", i*hour, float64(i)), after(1, "celsius", i*hour, 20))
+	}
+	org := f.org(readings...)
+	must(f.registry.Devices.CreateDeviceType(t.Context(), root, records.DeviceType{Org: org.Org(), ID: "pump"}))
+	counter := map[string]history.Display{"kwh": {Meaning: &meanings.Meaning{Kind: meanings.KindCounter}}}
+	if err := f.history.SetTypeDisplays(t.Context(), root, org.Org(), "pump", counter); err != nil {
+		t.Fatal(err)
+	}
+	for query, want := range map[string]bool{
+		"kwh": true, "kwh - kwh offset 1d": true, "sum(kwh)": true,
+		"celsius": false, "max(kwh)": false, "increase(kwh[1d])": false, "last_over_time(kwh[1d])": false, `kwh{aggregate="avg"}`: false,
+	} {
+		_, warnings := samplesOf(t, f.ask(org, fromMidnight(query, day, 2)))
+		if slices.Contains(warnings, warnAveragedCounter) != want {
+			t.Errorf("%s has the warnings %q", query, warnings)
+		}
+	}
+	if _, warnings := samplesOf(t, f.ask(org, fromMidnight("kwh", 60, 2))); len(warnings) > 0 {
+		t.Errorf("steps of a minute have the warnings %q", warnings)
+	}
+}
+
+func TestSubqueriesOfARateAgreeWithPrometheus(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
+	readings := randomMeters(rand.New(rand.NewPCG(1, 114)))
+	prometheus := startPrometheus(t, readings)
+	f := start(t)
+	org := f.org(readings...)
+	for _, query := range []string{
+		"max_over_time(rate(kwh[1h])[1d:1h])", "avg_over_time(rate(kwh[30m])[6h:7m])", "max_over_time(rate(kwh[1h])[1d:])",
+		"sum(max_over_time(rate(kwh[1h])[1d:15m]))", "max_over_time(sum(rate(kwh[1h]))[1d:1h] offset 1h)",
+	} {
+		for _, step := range []int{hour, day} {
+			form := fromMidnight(query, step, 2*day/step)
+			want, _ := samplesOf(t, prometheus(form))
+			got, _ := samplesOf(t, f.ask(org, form))
+			if d := difference(got, want); d != "" || len(want) == 0 {
+				t.Errorf("%s by %d s, with %d samples: %s", query, step, len(want), d)
+			}
+		}
+	}
+}
