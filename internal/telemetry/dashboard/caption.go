@@ -5,10 +5,13 @@ import (
 	"strings"
 )
 
+// partlyEstimated is said of averages by time that are not all made from single readings.
+const partlyEstimated = "partly estimated from stored aggregates"
+
 // Caption says what the points of a plot are, as in "averages of 6 hours".
 func (c Content) Caption() string {
 	var parts []string
-	var peaks, guess string
+	var peaks, guess, approximate string
 	for _, line := range c.Lines {
 		part := line.pointWords() + " of " + stepWords(line.Steps.Length)
 		if line.resolution > 0 {
@@ -20,11 +23,14 @@ func (c Content) Caption() string {
 		if line.guessed {
 			guess = "; steps where a value seems to be sent only on change"
 		}
+		if line.approximate {
+			approximate = "; " + partlyEstimated
+		}
 		if line.Peaks {
 			peaks = ", or the peak where it passes a threshold"
 		}
 	}
-	return strings.Join(parts, " and ") + peaks + guess
+	return strings.Join(parts, " and ") + peaks + guess + approximate
 }
 
 var perStepWords = map[string]string{Mean: "averages", Min: "lowest values", Max: "highest values", Sum: "sums", lastNumber: "last values"}

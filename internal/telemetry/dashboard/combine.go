@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -55,8 +56,11 @@ type summary struct {
 	first       tsdb.Name // by source
 	newest      int64
 	onChange    bool            // a type states that
+	silences    []int64         // the different results of statedSilence for their types, in rising order
 	top, bottom []tsdb.Latest   // the best first
 	ownUnits    map[string]bool // that the devices with numbers have
+
+	laterChange *history.UnitChange // one of the numbers is from before it; or nil
 }
 
 // add counts a device that is not silent.

@@ -3,8 +3,10 @@ package dashboard
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -14,13 +16,19 @@ type combinedSeries struct {
 	sampler
 	totals   []total
 	reported []bool // some device has a reading in the step
+
+	earlierUnits unitNotes
 }
+
+// weighedInFleet is about how many readings of all devices of a line are read for their averages by time.
+const weighedInFleet = 10_000_000
 
 // A pastKey tells apart the series of one fleet.
 type pastKey struct {
 	from, to int64
 	step     time.Duration
 	perStep  string
+	weighted bool
 }
 
 func (l *loader) fillCombinedPast(ctx context.Context, c *Content, line *Line) error {
@@ -36,6 +44,10 @@ func (l *loader) fillCombinedPast(ctx context.Context, c *Content, line *Line) e
 		c.notePast("at times the sum lacks up to %s of %s devices, which were silent", grouped(f.devices-fewest), grouped(f.devices))
 	}
 	c.noteEstimated(line, past.estimated)
+	line.approximate = past.approximate
+	if line.combine != Count {
+		past.earlierUnits.explain(c, "", l.period.zone())
+	}
 	return l.showCombinedBreaches(ctx, c, line, past)
 }
 
@@ -43,22 +55,27 @@ func (l *loader) fillCombinedPast(ctx context.Context, c *Content, line *Line) e
 func (l *loader) combinedPast(ctx context.Context, c *Content, line *Line) (*combinedSeries, error) {
 	f, steps := line.combined, line.Steps
 	r := tsdb.Range{Channel: f.channel, From: steps.from(), To: steps.to(), Grid: line.choosePoints(c.Panel, f.onChange)}
-	key := pastKey{r.From, r.To, steps.Length, line.perStep}
+	key := pastKey{r.From, r.To, steps.Length, line.perStep, line.weighted}
 	if known, ok := f.pasts[key]; ok {
 		return known, nil
 	}
 	s := &combinedSeries{
-		sampler:  sampler{Steps: steps, perStep: line.perStep, until: l.until()},
+		sampler:  sampler{Steps: steps, perStep: line.perStep, weighted: line.weighted, until: l.until()},
 		totals:   make([]total, steps.count()),
 		reported: make([]bool, steps.count()),
 	}
+	step := r.Grid.Step
+	if line.weighted { // then months are read whole
+		step = steps.Length.Milliseconds()
+	}
 	done, err := l.readPast(ctx, c, f, func(ctx context.Context) error {
-		return f.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
+		return l.scanFleet(ctx, line, r, func(name tsdb.Name, points []tsdb.Point) error {
 			var silence int64
 			if s.perStep != Sum {
-				silence = f.silenceOf(name, points, steps)
+				silence = f.silenceOf(name, points, step)
 			}
 			s.each(points, silence, f.conversion(f.units.Of(name.Source)), s.add)
+			s.earlierUnits.addAfter(f.changes, name.Source, s.earliest)
 			return nil
 		})
 	})
@@ -72,12 +89,39 @@ func (l *loader) combinedPast(ctx context.Context, c *Content, line *Line) (*com
 	return s, nil
 }
 
+// scanFleet reads a range for all devices of a line. Averages by time depend on how often
+// a type says that it reports, so those take one scan for each such statement.
+func (l *loader) scanFleet(ctx context.Context, line *Line, r tsdb.Range, fn func(tsdb.Name, []tsdb.Point) error) error {
+	f := line.combined
+	if !line.weighted || len(f.silences) == 0 {
+		return f.fleet.Scan(ctx, r, fn)
+	}
+	var detail int64
+	if f.devices < hourlyFrom {
+		detail = min(history.WeighedReadings, weighedInFleet/int64(f.devices))
+	}
+	for i, silence := range f.silences {
+		part := r
+		part.Grid = l.weighed(line, r.Grid, silence, detail)
+		if len(f.silences) > 1 {
+			part.Wants = func(source string) bool {
+				own := statedSilence(f.units.MeaningOf(source))
+				return max(slices.Index(f.silences, own), 0) == i // a device that was not counted goes with the first
+			}
+		}
+		if err := f.fleet.Scan(ctx, part, fn); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // silenceOf returns after how long a device is silent, by its type or else by its points.
-func (f *fleetChannel) silenceOf(name tsdb.Name, points []tsdb.Point, steps Steps) int64 {
+func (f *fleetChannel) silenceOf(name tsdb.Name, points []tsdb.Point, step int64) int64 {
 	if stated := statedSilence(f.units.MeaningOf(name.Source)); stated > 0 {
 		return stated
 	}
-	return silenceOf(points, steps.grid.Step)
+	return silenceOf(points, step)
 }
 
 func (s *combinedSeries) add(step int, p *tsdb.Point, reported bool) {

@@ -31,12 +31,18 @@ type Consumption struct {
 
 	meters []float64    // by step: how many its readings cover, with fractions for those that cover a part
 	totals []meterTotal // of every device, if the loader is a report's
+	dials  []meterDial  // of the first MaxDevices meters by name, for a download
+
+	meterCount int  // of the meters that could be among the dials
+	running    bool // the period ends now or later, so its last readings are still to come
+	mixesUnits bool // some amounts are from before a change of unit
 }
 
 // A meterTotal is what one device has counted in a period.
 type meterTotal struct {
 	source, name, label string
 	total               float64
+	start, end          dialReading
 }
 
 // A Stack is the part of each bar that one device or several have counted.
@@ -150,7 +156,7 @@ func (l *loader) meterSources(ctx context.Context, c *Content) (all []meterSourc
 	return all, nil
 }
 
-// barSteps returns whole steps for the panel's period. A sliding one ends with the present step, so 7 days are 7 bars.
+// barSteps divides the panel's period.
 func (l *loader) barSteps(c *Content) (Steps, error) {
 	p := *l.period
 	if c.Range != "" {
@@ -169,11 +175,7 @@ func (l *loader) barSteps(c *Content) (Steps, error) {
 	case span <= usualBars*oneDay:
 		length = oneDay
 	}
-	steps, err := p.steps(length)
-	if err == nil && p.Sliding && steps.count() > 2 && steps.from() < p.From.UnixMilli() {
-		steps.Edges = steps.Edges[1:]
-	}
-	return steps, err
+	return p.steps(length)
 }
 
 // StepName returns hour, day, week or month.
@@ -192,6 +194,10 @@ func (c *Consumption) StepWords(step int) string {
 // periodWords names a period as briefly as is exact, as in "March 2026" or "3 Mar 14:00 to 15:00".
 func periodWords(from, to time.Time) string {
 	last := to.Add(-time.Millisecond)
+	day := "2 Jan"
+	if from.Year() != last.Year() {
+		day = "2 Jan 2006"
+	}
 	switch {
 	case isWhole(Month, from, to) && startOf(Month, last, 0).Equal(from):
 		return from.Format("January 2006")
@@ -200,13 +206,13 @@ func periodWords(from, to time.Time) string {
 	case isWhole(Day, from, to) && startOf(Day, last, 0).Equal(from):
 		return from.Format("Mon 2 Jan 2006")
 	case isWhole(Day, from, to):
-		return from.Format("2 Jan to ") + last.Format("2 Jan 2006")
+		return from.Format(day+" to ") + last.Format("2 Jan 2006")
 	case from.Format("MST") != to.Format("MST"):
-		return from.Format("2 Jan 15:04 MST to ") + to.Format("2 Jan 15:04 MST")
-	case from.YearDay() == last.YearDay():
+		return from.Format(day+" 15:04 MST to ") + to.Format(day+" 15:04 MST")
+	case startOf(Day, from, 0).Equal(startOf(Day, last, 0)):
 		return from.Format("2 Jan 15:04 to ") + to.Format("15:04")
 	}
-	return from.Format("2 Jan 15:04 to ") + to.Format("2 Jan 15:04")
+	return from.Format(day+" 15:04 to ") + to.Format(day+" 15:04")
 }
 
 // isWhole reports whether a period has only whole days or months.

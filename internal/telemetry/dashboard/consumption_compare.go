@@ -3,7 +3,10 @@ package dashboard
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 // A Comparison is the consumption of the period before another.
@@ -16,6 +19,16 @@ type Comparison struct {
 	// over is compared by its finished steps.
 	Change  float64
 	Ongoing bool
+
+	Doubtful bool // so is one of its bars
+}
+
+// doubt returns what to add to the total if it is doubtful.
+func (x *Comparison) doubt() string {
+	if x.Doubtful {
+		return " (parts are doubtful)"
+	}
+	return ""
 }
 
 // shiftOf returns a function that moves a time by n times a period: by months, days or hours, whichever it is made of.
@@ -39,7 +52,7 @@ func (l *loader) fillComparison(ctx context.Context, c *Content, sources []meter
 	present := c.Consumption
 	start := present.time(present.from())
 	shift := shiftOf(start, present.time(present.to()))
-	steps, err := Period{From: shift(start, -1), To: start}.steps(present.Length)
+	steps, err := present.earlierSteps(shift)
 	if err != nil {
 		return err
 	}
@@ -54,10 +67,44 @@ func (l *loader) fillComparison(ctx context.Context, c *Content, sources []meter
 	}
 	m.explain(c, "in the previous period, ")
 	present.Previous = present.compare(earlier, shift, m.now)
-	if math.IsNaN(present.Previous.Change) && m.now >= present.Edges[1] && earlier.Sum.Total > 0 {
+	if present.mixesUnits || earlier.mixesUnits {
+		present.Previous.Change = math.NaN()
+		c.notePast("there is no percentage, because the unit has changed")
+		return nil
+	}
+	if math.IsNaN(present.Previous.Change) && present.finishedSteps(m.now) > 0 && earlier.Sum.Total > 0 {
 		c.notePast("there is no percentage, because the two periods do not have readings of as many meters")
 	}
 	return nil
+}
+
+// earlierSteps divides the period before c. If that has cut steps, each of its bars gets one that lies a period earlier,
+// because the calendar would cut the two periods differently.
+func (c *Consumption) earlierSteps(shift func(time.Time, int) time.Time) (Steps, error) {
+	start := c.time(c.from())
+	earlier := Period{From: shift(start, -1), To: start}
+	steps, err := earlier.steps(c.Length)
+	if err != nil || !c.grid.Exact && !steps.grid.Exact {
+		return steps, err
+	}
+	edges := []int64{steps.from()}
+	for _, edge := range c.Edges[1:c.count()] {
+		at := shift(c.time(edge), -1).UnixMilli()
+		if at > edges[len(edges)-1] && at < steps.to() { // an hour may be missing from the earlier day
+			edges = append(edges, at)
+		}
+	}
+	steps.Edges = append(edges, steps.to())
+	steps.grid = tsdb.Grid{Step: min(c.Length, oneDay).Milliseconds(), Origin: steps.Edges[1], Exact: true}
+	return steps, nil
+}
+
+// finishedSteps returns how many steps are over. The last one of a running period never is.
+func (c *Consumption) finishedSteps(now int64) int {
+	if c.running {
+		return min(max(c.index(now), 0), c.count()-1)
+	}
+	return c.count()
 }
 
 // compare compares only what readings cover alike: a meter that has not reported is no saving.
@@ -70,10 +117,11 @@ func (c *Consumption) compare(earlier *Consumption, shift func(time.Time, int) t
 			meters[step] = earlier.meters[i]
 		}
 	}
-	x := &Comparison{Words: earlier.Words(), Total: earlier.Sum.Total, Amounts: beside.Amounts, Change: math.NaN(), Ongoing: now < c.to()}
+	x := &Comparison{Words: earlier.Words(), Total: earlier.Sum.Total, Amounts: beside.Amounts, Change: math.NaN(), Ongoing: c.running}
+	x.Doubtful = slices.Contains(earlier.Doubtful, true)
 	var sum, earlierSum float64
 	if x.Ongoing {
-		for i := range c.index(now) {
+		for i := range c.finishedSteps(now) {
 			if areAlike(c.meters[i], meters[i]) {
 				sum += c.Sum.Amounts[i]
 				earlierSum += beside.Amounts[i]

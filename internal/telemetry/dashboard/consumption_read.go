@@ -19,6 +19,8 @@ const (
 	detailReadings = 500_000
 	// readingsAfter is how many readings after the period help to tell whether a meter is steady.
 	readingsAfter = 8
+	// minuteToLoad is by how many milliseconds a period that was asked for up to now may have ended when it is read.
+	minuteToLoad = 60_000
 )
 
 // A measurement adds up the counters of a panel for one period.
@@ -29,8 +31,12 @@ type measurement struct {
 	device  Stack     // the one that is being read
 	shared  []float64 // by step: what is a share of a longer time without readings
 
+	findings []finding     // about the device
+	dial     []dialReading // what it showed at each edge; nil unless that is for a download
+
 	found             [findingKinds]deviceTally
 	incomplete, twice deviceTally
+	earlierUnits      unitNotes
 	named             int // how many devices a note names
 }
 
@@ -64,8 +70,9 @@ func (l *loader) measure(ctx context.Context, c *Content, sources []meterSource,
 	m := newMeasurement(steps, l.period.zone())
 	m.now, m.Display = l.s.Now().UnixMilli(), sources[0].display
 	m.counter.allResets = c.AllResets
+	m.running = m.now < m.to() || steps.grid.Exact && m.now < m.to()+minuteToLoad
 	if l.download {
-		m.named = MaxDevices
+		m.named, m.dial = MaxDevices, make([]dialReading, n+1)
 	}
 	oneChannel := !slices.ContainsFunc(sources, func(s meterSource) bool { return s.display.Label != m.Display.Label })
 	for i, source := range sources {
@@ -73,6 +80,9 @@ func (l *loader) measure(ctx context.Context, c *Content, sources []meterSource,
 		done, err := l.readPast(ctx, c, source.fleetChannel, func(ctx context.Context) error {
 			return m.read(ctx, source, func(name tsdb.Name) {
 				stacks.add(name.Source, m.device)
+				if l.download {
+					m.addDial(source, name, oneChannel)
+				}
 				if l.report {
 					m.addTotal(source, name)
 				}
@@ -96,7 +106,10 @@ func (m *measurement) addTotal(source meterSource, name tsdb.Name) {
 		total = tidy(m.device.Total)
 	}
 	channel, _ := source.fleet.Channel(name) // the fleet has named it
-	m.totals = append(m.totals, meterTotal{source: name.Source, name: shortName(channel.Owner()), label: source.display.Label, total: total})
+	m.totals = append(m.totals, meterTotal{
+		source: name.Source, name: shortName(channel.Owner()), label: source.display.Label,
+		total: total, start: m.dial[0], end: m.dial[m.count()],
+	})
 }
 
 // read calls fn after it has filled m.device with each device of a source. The first and last reading of each step
@@ -111,7 +124,7 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 	}
 	var later []unsteady
 	err := source.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
-		d := unsteady{name: name, silence: source.silenceOf(name, points, m.Steps)}
+		d := unsteady{name: name, silence: source.silenceOf(name, points, m.grid.Step)}
 		for i := range points {
 			d.readings += points[i].Count
 		}
@@ -121,12 +134,16 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 		}
 		m.counter.applyExchanges(source.exchanges[name.Source])
 		tolerance := source.tolerance(d.readings)
-		m.counter.steady = tolerance > 0 && m.counter.isSteady(tolerance)
+		change, hasChange := source.changes.After(name.Source, m.counter.samples[0].at)
+		hasTwoUnits := hasChange && change.At <= m.counter.samples[len(m.counter.samples)-1].at
+		m.counter.steady = tolerance > 0 && !hasTwoUnits && m.counter.isSteady(tolerance)
 		if !m.counter.steady {
 			later = append(later, d)
 			return nil
 		}
-		m.countDevice(source, name, d.silence)
+		m.startDevice()
+		m.countSamples(source, name, d.silence)
+		m.finishDevice(source, name, d.silence, []timeSpan{m.counter.span()})
 		fn(name)
 		return nil
 	})
@@ -140,9 +157,7 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 			return err
 		}
 		if len(points) > 0 { // it may have been deleted since
-			m.counter.read(points, step)
-			m.counter.applyExchanges(source.exchanges[d.name.Source])
-			m.countDevice(source, d.name, d.silence)
+			m.countInDetail(source, d.name, d.silence, points, step)
 			fn(d.name)
 		}
 	}
@@ -175,7 +190,7 @@ func (m *measurement) detail(ctx context.Context, channel history.Channel, readi
 		{From: m.from(), To: m.to(), Grid: tsdb.Grid{Step: step}},
 		{From: m.to(), To: m.to() + margin, Grid: tsdb.Grid{Step: max(step, minute), After: contextReadings}},
 	} {
-		r.Grid.Origin, r.Grid.Traced = m.from(), true
+		r.Grid.Origin, r.Grid.Traced, r.Grid.Exact = m.Edges[1], true, true // the first edge may be a cut
 		points, err := channel.Aggregate(ctx, r.From, r.To, r.Grid)
 		if err != nil {
 			return nil, 0, err
@@ -185,12 +200,31 @@ func (m *measurement) detail(ctx context.Context, channel history.Channel, readi
 	return all, step, nil
 }
 
-// countDevice fills m.device from m.counter.
-func (m *measurement) countDevice(source meterSource, name tsdb.Name, silence int64) {
-	m.device.Total = 0
+// countInDetail fills m.device from the result of detail. The readings in each unit are judged by themselves,
+// so the step from one unit to the next is neither use nor a reset.
+func (m *measurement) countInDetail(source meterSource, name tsdb.Name, silence int64, points []tsdb.Point, step int64) {
+	m.startDevice()
+	var spans []timeSpan
+	for _, part := range splitByUnit(points, source.changes, name.Source) {
+		m.counter.read(part, step)
+		m.counter.applyExchanges(source.exchanges[name.Source])
+		m.countSamples(source, name, silence)
+		spans = append(spans, m.counter.span())
+	}
+	m.finishDevice(source, name, silence, spans)
+}
+
+// startDevice forgets the previous device.
+func (m *measurement) startDevice() {
+	m.device.Total, m.findings = 0, m.findings[:0]
 	for i := range m.device.Amounts {
 		m.device.Amounts[i] = math.NaN()
 	}
+	clear(m.dial)
+}
+
+// countSamples adds what m.counter has counted to m.device.
+func (m *measurement) countSamples(source meterSource, name tsdb.Name, silence int64) {
 	factor := source.conversion(source.units.Of(name.Source)).Apply(1)
 	m.counter.each(func(from, to int64, amount float64) {
 		if silence == never { // it would have reported an earlier change
@@ -199,14 +233,21 @@ func (m *measurement) countDevice(source meterSource, name tsdb.Name, silence in
 		}
 		m.spread(from, to, amount*factor)
 	})
-	first, last := m.counter.samples[0].at, m.counter.samples[len(m.counter.samples)-1].at
+	m.takeFindings(name, factor)
+	m.readDial(factor, silence == never)
+}
+
+// finishDevice notes what is missing or doubtful about a device. Its readings cover a span in each of their units.
+func (m *measurement) finishDevice(source meterSource, name tsdb.Name, silence int64, spans []timeSpan) {
+	first, last := spans[0].from, spans[len(spans)-1].to
 	if silence == never {
 		m.spread(last, m.now, 0)
 	}
 	if !m.isCovered(first, last, silence) {
 		m.incomplete.add(name.Source, 0)
 	}
-	m.addFindings(name)
+	m.markEarlierUnits(source, name, spans)
+	m.noteFindings(name)
 }
 
 // isCovered reports whether a device's readings reach over the period, apart from the report that is due next.
@@ -214,35 +255,8 @@ func (m *measurement) isCovered(first, last, silence int64) bool {
 	if first > m.from()+min(silence/missedReports, m.Length.Milliseconds()/10) {
 		return false
 	}
-	finished := m.Edges[max(m.index(m.now), 0)]
+	finished := m.Edges[m.finishedSteps(m.now)]
 	return silence == never || last+silence >= min(m.to(), m.now) && last+time.Hour.Milliseconds() >= finished
-}
-
-// addFindings takes the findings of m.counter that reach into the period, for the notes and the marks on bars.
-func (m *measurement) addFindings(name tsdb.Name) {
-	var noted [findingKinds]bool
-	for _, f := range m.counter.findings {
-		if f.to <= m.from() || f.from >= m.to() {
-			continue
-		}
-		if !noted[f.kind] {
-			noted[f.kind] = true
-			m.found[f.kind].add(name.Source, f.at)
-		}
-		if !f.doubtful {
-			continue
-		}
-		for i := max(m.index(f.from), 0); i < m.count() && m.Edges[i] < f.to; i++ {
-			m.Doubtful[i] = true
-		}
-		isJump := f.kind == steepRise || f.kind == skippedJump
-		if isJump && (m.Jump == nil || f.at > m.Jump.Time.UnixMilli()) {
-			c := &m.counter
-			i, _ := slices.BinarySearchFunc(c.samples, f.at, compareTime)
-			m.Jump = &MeterExchange{Source: name.Source, Channel: name.Channel, Time: m.time(f.at)}
-			m.Jump.OldReading, m.Jump.NewReading = tidy(c.shown(c.samples[i-1])), tidy(c.shown(c.samples[i]))
-		}
-	}
 }
 
 // spread divides what was counted between two readings among the steps, by their share of that time.
@@ -270,6 +284,7 @@ func (m *measurement) result() *Consumption {
 		m.Stacks[i].tidy()
 	}
 	m.Sum.tidy()
+	m.finishDials()
 	for i, amount := range m.Sum.Amounts {
 		m.Estimated = append(m.Estimated, m.shared[i] > amount/100)
 	}
@@ -301,6 +316,7 @@ func (m *measurement) explain(c *Content, prefix string) {
 	for kind, devices := range m.found {
 		note(devices, findingNotes[kind])
 	}
+	m.earlierUnits.explain(c, prefix, m.Zone)
 	note(m.incomplete, "readings cover only part of the time for %s")
 	if prefix == "" {
 		note(m.twice, "the total counts %s more than once; choose sources that share no devices")

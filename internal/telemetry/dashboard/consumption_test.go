@@ -99,7 +99,7 @@ func TestComparisonWithThePreviousPeriod(t *testing.T) {
 		"yesterday":  "Sun 30 Mar 2025: 69 in 23 bars; Sat 29 Mar 2025: 72, -4% []",
 		"this-month": "March 2025: 2175 in 31 bars; February 2025: 1344, +50% []",
 		"last-month": "February 2025: 1344 in 28 bars; January 2025: 744, +81% []",
-		"7d":         "25 Mar to 31 Mar 2025: 447 in 7 bars; 18 Mar to 24 Mar 2025: 504, -1% []", // thingsboard/thingsboard#1727
+		"7d":         "24 Mar 05:30 CET to 31 Mar 06:30 CEST: 502.5 in 8 bars; 17 Mar 05:30 to 24 Mar 05:30: 504, +0% []",
 	} {
 		content := w.during(must(RangeNamed(name)).At(now), p)
 		c, earlier := content.Consumption, content.Consumption.Previous

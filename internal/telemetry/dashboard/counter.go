@@ -41,6 +41,7 @@ type counter struct {
 	climbed   []int64  // the times of samples that the meter is known to have reached gradually
 	shifts    []sample // the amounts that stated exchanges have added to the samples from their times on
 	findings  []finding
+	fall      finding // the latest jitter that began with the meter at its highest
 
 	rate  meterRate
 	rates []float64 // scratch space of isSteady
@@ -71,6 +72,12 @@ func (c *counter) read(points []tsdb.Point, step int64) {
 		}
 	}
 }
+
+// A timeSpan reaches from one reading to another, in Unix milliseconds.
+type timeSpan struct{ from, to int64 }
+
+// span returns the time of the samples. There must be one.
+func (c *counter) span() timeSpan { return timeSpan{c.samples[0].at, c.samples[len(c.samples)-1].at} }
 
 func (c *counter) add(at int64, value float64) {
 	if n := len(c.samples); n == 0 || c.samples[n-1].at < at {

@@ -15,6 +15,8 @@ import (
 //     it can count in one reading is jitter: counting goes on when the meter has made up for it.
 //  3. Every other jump is doubtful. It is counted only if it is a rise that some real load could explain.
 //
+// One reading may be a month of use, so rule 2 does not say whether a bar is right; consumption_doubts.go decides that.
+//
 // For example, with a meter that counts 1 from each reading to the next:
 //
 //	readings  500  501  460  461  504  505  1  2  52  53  90000  90001
@@ -38,7 +40,9 @@ type findingKind int
 // The kinds, in the order of their notes.
 const (
 	steepRise findingKind = iota
+	uncheckedRise
 	skippedJump
+	costlyFall // jitter that matters to a bar
 	cancelledJumps
 	estimatedFalls
 	resetToZero
@@ -50,6 +54,8 @@ const (
 // findingNotes has the note for each kind. Its argument names the devices.
 var findingNotes = [findingKinds]string{
 	steepRise:      "a rise far beyond the usual rate is counted, but may be a fault or a new meter, for %s",
+	uncheckedRise:  "a rise is counted, but there are too few readings to tell it from a fault or a new meter, for %s",
+	costlyFall:     "a fall and the rise that makes up for it are not counted, but may be a fault or a new meter, for %s",
 	skippedJump:    "a jump that seems to be a fault or a new meter is not counted for %s",
 	cancelledJumps: "readings that jump away and back are left out for %s",
 	estimatedFalls: "falls are estimated from aggregates for %s",
@@ -64,6 +70,9 @@ type finding struct {
 	from, to int64
 	at       int64 // of the first reading concerned
 	doubtful bool  // the amounts in that time may be off by more than a few readings
+
+	depth   float64 // of jitter: by how much the meter fell
+	suspect int64   // of jitter: from when on it may have been too high before that, or 0
 }
 
 // An amountFunc takes what was counted between two times.
@@ -168,7 +177,10 @@ func (c *counter) wayBack(jumps []int, longest int) (back int, found bool) {
 func (c *counter) judge(i int, level float64) (amount, nextLevel float64) {
 	earlier, later := c.samples[i-1], c.samples[i]
 	change, shown := later.value-level, c.shown(later)
-	if change >= 0 && c.rate.allows(change, earlier, later) {
+	if change >= 0 && c.rate.allows(change, earlier, later) || c.isOnlyRise() {
+		if earlier.value < level { // it has made up for jitter
+			c.findings = append(c.findings, c.jitterAt(i, level))
+		}
 		return change, later.value
 	}
 	if later.value == earlier.value { // it stands still after jitter
@@ -179,6 +191,9 @@ func (c *counter) judge(i int, level float64) (amount, nextLevel float64) {
 	switch {
 	case change > 0 && c.rate.isPossible(change, c.standingSince(i-1), later):
 		f.kind, f.doubtful = steepRise, true
+		if _, known := c.rate.reaches(0, later.at); !known {
+			f.kind = uncheckedRise
+		}
 		amount = change
 	case change < 0 && shown >= 0 && shown <= -change && c.rate.allows(shown, earlier, later):
 		// Unless the meter counts on, or has been reset before, it may as well have failed.
@@ -186,7 +201,7 @@ func (c *counter) judge(i int, level float64) (amount, nextLevel float64) {
 		f.doubtful = c.endOfRun(i, 1) == len(c.samples)-1 && !c.has(resetToZero)
 		amount = shown
 	case change < 0 && c.rate.allows(-change, later, later):
-		f.kind = jitter
+		f = c.jitterAt(i, level)
 		nextLevel = level
 	default:
 		f.kind, f.doubtful = skippedJump, true
@@ -196,6 +211,42 @@ func (c *counter) judge(i int, level float64) (amount, nextLevel float64) {
 	}
 	c.findings = append(c.findings, f)
 	return amount, nextLevel
+}
+
+// isOnlyRise reports whether the meter has just two readings, a day or more apart, and has risen. That is how a
+// meter begins that is read by hand, and there is no rate yet that the rise could exceed.
+func (c *counter) isOnlyRise() bool {
+	if len(c.samples) != 2 {
+		return false
+	}
+	first, second := c.samples[0], c.samples[1]
+	return second.value > first.value && second.at-first.at >= oneDay.Milliseconds()
+}
+
+// jitterAt returns the finding for the time up to sample i, of which some or all is not counted because the meter is below a level.
+func (c *counter) jitterAt(i int, level float64) finding {
+	earlier, later := c.samples[i-1], c.samples[i]
+	if earlier.value >= level {
+		c.fall = finding{kind: jitter, at: later.at}
+	}
+	c.fall.depth = max(c.fall.depth, level-later.value)
+	f := c.fall
+	f.from, f.to = earlier.at, later.at
+	if f.at == later.at && c.roseTooFar(i-1, f.depth) {
+		f.suspect = c.samples[i-2].at
+	}
+	return f
+}
+
+// roseTooFar reports whether the meter may have been too high by an amount at sample i, as after a typing error. Such an
+// error also hides what was used after it, so the rise to there must be well over that at the rate before, plus the amount.
+func (c *counter) roseTooFar(i int, amount float64) bool {
+	if i < 2 {
+		return i == 1
+	}
+	a, b, peak := c.samples[i-2], c.samples[i-1], c.samples[i]
+	expected := (b.value - a.value) * float64(peak.at-b.at) / float64(b.at-a.at)
+	return peak.value-b.value >= 1.5*expected+amount
 }
 
 // standingSince returns the sample since which the meter has shown the count of sample i, because a stuck meter may

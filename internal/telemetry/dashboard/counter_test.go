@@ -217,7 +217,7 @@ func TestABarIsRightOrMarked(t *testing.T) {
 		m := newMeasurement(steps, time.UTC)
 		m.counter.samples = meter.sent
 		m.counter.each(m.spread)
-		m.addFindings(tsdb.Name{})
+		m.takeFindings(tsdb.Name{}, 1)
 		m.Sum = m.device
 		meter.check(t, seed, &m.Consumption)
 		bars[faults] += trueDays

@@ -28,6 +28,7 @@ type fleetChannel struct {
 	fleet     history.Fleet
 	channel   string
 	units     *history.ChannelUnits
+	changes   history.UnitChanges
 	target    string                   // the unit that its numbers are converted to; "": they are as they were stored
 	converted map[string]*fleetChannel // the same devices, by target
 	isLarge   bool                     // the source has more than MaxDevices
@@ -48,6 +49,10 @@ func (l *loader) fleetChannelOf(ctx context.Context, source PanelSource, found [
 	f := &fleetChannel{fleet: fleet, channel: source.Channel, converted: map[string]*fleetChannel{}, isLarge: len(found) > MaxDevices}
 	f.now = l.s.Now().UnixMilli()
 	f.units, err = l.caller.reader.UnitsOf(ctx, source.Channel)
+	if err != nil {
+		return nil, err
+	}
+	f.changes, err = l.unitChangesOf(ctx, source.Channel)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +91,7 @@ func (f *fleetChannel) inOneUnit(ctx context.Context, c *Content, units *unitCho
 	if known, ok := f.converted[target]; ok {
 		return known, nil
 	}
-	converted := &fleetChannel{fleet: f.fleet, channel: f.channel, units: f.units, target: target, isLarge: f.isLarge, now: f.now}
+	converted := &fleetChannel{fleet: f.fleet, channel: f.channel, units: f.units, changes: f.changes, target: target, isLarge: f.isLarge, now: f.now}
 	latest, err := converted.summarise(ctx)
 	if err != nil {
 		return nil, err
@@ -134,6 +139,9 @@ func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSour
 		}
 	}
 	if !source.Ranks() {
+		if f.laterChange != nil && source.Combine != Count && c.Kind != KindSeries {
+			c.noteLatestBefore(*f.laterChange)
+		}
 		origin := combineWords[source.Combine] + " of " + f.coverage()
 		return []Line{{Origin: origin, label: source.Label, combine: source.Combine, channel: first, combined: f}}, nil
 	}

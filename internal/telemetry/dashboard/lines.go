@@ -48,6 +48,9 @@ type Line struct {
 	resolution time.Duration // of the shorter steps that its points are made from, if they are
 	guessed    bool          // that it is sent only on change
 	stretches  []stretch     // of a timeline that is downloaded
+
+	weighted    bool // its points are averages by time
+	approximate bool // some of those are made from stored aggregates, whose readings count alike
 }
 
 // Label returns what the line measures, whatever its device.
@@ -100,6 +103,11 @@ func (l *loader) fillValues(ctx context.Context, c *Content, lines []Line, units
 			return err
 		}
 		units.noteOtherUnit(c, line.Value)
+		if line.combined == nil {
+			if err := l.noteUnitOfLatest(ctx, c, line.channel.Name, line.Value); err != nil {
+				return err
+			}
+		}
 		if err := l.fillPast(ctx, c, line); err != nil {
 			return err
 		}

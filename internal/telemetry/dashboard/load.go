@@ -32,6 +32,7 @@ type Content struct {
 	Consumption *Consumption // nil after Latest
 
 	fullNames map[string]string // of the single devices that its sources name
+	unitNotes unitNotes         // the changes of unit that its notes name
 	cutNotes  []string          // those of Notes which say that it has no room for all devices
 }
 
@@ -65,6 +66,7 @@ type loader struct {
 	latest    map[tsdb.Name]*tsdb.Point
 	fleets    map[PanelSource]*fleetChannel
 	exchanges map[string]map[string][]MeterExchange // by channel and source
+	changes   map[string]history.UnitChanges        // by channel
 	plotUntil time.Time                             // see plotTime
 	queries   int
 	download  bool // there is room for MaxDevices lines, and timelines keep their exact times
@@ -101,6 +103,7 @@ func (s *Service) Warnings(ctx context.Context, a iam.Actor, org auth.OrgID, def
 func (v *View) newLoader(p *Period) *loader {
 	l := &loader{View: v, period: p, latest: map[tsdb.Name]*tsdb.Point{}, fleets: map[PanelSource]*fleetChannel{}}
 	l.exchanges = map[string]map[string][]MeterExchange{}
+	l.changes = map[string]history.UnitChanges{}
 	l.plotUntil = time.Now().Add(plotTime)
 	return l
 }

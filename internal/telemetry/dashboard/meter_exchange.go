@@ -34,8 +34,10 @@ type MeterExchange struct {
 	Channel string
 	Time    time.Time
 
-	// The last reading of the old meter and the first of the new one, in the unit that the source sends.
+	// The last reading of the old meter and the first of the new one, as the history records them: after the channel's scale and offset.
 	OldReading, NewReading float64
+	// Unit is the one that the channel was recorded in at that time, if it is known. It is not stored.
+	Unit string
 }
 
 func (x *MeterExchange) columns() []any {
@@ -98,6 +100,10 @@ func (s *Service) CreateExchange(ctx context.Context, a iam.Actor, org auth.OrgI
 	_, noChannel := reader.Channel(ctx, x.Source, x.Channel)
 	if noChannel != nil && errs.CodeOf(noChannel) != errs.NotFound {
 		return x, noChannel
+	}
+	x.Unit, err = RecordedUnit(ctx, reader, x.Source, x.Channel, x.Time)
+	if err != nil {
+		return x, err
 	}
 	x.ID, x.Time = newID(), x.Time.UTC().Truncate(time.Millisecond)
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
@@ -201,7 +207,7 @@ func (s *Service) Exchanges(ctx context.Context, a iam.Actor, org auth.OrgID, so
 	all, next := iam.Cut(all, size, func(x MeterExchange) string {
 		return iam.Cursor(list, x.Source, x.Channel, strconv.FormatInt(x.Time.UnixMicro(), 10))
 	})
-	return all, next, nil
+	return all, next, fillUnits(ctx, reader, all)
 }
 
 // DeleteExchange withdraws a statement. It takes the same rights as CreateExchange.

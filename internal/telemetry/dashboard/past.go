@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -20,11 +21,17 @@ func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) (err erro
 		return nil
 	}
 	if c.Kind == KindTimeline {
-		return l.fillStates(ctx, c, line)
+		if err := l.fillStates(ctx, c, line); err != nil || len(line.States) == 0 {
+			return err
+		}
+		return l.noteEarlierUnit(ctx, c, line, l.period.From.UnixMilli())
 	}
-	line.Steps, err = l.period.steps(l.stepLength(c, line))
+	line.Steps, err = l.lineSteps(c, line)
 	if err != nil {
 		return err
+	}
+	if c.PerStep == Sum {
+		l.noteDividedAggregates(c, line.Steps)
 	}
 	if line.needsShorterSteps(c.Panel) {
 		return l.fillFromShorterSteps(ctx, c, line)
@@ -32,25 +39,27 @@ func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) (err erro
 	return l.fillSteps(ctx, c, line)
 }
 
-// needsShorterSteps reports whether the aggregates of a step cannot tell its point. The peak of a sum is not the sum
-// of its devices' peaks, and the average of a setpoint depends on how long each value held.
-func (l *Line) needsShorterSteps(p Panel) bool {
-	if p.PerStep == Min || p.PerStep == Max {
-		return l.combine == Sum || l.combine == Mean
+// lineSteps divides the period for a line. A plot that slides keeps whole steps unless its points are figures to
+// quote, so that its first point does not change each time.
+func (l *loader) lineSteps(c *Content, line *Line) (Steps, error) {
+	length := l.stepLength(c, line)
+	if l.period.Sliding && c.Step == "" && c.PerStep != Sum {
+		return l.period.coveringSteps(length)
 	}
-	isAmount := l.Display.Kind() != reading.KindCounter && l.Display.Kind() != reading.KindState
-	isAverage := p.PerStep == "" && (l.combine == "" || l.combine == Sum || l.combine == Mean)
-	return p.Step != "" && isAverage && isAmount && statedSilence(l.Display.Meaning) == never
+	return l.period.steps(length)
 }
 
-// fillFromShorterSteps reads a line in short steps, and takes their lowest, highest or average value in each of its own.
+// needsShorterSteps reports whether the aggregates of a step cannot tell its point. The peak of a sum is not the sum
+// of its devices' peaks.
+func (l *Line) needsShorterSteps(p Panel) bool {
+	return (p.PerStep == Min || p.PerStep == Max) && (l.combine == Sum || l.combine == Mean)
+}
+
+// fillFromShorterSteps reads a line in short steps, and takes their lowest or highest value in each of its own.
 func (l *loader) fillFromShorterSteps(ctx context.Context, c *Content, line *Line) (err error) {
 	whole := Period{From: time.UnixMilli(line.Steps.from()).In(l.period.zone()), To: time.UnixMilli(line.Steps.to())}
-	short, plain, devices := *line, &Content{Panel: Panel{Kind: c.Kind}, PastNotes: c.PastNotes}, 1
-	if line.combined != nil {
-		devices = line.combined.devices
-	}
-	line.resolution = min(whole.shortestStep(devices), line.Steps.Length)
+	short, plain := *line, &Content{Panel: Panel{Kind: c.Kind}, PastNotes: c.PastNotes}
+	line.resolution = min(whole.shortestStep(line.combined.devices), line.Steps.Length)
 	short.Steps, err = whole.steps(line.resolution)
 	if err != nil {
 		return err
@@ -58,7 +67,7 @@ func (l *loader) fillFromShorterSteps(ctx context.Context, c *Content, line *Lin
 	if err := l.fillSteps(ctx, plain, &short); err != nil {
 		return err
 	}
-	c.PastNotes, line.perStep = plain.PastNotes, cmp.Or(c.PerStep, Mean)
+	c.PastNotes, line.perStep, line.approximate = plain.PastNotes, c.PerStep, short.approximate
 	s := sampler{Steps: line.Steps, perStep: line.perStep}
 	s.each(short.Points, 0, unit.Conversion{}, line.addPoint)
 	line.MaxGap = maxGap(line.Points, line.Steps.Length.Milliseconds())
@@ -93,9 +102,12 @@ func (l *loader) stepLength(c *Content, line *Line) time.Duration {
 func (l *Line) choosePoints(p Panel, onChange bool) tsdb.Grid {
 	kind := l.Display.Kind()
 	l.perStep = cmp.Or(p.PerStep, Mean)
-	if p.PerStep == "" && (onChange && !l.guessed || kind == reading.KindCounter || kind == reading.KindState) {
+	takesAverages := l.combine == "" || l.combine == Sum || l.combine == Mean
+	showsChanges := onChange && !l.guessed && (p.Step == "" || !takesAverages)
+	if p.PerStep == "" && (showsChanges || kind == reading.KindCounter || kind == reading.KindState) {
 		l.perStep = lastNumber
 	}
+	l.weighted = l.perStep == Mean && takesAverages
 	l.Stepped = onChange || kind == reading.KindState
 	grid := l.Steps.grid
 	grid.Traced = onChange || l.perStep == lastNumber
@@ -116,7 +128,9 @@ func (l *loader) fillPoints(ctx context.Context, c *Content, line *Line) error {
 		line.guessed = seemsOnChange(recent, l.until())
 	}
 	onChange := line.guessed || stated == never && c.PerStep != Sum
-	points, err := line.channel.Aggregate(ctx, line.Steps.from(), line.Steps.to(), line.choosePoints(c.Panel, onChange))
+	grid := line.choosePoints(c.Panel, onChange)
+	grid = l.weighed(line, grid, stated, history.WeighedReadings)
+	points, err := line.channel.Aggregate(ctx, line.Steps.from(), line.Steps.to(), grid)
 	if err != nil {
 		return err
 	}
@@ -124,12 +138,41 @@ func (l *loader) fillPoints(ctx context.Context, c *Content, line *Line) error {
 	if onChange {
 		silence = never
 	}
-	sampler := sampler{Steps: line.Steps, perStep: line.perStep, until: l.until()}
+	sampler := sampler{Steps: line.Steps, perStep: line.perStep, weighted: line.weighted, until: l.until()}
 	sampler.each(points, silence, line.conversion, line.addPoint)
 	c.noteEstimated(line, sampler.estimated)
+	line.approximate = sampler.approximate
 	line.MaxGap = max(maxGap(line.Points, line.Steps.Length.Milliseconds()), stated)
 	c.showBreaches(line)
-	return nil
+	return l.noteEarlierUnit(ctx, c, line, sampler.earliest)
+}
+
+// weighed returns a grid that averages by time, if the line does. The other arguments are as in tsdb.Weighing.
+func (l *loader) weighed(line *Line, grid tsdb.Grid, hold, detail int64) tsdb.Grid {
+	if !line.weighted {
+		return grid
+	}
+	grid.Months = line.Steps.Length == usualLengths[Month] // the averages of days do not tell that of their month
+	grid.Weigh = &tsdb.Weighing{Hold: hold, Until: l.s.Now().UnixMilli(), Detail: detail}
+	return grid
+}
+
+// noteDividedAggregates says so if an end of the period lies within a stored aggregate, whose sum cannot be divided.
+func (l *loader) noteDividedAggregates(c *Content, steps Steps) {
+	keep, today := l.caller.reader.Keep, l.s.Now().Truncate(oneDay)
+	for _, stored := range []struct {
+		name     string
+		length   time.Duration
+		daysBack int64
+	}{{"day (UTC)", oneDay, keep.Hours}, {"hour", time.Hour, keep.Minutes}, {"minute", time.Minute, keep.Raw}} {
+		before := today.AddDate(0, 0, -int(stored.daysBack)).UnixMilli()
+		for _, end := range [...]int64{steps.from(), steps.to()} {
+			if end < before && end%stored.length.Milliseconds() != 0 {
+				c.notePast("readings have expired, so sums start and end at the nearest whole %s", stored.name)
+				return
+			}
+		}
+	}
 }
 
 func (c *Content) noteEstimated(line *Line, estimated bool) {

@@ -53,8 +53,8 @@ func (p Period) Shifted(n int, now time.Time) (shifted Period, name string, ok b
 	return shifted, name, shifted.check() == nil && shifted.From.Before(now)
 }
 
-// wholeSteps returns the ends of the period. A sliding one ends with the present minute, hour, day or month, as its
-// bars of consumption do, so that it shares no bar with the period before it.
+// wholeSteps returns the ends of the period. A sliding one ends with the present minute, hour, day or month, so that
+// the periods before it are whole ones.
 func (p Period) wholeSteps() (from, to time.Time) {
 	from, to = p.From.In(p.zone()), p.To.In(p.zone())
 	length := to.Sub(from)

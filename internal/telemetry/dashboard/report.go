@@ -269,7 +269,11 @@ func (r *reporter) sumUp(ctx context.Context, d *draft, limits alarm.LimitSet) e
 			return err
 		}
 		d.Figures, d.table = s.mailFigures(r.numbers), s.table()
-		d.Notes = append(d.Notes, s.notes...)
+		for _, note := range s.notes {
+			if !slices.Contains(d.Notes, note) {
+				d.Notes = append(d.Notes, note)
+			}
+		}
 	}
 	if len(d.Figures) > maxFigures {
 		d.Figures = d.Figures[:maxFigures]

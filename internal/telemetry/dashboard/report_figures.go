@@ -27,17 +27,18 @@ func numberFormat(decimalComma bool) formatter {
 }
 
 // dropGuesses leaves only the period's own readings to a line whose values merely seem to hold until the next.
-func (l *Line) dropGuesses(ctx context.Context) error {
-	if !l.guessed {
+func (l *loader) dropGuesses(ctx context.Context, line *Line) error {
+	if !line.guessed {
 		return nil
 	}
-	points, err := l.channel.Aggregate(ctx, l.Steps.from(), l.Steps.to(), l.Steps.grid)
+	grid := l.weighed(line, line.Steps.grid, 0, history.WeighedReadings)
+	points, err := line.channel.Aggregate(ctx, line.Steps.from(), line.Steps.to(), grid)
 	if err != nil {
 		return err
 	}
-	l.Points = nil
-	s := sampler{Steps: l.Steps, perStep: l.perStep}
-	s.each(points, 0, l.conversion, l.addPoint)
+	line.Points = nil
+	s := sampler{Steps: line.Steps, perStep: line.perStep, weighted: line.weighted}
+	s.each(points, 0, line.conversion, line.addPoint)
 	return nil
 }
 
@@ -49,7 +50,7 @@ func (c *Consumption) figures(format formatter) []Figure {
 	}
 	all := []Figure{{"Total", total}}
 	if c.Previous != nil {
-		all = append(all, Figure{"Previous period", format(c.Display, c.Previous.Total)})
+		all = append(all, Figure{"Previous period", format(c.Display, c.Previous.Total) + c.Previous.doubt()})
 	}
 	if len(c.Stacks) == 1 {
 		return all
@@ -88,10 +89,13 @@ func (c *Consumption) table(notes []string) reportTable {
 	})
 	rows = append(rows, c.totals...)
 	unit := c.Display.Unit
-	headings := func(*sheet) []string { return []string{"Device", "Channel", "Unit", "Total"} }
+	headings := func(*sheet) []string {
+		return []string{"Device", "Channel", "Unit", "Total", startTitle, endTitle, interpolatedTitle}
+	}
 	row := func(w *sheet, i int) {
 		w.Text(rows[i].name, rows[i].label, unit)
 		w.Number(rows[i].total)
+		w.dialReadings(rows[i].start, rows[i].end)
 	}
 	return reportTable{headings: headings, rows: len(rows), row: row, notes: notes}
 }
@@ -117,7 +121,11 @@ func (l Line) figure() lineFigure {
 	if l.perStep == Sum && (l.combine == "" || l.combine == Sum) {
 		return lineFigure{"sum", []float64{tidy(total)}}
 	}
-	return lineFigure{l.pointWords() + " of " + stepWords(l.Steps.Length), []float64{tidy(low), tidy(high)}}
+	words := l.pointWords() + " of " + stepWords(l.Steps.Length)
+	if l.approximate {
+		words += " (" + partlyEstimated + ")"
+	}
+	return lineFigure{words, []float64{tidy(low), tidy(high)}}
 }
 
 // text returns the figure as an e-mail has it.

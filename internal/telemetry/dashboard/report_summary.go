@@ -114,6 +114,8 @@ type panelSummary struct {
 	devices  []*deviceSummary
 	byName   map[tsdb.Name]*deviceSummary
 	notes    []string
+
+	earlierUnits unitNotes
 }
 
 // readExtremes reads all devices of a panel's sources, which have the fleets. It gives up on the rest at the deadline.
@@ -206,21 +208,28 @@ func (s *panelSummary) scan(ctx context.Context, channel string, fleet history.F
 	}
 	r := tsdb.Range{Channel: channel, From: hours.from(), To: hours.to(), Grid: hours.grid}
 	r.Grid.Before = 1
+	changes, err := s.unitChangesOf(ctx, channel)
+	if err != nil {
+		return err
+	}
 	err = fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
 		d := s.byName[name]
 		if d == nil { // it has got its first reading since the list was made
 			return nil
 		}
 		d.scanned = true
+		earliest := never
 		for _, p := range points {
 			switch {
 			case !p.Outside:
-				d.lastHour = max(d.lastHour, p.Time)
+				d.lastHour, earliest = max(d.lastHour, p.Time), min(earliest, p.Time)
 				d.add(p, time.Time{})
 			case statedSilence(d.Display.Meaning) == never: // it is sent only on change, so the period begins with this value
+				earliest = min(earliest, p.Time)
 				d.add(p, p.At())
 			}
 		}
+		s.earlierUnits.addAfter(changes, name.Source, earliest)
 		return ctx.Err()
 	})
 	if err != nil {
@@ -330,6 +339,7 @@ func (s *panelSummary) readDetails(ctx context.Context, deadline time.Time) erro
 			silent = append(silent, d.Origin)
 		}
 	}
+	s.notes = append(s.notes, s.earlierUnits.texts(s.period.zone())...)
 	if unread > 0 {
 		s.notes = append(s.notes, fmt.Sprintf("the summary is incomplete: %d of %d rows could not be read in time; split the report", unread, len(s.devices)))
 	}
@@ -422,7 +432,7 @@ func (s *panelSummary) computeFigure(ctx context.Context, d *deviceSummary) erro
 	if err := s.fillPast(ctx, &Content{Panel: s.panel}, &line); err != nil {
 		return err
 	}
-	if err := line.dropGuesses(ctx); err != nil {
+	if err := s.dropGuesses(ctx, &line); err != nil {
 		return err
 	}
 	d.computed = line.figure()

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -13,24 +14,16 @@ const (
 	// rhythmReadings is how many readings tell how often a device reports.
 	rhythmReadings = 16
 	// A device is silent after so many of its intervals, and not before minSilence.
-	missedReports = 4
-	minSilence    = int64(5 * time.Minute / time.Millisecond)
+	missedReports = history.MissedReports
+	minSilence    = history.MinSilence
 	// unknownSilence is for a device with a single reading.
 	unknownSilence = int64(time.Hour / time.Millisecond)
 	// never is longer than any period, and later than any reading.
-	never = int64(1) << 48
+	never = tsdb.Forever
 )
 
 // statedSilence returns after how long a channel is silent by what its type states, or 0.
-func statedSilence(m *reading.Meaning) int64 {
-	switch {
-	case m == nil || m.Reports == "":
-		return 0
-	case m.Reports == reading.OnChange:
-		return never
-	}
-	return max(missedReports*m.Interval().Milliseconds(), minSilence)
-}
+func statedSilence(m *reading.Meaning) int64 { return history.StatedSilence(m) }
 
 // silenceOf returns after how long a device is silent, by its readings and its aggregates of a step.
 func silenceOf(points []tsdb.Point, step int64) int64 {

@@ -182,6 +182,9 @@ func (l *loader) fillColumn(ctx context.Context, c *Content, panel Panel, column
 		}
 		v := units.value(channel.Channel, displays[channel.Name], last)
 		units.noteOtherUnit(c, v)
+		if err := l.noteUnitOfLatest(ctx, c, channel.Name, v); err != nil {
+			return err
+		}
 		rows[i].Values[len(c.Columns)] = v
 	}
 	label := column.Channel

@@ -10,11 +10,14 @@ import (
 // A sampler finds the value of a device in each step.
 type sampler struct {
 	Steps
-	perStep string
-	until   int64 // no value is carried beyond this
+	perStep  string
+	weighted bool  // the points are averages by time
+	until    int64 // no value is carried beyond this
 
-	estimated bool // so is some value
-	own, held tsdb.Point
+	estimated   bool  // so is some last value
+	approximate bool  // so is some average by time
+	earliest    int64 // no value of the latest device is from before this time; never if it had none
+	own, held   tsdb.Point
 }
 
 // each calls fn for the steps in which a device has a value: its own or, unless it is silent by the step's end, the last
@@ -22,6 +25,7 @@ type sampler struct {
 func (s *sampler) each(points []tsdb.Point, silence int64, to unit.Conversion, fn func(step int, p *tsdb.Point, reported bool)) {
 	before, points, _ := tsdb.SplitOutside(points, s.from())
 	heldUntil := -never
+	s.earliest = never
 	if n := len(before); n > 0 {
 		s.held, heldUntil = number(to.Apply(before[n-1].Sum)), before[n-1].Time+silence
 	}
@@ -33,11 +37,15 @@ func (s *sampler) each(points []tsdb.Point, silence int64, to unit.Conversion, f
 		}
 		if s.own.Count == 0 {
 			if start < s.until && min(end, s.until) <= heldUntil {
+				if s.earliest == never {
+					s.earliest = before[len(before)-1].Time
+				}
 				fn(i, &s.held, false)
 			}
 			continue
 		}
 		trace := s.own.Trace
+		s.noteOwn(start, before, silence)
 		convert(&s.own, to)
 		last := s.own.Mean()
 		if trace != nil {
@@ -53,6 +61,20 @@ func (s *sampler) each(points []tsdb.Point, silence int64, to unit.Conversion, f
 		s.reduce(last)
 		fn(i, &s.own, true)
 		s.held, heldUntil = number(last), end+silence
+	}
+}
+
+// noteOwn prepares the aggregate of the step with a start, and notes how far back its values reach.
+func (s *sampler) noteOwn(start int64, before []tsdb.Point, silence int64) {
+	from := max(start, s.own.Time)
+	if n := len(before); n > 0 && (silence == never || s.weighted && before[n-1].Time+unknownSilence >= start) {
+		from = before[n-1].Time // that reading holds into the step
+	}
+	s.earliest = min(s.earliest, from)
+	if s.weighted {
+		average := s.own.WeightedMean()
+		s.own.Min, s.own.Max = min(s.own.Min, average), max(s.own.Max, average) // or Mean would cut it off
+		s.approximate = s.approximate || s.own.Estimated
 	}
 }
 

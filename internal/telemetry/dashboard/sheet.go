@@ -128,12 +128,13 @@ func (s *sheet) consumption(c *Consumption) {
 	columns := append(slices.Clone(c.Stacks), Stack{Name: "Total", Amounts: c.Sum.Amounts})
 	if x := c.Previous; x != nil {
 		columns = append(columns, Stack{Name: "Previous period", Amounts: x.Amounts})
-		s.notes = append(s.notes, "the previous period is "+x.Words+", with a total of "+c.Display.Text(number(x.Total)))
+		s.notes = append(s.notes, "the previous period is "+x.Words+", with a total of "+c.Display.Text(number(x.Total))+x.doubt())
 	}
 	for _, column := range columns {
 		names = append(names, withUnit(column.Name, c.Display))
 	}
-	s.header(append(names, "Estimated", "Exact start", "Doubtful")...)
+	names = append(names, "Estimated", "Exact start", "Doubtful")
+	s.header(append(names, s.dialTitles(c)...)...)
 	for i := range c.count() {
 		s.Time(c.time(c.Edges[i]))
 		s.Time(c.time(c.Edges[i+1]))
@@ -143,6 +144,9 @@ func (s *sheet) consumption(c *Consumption) {
 		s.flag(c.Estimated[i])
 		s.ExactTime(c.time(c.Edges[i]))
 		s.flag(c.Doubtful[i])
+		for _, dial := range c.dials {
+			s.dialReadings(dial.ofStep(i, c.count()))
+		}
 		s.endRow()
 	}
 }

@@ -50,7 +50,13 @@ func (f *fleetChannel) summarise(ctx context.Context) (*summary, error) {
 	}
 	now := min(cmp.Or(s.newest, f.now), f.now) // one clock that is ahead must not silence all others
 	allFresh, onChange := true, false
+	var silences []int64
 	for _, ages := range types {
+		silence := int64(0)
+		if ages.stated {
+			silence = ages.fresh
+		}
+		silences = append(silences, silence)
 		if f.isLarge && !ages.stated && now-ages.oldest > ages.fresh {
 			ages.fresh, err = f.shortestSilence(ctx, ages.sample)
 			if err != nil {
@@ -63,7 +69,8 @@ func (f *fleetChannel) summarise(ctx context.Context) (*summary, error) {
 	if !allFresh {
 		s, err = f.summariseWithoutSilent(ctx, types, now)
 	}
-	s.onChange = onChange
+	slices.Sort(silences)
+	s.onChange, s.silences = onChange, slices.Compact(silences)
 	s.top, s.bottom = best(s.top, -1), best(s.bottom, 1)
 	return s, err
 }
@@ -86,7 +93,7 @@ func (f *fleetChannel) summariseWithoutSilent(ctx context.Context, types agesByT
 		l := tsdb.Latest{Name: name, Last: readings[len(readings)-1]}
 		if now-l.Last.Time <= cmp.Or(statedSilence(f.units.MeaningOf(name.Source)), silenceOf(readings, 0)) {
 			convert(&l.Last, f.conversion(f.units.Of(name.Source)))
-			s.add(&l)
+			f.addLatest(s, &l)
 			s.newest = max(s.newest, l.Last.Time)
 		}
 	})
@@ -112,7 +119,7 @@ func (f *fleetChannel) summariseThose(ctx context.Context, counts func(*tsdb.Lat
 			}
 			if l.Last.Text != "" || counts(l) {
 				convert(&l.Last, f.conversion(own))
-				s.add(l)
+				f.addLatest(s, l)
 			}
 		}
 		return nil

@@ -62,11 +62,24 @@ type Steps struct {
 	Edges  []int64       // the start of each step and the end of the last, in Unix milliseconds
 	Length time.Duration // the usual one
 
-	grid tsdb.Grid // reads them, or the days of months
+	grid tsdb.Grid // reads them, or the days of months; it is Exact if a step is cut
 }
 
-// steps returns the whole steps that cover p.
-func (p Period) steps(length time.Duration) (s Steps, err error) {
+// steps divides p. The first and the last step are cut to it, so that a total has nothing from outside.
+func (p Period) steps(length time.Duration) (Steps, error) {
+	s, err := p.coveringSteps(length)
+	if err != nil {
+		return s, err
+	}
+	from := p.From.UnixMilli()
+	to := max(p.To.UnixMilli(), from+1)
+	s.grid.Exact = s.from() != from || s.to() != to
+	s.Edges[0], s.Edges[s.count()] = from, to
+	return s, nil
+}
+
+// coveringSteps returns the whole steps that cover p.
+func (p Period) coveringSteps(length time.Duration) (s Steps, err error) {
 	s = Steps{Length: length, grid: tsdb.Grid{Step: length.Milliseconds()}}
 	if length >= time.Hour {
 		s.grid.Zone = p.zone().String()

@@ -1,0 +1,156 @@
+package dashboard
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// The titles of a meter's readings in a file.
+const (
+	startTitle        = "Start reading"
+	endTitle          = "End reading"
+	interpolatedTitle = "Interpolated"
+)
+
+// maxDialReadings is up to how many meters times bars a file has readings for each bar, and not only for the whole period.
+const maxDialReadings = 20_000
+
+// A dialReading is what a meter showed at the start or the end of a bar, in the panel's unit.
+type dialReading struct {
+	value        float64
+	known        bool
+	interpolated bool // between the readings before and after that time
+}
+
+// A meterDial has what one meter showed at the edges of the bars, as a bill prints it.
+type meterDial struct {
+	source, channel string
+	name, label     string        // the label is empty if the panel has one channel
+	readings        []dialReading // by edge, or only those of the first and the last
+}
+
+// ofStep returns the readings at the start and the end of one of n steps.
+func (d meterDial) ofStep(i, n int) (start, end dialReading) {
+	if len(d.readings) == n+1 {
+		return d.readings[i], d.readings[i+1]
+	}
+	if i == 0 {
+		start = d.readings[0]
+	}
+	if i == n-1 {
+		end = d.readings[1]
+	}
+	return start, end
+}
+
+// readDial fills m.dial for the edges among the samples of m.counter, once those are judged.
+func (m *measurement) readDial(factor float64, onChange bool) {
+	for i := range m.dial {
+		if m.Edges[i] > m.now {
+			return
+		}
+		if r := m.counter.readingAt(m.Edges[i], onChange); r.known {
+			r.value = tidy(r.value * factor)
+			m.dial[i] = r
+		}
+	}
+}
+
+// readingAt returns what the meter showed at a time. That is not known outside its readings, nor
+// between two where it has fallen, jumped without counting or been exchanged.
+func (c *counter) readingAt(at int64, onChange bool) dialReading {
+	i, isSample := slices.BinarySearchFunc(c.samples, at, compareTime)
+	if isSample || onChange && i > 0 {
+		if !isSample {
+			i--
+		}
+		s := c.samples[i]
+		isMadeUp := slices.ContainsFunc(c.findings, func(f finding) bool { return f.kind == estimatedFalls && f.from <= s.at && s.at < f.to })
+		return dialReading{value: c.shown(s), known: true, interpolated: isMadeUp}
+	}
+	if i == 0 || i == len(c.samples) {
+		return dialReading{}
+	}
+	earlier, later := c.samples[i-1], c.samples[i]
+	isBroken := slices.ContainsFunc(c.findings, func(f finding) bool {
+		return f.at == later.at && (f.kind == statedExchange || f.kind == skippedJump)
+	})
+	if isBroken || later.value < earlier.value {
+		return dialReading{}
+	}
+	share := float64(at-earlier.at) / float64(later.at-earlier.at)
+	return dialReading{value: c.shown(earlier) + share*(later.value-earlier.value), known: true, interpolated: true}
+}
+
+// addDial keeps m.dial, if its meter is among the first MaxDevices by name.
+func (m *measurement) addDial(source meterSource, name tsdb.Name, oneChannel bool) {
+	place, isKept := slices.BinarySearchFunc(m.dials, name, func(d meterDial, name tsdb.Name) int {
+		return cmp.Or(strings.Compare(d.source, name.Source), strings.Compare(d.channel, name.Channel))
+	})
+	if isKept || !m.device.isKnown() {
+		return
+	}
+	m.meterCount++
+	if place >= MaxDevices {
+		return
+	}
+	channel, _ := source.fleet.Channel(name) // the fleet has named it
+	d := meterDial{source: name.Source, channel: name.Channel, name: shortName(channel.Owner()), readings: slices.Clone(m.dial)}
+	if !oneChannel {
+		d.label = source.display.Label
+	}
+	m.dials = slices.Insert(m.dials, place, d)
+	m.dials = m.dials[:min(len(m.dials), MaxDevices)]
+}
+
+// finishDials names the meters apart, and keeps only the ends of the period if there are too many readings.
+func (c *Consumption) finishDials() {
+	tellTypesApart(c.dials, func(d *meterDial) (*string, string) { return &d.name, d.source })
+	if len(c.dials)*c.count() <= maxDialReadings {
+		return
+	}
+	for i := range c.dials {
+		d := &c.dials[i]
+		d.readings = []dialReading{d.readings[0], d.readings[c.count()]}
+	}
+}
+
+// dialTitles returns the titles of the columns with meter readings, and notes if those leave out meters.
+func (s *sheet) dialTitles(c *Consumption) (titles []string) {
+	if c.meterCount > len(c.dials) {
+		s.notes = append(s.notes, fmt.Sprintf("this file has the start and end readings of only %d of %s", len(c.dials), counted(c.meterCount, "meter")))
+	}
+	for _, d := range c.dials {
+		of := " of " + d.name
+		if d.label != "" {
+			of += " · " + d.label
+		}
+		titles = append(titles, withUnit(startTitle+of, c.Display), withUnit(endTitle+of, c.Display), interpolatedTitle+" readings"+of)
+	}
+	return titles
+}
+
+// dialReadings adds three cells: two readings, and which of them are interpolated.
+func (s *sheet) dialReadings(start, end dialReading) {
+	for _, r := range [...]dialReading{start, end} {
+		if r.known {
+			s.Number(r.value)
+		} else {
+			s.Text("")
+		}
+	}
+	switch {
+	case start.interpolated && end.interpolated:
+		s.Text("both")
+	case start.interpolated:
+		s.Text("start")
+	case end.interpolated:
+		s.Text("end")
+	default:
+		s.Text("")
+	}
+}
