@@ -3125,12 +3125,14 @@ func (c *Client) ListReaders(ctx context.Context, org string, q ListReadersQuery
 
 // ListReadingsQuery chooses what ListReadings does; what is empty is left out.
 type ListReadingsQuery struct {
-	Device  string    // ID or TYPE:ID; in an organisation without devices, a topic.
-	Channel string    // The channel.
-	Since   time.Time // Default: 24 hours before until.
-	Until   time.Time // Not included. Default: up to the latest reading.
-	Step    int64     // Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves.
-	Zone    string    // A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday.
+	Device       string    // ID or TYPE:ID; in an organisation without devices, a topic.
+	Channel      string    // The channel.
+	Since        time.Time // Default: 24 hours before until.
+	Until        time.Time // Not included. Default: up to the latest reading.
+	Step         int64     // Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves.
+	Zone         string    // A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday.
+	CalendarStep string    // In place of step: the months of the zone, or of UTC. The first and the last are cut to the period.
+	Average      string    // With time, each reading counts for as long as it held, as in dashboards, and the first and the last step are cut to the period. Default: readings, which count alike.
 }
 
 // ListReadings: query the readings of a channel, or their aggregates.
@@ -3153,6 +3155,12 @@ func (c *Client) ListReadings(ctx context.Context, org string, q ListReadingsQue
 	}
 	if q.Zone != "" {
 		v.Set("zone", q.Zone)
+	}
+	if q.CalendarStep != "" {
+		v.Set("calendar_step", q.CalendarStep)
+	}
+	if q.Average != "" {
+		v.Set("average", q.Average)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/readings"+"?"+v.Encode(), nil, &out)
 	return out, err

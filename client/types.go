@@ -3177,9 +3177,10 @@ type MeterExchange struct {
 	Channel    string    `json:"channel"`
 	Device     string    `json:"device"` // ID or TYPE:ID, or a recorded topic.
 	ID         string    `json:"id"`
-	NewReading float64   `json:"new_reading"` // The first reading of the new meter.
-	OldReading float64   `json:"old_reading"` // The last reading of the old meter, in the unit that the device sends.
-	Time       time.Time `json:"time"`        // Within a day of the exchange.
+	NewReading float64   `json:"new_reading"`   // The first reading of the new meter.
+	OldReading float64   `json:"old_reading"`   // The last reading of the old meter, as the history records it: after the channel's scale and offset.
+	Time       time.Time `json:"time"`          // Within a day of the exchange.
+	Unit       string    `json:"unit,omitzero"` // Of both readings: the one that the channel was recorded in at that time, if it is known.
 }
 
 // Moment is as the API has it.
@@ -3531,7 +3532,7 @@ type NewMeterExchange struct {
 	Channel    string    `json:"channel"`
 	Device     string    `json:"device"`      // ID or TYPE:ID, or a recorded topic.
 	NewReading float64   `json:"new_reading"` // The first reading of the new meter.
-	OldReading float64   `json:"old_reading"` // The last reading of the old meter, in the unit that the device sends.
+	OldReading float64   `json:"old_reading"` // The last reading of the old meter, as the history records it: after the channel's scale and offset.
 	Time       time.Time `json:"time"`        // Within a day of the exchange.
 }
 
@@ -4017,14 +4018,15 @@ type Reader struct {
 
 // Reading is as the API has it.
 type Reading struct {
-	Count  int64     `json:"count,omitzero"`
-	Digits string    `json:"digits,omitzero"` // The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round.
-	Empty  bool      `json:"empty,omitzero"`  // The reading is a text without characters.
-	Max    float64   `json:"max,omitzero"`
-	Min    float64   `json:"min,omitzero"`
-	Text   string    `json:"text,omitzero"`
-	Time   time.Time `json:"time"`
-	Value  float64   `json:"value,omitzero"` // The number, or the average of the step. Booleans are 0 and 1.
+	Count     int64     `json:"count,omitzero"`
+	Digits    string    `json:"digits,omitzero"`    // The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round.
+	Empty     bool      `json:"empty,omitzero"`     // The reading is a text without characters.
+	Estimated bool      `json:"estimated,omitzero"` // The average by time is made from stored aggregates, within which readings count alike.
+	Max       float64   `json:"max,omitzero"`
+	Min       float64   `json:"min,omitzero"`
+	Text      string    `json:"text,omitzero"`
+	Time      time.Time `json:"time"`
+	Value     float64   `json:"value,omitzero"` // The number, or the average of the step. Booleans are 0 and 1.
 }
 
 // ReadingImport is as the API has it.

@@ -19,7 +19,7 @@ type NewMeterExchange struct {
 	Device     string    `json:"device" doc:"ID or TYPE:ID, or a recorded topic."`
 	Channel    string    `json:"channel"`
 	Time       time.Time `json:"time" doc:"Within a day of the exchange."`
-	OldReading float64   `json:"old_reading" doc:"The last reading of the old meter, in the unit that the device sends."`
+	OldReading float64   `json:"old_reading" doc:"The last reading of the old meter, as the history records it: after the channel's scale and offset."`
 	NewReading float64   `json:"new_reading" doc:"The first reading of the new meter."`
 }
 
@@ -27,10 +27,12 @@ type NewMeterExchange struct {
 type MeterExchange struct {
 	ID string `json:"id"`
 	NewMeterExchange
+	Unit string `json:"unit,omitempty" doc:"Of both readings: the one that the channel was recorded in at that time, if it is known."`
 }
 
 func meterExchangeOf(x dashboard.MeterExchange) MeterExchange {
-	return MeterExchange{x.ID, NewMeterExchange{Device: x.Source, Channel: x.Channel, Time: x.Time, OldReading: x.OldReading, NewReading: x.NewReading}}
+	stated := NewMeterExchange{Device: x.Source, Channel: x.Channel, Time: x.Time, OldReading: x.OldReading, NewReading: x.NewReading}
+	return MeterExchange{ID: x.ID, NewMeterExchange: stated, Unit: x.Unit}
 }
 
 func (s *server) listMeterExchanges(ctx context.Context, actor iam.Actor, in *struct {

@@ -78,7 +78,9 @@ func readingAverage(r client.Reading) string {
 	const least, places, most = 8, 3, 17
 	whole := len(strconv.FormatFloat(math.Abs(r.Value), 'f', 0, 64))
 	text := decimal(r.Value, min(max(least, whole+places), most))
-	if rounded, _ := strconv.ParseFloat(text, 64); rounded < r.Min || rounded > r.Max {
+	rounded, _ := strconv.ParseFloat(text, 64)
+	isWithin := r.Min <= r.Value && r.Value <= r.Max // an average by time need not be
+	if isWithin && (rounded < r.Min || rounded > r.Max) {
 		return decimal(r.Value, -1)
 	}
 	return text
@@ -120,49 +122,6 @@ func historyList(e *env) *cobra.Command {
 	})
 }
 
-const maxStep seconds = 366 * 24 * 3600
-
-func historyQuery(e *env) *cobra.Command {
-	var p period
-	var step seconds
-	c := newCommand("query DEVICE CHANNEL", "Show the readings of a channel", args(2, 2))
-	c.Example = "  keepmq history query sensor-1 celsius --since 24h --step 5m"
-	p.flags(c)
-	c.Flags().Var(&step, "step", "aggregate by this much time, such as 5m or 1d")
-	return withRun(c, func(ctx context.Context, a []string) error {
-		if step > maxStep {
-			return usage(c, "--step: the longest step is 366d")
-		}
-		since, until, err := p.parse(c)
-		if err != nil {
-			return err
-		}
-		q := client.ListReadingsQuery{
-			Device:  a[0],
-			Channel: a[1],
-			Since:   since,
-			Until:   until,
-			Step:    int64(step),
-			Zone:    p.zone.name(),
-		}
-		r, err := e.inOrg(ctx)
-		if err != nil {
-			return err
-		}
-		when := func(x client.Reading) string { return clockTime(x.Time.In(p.zone.location())) }
-		head, row := []string{"TIME", "VALUE"}, func(x client.Reading) []string { return []string{when(x), readingValue(x)} }
-		if step > 0 {
-			head, row = []string{"TIME", "AVERAGE", "MIN", "MAX", "READINGS"}, func(x client.Reading) []string {
-				return []string{when(x), readingAverage(x), decimal(x.Min, -1), decimal(x.Max, -1), itoa(x.Count)}
-			}
-		}
-		if step == 0 {
-			e.noteExpired(ctx, r, since, "add --step to see them")
-		}
-		return listOf(r.api().ListReadings(ctx, r.org, q)).print(e, head, row)
-	})
-}
-
 func historyExport(e *env) *cobra.Command {
 	var p period
 	var format string
@@ -189,7 +148,7 @@ func historyExport(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		e.noteExpired(ctx, r, since, "keepmq history query --step shows them")
+		e.noteExpired(ctx, r, since, "keepmq history query --step shows them; the file has those of days with up to two readings")
 		return sheet.save(e, r, func(api *client.Client) (io.ReadCloser, error) { return api.ExportReadings(ctx, r.org, q) })
 	})
 }

@@ -2,7 +2,7 @@ package cli
 
 import (
 	"context"
-	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,8 +18,8 @@ func exchangeCreate(e *env) *cobra.Command {
 	var stated client.NewMeterExchange
 	c := newCommand("create DEVICE CHANNEL", "State that a meter was exchanged, with its two readings", args(2, 2))
 	at := c.Flags().String("at", "", "when it was exchanged: a date, a time, or how long ago")
-	c.Flags().Float64Var(&stated.OldReading, "old", 0, "the last reading of the old meter, in the unit that the device sends")
-	c.Flags().Float64Var(&stated.NewReading, "new", 0, "the first reading of the new meter")
+	c.Flags().Float64Var(&stated.OldReading, "old", 0, "the last reading of the old meter, in the recorded unit: after the channel's scale and offset")
+	c.Flags().Float64Var(&stated.NewReading, "new", 0, "the first reading of the new meter, in the same unit")
 	for _, name := range []string{"at", "old", "new"} {
 		_ = c.MarkFlagRequired(name) // it is there
 	}
@@ -30,9 +30,14 @@ func exchangeCreate(e *env) *cobra.Command {
 		}
 		stated.Device, stated.Channel, stated.Time = a[0], a[1], when
 		return answerOf(r.api().CreateMeterExchange(ctx, r.org, stated)).print(e, func(x client.MeterExchange) error {
-			return e.done("Created exchange %s of %s.", x.ID, x.Device)
+			return e.done("Created exchange %s of %s: old %s, new %s.", x.ID, x.Device, meterReading(x.OldReading, x.Unit), meterReading(x.NewReading, x.Unit))
 		})
 	})
+}
+
+// meterReading writes a stated reading with all its digits, and its unit if that is known.
+func meterReading(v float64, unit string) string {
+	return strings.TrimSpace(decimal(v, -1) + " " + unit)
 }
 
 func exchangeList(e *env) *cobra.Command {
@@ -41,10 +46,9 @@ func exchangeList(e *env) *cobra.Command {
 	pageFlags(c, &q.Limit, &q.After)
 	c.Flags().StringVar(&q.Device, "device", "", "only those of this device or topic")
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
-		head := []string{"ID", "DEVICE", "CHANNEL", "TIME", "OLD", "NEW"}
-		decimal := func(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
+		head := []string{"ID", "DEVICE", "CHANNEL", "TIME", "OLD", "NEW", "UNIT"}
 		return listOf(r.pagedAPI().ListMeterExchanges(ctx, r.org, q)).printPage(e, head, func(x client.MeterExchange) []string {
-			return []string{x.ID, x.Device, x.Channel, day(x.Time), decimal(x.OldReading), decimal(x.NewReading)}
+			return []string{x.ID, x.Device, x.Channel, day(x.Time), decimal(x.OldReading, -1), decimal(x.NewReading, -1), x.Unit}
 		})
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
@@ -42,15 +43,44 @@ func (s *server) showExchanges(w http.ResponseWriter, r *http.Request, actor iam
 	if err != nil {
 		at = time.Now()
 	}
+	hint, err := s.exchangeHint(r, actor, p.Org.ID, at)
+	if err != nil {
+		return err
+	}
 	p.Form = []input{
 		{Name: "device", Label: "Device", Value: q.Get("device")},
 		{Name: "channel", Label: "Channel", Value: q.Get("channel")},
 		{Name: "time", Label: "Time of the exchange", Type: "datetime-local", Value: at.UTC().Format(localTime), At: newMoment(at),
 			Hint: "The right day is enough."},
-		{Name: "old_reading", Label: "Last reading of the old meter", Type: "number", Value: q.Get("old"), Hint: "In the unit that the device sends."},
+		{Name: "old_reading", Label: "Last reading of the old meter", Type: "number", Value: q.Get("old"), Hint: hint},
 		{Name: "new_reading", Label: "First reading of the new meter", Type: "number", Value: q.Get("new")},
 	}
 	return s.render(w, r, p.status(), "meter_exchanges.html", p)
+}
+
+// exchangeHint says in which unit the form wants its readings. It names that unit if the request names a meter.
+func (s *server) exchangeHint(r *http.Request, actor iam.Actor, org auth.OrgID, at time.Time) (string, error) {
+	const general = "Give both readings in the recorded unit, after the channel's scale and offset."
+	device, channel := r.FormValue("device"), r.FormValue("channel")
+	if device == "" || channel == "" {
+		return general, nil
+	}
+	reader, err := s.history.Reader(r.Context(), actor, org)
+	if err != nil {
+		return "", err
+	}
+	source, err := reader.Source(r.Context(), device)
+	if code := errs.CodeOf(err); err != nil && (code == errs.NotFound || code == errs.Invalid) {
+		return general, nil // saving the form says what is wrong
+	}
+	if err != nil {
+		return "", err
+	}
+	unit, err := dashboard.RecordedUnit(r.Context(), reader, source, channel, at)
+	if err != nil || unit == "" {
+		return general, err
+	}
+	return "Give both readings in " + unit + ", the unit that this channel is recorded in.", nil
 }
 
 func (s *server) changeExchanges(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
