@@ -217,7 +217,8 @@ func TestAConversionTakesTheExchangesAlong(t *testing.T) {
 	for _, typ := range []string{"main", "other"} {
 		w.meter(typ, "Wh")
 		w.reports(typ, slices.Concat(hourly(dayOf(1, 1), dayOf(1, 12), 30_000), hourly(dayOf(1, 12), dayOf(2, 1), 31_500)[1:]))
-		must(w.CreateExchange(ctx, w.owner, w.org, MeterExchange{Source: typ + ":1", Channel: "power", Time: dayOf(1, 12), OldReading: 30_264, NewReading: 31_500}))
+		x := MeterExchange{Source: typ + ":1", Channel: "power", Time: dayOf(1, 12), OldReading: 30_264, NewReading: 31_500}
+		must(w.CreateExchange(ctx, w.owner, w.org, x))
 	}
 	w.unit("main", "kWh", 0.001)
 	var stated []string
@@ -273,7 +274,8 @@ func TestAChangeOfUnitIsMarked(t *testing.T) {
 		compared := barsOf("main", Hour)
 		compared.Compare = true
 		c = w.during(hours(60, 90), compared)
-		w.equal([]any{slices.Contains(c.Consumption.Doubtful, true), c.Consumption.Previous.Doubtful, c.Consumption.Previous.Change, names(c)}, "[false true NaN true]")
+		previous := c.Consumption.Previous
+		w.equal([]any{slices.Contains(c.Consumption.Doubtful, true), previous.Doubtful, previous.Change, names(c)}, "[false true NaN true]")
 		for _, p := range []Panel{power(KindSeries, ""), power(KindSeries, Sum), power(KindTimeline, ""), barsOf("main", "")} {
 			w.equal([]bool{names(w.during(hours(10, 60), p)), names(w.during(hours(60, 90), p))}, "[true false]")
 		}

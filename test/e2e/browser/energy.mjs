@@ -80,7 +80,9 @@ alarm.searchParams.delete("org");
 report("alarm link", alarm.searchParams + alarm.hash);
 
 // She explains a doubtful day, after two mistakes.
-const total = async () => Number(await panel("Electricity").locator(".total .figure").getAttribute("title"));
+// The first bar is cut to the sliding period, so it shrinks by itself.
+const bars = async () => JSON.parse(await panel("Electricity").locator(".stacks").getAttribute("data-bars")).bars;
+const total = async () => (await bars()).slice(1).reduce((sum, bar) => sum + bar.total, 0);
 const doubtful = () => panel("Electricity").locator(".doubtful").count();
 const before = { total: await total(), doubtful: await doubtful() };
 await page.getByRole("link", { name: "Was a meter exchanged?" }).click();

@@ -38,6 +38,7 @@ func TestAnAveragedCounterHasAWarning(t *testing.T) {
 	}
 }
 
+// Prometheus 2 includes the start of a range, and Prometheus 3 does not. With a second more, no step of a subquery lies there.
 func TestSubqueriesOfARateAgreeWithPrometheus(t *testing.T) {
 	testtier.Mark(t, testtier.Slow)
 	readings := randomMeters(rand.New(rand.NewPCG(1, 114)))
@@ -45,8 +46,8 @@ func TestSubqueriesOfARateAgreeWithPrometheus(t *testing.T) {
 	f := start(t)
 	org := f.org(readings...)
 	for _, query := range []string{
-		"max_over_time(rate(kwh[1h])[1d:1h])", "avg_over_time(rate(kwh[30m])[6h:7m])", "max_over_time(rate(kwh[1h])[1d:])",
-		"sum(max_over_time(rate(kwh[1h])[1d:15m]))", "max_over_time(sum(rate(kwh[1h]))[1d:1h] offset 1h)",
+		"max_over_time(rate(kwh[1h])[1d1s:1h])", "avg_over_time(rate(kwh[30m])[6h1s:7m])", "max_over_time(rate(kwh[1h])[1d1s:])",
+		"sum(max_over_time(rate(kwh[1h])[1d1s:15m]))", "max_over_time(sum(rate(kwh[1h]))[1d1s:1h] offset 1h)",
 	} {
 		for _, step := range []int{hour, day} {
 			form := fromMidnight(query, step, 2*day/step)
