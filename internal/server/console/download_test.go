@@ -63,6 +63,9 @@ func TestDownloadHistory(t *testing.T) {
 	name := func(channel string) tsdb.Name { return tsdb.Name{Source: "sensor:sensor-1", Channel: channel} }
 	_, err := f.readings.Append(t.Context(), org, []tsdb.Reading{
 		{Name: name("celsius"), Time: at.AddDate(0, 0, -300).UnixMilli(), Value: 99.5},
+		{Name: name("celsius"), Time: at.AddDate(0, 0, -300).UnixMilli() + 1, Value: 98.5},
+		{Name: name("celsius"), Time: at.AddDate(0, 0, -300).UnixMilli() + 2, Value: 97.5},
+		{Name: name("count"), Time: at.AddDate(0, 0, -300).UnixMilli(), Value: 4711.5}, // alone on its day, so it stays
 		{Name: name("celsius"), Time: at.UnixMilli() + 250, Value: -4.123456789},
 		{Name: name("count"), Time: at.UnixMilli(), Value: 1234567890123456},
 		{Name: name("note"), Time: at.UnixMilli(), Text: "=1+1"},
@@ -73,7 +76,7 @@ func TestDownloadHistory(t *testing.T) {
 	f.do(t, "GET", path+"&range=6h").is(t, 200).says(t, row).says(t, `"=""1234567890123456"""`).says(t, ",'=1+1,").omits(t, "99.5")
 	f.do(t, "GET", path+"&range=1y").says(t, "99.5").omits(t, "expired")
 	must(t, f.readings.Expire(t.Context(), org, tsdb.Retention{Raw: 30, Minutes: 90, Hours: 900, Days: 900}, time.Now()))
-	f.do(t, "GET", path+"&range=1y").says(t, "celsius,,,,Readings older than").omits(t, "count,,,,")
+	f.do(t, "GET", path+"&range=1y").says(t, "celsius,,,,Readings older than").omits(t, "count,,,,").omits(t, "99.5").says(t, "4711.5")
 }
 
 func TestFailedDownloadIsNotAFile(t *testing.T) {

@@ -263,8 +263,8 @@ func TestAChangeOfUnitIsMarked(t *testing.T) {
 		w.reports("main", samples[48:])
 		w.equal(names(must(w.preview(power(KindValue, Sum)).Latest(ctx))[0]), "false")
 
-		hours := func(from, to time.Duration) Period {
-			return Period{From: start.Add(from * time.Hour), To: start.Add(to * time.Hour)}
+		hours := func(from, to int) Period {
+			return Period{From: start.Add(time.Duration(from) * time.Hour), To: start.Add(time.Duration(to) * time.Hour)}
 		}
 		c := w.during(hours(45, 50), barsOf("main", Hour))
 		w.equal([]any{c.Consumption.Sum.Amounts, c.Consumption.Doubtful, len(c.PastNotes), names(c), c.Consumption.Jump},
