@@ -21,7 +21,7 @@ type combinedSeries struct {
 }
 
 // weighedInFleet is about how many readings of all devices of a line are read for their averages by time.
-const weighedInFleet = 10_000_000
+const weighedInFleet = 2_000_000
 
 // A pastKey tells apart the series of one fleet.
 type pastKey struct {
