@@ -65,6 +65,9 @@ func (r *run) calculate(operator string, left, right any) any {
 	}
 	overflows := math.Abs(f) >= firstLong && isShortInteger(left) && isShortInteger(right)
 	if !overflows && !isLong(left) && !isLong(right) {
+		if r.inputs != nil && (operator == "+" || operator == "-") {
+			return decimalSum(f, left.(float64), right.(float64))
+		}
 		return result
 	}
 	a, b := r.rational(left), r.rational(right)

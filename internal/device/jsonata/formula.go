@@ -30,6 +30,7 @@ type Input struct {
 	Name     []string // its parts, which dots separate
 	Access   Access
 	Optional bool // it may be Nothing
+	Divisor  bool // something is divided by it, or by a variable that may hold it
 }
 
 // Inputs supplies the values of a formula's inputs.
@@ -92,6 +93,29 @@ func (p *parser) refuseChain(left node, t token) {
 	if b, ok := left.(binary); ok && p.formula && slices.Contains(orders, b.operator) && slices.Contains(orders, t.text) {
 		panic(t.fail("write a range as two comparisons, as in x > 1 and x < 5"))
 	}
+}
+
+// markDivisors marks the inputs from an index on, which are in a divisor. If that reads a variable, it marks the earlier ones too.
+func (p *parser) markDivisors(first int, readsVariable bool) {
+	if readsVariable {
+		first = 0
+	}
+	for i := first; i < len(p.inputs); i++ {
+		p.inputs[i].Divisor = true
+	}
+}
+
+// decimalSum rounds a sum or a difference to the 15 digits of its larger operand, so that 20.3 - 20 is 0.3.
+func decimalSum(sum, left, right float64) float64 {
+	if sum == math.Trunc(sum) {
+		return sum
+	}
+	decimals := 14 - int(math.Floor(math.Log10(max(math.Abs(left), math.Abs(right)))))
+	if decimals < 1 || decimals > 22 { // beyond that, a power of ten is not exact
+		return sum
+	}
+	scale := math.Pow10(decimals)
+	return math.Round(sum*scale) / scale
 }
 
 // allowNothing marks n as optional, if it is an input.

@@ -166,7 +166,11 @@ func (p *parser) infix(left node, t token) node {
 		return binary{t.text, left, p.expression(0)}
 	}
 	p.refuseChain(left, t)
+	inputs, uses := len(p.inputs), len(p.uses)
 	right := p.expression(powers[t.text])
+	if t.text == "/" {
+		p.markDivisors(inputs, len(p.uses) > uses)
+	}
 	if c, ok := operand(right).(*call); ok && t.text == "~>" && !c.isPartial() {
 		c.arguments = slices.Insert(c.arguments, 0, left)
 		return right

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/decoder"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -94,9 +95,23 @@ func (r *Service) TryMapping(ctx context.Context, a iam.Actor, org auth.OrgID, t
 	})
 }
 
+// checkTimeField refuses a new time field that the type's preset would ignore.
+func checkTimeField(ctx context.Context, before, after *mapping.Mapping) error {
+	if after == nil || after.TimeField == "" || after.TimeField == "none" || decoder.Suits(after.Preset) || resource.IsImporting(ctx) {
+		return nil
+	}
+	if before != nil && before.TimeField == after.TimeField && before.Preset == after.Preset {
+		return nil
+	}
+	return errs.E(errs.Invalid, "time_field: the preset %s knows where its messages have their time; give none, or leave it out", after.Preset)
+}
+
 // noteMapping checks a type's new mapping against the other types, and adds it to an effect.
 // It reports whether this is the first mapping that somebody gives the organisation.
 func noteMapping(ctx context.Context, tx *store.Tx, e *iam.Effect, before, after *mapping.Mapping, noRules error) (first bool, err error) {
+	if err := checkTimeField(ctx, before, after); err != nil {
+		return false, err
+	}
 	table, err := withMapping(ctx, tx, e.Org, e.Target, after)
 	if errs.CodeOf(err) == errs.Conflict && table != nil {
 		err = checkAmongLasting(ctx, table, e.Target, noRules == nil)

@@ -78,6 +78,7 @@ func isPath(path string) bool {
 // A format makes a JSON object of bare bytes. The port is 0 if there is none.
 type format interface {
 	decode(raw []byte, port int) ([]byte, error)
+	isText(path string) bool
 }
 
 func (d Definition) compile() (format, error) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,12 +17,14 @@ type envelope struct {
 	field, encoding, port string
 	// target is the path of the decoded object. Without one, its fields join those of the message.
 	target string
+	// key is the path of what a network server adds if it could not decrypt the bytes.
+	key string
 }
 
 // uplinks has the envelopes of the LoRaWAN presets. The values go where the network server's own codec would put them.
 var uplinks = map[string]envelope{
-	"chirpstack":   {"data", Base64, "fPort", "object"},
-	"things-stack": {"uplink_message.frm_payload", Base64, "uplink_message.f_port", "uplink_message.decoded_payload"},
+	"chirpstack":   {"data", Base64, "fPort", "object", "joinServerContext"},
+	"things-stack": {"uplink_message.frm_payload", Base64, "uplink_message.f_port", "uplink_message.decoded_payload", "uplink_message.app_s_key"},
 }
 
 // Suits reports whether a type with a preset, or with none, can have a decoder.
@@ -49,22 +52,21 @@ func (d *Decoder) decodeInside(payload []byte, e envelope) ([]byte, error) {
 	if parent[name] == nil || parent[name] == "" || isUplink && port == 0 { // port 0 carries only MAC commands
 		return payload, nil
 	}
-	text, ok := parent[name].(string)
-	if !ok {
-		return nil, invalid("its field %s is not a text", e.field)
-	}
-	raw, err := ParseBytes(text, e.encoding)
-	if err != nil {
-		return nil, invalid("its field %s: %s", e.field, errs.Message(err))
-	}
-	values, err := d.decodeBare(raw, port)
-	if err != nil {
+	values, err := d.decodeField(message, e)
+	codec := objectAt(message, e.target)
+	switch {
+	case isUplink && isAnotherModel(codec, parseObject(values)):
+		return payload, nil
+	case err != nil:
 		return nil, err
-	}
-	if isUplink {
+	case isUplink && len(codec) > 0:
+		merged := parseObject(values)
+		maps.Copy(merged, codec)
+		maps.Copy(codec, merged)
+	case isUplink:
 		parent, name = locate(message, e.target)
 		parent[name] = json.RawMessage(values)
-	} else {
+	default:
 		delete(parent, name)
 		maps.Copy(message, parseObject(values))
 	}
@@ -73,6 +75,63 @@ func (d *Decoder) decodeInside(payload []byte, e envelope) ([]byte, error) {
 	encoder.SetEscapeHTML(false)
 	err = encoder.Encode(message)
 	return bytes.TrimSpace(out.Bytes()), err
+}
+
+// decodeField decodes the bytes in a message.
+func (d *Decoder) decodeField(message map[string]any, e envelope) ([]byte, error) {
+	if len(objectAt(message, e.key)) > 0 {
+		return nil, invalid("its bytes are still encrypted, as its field %s shows; have the network server decrypt them", e.key)
+	}
+	raw, err := bytesIn(message, e)
+	if err != nil {
+		return nil, err
+	}
+	return d.decodeBare(raw, portIn(message, e.port))
+}
+
+func bytesIn(message map[string]any, e envelope) ([]byte, error) {
+	parent, name := locate(message, e.field)
+	text, ok := parent[name].(string)
+	if !ok {
+		return nil, invalid("its field %s is not a text", e.field)
+	}
+	raw, err := ParseBytes(text, e.encoding)
+	if err != nil {
+		return nil, invalid("its field %s: %s", e.field, errs.Message(err))
+	}
+	return raw, nil
+}
+
+// Inside returns the device's own bytes in a JSON message, and their port or 0. It reports whether it has any.
+func (d *Decoder) Inside(payload []byte, preset string) (raw []byte, port int, found bool) {
+	e, message := d.envelopeFor(preset), parseObject(payload)
+	raw, err := bytesIn(message, e)
+	return raw, portIn(message, e.port), e.field != "" && err == nil
+}
+
+// undecodedNames are the fields of a codec that only passes the bytes on.
+var undecodedNames = []string{"bytes", "raw", "hex", "payload", "data", "port", "fport", "fPort", "error", "errors", "warnings"}
+
+// isAnotherModel reports whether a network server's codec has found values, and the decoder none of those names.
+func isAnotherModel(codec, decoded map[string]any) bool {
+	hasValues := false
+	for name := range codec {
+		if _, shared := decoded[name]; shared {
+			return false
+		}
+		hasValues = hasValues || !slices.Contains(undecodedNames, name)
+	}
+	return hasValues
+}
+
+// objectAt returns the object at a path, or nil.
+func objectAt(message map[string]any, path string) map[string]any {
+	if path == "" {
+		return nil
+	}
+	parent, name := locate(message, path)
+	object, _ := parent[name].(map[string]any)
+	return object
 }
 
 // parseObject returns a JSON object with its numbers as they are written, or nil.

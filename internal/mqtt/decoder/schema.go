@@ -135,15 +135,32 @@ func compileFiles(sources map[string]string) ([]protoreflect.FileDescriptor, err
 	}
 	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(find)), MaxParallelism: 1}
 	compiled, err := compiler.Compile(context.Background(), names...)
+	if err != nil && newerEdition.MatchString(strings.Join(slices.Collect(maps.Values(sources)), "\n")) {
+		return nil, invalid("files: editions after 2023 need a descriptor set; make one with protoc --include_imports --descriptor_set_out=FILE, " +
+			"and give it with --descriptor-set")
+	}
 	if err != nil {
 		return nil, invalid("files: %s", safetext.Line(err.Error(), 400))
 	}
 	// The compiler's descriptors search a list for each field of a payload. Google's have an index.
 	set := &descriptorpb.FileDescriptorSet{}
 	for _, file := range compiled {
-		set.File = append(set.File, protodesc.ToFileDescriptorProto(file))
+		addWithImports(set, file)
 	}
 	return link(set, "files")
+}
+
+var newerEdition = regexp.MustCompile(`\bedition\s*=\s*["']20(?:2[4-9]|[3-9]\d)["']`)
+
+// addWithImports adds a file to a set, with those that it imports. The compiler has more of Protobuf's own than the registry.
+func addWithImports(set *descriptorpb.FileDescriptorSet, file protoreflect.FileDescriptor) {
+	if slices.ContainsFunc(set.File, func(f *descriptorpb.FileDescriptorProto) bool { return f.GetName() == file.Path() }) {
+		return
+	}
+	set.File = append(set.File, protodesc.ToFileDescriptorProto(file))
+	for i := range file.Imports().Len() {
+		addWithImports(set, file.Imports().Get(i).FileDescriptor)
+	}
 }
 
 func readDescriptorSet(text string) ([]protoreflect.FileDescriptor, error) {

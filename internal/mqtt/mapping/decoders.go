@@ -62,3 +62,11 @@ func (t *Table) DecodeMatch(m Match, payload []byte, retain bool) ([]byte, error
 	}
 	return decoded, nil
 }
+
+// DeclaredTexts returns what tells the fields that a topic's decoder declares to be texts, or nil if no decoder reads it.
+func (t *Table) DeclaredTexts(m Match) func(path string) bool {
+	if !t.Decodes(m) {
+		return nil
+	}
+	return t.decoders[m.Type].IsText
+}

@@ -59,6 +59,8 @@ type DecoderFailure struct {
 	Reason     string    `json:"reason"`
 	Hex        string    `json:"hex" doc:"The first 4 KiB of the payload."`
 	Size       int       `json:"size" doc:"The bytes of the whole payload."`
+	DataHex    string    `json:"data_hex,omitempty" doc:"The device's own bytes, if the payload is a JSON message around them."`
+	Port       int       `json:"port,omitempty" doc:"Their LoRaWAN port."`
 }
 
 func (s *server) getDecoder(ctx context.Context, actor iam.Actor, in *InType) (*body[Decoder], error) {
@@ -107,6 +109,7 @@ func (s *server) listDecoderFailures(ctx context.Context, actor iam.Actor, in *I
 	return replyPage(all, "", err, func(u history.Undecoded) DecoderFailure {
 		return DecoderFailure{
 			Device: u.Device, Count: u.Count, ReceivedAt: time.UnixMilli(u.Received).UTC(), Reason: u.Reason, Hex: hex.EncodeToString(u.Payload), Size: u.Size,
+			DataHex: hex.EncodeToString(u.Data), Port: u.Port,
 		}
 	})
 }

@@ -13,6 +13,7 @@ func (s *server) formulaRoutes(r router) {
 	act(r, "/orgs/{org}/types/{type}/formulas/preview", "preview-formula", "Try a formula on a device's latest readings", s.previewFormula)
 	get(r, "/orgs/{org}/types/{type}/formulas/backfills", "list-backfills", "Show how far the past of computed channels has been computed", s.listBackfills)
 	act(r, "/orgs/{org}/types/{type}/formulas/backfills", "start-backfill", "Compute the past of a computed channel, without raising alarms", s.startBackfill)
+	act(r, "/orgs/{org}/types/{type}/formulas/replacement", "preview-replace", "Count the values that computing the past anew would delete", s.previewReplace)
 }
 
 // FormulaDraft is a formula to try.
@@ -50,4 +51,12 @@ func (s *server) startBackfill(ctx context.Context, actor iam.Actor, in *struct 
 }) (*body[history.Backfill], error) {
 	job, err := s.history.StartBackfill(ctx, actor, in.org(), in.Type, in.Body.Channel, in.Body.Since, in.Body.Replace)
 	return reply(job, err, same)
+}
+
+func (s *server) previewReplace(ctx context.Context, actor iam.Actor, in *struct {
+	InType
+	Body NewBackfill
+}) (*body[history.ReplacePreview], error) {
+	preview, err := s.history.PreviewReplace(ctx, actor, in.org(), in.Type, in.Body.Channel, in.Body.Since)
+	return reply(preview, err, same)
 }

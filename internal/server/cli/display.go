@@ -20,7 +20,7 @@ type displayFlags struct {
 	label, unit, decimals, states string
 	formula, maxAge, try, past    string
 	since                         pastTime
-	reset, replace                bool
+	reset, replace, yes           bool
 }
 
 // A meaningFlag sets one field of a channel's meaning.
@@ -136,6 +136,7 @@ func typeChannel(e *env) *cobra.Command {
 	c.Flags().StringVar(&f.formula, "formula", "", "compute it from other channels and the metadata, as in p1 + p2")
 	c.Flags().StringVar(&f.maxAge, "max-age", "", "how old the formula's inputs may be (default: four of their --reports, or 20m)")
 	c.Flags().StringVar(&f.past, "past", "", "readings from before a change of unit: convert them, or same if they were in this unit all along")
+	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before --replace")
 	c.Flags().BoolVar(&f.reset, "reset", false, "remove all of these")
 	c.Flags().StringVar(&f.try, "try", "", "show the formula's results on this device's latest readings, and save nothing")
 	c.Flags().Var(&f.since, "since", "also compute the past, from a time, a date, or how long ago, such as 30d")
@@ -174,7 +175,7 @@ func (e *env) saveDisplay(ctx context.Context, r *remote, c *cobra.Command, typ 
 	change := client.ChannelDisplays{Channels: []client.ChannelDisplay{display}, Past: f.past}
 	saved, err := r.api().PutChannelDisplays(ctx, r.org, typ, change)
 	if err == nil && c.Flags().Changed("since") {
-		return e.backfill(ctx, r, typ, client.NewBackfill{Channel: display.Channel, Since: f.since.Time, Replace: f.replace})
+		return e.backfill(ctx, r, typ, client.NewBackfill{Channel: display.Channel, Since: f.since.Time, Replace: f.replace}, f.yes)
 	}
 	if err := answerOf(saved, err).print(e, e.printDisplays); err != nil {
 		return err

@@ -43,7 +43,12 @@ func (e *env) tryFormula(ctx context.Context, r *remote, typ string, d client.Ch
 }
 
 // backfill has a channel's past computed, and waits for that.
-func (e *env) backfill(ctx context.Context, r *remote, typ string, wanted client.NewBackfill) error {
+func (e *env) backfill(ctx context.Context, r *remote, typ string, wanted client.NewBackfill, yes bool) error {
+	if wanted.Replace {
+		if err := e.confirmReplace(ctx, r, typ, wanted, yes); err != nil {
+			return err
+		}
+	}
 	job, err := r.api().StartBackfill(ctx, r.org, typ, wanted)
 	if err != nil {
 		return err
@@ -73,6 +78,9 @@ func (e *env) backfill(ctx context.Context, r *remote, typ string, wanted client
 	if job.Differs > 0 {
 		defer e.note("warning: %d stored values differ from the formula's, and stay; --replace computes them anew", job.Differs)
 	}
+	if job.Continued > 0 {
+		defer e.note("On %d devices, the total goes on from its last imported or otherwise computed value. Earlier values stay as they are.", job.Continued)
+	}
 	if job.Skipped > 0 {
 		remedy := fmt.Sprintf("repeat with --since %dd; if single readings are not kept that long, give the formula a new name", job.Days)
 		return hint(remedy, "skipped %d of %d devices, which have values from before --since", job.Skipped, job.Devices)
@@ -81,4 +89,18 @@ func (e *env) backfill(ctx context.Context, r *remote, typ string, wanted client
 		row := []string{strconv.FormatInt(job.Devices, 10), strconv.FormatInt(job.Values, 10), strconv.FormatInt(job.Gaps, 10), job.Gap}
 		return e.table([]string{"DEVICES", "VALUES", "GAPS", "FIRST GAP"}, [][]string{row})
 	})
+}
+
+// confirmReplace says what --replace deletes, and asks a person.
+func (e *env) confirmReplace(ctx context.Context, r *remote, typ string, wanted client.NewBackfill, yes bool) error {
+	found, err := r.api().PreviewReplace(ctx, r.org, typ, wanted)
+	if err != nil || found.Values == 0 && !found.Partial {
+		return err
+	}
+	what := history.ReplacePreview{Values: found.Values, Devices: found.Devices, Partial: found.Partial}.String() + ", also imported ones"
+	if e.asks(yes) {
+		return e.sure(false, what)
+	}
+	e.note("This deletes %s.", what)
+	return nil
 }

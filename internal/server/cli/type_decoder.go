@@ -205,6 +205,10 @@ func (e *env) printDecoderFailures(all []client.DecoderFailure) error {
 		if len(f.Hex) < 2*int(f.Size) {
 			shown += fmt.Sprintf("... (%d in all)", f.Size)
 		}
+		shown = first(f.DataHex, shown)
+		if f.Port != 0 {
+			shown += fmt.Sprintf(" on port %d", f.Port)
+		}
 		err := e.facts("Device", f.Device, "Not decoded", fmt.Sprint(f.Count), "Last", day(f.ReceivedAt), "Reason", f.Reason, "Bytes", shown)
 		if err != nil {
 			return err

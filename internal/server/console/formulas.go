@@ -67,13 +67,16 @@ func (s *server) showFormula(w http.ResponseWriter, r *http.Request, actor iam.A
 			Hint: "It can use channels, metadata.NAME, $previous(CHANNEL), $since(CHANNEL) in seconds, and $distance(LAT, LON, LAT, LON) in metres."},
 		{Name: "unit", Label: "Unit", Value: d.Unit, Max: history.MaxUnit, Optional: true},
 		{Name: "max_age", Label: "Oldest input", Value: f.MaxAge, Optional: true,
-			Hint: "A time in s, min or h. Without it, four of a channel's stated intervals, or else 20 min."},
+			Hint: "A time in s, min or h. Without it, four of a channel's stated intervals, or else from 20 min on, by its rhythm."},
 		{Name: "device", Label: "Device to try it on", Value: device, Optional: true},
 	}
 	p.Past = []input{
 		{Name: "since", Label: "How far back", Type: "duration", Value: "30 days"},
 		{Name: "stored", Label: "Values that it has already", Choices: []choice{{"keep", "Keep them"}, {"replace", "Compute them anew"}},
-			Hint: "A running total is always computed anew."},
+			Hint: "If you keep them, a running total goes on from imported values."},
+	}
+	if r.PostFormValue("stored") == "replace" {
+		p.Past[1].Choices = append(p.Past[1].Choices, choice{"delete", "Delete them, and compute them anew"})
 	}
 	jobs, err := s.history.Backfills(ctx, actor, p.Org.ID, p.Type)
 	if optional(err) != nil {
@@ -158,7 +161,16 @@ func (s *server) startBackfill(r *http.Request, actor iam.Actor, org auth.OrgID)
 	if err != nil {
 		return err
 	}
-	replace := posted(r, "stored") == "replace"
-	_, err = s.history.StartBackfill(r.Context(), actor, org, r.PostFormValue("type"), posted(r, "channel"), time.Now().Add(-ago), replace)
+	typ, channel, since, stored := r.PostFormValue("type"), posted(r, "channel"), time.Now().Add(-ago), posted(r, "stored")
+	if stored == "replace" {
+		found, err := s.history.PreviewReplace(r.Context(), actor, org, typ, channel, since)
+		if err != nil {
+			return err
+		}
+		if found.Values > 0 || found.Partial {
+			return errs.E(errs.Conflict, "this deletes %s, also imported ones; to go on, choose to delete them", found)
+		}
+	}
+	_, err = s.history.StartBackfill(r.Context(), actor, org, typ, channel, since, stored == "replace" || stored == "delete")
 	return err
 }

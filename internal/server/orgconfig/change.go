@@ -90,9 +90,15 @@ func (c *comparison) request(ctx context.Context, x *change) (resource.Object, e
 	ctx, warnings := warning.Collect(ctx)
 	answer, err := c.send(ctx, x)
 	for _, text := range warnings.Texts() {
-		c.note(x.itemKey, "%s", text)
+		if !strings.HasPrefix(text, "history is off") || !c.turnsHistoryOn() {
+			c.note(x.itemKey, "%s", text)
+		}
 	}
 	return answer, err
+}
+
+func (c *comparison) turnsHistoryOn() bool {
+	return slices.ContainsFunc(c.changes, func(x *change) bool { return x.kind.fullName() == "history" && x.after.Is("enabled") })
 }
 
 // send makes the change.

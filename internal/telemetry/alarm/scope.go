@@ -33,6 +33,7 @@ const (
 	reasonDeviceDeleted  = "its device was deleted"
 	reasonDeviceDisabled = "its device was disabled"
 	reasonHistoryDeleted = "its history was deleted"
+	reasonFormulaRemoved = "its formula was removed"
 )
 
 // hasMembers reports whether the rule's devices depend on the registry.
@@ -162,6 +163,35 @@ func (s *Service) Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, 
 		}
 		// The history goes last. After a crash before it, the alarms are raised again, and are true.
 		return remove()
+	})
+}
+
+// Uncomputed implements history.Watcher. The channel's alarms clear, since no reading would end them.
+func (s *Service) Uncomputed(ctx context.Context, org auth.OrgID, typ, channel string) error {
+	return s.withBoard(ctx, org, func(ctx context.Context, b *board) error {
+		for r := range b.all {
+			if r.Channel != channel {
+				continue
+			}
+			err := s.eachFiring(ctx, org, r.Name, func(sources []string) error {
+				sources = slices.DeleteFunc(slices.Clone(sources), func(source string) bool { return !strings.HasPrefix(source, typ+":") })
+				l := s.newLoader(b)
+				if r.loading { // they may have no watches yet
+					if err := l.review(ctx, r, sources, false); err != nil {
+						return err
+					}
+				}
+				changes := l.changes
+				for _, source := range sources {
+					changes = r.drop(changes, source, reasonFormulaRemoved)
+				}
+				return s.apply(ctx, org, changes)
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 

@@ -21,33 +21,14 @@ const (
 	maxBytes = 32 << 10
 )
 
-// A Sample is one reading. The zero Sample stands for none.
-type Sample struct {
-	Time    int64 // Unix milliseconds
-	Nanos   int32
-	Residue int16
-	Exists  bool
-	Number  float64
-	Text    string
-}
-
-// SampleOf returns the sample of a stored reading.
-func SampleOf(p tsdb.Point) Sample {
-	return Sample{Time: p.Time, Nanos: p.Nanos, Residue: p.Residue, Exists: true, Number: p.Sum, Text: p.Text}
-}
-
-// String returns the value, or "" for none.
-func (s Sample) String() string {
-	if !s.Exists {
-		return ""
-	}
-	return reading.Value{Number: s.Number, Residue: s.Residue, Text: s.Text}.String()
-}
-
 // A Device is what formulas know of a device besides the moment.
 type Device struct {
 	Latest   []Sample // by slot; it may be nil unless Evaluator.NeedsLatest
 	Metadata []any    // from Program.ReadMetadata
+	// Untimed says that the stored readings have their times of arrival. Those of events say so themselves.
+	Untimed bool
+
+	order int64 // of the last moment
 }
 
 // A Result is what became of a formula at a moment.
@@ -61,6 +42,8 @@ type Result struct {
 type Evaluator struct {
 	// Cost adds up the steps that formulas have taken.
 	Cost int
+	// Follows, if the future is known, reports whether a slot has another reading up to some time.
+	Follows func(slot int, until int64) bool
 
 	program *Program
 	formula *compiled
@@ -90,14 +73,19 @@ func (e *Evaluator) begin(p *Program, moment []tsdb.Reading) {
 		r := &moment[i]
 		if slot, read := p.slots[r.Channel]; read {
 			e.now[slot] = Sample{Time: r.Time, Nanos: r.Nanos, Residue: r.Residue, Exists: true, Number: r.Value, Text: r.Text}
+		} else if slot, read := p.failures[r.Channel]; read && !e.now[slot].Exists {
+			e.now[slot].FailedAt = r.Time
 		}
 	}
 }
 
+// has reports whether the moment has a reading of a slot, also a bad one.
+func (e *Evaluator) has(slot int) bool { return e.now[slot].Exists || e.now[slot].FailedAt != 0 }
+
 // present counts the triggers of a formula that the moment has.
 func (e *Evaluator) present(f *compiled) (n int) {
 	for _, slot := range f.triggers {
-		if e.now[slot].Exists {
+		if e.has(slot) {
 			n++
 		}
 	}
@@ -127,18 +115,37 @@ func (e *Evaluator) Compute(p *Program, d *Device, moment []tsdb.Reading) []Resu
 		if e.present(f) == 0 || e.repeats(f) {
 			continue
 		}
-		e.formula = f
-		sample, gap := e.evaluate()
+		sample, gap := e.compute(f)
 		e.now[f.output] = sample
+		if gap != nil && gap.Cause == BadInput {
+			e.now[f.output].FailedAt = e.at.Time
+		}
 		e.results = append(e.results, Result{p.Channels[f.output], sample, gap})
 	}
 	e.Cost += e.budget.Used(maxSteps, maxBytes)
+	d.order = max(d.order, OrderOf(e.at.Arrived)) + 1
 	for slot, latest := range d.Latest {
-		if e.now[slot].Exists && !e.isAfterMoment(latest) {
-			d.Latest[slot] = e.now[slot]
+		if e.has(slot) && !e.isAfterMoment(latest) {
+			e.now[slot].Order = d.order
+			d.Latest[slot] = latest.FollowedBy(e.now[slot])
 		}
 	}
 	return e.results
+}
+
+func (e *Evaluator) compute(f *compiled) (Sample, *Gap) {
+	e.formula = f
+	if e.awaitsRound(f) {
+		return Sample{}, &Gap{Cause: Waiting, Expected: true}
+	}
+	sample, gap := e.evaluate()
+	if gap == nil {
+		gap = e.countOnce(f, sample)
+	}
+	if gap != nil {
+		return Sample{}, gap
+	}
+	return sample, nil
 }
 
 // repeats reports whether a device has sent the same timed readings again. The history keeps those once, and so must a running total.
@@ -146,7 +153,13 @@ func (e *Evaluator) repeats(f *compiled) bool {
 	if e.at.Arrival || !f.looksBack {
 		return false
 	}
-	return !slices.ContainsFunc(f.triggers, func(slot int) bool { return e.now[slot].Exists && e.now[slot] != e.device.Latest[slot] })
+	return !slices.ContainsFunc(f.triggers, func(slot int) bool {
+		now, latest := e.now[slot], e.device.Latest[slot]
+		if now.Exists {
+			return now.Time != latest.Time || now.Nanos != latest.Nanos || !now.hasValueOf(latest)
+		}
+		return now.FailedAt != 0 && now.FailedAt != latest.FailedAt
+	})
 }
 
 // isAfterMoment reports whether the moment is late for a reading. One without a time of its own follows whatever has
@@ -213,21 +226,44 @@ func (e *Evaluator) Input(i int) (any, error) {
 	if in.Access == jsonata.Current && s.Exists {
 		return valueOf(s), nil
 	}
+	if in.Access == jsonata.Current && s.FailedAt != 0 {
+		return e.lacking(in, BadInput)
+	}
 	if in.Access == jsonata.Current && e.hasFailed(in.index) {
 		return e.lacking(in, InputGap)
 	}
 	s = e.device.Latest[in.index]
+	span := e.at.Time - s.Time
 	switch {
+	case s.Exists && e.isAfterMoment(s):
+		return e.lacking(in, Late)
+	case s.FailedAt != 0 && s.FailedAt <= e.at.Time && !in.bridges:
+		return e.lacking(in, BadInput)
 	case !s.Exists:
 		return e.lacking(in, Missing)
-	case e.isAfterMoment(s):
-		return e.lacking(in, Late)
-	case e.at.Time-s.Time > in.maxAge:
+	case in.adapts && span > s.defaultAge(), !in.adapts && span > in.maxAge:
 		return e.lacking(in, Stale)
-	case in.Access == jsonata.Since:
-		return float64(max(e.at.Time-s.Time, 0)) / 1000, nil
+	case in.Access != jsonata.Since:
+		return valueOf(s), nil
+	case e.formula.accumulates && in.index != e.formula.output && !e.has(in.index):
+		return 0.0, nil // that time is counted when the channel's next reading comes
+	case in.Divisor && e.has(in.index) && e.isQueued(in, s):
+		return e.lacking(in, Queued)
 	}
-	return valueOf(s), nil
+	return float64(max(span, 0)) / 1000, nil
+}
+
+// isQueued reports whether the time since a sample shows only when messages arrived. After an outage, the first one
+// comes too late, and the others too soon. So does the next regular one, after those.
+func (e *Evaluator) isQueued(in *input, s Sample) bool {
+	span := e.at.Time - s.Time
+	switch {
+	case !e.at.Arrival && !e.device.Untimed:
+		return false
+	case in.onChange():
+		return span < shortestSpan
+	}
+	return s.Queued || s.isSoon(span) || s.Usual != 0 && span > s.Usual*5/2
 }
 
 // hasFailed reports whether a computed channel has a gap at this moment. Its earlier value must not stand in.
@@ -243,16 +279,6 @@ func (e *Evaluator) lacking(in *input, cause Cause) (any, error) {
 	isFirst := cause == Missing && in.Access != jsonata.Current && e.now[in.index].Exists
 	awaited := (cause == Missing || cause == Stale) && in.Access == jsonata.Current && e.beginsRound(in.maxAge)
 	return nil, &Gap{Cause: cause, Detail: strings.Join(in.Name, "."), Expected: isFirst || awaited || cause == InputGap}
-}
-
-// beginsRound reports whether the other inputs may be about to follow. With a stated age that is less than the device's
-// interval, p1 and p2 each find the others stale, and p3 completes the round. That is no gap, unless the round before had no value either.
-func (e *Evaluator) beginsRound(maxAge int64) bool {
-	computed := e.device.Latest[e.formula.output]
-	return e.formula.statesAge && !slices.ContainsFunc(e.formula.triggers, func(slot int) bool {
-		before := e.device.Latest[slot]
-		return e.now[slot].Exists && before.Exists && (before.Time > computed.Time || e.at.Time-before.Time <= maxAge)
-	})
 }
 
 func valueOf(s Sample) any {

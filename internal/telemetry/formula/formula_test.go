@@ -1,6 +1,7 @@
 package formula
 
 import (
+	"math"
 	"strconv"
 	"strings"
 	"testing"
@@ -64,7 +65,19 @@ var cases = []struct{ name, formulas, moments, want string }{
 	{"ThingsBoard 14526: no default stands in", "x = a + b", "1 a=1, 2 b=2, 3 c=9, 4 a=5", "missing input, 3, 7"},
 	{"nothing vanishes from a sum", "x = $sum([a, b])", "1 a=1", "missing input"},
 	{"nor makes a condition false", `x = a > 0 and door = "closed"`, "1 a=1, 2 door=closed, 99999 a=2", "missing input, 1, 1"},
-	{"stale", "x = a + b", "1 a=1 b=1, 1201 a=2, 1202 a=3", "2, 3, stale input"},
+	{"stale", "x = a + b", "1 a=1 b=1, 9 a=1 b=1, 1209 a=2, 1210 a=3", "2, 2, 3, stale input"},
+	{"stale without a rhythm", "x = a + b", "1 a=1 b=1, 3901 a=2, 3902 a=3", "2, 3, stale input"},
+	{"every hour", power, "1 kwh=0, 3601 kwh=1, 10801 kwh=3, 14401 kwh=4, 30000 kwh=5", "-, 1, 1, 1, stale input"},
+	{"three phases", "x = a + b + c", "1 a=9, 1 b=1, 2 c=1, 60 b=9, 60 a=1, 61 c=1", "missing input, missing input, 11, -, -, 11"},
+	{"a bad reading", "x = a + b", "1 a=1 b=1, 9 a.failed=1 b=1, 20 b=2, 30 a=1", "2, bad input, bad input, 3"},
+	{"its default", "x = (a ?? 0) + b", "1 a=1 b=1, 9 a.failed=1 b=1", "2, 1"},
+	{"through another formula", "x = z + b\nz = a", "1 a=1 b=1, 9 a.failed=1, 20 b=2", "1, 2, bad input, bad input, bad input"},
+	{"a difference across it", power, "360 kwh=1, 720 kwh.failed=1, 1080 kwh=3", "-, bad input, 10"},
+	{"no running across it", hours, "1 on=1, 901 on.failed=1, 1801 on=1, 2701 on=1", "-, 0.25, bad input, 0.5"},
+	{"amounts in turn", "x = ($previous(x) ?? 0) + a * b", "1 a=2, 2 b=3, 11 a=2, 12 b=4, 21 a=1, 31 a=1", "missing input, 6, -, 14, -, counted already"},
+	{"a maximum", "x = $max([$previous(x) ?? 0, a + b])", "1 a=1 b=1, 9 a=5, 20 a=2", "2, 6, 6"},
+	{"a reset", "x = door = 1 ? 0 : ($previous(x) ?? 0) + a", "1 a=2 door=0, 2 door=1, 3 door=0, 4 a=3", "2, 0, -, 3"},
+	{"decimals", "x = a - 20 > 0.3", "1 a=20.3", "0"},
 	{"a stated interval", "x = a + hourly", "0 a=1 hourly=1, 14400 a=2, 14401 a=3", "2, 3, stale input"},
 	{"ThingsBoard 13555: no input from the future", "x = a + (b ?? 0)", "1 a=1, 9 b=10, 5 a=2, 4 a=1 b=1, 10 b=20", "1, 11, late reading, 2, 22"},
 	{"ThingsBoard 14214: one message, one value", `x = side = "sell" ? bid`, "1 bid=5 side=sell, 2 bid=6 side=buy", "5, -"},
@@ -146,4 +159,33 @@ func FuzzFormula(f *testing.F) {
 			}
 		}
 	})
+}
+
+// A meter of 3 kW sends no time, and its readings wait through an outage.
+func TestQueuedReadings(t *testing.T) {
+	p, err := Compile(meaningsOf(power))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, pace := range []int64{0, 10, 2000} {
+		var e Evaluator
+		d, values := Device{Latest: make([]Sample, len(p.Channels))}, 0
+		for minute := range int64(40) {
+			at := minute * 60_000
+			if minute >= 10 && minute < 20 {
+				at = 19*60_000 + 20_000 + (minute-10)*pace
+			}
+			moment := []tsdb.Reading{{Name: tsdb.Name{Channel: "kwh"}, Time: at + 1, Arrival: true, Value: float64(minute) * 0.05}}
+			r := e.Compute(p, &d, moment)[0]
+			if r.Gap == nil && math.Abs(r.Number-3) > 1e-9 {
+				t.Errorf("at a pace of %d ms, minute %d has %v kW", pace, minute, r.Number)
+			}
+			if r.Gap == nil {
+				values++
+			}
+		}
+		if values < 27 {
+			t.Errorf("at a pace of %d ms, there are %d values", pace, values)
+		}
+	}
 }

@@ -1,8 +1,9 @@
 package formula
 
 import (
-	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // A Cause is why a formula has no value at a moment.
@@ -17,6 +18,10 @@ const (
 	InputGap   Cause = "gap in an input"
 	Failed     Cause = "error"
 	NoValue    Cause = "no value"
+	BadInput   Cause = "bad input"
+	Queued     Cause = "queued readings"
+	Waiting    Cause = "incomplete round"
+	Counted    Cause = "counted already"
 )
 
 // A Gap stands in place of a value.
@@ -41,6 +46,14 @@ func (g *Gap) Error() string {
 		return "the device has no " + name
 	case InputGap:
 		return name + " has a gap"
+	case BadInput:
+		return "the last reading of " + name + " was bad"
+	case Queued:
+		return name + " has no time of its own, and arrived too soon or too late to tell when it was measured"
+	case Waiting:
+		return "the other inputs follow"
+	case Counted:
+		return "the total has counted the last reading of " + name + " already"
 	case NoValue:
 		return "the formula gives no value"
 	}
@@ -56,6 +69,12 @@ func (g *Gap) Remedy() string {
 		return "If that is usual, state how often it is sent: keepmq type channel with --reports 1h, or --reports on-change."
 	case Late:
 		return "keepmq type channel with --since fills such gaps."
+	case BadInput:
+		return "Check the sensor."
+	case Queued:
+		return "Have the device send its time as ts. If it has no rhythm, state that: keepmq type channel with --reports on-change."
+	case Counted:
+		return "If it holds until it changes, as a price does, state that: keepmq type channel with --reports on-change."
 	case NoMetadata:
 		return "Set it, or give it a default with ??."
 	}

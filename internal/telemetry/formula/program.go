@@ -2,9 +2,9 @@
 //
 // A moment is the readings of one event that have one time. A formula is computed at each moment that has one of
 // its inputs, and its value gets that time. Other inputs are the latest readings of their channels. If such a one is
-// missing, stale or later than the moment, there is a gap instead.
+// missing, bad, stale or later than the moment, there is a gap instead.
 //
-// So all that is needed from the past is the latest reading of each channel, which the history has. There is no other
+// So all that is needed from the past is the latest readings of each channel, which the history has. There is no other
 // state to store, to replicate or to lose in a crash.
 package formula
 
@@ -15,7 +15,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
@@ -28,12 +27,8 @@ const (
 	maxChannels = 128 // that its formulas read or compute
 )
 
-const (
-	// DefaultMaxAge is after how long an input is stale, unless its type says how often it reports.
-	DefaultMaxAge = 20 * time.Minute
-	// missedReports is the same in intervals. Dashboards call a device silent after as many.
-	missedReports = 4
-)
+// missedReports is after how many of its stated intervals an input is stale. Dashboards call a device silent after as many.
+const missedReports = 4
 
 // A Program is the compiled formulas of one device type. It is not changed once it is made.
 type Program struct {
@@ -43,16 +38,19 @@ type Program struct {
 	Metadata [][]string
 
 	slots    map[string]int
-	formulas []*compiled // each after those that it reads
+	failures map[string]int // the slots of the inputs, by their FailureChannel
+	formulas []*compiled    // each after those that it reads
 }
 
 type compiled struct {
-	expression *jsonata.Expression
-	output     int     // a slot
-	inputs     []input // as in expression.Inputs
-	triggers   []int   // the slots whose readings have it computed
-	looksBack  bool    // it has $previous or $since
-	statesAge  bool
+	expression  *jsonata.Expression
+	output      int     // a slot
+	inputs      []input // as in expression.Inputs
+	triggers    []int   // the slots whose readings have it computed
+	looksBack   bool    // it has $previous or $since
+	statesAge   bool
+	accumulates bool  // it reads its own earlier value
+	amounts     []int // the slots that a running total of several channels counts once each; see countOnce
 }
 
 type input struct {
@@ -60,6 +58,8 @@ type input struct {
 	metadata bool
 	index    int   // a slot, or an index into Program.Metadata
 	maxAge   int64 // in milliseconds
+	adapts   bool  // the rhythm of its readings takes the place of maxAge
+	bridges  bool  // it is the start of a difference, which also holds across a bad reading
 }
 
 // Compile checks and compiles the formulas among a type's meanings. It returns nil if there are none.
@@ -77,7 +77,7 @@ func Compile(meanings reading.Meanings) (*Program, error) {
 		return nil, errs.E(errs.Invalid, "a type may have %d formulas; remove one first", MaxFormulas)
 	}
 	slices.Sort(names)
-	p := &Program{slots: map[string]int{}}
+	p := &Program{slots: map[string]int{}, failures: map[string]int{}}
 	for _, name := range names {
 		if err := p.addAfterInputs(meanings, []string{name}); err != nil {
 			return nil, err
@@ -94,7 +94,7 @@ func CompileOne(meanings reading.Meanings, channel string) (*Program, error) {
 	if m := meanings[channel]; m == nil || m.Formula == nil {
 		return nil, errs.E(errs.NotFound, "the channel %s has no formula; give it one first", reading.QuoteChannel(channel))
 	}
-	p := &Program{slots: map[string]int{}}
+	p := &Program{slots: map[string]int{}, failures: map[string]int{}}
 	f, err := p.compile(meanings, channel)
 	p.formulas = []*compiled{f}
 	return p, err
@@ -151,11 +151,15 @@ func (p *Program) compile(meanings reading.Meanings, name string) (*compiled, er
 			in.index = p.path(x.Name[1:])
 		case channel == name && x.Access != jsonata.Current:
 			in.index, in.maxAge = f.output, math.MaxInt64 // a running total must outlast a silence
+			in.bridges, f.accumulates = true, true
 		default:
 			if err := (reading.Value{Channel: channel}).Check(); err != nil {
 				return nil, errs.E(errs.Invalid, "formula of %s: %v", quoted, err)
 			}
-			in.index, in.maxAge = p.slot(channel), maxAge(stated, meanings.Of(channel))
+			in.index = p.slot(channel)
+			in.maxAge, in.adapts = maxAge(stated, meanings.Of(channel))
+			in.bridges = x.Access != jsonata.Current && reads(expression, x.Name, jsonata.Current) && reads(expression, x.Name, jsonata.Previous)
+			p.failures[FailureChannel(channel)] = in.index
 			f.triggers = append(f.triggers, in.index)
 		}
 		f.inputs = append(f.inputs, in)
@@ -165,21 +169,60 @@ func (p *Program) compile(meanings reading.Meanings, name string) (*compiled, er
 	}
 	slices.Sort(f.triggers)
 	f.triggers = slices.Compact(f.triggers)
+	f.findAmounts()
 	return f, nil
 }
 
-// maxAge returns after how many milliseconds an input with a meaning, which may be nil, is stale.
-func maxAge(f *reading.Formula, m *reading.Meaning) int64 {
+func reads(expression *jsonata.Expression, name []string, access jsonata.Access) bool {
+	return slices.ContainsFunc(expression.Inputs(), func(x jsonata.Input) bool { return x.Access == access && slices.Equal(x.Name, name) })
+}
+
+// findAmounts finds those of a total that adds its inputs as they are. A difference or a span of time is counted once anyway.
+func (f *compiled) findAmounts() {
+	usesPast := func(in input) bool {
+		return in.Access == jsonata.Since || in.Access == jsonata.Previous && in.index != f.output
+	}
+	if !f.accumulates || len(f.triggers) < 2 || slices.ContainsFunc(f.inputs, usesPast) {
+		return
+	}
+	for _, slot := range f.triggers {
+		if !slices.ContainsFunc(f.inputs, func(in input) bool { return !in.metadata && in.index == slot && in.onChange() }) {
+			f.amounts = append(f.amounts, slot)
+		}
+	}
+	if len(f.amounts) == 0 {
+		f.amounts = f.triggers
+	}
+}
+
+// Amounts returns the channels that a running total from CompileOne waits for, if it is unclear which of them it is to count.
+func (p *Program) Amounts() (channels []string) {
+	if amounts := p.formulas[0].amounts; len(amounts) > 1 {
+		for _, slot := range amounts {
+			channels = append(channels, p.Channels[slot])
+		}
+	}
+	return channels
+}
+
+// Watches reports whether a channel's bad readings are to be recorded in its FailureChannel.
+func (p *Program) Watches(channel string) bool {
+	_, isInput := p.failures[FailureChannel(channel)]
+	return isInput && len(FailureChannel(channel)) <= reading.MaxName
+}
+
+// maxAge returns after how many milliseconds an input with a meaning, which may be nil, is stale, unless nothing states that.
+func maxAge(f *reading.Formula, m *reading.Meaning) (_ int64, adapts bool) {
 	age, stated := f.Age()
 	switch {
 	case m != nil && m.Reports == reading.OnChange:
-		return math.MaxInt64
+		return math.MaxInt64, false
 	case stated:
-		return age.Milliseconds()
+		return age.Milliseconds(), false
 	case m != nil && m.Reports != "":
-		return missedReports * m.Interval().Milliseconds()
+		return missedReports * m.Interval().Milliseconds(), false
 	}
-	return DefaultMaxAge.Milliseconds()
+	return 0, true
 }
 
 func (p *Program) slot(channel string) int {
@@ -214,9 +257,7 @@ func (p *Program) LooksBack() bool {
 
 // Accumulates reports whether a formula reads its own earlier value.
 func (p *Program) Accumulates() bool {
-	return slices.ContainsFunc(p.formulas, func(f *compiled) bool {
-		return slices.ContainsFunc(f.inputs, func(in input) bool { return !in.metadata && in.index == f.output })
-	})
+	return slices.ContainsFunc(p.formulas, func(f *compiled) bool { return f.accumulates })
 }
 
 // ReadMetadata returns the values at the paths of Metadata in a JSON object. Only numbers, booleans and short texts count; others are nil.

@@ -34,20 +34,22 @@ const (
 
 // A Backfill computes a channel's past for all devices of its type. Its values are stored as imported ones are, and so raise no
 // alarms. It fills only the times that have no value, after emptying the channel if it is to replace them. So any part of it can be repeated.
+// For a running total, see prepareTotal.
 type Backfill struct {
-	Channel string    `json:"channel"`
-	Since   time.Time `json:"since"`
-	Started time.Time `json:"started"`
-	State   string    `json:"state" enum:"running,done,failed"`
-	Devices int64     `json:"devices" doc:"How many are done."`
-	Values  int64     `json:"values" doc:"How many it has stored. After a crash, up to a second's are not counted."`
-	Gaps    int64     `json:"gaps"`
-	Gap     string    `json:"gap,omitempty" doc:"The cause of the first gap."`
-	Differs int64     `json:"differs" doc:"At how many times the channel has another value already, which stays."`
-	Replace bool      `json:"replace,omitempty" doc:"It deletes each device's values first. That of a running total always does."`
-	Skipped int64     `json:"skipped" doc:"With replace: the devices that are left alone, because they have values from before since."`
-	Days    int64     `json:"days,omitempty" doc:"How many days back it would have to go for the skipped devices."`
-	Error   string    `json:"error,omitempty"`
+	Channel   string    `json:"channel"`
+	Since     time.Time `json:"since"`
+	Started   time.Time `json:"started"`
+	State     string    `json:"state" enum:"running,done,failed"`
+	Devices   int64     `json:"devices" doc:"How many are done."`
+	Values    int64     `json:"values" doc:"How many it has stored. After a crash, up to a second's are not counted."`
+	Gaps      int64     `json:"gaps"`
+	Gap       string    `json:"gap,omitempty" doc:"The cause of the first gap."`
+	Differs   int64     `json:"differs" doc:"At how many times the channel has another value already, which stays."`
+	Replace   bool      `json:"replace,omitempty" doc:"It deletes each device's values first."`
+	Continued int64     `json:"continued,omitempty" doc:"On how many devices a running total goes on from values that the formula has not given."`
+	Skipped   int64     `json:"skipped" doc:"With replace: the devices that are left alone, because they have values from before since."`
+	Days      int64     `json:"days,omitempty" doc:"How many days back it would have to go for the skipped devices."`
+	Error     string    `json:"error,omitempty"`
 }
 
 // A backfillJob is a row of formula_backfill.
@@ -123,7 +125,7 @@ func (s *Service) StartBackfill(ctx context.Context, a iam.Actor, org auth.OrgID
 		warning.From(ctx).Add(fmt.Sprintf("single readings are kept for %d days, so only those days are computed", set.Keep.Raw))
 	}
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {
-		if err := job.checkChannel(ctx, tx, org, typ); err != nil {
+		if _, err := compileStored(ctx, tx, org, typ, channel); err != nil {
 			return err
 		}
 		running, err := readBackfills(ctx, tx, `org = $1 AND type = $2 AND channel = $3 AND running`, org, typ, channel)
@@ -148,25 +150,6 @@ func (s *Service) StartBackfill(ctx context.Context, a iam.Actor, org auth.OrgID
 		return a.Record(ctx, tx, org, "history.backfill", typ, detail)
 	})
 	return job.Backfill, err
-}
-
-// checkChannel checks that the channel is computed. Each value of a running total depends on all before it, so those are
-// replaced. That is done unasked only if none of them can have come from a device.
-func (job *backfillJob) checkChannel(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) error {
-	displays, err := readDisplays(ctx, tx, org, typ)
-	if err != nil {
-		return err
-	}
-	p, err := formula.CompileOne(meaningsOf(displays), job.Channel)
-	if err != nil || !p.Accumulates() {
-		return err
-	}
-	if !job.Replace && !displays[job.Channel].Formula.Fresh {
-		return errs.E(errs.Conflict, "a running total is computed anew, and this channel may have readings from before its formula; "+
-			"to delete those, ask to replace them (--replace)")
-	}
-	job.Replace = true
-	return nil
 }
 
 func compileStored(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, channel string) (*formula.Program, error) {
@@ -267,6 +250,11 @@ func (s *Service) advanceDevice(ctx context.Context, job *backfillJob, p *formul
 	if begins {
 		job.Device, job.From = device.ID, job.Since.UnixMilli()
 	}
+	if begins && !job.Replace && p.Accumulates() {
+		if err := s.prepareTotal(ctx, job, p, device.String()); err != nil {
+			return false, err
+		}
+	}
 	x, err := s.newReplay(ctx, job.org, device.String(), p, job.From, afterAllReadings())
 	if err != nil {
 		return false, err
@@ -316,7 +304,7 @@ func (x *replay) emptyChannel(ctx context.Context) (days int64, err error) {
 // add takes a result of a replay.
 func (job *backfillJob) add(at tsdb.Reading, result formula.Result, stored []tsdb.Point) {
 	switch {
-	case hasResult(stored, result):
+	case hasResult(stored, result), result.Gap != nil && result.Gap.Cause == formula.Waiting:
 	case len(stored) > 0:
 		job.Differs++
 	case result.Gap == nil:
@@ -333,8 +321,12 @@ func (job *backfillJob) add(at tsdb.Reading, result formula.Result, stored []tsd
 
 // hasResult reports whether a result is a value, and among the stored ones.
 func hasResult(stored []tsdb.Point, result formula.Result) bool {
-	return result.Gap == nil && slices.ContainsFunc(stored, func(p tsdb.Point) bool {
-		return p.Sum == result.Number && p.Residue == result.Residue && p.Text == result.Text
+	return indexOfResult(stored, result) >= 0
+}
+
+func indexOfResult(stored []tsdb.Point, result formula.Result) int {
+	return slices.IndexFunc(stored, func(p tsdb.Point) bool {
+		return result.Gap == nil && p.Sum == result.Number && p.Residue == result.Residue && p.Text == result.Text
 	})
 }
 

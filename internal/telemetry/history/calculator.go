@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxCachedSamples bounds the calculators of one organisation together, at about 50 bytes each.
+	// maxCachedSamples bounds the calculators of one organisation together, at about 80 bytes each.
 	maxCachedSamples = 1_000_000
 	deviceOverhead   = 3 // in samples
 	// freeSteps is what the formulas of a moment may cost before the recorder rests for them.
@@ -33,9 +33,9 @@ const (
 // history has once the batches so far are stored. So it is dropped when a batch fails, when the meanings are renewed, which
 // every other change of the history causes, and one device at a time when it is full.
 type calculator struct {
-	meanings  reading.TypeMeanings
-	programs  map[string]*formula.Program // by type
-	devices   map[string]*cachedDevice    // by stored name, which a later device with the same id does not share
+	programs  programs
+	rounds    openRounds
+	devices   map[string]*cachedDevice // by stored name, which a later device with the same id does not share
 	samples   int
 	evaluator formula.Evaluator
 	events    []calculatedEvent // of the current batch
@@ -82,27 +82,40 @@ func (c *calculator) forgetIf(failure *error) {
 	}
 }
 
+// programs has the compiled formulas of some meanings.
+type programs struct {
+	meanings reading.TypeMeanings
+	byType   map[string]*formula.Program
+}
+
+func (all *programs) areOf(meanings reading.TypeMeanings) bool {
+	return reflect.ValueOf(all.meanings).Pointer() == reflect.ValueOf(meanings).Pointer()
+}
+
 // follow compiles the formulas if the meanings are another map than before.
-func (c *calculator) follow(in *intake) {
-	if reflect.ValueOf(c.meanings).Pointer() == reflect.ValueOf(in.meanings).Pointer() {
+func (all *programs) follow(in *intake) {
+	if all.areOf(in.meanings) {
 		return
 	}
-	c.forget()
-	c.meanings, c.programs = in.meanings, map[string]*formula.Program{}
+	all.meanings, all.byType = in.meanings, map[string]*formula.Program{}
 	for typ, meanings := range in.meanings {
 		p, err := formula.Compile(meanings)
 		if err != nil { // a newer release has accepted them
 			in.note(problem{"type " + typ, "formulas", reading.Problem{Text: "Its formulas are not computed: " + errs.Message(err) + "."}})
 		} else if p != nil {
-			c.programs[typ] = p
+			all.byType[typ] = p
 		}
 	}
 }
 
 // add computes a batch. If it fails, or the batch is not stored, call forget.
 func (c *calculator) add(ctx context.Context, in *intake, host calculatorHost, b *batch) error {
-	c.follow(in)
-	if len(c.programs) == 0 {
+	in.programs.follow(in)
+	if !c.programs.areOf(in.meanings) {
+		c.forget()
+		c.programs = in.programs
+	}
+	if len(c.programs.byType) == 0 {
 		return nil
 	}
 	defer func() {
@@ -127,6 +140,7 @@ func (c *calculator) add(ctx context.Context, in *intake, host calculatorHost, b
 		}
 		c.forgetDevice(key)
 	}
+	c.rounds.watch(host)
 	return late.pass(ctx, host, b)
 }
 
@@ -140,7 +154,7 @@ func (c *calculator) selectEvents(ctx context.Context, in *intake, host calculat
 		start = end
 		first := &event[0]
 		typ, _, _ := strings.Cut(first.Source, ":")
-		p := c.programs[typ]
+		p := c.programs.byType[typ]
 		if p == nil || !in.settings.Table.IsDevice(first.Source) {
 			continue
 		}
@@ -242,6 +256,13 @@ func (c *calculator) compute(b *batch) (moments int, late latePeriods) {
 		for moment := range e.moments {
 			moments++
 			for _, result := range c.evaluator.Compute(e.program, &d.Device, moment) {
+				if waits := result.Gap != nil && result.Gap.Cause == formula.Waiting; waits || d.Latest != nil {
+					c.rounds.note(tsdb.Name{Source: moment[0].Source, Channel: result.Channel}, moment[0].Time, waits)
+				}
+				if result.Gap != nil && result.Gap.Cause == formula.BadInput && e.program.Watches(result.Channel) {
+					failure := formula.Result{Channel: formula.FailureChannel(result.Channel), Sample: formula.Sample{Number: 1}}
+					b.readings = append(b.readings, computedReading(moment[0], failure))
+				}
 				switch {
 				case result.Gap == nil:
 					b.readings = append(b.readings, computedReading(moment[0], result))

@@ -183,7 +183,7 @@ func (s *Service) correctWithFormulas(ctx context.Context, org auth.OrgID, all [
 	if len(outdated) == 0 {
 		return apply()
 	}
-	if err := x.checkRoom(ctx); err != nil {
+	if err := s.checkRoom(ctx, org); err != nil {
 		return err
 	}
 	pending, err := store.Value[bool](ctx, s.DB, `SELECT EXISTS (SELECT 1 FROM formula_late WHERE org = $1 AND source = $2)`, org, x.Source)

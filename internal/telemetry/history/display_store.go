@@ -65,7 +65,6 @@ func (s *Service) SetTypeDisplaysWithPast(ctx context.Context, a iam.Actor, org 
 	if err != nil {
 		return err
 	}
-	unused := s.unusedNames(ctx, org, displays)
 	recorded, err := s.channelsWithOtherUnit(ctx, org, typ, displays, past)
 	if err != nil {
 		return err
@@ -74,7 +73,7 @@ func (s *Service) SetTypeDisplaysWithPast(ctx context.Context, a iam.Actor, org 
 	var before, after map[string]Display
 	var formulas []string // the channels whose formula has changed
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
-		if before, after, err = writeDisplays(ctx, tx, org, typ, displays, unused); err != nil {
+		if before, after, err = writeDisplays(ctx, tx, org, typ, displays); err != nil {
 			return err
 		}
 		if formulas, err = checkFormulas(before, after, channels, allowed); err != nil {
@@ -111,6 +110,12 @@ func (s *Service) SetTypeDisplaysWithPast(ctx context.Context, a iam.Actor, org 
 		return a.Record(ctx, tx, org, "type.channels", typ, detail)
 	})
 	s.meanings.Delete(org)
+	for _, channel := range formulas {
+		if err == nil && after[channel].Formula == nil && !store.IsDryRun(ctx) {
+			s.awaitRecorded(ctx, org) // a batch may still have its values
+			s.try(ctx, "clear the alarms of a removed formula", s.watcher.Uncomputed(iam.ForOrg(ctx, org), org, typ, channel))
+		}
+	}
 	if err == nil && len(formulas) > 0 {
 		s.warnOfFormulas(ctx, a, org, typ, before, after, formulas)
 	}
@@ -122,7 +127,7 @@ func (s *Service) SetTypeDisplaysWithPast(ctx context.Context, a iam.Actor, org 
 
 // writeDisplays stores some displays of a type, and returns all as they were and as they are.
 func writeDisplays(
-	ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, some map[string]Display, unused map[string]bool,
+	ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, some map[string]Display,
 ) (before, after map[string]Display, err error) {
 	if _, err := records.ReadType(ctx, tx, org, typ); err != nil {
 		return nil, nil, err
@@ -132,7 +137,7 @@ func writeDisplays(
 	}
 	for channel, d := range some {
 		d.Meaning = changedMeaning(before[channel].Meaning, d.Meaning)
-		d.Formula = changedFormula(before[channel].Formula, d.Formula, unused[channel])
+		d.Formula = changedFormula(before[channel].Formula, d.Formula)
 		if err := writeDisplay(ctx, tx, org, typ, channel, d); err != nil {
 			return nil, nil, err
 		}

@@ -76,6 +76,7 @@ func (in *intake) parse(ctx context.Context, b *batch, m *engine.Message) error 
 	}
 	start := len(b.readings)
 	for i := range events {
+		in.markFailures(events[i].Source, &events[i].Event)
 		if events[i].Deleted {
 			in.addEvent(b, events[i].Source, &events[i].Event, m.Received)
 		} else {
@@ -119,6 +120,7 @@ func (in *intake) parseUnmapped(b *batch, m *engine.Message) {
 		return
 	}
 	e := in.clocks.Parse(source, message)
+	in.markFailures(source, &e)
 	in.addEvent(b, source, &e, m.Received)
 	b.values = e.Values
 }

@@ -3,7 +3,9 @@ package history
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -59,19 +61,72 @@ func (r *recorder) readInputs(ctx context.Context, requests []inputRequest) ([]d
 	return answers, errors.Join(err, reads.Wait())
 }
 
-// latestSample returns a channel's latest reading, also if that has expired.
+// latestSample returns a channel's latest reading, also if that has expired, and whether a bad one has followed it.
 func (s *Service) latestSample(ctx context.Context, org auth.OrgID, name tsdb.Name) (latest formula.Sample, err error) {
+	_, err = s.Store.Read(ctx, org, name, func(v tsdb.View) (err error) {
+		latest, err = sampleBefore(v, math.MaxInt64)
+		return err
+	})
+	if err != nil {
+		return latest, err
+	}
+	name.Channel = formula.FailureChannel(name.Channel)
 	_, err = s.Store.Read(ctx, org, name, func(v tsdb.View) error {
-		last, exists, err := v.Last()
-		if err != nil || exists {
-			latest = formula.SampleOf(last)
-			return err
-		}
-		live, exists, err := v.Live()
-		latest = formula.Sample{Time: live.Time, Nanos: live.Nanos, Residue: live.Residue, Exists: exists, Number: live.Value, Text: live.Text}
+		failure, err := sampleBefore(v, math.MaxInt64)
+		latest = withFailure(latest, failure)
 		return err
 	})
 	return latest, err
+}
+
+// withFailure returns a sample with the last one of its formula.FailureChannel, if that is later.
+func withFailure(s, failure formula.Sample) formula.Sample {
+	if failure.Time > s.Time || failure.Time == s.Time && failure.Order > s.Order {
+		s.FailedAt = failure.Time
+	}
+	return s
+}
+
+// sampleBefore returns a channel's last reading before some time, with the rhythm of the few before it. It searches in spans that grow.
+func sampleBefore(v tsdb.View, end int64) (s formula.Sample, err error) {
+	const enough, most, lookBack = 4, 32, 6 * 60 * 60 * 1000
+	last, hasReadings, err := v.Last()
+	if err != nil {
+		return s, err
+	}
+	live, isLive, err := v.Live()
+	if err != nil {
+		return s, err
+	}
+	var recent []tsdb.Point
+	for to, span := min(end, last.Time+1), time.Minute.Milliseconds(); hasReadings && to > 0; to, span = to-span, 16*span {
+		var some []tsdb.Point
+		err := v.Readings(max(to-span, 0), to, func(points []tsdb.Point) error {
+			some = append(some[max(len(some)-most, 0):], points...)
+			return nil
+		})
+		if err != nil {
+			return s, err
+		}
+		recent = append(some, recent...)
+		if len(recent) >= enough || len(recent) > 0 && recent[len(recent)-1].Time-(to-span) > lookBack {
+			break
+		}
+	}
+	switch {
+	case len(recent) > 0:
+	case hasReadings && last.Time < end: // it has expired
+		recent = append(recent, last)
+	case isLive && live.Time < end:
+		recent = append(recent, live.Point())
+	}
+	for _, p := range recent[max(len(recent)-most, 0):] {
+		s = s.FollowedBy(formula.SampleOf(p))
+	}
+	if isLive && live.Time == s.Time {
+		s.Order = formula.OrderOf(live.Arrived)
+	}
+	return s, nil
 }
 
 func (r *recorder) registryVersion() uint64 { return r.deviceChanges.Load() }

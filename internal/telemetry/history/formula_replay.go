@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -26,6 +25,11 @@ type replay struct {
 	device    formula.Device
 	evaluator formula.Evaluator
 	from, to  int64 // what is left to do, in Unix milliseconds
+
+	channels []string       // those of the program, and then the failures of its inputs
+	moment   []tsdb.Reading // that is being computed
+	// passed, if it is set, gets each stored value once the moments of its millisecond are computed.
+	passed func(tsdb.Point)
 }
 
 func (s *Service) newReplay(ctx context.Context, org auth.OrgID, source string, p *formula.Program, from, to int64) (*replay, error) {
@@ -36,7 +40,11 @@ func (s *Service) newReplay(ctx context.Context, org auth.OrgID, source string, 
 	x := &replay{s: s, org: org, source: source, program: p, from: from, to: to}
 	x.device.Metadata = p.ReadMetadata(cmp.Or(facts[source], &devices.Facts{}).Metadata.JSON)
 	x.device.Latest = make([]formula.Sample, len(p.Channels))
-	for slot := range p.Channels {
+	x.channels = slices.Clone(p.Channels)
+	for _, input := range p.Channels[1:] {
+		x.channels = append(x.channels, formula.FailureChannel(input))
+	}
+	for slot := range x.channels {
 		if err := x.read(ctx, slot, func(v tsdb.View) error { return x.findBefore(v, slot) }); err != nil {
 			return nil, err
 		}
@@ -45,25 +53,27 @@ func (s *Service) newReplay(ctx context.Context, org auth.OrgID, source string, 
 }
 
 func (x *replay) read(ctx context.Context, slot int, fn func(tsdb.View) error) error {
-	_, err := x.s.Store.Read(ctx, x.org, tsdb.Name{Source: x.source, Channel: x.program.Channels[slot]}, fn)
+	_, err := x.s.Store.Read(ctx, x.org, tsdb.Name{Source: x.source, Channel: x.channels[slot]}, fn)
 	return err
 }
 
-// findBefore looks for the last reading before the period, in spans that grow.
+// findBefore looks for the last reading before the period. The history does not keep which readings had a time of their own, so the last event tells.
 func (x *replay) findBefore(v tsdb.View, slot int) error {
-	latest := &x.device.Latest[slot]
-	keep := func(points []tsdb.Point) error {
-		if len(points) > 0 {
-			*latest = formula.SampleOf(points[len(points)-1])
-		}
-		return nil
+	sample, err := sampleBefore(v, x.from)
+	sample.Order = 0 // the moments of a replay have no arrival
+	latest := x.device.Latest
+	if slot >= len(latest) {
+		input := &latest[slot-len(latest)+1]
+		*input = withFailure(*input, sample)
+		return err
 	}
-	for end, span := x.from, time.Minute.Milliseconds(); end > 0 && !latest.Exists; end, span = end-span, 32*span {
-		if err := v.Readings(max(end-span, 0), end, keep); err != nil {
-			return err
-		}
+	latest[slot] = sample
+	if err != nil || slot == 0 {
+		return err
 	}
-	return nil
+	live, isLive, err := v.Live()
+	x.device.Untimed = x.device.Untimed || isLive && live.Arrival
+	return err
 }
 
 const dayMillis = 24 * 60 * 60 * 1000
@@ -83,11 +93,11 @@ var errEnoughReadings = errors.New("enough readings")
 // readWindow returns the next readings by slot, up to the end of a millisecond that all channels have reached. It reads the
 // computed channel last, so that a value which the recorder has committed together with its inputs is not missed.
 func (x *replay) readWindow(ctx context.Context) (window [][]tsdb.Point, end int64, err error) {
-	window, end = make([][]tsdb.Point, len(x.program.Channels)), x.to
+	window, end = make([][]tsdb.Point, len(x.channels)), x.to
 	for slot := range slices.Backward(window) {
 		collect := func(points []tsdb.Point) error {
 			for _, p := range points {
-				if n := len(window[slot]); n >= replayReadings/len(window) && p.Time > window[slot][n-1].Time {
+				if n := len(window[slot]); n >= replayReadings/len(x.program.Channels) && p.Time > window[slot][n-1].Time {
 					end = min(end, p.Time)
 					return errEnoughReadings
 				}
@@ -115,12 +125,21 @@ func (x *replay) next(ctx context.Context, fn func(at tsdb.Reading, result formu
 		i, _ := slices.BinarySearchFunc(stored, at, func(p tsdb.Point, at int64) int { return cmp.Compare(p.Time, at) })
 		return i
 	}
-	for moment := x.takeMoment(window); moment != nil && moment[0].Time < end; moment = x.takeMoment(window) {
-		at := moment[0]
-		for _, result := range x.evaluator.Compute(x.program, &x.device, moment) {
+	x.evaluator.Follows = func(slot int, until int64) bool { return len(window[slot]) > 0 && window[slot][0].Time <= until }
+	done := 0 // of stored
+	pass := func(before int64) {
+		for ; x.passed != nil && done < search(before); done++ {
+			x.passed(stored[done])
+		}
+	}
+	for x.moment = x.takeMoment(window); x.moment != nil && x.moment[0].Time < end; x.moment = x.takeMoment(window) {
+		at := x.moment[0]
+		pass(at.Time)
+		for _, result := range x.evaluator.Compute(x.program, &x.device, x.moment) {
 			fn(at, result, stored[search(at.Time):search(at.Time+1)])
 		}
 	}
+	pass(end)
 	x.from = end
 	return ctx.Err()
 }
@@ -137,7 +156,7 @@ func (x *replay) takeMoment(window [][]tsdb.Point) (moment []tsdb.Reading) {
 		if len(points) == 0 || points[0].Time != earliest.Time || points[0].Nanos != earliest.Nanos {
 			continue
 		}
-		p, name := points[0], tsdb.Name{Source: x.source, Channel: x.program.Channels[slot]}
+		p, name := points[0], tsdb.Name{Source: x.source, Channel: x.channels[slot]}
 		moment = append(moment, tsdb.Reading{Name: name, Time: p.Time, Nanos: p.Nanos, Value: p.Sum, Residue: p.Residue, Text: p.Text})
 		window[slot] = points[1:]
 	}

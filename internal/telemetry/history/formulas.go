@@ -62,27 +62,6 @@ func checkFormulas(before, after map[string]Display, channels []string, allowed 
 	return changed, nil
 }
 
-// unusedNames returns those of the channels with a formula that certainly have no readings in the organisation.
-func (s *Service) unusedNames(ctx context.Context, org auth.OrgID, displays map[string]Display) map[string]bool {
-	unused := map[string]bool{}
-	for channel, d := range displays {
-		if d.Formula != nil {
-			unused[channel] = true
-		}
-	}
-	if len(unused) == 0 || resource.IsImporting(ctx) { // an import's readings follow
-		return nil
-	}
-	used, err := s.Store.ChannelNames(ctx, org)
-	if err != nil {
-		return nil
-	}
-	for _, name := range used {
-		delete(unused, name.Channel)
-	}
-	return unused
-}
-
 // A typeSample is what some devices of a type have.
 type typeSample struct {
 	channels []string
@@ -112,6 +91,7 @@ func (s *Service) sampleOf(ctx context.Context, org auth.OrgID, sources []string
 
 // warnOfFormulas tells the caller of names that seem wrong, after a change of some formulas. They may be right for devices to come.
 func (s *Service) warnOfFormulas(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, before, after map[string]Display, changed []string) {
+	defer warnOfAmounts(ctx, after, changed)
 	reader, err := s.Reader(ctx, a, org)
 	if err != nil || reader.All() != nil || resource.IsImporting(ctx) {
 		return // the caller may not know which channels there are, or they are yet to come
@@ -145,6 +125,7 @@ func (s *Service) warnOfFormulas(ctx context.Context, a iam.Actor, org auth.OrgI
 		}
 		if after[channel].Formula != nil {
 			sample.warnOfNames(ctx, after, channel)
+			reader.warnOfUnits(ctx, records.JoinNames(first.Devices), after, channel)
 		} else if p, _ := formula.Compile(meaningsOf(after)); p != nil && slices.Contains(p.Channels, channel) {
 			warn("another formula reads " + quoted + ", which is no longer computed")
 		}
@@ -272,6 +253,8 @@ func (s *Service) TryFormula(
 	}
 	sample.whose = "the device does not have"
 	sample.warnOfNames(ctx, displays, channel)
+	reader.warnOfUnits(ctx, []string{x.Device}, displays, channel)
+	warnOfAmounts(ctx, displays, []string{channel})
 	x.Inputs = slices.Clone(p.Channels[1:])
 	for _, path := range p.Metadata {
 		x.Inputs = append(x.Inputs, "metadata."+strings.Join(path, "."))
@@ -299,6 +282,9 @@ func (s *Service) latestRows(ctx context.Context, org auth.OrgID, source string,
 		x.device.Latest[0] = formula.Sample{} // that is another formula's value
 		rows := []FormulaRow{}
 		add := func(at tsdb.Reading, result formula.Result, _ []tsdb.Point) {
+			if result.Gap != nil && result.Gap.Cause == formula.Waiting {
+				return
+			}
 			rows = append(rows[max(len(rows)-trialRows+1, 0):], x.row(at, result))
 		}
 		for n := 0; x.from < x.to; n++ {

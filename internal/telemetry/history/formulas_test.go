@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -133,6 +132,8 @@ func referenceSum(arrivals []plainReading) (values []float64, gaps int) {
 func TestFormulaAgainstAReference(t *testing.T) {
 	t.Parallel()
 	h, random := newMeters(t), rand.New(rand.NewPCG(92, 1))
+	h.state("p1", reading.Meaning{Reports: "5m"})
+	h.state("p2", reading.Meaning{Reports: "5m"})
 	h.define("total", "p1 + p2")
 	arrivals, used := map[string][]plainReading{}, map[int64]bool{}
 	clock := time.Now().AddDate(0, 0, -10).Unix()
@@ -142,6 +143,7 @@ func TestFormulaAgainstAReference(t *testing.T) {
 		if random.IntN(8) == 0 {
 			r.second -= random.Int64N(2000)
 		}
+		r.second -= r.second % 5 // so that no two form a round
 		if used[r.second] {
 			continue
 		}
@@ -271,9 +273,10 @@ func TestBackfillReplacesOnlyWhatItCanCompute(t *testing.T) {
 	h.backfillDays("x", int(replaced.Days), true)
 	h.want("b", "x", 3)
 	h.define("sent", "($previous(sent) ?? 0) + n")
-	if _, err := h.StartBackfill(t.Context(), h.root, recordedOrg, "meter", "sent", time.Unix(0, 0), false); errs.CodeOf(err) != errs.Conflict {
-		t.Errorf("what devices have sent is replaced unasked: %v", err)
+	if job := h.backfill("sent"); job.Continued != 2 {
+		t.Errorf("%+v", job)
 	}
+	h.want("a", "sent", 5)
 	if got := h.define("y", "n / 0"); !strings.Contains(got, "only gaps") {
 		t.Errorf("the warning is %q", got)
 	}

@@ -32,6 +32,8 @@ const (
 
 // An intake records the events of one partition of an organisation.
 type intake struct {
+	programs programs // of meanings, once they are needed
+
 	host       intakeHost
 	org        auth.OrgID
 	engine     engine.Engine // a view of the partition

@@ -19,7 +19,7 @@ import (
 //
 // Most formulas only get the values that they lack. But with $previous or $since, as in a running total, later values depend
 // on the late readings too. So such a formula, and every one that reads it, is computed anew from the first late reading on.
-// Its values from then on are deleted first, and only if today's formula explains them: see compare.
+// Its values from then on are deleted first, and only if today's formula explains them: see explainer.
 //
 // For example, a total of pulses has 5 at 9:00 and 6 at 12:00. Two pulses of 10:00 and 11:00 arrive late. The 6 is deleted,
 // and 6, 7 and 8 are stored. The recorder then goes on from 8.
@@ -77,7 +77,7 @@ func (x *lateComputation) run(ctx context.Context) error {
 }
 
 // filledUntil returns up to when other readings may use those of the period as their latest inputs.
-func (x *lateComputation) filledUntil() int64 { return x.To + formula.DefaultMaxAge.Milliseconds() }
+func (x *lateComputation) filledUntil() int64 { return x.To + formula.LongestDefaultAge.Milliseconds() }
 
 // readsAny reports whether a formula reads the channel of one of some others.
 func readsAny(p *formula.Program, others []*formula.Program) bool {
@@ -110,7 +110,7 @@ func (x *lateComputation) replace(ctx context.Context, all []*formula.Program) e
 	if len(outdated) == 0 {
 		return nil
 	}
-	if err := x.checkRoom(ctx); err != nil {
+	if err := x.s.checkRoom(ctx, x.org); err != nil {
 		return err
 	}
 	for _, p := range slices.Backward(outdated) { // so that no value outlasts its inputs
@@ -134,15 +134,17 @@ func (x *lateComputation) deleteValues(ctx context.Context, p *formula.Program, 
 	return err
 }
 
+var errNoRoom = errs.E(errs.Unavailable, "the history has reached the limit org.history_bytes")
+
 // checkRoom keeps values from being deleted while their successors could not be stored.
-func (x *lateComputation) checkRoom(ctx context.Context) error {
-	used, err := x.s.Store.Bytes(ctx, x.org)
+func (s *Service) checkRoom(ctx context.Context, org auth.OrgID) error {
+	used, err := s.Store.Bytes(ctx, org)
 	if err != nil {
 		return err
 	}
-	allowed, err := x.s.Quota(ctx, x.org)
+	allowed, err := s.Quota(ctx, org)
 	if err == nil && used >= allowed {
-		return errs.E(errs.Unavailable, "the history has reached the limit org.history_bytes")
+		return errNoRoom
 	}
 	return err
 }
@@ -191,19 +193,18 @@ func (x *lateComputation) fill(ctx context.Context, p *formula.Program, until in
 
 // A comparison says how a channel's stored values relate to its formula, from the first late reading on.
 type comparison struct {
-	explained bool // the formula gives them, unless late readings are among their inputs
+	explained bool // the formula has given them all
 	differs   bool // some are missing, or are not what the formula gives
 	values    int
 }
 
-// compare computes each moment from the stored value before it. A moment without a stored value may be late,
-// so what follows from its readings is allowed to differ.
+// compare compares up to some time.
 func (x *lateComputation) compare(ctx context.Context, p *formula.Program, until int64) (comparison, error) {
 	r, err := x.s.newReplay(ctx, x.org, x.Source, p, x.From, until)
 	if err != nil {
 		return comparison{}, err
 	}
-	unmatched, err := r.countStored(ctx)
+	values, err := r.countStored(ctx)
 	if err != nil {
 		return comparison{}, err
 	}
@@ -212,36 +213,13 @@ func (x *lateComputation) compare(ctx context.Context, p *formula.Program, until
 		return comparison{}, err
 	}
 	if p.Accumulates() && len(earlier) > 0 && !r.device.Latest[0].Exists {
-		return comparison{values: unmatched}, nil // the value to go on from has expired
+		return comparison{values: values}, nil // the value to go on from has expired
 	}
-	c := comparison{explained: true, values: unmatched}
-	mayBeLate := make([]bool, len(p.Channels)) // by slot, of its latest reading
-	previous := int64(-1)
-	check := func(at tsdb.Reading, result formula.Result, stored []tsdb.Point) {
-		if at.Time != previous {
-			unmatched, previous = unmatched-len(stored), at.Time
-		}
-		differs := !hasResult(stored, result) && (result.Gap == nil || len(stored) > 0)
-		c.differs = c.differs || differs
-		if differs && len(stored) == 1 && !slices.Contains(mayBeLate, true) {
-			c.explained = false
-		}
-		for slot, sample := range r.device.Latest {
-			if slot == 0 || sample.Time == at.Time {
-				mayBeLate[slot] = len(stored) != 1
-			}
-		}
-		if len(stored) == 1 {
-			r.device.Latest[0] = formula.SampleOf(stored[0])
-		}
+	found, err := r.explain(ctx)
+	if err != nil {
+		return comparison{}, err
 	}
-	for r.from < r.to && c.explained {
-		if err := r.next(ctx, check); err != nil {
-			return comparison{}, err
-		}
-	}
-	c.explained = c.explained && unmatched == 0 // a value at a time without any input was not computed
-	return c, nil
+	return comparison{explained: found.lastAlien < 0, differs: found.firstWrong >= 0, values: values}, nil
 }
 
 // countStored counts the values of the computed channel in what is left of the replay.

@@ -70,7 +70,12 @@ func (h *localHost) fill(ctx context.Context, b *batch, events *consumer.Batch) 
 		return err
 	}
 	b.mappingProblems = stream.Problems()
-	return nil
+	if len(b.readings) == 0 {
+		return nil
+	}
+	var err error
+	h.in.lineages, err = h.s.Devices.Lineages(ctx, h.org) // one of the new devices may have the id of a deleted one
+	return err
 }
 
 func (h *localHost) add(ctx context.Context, b *batch, e engine.Entry) (err error) {

@@ -98,17 +98,15 @@ func meaningsOf(displays map[string]Display) reading.Meanings {
 	return all
 }
 
-// changedFormula is changedMeaning for a formula. fresh is for one that is new.
-func changedFormula(before, change *reading.Formula, fresh bool) *reading.Formula {
+// changedFormula is changedMeaning for a formula.
+func changedFormula(before, change *reading.Formula) *reading.Formula {
 	switch {
 	case change == nil:
 		return before
 	case change.Text == "":
 		return nil
-	case before != nil:
-		fresh = before.Fresh
 	}
-	return &reading.Formula{Text: change.Text, MaxAge: change.MaxAge, Fresh: fresh}
+	return &reading.Formula{Text: change.Text, MaxAge: change.MaxAge}
 }
 
 // changedMeaning returns the meaning to store. A program that knows only labels and units leaves it alone.

@@ -21,6 +21,9 @@ type Undecoded struct {
 	Device string // TYPE:ID
 	Count  int
 	reading.Sample
+	// Data are the device's own bytes, if the payload is a JSON message around them, and Port is theirs or 0.
+	Data []byte
+	Port int
 }
 
 // undecodedList has the devices whose payloads failed most recently, the latest last. It is only in
@@ -71,6 +74,11 @@ func (s *Service) Undecoded(ctx context.Context, a iam.Actor, org auth.OrgID, ty
 		if err != nil {
 			return nil, err
 		}
+		if d := reader.Table.Decoders()[typ]; d != nil {
+			if data, port, found := d.Inside(u.Payload, reader.Table.PresetOf(typ)); found {
+				u.Data, u.Port = data, port
+			}
+		}
 		if reader.All() == nil || slices.Contains(within, u.Device) {
 			shown = append(shown, u)
 		}
@@ -98,6 +106,6 @@ func (in *intake) decode(b *batch, m *engine.Message, match mapping.Match, messa
 		in.addEvent(b, match.Type+":"+match.Device, &e, m.Received)
 		return false
 	}
-	message.Payload = decoded
+	message.Payload, message.IsText = decoded, in.settings.Table.DeclaredTexts(match)
 	return true
 }

@@ -26,6 +26,8 @@ type Watcher interface {
 	Computed(ctx context.Context, org auth.OrgID, values []tsdb.Reading) error
 	// Deleting wraps the deletion of a channel or, without one, of a source. It must call remove.
 	Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, remove func() error) error
+	// Uncomputed follows the removal of the formula of a type's channel.
+	Uncomputed(ctx context.Context, org auth.OrgID, typ, channel string) error
 	// Reconfigured runs in the transaction that turns history on or off, or changes its topics.
 	Reconfigured(ctx context.Context, tx *store.Tx, org auth.OrgID) error
 }
@@ -42,6 +44,8 @@ func (noWatcher) Computed(context.Context, auth.OrgID, []tsdb.Reading) error { r
 func (noWatcher) Deleting(_ context.Context, _ auth.OrgID, _ tsdb.Name, remove func() error) error {
 	return remove()
 }
+
+func (noWatcher) Uncomputed(context.Context, auth.OrgID, string, string) error { return nil }
 
 func (noWatcher) Reconfigured(context.Context, *store.Tx, auth.OrgID) error { return nil }
 

@@ -110,7 +110,8 @@ type builder struct {
 }
 
 func newBuilder(m *Message) *builder {
-	return &builder{message: m, Event: reading.NewEvent(reading.Message{Arrived: m.Arrived.Add(-m.Delay), Type: m.Type, Meanings: m.Meanings})}
+	message := reading.Message{Arrived: m.Arrived.Add(-m.Delay), Type: m.Type, Meanings: m.Meanings, IsText: m.IsText}
+	return &builder{message: m, Event: reading.NewEvent(message)}
 }
 
 // setTime takes the time of the next readings from a field. A time without an offset,

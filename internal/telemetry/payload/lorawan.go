@@ -1,9 +1,12 @@
 package payload
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // KindNoCodec is the kind of the problem of an uplink whose bytes nothing has decoded.
@@ -16,7 +19,10 @@ func addUplink(b *builder, decoded object, hasPayload bool, gateways []any) {
 		b.Report(KindNoCodec, 1, "An uplink has bytes, but no decoded values. Give the device a codec or payload formatter in the network server, "+
 			"or its type a decoder with keepmq type decoder set.")
 	}
+	received := b.at
+	b.takeDecodedTime(decoded)
 	b.addFields("", decoded, keepAll)
+	b.at = received
 	var best object
 	var strongest float64
 	for _, item := range gateways {
@@ -29,6 +35,30 @@ func addUplink(b *builder, decoded object, hasPayload bool, gateways []any) {
 	if best != nil {
 		b.add("lora.rssi", strongest, "dBm")
 		b.add("lora.snr", orZero(best.get("snr", "loRaSNR")), "dB")
+	}
+}
+
+// takeDecodedTime removes the time of its readings from what a codec or a decoder has made of an uplink, and sets it.
+// A field that only has such a name, as for a number of minutes, stays a reading.
+func (b *builder) takeDecodedTime(decoded object) {
+	paths := []string{"ts", "time", "timestamp"}
+	if stated := b.message.TimeField; stated != "" && !b.message.WrongClock {
+		for _, prefix := range []string{"object.", "uplink_message.", "decoded_payload."} {
+			stated = strings.TrimPrefix(stated, prefix)
+		}
+		paths = slices.Insert(paths, 0, stated)
+	}
+	for _, path := range paths {
+		holder, name := reading.FindPath(decoded, path)
+		t, ok := reading.ParseTime(holder[name])
+		if !ok || t.Year() < firstRealYear {
+			continue
+		}
+		received := b.at
+		b.setTime(path, holder[name])
+		b.at = cmp.Or(b.at, received)
+		delete(holder, name)
+		return
 	}
 }
 

@@ -53,6 +53,17 @@ func TestPresetsFollowMeanings(t *testing.T) {
 	)
 }
 
+func TestDecodedTimeOfAnUplink(t *testing.T) {
+	const topic = "application/a/device/01/event/up"
+	b := newBench(t)
+	b.run(
+		step{topic, `{"object":{"celsius":6,"ts":1780315140}}`, "01 online celsius=6@-60"},
+		step{topic, `{"object":{"time":35}}`, "01 online time=35"},
+	)
+	b.like.TimeField = "object.log.at"
+	b.run(step{topic, `{"object":{"celsius":6,"log":{"at":1780315140}}}`, "01 online celsius=6@-60"})
+}
+
 func TestBadValuesAreGaps(t *testing.T) {
 	level := func(quality string) string { return wire(1, "level", 4, 3, 10, 7, 9, wire(1, "Quality", 2, quality)) }
 	const birth = "spBv1.0/g/NBIRTH/n"

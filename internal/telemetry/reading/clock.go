@@ -118,7 +118,7 @@ func (c *Clock) Plausible(v any, t, arrived time.Time) bool {
 
 // takeTime removes the event's own time from fields, and returns it if it is plausible.
 func (e *Event) takeTime(fields map[string]any) time.Time {
-	if holder, name := findPath(fields, e.timeField); holder != nil {
+	if holder, name := FindPath(fields, e.timeField); holder != nil {
 		return e.takeChosenTime(holder, name)
 	}
 	field, t := timeIn(fields)
@@ -135,12 +135,15 @@ func (e *Event) takeTime(fields map[string]any) time.Time {
 		return time.Time{}
 	}
 	count := countOf(fields[field])
+	if e.isText != nil && count < smallestTime {
+		return time.Time{} // a decoder's field of that name, such as a number of minutes
+	}
 	delete(fields, field)
 	return e.plausible(field, t, count)
 }
 
-// findPath returns the object that holds the field at a path with dots, or nil, and the field's name in it.
-func findPath(fields map[string]any, path string) (map[string]any, string) {
+// FindPath returns the object that holds the field at a path with dots, or nil, and the field's name in it.
+func FindPath(fields map[string]any, path string) (map[string]any, string) {
 	for path != "" && fields != nil {
 		if _, ok := fields[path]; ok {
 			return fields, path
@@ -204,7 +207,7 @@ func isTimeField(name string, v any) bool {
 // lacksTime reports whether v is anything but an object with a field for its time.
 func (e *Event) lacksTime(v any) bool {
 	fields, _ := v.(map[string]any)
-	if holder, _ := findPath(fields, e.timeField); holder != nil {
+	if holder, _ := FindPath(fields, e.timeField); holder != nil {
 		return false
 	}
 	for name, value := range fields {

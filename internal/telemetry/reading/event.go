@@ -67,6 +67,8 @@ type Message struct {
 	// Type is the device's type, if it has one, and Meanings what that states about its channels.
 	Type     string
 	Meanings Meanings
+	// IsText, if the type has a decoder, tells the fields that it declares to be texts.
+	IsText func(path string) bool
 	// Buffer, if it has the capacity, is used for the Values of the Event.
 	Buffer []Value
 }
@@ -74,6 +76,7 @@ type Message struct {
 // An Event is the readings in one message.
 type Event struct {
 	Values   []Value            // in the order of their times
+	Failed   []Value            // the channels and times of the values that were left out as bad
 	Units    map[string]string  // by channel, if the event names any
 	Problems map[string]Problem // by kind
 	Clock    Clock              // for the source's next Message
@@ -83,6 +86,7 @@ type Event struct {
 	timeField string
 	typ       string
 	meanings  Meanings
+	isText    func(path string) bool
 	arrived   time.Time
 }
 
@@ -118,7 +122,7 @@ func ParseEvent(m Message) Event {
 func NewEvent(m Message) Event {
 	return Event{
 		Values: m.Buffer[:0], Clock: m.Clock, name: cmp.Or(m.Channel, m.Name), channel: m.Channel,
-		timeField: m.TimeField, typ: m.Type, meanings: m.Meanings, arrived: m.Arrived,
+		timeField: m.TimeField, typ: m.Type, meanings: m.Meanings, arrived: m.Arrived, isText: m.IsText,
 	}
 }
 
@@ -287,8 +291,10 @@ func (e *Event) add(name string, v any, at time.Time) {
 		}
 		return
 	}
-	if m := e.meanings.Of(name); m != nil && m.describesValues() {
-		v = e.stated(name, v, m)
+	if m := e.meanings.Of(name); m != nil && m.describesValues() && v != nil {
+		if v = e.stated(name, v, m); v == nil {
+			e.fail(name, at)
+		}
 	}
 	x := Value{Channel: name}
 	switch v := v.(type) {
@@ -320,7 +326,7 @@ func (e *Event) add(name string, v any, at time.Time) {
 		if v == "" {
 			return // like null, it says that there is no value
 		}
-		e.setText(&x, v)
+		e.setDeclaredText(&x, v)
 	case verbatim:
 		x.Text = string(v)
 	default:
@@ -337,6 +343,7 @@ func (e *Event) add(name string, v any, at time.Time) {
 	}
 	if err := x.Check(); err != nil {
 		e.problem("value", 1, "A reading was not recorded: %v. Check the sensor.", err)
+		e.fail(name, at)
 		return
 	}
 	x.setTime(at)
@@ -372,6 +379,15 @@ func (e *Event) setNumber(x *Value, text json.Number) {
 	x.Number, x.Residue, exact, _ = ParseNumber(string(text)) // too large a number is infinite, which Check refuses
 	if !exact && math.Abs(x.Number) <= MaxNumber {
 		e.problem("digits", 0, "The channel %s has a whole number beyond 64 bits, which is rounded to 16 digits. Put it in quotes to keep it as text.", QuoteChannel(x.Channel))
+	}
+}
+
+// setDeclaredText is setText, unless the decoder has declared a text.
+func (e *Event) setDeclaredText(x *Value, text string) {
+	if e.isText != nil && e.isText(strings.TrimPrefix(x.Channel, e.channel+".")) {
+		x.Text = text
+	} else {
+		e.setText(x, text)
 	}
 }
 

@@ -125,7 +125,7 @@ func rowsOf(object map[string]any) (rows []map[string]any) {
 
 // fits reports whether an item has the part that sets it apart from the others.
 func (l List) fits(item map[string]any) bool {
-	holder, name := findPath(item, cmp.Or(l.Name, l.Time))
+	holder, name := FindPath(item, cmp.Or(l.Name, l.Time))
 	if l.Name == "" && l.Time == ListKey {
 		return looksLikeTime(holder[name])
 	}
@@ -134,7 +134,7 @@ func (l List) fits(item map[string]any) bool {
 
 // takePath removes a field from an object, and returns it or nil.
 func takePath(fields map[string]any, path string) any {
-	holder, name := findPath(fields, path)
+	holder, name := FindPath(fields, path)
 	v := holder[name]
 	delete(holder, name)
 	return v
@@ -159,6 +159,10 @@ func (e *Event) addItem(prefix string, l List, item map[string]any, at time.Time
 		return
 	case quality != nil && !GoodQuality(quality):
 		e.problem("quality", lost, "A value of %s has bad quality, and is left out. Check the sensor and its connection.", QuoteChannel(channel))
+		if t, ok := ParseTime(when); ok && t.Sub(e.arrived) <= MaxAhead {
+			at = t
+		}
+		e.fail(channel, at)
 		return
 	}
 	if t, ok := ParseTime(when); ok {
@@ -173,7 +177,11 @@ func (e *Event) addItem(prefix string, l List, item map[string]any, at time.Time
 	first := len(e.Values)
 	for _, path := range []string{l.Value, bareItem} {
 		value, own := takePath(item, path), cmp.Or(channel, e.name)
-		if value != nil && !e.hasOtherUnit(own, unit, e.meanings.Of(own)) {
+		switch {
+		case value == nil:
+		case e.hasOtherUnit(own, unit, e.meanings.Of(own)):
+			e.fail(own, at)
+		default:
 			e.add(own, value, at)
 		}
 	}

@@ -69,8 +69,6 @@ type Meaning struct {
 type Formula struct {
 	Text   string `json:"text"`
 	MaxAge string `json:"max_age,omitempty"` // of its inputs, as in 5s; empty: as each input reports
-	// Fresh says that no channel had its name when it was first computed, so that none of its values came from a device.
-	Fresh bool `json:"fresh,omitempty"`
 }
 
 // Age returns the time that MaxAge states, and whether it states one.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"math/big"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -150,14 +149,6 @@ func (m Meaning) withDecimalPoint(digits string) string {
 		return ""
 	}
 	return strings.Replace(strings.ReplaceAll(digits, ".", ""), ",", ".", 1)
-}
-
-// isMissing compares a value as it was sent, before any scale. So 999 also matches "999.0 °C".
-func (m Meaning) isMissing(written string, number json.Number) bool {
-	written = strings.TrimSpace(written)
-	return slices.ContainsFunc(m.Missing, func(missing string) bool {
-		return strings.EqualFold(written, missing) || m.Kind != KindText && number != "" && sameNumber(string(number), missing)
-	})
 }
 
 func sameNumber(a, b string) bool {

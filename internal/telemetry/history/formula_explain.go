@@ -1,0 +1,111 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// maxEarlierStates bounds the states that an explainer tries for one value.
+const maxEarlierStates = 1000
+
+// An explainer tells the stored values that today's formula has given from those of an import, of another formula or of other
+// metadata. Only the former may be deleted unasked, since only they can be computed again.
+//
+// A value is explained if the formula gives it from the stored value before it, and the inputs as they were at some time since
+// that one: readings in between may have come late. The first one after an unexplained value may also have begun from nothing.
+type explainer struct {
+	x         *replay
+	states    [][]formula.Sample // the latest readings after each moment since the last stored value
+	evaluator formula.Evaluator
+	explained []tsdb.Point // of the present millisecond
+
+	continues  bool  // the last stored value was explained
+	lastAlien  int64 // the time of the last value that is not explained, or -1
+	firstWrong int64 // the time of the first value after that which is missing or out of date, or -1
+}
+
+// explain runs the rest of a replay.
+func (x *replay) explain(ctx context.Context) (*explainer, error) {
+	e := &explainer{x: x, states: [][]formula.Sample{slices.Clone(x.device.Latest)}, lastAlien: -1, firstWrong: -1}
+	e.evaluator.Follows = func(int, int64) bool { return false }
+	x.passed = e.pass
+	for x.from < x.to {
+		if err := x.next(ctx, e.take); err != nil {
+			return nil, err
+		}
+	}
+	return e, nil
+}
+
+// take judges the result of a moment, and has the replay go on from the stored value.
+func (e *explainer) take(at tsdb.Reading, result formula.Result, stored []tsdb.Point) {
+	if len(e.explained) > 0 {
+		stored = slices.DeleteFunc(slices.Clone(stored), func(p tsdb.Point) bool { return slices.Contains(e.explained, p) })
+	}
+	latest := e.x.device.Latest
+	i := indexOfResult(stored, result)
+	if i < 0 {
+		i = e.findGiven(stored)
+		waits := result.Gap != nil && result.Gap.Cause == formula.Waiting
+		if result.Gap == nil || i >= 0 && !waits {
+			e.noteWrong(at.Time)
+		}
+		latest[0] = e.states[0][0]
+		if i >= 0 {
+			latest[0] = formula.SampleOf(stored[i])
+			latest[0].Order = slices.MaxFunc(latest, func(a, b formula.Sample) int { return cmp.Compare(a.Order, b.Order) }).Order
+		}
+	}
+	if i >= 0 {
+		e.explained, e.continues, e.states = append(e.explained, stored[i]), true, e.states[:0]
+	} else if len(e.states) == maxEarlierStates {
+		e.states = slices.Delete(e.states, 1, maxEarlierStates/2)
+	}
+	e.states = append(e.states, slices.Clone(latest))
+}
+
+func (e *explainer) noteWrong(at int64) {
+	if e.firstWrong < 0 {
+		e.firstWrong = at
+	}
+}
+
+// pass takes a stored value whose time is over. If no moment has explained it, the formula goes on from it.
+func (e *explainer) pass(p tsdb.Point) {
+	if i := slices.Index(e.explained, p); i >= 0 {
+		e.explained = slices.Delete(e.explained, i, i+1)
+		return
+	}
+	e.x.device.Latest[0] = formula.SampleOf(p)
+	e.x.device.Latest[0].Order = math.MaxInt64 // it has counted the readings of its time
+	e.lastAlien, e.firstWrong, e.continues = p.Time, -1, false
+	e.states = append(e.states[:0], slices.Clone(e.x.device.Latest))
+}
+
+// findGiven returns the index of the value that the formula gives at the present moment from any of the earlier states, or -1.
+func (e *explainer) findGiven(stored []tsdb.Point) int {
+	if len(stored) == 0 {
+		return -1
+	}
+	previous := []formula.Sample{e.states[0][0]}
+	if !e.continues {
+		previous = append(previous, formula.Sample{})
+	}
+	for _, state := range slices.Backward(e.states) {
+		for _, own := range previous {
+			d := formula.Device{Latest: slices.Clone(state), Metadata: e.x.device.Metadata}
+			d.Latest[0] = own
+			for _, result := range e.evaluator.Compute(e.x.program, &d, e.x.moment) {
+				if i := indexOfResult(stored, result); i >= 0 {
+					return i
+				}
+			}
+		}
+	}
+	return -1
+}

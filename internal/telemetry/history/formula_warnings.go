@@ -1,0 +1,78 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// warnOfAmounts tells the owner of running totals that leave open which messages they count.
+func warnOfAmounts(ctx context.Context, displays map[string]Display, channels []string) {
+	for _, channel := range channels {
+		p, err := formula.CompileOne(meaningsOf(displays), channel)
+		if err != nil || len(p.Amounts()) == 0 {
+			continue
+		}
+		warning.From(ctx).Add(fmt.Sprintf("if %s come in separate messages, the total %s adds only when each has a new reading; "+
+			"for one that holds until it changes, such as a price, run keepmq type channel with --reports on-change; "+
+			"for amounts that come independently, make a total of each and add those",
+			strings.Join(p.Amounts(), " and "), reading.QuoteChannel(channel)))
+	}
+}
+
+// scalesUnits finds a factor in a formula that may convert between units.
+var scalesUnits = regexp.MustCompile(`[*/] *(?:10{2,}|0\.00*1|1e-?\d+|60|3600)\b|\b(?:10{2,}|0\.00*1|1e-?\d+|60|3600) *\*`)
+
+// warnOfUnits tells the owner of a formula whose inputs measure the same in different units, by their type or on some devices.
+func (r *Reader) warnOfUnits(ctx context.Context, sources []string, displays map[string]Display, channel string) {
+	p, err := formula.CompileOne(meaningsOf(displays), channel)
+	if err != nil {
+		return
+	}
+	inputs, text := p.Channels[1:], displays[channel].Formula.Text
+	var channels []Channel
+	for _, source := range sources {
+		for _, input := range inputs {
+			channels = append(channels, Channel{tsdb.Name{Source: source, Channel: input}, r})
+		}
+	}
+	shown, _ := r.Displays(ctx, channels...) // the type's units are known without it
+	for _, source := range append(sources, "") {
+		unitOf := func(input string) string {
+			return cmp.Or(displayOf(displays, input).Unit, shown[tsdb.Name{Source: source, Channel: input}].Unit, unitInName(input))
+		}
+		for i, a := range inputs {
+			for _, b := range inputs[i+1:] {
+				if cure := unitCure(text, b, unitOf(b), unitOf(a)); cure != "" {
+					warning.From(ctx).Add(fmt.Sprintf("%s is in %s and %s in %s, and a formula converts no units; %s",
+						reading.QuoteChannel(a), unitOf(a), reading.QuoteChannel(b), unitOf(b), cure))
+					return
+				}
+			}
+		}
+	}
+}
+
+// unitCure says how a formula gets an input from one unit into another, or "" if it need not or seems to do so.
+func unitCure(text, input, from, to string) string {
+	factor, related := readingfile.UnitFactor(from, to)
+	isPair := func(a, b string) bool { return readingfile.SameUnit(from, a) && readingfile.SameUnit(to, b) }
+	switch {
+	case related && factor != 1 && !scalesUnits.MatchString(text):
+		return fmt.Sprintf("for %s, write %s * %s", to, input, reading.FormatNumber(factor, 0))
+	case strings.Contains(text, "32"):
+	case isPair("°F", "°C"):
+		return fmt.Sprintf("for %s, write (%s - 32) / 1.8", to, input)
+	case isPair("°C", "°F"):
+		return fmt.Sprintf("for %s, write %s * 1.8 + 32", to, input)
+	}
+	return ""
+}
