@@ -3663,6 +3663,12 @@ func (c *Client) PreviewPolicies(ctx context.Context, org string, in Policies) (
 	return out, err
 }
 
+// PreviewReplace: count the values that computing the past anew would delete.
+func (c *Client) PreviewReplace(ctx context.Context, org string, typ string, in NewBackfill) (out ReplacePreview, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/types/"+url.PathEscape(typ)+"/formulas/replacement", in, &out)
+	return out, err
+}
+
 // PreviewRollout: show what a rollout would do, without starting it.
 func (c *Client) PreviewRollout(ctx context.Context, org string, in Plan) (out RolloutPreview, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/rollout-preview", in, &out)

@@ -385,19 +385,20 @@ type Automation struct {
 
 // Backfill is as the API has it.
 type Backfill struct {
-	Channel string    `json:"channel"`
-	Days    int64     `json:"days,omitzero"` // How many days back it would have to go for the skipped devices.
-	Devices int64     `json:"devices"`       // How many are done.
-	Differs int64     `json:"differs"`       // At how many times the channel has another value already, which stays.
-	Error   string    `json:"error,omitzero"`
-	Gap     string    `json:"gap,omitzero"` // The cause of the first gap.
-	Gaps    int64     `json:"gaps"`
-	Replace bool      `json:"replace,omitzero"` // It deletes each device's values first. That of a running total always does.
-	Since   time.Time `json:"since"`
-	Skipped int64     `json:"skipped"` // With replace: the devices that are left alone, because they have values from before since.
-	Started time.Time `json:"started"`
-	State   string    `json:"state"`
-	Values  int64     `json:"values"` // How many it has stored. After a crash, up to a second's are not counted.
+	Channel   string    `json:"channel"`
+	Continued int64     `json:"continued,omitzero"` // On how many devices a running total goes on from values that the formula has not given.
+	Days      int64     `json:"days,omitzero"`      // How many days back it would have to go for the skipped devices.
+	Devices   int64     `json:"devices"`            // How many are done.
+	Differs   int64     `json:"differs"`            // At how many times the channel has another value already, which stays.
+	Error     string    `json:"error,omitzero"`
+	Gap       string    `json:"gap,omitzero"` // The cause of the first gap.
+	Gaps      int64     `json:"gaps"`
+	Replace   bool      `json:"replace,omitzero"` // It deletes each device's values first.
+	Since     time.Time `json:"since"`
+	Skipped   int64     `json:"skipped"` // With replace: the devices that are left alone, because they have values from before since.
+	Started   time.Time `json:"started"`
+	State     string    `json:"state"`
+	Values    int64     `json:"values"` // How many it has stored. After a crash, up to a second's are not counted.
 }
 
 // BackupAccess is as the API has it.
@@ -1147,9 +1148,11 @@ type Decoder struct {
 
 // DecoderFailure is as the API has it.
 type DecoderFailure struct {
-	Count      int64     `json:"count"`  // How many of its payloads have failed since it came on this list.
-	Device     string    `json:"device"` // TYPE:ID.
-	Hex        string    `json:"hex"`    // The first 4 KiB of the payload.
+	Count      int64     `json:"count"`             // How many of its payloads have failed since it came on this list.
+	DataHex    string    `json:"data_hex,omitzero"` // The device's own bytes, if the payload is a JSON message around them.
+	Device     string    `json:"device"`            // TYPE:ID.
+	Hex        string    `json:"hex"`               // The first 4 KiB of the payload.
+	Port       int64     `json:"port,omitzero"`     // Their LoRaWAN port.
 	Reason     string    `json:"reason"`
 	ReceivedAt time.Time `json:"received_at"`
 	Size       int64     `json:"size"` // The bytes of the whole payload.
@@ -4141,6 +4144,13 @@ type Renewals struct {
 	Late    int64 `json:"late"`    // Those of them that are overdue for renewal.
 	Refused int64 `json:"refused"` // Those that were refused or failed.
 	Renewed int64 `json:"renewed"` // Renewals since the start of the server.
+}
+
+// ReplacePreview is as the API has it.
+type ReplacePreview struct {
+	Devices int64 `json:"devices"`          // How many have such values.
+	Partial bool  `json:"partial,omitzero"` // Not all devices were counted.
+	Values  int64 `json:"values"`
 }
 
 // Replica is as the API has it.

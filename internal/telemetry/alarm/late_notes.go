@@ -107,9 +107,12 @@ func (r *Rule) mayViolate(x tsdb.Reading) bool {
 func (s *Service) Computed(ctx context.Context, org auth.OrgID, values []tsdb.Reading) error {
 	return s.withBoard(ctx, org, func(ctx context.Context, b *board) error {
 		for _, x := range values {
+			isPresent := x.Arrived != 0
 			x.Arrived = s.now().UnixMilli()
 			for _, r := range b.rules[x.Channel] {
-				if r.selects(x.Source, r.members) && r.mayViolate(x) {
+				if isPresent {
+					r.recall(x.Source, false)
+				} else if r.selects(x.Source, r.members) && r.mayViolate(x) {
 					b.late.addReadings(watchKey{r, x.Source}, x)
 				}
 			}

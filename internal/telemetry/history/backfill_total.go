@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
@@ -62,6 +63,9 @@ type ReplacePreview struct {
 // String returns the counts, as in "12 stored values of 3 devices".
 func (p ReplacePreview) String() string {
 	text := fmt.Sprintf("%d stored values of %d devices", p.Values, p.Devices)
+	if p.Devices == 1 {
+		text = strings.TrimSuffix(text, "s")
+	}
 	if p.Partial {
 		return "at least " + text
 	}

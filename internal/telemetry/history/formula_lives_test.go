@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/warning"
-	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -198,20 +197,6 @@ func TestTotalGoesOnFromWhatIsStored(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestSuccessorThatRegistersItselfStartsWithNothing(t *testing.T) {
-	t.Parallel()
-	h, ctx := newMeters(t), t.Context()
-	_, err := h.Devices.SetMapping(ctx, h.root, recordedOrg, "meter", &mapping.Mapping{Events: []string{"m/{device}"}, Register: 10})
-	h.check(err)
-	h.define("sum", pulseTotal)
-	h.publish("m/a", 1, `{"n": 5}`)
-	h.want("a", "sum", 5)
-	h.check(h.Devices.DeleteDevice(ctx, h.root, recordedOrg, "meter", "a"))
-	time.Sleep(2 * time.Millisecond) // so that the event arrives in a later millisecond
-	h.publish("m/a", 1, `{"n": 1}`)
-	h.want("a", "sum", 1)
 }
 
 func TestAmbiguousFormulasAreWarnedOf(t *testing.T) {

@@ -35,6 +35,7 @@ type lateComputation struct {
 	byOwner  bool // it follows a correction, and so raises no alarm
 	changed  bool // it has stored or deleted values
 	problems []problem
+	newest   map[string]int64 // the time of each computed channel's last value before it began
 }
 
 func (x *lateComputation) run(ctx context.Context) error {
@@ -57,6 +58,7 @@ func (x *lateComputation) run(ctx context.Context) error {
 		}
 	}()
 	var dependent []*formula.Program
+	x.newest = map[string]int64{}
 	for _, channel := range whole.Outputs() {
 		if x.only != nil && !slices.Contains(x.only, channel) {
 			continue
@@ -65,6 +67,11 @@ func (x *lateComputation) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		last, err := x.s.latestSample(ctx, x.org, tsdb.Name{Source: x.Source, Channel: channel})
+		if err != nil {
+			return err
+		}
+		x.newest[channel] = last.Time
 		if p.LooksBack() || readsAny(p, dependent) {
 			dependent = append(dependent, p)
 			continue
@@ -175,12 +182,7 @@ func (x *lateComputation) fill(ctx context.Context, p *formula.Program, until in
 			continue
 		}
 		x.changed = true
-		if !x.byOwner {
-			if err := x.s.watcher.Computed(ctx, x.org, job.values); err != nil {
-				return err
-			}
-		}
-		if err := x.s.storeBackfilled(ctx, job); err != nil {
+		if err := x.judgeAndStore(ctx, job); err != nil {
 			return err
 		}
 		if job.State == BackfillFailed {
@@ -189,6 +191,33 @@ func (x *lateComputation) fill(ctx context.Context, p *formula.Program, until in
 	}
 	x.problems = append(x.problems, gaps.problems...)
 	return nil
+}
+
+// judgeAndStore shows a job's values to the alarms, and stores them. Those that are newer than all others, as when the rest
+// of a round has not come, are the device's present state, and count as if they had just arrived.
+func (x *lateComputation) judgeAndStore(ctx context.Context, job *backfillJob) error {
+	if x.byOwner {
+		return x.s.storeBackfilled(ctx, job)
+	}
+	present := job.values[len(job.values):]
+	if i := slices.IndexFunc(job.values, func(v tsdb.Reading) bool { return v.Time > x.newest[v.Channel] }); i >= 0 {
+		present = job.values[i:]
+	}
+	for i := range present {
+		present[i].Arrived = time.Now().UnixMilli()
+	}
+	if err := x.s.watcher.Computed(ctx, x.org, job.values); err != nil {
+		return err
+	}
+	if len(present) == 0 {
+		return x.s.storeBackfilled(ctx, job)
+	}
+	if err := x.s.Observe(ctx, x.org, present); err != nil {
+		return err
+	}
+	err := x.s.storeBackfilled(ctx, job)
+	x.s.watcher.Stored(x.org, err)
+	return err
 }
 
 // A comparison says how a channel's stored values relate to its formula, from the first late reading on.

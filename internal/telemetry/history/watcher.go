@@ -22,7 +22,7 @@ type Watcher interface {
 	Stored(org auth.OrgID, err error)
 	// Imported follows the storing of readings that did not come from events.
 	Imported(ctx context.Context, org auth.OrgID, readings []tsdb.Reading)
-	// Computed precedes the storing of values that formulas give for late readings.
+	// Computed precedes the storing of values that formulas give for late readings. Those with Arrived go to Config.Observe next.
 	Computed(ctx context.Context, org auth.OrgID, values []tsdb.Reading) error
 	// Deleting wraps the deletion of a channel or, without one, of a source. It must call remove.
 	Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, remove func() error) error

@@ -1,9 +1,12 @@
 package history
 
 import (
+	"fmt"
 	"net/http"
+	"path/filepath"
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -43,4 +46,41 @@ func TestComputedChannel(t *testing.T) {
 	limit(-5)
 	d.Send(`{"celsius": -12}`)
 	await("cleared .*Too warm", "alarm", "list", "--all")
+}
+
+func TestFormulasOfAMappedType(t *testing.T) {
+	t.Parallel()
+	d := fixture.New(t, filepath.Join(t.TempDir(), "data"))
+	shows := func(want string, args ...string) {
+		t.Helper()
+		d.Await(want+" is shown", func() bool {
+			out, err := d.Command(args...).Output()
+			return err == nil && regexp.MustCompile(want).Match(out)
+		})
+	}
+	d.Typed("type create pump --events pump/{device}", "Events")
+	d.Keepmq("", "type", "channel", "pump", "sum", "--formula", "($previous(sum) ?? 0) + n")
+	d.Keepmq("", "type", "channel", "pump", "total", "--formula", "p1 + p2")
+	d.Keepmq("High", "alarm", "rule", "create", "High", "--channel", "total", "--above", "10")
+
+	// A successor that registers itself starts with nothing.
+	publishAcked(d, "pump/a", `{"n": 5}`)
+	shows(`,sum,5\n$`, "history", "export", "pump:a", "sum")
+	d.Typed("device delete pump:a --yes", "")
+	publishAcked(d, "pump/a", `{"n": 1}`)
+	shows(`value\n[^\n]*,sum,1\n$`, "history", "export", "pump:a", "sum")
+
+	// The rest of a round does not come, and the value raises its alarm all the same.
+	send := func(secondsAgo int64, field string) {
+		publishAcked(d, "pump/a", fmt.Sprintf(`{"ts": %d, %s}`, time.Now().Unix()-secondsAgo, field))
+	}
+	send(60, `"p1": 1`)
+	send(59, `"p2": 1`)
+	send(0, `"p1": 20`)
+	shows("active .*High", "alarm", "list")
+
+	d.Keepmq("deletes 2 stored values of 1 device", "type", "channel", "pump", "total", "--since", "1d", "--replace")
+	d.Keepmq("", "type", "channel", "pump", "total", "--formula", "")
+	shows("cleared .*High", "alarm", "list", "--all")
+	d.Typed("type create plug --preset tasmota --time-field at", "knows where its messages have their time")
 }
