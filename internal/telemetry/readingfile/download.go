@@ -30,8 +30,8 @@ func (t *table) recogniseDownload(columns []role, o *Options) {
 	}
 	t.exact, t.note = exact, t.find("Note")
 	for i, title := range t.titles {
-		isEnd := strings.HasPrefix(title, "To (")
-		if columns[i] == valueRole && (i == exact || isEnd || isTitleIn(remarkTitles, title)) {
+		explains := strings.HasPrefix(title, "To (") || strings.HasPrefix(title, "Interpolated readings of ")
+		if columns[i] == valueRole && (i == exact || explains || isTitleIn(remarkTitles, title)) {
 			columns[i] = remarkRole
 		}
 	}
