@@ -100,7 +100,7 @@ func (s *stage) withReadings(m destination.Message, document []byte, facts topic
 	}
 	if !transformed {
 		message.Format, message.Type, message.Meanings = match.Format, match.Type, s.meanings[match.Type]
-		message.IsText = s.rights.table.DeclaredTexts(match)
+		message.Decoder = s.rights.table.DecoderOf(match)
 		mapped := s.rights.table.Of(match.Type)
 		if mapped != nil && match.Role != mapping.Events {
 			return noEvent

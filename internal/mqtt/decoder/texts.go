@@ -43,3 +43,18 @@ func (p protobuf) isText(path string) bool {
 	}
 	return false
 }
+
+// SignedBits returns the width of a layout's signed integer, and 0 for another of its fields. It reports whether there is such a field.
+func (d *Decoder) SignedBits(path string) (bits int, known bool) {
+	f, _ := d.compiled() // without a format, it has none
+	all, _ := f.(layouts)
+	for _, l := range all {
+		for _, f := range l.fields {
+			if f.name == path && f.kind == signedField {
+				return f.bits, true
+			}
+			known = known || f.name == path
+		}
+	}
+	return 0, known
+}

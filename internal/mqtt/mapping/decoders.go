@@ -63,10 +63,16 @@ func (t *Table) DecodeMatch(m Match, payload []byte, retain bool) ([]byte, error
 	return decoded, nil
 }
 
-// DeclaredTexts returns what tells the fields that a topic's decoder declares to be texts, or nil if no decoder reads it.
-func (t *Table) DeclaredTexts(m Match) func(path string) bool {
+// Declared is a reading.Decoder.
+type Declared interface {
+	IsText(path string) bool
+	SignedBits(path string) (bits int, known bool)
+}
+
+// DecoderOf returns the decoder that reads a topic, or nil.
+func (t *Table) DecoderOf(m Match) Declared {
 	if !t.Decodes(m) {
 		return nil
 	}
-	return t.decoders[m.Type].IsText
+	return t.decoders[m.Type]
 }

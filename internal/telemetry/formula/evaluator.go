@@ -27,6 +27,8 @@ type Device struct {
 	Metadata []any    // from Program.ReadMetadata
 	// Untimed says that the stored readings have their times of arrival. Those of events say so themselves.
 	Untimed bool
+	// Unmarked says by slot that bad readings may have left no trace so far. It may be nil.
+	Unmarked []bool
 
 	order int64 // of the last moment
 }
@@ -44,6 +46,8 @@ type Evaluator struct {
 	Cost int
 	// Follows, if the future is known, reports whether a slot has another reading up to some time.
 	Follows func(slot int, until int64) bool
+	// AnyRhythm has a reading count as stale only if it would be so at any rhythm of its channel.
+	AnyRhythm bool
 
 	program *Program
 	formula *compiled
@@ -111,6 +115,9 @@ func (e *Evaluator) NeedsLatest(p *Program, moment []tsdb.Reading) bool {
 func (e *Evaluator) Compute(p *Program, d *Device, moment []tsdb.Reading) []Result {
 	e.begin(p, moment)
 	e.device, e.results, e.budget = d, e.results[:0], jsonata.BudgetOf(maxSteps, maxBytes)
+	if d.Unmarked != nil {
+		e.inferFailures()
+	}
 	for _, f := range p.formulas {
 		if e.present(f) == 0 || e.repeats(f) {
 			continue
@@ -131,6 +138,26 @@ func (e *Evaluator) Compute(p *Program, d *Device, moment []tsdb.Reading) []Resu
 		}
 	}
 	return e.results
+}
+
+// inferFailures is for the time before a formula, when bad readings were only left out. An input with missing values
+// counts as bad if it is absent from a message that had it the last time.
+func (e *Evaluator) inferFailures() {
+	f, d := e.program.formulas[0], e.device
+	for _, in := range f.inputs {
+		if !in.mayFail {
+			continue
+		}
+		d.Unmarked[in.index] = d.Unmarked[in.index] && e.now[in.index].FailedAt == 0
+		last := d.Latest[in.index]
+		cameWithIt := func(slot int) bool {
+			return e.now[slot].Exists && d.Latest[slot].Exists && d.Latest[slot].Time == last.Time
+		}
+		comesNext := e.Follows != nil && e.Follows(in.index, e.at.Time+RoundSpan.Milliseconds())
+		if d.Unmarked[in.index] && last.Exists && !e.has(in.index) && !comesNext && slices.ContainsFunc(f.triggers, cameWithIt) {
+			e.now[in.index].FailedAt = e.at.Time
+		}
+	}
 }
 
 func (e *Evaluator) compute(f *compiled) (Sample, *Gap) {
@@ -241,7 +268,7 @@ func (e *Evaluator) Input(i int) (any, error) {
 		return e.lacking(in, BadInput)
 	case !s.Exists:
 		return e.lacking(in, Missing)
-	case in.adapts && span > s.defaultAge(), !in.adapts && span > in.maxAge:
+	case span > e.maxAge(in, s):
 		return e.lacking(in, Stale)
 	case in.Access != jsonata.Since:
 		return valueOf(s), nil
@@ -251,6 +278,17 @@ func (e *Evaluator) Input(i int) (any, error) {
 		return e.lacking(in, Queued)
 	}
 	return float64(max(span, 0)) / 1000, nil
+}
+
+// maxAge returns after how many milliseconds an input's sample is stale.
+func (e *Evaluator) maxAge(in *input, s Sample) int64 {
+	switch {
+	case !in.adapts:
+		return in.maxAge
+	case e.AnyRhythm:
+		return LongestDefaultAge.Milliseconds()
+	}
+	return s.defaultAge()
 }
 
 // isQueued reports whether the time since a sample shows only when messages arrived. After an outage, the first one
@@ -263,7 +301,7 @@ func (e *Evaluator) isQueued(in *input, s Sample) bool {
 	case in.onChange():
 		return span < shortestSpan
 	}
-	return s.Queued || s.isSoon(span) || s.Usual != 0 && span > s.Usual*5/2
+	return s.Queued || s.isSoon(span) || s.Usual != 0 && span > s.Usual*8/5
 }
 
 // hasFailed reports whether a computed channel has a gap at this moment. Its earlier value must not stand in.

@@ -62,13 +62,15 @@ const (
 )
 
 var cases = []struct{ name, formulas, moments, want string }{
-	{"ThingsBoard 14526: no default stands in", "x = a + b", "1 a=1, 2 b=2, 3 c=9, 4 a=5", "missing input, 3, 7"},
-	{"nothing vanishes from a sum", "x = $sum([a, b])", "1 a=1", "missing input"},
+	{"ThingsBoard 14526: no default stands in", "x = a + b", "0 a=1, 1 a=1, 2 b=2, 3 c=9, 4 a=5", "-, missing input, 3, 7"},
+	{"nothing vanishes from a sum", "x = $sum([a, b])", "1 a=1, 2 a=1", "-, missing input"},
 	{"nor makes a condition false", `x = a > 0 and door = "closed"`, "1 a=1, 2 door=closed, 99999 a=2", "missing input, 1, 1"},
-	{"stale", "x = a + b", "1 a=1 b=1, 9 a=1 b=1, 1209 a=2, 1210 a=3", "2, 2, 3, stale input"},
+	{"stale", "x = a + b", "1 b=1 a=1, 3 b=1 a=1, 6 b=1 a=1, 9 a=1 b=1, 1209 a=2, 1210 a=3", "2, 2, 2, 2, 3, stale input"},
 	{"stale without a rhythm", "x = a + b", "1 a=1 b=1, 3901 a=2, 3902 a=3", "2, 3, stale input"},
 	{"every hour", power, "1 kwh=0, 3601 kwh=1, 10801 kwh=3, 14401 kwh=4, 30000 kwh=5", "-, 1, 1, 1, stale input"},
-	{"three phases", "x = a + b + c", "1 a=9, 1 b=1, 2 c=1, 60 b=9, 60 a=1, 61 c=1", "missing input, missing input, 11, -, -, 11"},
+	{"extra messages", hours, "0 on=1, 9 on=1, 3600 on=1, 7200 on=1, 7236 on=1, 10800 on=1", "-, 0.0025, 1, 2, 2.01, 3"},
+	{"a counter's silence", "x = ($previous(x) ?? 0) + kwh - $previous(kwh)", "1 kwh=1, 99999 kwh=15", "-, 14"},
+	{"three phases", "x = a + b + c", "1 a=9, 1 b=1, 2 c=1, 60 b=9, 60 a=1, 61 c=1", "-, -, 11, -, -, 11"},
 	{"a bad reading", "x = a + b", "1 a=1 b=1, 9 a.failed=1 b=1, 20 b=2, 30 a=1", "2, bad input, bad input, 3"},
 	{"its default", "x = (a ?? 0) + b", "1 a=1 b=1, 9 a.failed=1 b=1", "2, 1"},
 	{"through another formula", "x = z + b\nz = a", "1 a=1 b=1, 9 a.failed=1, 20 b=2", "1, 2, bad input, bad input, bad input"},

@@ -74,7 +74,8 @@ func (g *Gap) Remedy() string {
 	case Queued:
 		return "Have the device send its time as ts. If it has no rhythm, state that: keepmq type channel with --reports on-change."
 	case Counted:
-		return "If it holds until it changes, as a price does, state that: keepmq type channel with --reports on-change."
+		return "If it holds until it changes, as a price does, state that: keepmq type channel with --reports on-change. " +
+			"For amounts that come independently, make a total of each, and add those."
 	case NoMetadata:
 		return "Set it, or give it a default with ??."
 	}

@@ -59,6 +59,7 @@ type input struct {
 	index    int   // a slot, or an index into Program.Metadata
 	maxAge   int64 // in milliseconds
 	adapts   bool  // the rhythm of its readings takes the place of maxAge
+	mayFail  bool  // it has missing values
 	bridges  bool  // it is the start of a difference, which also holds across a bad reading
 }
 
@@ -159,6 +160,7 @@ func (p *Program) compile(meanings reading.Meanings, name string) (*compiled, er
 			in.index = p.slot(channel)
 			in.maxAge, in.adapts = maxAge(stated, meanings.Of(channel))
 			in.bridges = x.Access != jsonata.Current && reads(expression, x.Name, jsonata.Current) && reads(expression, x.Name, jsonata.Previous)
+			in.mayFail = meanings.Of(channel) != nil && len(meanings.Of(channel).Missing) > 0 && !in.onChange()
 			p.failures[FailureChannel(channel)] = in.index
 			f.triggers = append(f.triggers, in.index)
 		}
@@ -170,6 +172,11 @@ func (p *Program) compile(meanings reading.Meanings, name string) (*compiled, er
 	slices.Sort(f.triggers)
 	f.triggers = slices.Compact(f.triggers)
 	f.findAmounts()
+	for i := range f.inputs {
+		if in := &f.inputs[i]; f.accumulates && in.bridges && in.adapts && in.Access == jsonata.Previous {
+			in.adapts, in.maxAge = false, math.MaxInt64-1 // a counter knows what it has counted during a silence
+		}
+	}
 	return f, nil
 }
 
@@ -177,12 +184,16 @@ func reads(expression *jsonata.Expression, name []string, access jsonata.Access)
 	return slices.ContainsFunc(expression.Inputs(), func(x jsonata.Input) bool { return x.Access == access && slices.Equal(x.Name, name) })
 }
 
-// findAmounts finds those of a total that adds its inputs as they are. A difference or a span of time is counted once anyway.
-func (f *compiled) findAmounts() {
+// addsInputs reports whether f is a total of its inputs as they are. A difference or a span of time is counted once anyway.
+func (f *compiled) addsInputs() bool {
 	usesPast := func(in input) bool {
 		return in.Access == jsonata.Since || in.Access == jsonata.Previous && in.index != f.output
 	}
-	if !f.accumulates || len(f.triggers) < 2 || slices.ContainsFunc(f.inputs, usesPast) {
+	return f.accumulates && !slices.ContainsFunc(f.inputs, usesPast)
+}
+
+func (f *compiled) findAmounts() {
+	if !f.addsInputs() || len(f.triggers) < 2 {
 		return
 	}
 	for _, slot := range f.triggers {
@@ -199,6 +210,16 @@ func (f *compiled) findAmounts() {
 func (p *Program) Amounts() (channels []string) {
 	if amounts := p.formulas[0].amounts; len(amounts) > 1 {
 		for _, slot := range amounts {
+			channels = append(channels, p.Channels[slot])
+		}
+	}
+	return channels
+}
+
+// Added returns the channels that a running total from CompileOne adds at each of their readings.
+func (p *Program) Added() (channels []string) {
+	if f := p.formulas[0]; f.addsInputs() {
+		for _, slot := range f.triggers {
 			channels = append(channels, p.Channels[slot])
 		}
 	}

@@ -22,7 +22,7 @@ func (e *Evaluator) awaitsRound(f *compiled) bool {
 	}
 	for _, own := range f.triggers {
 		before := e.device.Latest[own]
-		if !e.now[own].Exists || !before.Exists || e.isAfterMoment(before) {
+		if !e.now[own].Exists || e.isAfterMoment(before) {
 			continue
 		}
 		if slices.ContainsFunc(f.inputs, func(in input) bool { return e.isAwaited(f, &in, before) }) {
@@ -38,6 +38,9 @@ func (e *Evaluator) isAwaited(f *compiled, in *input, before Sample) bool {
 		return false
 	}
 	span, other, computed := RoundSpan.Milliseconds(), e.device.Latest[in.index], e.device.Latest[f.output]
+	if !before.Exists { // the first round
+		return !other.Exists && other.FailedAt == 0 && !in.Optional && (e.Follows == nil || e.Follows(in.index, e.at.Time+span))
+	}
 	if !other.Exists || other.FailedAt != 0 || e.isAfterMoment(other) {
 		return false
 	}

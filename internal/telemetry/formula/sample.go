@@ -15,6 +15,8 @@ const (
 	longestPause = int64(65 * time.Minute / time.Millisecond)
 	// shortestSpan is the least time between two arrivals that says anything about their readings.
 	shortestSpan = 1000
+	// rhythmPauses is how many pauses it takes to show a rhythm. A device may send twice when it starts.
+	rhythmPauses = 3
 )
 
 // LongestDefaultAge is after how long such a channel's reading is stale at the latest.
@@ -36,6 +38,8 @@ type Sample struct {
 	FailedAt int64
 	// Pause is the last time of a second or more between two readings, and Usual follows those times slowly. They are 0 at first.
 	Pause, Usual int64
+	// Longest is the longest such time of late, and Pauses counts them up to rhythmPauses.
+	Longest, Pauses int32
 }
 
 // SampleOf returns the sample of a stored reading.
@@ -68,9 +72,15 @@ func (s Sample) FollowedBy(next Sample) Sample {
 	}
 	span := next.Time - s.Time
 	next.Pause, next.Usual, next.Queued = cmp.Or(s.Pause, 1), s.Usual, s.isSoon(span)
+	next.Longest, next.Pauses = s.Longest, min(s.Pauses+1, rhythmPauses)
 	if span < shortestSpan {
 		return next
 	}
+	recent := span
+	if span > longestPause { // a silence
+		recent = longestPause * 2 / 5
+	}
+	next.Longest = max(int32(recent), s.Longest-s.Longest/10)
 	next.Pause, next.Usual = span, span
 	if s.Usual != 0 { // neither an outage nor the burst after it may pass for the rhythm
 		next.Usual = min(max(span, s.Usual-s.Usual/20), 2*s.Usual)
@@ -80,10 +90,11 @@ func (s Sample) FollowedBy(next Sample) Sample {
 
 // defaultAge returns after how many milliseconds the reading is stale. That allows for one reading that is lost.
 func (s Sample) defaultAge() int64 {
-	if s.Pause == 0 || s.Pause > longestPause {
-		return longestPause
+	age := max(shortestAge, int64(s.Longest)*5/2)
+	if s.Pauses < rhythmPauses {
+		return max(age, longestPause)
 	}
-	return max(shortestAge, s.Pause*5/2)
+	return age
 }
 
 // isSoon reports whether a message that arrives some milliseconds after this one has probably waited.

@@ -259,6 +259,9 @@ func (s *Service) advanceDevice(ctx context.Context, job *backfillJob, p *formul
 	if err != nil {
 		return false, err
 	}
+	if !p.Accumulates() { // whose deleted values must all come again
+		x.suspectFailures()
+	}
 	if begins && job.Replace {
 		days, err := x.emptyChannel(ctx)
 		if err != nil || days > 0 {

@@ -51,6 +51,17 @@ func (s *Service) DeletePeriod(ctx context.Context, a iam.Actor, org auth.OrgID,
 		count += n
 		all = append(all, tsdb.Correction{Name: c.Name, Periods: []tsdb.Span{period}})
 	}
+	readers, err := s.formulasReading(ctx, org, all)
+	if err != nil {
+		return 0, err
+	}
+	for _, p := range readers {
+		text := "the computed channel " + reading.QuoteChannel(p.Channels[0]) + " loses what it has from those readings"
+		if p.Accumulates() {
+			text += ", so this total changes from then on"
+		}
+		warning.From(ctx).Add(text)
+	}
 	if d.DryRun {
 		return count, nil
 	}

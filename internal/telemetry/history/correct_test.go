@@ -86,7 +86,7 @@ func TestCorrectionsAgainstAReference(t *testing.T) {
 			first := random.IntN(len(times) - 20)
 			some := times[first : first+1+random.IntN(19)]
 			if random.IntN(2) == 0 {
-				if n, said := h.deletePeriod(some[0], some[len(some)-1]+1); n != int64(len(some)) || said != "" {
+				if n, said := h.deletePeriod(some[0], some[len(some)-1]+1); n != int64(len(some)) || !strings.Contains(said, "this total changes") {
 					t.Fatalf("deleted %d of %d: %s", n, len(some), said)
 				}
 				maps.DeleteFunc(values, func(at int64, _ float64) bool { return slices.Contains(some, at) })

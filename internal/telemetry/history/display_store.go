@@ -116,6 +116,9 @@ func (s *Service) SetTypeDisplaysWithPast(ctx context.Context, a iam.Actor, org 
 			s.try(ctx, "clear the alarms of a removed formula", s.watcher.Uncomputed(iam.ForOrg(ctx, org), org, typ, channel))
 		}
 	}
+	if err == nil {
+		defer s.warnOfReaders(ctx, org, before, after, formulas)
+	}
 	if err == nil && len(formulas) > 0 {
 		s.warnOfFormulas(ctx, a, org, typ, before, after, formulas)
 	}

@@ -33,6 +33,7 @@ type explainer struct {
 func (x *replay) explain(ctx context.Context) (*explainer, error) {
 	e := &explainer{x: x, states: [][]formula.Sample{slices.Clone(x.device.Latest)}, lastAlien: -1, firstWrong: -1}
 	e.evaluator.Follows = func(int, int64) bool { return false }
+	e.evaluator.AnyRhythm = true // late readings have changed it
 	x.passed = e.pass
 	for x.from < x.to {
 		if err := x.next(ctx, e.take); err != nil {

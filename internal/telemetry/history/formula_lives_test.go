@@ -205,11 +205,36 @@ func TestAmbiguousFormulasAreWarnedOf(t *testing.T) {
 	h.check(h.SetTypeDisplays(t.Context(), h.root, recordedOrg, "meter", map[string]Display{"a": {Unit: "kW"}, "b": {Unit: "W"}}))
 	h.publish("m/a", 1, `{"a": 1, "b": 500, "price": 2}`)
 	h.settle()
+	h.define("step", "a * price")
 	for text, want := range map[string]string{
 		"a + b": "for kW, write b * 0.001", "a + b / 1000": "", "($previous(x) ?? 0) + a * price": "--reports on-change", "($previous(x) ?? 0) + a": "",
+		"($previous(x) ?? 0) + step": "write the formula of",
 	} {
 		if got := h.define("x", text); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: the warning is %q", text, got)
 		}
 	}
+	ctx, warnings := warning.Collect(t.Context())
+	h.check(h.SetTypeDisplays(ctx, h.root, recordedOrg, "meter", map[string]Display{"price": {Unit: "MW"}}))
+	if !strings.Contains(warnings.String(), "converts no units") {
+		t.Errorf("after a new unit, the warning is %q", warnings)
+	}
+}
+
+func TestFailuresAloneAndBeforeTheFormula(t *testing.T) {
+	t.Parallel()
+	h, now := newMeters(t), time.Now().Unix()
+	h.state("celsius", reading.Meaning{Missing: []string{"85"}})
+	send := func(minutesAgo int64, fields string) {
+		h.publish("m/a", 1, fmt.Sprintf(`{"ts": %d, %s}`, now-60*minutesAgo, fields))
+		h.settle()
+	}
+	for i, celsius := range []int{-20, 85, 85, -10} {
+		send(9-int64(i), fmt.Sprintf(`"celsius": %d, "volts": 4`, celsius))
+	}
+	h.define("fine", "celsius < -15 and volts > 3")
+	send(4, `"celsius": 85`)
+	send(3, `"volts": 4`)
+	h.backfill("fine")
+	h.want("a", "fine", 1, 0)
 }

@@ -52,6 +52,11 @@ func (s *Service) newReplay(ctx context.Context, org auth.OrgID, source string, 
 	return x, nil
 }
 
+// suspectFailures is for a replay of times at which the formula may not have existed.
+func (x *replay) suspectFailures() {
+	x.device.Unmarked = slices.Repeat([]bool{true}, len(x.program.Channels))
+}
+
 func (x *replay) read(ctx context.Context, slot int, fn func(tsdb.View) error) error {
 	_, err := x.s.Store.Read(ctx, x.org, tsdb.Name{Source: x.source, Channel: x.channels[slot]}, fn)
 	return err

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
@@ -18,13 +21,58 @@ import (
 func warnOfAmounts(ctx context.Context, displays map[string]Display, channels []string) {
 	for _, channel := range channels {
 		p, err := formula.CompileOne(meaningsOf(displays), channel)
-		if err != nil || len(p.Amounts()) == 0 {
+		if err != nil {
+			continue
+		}
+		for _, input := range p.Added() {
+			if sent := sentInputs(displays, input); len(sent) > 1 {
+				warning.From(ctx).Add(fmt.Sprintf("%s gets a value for each message with %s, and the total %s adds them all; "+
+					"if those come in separate messages, write the formula of %[1]s into that of the total",
+					reading.QuoteChannel(input), strings.Join(sent, " or "), reading.QuoteChannel(channel)))
+			}
+		}
+		if len(p.Amounts()) == 0 {
 			continue
 		}
 		warning.From(ctx).Add(fmt.Sprintf("if %s come in separate messages, the total %s adds only when each has a new reading; "+
 			"for one that holds until it changes, such as a price, run keepmq type channel with --reports on-change; "+
 			"for amounts that come independently, make a total of each and add those",
 			strings.Join(p.Amounts(), " and "), reading.QuoteChannel(channel)))
+	}
+}
+
+// sentInputs returns the channels of a device that a channel is computed from, directly or not, or else itself.
+func sentInputs(displays map[string]Display, channel string) (sent []string) {
+	meanings, seen := meaningsOf(displays), map[string]bool{}
+	for open := []string{channel}; len(open) > 0; open = open[1:] {
+		if seen[open[0]] {
+			continue
+		}
+		seen[open[0]] = true
+		if p, err := formula.CompileOne(meanings, open[0]); err == nil {
+			open = append(open, p.Channels[1:]...)
+		} else {
+			sent = append(sent, open[0])
+		}
+	}
+	return sent
+}
+
+// warnOfReaders warns of the unchanged formulas whose inputs have a new unit or formula.
+func (s *Service) warnOfReaders(ctx context.Context, org auth.OrgID, before, after map[string]Display, changed []string) {
+	meanings := meaningsOf(after)
+	for _, channel := range slices.Sorted(maps.Keys(after)) {
+		p, err := formula.CompileOne(meanings, channel)
+		if err != nil || slices.Contains(changed, channel) {
+			continue
+		}
+		inputs := p.Channels[1:]
+		if slices.ContainsFunc(inputs, func(input string) bool { return before[input].Unit != after[input].Unit }) {
+			(&Reader{s: s, org: org}).warnOfUnits(ctx, nil, after, channel)
+		}
+		if slices.ContainsFunc(inputs, func(input string) bool { return slices.Contains(changed, input) }) {
+			warnOfAmounts(ctx, after, []string{channel})
+		}
 	}
 }
 

@@ -280,6 +280,7 @@ func (s *Service) latestRows(ctx context.Context, org auth.OrgID, source string,
 			return nil, err
 		}
 		x.device.Latest[0] = formula.Sample{} // that is another formula's value
+		x.suspectFailures()
 		rows := []FormulaRow{}
 		add := func(at tsdb.Reading, result formula.Result, _ []tsdb.Point) {
 			if result.Gap != nil && result.Gap.Cause == formula.Waiting {

@@ -210,7 +210,7 @@ func TestGapsAreCounted(t *testing.T) {
 	h.want("a", "total", 3)
 	h.want("b", "total", 2, 6)
 	h.stop()
-	if alerts, lost := h.reported(); lost != 3 || !strings.Contains(fmt.Sprint(alerts), `"p2" has no earlier reading`) {
+	if alerts, lost := h.reported(); lost != 2 || !strings.Contains(fmt.Sprint(alerts), `"p2" has no earlier reading`) {
 		t.Errorf("%d are left out: %q", lost, alerts)
 	}
 }

@@ -108,8 +108,9 @@ func (x *lateComputation) replace(ctx context.Context, all []*formula.Program) e
 		}
 		channel := p.Channels[0]
 		if !c.explained {
-			x.refuse(channel, "The computed channel "+reading.QuoteChannel(channel)+" lacks readings that came late. "+
-				"It was left as it is, because it has values from another formula, other metadata or an import.")
+			text := "The computed channel " + reading.QuoteChannel(channel) + " lacks readings that came late. It was left as it is, because it has " +
+				"values from another formula, other metadata or an import. To correct it, import its right values with keepmq history import --replace."
+			x.problems = append(x.problems, problem{x.Source, channel + ", " + string(formula.Late), reading.Problem{Text: text, Lost: 1}})
 		} else if c.differs || readsAny(p, outdated) {
 			outdated = append(outdated, p)
 		}

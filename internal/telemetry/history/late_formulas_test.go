@@ -41,7 +41,7 @@ func (h meters) pulses(now time.Time, pairs ...int) {
 // Whatever the order of arrival, computed channels end as if every reading had come in time.
 func TestLateReadingsAgainstAReference(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(3) {
+	for seed := range uint64(5) {
 		h, random := newMeters(t), rand.New(rand.NewPCG(seed, 113))
 		h.define("seconds", "($previous(seconds) ?? 0) + $previous(on) * $since(on)")
 		h.define("cost", "seconds * 2")
@@ -72,7 +72,7 @@ func TestLateReadingsAgainstAReference(t *testing.T) {
 		}
 		for _, payload := range order {
 			h.publish("m/a", 1, payload)
-			if seed == 2 && random.IntN(20) == 0 {
+			if seed >= 2 && random.IntN(20) == 0 {
 				h.computeAllLate() // in the middle of the upload
 			}
 		}

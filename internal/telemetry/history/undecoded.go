@@ -106,6 +106,6 @@ func (in *intake) decode(b *batch, m *engine.Message, match mapping.Match, messa
 		in.addEvent(b, match.Type+":"+match.Device, &e, m.Received)
 		return false
 	}
-	message.Payload, message.IsText = decoded, in.settings.Table.DeclaredTexts(match)
+	message.Payload, message.Decoder = decoded, in.settings.Table.DecoderOf(match)
 	return true
 }

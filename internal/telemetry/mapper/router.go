@@ -112,7 +112,7 @@ func (r *router) decodeMatched(m *engine.Message, match mapping.Match) {
 // decode gives the current message to the decoder of a type.
 func (r *router) decode(typ string) {
 	r.message.Type, r.message.Meanings = typ, r.meanings[typ]
-	r.message.TimeField, r.message.IsText = r.table.Of(typ).TimeField, r.table.DeclaredTexts(r.message.Match)
+	r.message.TimeField, r.message.Decoder = r.table.Of(typ).TimeField, r.table.DecoderOf(r.message.Match)
 	r.message.WrongClock = r.message.TimeField == reading.NoTimeField
 	r.decoders[typ].Decode(&r.message, &r.result)
 }

@@ -211,7 +211,7 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 	if u.Presence != payload.Unchanged {
 		st.sight(d, m, u.Presence == payload.Offline, replayed)
 	}
-	if !replayed && (len(u.Event.Values) > 0 || len(u.Event.Problems) > 0) {
+	if !replayed && (len(u.Event.Values) > 0 || len(u.Event.Problems) > 0 || len(u.Event.Failed) > 0) {
 		st.addUnits(d, &u.Event, m.Received)
 		st.events = append(st.events, Event{Source: d.principal.ID, Event: u.Event})
 	}

@@ -110,7 +110,7 @@ type builder struct {
 }
 
 func newBuilder(m *Message) *builder {
-	message := reading.Message{Arrived: m.Arrived.Add(-m.Delay), Type: m.Type, Meanings: m.Meanings, IsText: m.IsText}
+	message := reading.Message{Arrived: m.Arrived.Add(-m.Delay), Type: m.Type, Meanings: m.Meanings, Decoder: m.Decoder}
 	return &builder{message: m, Event: reading.NewEvent(message)}
 }
 

@@ -44,7 +44,7 @@ func (d *generic) addPresence(m *Message, out *Result) {
 func (d *generic) event(m *Message) reading.Event {
 	message := reading.Message{
 		Name: m.Match.Name, Channel: m.Match.Channel, TimeField: d.mapping.TimeField,
-		Payload: m.Payload, Arrived: m.Arrived.Add(-m.Delay), Type: m.Type, Meanings: m.Meanings, IsText: m.IsText,
+		Payload: m.Payload, Arrived: m.Arrived.Add(-m.Delay), Type: m.Type, Meanings: m.Meanings, Decoder: m.Decoder,
 	}
 	if message.Name == "" {
 		message.Name = "value"

@@ -36,9 +36,9 @@ type Message struct {
 	Meanings reading.Meanings
 	// WrongClock says that the type wants the time of arrival, whatever its devices send.
 	WrongClock bool
-	// TimeField is the type's, and IsText is as in reading.Message.
+	// TimeField is the type's, and Decoder is as in reading.Message.
 	TimeField string
-	IsText    func(path string) bool
+	Decoder   reading.Decoder
 }
 
 // A Presence is what a message says about whether a device can be reached.

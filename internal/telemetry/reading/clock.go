@@ -135,7 +135,7 @@ func (e *Event) takeTime(fields map[string]any) time.Time {
 		return time.Time{}
 	}
 	count := countOf(fields[field])
-	if e.isText != nil && count < smallestTime {
+	if e.decoder != nil && count < smallestTime {
 		return time.Time{} // a decoder's field of that name, such as a number of minutes
 	}
 	delete(fields, field)

@@ -67,10 +67,17 @@ type Message struct {
 	// Type is the device's type, if it has one, and Meanings what that states about its channels.
 	Type     string
 	Meanings Meanings
-	// IsText, if the type has a decoder, tells the fields that it declares to be texts.
-	IsText func(path string) bool
+	// Decoder is the type's, if it has one for the message.
+	Decoder Decoder
 	// Buffer, if it has the capacity, is used for the Values of the Event.
 	Buffer []Value
+}
+
+// A Decoder has declared the fields of a payload. Their paths are as in the names of channels.
+type Decoder interface {
+	IsText(path string) bool
+	// SignedBits returns the width of a signed integer, and 0 for another field. It reports whether it knows.
+	SignedBits(path string) (bits int, known bool)
 }
 
 // An Event is the readings in one message.
@@ -86,7 +93,7 @@ type Event struct {
 	timeField string
 	typ       string
 	meanings  Meanings
-	isText    func(path string) bool
+	decoder   Decoder
 	arrived   time.Time
 }
 
@@ -122,7 +129,7 @@ func ParseEvent(m Message) Event {
 func NewEvent(m Message) Event {
 	return Event{
 		Values: m.Buffer[:0], Clock: m.Clock, name: cmp.Or(m.Channel, m.Name), channel: m.Channel,
-		timeField: m.TimeField, typ: m.Type, meanings: m.Meanings, arrived: m.Arrived, isText: m.IsText,
+		timeField: m.TimeField, typ: m.Type, meanings: m.Meanings, arrived: m.Arrived, decoder: m.Decoder,
 	}
 }
 
@@ -384,7 +391,7 @@ func (e *Event) setNumber(x *Value, text json.Number) {
 
 // setDeclaredText is setText, unless the decoder has declared a text.
 func (e *Event) setDeclaredText(x *Value, text string) {
-	if e.isText != nil && e.isText(strings.TrimPrefix(x.Channel, e.channel+".")) {
+	if e.decoder != nil && e.decoder.IsText(strings.TrimPrefix(x.Channel, e.channel+".")) {
 		x.Text = text
 	} else {
 		e.setText(x, text)

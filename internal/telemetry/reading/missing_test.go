@@ -22,9 +22,26 @@ func TestMissingAsDataSheetsWriteIt(t *testing.T) {
 	}
 }
 
+// layout has the text firmware, and the signed probe of 12 bits.
+type layout struct{}
+
+func (layout) IsText(path string) bool            { return path == "firmware" }
+func (layout) SignedBits(path string) (int, bool) { return 12, path == "probe" }
+
+func TestMissingHasTheWidthOfItsField(t *testing.T) {
+	for missing, want := range map[string]string{"0x800": "-2048", "0xFFF": "-1", "0xFF": "255", "0xFFFF": ""} {
+		for _, sent := range []string{"-2048", "-1", "255"} {
+			e := ParseEvent(Message{Payload: []byte(`{"probe": ` + sent + "}"), Meanings: Meanings{"probe": {Missing: []string{missing}}}, Decoder: layout{}})
+			if (len(e.Failed) == 1) != (sent == want) {
+				t.Errorf("%s for %s: %+v", sent, missing, e)
+			}
+		}
+	}
+}
+
 func TestDecodersFields(t *testing.T) {
 	m := Message{Payload: []byte(`{"firmware": "2.10", "rssi": "-90", "time": 35}`), Arrived: time.Now()}
-	m.IsText = func(path string) bool { return path == "firmware" }
+	m.Decoder = layout{}
 	e := ParseEvent(m)
 	if len(e.Values) != 3 || e.Values[0].Text != "2.10" || e.Values[1].Number != -90 || e.Values[2].Number != 35 || len(e.Problems) > 0 {
 		t.Errorf("%+v", e)

@@ -52,7 +52,7 @@ func (e *Event) stated(channel string, v any, m *Meaning) any {
 		number, unit = m.readNumber(written)
 	}
 	switch {
-	case m.isMissing(written, number):
+	case m.isMissing(written, number, e.signedBits(channel)):
 		return nil
 	case m.Kind == KindText, m.Kind == KindState && v == any(written) && !NumberInText(written):
 		return verbatim(written)
